@@ -71,19 +71,25 @@ func (s Store) read(ctx context.Context, key string) (*pb.Manifest, objstore.Ver
 	if err != nil {
 		return nil, objstore.Absent, fmt.Errorf("read %s: %w", key, err)
 	}
+	manifest, err := s.decode(key, b)
+	return manifest, v, err
+}
+
+// decode decodes the body of the manifest with the given key.
+func (s Store) decode(key string, b []byte) (*pb.Manifest, error) {
 	manifest, err := DecodeManifest(b)
 	if s.readsObsolete && isObsolete(err) {
 		manifest, err = decodeObsolete(b)
 	}
 	switch {
 	case base.KindOf(err) == base.Corrupt:
-		return nil, v, base.Damaged(fmt.Errorf("read %s: %w", key, err))
+		return nil, base.Damaged(fmt.Errorf("read %s: %w", key, err))
 	case err != nil:
-		return nil, v, fmt.Errorf("read %s: %w", key, err)
+		return nil, fmt.Errorf("read %s: %w", key, err)
 	case manifest.Job != s.Paths.Job():
-		return nil, v, base.Damaged(fmt.Errorf("read %s: it holds the manifest of another job, %q", key, manifest.Job))
+		return nil, base.Damaged(fmt.Errorf("read %s: it holds the manifest of another job, %q", key, manifest.Job))
 	}
-	return manifest, v, nil
+	return manifest, nil
 }
 
 // Find is like Read, but distinguishes a new job from one that has lost CURRENT, at the cost of a
@@ -108,6 +114,35 @@ func (s Store) Find(ctx context.Context) (*pb.Manifest, objstore.Version, error)
 			"%s is missing, although %s shows that the job has run before", s.Paths.Current(), trace)))
 	}
 	return manifest, version, err
+}
+
+// FindIfChanged is like Find, but returns no manifest and decodes nothing if CURRENT still has the
+// known version, which may be Absent.
+func (s Store) FindIfChanged(ctx context.Context, known objstore.Version) (*pb.Manifest, objstore.Version, error) {
+	if known == objstore.Absent {
+		return s.Find(ctx)
+	}
+	key := s.Paths.Current()
+	b, version, err := s.Bucket.Get(ctx, key)
+	switch {
+	case errors.Is(err, objstore.ErrNotFound):
+		return s.Find(ctx)
+	case err != nil:
+		return nil, objstore.Absent, fmt.Errorf("read %s: %w", key, err)
+	case version == known:
+		return nil, version, nil
+	}
+	manifest, err := s.decode(key, b)
+	if err == nil {
+		err = s.complete(ctx, manifest)
+	}
+	if base.KindOf(err) == base.Corrupt { // Find tells damage from a race with garbage collection
+		return s.Find(ctx)
+	}
+	if err != nil {
+		return nil, version, err
+	}
+	return manifest, version, nil
 }
 
 // findTrace returns the key of an object that proves an earlier commit, or "" if there is none.

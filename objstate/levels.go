@@ -79,7 +79,11 @@ func (s *Store) levels(p *part) ([]level, error) {
 		segs[segmentID{l.Object, l.Offset}] = l.seg
 	}
 	for _, r := range refs {
-		if at := (segmentID{r.Object, r.Offset}); segs[at] == nil {
+		at := segmentID{r.Object, r.Offset}
+		if segs[at] == nil {
+			segs[at] = s.o.Cache.segment(r, s.source(r))
+		}
+		if segs[at] == nil {
 			segs[at] = &openSegment{}
 			fresh = append(fresh, r)
 		}
@@ -121,26 +125,36 @@ func (s *Store) openAll(p *part, refs []Ref, segs map[segmentID]*openSegment) er
 		return err
 	}
 	for i, r := range refs {
-		tail, from := tails[i], r.Length-spans[i].N
+		tail, from, source := tails[i], r.Length-spans[i].N, s.source(r)
 		seg, err := segment.Open(func(off, n int64) ([]byte, error) {
-			if err := r.checkRange(off, n); err != nil {
-				return nil, err
-			}
-			if off >= from && tail != nil {
+			if off >= from && r.checkRange(off, n) == nil {
 				return tail[off-from : off-from+n : off-from+n], nil
 			}
-			return s.o.Fetch.One(r.span(off, n))
+			return source(off, n)
 		}, r.Length, spans[i].N)
 		if err == nil {
 			err = seg.Identify(r.IndexCRC)
 		}
+		if err == nil {
+			open := segs[segmentID{r.Object, r.Offset}]
+			open.Reader = seg.WithSource(source) // drops the tail, which may alias a much larger coalesced read
+			err = s.o.Cache.addSegment(r, open)
+		}
 		if err != nil {
 			return fmt.Errorf("segment at offset %d of %s: %w", r.Offset, r.Object, err)
 		}
-		segs[segmentID{r.Object, r.Offset}].Reader = seg
-		tail = nil // do not retain it: it may alias a much larger coalesced read
 	}
 	return nil
+}
+
+// source returns a function that reads bytes of a segment from the bucket.
+func (s *Store) source(r Ref) func(off, n int64) ([]byte, error) {
+	return func(off, n int64) ([]byte, error) {
+		if err := r.checkRange(off, n); err != nil {
+			return nil, err
+		}
+		return s.o.Fetch.One(r.span(off, n))
+	}
 }
 
 // loadFilters loads bloom filters, smallest first, until the memory budget is spent. The large

@@ -191,17 +191,40 @@ func (s *Store) fetchAll(p *part, levels []level) error {
 			total += q.spans[to].N
 			to++
 		}
-		data, err := s.o.Fetch(q.spans[from:to])
-		if err != nil {
+		if err := s.fetchSome(p, levels, q.reads[from:to], q.spans[from:to]); err != nil {
 			return err
 		}
-		// Load in plan order, which determines the version of a row that wins.
-		for k, n := range q.reads[from:to] {
-			if err := s.loadFound(p, &levels[n.level], n, data[k]); err != nil {
-				return err
-			}
-		}
 		from = to
+	}
+	return nil
+}
+
+// fetchSome loads blocks, and fetches those that the cache lacks in one round of requests.
+func (s *Store) fetchSome(p *part, levels []level, reads []blockRead, spans []Span) (err error) {
+	cached, missing := make([][]byte, len(reads)), make([]Span, 0, len(reads))
+	for k, n := range reads {
+		if cached[k] = s.o.Cache.block(levels[n.level].Ref, spans[k]); cached[k] == nil {
+			missing = append(missing, spans[k])
+		}
+	}
+	var fetched [][]byte
+	if len(missing) > 0 {
+		if fetched, err = s.o.Fetch(missing); err != nil {
+			return err
+		}
+	}
+	// Load in plan order, which determines the version of a row that wins.
+	for k, n := range reads {
+		l, block := &levels[n.level], cached[k]
+		if block == nil {
+			block, fetched = fetched[0], fetched[1:]
+		}
+		if err := s.loadFound(p, l, n, block); err != nil {
+			return err
+		}
+		if cached[k] == nil { // only now has it passed its checksum
+			s.o.Cache.addBlock(l.Ref, spans[k], block)
+		}
 	}
 	return nil
 }

@@ -5,8 +5,8 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// Reader reads the committed rows of one table without caching them. It serves queries from outside
-// the job, and is not safe for concurrent use.
+// Reader reads the committed rows of one table without a memtable. It serves queries from outside
+// the job, and is not safe for concurrent use. Concurrent readers can share a Cache.
 type Reader struct {
 	h     handle
 	yield func(key, suffix []byte, rows *segment.Rows, i int)

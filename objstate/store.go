@@ -63,6 +63,7 @@ type Options struct {
 	// Open opens an object for small reads. Leave it nil if small reads are expensive; blocks are
 	// then read in batches through Fetch.
 	Open   func(object string) (objstore.ObjectReader, error)
+	Cache  *Cache  // shared with other stores that have no Open; may be nil
 	Memory *Memory // nil means no limit
 	// Reserve returns an error if the process cannot afford the given number of additional bytes,
 	// which may be 0. It is optional.

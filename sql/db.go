@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -10,7 +11,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/objstore"
@@ -28,7 +28,7 @@ type Options struct {
 	Memory int64
 
 	// Bucket makes each of its jobs a read-only schema with the job's materialized views. It may be
-	// nil.
+	// nil. Lookups in these views share a cache of half of Memory, or of 256 MiB if that is 0.
 	Bucket objstore.Bucket
 	// Job hides the other jobs of the bucket. The views of this one then need no schema. It may be
 	// empty.
@@ -46,7 +46,7 @@ type Options struct {
 // DB holds the tables and views that its sessions share. It is safe for concurrent use.
 type DB struct {
 	opt   Options
-	plans checkpoint.Cache // of the jobs in the bucket
+	cache *view.Cache // of the jobs in the bucket; nil without a bucket
 
 	// mu has an element while the lock is held: throughout a statement that writes, but only while
 	// a query takes its snapshots.
@@ -67,10 +67,14 @@ func Open(opt Options) *DB {
 	if opt.Log == nil {
 		opt.Log = slog.New(slog.DiscardHandler)
 	}
-	return &DB{opt: opt, mu: make(chan struct{}, 1)}
+	db := &DB{opt: opt, mu: make(chan struct{}, 1)}
+	if opt.Bucket != nil {
+		db.cache = view.NewCache(opt.Bucket, cmp.Or(max(0, opt.Memory)/2, 256<<20))
+	}
+	return db
 }
 
-// Close releases the materialized views.
+// Close releases the materialized views, and ends all reads of the bucket.
 func (db *DB) Close() error {
 	_ = db.lock(context.Background()) // it cannot fail
 	defer db.unlock()
@@ -79,6 +83,9 @@ func (db *DB) Close() error {
 		errs = append(errs, r.close())
 	}
 	db.relations = nil
+	if db.cache != nil {
+		db.cache.Close()
+	}
 	return errors.Join(errs...)
 }
 
@@ -138,7 +145,7 @@ type execution struct {
 	inferred map[int]arrow.DataType   // the types of parameters by number; nil unless the statement is being prepared
 }
 
-// begin starts a run of a statement. The caller must call admit first, and close its jobs.
+// begin starts a run of a statement. The caller must call admit first.
 func (s *Session) begin(st Statement) *execution {
 	return &execution{Session: s, Statement: st, now: s.db.opt.Now(), memory: s.db.budget(), jobs: s.db.jobs(),
 		files: fileGrants{}, inputs: map[string]string{}, fetched: map[any]fetched{}}
@@ -181,5 +188,5 @@ func (x *execution) warn(message string) {
 }
 
 func (db *DB) jobs() *published.Jobs {
-	return &published.Jobs{Bucket: db.opt.Bucket, Only: db.opt.Job, Plans: &db.plans}
+	return &published.Jobs{Bucket: db.opt.Bucket, Only: db.opt.Job, Cache: db.cache}
 }

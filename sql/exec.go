@@ -176,7 +176,6 @@ func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err 
 	if x.jobs.Bucket == nil {
 		return x.run(ctx, out)
 	}
-	defer x.jobs.Close()
 	memory := x.memory
 	for range maxAttempts {
 		if memory != nil {
@@ -191,7 +190,7 @@ func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err 
 		if !errors.Is(err, view.ErrStale) {
 			return "", err
 		}
-		x.jobs.Close()
+		x.jobs.Reset()
 		if held.released {
 			break
 		}

@@ -17,7 +17,9 @@ func (x *execution) freshnessOf(ctx context.Context, job string) (view.Freshness
 // warnOfFailure notes that the statement reads a view whose job has failed. The caller holds the lock.
 func (x *execution) warnOfFailure(ctx context.Context, job, name string) error {
 	type failureOfJob string
-	failure, err := fetch(x, failureOfJob(job), func() (string, error) { return x.jobs.View(job).Failure(ctx) })
+	failure, err := fetch(x, failureOfJob(job), func() (string, error) {
+		return x.db.cache.Failure(ctx, x.jobs.View(job))
+	})
 	switch {
 	case x.outdated, ctx.Err() != nil:
 		return err

@@ -41,7 +41,6 @@ func (x *execution) watchJob(job string) {
 	db, commit := x.db, x.jobs.Commit(job)
 	x.watch(func(ctx context.Context) bool {
 		jobs := db.jobs()
-		defer jobs.Close()
 		_, _, err := jobs.Views(ctx, job)
 		return err != nil || jobs.Commit(job) != commit
 	})

@@ -51,7 +51,6 @@ func (s *Session) Prepare(ctx context.Context, st Statement, declared []arrow.Da
 	parameters []arrow.DataType, columns []Column, err error) {
 	x := s.begin(st)
 	defer x.finish(&err)
-	defer x.jobs.Close()
 	if err := x.admit(); err != nil {
 		return nil, nil, err
 	}

@@ -116,7 +116,7 @@ func (s *subscription) run(ctx context.Context, n *parser.Subscribe) error {
 	if err != nil {
 		return err
 	}
-	poll, leave := s.db.polls.Join(s.db.opt.Bucket, s.job)
+	poll, leave := s.db.polls.Join(s.db.cache, s.job)
 	defer leave()
 	defer s.follower.Close()
 	for {
@@ -153,7 +153,7 @@ func (s *subscription) close() {
 	if s.flow != nil {
 		_ = s.flow.Close() // its sources have no connections
 	}
-	s.jobs.Close()
+	s.jobs.Reset()
 }
 
 // start opens the flow and the follower.

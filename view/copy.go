@@ -30,7 +30,7 @@ func (r *rowReader) scanStored(partitions []*pb.Partition, from []byte, read obj
 		if meta.Hi <= hash {
 			continue
 		}
-		p, err := newPartitionReader(r.narrow, &pb.Partition{Lo: max(meta.Lo, hash), Hi: meta.Hi}, 1)
+		p, err := newPartitionReader(r.narrow, &pb.Partition{Lo: max(meta.Lo, hash), Hi: meta.Hi}, nil)
 		if err != nil {
 			return err
 		}

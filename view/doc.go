@@ -55,6 +55,11 @@
 // checkpoint is no longer kept fails with ErrStale as soon as it needs a deleted object; Refresh
 // moves it to the newest checkpoint. A view of a savepoint works until the savepoint is removed.
 //
+// # Many readers
+//
+// A Cache gives each of many readers the newest checkpoint of a job, and keeps the blocks that their
+// lookups have read. Other views keep only the indexes and filters of their segments.
+//
 // # Limits
 //
 // Rows can only be looked up by key. Changes must be polled for, and there is no state between two

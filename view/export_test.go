@@ -35,3 +35,6 @@ func HashOf(t *testing.T, of Table, key []any) uint32 {
 
 // RowOf returns the first row of a record.
 func RowOf(rec arrow.RecordBatch) Row { return Row{rec, 0} }
+
+// MaxRefreshes is the number of concurrent requests for the manifest of a job.
+const MaxRefreshes = maxRefreshes

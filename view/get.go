@@ -63,12 +63,10 @@ func (v *View) getAll(ctx context.Context, name string, keys [][]any) ([][]Row, 
 	all, ctx2 := errgroup.WithContext(ctx)
 	for _, s := range lookups {
 		all.Go(func() error {
-			p, err := v.readers.get(t, s.meta, len(v.snap.partitions(t)))
+			p, err := newPartitionReader(t, s.meta, v.segments)
 			if err != nil {
 				return err
 			}
-			p.mu.Lock()
-			defer p.mu.Unlock()
 			p.use(v.snap, s.meta, fetchFunc(ctx2, v.fetcher.Fetch))
 			p.found.begin(t.stored)
 			return g.read(p, s)

@@ -55,9 +55,13 @@ type Earlier struct {
 }
 
 // Materialized returns the job's materialized views, in the order of its graph. A later Refresh does
-// not affect them.
-func (v *View) Materialized() (all []*Materialized, err error) {
-	s := v.current()
+// not affect them. All callers share them, so they must not be modified.
+func (v *View) Materialized() ([]*Materialized, error) {
+	all, err := v.current().materialized()
+	return slices.Clone(all), err
+}
+
+func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 	sizes := checkpoint.TableSizes(s.manifest)
 	for _, t := range s.tables {
 		if t.published == nil {
@@ -236,7 +240,7 @@ func (m *Materialized) newRowReader(columns []string, yield func(arrow.RecordBat
 
 // scan adds the rows in a range of hashes. Unless key is nil, it adds only the rows of that key.
 func (r *rowReader) scan(ctx context.Context, meta *pb.Partition, hashes rowkey.Range, key []byte) error {
-	p, err := newPartitionReader(r.narrow, &pb.Partition{Lo: hashes.Lo, Hi: hashes.Hi}, 1)
+	p, err := newPartitionReader(r.narrow, &pb.Partition{Lo: hashes.Lo, Hi: hashes.Hi}, nil)
 	if err != nil {
 		return err
 	}
@@ -257,7 +261,7 @@ func (r *rowReader) lookup(ctx context.Context, meta *pb.Partition, keys []objst
 	if len(keys) == 0 {
 		return nil
 	}
-	p, err := newPartitionReader(r.narrow, meta, 1)
+	p, err := newPartitionReader(r.narrow, meta, r.view.segments)
 	if err != nil {
 		return err
 	}

@@ -3,9 +3,7 @@ package view
 import (
 	"bytes"
 	"context"
-	"maps"
 	"slices"
-	"sync"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -14,24 +12,15 @@ import (
 	"github.com/sabot-stream/sabot/objstore/fetch"
 )
 
-// filterBytes is the memory budget for one table's segment filters, across all partitions.
+// filterBytes is the memory budget for the segment filters of one partition of a table.
 const filterBytes = 64 << 20
 
-// readerCache caches partition readers, and with them the indexes of their segments.
-type readerCache struct {
-	mu sync.Mutex
-	of map[readerKey]*partitionReader
-}
+// newIndexCache returns the cache of a view that no Cache has made. It holds only the indexes and
+// filters of one checkpoint, so it rarely reaches its limit.
+func newIndexCache() *objstate.Cache { return &objstate.Cache{Limit: 1 << 30, IndexesOnly: true} }
 
-type readerKey struct {
-	table  string
-	lo, hi uint64
-}
-
-// partitionReader reads one partition of a table. It survives Refresh, so that segments shared by
-// both checkpoints are not reopened.
+// partitionReader reads one partition of a table. It is not safe for concurrent use.
 type partitionReader struct {
-	mu     sync.Mutex
 	snap   *version
 	meta   *pb.Partition
 	reader *objstate.Reader
@@ -39,46 +28,14 @@ type partitionReader struct {
 	found  lookupResult
 }
 
-func (p *readerCache) clear() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	clear(p.of)
-}
-
-// retain evicts the readers whose table or partition is not in s.
-func (p *readerCache) retain(s *version) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	found := map[readerKey]bool{}
-	for _, t := range s.tables {
-		for _, m := range s.partitions(t) {
-			found[readerKey{t.Name, m.Lo, m.Hi}] = true
-		}
-	}
-	maps.DeleteFunc(p.of, func(k readerKey, _ *partitionReader) bool { return !found[k] })
-}
-
-// get returns the reader for a partition, creating it if necessary.
-func (p *readerCache) get(t *table, m *pb.Partition, partitions int) (*partitionReader, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	k := readerKey{t.Name, m.Lo, m.Hi}
-	if x := p.of[k]; x != nil {
-		return x, nil
-	}
-	x, err := newPartitionReader(t, m, partitions)
-	if err == nil {
-		p.of[k] = x
-	}
-	return x, err
-}
-
-func newPartitionReader(t *table, m *pb.Partition, partitions int) (*partitionReader, error) {
+// newPartitionReader returns a reader of the hashes of m. Scans pass no cache, so they evict nothing.
+func newPartitionReader(t *table, m *pb.Partition, cache *objstate.Cache) (*partitionReader, error) {
 	x := &partitionReader{}
 	store, err := objstate.NewStore(objstate.Options{
 		Ranges:    []rowkey.Range{{Lo: m.Lo, Hi: m.Hi}},
 		KeyFields: t.Key,
-		Memory:    objstate.NewMemory(16 * filterBytes / int64(partitions)), // filters may use a sixteenth of it
+		Cache:     cache,
+		Memory:    objstate.NewMemory(16 * filterBytes), // filters may use a sixteenth of it
 		Refs: func() objstate.Version {
 			return objstate.Version{ID: x.snap, Of: func(string) []objstate.Ref { return x.snap.refs(x.meta, t) }}
 		},

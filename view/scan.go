@@ -71,7 +71,7 @@ type scan struct {
 }
 
 func (v *View) scan(ctx context.Context, s *version, m *pb.Partition, sc *scan) error {
-	p, err := newPartitionReader(sc.table, m, len(s.partitions(sc.table)))
+	p, err := newPartitionReader(sc.table, m, nil)
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -35,21 +34,18 @@ func Follow() Option { return func(v *View) { v.follow = true } }
 // Now sets the time that processing-time TTLs are compared with; the default is the clock.
 func Now(t time.Time) Option { return func(v *View) { v.now = func() time.Time { return t } } }
 
-// Plans lets views share the plans that they have read. Open then takes one request instead of two,
-// unless the job has changed. Refresh needs no such option.
-func Plans(cache *checkpoint.Cache) Option { return func(v *View) { v.store.Cache = cache } }
-
 // View is the keyed state of a job in one checkpoint. It is safe for concurrent use.
 type View struct {
-	store   checkpoint.Store
-	fetcher *fetch.Fetcher
-	own     bool // Close closes the fetcher
-	follow  bool
-	now     func() time.Time
+	store    checkpoint.Store
+	fetcher  *fetch.Fetcher
+	segments *objstate.Cache
+	own      bool // Close closes the fetcher
+	shared   bool // it belongs to a Cache
+	follow   bool
+	now      func() time.Time
 
-	mu      sync.RWMutex // held for reading by Get, and for writing by Refresh
-	snap    *version
-	readers readerCache
+	mu   sync.RWMutex // held for reading by Get, and for writing by Refresh
+	snap *version
 }
 
 // version is a checkpoint with its tables.
@@ -60,6 +56,8 @@ type version struct {
 	err      error     // why the tables cannot be read
 	now      base.Time // processing time
 	last     base.Time // see operator.Instant
+
+	materialized func() ([]*Materialized, error) // computes them once
 }
 
 // Open returns a view of a job's newest checkpoint. If there is none, the error wraps
@@ -69,9 +67,9 @@ func Open(ctx context.Context, bucket objstore.Bucket, job string, opts ...Optio
 		return nil, err
 	}
 	v := &View{
-		store:   checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(job), Clock: clock.Real()},
-		now:     clock.Real().Now,
-		readers: readerCache{of: map[readerKey]*partitionReader{}},
+		store:    checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(job), Clock: clock.Real()},
+		now:      clock.Real().Now,
+		segments: newIndexCache(),
 	}
 	v.store.Cache = new(checkpoint.Cache)
 	for _, o := range opts {
@@ -89,6 +87,7 @@ func Open(ctx context.Context, bucket objstore.Bucket, job string, opts ...Optio
 func (v *View) version(manifest *pb.Manifest, pin *pb.Pin) *version {
 	s := &version{manifest: manifest, pin: pin, now: base.TimeOf(v.now()), last: checkpoint.LastTime(manifest)}
 	s.tables, s.err = tablesOf(manifest)
+	s.materialized = sync.OnceValues(func() ([]*Materialized, error) { return v.materializedOf(s) })
 	return s
 }
 
@@ -144,9 +143,9 @@ func (s *version) table(name string) (*table, error) {
 }
 
 // Refresh moves the view to the job's newest checkpoint. It does nothing for views that At or
-// AtSavepoint returned for an earlier checkpoint.
+// AtSavepoint returned for an earlier checkpoint, or for the views of a Cache.
 func (v *View) Refresh(ctx context.Context) error {
-	if v.current().pin != nil {
+	if v.shared || v.current().pin != nil {
 		return nil
 	}
 	manifest, _, err := v.store.Read(ctx)
@@ -160,14 +159,8 @@ func (v *View) Refresh(ctx context.Context) error {
 		next.manifest.CommittedUs < v.snap.manifest.CommittedUs) {
 		return nil // a concurrent Refresh has read a newer checkpoint
 	}
-	// Indexes that were read for the old checkpoint stay valid for its segments, but only if the
-	// tables have the same columns.
-	if next.manifest.Fingerprint != v.snap.manifest.Fingerprint ||
-		!slices.EqualFunc(next.tables, v.snap.tables, (*table).same) {
-		v.readers.clear()
-	}
+	forgetGarbage(v.segments, v.snap.manifest, manifest)
 	v.snap = next
-	v.readers.retain(next)
 	return nil
 }
 
@@ -182,11 +175,6 @@ func (v *View) Newest(ctx context.Context) (*View, error) {
 		return v, nil
 	}
 	return v.of(manifest, nil), nil
-}
-
-// same reports whether both tables have the same name, stage and columns.
-func (t *table) same(u *table) bool {
-	return t.Name == u.Name && t.stage == u.stage && t.schema.Equal(u.schema)
 }
 
 // At returns a view of the checkpoint with the given number: a savepoint, a retained checkpoint, or
@@ -217,8 +205,10 @@ func (v *View) Named(ctx context.Context, checkpoint string) (*View, error) {
 
 // of returns a view of another manifest of the job.
 func (v *View) of(manifest *pb.Manifest, pin *pb.Pin) *View {
-	out := &View{store: v.store, fetcher: v.fetcher, follow: v.follow, now: v.now,
-		readers: readerCache{of: map[readerKey]*partitionReader{}}}
+	out := &View{store: v.store, fetcher: v.fetcher, follow: v.follow, now: v.now, shared: v.shared, segments: v.segments}
+	if !v.shared { // nothing would free its entries in the cache of v
+		out.segments = newIndexCache()
+	}
 	out.snap = out.version(manifest, pin)
 	return out
 }

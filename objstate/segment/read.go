@@ -41,6 +41,7 @@ type Reader struct {
 	blocks       []BlockInfo
 	lasts        []uint32 // hash32 of each block's last key, stored densely for SeekBlock
 	indexCRC     uint32
+	indexBytes   int64
 	filter       region
 	cachedFilter Filter // set if the tail read by Open included the filter
 }
@@ -212,12 +213,14 @@ func (r *Reader) Filter() (Filter, error) {
 }
 
 // IndexBytes estimates the memory used by the Reader, excluding its filter.
-func (r *Reader) IndexBytes() int64 {
-	n := int64(0)
-	for i := range r.blocks {
-		n += 100 + int64(len(r.blocks[i].First)+len(r.blocks[i].Last))
-	}
-	return n
+func (r *Reader) IndexBytes() int64 { return r.indexBytes }
+
+// WithSource returns a Reader that shares the index and the filter of r, but reads with another
+// function; see Open.
+func (r *Reader) WithSource(get func(off, n int64) ([]byte, error)) *Reader {
+	other := *r
+	other.get = get
+	return &other
 }
 
 // KeyWidth returns the length of every key, or 0 if lengths differ.
@@ -253,6 +256,7 @@ func (r *Reader) parseIndex(b []byte, size int64) error {
 			return corrupt("index entry %d is out of bounds", len(r.blocks))
 		}
 		total += i.Rows
+		r.indexBytes += 100 + int64(len(i.First)+len(i.Last))
 		r.blocks, r.lasts = append(r.blocks, i), append(r.lasts, hash32(i.Last))
 	}
 	if total != r.rows {

@@ -23,11 +23,11 @@ import (
 )
 
 // Jobs gives one statement one commit of each job: the newest at the time that it first asks for
-// the job. The caller must close it.
+// the job.
 type Jobs struct {
-	Bucket objstore.Bucket   // nil: there are no jobs
-	Only   string            // hides all other jobs; may be empty
-	Plans  *checkpoint.Cache // outlives the statement; may be nil
+	Bucket objstore.Bucket // nil: there are no jobs
+	Only   string          // hides all other jobs; may be empty
+	Cache  *view.Cache     // of Bucket; outlives the statement
 
 	opened map[string]*view.View // nil for a job that does not exist
 }
@@ -50,7 +50,7 @@ func (j *Jobs) Views(ctx context.Context, job string) (views []*view.Materialize
 	}
 	v, known := j.opened[job]
 	if !known {
-		v, err = view.Open(ctx, j.Bucket, job, view.Plans(j.Plans))
+		v, err = j.Cache.Newest(ctx, job)
 		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 			return nil, false, err
 		}
@@ -90,15 +90,8 @@ func (j *Jobs) InUse() bool {
 	return false
 }
 
-// Close forgets the commits. Later calls see newer commits.
-func (j *Jobs) Close() {
-	for _, v := range j.opened {
-		if v != nil {
-			v.Close()
-		}
-	}
-	j.opened = nil
-}
+// Reset forgets the commits. Later calls see newer commits.
+func (j *Jobs) Reset() { j.opened = nil }
 
 // Table returns a view as a table. A scan under conditions on the view's key becomes a lookup.
 func Table(v *view.Materialized) *algebra.Table {

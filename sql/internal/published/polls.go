@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -22,25 +21,24 @@ type Polls struct {
 
 // Poll watches one job.
 type Poll struct {
-	bucket objstore.Bucket
-	job    string
-	users  int // guarded by Polls.mu
+	cache *view.Cache
+	job   string
+	users int // guarded by Polls.mu
 
 	busy   chan struct{} // has an element while the remaining fields are in use
-	opened *view.View    // owns the others; nil before the first request
 	newest *view.View
 	asked  time.Time // when the request for newest began
 }
 
-// Join returns the poll of a job. Its views are valid until the caller leaves.
-func (all *Polls) Join(bucket objstore.Bucket, job string) (_ *Poll, leave func()) {
+// Join returns the poll of a job. The caller must leave it.
+func (all *Polls) Join(cache *view.Cache, job string) (_ *Poll, leave func()) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if all.of == nil {
 		all.of = map[string]*Poll{}
 	}
 	if all.of[job] == nil {
-		all.of[job] = &Poll{bucket: bucket, job: job, busy: make(chan struct{}, 1)}
+		all.of[job] = &Poll{cache: cache, job: job, busy: make(chan struct{}, 1)}
 	}
 	p := all.of[job]
 	p.users++
@@ -48,19 +46,15 @@ func (all *Polls) Join(bucket objstore.Bucket, job string) (_ *Poll, leave func(
 		all.mu.Lock()
 		defer all.mu.Unlock()
 		p.users--
-		if p.users > 0 {
-			return
-		}
-		delete(all.of, job)
-		if p.opened != nil {
-			p.opened.Close()
+		if p.users == 0 {
+			delete(all.of, job)
 		}
 	}
 }
 
 // Next waits for the next poll, and returns a commit that is no older than any that the caller has
 // seen.
-func (p *Poll) Next(ctx context.Context) (_ *view.View, err error) {
+func (p *Poll) Next(ctx context.Context) (*view.View, error) {
 	// All callers wake at the same time, so the first one asks for all.
 	called := clock.Real().Now()
 	if err := clock.Real().Sleep(ctx, called.Truncate(pollInterval).Add(pollInterval).Sub(called)); err != nil {
@@ -76,13 +70,7 @@ func (p *Poll) Next(ctx context.Context) (_ *view.View, err error) {
 		return p.newest, nil
 	}
 	asked := clock.Real().Now()
-	var newest *view.View
-	if p.opened == nil {
-		p.opened, err = view.Open(ctx, p.bucket, p.job)
-		newest = p.opened
-	} else {
-		newest, err = p.newest.Newest(ctx)
-	}
+	newest, err := p.cache.Newest(ctx, p.job)
 	if err == nil {
 		p.newest, p.asked = newest, asked
 	}
