@@ -1,7 +1,6 @@
 package sabot
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -67,7 +66,7 @@ func (j *Job) DeadLetterSink() connectors.Sink { return j.dead }
 // is 0.1, and --max-bad takes precedence.
 func (j *Job) MaxBad(fraction float64) {
 	if !(fraction > 0 && fraction <= 1) {
-		j.problem(cmp.Or(j.location, caller()), "MaxBad is %v: it must be above 0 and at most 1", fraction)
+		j.problem(j.here(), "MaxBad is %v: it must be above 0 and at most 1", fraction)
 	}
 	j.maxBad = fraction
 }
@@ -133,7 +132,7 @@ func (j *Job) Problem(location string, err error) {
 // add appends a node. An unnamed node gets a generated name, which may change when the job is
 // edited. Stateful nodes therefore need an explicit name.
 func (j *Job) add(kind plan.NodeKind, name string, impl any, inputs ...*Stream) *plan.Node {
-	n := &plan.Node{ID: len(j.nodes), Name: name, Kind: kind, At: cmp.Or(j.location, caller()), Impl: impl}
+	n := &plan.Node{ID: len(j.nodes), Name: name, Kind: kind, At: j.here(), Impl: impl}
 	if name != j.owner {
 		n.Owner = j.owner
 	}
@@ -186,6 +185,14 @@ func badName(name string) string {
 		return "must start with a letter or digit and contain only letters, digits, '-', '_' and '.'"
 	}
 	return ""
+}
+
+// here returns the location that At has set, or else that of the caller, which is slow to find.
+func (j *Job) here() string {
+	if j.location != "" {
+		return j.location
+	}
+	return caller()
 }
 
 // caller returns file:line of the innermost frame outside this package.

@@ -9,7 +9,8 @@ func Walk(s Statement, visit func(node Statement, depth int) error) error {
 		reflect.Value
 		depth int
 	}
-	for stack := []pending{{reflect.ValueOf(s), 0}}; len(stack) > 0; {
+	stack := append(make([]pending, 0, 64), pending{reflect.ValueOf(s), 0}) // most statements need no more
+	for len(stack) > 0 {
 		v := stack[len(stack)-1]
 		stack = stack[:len(stack)-1]
 		switch v.Kind() {

@@ -37,7 +37,7 @@ func (c *changes) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 		op = opsOf(b.Signs)
 	} else {
 		if c.inserts == nil || c.inserts.Len() < b.N {
-			c.inserts = opsOf(batch.Inserts(max(b.N, operator.EmitRows)))
+			c.inserts = opsOf(batch.Inserts(2 * b.N)) // a lookup has only one row, but a job's batches vary
 		}
 		op = array.NewSlice(c.inserts, 0, int64(b.N))
 	}

@@ -101,7 +101,7 @@ func parseDuration(s string) (time.Duration, error) {
 	if _, err := strconv.Atoi(s); err == nil {
 		s += "ms"
 	}
-	return time.ParseDuration(strings.NewReplacer("min", "m", " ", "").Replace(s))
+	return time.ParseDuration(strings.ReplaceAll(strings.ReplaceAll(s, "min", "m"), " ", ""))
 }
 
 func zoneName(s string) (string, bool) {
@@ -133,11 +133,13 @@ type Values struct {
 }
 
 func find(name string) (definition, error) {
-	var names []string
 	for _, d := range definitions {
 		if strings.EqualFold(d.name, name) {
 			return d, nil
 		}
+	}
+	var names []string
+	for _, d := range definitions {
 		names = append(names, strings.ToLower(d.name))
 	}
 	return definition{}, &parser.Error{State: sqlstate.UndefinedObject,
