@@ -56,12 +56,7 @@ func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.
 	if v == nil {
 		return nil, err
 	}
-	x.warnOfOmissions(job, v)
-	if v.Earlier != nil {
-		x.warn(fmt.Sprintf("view %s.%s has the rows of its earlier definition as of %s, until the new one is built (%s)",
-			job, v.Name, v.Earlier.Committed.UTC().Format(time.RFC3339), v.Building))
-	}
-	if err := x.warnOfFailure(ctx, job, v.Name); err != nil {
+	if err := x.warnOfView(ctx, job, v); err != nil {
 		return nil, err
 	}
 	if x.subscription != nil {
@@ -104,6 +99,16 @@ func (x *execution) findJobView(ctx context.Context, name []parser.Ident) (strin
 		}
 	}
 	return "", nil, missing
+}
+
+// warnOfView notes all that the reader of a view's current rows must know. The caller holds the lock.
+func (x *execution) warnOfView(ctx context.Context, job string, v *view.Materialized) error {
+	x.warnOfOmissions(job, v)
+	if v.Earlier != nil {
+		x.warn(fmt.Sprintf("view %s.%s has the rows of its earlier definition as of %s, until the new one is built (%s)",
+			job, v.Name, v.Earlier.Committed.UTC().Format(time.RFC3339), v.Building))
+	}
+	return x.warnOfFailure(ctx, job, v.Name)
 }
 
 // warnOfOmissions notes that the statement reads a view which lacks some rows.

@@ -117,7 +117,10 @@ func (x *execution) checkVariables() error {
 func (x *execution) run(ctx context.Context, out Output) (tag string, err error) {
 	switch n := x.Tree.(type) {
 	case *parser.Query:
-		rows, err := x.query(ctx, n, out)
+		rows, done, err := x.queryByKeptPlan(ctx, out)
+		if !done {
+			rows, err = x.query(ctx, n, out)
+		}
 		return fmt.Sprint("SELECT ", rows), err
 	case *parser.Set, *parser.Show:
 		return setOrShow(&x.Settings, x.Statement, out)

@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
+	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -45,15 +46,24 @@ func columnsOf(b *binder.Binder, r binder.Relation) (columns []Column) {
 var errEnough = errors.New("the result is complete")
 
 // query sends the result of a query to out, and returns the number of its rows.
-func (x *execution) query(ctx context.Context, q *parser.Query, out Output) (rows int64, err error) {
+func (x *execution) query(ctx context.Context, q *parser.Query, out Output) (int64, error) {
 	b, r, page, err := x.bindOnce(ctx, q)
 	if err != nil {
 		return 0, err
 	}
+	columns := func() []Column { return columnsOf(b, r) }
+	return sendPage(out, page, columns, func(emit func(arrow.RecordBatch) error) error {
+		return x.compute(ctx, b, r, emit)
+	})
+}
+
+// sendPage sends a page of the rows that compute emits, and returns their number.
+func sendPage(out Output, page binder.Page, columns func() []Column,
+	compute func(emit func(arrow.RecordBatch) error) error) (rows int64, err error) {
 	// The header waits for the first row, so that most failures leave no partial result.
-	begin, skip := func() error { return out.Begin(columnsOf(b, r)) }, page.Offset
+	begin, skip := func() error { return out.Begin(columns()) }, page.Offset
 	if page.Limit != 0 {
-		err = x.compute(ctx, b, r, func(rec arrow.RecordBatch) error {
+		err = compute(func(rec arrow.RecordBatch) error {
 			from, to := min(skip, rec.NumRows()), rec.NumRows()
 			skip -= from
 			if page.Limit > 0 {
@@ -87,7 +97,16 @@ func (x *execution) query(ctx context.Context, q *parser.Query, out Output) (row
 // compute runs a query once, and passes its outputs to emit in the order of the query. A batch is
 // valid only during the call.
 func (x *execution) compute(ctx context.Context, b *binder.Binder, r binder.Relation,
-	emit func(arrow.RecordBatch) error) (err error) {
+	emit func(arrow.RecordBatch) error) error {
+	flow, end, err := x.openOnce(ctx, b, r)
+	if err != nil {
+		return err
+	}
+	return x.drain(ctx, flow, end, emit)
+}
+
+// openOnce starts the job of a query that runs once.
+func (x *execution) openOnce(ctx context.Context, b *binder.Binder, r binder.Relation) (*inline.Flow, flowEnd, error) {
 	columns := r.Columns()
 	for _, o := range r.Order {
 		columns = append(columns, o.Column)
@@ -98,20 +117,24 @@ func (x *execution) compute(ctx context.Context, b *binder.Binder, r binder.Rela
 			b.Bound(p)
 		}
 	})
-	if err != nil {
-		return err
-	}
+	return flow, flowEnd{sink, len(r.Outputs), r.Order}, err
+}
+
+// drain runs and closes a flow from openOnce, and passes its outputs to emit as compute does.
+func (x *execution) drain(ctx context.Context, flow *inline.Flow, end flowEnd,
+	emit func(arrow.RecordBatch) error) (err error) {
 	defer func() { err = errors.Join(err, flow.Close()) }()
+	sink := end.sink
 	outputs := func(rec arrow.RecordBatch) error {
 		if err := x.memory.Check(ctx, 0); err != nil {
 			return err
 		}
-		n := len(r.Outputs)
+		n := end.outputs
 		rec = array.NewRecordBatch(arrow.NewSchema(rec.Schema().Fields()[:n], nil), rec.Columns()[:n], rec.NumRows())
 		defer rec.Release()
 		return emit(rec)
 	}
-	if r.Order == nil && !retracts(flow) {
+	if end.order == nil && !retracts(flow) {
 		sink.write = func(rec arrow.RecordBatch, _ []int8) error { return outputs(rec) }
 		return flow.Run(ctx)
 	}
@@ -124,7 +147,7 @@ func (x *execution) compute(ctx context.Context, b *binder.Binder, r binder.Rela
 	if err := flow.Run(ctx); err != nil {
 		return err
 	}
-	result.sort(len(r.Outputs), r.Order, func() { x.checkLimits(ctx, 0) })
+	result.sort(end.outputs, end.order, func() { x.checkLimits(ctx, 0) })
 	for rec := range result.batches() {
 		if err := outputs(rec); err != nil {
 			return err

@@ -15,6 +15,7 @@ type Statement struct {
 	Parameters []plan.Expr // constants for $1, $2 and so on; a string adopts the type of its context
 	Zone       string      // the time zone of its literals; defaults to the session time zone
 	Inputs     *Inputs     // receives the inputs of a query; may be nil
+	Plan       *KeptPlan   // of Tree, for a statement that runs repeatedly; may be nil
 }
 
 // Parse splits a script into statements. If there is an error, which has the type *Error, it also

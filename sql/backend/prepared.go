@@ -39,6 +39,9 @@ func (p *Prepared) With(values []*string) (sql.Statement, error) {
 	return st, nil
 }
 
+// maxKeptPlans bounds the memory of the plans of a session. Further statements are planned for each run.
+const maxKeptPlans = 256
+
 // Prepare checks a statement, and keeps it under a name. Only the empty name may be in use already.
 func (s *Session) Prepare(ctx context.Context, name string, st sql.Statement,
 	declared []arrow.DataType) (*Prepared, error) {
@@ -55,6 +58,12 @@ func (s *Session) Prepare(ctx context.Context, name string, st sql.Statement,
 	}
 	if err := s.reserve(st, p.size()+int64(len(name))); err != nil {
 		return nil, err
+	}
+	if s.plans < maxKeptPlans {
+		p.Plan = sql.NewKeptPlan(st.Tree)
+	}
+	if p.Plan != nil {
+		s.plans++
 	}
 	s.prepared[name] = p
 	return p, nil
@@ -112,6 +121,9 @@ func (s *Session) statement(at sql.Statement, name string) (*Prepared, error) {
 func (s *Session) CloseStatement(name string) {
 	if p := s.prepared[name]; p != nil {
 		s.held -= p.size() + int64(len(name))
+		if p.Plan != nil {
+			s.plans--
+		}
 		delete(s.prepared, name)
 	}
 }

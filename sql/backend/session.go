@@ -35,6 +35,7 @@ type Session struct {
 	memory   int64        // limits held; 0 means no limit
 	held     int64        // bytes of the prepared statements and portals
 	tx       *transaction // nil outside a transaction
+	plans    int          // prepared statements that keep their plan
 	prepared map[string]*Prepared
 	portals  map[string]*Portal
 }

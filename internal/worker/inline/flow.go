@@ -81,6 +81,18 @@ func Open(ctx context.Context, p *plan.Plan, now func() time.Time) (f *Flow, err
 	if f.Graph, err = planner.BindWithin(f.limit, p, schemas); err != nil {
 		return nil, err
 	}
+	return f.start()
+}
+
+// Fresh returns another flow of the same plan and splits, with empty state. It saves the binding of
+// the plan. The caller must close the flow.
+func (f *Flow) Fresh(ctx context.Context) (*Flow, error) {
+	other := &Flow{Graph: f.Graph, ctx: ctx, env: f.env, inputs: f.inputs, rejected: map[RowError]int64{}}
+	return other.start()
+}
+
+// start opens the operators, and returns f unless that fails.
+func (f *Flow) start() (*Flow, error) {
 	for _, bound := range f.Graph.Nodes {
 		n := &node{flow: f, Node: bound, open: len(bound.Spec.Inputs)}
 		for i, id := range bound.Spec.Inputs {
