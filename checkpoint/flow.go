@@ -1,9 +1,11 @@
 package checkpoint
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
-	"slices"
 )
 
 // Feed identifies the origin of a stage's input: a keyed stage or, if Stage is 0, some sources.
@@ -34,6 +36,22 @@ func (f Feed) Watermark(manifest *pb.Manifest) (watermark base.Time, ok bool) {
 
 // Flow is the stage graph of a job. It maps the id of each keyed stage to its inputs.
 type Flow map[uint32][]Feed
+
+// Waves groups the stages by the length of their longest path from stage 0. A stage is fed only by
+// earlier waves, so the stages of one wave are independent. Each wave is in ascending order.
+func (f Flow) Waves() [][]uint32 {
+	waves, waveOf := [][]uint32{{0}}, map[uint32]int{}
+	for _, stage := range slices.Sorted(maps.Keys(f)) { // stages are numbered in topological order
+		for _, in := range f[stage] {
+			waveOf[stage] = max(waveOf[stage], waveOf[in.Stage]+1)
+		}
+		if waveOf[stage] == len(waves) {
+			waves = append(waves, nil)
+		}
+		waves[waveOf[stage]] = append(waves[waveOf[stage]], stage)
+	}
+	return waves
+}
 
 // Settled reports whether every input of every stage has reached the watermark of its feed.
 func (f Flow) Settled(manifest *pb.Manifest) bool {

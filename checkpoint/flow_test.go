@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -58,6 +59,19 @@ func TestFlowReopen(t *testing.T) {
 		}
 		if ClosedOf(manifest, "window") == nil || ClosedOf(manifest, "join") != nil {
 			t.Errorf("only the window should be closed: %v", manifest.Operators)
+		}
+	}
+}
+
+func TestWaves(t *testing.T) {
+	for want, flow := range map[string]Flow{
+		"[[0]]":         {},
+		"[[0] [1] [2]]": {1: {{}}, 2: {{Stage: 1}}},
+		// Stage 3 joins a source with stage 2, and stage 5 is a shorter branch with a higher number.
+		"[[0] [1 4] [2 5] [3]]": {1: {{}}, 2: {{Stage: 1}}, 3: {{Stage: 2}, {}}, 4: {{}}, 5: {{Stage: 4}, {Stage: 1}}},
+	} {
+		if got := fmt.Sprint(flow.Waves()); got != want {
+			t.Errorf("the waves are %s, want %s", got, want)
 		}
 	}
 }

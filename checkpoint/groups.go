@@ -13,7 +13,15 @@ func Distributed(manifest *pb.Manifest) bool { return len(manifest.Groups) > 1 }
 func FirstGroup(manifest *pb.Manifest) uint32 { return manifest.Groups[0].Id }
 
 // RunsStage reports whether a group may own the splits (stage 0) or the partitions of a stage.
-func RunsStage(g *pb.Group, stage uint32) bool { return g.Stage == nil || *g.Stage == stage }
+func RunsStage(g *pb.Group, stage uint32) bool {
+	return len(g.Stages) == 0 || slices.Contains(g.Stages, stage)
+}
+
+// InWaves reports whether the groups of a manifest, which may be nil, run only some stages each, as
+// the tasks of an invocation do.
+func InWaves(manifest *pb.Manifest) bool {
+	return len(manifest.GetGroups()) > 0 && len(manifest.Groups[0].Stages) > 0
+}
 
 // GroupsIn returns the sorted ids of the groups that have lanes in a stage. They are fixed for a
 // generation: stage 0 includes the groups without splits, because a discovery may give them some.

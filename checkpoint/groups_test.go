@@ -239,7 +239,7 @@ func TestDeadLetterIndexesSpanGroups(t *testing.T) {
 
 func TestReaders(t *testing.T) {
 	manifest := twoGroups()
-	manifest.Groups = append(manifest.Groups, &pb.Group{Id: 8}, &pb.Group{Id: 9, Stage: proto.Uint32(2)})
+	manifest.Groups = append(manifest.Groups, &pb.Group{Id: 8}, &pb.Group{Id: 9, Stages: []uint32{2}})
 	manifest.Stages = append(manifest.Stages, &pb.Stage{Id: 2, Partitions: []*pb.Partition{{Group: 9}}})
 	if got := GroupsIn(manifest, 0); !slices.Equal(got, []uint32{3, 7, 8}) {
 		t.Errorf("stage 0 has the groups %v, want all that may get splits", got)

@@ -4079,8 +4079,9 @@ type Group struct {
 	Id       uint32                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Worker   string                 `protobuf:"bytes,8,opt,name=worker,proto3" json:"worker,omitempty"`                      // the worker that runs it, or ran it last
 	PastRows int64                  `protobuf:"varint,9,opt,name=past_rows,json=pastRows,proto3" json:"past_rows,omitempty"` // rows of its splits that are no longer listed
-	// If set, the group runs only this stage, so that it can finish before the next stage starts.
-	Stage         *uint32 `protobuf:"varint,10,opt,name=stage,proto3,oneof" json:"stage,omitempty"`
+	// Unless this is empty, the group runs only these stages. None feeds another, so the group can finish
+	// before the readers of its rows start.
+	Stages        []uint32 `protobuf:"varint,10,rep,packed,name=stages,proto3" json:"stages,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4136,11 +4137,11 @@ func (x *Group) GetPastRows() int64 {
 	return 0
 }
 
-func (x *Group) GetStage() uint32 {
-	if x != nil && x.Stage != nil {
-		return *x.Stage
+func (x *Group) GetStages() []uint32 {
+	if x != nil {
+		return x.Stages
 	}
-	return 0
+	return nil
 }
 
 // Output is an output of a committed sink. It is open while snapshots add rows to it, and then closed
@@ -7347,7 +7348,7 @@ type Register struct {
 	Protocol      uint32                 `protobuf:"varint,3,opt,name=protocol,proto3" json:"protocol,omitempty"`
 	Lanes         uint32                 `protobuf:"varint,5,opt,name=lanes,proto3" json:"lanes,omitempty"`           // lanes that the worker runs for each stage
 	Generation    uint64                 `protobuf:"varint,6,opt,name=generation,proto3" json:"generation,omitempty"` // of the group that it has lost
-	Stage         *uint32                `protobuf:"varint,7,opt,name=stage,proto3,oneof" json:"stage,omitempty"`     // as in Group
+	Stages        []uint32               `protobuf:"varint,7,rep,packed,name=stages,proto3" json:"stages,omitempty"`  // as in Group
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7417,11 +7418,11 @@ func (x *Register) GetGeneration() uint64 {
 	return 0
 }
 
-func (x *Register) GetStage() uint32 {
-	if x != nil && x.Stage != nil {
-		return *x.Stage
+func (x *Register) GetStages() []uint32 {
+	if x != nil {
+		return x.Stages
 	}
-	return 0
+	return nil
 }
 
 // Progress reports that there is something to commit, such as new input or a published output, and
@@ -8571,14 +8572,13 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	" \x01(\x03R\x04rows\x12\x1a\n" +
 	"\bsnapshot\x18\v \x01(\x04R\bsnapshot\x12\x12\n" +
 	"\x04tail\x18\f \x01(\x03R\x04tail\x12\x1b\n" +
-	"\tindex_crc\x18\r \x01(\aR\bindexCrc\"q\n" +
+	"\tindex_crc\x18\r \x01(\aR\bindexCrc\"d\n" +
 	"\x05Group\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x16\n" +
 	"\x06worker\x18\b \x01(\tR\x06worker\x12\x1b\n" +
-	"\tpast_rows\x18\t \x01(\x03R\bpastRows\x12\x19\n" +
-	"\x05stage\x18\n" +
-	" \x01(\rH\x00R\x05stage\x88\x01\x01B\b\n" +
-	"\x06_stage\"\x85\x04\n" +
+	"\tpast_rows\x18\t \x01(\x03R\bpastRows\x12\x16\n" +
+	"\x06stages\x18\n" +
+	" \x03(\rR\x06stages\"\x85\x04\n" +
 	"\x06Output\x12\x12\n" +
 	"\x04sink\x18\x01 \x01(\tR\x04sink\x12\x14\n" +
 	"\x05range\x18\x02 \x01(\tR\x05range\x12\x16\n" +
@@ -8865,7 +8865,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x04Part\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\fR\x04body\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\"\a\n" +
-	"\x05Leave\"\xbb\x01\n" +
+	"\x05Leave\"\xae\x01\n" +
 	"\bRegister\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12 \n" +
 	"\vfingerprint\x18\x02 \x01(\tR\vfingerprint\x12\x1a\n" +
@@ -8873,9 +8873,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05lanes\x18\x05 \x01(\rR\x05lanes\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x06 \x01(\x04R\n" +
-	"generation\x12\x19\n" +
-	"\x05stage\x18\a \x01(\rH\x00R\x05stage\x88\x01\x01B\b\n" +
-	"\x06_stage\"\x9e\x02\n" +
+	"generation\x12\x16\n" +
+	"\x06stages\x18\a \x03(\rR\x06stages\"\x9e\x02\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -9199,7 +9198,6 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 		return
 	}
 	file_checkpoint_pb_checkpoint_proto_msgTypes[8].OneofWrappers = []any{}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[38].OneofWrappers = []any{}
 	file_checkpoint_pb_checkpoint_proto_msgTypes[42].OneofWrappers = []any{}
 	file_checkpoint_pb_checkpoint_proto_msgTypes[60].OneofWrappers = []any{
 		(*ToWorker_Assignment)(nil),
@@ -9220,7 +9218,6 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 		(*FromWorker_Notice)(nil),
 		(*FromWorker_Consumed)(nil),
 	}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[74].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

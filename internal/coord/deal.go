@@ -11,7 +11,7 @@ import (
 // dealByLag redistributes the open splits by their lag if tasks read them. Tasks keep nothing
 // between checkpoints, so moving a split is free, and a wave lasts as long as its slowest task.
 func dealByLag(manifest *pb.Manifest, status []SplitStatus) {
-	if manifest.Groups[0].Stage == nil {
+	if !checkpoint.InWaves(manifest) {
 		return
 	}
 	lags := map[splitKey]float64{}

@@ -8,9 +8,9 @@ import (
 )
 
 func TestTasksGetSplitsByLag(t *testing.T) {
-	source, keyed := uint32(0), uint32(1)
+	source, keyed := []uint32{0}, []uint32{1}
 	manifest := &pb.Manifest{
-		Groups:  []*pb.Group{{Id: 0, Stage: &keyed}, {Id: 1, Stage: &source}, {Id: 2, Stage: &source}},
+		Groups:  []*pb.Group{{Id: 0, Stages: keyed}, {Id: 1, Stages: source}, {Id: 2, Stages: source}},
 		Sources: []*pb.Source{{Name: "s", Splits: []*pb.Split{{Id: "a"}, {Id: "b"}, {Id: "c"}, {Id: "d"}}}},
 	}
 	dealByLag(manifest, []SplitStatus{

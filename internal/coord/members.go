@@ -16,9 +16,9 @@ type WorkerID string
 // member is a connected worker and the group that it runs.
 type member struct {
 	id       WorkerID
-	name     string  // for logs and status; identifies the worker across connections
-	lanes    int     // lanes for each stage
-	stage    *uint32 // the only stage that it runs; nil: all
+	name     string   // for logs and status; identifies the worker across connections
+	lanes    int      // lanes for each stage
+	stages   []uint32 // the only stages that it runs; empty: all
 	group    uint32
 	hasGroup bool
 	assigned bool      // it runs its group in the current generation
@@ -82,7 +82,7 @@ func (m *Machine) register(id WorkerID, w *member, r *pb.Register, now time.Time
 		}
 		return
 	}
-	w = &member{id: id, name: r.Worker, lanes: max(1, int(r.Lanes)), stage: r.Stage, seen: now}
+	w = &member{id: id, name: r.Worker, lanes: max(1, int(r.Lanes)), stages: r.Stages, seen: now}
 	m.members = append(m.members, w)
 	if m.admit(w, now) || !m.running() {
 		m.scheduleReassignment(now, m.set.Settle)

@@ -150,7 +150,7 @@ func TestGroupsOfOneStage(t *testing.T) {
 		if len(c.groups) > 0 {
 			t.Fatalf("the job has started without %s, although stage 2 has no worker", id)
 		}
-		c.send(id, &pb.Register{Stage: proto.Uint32(stages[id])})
+		c.send(id, &pb.Register{Stages: []uint32{stages[id]}})
 	}
 	c.wait(settle)
 	c.wantRunners("a", "b", "c", "d", "e")

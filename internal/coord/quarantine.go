@@ -84,7 +84,7 @@ func (m *Machine) evict(w *member, reason string, now time.Time) bool {
 			return false
 		}
 	}
-	if w.stage != nil { // a task of a function runs in a new place each time
+	if len(w.stages) > 0 { // a task of a function runs in a new place each time
 		return false
 	}
 	m.log(true, "removing a worker", "worker", w.name, "reason", reason)

@@ -93,7 +93,7 @@ func (m *Machine) coversStages(workers []*member) bool {
 
 func lanesFor(workers []*member, stage uint32) (lanes int) {
 	for _, w := range workers {
-		if w.stage == nil || *w.stage == stage {
+		if len(w.stages) == 0 || slices.Contains(w.stages, stage) {
 			lanes += w.lanes
 		}
 	}
@@ -145,7 +145,8 @@ func (m *Machine) startSingle(now time.Time) {
 		return
 	}
 	w, g := m.members[0], m.manifest.Groups[0]
-	if w.leaving || w.stage != nil || g.Stage != nil || !checkpoint.Fits(m.manifest, m.targetEntries(m.members)) {
+	inWaves := len(w.stages) > 0 || len(g.Stages) > 0
+	if w.leaving || inWaves || !checkpoint.Fits(m.manifest, m.targetEntries(m.members)) {
 		return
 	}
 	w.hasGroup, w.group, m.reassign = true, g.Id, nil
@@ -179,7 +180,7 @@ func (m *Machine) redistribute(body *pb.Manifest) {
 			w.group, w.hasGroup = id, m.holder(id) == nil
 		}
 		past := checkpoint.GroupOf(body, w.group).GetPastRows()
-		groups = append(groups, &pb.Group{Id: w.group, Worker: w.name, Stage: w.stage, PastRows: past})
+		groups = append(groups, &pb.Group{Id: w.group, Worker: w.name, Stages: w.stages, PastRows: past})
 		w.benched = time.Time{}
 	}
 	slices.SortFunc(groups, func(a, b *pb.Group) int { return cmp.Compare(a.Id, b.Id) })

@@ -83,7 +83,7 @@ func TestLeavingWorkerDoesNotWaitForever(t *testing.T) {
 func TestLastWorkerLeaves(t *testing.T) {
 	for _, rows := range []bool{false, true} {
 		c := newClusterRig(t, "a")
-		c.send("task", &pb.Register{Stage: proto.Uint32(1)}) // it cannot take over alone
+		c.send("task", &pb.Register{Stages: []uint32{1}}) // it cannot take over alone
 		if rows {
 			c.open()
 		}

@@ -1,9 +1,11 @@
 // Package fanout spreads a backlog over short-lived tasks, such as Lambda invocations. Tasks accept
-// no connections and may not run at the same time, so a checkpoint runs as waves, one for each
-// stage, in which no task waits for another.
+// no connections and may not run at the same time, so a checkpoint runs as waves in which no
+// task waits for another. A wave has all stages that are equally far from the sources; see
+// checkpoint.Flow.Waves.
 //
 // Tasks use the cluster protocol. The invocation runs an ordinary coord.Driver, and a task runs an
-// ordinary worker.Worker whose group is restricted to one stage. This package sits between them:
+// ordinary worker.Worker whose group is restricted to the stages of one wave. This package sits
+// between them:
 //
 //	coord.Machine <─> slot <─ request, reply ─> session <─> worker.Worker
 //

@@ -48,7 +48,8 @@ type fleet struct {
 	Config
 	driver  *coord.Driver
 	changed chan struct{} // signaled when a slot has received a message
-	slots   []*slot       // ordered by stage
+	waves   [][]uint32    // the stages of each wave
+	slots   []*slot       // ordered by wave
 	created int           // slots so far
 	tasks   atomic.Int64
 }
@@ -58,9 +59,9 @@ type fleet struct {
 // input, if a sink has paused its sources, or if ctx has ended. After any other error, the job should
 // continue without tasks.
 func Run(ctx context.Context, cfg Config, driver *coord.Driver, b Backlog) (Stats, error) {
-	f := &fleet{Config: cfg, driver: driver, changed: make(chan struct{}, 1)}
+	f := &fleet{Config: cfg, driver: driver, waves: cfg.Flow.Waves(), changed: make(chan struct{}, 1)}
 	defer f.stop(context.WithoutCancel(ctx))
-	p := newPacer(cfg.Policy, b)
+	p := newPacer(cfg.Policy, f.waves, b)
 	err := f.run(ctx, p)
 	if ctx.Err() != nil {
 		err = nil
@@ -82,7 +83,7 @@ func (f *fleet) run(ctx context.Context, p *pacer) error {
 			return nil
 		}
 		if replace {
-			f.Log.Info("fanning out", "tasks_by_stage", shape.tasks(), "lag_rows", p.Rows)
+			f.Log.Info("fanning out", "tasks_by_wave", shape.tasks(), "lag_rows", p.Rows)
 			if err := f.replace(ctx, shape); err != nil {
 				return err
 			}
@@ -114,13 +115,14 @@ func (f *fleet) run(ctx context.Context, p *pacer) error {
 // and deal the work out again.
 func (f *fleet) replace(ctx context.Context, to shape) error {
 	var slots []*slot
-	for stage, n := range to.tasks() {
+	for wave, n := range to.tasks() {
 		for i := range n {
 			f.created++
 			s := &slot{
 				id:      coord.WorkerID(fmt.Sprint("task-", f.created)),
-				name:    fmt.Sprintf("task %d of stage %d", i, stage),
-				stage:   uint32(stage),
+				name:    fmt.Sprintf("task %d of wave %d", i, wave),
+				wave:    wave,
+				stages:  f.waves[wave],
 				changed: f.changed,
 			}
 			if !f.driver.Attach(ctx, s.id, s) {
@@ -131,7 +133,7 @@ func (f *fleet) replace(ctx context.Context, to shape) error {
 	}
 	return f.driver.Do(ctx, func(m *coord.Machine, now time.Time) {
 		for _, s := range slots {
-			r := &pb.Register{Worker: s.name, Lanes: uint32(f.Lanes), Stage: &s.stage}
+			r := &pb.Register{Worker: s.name, Lanes: uint32(f.Lanes), Stages: s.stages}
 			m.Step(s.id, &pb.FromWorker{Message: &pb.FromWorker_Register{Register: r}}, now)
 		}
 		for _, s := range f.slots {
@@ -169,11 +171,10 @@ func (f *fleet) checkpoint(ctx context.Context, l limits) (caughtUp bool, err er
 		}
 		return false
 	})
-	// Stages are numbered in topological order.
-	for stage := uint32(0); stage <= f.slots[len(f.slots)-1].stage && err == nil; stage++ {
+	for wave := 0; wave < len(f.waves) && err == nil; wave++ {
 		var results []result
-		results, err = f.wave(ctx, stage, l)
-		if stage == 0 {
+		results, err = f.wave(ctx, wave, l)
+		if wave == 0 {
 			caughtUp = !slices.ContainsFunc(results, func(r result) bool { return !r.caughtUp })
 		}
 	}
@@ -211,12 +212,12 @@ func (f *fleet) await(ctx context.Context, done func(*coord.Machine, time.Time) 
 	}
 }
 
-// wave runs the tasks of a stage, and passes their messages to the coordinator.
-func (f *fleet) wave(ctx context.Context, stage uint32, l limits) ([]result, error) {
+// wave runs the tasks of a wave, and passes their messages to the coordinator.
+func (f *fleet) wave(ctx context.Context, wave int, l limits) ([]result, error) {
 	var calls []call
 	err := f.driver.Do(ctx, func(*coord.Machine, time.Time) {
 		for _, s := range f.slots {
-			if s.stage == stage && s.snapshot != nil {
+			if s.wave == wave && s.snapshot != nil {
 				calls = append(calls, s.take(f.driver.Manifest().Plan, f.Flow))
 			}
 		}

@@ -69,7 +69,7 @@ func (f *fleet) attempt(ctx context.Context, c call, l limits) (r result, err er
 	ctx, cancel := context.WithTimeout(ctx, taskTimeout)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
-	req := &request{limits: l, Timeout: time.Until(deadline), Sends: c.sends}
+	req := &request{limits: l, Timeout: time.Until(deadline), Barriers: c.barriers}
 	if req.messages, err = encode(ctx, f.Store, c.manifest, c.script); err != nil {
 		return r, err
 	}

@@ -31,8 +31,8 @@ func IsTask(payload []byte) bool { return bytes.HasPrefix(payload, []byte(`{"sab
 type request struct {
 	messages
 	limits
-	Timeout time.Duration // when the caller stops waiting for the reply
-	Sends   bool          // other tasks wait for its barrier
+	Timeout  time.Duration // when the caller stops waiting for the reply
+	Barriers int           // the number of its stages for whose barriers other tasks wait
 }
 
 // limits end the reading of a source task, whichever comes first.

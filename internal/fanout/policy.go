@@ -101,13 +101,18 @@ func (p Policy) Watch(ctx context.Context, driver func() *coord.Driver) (Backlog
 type shape struct {
 	workers    int // upper bound for each wave
 	sources    int
-	partitions []int
+	waves      [][]uint32 // the stages of each wave
+	partitions []int      // of each keyed stage
 }
 
-// tasks returns the number of tasks of each stage.
+// tasks returns the number of tasks of each wave.
 func (s shape) tasks() []int {
 	n := []int{s.sources}
-	for _, partitions := range s.partitions {
+	for _, stages := range s.waves[1:] {
+		partitions := 0
+		for _, stage := range stages {
+			partitions = max(partitions, s.partitions[stage-1])
+		}
 		n = append(n, min(s.workers, partitions))
 	}
 	return n
@@ -118,6 +123,7 @@ func (s shape) tasks() []int {
 type pacer struct {
 	Policy
 	Backlog
+	waves   [][]uint32
 	current shape // zero: the slots must be replaced
 	age     int   // checkpoints of the current shape
 	peak    int   // tasks of the largest wave
@@ -133,8 +139,8 @@ type pacer struct {
 	took   time.Duration
 }
 
-func newPacer(p Policy, b Backlog) *pacer {
-	return &pacer{Policy: p, Backlog: b, scale: 1, boost: 1, pace: 1}
+func newPacer(p Policy, waves [][]uint32, b Backlog) *pacer {
+	return &pacer{Policy: p, Backlog: b, waves: waves, scale: 1, boost: 1, pace: 1}
 }
 
 // shape returns the shape of the next checkpoint, and whether the slots must be replaced. It aims
@@ -146,7 +152,8 @@ func (p *pacer) shape() (s shape, replace bool) {
 	if p.Rows == 0 { // unknown, since a task has not caught up
 		s.workers = max(s.workers, p.current.workers)
 	}
-	s.sources, s.partitions = max(1, min(s.workers, p.splits)), p.partitions
+	s.sources = max(1, min(s.workers, p.splits))
+	s.waves, s.partitions = p.waves, p.partitions
 	now := p.current.workers
 	grows, shrinks, skewed := 2*s.workers >= 3*now, 4*s.workers <= now, 2*s.sources >= 3*max(1, p.holders)
 	if replace = grows || (p.age >= 2 && (shrinks || skewed)); replace {

@@ -14,11 +14,13 @@ import (
 
 // At 100 rows per second, a task processes 2,000 rows in a checkpoint.
 func backlog(rows int64, holders int) Backlog {
-	return Backlog{Rows: rows, Rate: 100, splits: 10, holders: holders, partitions: []int{8, 1024}}
+	return Backlog{Rows: rows, Rate: 100, splits: 10, holders: holders, partitions: []int{8, 1024, 2}}
 }
 
+var waves = [][]uint32{{0}, {1, 3}, {2}}
+
 func TestTasksFollowTheLag(t *testing.T) {
-	p := newPacer(Policy{MaxWorkers: 16, CatchUp: time.Minute}, backlog(6001, 1))
+	p := newPacer(Policy{MaxWorkers: 16, CatchUp: time.Minute}, waves, backlog(6001, 1))
 	for i, step := range []struct {
 		next    Backlog // after the checkpoint
 		tasks   []int
@@ -46,7 +48,7 @@ func TestTasksFollowTheLag(t *testing.T) {
 
 func TestLimits(t *testing.T) {
 	now := time.Unix(0, 0)
-	p := newPacer(Policy{MaxWorkers: 4, CatchUp: time.Minute, Until: now.Add(time.Minute)}, backlog(1e9, 1))
+	p := newPacer(Policy{MaxWorkers: 4, CatchUp: time.Minute, Until: now.Add(time.Minute)}, waves, backlog(1e9, 1))
 	check := func(at time.Duration, want limits) {
 		t.Helper()
 		p.shape()

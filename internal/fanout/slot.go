@@ -13,13 +13,14 @@ import (
 	"github.com/sabot-stream/sabot/internal/coord"
 )
 
-// slot is the coordinator's view of a series of tasks: a worker that runs one stage. It implements
-// coord.Conn. Only the driver's goroutine may use the mutable fields, so the fleet goes through
-// coord.Driver.Do.
+// slot is the coordinator's view of a series of tasks: a worker that runs the stages of one wave.
+// It implements coord.Conn. Only the driver's goroutine may use the mutable fields, so the fleet
+// goes through coord.Driver.Do.
 type slot struct {
 	id      coord.WorkerID
 	name    string
-	stage   uint32
+	wave    int
+	stages  []uint32
 	changed chan struct{} // signaled after each message
 
 	group       uint32
@@ -29,16 +30,19 @@ type slot struct {
 	notices     []*pb.ToWorker
 
 	// The coordinator numbers notices within a generation, but each task numbers them from 1.
-	sent     uint64            // notices of this slot's tasks in the generation
-	received map[uint32]uint64 // notices for the next task, by sender
+	sent     map[uint32]uint64 // notices of this slot's tasks in the generation, by stage
+	received map[origin]uint64 // notices for the next task
 }
+
+// origin identifies the notices of one stage of one group.
+type origin struct{ stage, group uint32 }
 
 // Send implements coord.Conn.
 func (s *slot) Send(m *pb.ToWorker) {
 	switch in := m.Message.(type) {
 	case *pb.ToWorker_Assignment:
 		s.group, s.manifest = in.Assignment.Group, in.Assignment.Manifest
-		s.sent = 0
+		s.sent = map[uint32]uint64{}
 		s.clear()
 	case *pb.ToWorker_Committed:
 		s.manifest = in.Committed.Manifest
@@ -48,8 +52,9 @@ func (s *slot) Send(m *pb.ToWorker) {
 		s.snapshot = m
 	case *pb.ToWorker_Notice:
 		n := proto.CloneOf(in.Notice)
-		s.received[n.Sender]++
-		n.Sequence = s.received[n.Sender]
+		from := origin{n.Stage, n.Sender}
+		s.received[from]++
+		n.Sequence = s.received[from]
 		s.notices = append(s.notices, &pb.ToWorker{Message: &pb.ToWorker_Notice{Notice: n}})
 	}
 	base.Signal(s.changed)
@@ -66,7 +71,7 @@ type call struct {
 	slot     *slot
 	manifest *pb.Manifest
 	script   []*pb.ToWorker
-	sends    bool
+	barriers int // see request
 }
 
 // take removes the buffered messages. plan is the job's plan, which projected manifests lack.
@@ -80,23 +85,26 @@ func (s *slot) take(plan []byte, flow checkpoint.Flow) call {
 		slot:     s,
 		manifest: manifest,
 		script:   slices.Concat([]*pb.ToWorker{assignment}, s.compactions, []*pb.ToWorker{s.snapshot}, s.notices),
-		sends: len(flow.Readers(manifest, s.stage)) > 0 &&
-			slices.Contains(checkpoint.GroupsIn(manifest, s.stage), s.group),
+	}
+	for _, stage := range s.stages {
+		if len(flow.Readers(manifest, stage)) > 0 && slices.Contains(checkpoint.GroupsIn(manifest, stage), s.group) {
+			c.barriers++
+		}
 	}
 	s.clear()
 	return c
 }
 
 func (s *slot) clear() {
-	s.compactions, s.snapshot, s.notices, s.received = nil, nil, nil, map[uint32]uint64{}
+	s.compactions, s.snapshot, s.notices, s.received = nil, nil, nil, map[origin]uint64{}
 }
 
 // deliver passes the messages of an accepted reply to the coordinator.
 func (s *slot) deliver(m *coord.Machine, messages []*pb.FromWorker, now time.Time) {
 	for _, message := range messages {
 		if n := message.GetNotice(); n != nil {
-			s.sent++
-			n.Sequence = s.sent
+			s.sent[n.Stage]++
+			n.Sequence = s.sent[n.Stage]
 		}
 		m.Step(s.id, message, now)
 	}

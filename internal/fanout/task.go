@@ -73,6 +73,7 @@ func serve(ctx context.Context, t Task, payload []byte) (r reply, err error) {
 		reads:      checkpoint.RunsStage(checkpoint.GroupOf(manifest, script[0].GetAssignment().Group), 0),
 		toWorker:   base.NewQueue[*pb.ToWorker](),
 		fromWorker: make(chan *pb.FromWorker),
+		passed:     map[uint32]bool{},
 	}
 	if err := s.run(ctx, w, script[:barrier], script[barrier:]); err != nil {
 		return r, err
@@ -95,7 +96,7 @@ type session struct {
 	load       *pb.Load         // the latest one
 	shuffles   []*pb.FromWorker // its notices and acknowledgements
 	sent       int64            // bytes in the notices
-	passed     bool             // it has sent its barrier
+	passed     map[uint32]bool  // the stages that have sent their barrier
 	report     *pb.Report
 }
 
@@ -132,7 +133,7 @@ func (s *session) run(ctx context.Context, w *worker.Worker, start, barrier []*p
 	}
 	barrier[0].GetSnapshot().Hold = true // later rows would be read again
 	s.send(barrier...)
-	if err := s.until(ctx, nil, func() bool { return s.report != nil && (s.passed || !s.Sends) }); err != nil {
+	if err := s.until(ctx, nil, func() bool { return s.report != nil && len(s.passed) >= s.Barriers }); err != nil {
 		return err
 	}
 
@@ -195,8 +196,12 @@ func (s *session) handle(m *pb.FromWorker) error {
 	case *pb.FromWorker_Consumed:
 		s.shuffles = append(s.shuffles, m)
 	case *pb.FromWorker_Notice:
-		if !s.passed { // timers may emit rows after the barrier, and will do so again in the next task
-			s.shuffles, s.passed = append(s.shuffles, m), in.Notice.Barrier != 0
+		// Timers may emit rows after the barrier, and will do so again in the next task.
+		if !s.passed[in.Notice.Stage] {
+			s.shuffles = append(s.shuffles, m)
+		}
+		if in.Notice.Barrier != 0 {
+			s.passed[in.Notice.Stage] = true
 		}
 		for _, b := range in.Notice.Blocks {
 			s.sent += b.Length

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/startup"
@@ -22,8 +23,7 @@ type overlap struct {
 // schedule keeps firing, and a new invocation would always commit first and discard their work.
 func (o *overlap) yieldToFanOut(old *pb.Manifest) error {
 	hasLed := o.host.activity.driver.Load() != nil
-	usesTasks := len(old.GetGroups()) > 0 && old.Groups[0].Stage != nil
-	if hasLed || !usesTasks || old.FinishedUs != 0 {
+	if hasLed || !checkpoint.InWaves(old) || old.FinishedUs != 0 {
 		return nil
 	}
 	if age := o.host.Clock.Now().Sub(time.UnixMicro(old.CommittedUs)); age.Abs() >= 2*o.catchUp {

@@ -72,9 +72,8 @@ func (w *world) newJob(name string, workers int) *job {
 	}
 	for i := range workers {
 		k := &worker{j: j, name: fmt.Sprint(name, "/worker", i)}
-		stage := uint32(i)
 		if w.staged && workers == 3 {
-			k.stage = &stage
+			k.stages = []uint32{uint32(i)}
 		}
 		j.workers = append(j.workers, k)
 	}

@@ -68,7 +68,7 @@ func (c *coordinator) countApplied(manifest *pb.Manifest, reports []*pb.Report, 
 	if len(reports) > 1 {
 		c.j.stats["checkpoints of several groups"]++
 	}
-	if manifest.Groups[0].Stage != nil {
+	if checkpoint.InWaves(manifest) {
 		c.j.stats["checkpoints of single-stage groups"]++
 	}
 	partial := slices.ContainsFunc(reports, (*pb.Report).GetPartial)

@@ -15,7 +15,7 @@ type worker struct {
 	busy    bool         // waiting for a call to return
 	frozen  int          // step until which the process is frozen
 	leaving bool         // it has asked to be drained
-	stage   *uint32      // the only stage that it runs; nil: all
+	stages  []uint32     // the only stages that it runs; nil: all
 	gone    bool         // the coordinator has stopped it; it starts again later
 	home    *coordinator // the coordinator in the same process, if any
 }
@@ -63,7 +63,7 @@ func (k *worker) runStep() {
 			k.conn.toWork = k.conn.toWork[1:]
 			k.handle(m)
 		}
-	case !j.healed && !j.scripted && !k.leaving && k.stage == nil && j.oneIn(600):
+	case !j.healed && !j.scripted && !k.leaving && k.stages == nil && j.oneIn(600):
 		k.leaving = true
 		j.stats["drains"]++
 		k.send(&pb.FromWorker{Message: &pb.FromWorker_Leave{Leave: &pb.Leave{}}})
@@ -125,7 +125,7 @@ func (k *worker) connect() {
 
 // register announces the worker, or that its group of a generation has failed.
 func (k *worker) register(generation uint64) {
-	r := &pb.Register{Worker: k.name, Lanes: 1, Generation: generation, Stage: k.stage}
+	r := &pb.Register{Worker: k.name, Lanes: 1, Generation: generation, Stages: k.stages}
 	k.send(&pb.FromWorker{Message: &pb.FromWorker_Register{Register: r}})
 }
 

@@ -173,7 +173,7 @@ func workerScenarios() []scenario {
 		{"a split is abandoned while a lost worker's group has no owner", 3, func(s *script) {
 			s.splitSchedule, s.job.gone.accepts = &splitSchedule{until: s.now.Add(time.Hour)}, true
 			for i, k := range s.workers {
-				k.stage = new(uint32(i))
+				k.stages = []uint32{uint32(i)}
 			}
 			s.still()
 			s.assigned()

@@ -239,7 +239,7 @@ func throughExchange(lanes int, remote bool) func(*testing.T, []*batch.Batch) []
 		from := exchange.New(cfg, manifest)
 		to := from
 		if remote {
-			manifest.Groups = []*pb.Group{{Stage: new(uint32(1))}, {Id: 1}}
+			manifest.Groups = []*pb.Group{{Stages: []uint32{1}}, {Id: 1}}
 			cfg.Stages = []exchange.Stage{{}, cfg.Stages[1]}
 			to = exchange.New(cfg, manifest)
 			cfg.Group, cfg.Transport, cfg.Stages = 1, loopback{to: to}, []exchange.Stage{{Lanes: []uint64{0}}, {Inputs: inputs}}
