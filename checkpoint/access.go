@@ -221,7 +221,7 @@ func (x objectIndex) intern(o *pb.Object) uint32 {
 	i, ok := x.byKey[o.Key]
 	if !ok {
 		i = uint32(len(x.manifest.Objects))
-		x.manifest.Objects = append(x.manifest.Objects, &pb.Object{Key: o.Key, Size: o.Size})
+		x.manifest.Objects = append(x.manifest.Objects, &pb.Object{Key: o.Key, Size: o.Size, Inline: o.Inline})
 		x.byKey[o.Key] = i
 	}
 	return i

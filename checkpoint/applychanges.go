@@ -308,7 +308,7 @@ func dropped(manifest *pb.Manifest, reports []*pb.Report) (keys []string) {
 			}
 		}
 		for i, o := range r.Objects {
-			if !read[uint32(i)] && !named[o.Key] {
+			if !read[uint32(i)] && !named[o.Key] && !IsInline(o) {
 				keys = append(keys, o.Key)
 			}
 		}

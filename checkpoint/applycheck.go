@@ -53,8 +53,8 @@ func (f *applier) checkNewObjects() error {
 		sizes[o.Key] = o.Size
 	}
 	for _, o := range f.r.Objects {
-		if o.Key == "" || o.Size < 0 {
-			return fmt.Errorf("object %q has an invalid key or size (%d bytes)", o.Key, o.Size)
+		if err := checkObject(o); err != nil {
+			return err
 		}
 		if size, ok := sizes[o.Key]; ok && size != o.Size {
 			return fmt.Errorf("object %s is listed with %d bytes, and elsewhere with %d", o.Key, o.Size, size)

@@ -180,7 +180,7 @@ func (r *rangeReader) Read(p []byte) (int, error) {
 		if n == 0 {
 			return 0, io.EOF
 		}
-		part, err := ReadRange(r.ctx, r.bucket, r.key, r.left.Offset+r.at, n)
+		part, err := ReadRange(r.ctx, r.bucket, &pb.Object{Key: r.key}, r.left.Offset+r.at, n)
 		if err != nil {
 			r.failed = err
 			return 0, err

@@ -35,6 +35,12 @@
 // that: Read fills these fields in, and Commit writes a new definition whenever they differ from the
 // one that the manifest names. A Cache saves readers the second request.
 //
+// # Inline objects
+//
+// A small snapshot uploads no pack. Its segments and sections are inline objects: their bytes are in
+// the report, and then in Manifest.Objects. Whoever has the manifest, or a copy of it, can read them
+// without a request; see GetRange. They leave the manifest through a compaction, or MoveInline.
+//
 // # Invariants
 //
 //   - The term fences off old coordinators, as in Raft, and the generation fences off old workers.
@@ -44,6 +50,7 @@
 //     stages at a checkpoint.
 //   - A new object has the current term and a number at or above the floor. An unreferenced object
 //     with an older term or a lower number is therefore safe to delete.
+//   - An inline object is never in the bucket under its key, so no pin holds it and nothing deletes it.
 //   - The partition entries of a stage cover the hash space without gaps (see TargetEntries).
 //   - A reference's hash bounds lie within its partition, and never widen to expose other rows of
 //     its segment.
@@ -77,6 +84,8 @@
 //	12      8     length of the body
 //	20      4     CRC32C of bytes 0-19 and the body
 //	24            body: pb.Manifest, marshaled deterministically
+//
+// If the manifest has inline objects, the body is a zero byte and that message as an S2 block.
 //
 // # Scope
 //

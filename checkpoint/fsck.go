@@ -42,7 +42,7 @@ func Fsck(ctx context.Context, bucket objstore.Bucket, job string) (*FsckReport,
 	manifest := head.Manifest
 	f := fsck{
 		verifier: NewVerifier(store, Unlimited),
-		rep:      &FsckReport{Job: job, Epoch: head.Epoch, Objects: len(manifest.Objects), Bad: []BadObject{}},
+		rep:      &FsckReport{Job: job, Epoch: head.Epoch, Objects: len(StoredObjects(manifest)), Bad: []BadObject{}},
 		named:    map[string]int64{},
 		seen:     map[span]bool{},
 	}

@@ -15,7 +15,7 @@ import (
 func Garbage(old, next *pb.Manifest) []string {
 	named := objectSet(next)
 	var keys []string
-	for _, o := range old.Objects {
+	for _, o := range StoredObjects(old) {
 		if !named[o.Key] {
 			keys = append(keys, o.Key)
 		}

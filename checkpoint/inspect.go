@@ -93,7 +93,7 @@ func Summarize(manifest *pb.Manifest) *Summary {
 		Finished:    manifest.FinishedUs != 0,
 		StartedAt:   Instant(manifest.StartedUs),
 		CommittedAt: Instant(manifest.CommittedUs),
-		Objects:     len(manifest.Objects),
+		Objects:     len(StoredObjects(manifest)),
 		DeadWaiting: len(manifest.DeadSections),
 		Watermark:   WatermarkText(Watermark(manifest)),
 		Splits:      []SplitSummary{},

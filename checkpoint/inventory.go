@@ -126,7 +126,7 @@ func (v *Inventory) compare(manifest *pb.Manifest) (bad []BadObject) {
 		}
 	}
 	for i, o := range manifest.Objects {
-		if needed[i] {
+		if needed[i] && !IsInline(o) {
 			check(o.Key, o.Size)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"slices"
 
+	"github.com/klauspost/compress/s2"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -23,6 +24,10 @@ const oldestFormat = 7
 const (
 	magic      = "SabotRt\n"
 	headerSize = 24
+	// compressed is the first byte of a compressed body. No protobuf message begins with it.
+	compressed = 0
+	// maxCompressed bounds the size of a body that is compressed, and so what a reader allocates.
+	maxCompressed = 64 << 20
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -39,6 +44,10 @@ func EncodeManifest(manifest *pb.Manifest) ([]byte, error) {
 	b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, manifest)
 	if err != nil {
 		return nil, fmt.Errorf("encode manifest: %w", err)
+	}
+	// A segment with a few rows is mostly its schema, which recurs at every checkpoint.
+	if body := b[headerSize:]; slices.ContainsFunc(manifest.Objects, IsInline) && len(body) <= maxCompressed {
+		b = slices.Concat(b[:headerSize], []byte{compressed}, s2.EncodeBetter(nil, body))
 	}
 	copy(b, magic)
 	binary.LittleEndian.PutUint32(b[8:], manifest.Format)
@@ -79,8 +88,12 @@ func DecodeManifest(b []byte) (*pb.Manifest, error) {
 			"it was written by a newer Sabot (format %d; this one reads up to %d): upgrade",
 			f, Format))
 	}
+	body, err := decompress(b[headerSize:])
+	if err != nil {
+		return corrupt("%v", err)
+	}
 	manifest := new(pb.Manifest)
-	if err := proto.Unmarshal(b[headerSize:], manifest); err != nil {
+	if err := proto.Unmarshal(body, manifest); err != nil {
 		return corrupt("%v", err)
 	}
 	// Callers follow object indexes without checking them, so an intact encoding is not enough.
@@ -88,6 +101,17 @@ func DecodeManifest(b []byte) (*pb.Manifest, error) {
 		return corrupt("%v", err)
 	}
 	return manifest, nil
+}
+
+// decompress returns the protobuf message in the body of a manifest.
+func decompress(body []byte) ([]byte, error) {
+	if len(body) == 0 || body[0] != compressed {
+		return body, nil
+	}
+	if n, _ := s2.DecodedLen(body[1:]); n > maxCompressed { // Decode reports an invalid length
+		return nil, fmt.Errorf("its compressed body claims to have %d bytes", n)
+	}
+	return s2.Decode(nil, body[1:])
 }
 
 // manifestChecksum returns the CRC32C of an encoded manifest, leaving out the checksum field

@@ -130,7 +130,7 @@ func withoutCommit(manifest *pb.Manifest) *pb.Manifest {
 func Foreign(manifest *pb.Manifest) []string {
 	paths := NewPaths(manifest.Job)
 	var keys []string
-	for _, o := range manifest.Objects {
+	for _, o := range StoredObjects(manifest) {
 		if _, _, ok := paths.ParsePack(o.Key); !ok {
 			keys = append(keys, o.Key)
 		}

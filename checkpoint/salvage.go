@@ -176,7 +176,7 @@ func (s Store) pinClones(ctx context.Context, manifest *pb.Manifest) error {
 			Written:   true,
 		}
 		objects := newObjectIndex(manifest)
-		for _, o := range clone.GetObjects() {
+		for _, o := range StoredObjects(clone) {
 			if _, _, borrowed := s.Paths.ParsePack(o.Key); borrowed {
 				pin.Objects = append(pin.Objects, objects.intern(o))
 			}

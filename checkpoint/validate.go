@@ -45,10 +45,10 @@ type validator struct {
 func (v *validator) checkObjects() error {
 	seen := make(map[string]bool, len(v.manifest.Objects))
 	for _, o := range v.manifest.Objects {
-		switch {
-		case o.Key == "" || o.Size < 0:
-			return fmt.Errorf("object %q has an invalid key or size (%d bytes)", o.Key, o.Size)
-		case seen[o.Key]:
+		if err := checkObject(o); err != nil {
+			return err
+		}
+		if seen[o.Key] {
 			return fmt.Errorf("object %q is listed twice", o.Key)
 		}
 		seen[o.Key] = true

@@ -68,17 +68,17 @@ func (v *Verifier) Skipped() bool { return v.skipped }
 
 // Check returns the damaged objects that a manifest needs to resume, ordered by key. It ignores pins.
 func (v *Verifier) Check(ctx context.Context, manifest *pb.Manifest) (bad []BadObject, err error) {
-	sizes := make(map[string]int64, len(manifest.Objects))
+	objects := make(map[string]*pb.Object, len(manifest.Objects))
 	for _, o := range manifest.Objects {
-		sizes[o.Key] = o.Size
+		objects[o.Key] = o
 	}
 	for _, s := range spansOf(manifest) {
 		if len(bad) > 0 && bad[len(bad)-1].Key == s.key {
 			continue // one damaged range is enough
 		}
-		reason, err := v.checkObject(ctx, s.key, sizes[s.key])
+		reason, err := v.checkObject(ctx, objects[s.key])
 		if reason == "" && err == nil {
-			reason, err = v.checkSpan(ctx, s)
+			reason, err = v.checkSpan(ctx, objects[s.key], s)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("verify %s: %w", s.key, err)
@@ -114,8 +114,9 @@ func (s Store) describeUnreadable(ctx context.Context, key string) (BadObject, e
 	return BadObject{key, isCorrupt}, err
 }
 
-func (v *Verifier) checkObject(ctx context.Context, key string, want int64) (reason string, err error) {
-	if reason, known := v.objects[key]; known {
+func (v *Verifier) checkObject(ctx context.Context, o *pb.Object) (reason string, err error) {
+	key, want := o.Key, o.Size
+	if reason, known := v.objects[key]; known || IsInline(o) {
 		return reason, nil
 	}
 	switch size, _, err := v.store.Bucket.Stat(ctx, key); {
@@ -130,7 +131,7 @@ func (v *Verifier) checkObject(ctx context.Context, key string, want int64) (rea
 	return reason, nil
 }
 
-func (v *Verifier) checkSpan(ctx context.Context, s span) (reason string, err error) {
+func (v *Verifier) checkSpan(ctx context.Context, o *pb.Object, s span) (reason string, err error) {
 	if reason, known := v.spans[s]; known {
 		return reason, nil
 	}
@@ -141,7 +142,7 @@ func (v *Verifier) checkSpan(ctx context.Context, s span) (reason string, err er
 	v.budget -= s.length
 	crc := uint32(0)
 	for at := int64(0); at < s.length; at += verifyChunk {
-		b, err := v.store.Bucket.GetRange(ctx, s.key, s.off+at, min(verifyChunk, s.length-at))
+		b, err := GetRange(ctx, v.store.Bucket, o, s.off+at, min(verifyChunk, s.length-at))
 		if errors.Is(err, objstore.ErrNotFound) { // a running job has just collected it
 			return isMissing, nil
 		}
@@ -208,12 +209,12 @@ func hasCopy(p *pb.Pin) bool { return p.Written && p.Kind != pb.PinKind_CLONE }
 
 // ReadRange reads a byte range of an object that the latest manifest references. If the object is
 // missing or truncated, the error is Corrupt.
-func ReadRange(ctx context.Context, bucket objstore.Bucket, key string, off, n int64) ([]byte, error) {
-	b, err := bucket.GetRange(ctx, key, off, n)
+func ReadRange(ctx context.Context, bucket objstore.Bucket, o *pb.Object, off, n int64) ([]byte, error) {
+	b, err := GetRange(ctx, bucket, o, off, n)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil, base.Damaged(err)
 	}
-	return b, ExplainShortRead(ctx, bucket, key, off+n, err)
+	return b, ExplainShortRead(ctx, bucket, o.Key, off+n, err)
 }
 
 // ExplainShortRead returns a Corrupt error if a read has ended early because the object has fewer

@@ -62,6 +62,7 @@ func Compact(fetch Fetch, inputs []Ref, bottom bool) (seg []byte, info segment.I
 // which takes ownership of the bytes. Memory use is one output plus up to m.ReadSize bytes per
 // input.
 func CompactTo(fetch Fetch, m Compaction, write func(seg []byte, o Output) error) error {
+	fetch = fetch.withInline()
 	// Open all inputs first: the output has the union of their columns, and its keys have a fixed
 	// width only if all inputs agree on it.
 	w := outputWriter{target: m.Target, bounds: m.bounds(), write: write}

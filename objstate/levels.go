@@ -1,6 +1,7 @@
 package objstate
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -16,10 +17,11 @@ type Span struct {
 	Object string
 	Off, N int64
 	Size   int64 // size of the object, or 0 if unknown
+	Inline Inline
 }
 
 // span returns a byte range of the segment. The offset is relative to the segment.
-func (r Ref) span(off, n int64) Span { return Span{r.Object, r.Offset + off, n, r.Size} }
+func (r Ref) span(off, n int64) Span { return Span{r.Object, r.Offset + off, n, r.Size, r.Inline} }
 
 // checkRange returns an error if n bytes at off lie outside the segment, as a corrupt footer may
 // claim.
@@ -251,6 +253,9 @@ const maxOpenFiles = 256
 func (s *Store) openFile(l *level) (objstore.ObjectReader, error) {
 	if l.seg.file != nil {
 		return l.seg.file, nil
+	}
+	if l.Inline != nil {
+		return inlineFile{bytes.NewReader(*l.Inline)}, nil
 	}
 	if s.files >= maxOpenFiles {
 		for _, p := range s.parts {

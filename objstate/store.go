@@ -25,6 +25,7 @@ type Ref struct {
 	Bounds         rowkey.Range
 	Rows           int64
 	Tail           int64 // total bytes of bloom filter, index and footer, or 0 if unknown
+	Inline         Inline
 }
 
 // tail returns how many bytes to read from the segment's end for its filter, index and footer.
@@ -157,6 +158,7 @@ func NewStore(o Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	o.Fetch = o.Fetch.withInline()
 	return &Store{o: o, decoder: d}, nil
 }
 

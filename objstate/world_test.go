@@ -269,7 +269,13 @@ func (w *world) commit(lanes []*lane) {
 		l := lanes[k]
 		if err := fr.Encode(func(seg []byte, m Meta) error {
 			name := fmt.Sprintf("pack%d-%d", w.snapshots, len(w.objects))
-			w.objects[name] = bytes.Clone(seg)
+			body := bytes.Clone(seg)
+			var inline Inline
+			if w.snapshots%3 == 2 { // the bucket does not have it
+				name, inline = fmt.Sprint(name, k, m.Table, m.Period), &body
+			} else {
+				w.objects[name] = body
+			}
 			for _, r := range m.Ranges {
 				w.refs[r][m.Table] = append(w.refs[r][m.Table], Ref{
 					Object: name,
@@ -278,6 +284,7 @@ func (w *world) commit(lanes []*lane) {
 					Period: m.Period,
 					Bounds: r,
 					Rows:   int64(m.Info.Rows),
+					Inline: inline,
 				})
 			}
 			return nil

@@ -1,6 +1,7 @@
 package run
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -17,21 +18,23 @@ import (
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
-// crashed is the bucket of a job that crashed midway, and the output it had published.
-type crashed struct {
+// stoppedMeters is the bucket of a job that was stopped midway, and the output it had published.
+type stoppedMeters struct {
 	bucket *mem.Bucket
 	ledger *ledger
 }
 
-// crashMeters runs the meters job until a quarter of its input is committed, and then ends it as a
-// crash would.
-func crashMeters(t *testing.T) crashed {
+// stopMeters runs the meters job until a quarter of its input is committed, and then stops it.
+// After a crash, all its state could be in the manifest, which no cache holds.
+func stopMeters(t *testing.T) stoppedMeters {
 	t.Helper()
-	b := crashed{mem.New(), newLedger(t)}
-	abort, ended := make(chan struct{}), make(chan error, 1)
+	b := stoppedMeters{mem.New(), newLedger(t)}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	ended := make(chan error, 1)
 	go func() {
-		_, err := Run(t.Context(), meterJob(b.ledger),
-			Options{Store: b.bucket, Checkpoint: 20 * time.Millisecond, Rate: 12_000, Lanes: 2, Abort: abort})
+		_, err := Run(ctx, meterJob(b.ledger),
+			Options{Store: b.bucket, Checkpoint: 20 * time.Millisecond, Rate: 12_000, Lanes: 2})
 		ended <- err
 	}()
 	store := checkpoint.Store{Bucket: b.bucket, Paths: checkpoint.NewPaths("meters"), Clock: clock.Real()}
@@ -39,8 +42,8 @@ func crashMeters(t *testing.T) crashed {
 		manifest, _, err := store.Read(t.Context())
 		return err == nil && checkpoint.RowsRead(manifest) > meterSplits*meterRows/4
 	})
-	close(abort)
-	if err := <-ended; !errors.Is(err, ErrAborted) {
+	stop()
+	if err := <-ended; !errors.Is(err, context.Canceled) {
 		t.Fatalf("the job ended with %v", err)
 	}
 	return b
@@ -48,7 +51,7 @@ func crashMeters(t *testing.T) crashed {
 
 // resume runs a copy of the job to its end with a disk cache in dir, checks its output, and returns
 // the fetch statistics.
-func (b crashed) resume(t *testing.T, dir string, change func(*Options)) fetch.Stats {
+func (b stoppedMeters) resume(t *testing.T, dir string, change func(*Options)) fetch.Stats {
 	t.Helper()
 	bucket := mem.New()
 	for o, err := range b.bucket.List(t.Context(), "") {
@@ -98,7 +101,7 @@ func cached(t *testing.T, dir, name string) []string {
 
 // A resumed job publishes the same output, regardless of the state of its disk cache.
 func TestDiskCacheFullCorruptWiped(t *testing.T) {
-	b := crashMeters(t)
+	b := stopMeters(t)
 	plain := b.resume(t, "", nil)
 	if plain.Gets == 0 || plain.Hits+plain.Misses != 0 {
 		t.Fatalf("without a cache: %+v", plain)
@@ -167,7 +170,7 @@ func TestDiskCacheFullCorruptWiped(t *testing.T) {
 // If cached bytes pass the cache's checksum but not the segment's, the group restarts and reads
 // from the bucket: the bad page does not stay in the cache.
 func TestDiskCacheDropsCorruptPages(t *testing.T) {
-	b := crashMeters(t)
+	b := stopMeters(t)
 	dir := t.TempDir()
 	b.resume(t, dir, nil)
 	// Store changed bytes with a valid cache checksum, as a bit flipped on the way from the bucket

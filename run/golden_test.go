@@ -171,10 +171,10 @@ func TestRequestsOfOneWorker(t *testing.T) {
 		s.step("first start", start)
 		s.step("steady snapshot", s.send)
 		s.step("idle minute", func() { time.Sleep(time.Minute) })
-		for range 6 {
+		for range 12 {
 			s.step("steady snapshot", s.send)
 		}
-		s.step("steady snapshot, followed by a compaction of small segments", s.send)
+		s.step("steady snapshot, followed by a round of compactions", s.send)
 		s.step("savepoint", func() {
 			s.do(co, func(m *coord.Machine, now time.Time) error { return m.Savepoint("s1", "mid", now) })
 		})

@@ -64,7 +64,8 @@ func TestManyPartitions(t *testing.T) {
 		t.Helper()
 		c.wait(co, what, func(manifest *pb.Manifest) bool {
 			if manifest.Epoch != epoch {
-				largest, slowest = max(largest, proto.Size(manifest)), max(slowest, time.Since(last))
+				size := proto.Size(manifest) - int(checkpoint.InlineBytes(manifest)) // which are state
+				largest, slowest = max(largest, size), max(slowest, time.Since(last))
 				epoch, last = manifest.Epoch, time.Now()
 			}
 			return ok()

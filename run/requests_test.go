@@ -49,7 +49,7 @@ func testIdleClusterSendsNoRequests(t *testing.T) {
 	t.Errorf("an idle job sent %d requests: %v", len(calls), calls)
 }
 
-// A checkpoint writes one object per worker, and one manifest for all of them.
+// A checkpoint writes at most one object per worker, and one manifest for all of them.
 func TestRequestsPerCheckpoint(t *testing.T) {
 	const workers = 3
 	bucket := fault.Wrap(mem.New(), nil)
@@ -77,10 +77,9 @@ func TestRequestsPerCheckpoint(t *testing.T) {
 		}
 	}
 	// Compactions write further objects. The first commit, and commits that only assign shares,
-	// have none.
-	if packs > 2*workers*commits || commits > packs+10 {
-		t.Errorf("%d packs and %d commits of %d workers, want about one pack per worker and commit", packs, commits,
-			workers)
+	// have no checkpoint.
+	if checkpoints := int(c.manifest().Epoch); packs > 2*workers*commits || commits > checkpoints+10 {
+		t.Errorf("%d checkpoints of %d workers have taken %d packs and %d commits", checkpoints, workers, packs, commits)
 	}
 	if lists > 6 {
 		t.Errorf("%d listings, want them only at the start and end of the job", lists)

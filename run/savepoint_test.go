@@ -159,8 +159,10 @@ func TestCloneOfSavepoint(t *testing.T) {
 		t.Fatal(err)
 	}
 	k := savepoint.Offline{Bucket: c.bucket, Job: "meters", Clock: clock.Real()}
-	if _, err := savepoint.Remove(c.ctx, k, s, c.clonePin()); sabot.KindOf(err) != sabot.Invalid {
-		t.Errorf("remove the pin of a clone that has not run: %v, want an error of kind invalid", err)
+	if len(pin.Objects) > 0 { // otherwise all state was inline, and the clone borrows nothing
+		if _, err := savepoint.Remove(c.ctx, k, s, c.clonePin()); sabot.KindOf(err) != sabot.Invalid {
+			t.Errorf("remove the pin of a clone that has not run: %v, want an error of kind invalid", err)
+		}
 	}
 	if _, err := savepoint.Remove(c.ctx, k, s, "mid"); err != nil { // the clone's own pin keeps its objects
 		t.Fatal(err)

@@ -153,13 +153,19 @@ func (j *job) kill(after time.Duration, rate int, flags ...string) int64 {
 // killCommitted runs a job until it has some checkpoints, and kills it.
 func (j *job) killCommitted() {
 	j.t.Helper()
+	j.signalCommitted(syscall.SIGKILL)
+}
+
+// signalCommitted runs a job until it has some checkpoints, and ends it with a signal.
+func (j *job) signalCommitted(sig syscall.Signal) {
+	j.t.Helper()
 	cmd := j.command(context.Background(), "--rate", "5000", "--checkpoint", "50ms")
 	if err := cmd.Start(); err != nil {
 		j.t.Fatal(err)
 	}
 	defer func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait() // returns the kill as an error
+		_ = cmd.Process.Signal(sig)
+		_ = cmd.Wait() // returns the signal as an error
 	}()
 	tier.Wait(j.t, "committed rows", func() bool { s, _ := j.inspect(); return s.RowsRead >= 2000 })
 	j.reaches(3, j.inspect)
@@ -226,14 +232,16 @@ func TestDamagedState(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			b[len(b)/2] ^= 1
+			for i := 0; i < len(b); i += 100 { // a run need not read every segment of a pack
+				b[i] ^= 1
+			}
 			return os.WriteFile(path, b, 0o644)
 		},
 	}
 	for name, do := range damage {
 		t.Run(name, func(t *testing.T) {
 			j := newJob(t, "routes", slice)
-			j.killCommitted()
+			j.signalCommitted(syscall.SIGTERM) // a killed job may have all its state in the manifest
 			j.clean()
 			packs, err := filepath.Glob(filepath.Join(j.bucket(), "routes", "packs", "*"))
 			if err != nil || len(packs) == 0 {

@@ -152,7 +152,9 @@ func holdSegments(ctx context.Context, m *Materialized, partitions []*pb.Partiti
 	var spans []objstate.Span
 	for _, p := range partitions {
 		for _, r := range m.snap.refs(p, m.table) {
-			spans = append(spans, objstate.Span{Object: r.Object, Off: r.Offset, N: r.Length, Size: r.Size})
+			if r.Inline == nil { // otherwise the manifest holds it already
+				spans = append(spans, objstate.Span{Object: r.Object, Off: r.Offset, N: r.Length, Size: r.Size})
+			}
 		}
 	}
 	slices.SortFunc(spans, func(a, b objstate.Span) int {

@@ -138,6 +138,9 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 func (r *logReader) read(ctx context.Context, piece *pb.LogPiece) ([]viewlog.Frame, error) {
 	s := piece.Section
 	o := r.view.snap.manifest.Objects[s.Object]
+	if checkpoint.IsInline(o) { // the checksum of the manifest covers it
+		return viewlog.Frames(piece, o.Inline[s.Offset:s.Offset+s.Length])
+	}
 	section := fetch.Range{Object: o.Key, Off: s.Offset, N: s.Length, Size: o.Size}
 	bodies, err := r.view.view.fetcher.Scan(ctx, []fetch.Range{section})
 	if err != nil {

@@ -282,6 +282,7 @@ func (s *version) refs(p *pb.Partition, t *table) (out []objstate.Ref) {
 			Bounds:   rowkey.Range{Lo: r.Lo, Hi: r.Hi},
 			Rows:     r.Rows,
 			Tail:     r.Tail,
+			Inline:   objstate.InlineOf(&o.Inline),
 		})
 	}
 	return out

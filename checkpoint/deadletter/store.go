@@ -95,7 +95,7 @@ func (s Store) section(ctx context.Context, file string) ([]byte, error) {
 }
 
 func (s Store) readSection(ctx context.Context, x *pb.Section) ([]byte, error) {
-	body, err := s.Bucket.GetRange(ctx, s.Manifest.Objects[x.Object].Key, x.Offset, x.Length)
+	body, err := checkpoint.GetRange(ctx, s.Bucket, s.Manifest.Objects[x.Object], x.Offset, x.Length)
 	if err == nil && crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)) != x.Crc {
 		err = base.Damaged(errors.New("their checksum is wrong"))
 	}

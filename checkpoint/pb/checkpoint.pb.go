@@ -3066,11 +3066,12 @@ func (x *Pin) GetAbandoned() bool {
 	return false
 }
 
-// Object is an object in the bucket.
+// Object is an object in the bucket, or a small one that the manifest holds itself.
 type Object struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"` // key in the bucket
+	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"` // key in the bucket; it only identifies an inline object
 	Size          int64                  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
+	Inline        []byte                 `protobuf:"bytes,3,opt,name=inline,proto3" json:"inline,omitempty"` // if not empty, all bytes of the object, which is not in the bucket
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3117,6 +3118,13 @@ func (x *Object) GetSize() int64 {
 		return x.Size
 	}
 	return 0
+}
+
+func (x *Object) GetInline() []byte {
+	if x != nil {
+		return x.Inline
+	}
+	return nil
 }
 
 // Source describes a source of the job and the progress of its splits.
@@ -6454,6 +6462,7 @@ type Snapshot struct {
 	Close      bool                   `protobuf:"varint,8,opt,name=close,proto3" json:"close,omitempty"`
 	// If not 0, close spares the outputs that an explicit rolling policy keeps open beyond this time.
 	CloseUntilUs  int64 `protobuf:"varint,90,opt,name=close_until_us,json=closeUntilUs,proto3" json:"close_until_us,omitempty"`
+	InlineBytes   int64 `protobuf:"varint,91,opt,name=inline_bytes,json=inlineBytes,proto3" json:"inline_bytes,omitempty"` // the total size of the inline objects that the report may have
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6526,6 +6535,13 @@ func (x *Snapshot) GetClose() bool {
 func (x *Snapshot) GetCloseUntilUs() int64 {
 	if x != nil {
 		return x.CloseUntilUs
+	}
+	return 0
+}
+
+func (x *Snapshot) GetInlineBytes() int64 {
+	if x != nil {
+		return x.InlineBytes
 	}
 	return 0
 }
@@ -8470,10 +8486,11 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\awritten\x18\a \x01(\bR\awritten\x12\x18\n" +
 	"\aobjects\x18\b \x03(\rR\aobjects\x12\x1c\n" +
 	"\tabandoned\x18\n" +
-	" \x01(\bR\tabandoned\".\n" +
+	" \x01(\bR\tabandoned\"F\n" +
 	"\x06Object\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
-	"\x04size\x18\x02 \x01(\x03R\x04size\"\xbf\x06\n" +
+	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x16\n" +
+	"\x06inline\x18\x03 \x01(\fR\x06inline\"\xbf\x06\n" +
 	"\x06Source\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06schema\x18\x02 \x01(\fR\x06schema\x122\n" +
@@ -8798,7 +8815,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
 	"Assignment\x129\n" +
 	"\bmanifest\x18\x01 \x01(\v2\x1d.sabot.checkpoint.v1.ManifestR\bmanifest\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\rR\x05group\"\xaa\x01\n" +
+	"\x05group\x18\x02 \x01(\rR\x05group\"\xcd\x01\n" +
 	"\bSnapshot\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x1e\n" +
 	"\n" +
@@ -8807,7 +8824,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\bsnapshot\x18\x03 \x01(\x04R\bsnapshot\x12\x12\n" +
 	"\x04hold\x18\x05 \x01(\bR\x04hold\x12\x14\n" +
 	"\x05close\x18\b \x01(\bR\x05close\x12$\n" +
-	"\x0eclose_until_us\x18Z \x01(\x03R\fcloseUntilUs\"F\n" +
+	"\x0eclose_until_us\x18Z \x01(\x03R\fcloseUntilUs\x12!\n" +
+	"\finline_bytes\x18[ \x01(\x03R\vinlineBytes\"F\n" +
 	"\tCommitted\x129\n" +
 	"\bmanifest\x18\x01 \x01(\v2\x1d.sabot.checkpoint.v1.ManifestR\bmanifest\"\xb3\x02\n" +
 	"\x06Notice\x12\x12\n" +

@@ -162,6 +162,7 @@ func (m *Machine) requestCheckpoint(now time.Time) {
 		Hold:         m.stopping || m.reassign.awaitsCheckpoint(m), // later rows would be read again
 		Close:        m.draining,
 		CloseUntilUs: m.closeUntil,
+		InlineBytes:  m.inlineAllowance(),
 	}}}
 	if m.sourcesEnded() {
 		m.finals++
@@ -195,7 +196,9 @@ func (m *Machine) receiveReport(w *member, r *pb.Report) {
 // discard marks the objects of a report as garbage candidates. Collectable has the last word.
 func (m *Machine) discard(r *pb.Report) {
 	for _, o := range r.Objects {
-		m.garbage[o.Key] = true
+		if !checkpoint.IsInline(o) {
+			m.garbage[o.Key] = true
+		}
 	}
 }
 
@@ -225,7 +228,7 @@ func (m *Machine) timedOut(now time.Time) {
 }
 
 // stop finishes a graceful stop. It takes any final savepoint, and makes one more commit if raising
-// the floor would release garbage.
+// the floor would release garbage, or if inline objects are left.
 func (m *Machine) stop(now time.Time) {
 	for i := range m.pins.wanted {
 		m.pins.wanted[i].last = false
@@ -237,13 +240,17 @@ func (m *Machine) stop(now time.Time) {
 	if len(m.pins.copying) > 0 {
 		return
 	}
-	if floor := checkpoint.Floor(m.manifest, m.next); len(m.garbage) > 0 && floor > m.manifest.Floor {
+	floor := checkpoint.Floor(m.manifest, m.next)
+	releases := len(m.garbage) > 0 && floor > m.manifest.Floor
+	// A short run that has found nothing to do writes nothing, whatever an earlier process has left.
+	moves := checkpoint.InlineBytes(m.manifest) > 0 && m.set.UntilIdle == 0
+	if releases || moves {
 		if now.Before(m.lastCommit.Add(m.set.CommitGap)) {
 			return
 		}
 		body := proto.CloneOf(m.manifest)
 		body.Nonce, body.Floor = "", floor
-		m.begin(body, commitInFlight{}, now)
+		m.begin(body, commitInFlight{pack: m.moveInline(body)}, now)
 		return
 	}
 	m.finish(&End{}, "stop")

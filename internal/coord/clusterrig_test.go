@@ -23,6 +23,7 @@ type clusterRig struct {
 	inbox   map[WorkerID][]*pb.ToWorker
 	groups  map[WorkerID]*pb.Assignment // the last one of each worker
 	deleted []string
+	packs   []*checkpoint.Pack
 	sweeps  int
 	slow    bool // commits stay in flight until the test calls commit
 }
@@ -64,6 +65,9 @@ func (c *clusterRig) act() {
 		}
 	}
 	c.deleted = append(c.deleted, x.Garbage...)
+	if x.Pack != nil {
+		c.packs = append(c.packs, x.Pack)
+	}
 	if x.Sweep {
 		c.sweeps++
 	}

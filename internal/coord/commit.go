@@ -7,6 +7,16 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
+// commitWith writes a pack that body names, unless it is nil, and then commits body.
+func (d *Driver) commitWith(ctx context.Context, body *pb.Manifest, pack *checkpoint.Pack) error {
+	if pack != nil {
+		if err := d.store.WritePack(ctx, body, pack); err != nil {
+			return err
+		}
+	}
+	return d.commit(ctx, body)
+}
+
 // commit commits body on top of the previous commit.
 func (d *Driver) commit(ctx context.Context, body *pb.Manifest) error {
 	if !d.claimed && d.opt.Unchecked != nil {

@@ -126,6 +126,7 @@ func (m *Machine) nextManifest(now time.Time) (*pb.Manifest, commitInFlight) {
 	}
 	m.record(body, &c, now)
 	verified := m.recordDamage(body)
+	c.pack = m.moveInline(body)
 	// Pins come last, because they capture the final list of objects.
 	if pinned := m.pin(body, &c, now); !c.applied && !c.restart && !pinned && !listed && !verified {
 		return nil, c
@@ -144,7 +145,7 @@ func (m *Machine) begin(body *pb.Manifest, c commitInFlight, now time.Time) {
 	checkpoint.MarkDue(body, now)
 	c.body, c.since = body, now
 	m.commit = &c
-	m.ready.Commit = body
+	m.ready.Commit, m.ready.Pack = body, c.pack
 }
 
 // openNumbers returns the numbers of the open checkpoint, the running compactions and the new
@@ -184,6 +185,7 @@ func (m *Machine) applyCheckpoint(body *pb.Manifest, c *commitInFlight) {
 		return
 	}
 	m.open, m.refusals, c.applied = nil, 0, true
+	c.small = isSmall(reports)
 	for _, k := range out.Dropped {
 		m.garbage[k] = true
 	}
@@ -274,7 +276,7 @@ func (m *Machine) CommitDone(now time.Time) {
 	// Schedule after the broadcast, so that a worker checks each task against a manifest that
 	// already lists the task's inputs.
 	if c.applied {
-		m.scheduleCompactions(now)
+		m.scheduleCompactions(c.small, now)
 	}
 	m.advance(now)
 }
@@ -304,18 +306,24 @@ func (m *Machine) collect(old *pb.Manifest) {
 }
 
 // scheduleCompactions sends new tasks to the workers. Each task takes the next checkpoint number, and
-// holds the floor there to protect its outputs from garbage collection.
-func (m *Machine) scheduleCompactions(now time.Time) {
+// holds the floor there to protect its outputs from garbage collection. After a small checkpoint, tasks
+// wait for the next round.
+func (m *Machine) scheduleCompactions(small bool, now time.Time) {
 	if m.stopping || m.manifest.Ended || m.reassign != nil || m.set.Policy.Off || m.sourcesEnded() {
 		return
 	}
-	use := m.set.Policy.usage(m.manifest)
+	policy, use := m.set.Policy, m.set.Policy.usage(m.manifest)
+	if small {
+		if !m.roundDue(use) {
+			return
+		}
+		policy = policy.forRound(m.manifest, use)
+	}
 	for _, w := range m.members {
 		if !w.assigned {
 			continue
 		}
-		busy := slices.DeleteFunc(slices.Clone(m.tasks), func(t task) bool { return t.group != w.group })
-		for _, t := range m.set.Policy.tasks(m.manifest, use, w.group, m.next, busy) {
+		for _, t := range policy.tasks(m.manifest, use, w.group, m.next, m.tasksOf(w.group)) {
 			m.tasks = append(m.tasks, task{
 				at: t.at, group: w.group, n: m.next, since: now, bytes: t.bytes,
 				inputs: inputsOf(t.Compaction, t.Objects),
@@ -323,4 +331,9 @@ func (m *Machine) scheduleCompactions(now time.Time) {
 			m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Compaction{Compaction: t.CompactionTask}})
 		}
 	}
+}
+
+// tasksOf returns the running compactions of a group.
+func (m *Machine) tasksOf(group uint32) []task {
+	return slices.DeleteFunc(slices.Clone(m.tasks), func(t task) bool { return t.group != group })
 }

@@ -207,8 +207,8 @@ func (d *Driver) Run(ctx context.Context, body *pb.Manifest, expected objstore.V
 		conns:   map[WorkerID]Conn{},
 	}
 	// At most one commit is in flight, so the buffered send cannot block after the loop has ended.
-	l.begin = func(manifest *pb.Manifest) {
-		goroutines.Go(func() { l.commits <- d.commit(inner, manifest) })
+	l.begin = func(manifest *pb.Manifest, pack *checkpoint.Pack) {
+		goroutines.Go(func() { l.commits <- d.commitWith(inner, manifest, pack) })
 	}
 	l.copy = func(c Copy) {
 		goroutines.Go(func() {
@@ -308,6 +308,8 @@ func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore
 		Retain:            d.opt.Retain,
 		RetainEvery:       d.opt.RetainEvery,
 		MaxBad:            d.opt.MaxBad,
+		Inline:            DefaultInlineLimits(),
+		Random:            func() string { return d.opt.Clock.Random(8) },
 	}, d.opt.Clock.Now()), nil
 }
 
@@ -341,7 +343,7 @@ type loop struct {
 	copied  chan copied
 	found   chan checkpoint.Listing
 	conns   map[WorkerID]Conn
-	begin   func(*pb.Manifest)
+	begin   func(*pb.Manifest, *checkpoint.Pack)
 	copy    func(Copy)
 	listen  func(connection)
 }
@@ -466,7 +468,7 @@ func (l *loop) act(ctx context.Context, r Ready) *End {
 		l.copy(c)
 	}
 	if r.End == nil && r.Commit != nil {
-		l.begin(r.Commit)
+		l.begin(r.Commit, r.Pack)
 	}
 	return r.End
 }

@@ -30,6 +30,9 @@ type Settings struct {
 	UntilIdle time.Duration
 	Flow      checkpoint.Flow                  // the inputs of the job's stages
 	Rolls     map[string]connectors.RollPolicy // by sink, for UntilIdle
+	Inline    InlineLimits
+	// Random returns the unique part of the name of a pack. It is called only to move inline objects.
+	Random func() string
 	// TargetEntries overrides checkpoint.TargetEntries if it is not nil.
 	TargetEntries func(lanes int) int
 }
@@ -126,8 +129,10 @@ type task struct {
 // commitInFlight is a manifest that is being committed, and the actions that follow its commit.
 type commitInFlight struct {
 	body      *pb.Manifest
-	restart   bool // all groups must then start from body
-	applied   bool // body contains a new checkpoint
+	pack      *checkpoint.Pack // to write before body; may be nil
+	small     bool             // the new state of the checkpoint is all inline
+	restart   bool             // all groups must then start from body
+	applied   bool             // body contains a new checkpoint
 	since     time.Time
 	pins      []string            // new pins, whose copies must then be written
 	snapshots []*pb.SnapshotTimes // timings of the snapshots in body
@@ -135,11 +140,12 @@ type commitInFlight struct {
 
 // Ready lists the actions to carry out after an input.
 type Ready struct {
-	Messages []Message    // to send, in order
-	Commit   *pb.Manifest // to commit on top of the previous one; nil: none
-	Garbage  []string     // to delete
-	Sweep    bool         // list the bucket for objects that failed workers have left behind
-	Copies   []Copy       // to write; report each result with CopyDone
+	Messages []Message        // to send, in order
+	Commit   *pb.Manifest     // to commit on top of the previous one; nil: none
+	Pack     *checkpoint.Pack // to write before Commit; a failure is that of the commit; nil: none
+	Garbage  []string         // to delete
+	Sweep    bool             // list the bucket for objects that failed workers have left behind
+	Copies   []Copy           // to write; report each result with CopyDone
 	Logs     []Log
 	// The snapshots of the commit that was just reported, for observers.
 	Committed []*pb.SnapshotTimes

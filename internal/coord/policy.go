@@ -22,6 +22,8 @@ type Policy struct {
 	Slack         int64 // dead bytes in objects may take up to 1/Slack of the size of the state [10]
 	Tasks         int   // maximum number of concurrent compactions of a group [64]
 	BudgetDivisor int64 // concurrent compactions read at most 1/BudgetDivisor of the state [8]
+
+	minBudget int64 // bytes that they may read in any case, if that is more than usual
 }
 
 func (p Policy) withDefaults() Policy {
@@ -92,7 +94,7 @@ func (p Policy) tasks(manifest *pb.Manifest, u usage, group uint32, n uint64, bu
 	}
 	budget, begun, full := map[bool]int64{}, map[bool]int{}, map[bool]bool{}
 	for _, quick := range []bool{true, false} {
-		budget[quick] = max(u.state/p.BudgetDivisor, 2*p.SmallBytes)
+		budget[quick] = max(u.state/p.BudgetDivisor, 2*p.SmallBytes, p.minBudget)
 	}
 	for _, t := range busy {
 		budget[quick(t.bytes)] -= t.bytes

@@ -21,6 +21,7 @@ func (j *job) audit(old, manifest *pb.Manifest) {
 	a.stage(2, read)
 	a.outputs(read)
 	a.pins()
+	a.inlineObjects(old)
 	if j.logged {
 		a.follow(read)
 	}
@@ -74,7 +75,7 @@ type auditor struct {
 // rows reads the rows in a byte range of an object that the manifest references.
 func (a auditor) rows(object uint32, off, n int64) []row {
 	key := a.manifest.Objects[object].Key
-	b, err := a.j.bucket.GetRange(context.Background(), key, off, n)
+	b, err := checkpoint.GetRange(context.Background(), a.j.bucket, a.manifest.Objects[object], off, n)
 	if err != nil {
 		a.j.fail("dangling: CURRENT names %s: %v", key, err)
 		return nil
@@ -269,7 +270,9 @@ func (a auditor) needs(p *pb.Pin) []string {
 	}
 	var keys []string
 	for _, r := range checkpoint.References(c) {
-		keys = append(keys, c.Objects[r.Object].Key)
+		if o := c.Objects[r.Object]; !checkpoint.IsInline(o) {
+			keys = append(keys, o.Key)
+		}
 	}
 	slices.Sort(keys)
 	a.j.pinNeeds[key] = slices.Compact(keys)

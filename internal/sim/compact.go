@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
@@ -25,7 +26,7 @@ func (g *group) compact() {
 	var rows []row
 	var table string
 	for _, r := range k.Inputs {
-		b, err := g.j.bucket.GetRange(g.j.ctx(), t.Objects[r.Object].Key, r.Offset, r.Length)
+		b, err := checkpoint.GetRange(g.j.ctx(), g.j.bucket, t.Objects[r.Object], r.Offset, r.Length)
 		if err != nil {
 			return
 		}

@@ -25,6 +25,7 @@ type coordinator struct {
 	manifest *pb.Manifest     // its last committed manifest
 	version  objstore.Version // version of CURRENT with that manifest
 	want     *pb.Manifest     // manifest to commit; nil: none
+	pack     *checkpoint.Pack // to write before want; nil: none
 	conns    []*conn
 	copies   []coord.Copy // copies of manifests to write
 	deletes  []string     // objects to delete
@@ -131,6 +132,8 @@ func (j *job) startCoordinator() {
 		Flow:              c.flow,
 		TargetEntries:     j.listed,
 		SkipLost:          map[string]bool{"src": c.skips},
+		Inline:            j.inline,
+		Random:            j.name,
 	}
 	if j.invocations {
 		settings.Settle, settings.Silence = 0, 0
@@ -204,7 +207,7 @@ func (c *coordinator) act() {
 	c.garbage.released(r.Garbage)
 	c.copies = append(c.copies, r.Copies...)
 	if r.Commit != nil && r.End == nil {
-		c.want = r.Commit
+		c.want, c.pack = r.Commit, r.Pack
 	}
 	if r.End != nil && !c.ended {
 		c.ended = true
@@ -428,7 +431,7 @@ func (c *coordinator) doCommit() {
 	c.mutateSplits(body)
 	// Other actors run while the commit is in flight. busy prevents this coordinator from being
 	// reentered.
-	v, err := c.commit(body, c.version)
+	v, err := c.commitWith(body, c.pack)
 	c.busy = false
 	if err != nil {
 		if !c.claimed {

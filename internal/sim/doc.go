@@ -22,6 +22,7 @@
 // disappear, sometimes unread. In TestInvocations, short-lived processes run the job without a
 // lease, as on Lambda. In TestLoggedSeeds, a follower reads the log of a view. In TestEditedSeeds,
 // edits rebuild a view, whose readers must see its old rows until one commit shows all new ones.
+// In TestInlinedSeeds, histories of all these kinds keep small snapshots inside the manifest.
 // TestScenarios scripts named protocol cases, and fails if a case is not reached.
 //
 // # Mutation testing

@@ -111,7 +111,7 @@ func (g *group) own(manifest *pb.Manifest, stage uint32) (parts []*pb.Partition)
 // fetch reads rows from a referenced object. A missing object means that the group's manifest is
 // stale, so the group restarts.
 func (g *group) fetch(object uint32, off, n int64) []row {
-	b, err := g.j.bucket.GetRange(g.j.ctx(), g.manifest.Objects[object].Key, off, n)
+	b, err := checkpoint.GetRange(g.j.ctx(), g.j.bucket, g.manifest.Objects[object], off, n)
 	if err != nil {
 		g.abort("stale reads")
 		return nil

@@ -76,6 +76,9 @@ func mutations() []mutation {
 	} {
 		all = append(all, mutation{rules: []string{rule}, kind: Edited})
 	}
+	for _, rule := range []string{IgnoreAllowance, MoveAfterCommit, MoveAfterPin, MoveBelowFloor} {
+		all = append(all, mutation{rules: []string{rule}, kind: Inlined})
+	}
 	return all
 }
 

@@ -142,7 +142,7 @@ func (g *group) readSections(sections []*pb.Section) (rows []row, ok bool) {
 			rows = append(rows, kept...)
 			continue
 		}
-		b, err := g.j.bucket.GetRange(g.j.ctx(), key, s.Offset, s.Length)
+		b, err := checkpoint.GetRange(g.j.ctx(), g.j.bucket, g.manifest.Objects[s.Object], s.Offset, s.Length)
 		if err != nil {
 			return nil, false
 		}

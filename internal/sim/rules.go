@@ -183,3 +183,15 @@ const (
 	// PassUnreplayed: a change reaches the view although its key has yet to be replayed.
 	PassUnreplayed = "changes of replayed keys only"
 )
+
+// The mutations of inline objects.
+const (
+	// IgnoreAllowance: a report has inline objects of any size.
+	IgnoreAllowance = "allowance of inline bytes"
+	// MoveAfterCommit: the pack to which inline objects move is written after its manifest.
+	MoveAfterCommit = "pack of a move before its commit"
+	// MoveAfterPin: a new pin does not hold the pack to which the same commit moves inline objects.
+	MoveAfterPin = "move before new pins"
+	// MoveBelowFloor: that pack has a number below the floor.
+	MoveBelowFloor = "number of the pack of a move"
+)

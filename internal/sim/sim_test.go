@@ -109,6 +109,20 @@ func TestEditedSeeds(t *testing.T) {
 	runSeeds(t, 100, Edited, wantedEdited)
 }
 
+// wantedInlined lists the events that must occur in histories with inline objects.
+var wantedInlined = []string{
+	"inline objects", "moves of inline objects", "moves while the job runs on", "pins of a commit with a move",
+	"moves that spare a compaction",
+	"inline objects restored or cloned", "inline objects taken over", "compactions applied", "merges of logs",
+	"sections compacted", "swaps", "rescaled", "applied late", "checkpoints of several groups",
+}
+
+// TestInlinedSeeds runs random histories of all kinds in which small snapshots write no pack.
+func TestInlinedSeeds(t *testing.T) {
+	tier.Integration(t)
+	runSeeds(t, 150, Inlined, wantedInlined)
+}
+
 // runSeeds runs n random histories, unless flags select the seeds.
 func runSeeds(t *testing.T, n int, kind Kind, wanted []string) {
 	if *seedFlag >= 0 {

@@ -19,6 +19,8 @@ type pendingSnapshot struct {
 	emitted []emitted
 	changed []row // the changes of the view
 
+	inlineRoom int64 // bytes that may still become inline objects
+
 	bodies map[string][]byte
 	keys   []string // of the objects that are not written yet
 }
@@ -37,6 +39,7 @@ func (g *group) snapshot(c *pb.Snapshot) {
 	r.Ended, r.Partial = g.sourcesEnded(), g.pos[changeLog]%transactionRows != 0
 	r.Behind = g.backfill != nil && g.behind()
 	g.taking, g.hold, g.dirty = &pendingSnapshot{report: r, packs: []*pack{g.newPack(c.Snapshot)}}, c.Hold, false
+	g.taking.inlineRoom = c.InlineBytes
 	for _, s := range slices.Sorted(maps.Keys(g.pos)) {
 		r.Splits = append(r.Splits, &pb.ReportSplit{
 			Source:       "src",
@@ -119,7 +122,7 @@ func (g *group) completeSnapshot() {
 	for _, x := range f.packs {
 		x.object.Size = int64(len(x.body))
 		r.Objects = append(r.Objects, x.object)
-		if len(x.body) > 0 {
+		if len(x.body) > 0 && !g.inline(f, x) {
 			f.bodies[x.object.Key], f.keys = x.body, append(f.keys, x.object.Key)
 		}
 	}

@@ -74,7 +74,7 @@ func (g *group) logChanges(f *pendingSnapshot) {
 func (j *job) readPieces(manifest *pb.Manifest, pieces []*pb.LogPiece) (bodies [][]byte, _ error) {
 	for _, p := range pieces {
 		s := p.Section
-		body, err := j.bucket.GetRange(context.Background(), manifest.Objects[s.Object].Key, s.Offset, s.Length)
+		body, err := checkpoint.GetRange(context.Background(), j.bucket, manifest.Objects[s.Object], s.Offset, s.Length)
 		if err != nil {
 			return nil, err
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
@@ -40,6 +41,7 @@ type world struct {
 	invocations   bool                // the history is one of Invocations
 	logged        bool                // the history is of the kind Logged
 	staged        bool                // each worker runs one stage, like the tasks of a function
+	inline        coord.InlineLimits  // zero unless the history is of the kind Inlined
 
 	edited  bool                               // the history is of the kind Edited
 	edits   int                                // number of edits
@@ -57,8 +59,9 @@ const (
 	// Invocations are short-lived processes that each run the whole job. They may overlap, and each
 	// commits its takeover together with its first checkpoint.
 	Invocations
-	Logged // like Steady, but the job has a view with a history, and a follower
-	Edited // like Steady, but edits replace the definition of a view
+	Logged  // like Steady, but the job has a view with a history, and a follower
+	Edited  // like Steady, but edits replace the definition of a view
+	Inlined // any of the other kinds, with small snapshots inside the manifest
 )
 
 func newWorld(c *choices, rules Rules, workers int, kind Kind) *world {
@@ -67,6 +70,10 @@ func newWorld(c *choices, rules Rules, workers int, kind Kind) *world {
 	w.faultDivisor, w.pace = []int{1, 4, 12, 40}[x], []int{40, 20, 12, 12}[x]
 	w.newArrivals()
 	w.staged = c.fair == nil && c.oneIn(8) // scenarios choose for themselves
+	if kind == Inlined {
+		kind = Kind(c.intn(int(Inlined)))
+		w.inline = coord.InlineLimits{Checkpoint: 96, Round: 24 << c.intn(3), Move: 24 << c.intn(3), Manifest: 128}
+	}
 	switch kind {
 	case Live:
 		w.newSplitSchedule()

@@ -34,8 +34,8 @@ type compactor struct {
 // gatherFor is the batching delay after the first task arrives.
 const gatherFor = 10 * time.Millisecond
 
-// maxTasks bounds each queue of tasks.
-const maxTasks = 128
+// maxTasks bounds each queue of tasks. It has room for two of the largest rounds of the coordinator.
+const maxTasks = 1024
 
 // offer queues a task, or fails it if the queue is full. The coordinator will reschedule it.
 func (c *compactor) offer(t *pb.CompactionTask) {

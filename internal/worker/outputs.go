@@ -136,7 +136,7 @@ func (o *outputs) report(
 		ro.Sections = append(ro.Sections, sec)
 		x.rows, x.bytes = x.rows+sec.Rows, x.bytes+sec.Length
 		if len(s.Records) > 0 && (!at.JobWide || o.group == checkpoint.FirstGroup(manifest)) {
-			o.cache.put(p.Objects()[sec.Object].Key, sec.Offset, s.Records, sec.Length)
+			o.cache.put(p.Objects()[sec.Object], sec.Offset, s.Records, sec.Length)
 		}
 	}
 	// Outputs without new rows can be due too: by age, or because nothing will be added to them.

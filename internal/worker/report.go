@@ -36,6 +36,9 @@ func (x *reporter) write(ctx context.Context, c *lane.Snapshot, manifest *pb.Man
 	}
 	n := uint64(c.Number)
 	p := pack.NewWriter(e.Size(), func() string { return x.storage.newPack(request.Term, n) })
+	if int64(e.Size()) <= request.InlineBytes { // a snapshot that needs a pack anyway puts everything there
+		p.Inline(request.InlineBytes)
+	}
 	r := &pb.Report{Group: x.group, Term: request.Term, Generation: request.Generation, Run: manifest.Run, Snapshot: n}
 	e.AddTo(r, p)
 	if x.finished { // no lane runs any more, but the report must cover all that the group owns

@@ -5,6 +5,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
@@ -30,16 +32,17 @@ func newSectionCache(budget int64) *sectionCache {
 	return &sectionCache{free: budget, items: map[sectionAt]cached{}}
 }
 
-// put takes ownership of a section's records, and drops them if the cache is full.
-func (c *sectionCache) put(object string, offset int64, recs []arrow.RecordBatch, bytes int64) {
+// put takes ownership of a section's records, and drops them if the cache is full. It drops
+// those of an inline object too, which may move to a pack and would then stay in the cache forever.
+func (c *sectionCache) put(object *pb.Object, offset int64, recs []arrow.RecordBatch, bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.free < bytes {
+	if c.free < bytes || checkpoint.IsInline(object) {
 		pack.Release(recs)
 		return
 	}
 	c.free -= bytes
-	c.items[sectionAt{object, offset}] = cached{recs, bytes}
+	c.items[sectionAt{object.Key, offset}] = cached{recs, bytes}
 }
 
 // get returns the records of a section, or nil. The caller releases them.

@@ -69,7 +69,7 @@ func (s *storage) GetRange(ctx context.Context, key string, off, n int64) ([]byt
 // section reads a section and verifies its checksum.
 func (s *storage) section(ctx context.Context, manifest *pb.Manifest, x *pb.Section) ([]byte, error) {
 	key := manifest.Objects[x.Object].Key
-	b, err := s.GetRange(ctx, key, x.Offset, x.Length)
+	b, err := checkpoint.GetRange(ctx, s, manifest.Objects[x.Object], x.Offset, x.Length)
 	if err != nil {
 		if _, ok := errors.AsType[*missingError](err); ok {
 			err = base.Damaged(err)

@@ -14,20 +14,28 @@ const (
 	// The sizes of shuffle objects in package exchange.
 	maxInline        = 64 << 10
 	minFull, maxFull = 16 << 20, 64 << 20
+	// segmentBytes is the assumed size of a worker's segments without their rows. If checkpoints are
+	// small enough to be inline, each worker writes a pack at the share smallPacks of them.
+	segmentBytes = 64 << 10
+	smallPacks   = 0.2
 )
 
 func (j Job) checkpoint(workers float64) time.Duration {
 	return cmp.Or(j.Checkpoint, coord.DefaultInterval(int(workers)))
 }
 
-// clusterRequests returns a cluster's S3 costs. Each checkpoint writes one pack per worker and the
-// manifest. An idle job takes no checkpoints.
+// clusterRequests returns a cluster's S3 costs. Each checkpoint writes the manifest and, unless it is
+// small, one pack per worker. An idle job takes no checkpoints.
 func (j Job) clusterRequests(workers float64) []Item {
 	interval := j.checkpoint(workers)
 	checkpoints := min(perMonth(interval), j.events())
 	sent := j.Rate * interval.Seconds() * rowBytes / workers * (workers - 1) / workers
+	packs := workers
+	if workers*segmentBytes+j.Rate*interval.Seconds()*rowBytes <= float64(coord.DefaultInlineLimits().Checkpoint) {
+		packs *= smallPacks
+	}
 	return []Item{
-		{"S3: requests for state", checkpoints*(workers+1)*writeRequest + leaseReads*month.Hours()*readRequest},
+		{"S3: requests for state", checkpoints*(packs+1)*writeRequest + leaseReads*month.Hours()*readRequest},
 		{"S3: shuffle objects", checkpoints * workers * shuffleObjects(sent, workers) * shuffleObjectPrice(workers)},
 		{"S3: listing the input", perMonth(j.Watch) * j.pages() * writeRequest},
 	}

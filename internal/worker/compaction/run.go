@@ -64,8 +64,9 @@ func (x *Runner) Run(ctx context.Context, manifest *pb.Manifest, tasks []*pb.Com
 		}
 		current = append(current, t)
 		for _, r := range t.Compaction.Inputs {
-			if r.Length <= (objstate.Compaction{Limit: x.Limit}).ReadSize() {
-				reads = append(reads, span{t.Objects[r.Object].Key, r.Offset, r.Offset + r.Length})
+			o := t.Objects[r.Object]
+			if !checkpoint.IsInline(o) && r.Length <= (objstate.Compaction{Limit: x.Limit}).ReadSize() {
+				reads = append(reads, span{o.Key, r.Offset, r.Offset + r.Length})
 			}
 		}
 	}
@@ -271,5 +272,6 @@ func Ref(r *pb.Reference, objects []*pb.Object) objstate.Ref {
 		Bounds:   rowkey.Range{Lo: r.Lo, Hi: r.Hi},
 		Rows:     r.Rows,
 		Tail:     r.Tail,
+		Inline:   objstate.InlineOf(&objects[r.Object].Inline),
 	}
 }

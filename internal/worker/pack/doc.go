@@ -10,5 +10,6 @@
 //	...
 //	section := p.Section(data, rows) // goes into the report; Decode reads it back
 //
-// A Writer does no I/O. Reports refer to its objects by index.
+// A Writer does no I/O. Reports refer to its objects by index. The pieces of a small snapshot
+// become inline objects instead, which travel in the report; see Writer.Inline.
 package pack

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -47,6 +48,7 @@ type Writer struct {
 	objs          []*pb.Object
 	data          []objstore.Pieces // by object
 	last          [2]int            // by kind: index of the current object, plus one
+	inlineRoom    int64             // bytes that may still become inline objects
 
 	uploaded map[*pb.Object]uint32 // index plus one of each object that is already in the bucket
 }
@@ -65,9 +67,19 @@ func NewWriter(size int, name func() string) *Writer {
 	return &Writer{name: name, separateKinds: size > sharedBytes}
 }
 
+// Inline makes each further piece an inline object of its own, as long as they fit into the given
+// number of bytes together. An inline object thus never has dead bytes.
+func (p *Writer) Inline(bytes int64) { p.inlineRoom = bytes }
+
 // Add appends b to an object of its kind and returns its location. b must not change afterwards.
 func (p *Writer) Add(kind Kind, b ...[]byte) (object uint32, offset int64) {
 	size := objstore.Pieces(b).Len()
+	if size > 0 && int64(size) <= p.inlineRoom {
+		p.inlineRoom -= int64(size)
+		p.objs = append(p.objs, &pb.Object{Key: p.name(), Size: int64(size), Inline: slices.Concat(b...)})
+		p.data = append(p.data, nil)
+		return uint32(len(p.objs) - 1), 0
+	}
 	if !p.separateKinds {
 		kind = State
 	}
@@ -95,13 +107,13 @@ func (p *Writer) Section(b objstore.Pieces, rows int64) *pb.Section {
 // Objects returns the objects so far, in the order of their indexes.
 func (p *Writer) Objects() []*pb.Object { return p.objs }
 
-// Bodies yields the key and body of each object that is not in the bucket yet. It forgets each body, so
+// Bodies yields the key and body of each object that must be uploaded. It forgets each body, so
 // that the garbage collector can free it after its upload.
 func (p *Writer) Bodies(yield func(string, objstore.Pieces) bool) {
 	for i, o := range p.objs {
 		body := p.data[i]
 		p.data[i] = nil
-		if p.uploaded[o] == 0 && !yield(o.Key, body) {
+		if p.uploaded[o] == 0 && len(o.Inline) == 0 && !yield(o.Key, body) {
 			return
 		}
 	}

@@ -50,15 +50,15 @@ func (w *Rewriter) scan(ctx context.Context, manifest *pb.Manifest, table string
 			if r.Table != table || r.PeriodLo < int64(period.Lo) || r.PeriodHi > int64(period.Hi) {
 				continue
 			}
-			key := manifest.Objects[r.Object].Key
+			o := manifest.Objects[r.Object]
 			s, err := segment.Open(func(off, n int64) ([]byte, error) {
-				return checkpoint.ReadRange(ctx, w.store.Bucket, key, r.Offset+off, n)
+				return checkpoint.ReadRange(ctx, w.store.Bucket, o, r.Offset+off, n)
 			}, r.Length, cmp.Or(r.Tail, segment.TailBytes(r.Length)))
 			if err == nil {
 				err = s.Identify(r.IndexCrc)
 			}
 			if err != nil {
-				return fmt.Errorf("segment at offset %d of %s: %w", r.Offset, key, err)
+				return fmt.Errorf("segment at offset %d of %s: %w", r.Offset, o.Key, err)
 			}
 			cursors = append(cursors, s.Cursor(projection(s.Schema(), columns), r.Lo, r.Hi, readBytes))
 		}
