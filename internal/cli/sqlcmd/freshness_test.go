@@ -96,11 +96,12 @@ func TestIdleJobHasNoLagUntilItStops(t *testing.T) {
 		rows, _ := j.ask("select state, lag, committed_at < now() - interval '7 seconds' from sabot_views")
 		return rows == "running,00:00:00,t"
 	})
+	committed, _ := j.ask("select committed_at from sabot_views") // the stop commits once more, without new rows
 	stop()
 	if err := <-ended; !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
-	j.want("select state, lag > '0', lag < now() - committed_at from sabot_views", "stopped,t,t")
+	j.want("select state, lag > '0', lag < now() - timestamptz '"+committed+"' from sabot_views", "stopped,t,t")
 }
 
 func TestCatalogHasTheQueryOfAView(t *testing.T) {
