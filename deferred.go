@@ -78,6 +78,13 @@ func (x *Expansion) Backfill(stored *Stream, name string) *Stream {
 	return out
 }
 
+// SetTable sets plan.SourceSpec.Table for a stream from Job.Source.
+func (x *Expansion) SetTable(source *Stream, table string) {
+	if spec := source.node.Source; spec != nil { // otherwise the job has a problem
+		spec.Table = table
+	}
+}
+
 // SetGeneration sets plan.SinkSpec.Generation for the sink of a deferred part's result.
 func (x *Expansion) SetGeneration(result *Stream, generation int) { x.generations[result] = generation }
 

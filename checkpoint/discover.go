@@ -63,7 +63,7 @@ type Found struct {
 // split. Workers pick up new splits from the committed manifest without a restart.
 func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found) {
 	src := SourceOf(manifest, l.Source)
-	if src == nil || l.stale(manifest, src) {
+	if src == nil || l.Stale(manifest) {
 		return f
 	}
 	was, now, ended := byID(src.Splits), byID(l.Now), byID(l.Known)
@@ -103,6 +103,7 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 			f.Warnings = append(f.Warnings, n.Warning)
 		}
 	}
+	joinTwins(manifest, src, f.Added)
 	addWarnings(src, f.Warnings)
 	f.Changed = f.Changed || len(f.Added) > 0
 	for _, s := range f.Added {

@@ -22,9 +22,10 @@ type splitCounts struct {
 
 func countsOf(src *pb.Source) *splitCounts { return &splitCounts{src.Discoveries, len(src.Splits)} }
 
-// stale reports whether another listing has been applied since this one was made. A stale listing
+// Stale reports whether another listing has been applied since this one was made. A stale listing
 // would add back splits that have been archived or replaced, and their rows would be read twice.
-func (l Listing) stale(manifest *pb.Manifest, src *pb.Source) bool {
+func (l Listing) Stale(manifest *pb.Manifest) bool {
+	src := SourceOf(manifest, l.Source)
 	return archiveKey(manifest, src) != l.archive || (l.shown != nil && *l.shown != *countsOf(src))
 }
 

@@ -220,6 +220,9 @@ type SourceSpec struct {
 	Constant bool         `json:"constant,omitempty"`  // its rows are part of the program
 	// Retracts is set if the rows arrive with signs. Only an inline flow can feed such a source.
 	Retracts bool `json:"-"`
+	// Table is the same in sources that have the same connector and options. Such twins are kept at the same
+	// point of their input. It is not stored with the plan, because the manifest has it.
+	Table string `json:"-"`
 }
 
 // UnnestSpec describes the expansion of lists into rows.

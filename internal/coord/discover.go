@@ -14,14 +14,14 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Discovery finds the splits of a live source.
+// Discovery finds the splits of a live source, or of twin sources.
 type Discovery struct {
-	Source string
-	Every  time.Duration
+	Sources []string
+	Every   time.Duration
 	// SkipLost abandons splits that no longer exist, even if they have not been read to their end.
 	SkipLost bool
-	// List enumerates the existing splits. It must not modify the committed manifest.
-	List func(ctx context.Context, manifest *pb.Manifest) (checkpoint.Listing, error)
+	// List enumerates the existing splits of each source. It must not modify the committed manifest.
+	List func(ctx context.Context, manifest *pb.Manifest) ([]checkpoint.Listing, error)
 }
 
 const (
@@ -37,20 +37,21 @@ const (
 
 // discover polls a source for splits until ctx ends. It waits first, because startup has just
 // listed them.
-func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- checkpoint.Listing) {
+func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- []checkpoint.Listing) {
 	x.Every = cmp.Or(x.Every, defaultEvery)
-	wait, failing, more := x.Every, time.Duration(0), 0
+	wait, failing := x.Every, time.Duration(0)
+	more := map[string]int{}
 	var fatalSince time.Time
 	for {
-		if !d.untilListing(ctx, x.Source, wait, more) {
+		if !d.untilListing(ctx, x.Sources, wait, more) {
 			return
 		}
 		manifest := d.Manifest()
-		if checkpoint.SourceOf(manifest, x.Source) == nil {
+		if checkpoint.SourceOf(manifest, x.Sources[0]) == nil {
 			return
 		}
-		l, err := x.List(ctx, manifest)
-		if d.giveUp(ctx, x.Source, err, &fatalSince) {
+		listings, err := x.List(ctx, manifest)
+		if d.giveUp(ctx, x.Sources[0], err, &fatalSince) {
 			return
 		}
 		// The known splits remain readable, so a failed listing only delays new splits.
@@ -60,23 +61,27 @@ func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- checkpo
 			}
 			failing = min(max(firstRelist, 2*failing), lastRelist)
 			d.opt.Log.Warn("split discovery failed, retrying",
-				"source", x.Source, "wait", failing, "error", err)
+				"source", x.Sources[0], "wait", failing, "error", err)
 			wait = failing
 			continue
 		}
-		wait, failing, more = x.Every, 0, 0
-		// The listing was truncated. List again when half of it is read, before the lanes run dry.
-		if l.More {
-			more = len(l.Now) / 2
-		}
-		// Upload here, because the machine does no I/O and may only commit an archive that exists.
-		if checkpoint.ArchiveDue(manifest, l) {
-			if l.Archive = d.archive(ctx, manifest, l); l.Archive == nil {
-				l.Gone = nil // may be too many for the manifest; the next poll finds them again
+		wait, failing = x.Every, 0
+		clear(more)
+		for i := range listings {
+			l := &listings[i]
+			// The listing was truncated. List again when half of it is read, before the lanes run dry.
+			if l.More {
+				more[l.Source] = len(l.Now) / 2
+			}
+			// Upload here, because the machine does no I/O and may only commit an archive that exists.
+			if checkpoint.ArchiveDue(manifest, *l) {
+				if l.Archive = d.archive(ctx, manifest, *l); l.Archive == nil {
+					l.Gone = nil // may be too many for the manifest; the next poll finds them again
+				}
 			}
 		}
 		select {
-		case found <- l:
+		case found <- listings:
 		case <-ctx.Done():
 			return
 		}
@@ -114,9 +119,9 @@ func (d *Driver) giveUp(ctx context.Context, source string, err error, since *ti
 }
 
 // untilListing waits for the next poll, and returns false if ctx ends. It returns early if an ended
-// split holds the watermark until its successors are found, or if fewer than more splits are
-// unread.
-func (d *Driver) untilListing(ctx context.Context, source string, wait time.Duration, more int) bool {
+// split holds the watermark until its successors are found, or if a source has fewer unread
+// splits than its entry in more.
+func (d *Driver) untilListing(ctx context.Context, sources []string, wait time.Duration, more map[string]int) bool {
 	for due := d.opt.Clock.Now().Add(wait); ; {
 		left := due.Sub(d.opt.Clock.Now())
 		if left <= 0 {
@@ -125,16 +130,18 @@ func (d *Driver) untilListing(ctx context.Context, source string, wait time.Dura
 		if err := d.opt.Clock.Sleep(ctx, min(left, firstRelist)); err != nil {
 			return false
 		}
-		src, unread := checkpoint.SourceOf(d.Manifest(), source), 0
-		for _, s := range src.GetSplits() {
-			if !s.Ended {
-				unread++
-			} else if checkpoint.HoldsWatermark(src, s) {
+		for _, name := range sources {
+			src, unread := checkpoint.SourceOf(d.Manifest(), name), 0
+			for _, s := range src.GetSplits() {
+				if !s.Ended {
+					unread++
+				} else if checkpoint.HoldsWatermark(src, s) {
+					return true
+				}
+			}
+			if unread < more[name] {
 				return true
 			}
-		}
-		if unread < more {
-			return true
 		}
 	}
 }
@@ -166,35 +173,42 @@ func (m *Machine) reserve(source string) uint64 {
 	return m.next
 }
 
-// Discovered handles the result of a discovery.
-func (m *Machine) Discovered(l checkpoint.Listing, now time.Time) {
-	src := checkpoint.SourceOf(m.manifest, l.Source)
-	if m.end != nil || m.stopping || src == nil {
-		m.releaseArchive(l)
+// Discovered handles the result of a discovery. The listings of twins are applied in one commit, or not at all.
+func (m *Machine) Discovered(now time.Time, listings ...checkpoint.Listing) {
+	first := listings[0].Source
+	if m.end != nil || m.stopping || checkpoint.SourceOf(m.manifest, first) == nil {
+		m.releaseArchives(listings)
 		return
 	}
-	m.releaseArchive(m.listings[l.Source])
+	m.releaseArchives(m.listings[first])
 	// A dry run on a copy avoids a commit if nothing has changed.
-	f := checkpoint.WouldDiscover(m.manifest, src, l)
-	m.handleMissing(src, f.Missing, now)
-	if m.end != nil {
-		return
+	changed := false
+	for _, l := range listings {
+		src := checkpoint.SourceOf(m.manifest, l.Source)
+		f := checkpoint.WouldDiscover(m.manifest, src, l)
+		m.handleMissing(src, f.Missing, now)
+		if m.end != nil {
+			return
+		}
+		changed = changed || f.Changed
 	}
-	delete(m.listings, l.Source)
-	if f.Changed || len(m.abandoned) > 0 {
-		m.listings[l.Source] = l
+	delete(m.listings, first)
+	if changed || len(m.abandoned) > 0 {
+		m.listings[first] = listings
 	} else {
-		m.releaseArchive(l)
+		m.releaseArchives(listings)
 	}
 	m.advance(now)
 }
 
-// releaseArchive ends the reservation of a listing that was applied or discarded. The archive is
+// releaseArchives ends the reservations of listings that were applied or discarded. An archive is
 // collected unless the manifest references it.
-func (m *Machine) releaseArchive(l checkpoint.Listing) {
-	if l.Archive != nil {
-		m.garbage[l.Archive.Key()] = true
-		delete(m.archives, l.Source)
+func (m *Machine) releaseArchives(listings []checkpoint.Listing) {
+	for _, l := range listings {
+		if l.Archive != nil {
+			m.garbage[l.Archive.Key()] = true
+			delete(m.archives, l.Source)
+		}
 	}
 }
 
@@ -241,15 +255,20 @@ func (m *Machine) discover(body *pb.Manifest) (changed bool) {
 		}
 	}
 	m.abandoned = nil
-	for source, l := range m.listings {
-		f := checkpoint.Discovered(body, l, splitOwners(body))
-		changed = changed || f.Changed
-		m.releaseArchive(l)
-		for _, w := range f.Warnings {
-			m.log(true, w, "source", source)
+	for _, listings := range m.listings {
+		m.releaseArchives(listings)
+		if slices.ContainsFunc(listings, func(l checkpoint.Listing) bool { return l.Stale(body) }) {
+			continue
 		}
-		if open := slices.DeleteFunc(f.Added, (*pb.Split).GetEnded); len(open) > 0 {
-			m.log(false, "reading new splits", "source", source, "splits", len(open), "first", open[0].Id)
+		for _, l := range listings {
+			f := checkpoint.Discovered(body, l, splitOwners(body))
+			changed = changed || f.Changed
+			for _, w := range f.Warnings {
+				m.log(true, w, "source", l.Source)
+			}
+			if open := slices.DeleteFunc(f.Added, (*pb.Split).GetEnded); len(open) > 0 {
+				m.log(false, "reading new splits", "source", l.Source, "splits", len(open), "first", open[0].Id)
+			}
 		}
 	}
 	clear(m.listings)

@@ -21,7 +21,7 @@ func (r *rig) discover(ids ...string) {
 	for _, id := range ids {
 		l.Now = append(l.Now, &pb.Split{Id: id, Bounded: true})
 	}
-	r.m.Discovered(l, r.now)
+	r.m.Discovered(r.now, l)
 	r.act(true)
 }
 
@@ -127,14 +127,14 @@ func TestMachineArchive(t *testing.T) {
 	if r.m.manifest.Floor != 2 {
 		t.Errorf("the floor is %d, want 2 while an archive of that number is on its way", r.m.manifest.Floor)
 	}
-	r.m.Discovered(first, r.now)
+	r.m.Discovered(r.now, first)
 	r.act(true)
 	r.want("commit epoch=3 floor=4 gen=1", "committed epoch=3")
 	if src := r.m.manifest.Sources[0]; len(src.Splits) != 0 || src.PastRows != 3 || src.Archive.GetIds().GetRows() != 1 {
 		t.Errorf("the source is %v, want its split in the archive", src)
 	}
 	late := second.Archive.Key()
-	r.m.Discovered(second, r.now)
+	r.m.Discovered(r.now, second)
 	r.act(true)
 	r.discover("b")
 	if !slices.Contains(r.log, "delete "+late[strings.LastIndexByte(late, '-')+1:]) || len(r.m.manifest.Objects) != 1 {

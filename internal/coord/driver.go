@@ -203,7 +203,7 @@ func (d *Driver) Run(ctx context.Context, body *pb.Manifest, expected objstore.V
 		inbox:   make(chan event),
 		commits: make(chan error, 1),
 		copied:  make(chan copied),
-		found:   make(chan checkpoint.Listing),
+		found:   make(chan []checkpoint.Listing),
 		conns:   map[WorkerID]Conn{},
 	}
 	// At most one commit is in flight, so the buffered send cannot block after the loop has ended.
@@ -287,7 +287,9 @@ func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore
 	}
 	skip := map[string]bool{}
 	for _, x := range d.opt.Discoveries {
-		skip[x.Source] = x.SkipLost
+		for _, source := range x.Sources {
+			skip[source] = x.SkipLost
+		}
 	}
 	var idle time.Duration
 	if d.opt.UntilIdle {
@@ -341,7 +343,7 @@ type loop struct {
 	inbox   chan event
 	commits chan error // results of commits
 	copied  chan copied
-	found   chan checkpoint.Listing
+	found   chan []checkpoint.Listing
 	conns   map[WorkerID]Conn
 	begin   func(*pb.Manifest, *checkpoint.Pack)
 	copy    func(Copy)
@@ -407,7 +409,7 @@ func (l *loop) run(ctx context.Context) error {
 		case <-l.verify.changed:
 			l.m.Verified(l.verify.result(), l.opt.Clock.Now())
 		case x := <-l.found:
-			l.m.Discovered(x, l.opt.Clock.Now())
+			l.m.Discovered(l.opt.Clock.Now(), x...)
 		case <-due:
 			l.m.Tick(l.opt.Clock.Now())
 		case <-stop:

@@ -415,8 +415,8 @@ func TestFormerLeaderReportsNoFailure(t *testing.T) {
 		err := h.driver.Do(h.ctx, func(m *Machine, now time.Time) {
 			m.manifest.Sources[0].Live = true
 			gone := checkpoint.Listing{Source: "src", Known: m.manifest.Sources[0].Splits}
-			m.Discovered(gone, now)
-			m.Discovered(gone, now.Add(missingTimeout))
+			m.Discovered(now, gone)
+			m.Discovered(now.Add(missingTimeout), gone)
 		})
 		if err != nil {
 			t.Error(err)

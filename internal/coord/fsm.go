@@ -73,8 +73,8 @@ type Machine struct {
 	restarting bool          // the generation has failed, and the next manifest starts another
 	quarantine quarantine
 
-	listings map[string]checkpoint.Listing // pending discoveries, by source
-	archives map[string]uint64             // numbers of uncommitted archives, by source
+	listings map[string][]checkpoint.Listing // pending discoveries, by their first source
+	archives map[string]uint64               // numbers of uncommitted archives, by source
 	// missing records when each unfinished split disappeared.
 	missing   map[splitKey]time.Time
 	abandoned []splitKey // missing splits that the next manifest drops
@@ -184,7 +184,7 @@ func NewMachine(manifest *pb.Manifest, set Settings, now time.Time) *Machine {
 		next:        max(manifest.Epoch+1, manifest.Floor),
 		garbage:     map[string]bool{},
 		quarantine:  quarantine{},
-		listings:    map[string]checkpoint.Listing{},
+		listings:    map[string][]checkpoint.Listing{},
 		archives:    map[string]uint64{},
 		requestedAt: now,
 		lastCommit:  now,

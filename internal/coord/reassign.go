@@ -198,5 +198,6 @@ func (m *Machine) redistribute(body *pb.Manifest) {
 	}
 	assign(body, loads)
 	dealByLag(body, splits)
+	checkpoint.ColocateTwins(body)
 	m.reassign, m.rescale = nil, 0
 }

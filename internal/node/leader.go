@@ -42,7 +42,7 @@ func (l *leader) newTerm(flags startup.Flags, start startup.Start, tune func(*co
 	h := l.host
 	opt := coord.Options{
 		Committed:   h.observer.committed,
-		Discoveries: discoveries(l.starter.env, start.Plan),
+		Discoveries: discoveries(l.starter.env, start.Plan, start.Manifest),
 		UntilIdle:   flags.UntilIdle,
 		Flow:        lane.FlowOf(start.Graph),
 		Rolls:       rollPolicies(start.Plan),
@@ -149,19 +149,20 @@ func (l *leader) supervise(ctx, work context.Context, driver *coord.Driver, stop
 }
 
 // discoveries returns the periodic split discoveries that the coordinator must run.
-func discoveries(env *startup.Env, p *plan.Plan) (all []coord.Discovery) {
+func discoveries(env *startup.Env, p *plan.Plan, first *pb.Manifest) (all []coord.Discovery) {
 	lister := startup.Lister{Env: env, Plan: p}
-	for _, n := range p.Nodes {
+	for _, sources := range checkpoint.Twins(first) {
+		n := p.Node(sources[0])
 		d := startup.DiscovererOf(n)
-		if n.Source == nil || d == nil {
+		if d == nil {
 			continue
 		}
 		all = append(all, coord.Discovery{
-			Source:   n.Name,
+			Sources:  sources,
 			Every:    d.Capabilities().DiscoverEvery,
 			SkipLost: n.Source.SkipLost,
-			List: func(ctx context.Context, manifest *pb.Manifest) (checkpoint.Listing, error) {
-				return lister.List(ctx, manifest, n.Name)
+			List: func(ctx context.Context, manifest *pb.Manifest) ([]checkpoint.Listing, error) {
+				return lister.List(ctx, manifest, sources)
 			},
 		})
 	}

@@ -116,7 +116,7 @@ func (c *coordinator) discover() {
 	}
 	l := *c.found
 	c.found = nil
-	c.m.Discovered(l, c.now())
+	c.m.Discovered(c.now(), l)
 	c.act()
 }
 

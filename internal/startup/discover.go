@@ -2,12 +2,16 @@ package startup
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"iter"
+	"strings"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -17,10 +21,42 @@ type Lister struct {
 	Plan *plan.Plan
 }
 
-// List returns the current splits of a running job's source, which must have a discoverer. It does
-// not modify manifest.
-func (l Lister) List(ctx context.Context, manifest *pb.Manifest, source string) (checkpoint.Listing, error) {
-	return l.list(ctx, manifest, source, false)
+// List returns the current splits of a running job's source, or of twins, which must have a discoverer. It
+// does not modify manifest.
+func (l Lister) List(ctx context.Context, manifest *pb.Manifest, sources []string) ([]checkpoint.Listing, error) {
+	return l.listTwins(ctx, manifest, sources, false)
+}
+
+// maxRounds bounds how often one discovery lists twins.
+const maxRounds = 8
+
+// listTwins returns listings that add the same splits to all sources; see checkpoint.Agreement.
+func (l Lister) listTwins(ctx context.Context, manifest *pb.Manifest, sources []string,
+	starting bool) (_ []checkpoint.Listing, err error) {
+	agreement := checkpoint.Agreement{Extends: connectors.OfSource(l.Plan.Node(sources[0]).Impl).Extends}
+	// A source may list less if it remembers its last listing, so later rounds begin without that memory.
+	var forgetful []*connectors.SharedClients
+	defer func() {
+		for _, clients := range forgetful {
+			err = errors.Join(err, clients.Close())
+		}
+	}()
+	clients := &l.Env.clients
+	for range maxRounds {
+		round := make([]checkpoint.Listing, len(sources))
+		for i, source := range sources {
+			if round[i], err = l.list(ctx, manifest, source, starting, clients); err != nil {
+				return nil, err
+			}
+		}
+		if len(round) == 1 || agreement.Settle(round) {
+			return round, nil
+		}
+		clients = &connectors.SharedClients{}
+		forgetful = append(forgetful, clients)
+	}
+	return nil, base.WithKind(base.Retry, fmt.Errorf("its input has changed during each of %d attempts to list it "+
+		"for the sources %s", maxRounds, strings.Join(sources, ", ")))
 }
 
 // listingOf returns an empty listing for src, stamped with the current time.
@@ -30,15 +66,15 @@ func (l Lister) listingOf(manifest *pb.Manifest, src *pb.Source) checkpoint.List
 	return listing
 }
 
-func (l Lister) list(ctx context.Context, manifest *pb.Manifest, source string,
-	starting bool) (checkpoint.Listing, error) {
+func (l Lister) list(ctx context.Context, manifest *pb.Manifest, source string, starting bool,
+	clients *connectors.SharedClients) (checkpoint.Listing, error) {
 	d, src := DiscovererOf(l.Plan.Node(source)), checkpoint.SourceOf(manifest, source)
 	req := connectors.DiscoverRequest{
 		Env:          l.Env.ForConnectors(manifest.Run),
 		Known:        *knownOf(manifest, source),
 		Starting:     starting,
 		SkipLost:     l.Plan.Node(source).Source.SkipLost,
-		SharedClient: l.Env.clients.Of(source),
+		SharedClient: clients.Of(source),
 	}
 	req.Warn = l.Env.warnOf(source)
 	listing := l.listingOf(manifest, src)

@@ -30,36 +30,79 @@ func (r *refresher) refresh(ctx context.Context) error {
 	}
 	for _, src := range manifest.Sources {
 		src.Live = r.flags.live(r.Plan.Node(src.Name))
-		l := r.listingOf(manifest, src)
-		l.Now = storedSplits(r.input.Sources[src.Name].Splits)
-		if r.input.discovers(src.Name) {
-			// Only Describe checks the fixed part of a hybrid source, such as files that precede a
-			// topic.
-			if l.Now = withSuccessors(src.Splits, l.Now); l.Now != nil {
-				r.applyListing(src, l)
-			}
-			var err error
-			l, err = r.list(ctx, manifest, src.Name, true)
-			if err == nil && r.abandonReplaced(src, l) {
-				l, err = r.list(ctx, manifest, src.Name, true)
-			}
-			if err != nil && r.flags.UntilIdle {
-				return fmt.Errorf("discover the splits of source %q: %w", src.Name, err)
-			} else if err != nil { // do not fail the takeover; the coordinator retries
-				r.Env.Notice(fmt.Sprintf("Split discovery for source %q failed and will be retried: %v", src.Name, err))
-				continue
-			}
-			// The coordinator also archives splits, but a short run ends before its first
-			// discovery.
-			if checkpoint.ArchiveDue(manifest, l) && !r.Env.DryRun {
-				number := max(manifest.Epoch+1, manifest.Floor)
-				if l.Archive, err = r.Env.Store.WriteArchive(ctx, manifest, l, number); err != nil {
-					return err
-				}
-				r.mustCommit = true
+	}
+	for _, twins := range checkpoint.Twins(manifest) {
+		if !r.input.discovers(twins[0]) {
+			r.applyDescribed(twins)
+		} else if err := r.discover(ctx, twins); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// applyDescribed updates sources without discovery. If a file has appeared while twins were described, those
+// that came too early get it too.
+func (r *refresher) applyDescribed(twins []string) {
+	var unread []*pb.Split
+	listings := make([]checkpoint.Listing, len(twins))
+	for i, name := range twins {
+		listings[i] = r.listingOf(r.manifest, checkpoint.SourceOf(r.manifest, name))
+		listings[i].Now = storedSplits(r.input.Sources[name].Splits)
+		if len(twins) > 1 {
+			unread = append(unread, listings[i].Now...)
+		}
+	}
+	unread = slices.DeleteFunc(unread, func(s *pb.Split) bool { return s.Ended || s.Replaces != "" })
+	for _, l := range listings {
+		src, has := checkpoint.SourceOf(r.manifest, l.Source), map[string]bool{}
+		for _, s := range slices.Concat(l.Now, src.Splits) {
+			has[s.Id] = true
+		}
+		for _, s := range unread {
+			if !has[s.Id] {
+				l.Now, has[s.Id] = append(l.Now, s), true
 			}
 		}
 		r.applyListing(src, l)
+	}
+}
+
+// discover updates a source with discovery, and its twins.
+func (r *refresher) discover(ctx context.Context, twins []string) error {
+	manifest := r.manifest
+	// Only Describe checks the fixed part of a hybrid source, such as files that precede a topic.
+	for _, name := range twins {
+		src := checkpoint.SourceOf(manifest, name)
+		l := r.listingOf(manifest, src)
+		if l.Now = withSuccessors(src.Splits, storedSplits(r.input.Sources[name].Splits)); l.Now != nil {
+			r.applyListing(src, l)
+		}
+	}
+	listings, err := r.listTwins(ctx, manifest, twins, true)
+	abandoned := false
+	for _, l := range listings {
+		abandoned = r.abandonReplaced(checkpoint.SourceOf(manifest, l.Source), l) || abandoned
+	}
+	if abandoned {
+		listings, err = r.listTwins(ctx, manifest, twins, true)
+	}
+	if err != nil && r.flags.UntilIdle {
+		return fmt.Errorf("discover the splits of source %q: %w", twins[0], err)
+	} else if err != nil { // do not fail the takeover; the coordinator retries
+		r.Env.Notice(fmt.Sprintf("Split discovery for source %q failed and will be retried: %v", twins[0], err))
+		return nil
+	}
+	for _, l := range listings {
+		// The coordinator also archives splits, but a short run ends before its first discovery.
+		if checkpoint.ArchiveDue(manifest, l) && !r.Env.DryRun {
+			number := max(manifest.Epoch+1, manifest.Floor)
+			if l.Archive, err = r.Env.Store.WriteArchive(ctx, manifest, l, number); err != nil {
+				return err
+			}
+			r.mustCommit = true
+		}
+		r.applyListing(checkpoint.SourceOf(manifest, l.Source), l)
 	}
 	return nil
 }

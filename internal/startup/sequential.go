@@ -10,21 +10,39 @@ import (
 )
 
 // orderSplits numbers the splits, and records which sources are read one split at a time (see
-// connectors.SourceCapabilities) or share a change log.
+// connectors.SourceCapabilities), share a change log, or are twins.
 func orderSplits(manifest *pb.Manifest, p *plan.Plan) {
 	for _, src := range manifest.Sources {
 		checkpoint.NumberSplits(src)
 		n := p.Node(src.Name)
-		caps := connectors.OfSource(n.Impl)
-		timed := p.WatermarksOf(n).Timed()
-		lastWins := caps.Changes || feedsUpserts(p, n)
-		needsOrder := lastWins || (caps.StrictOrder && !timed)
-		checkpoint.SetSequential(src, caps.OrderedSplits && needsOrder)
-		src.ChangeLog = ""
-		if caps.Capture != nil {
-			src.ChangeLog = caps.Capture.Log
+		twins := twinsOf(p, n)
+		// Twins that share a reader must agree on the order.
+		checkpoint.SetSequential(src, slices.ContainsFunc(twins, func(x *plan.Node) bool { return isSequential(p, x) }))
+		src.ChangeLog, src.Twins = "", ""
+		if capture := connectors.OfSource(n.Impl).Capture; capture != nil {
+			src.ChangeLog = capture.Log // which keeps its tables at the same point
+		} else if len(twins) > 1 {
+			src.Twins = n.Source.Table
 		}
 	}
+	checkpoint.ColocateTwins(manifest)
+}
+
+// twinsOf returns the sources that read the same table as a source, including itself.
+func twinsOf(p *plan.Plan, source *plan.Node) (twins []*plan.Node) {
+	for _, n := range p.Nodes {
+		if n == source || (n.Source != nil && n.Source.Table != "" && n.Source.Table == source.Source.Table) {
+			twins = append(twins, n)
+		}
+	}
+	return twins
+}
+
+func isSequential(p *plan.Plan, source *plan.Node) bool {
+	caps := connectors.OfSource(source.Impl)
+	timed := p.WatermarksOf(source).Timed()
+	lastWins := caps.Changes || feedsUpserts(p, source)
+	return caps.OrderedSplits && (lastWins || (caps.StrictOrder && !timed))
 }
 
 // feedsUpserts reports whether a node's rows reach an upsert sink without being aggregated. The

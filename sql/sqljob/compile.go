@@ -216,7 +216,9 @@ func (c *compiler) connect(q *result, t *algebra.Table) (_ *algebra.Table, err e
 func (c *compiler) read(s *tableSource) *sabot.Stream {
 	if c.streams[s.name] == nil {
 		defer c.Own(s.name, s.name, s.at)()
-		c.streams[s.name] = s.rows.Convert(c.Job.Source(s.name, s.input, s.rows.Options...))
+		rows := c.Job.Source(s.name, s.input, s.rows.Options...)
+		c.SetTable(rows, algebra.Hash(s.reference))
+		c.streams[s.name] = s.rows.Convert(rows)
 		c.Decisions[sourceKey+s.name] = s.rows.ID
 		c.refer(s.name, s.reference)
 	}

@@ -289,3 +289,31 @@ func TestAScriptThatDoesNotCompileTakesNothingOver(t *testing.T) {
 	write(t, "t2.csv", "k,v\na,1\n")
 	await(t, "sums", "k s", "a,2")
 }
+
+// A later generation infers the columns again, so its source may have other types than its twin.
+func TestTwinSourcesKeepTheirOwnTypes(t *testing.T) {
+	const (
+		table = "create table t with (connector = 'file', url = 't*.jsonl', watch = '1s');"
+		older = "create materialized view older as select v from t;"
+		newer = "create materialized view newer as select v from t;"
+	)
+	for name, c := range map[string]struct{ first, later, older, newer string }{
+		"another type":   {`1.5`, `2`, "1.5 2 2", "2 2"},
+		"a wider struct": {`{"x":1}`, `{"x":2,"y":3}`, `{"x":1} {"x":2} {"x":2}`, `{"x":2,"y":3} {"x":2,"y":3}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			write(t, "t1.jsonl", `{"v":`+c.first+"}\n")
+			play(t, table+older)
+			if err := os.Remove("t1.jsonl"); err != nil {
+				t.Fatal(err)
+			}
+			for _, file := range []string{"t2.jsonl", "t3.jsonl"} {
+				write(t, file, `{"v":`+c.later+`,"file":"`+file+"\"}\n")
+				play(t, table+older+newer)
+			}
+			expect(t, "older", "v", c.older)
+			expect(t, "newer", "v", c.newer)
+		})
+	}
+}

@@ -240,6 +240,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 		l := &sourceLane{
 			lane:         base,
 			clock:        b.opt.Clock,
+			manifest:     &b.set.manifest,
 			limit:        b.limit,
 			overdue:      b.opt.Overdue,
 			align:        b.align,
@@ -304,7 +305,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]target) error {
 	// Each lane repeats this walk in the same order, so all lanes agree on the owner of a split.
 	// Ended splits do not advance k, because they would skew the balance of the remaining work.
-	k := 0
+	k, twinLane := 0, map[checkpoint.TwinKey]int{}
 	for index, src := range st.Sources {
 		impl, ok := src.Spec.Impl.(connectors.Source)
 		if !ok {
@@ -337,7 +338,7 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 		// gone.
 		committed := checkpoint.SourceOf(b.manifest, src.Spec.Name)
 		in.live, in.high = committed.GetLive(), checkpoint.WatermarkOf(committed)
-		in.sequential = committed.GetSequential()
+		in.sequential, in.twins = committed.GetSequential(), committed.GetTwins()
 		in.schemas = newSchemaUses(committed.GetSchemas())
 		in.parallel, in.truncations = !in.sequential && len(committed.GetSplits()) > 1, committed.GetTruncations()
 		if err := in.setColumns(committed.GetSchema()); err != nil {
@@ -352,6 +353,7 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 			if _, captures := connectors.AsCapture(impl); in.sequential || captures { // tables may share a reader
 				owner = sequentialLane
 			}
+			owner = withTwins(twinLane, committed, s, owner)
 			if !s.Ended {
 				k++
 			}
@@ -360,6 +362,8 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 			}
 		}
 	}
+	shareReads(l.inputs)
+	l.linkTwins()
 	l.showSplits()
 	return nil
 }

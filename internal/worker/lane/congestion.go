@@ -86,7 +86,8 @@ func (l *sourceLane) pauseSplits() (changed bool) {
 // to its end, because transactional sinks publish nothing until then.
 func (s *activeSplit) mustPause() bool {
 	if s.log == nil {
-		return s.overflows && s.truncating == nil
+		holdsBack := func(twin *activeSplit) bool { return twin.overflows && twin.isAt(s) } // they must stay together
+		return (s.overflows || slices.ContainsFunc(s.twins, holdsBack)) && s.truncating == nil
 	}
 	// The tables of a change log can only be read together.
 	return !s.log.inTransaction() && slices.ContainsFunc(s.log.splits, func(x *activeSplit) bool { return x.overflows })

@@ -59,6 +59,7 @@ func (d *splitAssigner) committed(manifest *pb.Manifest) {
 	old := d.lane
 	d.lane = make(map[splitKey]int, len(old))
 	listed := map[splitKey]*pb.Split{}
+	twinLane := map[checkpoint.TwinKey]int{}
 	for _, src := range manifest.Sources {
 		for _, n := range update {
 			if src.HasWatermark {
@@ -84,15 +85,20 @@ func (d *splitAssigner) committed(manifest *pb.Manifest) {
 			if !s.Ended {
 				reading[i]++
 			}
+			if twins, ok := checkpoint.TwinKeyOf(src, s); ok {
+				twinLane[twins] = i
+			}
 		}
 	}
 	// New splits go to the lane with the fewest open splits, which is known only after the pass
 	// above. A sequential source stays on one lane, because queueSplits orders splits per lane.
 	for _, k := range added {
 		i := slices.Index(reading, slices.Min(reading))
-		if checkpoint.SourceOf(manifest, k.source).Sequential {
+		src := checkpoint.SourceOf(manifest, k.source)
+		if src.Sequential {
 			i = sequentialLane
 		}
+		i = withTwins(twinLane, src, listed[k], i)
 		d.lane[k], update[i].splits[k] = i, listed[k]
 		reading[i]++
 	}
@@ -101,6 +107,18 @@ func (d *splitAssigner) committed(manifest *pb.Manifest) {
 	for i, l := range d.lanes {
 		l.update.Store(update[i])
 	}
+}
+
+// withTwins returns the lane that reads a split for a twin source. If there is none yet, it records and returns lane.
+func withTwins(lanes map[checkpoint.TwinKey]int, src *pb.Source, s *pb.Split, lane int) int {
+	k, ok := checkpoint.TwinKeyOf(src, s)
+	if !ok {
+		return lane
+	}
+	if _, taken := lanes[k]; !taken {
+		lanes[k] = lane
+	}
+	return lanes[k]
 }
 
 // adopt applies a pending splitUpdate and reports whether there was one.
@@ -140,6 +158,7 @@ func (l *sourceLane) adopt() bool {
 		})
 		l.splits = append(l.splits, joined...)
 	}
+	l.linkTwins()
 	l.showSplits()
 	return true
 }

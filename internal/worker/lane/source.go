@@ -22,7 +22,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
-// read reads one chunk of a split and passes its rows to the operators.
+// read reads one chunk of a split, and passes its rows to the operators of its source and of its cohort.
 func (l *sourceLane) read(ctx context.Context, s *activeSplit) error {
 	if s.log != nil {
 		return l.readLog(ctx, s.log)
@@ -30,26 +30,63 @@ func (l *sourceLane) read(ctx context.Context, s *activeSplit) error {
 	if s.truncating != nil {
 		return l.consumeChanges(s, *s.truncating)
 	}
+	cohort := s.cohort()
+	chunk, err := l.nextChunk(ctx, cohort[0])
+	if chunk.Rows != nil && s.in.shared != nil {
+		defer chunk.Rows.Release()
+	}
+	for _, twin := range cohort[1:] {
+		if err := twin.follow(cohort[0]); err != nil {
+			return fmt.Errorf("close split %q of source %q: %w", twin.id, twin.in.name, err)
+		}
+	}
+	for _, x := range cohort {
+		if err := l.receive(x, chunk, err); err != nil {
+			return err
+		}
+		x.publishStatus()
+	}
+	return nil
+}
+
+// nextChunk reads from a split, which it opens if necessary. At the end of the split, it returns io.EOF.
+func (l *sourceLane) nextChunk(ctx context.Context, s *activeSplit) (connectors.Chunk, error) {
+	s.lastRead = l.reads
 	if err := l.scheduler.admit(s, l.splits); err != nil {
-		return err
+		return connectors.Chunk{}, err
 	}
 	if s.reader == nil {
 		began := l.clock.Now()
 		if err := s.open(ctx, l.request, l.wake); err != nil {
-			return l.lost(s, err)
+			return connectors.Chunk{}, err
 		}
 		l.scheduler.opened(began, l.clock.Now())
 	}
 	chunk, err := s.reader.Read(ctx)
-	if errors.Is(err, io.EOF) {
+	switch {
+	case errors.Is(err, io.EOF):
+		return connectors.Chunk{}, io.EOF
+	case err != nil:
+		return connectors.Chunk{}, fmt.Errorf("read split %q of source %q after position %q: %w",
+			s.id, s.in.name, s.position, err)
+	}
+	return chunk, nil
+}
+
+// receive hands the result of nextChunk to a split. Unless the read is shared, it releases the rows.
+func (l *sourceLane) receive(s *activeSplit, chunk connectors.Chunk, err error) error {
+	s.drained = false
+	if err == io.EOF { // not errors.Is: a failure to open the split may wrap it
 		s.ended, s.done = true, 1
 		l.caught(s)
 		l.dirty.Store(true) // other groups learn it from the manifest
 		return s.close()
 	}
 	if err != nil {
-		return l.lost(s, fmt.Errorf(
-			"read split %q of source %q after position %q: %w", s.id, s.in.name, s.position, err))
+		return l.lost(s, err)
+	}
+	if s.in.shared != nil {
+		chunk = s.in.shared.narrow(chunk, s.in)
 	}
 	if err := l.noteSchemas(s.in, chunk.Schemas); err != nil {
 		if chunk.Rows != nil {
@@ -88,7 +125,7 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 	// No rows and no new position: the split is empty for now.
 	now := l.clock.Now()
 	if n == 0 && (chunk.After == "" || chunk.After == s.position) {
-		if s.noteEmpty(now) {
+		if s.drained = s.noteEmpty(now); s.drained {
 			l.caught(s)
 		}
 		if chunk.Rows != nil {

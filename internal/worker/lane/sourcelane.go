@@ -27,6 +27,7 @@ type sourceLane struct {
 	update       atomic.Pointer[splitUpdate]    // pending update; may be nil
 	request      connectors.OpenRequest         // without the fields of a source or split
 	clock        clock.Clock
+	manifest     *atomic.Pointer[pb.Manifest] // the latest committed one
 	limit        *limiter
 	overdue      *atomic.Bool // see Options.Overdue
 	align        *aligner
@@ -321,6 +322,7 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 	p.partial = l.openTransaction() != nil ||
 		slices.ContainsFunc(l.splits, func(s *activeSplit) bool { return s.truncating != nil })
 	p.behind = l.caughtUp.Load() != l.found+1
+	l.noteTwins(p)
 	if l.replay != nil {
 		p.replayFrom, p.replayTo = l.replay.take()
 	}

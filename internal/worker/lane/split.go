@@ -51,6 +51,9 @@ type sourceInput struct {
 	removed      []*pb.UnknownField     // since the lane started
 	truncations  connectors.Truncations // committed, or completed by this lane
 
+	twins  string      // as in pb.Source
+	shared *sharedRead // nil unless it can share readers with a twin
+
 	parallel     bool // it has several splits, and is not sequential
 	positioned   bool // its rows need positions
 	sequential   bool // as in pb.Source
@@ -121,6 +124,9 @@ type activeSplit struct {
 
 	overflows bool // it has rows for a congested sink
 	paused    bool // it is not read, because of a congested sink; see sourceLane.pauseSplits
+
+	twins   []*activeSplit // the same split of all twin sources, including this one
+	drained bool           // the last poll has found that no rows are left
 
 	truncating *connectors.Chunk // read, but waiting for the end of its truncation
 }
@@ -202,6 +208,9 @@ func (s *activeSplit) open(ctx context.Context, req connectors.OpenRequest, wake
 	}
 	req.Position, req.Predicate, req.Dictionaries = s.position, predicate, s.in.dictionaries
 	req.Excludes, req.TimeColumn = pushdown.Excludes(s.in.where, s.in.spec, s.in.schema), s.in.timeColumn()
+	if s.in.shared != nil { // a twin may share this reader later
+		req = s.in.shared.widen(req)
+	}
 	r, err := s.in.impl.Open(ctx, req)
 	if err != nil {
 		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.name, err)

@@ -1,0 +1,74 @@
+package checkpoint
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+)
+
+func TestTwinsAgreeOnNewSplits(t *testing.T) {
+	// A round has the new splits of two twins. A split that begins with + replaces an earlier version.
+	for name, c := range map[string]struct {
+		rounds []string
+		want   string
+	}{
+		"equal listings":            {[]string{"a b | a b"}, "a b | a b"},
+		"a file appears in between": {[]string{"a | a b", "a b | a b"}, "a b | a b"},
+		"one twin has archived it":  {[]string{"a | a b", "a | a b"}, "a | a b"},
+		"files keep appearing":      {[]string{"a | a b", "a b c | a b c d"}, "a b c | a b c"},
+		"a file grows in between":   {[]string{" | a", "a | a +b", "a +b | a +b"}, "a b | a b"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var agreement Agreement
+			var round []Listing
+			for i, text := range c.rounds {
+				round = nil
+				for names := range strings.SplitSeq(text, "|") {
+					var l Listing
+					for _, name := range strings.Fields(names) {
+						s := split(strings.TrimPrefix(name, "+"))
+						if s.Id != name {
+							s.Replaces = s.Id
+						}
+						l.Now = append(l.Now, s)
+					}
+					round = append(round, l)
+				}
+				if settled := agreement.Settle(round); settled != (i == len(c.rounds)-1) {
+					t.Fatalf("Settle returned %v in round %d", settled, i+1)
+				}
+			}
+			if got := strings.Join(slices.Concat(ids(round[0].Now), []string{"|"}, ids(round[1].Now)), " "); got != c.want {
+				t.Errorf("the twins add %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+func TestTwinsReadAGrowingFileToTheSameEnd(t *testing.T) {
+	for later, want := range map[string]string{"ab": "ab", "xy": "a"} {
+		early, late := &pb.Split{Id: "f", Version: "a", Bytes: 1}, &pb.Split{Id: "f", Version: later, Bytes: 2}
+		agreement := Agreement{Extends: func(was, now string) bool { return strings.HasPrefix(now, was) }}
+		if !agreement.Settle([]Listing{{Now: []*pb.Split{early}}, {Now: []*pb.Split{late}}}) || early.Version != want {
+			t.Errorf("beside the version %q, the first twin reads %q, want %q", later, early.Version, want)
+		}
+	}
+}
+
+func TestOneGroupReadsASplitForAllTwins(t *testing.T) {
+	manifest := liveManifest(&pb.Split{Id: "a", Group: 1}, &pb.Split{Id: "b", Group: 2})
+	twin := &pb.Source{Name: "twin", Twins: "table", Splits: []*pb.Split{{Id: "a"}}}
+	other := &pb.Source{Name: "other", Splits: []*pb.Split{{Id: "a"}}}
+	manifest.Sources[0].Twins, manifest.Sources = "table", append(manifest.Sources, twin, other)
+	ColocateTwins(manifest)
+	Discovered(manifest, Listing{Source: "twin", Now: []*pb.Split{split("a"), split("b"), split("c")}}, func() uint32 { return 3 })
+	var groups []uint32
+	for _, s := range Splits(manifest) {
+		groups = append(groups, s.Group)
+	}
+	if want := []uint32{1, 2, 1, 2, 3, 0}; !slices.Equal(groups, want) {
+		t.Errorf("the splits have the groups %v, want %v", groups, want)
+	}
+}

@@ -1,0 +1,114 @@
+package lane
+
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/connectors"
+)
+
+// Twin sources read the same table of a SQL job; see checkpoint.Twins. The younger one begins with readers of its
+// own, and catches up. Once twins have the same position in a split, one reader serves them all, so they never
+// differ again. Until then, a build does not end. If twins differ although readers see the results of both, as
+// when they cannot share a reader, the checkpoint counts as partial.
+
+// linkTwins sets activeSplit.twins.
+func (l *sourceLane) linkTwins() {
+	type key struct {
+		twins string
+		id    connectors.SplitID
+	}
+	all := map[key][]*activeSplit{}
+	for _, s := range l.splits {
+		if k := (key{s.in.twins, s.id}); k.twins != "" {
+			all[k] = append(all[k], s)
+		}
+	}
+	for _, twins := range all {
+		for _, s := range twins {
+			s.twins = twins
+		}
+	}
+}
+
+// isAt reports whether two twins of a split have read the same rows of it.
+func (s *activeSplit) isAt(twin *activeSplit) bool {
+	if s.position != twin.position {
+		return false
+	}
+	a, b := s.split.Version, twin.split.Version
+	if a == b {
+		return true
+	}
+	extends := s.in.impl.Capabilities().Extends
+	return extends != nil && extends(a, b) && extends(b, a)
+}
+
+// cohort returns the splits that get the next chunk of s. The first one holds their reader.
+func (s *activeSplit) cohort() []*activeSplit {
+	cohort := []*activeSplit{s}
+	for _, twin := range s.twins {
+		canShare := s.in.shared != nil && twin.in.shared == s.in.shared
+		if twin != s && canShare && twin.readable() && twin.truncating == nil && twin.isAt(s) {
+			cohort = append(cohort, twin)
+		}
+	}
+	if i := slices.IndexFunc(cohort, func(x *activeSplit) bool { return x.reader != nil }); i > 0 {
+		cohort[0], cohort[i] = cohort[i], cohort[0]
+	}
+	return cohort
+}
+
+// follow makes a split rely on the reader of a twin.
+func (s *activeSplit) follow(twin *activeSplit) error {
+	s.notifies, s.lastRead = twin.notifies, twin.lastRead
+	s.lagger.Store(twin.lagger.Load())
+	s.listener.Store(nil)
+	return s.close()
+}
+
+// atRest reports whether a split has no rows left for now.
+func (s *activeSplit) atRest() bool {
+	awaitsSuccessor := s.interrupted && !s.settled
+	return s.drained || (s.ended && !awaitsSuccessor)
+}
+
+// twinsAgree reports whether those twins for which counts returns true have read the same rows in this lane.
+func (l *sourceLane) twinsAgree(counts func(*sourceInput) bool) bool {
+	sources := map[string]int{}
+	for _, in := range l.inputs {
+		if in.twins != "" && counts(in) {
+			sources[in.twins]++
+		}
+	}
+	for _, s := range l.splits {
+		if sources[s.in.twins] < 2 || !counts(s.in) {
+			continue
+		}
+		// A twin that lacks the split has read it before. Twins at rest may name the same point differently, as
+		// when all records of a partition had expired before one of them began.
+		level, atRest := 0, true
+		for _, twin := range s.twins {
+			if counts(twin.in) {
+				atRest = atRest && twin.atRest()
+				if twin.isAt(s) {
+					level++
+				}
+			}
+		}
+		if level < sources[s.in.twins] && !atRest {
+			return false
+		}
+	}
+	return true
+}
+
+// noteTwins marks a snapshot at which twins differ.
+func (l *sourceLane) noteTwins(p *part) {
+	if l.twinsAgree(func(*sourceInput) bool { return true }) {
+		return
+	}
+	building := l.manifest.Load().GetBuild().GetSources()
+	p.behind = true
+	p.partial = p.partial || !l.twinsAgree(func(in *sourceInput) bool { return !slices.Contains(building, in.name) })
+	l.dirty.Store(true) // an empty poll may make them agree
+}
