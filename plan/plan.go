@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -196,6 +197,13 @@ type Node struct {
 
 // Label returns the name by which the user knows the node. Several nodes may share a label.
 func (n *Node) Label() string { return cmp.Or(n.Owner, n.Name) }
+
+// HasGeneratedName reports whether the name has the form of those that unnamed operators get, such as
+// filter-2. Their numbers shift when the job changes.
+func (n *Node) HasGeneratedName() bool {
+	stem := strings.TrimRight(n.Name, "0123456789")
+	return stem != n.Name && (stem == string(n.Kind)+"-" || strings.HasSuffix(stem, ".step-"))
+}
 
 // GroupsByKey reports whether the results of the node depend on which keys are equal. Other nodes use
 // a key only to distribute or identify rows, for which any type will do.

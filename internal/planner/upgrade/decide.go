@@ -23,12 +23,13 @@ func Decide(manifest *pb.Manifest, now Job) (Decision, error) {
 	maps.Copy(lossy, now.Lossy)
 	now.Lossy = lossy
 	// Results over captured tables are converted if nothing is lost that way, and otherwise rebuilt.
-	// A rebuild would not save the state of an operator that is removed or starts over.
+	// A rebuild would not save the state of an operator that is removed or starts over, nor mend the
+	// flaws that streams have left.
 	if len(now.Resnapshot) == 0 {
 		d, err := decide(manifest, now, true)
 		loses := func(i Item) bool {
 			removed := i.Operator != "" && now.Plan.Node(i.Operator) == nil
-			return i.Outcome > Dropped || (i.Outcome == Dropped && !removed && !d.starts[i.Operator])
+			return i.Outcome > Dropped || (i.Outcome == Dropped && !removed && !d.starts[i.Operator] && !i.flawed)
 		}
 		if err != nil || !slices.ContainsFunc(d.Items, loses) {
 			return d, err
@@ -49,12 +50,15 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 		kept:         map[string]*pb.Table{},
 		stored:       storedRows(manifest),
 		emptied:      map[string]bool{},
-		beginsLate:   map[string]bool{},
+		renamed:      map[storedColumn]string{},
+		flaws:        map[storedColumn]flaw{},
 		build:        &pb.Build{},
 	}
 	if err := json.Unmarshal(manifest.Plan, &d.was); err != nil {
 		return Decision{}, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of the last checkpoint: %w", err))
 	}
+	d.before = d.definitionsOf(&d.was, manifest.Described, manifest.Sources)
+	d.after = d.definitionsOf(now.Plan, now.Described, now.Sources)
 	d.job()
 	d.edit.Suspended = proto.CloneOf(&pb.Manifest{Suspended: manifest.Suspended}).Suspended
 	// Rebuilds are planned first, because they override the decisions on individual operators.
@@ -75,6 +79,7 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 		}
 	}
 	// These phases depend on which tables the operators have kept.
+	d.findFlaws()
 	d.results()
 	d.planBuild()
 	d.stages()

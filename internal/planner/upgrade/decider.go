@@ -45,6 +45,7 @@ type Item struct {
 	Label    string  `json:"-"` // see plan.Node.Label; empty: Operator
 
 	summary bool // it says all that matters about the steps with its label
+	flawed  bool // a view would differ from its query, although no state is dropped
 }
 
 func (i Item) String() string {
@@ -151,10 +152,9 @@ type decider struct {
 	kept     map[string]*pb.Table // old tables whose references are kept, by name
 	stored   map[string]int64     // stored rows by table
 	// emptied holds the operators whose state is dropped.
-	emptied    map[string]bool
-	beginsLate map[string]bool // new views that lack the earlier rows of their input
-	rebuilt    map[string]bool // sources whose results are computed again
-	replaced   []replacement   // sinks whose rows the rebuilt results replace
+	emptied  map[string]bool
+	rebuilt  map[string]bool // sources whose results are computed again
+	replaced []replacement   // sinks whose rows the rebuilt results replace
 
 	starts   map[string]bool // nodes of the new plan that start over; see build.go
 	restarts map[string]bool // the keyed sinks among them, and their own steps
@@ -168,7 +168,11 @@ type decider struct {
 	backfills    []Backfill
 	aggregates   map[string]aggfunc.Change // by operator
 	fates        map[storedColumn]fate
-	rehashed     map[uint32]bool // stages of the new plan whose keys have new hashes
+	rehashed     map[uint32]bool         // stages of the new plan whose keys have new hashes
+	renamed      map[storedColumn]string // the old names of stored columns
+
+	before, after *definitions // of the old and the new plan
+	flaws         map[storedColumn]flaw
 }
 
 // isNew reports whether a node of the new plan has no past.

@@ -16,6 +16,10 @@
 // A result whose operators are all new starts over instead: it is built in the background, and replaces
 // its earlier definition once it has caught up. That loses nothing while its input is complete.
 //
+// A view must equal its query. State that is kept, or starts empty, has a flaw if the new plan would have
+// computed other state from the same input. A view that depends on a flaw is reported as Dropped, and
+// Decision.Resnapshot names the sources from which it could be rebuilt.
+//
 // State that cannot be kept is reported as Dropped. The caller must ask the user for consent before
 // it commits the new manifest:
 //

@@ -39,8 +39,13 @@ func NeedsListing(was, now *plan.Plan, source *plan.Node, progress Progress) boo
 
 // isRepeatable reports whether a source can provide its rows again, whatever has happened to its input.
 func isRepeatable(source *plan.Node, progress Progress) bool {
-	hasRows := progress.GetPastRows() > 0 || slices.ContainsFunc(progress.GetSplits(), func(s *pb.Split) bool { return s.Rows > 0 })
-	return (!hasRows && !progress.Whole) || source.Source.Constant || (mirrors(source) && !source.Source.Capture.Events)
+	isUnread := !hasRows(progress.Source) && !progress.Whole
+	return isUnread || source.Source.Constant || (mirrors(source) && !source.Source.Capture.Events)
+}
+
+// hasRows reports whether any row of a source has been read. source may be nil.
+func hasRows(source *pb.Source) bool {
+	return source.GetPastRows() > 0 || slices.ContainsFunc(source.GetSplits(), func(s *pb.Split) bool { return s.Rows > 0 })
 }
 
 // Gap explains why a source could not provide all rows again that it has read, or returns "" if it

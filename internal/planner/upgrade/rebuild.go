@@ -66,7 +66,19 @@ func (d *decider) continues(n *plan.Node) bool {
 	if d.hasFailures(n) && (was == nil || !d.identical(was, n)) {
 		return false
 	}
+	if n.View != nil && d.runsNewCode(n) {
+		return false
+	}
 	return d.intact(was, n) || d.canBackfill(n)
+}
+
+// runsNewCode reports whether a Go function between a captured table and n has a new name.
+func (d *decider) runsNewCode(n *plan.Node) (found bool) {
+	walk(d.now.Plan, n, func(x *plan.Node) bool {
+		found = found || (codeName(x) != "" && d.isNew(x) && slices.ContainsFunc(d.now.Plan.SourcesOf(x), mirrors))
+		return true
+	})
+	return found
 }
 
 // hasFailures reports whether an operator of the old plan fails on rows from one of n's captured tables.

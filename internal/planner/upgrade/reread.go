@@ -43,7 +43,12 @@ func (d *decider) lacksInput(n *plan.Node) bool {
 	if n.Source != nil || d.starts[n.Name] {
 		return d.rebuilt[n.Name] && mirrors(n)
 	}
-	return d.beginsLate[n.Name] || slices.ContainsFunc(d.items, func(i Item) bool {
+	return d.losesState(n)
+}
+
+// losesState reports whether a node of the new plan has been reported as Dropped or Refused.
+func (d *decider) losesState(n *plan.Node) bool {
+	return slices.ContainsFunc(d.items, func(i Item) bool {
 		return i.Operator == n.Name && (i.Outcome == Dropped || i.Outcome == Refused)
 	})
 }

@@ -71,6 +71,9 @@ func (d *decider) evolveRows(was, n *plan.Node, old, t *pb.Table) error {
 				return d.sameDefinition(before, in, a, b) && d.repeats(before, in, a, b, false)
 			})
 		}
+		if k >= 0 {
+			d.renamed[storedColumn{n.Name, input, f.Name}] = from.Fields[k].Name
+		}
 		c.From = append(c.From, k)
 		if err := d.evolveField(n, input, t, f, from.Fields, k); err != nil {
 			return err

@@ -31,7 +31,6 @@ func (d *decider) view(was, n *plan.Node) {
 	case isNew && d.backfill(n):
 		d.report(n.Name, "", New, "it starts with the current rows of %q", from.Label())
 	case isNew:
-		d.beginsLate[n.Name] = true
 		d.report(n.Name, "", New, "it has the rows from %s on", d.since())
 	case d.retracts(n) && d.backfill(n):
 		if from.Label() == n.Label() { // as in SQL
@@ -54,7 +53,7 @@ func (d *decider) startView(n *plan.Node) {
 	}
 }
 
-// keepsView reports whether the stored rows of a view are still those of its input.
+// keepsView reports whether the stored rows of a view may stay.
 func (d *decider) keepsView(was, n *plan.Node, old, t *pb.Table) bool {
 	if !slices.Equal(was.View.Columns, n.View.Columns) || !sameColumns(old.Key, t.Key) ||
 		!sameColumns(old.Columns, t.Columns) || termsDiffer(old.Terms, t.Terms) != "" {
@@ -63,12 +62,19 @@ func (d *decider) keepsView(was, n *plan.Node, old, t *pb.Table) bool {
 	if d.retracts(n) {
 		return d.cannotRetract(n) == ""
 	}
-	return d.sameQuery(was, n, map[[2]*plan.Node]bool{})
+	return d.sameDefinitions(was, n) || d.sameOperators(was, n, map[[2]*plan.Node]bool{})
 }
 
-// sameQuery reports whether two nodes apply the same operators to the same sources. compared holds the
-// pairs of nodes that are known to do so.
-func (d *decider) sameQuery(was, n *plan.Node, compared map[[2]*plan.Node]bool) bool {
+// sameDefinitions reports whether two views with the same columns compute the same rows.
+func (d *decider) sameDefinitions(was, n *plan.Node) bool {
+	differs := func(c string) bool { return d.before.column(was, c).digest != d.after.column(n, c).digest }
+	return d.before.rows(was).digest == d.after.rows(n).digest && !slices.ContainsFunc(n.View.Columns, differs)
+}
+
+// sameOperators reports whether two nodes apply the same operators to the same sources. They may still
+// compute other rows, as with a renamed Go function, which is a flaw but no reason to drop a view's rows.
+// compared holds the pairs of nodes that are known to be the same.
+func (d *decider) sameOperators(was, n *plan.Node, compared map[[2]*plan.Node]bool) bool {
 	switch pair := [2]*plan.Node{was, n}; {
 	case compared[pair]:
 		return true
@@ -80,7 +86,7 @@ func (d *decider) sameQuery(was, n *plan.Node, compared map[[2]*plan.Node]bool) 
 		compared[pair] = true // a difference below ends the whole comparison
 	}
 	for i := range n.Inputs {
-		if old, in := d.input(was, n, i); !d.sameQuery(old, in, compared) {
+		if old, in := d.input(was, n, i); !d.sameOperators(old, in, compared) {
 			return false
 		}
 	}
