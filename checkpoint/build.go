@@ -212,19 +212,3 @@ func SummarizeBuild(manifest *pb.Manifest) *BuildSummary {
 func (s *BuildSummary) String() string {
 	return fmt.Sprintf("%s (%s)", strings.Join(s.Results, ", "), s.Progress)
 }
-
-// Owns reports whether a destination holds only rows of the manifest's run.
-func Owns(manifest *pb.Manifest, destination string) bool {
-	return slices.Contains(manifest.GetOwned(), destination)
-}
-
-// SetOwned records in the next manifest whether a destination holds only rows of its run.
-func SetOwned(manifest *pb.Manifest, destination string, owned bool) {
-	i, found := slices.BinarySearch(manifest.Owned, destination)
-	switch {
-	case owned && !found && destination != "":
-		manifest.Owned = slices.Insert(manifest.Owned, i, destination)
-	case found && !owned:
-		manifest.Owned = slices.Delete(manifest.Owned, i, i+1)
-	}
-}

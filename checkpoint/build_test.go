@@ -21,7 +21,7 @@ func TestABuildEndsWhenItsResultsAreComplete(t *testing.T) {
 	manifest.Stages[0].Partitions[0].Refs, manifest.Stages[0].Partitions[1].Refs = nil, nil
 	manifest.Build = &pb.Build{Results: []string{"v.view", "keyed"}, Sources: []string{"src"},
 		Backfills: []*pb.Backfill{NewBackfill("replay")}, Replaced: []*pb.ReplacedView{earlier}}
-	Replace(manifest, "keyed", []byte("schema"))
+	Replace(manifest, "keyed", []byte("schema"), true)
 	output := manifest.Outputs[len(manifest.Outputs)-1]
 	replays := func(lo, hi uint64) []*pb.Backfill {
 		return []*pb.Backfill{{Operator: "replay", Ranges: []*pb.HashRange{{Lo: lo, Hi: hi}}}}

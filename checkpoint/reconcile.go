@@ -52,7 +52,7 @@ func Reconcile(manifest *pb.Manifest, sink string, schema []byte, truncate bool)
 	})
 	out.Closed = open == nil
 	if open != nil && !truncate {
-		out.Sections, out.Truncate = open.Sections, open.Truncate
+		out.Sections, out.Truncate, out.Guarded = open.Sections, open.Truncate, open.Guarded
 	}
 	manifest.Outputs = slices.DeleteFunc(manifest.Outputs, func(o *pb.Output) bool {
 		return o == open || (truncate && o.Sink == sink)
@@ -92,10 +92,12 @@ func addOutput(manifest *pb.Manifest, out *pb.Output) {
 }
 
 // Replace is Reconcile with a truncate, for a sink whose input is being read again. It leaves the
-// output open. The new rows join it, so that readers never see the destination empty.
-func Replace(manifest *pb.Manifest, sink string, schema []byte) {
+// output open. The new rows join it, so that readers never see the destination empty. A guarded
+// output is published only if the destination has no rows of other writers.
+func Replace(manifest *pb.Manifest, sink string, schema []byte, guarded bool) {
 	Reconcile(manifest, sink, schema, true)
-	manifest.Outputs[len(manifest.Outputs)-1].Closed = false
+	out := manifest.Outputs[len(manifest.Outputs)-1]
+	out.Closed, out.Guarded = false, guarded
 	manifest.Rewound = slices.DeleteFunc(manifest.Rewound, func(name string) bool { return name == sink })
 }
 
@@ -139,7 +141,7 @@ func voidOutputs(current, copied *pb.Manifest, sinks []string) (all []*pb.VoidOu
 
 // disown removes a clone's permission to delete rows, since it may publish to other destinations.
 func disown(manifest *pb.Manifest) {
-	manifest.Rewound, manifest.VoidOutputs, manifest.Owned = nil, nil, nil
+	manifest.Rewound, manifest.VoidOutputs = nil, nil
 	manifest.Outputs = slices.DeleteFunc(manifest.Outputs, Reconciles)
 	for _, t := range manifest.Tables {
 		t.Exclusive = false

@@ -55,7 +55,6 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 	for _, t := range manifest.Tables { // the user may have chosen to keep other rows since
 		t.Exclusive = t.Exclusive && ResultOf(current, t.Name).GetExclusive()
 	}
-	manifest.Owned = slices.Clone(current.Owned)
 	rep := Repeated{Run: current.Run, Above: copied.Epoch}
 	for _, o := range manifest.Outputs {
 		if o.Closed {

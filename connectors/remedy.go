@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // rebuildsInSQL qualifies the advice to edit a job, so that the next start's refusal is no surprise.
@@ -57,8 +59,13 @@ func (c SourceCapabilities) Advise(err error, names ...string) error {
 	return advisedError{err, remedy}
 }
 
-// Advise adds the remedy to an error of a sink, if it has a ChangeError. The engine calls it.
+// Advise adds the remedy to an error of a sink, if it has a ChangeError or a ForeignRowsError. The engine
+// calls it.
 func (c SinkCapabilities) Advise(err error) error {
+	if _, ok := errors.AsType[*ForeignRowsError](err); ok {
+		return base.WithKind(base.Invalid, advisedError{err, "an edit of the job replaces all rows there, and has not " +
+			"deleted any yet. Copy the rows that you need, and start the job with --allow-state-loss, which deletes them"})
+	}
 	change, ok := unadvised(err)
 	if !ok {
 		return err

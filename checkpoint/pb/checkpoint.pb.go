@@ -312,11 +312,8 @@ type Manifest struct {
 	ViewLogs             []*ViewLog    `protobuf:"bytes,400,rep,name=view_logs,json=viewLogs,proto3" json:"view_logs,omitempty"` // one for each materialized view that readers can see
 	// If this is set, the stored manifest lacks the fields that Definition has. Unset in the copy for a pin,
 	// and until the first commit of a run, a restore or a clone.
-	Definition *DefinitionRef `protobuf:"bytes,420,opt,name=definition,proto3" json:"definition,omitempty"`
-	Build      *Build         `protobuf:"bytes,440,opt,name=build,proto3" json:"build,omitempty"` // unset: every result is complete
-	// Sorted identities of the destinations of keyed sinks that hold only rows of this run. They outlive
-	// their sinks.
-	Owned         []string `protobuf:"bytes,441,rep,name=owned,proto3" json:"owned,omitempty"`
+	Definition    *DefinitionRef `protobuf:"bytes,420,opt,name=definition,proto3" json:"definition,omitempty"`
+	Build         *Build         `protobuf:"bytes,440,opt,name=build,proto3" json:"build,omitempty"` // unset: every result is complete
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -725,13 +722,6 @@ func (x *Manifest) GetDefinition() *DefinitionRef {
 func (x *Manifest) GetBuild() *Build {
 	if x != nil {
 		return x.Build
-	}
-	return nil
-}
-
-func (x *Manifest) GetOwned() []string {
-	if x != nil {
-		return x.Owned
 	}
 	return nil
 }
@@ -4247,6 +4237,7 @@ type Output struct {
 	// An output that reconciles a destination has these before any sections.
 	Truncate    bool         `protobuf:"varint,60,opt,name=truncate,proto3" json:"truncate,omitempty"`      // it first deletes all rows
 	Result      []*Reference `protobuf:"bytes,61,rep,name=result,proto3" json:"result,omitempty"`           // segments of the sink's result table, whose rows it writes
+	Guarded     bool         `protobuf:"varint,62,opt,name=guarded,proto3" json:"guarded,omitempty"`        // see connectors.Output.Guarded
 	Destination string       `protobuf:"bytes,90,opt,name=destination,proto3" json:"destination,omitempty"` // the identity of its sink, if the plan no longer has that sink
 	// It was due before its predecessor was published, and so stayed open for further checkpoints. A
 	// sink with a key gets only the last change of each key.
@@ -4372,6 +4363,13 @@ func (x *Output) GetResult() []*Reference {
 		return x.Result
 	}
 	return nil
+}
+
+func (x *Output) GetGuarded() bool {
+	if x != nil {
+		return x.Guarded
+	}
+	return false
 }
 
 func (x *Output) GetDestination() string {
@@ -8280,7 +8278,7 @@ var File_checkpoint_pb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\xdf\x11\n" +
+	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\xd0\x11\n" +
 	"\bManifest\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x10\n" +
@@ -8342,8 +8340,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
 	"definition\x18\xa4\x03 \x01(\v2\".sabot.checkpoint.v1.DefinitionRefR\n" +
 	"definition\x121\n" +
-	"\x05build\x18\xb8\x03 \x01(\v2\x1a.sabot.checkpoint.v1.BuildR\x05build\x12\x15\n" +
-	"\x05owned\x18\xb9\x03 \x03(\tR\x05owned\"\xcd\x01\n" +
+	"\x05build\x18\xb8\x03 \x01(\v2\x1a.sabot.checkpoint.v1.BuildR\x05buildJ\x06\b\xb9\x03\x10\xba\x03\"\xcd\x01\n" +
 	"\x05Build\x12\x18\n" +
 	"\aresults\x18\x01 \x03(\tR\aresults\x12\x18\n" +
 	"\asources\x18\x02 \x03(\tR\asources\x12;\n" +
@@ -8679,7 +8676,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06worker\x18\b \x01(\tR\x06worker\x12\x1b\n" +
 	"\tpast_rows\x18\t \x01(\x03R\bpastRows\x12\x16\n" +
 	"\x06stages\x18\n" +
-	" \x03(\rR\x06stages\"\x85\x04\n" +
+	" \x03(\rR\x06stages\"\x9f\x04\n" +
 	"\x06Output\x12\x12\n" +
 	"\x04sink\x18\x01 \x01(\tR\x04sink\x12\x14\n" +
 	"\x05range\x18\x02 \x01(\tR\x05range\x12\x16\n" +
@@ -8693,7 +8690,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\bjob_wide\x18\n" +
 	" \x01(\bR\ajobWide\x12\x1a\n" +
 	"\btruncate\x18< \x01(\bR\btruncate\x126\n" +
-	"\x06result\x18= \x03(\v2\x1e.sabot.checkpoint.v1.ReferenceR\x06result\x12 \n" +
+	"\x06result\x18= \x03(\v2\x1e.sabot.checkpoint.v1.ReferenceR\x06result\x12\x18\n" +
+	"\aguarded\x18> \x01(\bR\aguarded\x12 \n" +
 	"\vdestination\x18Z \x01(\tR\vdestination\x12\x17\n" +
 	"\x06merged\x18\xf0\x01 \x01(\bR\x06merged\x12\x16\n" +
 	"\x06due_us\x18\xf1\x01 \x01(\x03R\x05dueUs\x12\x1f\n" +

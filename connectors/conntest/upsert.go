@@ -1,6 +1,7 @@
 package conntest
 
 import (
+	"errors"
 	"math"
 	"strings"
 	"testing"
@@ -14,8 +15,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// Upserts checks a sink with a key, including truncation if the sink supports it. The sink gets the
-// string columns k, which must be its key, and v. Its destination must be empty. Content returns
+// Upserts checks a sink with a key, including truncation and audits if the sink supports them. The sink gets
+// the string columns k, which must be its key, and v. Its destination must be empty. Content returns
 // the current v of each k, as a consumer sees it.
 func Upserts(t *testing.T, sink connectors.Sink, content func() map[string]string) {
 	t.Helper()
@@ -41,6 +42,8 @@ func Upserts(t *testing.T, sink connectors.Sink, content func() map[string]strin
 			step{4, twice, map[string]string{"b": "9", "h": "2"}}, // a retry deletes nothing
 			step{6, "truncate", nil})
 	}
+	auditor, isAuditor := sink.(connectors.Auditor)
+	isAuditor = isAuditor && sink.Capabilities().Truncates
 	for i, s := range steps {
 		rows, id := changeRows(t, s.changes), firstID()
 		if c, ok := sink.(connectors.Checker); ok && i == 0 {
@@ -62,6 +65,59 @@ func Upserts(t *testing.T, sink connectors.Sink, content func() map[string]strin
 		}
 		if diff := cmp.Diff(s.want, content(), cmpopts.EquateEmpty()); diff != "" {
 			t.Fatalf("after output %d (%s): content (-want +got):\n%s", s.number, s.changes, diff)
+		}
+		if isAuditor {
+			if err := auditor.Audit(t.Context(), id.Job, id.Run); err != nil {
+				t.Fatalf("after output %d: Audit: %v", s.number, err)
+			}
+		}
+	}
+	if isAuditor {
+		guards(t, sink, content)
+	}
+}
+
+// guards checks that an Auditor finds the rows of another job, and that a guarded output deletes none of them.
+// The destination must be empty.
+func guards(t *testing.T, sink connectors.Sink, content func() map[string]string) {
+	t.Helper()
+	own, renamed, other := firstID(), firstID(), firstID()
+	renamed.Sink = "renamed"
+	other.Job, other.Run = "other", "r2x"
+	const guarded, unguarded = true, false
+	for i, s := range []struct {
+		id      connectors.OutputID
+		guarded bool
+		changes string
+		want    map[string]string
+		foreign int64 // rows afterwards
+	}{
+		{own, unguarded, "insert a 1, insert b 2", map[string]string{"a": "1", "b": "2"}, 0},
+		{renamed, guarded, "truncate, insert b 3, insert c 4", map[string]string{"b": "3", "c": "4"}, 0},
+		{other, unguarded, "insert x 5, insert y 6", map[string]string{"b": "3", "c": "4", "x": "5", "y": "6"}, 2},
+		{own, unguarded, "delete b, update c 7", map[string]string{"c": "7", "x": "5", "y": "6"}, 2},
+		{own, guarded, "truncate, insert d 8", map[string]string{"c": "7", "x": "5", "y": "6"}, 2},
+		{own, unguarded, "truncate, insert d 8", map[string]string{"d": "8"}, 0},
+		{own, guarded, "truncate, insert e 9", map[string]string{"e": "9"}, 0},
+	} {
+		check := func(call string, err error) {
+			t.Helper()
+			found, ok := errors.AsType[*connectors.ForeignRowsError](err)
+			if (s.foreign == 0 && err != nil) || (s.foreign > 0 && (!ok || found.Rows != s.foreign)) {
+				t.Fatalf("step %d (%s): %s returns %v, want %d foreign rows", i, s.changes, call, err, s.foreign)
+			}
+		}
+		s.id.Number += uint64(i)
+		if s.guarded {
+			out := connectors.NewOutput(s.id, changeRows(t, s.changes))
+			out.Guarded = true
+			check("Publish", sink.Publish(t.Context(), out))
+		} else {
+			publish(t, sink, s.id, changeRows(t, s.changes))
+		}
+		check("Audit", sink.(connectors.Auditor).Audit(t.Context(), own.Job, own.Run))
+		if diff := cmp.Diff(s.want, content()); diff != "" {
+			t.Fatalf("step %d (%s): content (-want +got):\n%s", i, s.changes, diff)
 		}
 	}
 }

@@ -14,7 +14,8 @@
 //
 // A sink with a key writes position deletes, which more engines can read than equality deletes. It finds
 // the positions by reading the key columns of the snapshot that it commits to. They are never state of the
-// job, because a compaction moves rows.
+// job, because a compaction moves rows. Each of its commits also records how many rows others have added, so
+// that an edit of the job does not truncate them unasked; see audit.go.
 //
 // # Reading
 //

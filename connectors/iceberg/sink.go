@@ -210,11 +210,15 @@ func (s *Sink) Empty(ctx context.Context) (empty bool, err error) {
 			empty = errors.Is(err, lake.ErrNoTable)
 			return withoutNoTable(err)
 		}
-		files, err := t.Files(ctx, 1)
-		empty = err == nil && !slices.ContainsFunc(files, lake.File.IsData)
+		empty, err = isEmpty(ctx, t)
 		return err
 	})
 	return empty, err
+}
+
+func isEmpty(ctx context.Context, t *lake.Table) (bool, error) {
+	files, err := t.Files(ctx, 1)
+	return err == nil && !slices.ContainsFunc(files, lake.File.IsData), err
 }
 
 // Publish implements connectors.Sink. It rejects rows with a null in a required field, or with a numeric
@@ -237,6 +241,16 @@ func (s *Sink) Publish(ctx context.Context, out connectors.Output) error {
 			if _, err := s.follow(t, out.Rows.Schema(), out.Identity); err != nil {
 				return err
 			}
+			// The commit fails if another snapshot comes first, so the audit is still true then.
+			var foreign audit
+			if len(s.Key) > 0 {
+				if foreign, err = st.audit(ctx, t, out.ID.Job, out.ID.Run); err != nil {
+					return err
+				}
+			}
+			if err := foreign.err(); err != nil && out.Guarded {
+				return err
+			}
 			if staged == nil {
 				if staged, err = s.newStaging(ctx, t, out, w.tag()); err != nil {
 					return err
@@ -256,8 +270,13 @@ func (s *Sink) Publish(ctx context.Context, out connectors.Output) error {
 			}
 			w.Key, w.KeyIDs = s.Key, staged.idsOf(s.Key)
 			w.Outputs[out.ID.Range], w.Sequence = out.ID.Number, t.NextSequence()
-			if len(s.Key) == 0 {
+			switch {
+			case len(s.Key) == 0:
 				w.Rows += rowsIn(change.Added)
+			case staged.upsert.truncated:
+				w.Audit = audit{Sequence: w.Sequence}
+			default:
+				w.Audit = audit{Sequence: w.Sequence, Rows: foreign.Rows, Uncertain: foreign.Uncertain}
 			}
 			err = st.commit(ctx, t, change)
 			committed = err == nil

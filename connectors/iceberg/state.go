@@ -41,6 +41,7 @@ type writer struct {
 	Outputs  map[string]uint64 `json:"outputs"`            // the last number by range
 	Rows     int64             `json:"rows,omitempty"`     // that it has appended
 	Undone   [2]uint64         `json:"undone,omitzero"`    // the first and last output that a restore has made void
+	Audit    audit             `json:"audit,omitzero"`     // as of its last output with a key
 }
 
 // tag identifies the writer in the names of its files.

@@ -35,8 +35,14 @@ func (s *Sink) Publish(ctx context.Context, out connectors.Output) error {
 	}
 	began := time.Now()
 	err = r.publisher.publish(ctx, out, func(send func(*kgo.Record)) error {
+		if out.Guarded {
+			if err := s.Audit(ctx, out.ID.Job, out.ID.Run); err != nil {
+				return err
+			}
+		}
 		if s.Compacted {
-			encode.truncate = func() error { return s.truncate(ctx, r.publisher.client, send) }
+			send = withRunHeader(out.ID.Run, send)
+			encode.truncate = func() error { return s.truncate(ctx, r.publisher.client, out, send) }
 		}
 		for out.Rows.Next() {
 			if err := encode.records(ctx, out.Rows.RecordBatch(), send); err != nil {

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// batchOverhead reserves bytes for the batch header and idHeader.
+	// batchOverhead reserves bytes for the batch header, idHeader and runHeader.
 	batchOverhead = 1 << 10
 	// limitsTTL is how long a topic's limits are cached.
 	limitsTTL = time.Minute

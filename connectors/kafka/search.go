@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -25,21 +26,37 @@ func (p *publisher) needsSearch(id connectors.OutputID) bool {
 }
 
 // published scans the topic's committed records for the output's idHeader.
-func (s *Sink) published(ctx context.Context, id connectors.OutputID) (bool, error) {
+func (s *Sink) published(ctx context.Context, id connectors.OutputID) (found bool, err error) {
+	// Start early to allow for clock skew.
+	err = s.scanCommitted(ctx, max(0, id.Opened.Add(-searchAge).UnixMilli()), func(r *kgo.Record) bool {
+		found = hasHeader(r, idHeader, id.String())
+		return !found
+	})
+	if err != nil {
+		return false, fmt.Errorf("look for output %s in topic %q: %w", id, s.Topic, err)
+	}
+	return found, nil
+}
+
+func hasHeader(r *kgo.Record, name, value string) bool {
+	return slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == name && string(h.Value) == value })
+}
+
+// scanCommitted passes the committed records since a Unix time in milliseconds to visit, until it returns false.
+func (s *Sink) scanCommitted(ctx context.Context, since int64, visit func(*kgo.Record) bool) error {
 	client, err := s.connection().dial(s.log.Load())
 	if err != nil {
-		return false, err
+		return err
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	// Start early to allow for clock skew.
-	starts, err := listed(admin.ListOffsetsAfterMilli(ctx, max(0, id.Opened.Add(-searchAge).UnixMilli()), s.Topic))
+	starts, err := listed(admin.ListOffsetsAfterMilli(ctx, since, s.Topic))
 	var ends kadm.ListedOffsets
 	if err == nil {
 		ends, err = visibleEnds(ctx, admin, s.Topic)
 	}
 	if err != nil {
-		return false, fmt.Errorf("look for output %s in topic %q: %w", id, s.Topic, explain(err, permRead, s.Topic))
+		return explain(err, permRead, s.Topic)
 	}
 	from := map[int32]kgo.Offset{}
 	left := map[int32]int64{}
@@ -50,7 +67,7 @@ func (s *Sink) published(ctx context.Context, id connectors.OutputID) (bool, err
 		}
 	}
 	if len(left) == 0 {
-		return false, nil
+		return nil
 	}
 	// Keep control records: a partition usually ends with a transaction marker, and without it we
 	// would never see the end offset.
@@ -59,25 +76,23 @@ func (s *Sink) published(ctx context.Context, id connectors.OutputID) (bool, err
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.KeepControlRecords())
 	if err != nil {
-		return false, err
+		return err
 	}
 	defer consumer.Close()
-	found := false
-	for !found && len(left) > 0 {
+	more := true
+	for more && len(left) > 0 {
 		fetches := consumer.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
-			return false, fmt.Errorf("look for output %s in topic %q: %w", id, s.Topic, explain(err, permRead, s.Topic))
+			return explain(err, permRead, s.Topic)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
-			for _, h := range r.Headers {
-				found = found || (h.Key == idHeader && string(h.Value) == id.String())
-			}
+			more = more && (r.Attrs.IsControl() || visit(r))
 			if r.Offset+1 >= left[r.Partition] {
 				delete(left, r.Partition)
 			}
 		})
 	}
-	return found, nil
+	return nil
 }
 
 // visibleEnds returns the last stable offsets. It first waits for currently open transactions to

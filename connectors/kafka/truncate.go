@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // Empty implements connectors.Inspector.
@@ -38,7 +40,7 @@ const maxSeenBytes = 8 << 20
 // truncate sends a tombstone for every key that has a value in the topic. It runs inside the
 // transaction of an output, and reads uncommitted records to include that output's earlier rows.
 // It cannot rely on the tombstones that it reads, because they may have been aborted.
-func (s *Sink) truncate(ctx context.Context, client *kgo.Client, send func(*kgo.Record)) error {
+func (s *Sink) truncate(ctx context.Context, client *kgo.Client, out connectors.Output, send func(*kgo.Record)) error {
 	// The scan stops at the current end offsets, so it would miss rows that are still buffered.
 	if err := client.Flush(ctx); err != nil {
 		return err
@@ -67,6 +69,9 @@ func (s *Sink) truncate(ctx context.Context, client *kgo.Client, send func(*kgo.
 	}
 	err := scanTopic(ctx, client, s.Topic, func(r *kgo.Record) {
 		if r.Key == nil || r.Value == nil {
+			return
+		}
+		if out.Guarded && !hasHeader(r, runHeader, out.ID.Run) { // it is obsolete, or has arrived since the audit
 			return
 		}
 		k := key{r.Partition, string(r.Key)}

@@ -34,6 +34,7 @@
 //	compare the table and its last output with the engine's record    identity.go
 //	lock the range, and advance its number in sabot_outputs           fence.go
 //	COPY the rows into the table, or into a staging table             publish.go
+//	with a key: update the run's tally of the table's keys            tally.go
 //	with a key: merge the staging table into the table                merge.go
 //
 // If the outcome of a commit is unknown, the engine retries the output. The retry either finds its

@@ -18,7 +18,7 @@ import (
 // A row with an empty range is a fence: it rejects lower numbers in all ranges of its sink, even in
 // ranges that have no row yet. If the sink is empty too, the fence rejects the whole run. An
 // advisory lock guards each row. Publishers lock their range exclusively, and both fences in shared
-// mode.
+// mode. The other rows with an empty sink are tallies; see tally.go.
 const outputsTable = "sabot_outputs"
 
 func createOutputs(schema string) string {

@@ -112,6 +112,9 @@ func (s *Sink) finish(w *writer, err error) error {
 		return err
 	}
 	failed := fmt.Errorf("write to table %s: %w", w.table.display(), err)
+	if _, isGuarded := errors.AsType[*connectors.ForeignRowsError](err); isGuarded {
+		return failed
+	}
 	conflict := sqlState(err) == foreignKeyViolation || errors.Is(err, errKeyCollision)
 	switch {
 	case sqlState(err) == readOnlyTransaction:
@@ -139,7 +142,7 @@ func (s *Sink) publish(ctx context.Context, w *writer, out connectors.Output) er
 		return err
 	}
 	defer tx.Rollback(ctx) // no effect after a commit
-	if err := s.write(ctx, w, tx, out.ID, &copyEncoder{rows: out.Rows, columns: columns, op: op}); err != nil {
+	if err := s.write(ctx, w, tx, out, &copyEncoder{rows: out.Rows, columns: columns, op: op}); err != nil {
 		return err
 	}
 	return tx.Commit(ctx)
@@ -166,7 +169,7 @@ func (s *Sink) bindOutput(ctx context.Context, w *writer, out connectors.Output)
 }
 
 // write copies rows into the table. With a key, they go through a staging table and a merge.
-func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, id connectors.OutputID, text *copyEncoder) error {
+func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, out connectors.Output, text *copyEncoder) error {
 	columns, op := text.columns, text.op
 	if len(s.Key) == 0 {
 		return copyRows(ctx, tx, w.table.sql()+" ("+quoteList(columnNames(columns, nil))+")", text)
@@ -180,14 +183,22 @@ func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, id connectors.Ou
 		return err
 	}
 	if m.from > 0 {
-		if err := w.fenceEarlierOutputs(ctx, tx, id); err != nil {
+		if err := w.fenceEarlierOutputs(ctx, tx, out.ID); err != nil {
 			return fmt.Errorf("fence earlier publishers: %w", err)
+		}
+	}
+	if out.Guarded {
+		if err := s.guard(ctx, w, tx, out.ID); err != nil {
+			return err
 		}
 	}
 	if op >= 0 && len(m.spelled()) > 0 {
 		if err := m.checkCollisions(ctx, tx); err != nil {
 			return err
 		}
+	}
+	if err := w.tally(ctx, tx, out.ID, m); err != nil {
+		return fmt.Errorf("count the keys: %w", err)
 	}
 	return m.apply(ctx, tx)
 }

@@ -217,7 +217,7 @@ func TestFrozenPublisher(t *testing.T) {
 	}
 	defer r.Release()
 	columns, op := frozen.bind(w.table, r.Schema())
-	if err := frozen.write(t.Context(), w, tx, output(1), &copyEncoder{rows: r, columns: columns, op: op}); err == nil {
+	if err := frozen.write(t.Context(), w, tx, connectors.Output{ID: output(1)}, &copyEncoder{rows: r, columns: columns, op: op}); err == nil {
 		t.Error("the frozen publisher still writes")
 	}
 	frozen.release(w, context.Canceled)

@@ -112,6 +112,9 @@ func (a *applier) claimOutputs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if a.d.Flags.AllowStateLoss && acceptForeignRows(ctx, a.env, a.d.Plan, a.d.Manifest) {
+		a.start.MustCommit = true
+	}
 	return claim(ctx, a.env, a.d.Flags, a.d.Plan, a.d.last.Manifest, a.d.Manifest, deletions)
 }
 

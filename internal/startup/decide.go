@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -30,8 +31,10 @@ func Decide(facts Facts, flags Flags) Decision {
 	// A rollout cannot pass a flag once, so read the sources again that it needs, if nothing is lost.
 	retry := d.Flags
 	retry.Resnapshot, retry.AllowStateLoss = first.Change.Resnapshot, false
+	// A rebuild that deletes rows of others is proposed only if the edit is otherwise impossible, or on request.
+	mustRebuild := first.Change.Verdict() == upgrade.Refused || d.Flags.Existing == ReplaceExisting
 	unasked := attempt{Decision: d, basis: basis{flags: retry, input: facts.InputForSnapshots}, facts: &facts,
-		forSnapshots: true}
+		forSnapshots: true, mayDropForeignRows: mustRebuild && d.Flags.AllowStateLoss}
 	second := unasked.decide()
 	hasNoInput := errors.Is(second.Refusal, connectors.ErrNoInput)
 	if hasNoInput || (second.Refusal != nil && first.Refusal == nil) {
@@ -39,10 +42,17 @@ func Decide(facts Facts, flags Flags) Decision {
 	}
 	if second.Change == nil {
 		second.Change = first.Change
-	} else if second.Change.Verdict() >= upgrade.Dropped {
-		return first
+		return second
 	}
-	return second
+	onlyForeignRows := second.Change.DropsOnlyForeignRows()
+	if second.Change.Verdict() < upgrade.Dropped || (onlyForeignRows && mustRebuild) {
+		return second
+	}
+	if onlyForeignRows && first.Refusal != nil {
+		first.notice("To rebuild the results instead, pass --allow-state-loss --existing-output=replace. "+
+			"That loses only this:\n  %s", strings.Join(changes(*second.Change, upgrade.Dropped), "\n  "))
+	}
+	return first
 }
 
 // decideFlags begins a decision with the resolved plan and the flags that apply to it. It asks for

@@ -33,7 +33,7 @@ import (
 //	manifest=STATE   see lastManifest
 //	edit=EDIT        see newJob
 //	input=CHANGE     grown, rewritten, retyped or missing; it concerns the source "files"
-//	replay, damaged, lossy, rejected, undrained   are the answers to the other requests
+//	replay, damaged, lossy, foreign, rejected, undrained   are the answers to the other requests
 //
 // To update the expected output, run go test ./internal/startup -run TestDecide -rewrite.
 func TestDecide(t *testing.T) {
@@ -201,6 +201,11 @@ func (w *world) answer(request Request, facts *Facts) {
 		}
 	case findGaps:
 		r.input.Gaps = map[string]string{}
+	case auditSink:
+		r.input.Audits = map[string]*connectors.ForeignRowsError{r.sink.Name: nil}
+		if w.args.HasArg("foreign") {
+			r.input.Audits[r.sink.Name] = &connectors.ForeignRowsError{Rows: 2}
+		}
 	case tryConversion:
 		if w.args.HasArg("lossy") && len(r.input.Lossy) == 0 {
 			r.input.Lossy["totals"] = "a value does not fit"
@@ -232,7 +237,7 @@ type (
 const snapshotPosition = "snapshot"
 
 func (inertSource) Capabilities() connectors.SourceCapabilities {
-	return connectors.SourceCapabilities{}
+	return connectors.SourceCapabilities{Transient: true} // so that no edit reads it again unasked
 }
 
 func (inertCapture) Capabilities() connectors.SourceCapabilities {

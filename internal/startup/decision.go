@@ -101,6 +101,8 @@ type attempt struct {
 	basis
 	facts        *Facts
 	forSnapshots bool // it takes snapshots that the user has not asked for
+	// The user accepts the loss of rows that others have written, although flags allow no other loss.
+	mayDropForeignRows bool
 }
 
 func (a *attempt) bind(schemas map[string]*arrow.Schema) (*planner.Graph, error) {

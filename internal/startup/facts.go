@@ -46,6 +46,8 @@ type Input struct {
 	Converts bool              // all state converts, except that of the operators in Lossy
 	Rebuilds bool              // the changed job needs none of the damaged objects
 	Sinks    *SinkTrial
+	// Audits has an entry for each sink whose rows an edit replaces. It is nil if none are foreign.
+	Audits map[string]*connectors.ForeignRowsError
 }
 
 // Source is the result of a source's Describe.

@@ -58,6 +58,8 @@ func Gather(ctx context.Context, env *Env, request Request, facts *Facts) (err e
 		}
 	case findGaps:
 		r.input.Gaps, err = r.find(ctx, env)
+	case auditSink:
+		r.audit(ctx, env)
 	case tryConversion:
 		err = r.try(ctx, env.Store)
 	case verifyRebuild:

@@ -50,33 +50,9 @@ func (c *reconciler) reconcile(ctx context.Context) ([]removal, error) {
 		case checkpoint.ResultOf(old, n.Spec.Name) == nil && result.GetComplete() && !result.Exclusive:
 			refused = append(refused, c.added(ctx, n))
 		}
-		if n.Spec.Publishes() && connectors.OfSink(n.Spec.Impl).Truncates {
-			refused = append(refused, c.recordOwnership(ctx, n))
-		}
 	}
 	manifest.Rewound, manifest.VoidOutputs = nil, nil
 	return c.deletions, errors.Join(refused...)
-}
-
-// recordOwnership records whether an edit may replace all rows in the destination of a sink.
-func (c *reconciler) recordOwnership(ctx context.Context, n *planner.Node) (err error) {
-	result, destination := checkpoint.ResultOf(c.manifest, n.Spec.Name), n.Spec.Sink.Identity
-	truncates := slices.ContainsFunc(c.manifest.Outputs, func(o *pb.Output) bool {
-		return o.Truncate && o.Sink == n.Spec.Name
-	})
-	owned := checkpoint.Owns(c.manifest, destination)
-	switch {
-	case result != nil:
-		owned = result.Exclusive
-	case truncates, c.copiesTable(n): // a copy begins with a truncation
-		owned = true
-	case c.flags.Existing == AdoptExisting && c.inspected[n.Spec.Name].accepted:
-		owned = false
-	case c.old.GetRun() != c.manifest.Run || hasMoved(c.old, n.Spec):
-		owned, err = isEmpty(ctx, n.Spec)
-	}
-	checkpoint.SetOwned(c.manifest, destination, owned)
-	return err
 }
 
 // newRun truncates a sink's destination if the run replaces earlier output.
@@ -233,7 +209,7 @@ func (c *reconciler) startedOver(n *planner.Node) {
 			placeOf(n.Spec)))
 		return
 	}
-	checkpoint.Replace(c.manifest, name, pack.EncodeSchema(n.In[0].Columns))
+	checkpoint.Replace(c.manifest, name, pack.EncodeSchema(n.In[0].Columns), false)
 	if !c.copiesTable(n) && !ownedDestination(c.old, n.Spec) {
 		c.deletions = append(c.deletions, removal{place: placeOf(n.Spec)})
 	}
@@ -307,7 +283,9 @@ func (c *reconciler) rewrite(n *planner.Node) {
 	result := checkpoint.ResultOf(c.manifest, name)
 	ownsAllRows := result.GetComplete() && result.GetExclusive()
 	if c.copiesTable(n) || (ownsAllRows && c.truncateBlocker(n) == "") {
-		checkpoint.Replace(c.manifest, name, schema)
+		// The output may supersede that of an edit, which must still not delete the rows of others.
+		guarded := slices.ContainsFunc(c.manifest.Outputs, func(o *pb.Output) bool { return o.Sink == name && o.Guarded })
+		checkpoint.Replace(c.manifest, name, schema, guarded)
 	} else {
 		checkpoint.Reconcile(c.manifest, name, schema, false)
 	}

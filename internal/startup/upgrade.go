@@ -110,11 +110,22 @@ func (a *attempt) compareState(old *pb.Manifest, graph *planner.Graph) (upgrade.
 		return upgrade.Decision{}, need{findGaps{a.input, a.flags, old, job.Sources}}
 	}
 	d, err := upgrade.Decide(old, job)
-	converts := len(d.Rewrites)+len(d.Backfills) > 0
-	if err == nil && d.Verdict() <= upgrade.Dropped && converts && !a.input.Converts {
+	if err != nil || d.Verdict() > upgrade.Dropped {
+		return d, err
+	}
+	if converts := len(d.Rewrites)+len(d.Backfills) > 0; converts && !a.input.Converts {
 		return d, need{tryConversion{a.input, old, d}}
 	}
-	return d, err
+	for _, sink := range d.Replaced() {
+		found, isAudited := a.input.Audits[sink.Name]
+		if !isAudited {
+			return d, need{auditSink{a.input, old, sink}}
+		}
+		if found != nil {
+			d.DropForeignRows(sink, found)
+		}
+	}
+	return d, nil
 }
 
 // upgradeJob describes a graph to package upgrade, which works on plain data.
@@ -188,7 +199,8 @@ func (a *attempt) checkUpgrade(d upgrade.Decision) error {
 	case upgrade.Drain:
 		return a.facts.cannotResume(changes(d, upgrade.Drain, upgrade.Dropped), DrainHelp)
 	case upgrade.Dropped:
-		if !a.flags.AllowStateLoss {
+		isAllowed := a.flags.AllowStateLoss || (a.mayDropForeignRows && d.DropsOnlyForeignRows())
+		if !isAllowed {
 			return a.facts.cannotResume(changes(d, upgrade.Dropped), LossHelp)
 		}
 	}

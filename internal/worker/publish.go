@@ -268,6 +268,7 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 		id.Part = part
 		out := connectors.StreamOutput(id, nil)
 		out.Progress, out.RunReplaced = &a.progress, p.replaced
+		out.Guarded = o.Guarded
 		out.Identity = RecordedIdentity(manifest, o.Sink, sink.Capabilities())
 		sent, err := deliver(ctx, sink, out, next, filter)
 		if err != nil {

@@ -117,22 +117,9 @@ func (d *decider) restartSink(was, n *plan.Node) {
 	case !connectors.OfSink(n.Impl).Truncates || d.now.Plan.SharesDestination(n) != nil:
 		d.summarize(n, Dropped, "it gets all rows again as inserts, and no deletes for the rows that it has published")
 		return
-	case !d.owns(destination):
-		d.summarize(n, Dropped, "all rows in %s are replaced, including any that others have written", destination)
-	default:
-		d.summarize(n, Changed, "all rows in its destination are replaced once the new ones have caught up")
 	}
-	d.replaced = append(d.replaced, replacement{n.Name, d.now.Sinks[n.Name]})
-}
-
-// owns reports whether a destination holds only rows of the job.
-func (d *decider) owns(destination string) bool {
-	for _, n := range d.was.Nodes {
-		if result := checkpoint.ResultOf(d.manifest, n.Name); result != nil && n.Sink.Identity == destination {
-			return result.Exclusive
-		}
-	}
-	return checkpoint.Owns(d.manifest, destination)
+	d.summarize(n, Changed, "all rows in its destination are replaced once the new ones have caught up")
+	d.replace(n)
 }
 
 // planBuild lists the results that stay hidden until they have caught up, and keeps the rows that readers
@@ -197,7 +184,7 @@ func (d *decider) replaces(n *plan.Node) bool {
 	if n.View != nil {
 		return slices.ContainsFunc(d.was.Nodes, func(was *plan.Node) bool { return was.View != nil && was.View.Name == n.View.Name })
 	}
-	return slices.ContainsFunc(d.replaced, func(r replacement) bool { return r.sink == n.Name })
+	return slices.ContainsFunc(d.replaced, func(r replacement) bool { return r.sink.Name == n.Name })
 }
 
 // keepVisibleRows keeps the rows that readers see under the name of a view, if there are any.

@@ -44,8 +44,9 @@ type Item struct {
 	Reason   string  `json:"reason,omitempty"`
 	Label    string  `json:"-"` // see plan.Node.Label; empty: Operator
 
-	summary bool // it says all that matters about the steps with its label
-	flawed  bool // a view would differ from its query, although no state is dropped
+	summary     bool // it says all that matters about the steps with its label
+	flawed      bool // a view would differ from its query, although no state is dropped
+	foreignRows bool // it stems from Decision.DropForeignRows
 }
 
 func (i Item) String() string {
@@ -136,7 +137,7 @@ func (d Decision) Manifest(manifest *pb.Manifest, plan []byte, fingerprint strin
 	edit.Plan, edit.Fingerprint = plan, fingerprint
 	manifest = checkpoint.Changed(manifest, edit)
 	for _, r := range d.replaced {
-		checkpoint.Replace(manifest, r.sink, r.schema)
+		checkpoint.Replace(manifest, r.sink.Name, r.schema, !r.deletesForeignRows)
 	}
 	return manifest
 }
@@ -233,12 +234,6 @@ type Backfill struct {
 	Table *pb.Table        // the state of Path[0]
 	Path  []*operator.Node // the upstream operator, stateless steps, and the consumer
 	Rerun bool             // Table holds the input rows of Path[0], and not its result
-}
-
-// replacement is a sink whose destination is truncated, with the encoded schema of its new rows.
-type replacement struct {
-	sink   string
-	schema []byte
 }
 
 // fate is the value that a column has under the new plan, in rows that the old plan emitted.

@@ -273,9 +273,9 @@ func (d *decider) rebuildSink(was, n *plan.Node) {
 		d.report(n.Name, "", Dropped, "it gets all rows again as inserts, and no deletes for the rows that it has published")
 	case !d.onlyRebuilt(&d.was, was):
 		d.report(n.Name, "", Dropped, "its rows are replaced, including rows from a source that is not read again")
-		d.replaced = append(d.replaced, replacement{n.Name, d.now.Sinks[n.Name]})
+		d.replace(n)
 	default:
 		d.report(n.Name, "", Changed, "its rows are replaced")
-		d.replaced = append(d.replaced, replacement{n.Name, d.now.Sinks[n.Name]})
+		d.replace(n)
 	}
 }

@@ -85,8 +85,10 @@ func (d *decider) mayRepeat(n *plan.Node, readsStreams bool) bool {
 	case !n.IsResult(): // the results of these depend on when they have seen a row
 		dependsOnTime := n.Process != nil || n.Lookup != nil || n.Kind == plan.KindClock
 		return !readsStreams || !dependsOnTime
-	case n.Publishes() && (d.owns(n.Sink.Identity) || (d.upserts(n) && d.moves(n))):
+	case n.Publishes() && d.moves(n) && d.upserts(n):
 		return true
+	case n.Publishes() && !d.moves(n) && connectors.OfSink(n.Impl).Truncates:
+		return true // its rows are replaced, unless an audit finds rows of others
 	}
 	// The plain copy of a table has no record of its rows. If only its columns change, its keys stay the same.
 	return !readsStreams && checkpoint.ResultOf(d.manifest, n.Name) == nil && d.selectsSameRows(was, n)

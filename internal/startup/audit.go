@@ -1,0 +1,60 @@
+package startup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// auditSink asks for an entry of Input.Audits.
+type auditSink struct {
+	input *Input
+	old   *pb.Manifest
+	sink  *plan.Node
+}
+
+func (r auditSink) String() string { return fmt.Sprintf("audit the destination of %q", r.sink.Name) }
+
+func (r auditSink) audit(ctx context.Context, env *Env) {
+	if r.input.Audits == nil {
+		r.input.Audits = map[string]*connectors.ForeignRowsError{}
+	}
+	r.input.Audits[r.sink.Name] = foreignRows(ctx, env, r.old, r.sink)
+}
+
+// foreignRows returns what a sink's destination may hold besides the rows of a manifest's run, or nil.
+// It also returns nil if the audit fails: the output stays guarded then, so the sink repeats the audit.
+func foreignRows(ctx context.Context, env *Env, manifest *pb.Manifest, sink *plan.Node) *connectors.ForeignRowsError {
+	auditor, ok := sink.Impl.(connectors.Auditor)
+	if !ok {
+		return &connectors.ForeignRowsError{}
+	}
+	err := auditor.Audit(ctx, manifest.Job, manifest.Run)
+	found, ok := errors.AsType[*connectors.ForeignRowsError](err)
+	if err != nil && !ok {
+		env.Log.Warn("checking a destination for rows of other writers failed", "sink", sink.Name, "error", err)
+	}
+	return found
+}
+
+// acceptForeignRows lets the waiting outputs of an edit delete rows that others have added since, and
+// reports whether there are any. The other outputs stay guarded: the flag may be meant for another loss.
+func acceptForeignRows(ctx context.Context, env *Env, p *plan.Plan, manifest *pb.Manifest) (accepted bool) {
+	for _, o := range manifest.Outputs {
+		sink := p.Node(o.Sink)
+		if !o.Guarded || sink == nil {
+			continue
+		}
+		if found := foreignRows(ctx, env, manifest, sink); found != nil {
+			env.Notice(fmt.Sprintf("Sink %q: all rows in %s are deleted and written again, although %v.", sink.Label(),
+				placeOf(sink), found))
+			o.Guarded = false
+			accepted = true
+		}
+	}
+	return accepted
+}
