@@ -51,6 +51,7 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 		stored:       storedRows(manifest),
 		emptied:      map[string]bool{},
 		renamed:      map[storedColumn]string{},
+		inexact:      map[string]bool{},
 		flaws:        map[storedColumn]flaw{},
 		build:        &pb.Build{},
 	}

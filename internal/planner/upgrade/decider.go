@@ -174,6 +174,7 @@ type decider struct {
 
 	before, after *definitions // of the old and the new plan
 	flaws         map[storedColumn]flaw
+	inexact       map[string]bool // the sinks with a key that only a rebuild would make equal to their query
 }
 
 // isNew reports whether a node of the new plan has no past.

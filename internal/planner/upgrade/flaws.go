@@ -6,13 +6,14 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/plan"
 )
 
 // State has a flaw if it differs from what the new plan would have computed from the same input. A
-// sink accepts that, because an edit applies to its new rows only. A view must equal its query, so
-// it must not depend on a flaw. Flaws are stored with the tables, for the views that later edits
-// add.
+// sink accepts that, because an edit applies to its new rows only, although one with a key is rebuilt
+// if nothing is lost. A view must equal its query, so it must not depend on a flaw. Flaws are stored
+// with the tables, for the views that later edits add.
 
 // flaw is the reason why a part of an operator's state has a flaw.
 type flaw struct {
@@ -25,6 +26,11 @@ func (d *decider) findFlaws() {
 	for _, n := range d.now.Plan.Nodes {
 		// The results of captured tables are rebuilt whenever they would have a flaw; see planRebuild.
 		readsStream := slices.ContainsFunc(d.now.Plan.SourcesOf(n), func(s *plan.Node) bool { return !mirrors(s) })
+		if readsStream && n.Publishes() && d.wouldDiffer(n) {
+			d.inexact[n.Name] = true
+			d.report(n.Name, "", Changed, "its destination will not have exactly the rows of the new query, which "+
+				"applies from %s on", d.since())
+		}
 		if n.Sink != nil || !d.stores(n) || !readsStream {
 			continue
 		}
@@ -167,6 +173,37 @@ func (d *decider) checkView(n *plan.Node) {
 		d.report(n.Name, "", Dropped, "it would differ from its query: %s", strings.Join(reasons, "; "))
 		d.items[len(d.items)-1].flawed = true
 	}
+}
+
+// wouldDiffer reports whether the edit would leave a sink with a key with other rows than those of its query.
+func (d *decider) wouldDiffer(sink *plan.Node) bool {
+	caps := connectors.OfSink(sink.Impl)
+	if len(caps.Key) == 0 || !caps.Truncates || d.starts[sink.Name] || d.rebuilds(sink) || d.losesState(sink) {
+		return false
+	}
+	was, in := d.was.Node(sink.Name), d.after.input(sink, 0)
+	if was == nil {
+		was = d.predecessor(sink)
+	}
+	columns := d.now.Nodes[in.Name].Out.Names()
+	all := d.after.rows(in)
+	for _, column := range columns {
+		all = all.needing(d.after.column(in, column).needs...)
+	}
+	for _, part := range all.needs {
+		if f, ok := d.flaws[part]; ok && (!f.inherited || was == nil) {
+			return true
+		}
+	}
+	switch {
+	case d.backfilled(sink.Name) || !d.hasEarlierInput(sink):
+		return false
+	case was == nil || was.Sink == nil:
+		return true
+	}
+	old := d.before.input(was, 0)
+	differs := func(c string) bool { return d.before.column(old, c).digest != d.after.column(in, c).digest }
+	return d.before.rows(old).digest != d.after.rows(in).digest || slices.ContainsFunc(columns, differs)
 }
 
 // shownName returns the user's name for an operator or a view.

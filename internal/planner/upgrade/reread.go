@@ -43,7 +43,7 @@ func (d *decider) lacksInput(n *plan.Node) bool {
 	if n.Source != nil || d.starts[n.Name] {
 		return d.rebuilt[n.Name] && mirrors(n)
 	}
-	return d.losesState(n)
+	return d.losesState(n) || d.inexact[n.Name]
 }
 
 // losesState reports whether a node of the new plan has been reported as Dropped or Refused.
