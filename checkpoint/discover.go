@@ -29,6 +29,10 @@ type Listing struct {
 	At        time.Time     // time of the listing
 	IdleAfter time.Duration // the source's idle timeout; 0: never
 	ListedUs  int64         // the next value of pb.Source.ListedUs
+	Snapshot  bool          // as in connectors.Discovery
+	Deferred  []string      // likewise
+	// TwinsDiffer is the next value of pb.Source.TwinsDiffer.
+	TwinsDiffer bool
 	// Archive replaces the source's archive if it is not nil.
 	Archive *NewArchive
 	// Starting is set during job startup, when unfinished splits may be replaced too.
@@ -125,7 +129,8 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 	NumberSplits(src)
 	f.Changed = l.applyArchive(manifest, src) || f.Changed
 	f.Changed = l.noteFinished(src) || f.Changed || src.ListedUs != l.ListedUs
-	src.ListedUs = l.ListedUs
+	f.Changed = f.Changed || src.TwinsDiffer != l.TwinsDiffer
+	src.ListedUs, src.TwinsDiffer = l.ListedUs, l.TwinsDiffer
 	raiseIdle(manifest)
 	return f
 }

@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -71,64 +72,93 @@ func twinGroups(manifest *pb.Manifest) map[TwinKey]uint32 {
 	return groups
 }
 
-// Agreement makes the listings of twins add the same splits. If only some of them add a split, either the
-// others have read and archived it, or it has appeared between two listings. A second round distinguishes the
-// cases: a split of an earlier round existed before any listing of this round began.
+// Agreement makes the listings of twins describe the same input.
 type Agreement struct {
 	Extends func(was, now string) bool // as in connectors.SourceCapabilities
 
 	seen map[string]bool // the splits that earlier rounds have added; nil before the first
 }
 
-// Settle takes a round of listings, in the order in which they were made, and reports whether they may be
-// applied together. Otherwise the caller must list all twins again. It may remove the newest splits from the
-// listings, which leaves them to the next discovery.
+// Settle takes one listing of each twin, and sets their TwinsDiffer. It reports whether they agree. If they do
+// not, the caller may list all twins again. Settle may remove the newest splits from the listings, which leaves
+// them to the next discovery.
 func (a *Agreement) Settle(round []Listing) bool {
-	added := map[string][]*pb.Split{}
-	for _, l := range round {
-		known := byID(l.Known)
-		for _, s := range l.Now {
-			if was := known[s.Id]; was == nil || was.Version != s.Version {
-				added[s.Id] = append(added[s.Id], s)
-			}
-		}
-	}
-	// Without its successor, a split would count as deleted or as the last one, so no successor is left out.
-	late, mustRepeat := map[string]bool{}, false
-	for id, splits := range added {
-		if len(splits) < len(round) && !a.seen[id] {
-			late[id] = true
-			mustRepeat = mustRepeat || a.seen == nil || slices.ContainsFunc(splits, isSuccessor)
-		}
-	}
-	if mustRepeat {
-		if a.seen == nil {
-			a.seen = map[string]bool{}
-		}
-		for id := range added {
-			a.seen[id] = true
-		}
-		return false
+	isSnapshot := !slices.ContainsFunc(round, func(l Listing) bool { return !l.Snapshot })
+	agree := a.deferAlike(round)
+	if late := a.lateSplits(round); !isSnapshot {
+		agree = a.withhold(round, late) && agree
+	} else if slices.ContainsFunc(round, func(l Listing) bool { return l.More }) {
+		agree = agree && len(late) == 0 // the pages may end at different files
 	}
 	for i := range round {
-		known := byID(round[i].Known)
-		round[i].Now = slices.DeleteFunc(round[i].Now, func(s *pb.Split) bool { return late[s.Id] && known[s.Id] == nil })
+		round[i].TwinsDiffer = !agree
 	}
-	for _, splits := range added {
-		a.unifyVersions(splits)
+	return agree
+}
+
+// deferAlike reports whether the twins leave the same changes to a later discovery.
+func (a *Agreement) deferAlike(round []Listing) bool {
+	first, known := slices.Sorted(slices.Values(round[0].Deferred)), byID(round[0].Known)
+	for _, l := range round[1:] {
+		if !slices.Equal(first, slices.Sorted(slices.Values(l.Deferred))) {
+			return false
+		}
+		own := byID(l.Known)
+		for _, id := range first {
+			if known[id] != nil && own[id] != nil && !SameContent(known[id].Version, own[id].Version, a.Extends) {
+				return false
+			}
+		}
 	}
 	return true
 }
 
-func isSuccessor(s *pb.Split) bool { return s.Replaces != "" || len(s.After) > 0 }
+// SameContent reports whether two versions of a split have the same rows. extends may be nil.
+func SameContent(a, b string, extends func(was, now string) bool) bool {
+	return a == b || (extends != nil && extends(a, b) && extends(b, a))
+}
 
-// unifyVersions lets all twins read a file to the same end, although it has grown between their listings.
-func (a *Agreement) unifyVersions(splits []*pb.Split) {
-	last := splits[len(splits)-1]
-	for _, s := range splits {
-		hasGrown := s.Bytes < last.Bytes && a.Extends != nil && a.Extends(s.Version, last.Version)
-		if hasGrown && !last.Ended {
-			s.Version, s.Bytes, s.Ended, s.Problem = last.Version, last.Bytes, false, ""
+// lateSplits returns the splits that only some twins add. Either the others have read and archived such a split,
+// or it has appeared between two listings. A split of an earlier round existed before any listing of this
+// round began, so it is not late.
+func (a *Agreement) lateSplits(round []Listing) map[string]*pb.Split {
+	adders, late := map[string]int{}, map[string]*pb.Split{}
+	for _, l := range round {
+		for _, s := range l.additions() {
+			adders[s.Id]++
+			late[s.Id] = s
 		}
 	}
+	maps.DeleteFunc(late, func(id string, _ *pb.Split) bool { return adders[id] == len(round) || a.seen[id] })
+	return late
+}
+
+// additions returns the splits that are new, or have a new version.
+func (l Listing) additions() []*pb.Split {
+	known := byID(l.Known)
+	return slices.DeleteFunc(slices.Clone(l.Now), func(s *pb.Split) bool {
+		return known[s.Id] != nil && known[s.Id].Version == s.Version
+	})
+}
+
+// withhold removes the late splits from a round, and reports whether it could. It cannot in the first round,
+// which would withhold for ever a split that another twin has archived. Nor can it remove a successor, whose
+// predecessor would count as deleted or as the last split.
+func (a *Agreement) withhold(round []Listing, late map[string]*pb.Split) bool {
+	mustRepeat := false
+	for _, s := range late {
+		mustRepeat = mustRepeat || a.seen == nil || s.Replaces != "" || len(s.After) > 0
+	}
+	if a.seen == nil {
+		a.seen = map[string]bool{}
+	}
+	for i, l := range round {
+		for _, s := range l.additions() {
+			a.seen[s.Id] = true
+		}
+		if known := byID(l.Known); !mustRepeat {
+			round[i].Now = slices.DeleteFunc(l.Now, func(s *pb.Split) bool { return late[s.Id] != nil && known[s.Id] == nil })
+		}
+	}
+	return !mustRepeat
 }

@@ -47,12 +47,29 @@ func TestTwinsAgreeOnNewSplits(t *testing.T) {
 	}
 }
 
-func TestTwinsReadAGrowingFileToTheSameEnd(t *testing.T) {
-	for later, want := range map[string]string{"ab": "ab", "xy": "a"} {
-		early, late := &pb.Split{Id: "f", Version: "a", Bytes: 1}, &pb.Split{Id: "f", Version: later, Bytes: 2}
-		agreement := Agreement{Extends: func(was, now string) bool { return strings.HasPrefix(now, was) }}
-		if !agreement.Settle([]Listing{{Now: []*pb.Split{early}}, {Now: []*pb.Split{late}}}) || early.Version != want {
-			t.Errorf("beside the version %q, the first twin reads %q, want %q", later, early.Version, want)
+func TestTwinsThatSeeOneSnapshot(t *testing.T) {
+	busy := func(version string) Listing {
+		known := []*pb.Split{{Id: "f", Version: version}}
+		return Listing{Known: known, Now: known, Deferred: []string{"f"}}
+	}
+	adding := func(id string, more bool) Listing { return Listing{Now: []*pb.Split{split(id)}, More: more} }
+	for name, c := range map[string]struct {
+		round  []Listing
+		differ bool
+	}{
+		"one has archived a file":    {[]Listing{{}, adding("f", false)}, false},
+		"both defer a file":          {[]Listing{busy("1"), busy("1")}, false},
+		"one defers a file":          {[]Listing{adding("f", false), busy("1")}, true},
+		"they read it to other ends": {[]Listing{busy("1"), busy("2")}, true},
+		"equal pages":                {[]Listing{adding("f", true), adding("f", true)}, false},
+		"other pages":                {[]Listing{adding("g", false), adding("f", true)}, true},
+	} {
+		for i := range c.round {
+			c.round[i].Snapshot = true
+		}
+		agree := new(Agreement).Settle(c.round)
+		if agree == c.differ || c.round[0].TwinsDiffer != c.differ || len(c.round[1].Now) != 1 {
+			t.Errorf("%s: Settle returned %v, and left %+v", name, agree, c.round)
 		}
 	}
 }

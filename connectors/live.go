@@ -58,6 +58,13 @@ type Discovery struct {
 	// Splits lists the new splits and the known splits that still exist. It excludes archived splits.
 	Splits []Split
 
+	// Snapshot reports that all twins see the same input, through DiscoverRequest.Twins. Otherwise the engine
+	// compares their splits, and may list them again.
+	Snapshot bool
+	// Deferred lists the new or changed splits that are left to a later call, because they are being read or
+	// written.
+	Deferred []SplitID
+
 	// The other fields apply only with SourceCapabilities.Archives.
 
 	// Gone lists the archived splits that no longer exist, in ascending order. The engine forgets

@@ -45,6 +45,7 @@ type DescribeRequest struct {
 	// A member maps to true if the job reads it in no other way. The member "" means that the job may
 	// read any member.
 	JSONMembers map[string]map[string]bool
+	Twins       SharedClientFunc // as in DiscoverRequest
 }
 
 // DiscoverRequest is the argument of Discoverer.Discover.
@@ -55,6 +56,9 @@ type DiscoverRequest struct {
 	SkipLost      bool           // the user accepts the loss of deleted rows
 	Notifications *Notifications // nil unless the source archives splits, and the job receives S3 notifications
 	SharedClient  SharedClientFunc
+	// Twins is nil unless the job has further sources with the same options, which it lists one after the other.
+	// Its values are common to these calls, so that all can see the input as the first one did.
+	Twins SharedClientFunc
 }
 
 // OpenRequest is the argument of Source.Open.

@@ -54,6 +54,15 @@ var twinInputs = map[string]twinInput{
 			return err
 		}
 	},
+	"rotated files": func(_ *testing.T, folder string) (string, func(int) error) {
+		return watched(folder, ""), func(n int) error {
+			err, older := writeAtomically(folder, n, fmt.Sprintf(twinRow, n)), filepath.Join(folder, fmt.Sprintf("%08d", n-3))
+			if err != nil || n < 3 {
+				return err
+			}
+			return os.Rename(older+".jsonl", older+".old.jsonl")
+		}
+	},
 	"change events": func(_ *testing.T, folder string) (string, func(int) error) {
 		return watched(folder, ", debezium = true, key = array['id']"), func(n int) error {
 			return writeAtomically(folder, n, fmt.Sprintf(`{"op": "c", "after": `+twinRow+"}", n))

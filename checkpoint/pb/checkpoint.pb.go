@@ -3215,9 +3215,10 @@ type Source struct {
 	LastOrdinal  uint64   `protobuf:"varint,48,opt,name=last_ordinal,json=lastOrdinal,proto3" json:"last_ordinal,omitempty"`    // the highest Split.ordinal so far
 	// The latest truncation of each table in a stream of change events, as connectors.ChangeVersion.
 	Truncations   [][]byte     `protobuf:"bytes,49,rep,name=truncations,proto3" json:"truncations,omitempty"`
-	ChangeLog     string       `protobuf:"bytes,61,opt,name=change_log,json=changeLog,proto3" json:"change_log,omitempty"` // sources with the same change log share a reader, and so a group
-	Twins         string       `protobuf:"bytes,62,opt,name=twins,proto3" json:"twins,omitempty"`                          // the same in all sources that read one table of a SQL job; empty: it has no twin
-	ListedUs      int64        `protobuf:"varint,60,opt,name=listed_us,json=listedUs,proto3" json:"listed_us,omitempty"`   // last full listing of a source that relies on notifications; 0: one is due
+	ChangeLog     string       `protobuf:"bytes,61,opt,name=change_log,json=changeLog,proto3" json:"change_log,omitempty"`        // sources with the same change log share a reader, and so a group
+	Twins         string       `protobuf:"bytes,62,opt,name=twins,proto3" json:"twins,omitempty"`                                 // the same in all sources that read one table of a SQL job; empty: it has no twin
+	TwinsDiffer   bool         `protobuf:"varint,63,opt,name=twins_differ,json=twinsDiffer,proto3" json:"twins_differ,omitempty"` // the last discovery may have given its twins other input
+	ListedUs      int64        `protobuf:"varint,60,opt,name=listed_us,json=listedUs,proto3" json:"listed_us,omitempty"`          // last full listing of a source that relies on notifications; 0: one is due
 	Sightings     []*Sighting  `protobuf:"bytes,300,rep,name=sightings,proto3" json:"sightings,omitempty"`
 	Schemas       []*SchemaUse `protobuf:"bytes,301,rep,name=schemas,proto3" json:"schemas,omitempty"` // the registered schemas that its rows have had, by name
 	unknownFields protoimpl.UnknownFields
@@ -3406,6 +3407,13 @@ func (x *Source) GetTwins() string {
 		return x.Twins
 	}
 	return ""
+}
+
+func (x *Source) GetTwinsDiffer() bool {
+	if x != nil {
+		return x.TwinsDiffer
+	}
+	return false
 }
 
 func (x *Source) GetListedUs() int64 {
@@ -8570,7 +8578,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06Object\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x16\n" +
-	"\x06inline\x18\x03 \x01(\fR\x06inline\"\xd5\x06\n" +
+	"\x06inline\x18\x03 \x01(\fR\x06inline\"\xf8\x06\n" +
 	"\x06Source\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06schema\x18\x02 \x01(\fR\x06schema\x122\n" +
@@ -8599,7 +8607,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\vtruncations\x181 \x03(\fR\vtruncations\x12\x1d\n" +
 	"\n" +
 	"change_log\x18= \x01(\tR\tchangeLog\x12\x14\n" +
-	"\x05twins\x18> \x01(\tR\x05twins\x12\x1b\n" +
+	"\x05twins\x18> \x01(\tR\x05twins\x12!\n" +
+	"\ftwins_differ\x18? \x01(\bR\vtwinsDiffer\x12\x1b\n" +
 	"\tlisted_us\x18< \x01(\x03R\blistedUs\x12<\n" +
 	"\tsightings\x18\xac\x02 \x03(\v2\x1d.sabot.checkpoint.v1.SightingR\tsightings\x129\n" +
 	"\aschemas\x18\xad\x02 \x03(\v2\x1e.sabot.checkpoint.v1.SchemaUseR\aschemas\"7\n" +

@@ -26,7 +26,9 @@ const (
 func (p *poll) decide(context.Context) error {
 	misnamed := map[connectors.SplitID]error{}
 	for _, c := range p.candidates {
-		p.undecided = p.undecided || c.deferred
+		if c.deferred {
+			p.undecided, p.found.Deferred = true, append(p.found.Deferred, connectors.SplitID(c.path))
+		}
 		if utf8.ValidString(c.path) {
 			p.decideFile(c)
 		} else if c.err != nil { // manifests can only store valid UTF-8

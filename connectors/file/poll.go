@@ -27,13 +27,14 @@ const maxMisses = 5
 //  4. decide turns each candidate and each unmatched entry into splits.
 type poll struct {
 	Source
-	req     connectors.DiscoverRequest
-	ledger  ledger
-	from    string          // start of an incremental bucket listing; earlier files are assumed unchanged
-	partial *partialListing // if set, replaces the listing; other files are assumed unchanged
-	retry   bool            // retry files that were set aside, even if unchanged
-	writers writers
-	unknown unknownFiles
+	req      connectors.DiscoverRequest
+	ledger   ledger
+	from     string          // start of an incremental bucket listing; earlier files are assumed unchanged
+	partial  *partialListing // if set, replaces the listing; other files are assumed unchanged
+	retry    bool            // retry files that were set aside, even if unchanged
+	snapshot *snapshot
+	writers  writers
+	unknown  unknownFiles
 
 	stale      []*entry // entries whose files have changed or are gone
 	candidates []*candidate
@@ -57,6 +58,7 @@ type candidate struct {
 }
 
 func (p *poll) run(ctx context.Context) (connectors.Discovery, error) {
+	p.joinSnapshot()
 	for _, phase := range []func(context.Context) error{p.scan, p.inspect, p.match, p.decide} {
 		if err := phase(ctx); err != nil {
 			return connectors.Discovery{}, err
@@ -89,13 +91,7 @@ func (p *poll) forget(e *entry) {
 // mergeJoin is a full outer merge join of the listing and the ledger on the path. It calls emit
 // with a nil entry for a new file, and with a zero listedFile for a missing file.
 func (p *poll) mergeJoin(ctx context.Context, emit func(*entry, listedFile) error) error {
-	pattern := p.pattern()
-	pattern.unknown = &p.unknown
-	files := pattern.list(ctx, p.from)
-	if p.partial != nil {
-		files = infallible(p.partial.files)
-	}
-	next, stop := iter.Pull2(files)
+	next, stop := iter.Pull2(p.list(ctx))
 	defer stop()
 	f, listErr, more := next()
 	// A listing error must end the join. If it passed for the end of the listing, all remaining
@@ -251,7 +247,7 @@ func (p *poll) inspect(ctx context.Context) error {
 			continue
 		}
 		all.Go(func() (err error) {
-			c.v, err = p.identify(ctx, c.listedFile)
+			c.v, err = p.fingerprint(ctx, c.listedFile)
 			return p.tolerate(c, err)
 		})
 	}

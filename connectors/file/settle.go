@@ -85,8 +85,8 @@ func (s Source) isText(path string) bool {
 	return f.isText()
 }
 
-// mayGrow reports whether a watched local file may still be being written.
-func (p *poll) mayGrow(f listedFile) bool {
+// isBeingWritten reports whether a watched local file may still be being written.
+func (p *poll) isBeingWritten(f listedFile) bool {
 	if p.Watch <= 0 || remote(f.path) {
 		return false
 	}

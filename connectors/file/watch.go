@@ -140,7 +140,7 @@ func historyOf(req connectors.DiscoverRequest, now time.Time) *pollHistory {
 
 // firstPoll returns the request for the poll by which Describe finds the files.
 func firstPoll(req connectors.DescribeRequest) connectors.DiscoverRequest {
-	return connectors.DiscoverRequest{Env: req.Env, Starting: req.Starting, SkipLost: req.SkipLost}
+	return connectors.DiscoverRequest{Env: req.Env, Starting: req.Starting, SkipLost: req.SkipLost, Twins: req.Twins}
 }
 
 // describeWatched is Describe with Watch. No file has to exist if the schema is declared or

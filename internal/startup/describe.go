@@ -37,6 +37,7 @@ func describe(ctx context.Context, env *Env, r describeInput, inferred func(stri
 	} else if d.was, in.Err = CommittedPlan(r.known); in.Err != nil {
 		return in
 	}
+	defer d.twins.Close() // they have served their purpose, whether or not that fails
 	var errs []error
 	var missing []*plan.Node // sources that have no input yet
 	for _, n := range r.plan.Nodes {
@@ -74,6 +75,8 @@ type inputDescriber struct {
 	env *Env
 	was *plan.Plan                 // the plan of known; empty if that is nil
 	req connectors.DescribeRequest // for the latest source, without its committed description
+
+	twins connectors.SharedClients // by table
 }
 
 // committed returns the committed description of a source, or nil. It applies only if the source
@@ -121,6 +124,9 @@ func (d *inputDescriber) source(ctx context.Context, n *plan.Node, known *connec
 	d.req.Starting, d.req.SkipLost, d.req.Warn = true, n.Source.SkipLost, d.env.warnOf(n.Name)
 	req := d.req
 	req.Known = known
+	if len(twinsOf(d.plan, n)) > 1 {
+		req.Twins = d.twins.Of(n.Source.Table)
+	}
 	schema, splits, err := n.Impl.(connectors.Source).Describe(ctx, req)
 	if err != nil {
 		switch {

@@ -1,17 +1,14 @@
 package startup
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"iter"
-	"strings"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -28,35 +25,37 @@ func (l Lister) List(ctx context.Context, manifest *pb.Manifest, sources []strin
 }
 
 // maxRounds bounds how often one discovery lists twins.
-const maxRounds = 8
+const maxRounds = 3
 
-// listTwins returns listings that add the same splits to all sources; see checkpoint.Agreement.
+// listTwins lists sources until they agree; see checkpoint.Agreement. If they never do, the listings say so.
 func (l Lister) listTwins(ctx context.Context, manifest *pb.Manifest, sources []string,
-	starting bool) (_ []checkpoint.Listing, err error) {
+	starting bool) (round []checkpoint.Listing, err error) {
 	agreement := checkpoint.Agreement{Extends: connectors.OfSource(l.Plan.Node(sources[0]).Impl).Extends}
-	// A source may list less if it remembers its last listing, so later rounds begin without that memory.
-	var forgetful []*connectors.SharedClients
-	defer func() {
-		for _, clients := range forgetful {
-			err = errors.Join(err, clients.Close())
-		}
-	}()
-	clients := &l.Env.clients
 	for range maxRounds {
-		round := make([]checkpoint.Listing, len(sources))
-		for i, source := range sources {
-			if round[i], err = l.list(ctx, manifest, source, starting, clients); err != nil {
-				return nil, err
-			}
+		if round, err = l.listRound(ctx, manifest, sources, starting); err != nil {
+			return nil, err
 		}
-		if len(round) == 1 || agreement.Settle(round) {
-			return round, nil
+		// Twins that see one snapshot differ because one of them is still reading, which a repetition does not change.
+		if len(round) == 1 || agreement.Settle(round) || (round[0].Snapshot && !starting) {
+			break
 		}
-		clients = &connectors.SharedClients{}
-		forgetful = append(forgetful, clients)
 	}
-	return nil, base.WithKind(base.Retry, fmt.Errorf("its input has changed during each of %d attempts to list it "+
-		"for the sources %s", maxRounds, strings.Join(sources, ", ")))
+	return round, nil
+}
+
+func (l Lister) listRound(ctx context.Context, manifest *pb.Manifest, sources []string,
+	starting bool) ([]checkpoint.Listing, error) {
+	var common connectors.SharedClients
+	var twins connectors.SharedClientFunc
+	if len(sources) > 1 {
+		twins = common.Of("")
+	}
+	round := make([]checkpoint.Listing, len(sources))
+	var err error
+	for i := 0; i < len(sources) && err == nil; i++ {
+		round[i], err = l.list(ctx, manifest, sources[i], starting, twins)
+	}
+	return round, cmp.Or(err, common.Close())
 }
 
 // listingOf returns an empty listing for src, stamped with the current time.
@@ -67,14 +66,15 @@ func (l Lister) listingOf(manifest *pb.Manifest, src *pb.Source) checkpoint.List
 }
 
 func (l Lister) list(ctx context.Context, manifest *pb.Manifest, source string, starting bool,
-	clients *connectors.SharedClients) (checkpoint.Listing, error) {
+	twins connectors.SharedClientFunc) (checkpoint.Listing, error) {
 	d, src := DiscovererOf(l.Plan.Node(source)), checkpoint.SourceOf(manifest, source)
 	req := connectors.DiscoverRequest{
 		Env:          l.Env.ForConnectors(manifest.Run),
 		Known:        *knownOf(manifest, source),
 		Starting:     starting,
 		SkipLost:     l.Plan.Node(source).Source.SkipLost,
-		SharedClient: clients.Of(source),
+		SharedClient: l.Env.clients.Of(source),
+		Twins:        twins,
 	}
 	req.Warn = l.Env.warnOf(source)
 	listing := l.listingOf(manifest, src)
@@ -87,6 +87,10 @@ func (l Lister) list(ctx context.Context, manifest *pb.Manifest, source string, 
 	found, err := d.Discover(ctx, req)
 	listing.Now, listing.More = storedSplits(found.Splits), found.More
 	listing.ListedUs = max(0, found.Listed.UnixMicro())
+	listing.Snapshot = found.Snapshot
+	for _, id := range found.Deferred {
+		listing.Deferred = append(listing.Deferred, string(id))
+	}
 	listing.Pinned = map[string]bool{}
 	for _, id := range found.Pinned {
 		listing.Pinned[string(id)] = true

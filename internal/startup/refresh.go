@@ -41,29 +41,12 @@ func (r *refresher) refresh(ctx context.Context) error {
 	return nil
 }
 
-// applyDescribed updates sources without discovery. If a file has appeared while twins were described, those
-// that came too early get it too.
-func (r *refresher) applyDescribed(twins []string) {
-	var unread []*pb.Split
-	listings := make([]checkpoint.Listing, len(twins))
-	for i, name := range twins {
-		listings[i] = r.listingOf(r.manifest, checkpoint.SourceOf(r.manifest, name))
-		listings[i].Now = storedSplits(r.input.Sources[name].Splits)
-		if len(twins) > 1 {
-			unread = append(unread, listings[i].Now...)
-		}
-	}
-	unread = slices.DeleteFunc(unread, func(s *pb.Split) bool { return s.Ended || s.Replaces != "" })
-	for _, l := range listings {
-		src, has := checkpoint.SourceOf(r.manifest, l.Source), map[string]bool{}
-		for _, s := range slices.Concat(l.Now, src.Splits) {
-			has[s.Id] = true
-		}
-		for _, s := range unread {
-			if !has[s.Id] {
-				l.Now, has[s.Id] = append(l.Now, s), true
-			}
-		}
+// applyDescribed updates sources without discovery.
+func (r *refresher) applyDescribed(sources []string) {
+	for _, name := range sources {
+		src := checkpoint.SourceOf(r.manifest, name)
+		l := r.listingOf(r.manifest, src)
+		l.Now = storedSplits(r.input.Sources[name].Splits)
 		r.applyListing(src, l)
 	}
 }

@@ -24,6 +24,7 @@ func orderSplits(manifest *pb.Manifest, p *plan.Plan) {
 		} else if len(twins) > 1 {
 			src.Twins = n.Source.Table
 		}
+		src.TwinsDiffer = src.TwinsDiffer && src.Twins != ""
 	}
 	checkpoint.ColocateTwins(manifest)
 }

@@ -3,6 +3,7 @@ package lane
 import (
 	"slices"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 )
 
@@ -36,11 +37,7 @@ func (s *activeSplit) isAt(twin *activeSplit) bool {
 		return false
 	}
 	a, b := s.split.Version, twin.split.Version
-	if a == b {
-		return true
-	}
-	extends := s.in.impl.Capabilities().Extends
-	return extends != nil && extends(a, b) && extends(b, a)
+	return a == b || checkpoint.SameContent(a, b, s.in.impl.Capabilities().Extends)
 }
 
 // cohort returns the splits that get the next chunk of s. The first one holds their reader.
@@ -78,6 +75,11 @@ func (l *sourceLane) twinsAgree(counts func(*sourceInput) bool) bool {
 	for _, in := range l.inputs {
 		if in.twins != "" && counts(in) {
 			sources[in.twins]++
+		}
+	}
+	for _, src := range l.manifest.Load().Sources {
+		if src.TwinsDiffer && sources[src.Twins] > 1 {
+			return false
 		}
 	}
 	for _, s := range l.splits {
