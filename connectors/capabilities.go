@@ -16,6 +16,8 @@ type SourceCapabilities struct {
 	// Archives is set by a Discoverer whose splits still exist after they have been read, such as the
 	// files in a folder. To keep checkpoints small, the engine moves finished splits to an archive.
 	Archives bool
+	// StartsAtEnd means that a new source skips the rows that exist when it is first described.
+	StartsAtEnd bool
 	// Fixed means that Describe always returns the same splits, such as a single file, so the source
 	// ends with them. Otherwise a run with --until-idle holds back the watermark after the last row,
 	// because a later run may find more.

@@ -58,6 +58,7 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 		c.Capture = &connectors.Capture{Log: s.location(), UnenforcedKey: true}
 	} else {
 		c.DiscoverEvery, c.Fixed = max(0, s.Watch), s.Watch <= 0
+		c.StartsAtEnd = s.Start == "latest"
 	}
 	return c
 }

@@ -84,6 +84,7 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 		Location:      s.location(),
 		DiscoverEvery: max(0, cmp.Or(s.DiscoverEvery, connectors.DefaultDiscoverEvery)),
 		Changes:       s.readsChanges(),
+		StartsAtEnd:   s.Start.latest,
 		Columns:       connectors.DeclaredIf(s.Schema != nil || s.Like != nil),
 	}
 }

@@ -80,6 +80,7 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 	return connectors.SourceCapabilities{
 		Location:      "kinesis " + s.Stream,
 		DiscoverEvery: connectors.DefaultDiscoverEvery,
+		StartsAtEnd:   s.Start == Latest,
 		Columns:       connectors.DeclaredIf(s.Schema != nil || s.Like != nil),
 	}
 }

@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/plan"
@@ -316,4 +319,34 @@ func TestTwinSourcesKeepTheirOwnTypes(t *testing.T) {
 			expect(t, "newer", "v", c.newer)
 		})
 	}
+}
+
+func TestAnAddedViewDoesNotSilentlyStartAtTheLatestRecord(t *testing.T) {
+	t.Chdir(t.TempDir())
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer broker.Close()
+	client, err := kgo.NewClient(kgo.SeedBrokers(broker.ListenAddrs()...), kgo.DefaultProduceTopic("t"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	script := `create table t (v int) with (connector = 'kafka', topic = 't', start = 'latest', brokers = '` +
+		broker.ListenAddrs()[0] + "'); create materialized view older as select sum(v) s from t;"
+	play(t, script)
+	if err := client.ProduceSync(t.Context(), kgo.StringRecord(`{"v": 7}`)).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	play(t, script)
+
+	script += "create materialized view newer as select max(v) s from t;"
+	err = start(t, sqljob.Parse("shop.sql", script, nil), false)
+	if !strings.Contains(fmt.Sprint(err), "give the table an earlier start") {
+		t.Fatalf("got the error %v, want advice on the start", err)
+	}
+	play(t, strings.Replace(script, "latest", "earliest", 1))
+	expect(t, "older", "s", "7")
+	expect(t, "newer", "s", "7")
 }

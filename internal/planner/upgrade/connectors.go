@@ -38,6 +38,9 @@ func (d *decider) source(was, n *plan.Node) {
 		return o.Source != nil && o.Source.Capture == nil && o.Source.Identity != "" && o.Source.Identity == n.Source.Identity
 	})
 	switch {
+	case was == nil && d.skipsReadRows(n):
+		d.report(n.Name, "", Dropped, "its table starts at the latest record, so the new results would lack all rows that "+
+			"the job has read from it: give the table an earlier start, which its other results ignore, or build on a view of it")
 	case was == nil && twin >= 0 && d.now.Gaps[d.was.Nodes[twin].Name] != "":
 		d.report(n.Name, "", New, "it is read from the beginning, and may lack rows that %q has read: %s",
 			d.was.Nodes[twin].Name, d.now.Gaps[d.was.Nodes[twin].Name])
@@ -85,6 +88,14 @@ func (d *decider) source(was, n *plan.Node) {
 		sp.Group = checkpoint.FirstGroup(d.manifest)
 	}
 	d.edit.Sources = append(d.edit.Sources, fresh)
+}
+
+// skipsReadRows reports whether a new source of a SQL table begins after rows that the job has read from that input.
+func (d *decider) skipsReadRows(n *plan.Node) bool {
+	hasRead := func(was *plan.Node) bool {
+		return was.Source != nil && was.Source.Identity == n.Source.Identity && hasRows(sourceOf(d.manifest.Sources, was.Name))
+	}
+	return n.Source.Table != "" && connectors.OfSource(n.Impl).StartsAtEnd && slices.ContainsFunc(d.was.Nodes, hasRead)
 }
 
 // timeChanged reports whether the committed watermarks of a source stem from event times that it no
