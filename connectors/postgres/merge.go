@@ -92,7 +92,19 @@ func (m merge) lastSpelled(deletes bool) string {
 		key, each, connectors.OpColumn, numberColumn)
 }
 
-func (m merge) sameKey() string { return sqlList("t.%[1]s = s.%[1]s", " and ", m.key) }
+func (m merge) sameKey() string {
+	terms := make([]string, len(m.key))
+	for i, name := range m.key {
+		cast := ""
+		for _, c := range m.table.columns {
+			if c.name == name && c.domain && c.output == "enum_out" { // the server finds no = for such a domain
+				cast = "::" + c.baseType
+			}
+		}
+		terms[i] = fmt.Sprintf("t.%[1]s%[2]s = s.%[1]s%[2]s", identifier(name), cast)
+	}
+	return strings.Join(terms, " and ")
+}
 
 // removed returns the condition for the rows that the output deletes. A truncate deletes only rows
 // that are not written again, and does not use TRUNCATE, which is not MVCC-safe.

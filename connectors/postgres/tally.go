@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -22,13 +23,19 @@ func tallyRanges(d *destination) (count, sum string) { return "rows of " + d.nam
 // keyHash returns an expression for the hash of a relation's key. It has 32 bits, so that a sum fits into a
 // bigint. It takes the columns in the table's order, which an edit of the job does not change.
 func keyHash(d *destination, key []string, relation string) string {
-	var columns []string
+	var values []string
 	for _, c := range d.columns {
-		if slices.Contains(key, c.name) {
-			columns = append(columns, c.name)
+		if !slices.Contains(key, c.name) {
+			continue
 		}
+		value := relation + "." + identifier(c.name)
+		if c.output == "enum_out" { // renaming a label changes the text of the job's own keys
+			value = fmt.Sprintf(`(select enumsortorder from pg_enum
+				where enumtypid = pg_typeof(%[1]s::%[2]s) and enumlabel = %[1]s::text::name)`, value, c.baseType)
+		}
+		values = append(values, value)
 	}
-	return fmt.Sprintf(`hashtext(row(%s)::text collate "C")::bigint`, sqlList(relation+".%s", ", ", columns))
+	return fmt.Sprintf(`hashtext(row(%s)::text collate "C")::bigint`, strings.Join(values, ", "))
 }
 
 // tally records the effect that the staged rows are about to have on the keys of the table.

@@ -36,6 +36,24 @@ func TestAudit(t *testing.T) {
 	}
 }
 
+func TestAuditOfEnumKeys(t *testing.T) {
+	tier.Integration(t)
+	db := server.Get(t).Database(t)
+	db.Exec(createOutputs("public"), `create type "Mood" as enum ('ok', 'sad'); create domain mood as "Mood"`,
+		`create table t (a "Mood", b mood, primary key (a, b))`)
+	s := &Sink{URL: db.URL, Table: "t", Key: []string{"b", "a"}}
+	defer s.Close()
+	publish(t, s, 1, rows(t, `[{"a":"ok","b":"sad"}]`, shopAs("a"), shopAs("b")))
+	db.Exec(`alter type "Mood" rename value 'sad' to 'blue'; alter type "Mood" add value 'glad' before 'ok'`)
+	if err := s.Audit(t.Context(), output(1).Job, output(1).Run); err != nil {
+		t.Errorf("after a change of the type: %v", err)
+	}
+	db.Exec("update t set b = 'glad'")
+	if _, found := errors.AsType[*connectors.ForeignRowsError](s.Audit(t.Context(), output(1).Job, output(1).Run)); !found {
+		t.Error("Audit has missed another key")
+	}
+}
+
 // The audit must not miss a row that is committed while the truncation is under way.
 func TestGuardWaitsForOtherWriters(t *testing.T) {
 	tier.Integration(t)
