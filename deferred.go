@@ -34,6 +34,8 @@ type Start struct {
 	// and be stored in Expansion.Decisions.
 	Earlier  map[string]string
 	Describe DescribeFunc
+	// SourceBytes has the size of each source that Describe has been called for, by name. It is 0 if unknown.
+	SourceBytes map[string]int64
 	// Resnapshot names the sources that this start reads again. Their columns may take new types.
 	Resnapshot []string
 	// Stored has the captured tables that Expansion.Backfill can replay, by source.

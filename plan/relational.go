@@ -130,8 +130,13 @@ func (v *ViewSpec) Visible() []PublishedColumn {
 	return columns
 }
 
-// JoinOrderRule names the optimization of SQL that chooses the order of joins.
-const JoinOrderRule = "join-order"
+// The optimizations of SQL. They shape the state, and so apply only when a statement is first planned.
+const (
+	JoinOrderRule = "join-order" // chooses the order of joins
+)
+
+// SQLRules returns the names of the optimizations of SQL.
+func SQLRules() []string { return []string{JoinOrderRule} }
 
 // LookupSpec describes a join with a table that is not a stream.
 type LookupSpec struct {

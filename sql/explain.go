@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -44,7 +45,7 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 	}
 	job := sabot.NewJob("query")
 	job.At(x.File)
-	rows := b.Build(job, "query", b.Optimize(r.Node, r.Columns()))
+	rows := b.Build(job, "query", b.Optimize(r.Node, r.Columns(), algebra.Options{}))
 	if view {
 		rows.View("result")
 	} else {

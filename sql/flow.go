@@ -7,6 +7,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
 )
 
@@ -15,7 +16,7 @@ func (x *execution) open(ctx context.Context, b *binder.Binder, r binder.Relatio
 	prepare func(*plan.Plan)) (*inline.Flow, error) {
 	job := sabot.NewJob("query")
 	job.At(x.File)
-	rows := b.Build(job, "query", b.Optimize(r.Node, sink.columns))
+	rows := b.Build(job, "query", b.Optimize(r.Node, sink.columns, algebra.Options{}))
 	selected := []plan.Expr{b.Define("result", plan.Lit(true))} // there may be no other column
 	for _, c := range slices.Compact(slices.Sorted(slices.Values(sink.columns))) {
 		selected = append(selected, plan.Col(c).As(c))

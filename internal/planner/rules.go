@@ -48,7 +48,7 @@ func Rules() (names []string) {
 
 // optimize applies every rule that is not disabled to every node.
 func (g *Graph) optimize(disabled []string) error {
-	known := append(Rules(), plan.JoinOrderRule) // SQL has applied that one before
+	known := append(Rules(), plan.SQLRules()...) // SQL has applied its own before
 	for _, name := range disabled {
 		if !slices.Contains(known, name) {
 			return fmt.Errorf("cannot disable the unknown rule %q: the rules are %s%s", name, strings.Join(known, ", "),

@@ -33,6 +33,7 @@ type ResolveRequest struct {
 	Was  *plan.Plan   // the plan of Last; empty if that is nil
 	// Describe returns the columns of a source or a lookup table.
 	Describe      func(*plan.Node) (*arrow.Schema, error)
+	SourceBytes   map[string]int64 // Describe adds the total size of a source's splits, under its name
 	Resnapshot    []string
 	DisabledRules []string
 }

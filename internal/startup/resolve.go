@@ -26,7 +26,7 @@ func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*pl
 	if job.Resolve == nil {
 		return job.Outline, nil
 	}
-	d := &describer{ctx: ctx, was: &plan.Plan{}}
+	d := &describer{ctx: ctx, was: &plan.Plan{}, bytes: map[string]int64{}}
 	if hasProgress(last) && !flags.Fresh {
 		was, err := CommittedPlan(last)
 		if err != nil {
@@ -36,7 +36,7 @@ func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*pl
 	}
 	d.req = connectors.DescribeRequest{Env: env.ForConnectors(d.old.GetRun()), Starting: true}
 	req := ResolveRequest{Last: d.old, Was: d.was, Describe: d.describe, Resnapshot: flags.Resnapshot,
-		DisabledRules: flags.DisableRules}
+		SourceBytes: d.bytes, DisabledRules: flags.DisableRules}
 	p, err := job.Resolve(req)
 	if err == nil { // the use of JSON operators decides which types are inferred
 		if d.req.Schemaless, d.req.JSONMembers = planner.Schemaless(p); len(d.req.Schemaless)+len(d.req.JSONMembers) > 0 {
@@ -97,6 +97,8 @@ type describer struct {
 	old *pb.Manifest // nil in a new run
 	was *plan.Plan
 
+	bytes map[string]int64 // as in ResolveRequest.SourceBytes
+
 	failed  *plan.Node // the first input that could not be described
 	failure error
 }
@@ -114,7 +116,12 @@ func (d *describer) describe(n *plan.Node) (schema *arrow.Schema, err error) {
 		if w := d.was.Node(n.Name); w != nil && w.Source != nil && w.Source.Identity == n.Source.Identity {
 			req.Known = knownOf(d.old, n.Name)
 		}
-		if schema, _, err = n.Impl.(connectors.Source).Describe(d.ctx, req); err == nil {
+		var splits []connectors.Split
+		if schema, splits, err = n.Impl.(connectors.Source).Describe(d.ctx, req); err == nil {
+			d.bytes[n.Name] = 0
+			for _, s := range splits {
+				d.bytes[n.Name] += s.Bytes
+			}
 			return connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema), nil
 		}
 	}

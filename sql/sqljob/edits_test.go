@@ -175,6 +175,40 @@ func TestAStatementKeepsThePlanOfItsFirstStart(t *testing.T) {
 	}
 }
 
+func TestTheFirstSizesDecideThePlan(t *testing.T) {
+	const job = `create table f (a int, b int) with (connector = 'file', url = 'f*.csv', watch = '1s');
+		create table a (id int primary key) with (connector = 'file', url = 'a*.csv', watch = '1s');
+		create table b (id int primary key, a int) with (connector = 'file', url = 'b*.csv', watch = '1s');
+		create materialized view v as select count(*) n from f join b on f.b = b.id join a on b.a = a.id`
+	dimension := func(from, to int) string {
+		rows := "id,a\n"
+		for id := from; id < to; id++ {
+			rows += fmt.Sprint(id, ",1\n")
+		}
+		return rows
+	}
+	firstRun := func(facts, references int) (fingerprint string) {
+		t.Chdir(t.TempDir())
+		write(t, "f1.csv", "a,b\n"+strings.Repeat("1,1\n", facts))
+		write(t, "a1.csv", "id\n1\n")
+		write(t, "b1.csv", dimension(0, references))
+		play(t, job)
+		expect(t, "v", "n", fmt.Sprint(facts))
+		return open(t).Manifest().Fingerprint
+	}
+	fewFacts, manyFacts := firstRun(1, 500), firstRun(500, 2)
+	if fewFacts == manyFacts {
+		t.Fatal("the sizes have no effect on the query")
+	}
+	write(t, "b2.csv", dimension(2, 5000))
+	write(t, "f2.csv", "a,b\n1,4999\n")
+	play(t, job)
+	expect(t, "v", "n", "501")
+	if open(t).Manifest().Fingerprint != manyFacts {
+		t.Error("the job has other operators")
+	}
+}
+
 // A window needs the event times of the view's rows, so it computes them again.
 func TestAWindowOverAnEarlierView(t *testing.T) {
 	t.Chdir(t.TempDir())

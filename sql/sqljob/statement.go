@@ -301,8 +301,8 @@ func (c *compiler) derive(earlier *statement, q *query) *result {
 
 // plan gives a result a new statement. earlier is the statement that it continues, or nil.
 func (c *compiler) plan(q *result, earlier *statement) *result {
-	q.binder.KeepJoinOrder = slices.Contains(c.DisabledRules, plan.JoinOrderRule)
-	root := q.binder.Optimize(q.bound.Node, q.bound.Columns())
+	options := algebra.Options{DisabledRules: c.DisabledRules, Rows: c.estimateRows(q.query)}
+	root := q.binder.Optimize(q.bound.Node, q.bound.Columns(), options)
 	q.statement = &statement{
 		Generation: q.generation,
 		Prefix:     fmt.Sprintf("%.40s.%.6s", operatorName(q.name), algebra.Hash(q.identity, q.schema.String(), q.generation)),

@@ -29,8 +29,6 @@ type Columns struct {
 	Check func(bytes int64)
 	spent int64
 
-	KeepJoinOrder bool // disables plan.JoinOrderRule
-
 	checker *kernel.Checker
 	types   map[string]arrow.DataType
 	enums   []arrow.DataType

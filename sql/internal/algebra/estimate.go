@@ -16,11 +16,16 @@ const unknownRows = 1000
 type estimator struct {
 	known   map[*Node]float64
 	domains map[string]float64 // by column: an upper bound on its distinct values
+	unique  map[*Node][][]string
+	sizes   map[*Table]float64 // as in Options.Rows
 }
 
 func newEstimator() *estimator {
-	return &estimator{known: map[*Node]float64{}, domains: map[string]float64{}}
+	return &estimator{known: map[*Node]float64{}, domains: map[string]float64{}, unique: map[*Node][][]string{}}
 }
+
+// size returns the estimated rows of a table, or 0 if they are unknown.
+func (s *estimator) size(t *Table) float64 { return cmp.Or(s.sizes[t], t.Rows) }
 
 // equate gives the columns that conditions equate, directly or not, the same domain.
 func (s *estimator) equate(conditions []plan.Expr) {
@@ -62,7 +67,7 @@ func (s *estimator) compute(n *Node) (rows float64) {
 	}
 	switch n.Op {
 	case ScanOp:
-		return cmp.Or(n.Table.Rows, unknownRows)
+		return cmp.Or(s.size(n.Table), unknownRows)
 	case FilterOp:
 		return rows * selectivity(n.Exprs...)
 	case JoinOp:
@@ -97,7 +102,14 @@ func (s *estimator) join(n *Node) float64 {
 		}
 		domain = min(domain, sizes[0], sizes[1])
 	}
-	matches := left * right / domain * selectivity(residual...)
+	matches := left * right / domain
+	if s.joinsOnKeyOf(n, 0) {
+		matches = min(matches, right)
+	}
+	if s.joinsOnKeyOf(n, 1) {
+		matches = min(matches, left)
+	}
+	matches *= selectivity(residual...)
 	switch n.Kind {
 	case plan.InnerJoin:
 		return matches

@@ -9,8 +9,8 @@ import (
 )
 
 // orderJoins rebuilds a tree of inner joins by greedy operator ordering (Fegaras, "A New Heuristic for
-// Optimizing Large Queries", 1998): it repeatedly joins the two inputs with the smallest result. A cross
-// product is the last resort, and ties go to the order of the text.
+// Optimizing Large Queries", 1998): it repeatedly joins the two inputs with the smallest result, among
+// those of the best joinClass. Remaining ties go to the order of the text.
 func (o *optimizer) orderJoins(n *Node, conditions []plan.Expr) *Node {
 	inputs, inner := o.flatten(n)
 	conditions = append(inner, conditions...)
@@ -28,14 +28,19 @@ func (o *optimizer) orderJoins(n *Node, conditions []plan.Expr) *Node {
 		o.estimates.rows(in) // records the domains
 	}
 	o.estimates.equate(conditions)
-	for len(inputs) > 1 {
-		i, j := o.bestPair(inputs, conditions)
-		var on []plan.Expr
-		on, conditions = partition(conditions, over(slices.Concat(inputs[i].Columns(), inputs[j].Columns())))
-		inputs[i] = inputs[i].Join(plan.InnerJoin, inputs[j], on...)
-		inputs = slices.Delete(inputs, j, j+1)
+	var parts []operand
+	for _, in := range inputs {
+		parts = append(parts, o.newOperand(in))
 	}
-	return inputs[0].Filter(conditions...)
+	o.weigh(parts, conditions)
+	for len(parts) > 1 {
+		i, j := o.bestPair(parts, conditions)
+		var on []plan.Expr
+		on, conditions = partition(conditions, over(slices.Concat(parts[i].Columns(), parts[j].Columns())))
+		parts[i] = parts[i].join(parts[j], on)
+		parts = slices.Delete(parts, j, j+1)
+	}
+	return parts[0].Filter(conditions...)
 }
 
 // flatten returns the inputs and conditions of a tree of inner joins and filters.
@@ -85,8 +90,8 @@ func cannotFail(e plan.Expr) bool {
 	return len(e.Columns()) == 0
 }
 
-// bestPair returns the indices, in ascending order, of the two inputs to join next.
-func (o *optimizer) bestPair(inputs []*Node, conditions []plan.Expr) (first, second int) {
+// conditionsBetween returns the conditions that read exactly two inputs, by their indices in ascending order.
+func conditionsBetween(inputs []operand, conditions []plan.Expr) map[[2]int][]plan.Expr {
 	owner := map[string]int{}
 	for i, in := range inputs {
 		for _, c := range in.Columns() {
@@ -103,22 +108,23 @@ func (o *optimizer) bestPair(inputs []*Node, conditions []plan.Expr) (first, sec
 			between[[2]int(read)] = append(between[[2]int(read)], e)
 		}
 	}
+	return between
+}
+
+// bestPair returns the indices, in ascending order, of the two inputs to join next.
+func (o *optimizer) bestPair(inputs []operand, conditions []plan.Expr) (first, second int) {
+	between := conditionsBetween(inputs, conditions)
 	first, second = 0, 1
-	least, keyed := math.Inf(1), false
+	best := joinRank{class: nestedLoop, rows: math.Inf(1)}
 	for j := range inputs {
 		for i := range j {
 			on := between[[2]int{i, j}]
-			if on == nil && keyed {
+			if on == nil && best.class < nestedLoop {
 				continue
 			}
 			o.Spend(1)
-			join := inputs[i].Join(plan.InnerJoin, inputs[j], on...)
-			keys, _ := joinKeys(join)
-			rows, hasKey := o.estimates.rows(join), len(keys) > 0
-			firstWithKey := hasKey && !keyed
-			smaller := hasKey == keyed && rows < least && !o.KeepJoinOrder
-			if firstWithKey || smaller {
-				first, second, least, keyed = i, j, rows, hasKey
+			if rank := o.rankJoin(inputs[i], inputs[j], on); rank.isBefore(best) {
+				first, second, best = i, j, rank
 			}
 		}
 	}
@@ -144,7 +150,7 @@ func (o *optimizer) placeExistenceJoin(left *Node, kind plan.JoinKind, right *No
 		}
 		n = n.Inputs[i]
 		path = append(path, n)
-		if o.estimates.rows(n) <= o.estimates.rows(best) && !o.KeepJoinOrder {
+		if o.estimates.rows(n) <= o.estimates.rows(best) && o.applies(plan.JoinOrderRule) {
 			best, bestOn, depth = n, on, len(path)-1
 		}
 	}

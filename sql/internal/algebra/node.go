@@ -76,7 +76,7 @@ type Table struct {
 	StoredNames map[string]string
 	// Collation is the default of the database that has the table. It is empty if that is Sabot's.
 	Collation string
-	// Rows estimates the number of rows. It is 0 in jobs, whose plans must not depend on their input.
+	// Rows estimates the number of rows. It is 0 if that is unknown; see also Options.Rows.
 	Rows float64
 	// Partitioned is set if the stream may have passed a shuffle.
 	Partitioned bool

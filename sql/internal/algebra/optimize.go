@@ -7,9 +7,18 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
+// Options configures Optimize. The zero value applies all rules.
+type Options struct {
+	DisabledRules []string           // those that are not among plan.SQLRules are ignored
+	Rows          map[*Table]float64 // estimates that replace Table.Rows
+}
+
+func (o Options) applies(rule string) bool { return !slices.Contains(o.DisabledRules, rule) }
+
 // Optimize returns an equivalent plan with only the columns in keep. The plan must not be correlated.
-func (c *Columns) Optimize(root *Node, keep []string) *Node {
-	o := &optimizer{Columns: c, parents: map[*Node]int{}, shared: map[*Node]*Node{}}
+func (c *Columns) Optimize(root *Node, keep []string, options Options) *Node {
+	c.estimates.sizes = options.Rows
+	o := &optimizer{Columns: c, Options: options, parents: map[*Node]int{}, shared: map[*Node]*Node{}}
 	for _, n := range postorder(root) {
 		for _, in := range n.Inputs {
 			o.parents[in]++
@@ -62,6 +71,7 @@ func (c *Columns) addRepresentative(n *Node, column string) {
 // optimizer pushes predicates towards the scans, and orders the inner joins that it passes.
 type optimizer struct {
 	*Columns
+	Options
 	parents map[*Node]int
 	shared  map[*Node]*Node // the results for nodes with several parents
 }

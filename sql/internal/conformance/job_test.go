@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
+	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql"
 )
@@ -19,19 +20,28 @@ func TestRandomJobs(t *testing.T) {
 		script += o.connected(name, "")
 	}
 	forEachSeed(o, 10, func(queries []string, steps [][]string) {
-		text, folder := script, t.TempDir()
-		for i, q := range queries {
-			text += createView(fmt.Sprint("view", i), len(o.expected(q).columns), q) + ";\n"
-		}
-		for n, step := range steps {
-			o.inPostgres(step...)
-			if err := o.runJob(text, run.Options{Bucket: folder}); err != nil {
-				t.Fatalf("%s\nstep %d: %v", text, n, err)
-			}
-			o.checkPublished(folder, queries, n)
-		}
-		o.dropSlots()
+		o.checkJob(script, queries, steps)
+		o.checkJob(script, queries, steps, plan.SQLRules()...)
 	})
+}
+
+// checkJob runs a new job, with a view for each query, after each step. The last step must empty the tables.
+func (o *oracle) checkJob(script string, queries []string, steps [][]string, disabledRules ...string) {
+	options, failed := run.Options{Bucket: o.t.TempDir(), DisableRules: disabledRules}, o.t.Failed()
+	for i, q := range queries {
+		script += createView(fmt.Sprint("view", i), len(o.expected(q).columns), q) + ";\n"
+	}
+	for n, step := range steps {
+		o.inPostgres(step...)
+		if err := o.runJob(script, options); err != nil {
+			o.t.Fatalf("%s\nstep %d, without the rules %v: %v", script, n, disabledRules, err)
+		}
+		o.checkPublished(options.Bucket, queries, n)
+	}
+	o.dropSlots()
+	if o.t.Failed() && !failed {
+		o.t.Logf("the disabled rules were %v", disabledRules)
+	}
 }
 
 func (o *oracle) checkPublished(folder string, queries []string, step int) {

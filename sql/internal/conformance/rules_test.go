@@ -1,0 +1,109 @@
+package conformance
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// The generator of TestRandomQueries rarely writes a query to which a rule of SQL applies. These queries
+// all join on keys, arrays or disjunctions, and most of them aggregate.
+func TestRandomJoinsUnderEachRule(t *testing.T) {
+	o, script := newOracle(t), ""
+	o.inPostgres(userTypes...)
+	for _, name := range tables {
+		o.inPostgres("create table "+name+definition, "alter table "+name+" add id serial primary key")
+		script += o.connected(name, "")
+	}
+	if err := ask(t.Context(), o.session, script).err; err != nil {
+		t.Fatal(err)
+	}
+	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+		g := &generator{Rand: rand.New(rand.NewPCG(uint64(seed), 0)), scalar: true}
+		var queries []string
+		for len(queries) < 16 {
+			if q := g.joinQuery(); o.expected(q).err == nil { // Postgres refuses some full joins
+				queries = append(queries, q)
+			}
+		}
+		steps := g.joinSteps()
+		o.checkJob(script, queries, steps)
+		for _, rule := range plan.SQLRules() {
+			o.checkJob(script, queries, steps, rule)
+		}
+		o.inPostgres(steps[0]...)
+		for _, q := range queries {
+			o.once(q)
+		}
+		o.inPostgres(steps[len(steps)-1]...)
+		if t.Failed() {
+			t.Fatalf("to repeat the failure: -seed %d -seeds 1", seed)
+		}
+	}
+}
+
+// joinSteps is like steps, with more rows. Their ids start at 0, so that the other columns refer to them.
+func (g *generator) joinSteps() [][]string {
+	steps, more := g.steps(), g.steps()
+	for i, name := range tables {
+		restart := "alter sequence " + name + "_id_seq minvalue 0 restart with 0"
+		steps[0][i] = strings.Join([]string{"do $$ begin " + restart, steps[0][i], more[0][i], "end $$"}, "; ")
+	}
+	return steps
+}
+
+// joinConditions lists conditions on the tables X and Y.
+var joinConditions = []string{
+	"X.i = Y.id", "X.i = Y.id", "X.j = Y.id", "X.dom = Y.id", "X.i = Y.i", "X.s = Y.s", "X.id = Y.id",
+}
+
+func (g *generator) joinCondition(x, y string) string {
+	if g.oneIn(3) {
+		x, y = y, x
+	}
+	on := strings.NewReplacer("X.", x+".", "Y.", y+".").Replace(g.pick(joinConditions...))
+	if g.oneIn(5) {
+		on += " and " + g.expr(append(columnsOf(x), columnsOf(y)...), 'b', 1)
+	}
+	return on
+}
+
+// joinAggregates lists aggregates over the table X.
+var joinAggregates = []string{
+	"count(*)", "count(*)", "count(X.s)", "sum(X.i)", "sum(X.j)", "sum(X.n)", "sum(X.h)", "min(X.n)", "max(X.k)",
+	"max(X.w)", "min(X.m)", "count(*) filter (where X.b)", "sum(X.j) filter (where X.i % 2 = 1)",
+	"sum(coalesce(X.i, 7))", "max(case when X.b then X.d end)", "count(distinct X.i)", "sum(X.m)", "sum(X.i * X.n)",
+}
+
+func (g *generator) joinQuery() string {
+	aliases := []string{"a", "b", "c", "d"}[:2+max(0, g.IntN(5)-2)]
+	from := g.pick(tables...) + " a"
+	for i, alias := range aliases[1:] {
+		kind := g.pick("join", "join", "join", "join", "left join", "left join", "right join", "full join")
+		from += fmt.Sprintf(" %s %s %s on %s", kind, g.pick(tables...), alias,
+			g.joinCondition(g.pick(aliases[:i+1]...), alias))
+	}
+	if g.oneIn(4) {
+		from += fmt.Sprintf(" where %s exists (select from %s e where %s)", g.pick("", "not"), g.pick(tables...),
+			g.joinCondition(g.pick(aliases...), "e"))
+	}
+	first, last := aliases[0], aliases[len(aliases)-1]
+	if g.oneIn(4) {
+		return fmt.Sprintf("select %s.b, %[1]s.m, %s.s, %[2]s.l from %s", first, last, from)
+	}
+	if g.oneIn(3) {
+		first, last = last, first
+	}
+	var items []string
+	for range 1 + g.IntN(3) {
+		items = append(items, strings.ReplaceAll(g.pick(joinAggregates...), "X.", g.pick(first, first, first, last)+"."))
+	}
+	keys := g.pick("", last+".s", last+".id", last+".m", last+".s, "+first+".b", first+".i", "upper("+last+".s)")
+	if keys == "" {
+		return fmt.Sprintf("select %s from %s", strings.Join(items, ", "), from)
+	}
+	return fmt.Sprintf("select %s, %s from %s group by %[1]s", keys, strings.Join(items, ", "), from)
+}

@@ -1,0 +1,34 @@
+package sqljob
+
+import "github.com/sabot-stream/sabot/sql/internal/algebra"
+
+// bytesPerRow converts the size of a source to an estimate of its rows.
+const bytesPerRow = 100
+
+// estimateRows returns the sizes of the tables of a query, or nil if they would mislead the optimizer.
+func (c *compiler) estimateRows(q *query) map[*algebra.Table]float64 {
+	rows, keyless := map[*algebra.Table]float64{}, 0
+	for _, t := range q.tables {
+		if t.Constant != nil {
+			continue
+		}
+		// A known size cannot be compared with a guess, and the backlog of a stream says nothing of its rate.
+		source := c.sources[t]
+		if source == nil || c.SourceBytes[source.name] == 0 || t.EventTime != "" {
+			return nil
+		}
+		rows[t] = max(1, float64(c.SourceBytes[source.name])/bytesPerRow)
+		if t.Key == nil {
+			keyless++
+		}
+	}
+	// Two small tables without keys would be joined first, even if only by their country.
+	if keyless > 1 {
+		return nil
+	}
+	// A single table could only be compared with constants, which it will outgrow.
+	if len(rows) == 1 {
+		return nil
+	}
+	return rows
+}
