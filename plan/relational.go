@@ -133,10 +133,12 @@ func (v *ViewSpec) Visible() []PublishedColumn {
 // The optimizations of SQL. They shape the state, and so apply only when a statement is first planned.
 const (
 	JoinOrderRule = "join-order" // chooses the order of joins
+	ArrayJoinRule = "array-join" // hashes a join on the elements of an array
+	OrJoinRule    = "or-join"    // hashes a join on each branch of an OR
 )
 
 // SQLRules returns the names of the optimizations of SQL.
-func SQLRules() []string { return []string{JoinOrderRule} }
+func SQLRules() []string { return []string{JoinOrderRule, ArrayJoinRule, OrJoinRule} }
 
 // LookupSpec describes a join with a table that is not a stream.
 type LookupSpec struct {

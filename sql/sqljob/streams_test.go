@@ -2,6 +2,7 @@ package sqljob_test
 
 import (
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -89,5 +90,30 @@ func TestTimeOperatorsEqualTheirRelationalForms(t *testing.T) {
 					strings.Join(want, ""))
 			}
 		})
+	}
+}
+
+// The sink takes no retractions, so the hash joins must append, as the nested loop does.
+func TestMultikeyJoinsOfStreamsOnlyAppend(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const job = `create table t (id int, x int, y int) with (connector = 'file', url = 't*.csv', watch = '1s');
+		create table found with (connector = 'file', url = 'out/', format = 'csv');
+		insert into found select id from t where exists (select from t u where u.id = t.x or u.id = any(array[t.y]))`
+	write(t, "t1.csv", "id,x,y\n1,2,2\n2,3,3\n4,9,\n")
+	play(t, job)
+	write(t, "t2.csv", "id,x,y\n3,,\n2,,\n")
+	play(t, job)
+	var rows []string
+	err := filepath.WalkDir("out", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(path) != ".csv" {
+			return err
+		}
+		content, err := os.ReadFile(path)
+		rows = append(rows, strings.Fields(strings.TrimPrefix(string(content), "id\n"))...)
+		return err
+	})
+	slices.Sort(rows)
+	if err != nil || !slices.Equal(rows, []string{"1", "2"}) {
+		t.Errorf("the sink has the rows %q and the error %v, want 1 and 2", rows, err)
 	}
 }

@@ -167,9 +167,7 @@ type joinKey struct {
 
 // joinKeys splits the condition of a join into equalities and the residual predicate.
 func joinKeys(n *Node) (keys []joinKey, residual []plan.Expr) {
-	reads := func(input int, e plan.Expr) bool {
-		return len(e.Columns()) > 0 && n.Inputs[input].Has(e.Columns()...)
-	}
+	reads := func(input int, e plan.Expr) bool { return readsOnly(e, n.Inputs[input]) }
 	for _, e := range n.Exprs {
 		switch sides, nullSafe := equality(e); {
 		case sides != nil && reads(0, sides[0]) && reads(1, sides[1]):

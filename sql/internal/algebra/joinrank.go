@@ -16,10 +16,11 @@ type joinClass int
 const (
 	// timeJoin may become an interval join. Any other join before it would lose the event times, and with
 	// them the bound on its state.
-	timeJoin   joinClass = iota
-	keyJoin              // has no more rows than one of its inputs
-	equiJoin             // may be many-to-many
-	nestedLoop           // compares all pairs
+	timeJoin     joinClass = iota
+	keyJoin                // has no more rows than one of its inputs
+	equiJoin               // may be many-to-many
+	multikeyJoin           // see hashMultikey
+	nestedLoop             // compares all pairs
 )
 
 // joinRank orders the candidates for the next join.
@@ -92,10 +93,11 @@ func (o *optimizer) weigh(inputs []operand, conditions []plan.Expr) {
 
 func (o *optimizer) rankJoin(a, b operand, on []plan.Expr) joinRank {
 	join := a.join(b, on)
-	keys, _ := joinKeys(join.Node)
-	rank := joinRank{class: equiJoin}
-	if len(keys) == 0 {
-		rank.class = nestedLoop
+	rank := joinRank{class: nestedLoop}
+	if hasEquality(join.Node) {
+		rank.class = equiJoin
+	} else if o.isMultikey(join.Node) {
+		rank.class = multikeyJoin
 	}
 	if !o.applies(plan.JoinOrderRule) {
 		return rank

@@ -24,33 +24,42 @@ func (c *Columns) Optimize(root *Node, keep []string, options Options) *Node {
 			o.parents[in]++
 		}
 	}
-	return prune(c.preserveKeys(c.planTime(o.push(root, nil))), keep)
+	root = o.push(root, nil)
+	root = transform(root, o.hashMultikey)
+	root = c.planTime(root)
+	return prune(transform(root, c.preserveKeys), keep)
 }
 
-// preserveKeys makes each aggregation return keys that occur in its input. The operators return a canonical
-// form of equal values instead, such as 30 days for 1 month, which later expressions could tell apart.
-func (c *Columns) preserveKeys(root *Node) *Node {
+// transform rewrites a plan from its scans up. rewrite gets a copy of each node, with the rewritten inputs,
+// and may modify it.
+func transform(root *Node, rewrite func(*Node) *Node) *Node {
 	rewritten := map[*Node]*Node{}
 	for _, original := range postorder(root) {
 		n := original.with()
 		for _, in := range original.Inputs {
 			n.Inputs = append(n.Inputs, rewritten[in])
 		}
-		n.Keys = slices.Clone(n.Keys)
-		for i, key := range n.Keys {
-			if n.Op == AggregateOp && !c.equalsByBytes(key) {
-				value := plan.Col(key)
-				if types.CheckComparable(c.Type(key)) != nil { // such as a column that depends on a primary key
-					value = reinterpret(key, types.Binary)
-				}
-				grouped := c.Define(key, value)
-				n.Inputs[0], n.Keys[i] = n.Inputs[0].Extend(grouped), grouped.Name
-				c.addRepresentative(n, key)
-			}
-		}
-		rewritten[original] = n
+		rewritten[original] = rewrite(n)
 	}
 	return rewritten[root]
+}
+
+// preserveKeys makes an aggregation return keys that occur in its input. The operators return a canonical
+// form of equal values instead, such as 30 days for 1 month, which later expressions could tell apart.
+func (c *Columns) preserveKeys(n *Node) *Node {
+	n.Keys = slices.Clone(n.Keys)
+	for i, key := range n.Keys {
+		if n.Op == AggregateOp && !c.equalsByBytes(key) {
+			value := plan.Col(key)
+			if types.CheckComparable(c.Type(key)) != nil { // such as a column that depends on a primary key
+				value = reinterpret(key, types.Binary)
+			}
+			grouped := c.Define(key, value)
+			n.Inputs[0], n.Keys[i] = n.Inputs[0].Extend(grouped), grouped.Name
+			c.addRepresentative(n, key)
+		}
+	}
+	return n
 }
 
 // addRepresentative adds an aggregate that selects one of the equal values of a column, under its name.

@@ -31,9 +31,10 @@ func TestRandomJoinsUnderEachRule(t *testing.T) {
 		}
 		steps := g.joinSteps()
 		o.checkJob(script, queries, steps)
-		for _, rule := range plan.SQLRules() {
-			o.checkJob(script, queries, steps, rule)
-		}
+		rules := plan.SQLRules()
+		g.Shuffle(len(rules), func(i, j int) { rules[i], rules[j] = rules[j], rules[i] })
+		o.checkJob(script, queries, steps, rules[:len(rules)/2]...)
+		o.checkJob(script, queries, steps, rules[len(rules)/2:]...)
 		o.inPostgres(steps[0]...)
 		for _, q := range queries {
 			o.once(q)
@@ -58,6 +59,9 @@ func (g *generator) joinSteps() [][]string {
 // joinConditions lists conditions on the tables X and Y.
 var joinConditions = []string{
 	"X.i = Y.id", "X.i = Y.id", "X.j = Y.id", "X.dom = Y.id", "X.i = Y.i", "X.s = Y.s", "X.id = Y.id",
+	"Y.id = any(X.l)", "X.i = any(Y.l)", "X.j = any(Y.l)", "(X.i = Y.id or X.j = Y.id)", "Y.i in (X.i, X.j, X.dom)",
+	"(X.m = Y.m or X.x = Y.x)", "(X.s = Y.s and X.b or Y.i = any(X.l) or upper(X.w) = Y.s)",
+	"X.x = any(array[Y.x, 'A', 'a'])", "X.w = any(array[Y.s, Y.s, 'a'])", "(X.f = Y.f or X.i = Y.i and X.n < Y.n)",
 }
 
 func (g *generator) joinCondition(x, y string) string {
