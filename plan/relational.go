@@ -135,10 +135,14 @@ const (
 	JoinOrderRule = "join-order" // chooses the order of joins
 	ArrayJoinRule = "array-join" // hashes a join on the elements of an array
 	OrJoinRule    = "or-join"    // hashes a join on each branch of an OR
+
+	EagerAggregationRule = "eager-aggregation" // aggregates an input of a join before the join
 )
 
 // SQLRules returns the names of the optimizations of SQL.
-func SQLRules() []string { return []string{JoinOrderRule, ArrayJoinRule, OrJoinRule} }
+func SQLRules() []string {
+	return []string{JoinOrderRule, ArrayJoinRule, OrJoinRule, EagerAggregationRule}
+}
 
 // LookupSpec describes a join with a table that is not a stream.
 type LookupSpec struct {

@@ -18,28 +18,35 @@ func (o Options) applies(rule string) bool { return !slices.Contains(o.DisabledR
 // Optimize returns an equivalent plan with only the columns in keep. The plan must not be correlated.
 func (c *Columns) Optimize(root *Node, keep []string, options Options) *Node {
 	c.estimates.sizes = options.Rows
-	o := &optimizer{Columns: c, Options: options, parents: map[*Node]int{}, shared: map[*Node]*Node{}}
+	o := &optimizer{Columns: c, Options: options, parents: countParents(root), shared: map[*Node]*Node{}}
+	root = o.push(root, nil)
+	root = o.transform(root, o.hashMultikey)
+	root = c.planTime(root)
+	root = o.transform(root, o.aggregateEagerly)
+	return prune(o.transform(root, c.preserveKeys), keep)
+}
+
+func countParents(root *Node) map[*Node]int {
+	parents := map[*Node]int{}
 	for _, n := range postorder(root) {
 		for _, in := range n.Inputs {
-			o.parents[in]++
+			parents[in]++
 		}
 	}
-	root = o.push(root, nil)
-	root = transform(root, o.hashMultikey)
-	root = c.planTime(root)
-	return prune(transform(root, c.preserveKeys), keep)
+	return parents
 }
 
 // transform rewrites a plan from its scans up. rewrite gets a copy of each node, with the rewritten inputs,
-// and may modify it.
-func transform(root *Node, rewrite func(*Node) *Node) *Node {
-	rewritten := map[*Node]*Node{}
+// and may modify it. Each result takes over the count of its parents.
+func (o *optimizer) transform(root *Node, rewrite func(*Node) *Node) *Node {
+	rewritten, parents := map[*Node]*Node{}, countParents(root)
 	for _, original := range postorder(root) {
 		n := original.with()
 		for _, in := range original.Inputs {
 			n.Inputs = append(n.Inputs, rewritten[in])
 		}
 		rewritten[original] = rewrite(n)
+		o.parents[rewritten[original]] = parents[original]
 	}
 	return rewritten[root]
 }

@@ -68,7 +68,11 @@ func (g *generator) joinCondition(x, y string) string {
 	if g.oneIn(3) {
 		x, y = y, x
 	}
-	on := strings.NewReplacer("X.", x+".", "Y.", y+".").Replace(g.pick(joinConditions...))
+	on := g.pick(joinConditions...)
+	if g.oneIn(3) { // eager aggregation needs a key
+		on = g.pick("X.i = Y.id", "X.j = Y.id")
+	}
+	on = strings.NewReplacer("X.", x+".", "Y.", y+".").Replace(on)
 	if g.oneIn(5) {
 		on += " and " + g.expr(append(columnsOf(x), columnsOf(y)...), 'b', 1)
 	}
@@ -110,4 +114,36 @@ func (g *generator) joinQuery() string {
 		return fmt.Sprintf("select %s from %s", strings.Join(items, ", "), from)
 	}
 	return fmt.Sprintf("select %s, %s from %s group by %[1]s", keys, strings.Join(items, ", "), from)
+}
+
+// Random values are small, and rarely leave a group empty.
+func TestEagerAggregationAtItsLimits(t *testing.T) {
+	o := newOracle(t)
+	o.inPostgres("create table stores (id int primary key, region text, size int)",
+		"create table orders (id int primary key, store bigint, cents bigint, n int, price numeric(38, 2), paid boolean)")
+	const aggregates = "count(*), count(n), sum(cents), sum(n), sum(price), min(n), max(price), max(size)"
+	var queries []string
+	for _, from := range []string{
+		"orders join stores on stores.id = store",
+		"orders left join stores on stores.id = store",
+		"stores left join orders on stores.id = store",
+		"stores left join orders on stores.id = store and (paid or size > 1)",
+	} {
+		queries = append(queries, "select "+aggregates+" from "+from,
+			"select upper(region), paid, "+aggregates+" from "+from+" group by 1, 2",
+			"select count(*) filter (where n % 2 = 1), sum(coalesce(n, 1)), count(1) from "+from+" group by region",
+			"select distinct region, paid from "+from)
+	}
+	// The product overflows only for an order without a store.
+	queries = append(queries, "select sum(n * n) from orders join stores on stores.id = store where stores.id > 1")
+	const largest = "9223372036854775807, 2147483647, 999999999999999999999999999999999999.99"
+	o.checkJob(o.connected("stores", "")+o.connected("orders", ""), queries, [][]string{
+		{"insert into stores values (1, 'a', 1), (2, 'A', 2), (3, null, null), (4, 'b', 4)"},
+		{"insert into orders values (1, 1, " + largest + ", true), (2, 1, " + largest + ", true), " +
+			"(3, 9, " + largest + ", null), (4, null, 1, 1, 1, false), (5, 2, -5, 3, 0.5, true), (6, 3, null, null, null, null)"},
+		{"update stores set region = 'b' where id = 1", "update orders set store = 4 where id = 5"},
+		{"delete from stores where id in (1, 3)", "delete from orders where id = 2"},
+		{"delete from stores"},
+		{"delete from orders"},
+	})
 }
