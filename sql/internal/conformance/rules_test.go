@@ -147,3 +147,37 @@ func TestEagerAggregationAtItsLimits(t *testing.T) {
 		{"delete from orders"},
 	})
 }
+
+// Rows and elements repeat, are null, or are equal without being the same.
+func TestMultikeyJoinsOfEachKind(t *testing.T) {
+	o := newOracle(t)
+	o.exec("create table posts (tags int[], prices numeric[], main int, price numeric)",
+		"create table tags (id bigint, price numeric)")
+	var queries []string
+	for _, on := range []string{
+		"t.id = any(p.tags)",
+		"t.price = any(p.prices) and t.price::text <> p.price::text",
+		"t.id = p.main or t.price = p.price",
+		"t.id = any(p.tags) or t.id in (p.main, p.main)",
+	} {
+		for _, form := range []string{
+			"select * from posts p join tags t on %s",
+			"select * from posts p left join tags t on %s",
+			"select * from posts p right join tags t on %s",
+			"select * from posts p where exists (select from tags t where %s)",
+			"select * from posts p where not exists (select from tags t where %s)",
+			"select * from tags t where exists (select from posts p where %s)",
+			"select * from tags t where not exists (select from posts p where %s)",
+		} {
+			queries = append(queries, fmt.Sprintf(form, on))
+		}
+	}
+	o.check(queries, [][]string{
+		{"insert into posts values ('{1,1,2}', '{1.0,1.00}', 1, 1.0), ('{1,1,2}', '{1.0,1.00}', 1, 1.0), " +
+			"('{1,1,2}', '{1.00,1.0}', 1, 1.00), ('{null,3}', '{null}', null, 2), ('{}', '{}', 2, null), (null, null, null, null)",
+			"insert into tags values (1, 1.0), (1, 1.0), (2, 2), (null, 1), (7, null), (null, null)"},
+		{"update tags set id = 3 where id = 2", "update posts set tags = '{7,7}' where main = 2"},
+		{"delete from tags where id = 1", "delete from posts where price = 2"},
+		{"delete from tags", "delete from posts"},
+	})
+}
