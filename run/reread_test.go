@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -73,6 +75,35 @@ func TestAJobFileIsNotRebuiltAtALoss(t *testing.T) {
 			c.edit("max(n)", "min(n)")
 			c.expect("run --until-idle", 2, "--allow-state-loss")
 			c.wantRows("totals", "total", "2 3")
+		})
+	}
+}
+
+func TestAKeyedSinkOfAJobFileGetsTheRowsOfItsNewQuery(t *testing.T) {
+	tier.Integration(t)
+	server := servertest.StartPostgres(t)
+	for name, c := range map[string]struct {
+		expires   bool
+		said, sum string
+	}{
+		"the input exists":  {false, "its rows are replaced", "5"},
+		"the input is gone": {true, "will not have exactly the rows of the new query", "6"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			db := server.Database(t)
+			w := newWorkspace(t, `sources: {in: {file: {url: DIR/in, columns: {k: string, n: int64}, watch: 1s}}}
+operators: {sums: {from: in, filter: n > 0, key_by: [k], aggregate: {total: sum(n)}}}
+sinks: {t: {from: sums, postgres: {url: '`+db.URL+`', table: t, key: [k], create: true}}}`,
+				map[string]string{"in/1.csv": "k,n\na,1\nb,2\nb,3\n"})
+			w.expect("run --until-idle", 0)
+			if c.expires {
+				w.check(os.Remove(w.dir + "/in/1.csv"))
+			}
+			w.edit("n > 0", "n > 1")
+			w.expect("run --until-idle", 0, c.said)
+			if got := db.Rows("select sum(total) from t")[0]; got != c.sum {
+				t.Errorf("the totals add up to %s, want %s", got, c.sum)
+			}
 		})
 	}
 }

@@ -178,7 +178,7 @@ func TestEditedViewsEqualAFreshRun(t *testing.T) {
 // that state.
 func TestAViewDoesNotInheritAFlaw(t *testing.T) {
 	w := newViewEdit(t, summed+"\n  sums: {from: b, key_by: [k], aggregate: {s: sum(n)}}\n"+
-		"sinks: {lake: {from: sums, iceberg: {url: DIR/lake, key: [k]}}}")
+		"sinks: {log: {from: sums, file: {url: DIR/log, format: jsonl, changes: true}}}")
 	for _, edit := range [][]string{
 		{"s: sum(n)", "s: sum(n), c: count()"},
 		{"c: count()", "number: count()"},
@@ -190,7 +190,7 @@ func TestAViewDoesNotInheritAFlaw(t *testing.T) {
 		}
 	}
 	w.edit("v: {from: last}", "old: {from: last}, v: {from: sums}")
+	w.text, _, _ = strings.Cut(w.text, "sinks:") // a log cannot be rebuilt
 	w.expect("run --until-idle", 0, "it is read again")
-	w.text, _, _ = strings.Cut(w.text, "sinks:")
 	w.wantView(w.rowsOfFreshRun())
 }
