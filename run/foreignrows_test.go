@@ -2,6 +2,7 @@ package run
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -12,8 +13,11 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/iceberg"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
 // An edit deletes rows that others have added to a table only with consent, whenever they have arrived.
@@ -92,4 +96,30 @@ func TestAJobFileIsNotRebuiltOverForeignRows(t *testing.T) {
 	c.wantRows("totals", "total", "1 3")
 	c.edit("min(n)", "max(n)")
 	c.expect("run --until-idle", 0, "rows are replaced")
+}
+
+// A table that was empty at first may have gained rows of others by the time a savepoint is restored.
+func TestARestoreAsksBeforeItDeletesForeignRows(t *testing.T) {
+	tier.Integration(t)
+	w, db := newWorkspace(t, "", map[string]string{"in/1.csv": "k,n\n1,1\n"}), servertest.StartPostgres(t).Database(t)
+	w.text = fmt.Sprintf(`create table input (k int, n int) with (connector = 'file', url = 'DIR/in', watch = '1s');
+		create table t (k int primary key, n int) with (connector = 'postgres', url = '%s', table = 't', create = true);
+		insert into t select k, max(n) from input group by k;`, db.URL)
+	w.expect("run --until-idle", 0)
+	bucket, err := bucketurl.OpenExisting(t.Context(), w.bucket())
+	w.check(err)
+	defer bucket.Close()
+	keeper := savepoint.Offline{Bucket: bucket, Job: "j", Clock: clock.Real()}
+	w.check(keeper.Create(t.Context(), "before", "before"))
+	w.put("in/2.csv", "k,n\n1,2\n")
+	w.expect("run --until-idle", 0)
+	w.check(os.Remove(w.dir + "/in/2.csv"))
+	db.Exec("insert into t values (9, 9)")
+	_, _, err = keeper.Restore(t.Context(), "before")
+	w.check(err)
+	w.expect("run --until-idle", 2, "all rows")
+	w.expect("run --until-idle --existing-output=adopt", 0)
+	if got := db.Rows("select k * 10 + n from t order by k"); !slices.Equal(got, []string{"11", "99"}) {
+		t.Errorf("the table has %v, want the restored row and the foreign one", got)
+	}
 }

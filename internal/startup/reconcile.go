@@ -40,8 +40,10 @@ func (c *reconciler) reconcile(ctx context.Context) ([]removal, error) {
 		case StartsOver(old):
 			c.startedOver(n)
 		case slices.Contains(manifest.Rewound, n.Spec.Name):
+			c.confirmExclusive(ctx, n.Spec)
 			refused = append(refused, c.restored(n))
 		case c.flags.resnapshots(graph.Plan, n.Spec):
+			c.confirmExclusive(ctx, n.Spec)
 			c.rewrite(n)
 		case c.inspected[n.Spec.Name].accepted:
 			refused = append(refused, c.changed(n))
@@ -161,6 +163,18 @@ func (c *reconciler) inheritsTruncate(n *plan.Node) bool {
 	}
 	was, err := CommittedPlan(c.old)
 	return err == nil && !c.flags.Fresh && was.Node(n.Name).Sink.Identity == n.Sink.Identity
+}
+
+// confirmExclusive clears pb.Table.Exclusive if others have added rows to a destination that was once empty.
+func (c *reconciler) confirmExclusive(ctx context.Context, sink *plan.Node) {
+	result := checkpoint.ResultOf(c.manifest, sink.Name)
+	if !result.GetExclusive() {
+		return
+	}
+	// A mismatch without a surplus is what these repairs are for: the destination has lost rows.
+	if found := foreignRows(ctx, c.env, c.manifest, sink); found != nil && found.Rows > 0 {
+		result.Exclusive = false
+	}
 }
 
 // restored replaces the rows in a sink's destination with the restored result.
