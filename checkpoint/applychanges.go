@@ -14,7 +14,10 @@ import (
 // applyAll changes the manifest. It cannot fail, because everything has been checked before.
 func applyAll(manifest *pb.Manifest, all []*applier) {
 	index := newObjectIndex(manifest)
-	partial := slices.ContainsFunc(all, func(f *applier) bool { return f.r.Partial })
+	// Twins may differ during a build. A group may not have learned yet that the build has ended.
+	partial := slices.ContainsFunc(all, func(f *applier) bool {
+		return f.r.Partial || (f.r.TwinsDiffer && manifest.Build == nil)
+	})
 	holdViews(manifest, partial)
 	ended := !slices.ContainsFunc(manifest.Sources, (*pb.Source).GetLive)
 	for _, f := range all {

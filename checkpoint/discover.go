@@ -30,7 +30,7 @@ type Listing struct {
 	IdleAfter time.Duration // the source's idle timeout; 0: never
 	ListedUs  int64         // the next value of pb.Source.ListedUs
 	Snapshot  bool          // as in connectors.Discovery
-	Deferred  []string      // likewise
+	Unsettled []string      // likewise
 	// TwinsDiffer is the next value of pb.Source.TwinsDiffer.
 	TwinsDiffer bool
 	// Archive replaces the source's archive if it is not nil.

@@ -84,7 +84,7 @@ type Agreement struct {
 // them to the next discovery.
 func (a *Agreement) Settle(round []Listing) bool {
 	isSnapshot := !slices.ContainsFunc(round, func(l Listing) bool { return !l.Snapshot })
-	agree := a.deferAlike(round)
+	agree := a.sameUnsettled(round)
 	if late := a.lateSplits(round); !isSnapshot {
 		agree = a.withhold(round, late) && agree
 	} else if slices.ContainsFunc(round, func(l Listing) bool { return l.More }) {
@@ -96,11 +96,11 @@ func (a *Agreement) Settle(round []Listing) bool {
 	return agree
 }
 
-// deferAlike reports whether the twins leave the same changes to a later discovery.
-func (a *Agreement) deferAlike(round []Listing) bool {
-	first, known := slices.Sorted(slices.Values(round[0].Deferred)), byID(round[0].Known)
+// sameUnsettled reports whether the twins have the same unsettled splits, and have had the same versions of them.
+func (a *Agreement) sameUnsettled(round []Listing) bool {
+	first, known := slices.Sorted(slices.Values(round[0].Unsettled)), byID(round[0].Known)
 	for _, l := range round[1:] {
-		if !slices.Equal(first, slices.Sorted(slices.Values(l.Deferred))) {
+		if !slices.Equal(first, slices.Sorted(slices.Values(l.Unsettled))) {
 			return false
 		}
 		own := byID(l.Known)

@@ -50,7 +50,7 @@ func TestTwinsAgreeOnNewSplits(t *testing.T) {
 func TestTwinsThatSeeOneSnapshot(t *testing.T) {
 	busy := func(version string) Listing {
 		known := []*pb.Split{{Id: "f", Version: version}}
-		return Listing{Known: known, Now: known, Deferred: []string{"f"}}
+		return Listing{Known: known, Now: known, Unsettled: []string{"f"}}
 	}
 	adding := func(id string, more bool) Listing { return Listing{Now: []*pb.Split{split(id)}, More: more} }
 	for name, c := range map[string]struct {

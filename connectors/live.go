@@ -61,9 +61,9 @@ type Discovery struct {
 	// Snapshot reports that all twins see the same input, through DiscoverRequest.Twins. Otherwise the engine
 	// compares their splits, and may list them again.
 	Snapshot bool
-	// Deferred lists the new or changed splits that are left to a later call, because they are being read or
-	// written.
-	Deferred []SplitID
+	// Unsettled lists the splits whose changes are left to a later call, or have continued during this one. Twins
+	// that differ in this list may have got different input.
+	Unsettled []SplitID
 
 	// The other fields apply only with SourceCapabilities.Archives.
 

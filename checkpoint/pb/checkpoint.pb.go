@@ -5019,12 +5019,13 @@ type Report struct {
 	TimersDropped int64 `protobuf:"varint,22,opt,name=timers_dropped,json=timersDropped,proto3" json:"timers_dropped,omitempty"`
 	// The barrier fell inside a source transaction, so job-wide outputs must stay open.
 	Partial            bool                 `protobuf:"varint,27,opt,name=partial,proto3" json:"partial,omitempty"`
-	Behind             bool                 `protobuf:"varint,230,opt,name=behind,proto3" json:"behind,omitempty"`                          // a source has not caught up with its input since the worker started
-	FailOnBad          bool                 `protobuf:"varint,231,opt,name=fail_on_bad,json=failOnBad,proto3" json:"fail_on_bad,omitempty"` // a single failing row must stop the job
-	SweptLast          bool                 `protobuf:"varint,24,opt,name=swept_last,json=sweptLast,proto3" json:"swept_last,omitempty"`    // the removal was repeated after the end of the input
-	Lost               int64                `protobuf:"varint,25,opt,name=lost,proto3" json:"lost,omitempty"`                               // since the previous checkpoint
-	ReplayFrom         *Replay              `protobuf:"bytes,80,opt,name=replay_from,json=replayFrom,proto3" json:"replay_from,omitempty"`  // must equal Manifest.replay if replay_to is set
-	ReplayTo           *Replay              `protobuf:"bytes,81,opt,name=replay_to,json=replayTo,proto3" json:"replay_to,omitempty"`        // unset: no dead letters were replayed
+	TwinsDiffer        bool                 `protobuf:"varint,28,opt,name=twins_differ,json=twinsDiffer,proto3" json:"twins_differ,omitempty"` // twin sources have read different input
+	Behind             bool                 `protobuf:"varint,230,opt,name=behind,proto3" json:"behind,omitempty"`                             // a source has not caught up with its input since the worker started
+	FailOnBad          bool                 `protobuf:"varint,231,opt,name=fail_on_bad,json=failOnBad,proto3" json:"fail_on_bad,omitempty"`    // a single failing row must stop the job
+	SweptLast          bool                 `protobuf:"varint,24,opt,name=swept_last,json=sweptLast,proto3" json:"swept_last,omitempty"`       // the removal was repeated after the end of the input
+	Lost               int64                `protobuf:"varint,25,opt,name=lost,proto3" json:"lost,omitempty"`                                  // since the previous checkpoint
+	ReplayFrom         *Replay              `protobuf:"bytes,80,opt,name=replay_from,json=replayFrom,proto3" json:"replay_from,omitempty"`     // must equal Manifest.replay if replay_to is set
+	ReplayTo           *Replay              `protobuf:"bytes,81,opt,name=replay_to,json=replayTo,proto3" json:"replay_to,omitempty"`           // unset: no dead letters were replayed
 	Latest             []*LatestRows        `protobuf:"bytes,180,rep,name=latest,proto3" json:"latest,omitempty"`
 	Times              *SnapshotTimes       `protobuf:"bytes,26,opt,name=times,proto3" json:"times,omitempty"`                                                      // informational
 	SectionCompactions []*SectionCompaction `protobuf:"bytes,240,rep,name=section_compactions,json=sectionCompactions,proto3" json:"section_compactions,omitempty"` // at most one for each output
@@ -5201,6 +5202,13 @@ func (x *Report) GetTimersDropped() int64 {
 func (x *Report) GetPartial() bool {
 	if x != nil {
 		return x.Partial
+	}
+	return false
+}
+
+func (x *Report) GetTwinsDiffer() bool {
+	if x != nil {
+		return x.TwinsDiffer
 	}
 	return false
 }
@@ -8764,7 +8772,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\aexample\x18\x04 \x01(\tR\aexample\"<\n" +
 	"\fUnknownField\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
-	"\arecords\x18\x02 \x01(\x03R\arecords\"\xba\v\n" +
+	"\arecords\x18\x02 \x01(\x03R\arecords\"\xdd\v\n" +
 	"\x06Report\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1e\n" +
@@ -8790,7 +8798,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\fdead_written\x18\x14 \x03(\v2\x1c.sabot.checkpoint.v1.DeadKeyR\vdeadWritten\x12\x14\n" +
 	"\x05swept\x18\x15 \x01(\bR\x05swept\x12%\n" +
 	"\x0etimers_dropped\x18\x16 \x01(\x03R\rtimersDropped\x12\x18\n" +
-	"\apartial\x18\x1b \x01(\bR\apartial\x12\x17\n" +
+	"\apartial\x18\x1b \x01(\bR\apartial\x12!\n" +
+	"\ftwins_differ\x18\x1c \x01(\bR\vtwinsDiffer\x12\x17\n" +
 	"\x06behind\x18\xe6\x01 \x01(\bR\x06behind\x12\x1f\n" +
 	"\vfail_on_bad\x18\xe7\x01 \x01(\bR\tfailOnBad\x12\x1d\n" +
 	"\n" +

@@ -88,8 +88,8 @@ func (l Lister) list(ctx context.Context, manifest *pb.Manifest, source string, 
 	listing.Now, listing.More = storedSplits(found.Splits), found.More
 	listing.ListedUs = max(0, found.Listed.UnixMicro())
 	listing.Snapshot = found.Snapshot
-	for _, id := range found.Deferred {
-		listing.Deferred = append(listing.Deferred, string(id))
+	for _, id := range found.Unsettled {
+		listing.Unsettled = append(listing.Unsettled, string(id))
 	}
 	listing.Pinned = map[string]bool{}
 	for _, id := range found.Pinned {

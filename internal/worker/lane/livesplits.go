@@ -22,6 +22,7 @@ type splitUpdate struct {
 	splits map[splitKey]*pb.Split // the lane's splits of dynamic sources
 	order  map[splitKey]int       // manifest order, in which new splits are read
 	high   map[string]base.Time   // by source: its recorded watermark
+	differ map[string]bool        // by source: pb.Source.TwinsDiffer
 	found  uint64                 // see checkpoint.Discoveries
 }
 
@@ -52,6 +53,7 @@ func (d *splitAssigner) committed(manifest *pb.Manifest) {
 			splits: map[splitKey]*pb.Split{},
 			order:  place,
 			high:   map[string]base.Time{},
+			differ: map[string]bool{},
 			found:  checkpoint.Discoveries(manifest),
 		}
 	}
@@ -62,6 +64,7 @@ func (d *splitAssigner) committed(manifest *pb.Manifest) {
 	twinLane := map[checkpoint.TwinKey]int{}
 	for _, src := range manifest.Sources {
 		for _, n := range update {
+			n.differ[src.Name] = src.TwinsDiffer
 			if src.HasWatermark {
 				n.high[src.Name] = base.Time(src.WatermarkUs)
 			}
@@ -147,6 +150,7 @@ func (l *sourceLane) adopt() bool {
 		if high, ok := update.high[in.name]; ok {
 			in.high = max(in.high, high)
 		}
+		in.twinsDiffer = update.differ[in.name]
 		var joined []*activeSplit
 		for k, s := range update.splits {
 			if k.source == in.name && !known[k] {

@@ -57,6 +57,7 @@ type part struct {
 	ended        bool
 	partial      bool // the barrier fell inside a source transaction
 	behind       bool // as in pb.Report
+	twinsDiffer  bool // as in pb.Report
 	backfills    []*pb.Backfill
 	spilled      spilled
 }
@@ -266,6 +267,7 @@ func (e *Encoded) AddTo(r *pb.Report, p *pack.Writer) {
 			r.Latest = checkpoint.AddLatest(r.Latest, l)
 		}
 		r.Ended, r.Partial = r.Ended && x.ended, r.Partial || x.partial
+		r.TwinsDiffer = r.TwinsDiffer || x.twinsDiffer
 		r.Behind, r.FailOnBad = r.Behind || x.behind, r.FailOnBad || x.failOnBad
 	}
 	reportCounts(r, ops, why)

@@ -126,6 +126,7 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 	now := l.clock.Now()
 	if n == 0 && (chunk.After == "" || chunk.After == s.position) {
 		if s.drained = s.noteEmpty(now); s.drained {
+			s.shareWatermarks()
 			l.caught(s)
 		}
 		if chunk.Rows != nil {

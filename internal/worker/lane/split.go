@@ -51,8 +51,9 @@ type sourceInput struct {
 	removed      []*pb.UnknownField     // since the lane started
 	truncations  connectors.Truncations // committed, or completed by this lane
 
-	twins  string      // as in pb.Source
-	shared *sharedRead // nil unless it can share readers with a twin
+	twins       string      // as in pb.Source
+	twinsDiffer bool        // likewise, as of the splits that the lane has adopted
+	shared      *sharedRead // nil unless it can share readers with a twin
 
 	parallel     bool // it has several splits, and is not sequential
 	positioned   bool // its rows need positions

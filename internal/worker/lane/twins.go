@@ -1,10 +1,12 @@
 package lane
 
 import (
+	"reflect"
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Twin sources read the same table of a SQL job; see checkpoint.Twins. The younger one begins with readers of its
@@ -63,6 +65,24 @@ func (s *activeSplit) follow(twin *activeSplit) error {
 	return s.close()
 }
 
+// shareWatermarks raises the watermark of an empty split to the committed one of a twin source. Otherwise a new
+// twin would wait out the idle timeout of a quiet partition, and show fewer closed windows meanwhile.
+func (s *activeSplit) shareWatermarks() {
+	for _, x := range s.twins {
+		for _, twin := range s.twins {
+			if x != twin && x.drained && twin.drained && x.in.hasTimesOf(twin.in) && twin.in.high < base.EndOfTime {
+				x.watermark = max(x.watermark, twin.in.high)
+			}
+		}
+	}
+}
+
+// hasTimesOf reports whether two sources assign the same event times, and no operator assigns others.
+func (in *sourceInput) hasTimesOf(twin *sourceInput) bool {
+	isOnlyAssigner := func(x *sourceInput) bool { return len(x.assigners) == 1 && x.assigners[0] == x.time }
+	return isOnlyAssigner(in) && isOnlyAssigner(twin) && reflect.DeepEqual(in.spec.TimeSpec, twin.spec.TimeSpec)
+}
+
 // atRest reports whether a split has no rows left for now.
 func (s *activeSplit) atRest() bool {
 	awaitsSuccessor := s.interrupted && !s.settled
@@ -77,10 +97,8 @@ func (l *sourceLane) twinsAgree(counts func(*sourceInput) bool) bool {
 			sources[in.twins]++
 		}
 	}
-	for _, src := range l.manifest.Load().Sources {
-		if src.TwinsDiffer && sources[src.Twins] > 1 {
-			return false
-		}
+	if slices.ContainsFunc(l.inputs, func(in *sourceInput) bool { return in.twinsDiffer && sources[in.twins] > 1 }) {
+		return false
 	}
 	for _, s := range l.splits {
 		if sources[s.in.twins] < 2 || !counts(s.in) {
@@ -110,7 +128,7 @@ func (l *sourceLane) noteTwins(p *part) {
 		return
 	}
 	building := l.manifest.Load().GetBuild().GetSources()
-	p.behind = true
+	p.behind, p.twinsDiffer = true, true
 	p.partial = p.partial || !l.twinsAgree(func(in *sourceInput) bool { return !slices.Contains(building, in.name) })
 	l.dirty.Store(true) // an empty poll may make them agree
 }
