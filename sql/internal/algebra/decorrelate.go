@@ -39,10 +39,27 @@ type binding struct {
 // bindingOf returns the value that represents an outer column. A subquery can tell some equal values
 // apart, such as the intervals 1 month and 30 days, so those are represented by their bytes.
 func (c *Columns) bindingOf(outer string) plan.Expr {
-	if c.equalsByBytes(outer) {
+	switch {
+	case arrow.IsFloating(c.Type(outer).ID()): // a key makes -0 into 0, and a float's text is exact
+		return plan.Cast(plan.Col(outer), types.String)
+	case c.equalsByBytes(outer):
 		return plan.Col(outer)
 	}
 	return reinterpret(outer, types.Binary)
+}
+
+// valueOf is the inverse of bindingOf.
+func (c *Columns) valueOf(outer, binding string) plan.Expr {
+	switch t := c.Type(outer); {
+	case arrow.IsFloating(t.ID()):
+		value := plan.Cast(plan.Col(binding), t)
+		value.Try = true // it cannot fail, and must not be treated as if it could
+		return value
+	case c.equalsByBytes(outer):
+		return plan.Col(binding)
+	default:
+		return reinterpret(binding, t)
+	}
 }
 
 // equalsByBytes reports whether the type of a column has an equality, which is that of its physical values.
@@ -68,10 +85,7 @@ func (u unnested) columns() (columns []string) {
 func (d *decorrelator) rewrite(u unnested, exprs []plan.Expr) []plan.Expr {
 	definitions := map[string]plan.Expr{}
 	for outer, b := range u.bindings {
-		definitions[outer] = plan.Col(b.column)
-		if !d.equalsByBytes(outer) {
-			definitions[outer] = reinterpret(b.column, d.Type(outer))
-		}
+		definitions[outer] = d.valueOf(outer, b.column)
 	}
 	return substitute(exprs, definitions)
 }
@@ -281,7 +295,7 @@ func (d *decorrelator) boundBy(e plan.Expr, u unnested) (outer string, inner pla
 // interchangeable reports whether equal values of two types behave the same in all expressions.
 func interchangeable(a, b arrow.DataType) bool {
 	return (arrow.IsSignedInteger(a.ID()) && arrow.IsSignedInteger(b.ID())) ||
-		(arrow.TypeEqual(a, b) && !types.HasKeyForm(a))
+		(arrow.TypeEqual(a, b) && !types.HasKeyForm(a) && !arrow.IsFloating(a.ID()))
 }
 
 func (d *decorrelator) join(n *Node) unnested {
