@@ -26,7 +26,7 @@ func (r auditSink) audit(ctx context.Context, env *Env) {
 	r.input.Audits[r.sink.Name] = foreignRows(ctx, env, r.old, r.sink)
 }
 
-// foreignRows returns what a sink's destination may hold besides the rows of a manifest's run, or nil.
+// foreignRows describes the rows in a sink's destination that a manifest's run has not written, or returns nil.
 // It also returns nil if the audit fails: the output stays guarded then, so the sink repeats the audit.
 func foreignRows(ctx context.Context, env *Env, manifest *pb.Manifest, sink *plan.Node) *connectors.ForeignRowsError {
 	auditor, ok := sink.Impl.(connectors.Auditor)

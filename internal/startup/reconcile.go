@@ -171,7 +171,7 @@ func (c *reconciler) confirmExclusive(ctx context.Context, sink *plan.Node) {
 	if !result.GetExclusive() {
 		return
 	}
-	// A mismatch without a surplus is what these repairs are for: the destination has lost rows.
+	// A mismatch without a surplus means that the destination has lost rows, which these commands repair.
 	if found := foreignRows(ctx, c.env, c.manifest, sink); found != nil && found.Rows > 0 {
 		result.Exclusive = false
 	}

@@ -98,7 +98,7 @@ func (f *definitions) relation(n *plan.Node) relation {
 	return r
 }
 
-// conditions returns what a row must satisfy to pass a stateless step.
+// conditions returns the predicates that a row must satisfy to pass a stateless step.
 func (f *definitions) conditions(n *plan.Node) (all []definition) {
 	if n.Filter != nil {
 		for todo := []plan.Expr{*n.Filter}; len(todo) > 0; todo = todo[1:] {
@@ -294,7 +294,7 @@ func (f *definitions) unionColumn(n *plan.Node, name string) definition {
 	return define(n.Kind, columns...)
 }
 
-// typeClass returns a text that changes if a source would read other values for a column. Integers
+// typeClass returns a string that changes if a source would read other values for a column. Integers
 // keep their values in another width, nested columns may gain fields, and a captured table converts
 // its rows.
 func (f *definitions) typeClass(source *plan.Node, column string) string {

@@ -175,7 +175,7 @@ func (d *decider) checkView(n *plan.Node) {
 	}
 }
 
-// wouldDiffer reports whether the edit would leave a sink with a key with other rows than those of its query.
+// wouldDiffer reports whether the edit would leave a keyed sink's rows different from its query's result.
 func (d *decider) wouldDiffer(sink *plan.Node) bool {
 	caps := connectors.OfSink(sink.Impl)
 	if len(caps.Key) == 0 || !caps.Truncates || d.starts[sink.Name] || d.rebuilds(sink) || d.losesState(sink) {
