@@ -85,7 +85,8 @@ type Agreement struct {
 func (a *Agreement) Settle(round []Listing) bool {
 	isSnapshot := !slices.ContainsFunc(round, func(l Listing) bool { return !l.Snapshot })
 	agree := a.sameUnsettled(round)
-	if late := a.lateSplits(round); !isSnapshot {
+	late := a.lateSplits(round)
+	if !isSnapshot {
 		agree = a.withhold(round, late) && agree
 	} else if slices.ContainsFunc(round, func(l Listing) bool { return l.More }) {
 		agree = agree && len(late) == 0 // the pages may end at different files
@@ -142,7 +143,7 @@ func (l Listing) additions() []*pb.Split {
 }
 
 // withhold removes the late splits from a round, and reports whether it could. It cannot in the first round,
-// which would withhold for ever a split that another twin has archived. Nor can it remove a successor, whose
+// which would withhold forever a split that another twin has archived. Nor can it remove a successor, whose
 // predecessor would count as deleted or as the last split.
 func (a *Agreement) withhold(round []Listing, late map[string]*pb.Split) bool {
 	mustRepeat := false
@@ -156,7 +157,8 @@ func (a *Agreement) withhold(round []Listing, late map[string]*pb.Split) bool {
 		for _, s := range l.additions() {
 			a.seen[s.Id] = true
 		}
-		if known := byID(l.Known); !mustRepeat {
+		if !mustRepeat {
+			known := byID(l.Known)
 			round[i].Now = slices.DeleteFunc(l.Now, func(s *pb.Split) bool { return late[s.Id] != nil && known[s.Id] == nil })
 		}
 	}
