@@ -140,7 +140,7 @@ func TestPostgresTableFollowsTheJob(t *testing.T) {
 	r.run("a,0.5,1,4")
 	r.edit("c: count(), ", "")
 	r.run("c,2,1,5")
-	db.expect("totals", "(a,1.5,1)(b,5,0)(c,2,)")
+	db.expect("totals", "(a,1.5,2)(b,5,1)(c,2,)") // the first edit has rebuilt the table, so c counts all rows
 }
 
 // The state spans several segments, and its keys move between partitions.
