@@ -2,7 +2,6 @@ package iceberg
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strconv"
 
@@ -25,19 +24,6 @@ func (a audit) err() error {
 		return nil
 	}
 	return &connectors.ForeignRowsError{Rows: a.Rows}
-}
-
-// Audit implements connectors.Auditor.
-func (s *Sink) Audit(ctx context.Context, job, run string) error {
-	var found audit
-	err := s.update(ctx, func(t *lake.Table, st *state) (err error) {
-		found, err = st.audit(ctx, t, job, run)
-		return err
-	})
-	if err != nil && !errors.Is(err, lake.ErrNoTable) {
-		return err
-	}
-	return found.err()
 }
 
 // audit returns the audit of a run as of the loaded snapshot, without its Sequence.
@@ -90,4 +76,9 @@ func continueAudit(t *lake.Table, last audit, tags []string) (found audit) {
 	// that was upgraded from format 1 all have the number 0.
 	isUnaudited := s != nil && (s.SequenceNumber < last.Sequence || last.Sequence == 0)
 	return audit{Rows: found.Rows + last.Rows, Uncertain: found.Uncertain || last.Uncertain || isUnaudited}
+}
+
+func isEmpty(ctx context.Context, t *lake.Table) (bool, error) {
+	files, err := t.Files(ctx, 1)
+	return err == nil && !slices.ContainsFunc(files, lake.File.IsData), err
 }

@@ -216,11 +216,6 @@ func (s *Sink) Empty(ctx context.Context) (empty bool, err error) {
 	return empty, err
 }
 
-func isEmpty(ctx context.Context, t *lake.Table) (bool, error) {
-	files, err := t.Files(ctx, 1)
-	return err == nil && !slices.ContainsFunc(files, lake.File.IsData), err
-}
-
 // Publish implements connectors.Sink. It rejects rows with a null in a required field, or with a numeric
 // that does not fit its column.
 func (s *Sink) Publish(ctx context.Context, out connectors.Output) error {
@@ -311,4 +306,17 @@ func (s *Sink) budgets() budgets {
 		pendingKeys: min(memory/12, 128<<20),
 		cachedKeys:  min(memory/16, 128<<20),
 	}
+}
+
+// Audit implements connectors.Auditor.
+func (s *Sink) Audit(ctx context.Context, job, run string) error {
+	var found audit
+	err := s.update(ctx, func(t *lake.Table, st *state) (err error) {
+		found, err = st.audit(ctx, t, job, run)
+		return err
+	})
+	if err != nil && !errors.Is(err, lake.ErrNoTable) {
+		return err
+	}
+	return found.err()
 }

@@ -272,3 +272,38 @@ func isStream(n *plan.Node) bool {
 	_, isCaptured := connectors.AsCapture(n.Impl)
 	return n.Source != nil && n.Source.Capture == nil && !isCaptured
 }
+
+// flaw is the reason why a part of an operator's state has a flaw.
+type flaw struct {
+	reason    string
+	inherited bool // an earlier edit has caused it
+}
+
+// replacement is a sink whose destination is truncated.
+type replacement struct {
+	sink               *plan.Node
+	schema             []byte // of its new rows, encoded
+	deletesForeignRows bool   // an item says so, and the truncation is therefore not guarded
+}
+
+// definition identifies the rows of a node, or one of its columns.
+type definition struct {
+	digest string
+	needs  []storedColumn // the state that it is computed from; an empty path stands for an operator's rows
+}
+
+// relation defines the rows of a node as those of an operator that pass some conditions.
+type relation struct {
+	operator   definition
+	conditions []definition
+}
+
+// definitions computes the definitions of the old plan, or of the new one.
+type definitions struct {
+	d         *decider
+	plan      *plan.Plan
+	described []*pb.Described
+	sources   []*pb.Source
+	relations map[*plan.Node]relation
+	columns   map[storedColumn]definition // of outputs
+}

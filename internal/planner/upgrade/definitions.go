@@ -18,12 +18,6 @@ import (
 // columns that are not read. The digests of two columns are comparable only if those of their rows
 // are equal.
 
-// definition identifies the rows of a node, or one of its columns.
-type definition struct {
-	digest string
-	needs  []storedColumn // the state that it is computed from; an empty path stands for an operator's rows
-}
-
 // define returns the definition of an operation, which is any value with a JSON form.
 func define(operation any, operands ...definition) (out definition) {
 	text, _ := json.Marshal(operation) // plans always have a JSON form
@@ -46,22 +40,6 @@ func (x definition) needing(state ...storedColumn) definition {
 }
 
 func byDigest(a, b definition) int { return strings.Compare(a.digest, b.digest) }
-
-// relation defines the rows of a node as those of an operator that pass some conditions.
-type relation struct {
-	operator   definition
-	conditions []definition
-}
-
-// definitions computes the definitions of the old plan, or of the new one.
-type definitions struct {
-	d         *decider
-	plan      *plan.Plan
-	described []*pb.Described
-	sources   []*pb.Source
-	relations map[*plan.Node]relation
-	columns   map[storedColumn]definition // of outputs
-}
 
 func (d *decider) definitionsOf(p *plan.Plan, described []*pb.Described, sources []*pb.Source) *definitions {
 	return &definitions{d, p, described, sources, map[*plan.Node]relation{}, map[storedColumn]definition{}}

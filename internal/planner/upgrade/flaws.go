@@ -15,12 +15,6 @@ import (
 // if nothing is lost. A view must equal its query, so it must not depend on a flaw. Flaws are stored
 // with the tables, for the views that later edits add.
 
-// flaw is the reason why a part of an operator's state has a flaw.
-type flaw struct {
-	reason    string
-	inherited bool // an earlier edit has caused it
-}
-
 // findFlaws finds and records the flaws of all state, and reports the views that depend on any.
 func (d *decider) findFlaws() {
 	for _, n := range d.now.Plan.Nodes {

@@ -12,13 +12,6 @@ import (
 // That is a loss if others have written there. Only the destination can tell, so it is audited for the
 // decision, and again when the truncation is published, because rows may arrive during the build.
 
-// replacement is a sink whose destination is truncated.
-type replacement struct {
-	sink               *plan.Node
-	schema             []byte // of its new rows, encoded
-	deletesForeignRows bool   // an item says so, and the truncation is therefore not guarded
-}
-
 func (d *decider) replace(sink *plan.Node) {
 	d.replaced = append(d.replaced, replacement{sink: sink, schema: d.now.Sinks[sink.Name]})
 }

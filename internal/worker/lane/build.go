@@ -364,7 +364,7 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 		}
 	}
 	shareReads(l.inputs)
-	l.linkTwins()
+	linkTwins(l.splits)
 	l.showSplits()
 	return nil
 }

@@ -162,7 +162,7 @@ func (l *sourceLane) adopt() bool {
 		})
 		l.splits = append(l.splits, joined...)
 	}
-	l.linkTwins()
+	linkTwins(l.splits)
 	l.showSplits()
 	return true
 }

@@ -362,3 +362,15 @@ func (l *sourceLane) noteSchemas(in *sourceInput, uses []connectors.SchemaUse) e
 	}
 	return nil
 }
+
+// noteTwins marks a snapshot at which twins differ.
+func (l *sourceLane) noteTwins(p *part) {
+	if twinsAgree(l.inputs, l.splits, func(*sourceInput) bool { return true }) {
+		return
+	}
+	building := l.manifest.Load().GetBuild().GetSources()
+	p.behind, p.twinsDiffer = true, true
+	isVisible := func(in *sourceInput) bool { return !slices.Contains(building, in.name) }
+	p.partial = p.partial || !twinsAgree(l.inputs, l.splits, isVisible)
+	l.dirty.Store(true) // an empty poll may make them agree
+}

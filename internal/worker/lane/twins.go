@@ -15,13 +15,13 @@ import (
 // when they cannot share a reader, the checkpoint counts as partial.
 
 // linkTwins sets activeSplit.twins.
-func (l *sourceLane) linkTwins() {
+func linkTwins(splits []*activeSplit) {
 	type key struct {
 		twins string
 		id    connectors.SplitID
 	}
 	all := map[key][]*activeSplit{}
-	for _, s := range l.splits {
+	for _, s := range splits {
 		if k := (key{s.in.twins, s.id}); k.twins != "" {
 			all[k] = append(all[k], s)
 		}
@@ -89,18 +89,18 @@ func (s *activeSplit) atRest() bool {
 	return s.drained || (s.ended && !awaitsSuccessor)
 }
 
-// twinsAgree reports whether those twins for which counts returns true have read the same rows in this lane.
-func (l *sourceLane) twinsAgree(counts func(*sourceInput) bool) bool {
+// twinsAgree reports whether those twins for which counts returns true have read the same rows of some splits.
+func twinsAgree(inputs []*sourceInput, splits []*activeSplit, counts func(*sourceInput) bool) bool {
 	sources := map[string]int{}
-	for _, in := range l.inputs {
+	for _, in := range inputs {
 		if in.twins != "" && counts(in) {
 			sources[in.twins]++
 		}
 	}
-	if slices.ContainsFunc(l.inputs, func(in *sourceInput) bool { return in.twinsDiffer && sources[in.twins] > 1 }) {
+	if slices.ContainsFunc(inputs, func(in *sourceInput) bool { return in.twinsDiffer && sources[in.twins] > 1 }) {
 		return false
 	}
-	for _, s := range l.splits {
+	for _, s := range splits {
 		if sources[s.in.twins] < 2 || !counts(s.in) {
 			continue
 		}
@@ -120,15 +120,4 @@ func (l *sourceLane) twinsAgree(counts func(*sourceInput) bool) bool {
 		}
 	}
 	return true
-}
-
-// noteTwins marks a snapshot at which twins differ.
-func (l *sourceLane) noteTwins(p *part) {
-	if l.twinsAgree(func(*sourceInput) bool { return true }) {
-		return
-	}
-	building := l.manifest.Load().GetBuild().GetSources()
-	p.behind, p.twinsDiffer = true, true
-	p.partial = p.partial || !l.twinsAgree(func(in *sourceInput) bool { return !slices.Contains(building, in.name) })
-	l.dirty.Store(true) // an empty poll may make them agree
 }

@@ -288,3 +288,23 @@ func over(columns []string) func(plan.Expr) bool {
 		return !slices.ContainsFunc(e.Columns(), func(c string) bool { return !set[c] })
 	}
 }
+
+// unnested is a subquery whose rows carry the outer values for which they exist. It does not depend on
+// the outer columns that it lacks.
+type unnested struct {
+	node     *Node
+	bindings map[string]binding // by outer column
+}
+
+type binding struct {
+	column  string // has the type of bindingOf
+	notNull bool   // there are no rows for a null
+}
+
+// derivation identifies a result that is shared by all its uses, without which a plan would grow
+// exponentially with the nesting of its subqueries.
+type derivation struct {
+	origin  *Node  // of the outer values
+	columns string // the outer columns
+	pushed  *Node  // nil for the domain itself
+}

@@ -24,18 +24,6 @@ type decorrelator struct {
 	outer map[string]bool // the columns of left
 }
 
-// unnested is a subquery whose rows carry the outer values for which they exist. It does not depend on
-// the outer columns that it lacks.
-type unnested struct {
-	node     *Node
-	bindings map[string]binding // by outer column
-}
-
-type binding struct {
-	column  string // has the type of bindingOf
-	notNull bool   // there are no rows for a null
-}
-
 // bindingOf returns the value that represents an outer column. A subquery can tell some equal values
 // apart, such as the intervals 1 month and 30 days, so those are represented by their bytes.
 func (c *Columns) bindingOf(outer string) plan.Expr {
@@ -113,14 +101,6 @@ func (b binding) equals(value plan.Expr, notNull bool) plan.Expr {
 		return value.Eq(plan.Col(b.column))
 	}
 	return NotDistinct(value, plan.Col(b.column))
-}
-
-// derivation identifies a result that is shared by all its uses, without which a plan would grow
-// exponentially with the nesting of its subqueries.
-type derivation struct {
-	origin  *Node  // of the outer values
-	columns string // the outer columns
-	pushed  *Node  // nil for the domain itself
 }
 
 // once returns the result of derive for the outer columns, which must be sorted. A later use gets

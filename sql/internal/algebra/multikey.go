@@ -92,9 +92,6 @@ func (o *optimizer) findMembership(join *Node) (m membership, ok bool) {
 	return m, false
 }
 
-// readsOnly reports whether e reads some columns of n, and no others.
-func readsOnly(e plan.Expr, n *Node) bool { return len(e.Columns()) > 0 && n.Has(e.Columns()...) }
-
 // hasSameEquality reports whether a value of type a equals at most one of several distinct values of type b.
 // A float does not: it equals all bigints that round to it.
 func hasSameEquality(a, b arrow.DataType) bool {

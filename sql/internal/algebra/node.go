@@ -292,3 +292,6 @@ type TimeWindow struct {
 	Time            string // the column with the time of a row
 	Start, End      string // the new columns, which have the type of Time
 }
+
+// readsOnly reports whether e reads some columns of n, and no others.
+func readsOnly(e plan.Expr, n *Node) bool { return len(e.Columns()) > 0 && n.Has(e.Columns()...) }
