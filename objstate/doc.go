@@ -18,8 +18,9 @@
 //
 // # Tables
 //
-//	Keys          one row of values per key; owns the next three
-//	Entries       many rows per key, identified by a suffix: maps, lists, top-N
+//	Keys          one row of values per key; owns the next four
+//	Ordered       a sorted multiset per key, with blind writes and range reads: relational operators
+//	Entries       many rows per key, identified by a suffix and updated in place: maps, lists
 //	TimedEntries  entries that fire and expire in event time: sessions, interval joins
 //	Timers        per-key timers
 //	Windows       one Table per event-time window
@@ -69,8 +70,8 @@
 //
 //   - A modified or deleted key stays in memory until its change is committed or spilled. Otherwise
 //     a lookup would return the previous version.
-//   - A key is loaded with all its values and entries, so it must fit in memory. Entries.Sparse and
-//     Entries.Tail lift this restriction.
+//   - A key is loaded with all its values and entries, so it must fit in memory. Entries.Sparse lifts
+//     this restriction, and an Ordered table never has it.
 //   - An evicted key keeps an unloaded slot for as long as a timer refers to it.
 //
 // # Expiry and compaction
@@ -79,6 +80,6 @@
 // ignore rows that have expired at the committed watermark, and the manifest drops an expired
 // period without reading it. Expiry therefore needs neither tombstones nor compaction.
 //
-// CompactTo merges segments, and at the bottom of the tree drops tombstones and rows past their
-// TTL. The coordinator, not this package, picks compactions and installs new versions.
+// CompactTo merges segments and sums the merge operands of Ordered tables. At the bottom of the tree it
+// drops tombstones and rows past their TTL. The coordinator, not this package, picks compactions and installs new versions.
 package objstate

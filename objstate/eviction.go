@@ -18,7 +18,7 @@ func (t *Table) request(slot uint32) {
 func (t *Table) lookupKeys(lookups []LookupKey, suffix []byte) []LookupKey {
 	lookups = lookups[:0]
 	for _, slot := range t.missing {
-		lookups = append(lookups, LookupKey{t.Hash(slot), t.Key(slot), suffix})
+		lookups = append(lookups, LookupKey{Hash: t.Hash(slot), Key: t.Key(slot), Suffix: suffix})
 	}
 	return lookups
 }

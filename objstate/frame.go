@@ -19,6 +19,7 @@ type Frame struct {
 	pending  []*Table // tables with rows left to copy
 	expected int      // rows that are scheduled, but have no capacity reserved yet
 	deleted  []deletedRows
+	repeats  bool // a key may have both a tombstone and a put
 
 	snapshot  uint64 // number of the snapshot that the frame belongs to
 	committed uint64 // number of the last committed snapshot
@@ -63,7 +64,7 @@ func (f *Frame) addTombstones() bool {
 			f.delete(k.hash, k.key, suffix, at)
 		}
 	}
-	return len(f.deleted) > 0
+	return len(f.deleted) > 0 || f.repeats
 }
 
 // reserve allocates capacity for n more rows with the given key length. Growing incrementally would

@@ -20,6 +20,7 @@ type Keys struct {
 	refs       []uint32 // by slot: reference count from entries and timers in memory
 	parts      []handle // values and entries
 	entries    []*Entries
+	ordered    []*Ordered
 	timers     []*Timers
 	sidecars   []Sidecar
 	tail       *Tail // may be nil
@@ -40,6 +41,9 @@ func (s *Store) Keys() *Keys {
 	k.add = func(slot uint32) {
 		k.prepare(slot)
 		k.maybeEmpty = append(k.maybeEmpty, slot)
+		for _, o := range k.ordered {
+			o.addKey(slot)
+		}
 	}
 	s.keys = append(s.keys, k)
 	return k
@@ -241,6 +245,9 @@ func (k *Keys) allNull(slot uint32) bool {
 
 // freeEmpty frees the slots of keys without state. The operator must not hold any slot.
 func (k *Keys) freeEmpty() {
+	for _, o := range k.ordered {
+		o.freeZeros()
+	}
 	for i, slot := range k.maybeEmpty {
 		if i%probeRows == 0 {
 			k.prefetch(k.maybeEmpty[i:min(i+probeRows, len(k.maybeEmpty))])
@@ -270,6 +277,9 @@ func (k *Keys) onCommit(committed uint64) {
 	for _, e := range k.entries {
 		e.t.onCommit(committed)
 	}
+	for _, o := range k.ordered {
+		o.onCommit(committed)
+	}
 	if committed == k.lastCommit && committed != math.MaxUint64 {
 		return
 	}
@@ -295,6 +305,9 @@ func (k *Keys) memory() usage {
 	for _, e := range k.entries {
 		u = u.add(e.usage())
 	}
+	for _, o := range k.ordered {
+		u = u.add(o.usage())
+	}
 	for _, b := range k.sidecars {
 		n := b.Bytes()
 		u = u.add(usage{allocated: n, live: n})
@@ -317,11 +330,15 @@ func (k *Keys) shrink(bytes int64) (slots int) {
 	for _, e := range k.entries {
 		slots += e.evictRows(float64(bytes) / float64(max(1, live)))
 	}
+	for _, o := range k.ordered {
+		slots += o.shrink(float64(bytes) / float64(max(1, live)))
+	}
 	if k.tail != nil {
 		slots += k.tail.shrink()
 	}
 	left := k.memory().live
 	if bytes -= live - left; bytes <= 0 {
+		k.freeEmpty()
 		return slots
 	}
 	each := max(1, left/int64(n))
@@ -337,6 +354,9 @@ func (k *Keys) shrink(bytes int64) (slots int) {
 func (k *Keys) evictKey(slot uint32) {
 	for _, e := range k.entries {
 		e.evict(slot)
+	}
+	for _, o := range k.ordered {
+		o.evict(slot, NoSlot)
 	}
 	for _, b := range k.sidecars {
 		b.Forget(slot)
@@ -366,6 +386,11 @@ func (k *Keys) Check() error {
 		}
 		if e.timed != nil {
 			e.timed.events.loads.Within(base.NoTime, base.EndOfTime, func(x timers.Timer, _ bool) { refs[x.Slot]++ })
+		}
+	}
+	for _, o := range k.ordered {
+		if err := o.check(refs); err != nil {
+			return err
 		}
 	}
 	for _, t := range k.timers {

@@ -73,6 +73,7 @@ func (s *Store) levels(p *part) ([]level, error) {
 	if p.levels != nil && p.version == now.ID {
 		return p.levels, nil
 	}
+	now, committed := s.consistentVersion(now)
 	// Reuse the open segments of the previous version.
 	refs := now.Of(p.Name)
 	segs := map[segmentID]*openSegment{}
@@ -108,10 +109,24 @@ func (s *Store) levels(p *part) ([]level, error) {
 			s.closeFile(l.seg)
 		}
 	}
-	p.version = now.ID
+	p.version, p.committed = now.ID, committed
 	err := s.loadFilters(p)
 	p.indexes = p.indexBytes()
 	return p.levels, err
+}
+
+// consistentVersion returns the given version or a later one, and the last snapshot that it includes.
+// A commit may happen between the two calls, and a merge operand must be counted exactly once.
+func (s *Store) consistentVersion(v Version) (_ Version, committed uint64) {
+	for s.o.Committed != nil {
+		committed = s.o.Committed()
+		again := s.o.Refs()
+		if again.ID == v.ID {
+			break
+		}
+		v = again
+	}
+	return v, committed
 }
 
 // openAll opens segments by fetching their tails together. A tail normally holds the bloom filter,

@@ -20,16 +20,32 @@ type LookupKey struct {
 	Hash   uint64 // rowkey.HashOf(Key)
 	Key    []byte // encoded stream key
 	Suffix []byte // nil matches any suffix
+
+	within *span // if set, it selects the suffixes instead, and Suffix is its start
 }
 
-// compare compares a row's key, without its hash32, with w. It returns 0 if w is a prefix of the
-// key.
+// span is the half-open range of suffixes [lo,hi). An empty hi means that there is no upper bound.
+type span struct{ lo, hi string }
+
+// endsAfter reports whether the span's upper bound lies beyond the suffix.
+func (s span) endsAfter(suffix []byte) bool { return s.hi == "" || string(suffix) < s.hi }
+
+// compare compares a row's key, without its hash32, with w. It returns 0 if w selects the row.
 func (w *LookupKey) compare(rest []byte) int {
 	n := min(len(rest), len(w.Key))
 	if c := bytes.Compare(rest[:n], w.Key[:n]); c != 0 || n < len(w.Key) {
 		return cmp.Or(c, -1)
 	}
 	rest = rest[n:]
+	if w.within != nil {
+		switch {
+		case string(rest) < w.within.lo:
+			return -1
+		case w.within.endsAfter(rest):
+			return 0
+		}
+		return 1
+	}
 	n = min(len(rest), len(w.Suffix))
 	if c := bytes.Compare(rest[:n], w.Suffix[:n]); c != 0 || n < len(w.Suffix) {
 		return cmp.Or(c, -1)

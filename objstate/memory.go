@@ -103,6 +103,9 @@ func (s *Store) TrimVolatile() {
 		for _, e := range k.entries {
 			e.t.dropStale()
 		}
+		for _, o := range k.ordered {
+			o.t.dropStale()
+		}
 	}
 }
 

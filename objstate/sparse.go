@@ -32,7 +32,7 @@ func (e *Entries) readRows() {
 	lookups := e.k.lookups[:0]
 	for _, row := range e.t.missing {
 		hash, key, suffix := e.t.expanded(row)
-		lookups = append(lookups, LookupKey{hash, key, suffix})
+		lookups = append(lookups, LookupKey{Hash: hash, Key: key, Suffix: suffix})
 	}
 	e.k.lookups = lookups
 	e.h.lookup(lookups, base.NoTime)

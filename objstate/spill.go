@@ -147,12 +147,19 @@ func (s *Store) adapt(grown int64) {
 
 // LoadsEntries reports whether accessing a key may load an unbounded number of rows.
 func (s *Store) LoadsEntries() bool {
-	return slices.ContainsFunc(s.keys, func(k *Keys) bool { return len(k.entries) > 0 && !k.Complete() })
+	return slices.ContainsFunc(s.keys, func(k *Keys) bool {
+		return len(k.entries)+len(k.ordered) > 0 && !k.Complete()
+	})
 }
 
 // startPaging implements evictor.
 func (k *Keys) startPaging() {
 	complete := !k.partial
+	if complete {
+		for _, o := range k.ordered {
+			o.startPaging()
+		}
+	}
 	k.partial = true
 	k.pageRows()
 	reload := false

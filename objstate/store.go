@@ -59,7 +59,9 @@ type Options struct {
 	Watermark base.Time      // committed watermark, or NoTime
 	KeyFields []arrow.Field  // columns of the stage's key
 	Refs      func() Version // returns the current version; called before every read
-	Committed func() uint64  // returns the last committed snapshot; if nil, Freeze assumes the previous one
+	// Committed returns the last committed snapshot, and must change together with Refs. If it is nil,
+	// Freeze assumes the previous snapshot, and an Ordered table must not read after a commit.
+	Committed func() uint64
 	Fetch     Fetch
 	// Open opens an object for small reads. Leave it nil if small reads are expensive; blocks are
 	// then read in batches through Fetch.
@@ -143,13 +145,14 @@ func (s *Store) Stats() Stats { return s.stats }
 type part struct {
 	Spec
 	Part
-	lazy    bool       // rows are loaded separately from their key
-	active  bool       // the part has been used, so snapshots must freeze it
-	live    [][]Period // live periods by range; owned by the encoding goroutine
-	version any        // Version.ID of levels
-	levels  []level
-	indexes int64 // bytes of the segments' indexes and filters
-	block   segment.Decoder
+	lazy      bool       // rows are loaded separately from their key
+	active    bool       // the part has been used, so snapshots must freeze it
+	live      [][]Period // live periods by range; owned by the encoding goroutine
+	version   any        // Version.ID of levels
+	committed uint64     // last snapshot that levels include
+	levels    []level
+	indexes   int64 // bytes of the segments' indexes and filters
+	block     segment.Decoder
 }
 
 // NewStore returns a store without tables. It does not access the bucket.

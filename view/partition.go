@@ -89,6 +89,9 @@ func (f *lookupResult) add(key, _ []byte, rows *segment.Rows, i int) {
 	whole := rows.Key(i)
 	n, ok := f.byFullKey[string(whole)]
 	if ok {
+		if older := f.newest[n]; rows.Ops[i] == segment.Add {
+			f.rows.Fold(row, f.rows.Ops[older], f.rows.Cols[0].Ints[older])
+		}
 		f.newest[n] = row
 		return
 	}

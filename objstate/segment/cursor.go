@@ -1,6 +1,9 @@
 package segment
 
-import "bytes"
+import (
+	"bytes"
+	"slices"
+)
 
 // Cursor iterates in key order over the rows of a segment within a hash32 range, reading several
 // blocks ahead. A new Cursor is positioned before the first row.
@@ -15,6 +18,8 @@ type Cursor struct {
 	dec      *Decoder
 	at       BlockInfo // current block
 	stored   []byte    // encoded bytes of the current block
+	folded   bool      // the rows of the current block differ from stored
+	decoded  *Rows     // the rows with the segment's own columns; shares its memory with rows
 	rows     *Rows
 	i        int
 }
@@ -79,9 +84,31 @@ func (c *Cursor) block() error {
 		return err
 	}
 	c.from++
-	c.rows, err = Project(rows.within(c.lo, c.hi), c.r.schema, c.want)
+	c.decoded, c.folded = rows.within(c.lo, c.hi), false
+	if !c.decoded.hasCounts() && slices.Contains(c.decoded.Ops, Add) {
+		return corrupt("block %d has a merge operand, but no column of counts", c.from-1)
+	}
+	c.rows, err = Project(c.decoded, c.r.schema, c.want)
 	return err
 }
+
+func (r *Rows) hasCounts() bool { return len(r.Cols) > 0 && r.Cols[0].Ints != nil }
+
+// fold combines the current row with the current row of a cursor over an older segment.
+func (c *Cursor) fold(older *Cursor) error {
+	if c.rows.Ops[c.i] != Add {
+		return nil
+	}
+	if !older.decoded.hasCounts() {
+		return corrupt("a merge operand follows a row without a count")
+	}
+	c.decoded.Fold(c.i, older.rows.Ops[older.i], older.decoded.Cols[0].Ints[older.i])
+	c.folded = true
+	return nil
+}
+
+// cancelled reports whether the current row is the sum of merge operands that cancel out.
+func (c *Cursor) cancelled() bool { return c.rows.Ops[c.i] == Add && c.decoded.Cols[0].Ints[c.i] == 0 }
 
 // Row returns the current row, which is row i of rows. It is valid until the next call to Next.
 func (c *Cursor) Row() (rows *Rows, i int) { return c.rows, c.i }
@@ -100,14 +127,14 @@ type Run struct {
 // runTo returns the rows from the current one up to row to, exclusive.
 func (c *Cursor) runTo(to int) Run {
 	x := Run{Rows: c.rows, From: c.i, To: to}
-	if c.i == 0 && to == c.at.Rows {
+	if c.i == 0 && to == c.at.Rows && !c.folded {
 		x.whole = c
 	}
 	return x
 }
 
-// Merge yields the newest version of each row in key order, including tombstones. The cursors must
-// be unused, and ordered oldest first.
+// Merge yields the newest version of each row in key order, including tombstones, and folds merge
+// operands into it. The cursors must be unused, and ordered oldest first.
 func Merge(cursors []*Cursor, yield func(rows *Rows, i int) error) error {
 	return merge(cursors, func(c *Cursor, to int) error {
 		for ; c.i < to; c.i++ {
@@ -181,9 +208,19 @@ func merge(cursors []*Cursor, take func(c *Cursor, to int) error) error {
 		for len(live) > 1 && live[1].hash == first.hash && bytes.Equal(live[1].key(), first.key()) {
 			old := live[1]
 			live = append(live[:1], live[2:]...)
+			if err := first.fold(old.Cursor); err != nil {
+				return err
+			}
 			if err := next(old); err != nil {
 				return err
 			}
+		}
+		if first.cancelled() {
+			live = append(live[:0], live[1:]...)
+			if err := next(first); err != nil {
+				return err
+			}
+			continue
 		}
 		// Its run extends to the next row of any other cursor.
 		to := first.rows.Len()

@@ -182,7 +182,7 @@ func (x *blockDecoder) all(schema Schema) {
 	ops := x.sized(x.rows)
 	r.Ops = reuse(r.Ops, x.rows)
 	for i, o := range ops {
-		if o > byte(Delete) {
+		if o > byte(Add) {
 			x.fail()
 		}
 		r.Ops[i] = Op(o)

@@ -15,7 +15,7 @@
 //	footer length, "ARROW1"
 //
 // The columns are key (fixed-size binary if all keys have the same length, else binary), op (uint8:
-// 0 put, 1 delete), and the value columns, of type bool, int64, timestamp[us], float64, utf8
+// 0 put, 1 delete, 2 add), and the value columns, of type bool, int64, timestamp[us], float64, utf8
 // or binary. A key begins with its hash32, big-endian. Keys are unique and in ascending order.
 //
 // The index has an entry for each block. Integers are little-endian:

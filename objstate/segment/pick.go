@@ -98,7 +98,7 @@ func (d *Decoder) Pick(rows []int) (out *Rows, err error) {
 	ops := x.lazyBuffer()
 	for _, i := range rows {
 		op := Op(ops.at(i, i+1, 1)[0])
-		if op > Delete {
+		if op > Add {
 			x.fail()
 		}
 		r.Ops = append(r.Ops, op)

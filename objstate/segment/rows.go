@@ -11,10 +11,13 @@ import (
 // Op is the effect of a row on its key.
 type Op uint8
 
-// A Put holds a complete row, and a Delete is a tombstone.
+// A Put holds a complete row, and a Delete is a tombstone. An Add is a merge operand, for tables
+// whose first column is a count: it adds to the count of the older version, and replaces its other
+// values. See Fold.
 const (
 	Put    Op = 0
 	Delete Op = 1
+	Add    Op = 2
 )
 
 // Rows is a columnar batch of keyed rows: the input of writers and the output of readers.

@@ -1,0 +1,475 @@
+package objstate
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/objstate/segment"
+)
+
+var orderedSpec = Spec{Name: "values", Schema: segment.Schema{
+	{Name: "count", Type: arrow.PrimitiveTypes.Int64},
+	{Name: "text", Type: arrow.BinaryTypes.String},
+}}
+
+// zsets is the model of an Ordered table: counts by key and suffix.
+type zsets map[string]map[string]int64
+
+func (z zsets) clone() zsets {
+	out := zsets{}
+	for key, rows := range z {
+		out[key] = maps.Clone(rows)
+	}
+	return out
+}
+
+// live returns the suffixes of a key that have a positive count, in order.
+func (z zsets) live(key string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(z[key])), func(s string) bool { return z[key][s] <= 0 })
+}
+
+// orderedWorld runs an Ordered table on a world, with any number of snapshots in flight.
+type orderedWorld struct {
+	*world
+	memory       *Memory
+	keys         *Keys
+	table        *Ordered
+	now, stored  zsets
+	flying       []*Frozen
+	flyingModels []zsets
+	held         map[uint32]string
+	padding      int    // makes rows wide, so that a key has many blocks
+	duringRead   func() // called when the store asks for the version; may be nil
+}
+
+func newOrderedWorld(t *testing.T, seed uint64) *orderedWorld {
+	w := &world{t: t, r: rand.New(rand.NewPCG(seed, 1)), objects: map[string][]byte{}}
+	w.repartition(rowkey.Even(1))
+	return &orderedWorld{world: w, stored: zsets{}}
+}
+
+func (w *orderedWorld) options() Options {
+	o := Options{Ranges: w.parts, KeyFields: keyFields, Fetch: w.fetch, Memory: w.memory}
+	o.Committed = func() uint64 { return w.committed }
+	o.Refs = func() Version {
+		var refs []Ref
+		for _, r := range w.parts {
+			refs = append(refs, w.refs[r]["values"]...)
+		}
+		v := Version{ID: w.version, Of: func(string) []Ref { return refs }}
+		if w.duringRead != nil {
+			w.duringRead()
+		}
+		return v
+	}
+	if w.r.IntN(2) == 0 {
+		o.Open = w.open
+	}
+	return o
+}
+
+// restart drops all uncommitted changes. A limit of 0 means none. With spills, the table starts complete.
+func (w *orderedWorld) restart(limit int64, spills bool) {
+	w.memory = nil
+	if limit > 0 {
+		w.memory = NewMemory(limit)
+	}
+	store, err := NewStore(w.options())
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.keys = store.Keys()
+	w.table = w.keys.Ordered(orderedSpec)
+	w.now, w.held = w.stored.clone(), map[uint32]string{}
+	w.flying, w.flyingModels, w.snapshots = nil, nil, w.committed
+	if spills {
+		store.SpillWith(func() error {
+			w.barrier()
+			for len(w.flying) > 0 {
+				w.land()
+			}
+			return nil
+		})
+	}
+}
+
+func (w *orderedWorld) barrier() {
+	w.snapshots++
+	w.flying = append(w.flying, w.keys.s.Freeze(0, w.snapshots))
+	w.flyingModels = append(w.flyingModels, w.now.clone())
+}
+
+// land commits the oldest snapshot in flight.
+func (w *orderedWorld) land() {
+	if len(w.flying) == 0 {
+		return
+	}
+	last := w.snapshots
+	w.snapshots, w.frozen = w.committed+1, w.flying[:1]
+	w.commit([]*lane{{ranges: w.parts}})
+	w.snapshots, w.stored = last, w.flyingModels[0]
+	w.flying, w.flyingModels = w.flying[1:], w.flyingModels[1:]
+}
+
+func (w *orderedWorld) slot(key string) uint32 {
+	encoded := rowkey.AppendString(nil, key)
+	column := rowkey.Column{Offsets: []int32{0, int32(len(encoded))}, Bytes: encoded}
+	return w.keys.Slots([]uint64{rowkey.HashOf(encoded)}, column, nil, nil)[0]
+}
+
+func (w *orderedWorld) textOf(suffix string) string { return suffix + strings.Repeat(".", w.padding) }
+
+func (w *orderedWorld) add(key, suffix string, n int64) {
+	if row, fresh := w.table.Add(w.slot(key), []byte(suffix), n); fresh {
+		w.table.Cols[1].Strings[row] = w.textOf(suffix)
+	}
+	if w.now[key] == nil {
+		w.now[key] = map[string]int64{}
+	}
+	w.now[key][suffix] += n
+	if w.now[key][suffix] == 0 {
+		delete(w.now[key], suffix)
+	}
+}
+
+// randomRow returns a key, of which the first two are large, and one of its possible suffixes. Suffixes
+// may be empty, prefixes of each other, and equal in their abbreviated keys.
+func (w *orderedWorld) randomRow() (key, suffix string) {
+	k, rows := w.r.IntN(2), 700
+	if w.r.IntN(3) == 0 {
+		k, rows = 2+w.r.IntN(20), 6
+	}
+	n := w.r.IntN(rows)
+	switch n % 3 {
+	case 0:
+		suffix = string(bytes.TrimRight(binary.BigEndian.AppendUint16(nil, uint16(n)), "\x00"))
+	case 1:
+		suffix = fmt.Sprint("a common prefix ", n)
+	default:
+		suffix = "z" + strings.Repeat("\x00", n%14) + fmt.Sprint(n / 42)[:min(1, n/42)]
+	}
+	return fmt.Sprint("key", k), suffix
+}
+
+// walk moves a cursor at random, and compares each row with the model.
+func (w *orderedWorld) walk() {
+	key, suffix := w.randomRow()
+	slot, want := w.slot(key), w.now.live(key)
+	at, _ := slices.BinarySearch(want, suffix)
+	var c Cursor
+	switch w.r.IntN(4) {
+	case 0:
+		c, at = w.table.First(slot), 0
+	case 1:
+		c, at = w.table.Last(slot), len(want)-1
+	case 2:
+		c = w.table.Seek(slot, []byte(suffix))
+	default:
+		c, at = w.table.SeekBefore(slot, []byte(suffix)), at-1
+	}
+	forward := w.r.IntN(2) == 0
+	for steps := w.r.IntN(1 << w.r.IntN(10)); ; steps-- {
+		if c.Valid() != (at >= 0 && at < len(want)) {
+			w.t.Fatalf("%s: the cursor's validity is %v at row %d of %d", key, c.Valid(), at, len(want))
+		}
+		if !c.Valid() || steps == 0 {
+			return
+		}
+		row, suffix := c.Row(), want[at]
+		got := fmt.Sprintf("%q %d %q", w.table.Suffix(row), w.table.Count(row), w.table.Cols[1].Strings[row])
+		if want := fmt.Sprintf("%q %d %q", suffix, w.now[key][suffix], w.textOf(suffix)); got != want {
+			w.t.Fatalf("%s: row %d is %.60s, want %.60s", key, at, got, want)
+		}
+		action := w.r.IntN(40)
+		changed := action <= 1
+		switch action {
+		case 0:
+			w.table.Delete(row)
+			delete(w.now[key], suffix)
+		case 1:
+			_, other := w.randomRow()
+			w.add(key, other, 1)
+		case 2:
+			forward = !forward
+		case 3:
+			if _, held := w.held[row]; !held && len(w.held) < 8 {
+				w.table.Hold(row)
+				w.held[row] = suffix
+			}
+		}
+		c.Shed()
+		if changed {
+			want = w.now.live(key)
+		}
+		at, _ = slices.BinarySearch(want, suffix)
+		if forward {
+			at, _ = slices.BinarySearch(want, suffix+"\x00")
+			c.Next()
+		} else {
+			at--
+			c.Prev()
+		}
+	}
+}
+
+func (w *orderedWorld) prefetch() {
+	var slots []uint32
+	var suffixes []string
+	for range w.r.IntN(12) {
+		key, suffix := w.randomRow()
+		slots, suffixes = append(slots, w.slot(key)), append(suffixes, suffix)
+	}
+	if w.r.IntN(3) == 0 {
+		w.table.PrefetchAll(slots)
+		return
+	}
+	w.table.Prefetch(slots, func(i int) []byte { return []byte(suffixes[i]) })
+}
+
+func (w *orderedWorld) release() {
+	for _, row := range slices.Sorted(maps.Keys(w.held)) {
+		if suffix := w.held[row]; string(w.table.Suffix(row)) != suffix || w.table.Cols[1].Strings[row] != w.textOf(suffix) {
+			w.t.Fatalf("the held row %q has changed", suffix)
+		}
+		w.table.Release(row)
+	}
+	clear(w.held)
+}
+
+// checkReader compares the committed rows of a key with the model, by a range and by a scan.
+func (w *orderedWorld) checkReader() {
+	store, err := NewStore(w.options())
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	reader := store.Reader(orderedSpec)
+	key, from := w.randomRow()
+	_, to := w.randomRow()
+	x := Range{Key: rowkey.AppendString(nil, key), From: []byte(from), Descending: w.r.IntN(2) == 0}
+	if w.r.IntN(2) == 0 {
+		x.To = []byte(to)
+	}
+	var got, want []string
+	for _, s := range w.stored.live(key) {
+		if s >= from && (x.To == nil || s < to) {
+			want = append(want, fmt.Sprint(s, "=", w.stored[key][s]))
+		}
+	}
+	if x.Descending {
+		slices.Reverse(want)
+	}
+	err = reader.Range(x, func(suffix []byte, rows *segment.Rows, i int) bool {
+		got = append(got, fmt.Sprint(string(suffix), "=", rows.Cols[0].Ints[i]))
+		return true
+	})
+	if err != nil || !slices.Equal(got, want) {
+		w.t.Fatalf("range %+v has %d rows, want %d: %v", x, len(got), len(want), err)
+	}
+	scanned := map[string]int64{}
+	err = reader.Scan(func(k, suffix []byte, rows *segment.Rows, i int) error {
+		if bytes.Equal(k, x.Key) {
+			scanned[string(suffix)] = rows.Cols[0].Ints[i]
+		}
+		return nil
+	})
+	if err != nil || !maps.Equal(scanned, w.stored[key]) {
+		w.t.Fatalf("a scan finds %d rows of %s, want %d: %v", len(scanned), key, len(w.stored[key]), err)
+	}
+}
+
+func (w *orderedWorld) write() {
+	deletes := w.r.IntN(3) == 0
+	for range w.r.IntN(1 << w.r.IntN(10)) {
+		key, suffix := w.randomRow()
+		n := int64(1 + w.r.IntN(2))
+		switch {
+		case deletes && w.now[key][suffix] != 0:
+			n = -w.now[key][suffix]
+		case deletes:
+			continue
+		case w.r.IntN(8) == 0: // the count may become negative
+			n = -n
+		}
+		w.add(key, suffix, n)
+	}
+}
+
+func TestOrderedAgainstModel(t *testing.T) {
+	for seed := range uint64(12) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			w := newOrderedWorld(t, seed)
+			w.padding = []int{0, 300, 2000}[seed%3]
+			restart := func() { w.restart([]int64{0, 1 << 10, 200 << 10, 1 << 30}[w.r.IntN(4)], w.r.IntN(2) == 0) }
+			restart()
+			for step := range 500 {
+				switch n := w.r.IntN(100); {
+				case n < 30:
+					w.write()
+				case n < 55:
+					// A commit may arrive at any time, also between two calls of a read.
+					w.duringRead = func() {
+						if w.r.IntN(12) == 0 {
+							w.land()
+						}
+					}
+					w.walk()
+					w.prefetch()
+					w.duringRead = nil
+				case n < 68 && len(w.flying) < 3:
+					w.barrier()
+				case n < 80:
+					w.land()
+				case n < 90:
+					w.compact(step)
+				case n < 93:
+					w.release()
+				case n < 97:
+					w.checkReader()
+				default:
+					w.repartition(rowkey.Even(1 + w.r.IntN(3)))
+					restart()
+				}
+				if err := w.keys.s.Reclaim(); err != nil {
+					t.Fatal(err)
+				}
+				if err := w.keys.Check(); err != nil {
+					t.Fatalf("step %d: %v", step, err)
+				}
+			}
+		})
+	}
+}
+
+func suffixOf(n int) string { return string(binary.BigEndian.AppendUint32(nil, uint32(n))) }
+
+// largeKey commits a key with the given number of rows, and restarts under a memory limit.
+func largeKey(t *testing.T, rows int) *orderedWorld {
+	w := newOrderedWorld(t, 0)
+	w.restart(0, false)
+	for _, n := range w.r.Perm(rows) {
+		w.add("key", suffixOf(n), 1)
+	}
+	if err := w.keys.Check(); err != nil {
+		t.Fatal(err)
+	}
+	w.barrier()
+	w.land()
+	w.restart(1<<20, false)
+	return w
+}
+
+func TestOrderedWritesAreBlind(t *testing.T) {
+	w := largeKey(t, 50_000)
+	for n := range 100 {
+		w.add("key", suffixOf(500*n), -1)
+		w.add("key", suffixOf(50_000+n), 1)
+	}
+	w.barrier()
+	w.land()
+	w.keys.s.Trim()
+	w.keys.s.Trim()
+	if stats := w.keys.s.Stats(); stats.Lookups != 0 || w.keys.Len() != 0 {
+		t.Errorf("the writes made %d lookups and left %d keys in memory, want none", stats.Lookups, w.keys.Len())
+	}
+	c := w.table.Seek(w.slot("key"), []byte(suffixOf(25_000)))
+	if got := string(w.table.Suffix(c.Row())); got != suffixOf(25_001) {
+		t.Errorf("the row after the deleted one is %x", got)
+	}
+	if blocks := w.keys.s.Stats().Blocks; blocks > 3 {
+		t.Errorf("a seek read %d blocks, want at most 3", blocks)
+	}
+}
+
+func TestOrderedScanOfKeyLargerThanMemory(t *testing.T) {
+	const rows = 50_000
+	w := largeKey(t, rows)
+	n, most := 0, 0
+	for c := w.table.First(w.slot("key")); c.Valid(); c.Next() {
+		if got := string(w.table.Suffix(c.Row())); got != suffixOf(n) {
+			t.Fatalf("row %d is %x", n, got)
+		}
+		c.Shed()
+		n, most = n+1, max(most, w.table.t.size())
+	}
+	if blocks := w.keys.s.Stats().Blocks; blocks > 100 {
+		t.Errorf("the scan read %d blocks, want at most 100", blocks)
+	}
+	if n != rows || most > rows/8 {
+		t.Errorf("the scan saw %d rows and kept up to %d in memory, want %d and at most %d", n, most, rows, rows/8)
+	}
+}
+
+// The rows fill several groups of leaves, which the model's keys are too small for.
+func TestOrderedTreeShrinks(t *testing.T) {
+	const rows = 40_000
+	w := newOrderedWorld(t, 0)
+	w.restart(0, false)
+	for _, n := range w.r.Perm(rows) {
+		w.add("key", suffixOf(n), 1)
+	}
+	n := rows
+	for c := w.table.Last(w.slot("key")); c.Valid() && string(w.table.Suffix(c.Row())) == suffixOf(n-1); c.Prev() {
+		n--
+	}
+	if n != 0 {
+		t.Fatalf("a backward scan ends at row %d", n)
+	}
+	for i, n := range w.r.Perm(rows) {
+		w.add("key", suffixOf(n), -1)
+		if i%5000 == 4999 {
+			if err := w.keys.Check(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if x := &w.table.sorted; w.keys.Len() != 0 || x.leaves != 0 || x.arena.used != 0 {
+		t.Errorf("%d keys, %d leaves and %d items are left", w.keys.Len(), x.leaves, x.arena.used)
+	}
+}
+
+func TestOrderedAppendAfterRestarts(t *testing.T) {
+	w := newOrderedWorld(t, 0)
+	for range 3 {
+		w.restart(1<<20, false)
+		for range 10 {
+			w.table.Append(w.slot("key"))
+		}
+		w.barrier()
+		w.land()
+	}
+	rows := 0
+	for c := w.table.First(w.slot("key")); c.Valid() && w.table.Count(c.Row()) == 1; c.Next() {
+		rows++
+	}
+	if rows != 30 {
+		t.Errorf("the key has %d distinct rows, want 30", rows)
+	}
+}
+
+func TestFindYieldsEachVersionOnce(t *testing.T) {
+	w := largeKey(t, 10_000)
+	store, err := NewStore(w.options())
+	if err != nil {
+		t.Fatal(err)
+	}
+	key := rowkey.AppendString(nil, "key")
+	whole := LookupKey{Hash: rowkey.HashOf(key), Key: key}
+	one := whole
+	one.Suffix = []byte(suffixOf(7))
+	versions := 0
+	err = store.Reader(orderedSpec).Find([]LookupKey{one, whole, whole}, func(_, _ []byte, _ *segment.Rows, _ int) {
+		versions++
+	})
+	if err != nil || versions != 10_000 {
+		t.Errorf("Find yields %d versions, want 10000: %v", versions, err)
+	}
+}

@@ -1,0 +1,127 @@
+package objstate
+
+import (
+	"sort"
+
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/objstate/segment"
+)
+
+// target is where a range read starts: at a suffix, or just before it if the read goes backward. A
+// backward read from the empty suffix starts at the end of the key.
+type target struct {
+	suffix   string
+	backward bool
+}
+
+// contains reports whether the span includes the start of a read.
+func (s span) contains(t target) bool {
+	switch {
+	case !t.backward:
+		return s.lo <= t.suffix && (s.hi == "" || t.suffix < s.hi)
+	case t.suffix == "":
+		return s.hi == ""
+	}
+	return s.lo < t.suffix && (s.hi == "" || t.suffix <= s.hi)
+}
+
+// intersect returns the suffixes that lie in both spans, which must overlap.
+func (s span) intersect(t span) span {
+	if s.hi == "" || (t.hi != "" && t.hi < s.hi) {
+		s.hi = t.hi
+	}
+	return span{max(s.lo, t.lo), s.hi}
+}
+
+// touches reports whether t, which does not start before s, overlaps s or follows it without a gap.
+func (s span) touches(t span) bool { return s.hi == "" || t.lo <= s.hi }
+
+// union returns the suffixes that lie in either span. The spans must touch.
+func (s span) union(t span) span {
+	if s.hi != "" && (t.hi == "" || t.hi > s.hi) {
+		s.hi = t.hi
+	}
+	return span{min(s.lo, t.lo), s.hi}
+}
+
+// maxReach limits the blocks that one range read takes from each level.
+const maxReach = 256
+
+// levelList is the levels of one version, oldest first.
+type levelList []level
+
+// currentLevels returns the levels of the current version. It panics with a *StorageError if segments
+// cannot be opened.
+func (h handle) currentLevels() (levels levelList) {
+	h.retryRead(func() (err error) {
+		levels, err = h.s.levels(h.p)
+		return err
+	})
+	return levels
+}
+
+// window chooses the suffixes of w's key that a read from t loads: as many as it can while it takes about
+// reach blocks from each level. Windows end at block boundaries, so a read needs no reverse iterator, and
+// gets the neighbors on both sides at no extra cost. It also reports whether any level may hold the key.
+func (levels levelList) window(w *LookupKey, t target, reach int) (window span, stored bool) {
+	hash, prefix := rowkey.Hash32(w.Hash), 4+len(w.Key)
+	for i := range levels {
+		l := &levels[i]
+		if !l.Bounds.Contains(hash) || !l.seg.filter.Has(hash) {
+			continue
+		}
+		stored = true
+		// A key that straddles a few blocks is read as a whole, or a second read would soon follow.
+		blocks := l.blocksOf(w)
+		if len(blocks) <= reach+1 {
+			continue
+		}
+		from, to := chooseBlocks(blocks, prefix, t, reach)
+		var covered span
+		if from > 0 {
+			covered.lo = string(blocks[from-1].Last[prefix:]) + "\x00"
+		}
+		if to < len(blocks) {
+			covered.hi = string(blocks[to].First[prefix:])
+		}
+		window = window.intersect(covered)
+	}
+	return window, stored
+}
+
+// blocksOf returns the blocks that may hold rows of w's key. The key is a prefix of each of their first
+// and last keys, except for the first key of the first block and the last key of the last.
+func (l *level) blocksOf(w *LookupKey) []segment.BlockInfo {
+	blocks := l.seg.Blocks()
+	blocks = blocks[l.seg.SeekBlock(rowkey.Hash32(w.Hash), 0):]
+	if len(blocks) < 2 || w.compareRow(blocks[1].First) > 0 { // the usual case needs no search
+		return blocks[:min(1, len(blocks))]
+	}
+	blocks = blocks[sort.Search(len(blocks), func(i int) bool { return w.compareRow(blocks[i].Last) >= 0 }):]
+	return blocks[:sort.Search(len(blocks), func(i int) bool { return w.compareRow(blocks[i].First) > 0 })]
+}
+
+// chooseBlocks returns the blocks of a key, at most reach and at least one, with which a read from t
+// starts. Suffixes begin at offset prefix of the blocks' keys.
+func chooseBlocks(blocks []segment.BlockInfo, prefix int, t target, reach int) (from, to int) {
+	if !t.backward {
+		from = sort.Search(len(blocks)-1, func(i int) bool { return string(blocks[i].Last[prefix:]) >= t.suffix })
+		return from, min(len(blocks), from+reach)
+	}
+	to = len(blocks)
+	if t.suffix != "" {
+		to = 1 + sort.Search(len(blocks)-1, func(i int) bool { return string(blocks[i+1].First[prefix:]) >= t.suffix })
+	}
+	return max(0, to-reach), to
+}
+
+// readVersions is like lookup for a Part.Load that appends to versions, which it empties first. All rows
+// come from one version, whose last snapshot is h.p.committed afterwards. The keys must not overlap.
+func (h handle) readVersions(lookups []LookupKey, versions *segment.Rows) {
+	h.s.query.sort(lookups)
+	h.retryRead(func() error {
+		versions.Reset()
+		return h.s.lookup(h.p, base.NoTime)
+	})
+}
