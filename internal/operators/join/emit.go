@@ -86,7 +86,7 @@ func (p *pairColumns) gather(j *join, pairs []pair) []arrow.Array {
 func (j *join) takeStored(p *pairColumns, rows []uint32) []arrow.Array {
 	s, fields := j.state[1-j.in], p.stored(1-j.in)
 	if p.dictionarySide != 1-j.in {
-		return s.rows.TakeFields(fields, s.table.Cols, rows)
+		return s.rows.TakeFields(fields, s.cols, rows)
 	}
 	// Copy the strings of each distinct entry once, as the values of a dictionary.
 	distinct, numbers := j.distinct.Of(rows)
@@ -98,7 +98,7 @@ func (j *join) takeStored(p *pairColumns, rows []uint32) []arrow.Array {
 			others = append(others, f)
 		}
 	}
-	values, rest := s.rows.TakeFields(strs, s.table.Cols, distinct), s.rows.TakeFields(others, s.table.Cols, rows)
+	values, rest := s.rows.TakeFields(strs, s.cols, distinct), s.rows.TakeFields(others, s.cols, rows)
 	out := make([]arrow.Array, len(fields))
 	for i, f := range fields {
 		if operator.IsBytes(s.fields[f].Type) {
@@ -265,7 +265,7 @@ func newUnmatchedRows(rows *rowstore.Rows) *unmatchedRows {
 
 // add copies entry e, which is about to be deleted.
 func (w *unmatchedRows) add(s *joinState, e uint32, hash uint64, key []byte) {
-	w.rows.AppendRow(w.columns, 0, s.table.Cols, e)
+	w.rows.AppendRow(w.columns, 0, s.cols, e)
 	var at int64
 	if s.expires != nil {
 		at = int64(s.expires.Time(e))

@@ -36,7 +36,7 @@ func (j *join) Watermark(watermark base.Time, out operator.Collector) error {
 // addUnmatched buffers entry e of an outer side unless it has matched, and emits the buffer if it is full.
 func (j *join) addUnmatched(side int, slot, e uint32, out operator.Collector) error {
 	s := j.state[side]
-	if s.table.Cols[s.degree].Ints[e] > 0 {
+	if s.cols[s.degree].Ints[e] > 0 {
 		return nil
 	}
 	s.unmatched.add(s, e, j.keys.Hash(slot), j.keys.Key(slot))

@@ -72,7 +72,7 @@ func (s *joinState) insertMarker(x *probeRow) {
 	if s.expires != nil {
 		s.expires.Put(x.slot, x.at, nil)
 	} else {
-		s.table.Put(x.slot, nil)
+		s.ordered.Add(x.slot, nil, 1)
 	}
 }
 
@@ -83,7 +83,7 @@ func isMarker(suffix []byte, timed bool) bool { return len(suffix) == 0 || (time
 func (s *joinState) withoutMarkers(pairs []pair) []pair {
 	// An upgrade that removes the unique key of one of two unique sides keeps its table, markers included.
 	if s.unique || s.uniquePartner {
-		pairs = slices.DeleteFunc(pairs, func(p pair) bool { return isMarker(s.table.Suffix(p.stored), s.expires != nil) })
+		pairs = slices.DeleteFunc(pairs, func(p pair) bool { return isMarker(s.suffixOf(p.stored), s.expires != nil) })
 	}
 	return pairs
 }

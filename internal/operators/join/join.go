@@ -11,7 +11,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
-	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -41,7 +40,8 @@ type join struct {
 	candidates []pair   // equal keys; not yet checked by condition
 	ready      []pair   // not yet emitted
 	obsolete   []uint32 // build-side entries to delete after the batch
-	removals   removalIndex
+	flipped    bool     // the last update of a degree changed it between zero and one
+	presence   []keyPresence
 	late       []int32
 	replaying  bool     // the batch is replayed from the log, so its late rows are already counted
 	logs       bool     // new rows go to the log instead of the table
@@ -55,24 +55,6 @@ type join struct {
 
 	sliceStart int64   // in a window join, the slice of the previous row
 	windowEnds []int64 // the windows of that slice
-}
-
-// joinState is the hash table of one side.
-type joinState struct {
-	*joinSide
-	rows       *rowstore.Rows
-	table      *objstate.Entries
-	expires    *objstate.TimedEntries // nil if rows do not expire
-	time       int                    // state column of the event time; -1 if the expiry time implies it
-	degree     int                    // state column of the degree; -1 if it is not tracked
-	input      []int                  // maps stored columns to batch columns
-	key        []int                  // key columns in the batch
-	until      int                    // batch column with the expiry time; see expiry.until
-	log        *batchLog              // nil if all rows go to the table
-	unmatched  *unmatchedRows         // outer rows that have expired
-	filter     *sideFilter            // nil if no predicate was pushed down to this side
-	newRows    []int32                // batch rows whose values are not written yet
-	newEntries []uint32               // their entries
 }
 
 // probeRow is a row of the probe batch. A window join has one for each window of the row.
@@ -153,11 +135,20 @@ func (j *join) process(in int, b *batch.Batch, out operator.Collector) error {
 		j.slots = j.keys.Find(b.Hashes, b.Keys, b.Sel, j.slots)
 	} else {
 		j.slots = j.keys.Slots(b.Hashes, b.Keys, b.Sel, j.slots)
+		j.prefetch()
 	}
 	if err := j.prepareProbes(out); err != nil {
 		return err
 	}
-	if f := j.state[in].filter; f != nil {
+	me := j.state[in]
+	me.bind(b)
+	if me.retracts && b.Signs != nil {
+		j.dropUnchanged(me)
+	}
+	if j.watchesPresence() {
+		j.notePresence()
+	}
+	if f := me.filter; f != nil {
 		if err := f.apply(b, j.probes); err != nil {
 			return err
 		}
@@ -173,6 +164,30 @@ func (j *join) process(in int, b *batch.Batch, out operator.Collector) error {
 	b.Retain()
 	return out.Late(batch.Select(b, j.late))
 }
+
+// prefetch loads what the batch will read, in one round of requests for each side. A batch reads its own
+// side only to learn whether a key has rows.
+func (j *join) prefetch() {
+	me, other := j.state[j.in], j.state[1-j.in]
+	if me.ordered != nil && (me.unique || me.existenceOnly || j.watchesPresence()) {
+		me.ordered.Prefetch(j.slots, nil)
+	}
+	switch {
+	case other.ordered == nil:
+		// Its entries were loaded with their keys.
+	case j.needsNoPairs():
+		other.ordered.Prefetch(j.slots, nil)
+	default:
+		other.ordered.PrefetchAll(j.slots)
+	}
+}
+
+// watchesPresence reports whether rows of the build side change when a key gains its first probe row or
+// loses its last.
+func (j *join) watchesPresence() bool { return j.matchesByKey && j.sides[1-j.in].dependsOnMatch }
+
+// needsNoPairs reports whether a probe only has to find out if the build side has the key.
+func (j *join) needsNoPairs() bool { return j.matchesByKey && j.isExistence() }
 
 // nullKeys returns a predicate for rows whose key contains a null, or nil if there are none.
 // Grouping treats nulls as equal, but a join must not.
@@ -283,7 +298,7 @@ func (j *join) isDuplicate(me *joinState, slot uint32) bool {
 	for int(slot) >= len(j.seen) {
 		j.seen = append(j.seen, make([]uint32, len(j.seen)+16)...)
 	}
-	again := j.seen[slot] == j.serial || me.table.First(slot) != objstate.NoSlot
+	again := j.seen[slot] == j.serial || me.hasRows(slot)
 	j.seen[slot] = j.serial
 	return again
 }
@@ -303,69 +318,4 @@ func (j *join) inTimeBounds(x *probeRow, e uint32) bool {
 		return after >= -j.reach[1] && after <= j.reach[0]
 	}
 	return true
-}
-
-// open opens the table of side i.
-func (j *join) open(t joinTable, i int, n *operator.Node) (*joinState, error) {
-	s := &joinState{joinSide: &j.sides[i], rows: t.rows, time: t.time, degree: t.degree}
-	stored, err := operator.NewStoredTable(t.Table)
-	if err != nil {
-		return nil, err
-	}
-	for _, f := range s.fields {
-		s.input = append(s.input, n.In[i].Columns.FieldIndices(f.Name)[0])
-	}
-	s.key = operator.ColumnsAt(n.In[i].Columns, n.In[i].Key)
-	if s.expiry.until != "" {
-		s.until = n.In[i].Columns.FieldIndices(s.expiry.until)[0]
-	}
-	spec := objstate.Spec{Name: t.Name, Schema: stored.Schema}
-	if !s.expiry.ends() {
-		s.table = j.keys.Entries(spec)
-		return s, nil
-	}
-	s.expires = j.keys.TimedEntries(spec, j.periodWidth(s.expiry), 0)
-	s.table, s.unmatched = s.expires.Entries, newUnmatchedRows(t.rows)
-	return s, nil
-}
-
-// periodWidth returns the granularity at which expired state is dropped from the bucket.
-func (j *join) periodWidth(e expiry) base.Time {
-	switch {
-	case e.window:
-		return base.Time(j.windows.Slide())
-	case e.timed && e.after > 0:
-		return max(1, e.after/8)
-	}
-	return base.Time(1_000_000)
-}
-
-// timeOf returns the event time of a stored row.
-func (s *joinState) timeOf(e uint32) base.Time {
-	if s.time >= 0 {
-		return base.Time(s.table.Cols[s.time].Ints[e])
-	}
-	return s.expires.Time(e) - 1 - s.expiry.after
-}
-
-// width returns the bytes of the strings in a stored row.
-func (s *joinState) width(e uint32) (n int64) {
-	for i := range s.table.Cols {
-		if strings := s.table.Cols[i].Strings; strings != nil {
-			n += int64(len(strings[e]))
-		}
-	}
-	return n
-}
-
-// bind selects the batch whose rows are stored or compared next.
-func (s *joinState) bind(b *batch.Batch) { s.rows.Bind(s.columnsOf(b)) }
-
-// columnsOf returns the batch columns that this side stores.
-func (s *joinState) columnsOf(b *batch.Batch) []arrow.Array {
-	cols := make([]arrow.Array, len(s.input))
-	for i, c := range s.input {
-		cols[i] = b.Cols[c]
-	}
-	return cols
 }

@@ -117,22 +117,24 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		return nil, operator.UnknownTable(n, t)
 	}
 	own := 0
-	for own < len(t.Columns) && (t.Columns[own].Name == timeColumn || t.Columns[own].Name == degreeColumn) {
+	for own < len(t.Columns) && slices.Contains([]string{countColumn, timeColumn, degreeColumn}, t.Columns[own].Name) {
 		own++
 	}
 	rows, err := rowstore.FromColumns(t.Columns[own:], own)
 	if err != nil {
 		return nil, err
 	}
-	v := &operator.View{Rows: joinView{rows, t.Kind == timedJoinTable}}
+	counted := own > 0 && t.Columns[0].Name == countColumn
+	v := &operator.View{Rows: joinView{rows, t.Kind == timedJoinTable, counted}}
 	v.Values = append(v.Values, rows.Fields...)
 	return v, nil
 }
 
 // joinView decodes a join's table for state queries.
 type joinView struct {
-	rows  *rowstore.Rows
-	timed bool // each suffix starts with the expiry time
+	rows    *rowstore.Rows
+	timed   bool // each suffix starts with the expiry time
+	counted bool // the first column is the number of copies
 }
 
 // ExpiredBefore implements RowView.
@@ -151,9 +153,19 @@ func (w joinView) Live(suffix []byte, _ *segment.Rows, _ int, at operator.Instan
 	return !w.timed || (len(suffix) >= 8 && objstate.SuffixTime(suffix) > objstate.ExpiredAt(at.Watermark, 0))
 }
 
+// Len implements operator.ListView.
+func (w joinView) Len(rows *segment.Rows, i int) int {
+	if !w.counted {
+		return 1
+	}
+	return int(max(0, rows.Cols[0].Ints[i]))
+}
+
 // Show implements RowView.
 func (w joinView) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, i int, _ operator.Instant) error {
-	w.rows.AppendRow(b, col, rows.Cols, uint32(i))
+	for range w.Len(rows, i) {
+		w.rows.AppendRow(b, col, rows.Cols, uint32(i))
+	}
 	return nil
 }
 

@@ -156,8 +156,7 @@ func (l *batchLog) promote(keys *objstate.Keys, x *loggedBatch, rows []int32) {
 		}
 	}
 	s.bind(x.Batch)
-	s.rows.Put(s.table.Cols, s.newRows, s.newEntries)
-	s.newRows, s.newEntries = s.newRows[:0], s.newEntries[:0]
+	s.writeValues()
 	if len(rows) == len(x.rows) {
 		x.rows = nil
 		return

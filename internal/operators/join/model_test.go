@@ -406,6 +406,23 @@ func randomJoin(r *rand.Rand) (*plan.Node, [2]operator.RowType) {
 	return &plan.Node{Kind: plan.KindJoin, Name: "join", Join: s, Inputs: []int{0, 1}}, both
 }
 
+// Few random joins keep both sides forever, and these have the most variants.
+func TestJoinHistoriesWithoutExpiry(t *testing.T) {
+	for seed := range optest.Seeds(200) {
+		r := rand.New(rand.NewPCG(seed, 9))
+		spec, in := randomJoin(r)
+		s := spec.Join
+		if s.Window != nil {
+			s.Select = s.Select[:len(s.Select)-1]
+		}
+		s.Window, s.Within, s.Keep = nil, nil, 0
+		for i := range in {
+			in[i].Changelog = in[i].Unique == nil && r.IntN(3) > 0
+		}
+		runJoin(t, seed, &joinRig{r: r, dictionaries: r.IntN(2) == 0}, spec, in)
+	}
+}
+
 func TestJoinHistories(t *testing.T) {
 	for seed := range optest.Seeds(60) {
 		r := rand.New(rand.NewPCG(seed, 7))

@@ -13,6 +13,7 @@ type pair struct {
 	row    int32  // -1: none
 	stored uint32 // NoSlot: none
 	sign   int8
+	repeat bool // the previous pair has another copy of the same build entry
 	time   int64
 	end    int64 // of the window
 }

@@ -27,6 +27,9 @@ type joinPlan struct {
 	// defersOuter is set if an outer row is emitted when it expires. Otherwise it is emitted at
 	// once, and retracted when a match arrives.
 	defersOuter bool
+	// matchesByKey is set if both sides are ordered and all rows with equal keys match. Whether a row has a
+	// match then follows from its key, and no degrees are stored.
+	matchesByKey bool
 	// build is the input that comes first in a twoPhaseJoin, and -1 in a symmetric join.
 	build int
 	// bounded is set for an interval join. reach[i] is then how much later than a row of side i its
@@ -39,6 +42,11 @@ type joinPlan struct {
 // joinSide is the retention policy of one input.
 type joinSide struct {
 	fields []arrow.Field // the stored columns: all that the output or the condition reads
+	// retracts is set if the input is a changelog.
+	retracts bool
+	// isOrdered is set if the rows are in an objstate.Ordered. The exceptions are rows that expire, which
+	// leave the bucket with their period, and those of a twoPhaseJoin, which never reach it.
+	isOrdered bool
 	// unique is set if the input never has a second row for a key.
 	unique bool
 	// uniquePartner is set if the other side is unique. A row is dropped once it has seen its
@@ -47,9 +55,9 @@ type joinSide struct {
 	// existenceOnly is set if the output depends only on whether a key exists, so one row per key
 	// suffices.
 	existenceOnly bool
-	// tracksDegree is set if each entry stores its number of matches.
-	tracksDegree bool
-	outer        bool // rows without a match are emitted
+	// dependsOnMatch is set if the output depends on whether a row has any match.
+	dependsOnMatch bool
+	outer          bool // rows without a match are emitted
 	// dropOnMatch is set if a row cannot change the output after its first match.
 	dropOnMatch bool
 	expiry      expiry
@@ -122,6 +130,12 @@ func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 	for i := range j.sides {
 		j.side(i, outer[i])
 	}
+	j.matchesByKey = s.Where == nil && !j.bounded
+	for i, side := range j.sides {
+		// If rows are dropped once they have met their partner, only its degree remembers them.
+		forgetsMatches := side.uniquePartner && j.sides[1-i].dependsOnMatch
+		j.matchesByKey = j.matchesByKey && side.isOrdered && !forgetsMatches
+	}
 	// Outer rows can be deferred only if they expire; otherwise they would never be emitted.
 	j.defersOuter = s.Keep == 0
 	for i := range j.sides {
@@ -164,11 +178,13 @@ func (j *joinPlan) side(i int, outer bool) {
 		me.unique, me.uniquePartner = false, false
 	}
 	me.existenceOnly = exists && i == 1 && j.spec.Where == nil && !of.Changelog && j.spec.Within == nil && j.spec.Keep == 0
-	me.tracksDegree = outer || (exists && i == 0)
+	me.dependsOnMatch = outer || (exists && i == 0)
 	me.dropOnMatch = exists && i == 0 && !other.Changelog
 	if me.expiry = j.expiry(i); me.expiry.ends() {
 		me.unique = me.unique && j.spec.Window == nil
 	}
+	me.retracts = of.Changelog
+	me.isOrdered = !me.expiry.ends() && j.build < 0
 	me.latest = me.expiry.timed && me.expiry.after == 0 && j.spec.Keep == 0
 	used := slices.Clone(j.uses[i])
 	for _, c := range j.out.copies {
@@ -254,7 +270,7 @@ func (j *joinPlan) describeRetention(i int) string {
 // not be updated, deleted or looked up by their own side before that.
 func (j *joinPlan) canLog(i int) bool {
 	s := &j.sides[i]
-	return s.expiry.timed && !s.tracksDegree && !s.unique && !s.existenceOnly
+	return s.expiry.timed && !s.dependsOnMatch && !s.unique && !s.existenceOnly
 }
 
 // computesColumns reports whether the output needs a projection after the columns are gathered.

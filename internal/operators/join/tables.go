@@ -18,6 +18,7 @@ const (
 
 // The state columns that precede a side's own columns.
 const (
+	countColumn  = ":count"
 	timeColumn   = ":time"
 	degreeColumn = ":matches"
 )
@@ -43,15 +44,21 @@ func (j *joinPlan) tables(n *operator.Node) (out [2]joinTable) {
 			t.Columns = append(t.Columns, operator.ColumnOf(arrow.Field{Name: name, Type: types.Int64}))
 			return len(t.Columns) - 1
 		}
+		if s.isOrdered {
+			own(countColumn)
+		}
 		if j.names.in[0].Timed && j.names.in[1].Timed && !s.expiry.timed {
 			t.time = own(timeColumn)
 		}
-		if s.tracksDegree {
+		if s.dependsOnMatch && !j.matchesByKey {
 			t.degree = own(degreeColumn)
 		}
 		t.rows = rowstore.NewColumnar(s.fields, len(t.Columns))
 		t.Columns = append(t.Columns, t.rows.Columns()...)
 		t.Terms = []*pb.Term{{Name: "join", Value: string(j.spec.How)}, {Name: "rule", Value: j.describeRetention(i)}}
+		if s.retracts {
+			t.Terms = append(t.Terms, rowstore.Fingerprinted())
+		}
 		out[i] = t
 	}
 	return out

@@ -22,7 +22,10 @@ type Change struct {
 	// Hashed is set if the table is a Set in which rows are looked up. The fields of Now must then
 	// be in the operator's order.
 	Hashed bool
-	Timed  bool // the first column is an event time that distinguishes rows
+	// Fingerprinted is set if the table is an objstate.Ordered whose suffixes are the rows' fingerprints.
+	// With Timed, the event time then follows the count.
+	Fingerprinted bool
+	Timed         bool // the first column is an event time that distinguishes rows
 	// Unless Untied is nil, no two rows of a key may agree in these fields of Was and in their time.
 	Untied []int
 }
@@ -49,11 +52,18 @@ func (c Change) Rewrite(was, now *pb.Table, extra ...arrow.Field) (_ *evolve.Rew
 		if len(c.Was.in.strings) > 0 && len(c.Now.in.strings) > 0 && stored[len(stored)-1].Bytes == "" {
 			out[len(out)-1].Bytes = "" // marks a row that a join has filtered
 		}
-		emit(c.suffix(in, values), append(out, in.Cells[len(was.Columns):]...))
+		suffix := c.suffix(in, values)
+		if c.Fingerprinted {
+			suffix = c.fingerprint(out)
+		}
+		emit(suffix, append(out, in.Cells[len(was.Columns):]...))
 		return nil
 	}
 	copies := c.Now.First - 1
-	if c.Hashed { // rows may have differed only in dropped fields
+	if c.Fingerprinted {
+		copies = 0
+	}
+	if c.Hashed || c.Fingerprinted { // rows may have differed only in dropped fields
 		r.Merge = func(into, from []evolve.Cell) { into[copies].Int += from[copies].Int }
 	}
 	return r, nil
@@ -99,6 +109,15 @@ func (c Change) suffix(in evolve.Row, values []evolve.Cell) []byte {
 	}
 	prefix := slices.Clip(in.Suffix[:max(0, len(in.Suffix)-9)])
 	return binary.LittleEndian.AppendUint64(append(prefix, 0), hash)
+}
+
+// fingerprint returns the suffix of a converted row.
+func (c Change) fingerprint(row []evolve.Cell) []byte {
+	time := int64(0)
+	if c.Timed {
+		time = row[1].Int
+	}
+	return c.Now.appendStoredFingerprint(nil, row[c.Now.First:], time)
 }
 
 // decode returns the value of each field, given the stored columns of a row.

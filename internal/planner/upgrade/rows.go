@@ -52,12 +52,16 @@ func (d *decider) evolveRows(was, n *plan.Node, old, t *pb.Table) error {
 		c.Hashed, c.Timed = rows.Changelog, rows.Timed && n.Kind != plan.KindFinal
 		c.Untied = d.tieBreakers(before, n, from.Fields)
 	}
+	if rowstore.IsFingerprinted(t) {
+		c.Fingerprinted, c.Timed = true, d.now.Nodes[n.Name].Out.Timed
+	}
 	// The description of a table does not show how strings and numbers alternate, but hashes do.
 	moved := !slices.IsSortedFunc(rows.Names(), func(a, b string) int {
 		return d.position(before, a) - d.position(before, b)
 	})
 	dependsOnOrder := c.Hashed || c.Untied != nil
-	if sameColumns(old.Columns, t.Columns) && (!moved || !dependsOnOrder) {
+	gainsFingerprints := c.Fingerprinted && !rowstore.IsFingerprinted(old) // its input has become a changelog
+	if sameColumns(old.Columns, t.Columns) && (!moved || !dependsOnOrder) && !gainsFingerprints {
 		return nil
 	}
 	for _, f := range c.Now.Fields {

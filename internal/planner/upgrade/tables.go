@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/operators/evolve"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -112,12 +113,14 @@ func (d *decider) incompatibility(was, t *pb.Table) string {
 }
 
 // comparedTerms returns the terms of t that must equal the terms of other. The row type follows from
-// the columns, and the kind of input matters only while an aggregation has value tables.
+// the columns, evolveRows converts suffixes, and the kind of input matters only while an aggregation has value tables.
 func comparedTerms(t, other *pb.Table) []*pb.Term {
 	if t.Kind == aggfunc.GroupsTable && len(other.Terms) == 0 {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(t.Terms), func(term *pb.Term) bool { return term.Name == "row type" })
+	return slices.DeleteFunc(slices.Clone(t.Terms), func(term *pb.Term) bool {
+		return term.Name == "row type" || term.Name == rowstore.FingerprintTerm
+	})
 }
 
 // key plans the conversion of a table's keys, or returns the reason why there is none.
