@@ -4,7 +4,8 @@
 // Rows maps the fields of a stream to table columns. An operator binds an input batch, copies rows
 // into slots, compares batch rows with stored rows, and gathers slots into output columns. On top
 // of it, Set is a multiset with retractions, and Order sorts with abbreviated keys, as PostgreSQL
-// does. KeyEncoder and Codec encode rows that are part of a key.
+// does, or encodes rows as sort keys for an ordered table. KeyEncoder and Codec encode rows that are
+// part of a key.
 //
 // # Stored format
 //
@@ -30,5 +31,5 @@
 //   - Both layouts produce the same segment format, so an operator can switch between them.
 //   - Equality is SQL's IS NOT DISTINCT FROM: nulls are equal, NaNs are equal, and -0 equals +0.
 //     However, byte strings must be identical, so that retracting 1.0 does not remove 1.00.
-//   - Row hashes are part of stored keys and must never change.
+//   - Row hashes and sort keys are part of stored keys and must never change.
 package rowstore

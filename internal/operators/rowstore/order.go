@@ -27,10 +27,11 @@ type Order struct {
 	AbbreviatedKeys []int64 // parallel to the rows passed to Bind
 
 	by       []sortColumn
-	leading  sortColumn // source of abbreviated keys; field is -1 for the event time
-	timeMask int64      // see reverseMask
-	bound    batch.Rows // event times and positions of the bound batch
-	sortKey  []byte     // scratch for AbbreviatedKey
+	rest     []sortColumn // see tieBreakers
+	leading  sortColumn   // source of abbreviated keys; field is -1 for the event time
+	timeMask int64        // see reverseMask
+	bound    batch.Rows   // event times and positions of the bound batch
+	sortKey  []byte       // scratch for AbbreviatedKey
 }
 
 type sortColumn struct {
@@ -38,6 +39,8 @@ type sortColumn struct {
 	descending bool
 	nullsFirst bool
 	compare    func(a, b string) int // nil if the values sort by their physical form
+	keyed      arrow.DataType        // their type, if compare is set
+	scratch    []byte                // for appendKey
 }
 
 // Ref refers to slot At of a table or, if Cols is nil, to row At of the bound batch.
@@ -54,10 +57,11 @@ func NewOrder(by []plan.Order, rows *Rows, time int, latest bool) *Order {
 		i := slices.IndexFunc(rows.Fields, func(f arrow.Field) bool { return f.Name == c.Column })
 		column := sortColumn{field: i, descending: c.Descending, nullsFirst: c.NullsFirst}
 		if t := rows.Fields[i].Type; types.HasSortKey(t) {
-			column.compare = types.Comparator(t)
+			column.compare, column.keyed = types.Comparator(t), t
 		}
 		o.by = append(o.by, column)
 	}
+	o.rest = o.tieBreakers()
 	if len(by) > 0 {
 		o.leading = o.by[0]
 	} else if time >= 0 {
@@ -79,7 +83,7 @@ func (o *Order) Bind(b *batch.Batch, rows []int32) {
 	keys := slices.Grow(o.AbbreviatedKeys[:0], len(rows))[:len(rows)]
 	o.bound.Times, o.bound.Positions, o.AbbreviatedKeys = b.Times, b.Positions, keys
 	ints, mask := b.Times, o.timeMask
-	if c := o.leading; c.field >= 0 {
+	if c := &o.leading; c.field >= 0 {
 		v := o.Rows.Input(c.field)
 		if v.Ints == nil || v.Nulls != nil {
 			for k, row := range rows {
@@ -120,7 +124,8 @@ func (o *Order) timeKey(r Ref) int64 {
 
 // CompareBy compares two rows by the sort columns only. It returns 0 for ties.
 func (o *Order) CompareBy(a, b Ref) int {
-	for _, c := range o.by {
+	for i := range o.by {
+		c := &o.by[i]
 		x, y := o.Rows.Value(a, c.field), o.Rows.Value(b, c.field)
 		if d := c.compareValues(x, y); d != 0 {
 			return d
