@@ -205,3 +205,8 @@ func (e Expr) Conjuncts() []Expr {
 	}
 	return []Expr{e}
 }
+
+// IsInequality reports whether e is one of the comparisons <, <=, >, >= and <>.
+func (e Expr) IsInequality() bool {
+	return e.Op == OpLt || e.Op == OpLe || e.Op == OpGt || e.Op == OpGe || e.Op == OpNe
+}

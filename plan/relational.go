@@ -51,6 +51,10 @@ type JoinSpec struct {
 	Within *Bounds       `json:"within,omitempty"`
 	Window *WindowSpec   `json:"window,omitempty"` // both rows must lie in the same window
 	Keep   time.Duration `json:"keep,omitempty"`   // retention; 0: forever, or as the bounds imply
+	// DynamicFilter is one of Names, or empty. It asks the join to sort the other input by the expression that
+	// Where compares with this one, so that an update of this input scans only between its old and its new
+	// value. It has no effect unless the input is a changelog of which Select has no column.
+	DynamicFilter string `json:"dynamic_filter,omitempty"`
 	// Smaller is the input that is expected to have fewer rows. A bounded join stores only that one.
 	Smaller int `json:"-"`
 }
@@ -137,11 +141,12 @@ const (
 	OrJoinRule    = "or-join"    // hashes a join on each branch of an OR
 
 	EagerAggregationRule = "eager-aggregation" // aggregates an input of a join before the join
+	DynamicFilterRule    = "dynamic-filter"    // sorts the rows that are compared with a scalar subquery
 )
 
 // SQLRules returns the names of the optimizations of SQL.
 func SQLRules() []string {
-	return []string{JoinOrderRule, ArrayJoinRule, OrJoinRule, EagerAggregationRule}
+	return []string{JoinOrderRule, ArrayJoinRule, OrJoinRule, EagerAggregationRule, DynamicFilterRule}
 }
 
 // LookupSpec describes a join with a table that is not a stream.

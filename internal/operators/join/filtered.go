@@ -29,10 +29,7 @@ func newSideFilter(j *joinPlan, side int, limit kernel.Limit) (*sideFilter, erro
 	if j.spec.How != plan.InnerJoin || j.spec.Where == nil || j.names.in[side].Changelog {
 		return nil, nil
 	}
-	own := slices.DeleteFunc(j.where.Conjuncts(), func(e plan.Expr) bool {
-		from := j.columnsFor(e).from
-		return len(from) == 0 || slices.ContainsFunc(from, func(s pairSource) bool { return s.side != side })
-	})
+	own := slices.DeleteFunc(j.where.Conjuncts(), func(e plan.Expr) bool { return !j.readsOnly(e, side) })
 	if len(own) == 0 {
 		return nil, nil
 	}

@@ -42,6 +42,7 @@ type join struct {
 	obsolete   []uint32 // build-side entries to delete after the batch
 	flipped    bool     // the last update of a degree changed it between zero and one
 	presence   []keyPresence
+	ranges     [][]keyRange // by batch row, while a dynamicFilter flushes; see rangesOf
 	late       []int32
 	replaying  bool     // the batch is replayed from the log, so its late rows are already counted
 	logs       bool     // new rows go to the log instead of the table
@@ -69,7 +70,7 @@ type probeRow struct {
 	filtered bool      // see sideFilter
 }
 
-func newJoin(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+func newJoin(n *operator.Node, lane operator.Lane) (*join, error) {
 	p, err := planJoin(n.Spec, n.In)
 	if err != nil {
 		return nil, err
@@ -142,6 +143,11 @@ func (j *join) process(in int, b *batch.Batch, out operator.Collector) error {
 	}
 	me := j.state[in]
 	me.bind(b)
+	if me.sortKeys != nil {
+		if err := me.sortKeys.bind(b); err != nil {
+			return err
+		}
+	}
 	if me.retracts && b.Signs != nil {
 		j.dropUnchanged(me)
 	}
@@ -175,6 +181,8 @@ func (j *join) prefetch() {
 	switch {
 	case other.ordered == nil:
 		// Its entries were loaded with their keys.
+	case j.ranges != nil:
+		j.prefetchRanges()
 	case j.needsNoPairs():
 		other.ordered.Prefetch(j.slots, nil)
 	default:

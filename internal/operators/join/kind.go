@@ -104,11 +104,16 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 
 // Open implements Kind.
 func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
-	op, err := newJoin(n, lane)
-	if j, ok := op.(*join); ok && j.build >= 0 {
-		return twoPhaseJoin{j}, err
+	j, err := newJoin(n, lane)
+	switch {
+	case err != nil:
+		return nil, err
+	case j.build >= 0:
+		return twoPhaseJoin{j}, nil
+	case j.dynamic != nil:
+		return newDynamicFilter(j)
 	}
-	return op, err
+	return j, nil
 }
 
 // View implements Kind.
@@ -180,8 +185,11 @@ func (Kind) Retention(n *operator.Node) ([]string, error) {
 	}
 	var out []string
 	for i := range j.sides {
-		out = append(out, fmt.Sprintf("%s: %s; %s",
-			j.names.names[i], j.describeRetention(i), operator.SizeOfRow(j.sides[i].fields)))
+		rows := j.describeRetention(i)
+		if j.isSorted(i) {
+			rows += ", sorted for a dynamic filter"
+		}
+		out = append(out, fmt.Sprintf("%s: %s; %s", j.names.names[i], rows, operator.SizeOfRow(j.sides[i].fields)))
 	}
 	return out, nil
 }

@@ -30,6 +30,8 @@ type joinPlan struct {
 	// matchesByKey is set if both sides are ordered and all rows with equal keys match. Whether a row has a
 	// match then follows from its key, and no degrees are stored.
 	matchesByKey bool
+	// dynamic is set if the join runs as a dynamicFilter.
+	dynamic *dynamicPlan
 	// build is the input that comes first in a twoPhaseJoin, and -1 in a symmetric join.
 	build int
 	// bounded is set for an interval join. reach[i] is then how much later than a row of side i its
@@ -136,6 +138,7 @@ func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 		forgetsMatches := side.uniquePartner && j.sides[1-i].dependsOnMatch
 		j.matchesByKey = j.matchesByKey && side.isOrdered && !forgetsMatches
 	}
+	j.dynamic = j.planDynamicFilter()
 	// Outer rows can be deferred only if they expire; otherwise they would never be emitted.
 	j.defersOuter = s.Keep == 0
 	for i := range j.sides {
@@ -265,6 +268,9 @@ func (j *joinPlan) describeRetention(i int) string {
 	}
 	return what + ", forever"
 }
+
+// isSorted reports whether the suffixes of side i start with a sort key.
+func (j *joinPlan) isSorted(i int) bool { return j.dynamic != nil && j.dynamic.moving != i }
 
 // canLog reports whether side i can use a batchLog: its rows must expire after a fixed time, and must
 // not be updated, deleted or looked up by their own side before that.

@@ -12,7 +12,6 @@ import (
 func (j *join) probe(out operator.Collector) error {
 	other := j.state[1-j.in]
 	for v := range j.probes {
-		var err error
 		switch x := &j.probes[v]; {
 		case x.null || x.slot == objstate.NoSlot:
 			// Nothing can match.
@@ -24,12 +23,15 @@ func (j *join) probe(out operator.Collector) error {
 				x.degree = 1
 			}
 		case other.ordered != nil:
-			err = j.probeOrdered(v, out)
+			for _, r := range j.rangesOf(x.row) {
+				if err := j.probeOrdered(v, r, out); err != nil {
+					return err
+				}
+			}
 		default:
-			err = j.probeEntries(v, out)
-		}
-		if err != nil {
-			return err
+			if err := j.probeEntries(v, out); err != nil {
+				return err
+			}
 		}
 	}
 	return j.emitMatches(out)
@@ -56,12 +58,16 @@ func (j *join) probeEntries(v int, out operator.Collector) error {
 	return nil
 }
 
-// probeOrdered collects the candidates of probe v from an ordered side, whose key may exceed the memory.
-func (j *join) probeOrdered(v int, out operator.Collector) error {
+// probeOrdered collects the candidates of probe v from a range of an ordered side, which may exceed the
+// memory.
+func (j *join) probeOrdered(v int, r keyRange, out operator.Collector) error {
 	x, table := &j.probes[v], j.state[1-j.in].ordered
-	for c := table.First(x.slot); c.Valid(); c.Next() {
-		x.keyFound = true
+	for c := table.Seek(x.slot, []byte(r.lo)); c.Valid(); c.Next() {
 		e := c.Row()
+		if r.hi != "" && !r.contains(table.Suffix(e)) {
+			break
+		}
+		x.keyFound = true
 		if !j.bounded || j.inTimeBounds(x, e) {
 			for n := range table.Count(e) {
 				if full := j.addCandidate(v, e, n > 0); full {

@@ -193,6 +193,11 @@ func (o *pairOutput) namesOf(side int) func(column string) []string {
 	}
 }
 
+// copiesFrom reports whether the output has a column of a side.
+func (o *pairOutput) copiesFrom(side int) bool {
+	return slices.ContainsFunc(o.copies, func(c operator.Copy) bool { return c.Input == side })
+}
+
 // output binds the select list.
 func (p scope) output(columns []plan.Expr, only int) (out pairOutput, err error) {
 	if columns == nil {

@@ -32,6 +32,7 @@ type joinState struct {
 	log        *batchLog      // nil if all rows go to the table
 	unmatched  *unmatchedRows // outer rows that have expired
 	filter     *sideFilter    // nil if no predicate was pushed down to this side
+	sortKeys   *sortKeys      // nil unless a dynamicFilter sorts this side
 	newRows    []int32        // batch rows whose values are not written yet
 	newEntries []uint32       // their entries
 	suffixes   [2][]byte      // scratch
@@ -172,8 +173,12 @@ func (j *join) store(me *joinState, x *probeRow) {
 		e = me.expires.Add(x.slot, x.at)
 	case me.ordered == nil:
 		e = me.table.Add(x.slot)
-	case me.retracts:
-		me.suffixes[0] = me.appendFingerprint(me.suffixes[0][:0], j.b, x.row)
+	case me.retracts || me.sortKeys != nil:
+		suffix := me.suffixes[0][:0]
+		if me.sortKeys != nil {
+			suffix = me.sortKeys.append(suffix, x.row)
+		}
+		me.suffixes[0] = me.appendFingerprint(suffix, j.b, x.row)
 		e, fresh = me.ordered.Add(x.slot, me.suffixes[0], int64(j.sign(x.row)))
 	default:
 		e = me.ordered.Append(x.slot)

@@ -16,6 +16,9 @@ const (
 	timedJoinTable = "timed join"
 )
 
+// OrderTerm names the term of a table whose suffixes start with a sort key. Its value is the expression.
+const OrderTerm = "sort order"
+
 // The state columns that precede a side's own columns.
 const (
 	countColumn  = ":count"
@@ -56,7 +59,10 @@ func (j *joinPlan) tables(n *operator.Node) (out [2]joinTable) {
 		t.rows = rowstore.NewColumnar(s.fields, len(t.Columns))
 		t.Columns = append(t.Columns, t.rows.Columns()...)
 		t.Terms = []*pb.Term{{Name: "join", Value: string(j.spec.How)}, {Name: "rule", Value: j.describeRetention(i)}}
-		if s.retracts {
+		if j.isSorted(i) {
+			t.Terms = append(t.Terms, &pb.Term{Name: OrderTerm, Value: j.dynamic.value.Text()})
+		}
+		if s.retracts || j.isSorted(i) {
 			t.Terms = append(t.Terms, rowstore.Fingerprinted())
 		}
 		out[i] = t

@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/evolve"
+	"github.com/sabot-stream/sabot/internal/operators/join"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/plan"
@@ -63,6 +64,9 @@ func (d *decider) evolveRows(was, n *plan.Node, old, t *pb.Table) error {
 	gainsFingerprints := c.Fingerprinted && !rowstore.IsFingerprinted(old) // its input has become a changelog
 	if sameColumns(old.Columns, t.Columns) && (!moved || !dependsOnOrder) && !gainsFingerprints {
 		return nil
+	}
+	if slices.ContainsFunc(t.Terms, func(term *pb.Term) bool { return term.Name == join.OrderTerm }) {
+		return fmt.Errorf("its sorted values were %s and are %s", columnList(old.Columns), columnList(t.Columns))
 	}
 	for _, f := range c.Now.Fields {
 		if declared, ok := rows.Columns.FieldsByName(f.Name); ok {

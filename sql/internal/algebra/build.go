@@ -155,6 +155,8 @@ func (b *builder) aggregate(in *sabot.Stream, n *Node) *sabot.Stream {
 	return in.Aggregate(b.name("aggregate"), n.Aggs...)
 }
 
+var joinInputNames = []string{"left", "right"}
+
 // joinInputs partitions the inputs of a join by its equalities, and returns the rest of its condition and
 // its columns as options.
 func (b *builder) joinInputs(n *Node) ([2]*sabot.Keyed, []sabot.JoinOption) {
@@ -184,10 +186,14 @@ func (b *builder) joinInputs(n *Node) ([2]*sabot.Keyed, []sabot.JoinOption) {
 		inputs[i] = b.keyBy(s, columns[i])
 	}
 	output := Refs(n.Columns())
+	if moving := slices.Index(joinInputNames, n.Moving); moving >= 0 {
+		output, residual = Refs(n.Inputs[1-moving].Columns()), splitBetween(residual)
+	}
 	if len(output) == 0 {
 		output = append(output, b.constant())
 	}
-	options := []sabot.JoinOption{sabot.Names("left", "right"), sabot.Columns(output...)}
+	options := []sabot.JoinOption{sabot.Names(joinInputNames[0], joinInputNames[1]), sabot.Columns(output...)}
+	options = append(options, func(_ *sabot.Job, join *plan.Node) { join.Join.DynamicFilter = n.Moving })
 	if residual != nil {
 		options = append(options, sabot.Where(combine(plan.OpAnd, residual)))
 	}

@@ -13,7 +13,7 @@ import (
 // those of the best joinClass. Remaining ties go to the order of the text.
 func (o *optimizer) orderJoins(n *Node, conditions []plan.Expr) *Node {
 	inputs, inner := o.flatten(n)
-	conditions = append(inner, conditions...)
+	conditions = o.separateBounds(append(inner, conditions...), inputs)
 	for i, in := range inputs {
 		o.Spend(0)
 		var own []plan.Expr

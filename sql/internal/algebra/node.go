@@ -56,6 +56,8 @@ type Node struct {
 	Greatest  bool         `json:",omitzero"` // the top row has the greatest values in the columns in use, as in the as-of operator
 	Lookup    bool         `json:",omitzero"` // the scan is the right input of a LookupOp
 
+	Moving string `json:",omitzero"` // of a join: the name of the input for plan.JoinSpec.DynamicFilter
+
 	// These caches make derived properties linear in the size of a plan with shared nodes.
 	columns []string
 	free    map[string]bool

@@ -23,7 +23,9 @@ func (c *Columns) Optimize(root *Node, keep []string, options Options) *Node {
 	root = o.transform(root, o.hashMultikey)
 	root = c.planTime(root)
 	root = o.transform(root, o.aggregateEagerly)
-	return prune(o.transform(root, c.preserveKeys), keep)
+	root = prune(o.transform(root, c.preserveKeys), keep)
+	o.markDynamicFilters(root)
+	return root
 }
 
 func countParents(root *Node) map[*Node]int {
@@ -176,6 +178,10 @@ func (o *optimizer) join(n *Node, conditions []plan.Expr) *Node {
 		return o.orderJoins(n, conditions)
 	case kind == plan.LeftJoin && rejectsPadding(conditions, right):
 		return o.orderJoins(left.Join(plan.InnerJoin, right, n.Exprs...), conditions)
+	case kind == plan.LeftJoin && o.comparesWithScalar(n, conditions):
+		// The subquery may fail, so it must not be computed unless a row needs it.
+		onScalar, others := partition(conditions, over(right.Columns()))
+		return o.orderJoins(left.Join(plan.InnerJoin, right), others).Filter(onScalar...)
 	case kind == plan.FullJoin:
 		return n.with(o.push(left, nil), o.push(right, nil)).Filter(conditions...)
 	}
