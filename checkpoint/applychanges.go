@@ -75,20 +75,29 @@ func (f *applier) reference(r *pb.Reference) *pb.Reference {
 // CopyReference is a fast proto.Clone for references.
 func CopyReference(r *pb.Reference) *pb.Reference {
 	return &pb.Reference{
-		Table:    r.Table,
-		Object:   r.Object,
-		Offset:   r.Offset,
-		Length:   r.Length,
-		Crc:      r.Crc,
-		IndexCrc: r.IndexCrc,
-		Tail:     r.Tail,
-		PeriodLo: r.PeriodLo,
-		PeriodHi: r.PeriodHi,
-		Lo:       r.Lo,
-		Hi:       r.Hi,
-		Rows:     r.Rows,
-		Snapshot: r.Snapshot,
+		Table:     r.Table,
+		Object:    r.Object,
+		Offset:    r.Offset,
+		Length:    r.Length,
+		Crc:       r.Crc,
+		IndexCrc:  r.IndexCrc,
+		Tail:      r.Tail,
+		PeriodLo:  r.PeriodLo,
+		PeriodHi:  r.PeriodHi,
+		Lo:        r.Lo,
+		Hi:        r.Hi,
+		Rows:      r.Rows,
+		Snapshot:  r.Snapshot,
+		Continues: r.Continues,
 	}
+}
+
+// StartOf returns the hash at which the previous reference of a sorted run must end if r follows it.
+func StartOf(r *pb.Reference) uint64 {
+	if r.Continues {
+		return r.Lo + 1
+	}
+	return r.Lo
 }
 
 func (f *applier) applySplits() {

@@ -51,7 +51,7 @@ func (f *applier) compacted(p *pb.Partition, k *pb.Compaction, like *pb.Referenc
 	for _, o := range k.Outputs {
 		out := CopyReference(o)
 		out.Table, out.PeriodLo, out.PeriodHi = like.Table, like.PeriodLo, like.PeriodHi
-		if out.Lo != at || out.Hi <= at || checkReference(f.r.Objects, p.Lo, p.Hi, out) != nil {
+		if StartOf(out) != at || out.Lo < like.Lo || checkReference(f.r.Objects, p.Lo, p.Hi, out) != nil {
 			return nil
 		}
 		at = out.Hi

@@ -209,6 +209,8 @@ func TestCompactionOutputsCoverTheInputs(t *testing.T) {
 		{"out of order", func(o []*pb.Reference) {
 			o[0].Lo, o[0].Hi, o[1].Lo, o[1].Hi = o[1].Lo, o[1].Hi, o[0].Lo, o[0].Hi
 		}, false},
+		{"a key in two outputs", func(o []*pb.Reference) { o[1].Lo, o[1].Continues = o[1].Lo-1, true }, true},
+		{"continues nothing", func(o []*pb.Reference) { o[0].Lo, o[0].Continues = o[0].Lo-1, true }, false},
 		{"begins too late", func(o []*pb.Reference) { o[0].Lo++ }, false},
 		{"begins too early", func(o []*pb.Reference) { o[0].Lo-- }, false},
 		{"ends too early", func(o []*pb.Reference) { o[2].Hi-- }, false},

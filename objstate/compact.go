@@ -2,7 +2,6 @@ package objstate
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
@@ -19,17 +18,13 @@ type Compaction struct {
 	// TTLs and Clocks determine which rows have expired.
 	TTLs   []TTL
 	Clocks Clocks
-	// Target is the target size of an output in bytes. Outputs are split only between two hash32
-	// values. If Target is 0, there is a single output.
+	// Target is the target size of an output in bytes. Outputs are split between two hash32 values, unless
+	// one key makes an output twice as large. If Target is 0, there is a single output.
 	Target int64
-	// Limit is the output size in bytes above which the compaction fails with ErrLargeKey, or 0 for
-	// no limit. A low limit also reduces ReadSize.
+	// Limit is the memory in bytes that the compaction may use, or 0 for no limit. A low limit reduces
+	// ReadSize.
 	Limit int64
 }
-
-// ErrLargeKey is returned if the rows of one key do not fit in memory, since they cannot be split
-// across outputs. The inputs remain valid.
-var ErrLargeKey = errors.New("the rows of one key are too large to compact in memory")
 
 // bounds returns the smallest hash range that covers all inputs.
 func (m Compaction) bounds() rowkey.Range {
@@ -45,6 +40,9 @@ func (m Compaction) bounds() rowkey.Range {
 type Output struct {
 	Bounds rowkey.Range
 	Info   segment.Info
+	// Continues is set if the output starts in the middle of a hash32. Its bounds then overlap those of the
+	// previous output by that one value, but no row is in both.
+	Continues bool
 }
 
 // Compact merges segments into one, keeping the newest version of each row. If bottom is set, it
@@ -89,9 +87,6 @@ func CompactTo(fetch Fetch, m Compaction, write func(seg []byte, o Output) error
 	// Merge runs of rows, so that a block that overlaps no other input is copied without being
 	// encoded again.
 	err := segment.MergeRuns(cursors, func(x segment.Run) error {
-		if m.Limit > 0 && w.w != nil && int64(w.w.Len()) > m.Limit {
-			return ErrLargeKey
-		}
 		if m.Bottom {
 			return w.appendLive(x, expiry)
 		}
@@ -127,8 +122,9 @@ type outputWriter struct {
 	bounds rowkey.Range // range not yet covered by an output
 	write  func([]byte, Output) error
 
-	w    *segment.Writer // nil if no output is open
-	last uint32          // hash32 of the last row
+	w         *segment.Writer // nil if no output is open
+	last      uint32          // hash32 of the last row
+	continues bool            // see Output.Continues
 }
 
 // appendLive appends a run without its tombstones and expired rows.
@@ -153,9 +149,16 @@ func (o *outputWriter) appendLive(x segment.Run, e *ttlFilter) error {
 
 // append appends a run. If the current output has reached the target size, it starts a new one.
 func (o *outputWriter) append(x segment.Run) error {
+	// An output is built in memory, so a large key must span several.
+	if o.w != nil && o.target > 0 && int64(o.w.Len()) >= 2*o.target && o.hash(x, x.From) == o.last {
+		if err := o.finish(uint64(o.last) + 1); err != nil {
+			return err
+		}
+		o.bounds.Lo, o.continues = uint64(o.last), true
+	}
 	if o.w != nil && o.target > 0 && int64(o.w.Len()) >= o.target {
 		from := x.From
-		// Bounds are hash ranges, so all rows with one hash32 must go to the same output.
+		// Bounds are hash ranges, so a lookup reads only one output if it has all rows with its hash32.
 		for x.From < x.To && o.hash(x, x.From) == o.last {
 			x.From++
 		}
@@ -201,10 +204,10 @@ func (o *outputWriter) finish(before uint64) error {
 	if err != nil {
 		return err
 	}
-	bounds := rowkey.Range{Lo: o.bounds.Lo, Hi: before}
+	out := Output{Bounds: rowkey.Range{Lo: o.bounds.Lo, Hi: before}, Info: info, Continues: o.continues}
 	o.expect = max(0, o.expect-info.Length)
-	o.w, o.bounds.Lo = nil, before
-	return o.write(seg, Output{bounds, info})
+	o.w, o.bounds.Lo, o.continues = nil, before, false
+	return o.write(seg, out)
 }
 
 // CompactReadSize is the size in bytes up to which a compaction reads a segment in one request.

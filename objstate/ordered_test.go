@@ -473,3 +473,41 @@ func TestFindYieldsEachVersionOnce(t *testing.T) {
 		t.Errorf("Find yields %d versions, want 10000: %v", versions, err)
 	}
 }
+
+func TestCompactionSplitsLargeKey(t *testing.T) {
+	const rows, target = 50_000, 16 << 10
+	w := largeKey(t, rows)
+	for n := 0; n < rows; n += 2 {
+		w.add("key", suffixOf(n), -1)
+	}
+	w.barrier()
+	w.land()
+	refs := w.refs[w.parts[0]]
+	var outputs []Ref
+	m := Compaction{Inputs: refs["values"], Bottom: true, Target: target}
+	err := CompactTo(w.fetch, m, func(seg []byte, o Output) error {
+		if len(seg) > 3*target || o.Continues != (len(outputs) > 0) {
+			t.Errorf("output %d has %d bytes, and Continues is %v", len(outputs), len(seg), o.Continues)
+		}
+		name := fmt.Sprint("output", len(outputs))
+		w.objects[name] = seg
+		outputs = append(outputs, Ref{Object: name, Length: int64(len(seg)), Bounds: o.Bounds, Rows: int64(o.Info.Rows)})
+		return nil
+	})
+	if err != nil || len(outputs) < 3 {
+		t.Fatalf("the compaction has %d outputs, want at least 3: %v", len(outputs), err)
+	}
+	refs["values"] = outputs
+	w.version++
+	for range 20 {
+		w.restart(1<<20, false)
+		n := w.r.IntN(rows-4000) | 1
+		c := w.table.Seek(w.slot("key"), []byte(suffixOf(n-1)))
+		for end := n + 4000; n < end; n += 2 {
+			if !c.Valid() || string(w.table.Suffix(c.Row())) != suffixOf(n) {
+				t.Fatalf("the cursor misses row %d", n)
+			}
+			c.Next()
+		}
+	}
+}

@@ -4018,20 +4018,22 @@ func (x *Partition) GetInputWatermarksUs() []int64 {
 
 // Reference makes a segment of a state table visible to a partition, within a range of hashes.
 type Reference struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Table         string                 `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`
-	Object        uint32                 `protobuf:"varint,2,opt,name=object,proto3" json:"object,omitempty"` // index into Manifest.objects
-	Offset        int64                  `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
-	Length        int64                  `protobuf:"varint,4,opt,name=length,proto3" json:"length,omitempty"`
-	Crc           uint32                 `protobuf:"varint,5,opt,name=crc,proto3" json:"crc,omitempty"`                           // CRC32C of the segment
-	PeriodLo      int64                  `protobuf:"varint,6,opt,name=period_lo,json=periodLo,proto3" json:"period_lo,omitempty"` // period in microseconds, inclusive; both 0: the table has no periods
-	PeriodHi      int64                  `protobuf:"varint,7,opt,name=period_hi,json=periodHi,proto3" json:"period_hi,omitempty"` // exclusive
-	Lo            uint64                 `protobuf:"varint,8,opt,name=lo,proto3" json:"lo,omitempty"`                             // bounds: only rows with hashes in [lo,hi) are visible
-	Hi            uint64                 `protobuf:"varint,9,opt,name=hi,proto3" json:"hi,omitempty"`
-	Rows          int64                  `protobuf:"varint,10,opt,name=rows,proto3" json:"rows,omitempty"`                          // rows of the whole segment
-	Snapshot      uint64                 `protobuf:"varint,11,opt,name=snapshot,proto3" json:"snapshot,omitempty"`                  // the snapshot that wrote it; informational
-	Tail          int64                  `protobuf:"varint,12,opt,name=tail,proto3" json:"tail,omitempty"`                          // size of the filter, index and footer at the end of the segment; 0: unknown
-	IndexCrc      uint32                 `protobuf:"fixed32,13,opt,name=index_crc,json=indexCrc,proto3" json:"index_crc,omitempty"` // CRC32C of the index, which identifies a segment that is read in parts; 0: unknown
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Table    string                 `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`
+	Object   uint32                 `protobuf:"varint,2,opt,name=object,proto3" json:"object,omitempty"` // index into Manifest.objects
+	Offset   int64                  `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
+	Length   int64                  `protobuf:"varint,4,opt,name=length,proto3" json:"length,omitempty"`
+	Crc      uint32                 `protobuf:"varint,5,opt,name=crc,proto3" json:"crc,omitempty"`                           // CRC32C of the segment
+	PeriodLo int64                  `protobuf:"varint,6,opt,name=period_lo,json=periodLo,proto3" json:"period_lo,omitempty"` // period in microseconds, inclusive; both 0: the table has no periods
+	PeriodHi int64                  `protobuf:"varint,7,opt,name=period_hi,json=periodHi,proto3" json:"period_hi,omitempty"` // exclusive
+	Lo       uint64                 `protobuf:"varint,8,opt,name=lo,proto3" json:"lo,omitempty"`                             // bounds: only rows with hashes in [lo,hi) are visible
+	Hi       uint64                 `protobuf:"varint,9,opt,name=hi,proto3" json:"hi,omitempty"`
+	Rows     int64                  `protobuf:"varint,10,opt,name=rows,proto3" json:"rows,omitempty"`                          // rows of the whole segment
+	Snapshot uint64                 `protobuf:"varint,11,opt,name=snapshot,proto3" json:"snapshot,omitempty"`                  // the snapshot that wrote it; informational
+	Tail     int64                  `protobuf:"varint,12,opt,name=tail,proto3" json:"tail,omitempty"`                          // size of the filter, index and footer at the end of the segment; 0: unknown
+	IndexCrc uint32                 `protobuf:"fixed32,13,opt,name=index_crc,json=indexCrc,proto3" json:"index_crc,omitempty"` // CRC32C of the index, which identifies a segment that is read in parts; 0: unknown
+	// The previous output of the same compaction has the earlier rows of hash lo, which were too many for one segment.
+	Continues     bool `protobuf:"varint,14,opt,name=continues,proto3" json:"continues,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4155,6 +4157,13 @@ func (x *Reference) GetIndexCrc() uint32 {
 		return x.IndexCrc
 	}
 	return 0
+}
+
+func (x *Reference) GetContinues() bool {
+	if x != nil {
+		return x.Continues
+	}
+	return false
 }
 
 // Group is the set of splits and partitions that one worker owns.
@@ -8672,7 +8681,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\fwatermark_us\x18\x04 \x01(\x03R\vwatermarkUs\x12#\n" +
 	"\rhas_watermark\x18\x05 \x01(\bR\fhasWatermark\x122\n" +
 	"\x04refs\x18\x06 \x03(\v2\x1e.sabot.checkpoint.v1.ReferenceR\x04refs\x12.\n" +
-	"\x13input_watermarks_us\x182 \x03(\x03R\x11inputWatermarksUs\"\xb6\x02\n" +
+	"\x13input_watermarks_us\x182 \x03(\x03R\x11inputWatermarksUs\"\xd4\x02\n" +
 	"\tReference\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x16\n" +
 	"\x06object\x18\x02 \x01(\rR\x06object\x12\x16\n" +
@@ -8687,7 +8696,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	" \x01(\x03R\x04rows\x12\x1a\n" +
 	"\bsnapshot\x18\v \x01(\x04R\bsnapshot\x12\x12\n" +
 	"\x04tail\x18\f \x01(\x03R\x04tail\x12\x1b\n" +
-	"\tindex_crc\x18\r \x01(\aR\bindexCrc\"d\n" +
+	"\tindex_crc\x18\r \x01(\aR\bindexCrc\x12\x1c\n" +
+	"\tcontinues\x18\x0e \x01(\bR\tcontinues\"d\n" +
 	"\x05Group\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x16\n" +
 	"\x06worker\x18\b \x01(\tR\x06worker\x12\x1b\n" +

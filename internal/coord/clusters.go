@@ -119,7 +119,7 @@ func sortedRuns(refs []*pb.Reference, at []int, u usage) (out []sortedRun) {
 	for _, i := range at {
 		r := refs[i]
 		n := len(out) - 1
-		if n < 0 || r.Lo < end {
+		if n < 0 || checkpoint.StartOf(r) < end {
 			out = append(out, sortedRun{})
 			n++
 		}

@@ -247,6 +247,7 @@ func TestPolicyTakesTilesTogether(t *testing.T) {
 	for i, r := range refs[:4] {
 		r.Lo, r.Hi = uint64(i)<<30, uint64(i+1)<<30
 	}
+	refs[2].Lo, refs[2].Continues = refs[2].Lo-1, true // a large key spans two of them
 	p := Policy{}.withDefaults()
 	if n := len(sortedRuns(refs, []int{0, 1, 2, 3, 4, 5, 6}, measure(manifest))); n != 4 {
 		t.Errorf("%d sorted runs, want 4", n)

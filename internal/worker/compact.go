@@ -115,7 +115,7 @@ func (c *compactor) failed(ctx context.Context, t *pb.CompactionTask, err error)
 			return
 		}
 	}
-	if ctx.Err() == nil && !errors.Is(err, objstate.ErrLargeKey) {
+	if ctx.Err() == nil {
 		c.log.Warn("compaction failed", "table", t.Compaction.Inputs[0].Table, "error", err)
 	}
 }

@@ -34,7 +34,7 @@ type Runner struct {
 	TTLs   func(table string) []objstate.TTL // returns the TTLs of a table's columns; nil: there are none
 	Now    func() base.Time                  // the worker's clock
 	Output int64                             // target output size [64 MiB]
-	Limit  int64                             // size of an output at which its task fails; 0: none
+	Limit  int64                             // memory for one task in bytes; 0: no limit
 }
 
 // Result is the outcome of a task.
@@ -132,18 +132,19 @@ func (b *batch) run(t *pb.CompactionTask) (*Result, error) {
 	}
 	err := objstate.CompactTo(b.fetch, m, func(seg []byte, o objstate.Output) error {
 		ref := &pb.Reference{
-			Table:    wide.Table,
-			Object:   uint32(len(d.Written)),
-			Length:   o.Info.Length,
-			Crc:      o.Info.CRC,
-			IndexCrc: o.Info.IndexCRC,
-			Tail:     o.Info.Tail,
-			PeriodLo: wide.PeriodLo,
-			PeriodHi: wide.PeriodHi,
-			Lo:       o.Bounds.Lo,
-			Hi:       o.Bounds.Hi,
-			Rows:     int64(o.Info.Rows),
-			Snapshot: d.Task.Snapshot,
+			Table:     wide.Table,
+			Object:    uint32(len(d.Written)),
+			Length:    o.Info.Length,
+			Crc:       o.Info.CRC,
+			IndexCrc:  o.Info.IndexCRC,
+			Tail:      o.Info.Tail,
+			PeriodLo:  wide.PeriodLo,
+			PeriodHi:  wide.PeriodHi,
+			Lo:        o.Bounds.Lo,
+			Hi:        o.Bounds.Hi,
+			Rows:      int64(o.Info.Rows),
+			Snapshot:  d.Task.Snapshot,
+			Continues: o.Continues,
 		}
 		d.Task.Outputs = append(d.Task.Outputs, ref)
 		// Small outputs are buffered in a shared object, which finish uploads. finish patches only
