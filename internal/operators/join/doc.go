@@ -4,8 +4,8 @@
 // # Stream join
 //
 // The stream join is a symmetric hash join (Wilschut and Apers, "Dataflow Query Execution in a Parallel
-// Main-Memory Environment", 1991). Both inputs are partitioned by the join key, and each has a hash table
-// in keyed state. The input that a batch arrives on is the probe side, and the other is the build side.
+// Main-Memory Environment", 1991). Both inputs are partitioned by the join key, and each has a table in
+// keyed state. The input that a batch arrives on is the probe side, and the other is the build side.
 // join.process takes a batch through these steps:
 //
 //  1. prepareProbes computes each row's expiry time, and drops rows that have already expired as late.
@@ -14,11 +14,12 @@
 //  4. handleMissedPartners finds rows whose partners may have expired. They have joined the remaining
 //     partners, but count as late and are never emitted as unmatched.
 //  5. emitAndStore emits the batch's outer rows, and inserts its rows into their own side's table. A
-//     retraction deletes its row instead.
+//     retraction subtracts one from the count of its row. Neither reads the table.
 //
 // Outer, semi and anti joins store each row's degree: its number of matches, which stops growing once
 // positive if the other input is append-only. The row's padded or semi-join result is emitted or
-// retracted when the degree changes between zero and one. If every outer side expires, and not because
+// retracted when the degree changes between zero and one. If all rows of a key match each other, no degree
+// is stored, and that happens when the other side gains or loses the key (presence.go). If every outer side expires, and not because
 // of KeepFor, outer rows are deferred: they are emitted on expiry, which keeps the output append-only.
 //
 // join.Watermark expires rows at the end of their window, a fixed time after their event time, or at a
@@ -26,19 +27,24 @@
 // filtered.go drops rows that can never match. log.go and runtimefilter.go are optimizations that
 // planner rules enable; skip them on a first reading.
 //
+// A comparison with a scalar subquery probes only the rows whose result may change (dynamicfilter.go).
 // In a bounded plan, one input ends before the other begins, and only the first is stored (twophase.go).
 //
 // # State
 //
-//	NAME.left, NAME.right   key | [expiry time] | sequence number -> [:time] [:matches] columns in use
-//	NAME.latest (as-of)     key | [expiry time]                   -> :time, columns in use
+//	NAME.left, NAME.right
+//	  rows that expire      key | expiry time | sequence number -> [:time] [:matches] columns in use
+//	  append-only input     key | sequence number               -> :count [:time] [:matches] columns in use
+//	  changelog             key | fingerprint                   -> the same
+//	  dynamic filter        key | sort key | fingerprint        -> the same
+//	NAME.latest (as-of)     key | [expiry time]                 -> :time, columns in use
 //
-// The column :matches holds the degree. A lookup has no state.
+// The tables with :count are of type objstate.Ordered. The column :matches holds the degree. A lookup has no state.
 //
 // # Invariants
 //
 //   - After each batch, a stream join has emitted the join of all rows so far, except for deferred
-//     outer rows. It holds no output back for the checkpoint.
+//     outer rows. Only a dynamic filter holds input back for the checkpoint.
 //   - A row expires only when no row at or after the watermark can match it. An earlier row that may
 //     have missed a match is counted as late.
 //   - If either input is a changelog, nothing expires, because a retraction may refer to any old row.

@@ -31,5 +31,5 @@
 //   - Both layouts produce the same segment format, so an operator can switch between them.
 //   - Equality is SQL's IS NOT DISTINCT FROM: nulls are equal, NaNs are equal, and -0 equals +0.
 //     However, byte strings must be identical, so that retracting 1.0 does not remove 1.00.
-//   - Row hashes and sort keys are part of stored keys and must never change.
+//   - Row hashes, fingerprints and sort keys are part of stored keys and must never change.
 package rowstore
