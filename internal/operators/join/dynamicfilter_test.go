@@ -51,8 +51,8 @@ func (o *netOutput) Dead(b *batch.Batch, i int, _ error) error {
 	return nil
 }
 
-// dynamicRig runs a dynamic filter. Its oracle is a new plain join over the rows that are present.
-type dynamicRig struct {
+// untimedRig runs a join without event times. The oracle of a dynamic filter is a new plain join over the rows that are present.
+type untimedRig struct {
 	t       *testing.T
 	r       *rand.Rand
 	disk    *optest.Disk
@@ -63,8 +63,8 @@ type dynamicRig struct {
 	out     netOutput
 }
 
-func newDynamicRig(t *testing.T, r *rand.Rand, s *plan.JoinSpec, valueTypes [2]arrow.DataType) *dynamicRig {
-	g := &dynamicRig{t: t, r: r, out: netOutput{net: map[string]int64{}}}
+func newUntimedRig(t *testing.T, r *rand.Rand, s *plan.JoinSpec, valueTypes [2]arrow.DataType) *untimedRig {
+	g := &untimedRig{t: t, r: r, out: netOutput{net: map[string]int64{}}}
 	g.node = &operator.Node{Spec: &plan.Node{Kind: plan.KindJoin, Name: "join", Join: s, Inputs: []int{0, 1}}}
 	for i, typ := range valueTypes {
 		in := operator.RowType{Key: []string{"k"}, Columns: arrow.NewSchema([]arrow.Field{
@@ -81,7 +81,7 @@ func newDynamicRig(t *testing.T, r *rand.Rand, s *plan.JoinSpec, valueTypes [2]a
 	return g
 }
 
-func (g *dynamicRig) open(n *operator.Node, disk *optest.Disk) operator.Operator {
+func (g *untimedRig) open(n *operator.Node, disk *optest.Disk) operator.Operator {
 	op, err := Kind{}.Open(n, operator.Lane{Store: disk.Resume(), Now: time.Now})
 	if err != nil {
 		g.t.Fatal(err)
@@ -89,18 +89,18 @@ func (g *dynamicRig) open(n *operator.Node, disk *optest.Disk) operator.Operator
 	return op
 }
 
-func (g *dynamicRig) Open() { g.op = g.open(g.node, g.disk) }
+func (g *untimedRig) Open() { g.op = g.open(g.node, g.disk) }
 
-func (g *dynamicRig) Mark() (back func()) {
+func (g *untimedRig) Mark() (back func()) {
 	present, net := [2][][]any{slices.Clone(g.present[0]), slices.Clone(g.present[1])}, maps.Clone(g.out.net)
 	return func() {
 		g.present, g.out.net = [2][][]any{slices.Clone(present[0]), slices.Clone(present[1])}, maps.Clone(net)
 	}
 }
 
-func (g *dynamicRig) CurrentWatermark() base.Time { return base.NoTime }
+func (g *untimedRig) CurrentWatermark() base.Time { return base.NoTime }
 
-func (g *dynamicRig) send(op operator.Operator, in int, rows [][]any, signs []int8, out operator.Collector) {
+func (g *untimedRig) send(op operator.Operator, in int, rows [][]any, signs []int8, out operator.Collector) {
 	plain := make([]optest.Row, len(rows))
 	for i, row := range rows {
 		plain[i].Vals = row
@@ -112,13 +112,13 @@ func (g *dynamicRig) send(op operator.Operator, in int, rows [][]any, signs []in
 	}
 }
 
-func (g *dynamicRig) flush() {
+func (g *untimedRig) flush() {
 	if err := g.op.(*dynamicFilter).Flush(&g.out); err != nil {
 		g.t.Fatal(err)
 	}
 }
 
-func (g *dynamicRig) value(in int) any {
+func (g *untimedRig) value(in int) any {
 	n := g.r.Int64N(14) - 4
 	switch t := g.feeds[in].Schema.Field(1).Type; {
 	case g.r.IntN(12) == 0:
@@ -133,7 +133,7 @@ func (g *dynamicRig) value(in int) any {
 	return n
 }
 
-func (g *dynamicRig) Step(name string) {
+func (g *untimedRig) Step(name string) {
 	for range 1 + g.r.IntN(4) {
 		in := g.r.IntN(2)
 		var rows [][]any
@@ -185,14 +185,14 @@ func TestDynamicFilterHistories(t *testing.T) {
 		if how == plan.InnerJoin && r.IntN(2) == 0 {
 			names = [2]string{"bounds", "rows"}
 		}
-		g := newDynamicRig(t, r, dynamicSpec(how, names, where), valueTypes)
+		g := newUntimedRig(t, r, dynamicSpec(how, names, where), valueTypes)
 		optest.NewHistory(r, g.disk, g).Run(fmt.Sprintf("seed %d (%s, %s)", seed, how, where.Text()), 40)
 	}
 }
 
 func TestDynamicFilterReadsOnlyBetweenBounds(t *testing.T) {
 	spec := dynamicSpec(plan.InnerJoin, [2]string{"rows", "bounds"}, plan.Col("rows.x").Gt(plan.Col("bounds.x")))
-	g := newDynamicRig(t, rand.New(rand.NewPCG(0, 0)), spec, [2]arrow.DataType{types.Int64, types.Float64})
+	g := newUntimedRig(t, rand.New(rand.NewPCG(0, 0)), spec, [2]arrow.DataType{types.Int64, types.Float64})
 	g.Open()
 	var rows [][]any
 	for n := range int64(50_000) {
