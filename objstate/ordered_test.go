@@ -274,6 +274,7 @@ func (w *orderedWorld) checkReader() {
 	if err != nil || !slices.Equal(got, want) {
 		w.t.Fatalf("range %+v has %d rows, want %d: %v", x, len(got), len(want), err)
 	}
+	w.checkRanges(reader, key)
 	scanned := map[string]int64{}
 	err = reader.Scan(func(k, suffix []byte, rows *segment.Rows, i int) error {
 		if bytes.Equal(k, x.Key) {
@@ -283,6 +284,39 @@ func (w *orderedWorld) checkReader() {
 	})
 	if err != nil || !maps.Equal(scanned, w.stored[key]) {
 		w.t.Fatalf("a scan finds %d rows of %s, want %d: %v", len(scanned), key, len(w.stored[key]), err)
+	}
+}
+
+// checkRanges reads disjoint ranges of a key at once, and stops after some of their rows.
+func (w *orderedWorld) checkRanges(reader *Reader, key string) {
+	bounds := []string{""}
+	for range w.r.IntN(8) {
+		_, suffix := w.randomRow()
+		bounds = append(bounds, suffix)
+	}
+	slices.Sort(bounds)
+	var ranges []Range
+	var got, want []string
+	for _, i := range w.r.Perm(len(bounds))[w.r.IntN(len(bounds)):] {
+		x := Range{Key: rowkey.AppendString(nil, key), From: []byte(bounds[i]), Descending: w.r.IntN(2) == 0}
+		if i+1 < len(bounds) {
+			x.To = []byte(bounds[i+1])
+		}
+		rows := slices.DeleteFunc(slices.Clone(w.stored.live(key)), func(s string) bool {
+			return s < bounds[i] || (x.To != nil && s >= string(x.To))
+		})
+		if x.Descending {
+			slices.Reverse(rows)
+		}
+		ranges, want = append(ranges, x), append(want, rows...)
+	}
+	limit := 1 + w.r.IntN(1+2*len(want))
+	err := reader.Ranges(ranges, func(suffix []byte, _ *segment.Rows, _ int) bool {
+		got = append(got, string(suffix))
+		return len(got) < limit
+	})
+	if want = want[:min(limit, len(want))]; err != nil || !slices.Equal(got, want) {
+		w.t.Fatalf("the ranges %+v have %d rows, want %d: %v", ranges, len(got), len(want), err)
 	}
 }
 
