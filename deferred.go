@@ -80,6 +80,18 @@ func (x *Expansion) Backfill(stored *Stream, name string) *Stream {
 	return out
 }
 
+// Index keeps the rows of a view in another order too. view is the result of View, and columns names all
+// its columns. The name identifies the operator.
+func (x *Expansion) Index(view *Stream, columns []string, spec plan.IndexSpec, name string) {
+	key := plan.GlobalKey
+	for slices.Contains(columns, key) {
+		key += "_"
+	}
+	rows := x.Backfill(view, name+".backfill").Add(Lit(spec.Key).As(key))
+	_, n := rows.KeyBy(key).stream.then(plan.KindIndex, name, nil)
+	n.Index = &spec
+}
+
 // SetTable sets plan.SourceSpec.Table for a stream from Job.Source.
 func (x *Expansion) SetTable(source *Stream, table string) {
 	if spec := source.node.Source; spec != nil { // otherwise the job has a problem
@@ -126,7 +138,7 @@ func (j *Job) expand(start Start) (*plan.Plan, error) {
 		}
 	}
 	// A part may have built operators only to learn their columns.
-	nodes, copies := out.needed((*plan.Node).IsResult)
+	nodes, copies := out.needed((*plan.Node).IsTerminal)
 	for n, c := range copies {
 		out.automatic[c], out.lateRows[c] = out.automatic[n], out.lateRows[n]
 	}

@@ -92,7 +92,7 @@ func (j *Job) Plan() (*plan.Plan, error) {
 		bad = append(bad, fmt.Errorf("%s: the job has no source", j.at))
 	}
 	for _, n := range j.nodes {
-		if !n.IsResult() && n.Kind != plan.KindDeferred && !used[n.ID] && !j.partial {
+		if !n.IsTerminal() && n.Kind != plan.KindDeferred && !used[n.ID] && !j.partial {
 			for j.lateRows[n] != nil { // name the operator, not its final projection
 				n = j.nodes[n.Inputs[0]]
 			}

@@ -14,7 +14,7 @@ import (
 // While they catch up, readers see the last rows of each replaced view, and the outputs of the sinks stay
 // open. One commit ends the build: it shows the new views, lets the outputs close, and drops the old rows.
 
-// Building reports whether a view's operator or a sink has yet to catch up after an edit.
+// Building reports whether the operator of a view, an index or a sink has yet to catch up after an edit.
 func Building(manifest *pb.Manifest, operator string) bool {
 	return slices.Contains(manifest.GetBuild().GetResults(), operator)
 }

@@ -14,8 +14,15 @@ import (
 // ViewKind is the kind of table that holds the rows of a materialized view.
 const ViewKind = string(plan.KindView)
 
+// IndexKind is the kind of table that holds an index of a materialized view.
+const IndexKind = string(plan.KindIndex)
+
+// IsPublished reports whether queries read a table: it is a materialized view, or an index of one.
+func IsPublished(t *pb.Table) bool { return t.Kind == ViewKind || t.Kind == IndexKind }
+
 // holdViews runs before a checkpoint is applied. If the checkpoint is the first one inside a source
-// transaction, it keeps the current segments of all views for readers, until the transaction is complete.
+// transaction, it keeps the current segments of all views and indexes for readers, until the
+// transaction is complete.
 func holdViews(manifest *pb.Manifest, partial bool) {
 	if !partial {
 		manifest.Held = nil
@@ -26,7 +33,7 @@ func holdViews(manifest *pb.Manifest, partial bool) {
 	manifest.Held = &pb.HeldViews{Epoch: manifest.Epoch, CommittedUs: manifest.CommittedUs}
 	isView, hasViews := map[string]bool{}, map[uint32]bool{}
 	for _, t := range manifest.Tables {
-		if t.Kind == ViewKind {
+		if IsPublished(t) {
 			isView[t.Name], hasViews[t.Stage] = true, true
 		}
 	}

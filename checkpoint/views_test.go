@@ -8,9 +8,13 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-func TestViewsShowWholeTransactions(t *testing.T) {
+func TestViewsShowWholeTransactions(t *testing.T) { checkWholeTransactions(t, ViewKind) }
+
+func TestIndexesShowWholeTransactions(t *testing.T) { checkWholeTransactions(t, IndexKind) }
+
+func checkWholeTransactions(t *testing.T, kind string) {
 	manifest := twoGroups()
-	manifest.Tables = []*pb.Table{{Name: "t", Kind: ViewKind, Stage: 1}}
+	manifest.Tables = []*pb.Table{{Name: "t", Kind: kind, Stage: 1}}
 	commit := func(partial bool) (packs []string) {
 		t.Helper()
 		a, b := nextReports(manifest)

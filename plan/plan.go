@@ -182,6 +182,7 @@ type Node struct {
 	Normalize *NormalizeSpec `json:"normalize,omitempty"`
 	Period    []string       `json:"period,omitempty"` // the columns of its inclusive start and its exclusive end
 	View      *ViewSpec      `json:"view,omitempty"`
+	Index     *IndexSpec     `json:"index,omitempty"`
 
 	// Bounded promises that the node runs once, to the end of its input, in an inline flow. An aggregation
 	// then emits only final results, and a join may read one input after the other.
@@ -217,6 +218,9 @@ func (n *Node) Publishes() bool { return n.Kind == KindSink }
 
 // IsResult reports whether the node is a sink or a view.
 func (n *Node) IsResult() bool { return n.Sink != nil || n.View != nil }
+
+// IsTerminal reports whether the node needs no consumer: it is a result, or an index of one.
+func (n *Node) IsTerminal() bool { return n.IsResult() || n.Index != nil }
 
 // SourceSpec describes a source.
 type SourceSpec struct {

@@ -18,6 +18,7 @@ const (
 	KindChanges   NodeKind = "changes"   // Changes: a changelog as rows that describe its changes
 	KindFinal     NodeKind = "final"     // the rows that remain of a changelog at the end of input
 	KindView      NodeKind = "view"      // View: the current rows of its input, stored for readers of the bucket
+	KindIndex     NodeKind = "index"     // Index: the rows of a view in another order, for the same readers
 	KindDuring    NodeKind = "during"    // Period: the rows whose period contains the processing time
 
 	// The planner adds these for captured tables.
@@ -132,6 +133,16 @@ func (v *ViewSpec) Visible() []PublishedColumn {
 		columns[i] = PublishedColumn{name, name}
 	}
 	return columns
+}
+
+// IndexSpec describes a secondary index of a materialized view. Its rows come from a backfill of the
+// view, through a projection that adds Key and a KeyBy on that column.
+type IndexSpec struct {
+	Name string  `json:"name"`
+	By   []Order `json:"by"` // stored columns of the view
+	// Key is the one stream key of all rows, so that they form a single order. It differs between
+	// indexes, which spreads them over the partitions.
+	Key int64 `json:"key"`
 }
 
 // The optimizations of SQL. They shape the state, and so apply only when a statement is first planned.

@@ -242,9 +242,6 @@ func schemaOf(b *binder.Binder, r binder.Relation) (*arrow.Schema, error) {
 
 func (x *execution) drop(d *parser.Drop) (string, error) {
 	tag := "DROP " + strings.ToUpper(d.Kind)
-	if d.Kind == "index" {
-		return tag, nil
-	}
 	var dropped []*relation
 	for _, name := range d.Names {
 		r, err := x.db.lookup(name)

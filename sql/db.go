@@ -34,6 +34,9 @@ type Options struct {
 	// empty.
 	Job string
 
+	// DisabledRules names optimizations that must not be applied; see plan.QueryRules. Others are ignored.
+	DisabledRules []string
+
 	incremental bool // one-off queries run on the plans of views, which tests compare with bounded plans
 
 	Variables map[string]string // the values of ${NAME} in options; they take precedence over the environment

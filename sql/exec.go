@@ -142,8 +142,7 @@ func (x *execution) runLocked(ctx context.Context, out Output) (string, error) {
 	case *parser.CreateView:
 		return x.createView(ctx, n)
 	case *parser.CreateIndex:
-		_, err := x.table(n.Table)
-		return "CREATE INDEX", err
+		return "CREATE INDEX", x.createIndex(ctx, n)
 	case *parser.CreateType:
 		return n.Tag(), x.createType(n)
 	case *parser.CreateExtension:
@@ -153,6 +152,9 @@ func (x *execution) runLocked(ctx context.Context, out Output) (string, error) {
 	case *parser.Drop:
 		if n.Kind == "type" || n.Kind == "domain" {
 			return "DROP " + strings.ToUpper(n.Kind), x.dropTypes(n)
+		}
+		if n.Kind == "index" {
+			return "DROP INDEX", x.dropIndexes(ctx, n)
 		}
 		return x.drop(n)
 	case *parser.Insert:

@@ -14,8 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/plan"
-	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/internal/published"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
@@ -36,6 +36,11 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 	catalog.asJob = true
 	b := catalog.binderFor(binder.Env{Parameters: x.Parameters})
 	r, err := b.Query(q)
+	if x.jobs.InUse() && !view {
+		// A query over the views of a job runs once, so the time is a constant that can bound an index scan.
+		b = catalog.binder()
+		r, err = b.Query(q)
+	}
 	if err != nil {
 		return err
 	}
@@ -45,7 +50,7 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 	}
 	job := sabot.NewJob("query")
 	job.At(x.File)
-	rows := b.Build(job, "query", b.Optimize(r.Node, r.Columns(), algebra.Options{}))
+	rows := b.Build(job, "query", b.Optimize(r.Node, r.Columns(), x.optimizations()))
 	if view {
 		rows.View("result")
 	} else {
@@ -58,6 +63,11 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 	graph, err := catalog.bindPlan(p)
 	if err != nil {
 		return err
+	}
+	for _, n := range graph.Nodes {
+		if effect := published.DescribeIndexScan(n.Spec.Impl); effect != "" {
+			n.Applied = append(n.Applied, planner.AppliedRule{Name: plan.IndexScanRule, Effect: effect})
+		}
 	}
 	var lines [][]string
 	for line := range strings.Lines(x.access.redact(graph.Describe() + graph.StateNotes())) {

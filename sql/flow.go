@@ -16,7 +16,7 @@ func (x *execution) open(ctx context.Context, b *binder.Binder, r binder.Relatio
 	prepare func(*plan.Plan)) (*inline.Flow, error) {
 	job := sabot.NewJob("query")
 	job.At(x.File)
-	rows := b.Build(job, "query", b.Optimize(r.Node, sink.columns, algebra.Options{}))
+	rows := b.Build(job, "query", b.Optimize(r.Node, sink.columns, x.optimizations()))
 	selected := []plan.Expr{b.Define("result", plan.Lit(true))} // there may be no other column
 	for _, c := range slices.Compact(slices.Sorted(slices.Values(sink.columns))) {
 		selected = append(selected, plan.Col(c).As(c))
@@ -33,6 +33,15 @@ func (x *execution) open(ctx context.Context, b *binder.Binder, r binder.Relatio
 	}
 	x.charge(flow, sink)
 	return flow, nil
+}
+
+// optimizations returns the options of the optimizer for the statement.
+func (x *execution) optimizations() algebra.Options {
+	disabled := x.db.opt.DisabledRules
+	if x.Settings.Value("enable_indexscan") == "off" {
+		disabled = append(slices.Clip(disabled), plan.IndexScanRule)
+	}
+	return algebra.Options{DisabledRules: disabled}
 }
 
 // charge makes a flow count against the memory of the statement, and among the rows of the session.

@@ -99,7 +99,7 @@ func (c *copier) read(ctx context.Context) (_ copied, ok bool, _ error) {
 func (c *copier) run(partitions []*pb.Partition, columns []string, from Cursor, maxRows int,
 	yield func(copied, error) bool) error {
 	var last copied
-	r, err := c.view.newRowReader(columns, func(rows arrow.RecordBatch, _ error) bool {
+	r, err := c.view.newRowReader(c.view.table, columns, func(rows arrow.RecordBatch, _ error) bool {
 		return yield(copied{rows, slices.Clone(last.key), last.copies}, nil)
 	})
 	if err != nil {

@@ -43,6 +43,9 @@
 // above, they have exactly the columns of their stream, and never show part of a source transaction.
 // Package sql queries them. View.Freshness tells how far they lag, and whether the job has failed.
 //
+// Materialized.Indexes lists the secondary indexes of a view, whose ranges can be read in either direction.
+// A complete index has exactly the rows of its view, at every checkpoint.
+//
 // # History
 //
 // A job logs the changes of a materialized view that has a history. A Follower reads the rows of
@@ -62,6 +65,6 @@
 //
 // # Limits
 //
-// Rows can only be looked up by key. Changes must be polled for, and there is no state between two
-// checkpoints.
+// Without an index, rows can only be looked up by key. Changes must be polled for, and there is no
+// state between two checkpoints.
 package view

@@ -181,20 +181,30 @@ func (m *Materialized) read(ctx context.Context, columns []string,
 	each func(*rowReader, *pb.Partition) error) iter.Seq2[arrow.RecordBatch, error] {
 	return func(yield func(arrow.RecordBatch, error) bool) {
 		partitions, err := m.partitions()
-		r, unknown := m.newRowReader(columns, yield)
-		if err = errors.Join(err, unknown); err != nil {
+		if err != nil {
 			yield(nil, err)
 			return
 		}
-		for i := 0; i < len(partitions) && err == nil; i++ {
-			err = each(r, partitions[i])
-		}
-		if err == nil {
-			err = r.flush()
-		}
-		if err != nil && !errors.Is(err, errStopped) {
-			yield(nil, m.view.readError(ctx, m.snap, m.table.Name, err))
-		}
+		m.readTable(ctx, m.table, partitions, columns, each, yield)
+	}
+}
+
+// readTable is read for the view's own table, or for that of an index, which has the same columns.
+func (m *Materialized) readTable(ctx context.Context, t *table, partitions []*pb.Partition, columns []string,
+	each func(*rowReader, *pb.Partition) error, yield func(arrow.RecordBatch, error) bool) {
+	r, err := m.newRowReader(t, columns, yield)
+	if err != nil {
+		yield(nil, err)
+		return
+	}
+	for i := 0; i < len(partitions) && err == nil; i++ {
+		err = each(r, partitions[i])
+	}
+	if err == nil {
+		err = r.flush()
+	}
+	if err != nil && !errors.Is(err, errStopped) {
+		yield(nil, m.view.readError(ctx, m.snap, t.Name, err))
 	}
 }
 
@@ -208,9 +218,12 @@ type rowReader struct {
 	builder *batch.Builder // of the fields of stored
 	pending int
 	yield   func(arrow.RecordBatch, error) bool
+
+	batchRows int // ends a batch before it is full, and doubles with each; 0: never
 }
 
-func (m *Materialized) newRowReader(columns []string, yield func(arrow.RecordBatch, error) bool) (*rowReader, error) {
+func (m *Materialized) newRowReader(t *table, columns []string,
+	yield func(arrow.RecordBatch, error) bool) (*rowReader, error) {
 	var out []arrow.Field
 	var sources []string
 	for _, name := range columns {
@@ -225,7 +238,7 @@ func (m *Materialized) newRowReader(columns []string, yield func(arrow.RecordBat
 	fields := slices.DeleteFunc(slices.Clone(m.table.fields), func(f arrow.Field) bool {
 		return !slices.Contains(sources, f.Name) && !(needsVariable && variable(f))
 	})
-	stored, narrow := rowstore.NewColumnar(fields, 1), *m.table
+	stored, narrow := rowstore.NewColumnar(fields, 1), *t
 	narrow.stored = stored.Spec(narrow.Name, operator.CopiesColumn).Schema
 	return &rowReader{
 		Materialized: m,
@@ -304,10 +317,14 @@ func (r *rowReader) add(rows *segment.Rows, i int) error {
 	}
 	for range copies {
 		r.stored.AppendRow(r.builder, 0, rows.Cols, uint32(i))
-		if r.pending++; operator.BatchFull(r.pending, r.builder.StringBytes()) {
-			if err := r.flush(); err != nil {
-				return err
-			}
+		r.pending++
+		if r.pending == r.batchRows {
+			r.batchRows *= 2
+		} else if !operator.BatchFull(r.pending, r.builder.StringBytes()) {
+			continue
+		}
+		if err := r.flush(); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -134,7 +134,7 @@ func (p *Past) undo(ctx context.Context, later map[string]laterChange, columns [
 	yield func(arrow.RecordBatch, error) bool) error {
 	m := p.view
 	partitions, err := checkpoint.ViewPartitions(m.snap.manifest, m.table.stage)
-	r, unknown := m.newRowReader(columns, yield)
+	r, unknown := m.newRowReader(m.table, columns, yield)
 	if err := errors.Join(err, unknown); err != nil {
 		return err
 	}

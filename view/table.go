@@ -50,6 +50,9 @@ type table struct {
 	query     string         // of such a view
 	// replaced is set if the table holds the earlier rows of a view that is being built.
 	replaced *pb.ReplacedView
+
+	index   *plan.IndexSpec // nil unless the table is an index
+	indexed string          // of such an index: the operator of its view
 }
 
 // newTable prepares a checkpointed table for reading. N is the plan node that owns the table.
@@ -150,6 +153,10 @@ func tablesOf(manifest *pb.Manifest) ([]*table, error) {
 		if x.published != nil {
 			x.omitted = omittedBy(manifest, &job, n)
 			x.query = job.Script.QueryOf(x.View)
+		}
+		if n.Index != nil {
+			_, of := job.IndexInputs(n)
+			x.index, x.indexed = n.Index, of.Name
 		}
 		out = append(out, x)
 	}

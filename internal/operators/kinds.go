@@ -7,6 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/changelog"
 	"github.com/sabot-stream/sabot/internal/operators/groupagg"
+	"github.com/sabot-stream/sabot/internal/operators/index"
 	"github.com/sabot-stream/sabot/internal/operators/join"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/over"
@@ -38,6 +39,7 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindDuring:    changelog.DuringKind{},
 	plan.KindFinal:     changelog.FinalKind{},
 	plan.KindView:      changelog.ViewKind{},
+	plan.KindIndex:     index.Kind{},
 	plan.KindSink:      changelog.SinkKind{},
 	plan.KindSinkNow:   changelog.SinkKind{},
 	plan.KindJoin:      join.Kind{},
@@ -65,7 +67,8 @@ func StatefulKinds() []plan.NodeKind {
 	return slices.Sorted(func(yield func(plan.NodeKind) bool) {
 		for name, kind := range kinds {
 			_, stateless := kind.(interface{ IsStateless() })
-			if !stateless && name != plan.KindNormalize && name != plan.KindView && !yield(name) {
+			hasOwnPlace := name == plan.KindNormalize || name == plan.KindView || name == plan.KindIndex
+			if !stateless && !hasOwnPlace && !yield(name) {
 				return
 			}
 		}

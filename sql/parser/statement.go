@@ -138,6 +138,9 @@ func (p *parser) create() Statement {
 	replace := p.take("or", "replace")
 	p.takeAny("temporary", "temp")
 	p.refuse("recursive", "CREATE RECURSIVE VIEW")
+	if p.sees("unique", "index") {
+		p.unsupported("CREATE UNIQUE INDEX is not supported: remove UNIQUE, or declare a PRIMARY KEY in the table")
+	}
 	if p.sees("function") && p.peek(2).key == "as" && p.peek(3).kind == text {
 		p.next()
 		f := &CreateFunction{Name: p.ident()}
@@ -178,19 +181,6 @@ func (p *parser) create() Statement {
 		p.refuse("with", "WITH NO DATA")
 		return v
 	}
-}
-
-func (p *parser) createIndex() Statement {
-	p.take("if", "not", "exists")
-	if !p.sees("on") {
-		p.ident()
-	}
-	p.expect("on")
-	index := &CreateIndex{Table: p.qualifiedName()}
-	p.expect("(")
-	separated(p, p.sortKey)
-	p.expect(")")
-	return index
 }
 
 func (p *parser) createTable() Statement {

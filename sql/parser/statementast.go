@@ -48,10 +48,15 @@ type CreateView struct {
 	Query                              *Query
 }
 
-// CreateIndex is CREATE INDEX without UNIQUE, which cannot change a result.
+// CreateIndex is CREATE INDEX without UNIQUE.
 type CreateIndex struct {
 	Span
-	Table []Ident
+	Name        *Ident // may be nil
+	IfNotExists bool
+	Table       []Ident
+	Keys        []SortKey
+	Include     []Ident
+	Where       Expr // may be nil
 }
 
 // CreateExtension is CREATE EXTENSION for one that is built in. It has no effect.

@@ -265,8 +265,19 @@ func (c *compiler) query(r *relation) (*sabot.Stream, error) {
 }
 
 func (c *compiler) materialize(r *relation) (*sabot.Stream, error) {
-	_, err := c.view(r)
-	return nil, err
+	v, err := c.view(r)
+	if err != nil {
+		return nil, err
+	}
+	indexed := indexedView{prefix: v.Prefix, rows: v.stored, schema: v.schema}
+	for _, o := range v.Outputs {
+		indexed.stored = append(indexed.stored, o.Name)
+	}
+	for _, o := range v.published {
+		indexed.published = append(indexed.published, o.Name)
+	}
+	buildIndexes(c.Expansion, indexed, r.indexes)
+	return nil, nil
 }
 
 // view adds the operators of a materialized view, unless the job has them.

@@ -82,6 +82,7 @@ type relation struct {
 	stream  *sabot.Stream
 
 	history time.Duration // of a materialized view
+	indexes []*index      // of a materialized view
 	follows reference     // of a table that stands for the view of another job
 }
 
@@ -180,6 +181,8 @@ func (s *Script) add(src *source, statements []parser.Statement) (count int) {
 				continue
 			} else if ok {
 				err = s.insert(src, insert, results)
+			} else if _, ok := statement.(*parser.CreateIndex); ok {
+				continue // its view may follow
 			} else if set, ok := statement.(*parser.Set); ok {
 				options.Set(given, set.Start, set.Name, settingValue(set))
 			} else {
@@ -191,6 +194,7 @@ func (s *Script) add(src *source, statements []parser.Statement) (count int) {
 			}
 		}
 	}
+	s.addIndexes(src, statements)
 	s.configure(src, options, given)
 	if options.Err != nil {
 		src.report(s.job, 0, options.Err)
@@ -239,8 +243,8 @@ func (s *Script) create(src *source, statement parser.Statement, results map[str
 	case *parser.Explain:
 		return errors.New("a job cannot have EXPLAIN: use sabot plan, or sabot sql -f")
 	}
-	return fmt.Errorf("a job cannot have %s: it takes CREATE TABLE, CREATE [MATERIALIZED] VIEW, INSERT INTO and SET",
-		strings.ToUpper(strings.Fields(statement.Pos().In(src.text))[0]))
+	return fmt.Errorf("a job cannot have %s: it takes CREATE TABLE, CREATE [MATERIALIZED] VIEW, CREATE INDEX, "+
+		"INSERT INTO and SET", strings.ToUpper(strings.Fields(statement.Pos().In(src.text))[0]))
 }
 
 func (s *Script) insert(src *source, insert *parser.Insert, results map[string]*relation) error {
@@ -256,6 +260,55 @@ func (s *Script) insert(src *source, insert *parser.Insert, results map[string]*
 	target.inserts = append(target.inserts, insert)
 	results[target.name].inserts = append(results[target.name].inserts, insert)
 	return nil
+}
+
+// addIndexes gives the views their indexes. Those with names come first, so that no generated name takes
+// one of theirs.
+func (s *Script) addIndexes(src *source, statements []parser.Statement) {
+	for _, named := range []bool{true, false} {
+		for _, statement := range statements {
+			c, ok := statement.(*parser.CreateIndex)
+			if !ok || (c.Name != nil) != named {
+				continue
+			}
+			if err := s.addIndex(src, c); err != nil {
+				src.report(s.job, c.Start, err)
+			}
+		}
+	}
+}
+
+func (s *Script) addIndex(src *source, c *parser.CreateIndex) error {
+	r, err := s.lookup(c.Table)
+	if err != nil {
+		return err
+	}
+	if !r.isMaterialized() {
+		return fmt.Errorf("%q is not a materialized view, so it cannot have an index: the job keeps its own indexes "+
+			"for joins", r.name)
+	}
+	if err := declared.CheckIndex(src.text, c); err != nil {
+		return err
+	}
+	x := &index{source: src, tree: c}
+	if c.Name == nil {
+		x.name = newIndexName(r.name, c, s.isTaken)
+	} else {
+		x.name = c.Name.Normalized()
+	}
+	if !s.isTaken(x.name) {
+		r.indexes = append(r.indexes, x)
+	} else if !c.IfNotExists {
+		return fmt.Errorf("there is already a table, view or index %q", x.name)
+	}
+	return nil
+}
+
+// isTaken reports whether a table, a view or an index has a name.
+func (s *Script) isTaken(name string) bool {
+	return slices.ContainsFunc(s.relations, func(r *relation) bool {
+		return r.name == name || slices.ContainsFunc(r.indexes, func(x *index) bool { return x.name == name })
+	})
 }
 
 // publish adds a materialized view, or the sink of a table.

@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -21,6 +23,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/memlimit"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
+	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/backend"
 )
@@ -35,6 +38,8 @@ type Flags struct {
 	Param   map[string]string `help:"Parameters for the options of connectors." placeholder:"NAME=VALUE;..."`
 	Timeout *time.Duration    `help:"Time limit of a statement. 0 means no limit (default: 0, or 1m with --listen)." placeholder:"DURATION"`
 	Memory  string            `help:"Memory limit of a statement or a materialized view, such as 512MiB. 0 means no limit (default: a third of the container's or machine's memory, or an eighth with --listen)." placeholder:"SIZE"`
+
+	DisableRule []string `env:"-" help:"Turn off an optimization of queries, such as index-scan." placeholder:"RULE"`
 
 	Listen         string `group:"Server" env:"-" help:"Serve Postgres clients at this address, after running -f or -c." placeholder:"HOST:PORT"`
 	PasswordFile   string `group:"Server" help:"File whose first line is the password. Required beyond loopback." placeholder:"FILE"`
@@ -108,7 +113,12 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 
 // options resolves the limits. A server has lower limits, because its clients share the machine.
 func (f Flags) options() (sql.Options, error) {
-	opt := sql.Options{Variables: f.Param, Memory: memlimit.Available() / 3}
+	opt := sql.Options{Variables: f.Param, Memory: memlimit.Available() / 3, DisabledRules: f.DisableRule}
+	for _, name := range f.DisableRule {
+		if known := plan.QueryRules(); !slices.Contains(known, name) {
+			return opt, usage("cannot disable the unknown rule %q: the rules are %s", name, strings.Join(known, ", "))
+		}
+	}
 	if f.Listen != "" {
 		opt.Timeout, opt.Memory = time.Minute, memlimit.Available()/8
 	}

@@ -172,6 +172,10 @@ func (d *decider) startsHidden(n *plan.Node) bool {
 	if n.View != nil {
 		return d.starts[n.Name] || d.rebuilds(n)
 	}
+	if n.Index != nil { // without a replay, it is as complete as its view
+		backfill, _ := d.now.Plan.IndexInputs(n)
+		return d.kept[n.Name] == nil && d.isReplaying(backfill.Name)
+	}
 	isReplaced := d.replaces(n)
 	if d.restarts[n.Name] {
 		return n.Sink != nil && (isReplaced || d.upserts(n))

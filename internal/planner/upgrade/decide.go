@@ -130,6 +130,10 @@ func (d *decider) node(n *plan.Node) {
 	}
 	hasState := func(t *pb.Table) bool { return t.Operator == n.Name }
 	switch {
+	case n.Index != nil:
+		d.index(was, n)
+	case feedsIndex(d.now.Plan, n): // the index decides on its replay
+		d.stateless(was, n)
 	case d.rebuilds(n):
 		d.rebuild(was, n)
 	case n.Source != nil:

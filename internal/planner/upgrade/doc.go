@@ -20,6 +20,8 @@
 // computed other state from the same input. A view that depends on a flaw is reported as Dropped, and
 // Decision.Resnapshot names the sources from which it could be rebuilt.
 //
+// An index has the rows of its view. It is kept if these are, and is otherwise built again from the view.
+//
 // State that cannot be kept is reported as Dropped. The caller must ask the user for consent before
 // it commits the new manifest:
 //

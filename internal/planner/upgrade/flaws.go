@@ -25,7 +25,7 @@ func (d *decider) findFlaws() {
 			d.report(n.Name, "", Changed, "its destination will not have exactly the rows of the new query, which "+
 				"applies from %s on", d.since())
 		}
-		if n.Sink != nil || !d.stores(n) || !readsStream {
+		if n.Sink != nil || n.Index != nil || !d.stores(n) || !readsStream {
 			continue
 		}
 		d.checkState(n)

@@ -138,7 +138,7 @@ func (d *decider) keepWatermarks(st Stage, i int, p *pb.Partition) (operator str
 	old := map[*pb.Table]base.Time{}
 	for _, t := range d.tables {
 		was := d.kept[t.Name]
-		if was == nil || t.Kind == checkpoint.ResultKind || t.Kind == checkpoint.ViewKind || t.Stage != st.ID ||
+		if was == nil || t.Kind == checkpoint.ResultKind || checkpoint.IsPublished(t) || t.Stage != st.ID ||
 			checkpoint.StageOf(d.manifest, was.Stage) == nil {
 			continue
 		}

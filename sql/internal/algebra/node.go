@@ -90,9 +90,8 @@ type Table struct {
 	// Lookup returns the connector for a lookup with the given name. It is nil if the connector has no lookups.
 	Lookup func(name string) connectors.Table
 
-	// Narrow returns a table that may lack rows which fail the conditions. They name columns of Schema.
-	// It may be nil.
-	Narrow func(conditions []plan.Expr) *Table
+	// Narrow returns a table that has the rows of a demand, and may lack the others. It may be nil.
+	Narrow func(Demand) *Table
 
 	// Source returns the rows in a job. Build calls it for each scan, with an unused operator name.
 	Source func(name string, job *sabot.Job) *sabot.Stream

@@ -9,7 +9,7 @@ import (
 
 // Options configures Optimize. The zero value applies all rules.
 type Options struct {
-	DisabledRules []string           // those that are not among plan.SQLRules are ignored
+	DisabledRules []string           // those that are not among plan.QueryRules are ignored
 	Rows          map[*Table]float64 // estimates that replace Table.Rows
 }
 
@@ -20,6 +20,7 @@ func (c *Columns) Optimize(root *Node, keep []string, options Options) *Node {
 	c.estimates.sizes = options.Rows
 	o := &optimizer{Columns: c, Options: options, parents: countParents(root), shared: map[*Node]*Node{}}
 	root = o.push(root, nil)
+	root = o.transform(root, o.narrower().pushLimit)
 	root = o.transform(root, o.hashMultikey)
 	root = c.planTime(root)
 	root = o.transform(root, o.aggregateEagerly)
@@ -94,6 +95,8 @@ type optimizer struct {
 	shared  map[*Node]*Node // the results for nodes with several parents
 }
 
+func (o *optimizer) narrower() narrower { return narrower{o.applies(plan.IndexScanRule), o.parents} }
+
 // push returns n filtered by conditions. A node with several parents is computed once, so it cannot take
 // the conditions of one of them.
 func (o *optimizer) push(n *Node, conditions []plan.Expr) *Node {
@@ -111,10 +114,7 @@ func (o *optimizer) pushInto(n *Node, conditions []plan.Expr) *Node {
 	var below, above []plan.Expr
 	switch n.Op {
 	case ScanOp:
-		if n.Table.Narrow != nil {
-			n = &Node{Op: ScanOp, Exprs: n.Exprs, Table: n.Table.Narrow(substitute(conditions, definitionsOf(n)))}
-		}
-		return n.Filter(conditions...)
+		return o.narrower().narrow(n, Demand{Conditions: conditions}).Filter(conditions...)
 	case FilterOp: // the inner conditions come first, because they may guard the others
 		return o.push(n.Inputs[0], append(simplify(n.Exprs), conditions...))
 	case JoinOp:

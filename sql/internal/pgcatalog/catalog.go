@@ -30,15 +30,17 @@ type Relation struct {
 	Columns      *arrow.Schema
 	Key          []string
 	NotNull      []int
-	Defaults     []string // by column, in SQL; may be nil
-	Query        string   // of a view
-	Lengths      []int    // by column: the n of varchar(n), or 0; may be nil
-	Bytes        *int64   // of the rows in memory; nil if they are elsewhere
-	Building     string   // as in view.Materialized
+	Defaults     []string      // by column, in SQL; may be nil
+	Query        string        // of a view
+	Lengths      []int         // by column: the n of varchar(n), or 0; may be nil
+	Bytes        *int64        // of the rows in memory; nil if they are elsewhere
+	Building     string        // as in view.Materialized
+	Indexes      []*view.Index // of the view of a job
 	// Freshness reads the bucket. It is nil unless the relation is the view of a job.
 	Freshness func() (view.Freshness, error)
 
-	oid, indexOID int64
+	oid, indexOID int64   // the latter is that of the primary key
+	indexes       []index // with that of the primary key
 }
 
 // Catalog is the state of a database, as one statement sees it.
@@ -99,6 +101,7 @@ func (c *Catalog) load() (err error) {
 		r := &c.relations[i]
 		addSchema(r.Schema)
 		r.oid, r.indexOID = assign(r.Schema+"."+r.Name), assign(r.Schema+"."+r.Name+" key")
+		r.indexes = indexesOf(r, assign)
 	}
 	c.types = typesOf(c.relations)
 	for _, t := range c.types {

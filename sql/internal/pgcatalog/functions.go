@@ -56,8 +56,8 @@ var functions = map[string]function{
 		for _, r := range c.relations {
 			found := c.find(r.Name)
 			visible.add(r.oid, found != nil && found.oid == r.oid)
-			if r.Key != nil {
-				visible.add(r.indexOID, found != nil && found.oid == r.oid)
+			for _, x := range r.indexes {
+				visible.add(x.oid, found != nil && found.oid == r.oid)
 			}
 		}
 		return visible.at(a[0]), nil
@@ -66,10 +66,7 @@ var functions = map[string]function{
 	"pg_get_constraintdef": definition(2, func(r Relation) (int64, string) {
 		return r.indexOID, fmt.Sprintf("PRIMARY KEY (%s)", strings.Join(r.Key, ", "))
 	}),
-	"pg_get_indexdef": definition(3, func(r Relation) (int64, string) {
-		return r.indexOID, fmt.Sprintf("CREATE UNIQUE INDEX %s ON %s USING hash (%s)", quote(r.Name+"_pkey"),
-			quote(r.Name), strings.Join(r.Key, ", "))
-	}),
+	"pg_get_indexdef":        {1, 3, true, indexDefinition},
 	"pg_table_size":          {1, 1, true, relationSize},
 	"pg_relation_size":       {1, 1, true, relationSize},
 	"pg_total_relation_size": {1, 1, true, relationSize},
@@ -239,6 +236,12 @@ func relationNames(c *Catalog) (m mapping) {
 			m.add(r.oid, quote(r.Name))
 		}
 		m.add(r.oid, quote(r.Schema)+"."+quote(r.Name))
+		for _, x := range r.indexes {
+			if found := c.find(r.Name); found != nil && found.oid == r.oid {
+				m.add(x.oid, quote(x.name))
+			}
+			m.add(x.oid, quote(r.Schema)+"."+quote(x.name))
+		}
 	}
 	return m
 }

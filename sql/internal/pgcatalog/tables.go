@@ -33,7 +33,7 @@ var tables = map[string]table{
 	"pg_catalog.pg_attribute": {`attrelid:oid attname attnum:int atttypid:oid attlen:int atttypmod:int attnotnull:bool
 			atthasdef:bool attstorage attisdropped:bool=false attidentity= attgenerated= attcollation:oid=0
 			attcompression= attstattarget:int=-1 attislocal:bool=true attinhcount:int=0 attacl:[] attoptions:[]`,
-		eachColumn(func(_ *Catalog, a attribute, row func(...any)) {
+		eachAttribute(func(_ *Catalog, a attribute, row func(...any)) {
 			oid, size, modifier := pgtypes.Describe(a.Type)
 			if a.length > 0 {
 				oid, modifier = varcharOID, int32(a.length+4)
@@ -50,14 +50,11 @@ var tables = map[string]table{
 	"pg_catalog.pg_type": {`oid:oid typname typlen:int typelem:oid typarray:oid typinput typnamespace:oid typtype=b
 			typowner:oid=10 typdelim=, typrelid:oid=0 typbasetype:oid=0 typtypmod:int=-1 typnotnull:bool=false
 			typcollation:oid=0 typndims:int=0 typisdefined:bool=true typdefault`, typeRows},
-	"pg_catalog.pg_enum":  {`oid:oid enumtypid:oid enumsortorder:real enumlabel`, labelRows},
-	"pg_catalog.pg_range": {`rngtypid:oid rngsubtype:oid rngmultitypid:oid=0`, rangeRows},
-	"pg_catalog.pg_index": {`indexrelid:oid indrelid:oid indnatts:int indnkeyatts:int indkey:int[]
-			indisprimary:bool=true indisunique:bool=true indisclustered:bool=false indisvalid:bool=true
-			indisreplident:bool=false indpred indexprs`,
-		eachKey(func(_ *Catalog, r Relation, numbers string, row func(...any)) {
-			row(r.indexOID, r.oid, len(r.Key), len(r.Key), numbers)
-		})},
+	"pg_catalog.pg_enum":    {`oid:oid enumtypid:oid enumsortorder:real enumlabel`, labelRows},
+	"pg_catalog.pg_range":   {`rngtypid:oid rngsubtype:oid rngmultitypid:oid=0`, rangeRows},
+	"pg_catalog.pg_index":   pgIndex,
+	"pg_catalog.pg_indexes": pgIndexes,
+	"pg_catalog.pg_am":      pgAm,
 	"pg_catalog.pg_constraint": {`oid:oid conindid:oid conname connamespace:oid conrelid:oid conkey:int[] contype=p
 			condeferrable:bool=false condeferred:bool=false convalidated:bool=true confrelid:oid=0 conparentid:oid=0
 			confkey:int[] confupdtype confdeltype`,
@@ -80,7 +77,6 @@ var tables = map[string]table{
 
 	"pg_catalog.sabot_views": jobViews,
 
-	"pg_catalog.pg_am":          {columns: `oid:oid amname amtype`},
 	"pg_catalog.pg_collation":   {columns: `oid:oid collname collnamespace:oid`},
 	"pg_catalog.pg_description": {columns: `objoid:oid classoid:oid objsubid:int description`},
 	"pg_catalog.pg_extension":   {columns: `oid:oid extname extnamespace:oid extversion`},
@@ -109,9 +105,9 @@ var tables = map[string]table{
 func classes(c *Catalog, row func(...any)) {
 	kinds := map[string]string{"table": "r", "view": "v", "materialized view": "m"}
 	for _, r := range c.relations {
-		row(r.oid, r.Name, c.oids[r.Schema], kinds[r.Kind], r.Columns.NumFields(), r.Key != nil)
-		if r.Key != nil {
-			row(r.indexOID, r.Name+"_pkey", c.oids[r.Schema], "i", len(r.Key), false)
+		row(r.oid, r.Name, c.oids[r.Schema], kinds[r.Kind], r.Columns.NumFields(), r.indexes != nil)
+		for _, x := range r.indexes {
+			row(x.oid, x.name, c.oids[r.Schema], "i", len(x.by), false, ownerOID, 0, 0, x.method().oid)
 		}
 	}
 }

@@ -1,5 +1,10 @@
 // Package published presents the materialized views that jobs keep in a bucket as tables of a
 // query.
+//
+// A table reads only the rows that its query demands, if it can find them by the view's key or in an index.
+// The conditions become ranges of an index column by column, as in System R (Selinger et al., 1979): single
+// values for the leading columns, and then any intervals. The query still filters and sorts, so a table
+// may return too many rows, but never too few.
 package published
 
 import (
@@ -17,7 +22,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/objstore"
-	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/view"
 )
@@ -93,16 +97,31 @@ func (j *Jobs) InUse() bool {
 // Reset forgets the commits. Later calls see newer commits.
 func (j *Jobs) Reset() { j.opened = nil }
 
-// Table returns a view as a table. A scan under conditions on the view's key becomes a lookup.
+// Table returns a view as a table. A scan under conditions on the view's key becomes a lookup. Any other
+// scan reads an index if that saves rows.
 func Table(v *view.Materialized) *algebra.Table {
 	t := source{view: v}.table(v.Rows)
-	t.Narrow = func(conditions []plan.Expr) *algebra.Table {
-		if keys := keysOf(conditions, v.Key); keys != nil {
+	t.Narrow = func(d algebra.Demand) *algebra.Table {
+		if keys := keysOf(d.Conditions, v.Key); keys != nil {
 			return source{view: v, keys: keys}.table(min(v.Rows, int64(keys[0].Len())))
 		}
-		return t
+		scan := chooseIndex(v, d)
+		if scan == nil {
+			return t
+		}
+		narrowed := source{view: v, scan: scan}.table(scan.estimateRows(v.Rows))
+		narrowed.Narrow = t.Narrow // a limit may follow
+		return narrowed
 	}
 	return t
+}
+
+// DescribeIndexScan says which part of an index a source of a query reads, or returns "" if it reads none.
+func DescribeIndexScan(impl any) string {
+	if s, ok := impl.(source); ok && s.scan != nil {
+		return s.scan.String()
+	}
+	return ""
 }
 
 // PastTable returns an earlier version of a view as a table. Its scans charge the later changes to
@@ -114,7 +133,8 @@ func PastTable(v *view.Materialized, past *view.Past, memory *inline.Budget) *al
 // source reads a view in a query that runs once. It has no positions.
 type source struct {
 	view *view.Materialized
-	keys []arrow.Array // nil: all rows
+	keys []arrow.Array // nil: no lookup
+	scan *indexScan    // nil: no index is read
 
 	past   *view.Past // replaces the current rows; may be nil
 	memory *inline.Budget
@@ -143,6 +163,9 @@ func (s source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 	batches := s.view.Scan(ctx, columns...)
 	if s.keys != nil {
 		batches = s.view.Lookup(ctx, s.keys, columns...)
+	}
+	if s.scan != nil {
+		batches = s.scan.read(ctx, columns)
 	}
 	r := &reader{schema: req.Schema, memory: s.memory}
 	if s.past != nil {

@@ -119,7 +119,16 @@ func convertsExactly(from, to arrow.DataType) bool {
 	if from.ID() == arrow.LIST && to.ID() == arrow.LIST {
 		return convertsExactly(types.Children(from)[0], types.Children(to)[0])
 	}
-	fitsNumber := types.IsExact(to) || to.ID() == arrow.FLOAT64
-	bothPlain := rowkey.IsPlainText(from) && rowkey.IsPlainText(to)
-	return arrow.TypeEqual(from, to) || bothPlain || (types.IsExact(from) && fitsNumber)
+	switch {
+	case arrow.TypeEqual(from, to):
+		return true
+	case types.IsText(from) && types.IsText(to):
+		bothPlain := rowkey.IsPlainText(from) && rowkey.IsPlainText(to)
+		return bothPlain || (types.IsPadded(from) && types.IsPadded(to))
+	case types.IsNumeric(from) && types.IsNumeric(to):
+		return types.IsExact(from) || !types.IsExact(to)
+	}
+	return isInstant(from) && isInstant(to)
 }
+
+func isInstant(t arrow.DataType) bool { return t.ID() == arrow.TIMESTAMP || t.ID() == arrow.DATE32 }

@@ -34,6 +34,7 @@ var definitions = []definition{
 	{"DateStyle", "ISO, MDY", only("ISO, MDY", "iso", "iso,mdy")},
 	{"default_transaction_isolation", "read committed", only("read committed", "read uncommitted")},
 	{"default_transaction_read_only", "off", boolean},
+	{"enable_indexscan", "on", boolean},
 	{"extra_float_digits", "1", floatDigits},
 	{"idle_in_transaction_session_timeout", "0", duration},
 	{"in_hot_standby", "off", nil},

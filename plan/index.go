@@ -1,0 +1,16 @@
+package plan
+
+// IndexInputs returns the backfill from which an index gets its rows, and the view that it replays.
+func (p *Plan) IndexInputs(index *Node) (backfill, view *Node) {
+	backfill = index
+	for backfill.Kind != KindBackfill {
+		backfill = p.Nodes[backfill.Inputs[0]]
+	}
+	return backfill, p.Nodes[backfill.Inputs[0]]
+}
+
+// IndexScanRule lets a query read an index of a view instead of all its rows. Jobs read no indexes.
+const IndexScanRule = "index-scan"
+
+// QueryRules returns the names of the optimizations of a query that runs once.
+func QueryRules() []string { return append(SQLRules(), IndexScanRule) }
