@@ -1,4 +1,5 @@
-// Package lookups measures lookups by key through the Postgres wire protocol, compared with PostgreSQL.
+// Package lookups measures lookups by key and by an indexed column through the Postgres wire protocol,
+// compared with PostgreSQL.
 //
 // Both servers have the same rows. One client sends them the same random keys in alternating rounds,
 // and checks each answer. A first pass over the keys fills the caches, and is reported separately.
@@ -36,17 +37,24 @@ type Options struct {
 // rounds is how often a pass alternates between the servers.
 const rounds = 10
 
-// passes lists the ways to send a lookup. A simple query has its key in its text.
-var passes = []struct {
-	name string
-	mode pgx.QueryExecMode
-}{
-	{"first pass", pgx.QueryExecModeSimpleProtocol},
-	{"simple", pgx.QueryExecModeSimpleProtocol},
-	{"prepared", pgx.QueryExecModeCacheStatement},
+// pass is a way to send a lookup. A simple query has its value in its text.
+type pass struct {
+	name    string
+	mode    pgx.QueryExecMode
+	byIndex bool // it names the row's cents instead of its key
 }
 
-func centsOf(who int64) int64 { return who * 7919 % 1_000_003 }
+var passes = []pass{
+	{"first pass", pgx.QueryExecModeSimpleProtocol, false},
+	{"simple", pgx.QueryExecModeSimpleProtocol, false},
+	{"prepared", pgx.QueryExecModeCacheStatement, false},
+	{"by index, first pass", pgx.QueryExecModeSimpleProtocol, true},
+	{"by index, simple", pgx.QueryExecModeSimpleProtocol, true},
+	{"by index, prepared", pgx.QueryExecModeCacheStatement, true},
+}
+
+// centsOf differs for all keys below its modulus, which is prime.
+func centsOf(who int64) int64 { return who * 15_485_863 % 1_000_000_007 }
 
 // Bench loads both servers, runs the passes and prints the figures. Program is the command that calls
 // Serve.
@@ -82,7 +90,7 @@ func Bench(ctx context.Context, o Options, program []string, w io.Writer) (err e
 		keys[i] = random.Int64N(int64(o.Rows))
 	}
 	for _, pass := range passes {
-		ours, theirs, requests, err := compare(ctx, sabot, postgres, pass.mode, keys)
+		ours, theirs, requests, err := compare(ctx, sabot, postgres, pass, keys)
 		if err != nil {
 			return fmt.Errorf("%s: %w", pass.name, err)
 		}
@@ -100,15 +108,15 @@ func Bench(ctx context.Context, o Options, program []string, w io.Writer) (err e
 }
 
 // compare sends all keys to both servers. It returns their CPU times in seconds, and Sabot's requests.
-func compare(ctx context.Context, sabot *child, postgres client, mode pgx.QueryExecMode, keys []int64) (
+func compare(ctx context.Context, sabot *child, postgres client, p pass, keys []int64) (
 	ours, theirs float64, requests int64, err error) {
 	before, err := sabot.requests()
 	if err != nil {
 		return 0, 0, 0, err
 	}
 	for part := range slices.Chunk(keys, len(keys)/rounds) {
-		a, errSabot := sabot.lookUp(ctx, mode, part)
-		b, errPostgres := postgres.lookUp(ctx, mode, part)
+		a, errSabot := sabot.lookUp(ctx, p, part)
+		b, errPostgres := postgres.lookUp(ctx, p, part)
 		if err := errors.Join(errSabot, errPostgres); err != nil {
 			return 0, 0, 0, err
 		}
@@ -126,7 +134,8 @@ func runJob(ctx context.Context, dir, rows string) (bucket string, err error) {
 	}
 	job := sqljob.Parse("shop.sql", `
 		create table events (who bigint, cents bigint) with (connector = 'file', url = '${INPUT}');
-		create materialized view spend as select who, sum(cents)::bigint cents from events group by who`,
+		create materialized view spend as select who, sum(cents)::bigint cents from events group by who;
+		create index on spend (cents)`,
 		map[string]string{"INPUT": input})
 	_, err = run.Run(ctx, job, run.Options{Bucket: bucket})
 	return bucket, err
@@ -149,7 +158,7 @@ func loadPostgres(ctx context.Context, url, rows string) (c client, err error) {
 		_, err = c.conn.PgConn().CopyFrom(ctx, strings.NewReader(rows), "copy spend from stdin (format csv)")
 	}
 	if err == nil {
-		_, err = c.conn.Exec(ctx, "alter table spend add primary key (who); analyze spend")
+		_, err = c.conn.Exec(ctx, "alter table spend add primary key (who); create index on spend (cents); analyze spend")
 	}
 	if err != nil {
 		return c, errors.Join(err, c.conn.Close(ctx))
@@ -158,15 +167,18 @@ func loadPostgres(ctx context.Context, url, rows string) (c client, err error) {
 }
 
 // lookUp checks the row of each key, and returns the server's CPU time in seconds.
-func (c client) lookUp(ctx context.Context, mode pgx.QueryExecMode, keys []int64) (float64, error) {
+func (c client) lookUp(ctx context.Context, p pass, keys []int64) (float64, error) {
 	before, err := cpuTime(c.pid)
 	if err != nil {
 		return 0, err
 	}
 	for _, key := range keys {
 		var who, cents int64
-		row := c.conn.QueryRow(ctx, "select who, cents from spend where who = $1", mode, key)
-		if err := row.Scan(&who, &cents); err != nil {
+		query, value := "select who, cents from spend where who = $1", key
+		if p.byIndex {
+			query, value = "select who, cents from spend where cents = $1", centsOf(key)
+		}
+		if err := c.conn.QueryRow(ctx, query, p.mode, value).Scan(&who, &cents); err != nil {
 			return 0, fmt.Errorf("look up %d: %w", key, err)
 		}
 		if who != key || cents != centsOf(key) {

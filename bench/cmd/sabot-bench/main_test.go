@@ -249,7 +249,7 @@ func TestBenchEdits(t *testing.T) {
 func TestBenchLookups(t *testing.T) {
 	url := servertest.StartPostgres(t).URL("postgres")
 	got := bench(t, "lookups", "--postgres", url, "--rows=2000", "--lookups=200", "--json")
-	for _, pass := range []string{"simple", "prepared"} {
+	for _, pass := range []string{"simple", "prepared", "by index, simple", "by index, prepared"} {
 		if got[pass+": CPU time over PostgreSQL's"].Value == 0 || got[pass+": requests"].Value < 1 {
 			t.Errorf("the figures of the pass %q are missing from %+v", pass, got)
 		}
