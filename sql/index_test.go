@@ -257,11 +257,18 @@ func TestAnIndexScanReadsFewRows(t *testing.T) {
 		t.Errorf("a division by zero gives %q", answer)
 	}
 
+	// Each run of a kept plan reads as little.
+	s.prepare("", "select n from j.v where ten % 3 = 2 and n > 99 order by n limit $1")
+	before := s.RowsRead.Load()
+	if got, kept := s.run("2"); got != "n 110 111" || !kept || s.RowsRead.Load()-before != 4*12 {
+		t.Errorf("four runs have %q after %d rows; the use of their kept plan is %t", got, s.RowsRead.Load()-before, kept)
+	}
+
 	var requests atomic.Int64
 	s = newPreparing(t, metered.Wrap(bucket, clock.Real(), func(metered.Call) { requests.Add(1) }, nil))
 	s.prepare("", "select n from j.v where x >= $1 and x < $2 order by x desc limit $3")
-	if got, _ := s.run("5|10|3"); got != "n 9 8 6" {
-		t.Errorf("a prepared range has %q", got)
+	if got, kept := s.run("5|10|3"); got != "n 9 8 6" || !kept {
+		t.Errorf("a prepared range has %q; the use of its kept plan is %t", got, kept)
 	}
 	requests.Store(0)
 	if got := s.ask("select n from j.v where x = 6"); got != "n 6" || requests.Load() > 3 { // two may check for a failure

@@ -123,17 +123,18 @@ func TestKeptPlanChangesNoResult(t *testing.T) {
 		create materialized view folded as select s::citext s, count(*) c from t group by 1;
 		create materialized view padded as select s::char(3) s, count(*) c from t group by 1;
 		create materialized view short as select s::varchar(1) s, count(*) c from t group by 1;
-		create materialized view copies as select n from t`)
+		create materialized view copies as select n from t;
+		create index on ns (c, n); create index on folded (s)`)
 	s := newPreparing(t, bucket)
 	s.do("set timezone = 'Pacific/Auckland'")
 	// The kept plan must answer for the values in kept, and must leave those in others alone.
 	for _, c := range []struct{ types, query, kept, others string }{
-		{"", "select * from j.ns where n = $1", "1;2;3; 2 ", "NULL;x;1.5;4294967297"},
-		{"(bigint)", "select c from j.ns v where $1 = v.n", "1;-1", "4294967297"},
-		{"(numeric)", "select c from j.ns where n = $1", "", "2;1.5"},
-		{"(float8)", "select c from j.ns where n = $1", "", "2;1.5"},
+		{"", "select * from j.ns where n = $1", "1;2;3; 2 ;NULL", "x;1.5;4294967297"},
+		{"(bigint)", "select c from j.ns v where $1 = v.n", "1;-1;4294967297", ""},
+		{"(numeric)", "select c from j.ns where n = $1", "2;1.5", ""},
+		{"(float8)", "select c from j.ns where n = $1", "2;1.5", ""},
 		{"", "select b from j.ns v (a, b) where a = $1", "2", ""},
-		{"", "select * from j.ns v (c, n) where n = $1", "", "1;2"},
+		{"", "select * from j.ns v (c, n) where n = $1", "1;2", ""},
 		{"", "select v, 10 / (c - 1) from j.ns v where n = $1 and s <> ''", "1;2", ""},
 		{"", "select c from j.ns where n = $1 and 1 / (c - 1) = 1", "1;2;3", ""},
 		{"", "select c from j.ns where 1 / (c - 1) = 1 and n = $1", "1;2;3", ""},
@@ -143,24 +144,33 @@ func TestKeptPlanChangesNoResult(t *testing.T) {
 		{"", "select g, (select c + g) from j.ns, generate_series(1, 2) g where n = $1", "", "2"},
 		{"", "select generate_series(1, c) g from j.ns where n = $1 order by g desc", "2;1", ""},
 		{"", "select (select max(g) from generate_series(1, c) g) from j.ns where n = $1", "2;1;3", ""},
-		{"", "select * from j.ss where s = $1", "a;B;b;a ;", "NULL"},
-		{"", "select c from j.pairs where s = $2 and c > 0 and n = $1", "2|a;2|B;1|B", "2|NULL"},
-		{"", "select * from j.pairs where n = $1", "", "2"},
-		{"", "select * from j.pairs where n = $1 and n = $2", "", "2|2;2|1"},
+		{"", "select * from j.ss where s = $1", "a;B;b;a ;;NULL", ""},
+		{"", "select c from j.pairs where s = $2 and c > 0 and n = $1", "2|a;2|B;1|B;2|NULL", ""},
+		{"", "select * from j.pairs where n = $1", "2", ""},
+		{"", "select * from j.pairs where n = $1 and n = $2", "2|2;2|1", ""},
 		{"", "select * from j.days where day = $1 and late = $2", "2024-01-02|t;2024-01-02|f;2024-01-01 23:00:00+00|no",
 			"today|t;yesterday|t"},
 		{"", "select c from j.ids where id = $1", "0CC175B9C0F1B6A831C399E269772661", "x"},
-		{"", "select * from j.folded where s = $1", "", "b"},
-		{"(text)", "select * from j.folded where s = $1", "", "b"},
-		{"", "select * from j.padded where s = $1", "", "a ;a  x"},
+		{"", "select * from j.folded where s = $1", "b", ""},
+		{"(text)", "select * from j.folded where s = $1", "b", ""},
+		{"", "select * from j.padded where s = $1", "a ;a  x", ""},
 		{"(text)", "select * from j.short where s = $1", "a;ab", ""},
-		{"", "select * from j.copies where n = $1", "1;2", "NULL"},
+		{"", "select * from j.copies where n = $1", "1;2;NULL", ""},
 		{"", "select * from j.copies where n = $1 limit 1 offset 1", "1;2", ""},
 		{"", "select * from j.copies where n = $1 limit 0", "2", ""},
 		{"", "select distinct n, count(*) over () from j.copies where n = $1", "2;1", ""},
-		{"", "select * from j.ns where n = $1 or c = 1", "", "2"},
-		{"", "select * from j.ns where not n = $1", "", "2"},
-		{"", "select * from j.ns where n = $1 and c = $2", "", "2|1;2|2"},
+		{"", "select * from j.ns where n = $1 or c = 1", "2", ""},
+		{"", "select * from j.ns where not n = $1", "2", ""},
+		{"", "select * from j.ns where n = $1 and c = $2", "2|1;2|2", ""},
+		{"", "select n from j.ns where 1 / (c - 1) = 1 and c = $1", "", "2"},
+		{"", "select n from j.ns where c = $1 and 1 / (c - 1) = 1", "1;2", ""},
+		{"", "select n from j.ns where $1 = c and s = $2", "1|a;2|a;1|NULL", "x|a"},
+		{"", "select n from j.ns where c + 1 = $1", "", "2"},
+		{"", "select s from j.ns where c between $1 and $2::int order by c desc, n limit 1", "1|2;1|1;3|4", "x|2"},
+		{"", "select count(*) from j.ns where c = any ($1) and s like $2", "{1,2}|a%;{}|%", ""},
+		{"", "select n from j.ns where (c, n) > ($1, $2) order by c, n limit $3 offset $4", "1|0|2|0;1|0|1|1;1|1|1|1", "1|0|-1|0"},
+		{"", "select n from j.ns order by c desc limit $1", "1;0", ""},
+		{"", "select max(c), s from j.ns where c < $1 group by rollup (s)", "2;3", ""},
 		{"", "select c + $1 from j.ns where n = $1", "", "1;2"},
 		{"", "select now() from j.ns where n = $1", "", "1"},
 		{"", "select current_user from j.ns where n = $1", "", "1"},
@@ -202,7 +212,7 @@ func TestKeptPlanFollowsWhatItDependsOn(t *testing.T) {
 	define("j", "select max(s) s, n from t group by n")
 	check("with other columns", "s,n,at a,2,", true)
 	define("j", "select s, max(n) n from t group by s")
-	check("with another key", "s,n,at B,2,00:00:00 a,2,", false)
+	check("with another key", "s,n,at B,2,00:00:00 a,2,", true)
 	s.do("set search_path = public, k")
 	check("with another job", "n,c,at 2,20,", true)
 	s.do("set timezone = 'Asia/Tokyo'")

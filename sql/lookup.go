@@ -25,32 +25,31 @@ func (x *execution) queryByKeptPlan(ctx context.Context, out Output) (rows int64
 		kept.hasRun = true
 		return 0, false, nil
 	}
+	if kept.shape.last >= len(x.Parameters) {
+		return 0, false, nil
+	}
 	m, version, ok := x.viewToLookUp(ctx, kept.shape.table.Name)
 	if !ok {
 		return 0, false, nil
 	}
-	p := kept.plan
-	if p == nil || p.version != version || p.zone != x.timeZone() || !p.source.Fits(m) {
-		p = &lookupPlan{version: version, zone: x.timeZone(), source: published.NewLookup(m)}
+	p, counts := kept.plan, x.parametersAt(kept.shape.page)
+	isCurrent := p != nil && p.version == version && p.zone == x.timeZone() && p.source.Fits(m)
+	if !isCurrent || !slices.EqualFunc(p.counts, counts, algebra.Equal) {
+		p = &lookupPlan{version: version, zone: x.timeZone(), counts: counts, source: published.NewLookup(m)}
 		if x.planLookup(ctx, p, kept.shape, m) != nil {
 			return 0, false, nil // the plan of this run will report the error in the terms of the whole query
 		}
 		kept.plan = p
 	}
-	if p.flow == nil || slices.Max(p.parameters) >= len(x.Parameters) {
+	if p.flow == nil {
 		return 0, false, nil
 	}
-	values := make([]plan.Expr, len(p.parameters))
-	for i, n := range p.parameters {
-		values[i] = x.Parameters[n]
-	}
-	key := published.ExactKey(values, m.Key)
-	if key == nil {
+	selection, ok := x.selectRows(ctx, p, kept.shape, m)
+	if !ok {
 		return 0, false, nil
 	}
-	kept.uses++
-	p.source.Set(m, key)
-	defer p.source.Set(nil, nil)
+	p.source.Set(m, selection)
+	defer p.source.Set(nil, published.Selection{})
 	columns := func() []Column { return slices.Clone(p.columns) }
 	rows, err = sendPage(out, p.page, columns, func(emit func(arrow.RecordBatch) error) error {
 		flow, err := p.flow.Fresh(ctx)
@@ -61,7 +60,49 @@ func (x *execution) queryByKeptPlan(ctx context.Context, out Output) (rows int64
 		x.charge(flow, p.end.sink)
 		return x.drain(ctx, flow, p.end, emit)
 	})
+	if p.source.Failed() && rows == 0 { // as for a parameter that is not a valid value
+		return 0, false, nil
+	}
+	kept.uses++
 	return rows, true, err
+}
+
+func (x *execution) parametersAt(indices []int) (values []plan.Expr) {
+	for _, i := range indices {
+		values = append(values, x.Parameters[i])
+	}
+	return values
+}
+
+// selectRows returns the rows that the parameters of this run select. It reports false if their comparisons
+// cannot be bound.
+func (x *execution) selectRows(ctx context.Context, p *lookupPlan, shape *lookupShape,
+	m *view.Materialized) (s published.Selection, ok bool) {
+	if p.key != nil {
+		if s.Key = published.ExactKey(x.parametersAt(p.key), m.Key); s.Key != nil {
+			return s, true
+		}
+	}
+	if shape.selection == nil {
+		return s, false
+	}
+	s.UsesIndexes = !slices.Contains(x.optimizations().DisabledRules, plan.IndexScanRule)
+	s.Limit = func(bytes int64) error { return x.memory.Check(ctx, bytes) }
+	// Binding would take a fifth of the time of a lookup, and leave the most common equalities as they are.
+	if s.Conditions = published.PlainEqualities(x.parametersAt(shape.parameters), p.equated); s.Conditions != nil {
+		return s, true
+	}
+	catalog := &lookupCatalog{snapshot: x.snapshot(ctx), table: p.source.Table(m.Name)}
+	var r binder.Relation
+	err := x.locked(ctx, func() (err error) {
+		r, err = catalog.binder().Query(shape.selection)
+		return err
+	})
+	if err != nil {
+		return s, false
+	}
+	s.Conditions, ok = algebra.ScanConditions(r.Node)
+	return s, ok
 }
 
 // viewToLookUp resolves a name as the binder would, with the same warnings, and returns the version
@@ -102,40 +143,62 @@ func (c *lookupCatalog) SystemFunction(name string) func([]plan.Expr) (plan.Expr
 	return f
 }
 
-// planLookup completes p. It leaves it without a flow if the parameters are not the key of the view,
-// or if the plan would be valid for only one run.
+// binder returns a binder over the catalog, with the parameters of this run.
+func (c *lookupCatalog) binder() *binder.Binder {
+	env := binder.Env{Catalog: c, Now: c.now, Parameters: c.Parameters, Zone: c.timeZone(), LiteralZone: c.Statement.Zone}
+	b := binder.New(env, c.Source)
+	b.Check = c.check
+	return b
+}
+
+// planLookup completes p. It leaves it without a flow if the plan would be valid for only one run.
 func (x *execution) planLookup(ctx context.Context, p *lookupPlan, shape *lookupShape, m *view.Materialized) error {
 	catalog := &lookupCatalog{snapshot: x.snapshot(ctx), table: p.source.Table(m.Name)}
-	newBinder := func() *binder.Binder {
-		b := binder.New(binder.Env{Catalog: catalog, Now: x.now, Zone: p.zone, LiteralZone: x.Zone}, x.Source)
-		b.Check = catalog.check
-		return b
-	}
 	var names, r binder.Relation
-	b := newBinder()
+	b := catalog.binder()
 	err := x.locked(ctx, func() error {
 		x.db.types.Resolve(x.Tree) // a type may have been replaced between admit and p.version
 		var errNames, errRest error
-		names, errNames = newBinder().Query(shape.names)
+		if shape.names != nil {
+			names, errNames = catalog.binder().Query(shape.names)
+		}
 		r, p.page, errRest = b.QueryPage(shape.rest)
 		return errors.Join(errNames, errRest)
 	})
-	if err != nil || b.ReadsClock || catalog.readsSession || len(m.Key) != len(names.Outputs) {
+	if err != nil || b.ReadsClock || catalog.readsSession {
 		return err
 	}
-	scanned := algebra.Scans(names.Node)[0].Exprs
-	for _, f := range m.Key {
-		i := slices.IndexFunc(names.Outputs, func(o binder.Output) bool {
-			return slices.ContainsFunc(scanned, func(e plan.Expr) bool { return e.Name == o.Column && e.Column == f.Name })
-		})
-		if i < 0 {
-			return nil
-		}
-		p.parameters = append(p.parameters, shape.parameters[i])
-	}
-	p.source.Set(m, nil)
-	defer p.source.Set(nil, nil)
+	p.equated = fieldsOf(names, m.Schema)
+	p.key = keyParameters(p.equated, shape.parameters, m.Key)
+	p.source.Set(m, published.Selection{})
+	defer p.source.Set(nil, published.Selection{})
 	p.columns = columnsOf(b, r)
 	p.flow, p.end, err = x.openOnce(ctx, b, r)
 	return err
+}
+
+// fieldsOf returns the field of a view for each output of a query over it, or nil if any is something else.
+func fieldsOf(names binder.Relation, view *arrow.Schema) (fields []arrow.Field) {
+	for _, o := range names.Outputs {
+		scanned := algebra.Scans(names.Node)[0].Exprs
+		i := slices.IndexFunc(scanned, func(e plan.Expr) bool { return e.Name == o.Column })
+		if i < 0 {
+			return nil
+		}
+		fields = append(fields, view.Field(view.FieldIndices(scanned[i].Column)[0]))
+	}
+	return fields
+}
+
+// keyParameters reorders the parameters of some fields to match a key. It returns nil unless these fields are
+// exactly the key.
+func keyParameters(fields []arrow.Field, parameters []int, key []arrow.Field) (ordered []int) {
+	for _, k := range key {
+		i := slices.IndexFunc(fields, func(f arrow.Field) bool { return f.Name == k.Name })
+		if i < 0 || len(fields) != len(key) {
+			return nil
+		}
+		ordered = append(ordered, parameters[i])
+	}
+	return ordered
 }

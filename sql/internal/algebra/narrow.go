@@ -98,3 +98,18 @@ func (w narrower) limitScan(n *Node, d Demand) *Node {
 	}
 	return n.with(in)
 }
+
+// ScanConditions returns the conditions by which a plan filters a scan, in terms of the table's Schema. It
+// reports false if the plan does anything else but project these rows.
+func ScanConditions(n *Node) (conditions []plan.Expr, ok bool) {
+	for n.Op == ProjectOp {
+		n = n.Inputs[0]
+	}
+	for n.Op == FilterOp {
+		conditions, n = slices.Concat(n.Exprs, conditions), n.Inputs[0]
+	}
+	if n.Op != ScanOp {
+		return nil, false
+	}
+	return substitute(conditions, definitionsOf(n)), true
+}

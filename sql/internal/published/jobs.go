@@ -102,18 +102,25 @@ func (j *Jobs) Reset() { j.opened = nil }
 func Table(v *view.Materialized) *algebra.Table {
 	t := source{view: v}.table(v.Rows)
 	t.Narrow = func(d algebra.Demand) *algebra.Table {
-		if keys := keysOf(d.Conditions, v.Key); keys != nil {
-			return source{view: v, keys: keys}.table(min(v.Rows, int64(keys[0].Len())))
+		switch s := sourceFor(v, d); {
+		case s.keys != nil:
+			return s.table(min(v.Rows, int64(s.keys[0].Len())))
+		case s.scan != nil:
+			narrowed := s.table(s.scan.estimateRows(v.Rows))
+			narrowed.Narrow = t.Narrow // a limit may follow
+			return narrowed
 		}
-		scan := chooseIndex(v, d)
-		if scan == nil {
-			return t
-		}
-		narrowed := source{view: v, scan: scan}.table(scan.estimateRows(v.Rows))
-		narrowed.Narrow = t.Narrow // a limit may follow
-		return narrowed
+		return t
 	}
 	return t
+}
+
+// sourceFor returns a source that meets a demand.
+func sourceFor(v *view.Materialized, d algebra.Demand) source {
+	if keys := keysOf(d.Conditions, v.Key); keys != nil {
+		return source{view: v, keys: keys}
+	}
+	return source{view: v, scan: chooseIndex(v, d)}
 }
 
 // DescribeIndexScan says which part of an index a source of a query reads, or returns "" if it reads none.
@@ -160,19 +167,24 @@ func (s source) Describe(context.Context, connectors.DescribeRequest) (*arrow.Sc
 // Open implements connectors.Source.
 func (s source) Open(ctx context.Context, req connectors.OpenRequest) (connectors.Reader, error) {
 	columns := operator.RowType{Columns: req.Schema}.Names()
-	batches := s.view.Scan(ctx, columns...)
-	if s.keys != nil {
-		batches = s.view.Lookup(ctx, s.keys, columns...)
-	}
-	if s.scan != nil {
-		batches = s.scan.read(ctx, columns)
-	}
+	batches := s.read(ctx, columns)
 	r := &reader{schema: req.Schema, memory: s.memory}
 	if s.past != nil {
 		batches = s.past.Scan(ctx, r.hold, columns...)
 	}
 	r.next, r.stop = iter.Pull2(batches)
 	return r, nil
+}
+
+// read returns the current rows.
+func (s source) read(ctx context.Context, columns []string) iter.Seq2[arrow.RecordBatch, error] {
+	switch {
+	case s.keys != nil:
+		return s.view.Lookup(ctx, s.keys, columns...)
+	case s.scan != nil:
+		return s.scan.read(ctx, columns)
+	}
+	return s.view.Scan(ctx, columns...)
 }
 
 type reader struct {
