@@ -89,7 +89,8 @@ func (f *lookupResult) add(key, _ []byte, rows *segment.Rows, i int) {
 	whole := rows.Key(i)
 	n, ok := f.byFullKey[string(whole)]
 	if ok {
-		if older := f.newest[n]; rows.Ops[i] == segment.Add {
+		if rows.Ops[i] == segment.Add {
+			older := f.newest[n]
 			f.rows.Fold(row, f.rows.Ops[older], f.rows.Cols[0].Ints[older])
 		}
 		f.newest[n] = row

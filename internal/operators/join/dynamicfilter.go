@@ -1,17 +1,10 @@
 package join
 
 import (
-	"errors"
 	"slices"
-	"strings"
-
-	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
-	"github.com/sabot-stream/sabot/internal/operators/rowstore"
-	"github.com/sabot-stream/sabot/plan"
 )
 
 // dynamicFilter is a join that compares the rows of one input with bounds that move, such as the result of
@@ -33,31 +26,13 @@ type dynamicFilter struct {
 // maxHeldRows is the number of held rows at which a dynamicFilter does not wait for the barrier.
 const maxHeldRows = 1 << 15
 
-// The sort keys of rows without a value. A null matches nothing. A row whose value cannot be computed
-// fails together with the bounds that it meets, so it belongs to every range.
-const (
-	nullValue   = "\x00"
-	failedValue = "\xff"
-)
-
-// keyRange is the inclusive range of the rows whose sort keys lie between lo and hi.
-type keyRange struct{ lo, hi string }
-
-// contains reports whether a suffix that is at least r.lo belongs to the range.
-func (r keyRange) contains(suffix []byte) bool {
-	return string(suffix[:min(len(suffix), len(r.hi))]) <= r.hi
-}
-
-// wholeKey is the ranges of a probe that is not restricted.
-var wholeKey = []keyRange{{}}
-
 func newDynamicFilter(j *join) (_ *dynamicFilter, err error) {
 	f := &dynamicFilter{join: j}
-	if j.state[1-j.dynamic.moving].sortKeys, err = newSortKeys(j, j.dynamic.value); err != nil {
+	if j.state[1-j.dynamic.moving].sortKeys, err = newSortKeys(j.joinPlan, j.dynamic.value, j.limit); err != nil {
 		return nil, err
 	}
 	for _, e := range j.dynamic.bounds {
-		keys, err := newSortKeys(j, e)
+		keys, err := newSortKeys(j.joinPlan, e, j.limit)
 		if err != nil {
 			return nil, err
 		}
@@ -156,90 +131,4 @@ func (f *dynamicFilter) pairUp(held []*batch.Batch) ([][][]keyRange, error) {
 		}
 	}
 	return ranges, nil
-}
-
-// rangesBetween returns disjoint ranges with the rows that may compare differently with two sets of bounds.
-func rangesBetween(a, b []string) []keyRange {
-	all := []keyRange{{failedValue, failedValue}}
-	for i := range a {
-		if a[i] != b[i] {
-			all = append(all, keyRange{min(a[i], b[i]), max(a[i], b[i])})
-		}
-	}
-	slices.SortFunc(all, func(x, y keyRange) int { return strings.Compare(x.lo, y.lo) })
-	merged := all[:1]
-	for _, r := range all[1:] {
-		if last := &merged[len(merged)-1]; r.lo <= last.hi {
-			last.hi = max(last.hi, r.hi)
-		} else {
-			merged = append(merged, r)
-		}
-	}
-	return merged
-}
-
-// rangesOf returns the ranges of the build side that a row of the current batch must probe.
-func (j *join) rangesOf(row int32) []keyRange {
-	if j.ranges == nil || j.ranges[row] == nil {
-		return wholeKey
-	}
-	return j.ranges[row]
-}
-
-// prefetchRanges loads the start of each range that the batch will probe.
-func (j *join) prefetchRanges() {
-	var slots []uint32
-	var starts []string
-	for k, row := range operator.Selected(j.b, nil) {
-		for _, r := range j.rangesOf(row) {
-			slots, starts = append(slots, j.slots[k]), append(starts, r.lo)
-		}
-	}
-	j.state[1-j.in].ordered.Prefetch(slots, func(i int) []byte { return []byte(starts[i]) })
-}
-
-// sortKeys evaluates an expression over one input, and encodes its values as sort keys.
-type sortKeys struct {
-	columns pairColumns
-	program *kernel.Program
-	values  *rowstore.Rows
-	result  []arrow.Array // what values is bound to
-	failed  []int32       // ascending
-}
-
-func newSortKeys(j *join, e plan.Expr) (_ *sortKeys, err error) {
-	k := &sortKeys{columns: j.columnsFor(e)}
-	if k.program, err = kernel.CompileWithin(j.limit, e, k.columns.schema); err != nil {
-		return nil, err
-	}
-	k.values = rowstore.NewColumnar([]arrow.Field{{Type: k.program.Type(), Nullable: true}}, 0)
-	return k, nil
-}
-
-// bind evaluates the expression for the rows of a batch.
-func (k *sortKeys) bind(b *batch.Batch) error {
-	cols := make([]arrow.Array, len(k.columns.from))
-	for i, from := range k.columns.from {
-		cols[i] = b.Cols[from.column]
-	}
-	values, err := k.program.Eval(cols, b.N)
-	k.failed = nil
-	if failures, ok := errors.AsType[*kernel.RowErrors](err); ok {
-		k.failed = failures.Rows
-	} else if err != nil {
-		return err
-	}
-	release(k.result)
-	k.result = append(k.result[:0], operator.Plain(values))
-	k.values.Bind(k.result)
-	return nil
-}
-
-// append appends the sort key of a row of the bound batch.
-func (k *sortKeys) append(dst []byte, row int32) []byte {
-	if _, failed := slices.BinarySearch(k.failed, row); failed {
-		return append(dst, failedValue...)
-	}
-	value := k.values.Value(rowstore.Ref{At: uint32(row)}, 0)
-	return rowstore.AppendSortKey(dst, k.program.Type(), value, false, true)
 }

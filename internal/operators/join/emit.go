@@ -11,28 +11,8 @@ import (
 	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
-	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
-	"github.com/sabot-stream/sabot/plan"
 )
-
-// columnsFor locates the columns that the expressions read. Column names must be qualified.
-func (j *joinPlan) columnsFor(exprs ...plan.Expr) pairColumns {
-	schema, columns := j.names.read(exprs)
-	p := pairColumns{schema: schema, dictionarySide: -1}
-	for _, c := range columns {
-		s := pairSource{side: c.side}
-		switch {
-		case c.side != windowBound:
-			s.column = j.names.in[c.side].Columns.FieldIndices(c.name)[0]
-			s.stored = slices.IndexFunc(j.sides[c.side].fields, func(f arrow.Field) bool { return f.Name == c.name })
-		case c.name == startColumn:
-			s.startOf = j.windows
-		}
-		p.from = append(p.from, s)
-	}
-	return p
-}
 
 // stored returns the indices, among a side's stored columns, of the columns that come from that
 // side.
@@ -249,29 +229,6 @@ func (e *pairEmitter) send(d *batch.Batch, out operator.Collector) error {
 		return e.project.Batch(0, d, out)
 	}
 	return out.Emit(d)
-}
-
-// unmatchedRows buffers outer rows that have expired without a match.
-type unmatchedRows struct {
-	rows    *rowstore.Rows
-	columns *batch.Builder
-	ends    []int64 // expiry times
-	meta    batch.Rows
-}
-
-func newUnmatchedRows(rows *rowstore.Rows) *unmatchedRows {
-	return &unmatchedRows{rows: rows, columns: batch.NewBuilder(arrow.NewSchema(rows.Fields, nil))}
-}
-
-// add copies entry e, which is about to be deleted.
-func (w *unmatchedRows) add(s *joinState, e uint32, hash uint64, key []byte) {
-	w.rows.AppendRow(w.columns, 0, s.cols, e)
-	var at int64
-	if s.expires != nil {
-		at = int64(s.expires.Time(e))
-	}
-	w.ends = append(w.ends, at)
-	w.meta.Add(at-1, hash, key) // the last time at which it could have matched
 }
 
 // emitUnmatched emits the buffered outer rows of a side, padded with nulls.

@@ -63,24 +63,3 @@ func (f *sideFilter) apply(b *batch.Batch, probes []probeRow) (err error) {
 	}
 	return err
 }
-
-// insertMarker records that the only row of a key was filtered.
-func (s *joinState) insertMarker(x *probeRow) {
-	if s.expires != nil {
-		s.expires.Put(x.slot, x.at, nil)
-	} else {
-		s.ordered.Add(x.slot, nil, 1)
-	}
-}
-
-// isMarker reports whether a key suffix belongs to a marker, which has no sequence number.
-func isMarker(suffix []byte, timed bool) bool { return len(suffix) == 0 || (timed && len(suffix) == 8) }
-
-// withoutMarkers removes, in place, the pairs whose build entry is a marker.
-func (s *joinState) withoutMarkers(pairs []pair) []pair {
-	// An upgrade that removes the unique key of one of two unique sides keeps its table, markers included.
-	if s.unique || s.uniquePartner {
-		pairs = slices.DeleteFunc(pairs, func(p pair) bool { return isMarker(s.suffixOf(p.stored), s.expires != nil) })
-	}
-	return pairs
-}

@@ -58,18 +58,6 @@ type join struct {
 	windowEnds []int64 // the windows of that slice
 }
 
-// probeRow is a row of the probe batch. A window join has one for each window of the row.
-type probeRow struct {
-	row int32
-	// of the key
-	slot     uint32
-	at       base.Time // expiry time, or the end of the window
-	degree   int32     // number of matches
-	keyFound bool      // the build side has a row with this key, matching or not
-	null     bool      // the key contains a null, so it matches nothing
-	filtered bool      // see sideFilter
-}
-
 func newJoin(n *operator.Node, lane operator.Lane) (*join, error) {
 	p, err := planJoin(n.Spec, n.In)
 	if err != nil {
@@ -326,4 +314,64 @@ func (j *join) inTimeBounds(x *probeRow, e uint32) bool {
 		return after >= -j.reach[1] && after <= j.reach[0]
 	}
 	return true
+}
+
+// replay probes with all logged rows again, and keeps the rows that still have no partner.
+func (l *batchLog) replay(j *join, out operator.Collector) error {
+	in := slices.Index(j.state[:], l.s)
+	j.replaying = true
+	defer func() { j.replaying = false }()
+	for _, x := range l.batches {
+		x.Retain()
+		b := batch.Select(x.Batch, l.live(x, l.watermark))
+		err := j.process(in, b, out)
+		b.Release()
+		if err != nil {
+			return err
+		}
+		x.rows = slices.Clone(j.logged)
+	}
+	l.drop(func(x *loggedBatch) bool { return len(x.rows) == 0 })
+	return nil
+}
+
+// open opens the table of side i.
+func (j *join) open(t joinTable, i int, n *operator.Node) (*joinState, error) {
+	s := &joinState{joinSide: &j.sides[i], rows: t.rows, time: t.time, degree: t.degree}
+	stored, err := operator.NewStoredTable(t.Table)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range s.fields {
+		s.input = append(s.input, n.In[i].Columns.FieldIndices(f.Name)[0])
+	}
+	s.key = operator.ColumnsAt(n.In[i].Columns, n.In[i].Key)
+	if s.expiry.until != "" {
+		s.until = n.In[i].Columns.FieldIndices(s.expiry.until)[0]
+	}
+	spec := objstate.Spec{Name: t.Name, Schema: stored.Schema}
+	switch {
+	case s.isOrdered:
+		s.ordered = j.keys.Ordered(spec)
+		s.cols = s.ordered.Cols
+		return s, nil
+	case s.expiry.ends():
+		s.expires = j.keys.TimedEntries(spec, j.periodWidth(s.expiry), 0)
+		s.table, s.unmatched = s.expires.Entries, newUnmatchedRows(t.rows)
+	default:
+		s.table = j.keys.Entries(spec)
+	}
+	s.cols = s.table.Cols
+	return s, nil
+}
+
+// periodWidth returns the granularity at which expired state is dropped from the bucket.
+func (j *join) periodWidth(e expiry) base.Time {
+	switch {
+	case e.window:
+		return base.Time(j.windows.Slide())
+	case e.timed && e.after > 0:
+		return max(1, e.after/8)
+	}
+	return base.Time(1_000_000)
 }

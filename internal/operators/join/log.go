@@ -113,25 +113,6 @@ func (l *batchLog) promoteMatches(keys *objstate.Keys, b *batch.Batch) {
 	l.drop(func(x *loggedBatch) bool { return len(x.rows) == 0 })
 }
 
-// replay probes with all logged rows again, and keeps the rows that still have no partner.
-func (l *batchLog) replay(j *join, out operator.Collector) error {
-	in := slices.Index(j.state[:], l.s)
-	j.replaying = true
-	defer func() { j.replaying = false }()
-	for _, x := range l.batches {
-		x.Retain()
-		b := batch.Select(x.Batch, l.live(x, l.watermark))
-		err := j.process(in, b, out)
-		b.Release()
-		if err != nil {
-			return err
-		}
-		x.rows = slices.Clone(j.logged)
-	}
-	l.drop(func(x *loggedBatch) bool { return len(x.rows) == 0 })
-	return nil
-}
-
 // live returns the rows of a batch that have not expired.
 func (l *batchLog) live(x *loggedBatch, watermark base.Time) []int32 {
 	return slices.DeleteFunc(slices.Clone(x.rows), func(r int32) bool {

@@ -4,6 +4,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // pair is a probe row and a build entry. In an outer row, one of them is missing.
@@ -38,4 +39,16 @@ func release(cols []arrow.Array) {
 	for _, c := range cols {
 		c.Release()
 	}
+}
+
+// probeRow is a row of the probe batch. A window join has one for each window of the row.
+type probeRow struct {
+	row int32
+	// of the key
+	slot     uint32
+	at       base.Time // expiry time, or the end of the window
+	degree   int32     // number of matches
+	keyFound bool      // the build side has a row with this key, matching or not
+	null     bool      // the key contains a null, so it matches nothing
+	filtered bool      // see sideFilter
 }

@@ -299,3 +299,21 @@ func (j *joinPlan) dimension() int {
 func (j *joinPlan) isExistence() bool {
 	return j.spec.How == plan.SemiJoin || j.spec.How == plan.AntiJoin
 }
+
+// columnsFor locates the columns that the expressions read. Column names must be qualified.
+func (j *joinPlan) columnsFor(exprs ...plan.Expr) pairColumns {
+	schema, columns := j.names.read(exprs)
+	p := pairColumns{schema: schema, dictionarySide: -1}
+	for _, c := range columns {
+		s := pairSource{side: c.side}
+		switch {
+		case c.side != windowBound:
+			s.column = j.names.in[c.side].Columns.FieldIndices(c.name)[0]
+			s.stored = slices.IndexFunc(j.sides[c.side].fields, func(f arrow.Field) bool { return f.Name == c.name })
+		case c.name == startColumn:
+			s.startOf = j.windows
+		}
+		p.from = append(p.from, s)
+	}
+	return p
+}

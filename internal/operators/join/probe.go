@@ -287,3 +287,23 @@ func (j *join) probeOnly(out operator.Collector) error {
 	}
 	return j.flush(out)
 }
+
+// rangesOf returns the ranges of the build side that a row of the current batch must probe.
+func (j *join) rangesOf(row int32) []keyRange {
+	if j.ranges == nil || j.ranges[row] == nil {
+		return wholeKey
+	}
+	return j.ranges[row]
+}
+
+// prefetchRanges loads the start of each range that the batch will probe.
+func (j *join) prefetchRanges() {
+	var slots []uint32
+	var starts []string
+	for k, row := range operator.Selected(j.b, nil) {
+		for _, r := range j.rangesOf(row) {
+			slots, starts = append(slots, j.slots[k]), append(starts, r.lo)
+		}
+	}
+	j.state[1-j.in].ordered.Prefetch(slots, func(i int) []byte { return []byte(starts[i]) })
+}

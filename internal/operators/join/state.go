@@ -8,7 +8,6 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
 )
@@ -36,47 +35,6 @@ type joinState struct {
 	newRows    []int32        // batch rows whose values are not written yet
 	newEntries []uint32       // their entries
 	suffixes   [2][]byte      // scratch
-}
-
-// open opens the table of side i.
-func (j *join) open(t joinTable, i int, n *operator.Node) (*joinState, error) {
-	s := &joinState{joinSide: &j.sides[i], rows: t.rows, time: t.time, degree: t.degree}
-	stored, err := operator.NewStoredTable(t.Table)
-	if err != nil {
-		return nil, err
-	}
-	for _, f := range s.fields {
-		s.input = append(s.input, n.In[i].Columns.FieldIndices(f.Name)[0])
-	}
-	s.key = operator.ColumnsAt(n.In[i].Columns, n.In[i].Key)
-	if s.expiry.until != "" {
-		s.until = n.In[i].Columns.FieldIndices(s.expiry.until)[0]
-	}
-	spec := objstate.Spec{Name: t.Name, Schema: stored.Schema}
-	switch {
-	case s.isOrdered:
-		s.ordered = j.keys.Ordered(spec)
-		s.cols = s.ordered.Cols
-		return s, nil
-	case s.expiry.ends():
-		s.expires = j.keys.TimedEntries(spec, j.periodWidth(s.expiry), 0)
-		s.table, s.unmatched = s.expires.Entries, newUnmatchedRows(t.rows)
-	default:
-		s.table = j.keys.Entries(spec)
-	}
-	s.cols = s.table.Cols
-	return s, nil
-}
-
-// periodWidth returns the granularity at which expired state is dropped from the bucket.
-func (j *join) periodWidth(e expiry) base.Time {
-	switch {
-	case e.window:
-		return base.Time(j.windows.Slide())
-	case e.timed && e.after > 0:
-		return max(1, e.after/8)
-	}
-	return base.Time(1_000_000)
 }
 
 // entriesOf iterates over the entries of a key. The loop may delete the current entry.
@@ -163,65 +121,52 @@ func (s *joinState) appendFingerprint(dst []byte, b *batch.Batch, row int32) []b
 	return s.rows.AppendFingerprint(dst, row, time)
 }
 
-// store adds a probe row to its table, or retracts it. Neither reads the table. The row's values are
-// written later, by writeValues.
-func (j *join) store(me *joinState, x *probeRow) {
-	var e uint32
-	fresh := true
-	switch {
-	case me.expires != nil:
-		e = me.expires.Add(x.slot, x.at)
-	case me.ordered == nil:
-		e = me.table.Add(x.slot)
-	case me.retracts || me.sortKeys != nil:
-		suffix := me.suffixes[0][:0]
-		if me.sortKeys != nil {
-			suffix = me.sortKeys.append(suffix, x.row)
-		}
-		me.suffixes[0] = me.appendFingerprint(suffix, j.b, x.row)
-		e, fresh = me.ordered.Add(x.slot, me.suffixes[0], int64(j.sign(x.row)))
-	default:
-		e = me.ordered.Append(x.slot)
-	}
-	// Cursors skip an entry without copies, so its degree may be outdated even if it is not fresh.
-	if me.degree >= 0 {
-		me.cols[me.degree].Ints[e] = int64(x.degree)
-	}
-	if !fresh {
-		return
-	}
-	if me.time >= 0 {
-		me.cols[me.time].Ints[e] = j.b.Times[x.row]
-	}
-	me.newRows, me.newEntries = append(me.newRows, x.row), append(me.newEntries, e)
-}
-
 // writeValues copies the values of the new entries, column by column.
 func (s *joinState) writeValues() {
 	s.rows.Put(s.cols, s.newRows, s.newEntries)
 	s.newRows, s.newEntries = s.newRows[:0], s.newEntries[:0]
 }
 
-// dropUnchanged removes the probes of updates that change no column in use. Each would retract and
-// insert all the matches of its row.
-func (j *join) dropUnchanged(me *joinState) {
-	kept := j.probes[:0]
-	for v := 0; v < len(j.probes); v++ {
-		if v+1 < len(j.probes) && j.cancelOut(me, &j.probes[v], &j.probes[v+1]) {
-			v++
-			continue
-		}
-		kept = append(kept, j.probes[v])
+// insertMarker records that the only row of a key was filtered.
+func (s *joinState) insertMarker(x *probeRow) {
+	if s.expires != nil {
+		s.expires.Put(x.slot, x.at, nil)
+	} else {
+		s.ordered.Add(x.slot, nil, 1)
 	}
-	j.probes = kept
 }
 
-// cancelOut reports whether one probe row retracts what the other inserts.
-func (j *join) cancelOut(me *joinState, x, y *probeRow) bool {
-	if x.slot != y.slot || j.sign(x.row) == j.sign(y.row) {
-		return false
+// isMarker reports whether a key suffix belongs to a marker, which has no sequence number.
+func isMarker(suffix []byte, timed bool) bool { return len(suffix) == 0 || (timed && len(suffix) == 8) }
+
+// withoutMarkers removes, in place, the pairs whose build entry is a marker.
+func (s *joinState) withoutMarkers(pairs []pair) []pair {
+	// An upgrade that removes the unique key of one of two unique sides keeps its table, markers included.
+	if s.unique || s.uniquePartner {
+		pairs = slices.DeleteFunc(pairs, func(p pair) bool { return isMarker(s.suffixOf(p.stored), s.expires != nil) })
 	}
-	me.suffixes[0] = me.appendFingerprint(me.suffixes[0][:0], j.b, x.row)
-	me.suffixes[1] = me.appendFingerprint(me.suffixes[1][:0], j.b, y.row)
-	return slices.Equal(me.suffixes[0], me.suffixes[1])
+	return pairs
+}
+
+// unmatchedRows buffers outer rows that have expired without a match.
+type unmatchedRows struct {
+	rows    *rowstore.Rows
+	columns *batch.Builder
+	ends    []int64 // expiry times
+	meta    batch.Rows
+}
+
+func newUnmatchedRows(rows *rowstore.Rows) *unmatchedRows {
+	return &unmatchedRows{rows: rows, columns: batch.NewBuilder(arrow.NewSchema(rows.Fields, nil))}
+}
+
+// add copies entry e, which is about to be deleted.
+func (w *unmatchedRows) add(s *joinState, e uint32, hash uint64, key []byte) {
+	w.rows.AppendRow(w.columns, 0, s.cols, e)
+	var at int64
+	if s.expires != nil {
+		at = int64(s.expires.Time(e))
+	}
+	w.ends = append(w.ends, at)
+	w.meta.Add(at-1, hash, key) // the last time at which it could have matched
 }

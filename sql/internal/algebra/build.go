@@ -112,16 +112,6 @@ func (b *builder) scanFilter(n *Node) *Node {
 	return nil
 }
 
-func parentsOf(root *Node) map[*Node][]*Node {
-	parents := map[*Node][]*Node{}
-	for _, n := range postorder(root) {
-		for _, in := range n.Inputs {
-			parents[in] = append(parents[in], n)
-		}
-	}
-	return parents
-}
-
 // project selects columns. A stream needs at least one, so rows without columns get a constant.
 func (b *builder) project(in *sabot.Stream, columns []plan.Expr) *sabot.Stream {
 	if len(columns) == 0 {
@@ -154,8 +144,6 @@ func (b *builder) aggregate(in *sabot.Stream, n *Node) *sabot.Stream {
 	}
 	return in.Aggregate(b.name("aggregate"), n.Aggs...)
 }
-
-var joinInputNames = []string{"left", "right"}
 
 // joinInputs partitions the inputs of a join by its equalities, and returns the rest of its condition and
 // its columns as options.

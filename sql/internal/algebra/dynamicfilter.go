@@ -10,12 +10,11 @@ import (
 // If the value is not needed afterwards, only the rows between its old and its new position change. The join
 // operator then runs as a dynamic filter; see plan.JoinSpec.DynamicFilter.
 
+// joinInputNames qualify the columns of the inputs of a join.
+var joinInputNames = []string{"left", "right"}
+
 // markDynamicFilters sets Node.Moving in a pruned plan.
-func (o *optimizer) markDynamicFilters(root *Node) {
-	if !o.applies(plan.DynamicFilterRule) {
-		return
-	}
-	parents := parentsOf(root)
+func markDynamicFilters(root *Node, parents map[*Node][]*Node) {
 	for _, n := range postorder(root) {
 		if n.Op != JoinOp || n.Within != nil || n.Kind == plan.FullJoin || !onlyCompares(n) {
 			continue
@@ -56,24 +55,24 @@ func passesOn(join *Node, side int, parents []*Node) bool {
 
 // comparesWithScalar reports whether a left join adds a scalar subquery, which always has a row, and one of
 // the conditions after it compares the two inputs.
-func (o *optimizer) comparesWithScalar(join *Node, conditions []plan.Expr) bool {
+func comparesWithScalar(join *Node, conditions []plan.Expr) bool {
 	scalar := join.Inputs[1]
 	for scalar.Op == ProjectOp {
 		scalar = scalar.Inputs[0]
 	}
-	if !o.applies(plan.DynamicFilterRule) || len(join.Exprs) > 0 || scalar.Op != AggregateOp || len(scalar.Keys) > 0 {
+	if len(join.Exprs) > 0 || scalar.Op != AggregateOp || len(scalar.Keys) > 0 {
 		return false
 	}
 	return slices.ContainsFunc(splitBetween(conditions), func(e plan.Expr) bool { return compares(e, join) })
 }
 
 // separateBounds splits each BETWEEN that reads a scalar subquery, whose other bound may need another join.
-func (o *optimizer) separateBounds(conditions []plan.Expr, inputs []*Node) (out []plan.Expr) {
+func separateBounds(conditions []plan.Expr, inputs []*Node) (out []plan.Expr) {
 	for _, e := range conditions {
 		isScalarBound := func(in *Node) bool {
 			return in.AtMostOneRow() && (readsOnly(e.Args[1], in) || readsOnly(e.Args[2], in))
 		}
-		if isBetween(e) && o.applies(plan.DynamicFilterRule) && slices.ContainsFunc(inputs, isScalarBound) {
+		if isBetween(e) && slices.ContainsFunc(inputs, isScalarBound) {
 			out = append(out, splitBetween([]plan.Expr{e})...)
 		} else {
 			out = append(out, e)

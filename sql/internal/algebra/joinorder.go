@@ -13,7 +13,10 @@ import (
 // those of the best joinClass. Remaining ties go to the order of the text.
 func (o *optimizer) orderJoins(n *Node, conditions []plan.Expr) *Node {
 	inputs, inner := o.flatten(n)
-	conditions = o.separateBounds(append(inner, conditions...), inputs)
+	conditions = append(inner, conditions...)
+	if o.applies(plan.DynamicFilterRule) {
+		conditions = separateBounds(conditions, inputs)
+	}
 	for i, in := range inputs {
 		o.Spend(0)
 		var own []plan.Expr

@@ -296,3 +296,13 @@ type TimeWindow struct {
 
 // readsOnly reports whether e reads some columns of n, and no others.
 func readsOnly(e plan.Expr, n *Node) bool { return len(e.Columns()) > 0 && n.Has(e.Columns()...) }
+
+func parentsOf(root *Node) map[*Node][]*Node {
+	parents := map[*Node][]*Node{}
+	for _, n := range postorder(root) {
+		for _, in := range n.Inputs {
+			parents[in] = append(parents[in], n)
+		}
+	}
+	return parents
+}

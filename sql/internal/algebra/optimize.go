@@ -25,7 +25,9 @@ func (c *Columns) Optimize(root *Node, keep []string, options Options) *Node {
 	root = c.planTime(root)
 	root = o.transform(root, o.aggregateEagerly)
 	root = prune(o.transform(root, c.preserveKeys), keep)
-	o.markDynamicFilters(root)
+	if o.applies(plan.DynamicFilterRule) {
+		markDynamicFilters(root, parentsOf(root))
+	}
 	return root
 }
 
@@ -178,7 +180,7 @@ func (o *optimizer) join(n *Node, conditions []plan.Expr) *Node {
 		return o.orderJoins(n, conditions)
 	case kind == plan.LeftJoin && rejectsPadding(conditions, right):
 		return o.orderJoins(left.Join(plan.InnerJoin, right, n.Exprs...), conditions)
-	case kind == plan.LeftJoin && o.comparesWithScalar(n, conditions):
+	case kind == plan.LeftJoin && o.applies(plan.DynamicFilterRule) && comparesWithScalar(n, conditions):
 		// The subquery may fail, so it must not be computed unless a row needs it.
 		onScalar, others := partition(conditions, over(right.Columns()))
 		return o.orderJoins(left.Join(plan.InnerJoin, right), others).Filter(onScalar...)
