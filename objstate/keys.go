@@ -247,6 +247,7 @@ func (k *Keys) allNull(slot uint32) bool {
 func (k *Keys) freeEmpty() {
 	for _, o := range k.ordered {
 		o.freeZeros()
+		o.recent.reset()
 	}
 	for i, slot := range k.maybeEmpty {
 		if i%probeRows == 0 {

@@ -25,7 +25,7 @@ import (
 // Outside these ranges, a new row is relative, and leaves memory once its changes are committed.
 //
 // In the methods, slot is the slot of a key in Keys, and row is an index into Cols. Row numbers are valid
-// until the lane's next event, even if the count has dropped to zero; but see Hold and Cursor.Shed.
+// until the lane's next event, even if the count has dropped to zero; but see Hold and Shed.
 type Ordered struct {
 	// Cols is indexed by row. The first column is private; see Count. The suffix must determine the
 	// others, or else the operator must keep them up to date for all copies of the row.
@@ -43,6 +43,7 @@ type Ordered struct {
 
 	flights
 	reader rangeReader
+	recent recentLoads
 
 	local, number []byte // scratch
 	taken         []item
@@ -143,7 +144,7 @@ func (o *Ordered) create(slot uint32, at position, p *probe) (row uint32) {
 	return it.row
 }
 
-// Count returns the count of a row that a cursor has returned.
+// Count returns the count of a row that a cursor has returned, or at whose suffix Prefetch has read.
 func (o *Ordered) Count(row uint32) int64 { return o.Cols[0].Ints[row] }
 
 // Suffix returns the suffix of a row. It is valid as long as the row number, and must not be modified.

@@ -94,9 +94,11 @@ func (o *Ordered) PrefetchAll(slots []uint32) {
 	}
 }
 
+// rowsPerBlock is about the number of rows that a read of one block from each level loads.
+const rowsPerBlock = 1024
+
 // longestReach returns how many blocks of each level one step of work may load.
 func (o *Ordered) longestReach() int {
-	const rowsPerBlock = 1024 // of all levels together, roughly
 	return int(max(1, min(maxReach, o.k.s.RowBudget()/rowsPerBlock)))
 }
 
@@ -188,6 +190,7 @@ func (o *Ordered) load(windows []keyWindow) (rows int) {
 	if r.versions.Bytes() > scanBytes { // not counted against the memory limit
 		r.versions = nil
 	}
+	o.recent.add(windows, rows)
 	return rows
 }
 
