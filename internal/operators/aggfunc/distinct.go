@@ -80,6 +80,7 @@ type deduplicator struct {
 	col     int
 	column  string
 	set     valueSet
+	table   *objstate.Entries // of set
 	filters []*filter
 	users   []int         // index of the first aggregate with each filter
 	prev    *deduplicator // is bound just before this one; may be nil
@@ -111,6 +112,11 @@ func (d *deduplicator) attach(a *distinctInGroup, k int, f *filter) {
 		d.filters, d.users, d.output = append(d.filters, f), append(d.users, k), append(d.output, selection{})
 	}
 	a.bit = slices.Index(d.filters, f)
+}
+
+func (d *deduplicator) open(keys *objstate.Keys, spec objstate.Spec) {
+	d.table = keys.Entries(spec)
+	d.set.open(keys, d.table, len(d.filters))
 }
 
 func (d *deduplicator) bind(b *batch.Batch) {

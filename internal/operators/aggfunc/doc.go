@@ -23,7 +23,7 @@
 //
 //	distinct values   key, value     ->  filter bits, or one row count per filter
 //	                  key, sequence  ->  a run of changes to an integer set
-//	ranked values     key, value     ->  row count, for min, max and similar over a changelog
+//	ranked values     key, value     ->  row count, in value order; see multiset
 //
 // # Invariants
 //

@@ -35,7 +35,7 @@ func (c Change) Values(committed func(name string) *pb.Table, t *pb.Table) (r *e
 	case t.Columns[0].Name == seenColumn:
 		return r, convertFlags(r, keys, bits)
 	case t.Kind == RankedTable:
-		r.Read(RowsColumn)
+		return r, convertMultiset(r, keys)
 	}
 	for _, bit := range bits {
 		r.Read(accumulatorPrefix(bit) + RowsColumn)
@@ -94,6 +94,24 @@ func filterIndex(specs []plan.Agg, k int) int {
 		}
 	}
 	return index(specs[k])
+}
+
+// convertMultiset completes the rewrite of a RankedTable.
+func convertMultiset(r *evolve.Rewrite, keys *evolve.Keys) error {
+	was, errWas := storedKeys(r.From.Columns[0].Aggregate)
+	now, errNow := storedKeys(r.To.Columns[0].Aggregate)
+	r.Read(RowsColumn)
+	if !keys.Unchanged { // 1.0 and 1.00 become the same integer
+		r.Merge = func(into, from []evolve.Cell) { into[0].Int += from[0].Int }
+	}
+	r.Convert = func(in evolve.Row, emit func([]byte, []evolve.Cell)) error {
+		key, err := keys.Append(nil, was.FromSortable(in.Suffix))
+		if err == nil {
+			emit(now.AppendSortable(nil, string(key)), slices.Clone(in.Cells))
+		}
+		return err
+	}
+	return cmp.Or(errWas, errNow)
 }
 
 // convertFlags completes the rewrite of distinct values over append-only input. It expands runs to

@@ -13,15 +13,13 @@ import (
 // ranked selects the smallest or largest row by a key, whose last field is the
 // result. It implements arg_min and arg_max, and is the general path for min, max, first and last.
 //
-// Over a changelog, the best row may be retracted, so ranked keeps a multiset of all keys. After
-// such a retraction, the next emit scans the multiset.
+// Over a changelog, the best row may be retracted, so ranked keeps a multiset of all keys.
 type ranked struct {
 	rowstore.KeyEncoder
-	greatest  bool
-	changelog bool               // the input is a changelog
-	value     operator.KeyFields // decodes the last field of a key
-	signs     []int8
-	values    *objstate.Entries // the multiset; nil for append-only input and in a Reader
+	greatest bool
+	value    operator.KeyFields // decodes the last field of a key
+	signs    []int8
+	values   *multiset // nil unless the input is a changelog of groups
 }
 
 func newRanked(c call) (aggregate, error) {
@@ -31,7 +29,7 @@ func newRanked(c call) (aggregate, error) {
 	}
 	keys, err := rowstore.NewKeyEncoder(c.in, c.byTime, cols...)
 	keys.Verbatim = true
-	r := &ranked{KeyEncoder: keys, greatest: c.greatest, changelog: c.Changelog}
+	r := &ranked{KeyEncoder: keys, greatest: c.greatest}
 	r.value.First = len(keys.Fields) - 1
 	if c.AnyRowLeaves && c.Changelog {
 		return &objectAgg{f: heapExtreme{r}}, err
@@ -39,11 +37,14 @@ func newRanked(c call) (aggregate, error) {
 	if c.InFrames && c.Changelog {
 		return &objectAgg{f: slidingExtreme{r}}, err
 	}
+	if c.Changelog {
+		r.values = &multiset{keys: &r.KeyEncoder}
+	}
 	return r, err
 }
 
-// The accumulator is null if the group has no values, or if its best value has been retracted since
-// the last emit.
+// The accumulator is null if the group has no values, or if a change since the last emit may
+// have replaced its best key.
 func (a *ranked) accumulators() []arrow.Field {
 	return []arrow.Field{{Name: "best", Type: arrow.BinaryTypes.Binary, Nullable: true}}
 }
@@ -69,7 +70,7 @@ func (a *ranked) update(acc []objstate.Column, rows []int32, slots []uint32) {
 		if key == nil {
 			continue
 		}
-		if a.changelog {
+		if a.values != nil {
 			a.count(acc, s, key, operator.SignAt(a.signs, rows[k]))
 		} else if !valid[s] || a.better(key, best[s]) {
 			best[s], valid[s] = string(key), true
@@ -77,21 +78,11 @@ func (a *ranked) update(acc []objstate.Column, rows []int32, slots []uint32) {
 	}
 }
 
-// count adjusts the multiplicity of key, and maintains the cached best key.
+// count inserts or retracts a key. The best key stays valid only if it ranks before this one.
 func (a *ranked) count(acc []objstate.Column, slot uint32, key []byte, sign int64) {
-	best, valid := acc[0].Strings, acc[0].Valid
-	first := a.values.Count(slot) == 0
-	x := a.values.Put(slot, key)
-	n := &a.values.Cols[0].Ints[x]
-	*n += sign
-	switch {
-	case *n == 0:
-		a.values.Delete(x)
-		if valid[slot] && best[slot] == string(key) {
-			best[slot], valid[slot] = "", false
-		}
-	case *n > 0 && (first || (valid[slot] && a.better(key, best[slot]))):
-		best[slot], valid[slot] = string(key), true
+	a.values.add(slot, key, sign)
+	if best := acc[0].Strings[slot]; acc[0].Valid[slot] && (best == string(key) || a.better(key, best)) {
+		acc[0].Clear(slot)
 	}
 }
 
@@ -105,15 +96,27 @@ func (a *ranked) merge(acc []objstate.Column, i uint32, from []objstate.Column, 
 
 func (a *ranked) small() bool { return true }
 
+// emit appends the stored result. Unlike emitAll, it does not read the multiset.
 func (a *ranked) emit(acc []objstate.Column, slot uint32, out *batch.Builder, col int) {
-	if !acc[0].Valid[slot] && a.values != nil {
-		a.rescan(acc, slot)
-	}
 	if !acc[0].Valid[slot] {
 		out.AppendNull(col)
 		return
 	}
 	a.emitKey(acc[0].Strings[slot], out, col)
+}
+
+func (a *ranked) emitAll(acc []objstate.Column, slots []uint32, out *batch.Builder, col int) {
+	if a.values != nil {
+		var end []byte
+		if a.greatest {
+			end = []byte{0xff} // follows every key, whose first byte is 1
+		}
+		isStale := func(slot uint32) bool { return !acc[0].Valid[slot] }
+		a.values.refreshAll(slots, isStale, func(uint32) []byte { return end }, func(slot uint32) { a.refresh(acc, slot) })
+	}
+	for _, slot := range slots {
+		a.emit(acc, slot, out, col)
+	}
 }
 
 // emitKey appends the last field of a key.
@@ -124,16 +127,15 @@ func (a *ranked) emitKey(key string, out *batch.Builder, col int) {
 	}
 }
 
-// rescan recomputes the best key from the multiset.
-func (a *ranked) rescan(acc []objstate.Column, slot uint32) {
-	var best []byte
-	for x := range a.values.Of(slot) {
-		key := a.values.Suffix(x)
-		if a.values.Cols[0].Ints[x] > 0 && (best == nil || a.better(key, text.UnsafeString(best))) {
-			best = key
-		}
+// refresh reads the best key from the multiset.
+func (a *ranked) refresh(acc []objstate.Column, slot uint32) {
+	var c objstate.Cursor
+	if a.greatest {
+		c = a.values.table.Last(slot)
+	} else {
+		c = a.values.table.First(slot)
 	}
-	if best != nil {
-		acc[0].Strings[slot], acc[0].Valid[slot] = string(best), true
+	if c.Valid() {
+		acc[0].Strings[slot], acc[0].Valid[slot] = a.values.keyAt(&c), true
 	}
 }

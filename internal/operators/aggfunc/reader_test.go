@@ -55,7 +55,7 @@ func checkReader(t *testing.T, specs []plan.Agg, ctx Context, fields []arrow.Fie
 	keys := optest.NewDisk(t, b.Schema.Fields()[:1]).Resume().Keys()
 	keys.Values(objstate.Spec{Name: "groups", Schema: list.Schema})
 	for _, v := range list.ValueTables() {
-		v.Open(keys, keys.Entries(objstate.Spec{Name: v.Part, Schema: v.Schema}))
+		v.Open(keys, objstate.Spec{Name: v.Part, Schema: v.Schema})
 	}
 	slots := keys.Slots(b.Hashes, b.Keys, nil, nil)
 	if _, err := list.Bind(b, nil); err != nil {

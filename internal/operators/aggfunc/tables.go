@@ -16,7 +16,7 @@ import (
 // The table kinds of a group aggregation, as stored in the manifest.
 const (
 	GroupsTable   = "groups"          // the accumulators of each group
-	RankedTable   = "ranked values"   // the multiset of a ranked aggregate
+	RankedTable   = "ranked values"   // the multiset of one aggregate
 	DistinctTable = "distinct values" // the valueSet of one column
 )
 
@@ -81,23 +81,23 @@ type ValueTable struct {
 	Kind, Part, Label string // see operator.TableOf
 	Schema            segment.Schema
 	Aggregates        []*pb.Aggregate // identifies each of the leading columns
-	// Open passes the table to the aggregates. It must be called before the first update.
-	Open func(*objstate.Keys, *objstate.Entries)
+	// Open creates the table and passes it to the aggregates. It must be called before the first
+	// update.
+	Open func(*objstate.Keys, objstate.Spec)
 }
 
 // ValueTables returns the value tables. Dropping aggregates from the end of the list does not
 // rename the remaining tables.
 func (g *List) ValueTables() (out []ValueTable) {
-	// Only a changelog needs all values, because a retraction can remove the current result.
 	for k, a := range g.aggs {
-		if r, ok := a.(*ranked); ok && r.changelog {
+		if m := multisetOf(a); m != nil {
 			out = append(out, ValueTable{
 				Kind:       RankedTable,
 				Part:       fmt.Sprintf("%d.values", k),
 				Label:      fmt.Sprintf("values of %s", g.specs[k].Name),
 				Schema:     segment.Schema{{Name: RowsColumn, Type: types.Int64}},
 				Aggregates: []*pb.Aggregate{g.describe(k)},
-				Open:       func(_ *objstate.Keys, e *objstate.Entries) { r.values = e },
+				Open:       func(k *objstate.Keys, spec objstate.Spec) { m.table = k.Ordered(spec) },
 			})
 		}
 	}
@@ -108,7 +108,7 @@ func (g *List) ValueTables() (out []ValueTable) {
 			Part:   "distinct." + d.column,
 			Label:  "distinct values of " + d.column,
 			Schema: d.set.schema(len(d.filters)),
-			Open:   func(k *objstate.Keys, e *objstate.Entries) { d.set.open(k, e, len(d.filters)) },
+			Open:   d.open,
 		}
 		// Record the aggregate of each column, so that a changed job cannot reuse it for another
 		// filter.
@@ -125,6 +125,15 @@ func (g *List) ValueTables() (out []ValueTable) {
 		out = append(out, t)
 	}
 	return out
+}
+
+// Delete deletes the distinct values of a group without rows. Its multisets are empty already.
+func (g *List) Delete(slot uint32) {
+	for _, d := range g.distinct {
+		for x := range d.table.Of(slot) {
+			d.table.Delete(x)
+		}
+	}
 }
 
 // Flush writes buffered changes to the value tables. It must be called with barrier set before each

@@ -1,11 +1,13 @@
 package aggfunc
 
 import (
+	"slices"
+
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
@@ -15,28 +17,23 @@ import (
 
 // valueRows is the state view of a value table.
 type valueRows struct {
-	decoder  *rowkey.Decoder // decodes entry suffixes
-	fields   int             // number of fields in a suffix
-	hasCount bool            // column 0 is a row count
-	changes  int             // column index of the integer runs; 0 if there is none
+	keys     *rowstore.KeyEncoder // decodes suffixes
+	sorted   bool                 // the table is a multiset
+	hasCount bool                 // column 0 is a row count
+	changes  int                  // column index of the integer runs; 0 if there is none
 }
 
 // ViewValues returns the state view of a RankedTable or a DistinctTable.
 func ViewValues(t *operator.StoredTable) (*operator.View, error) {
-	of := t.Columns[0].Aggregate
-	fields, err := storedArguments(of)
+	keys, err := storedKeys(t.Columns[0].Aggregate)
 	if err != nil {
 		return nil, err
 	}
-	fields = rowstore.KeyFields(functions[plan.AggFunc(of.GetFunction())].byTime, fields...)
-	d, err := rowkey.NewDecoder(fields)
-	if err != nil {
-		return nil, err
-	}
+	fields := slices.Clip(keys.Fields)
 	v := &operator.View{Values: fields}
 	k := valueRows{
-		decoder:  d,
-		fields:   len(fields),
+		keys:     keys,
+		sorted:   t.Kind == RankedTable,
 		hasCount: t.Schema[0].Name != seenColumn,
 		changes:  max(0, t.ColumnIndex(changesColumn)),
 	}
@@ -45,6 +42,21 @@ func ViewValues(t *operator.StoredTable) (*operator.View, error) {
 		v.Values = append(v.Values, arrow.Field{Name: RowsColumn, Type: types.Int64})
 	}
 	return v, nil
+}
+
+// storedKeys returns the encoder for the keys in the value table of an aggregate.
+func storedKeys(of *pb.Aggregate) (*rowstore.KeyEncoder, error) {
+	fields, err := storedArguments(of)
+	if err != nil {
+		return nil, err
+	}
+	cols := make([]int, len(fields))
+	for i := range cols {
+		cols[i] = i
+	}
+	timed := functions[plan.AggFunc(of.GetFunction())].byTime
+	keys, err := rowstore.NewKeyEncoder(arrow.NewSchema(fields, nil), timed, cols...)
+	return &keys, err
 }
 
 // ExpiredBefore implements RowView.
@@ -91,11 +103,14 @@ func (k valueRows) Show(b *batch.Builder, col int, suffix []byte, rows *segment.
 		})
 		return nil
 	}
-	if err := k.decoder.AppendTo(suffix, &operator.KeyFields{Out: b, At: col}); err != nil {
+	if k.sorted {
+		suffix = k.keys.FromSortable(suffix)
+	}
+	if err := k.keys.Decoder.AppendTo(suffix, &operator.KeyFields{Out: b, At: col}); err != nil {
 		return err
 	}
 	if k.hasCount {
-		b.AppendInt(col+k.fields, rows.Cols[0].Ints[i])
+		b.AppendInt(col+len(k.keys.Fields), rows.Cols[0].Ints[i])
 	}
 	return nil
 }

@@ -17,8 +17,7 @@ type hashAggregate struct {
 	operator.Forward
 	aggs    *aggfunc.List
 	keys    *objstate.Keys
-	values  []*objstate.Entries // the value tables of aggs
-	rows    int                 // column index of the row count
+	rows    int // column index of the row count
 	slots   []uint32
 	all     operator.Selection
 	changed *changeBuffer
@@ -35,9 +34,7 @@ func newHashAggregate(n *operator.Node, lane operator.Lane) (operator.Operator, 
 	schema := append(slices.Clone(aggs.Schema), groupColumns()...)
 	r.keys.Values(objstate.Spec{Name: n.Spec.Name, Schema: schema})
 	for _, v := range aggs.ValueTables() {
-		e := r.keys.Entries(objstate.Spec{Name: n.Spec.Name + "." + v.Part, Schema: v.Schema})
-		v.Open(r.keys, e)
-		r.values = append(r.values, e)
+		v.Open(r.keys, objstate.Spec{Name: n.Spec.Name + "." + v.Part, Schema: v.Schema})
 	}
 	r.changed, err = newChangeBuffer(n, r)
 	if n.Spec.Bounded { // the only flush is at the end
@@ -134,11 +131,7 @@ func (r *hashAggregate) Flush(out operator.Collector) error {
 // delete removes a group and its entries in the value tables.
 func (r *hashAggregate) delete(slot uint32) {
 	r.keys.Delete(slot)
-	for _, e := range r.values {
-		for x := range e.Of(slot) {
-			e.Delete(x)
-		}
-	}
+	r.aggs.Delete(slot)
 }
 
 // SetRoundSize sets the number of changed keys in a round. Tests use small rounds.

@@ -233,3 +233,16 @@ func TestRunningAggregates(t *testing.T) {
 		})
 	}
 }
+
+// After a restart, a change to a large group reads only the values next to its result.
+func TestExtremesOfLargeGroup(t *testing.T) {
+	aggs := []plan.Agg{sabot.Min("n").As("min"), sabot.Max("n").As("max")}
+	l := optest.NewLargeKey(t, Kind{}, &plan.Node{Name: "a", Aggregate: &plan.AggregateSpec{Aggs: aggs}})
+	if c := l.Change(5000, 5100, 7000); c.Blocks > 1 || c.Emitted > 0 {
+		t.Errorf("a change between the extremes costs %+v, want only the block of the group", c)
+	}
+	if c := l.Change(len(l.Present)-100, len(l.Present), -1); c.Blocks > 8 || c.Emitted != 2 {
+		t.Errorf("a change of both extremes costs %+v", c)
+	}
+	l.Check()
+}

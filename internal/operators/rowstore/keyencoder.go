@@ -30,6 +30,7 @@ type KeyEncoder struct {
 
 	comparators []func(a, b string) int // by field; nil if the bytes of all fields sort correctly
 	ends        [2][]int                // scratch for CompareValues
+	sortKey     []byte                  // scratch for AppendSortable
 }
 
 // NewKeyEncoder returns an encoder for the given columns, preceded by the event time if timed is
@@ -124,6 +125,38 @@ func (c *KeyEncoder) CompareValues(a, b string) int {
 		}
 	}
 	return 0
+}
+
+// AppendSortable appends a form of a key whose bytes sort as Compare does. Unless SortsByBytes, it
+// consists of the key with sort keys in place of its values, followed by the key itself.
+func (c *KeyEncoder) AppendSortable(dst []byte, key string) []byte {
+	if c.SortsByBytes() {
+		return append(dst, key...)
+	}
+	c.ends[0] = c.split(key, c.ends[0][:0])
+	for i, compare := range c.comparators {
+		field := key[c.ends[0][i]:c.ends[0][i+1]]
+		if compare == nil {
+			dst = append(dst, field...)
+			continue
+		}
+		c.sortKey = types.AppendSortKey(c.sortKey[:0], c.Fields[i].Type, rowkey.String(field))
+		dst = rowkey.AppendString(dst, c.sortKey)
+	}
+	return append(dst, key...)
+}
+
+// FromSortable is the inverse of AppendSortable, and returns a part of its argument. It may be
+// called concurrently.
+func (c *KeyEncoder) FromSortable(sortable []byte) (key []byte) {
+	if c.SortsByBytes() {
+		return sortable
+	}
+	n, err := c.Decoder.Len(sortable)
+	if err != nil {
+		panic(err) // impossible in a segment with a valid checksum
+	}
+	return sortable[n:]
 }
 
 // split appends 0 and the end of each field.

@@ -1,0 +1,61 @@
+package aggfunc
+
+import (
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/objstate"
+)
+
+// multiset holds all keys of every group in order, in a RankedTable. Changes are blind writes. They
+// only mark the result of their group as stale, and the next emit reads the few keys that decide it.
+type multiset struct {
+	keys   *rowstore.KeyEncoder
+	table  *objstate.Ordered // nil in a Reader, because stored results are never stale
+	suffix []byte            // scratch for suffixOf
+	stale  []uint32          // scratch for refreshAll
+}
+
+// multisetOf returns the multiset of an aggregate, or nil if it has none.
+func multisetOf(a aggregate) *multiset {
+	switch a := a.(type) {
+	case *distinctInGroup:
+		return multisetOf(a.aggregate)
+	case *ranked:
+		return a.values
+	}
+	return nil
+}
+
+// add inserts or retracts a key.
+func (m *multiset) add(slot uint32, key []byte, sign int64) {
+	m.table.Add(slot, m.suffixOf(text.UnsafeString(key)), sign)
+}
+
+// suffixOf returns the suffix of a key. It is valid until the next call.
+func (m *multiset) suffixOf(key string) []byte {
+	m.suffix = m.keys.AppendSortable(m.suffix[:0], key)
+	return m.suffix
+}
+
+// keyAt returns a copy of the key at a valid cursor.
+func (m *multiset) keyAt(c *objstate.Cursor) string {
+	return string(m.keys.FromSortable(m.table.Suffix(c.Row())))
+}
+
+// refreshAll calls refresh for the groups whose results are stale. It reads the keys around at(slot)
+// for many groups at once. A nil suffix stands for the first key.
+func (m *multiset) refreshAll(slots []uint32, isStale func(slot uint32) bool, at func(slot uint32) []byte,
+	refresh func(slot uint32)) {
+	m.stale = m.stale[:0]
+	for _, slot := range slots {
+		if isStale(slot) {
+			m.stale = append(m.stale, slot)
+		}
+	}
+	for from, to := range m.table.Steps(m.stale, func(i int) []byte { return at(m.stale[i]) }) {
+		for _, slot := range m.stale[from:to] {
+			refresh(slot)
+		}
+		m.table.Shed()
+	}
+}
