@@ -150,6 +150,8 @@ func retype(r *evolve.Rewrite, from, k int) (step, error) {
 		if !keys.Rehashed {
 			return nil, nil
 		}
+	case alike && names[0] == fingerColumn:
+		return retypeFinger(keys, at), nil
 	case alike && len(names) == 1:
 		return retypeKeys(keys, at, names[0] != "best"), nil
 	case len(old) > 1 && len(names) > 1:
@@ -181,6 +183,15 @@ func retypeKeys(keys *evolve.Keys, at int, list bool) step {
 		}
 		out[at] = evolve.Bytes(l.Append(nil))
 		return nil
+	}
+}
+
+// retypeFinger converts the accumulators of a groupPercentile.
+func retypeFinger(keys *evolve.Keys, at int) step {
+	low, high := retypeKeys(keys, at+lowNeighbor, false), retypeKeys(keys, at+highNeighbor, false)
+	return func(in, out []evolve.Cell) error {
+		out[at+valuesBelow] = evolve.Null // 1.0 precedes 1.00, but not once both are integers
+		return cmp.Or(low(in, out), high(in, out))
 	}
 }
 

@@ -41,6 +41,14 @@ func (c call) rounding() bool {
 	return (c.rounds && !isExact) || (adds && types.LayoutOf(c.argType()) == types.Float)
 }
 
+// Grows reports whether some accumulator of a frame is a list, a set, a sketch or a user's value,
+// whose size may grow with the rows.
+func (g *List) Grows() bool {
+	return slices.ContainsFunc(g.aggs, func(a aggregate) bool {
+		return implement[*objectAgg](a) || implement[*distinctInFrames](a)
+	})
+}
+
 // EmitOne appends the results of one slot to out. Aggregate k goes to column at[k].
 func (g *List) EmitOne(cols []objstate.Column, slot uint32, out *batch.Builder, at []int) {
 	for k, a := range g.aggs {

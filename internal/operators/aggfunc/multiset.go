@@ -2,6 +2,7 @@ package aggfunc
 
 import (
 	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
 )
@@ -22,6 +23,8 @@ func multisetOf(a aggregate) *multiset {
 		return multisetOf(a.aggregate)
 	case *ranked:
 		return a.values
+	case *groupPercentile:
+		return &a.values
 	}
 	return nil
 }
@@ -40,6 +43,37 @@ func (m *multiset) suffixOf(key string) []byte {
 // keyAt returns a copy of the key at a valid cursor.
 func (m *multiset) keyAt(c *objstate.Cursor) string {
 	return string(m.keys.FromSortable(m.table.Suffix(c.Row())))
+}
+
+// seek returns a cursor at the key in a position of a group, counting each copy, and the number of
+// copies that precede that key. It walks there from a suffix with the given number of copies below.
+func (m *multiset) seek(slot uint32, suffix []byte, below, position int64) (objstate.Cursor, int64) {
+	if below <= position {
+		c := m.table.Seek(slot, suffix)
+		for steps := 1; c.Valid() && below+m.table.Count(c.Row()) <= position; steps++ {
+			below += m.table.Count(c.Row())
+			c.Next()
+			shedAfter(steps, &c)
+		}
+		return c, below
+	}
+	c := m.table.SeekBefore(slot, suffix)
+	for steps := 1; c.Valid(); steps++ {
+		below -= m.table.Count(c.Row())
+		if below <= position {
+			break
+		}
+		c.Prev()
+		shedAfter(steps, &c)
+	}
+	return c, below
+}
+
+// shedAfter keeps a long walk within the memory limit.
+func shedAfter(steps int, c *objstate.Cursor) {
+	if steps%operator.EvictEvery == 0 {
+		c.Shed()
+	}
 }
 
 // refreshAll calls refresh for the groups whose results are stale. It reads the keys around at(slot)

@@ -10,7 +10,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/plan"
@@ -155,65 +154,7 @@ func (a *arrayAgg) result(of accumulator, out *batch.Builder, col int) {
 	out.EndNested(col)
 }
 
-// percentile is percentile_cont or percentile_disc. It is exact, so it keeps all values.
-type percentile struct {
-	rowstore.KeyEncoder
-	fraction               float64
-	descending, continuous bool
-	pair                   vector.Vector // scratch
-}
-
-func newPercentile(c call) (aggregate, error) {
-	keys, err := rowstore.NewKeyEncoder(c.in, false, c.col)
-	keys.Verbatim = true
-	return &objectAgg{f: &percentile{
-		KeyEncoder: keys,
-		fraction:   c.Quantile,
-		descending: len(c.OrderBy) > 0 && c.OrderBy[0].Descending,
-		continuous: c.Func == plan.PercentileContAgg,
-	}}, err
-}
-
-func (p *percentile) decode(encoded string) accumulator {
-	return decodeList(encoded, false).orderedBy(&p.KeyEncoder)
-}
-
-func (p *percentile) add(to accumulator, row int32, sign int64) {
-	to.(*valueList).apply(p.Of(row), sign)
-}
-
-func (p *percentile) result(of accumulator, out *batch.Builder, col int) {
-	values := of.(*valueList).all()
-	if len(values) == 0 {
-		out.AppendNull(col)
-		return
-	}
-	at := func(rank float64) string {
-		if p.descending {
-			return values[len(values)-1-int(rank)]
-		}
-		return values[int(rank)]
-	}
-	rank := p.fraction * float64(len(values)-1)
-	if !p.continuous {
-		rank = max(0, math.Ceil(p.fraction*float64(len(values)))-1)
-	}
-	below := math.Floor(rank)
-	neighbors := p.Last([]string{at(below), at(math.Ceil(rank))})
-	defer neighbors.Release()
-	p.pair.Reset(neighbors)
-	switch {
-	case !p.continuous:
-		out.Append(col, p.pair.Value(0))
-	case rank == below: // interpolation would turn an infinity into NaN
-		out.AppendFloat(col, p.pair.AsFloats()[0])
-	default:
-		v := p.pair.AsFloats()
-		out.AppendFloat(col, v[0]+float64((rank-below)*(v[1]-v[0])))
-	}
-}
-
-// mode selects the most frequent value. Like percentile, it keeps all values.
+// mode selects the most frequent value. It keeps all values.
 type mode struct {
 	rowstore.KeyEncoder
 	descending bool // ties go to the largest value

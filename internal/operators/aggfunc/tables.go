@@ -65,6 +65,9 @@ func (g *List) describe(k int) *pb.Aggregate {
 		t := types.MapLeaves(g.in.Field(g.in.FieldIndices(o.Column)[0]).Type, withoutLabels)
 		d.Condition += fmt.Sprintf(" order by %q %s %t %t", o.Column, types.ArrowName(t), o.Descending, o.NullsFirst)
 	}
+	if functions[a.Func].orderedSet && multisetOf(g.aggs[k]) != nil { // the accumulators hold the result
+		d.Condition += fmt.Sprint(" at ", a.Quantile)
+	}
 	return d
 }
 

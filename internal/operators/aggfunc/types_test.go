@@ -8,8 +8,11 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/testutil/optest"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -33,6 +36,12 @@ func newOneGroup(t *testing.T, a plan.Agg, typ arrow.DataType, ctx Context) *one
 	}
 	for _, f := range g.agg.accumulators() {
 		g.acc = append(g.acc, objstate.OneSlot(f))
+	}
+	if m := multisetOf(g.agg); m != nil {
+		keys := optest.NewDisk(t, []arrow.Field{{Type: types.Int64}}).Resume().Keys()
+		m.table = keys.Ordered(objstate.Spec{Name: "values", Schema: []arrow.Field{operator.CopiesColumn}})
+		key := rowkey.AppendInt64(nil, 0)
+		keys.Slots([]uint64{0}, rowkey.Column{Bytes: key, Offsets: []int32{0, int32(len(key))}}, nil, nil)
 	}
 	return g
 }
@@ -63,7 +72,7 @@ func (g *oneGroup) apply(sign int8, values ...string) *oneGroup {
 func (g *oneGroup) want(situation, want string) {
 	g.t.Helper()
 	out := batch.NewBuilder(arrow.NewSchema([]arrow.Field{{Type: g.result, Nullable: true}}, nil))
-	g.agg.emit(g.acc, 0, out, 0)
+	emitAll(g.agg, g.acc, []uint32{0}, out, 0)
 	c, got := out.Build()[0], "null"
 	defer c.Release()
 	if c.IsValid(0) {
@@ -138,6 +147,10 @@ func TestResultsOfTypes(t *testing.T) {
 
 			if c.agg.Func == plan.ArrayAgg && c.agg.OrderBy == nil {
 				return // a frame has an order of its own
+			}
+			changelog := newOneGroup(t, c.agg, typ, Context{Changelog: true})
+			if multisetOf(changelog.agg) != nil {
+				changelog.apply(1, slices.Concat(extras[c.typ], values)...).apply(-1, extras[c.typ]...).want("changelog", c.want)
 			}
 			frame := newOneGroup(t, c.agg, typ, Context{InWindow: true, InFrames: true, Changelog: true})
 			frame.apply(1, slices.Concat(extras[c.typ], values)...).apply(-1, extras[c.typ]...).want("frame", c.want)

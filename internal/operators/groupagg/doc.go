@@ -10,7 +10,8 @@
 //
 //	key  ->  accumulators, row count
 //
-// DISTINCT aggregates, and min and max over a changelog, add value tables; see package aggfunc.
+// DISTINCT aggregates, percentiles, and min and max over a changelog add value tables; see package
+// aggfunc.
 //
 // # Invariants
 //

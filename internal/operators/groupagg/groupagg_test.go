@@ -39,6 +39,8 @@ func newRunningRun(t *testing.T, seed uint64, changelog bool) *runningRun {
 		if aggfunc.ResultType(plan.Agg{Func: plan.SumAgg}, c.Type) != nil {
 			aggs = append(aggs, sabot.SumDistinct(c.Name).As("sum_distinct_"+c.Name))
 		}
+		aggs = append(aggs, randomPercentile(w.R, plan.PercentileDiscAgg, c.Name).As("disc_"+c.Name),
+			randomPercentile(w.R, plan.PercentileContAgg, "i").As("cont_"+c.Name))
 	}
 	if changelog {
 		aggs = slices.DeleteFunc(aggs, func(a sabot.Agg) bool { return a.Func == plan.ApproxDistinctAgg })
@@ -65,6 +67,14 @@ func newRunningRun(t *testing.T, seed uint64, changelog bool) *runningRun {
 	r.round = w.R.IntN(2) * (1 + w.R.IntN(20))
 	r.Open()
 	return r
+}
+
+func randomPercentile(r *rand.Rand, f plan.AggFunc, column string) plan.Agg {
+	a := plan.Agg{Func: f, Column: column, Quantile: float64(r.IntN(9)) / 8, Distinct: r.IntN(4) == 0}
+	if r.IntN(2) == 0 {
+		a.OrderBy = []plan.Order{{Column: column, Descending: true}}
+	}
+	return a
 }
 
 // open implements rig.
@@ -243,6 +253,23 @@ func TestExtremesOfLargeGroup(t *testing.T) {
 	}
 	if c := l.Change(len(l.Present)-100, len(l.Present), -1); c.Blocks > 8 || c.Emitted != 2 {
 		t.Errorf("a change of both extremes costs %+v", c)
+	}
+	l.Check()
+}
+
+// A percentile moves by as many values as have changed, and need not keep them in memory on its way.
+func TestPercentileOfLargeGroup(t *testing.T) {
+	aggs := []plan.Agg{{Func: plan.PercentileContAgg, Column: "n", Quantile: 0.5, Name: "median"}}
+	l := optest.NewLargeKey(t, Kind{}, &plan.Node{Name: "a", Aggregate: &plan.AggregateSpec{Aggs: aggs}})
+	if c := l.Change(0, 100); c.Blocks > 4 || c.Emitted != 2 {
+		t.Errorf("a move up costs %+v", c)
+	}
+	if c := l.Change(30_000, 30_200, -1); c.Blocks > 8 || c.Emitted != 2 {
+		t.Errorf("a move down costs %+v", c)
+	}
+	l.Change(20_000, len(l.Present))
+	if l.Disk.Store.Stats().Evicted == 0 {
+		t.Error("a move by 10,000 values has kept them all in memory")
 	}
 	l.Check()
 }

@@ -38,14 +38,21 @@ func callOf(a plan.Agg) plan.Expr {
 func (d *decider) matchAggregates(was, n *plan.Node, old, t *pb.Table) (aggfunc.Change, error) {
 	c := aggfunc.Change{Was: aggfunc.Stored(was.Aggs(), old), Now: aggfunc.Stored(n.Aggs(), t)}
 	before, in := d.input(was, n, 0)
+	stateOf := func(a plan.Agg) plan.Expr {
+		call := callOf(a)
+		if n.Aggregate != nil && aggfunc.IsOrderedSet(a.Func) { // a group stores the result for its fraction
+			call.Part += fmt.Sprint(" at ", a.Quantile)
+		}
+		return call
+	}
 	for k, a := range c.Now {
-		same := func(o plan.Agg) bool { return d.sameDefinition(before, in, callOf(o), callOf(a)) }
+		same := func(o plan.Agg) bool { return d.sameDefinition(before, in, stateOf(o), stateOf(a)) }
 		namesake, from := aggregateNamed(c.Was, a.Name), slices.IndexFunc(c.Was, same)
 		if a.Func == plan.CustomAgg && (from != k || len(c.Was) != len(c.Now)) { // the plan lacks its code
 			from = -1
 		}
 		// A changed projection upstream applies to new rows, and does not reset the aggregate.
-		if namesake >= 0 && (same(c.Was[namesake]) || (from < 0 && sameJSON(callOf(c.Was[namesake]), callOf(a)))) {
+		if namesake >= 0 && (same(c.Was[namesake]) || (from < 0 && sameJSON(stateOf(c.Was[namesake]), stateOf(a)))) {
 			from = namesake
 		}
 		if from >= 0 && !d.repeats(before, in, callOf(c.Was[from]), callOf(a), false) {

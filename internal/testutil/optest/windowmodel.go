@@ -213,6 +213,9 @@ func (m *WindowModel) Aggregate(a sabot.Agg, rows []Row) any {
 	if a.Func == plan.ArgMinAgg || a.Func == plan.ArgMaxAgg {
 		return argExtreme(rows, col, m.in.FieldIndices(a.By)[0], a.Func == plan.ArgMaxAgg)
 	}
+	if a.Func == plan.PercentileDiscAgg || a.Func == plan.PercentileContAgg {
+		return percentile(a, rows, col)
+	}
 	floats, decimals := m.in.Field(col).Type.ID() == arrow.FLOAT64, m.in.Field(col).Type.ID() == arrow.DECIMAL128
 	n, sum := int64(0), 0.0
 	var best any
@@ -312,6 +315,29 @@ func distinctRows(rows []Row, col int) (out []Row) {
 		}
 	}
 	return out
+}
+
+// percentile computes percentile_disc of any column, or percentile_cont of an int64.
+func percentile(a sabot.Agg, rows []Row, col int) any {
+	var values []any
+	for _, r := range rows {
+		if r.Vals[col] != nil {
+			values = append(values, r.Vals[col])
+		}
+	}
+	if values == nil {
+		return nil
+	}
+	slices.SortFunc(values, ComparePlain)
+	if a.OrderBy != nil && a.OrderBy[0].Descending {
+		slices.Reverse(values)
+	}
+	if a.Func == plan.PercentileDiscAgg {
+		return values[max(0, int(math.Ceil(a.Quantile*float64(len(values))))-1)]
+	}
+	rank := a.Quantile * float64(len(values)-1)
+	lo, hi := values[int(rank)].(int64), values[int(math.Ceil(rank))].(int64)
+	return float64(lo) + (rank-math.Floor(rank))*float64(hi-lo)
 }
 
 // argExtreme returns the value of a column in the first or last row in order of the column by.
