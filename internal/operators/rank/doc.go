@@ -1,21 +1,22 @@
 // Package rank implements the operators that order the rows of a key: top-N and deduplication.
 //
 // Top-N is incremental maintenance of a top-k view, like Flink's rank operators and RisingWave's
-// TopN executors. For a changelog, it caches more than N sorted rows, so that most retractions need
-// no rescan (Yi et al., "Efficient Maintenance of Materialized Top-k Views", ICDE 2003).
+// TopN executors. For a changelog, it stores all rows in order, and reads only the first N of a
+// key. A change beyond them reads nothing, and a key may be larger than memory.
 //
 // # State
 //
 // The input and the options determine the implementation, and with it the state of each key:
 //
-//	topOne     N = 1, append-only input  the best row
-//	top        append-only input         the best N rows, with counts
-//	top        changelog input           all rows, with counts
-//	keepFirst  deduplication             the last emitted time, and rows ahead of the watermark
-//	keepLast   latest row with a gap     the start time and latest row of each open run
+//	topOne       N = 1, append-only input  the best row
+//	top          append-only input         the best N rows, with counts
+//	top          changelog of a window     all rows, with counts
+//	updatingTop  other changelogs          all rows in order, with counts; see rowstore.Sorted
+//	keepFirst    deduplication             the last emitted time, and rows ahead of the watermark
+//	keepLast     latest row with a gap     the start time and latest row of each open run
 //
-// Sorted lists and abbreviated keys are not stored. They are rebuilt after a restart or an
-// eviction.
+// Sorted lists, thresholds and abbreviated keys are not stored. They are rebuilt after a restart or
+// an eviction.
 //
 // # Invariants
 //

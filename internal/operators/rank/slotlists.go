@@ -48,13 +48,6 @@ func (l *slotLists) insert(key uint32, i int, slot uint32) {
 	list[i] = slot
 }
 
-// remove removes position i of a list.
-func (l *slotLists) remove(key uint32, i int) {
-	list := l.of(key)
-	copy(list[i:], list[i+1:])
-	l.lists[key].n--
-}
-
 // truncate shortens a list to at most n elements.
 func (l *slotLists) truncate(key uint32, n int) {
 	if int(key) < len(l.lists) {

@@ -17,7 +17,7 @@ type strategy string
 const (
 	// topOneStrategy stores one row per key; see topOne.
 	topOneStrategy strategy = "best"
-	// generalStrategy stores many rows per key; see top.
+	// generalStrategy stores many rows per key; see top, and updatingTop for a changelog.
 	generalStrategy strategy = "ranked"
 	// windowStrategy is a top whose key includes a window end. Its output is append-only.
 	windowStrategy strategy = "dated"
@@ -39,6 +39,11 @@ func strategyOf(s *plan.TopSpec, in operator.RowType) strategy {
 		return topOneStrategy
 	}
 	return generalStrategy
+}
+
+// isUpdating reports whether a node is an updatingTop.
+func isUpdating(n *operator.Node) bool {
+	return n.In[0].Changelog && strategyOf(n.Spec.Top, n.In[0]) == generalStrategy
 }
 
 // orderedTable returns the order of a node's packed rows, and their table. The operator's own

@@ -14,22 +14,19 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// top is the general top-N operator.
+// top is the top-N of append-only input, and of windows.
 //
-// It stores every row that may enter the result: the best n for append-only input, and all rows for
-// a changelog. For each key, it caches a sorted list of the leading entries.
+// Over append-only input, it stores the best n rows of each key, and caches their sorted list. A
+// flush emits the difference between the old and new result of each changed key.
 //
-// A flush emits the difference between the old and new result of each changed key. If the key
-// includes a window end, the result is instead emitted once, when the watermark passes that time.
+// If the key includes a window end, the result is instead emitted once, when the watermark passes
+// that time. The input may then be a changelog, whose rows are all stored, and sorted at the end.
 type top struct {
-	n        int
-	ties     bool // WITH TIES: include rows that tie with the nth
-	ranked   bool // the output has a column with the rank
+	ranking
+	miniBatch[*topRound]
 	retracts bool // the input is a changelog
 
-	keys      *objstate.Keys
 	rows      *rowstore.Set
-	order     *rowstore.Order
 	best      slotLists
 	state     []topKey               // by key slot
 	abbrevs   []int64                // abbreviated keys of the listed entries, by entry
@@ -38,10 +35,9 @@ type top struct {
 
 	abbreviator *abbreviator // for Prefilter
 
-	topChanges
 	sel, late []int32
 	slots     []uint32
-	found     []uint32 // scratch for refill
+	found     []uint32 // scratch for restore
 }
 
 // topKey is derived per-key state, which restore rebuilds.
@@ -49,7 +45,12 @@ type topKey struct {
 	threshold  int64  // rows with a greater abbreviated key cannot enter the result
 	round      uint32 // round of the key's last change
 	duplicates bool   // some entry may have several copies
-	truncated  bool   // the list is only a prefix of the sorted entries
+}
+
+// topRound is the changed keys of a round.
+type topRound struct {
+	oldResults
+	garbage []uint32 // entries without copies; the old results may refer to them
 }
 
 const (
@@ -58,14 +59,8 @@ const (
 
 func newTop(spec *plan.TopSpec, n *operator.Node, lane operator.Lane, windowed bool) *top {
 	in := n.In[0]
-	t := &top{
-		n:         spec.N,
-		ties:      spec.Ties,
-		ranked:    spec.Rank != "",
-		retracts:  in.Changelog,
-		keys:      lane.Store.Keys(),
-		watermark: lane.Store.Watermark(),
-	}
+	keys := lane.Store.Keys()
+	t := &top{retracts: in.Changelog, watermark: lane.Store.Watermark()}
 	t.init(n, func() *topRound { return &topRound{} }, t.emitRound)
 	rows, time := rowstore.NewPacked(in.Columns.Fields(), copiesOfRow+1), timeOfRow
 	if !in.Timed {
@@ -73,12 +68,12 @@ func newTop(spec *plan.TopSpec, n *operator.Node, lane operator.Lane, windowed b
 	}
 	table := rows.Spec(n.Spec.Name, operator.TimeColumn, operator.CopiesColumn)
 	if windowed {
-		t.windowed = t.keys.TimedEntries(table, periodWidth, 0)
+		t.windowed = keys.TimedEntries(table, periodWidth, 0)
 		t.rows = rowstore.NewSet(rows, t.windowed.Entries, time, objstate.TimeSuffix(0))
 	} else {
-		t.rows = rowstore.NewSet(rows, t.keys.Entries(table), time, nil)
+		t.rows = rowstore.NewSet(rows, keys.Entries(table), time, nil)
 	}
-	t.order = rowstore.NewOrder(spec.By, rows, time, spec.Latest)
+	t.ranking = newRanking(spec, keys, t.rows.Entries.Cols, rowstore.NewOrder(spec.By, rows, time, spec.Latest), t.out)
 	t.abbreviator = newAbbreviator(spec, in)
 	return t
 }
@@ -104,24 +99,23 @@ func (t *top) apply(b *batch.Batch, out operator.Collector) error {
 	t.order.Bind(b, t.sel)
 	for k, slot := range t.slots {
 		row, abbrev := t.sel[k], t.order.AbbreviatedKeys[k]
-		if !t.keys.Cached(slot) {
+		if !t.retracts && !t.keys.Cached(slot) {
 			t.restore(slot)
 		}
-		// Most rows of an append-only input are rejected here, without reading a stored row.
-		if abbrev > t.state[slot].threshold {
-			continue
-		}
-		if t.windowed != nil && !t.rows.SetDue(b.Times[row], t.watermark) {
+		switch sign := operator.SignAt(b.Signs, row); {
+		case !t.retracts && abbrev > t.state[slot].threshold:
+			// Most rows of an append-only input are rejected here, without reading a stored row.
+		case t.windowed != nil && !t.rows.SetDue(b.Times[row], t.watermark):
 			t.late = append(t.late, row)
-			continue
-		}
-		if b.Signs != nil && b.Signs[row] < 0 {
-			if err := t.retract(slot, row); err != nil {
+		case t.retracts:
+			if err := t.count(slot, row, sign); err != nil {
 				return err
 			}
-			continue
+		case sign < 0:
+			return base.WithKind(base.Invalid, errors.New("unexpected retraction in an append-only input"))
+		default:
+			t.insert(slot, row, abbrev)
 		}
-		t.insert(slot, row, abbrev)
 	}
 	return emitLate(b, t.late, out)
 }
@@ -133,73 +127,82 @@ func (t *top) restore(slot uint32) {
 	}
 	t.keys.MarkCached(slot)
 	t.state[slot] = topKey{threshold: math.MaxInt64}
-	t.refill(slot, t.cacheSize())
-}
-
-// cacheSize is the length of a truncated list. The slack beyond n absorbs retractions without a
-// refill.
-func (t *top) cacheSize() int { return 2*t.n + 16 }
-
-func (t *top) row(entry uint32) rowstore.Ref {
-	return rowstore.Ref{Cols: t.rows.Entries.Cols, At: entry}
+	t.found = t.found[:0]
+	for entry := range t.rows.Entries.Of(slot) {
+		if copies := *t.copies(entry); copies > 0 {
+			t.state[slot].duplicates = t.state[slot].duplicates || copies > 1
+			t.setAbbrev(entry, t.order.AbbreviatedKey(t.row(entry)))
+			t.found = append(t.found, entry)
+		}
+	}
+	slices.SortFunc(t.found, func(a, b uint32) int { return t.compare(a, t.row(b), t.abbrevs[b]) })
+	t.best.truncate(slot, 0)
+	for i, entry := range t.found {
+		t.best.insert(slot, i, entry)
+	}
+	if !t.retracts {
+		t.trim(slot)
+	}
 }
 
 func (t *top) copies(entry uint32) *int64 { return &t.rows.Entries.Cols[copiesOfRow].Ints[entry] }
 
-// insert adds a row, unless it cannot belong to the result.
-func (t *top) insert(slot uint32, row int32, abbrev int64) {
-	if t.retracts {
-		t.recordOld(slot) // before the search, because it may rebuild the list
-	}
-	list, r := t.best.of(slot), rowstore.Ref{At: uint32(row)}
-	at, equal := t.search(list, r, abbrev)
-	if !t.retracts {
-		if at == len(list) && t.full(slot, list, r) {
-			return
-		}
-		t.recordOld(slot)
-	}
-	var entry uint32
+// count inserts or retracts a row of a window's changelog.
+func (t *top) count(slot uint32, row int32, sign int64) error {
+	entry := t.rows.FindOne(slot, row)
 	switch {
-	case equal:
-		entry = list[at]
-	case !t.retracts: // the row will never be looked up, so skip hashing it
-		entry = t.rows.AddNew(slot, row, abbrev)
-	default:
-		if entry = t.rows.FindOne(slot, row); entry == objstate.NoSlot {
-			entry = t.rows.Add(slot, row)
-		}
+	case sign < 0 && (entry == objstate.NoSlot || *t.copies(entry) == 0):
+		return rowstore.ErrNotInserted
+	case entry == objstate.NoSlot:
+		entry = t.rows.Add(slot, row)
 	}
 	t.rows.Entries.Touch(entry)
-	copies := t.copies(entry)
-	if *copies++; *copies > 1 {
-		t.state[slot].duplicates = true
+	*t.copies(entry) += sign
+	if *t.copies(entry) == 0 {
+		t.rows.Remove(slot, entry)
 	}
-	// A row past the end of a truncated list cannot be listed, because unlisted rows may precede
-	// it.
-	if *copies == 1 && (at < len(list) || !t.state[slot].truncated) {
-		t.list(slot, at, entry, abbrev)
+	return nil
+}
+
+// insert adds a row of an append-only input, unless it cannot belong to the result.
+func (t *top) insert(slot uint32, row int32, abbrev int64) {
+	list, r := t.best.of(slot), rowstore.Ref{At: uint32(row)}
+	at, equal := t.search(list, r, abbrev)
+	if at == len(list) && t.full(slot, list, r) {
+		return
+	}
+	t.recordOld(slot)
+	if equal {
+		t.rows.Entries.Touch(list[at])
+		*t.copies(list[at])++
+		t.state[slot].duplicates = true
+	} else {
+		entry := t.rows.AddNew(slot, row, abbrev) // the row will never be looked up, so skip hashing it
+		*t.copies(entry) = 1
+		t.setAbbrev(entry, abbrev)
+		t.best.insert(slot, at, entry)
 	}
 	t.trim(slot)
 }
 
-// list inserts an entry at a position of a list.
-func (t *top) list(slot uint32, at int, entry uint32, abbrev int64) {
+func (t *top) setAbbrev(entry uint32, abbrev int64) {
 	if n := int(entry) + 1; n > len(t.abbrevs) {
 		t.abbrevs = operator.Resized(t.abbrevs, n+n/2)
 	}
 	t.abbrevs[entry] = abbrev
-	t.best.insert(slot, at, entry)
+}
+
+// compare compares a listed entry with a row that has the given abbreviated key.
+func (t *top) compare(entry uint32, r rowstore.Ref, abbrev int64) int {
+	if d := cmp.Compare(t.abbrevs[entry], abbrev); d != 0 {
+		return d
+	}
+	return t.order.Compare(t.row(entry), r)
 }
 
 // search returns the position of a row in a sorted list, and whether the list contains it.
 func (t *top) search(list []uint32, r rowstore.Ref, abbrev int64) (at int, found bool) {
-	return slices.BinarySearchFunc(list, r, func(entry uint32, r rowstore.Ref) int {
-		if d := cmp.Compare(t.abbrevs[entry], abbrev); d != 0 {
-			return d
-		}
-		return t.order.Compare(t.row(entry), r)
-	})
+	return slices.BinarySearchFunc(list, r, func(entry uint32, r rowstore.Ref) int { return t.compare(entry, r, abbrev) })
 }
 
 // full reports whether r, which sorts after the whole list, falls outside the result.
@@ -225,24 +228,14 @@ func (t *top) nth(slot uint32, list []uint32) int {
 	return -1
 }
 
-// trim shortens the list of a key. For append-only input it deletes the rows beyond the result. For
-// a changelog they remain stored, because a retraction may promote them.
+// trim deletes the rows beyond the result of a key.
 func (t *top) trim(slot uint32) {
 	list := t.best.of(slot)
-	if t.retracts {
-		if n := len(list); n > 2*t.cacheSize() && n&(n-1) == 0 { // amortized, because scanning ties can be slow
-			if end := max(t.end(slot, list), t.cacheSize()); end < n {
-				t.best.truncate(slot, end)
-				t.state[slot].truncated = true
-			}
-		}
-		return
-	}
 	last := t.nth(slot, list)
 	if last < 0 {
 		return
 	}
-	for n := len(list) - 1; n > last && !(t.ties && t.order.CompareBy(t.row(list[last]), t.row(list[n])) == 0); n-- {
+	for n := len(list) - 1; n > last && !t.tied(list[last], list[n]); n-- {
 		t.rows.Entries.Touch(list[n])
 		*t.copies(list[n]) = 0
 		t.drop(slot, list[n])
@@ -258,74 +251,17 @@ func (t *top) end(slot uint32, list []uint32) int {
 		return len(list)
 	}
 	end := last + 1
-	for t.ties && end < len(list) && t.order.CompareBy(t.row(list[last]), t.row(list[end])) == 0 {
+	for end < len(list) && t.tied(list[last], list[end]) {
 		end++
 	}
 	return end
 }
 
-// retract removes one copy of a row.
-func (t *top) retract(slot uint32, row int32) error {
-	if !t.retracts {
-		return base.WithKind(base.Invalid, errors.New("unexpected retraction in an append-only input"))
-	}
-	entry := t.rows.FindOne(slot, row)
-	if entry == objstate.NoSlot || *t.copies(entry) == 0 {
-		return errors.New("cannot retract a row that was not inserted or is already retracted")
-	}
-	t.recordOld(slot)
-	t.rows.Entries.Touch(entry)
-	copies := t.copies(entry)
-	*copies--
-	if *copies > 0 {
-		return nil
-	}
-	list := t.best.of(slot)
-	if at, found := t.search(list, t.row(entry), t.order.AbbreviatedKey(t.row(entry))); found {
-		t.best.remove(slot, at)
-	}
-	t.drop(slot, entry)
-	return nil
-}
-
-// refill rebuilds the list of a key from its entries. For a changelog, it is a top-k selection that
-// keeps at least the best n entries.
-func (t *top) refill(slot uint32, n int) {
-	found, last, truncated := t.found[:0], rowstore.Ref{}, false
-	order := func(a, b uint32) int { return t.order.Compare(t.row(a), t.row(b)) }
-	for entry := range t.rows.Entries.Of(slot) {
-		copies := *t.copies(entry)
-		t.state[slot].duplicates = t.state[slot].duplicates || copies > 1
-		if copies == 0 || (truncated && t.order.Compare(t.row(entry), last) > 0) {
-			continue
-		}
-		if found = append(found, entry); t.retracts && len(found) == 4*n {
-			slices.SortFunc(found, order)
-			found, last, truncated = found[:2*n], t.row(found[2*n-1]), true
-		}
-	}
-	slices.SortFunc(found, order)
-	t.best.truncate(slot, 0)
-	for i, entry := range found {
-		t.list(slot, i, entry, t.order.AbbreviatedKey(t.row(entry)))
-	}
-	t.found, t.state[slot].truncated = found, truncated
-	if !t.retracts {
-		t.trim(slot)
-	}
-}
-
 // result appends the entries of a key's result to dst in order, once per copy.
 func (t *top) result(slot uint32, dst []uint32) []uint32 {
 	list := t.best.of(slot)
-	end := t.end(slot, list)
-	for t.state[slot].truncated && (t.nth(slot, list) < 0 || (t.ties && end == len(list))) {
-		t.refill(slot, 2*len(list)+t.cacheSize())
-		list = t.best.of(slot)
-		end = t.end(slot, list)
-	}
 	from := len(dst)
-	for _, entry := range list[:end] {
+	for _, entry := range list[:t.end(slot, list)] {
 		for range *t.copies(entry) {
 			if !t.ties && len(dst)-from == t.n {
 				return dst
@@ -336,13 +272,42 @@ func (t *top) result(slot uint32, dst []uint32) []uint32 {
 	return dst
 }
 
-// rank returns the 1-based rank of result[i], given the rank of its predecessor. Ties share a rank,
-// as with SQL's RANK.
-func (t *top) rank(result []uint32, i int, before uint32) uint32 {
-	if t.ties && i > 0 && t.order.CompareBy(t.row(result[i-1]), t.row(result[i])) == 0 {
-		return before
+// recordOld saves the result of a key before its first change since it was last emitted.
+func (t *top) recordOld(slot uint32) {
+	if t.windowed != nil || !t.pending.NeedsEntry(t.state[slot].round) {
+		return
 	}
-	return uint32(i) + 1
+	r, number := t.pending.Current()
+	t.state[slot].round = number
+	r.old = t.result(slot, r.old)
+	r.changed, r.ends = append(r.changed, slot), append(r.ends, len(r.old))
+}
+
+// drop schedules the deletion of an entry without copies. The entry must outlive the key's round,
+// which may have to emit it as a retraction.
+func (t *top) drop(slot, entry uint32) {
+	if t.windowed != nil {
+		t.rows.Entries.Delete(entry)
+		return
+	}
+	r, _ := t.pending.Current()
+	if number := t.state[slot].round; number >= t.pending.Oldest {
+		r = t.pending.Of(number)
+	}
+	r.garbage = append(r.garbage, entry)
+}
+
+// emitRound emits the changes of a round and clears it.
+func (t *top) emitRound(r *topRound, out operator.Collector) error {
+	if err := t.emitChanges(&r.oldResults, 0, len(r.changed), t.result, out); err != nil {
+		return err
+	}
+	for _, entry := range r.garbage {
+		t.rows.Entries.Delete(entry)
+	}
+	r.garbage = r.garbage[:0]
+	r.clear()
+	return nil
 }
 
 // Watermark implements Operator. It emits the results of completed windows.

@@ -2,6 +2,7 @@ package rank
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/internal/testutil/optest"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -311,4 +313,30 @@ func (g *windowRig) pass(name string, watermark base.Time) {
 		g.t.Fatalf("%s: %v", name, err)
 	}
 	optest.Same(g.t, name, got.Text(), optest.TallyOf(g.t, g.m.Result(due), true).Text())
+}
+
+// After a restart, a change to a large key reads only its first rows.
+func TestTopOfLargeKey(t *testing.T) {
+	spec := &plan.TopSpec{N: 10, By: []plan.Order{{Column: "n"}}, Rank: "rank"}
+	l := optest.NewLargeKey(t, TopKind{}, &plan.Node{Name: "top", Top: spec})
+	if c := l.Change(20_000, 20_100, 30_000); c.Blocks > 2 || c.Emitted > 0 {
+		t.Errorf("a change beyond the result costs %+v", c)
+	}
+	if c := l.Change(0, 100); c.Blocks > 4 || c.Emitted != 20 {
+		t.Errorf("the retraction of the result costs %+v", c)
+	}
+	l.Change(0, 5000, 9000) // the successors are several blocks away
+	l.Check()
+}
+
+func TestTopRefusesUnknownRetraction(t *testing.T) {
+	f := optest.NewFeed(t, optest.ChangeSchema, 0)
+	spec := &plan.TopSpec{N: 2, By: []plan.Order{{Column: "n"}}}
+	n := optest.NodeOverChangelog(t, TopKind{}, &plan.Node{Name: "top", Top: spec})
+	op := newUpdatingTop(n, operator.Lane{Store: optest.NewDisk(t, n.Key).Resume()})
+	b := f.Batch([]optest.Row{{Vals: []any{int64(0), int64(1), 0.0, "s"}}}, nil)
+	b.Signs = []int8{-1}
+	if err := op.Batch(0, b, &optest.Discard{}); !errors.Is(err, rowstore.ErrNotInserted) {
+		t.Errorf("got %v, want %v", err, rowstore.ErrNotInserted)
+	}
 }

@@ -81,17 +81,20 @@ func (TopKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	}
 	t := operator.TableOf(n, string(chosen), "", "rows")
 	var before []arrow.Field
-	switch chosen {
-	case topOneStrategy:
+	switch {
+	case isUpdating(n):
+		before = rowstore.SortedColumns()
+		t.Terms = []*pb.Term{rowstore.SortedOrder(n.In[0], spec.By, spec.Latest).Term()}
+	case chosen == topOneStrategy:
 		before = []arrow.Field{operator.TimeColumn}
-	case keepLastStrategy:
+	case chosen == keepLastStrategy:
 		before = []arrow.Field{operator.RunColumn, operator.TimeColumn}
 	default:
 		before = []arrow.Field{operator.TimeColumn, operator.CopiesColumn}
 	}
 	t.Columns = tableColumns(n, before...)
 	if n.In[0].Changelog {
-		t.Terms = []*pb.Term{{Name: "input", Value: "changelog"}} // all rows are stored, so the order may change
+		t.Terms = append(t.Terms, &pb.Term{Name: "input", Value: "changelog"}) // all rows are stored, so the order may change
 		return []*pb.Table{t}, nil
 	}
 	// Rows outside the result were discarded, so the state is valid only for the same order and
@@ -130,6 +133,9 @@ func (TopKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, er
 		return newTopOne(n, lane), nil
 	case keepLastStrategy:
 		return newKeepLast(n, lane), nil
+	}
+	if isUpdating(n) {
+		return newUpdatingTop(n, lane), nil
 	}
 	return newTop(n.Spec.Top, n, lane, chosen == windowStrategy), nil
 }

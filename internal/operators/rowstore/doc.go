@@ -4,8 +4,8 @@
 // Rows maps the fields of a stream to table columns. An operator binds an input batch, copies rows
 // into slots, compares batch rows with stored rows, and gathers slots into output columns. On top
 // of it, Set is a multiset with retractions, and Order sorts with abbreviated keys, as PostgreSQL
-// does, or encodes rows as sort keys for an ordered table. KeyEncoder and Codec encode rows that are
-// part of a key.
+// does. Sorted is a multiset in such an order, whose rows are addressed by their sort keys.
+// KeyEncoder and Codec encode rows that are part of a key.
 //
 // # Stored format
 //

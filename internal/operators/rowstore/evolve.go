@@ -26,6 +26,8 @@ type Change struct {
 	// With Timed, the event time then follows the count.
 	Fingerprinted bool
 	Timed         bool // the first column is an event time that distinguishes rows
+	// Order is the new order if the table is a Sorted. It must have the same fields as Now.
+	Order *Order
 	// Unless Untied is nil, no two rows of a key may agree in these fields of Was and in their time.
 	Untied []int
 }
@@ -40,7 +42,7 @@ func (c Change) Rewrite(was, now *pb.Table, extra ...arrow.Field) (_ *evolve.Rew
 	for _, column := range slices.Concat(was.Columns, operator.ColumnsOf(extra)) {
 		r.Read(column.Name)
 	}
-	var ties tieDetector
+	ties := tieDetector{time: max(0, columnNamed(was.Columns, operator.TimeColumn))}
 	r.Convert = func(in evolve.Row, emit func([]byte, []evolve.Cell)) error {
 		stored := in.Cells[c.Was.First:len(was.Columns)]
 		old := c.Was.decode(stored)
@@ -60,10 +62,10 @@ func (c Change) Rewrite(was, now *pb.Table, extra ...arrow.Field) (_ *evolve.Rew
 		return nil
 	}
 	copies := c.Now.First - 1
-	if c.Fingerprinted {
+	if c.Fingerprinted || c.Order != nil {
 		copies = 0
 	}
-	if c.Hashed || c.Fingerprinted { // rows may have differed only in dropped fields
+	if c.Hashed || c.Fingerprinted || c.Order != nil { // rows may have differed only in dropped fields
 		r.Merge = func(into, from []evolve.Cell) { into[copies].Int += from[copies].Int }
 	}
 	return r, nil
@@ -84,8 +86,31 @@ func (c Change) convert(old []evolve.Cell) (values []evolve.Cell, err error) {
 	return values, nil
 }
 
-// suffix returns the suffix under which Set.Find looks for a row. It mirrors Rows.Hashes.
+// sortKey mirrors Order.AppendKey.
+func (c Change) sortKey(in evolve.Row, values []evolve.Cell) (key []byte) {
+	add := func(columns []sortColumn) {
+		for i := range columns {
+			v := Value{}
+			if field := columns[i].field; !values[field].Null {
+				v = ValueOf(c.Now.Fields[field].Type, values[field].Value)
+			}
+			key = columns[i].appendKey(key, v)
+		}
+	}
+	add(c.Order.by)
+	if c.Order.Time >= 0 {
+		key = appendInt(key, in.Cells[c.Order.Time].Int^c.Order.timeMask)
+	}
+	add(c.Order.rest)
+	return key
+}
+
+// suffix returns the suffix under which the operator looks for a row. For a Set, it mirrors
+// Rows.Hashes.
 func (c Change) suffix(in evolve.Row, values []evolve.Cell) []byte {
+	if c.Order != nil {
+		return c.sortKey(in, values)
+	}
 	if !c.Hashed {
 		return in.Suffix
 	}
@@ -163,6 +188,7 @@ func (s *Rows) encode(dst, values []evolve.Cell) []evolve.Cell {
 
 // tieDetector finds rows of one key whose order depends on the tie-breakers of Order.
 type tieDetector struct {
+	time int // column with the event time
 	key  string
 	seen map[string]bool
 }
@@ -174,7 +200,7 @@ func (t *tieDetector) check(row evolve.Row, values []evolve.Cell, fields []int) 
 	if t.key != string(row.Key) {
 		t.key, t.seen = string(row.Key), map[string]bool{}
 	}
-	id := fmt.Sprint(row.Cells[0].Int)
+	id := fmt.Sprint(row.Cells[t.time].Int)
 	for _, i := range fields {
 		id += fmt.Sprint(values[i])
 	}

@@ -15,21 +15,25 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// ViewRows returns the state view of a table whose rows start at column first. If the preceding
+// ViewRows returns the state view of a table whose rows start at column first. If a preceding
 // column is a count of copies, the view includes it. Set timed for an objstate.TimedEntries.
 func ViewRows(t *pb.Table, first int, timed bool) (*operator.View, error) {
 	rows, err := FromColumns(t.Columns[first:], first)
 	if err != nil {
 		return nil, err
 	}
-	k := rowView{Rows: rows, copies: -1, timed: timed}
+	k := rowView{Rows: rows, copies: columnNamed(t.Columns[:first], operator.CopiesColumn), timed: timed}
 	v := &operator.View{Values: slices.Clone(rows.Fields)}
-	if first > 0 && t.Columns[first-1].Name == operator.CopiesColumn.Name {
-		k.copies = first - 1
+	if k.copies >= 0 {
 		v.Values = append(v.Values, arrow.Field{Name: "copies", Type: types.Int64})
 	}
 	v.Rows = k
 	return v, nil
+}
+
+// columnNamed returns the index of the column with the name of f, or -1.
+func columnNamed(columns []*pb.Column, f arrow.Field) int {
+	return slices.IndexFunc(columns, func(c *pb.Column) bool { return c.Name == f.Name })
 }
 
 // rowView decodes stored rows for a state view.

@@ -51,6 +51,7 @@ func (d *decider) evolveRows(was, n *plan.Node, old, t *pb.Table) error {
 	if n.Top != nil || n.Over != nil || n.Kind == plan.KindFinal {
 		c.Now = rowstore.NewColumnar(rows.Columns.Fields(), to.First)
 		c.Hashed, c.Timed = rows.Changelog, rows.Timed && n.Kind != plan.KindFinal
+		c.Order = sortedOrder(n, t, rows)
 		c.Untied = d.tieBreakers(before, n, from.Fields)
 	}
 	if rowstore.IsFingerprinted(t) {
@@ -62,7 +63,8 @@ func (d *decider) evolveRows(was, n *plan.Node, old, t *pb.Table) error {
 	})
 	dependsOnOrder := c.Hashed || c.Untied != nil
 	gainsFingerprints := c.Fingerprinted && !rowstore.IsFingerprinted(old) // its input has become a changelog
-	if sameColumns(old.Columns, t.Columns) && (!moved || !dependsOnOrder) && !gainsFingerprints {
+	sameSuffixes := (!moved || !dependsOnOrder) && !gainsFingerprints && sortKeyOf(old) == sortKeyOf(t)
+	if sameColumns(old.Columns, t.Columns) && sameSuffixes {
 		return nil
 	}
 	if slices.ContainsFunc(t.Terms, func(term *pb.Term) bool { return term.Name == join.OrderTerm }) {
@@ -99,6 +101,24 @@ func (d *decider) evolveRows(was, n *plan.Node, old, t *pb.Table) error {
 	var err error
 	d.rewrites[t.Name], err = c.Rewrite(old, t, extra...)
 	return err
+}
+
+// sortKeyOf describes the order of a rowstore.Sorted. It returns "" for any other table.
+func sortKeyOf(t *pb.Table) string {
+	for _, term := range t.Terms {
+		if term.Name == rowstore.SortKeyTerm {
+			return term.Value
+		}
+	}
+	return ""
+}
+
+// sortedOrder returns rowstore.Change.Order for a table of n.
+func sortedOrder(n *plan.Node, t *pb.Table, rows operator.RowType) *rowstore.Order {
+	if sortKeyOf(t) == "" {
+		return nil
+	}
+	return rowstore.SortedOrder(rows, n.Top.By, n.Top.Latest)
 }
 
 // evolveField checks and reports how f is computed from old[k]. If k is negative, f is new.

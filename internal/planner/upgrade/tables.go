@@ -119,7 +119,7 @@ func comparedTerms(t, other *pb.Table) []*pb.Term {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(t.Terms), func(term *pb.Term) bool {
-		return term.Name == "row type" || term.Name == rowstore.FingerprintTerm
+		return term.Name == "row type" || term.Name == rowstore.FingerprintTerm || term.Name == rowstore.SortKeyTerm
 	})
 }
 

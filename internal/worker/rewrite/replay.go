@@ -87,6 +87,7 @@ func (w *Rewriter) stored(ctx context.Context, n *operator.Node, t *pb.Table, ty
 		columns = append(columns, c.Name)
 	}
 	out, counted := batch.NewBuilder(typ.Columns), slices.Index(columns, operator.CopiesColumn.Name)
+	timed := slices.Index(columns, operator.TimeColumn.Name)
 	times, keys := []int64(nil), rowkey.Column{Offsets: []int32{0}}
 	flush := func() error {
 		rows := out.Len()
@@ -123,7 +124,7 @@ func (w *Rewriter) stored(ctx context.Context, n *operator.Node, t *pb.Table, ty
 			keys.Bytes = append(keys.Bytes, key[:length]...)
 			keys.Offsets = append(keys.Offsets, int32(len(keys.Bytes)))
 			if typ.Timed {
-				times = append(times, rows.Cols[0].Ints[i])
+				times = append(times, rows.Cols[timed].Ints[i])
 			}
 		}
 		return nil

@@ -1,0 +1,178 @@
+package rank
+
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// ranking is the part of a top-N that does not depend on how rows are found: it emits the difference
+// between two results. A result is a list of entries in order, once per copy.
+type ranking struct {
+	n      int
+	ties   bool // WITH TIES: include rows that tie with the nth
+	ranked bool // the output has a column with the rank
+
+	keys    *objstate.Keys
+	cols    []objstate.Column // of the entries
+	order   *rowstore.Order
+	changes *rowstore.ChangeBuilder
+
+	// Scratch space.
+	now           []uint32 // the result of a key
+	minus, plus   rankedEntries
+	before, after []rankedEntry
+}
+
+func newRanking(spec *plan.TopSpec, keys *objstate.Keys, cols []objstate.Column, order *rowstore.Order,
+	changes *rowstore.ChangeBuilder) ranking {
+	return ranking{
+		n:       spec.N,
+		ties:    spec.Ties,
+		ranked:  spec.Rank != "",
+		keys:    keys,
+		cols:    cols,
+		order:   order,
+		changes: changes,
+	}
+}
+
+// oldResults holds the changed keys of a round and their previously emitted results.
+type oldResults struct {
+	changed []uint32
+	old     []uint32 // concatenated old results
+	ends    []int    // by changed key: end of its result in old
+}
+
+func (r *oldResults) ChangedKeys() int { return len(r.changed) }
+
+func (r *oldResults) clear() { *r = oldResults{r.changed[:0], r.old[:0], r.ends[:0]} }
+
+// of returns the old result of changed key k.
+func (r *oldResults) of(k int) []uint32 {
+	if k == 0 {
+		return r.old[:r.ends[0]]
+	}
+	return r.old[r.ends[k-1]:r.ends[k]]
+}
+
+// rankedEntry is one row of a result. The rank is 0 if the output has no rank column.
+type rankedEntry struct{ entry, rank uint32 }
+
+// rankedEntries is a list of output rows with their key slots.
+type rankedEntries struct {
+	entries, keys []uint32
+	ranks         []uint32
+}
+
+func (r *rankedEntries) add(key uint32, e rankedEntry) {
+	r.entries, r.keys, r.ranks = append(r.entries, e.entry), append(r.keys, key), append(r.ranks, e.rank)
+}
+
+func (t *ranking) row(entry uint32) rowstore.Ref { return rowstore.Ref{Cols: t.cols, At: entry} }
+
+// tied reports whether two entries share a rank.
+func (t *ranking) tied(a, b uint32) bool { return t.ties && t.order.CompareBy(t.row(a), t.row(b)) == 0 }
+
+// rank returns the 1-based rank of result[i], given the rank of its predecessor. Ties share a rank,
+// as with SQL's RANK.
+func (t *ranking) rank(result []uint32, i int, before uint32) uint32 {
+	if i > 0 && t.tied(result[i-1], result[i]) {
+		return before
+	}
+	return uint32(i) + 1
+}
+
+// emitChanges emits the differences from the old results of the changed keys [from, to). result
+// appends the current result of a key to dst.
+func (t *ranking) emitChanges(r *oldResults, from, to int, result func(slot uint32, dst []uint32) []uint32,
+	out operator.Collector) error {
+	for k := from; k < to; k++ {
+		slot := r.changed[k]
+		t.now = result(slot, t.now[:0])
+		t.diff(slot, r.of(k), t.now)
+		if len(t.minus.entries)+len(t.plus.entries) >= flushRows {
+			if err := t.emit(out); err != nil {
+				return err
+			}
+		}
+	}
+	return t.emit(out)
+}
+
+// diff adds the rows that left a key's result to t.minus, and the rows that entered it to t.plus.
+func (t *ranking) diff(slot uint32, old, now []uint32) {
+	if slices.Equal(old, now) {
+		return
+	}
+	t.before, t.after = t.sortedByRank(old, t.before[:0]), t.sortedByRank(now, t.after[:0])
+	i, j := 0, 0
+	for i < len(t.before) || j < len(t.after) {
+		d := 0
+		switch {
+		case i == len(t.before):
+			d = 1
+		case j == len(t.after):
+			d = -1
+		default:
+			d = compareRanked(t.before[i], t.after[j])
+		}
+		if d < 0 {
+			t.minus.add(slot, t.before[i])
+		} else if d > 0 {
+			t.plus.add(slot, t.after[j])
+		}
+		if d <= 0 {
+			i++
+		}
+		if d >= 0 {
+			j++
+		}
+	}
+}
+
+// sortedByRank appends the rows of a result to dst, sorted by rank and entry so that diff can merge
+// them.
+func (t *ranking) sortedByRank(result []uint32, dst []rankedEntry) []rankedEntry {
+	rank := uint32(0)
+	for i, entry := range result {
+		if t.ranked {
+			rank = t.rank(result, i, rank)
+		}
+		dst = append(dst, rankedEntry{entry, rank})
+	}
+	if !t.ranked || t.ties { // otherwise the ranks are already strictly ascending
+		slices.SortFunc(dst, compareRanked)
+	}
+	return dst
+}
+
+func compareRanked(a, b rankedEntry) int {
+	if a.rank != b.rank {
+		return int(a.rank) - int(b.rank)
+	}
+	return int(a.entry) - int(b.entry)
+}
+
+// emit emits the pending retractions, then the pending inserts.
+func (t *ranking) emit(out operator.Collector) error {
+	if err := t.emitRows(&t.minus, -1, out); err != nil {
+		return err
+	}
+	return t.emitRows(&t.plus, 1, out)
+}
+
+func (t *ranking) emitRows(r *rankedEntries, sign int8, out operator.Collector) error {
+	t.order.Rows.AppendTo(t.changes.Builder, 0, t.cols, r.entries)
+	if t.ranked {
+		for _, rank := range r.ranks {
+			t.changes.AppendInt(len(t.order.Rows.Fields), int64(rank))
+		}
+	}
+	err := t.changes.AddAll(t.keys, r.keys, sign, out)
+	r.entries, r.keys, r.ranks = r.entries[:0], r.keys[:0], r.ranks[:0]
+	return err
+}
