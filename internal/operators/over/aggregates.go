@@ -28,8 +28,9 @@ type aggregates struct {
 	acc    []objstate.Column // the columns of buffer, unless the operator stores the accumulators
 	buffer *rowstore.Buffer  // nil if it does
 
-	steps   []step // in the order of the queued rows
-	done    int    // the number of steps that build has executed
+	saved   *rowstore.Buffer // accumulators from which steps resume
+	steps   []step           // in the order of the queued rows
+	done    int              // the number of steps that build has executed
 	members []uint32
 	signs   []int8 // parallel to members
 	runEnd  int    // if recomputed: the position after the last member, or 0 in a new partition
@@ -41,6 +42,7 @@ type aggregates struct {
 type step struct {
 	slot     uint32
 	reset    bool // start with an empty accumulator
+	saved    int  // if positive, start with the accumulator in row saved-1 of aggregates.saved
 	partial  bool // more steps of the same row follow
 	from, to int  // the members to apply
 }
@@ -66,12 +68,30 @@ func newAggregates(w *window, recomputed bool) (*aggregates, error) {
 	if g.list, err = aggfunc.NewList(specs, g.schema, ctx); err != nil {
 		return nil, err
 	}
-	g.buffer = rowstore.NewBuffer(g.list.Schema)
+	g.buffer, g.saved = rowstore.NewBuffer(g.list.Schema), rowstore.NewBuffer(g.list.Schema)
 	g.acc = g.buffer.Cols
 	return g, nil
 }
 
 func (g *aggregates) beginRun() { g.runEnd = 0 }
+
+// resume makes the next move start from the accumulators in a row of a table. The row that moves must
+// be queued before the next drain.
+func (g *aggregates) resume(acc []objstate.Column, row uint32) {
+	g.saved.Add(acc, []uint32{row})
+	g.steps = append(g.steps, step{saved: g.saved.N, partial: true})
+}
+
+// accumulate adds rows to slot 0 of acc at once. It does not affect the queue.
+func (g *aggregates) accumulate(t *table, acc []objstate.Column, entries []uint32, out operator.Collector) error {
+	b, err := g.bind(t, entries, nil, out)
+	defer b.Release()
+	if err == nil {
+		g.slots = append(g.slots[:0], make([]uint32, len(entries))...)
+		g.list.UpdateUnchecked(acc, g.all.First(len(entries)), g.slots)
+	}
+	return err
+}
 
 // move queues the step from p's previous frame to [lo, hi). It reports whether the queue is full.
 func (g *aggregates) move(p *partition, slot uint32, lo, hi int) (full bool) {
@@ -106,7 +126,8 @@ func (g *aggregates) moveWithHole(p *partition, slot uint32, next frameRows) (fu
 		shift := len(g.members) - next.hi
 		for _, run := range next.runs() {
 			if run[0] < run[1] {
-				g.steps = append(g.steps, step{s.slot, s.reset, true, run[0] + shift, run[1] + shift})
+				s.partial, s.from, s.to = true, run[0]+shift, run[1]+shift
+				g.steps = append(g.steps, s)
 				s.reset = false
 			}
 		}
@@ -129,19 +150,19 @@ func (g *aggregates) add(entries []uint32, sign int8) {
 	}
 }
 
-// bind binds the list to a batch of the members. The caller must release it, even after an error.
-func (g *aggregates) bind(rows *rowstore.Set, out operator.Collector) (*batch.Batch, error) {
-	stored, cols := rows.Entries.Cols, make([]arrow.Array, len(rows.Fields))
-	for k, c := range rows.TakeFields(g.fields, stored, g.members) {
+// bind binds the list to a batch of entries. The caller must release it, even after an error.
+func (g *aggregates) bind(t *table, entries []uint32, signs []int8, out operator.Collector) (*batch.Batch, error) {
+	cols := make([]arrow.Array, len(t.rows.Fields))
+	for k, c := range t.rows.TakeFields(g.fields, t.cols, entries) {
 		cols[g.fields[k]] = c
 	}
 	for i, c := range cols {
 		if c == nil { // a placeholder for an unread column
-			cols[i] = array.NewNull(len(g.members))
+			cols[i] = array.NewNull(len(entries))
 		}
 	}
-	b := batch.New(g.schema, cols, len(g.members), nil)
-	b.Times, b.Signs = segment.Gather(nil, stored[timeColumn].Ints, g.members), g.signs
+	b := batch.New(g.schema, cols, len(entries), nil)
+	b.Times, b.Signs = segment.Gather(nil, t.cols[rowstore.SortedTime].Ints, entries), signs
 	return g.list.Bind(b, ignoreDead{out})
 }
 
@@ -155,6 +176,9 @@ func (g *aggregates) build(out *batch.Builder, failures []string) {
 		}
 		if s.reset {
 			g.clear(s.slot)
+		}
+		for c := 0; s.saved > 0 && c < len(g.acc); c++ {
+			g.acc[c].Set(s.slot, &g.saved.Cols[c], s.saved-1)
 		}
 		g.slots = slices.Grow(g.slots[:0], s.to-s.from)[:s.to-s.from]
 		for k := range g.slots {
@@ -181,6 +205,7 @@ func (g *aggregates) clear(slot uint32) {
 func (g *aggregates) clearQueue() {
 	g.steps, g.members, g.signs, g.runEnd = g.steps[:0], g.members[:0], g.signs[:0], 0
 	g.done = 0
+	g.saved.Reset()
 }
 
 // caches reports whether g holds accumulators for a key outside of the keyed state.

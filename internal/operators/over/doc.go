@@ -7,8 +7,10 @@
 //     has passed all rows that the result depends on, and then deletes the rows that no later result
 //     needs. If results depend on later rows, the output watermark trails the input watermark.
 //   - updating handles changelogs, other orders, and functions of a whole partition. It stores all
-//     rows but no results. A flush evaluates the range that the changes affect twice: over the old
-//     rows for the retractions, and over the new rows for the inserts.
+//     rows in order, but no results. A flush finds the spans that the changes affect, and evaluates
+//     them twice: over the old rows for the retractions, and over the new rows for the inserts. It
+//     reads only these spans and their frames. If results depend on all earlier rows, it resumes
+//     from a summary of them; see marks.
 //
 // Both ends of a frame only move forward, so an aggregate adds and removes each row once. This is
 // the removable cumulative aggregation of Leis et al., "Efficient Processing of Window Functions in
@@ -17,12 +19,14 @@
 //
 // # State
 //
-//	updating   NAME         all rows, with counts
+//	updating   NAME         all rows in order, with counts; see rowstore.Sorted
+//	           NAME.marks   positions, ranks and running accumulators, every few dozen rows
 //	streaming  NAME         waiting rows, and emitted rows that later results need
 //	           NAME.keys    positions, ranks, and accumulators of frames with an unbounded start
 //	           NAME.timers  the times at which keys can make progress
 //
-// Sorted lists and the accumulators of sliding frames are rebuilt after a restart or an eviction.
+// The sorted lists of streaming and the accumulators of sliding frames are rebuilt after a restart
+// or an eviction.
 //
 // # Invariants
 //

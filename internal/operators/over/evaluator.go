@@ -157,7 +157,7 @@ func (e *evaluator) drain(out operator.Collector) error {
 		return nil
 	}
 	for _, g := range e.aggregates {
-		members, err := g.bind(e.rows, out)
+		members, err := g.bind(e.table, g.members, g.signs, out)
 		defer members.Release()
 		if err != nil {
 			return err
@@ -185,7 +185,7 @@ func (e *evaluator) drain(out operator.Collector) error {
 
 // build appends a range of the queued rows to e.out.
 func (e *evaluator) build(from, to int) {
-	b, cols := e.out.Builder, e.rows.Entries.Cols
+	b, cols := e.out.Builder, e.cols
 	e.failures = append(e.failures[:0], make([]string, to-from)...)
 	for k := from; k < to; k++ {
 		e.out.AddMetadata(e.signs[k], int64(e.time(e.entries[k])), e.keys.Hash(e.slots[k]), e.keys.Key(e.slots[k]))

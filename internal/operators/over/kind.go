@@ -90,25 +90,35 @@ func resultField(a plan.Agg, in operator.RowType) (arrow.Field, error) {
 // Tables implements Kind.
 func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	rows := operator.TableOf(n, allRowsTable, "", "rows")
-	rows.Columns = append(operator.ColumnsOf([]arrow.Field{operator.TimeColumn, operator.CopiesColumn}),
-		rowstore.NewColumnar(n.In[0].Columns.Fields(), firstField).Columns()...)
-	if !n.Spec.Over.AppendOnly { // all rows are stored, for any order and any functions
-		return []*pb.Table{rows}, nil
-	}
+	rows.Columns = append(operator.ColumnsOf(rowstore.SortedColumns()),
+		rowstore.NewColumnar(n.In[0].Columns.Fields(), rowstore.SortedFields).Columns()...)
 	w, err := newWindow(n.Spec.Over, n.In[0])
 	if err != nil {
 		return nil, err
 	}
+	g, err := newAggregates(w, false)
+	if err != nil {
+		return nil, err
+	}
+	if !w.AppendOnly { // all rows are stored, for any order and any functions
+		rows.Terms = []*pb.Term{rowstore.SortedOrder(w.in, w.By, false).Term()}
+		schema := w.markSchema(g)
+		if schema == nil {
+			return []*pb.Table{rows}, nil
+		}
+		marks := operator.TableOf(n, MarksTable, MarksTable, "running results")
+		marks.Columns, marks.Needs = operator.ColumnsOf(schema), rows.Name
+		return []*pb.Table{rows, marks}, nil
+	}
 	keys := operator.TableOf(n, keysPart, keysPart, "frames")
 	keys.Evolution, keys.Columns, keys.Terms = pb.Evolution_POSITIONAL, operator.ColumnsOf(counterFields()), w.terms()
-	g, err := newAggregates(w, false)
 	if g != nil && w.running {
 		keys.Columns = append(keys.Columns, g.list.Columns()...)
 	}
 	timers := operator.TableOf(n, operator.TimersTable, operator.EventTimers, "timers")
 	timers.Timers = []*pb.Timer{{Name: "due"}}
 	rows.Kind, rows.Needs, timers.Needs = framesTable, keys.Name, keys.Name
-	return []*pb.Table{keys, rows, timers}, err
+	return []*pb.Table{keys, rows, timers}, nil
 }
 
 // terms describes everything that determines which rows the streaming operator has kept. The row
@@ -149,7 +159,7 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 	if err != nil {
 		return nil, err
 	}
-	e, err := newEvaluator(newTable(w, n.Spec.Name, lane.Store.Keys()), n)
+	e, err := newEvaluator(newTable(w, lane.Store.Keys()), n)
 	if err != nil {
 		return nil, err
 	}
@@ -159,14 +169,17 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 	if w.AppendOnly {
 		return newStreaming(e, n.Spec.Name, lane), nil
 	}
-	return newUpdating(e), nil
+	return newUpdating(e, n.Spec.Name), nil
 }
 
 // View implements Kind.
 func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	switch t.Kind {
 	case allRowsTable, framesTable:
-		return rowstore.ViewRows(t, firstField, false)
+		return rowstore.ViewRows(t, rowstore.SortedFields, false)
+	case MarksTable: // shows how many there are; their accumulators are not results
+		return &operator.View{Values: []arrow.Field{{Name: "marks", Type: types.Int64}},
+			Rows: operator.ValueRows{Cols: []int{0}, TTLs: []operator.TTLView{{Col: -1}}}}, nil
 	case operator.TimersTable:
 		return (&operator.StoredTable{Table: t}).ViewTimers(), nil
 	case keysPart:

@@ -27,6 +27,7 @@ type rig struct {
 	log       optest.Changelog
 	got       *optest.Tally
 	watermark base.Time
+	spacing   int // of marks and chunks; 0: as usual
 }
 
 func newRig(t *testing.T, spec plan.OverSpec, timed, changelog bool) *rig {
@@ -57,6 +58,12 @@ func (g *rig) Open() {
 	g.must(err)
 	if u, ok := g.op.(*updating); ok {
 		u.SetRoundSize(3)
+		if g.spacing > 0 {
+			u.chunk = g.spacing
+		}
+		if g.spacing > 0 && u.marks != nil {
+			u.marks.spacing = g.spacing
+		}
 	}
 }
 
@@ -115,6 +122,9 @@ func (g *rig) check(name string) {
 		return !w.AppendOnly || passed(rows[i], g.node.Out.Delay) ||
 			(i+w.ahead < len(rows) && passed(rows[i+w.ahead], 0) && passed(rows[i], w.after()))
 	})
+	if u, ok := g.op.(*updating); ok {
+		g.must(u.keys.Check())
+	}
 	optest.Same(g.t, name, g.got.Text(), optest.TallyOf(g.t, want, w.AppendOnly).Text())
 }
 
@@ -172,6 +182,7 @@ func TestOver(t *testing.T) {
 		spec := randomSpec(r, timed, streams)
 		g := newRig(t, spec, timed, changelog)
 		g.log = optest.Changelog{R: r, Keys: 1 + r.IntN(9), Times: 1 + r.Int64N(20), Since: -20, Appends: !changelog}
+		g.spacing = pick(r, 1, 2, 5, 9, 0)
 		name := fmt.Sprintf("seed %d, %+v, %+v", seed, spec, *spec.Frame)
 		optest.NewHistory(r, g.disk, g).Run(name, 60)
 		g.advance(base.EndOfTime)
@@ -208,7 +219,7 @@ func TestKeepsOnlyItsFrame(t *testing.T) {
 		g.send(0, make([]int64, 3000)...)
 		g.advance(3000)
 		s := g.op.(*streaming)
-		rows := s.rows.Entries.Count(0)
+		rows := s.stored.Count(0)
 		g.advance(3020)
 		if rows != c.rows || s.keys.Len() != c.idleKeys || g.got.N != 3000 {
 			t.Errorf("%+v: %d rows emitted, %d rows and %d idle keys kept", c, g.got.N, rows, s.keys.Len())

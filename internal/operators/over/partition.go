@@ -8,7 +8,6 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
@@ -64,53 +63,53 @@ func (p *partition) seek(from int, reached func(entry uint32) bool) int {
 	}
 }
 
-// The table columns that precede the fields of a row.
-const timeColumn, copiesColumn, firstField = 0, 1, 2
+// trim removes the rows that no later result depends on, and passes each to drop.
+func (w *window) trim(p *partition, drop func(entry uint32)) {
+	keep := p.next - w.behind
+	if w.running {
+		keep = min(keep, p.hi-1) // the last row of the frame may be the next last_value too
+	} else if w.framed {
+		keep = min(keep, p.lo)
+	}
+	n := max(0, keep-p.offset)
+	for _, entry := range p.rows[:n] {
+		if len(p.head) < w.head {
+			p.head = append(p.head, entry)
+		} else {
+			drop(entry)
+		}
+	}
+	p.offset += n
+	if n < len(p.rows)/2 {
+		p.rows = p.rows[n:]
+	} else { // copying is amortized by the deletions, and reuses the memory
+		p.rows = p.rows[:copy(p.rows, p.rows[n:])]
+	}
+}
 
-// table holds the rows of all keys, and compares them by entry.
+// table compares the rows of all keys by entry. The operator stores them, and sets cols.
 type table struct {
 	*window
 	keys      *objstate.Keys
-	rows      *rowstore.Set
+	cols      []objstate.Column // rowstore.SortedColumns, followed by the rows
+	rows      *rowstore.Rows
 	order     *rowstore.Order
 	sortField int // the first sort column, or -1
 }
 
-func newTable(w *window, name string, keys *objstate.Keys) *table {
-	rows, time := rowstore.NewPacked(w.in.Columns.Fields(), firstField), -1
-	if w.in.Timed {
-		time = timeColumn
-	}
-	entries := keys.Entries(rows.Spec(name, operator.TimeColumn, operator.CopiesColumn))
-	t := &table{
-		window:    w,
-		keys:      keys,
-		rows:      rowstore.NewSet(rows, entries, time, nil),
-		order:     rowstore.NewOrder(w.By, rows, time, false),
-		sortField: -1,
-	}
+func newTable(w *window, keys *objstate.Keys) *table {
+	order := rowstore.SortedOrder(w.in, w.By, false)
+	t := &table{window: w, keys: keys, rows: order.Rows, order: order, sortField: -1}
 	if len(w.By) > 0 {
 		t.sortField = w.in.Columns.FieldIndices(w.By[0].Column)[0]
 	}
 	return t
 }
 
-func (t *table) ref(entry uint32) rowstore.Ref {
-	return rowstore.Ref{Cols: t.rows.Entries.Cols, At: entry}
-}
+func (t *table) ref(entry uint32) rowstore.Ref { return rowstore.Ref{Cols: t.cols, At: entry} }
 
 func (t *table) time(entry uint32) base.Time {
-	return base.Time(t.rows.Entries.Cols[timeColumn].Ints[entry])
-}
-
-func (t *table) copies(entry uint32) *int64 { return &t.rows.Entries.Cols[copiesColumn].Ints[entry] }
-
-// compare is the total order of rows.
-func (t *table) compare(a, b uint32) int {
-	if t.AppendOnly && t.time(a) != t.time(b) {
-		return cmp.Compare(t.time(a), t.time(b))
-	}
-	return t.order.Compare(t.ref(a), t.ref(b))
+	return base.Time(t.cols[rowstore.SortedTime].Ints[entry])
 }
 
 // comparePeers is the order of SQL's ORDER BY, in which peers are equal.

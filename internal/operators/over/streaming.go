@@ -1,6 +1,7 @@
 package over
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/timers"
 )
@@ -17,6 +19,7 @@ import (
 type streaming struct {
 	*evaluator
 	store    *objstate.Store
+	stored   *objstate.Entries // the rows
 	timers   *objstate.Timers
 	tail     *objstate.Tail
 	counters []objstate.Column // see counterNames
@@ -37,22 +40,24 @@ func newStreaming(e *evaluator, name string, lane operator.Lane) *streaming {
 	s := &streaming{
 		evaluator: e,
 		store:     lane.Store,
+		stored:    e.keys.Entries(e.rows.Spec(name, rowstore.SortedColumns()...)),
 		timers:    e.keys.Timers(name+"."+operator.EventTimers, false),
 		watermark: lane.Store.Watermark(),
 		closed:    lane.ClosedAt(),
 		latest:    base.NoTime,
 	}
+	e.cols = s.stored.Cols
 	// A tail that is never truncated defers reading a key's rows until its timer fires. While the
 	// watermark is held back, new rows are then blind writes.
-	s.tail = e.rows.Entries.Tail(objstate.TailSpec{Rank: func(uint32) int64 { return 0 }, Rows: math.MaxInt32})
+	s.tail = s.stored.Tail(objstate.TailSpec{Rank: func(uint32) int64 { return 0 }, Rows: math.MaxInt32})
 	spec := objstate.Spec{Name: name + "." + keysPart, Schema: counterFields()}
-	stored := e.running && len(e.aggregates) > 0
-	if stored {
+	accumulates := e.running && len(e.aggregates) > 0
+	if accumulates {
 		spec.Schema = append(spec.Schema, e.aggregates[0].list.Schema...)
 	}
 	e.keys.Values(spec)
 	s.counters = e.keys.Cols
-	if stored {
+	if accumulates {
 		e.aggregates[0].acc, e.aggregates[0].buffer = e.keys.Cols[len(counterNames):], nil
 	}
 	e.keys.AddSidecar(s)
@@ -98,8 +103,8 @@ func (s *streaming) insert(b *batch.Batch, rows []int32) {
 		}
 		// The count restarts if the key expires, but the time keeps old suffixes from being reused.
 		s.suffix = binary.AppendUvarint(binary.BigEndian.AppendUint64(s.suffix[:0], uint64(at)), uint64(*received))
-		entry := s.rows.Entries.Put(slot, s.suffix)
-		s.rows.Entries.Cols[timeColumn].Ints[entry], *s.copies(entry) = int64(at), 1
+		entry := s.stored.Put(slot, s.suffix)
+		s.cols[rowstore.SortedTime].Ints[entry], s.cols[rowstore.SortedCopies].Ints[entry] = int64(at), 1
 		*received++
 		s.added = append(s.added, entry)
 		s.latest = max(s.latest, at)
@@ -107,8 +112,8 @@ func (s *streaming) insert(b *batch.Batch, rows []int32) {
 			s.cache[slot].waiting.push(waitingRow{at, entry})
 		}
 	}
-	s.rows.BindRows(b)
-	s.rows.Put(s.rows.Entries.Cols, rows, s.added)
+	s.rows.Bind(b.Cols)
+	s.rows.Put(s.cols, rows, s.added)
 }
 
 // schedule makes a key fire once the watermark has passed a time.
@@ -222,7 +227,7 @@ func (s *streaming) settle(slot uint32) {
 	if len(key.waiting) > 0 {
 		due, waits = min(due, key.waiting[0].at), true
 	}
-	s.trim(&key.partition)
+	s.trim(&key.partition, s.stored.Delete)
 	s.save(slot)
 	if waits {
 		s.schedule(slot, due)
@@ -239,28 +244,12 @@ func (s *streaming) expiry(key *streamingKey) base.Time {
 	return operator.AddSaturating(last/step*step, s.before()+step-1)
 }
 
-// trim deletes the rows that no later result depends on.
-func (s *streaming) trim(p *partition) {
-	keep := p.next - s.behind
-	if s.running {
-		keep = min(keep, p.hi-1) // the last row of the frame may be the next last_value too
-	} else if s.framed {
-		keep = min(keep, p.lo)
+// compare is the total order of rows.
+func (s *streaming) compare(a, b uint32) int {
+	if d := cmp.Compare(s.time(a), s.time(b)); d != 0 {
+		return d
 	}
-	n := max(0, keep-p.offset)
-	for _, entry := range p.rows[:n] {
-		if len(p.head) < s.head {
-			p.head = append(p.head, entry)
-		} else {
-			s.rows.Entries.Delete(entry)
-		}
-	}
-	p.offset += n
-	if n < len(p.rows)/2 {
-		p.rows = p.rows[n:]
-	} else { // copying is amortized by the deletions, and reuses the memory
-		p.rows = p.rows[:copy(p.rows, p.rows[n:])]
-	}
+	return s.order.Compare(s.ref(a), s.ref(b))
 }
 
 // Latest implements operator.Finalizer.

@@ -53,7 +53,7 @@ func (s *streaming) restore(slot uint32) {
 	if s.running {
 		key.lo, key.hi = 0, get(frameEndCounter)
 	}
-	all := slices.SortedFunc(s.rows.Entries.Of(slot), s.compare)
+	all := slices.SortedFunc(s.stored.Of(slot), s.compare)
 	head := min(s.head, key.offset)
 	emitted := head + key.next - key.offset
 	key.head, key.rows = append(key.head, all[:head]...), all[head:emitted]

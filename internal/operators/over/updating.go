@@ -1,42 +1,49 @@
 package over
 
 import (
-	"errors"
+	"bytes"
+	"math"
 	"slices"
-	"sort"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// updating is the operator that emits a changelog. It applies changes to the table at once, and to
-// the sorted list of a key only when it emits the key's round.
+// updating is the operator that emits a changelog. It writes changes to the table blindly, and reads
+// the rows around them when it emits their key's round.
 type updating struct {
 	operator.Forward
 	*evaluator
-	tail    *objstate.Tail // nil if a change may need any row of its key
+	sorted  *rowstore.Sorted
+	marks   *marks // may be nil
 	pending operator.Rounds[*round]
 	state   []updatingKey // by key slot
-	changes []change      // by entry
-	bytes   int64         // of all sorted lists
+	deltas  []delta       // by entry
+
+	chunk int // the least number of rows that are evaluated at once
+
+	// The key that is being emitted.
+	changes   []change // sorted
+	spans     []span
+	suffixes  []byte // of their points
+	partition partition
 
 	// Scratch space.
-	all                      operator.Selection
-	owners, changed, garbage []uint32
-	merged                   []uint32
-	hunks                    []hunk
+	all                   operator.Selection
+	owners, entries, held []uint32
 }
 
 type updatingKey struct {
-	sorted  []uint32 // the rows as last emitted, once per copy; valid if the key is marked as cached
-	round   uint32   // round of the last change
-	changed uint32   // 1 + the first entry in the list of changes, or 0
+	round   uint32 // round of the last change
+	changed uint32 // 1 + the first entry in the list of deltas, or 0
 }
 
-// change is the difference between the stored and the emitted copies of an entry.
-type change struct {
-	copies int
+// delta is the difference between the stored and the emitted copies of an entry. A listed entry is
+// held in memory.
+type delta struct {
+	copies int64
 	next   uint32 // like updatingKey.changed
 	listed bool
 }
@@ -46,22 +53,15 @@ type round struct{ slots []uint32 }
 
 func (r *round) ChangedKeys() int { return len(r.slots) }
 
-// hunk is a range of a key's old rows whose results are replaced by a range of its new rows.
-type hunk struct{ oldFrom, oldTo, newFrom, newTo int }
-
-func newUpdating(e *evaluator) *updating {
-	u := &updating{evaluator: e, pending: operator.NewRounds(func() *round { return &round{} })}
-	u.keys.AddSidecar(u)
-	// A change affects earlier rows as far as they look ahead, and those rows look back in turn.
-	spec := objstate.TailSpec{
-		Rank:       func(entry uint32) int64 { return e.order.AbbreviatedKey(e.ref(entry)) },
-		Rows:       e.behind + e.ahead,
-		Span:       int64(e.before() + e.after()),
-		AppendOnly: !e.in.Changelog,
+func newUpdating(e *evaluator, name string) *updating {
+	u := &updating{
+		evaluator: e,
+		sorted:    rowstore.NewSorted(e.keys, name, e.order),
+		pending:   operator.NewRounds(func() *round { return &round{} }),
+		chunk:     operator.EvictEvery,
 	}
-	if !e.fromStart && !e.numbered && !e.whole && (!e.ranged || (spec.Rows == 0 && len(e.By) == 0)) {
-		u.tail = e.rows.Entries.Tail(spec)
-	}
+	e.cols = u.sorted.Cols
+	u.marks = newMarks(u, name)
 	return u
 }
 
@@ -70,50 +70,27 @@ func (u *updating) Batch(_ int, b *batch.Batch, out operator.Collector) (err err
 	defer b.Release()
 	rows := u.all.Of(b)
 	u.owners = u.keys.Slots(b.Hashes, b.Keys, b.Sel, u.owners)
-	u.rows.BindRows(b)
-	if u.tail != nil && u.tail.Active() {
-		u.order.Bind(b, rows)
-		u.tail.Request(u.owners, u.order.AbbreviatedKeys)
-		u.tail.Load()
+	u.sorted.Bind(b, rows)
+	if u.entries, err = u.sorted.Apply(u.owners, u.entries); err != nil {
+		return err
 	}
+	r, number := u.pending.Current()
 	for k, slot := range u.owners {
-		if err := u.apply(slot, rows[k], operator.SignAt(b.Signs, rows[k])); err != nil {
-			return err
+		entry := u.entries[k]
+		key, d := element(&u.state, slot), element(&u.deltas, entry)
+		d.copies += operator.SignAt(b.Signs, rows[k])
+		if !d.listed {
+			u.sorted.Hold(entry)
+			d.listed, d.next, key.changed = true, key.changed, entry+1
+		}
+		if u.pending.NeedsEntry(key.round) {
+			r.slots, key.round = append(r.slots, slot), number
 		}
 	}
-	if r, _ := u.pending.Current(); u.pending.Grown(len(r.slots)) {
+	if u.pending.Grown(len(r.slots)) {
 		_, err = u.pending.FlushSome(u.emitter(out))
 	}
 	return err
-}
-
-// apply inserts or retracts a row of the bound batch.
-func (u *updating) apply(slot uint32, row int32, sign int64) error {
-	entry := uint32(objstate.NoSlot)
-	if u.in.Changelog {
-		entry = u.rows.FindOne(slot, row)
-	}
-	switch {
-	case sign < 0 && (entry == objstate.NoSlot || *u.copies(entry) == 0):
-		return errors.New("cannot retract a row that was not inserted or is already retracted")
-	case !u.in.Changelog: // the row will never be looked up, so it needs no hash
-		entry = u.rows.AddNew(slot, row, 0)
-	case entry == objstate.NoSlot:
-		entry = u.rows.Add(slot, row)
-	}
-	u.rows.Entries.Touch(entry)
-	*u.copies(entry) += sign
-
-	key, c := element(&u.state, slot), element(&u.changes, entry)
-	c.copies += int(sign)
-	if !c.listed {
-		c.listed, c.next, key.changed = true, key.changed, entry+1
-	}
-	if u.pending.NeedsEntry(key.round) {
-		r, number := u.pending.Current()
-		r.slots, key.round = append(r.slots, slot), number
-	}
-	return nil
 }
 
 // element returns the address of (*s)[i], growing the slice if necessary.
@@ -127,116 +104,213 @@ func element[T any](s *[]T, i uint32) *T {
 // emitter returns the function that emits and clears a round.
 func (u *updating) emitter(out operator.Collector) func(*round) error {
 	return func(r *round) error {
-		for _, slot := range r.slots {
-			if err := u.emitKey(slot, out); err != nil {
+		// Most keys have one change, or several in one place.
+		lastChange := func(i int) []byte { return u.sorted.Suffix(u.state[r.slots[i]].changed - 1) }
+		for from, to := range u.sorted.Steps(r.slots, lastChange) {
+			if u.marks != nil {
+				u.marks.Prefetch(r.slots[from:to], func(i int) []byte { return lastChange(from + i) })
+			}
+			for _, slot := range r.slots[from:to] {
+				if err := u.emitKey(slot, out); err != nil {
+					return err
+				}
+			}
+			if err := u.shed(out); err != nil {
 				return err
 			}
 		}
 		err := u.drain(out)
-		for _, entry := range u.garbage {
-			u.rows.Remove(u.rows.Entries.Owner(entry), entry)
+		for _, entry := range u.held {
+			u.sorted.Release(entry)
 		}
-		r.slots, u.garbage = r.slots[:0], u.garbage[:0]
+		r.slots, u.held = r.slots[:0], u.held[:0]
 		return err
 	}
 }
 
+// emitKey retracts the old results of the rows that a key's changes affect, and inserts the new ones.
 func (u *updating) emitKey(slot uint32, out operator.Collector) error {
-	key := &u.state[slot]
-	if !u.keys.Cached(slot) {
-		u.restore(slot)
+	if err := u.takeChanges(slot, out); err != nil {
+		return err
 	}
-	old := partition{rows: key.sorted}
-	u.merge(key, &old)
-	now := partition{rows: u.merged}
-	for _, h := range u.hunks {
-		if err := u.evaluate(&old, slot, h.oldFrom, h.oldTo, -1, out); err != nil {
-			return err
+	if err := u.findSpans(slot, out); err != nil {
+		return err
+	}
+	for _, sign := range [...]int8{-1, 1} {
+		for _, s := range u.spans {
+			if err := u.shedBetweenSpans(out); err != nil {
+				return err
+			}
+			if err := u.emitSpan(slot, s, sign, out); err != nil {
+				return err
+			}
 		}
 	}
-	for _, h := range u.hunks {
-		if err := u.evaluate(&now, slot, h.newFrom, h.newTo, 1, out); err != nil {
-			return err
-		}
-	}
-	u.setSorted(slot, u.merged)
 	return nil
 }
 
-// restore rebuilds the sorted list of a key that is new or has been loaded.
-func (u *updating) restore(slot uint32) {
-	u.merged = u.merged[:0]
-	for entry := range u.rows.Entries.Of(slot) {
-		for range int(*u.copies(entry)) - element(&u.changes, entry).copies {
-			u.merged = append(u.merged, entry)
+// takeChanges moves the deltas of a key to u.changes.
+func (u *updating) takeChanges(slot uint32, out operator.Collector) error {
+	u.changes, u.suffixes = u.changes[:0], u.suffixes[:0]
+	for key := &u.state[slot]; key.changed != 0; {
+		entry := key.changed - 1
+		d := u.deltas[entry]
+		key.changed, u.deltas[entry] = d.next, delta{}
+		u.held = append(u.held, entry)
+		if d.copies != 0 { // was and now are relative to the stored count for the moment
+			u.changes = append(u.changes, change{u.retain(point{suffix: u.sorted.Suffix(entry)}), entry, -d.copies, 0})
 		}
 	}
-	slices.SortFunc(u.merged, u.compare)
-	u.setSorted(slot, u.merged)
-	u.keys.MarkCached(slot)
+	slices.SortFunc(u.changes, func(a, b change) int { return bytes.Compare(a.suffix, b.suffix) })
+	// The writes were blind, so the counts may have to be read.
+	u.owners = append(u.owners[:0], make([]uint32, len(u.changes))...)
+	for i := range u.owners {
+		u.owners[i] = slot
+	}
+	for from, to := range u.sorted.Steps(u.owners, func(i int) []byte { return u.changes[i].suffix }) {
+		for i := from; i < to; i++ {
+			c := &u.changes[i]
+			c.now = u.sorted.Count(c.entry)
+			c.was += c.now
+			c.copy = min(c.was, c.now)
+			if c.copy < 0 {
+				return rowstore.ErrNotInserted
+			}
+		}
+		if to == len(u.changes) { // the rows that have just been loaded are needed next
+			break
+		}
+		if err := u.shed(out); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// setSorted copies rows to the sorted list of a key.
-func (u *updating) setSorted(slot uint32, rows []uint32) {
-	key := element(&u.state, slot)
-	u.bytes -= 4 * int64(cap(key.sorted))
-	if 4*len(rows) < cap(key.sorted) {
-		key.sorted = nil
+// emitSpan emits the rows of a span: those of the old version if sign is negative, and otherwise
+// those of the new one. It works in chunks, and keeps only the rows that the next chunk depends on.
+func (u *updating) emitSpan(slot uint32, s span, sign int8, out operator.Collector) error {
+	var undo []change
+	if sign < 0 {
+		undo = u.changes
 	}
-	key.sorted = append(key.sorted[:0], rows...)
-	u.bytes += 4 * int64(cap(key.sorted))
+	p := &u.partition
+	context, mark := u.resume(p, slot, s.context)
+	r := u.read(slot, context, undo)
+	for ; r.point().before(s.from); r.next() {
+		p.rows = append(p.rows, r.entry)
+	}
+	if !r.point().before(s.to) {
+		return nil
+	}
+	if mark != objstate.NoSlot && u.marks.running != nil {
+		u.marks.running.resume(u.marks.Cols[markAccumulators:], mark)
+	}
+	from, end := p.end(), math.MaxInt // end is the position of s.to, once the reader is there
+	load := func() {
+		p.rows = append(p.rows, r.entry)
+		r.next()
+		if end == math.MaxInt && !r.point().before(s.to) {
+			end = p.end()
+		}
+	}
+	for from < end {
+		for n := max(u.chunk, len(p.rows)); n > 0 && p.end() < end; n-- {
+			load()
+		}
+		to := min(p.end(), end)
+		for r.valid() && u.needsMore(p, to-1) {
+			load()
+		}
+		if err := u.evaluate(p, slot, from, to, sign, out); err != nil {
+			return err
+		}
+		from = to
+		if needsAllRows := u.whole || (u.fromStart && u.marks == nil); !needsAllRows {
+			u.trim(p, func(uint32) {})
+		}
+		if err := u.shedBehind(&r.cursor, out, p.head, p.rows); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// merge consumes the changes of a key. It leaves the new rows in u.merged, and the ranges whose
-// results may differ in u.hunks.
-func (u *updating) merge(key *updatingKey, old *partition) {
-	u.changed, u.merged, u.hunks = u.changed[:0], u.merged[:0], u.hunks[:0]
-	for ; key.changed != 0; key.changed = u.changes[key.changed-1].next {
-		u.changed = append(u.changed, key.changed-1)
+// resume makes p an empty partition whose next row is at or before a point, and returns the point of
+// that row. If the partition resumes from a mark, it returns that too, and otherwise NoSlot.
+func (u *updating) resume(p *partition, slot uint32, context point) (next point, mark uint32) {
+	*p = partition{rows: p.rows[:0], head: p.head[:0]}
+	if u.marks == nil {
+		return context, objstate.NoSlot
 	}
-	slices.SortFunc(u.changed, u.compare)
-	done := 0 // old rows that have been merged
-	for _, entry := range u.changed {
-		copies := u.changes[entry].copies
-		u.changes[entry] = (change{})
-		if *u.copies(entry) == 0 {
-			u.garbage = append(u.garbage, entry)
-		}
-		if copies == 0 {
-			continue
-		}
-		// Copies are added and removed at the end of their run, which affects the fewest rows.
-		end := old.seek(done, func(x uint32) bool { return u.compare(x, entry) > 0 })
-		start := end + min(0, copies)
-		from, to := u.affected(old, entry, start, end)
-		if n := len(u.hunks); n == 0 || from > u.hunks[n-1].oldTo {
-			u.hunks = append(u.hunks, hunk{oldFrom: from, newFrom: from + len(u.merged) - done})
-		}
-		u.merged, done = append(u.merged, old.rows[done:start]...), end
-		for range copies {
-			u.merged = append(u.merged, entry)
-		}
-		h := &u.hunks[len(u.hunks)-1]
-		h.oldTo, h.newTo = to, to+len(u.merged)-done
+	next, mark, previous := u.marks.resume(slot, context)
+	if mark == objstate.NoSlot {
+		return next, mark
 	}
-	u.merged = append(u.merged, old.rows[done:]...)
+	p.next, p.rank, p.dense = u.marks.counters(mark)
+	p.rows, p.offset = append(p.rows, previous), p.next-1
+	p.lo, p.hi = p.next, p.next
+	if u.running {
+		p.lo = 0
+	}
+	if n := min(u.head, p.offset); n > 0 {
+		for r := u.read(slot, point{}, nil); len(p.head) < n; r.next() {
+			p.head = append(p.head, r.entry)
+		}
+	}
+	return next, mark
 }
 
-// affected returns the old rows whose results depend on a changed entry, which replaces the
-// positions [start, end). Both results increase with the entry's position.
-func (u *updating) affected(old *partition, entry uint32, start, end int) (from, to int) {
-	from, to = max(0, start-u.ahead), min(old.end(), end+u.behind)
-	if u.whole {
-		from = 0
-	} else if u.ranged {
-		from = sort.Search(from, func(i int) bool { return u.compareBound(entry, old.at(i), &u.end) <= 0 })
+// needsMore reports whether the result of row i may depend on rows beyond the end of p.
+func (u *updating) needsMore(p *partition, i int) bool {
+	if u.whole || i+u.ahead >= p.end() {
+		return true
 	}
-	if u.fromStart || u.numbered {
-		to = old.end()
-	} else if u.ranged {
-		to = old.seek(to, func(x uint32) bool { return u.compareBound(entry, x, &u.start) < 0 })
+	return u.ranged && u.compareBound(p.at(p.end()-1), p.at(i), &u.end) <= 0
+}
+
+// shed frees memory if many rows or marks have been loaded. Only the changed rows stay valid.
+func (u *updating) shed(out operator.Collector) error {
+	if u.marks != nil {
+		u.marks.Shed()
 	}
-	return from, to
+	if !u.sorted.Overflows() {
+		return nil
+	}
+	err := u.drain(out)
+	u.sorted.Shed()
+	return err
+}
+
+// shedBetweenSpans is shed within a key. A key with a single span would only load its rows again.
+func (u *updating) shedBetweenSpans(out operator.Collector) error {
+	if len(u.spans) < 2 {
+		return nil
+	}
+	return u.shed(out)
+}
+
+// shedBehind frees memory if a long scan has loaded many rows. Only the row at the cursor, the changed
+// rows and those in keep stay valid.
+func (u *updating) shedBehind(c *objstate.Cursor, out operator.Collector, keep ...[]uint32) error {
+	if !c.Overflows() {
+		return nil
+	}
+	if err := u.drain(out); err != nil {
+		return err
+	}
+	for _, entries := range keep {
+		for _, entry := range entries {
+			u.sorted.Hold(entry)
+		}
+	}
+	c.Shed()
+	for _, entries := range keep {
+		for _, entry := range entries {
+			u.sorted.Release(entry)
+		}
+	}
+	return nil
 }
 
 // Flush implements Flusher.
@@ -257,9 +331,3 @@ func (u *updating) FlushEarly(out operator.Collector) error { return u.Flush(out
 
 // SetRoundSize sets the number of changed keys in a round. Tests use small rounds.
 func (u *updating) SetRoundSize(keys int) { u.pending.Size = keys }
-
-// Bytes implements objstate.Sidecar.
-func (u *updating) Bytes() int64 { return u.bytes }
-
-// Forget implements objstate.Sidecar.
-func (u *updating) Forget(slot uint32) { u.setSorted(slot, nil) }

@@ -109,6 +109,11 @@ func (w *window) require(a plan.Agg) error {
 
 func (w *window) reach(offset int) { w.behind, w.ahead = max(w.behind, -offset), max(w.ahead, offset) }
 
+// calls reports whether f is among the functions.
+func (w *window) calls(f plan.AggFunc) bool {
+	return slices.ContainsFunc(w.Aggs, func(a plan.Agg) bool { return a.Func == f })
+}
+
 func isAggregate(a plan.Agg) bool { return !a.Func.IsRanking() && !a.Func.IsNavigation() }
 
 // streams reports whether the watermark can make results final.

@@ -115,8 +115,11 @@ func sortKeyOf(t *pb.Table) string {
 
 // sortedOrder returns rowstore.Change.Order for a table of n.
 func sortedOrder(n *plan.Node, t *pb.Table, rows operator.RowType) *rowstore.Order {
-	if sortKeyOf(t) == "" {
+	switch {
+	case sortKeyOf(t) == "":
 		return nil
+	case n.Over != nil:
+		return rowstore.SortedOrder(rows, n.Over.By, false)
 	}
 	return rowstore.SortedOrder(rows, n.Top.By, n.Top.Latest)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/operators/evolve"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/over"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -35,7 +36,7 @@ func (d *decider) stateful(was, n *plan.Node) {
 	}
 	for _, t := range d.manifest.Tables {
 		removed := t.Operator == n.Name && tableOf(d.now.Tables, t.Name) == nil && was != nil
-		if removed && (!isValueTable(t) || d.kept[t.Needs] == nil) {
+		if removed && t.Kind != over.MarksTable && (!isValueTable(t) || d.kept[t.Needs] == nil) {
 			d.lost(t, "it was removed", false)
 		}
 	}
@@ -53,7 +54,7 @@ func moreLateness(was, n *plan.Node) string {
 
 func (d *decider) tablesRemoved(n *plan.Node) {
 	for _, t := range d.manifest.Tables {
-		if t.Operator == n.Name && tableOf(d.now.Tables, t.Name) == nil {
+		if t.Operator == n.Name && t.Kind != over.MarksTable && tableOf(d.now.Tables, t.Name) == nil {
 			d.lost(t, "the operator was removed", false)
 		}
 	}
@@ -68,6 +69,10 @@ func (d *decider) table(t *pb.Table) {
 	was := tableOf(d.manifest.Tables, t.Name)
 	if isValueTable(t) && d.rewrites[t.Name] != nil && d.kept[t.Needs] != nil { // planned with the accumulators
 		d.kept[t.Name] = d.kept[t.Needs]
+		return
+	}
+	if t.Kind == over.MarksTable {
+		d.marks(was, t)
 		return
 	}
 	if was == nil {
@@ -89,6 +94,19 @@ func (d *decider) table(t *pb.Table) {
 	d.lost(was, why, true)
 	if d.kept[t.Needs] != nil && d.stored[t.Name] > 0 { // the other table is meaningless without this one
 		d.retry, d.now.Lossy[t.Operator] = true, why
+	}
+}
+
+// marks decides on a table that an OVER derives from its rows. Emptying it loses nothing, so it is
+// kept only if neither the rows nor the functions change.
+func (d *decider) marks(was, t *pb.Table) {
+	if d.kept[t.Needs] == nil {
+		return
+	}
+	d.kept[t.Name] = d.kept[t.Needs]
+	sameFunctions := sameJSON(d.was.Node(t.Operator).Over, d.now.Plan.Node(t.Operator).Over)
+	if was == nil || !sameFunctions || d.rewrites[t.Needs] != nil || !sameColumns(was.Columns, t.Columns) {
+		d.rewrites[t.Name] = &evolve.Rewrite{To: t}
 	}
 }
 

@@ -1,0 +1,65 @@
+package over
+
+import (
+	"testing"
+
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/testutil/optest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// After a restart, a change to a large partition reads and emits only the rows around it. If it affects
+// them all, they pass through memory in chunks.
+func TestLargePartition(t *testing.T) {
+	tier.Integration(t)
+	by := []plan.Order{{Column: "n"}}
+	sum, peak := plan.Agg{Func: plan.SumAgg, Column: "f", Name: "sum"}, plan.Agg{Func: plan.MaxAgg, Column: "f", Name: "max"}
+	within := &plan.Frame{Range: true, Start: plan.FrameBound{Number: "-5"}, End: plan.FrameBound{Number: "5"}}
+	for name, spec := range map[string]plan.OverSpec{
+		"running": {By: by, Aggs: []plan.Agg{sum, peak, {Func: plan.FirstValueFunc, Column: "n", Name: "first"}}},
+		"ranks":   {By: by, Aggs: []plan.Agg{{Func: plan.RankFunc, Name: "rank"}}},
+		"sliding": {By: by, Frame: within, Aggs: []plan.Agg{sum, {Func: plan.LagFunc, Column: "f", N: 2, Name: "lag"}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := optest.NewLargeKey(t, Kind{}, &plan.Node{Name: "over", Over: &spec})
+			const all = optest.LargeKeyRows
+			if c := l.Change(all, all, all, all+1); c.Blocks > 6 || c.Emitted > 12 {
+				t.Errorf("two new last rows cost %+v", c)
+			}
+			if c := l.Change(20_000, 20_001, 20_030); c.Blocks > 12 || c.Emitted > 4*markSpacing {
+				t.Errorf("a row that moves by 30 places costs %+v", c)
+			}
+			if c := l.Change(0, 1); c.Bytes > 2<<20 { // all rows take over 4 MiB
+				t.Errorf("the retraction of the first row costs %+v", c)
+			}
+			l.Change(10_000, 30_000)
+			l.Check()
+		})
+	}
+}
+
+func TestEmptyPartitionHasNoMarks(t *testing.T) {
+	g := newRig(t, plan.OverSpec{Aggs: sumOfN}, true, true)
+	u := g.op.(*updating)
+	u.marks.spacing = 8
+	var rows []optest.Row
+	for i := range int64(100) {
+		rows = append(rows, optest.Row{Time: i, Vals: []any{int64(0), i % 2, 0.0, "s"}})
+	}
+	g.must(u.Batch(0, g.feed.Batch(rows, nil), g.got))
+	g.flush()
+	if c := u.marks.First(0); !c.Valid() {
+		t.Fatal("the partition has no marks")
+	}
+	for i := range rows {
+		b := g.feed.Batch(rows[i*37%100:][:1], nil)
+		b.Signs = []int8{-1}
+		g.must(u.Batch(0, b, g.got))
+		g.flush()
+	}
+	g.disk.Freeze(base.NoTime)()
+	if n := u.keys.Len(); n > 0 || len(g.got.Rows) > 0 {
+		t.Errorf("%d keys and the results %v remain", n, g.got.Text())
+	}
+}
