@@ -1,0 +1,63 @@
+package rollout
+
+import (
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/run"
+)
+
+// manyKeys runs a job over the latest rows of 200 keys, so that an OVER stores marks. Key i
+// has n = i and m = -i. The output so far is discarded.
+func manyKeys(t *testing.T, operators string) *rig {
+	tier.Integration(t)
+	r := newRig(t, job(latest+operators, changes))
+	var rows []string
+	for i := range 200 {
+		rows = append(rows, fmt.Sprintf("k%d,%d,%d,1", i, i, -i))
+	}
+	r.run(rows...)
+	for _, name := range r.outputs("out") {
+		r.must(os.Remove(name))
+	}
+	return r
+}
+
+// A retraction finds its row only if the edit has given it the sort key of the new order.
+func TestTopOfChangelogChangesItsOrder(t *testing.T) {
+	r := manyKeys(t, "p: {from: d, top: {n: 1, by: [n desc]}}; z: {from: p, select: [k, n, m]}")
+	r.edit("n desc", "m desc")
+	r.add("in", "k0,0,-5,2")
+	_, err := r.start(run.Options{AllowStateLoss: true}) // the log has the result of the old order
+	r.must(err)
+	r.expect("out", "k0,0,0- k1,1,-1+")
+}
+
+// Marks hold accumulators, so an edit must drop them, but that loses nothing.
+func TestRunningSumOfChangelogSurvivesEdits(t *testing.T) {
+	r := manyKeys(t, "o: {from: d, over: {by: [n]}, aggregate: {t: sum(n)}}; z: {from: o, select: [k, t]}")
+	r.run("k199,200,0,2")
+	r.expect("out", "k199,19900- k199,19901+")
+	r.edit("{t:", "{u: max(n), t:", "[k, t]", "[k, t, u]")
+	r.run("k199,201,0,3")
+	r.expect("out", "k199,19901,200- k199,19902,201+")
+	r.edit("int32", "float64")
+	r.run("k199,201.5,0,4")
+	r.expect("out", "k199,19902,201- k199,19902.5,201.5+")
+	r.edit("u: max(n)", "u: 'percentile_disc(n, 1)'") // its accumulator is too large for marks
+	r.edit("[k, t, u]", "[k, t]")
+	r.run("k199,202,0,5")
+	r.expect("out", "k199,19902.5- k199,19903+")
+}
+
+func TestPercentileSurvivesEdits(t *testing.T) {
+	r := manyKeys(t, "z: {from: d, aggregate: {a: 'percentile_disc(n, 0.5)'}}")
+	r.edit("int32", "numeric")
+	r.run("k0,99.5,0,2")
+	r.expect("out", "99- 99.5+")
+	r.edit("{a:", "{b: 'percentile_disc(n, 0.25)', a:") // a has the same values, but not the result of b
+	r.run("k1,500,0,3")
+	r.expect("out", "50,99.5- 51,100+")
+}
