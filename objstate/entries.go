@@ -32,6 +32,9 @@ type Entries struct {
 	serial uint64        // last serial number used by Add
 	number []byte        // scratch
 	batch  entryBatch
+
+	deferred bool   // see Defer
+	unread   []bool // by key slot: its deferred rows are not in memory
 }
 
 // link is a row number plus one, or 0 at the end of a list.
@@ -387,12 +390,7 @@ func (r *entryPart) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i 
 		e.loadSparse(slot, suffix, rows, i)
 		return
 	}
-	row := e.Find(slot, suffix)
-	if t := e.k.tail; t != nil && t.e == e && e.h.p.lazy {
-		t.load(slot, row, rows, i)
-		return
-	}
-	e.load(slot, row, rows, i)
+	e.load(slot, e.Find(slot, suffix), rows, i)
 }
 
 // load applies row i of a segment. The row argument must be the result of the last call to Find.

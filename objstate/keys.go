@@ -23,7 +23,6 @@ type Keys struct {
 	ordered    []*Ordered
 	timers     []*Timers
 	sidecars   []Sidecar
-	tail       *Tail // may be nil
 	content    []int // value columns, excluding TTL timestamps
 	cursors    []int // by column: position of Sweep
 	writeOnly  bool  // see WriteOnly
@@ -160,8 +159,8 @@ func (k *Keys) read() {
 			t.h.lookup(k.lookups, base.NoTime)
 		}
 	}
-	if k.tail != nil {
-		k.tail.reset(k.missing)
+	for _, e := range k.entries {
+		e.markUnread(k.missing)
 	}
 	k.markLoaded()
 }
@@ -333,9 +332,6 @@ func (k *Keys) shrink(bytes int64) (slots int) {
 	}
 	for _, o := range k.ordered {
 		slots += o.shrink(float64(bytes) / float64(max(1, live)))
-	}
-	if k.tail != nil {
-		slots += k.tail.shrink()
 	}
 	left := k.memory().live
 	if bytes -= live - left; bytes <= 0 {

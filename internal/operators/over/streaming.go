@@ -3,7 +3,6 @@ package over
 import (
 	"cmp"
 	"encoding/binary"
-	"math"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -21,7 +20,6 @@ type streaming struct {
 	store    *objstate.Store
 	stored   *objstate.Entries // the rows
 	timers   *objstate.Timers
-	tail     *objstate.Tail
 	counters []objstate.Column // see counterNames
 	cache    []*streamingKey   // by key slot; see cached
 	bytes    int64             // of the cache
@@ -47,9 +45,7 @@ func newStreaming(e *evaluator, name string, lane operator.Lane) *streaming {
 		latest:    base.NoTime,
 	}
 	e.cols = s.stored.Cols
-	// A tail that is never truncated defers reading a key's rows until its timer fires. While the
-	// watermark is held back, new rows are then blind writes.
-	s.tail = s.stored.Tail(objstate.TailSpec{Rank: func(uint32) int64 { return 0 }, Rows: math.MaxInt32})
+	s.stored.Defer() // while the watermark is held back, new rows are blind writes
 	spec := objstate.Spec{Name: name + "." + keysPart, Schema: counterFields()}
 	accumulates := e.running && len(e.aggregates) > 0
 	if accumulates {
@@ -163,10 +159,7 @@ func (s *streaming) loadDue() (more bool) {
 	}
 	slices.Sort(s.owners)
 	s.owners = slices.Compact(s.owners)
-	if len(s.owners) > 0 && s.tail.Active() {
-		s.tail.Request(s.owners, make([]int64, len(s.owners)))
-		s.tail.Load()
-	}
+	s.stored.LoadDeferred(s.owners)
 	return more
 }
 
