@@ -58,7 +58,7 @@ const markSpacing = 64
 // markSchema returns the columns of a window's marks, or nil if it has none. That is so if a result
 // needs all rows anyway, or if the accumulators are as large as the rows that they summarize.
 func (w *window) markSchema(incremental *aggregates) segment.Schema {
-	if w.AppendOnly || w.whole || !(w.fromStart || w.numbered) {
+	if w.AppendOnly || (w.whole && !w.isTotal()) || !(w.fromStart || w.numbered) {
 		return nil
 	}
 	schema := segment.Schema{operator.CopiesColumn}
@@ -119,13 +119,19 @@ func (m *marks) pointOf(mark uint32) point {
 // resume finds the last mark at or before a point, and returns it with its own point and the row
 // before that. Without such a mark, it returns the start of the partition and NoSlot.
 func (m *marks) resume(slot uint32, p point) (at point, mark, previous uint32) {
-	if p.suffix != nil {
-		if c := m.SeekBefore(slot, m.suffixOf(point{p.suffix, p.copy + 1})); c.Valid() {
-			at = m.u.retain(m.pointOf(c.Row()))
-			return at, c.Row(), m.u.readBackward(slot, at).entry
-		}
+	mark = objstate.NoSlot
+	if p.isEnd() {
+		c := m.Last(slot)
+		mark = c.Row()
+	} else if p.suffix != nil {
+		c := m.SeekBefore(slot, m.suffixOf(point{p.suffix, p.copy + 1}))
+		mark = c.Row()
 	}
-	return point{}, objstate.NoSlot, objstate.NoSlot
+	if mark == objstate.NoSlot {
+		return point{}, mark, mark
+	}
+	at = m.u.retain(m.pointOf(mark))
+	return at, mark, m.u.readBackward(slot, at).entry
 }
 
 // counters returns the number of rows before a mark, and the ranks of the last of them.

@@ -151,6 +151,10 @@ func randomSpec(r *rand.Rand, timed, streams bool) plan.OverSpec {
 	if r.IntN(2) == 0 {
 		spec.Frame.Exclude = pick(r, plan.ExcludeCurrentRow, plan.ExcludeGroup, plan.ExcludeTies)
 	}
+	if !streams && r.IntN(8) == 0 {
+		whole := plan.FrameBound{Unbounded: true}
+		spec.Frame.Start, spec.Frame.End, spec.Frame.Exclude = whole, whole, ""
+	}
 	column := pick(r, "n", "f", "s")
 	all := []plan.Agg{
 		{Func: plan.LagFunc, Column: column, N: r.IntN(3)},

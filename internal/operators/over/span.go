@@ -13,6 +13,7 @@ type span struct {
 }
 
 // findSpans sets u.spans to the rows that u.changes affect, and brings the key's marks up to date.
+// No result may depend on all later rows.
 //
 // Distances are measured in the new version alone. That is enough: if no change is within the reach
 // of a row there, then both versions have the same rows within its reach.
@@ -85,11 +86,7 @@ func (u *updating) startSpan(slot uint32, c change) {
 	if len(u.spans) > 0 {
 		floor = u.spans[len(u.spans)-1].to
 	}
-	s := span{}
-	if !u.whole {
-		s = u.reachBack(slot, c, floor)
-	}
-	if len(u.spans) == 0 || floor.before(s.context) {
+	if s := u.reachBack(slot, c, floor); len(u.spans) == 0 || floor.before(s.context) {
 		u.spans = append(u.spans, s)
 	}
 }

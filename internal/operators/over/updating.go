@@ -17,7 +17,8 @@ type updating struct {
 	operator.Forward
 	*evaluator
 	sorted  *rowstore.Sorted
-	marks   *marks // may be nil
+	marks   *marks  // may be nil
+	totals  *totals // nil unless the window isTotal and has marks
 	pending operator.Rounds[*round]
 	state   []updatingKey // by key slot
 	deltas  []delta       // by entry
@@ -62,6 +63,9 @@ func newUpdating(e *evaluator, name string) *updating {
 	}
 	e.cols = u.sorted.Cols
 	u.marks = newMarks(u, name)
+	if u.marks != nil && u.whole {
+		u.totals = &totals{marks: u.marks, versions: rowstore.NewBuffer(u.marks.running.list.Schema)}
+	}
 	return u
 }
 
@@ -128,12 +132,22 @@ func (u *updating) emitter(out operator.Collector) func(*round) error {
 	}
 }
 
-// emitKey retracts the old results of the rows that a key's changes affect, and inserts the new ones.
+// emitKey replaces the results of the rows that a key's changes affect.
 func (u *updating) emitKey(slot uint32, out operator.Collector) error {
 	if err := u.takeChanges(slot, out); err != nil {
 		return err
 	}
-	if err := u.findSpans(slot, out); err != nil {
+	if len(u.changes) == 0 { // they have canceled out
+		return nil
+	}
+	if u.totals != nil {
+		if done, err := u.totals.emitKey(slot, out); done || err != nil {
+			return err
+		}
+	}
+	if u.whole {
+		u.spans = append(u.spans[:0], span{to: endPoint()})
+	} else if err := u.findSpans(slot, out); err != nil {
 		return err
 	}
 	for _, sign := range [...]int8{-1, 1} {
@@ -187,16 +201,20 @@ func (u *updating) takeChanges(slot uint32, out operator.Collector) error {
 	return nil
 }
 
-// emitSpan emits the rows of a span: those of the old version if sign is negative, and otherwise
-// those of the new one. It works in chunks, and keeps only the rows that the next chunk depends on.
-func (u *updating) emitSpan(slot uint32, s span, sign int8, out operator.Collector) error {
-	var undo []change
+// undo returns the changes that a reader must undo for the rows to emit with a sign.
+func (u *updating) undo(sign int8) []change {
 	if sign < 0 {
-		undo = u.changes
+		return u.changes
 	}
+	return nil
+}
+
+// emitSpan emits the old version of a span if sign is negative, and otherwise the new version. It
+// works in chunks, and keeps only the rows that the next chunk depends on.
+func (u *updating) emitSpan(slot uint32, s span, sign int8, out operator.Collector) error {
 	p := &u.partition
 	context, mark := u.resume(p, slot, s.context)
-	r := u.read(slot, context, undo)
+	r := u.read(slot, context, u.undo(sign))
 	for ; r.point().before(s.from); r.next() {
 		p.rows = append(p.rows, r.entry)
 	}

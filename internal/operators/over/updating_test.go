@@ -16,8 +16,10 @@ func TestLargePartition(t *testing.T) {
 	by := []plan.Order{{Column: "n"}}
 	sum, peak := plan.Agg{Func: plan.SumAgg, Column: "f", Name: "sum"}, plan.Agg{Func: plan.MaxAgg, Column: "f", Name: "max"}
 	within := &plan.Frame{Range: true, Start: plan.FrameBound{Number: "-5"}, End: plan.FrameBound{Number: "5"}}
+	unbounded := plan.FrameBound{Unbounded: true}
 	for name, spec := range map[string]plan.OverSpec{
 		"running": {By: by, Aggs: []plan.Agg{sum, peak, {Func: plan.FirstValueFunc, Column: "n", Name: "first"}}},
+		"total":   {By: by, Frame: &plan.Frame{Start: unbounded, End: unbounded}, Aggs: []plan.Agg{peak}},
 		"ranks":   {By: by, Aggs: []plan.Agg{{Func: plan.RankFunc, Name: "rank"}}},
 		"sliding": {By: by, Frame: within, Aggs: []plan.Agg{sum, {Func: plan.LagFunc, Column: "f", N: 2, Name: "lag"}}},
 	} {
@@ -33,10 +35,21 @@ func TestLargePartition(t *testing.T) {
 			if c := l.Change(0, 1); c.Bytes > 2<<20 { // all rows take over 4 MiB
 				t.Errorf("the retraction of the first row costs %+v", c)
 			}
-			l.Change(10_000, 30_000)
+			l.Change(10_000, 39_990)
 			l.Check()
 		})
 	}
+}
+
+func TestTotalOfLargePartitionChanges(t *testing.T) {
+	tier.Integration(t)
+	unbounded := plan.FrameBound{Unbounded: true}
+	spec := plan.OverSpec{Frame: &plan.Frame{Start: unbounded, End: unbounded}, Aggs: sumOfN}
+	l := optest.NewLargeKey(t, Kind{}, &plan.Node{Name: "over", Over: &spec})
+	if c := l.Change(100, 101); c.Emitted != 2*optest.LargeKeyRows-1 || c.Bytes > 2<<20 {
+		t.Errorf("a change of every result costs %+v", c)
+	}
+	l.Check()
 }
 
 func TestEmptyPartitionHasNoMarks(t *testing.T) {

@@ -292,9 +292,13 @@ func (b *builder) top(in *sabot.Stream, n *Node) *sabot.Stream {
 
 func (b *builder) window(in *sabot.Stream, n *Node) *sabot.Stream {
 	keyed, order := b.ordered(in, n)
-	frame := sabot.RowsBetween(n.Frame.Start, n.Frame.End)
+	end := n.Frame.End
+	if n.Frame.Range && len(n.Order) == 0 && end == (plan.FrameBound{}) {
+		end.Unbounded = true // all rows are peers of the current one, which the operator cannot know
+	}
+	frame := sabot.RowsBetween(n.Frame.Start, end)
 	if n.Frame.Range {
-		frame = sabot.RangeBetween(n.Frame.Start, n.Frame.End)
+		frame = sabot.RangeBetween(n.Frame.Start, end)
 	}
 	return keyed.Over(b.name("over"), frame.Exclude(n.Frame.Exclude).By(order...), n.Aggs...)
 }
