@@ -198,6 +198,19 @@ func (a *decimalArgument) convert(of func(int64) decimal.Num) []decimal.Num {
 	return a.converted
 }
 
+// selection is a list of rows with their slots.
+type selection struct {
+	rows  []int32
+	slots []uint32
+}
+
+func (s *selection) reset() { s.rows, s.slots = s.rows[:0], s.slots[:0] }
+
+func (s *selection) add(row int32, slot uint32) {
+	s.rows = append(s.rows, row)
+	s.slots = append(s.slots, slot)
+}
+
 // SingleGroup reports whether slots is non-empty and all its elements are equal.
 func SingleGroup(slots []uint32) bool {
 	for _, s := range slots {

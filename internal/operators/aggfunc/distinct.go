@@ -92,19 +92,6 @@ type deduplicator struct {
 	output  []selection // for each filter, the rows that changed the set in the last update
 }
 
-// selection is a list of rows with their slots.
-type selection struct {
-	rows  []int32
-	slots []uint32
-}
-
-func (s *selection) reset() { s.rows, s.slots = s.rows[:0], s.slots[:0] }
-
-func (s *selection) add(row int32, slot uint32) {
-	s.rows = append(s.rows, row)
-	s.slots = append(s.slots, slot)
-}
-
 // attach makes d the deduplicator of a, which is aggregate k of its List and has the filter f.
 func (d *deduplicator) attach(a *distinctInGroup, k int, f *filter) {
 	a.dedup, a.first = d, len(d.filters) == 0

@@ -152,6 +152,8 @@ func retype(r *evolve.Rewrite, from, k int) (step, error) {
 		}
 	case alike && names[0] == fingerColumn:
 		return retypeFinger(keys, at), nil
+	case alike && names[0] == modeColumn:
+		return retypeKeys(keys, at, false), nil
 	case alike && len(names) == 1:
 		return retypeKeys(keys, at, names[0] != "best"), nil
 	case len(old) > 1 && len(names) > 1:

@@ -7,8 +7,8 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// multiset holds all keys of every group in order, in a RankedTable. Changes are blind writes. They
-// only mark the result of their group as stale, and the next emit reads the few keys that decide it.
+// multiset holds all keys of every group in order, in a RankedTable. Changes are blind writes. If one
+// makes the result of its group stale, the next emit reads the keys that decide the result.
 type multiset struct {
 	keys   *rowstore.KeyEncoder
 	table  *objstate.Ordered // nil in a Reader, because stored results are never stale
@@ -16,22 +16,10 @@ type multiset struct {
 	stale  []uint32          // scratch for refreshAll
 }
 
-// multisetOf returns the multiset of an aggregate, or nil if it has none.
-func multisetOf(a aggregate) *multiset {
-	switch a := a.(type) {
-	case *distinctInGroup:
-		return multisetOf(a.aggregate)
-	case *ranked:
-		return a.values
-	case *groupPercentile:
-		return &a.values
-	}
-	return nil
-}
-
-// add inserts or retracts a key.
-func (m *multiset) add(slot uint32, key []byte, sign int64) {
-	m.table.Add(slot, m.suffixOf(text.UnsafeString(key)), sign)
+// add inserts or retracts a key, and returns its row.
+func (m *multiset) add(slot uint32, key []byte, sign int64) (row uint32) {
+	row, _ = m.table.Add(slot, m.suffixOf(text.UnsafeString(key)), sign)
+	return row
 }
 
 // suffixOf returns the suffix of a key. It is valid until the next call.
@@ -43,6 +31,22 @@ func (m *multiset) suffixOf(key string) []byte {
 // keyAt returns a copy of the key at a valid cursor.
 func (m *multiset) keyAt(c *objstate.Cursor) string {
 	return string(m.keys.FromSortable(m.table.Suffix(c.Row())))
+}
+
+// end returns a cursor at the first key of a group, or at the last.
+func (m *multiset) end(slot uint32, last bool) objstate.Cursor {
+	if last {
+		return m.table.Last(slot)
+	}
+	return m.table.First(slot)
+}
+
+// endOfValues returns the suffix at which refreshAll must read for a cursor from end.
+func endOfValues(last bool) []byte {
+	if last {
+		return []byte{0xff} // follows every key, whose first byte is 1
+	}
+	return nil
 }
 
 // seek returns a cursor at the key in a position of a group, counting each copy, and the number of

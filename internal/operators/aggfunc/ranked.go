@@ -107,10 +107,7 @@ func (a *ranked) emit(acc []objstate.Column, slot uint32, out *batch.Builder, co
 
 func (a *ranked) emitAll(acc []objstate.Column, slots []uint32, out *batch.Builder, col int) {
 	if a.values != nil {
-		var end []byte
-		if a.greatest {
-			end = []byte{0xff} // follows every key, whose first byte is 1
-		}
+		end := endOfValues(a.greatest)
 		isStale := func(slot uint32) bool { return !acc[0].Valid[slot] }
 		a.values.refreshAll(slots, isStale, func(uint32) []byte { return end }, func(slot uint32) { a.refresh(acc, slot) })
 	}
@@ -129,13 +126,7 @@ func (a *ranked) emitKey(key string, out *batch.Builder, col int) {
 
 // refresh reads the best key from the multiset.
 func (a *ranked) refresh(acc []objstate.Column, slot uint32) {
-	var c objstate.Cursor
-	if a.greatest {
-		c = a.values.table.Last(slot)
-	} else {
-		c = a.values.table.First(slot)
-	}
-	if c.Valid() {
+	if c := a.values.end(slot, a.greatest); c.Valid() {
 		acc[0].Strings[slot], acc[0].Valid[slot] = a.values.keyAt(&c), true
 	}
 }

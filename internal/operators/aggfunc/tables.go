@@ -130,6 +130,21 @@ func (g *List) ValueTables() (out []ValueTable) {
 	return out
 }
 
+// multisetOf returns the multiset of an aggregate, or nil if it has none.
+func multisetOf(a aggregate) *multiset {
+	switch a := a.(type) {
+	case *distinctInGroup:
+		return multisetOf(a.aggregate)
+	case *ranked:
+		return a.values
+	case *groupPercentile:
+		return &a.values
+	case *groupMode:
+		return &a.values
+	}
+	return nil
+}
+
 // Delete deletes the distinct values of a group without rows. Its multisets are empty already.
 func (g *List) Delete(slot uint32) {
 	for _, d := range g.distinct {

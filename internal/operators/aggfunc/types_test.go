@@ -122,6 +122,7 @@ func TestResultsOfTypes(t *testing.T) {
 		{plan.Agg{Func: plan.BitOrAgg}, "int32", "1 5", "5"},
 		{plan.Agg{Func: plan.BitXorAgg}, "int32", "1 5 5 5", "4"},
 		{plan.Agg{Func: plan.ModeAgg}, "numeric", "10 9.50 10 9.5 1", "9.5"},
+		{plan.Agg{Func: plan.ModeAgg, OrderBy: descending}, "numeric", "10.0 9.50 10 9.5 1", "10"},
 		{plan.Agg{Func: plan.MinAgg}, "numeric", "10 9.50 9.5 100", "9.5"},
 		{plan.Agg{Func: plan.MaxAgg}, "numeric", "-10 -9.5 -9.50", "-9.50"},
 		{plan.Agg{Func: plan.MinAgg}, collated, "Bob ann Émile", "ann"},

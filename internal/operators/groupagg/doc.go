@@ -10,8 +10,8 @@
 //
 //	key  ->  accumulators, row count
 //
-// DISTINCT aggregates, percentiles, and min and max over a changelog add value tables; see package
-// aggfunc.
+// DISTINCT aggregates, percentiles, modes, and min and max over a changelog add value tables; see
+// package aggfunc.
 //
 // # Invariants
 //

@@ -39,8 +39,9 @@ func newRunningRun(t *testing.T, seed uint64, changelog bool) *runningRun {
 		if aggfunc.ResultType(plan.Agg{Func: plan.SumAgg}, c.Type) != nil {
 			aggs = append(aggs, sabot.SumDistinct(c.Name).As("sum_distinct_"+c.Name))
 		}
-		aggs = append(aggs, randomPercentile(w.R, plan.PercentileDiscAgg, c.Name).As("disc_"+c.Name),
-			randomPercentile(w.R, plan.PercentileContAgg, "i").As("cont_"+c.Name))
+		aggs = append(aggs, randomOrderedSet(w.R, plan.PercentileDiscAgg, c.Name).As("disc_"+c.Name),
+			randomOrderedSet(w.R, plan.PercentileContAgg, "i").As("cont_"+c.Name),
+			randomOrderedSet(w.R, plan.ModeAgg, c.Name).As("mode_"+c.Name))
 	}
 	if changelog {
 		aggs = slices.DeleteFunc(aggs, func(a sabot.Agg) bool { return a.Func == plan.ApproxDistinctAgg })
@@ -69,7 +70,7 @@ func newRunningRun(t *testing.T, seed uint64, changelog bool) *runningRun {
 	return r
 }
 
-func randomPercentile(r *rand.Rand, f plan.AggFunc, column string) plan.Agg {
+func randomOrderedSet(r *rand.Rand, f plan.AggFunc, column string) plan.Agg {
 	a := plan.Agg{Func: f, Column: column, Quantile: float64(r.IntN(9)) / 8, Distinct: r.IntN(4) == 0}
 	if r.IntN(2) == 0 {
 		a.OrderBy = []plan.Order{{Column: column, Descending: true}}
@@ -271,5 +272,19 @@ func TestPercentileOfLargeGroup(t *testing.T) {
 	if l.Disk.Store.Stats().Evicted == 0 {
 		t.Error("a move by 10,000 values has kept them all in memory")
 	}
+	l.Check()
+}
+
+// A change reads the count of its own value. If all values differ, a retracted mode needs no scan.
+func TestModeOfLargeGroup(t *testing.T) {
+	aggs := []plan.Agg{{Func: plan.ModeAgg, Column: "n", Name: "mode"}}
+	l := optest.NewLargeKey(t, Kind{}, &plan.Node{Name: "a", Aggregate: &plan.AggregateSpec{Aggs: aggs}})
+	if c := l.Change(0, 100); c.Blocks > 4 || c.Emitted != 2 {
+		t.Errorf("the retraction of the mode costs %+v", c)
+	}
+	if c := l.Change(10_000, 10_001, 30_000); c.Blocks > 8 || c.Emitted != 2 {
+		t.Errorf("a new mode costs %+v", c)
+	}
+	l.Change(10_000, 10_001)
 	l.Check()
 }

@@ -213,8 +213,8 @@ func (m *WindowModel) Aggregate(a sabot.Agg, rows []Row) any {
 	if a.Func == plan.ArgMinAgg || a.Func == plan.ArgMaxAgg {
 		return argExtreme(rows, col, m.in.FieldIndices(a.By)[0], a.Func == plan.ArgMaxAgg)
 	}
-	if a.Func == plan.PercentileDiscAgg || a.Func == plan.PercentileContAgg {
-		return percentile(a, rows, col)
+	if a.Func == plan.PercentileDiscAgg || a.Func == plan.PercentileContAgg || a.Func == plan.ModeAgg {
+		return orderedSet(a, rows, col)
 	}
 	floats, decimals := m.in.Field(col).Type.ID() == arrow.FLOAT64, m.in.Field(col).Type.ID() == arrow.DECIMAL128
 	n, sum := int64(0), 0.0
@@ -317,8 +317,8 @@ func distinctRows(rows []Row, col int) (out []Row) {
 	return out
 }
 
-// percentile computes percentile_disc of any column, or percentile_cont of an int64.
-func percentile(a sabot.Agg, rows []Row, col int) any {
+// orderedSet computes mode or percentile_disc of any column, or percentile_cont of an int64.
+func orderedSet(a sabot.Agg, rows []Row, col int) any {
 	var values []any
 	for _, r := range rows {
 		if r.Vals[col] != nil {
@@ -331,6 +331,13 @@ func percentile(a sabot.Agg, rows []Row, col int) any {
 	slices.SortFunc(values, ComparePlain)
 	if a.OrderBy != nil && a.OrderBy[0].Descending {
 		slices.Reverse(values)
+	}
+	if a.Func == plan.ModeAgg {
+		counts := map[string]int{}
+		for _, v := range values {
+			counts[fmt.Sprint(v)]++
+		}
+		return slices.MaxFunc(values, func(a, b any) int { return counts[fmt.Sprint(a)] - counts[fmt.Sprint(b)] })
 	}
 	if a.Func == plan.PercentileDiscAgg {
 		return values[max(0, int(math.Ceil(a.Quantile*float64(len(values))))-1)]
