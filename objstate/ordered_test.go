@@ -320,6 +320,25 @@ func (w *orderedWorld) checkRanges(reader *Reader, key string) {
 	}
 }
 
+// collectKeys checks that a pass over all hashes finds each key that has rows, and none twice.
+func (w *orderedWorld) collectKeys() {
+	found := map[string]int{}
+	for _, r := range w.keys.s.Ranges() {
+		for !r.Empty() {
+			some := NewTable(nil)
+			r.Lo = w.table.CollectKeys(r.Lo, r.Hi, some)
+			for slot := range uint32(some.Limit()) {
+				found[rowkey.String(string(some.Key(slot)))]++
+			}
+		}
+	}
+	for key := range w.now {
+		if n := found[key]; n > 1 || (n == 0 && len(w.now.live(key)) > 0) {
+			w.t.Fatalf("the key %s is collected %d times", key, n)
+		}
+	}
+}
+
 func (w *orderedWorld) write() {
 	deletes := w.r.IntN(3) == 0
 	for range w.r.IntN(1 << w.r.IntN(10)) {
@@ -368,6 +387,7 @@ func TestOrderedAgainstModel(t *testing.T) {
 					w.release()
 				case n < 97:
 					w.checkReader()
+					w.collectKeys()
 				default:
 					w.repartition(rowkey.Even(1 + w.r.IntN(3)))
 					restart()

@@ -1,0 +1,80 @@
+package objstate
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+
+	"github.com/sabot-stream/sabot/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/objstate/segment"
+)
+
+// Ranges returns the hashes that the store owns. The caller must not modify them.
+func (s *Store) Ranges() []rowkey.Range { return s.o.Ranges }
+
+// CollectKeys adds to a standalone table the keys whose hash32 lies in [lo,end) and that have rows, whether
+// committed or not. It may add some that have none. It chooses end, at most hi, so that the work is bounded, and
+// loads nothing into the memtable. The range must be within one of the store's.
+//
+// CollectKeys panics with a *StorageError if segments cannot be read.
+func (o *Ordered) CollectKeys(lo, hi uint64, to *Table) (end uint64) {
+	k := o.k
+	k.begin()
+	var owned uint64
+	for _, r := range k.s.o.Ranges {
+		owned += r.Hi - r.Lo
+	}
+	end = min(hi, lo+max(1, owned/uint64(1+k.limit()/sliceKeys)))
+	var hashes []uint64
+	var keys rowkey.Column
+	if k.partial {
+		end, keys = o.storedKeys(lo, end)
+		hashes = rowkey.Hash(keys, nil)
+	}
+	within := rowkey.Range{Lo: lo, Hi: end}
+	for slot := range uint32(k.limit()) {
+		if k.inUse(slot) && !o.sorted.isEmpty(slot) && within.Contains(rowkey.Hash32(k.Hash(slot))) {
+			hashes, keys = k.AppendKey(slot, hashes, keys)
+		}
+	}
+	if len(hashes) > 0 {
+		to.Slots(hashes, keys, k.s.identity(len(hashes)), nil)
+	}
+	return end
+}
+
+// storedKeys returns the distinct keys that the segments have in [lo,end), where end is at most hi.
+func (o *Ordered) storedKeys(lo, hi uint64) (end uint64, keys rowkey.Column) {
+	o.h.retryRead(func() error {
+		cursors, err := o.h.cursors(rowkey.Range{Lo: lo, Hi: hi}, base.NoTime, base.NoTime)
+		if err != nil {
+			return err
+		}
+		// A retry reads the range from its start.
+		end, keys = hi, rowkey.Column{Offsets: []int32{0}}
+		read := 0
+		err = segment.Merge(cursors, func(rows *segment.Rows, i int) error {
+			hash, rest := uint64(binary.BigEndian.Uint32(rows.Key(i))), rows.Key(i)[4:]
+			if hash >= end {
+				return errStopScan
+			}
+			// The caller resumes by hash, so the last hash must be read to its end.
+			if read++; read >= sliceKeys {
+				end = hash + 1
+			}
+			if n := keys.Len(); rows.Ops[i] == segment.Delete || (n > 0 && bytes.HasPrefix(rest, keys.At(n-1))) {
+				return nil
+			}
+			n, err := o.k.s.decoder.Len(rest)
+			keys.Bytes = append(keys.Bytes, rest[:n]...)
+			keys.Offsets = append(keys.Offsets, int32(len(keys.Bytes)))
+			return err
+		})
+		if errors.Is(err, errStopScan) {
+			return nil
+		}
+		return err
+	})
+	return end, keys
+}
