@@ -95,7 +95,7 @@ func (s *Stream) mayRetract() bool {
 			return true
 		case plan.KindWindow, plan.KindSession, plan.KindProcess, plan.KindChanges, plan.KindFinal, plan.KindDeferred:
 			return false
-		case plan.KindJoin:
+		case plan.KindJoin, plan.KindSharedJoin:
 			if n.Join.How != plan.InnerJoin && n.Join.How != plan.SemiJoin {
 				return true
 			}

@@ -39,7 +39,9 @@ type Start struct {
 	// Resnapshot names the sources that this start reads again. Their columns may take new types.
 	Resnapshot []string
 	// Stored has the captured tables that Expansion.Backfill can replay, by source.
-	Stored        map[string]plan.StoredTable
+	Stored map[string]plan.StoredTable
+	// Joinable names the stored results of Expansion.Arrange that may get new joins.
+	Joinable      []string
 	DisabledRules []string // optimizations that must not be applied to new parts
 }
 
@@ -73,7 +75,7 @@ func (x *Expansion) View(s *Stream, spec plan.ViewSpec, operator string) *Stream
 	return s.view(spec, operator, nil)
 }
 
-// Backfill returns the rows of a view or a captured table, without their event times. If an edit has
+// Backfill returns the rows of a view, a captured table or JoinArranged, without their event times. If an edit has
 // added the operator with this name, they begin with the rows that are stored.
 func (x *Expansion) Backfill(stored *Stream, name string) *Stream {
 	out, _ := stored.then(plan.KindBackfill, name, nil)

@@ -183,6 +183,7 @@ type Node struct {
 	Period    []string       `json:"period,omitempty"` // the columns of its inclusive start and its exclusive end
 	View      *ViewSpec      `json:"view,omitempty"`
 	Index     *IndexSpec     `json:"index,omitempty"`
+	Carry     []string       `json:"carry,omitempty"` // the columns whose invalid values do not fail a row here
 
 	// Bounded promises that the node runs once, to the end of its input, in an inline flow. An aggregation
 	// then emits only final results, and a join may read one input after the other.

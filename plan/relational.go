@@ -21,11 +21,19 @@ const (
 	KindIndex     NodeKind = "index"     // Index: the rows of a view in another order, for the same readers
 	KindDuring    NodeKind = "during"    // Period: the rows whose period contains the processing time
 
+	// SQL adds these for joins that share their state.
+	KindCarry      NodeKind = "carry"       // Carry: appends CarriedColumn
+	KindArrange    NodeKind = "arrange"     // stores its input by key, and passes it on
+	KindSharedJoin NodeKind = "shared-join" // Join: rows of two arrangements with equal keys
+
 	// The planner adds these for captured tables.
 	KindBackfill  NodeKind = "backfill"  // the stored rows of a view or a normalized table, and then their changes
 	KindNormalize NodeKind = "normalize" // Normalize: upserts as a changelog
 	KindInserts   NodeKind = "inserts"   // a changelog as an append-only stream; a retraction stops the job
 )
+
+// CarriedColumn describes the invalid values of a row of a captured table, and is null if there are none.
+const CarriedColumn = "_carried"
 
 // JoinKind determines which rows a join returns.
 type JoinKind string
@@ -153,11 +161,13 @@ const (
 
 	EagerAggregationRule = "eager-aggregation" // aggregates an input of a join before the join
 	DynamicFilterRule    = "dynamic-filter"    // sorts the rows that are compared with a scalar subquery
+	SharedIndexRule      = "shared-index"      // joins that need the same rows by the same key store them once
 )
 
 // SQLRules returns the names of the optimizations of SQL.
 func SQLRules() []string {
-	return []string{JoinOrderRule, ArrayJoinRule, OrJoinRule, EagerAggregationRule, DynamicFilterRule}
+	return []string{JoinOrderRule, ArrayJoinRule, OrJoinRule, EagerAggregationRule,
+		DynamicFilterRule, SharedIndexRule}
 }
 
 // LookupSpec describes a join with a table that is not a stream.

@@ -33,6 +33,7 @@ func resolve(job *sabot.Job, req startup.ResolveRequest) (*plan.Plan, error) {
 		SourceBytes: req.SourceBytes, DisabledRules: req.DisabledRules}
 	if req.Last != nil {
 		start.Stored = upgrade.StoredTables(req.Last, req.Was)
+		start.Joinable = upgrade.JoinableArrangements(req.Last)
 	}
 	return job.Resolve(start)
 }

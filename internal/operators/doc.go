@@ -5,6 +5,7 @@
 //	groupagg    hash aggregation
 //	window      windowed aggregation
 //	join        stream, as-of and lookup joins
+//	arrange     joins of SQL that share their state, or store no intermediate results
 //	rank        top-N, deduplication
 //	over        window functions
 //	changelog   conversions between retraction, upsert and append-only streams

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/arrange"
 	"github.com/sabot-stream/sabot/internal/operators/changelog"
 	"github.com/sabot-stream/sabot/internal/operators/groupagg"
 	"github.com/sabot-stream/sabot/internal/operators/index"
@@ -50,6 +51,10 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindNormalize: changelog.NormalizeKind{},
 	plan.KindBackfill:  changelog.BackfillKind{},
 	plan.KindInserts:   changelog.InsertsKind{},
+
+	plan.KindCarry:      arrange.CarryKind{},
+	plan.KindArrange:    arrange.Kind{},
+	plan.KindSharedJoin: arrange.JoinKind{},
 }
 
 // KindOf returns the kind of a node. The error is Invalid if this version does not know it.
@@ -64,11 +69,11 @@ func KindOf(n *plan.Node) (operator.Kind, error) {
 // StatefulKinds returns the kinds of operator that keep state and that a job can put before a sink,
 // in alphabetical order. Tests run over this list.
 func StatefulKinds() []plan.NodeKind {
+	internal := []plan.NodeKind{plan.KindNormalize, plan.KindView, plan.KindIndex, plan.KindArrange}
 	return slices.Sorted(func(yield func(plan.NodeKind) bool) {
 		for name, kind := range kinds {
 			_, stateless := kind.(interface{ IsStateless() })
-			hasOwnPlace := name == plan.KindNormalize || name == plan.KindView || name == plan.KindIndex
-			if !stateless && !hasOwnPlace && !yield(name) {
+			if !stateless && !slices.Contains(internal, name) && !yield(name) {
 				return
 			}
 		}

@@ -116,9 +116,11 @@ func signedSamples(t *testing.T, in *arrow.Schema) map[plan.NodeKind][]signedSam
 }
 
 // modelled are the kinds whose own tests compare them with models, also for rows that are taken back.
-// The operators of captured tables are compared with PostgreSQL in connectors/postgres.
+// The operators of captured tables are compared with PostgreSQL in connectors/postgres, and those
+// of package arrange with ordinary joins in sql/sqljob.
 var modelled = []plan.NodeKind{plan.KindChanges, plan.KindFinal, plan.KindJoin, plan.KindLookup, plan.KindAggregate, plan.KindTop,
-	plan.KindOver, plan.KindDuring, plan.KindNormalize, plan.KindInserts, plan.KindBackfill, plan.KindIndex}
+	plan.KindOver, plan.KindDuring, plan.KindNormalize, plan.KindInserts, plan.KindBackfill, plan.KindIndex,
+	plan.KindCarry, plan.KindArrange, plan.KindSharedJoin}
 
 // Operators without state keep the sign of each row, since a retraction that became an insert would
 // count twice instead of not at all. Operators with state that cannot take a row back say so.

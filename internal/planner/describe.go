@@ -54,12 +54,29 @@ func (g *Graph) Describe() string {
 			for _, state := range operators.Retention(&n.Node) {
 				fmt.Fprintf(&b, "            keeps %s\n", state)
 			}
+			if n.Spec.Kind == plan.KindArrange || n.Spec.Kind == plan.KindSharedJoin {
+				fmt.Fprintf(&b, "            rule %s: serves %s\n", plan.SharedIndexRule, strings.Join(g.resultsOf(n), ", "))
+			}
 			for _, r := range n.Applied {
 				fmt.Fprintf(&b, "            rule %s: %s\n", r.Name, r.Effect)
 			}
 		}
 	}
 	return b.String()
+}
+
+// resultsOf returns the labels of the views and sinks that depend on n.
+func (g *Graph) resultsOf(n *Node) (labels []string) {
+	reached := map[*Node]bool{n: true}
+	for _, x := range g.Nodes[n.Spec.ID:] {
+		for i := 0; reached[x] && i < len(x.Consumers); i++ {
+			reached[x.Consumers[i]] = true
+		}
+		if reached[x] && x.Spec.IsResult() {
+			labels = append(labels, x.Spec.Label())
+		}
+	}
+	return labels
 }
 
 // StateNotes returns a warning for each operator whose state has no time limit, and a note for each window.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // stager assigns nodes to stages. Each shuffle starts a stage, and a union-find structure merges
@@ -96,6 +97,21 @@ func (s *stager) unify(n *Node) error {
 func (s *stager) forceShuffle(n *Node) bool {
 	for _, in := range n.Spec.Inputs {
 		if k := s.g.Nodes[in]; k.Out.Local {
+			k.Out.Local = false
+			return true
+		}
+	}
+	if n.Spec.Kind != plan.KindSharedJoin {
+		return false
+	}
+	// The arrangements do not depend on each other, but another join has merged the stage of a table that one
+	// of them reads with a stage that follows the other.
+	a, b := s.stage(s.keyedBy[n.Spec.Inputs[0]]), s.stage(s.keyedBy[n.Spec.Inputs[1]])
+	for _, k := range s.g.Nodes[:n.Spec.ID] {
+		if next := k.onlyConsumer(); !k.Out.Local || next == nil || len(next.Spec.Inputs) < 2 {
+			continue
+		}
+		if m := s.stage(s.keyedBy[k.Spec.ID]); (s.feeds(a, m) && s.feeds(m, b)) || (s.feeds(b, m) && s.feeds(m, a)) {
 			k.Out.Local = false
 			return true
 		}

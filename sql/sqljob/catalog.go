@@ -146,7 +146,7 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref re
 	table := &s.rows.Table
 	table.ID = algebra.Hash(t.Name, s.node().Source.Identity, s.rows.Time, s.rows.Checks)
 	table.ColumnID = func(column string) string { return algebra.Hash(column, s.definition(column)) }
-	table.Partitioned, c.sources[table] = table.Changing, s
+	table.Partitioned, table.Shareable, c.sources[table] = table.Changing, true, s
 	return table, nil
 }
 
@@ -217,6 +217,7 @@ func (c *compiler) viewTable(r *relation) (*algebra.Table, error) {
 		return nil, err
 	}
 	t.Name, t.ID, t.Schema, t.EventTime, t.StoredNames = r.name, v.Prefix, v.schema, "", map[string]string{}
+	t.Shareable = true
 	if v.Revision > 0 { // its readers start over, because a changed value may fail for other rows
 		t.ID = fmt.Sprint(v.Prefix, " ", v.Revision)
 	}
@@ -273,6 +274,7 @@ func (c *compiler) inspect(rows *sabot.Stream) (*algebra.Table, error) {
 	const probe = "_probe"
 	last := len(p.Nodes) - 1
 	t := &algebra.Table{EventTime: eventTimeOf(p, p.Nodes[last]), Source: func(string, *sabot.Job) *sabot.Stream { return rows }}
+	t.Depth = depthOf(p)
 	p.Nodes = append(p.Nodes,
 		&plan.Node{ID: last + 1, Name: probe, Kind: plan.KindChanges, Inputs: []int{last}, Changes: &plan.ChangesSpec{Op: probe}},
 		&plan.Node{ID: last + 2, Name: "_sink", Kind: plan.KindSinkNow, Inputs: []int{last + 1}, Sink: &plan.SinkSpec{}, Impl: stdout.Sink{}})

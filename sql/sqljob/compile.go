@@ -34,6 +34,10 @@ type compiler struct {
 	claimed    map[string]bool          // the keys of the earlier statements that renamed views have taken
 	binding    []*relation              // the views that are being bound
 	inlined    int                      // plain views in the current statement
+
+	demand       demand
+	surveying    bool                            // binding must not build views
+	arrangements map[string]*algebra.Arrangement // that new statements may use, by name; nil until one wants any
 }
 
 // instance is a table or a file in one generation.
@@ -62,6 +66,7 @@ func compilerOf(s *Script, x *sabot.Expansion) *compiler {
 			streams:    map[string]*sabot.Stream{},
 			claimed:    map[string]bool{},
 			gained:     map[string][]arrow.Field{},
+			demand:     demand{},
 		}
 		c.newest, _ = strconv.Atoi(x.Earlier[newestKey])
 		x.Shared[s] = c
@@ -145,9 +150,18 @@ func (c *compiler) own(q *result) (restore func()) {
 
 // build adds the operators of a result. Its stream has the given outputs, under their names.
 func (c *compiler) build(q *result, outputs []output) (*sabot.Stream, error) {
+	isCaptured := func(id string) bool { return c.sources[q.tables[id]] != nil && q.tables[id].Changing }
 	tables := map[string]*algebra.Table{}
 	for _, n := range q.Plan.Nodes {
-		if t := q.tables[n.TableID]; t != nil && tables[t.ID] == nil {
+		if n.Shared != nil {
+			recordReads(c.Decisions, n.Shared, algebra.ColumnsOf(n.Exprs...), isCaptured)
+			rows, err := c.sharedJoin(q, narrowedJoin(c.Earlier, n.Shared), q.Generation)
+			if err != nil {
+				return nil, err
+			}
+			source := func(string, *sabot.Job) *sabot.Stream { return rows }
+			tables[n.TableID] = &algebra.Table{Source: source, Partitioned: true}
+		} else if t := q.tables[n.TableID]; t != nil && tables[t.ID] == nil {
 			var err error
 			if tables[t.ID], err = c.connect(q, t); err != nil {
 				return nil, err
@@ -285,6 +299,9 @@ func (c *compiler) view(r *relation) (*view, error) {
 	if c.views[r] != nil {
 		return c.views[r], nil
 	}
+	if c.surveying {
+		return nil, fmt.Errorf("the view %q has no operators yet", r.name)
+	}
 	q, err := c.decide(r, role{})
 	if err != nil {
 		return nil, err
@@ -346,9 +363,12 @@ func (c *compiler) checkInputs(q *result) (err error) {
 	return err
 }
 
+// isRebuildable reports whether a sink holds exactly the rows of its query, so that the query may start over.
+func isRebuildable(sink declared.Sink) bool { return sink.Upserts() && sink.Modes == nil }
+
 func (c *compiler) insert(r *relation, sink declared.Sink) (*sabot.Stream, error) {
 	as := role{continues: true}
-	if sink.Upserts() && sink.Modes == nil {
+	if isRebuildable(sink) {
 		as = role{key: connectors.OfSink(sink.Committed).Key}
 	}
 	q, err := c.decide(r, as)

@@ -16,4 +16,6 @@
 // Statements that started together form a generation, and share their sources and the views that they read.
 // An added or changed statement starts a new generation, which leaves the others alone. It replays the
 // stored rows of the views and captured tables that it reads, and reads any other input from the beginning.
+//
+// Arrangements are the exception: statements of any generation may share one. See algebra.Arrangement.
 package sqljob

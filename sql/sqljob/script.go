@@ -61,6 +61,8 @@ type Script struct {
 	streams   []*sabot.Stream // of Table
 	files     []string        // the URLs that its queries name
 	types     parser.UserTypes
+
+	rebuildable []*relation // the results that may start over, and so may share joins
 }
 
 // New returns a script without tables, which adds its operators to a job.
@@ -316,6 +318,7 @@ func (s *Script) publish(r *relation) {
 	s.job.At(r.place(r.offset))
 	defer s.job.At("")
 	if r.view != nil {
+		s.rebuildable = append(s.rebuildable, r)
 		s.later(r, (*compiler).materialize)
 		return
 	}
@@ -323,6 +326,9 @@ func (s *Script) publish(r *relation) {
 	if err != nil {
 		r.report(s.job, r.offset, err)
 		return
+	}
+	if isRebuildable(sink) {
+		s.rebuildable = append(s.rebuildable, r)
 	}
 	rows := s.later(r, func(c *compiler, r *relation) (*sabot.Stream, error) { return c.insert(r, sink) })
 	if sink.Immediate != nil {

@@ -6,18 +6,18 @@ import "github.com/sabot-stream/sabot/sql/internal/algebra"
 const bytesPerRow = 100
 
 // estimateRows returns the sizes of the tables of a query, or nil if they would mislead the optimizer.
-func (c *compiler) estimateRows(q *query) map[*algebra.Table]float64 {
+// bytesOf returns the size of a table's source, or 0 if that is unknown.
+func estimateRows(tables map[string]*algebra.Table, bytesOf func(*algebra.Table) int64) map[*algebra.Table]float64 {
 	rows, keyless := map[*algebra.Table]float64{}, 0
-	for _, t := range q.tables {
+	for _, t := range tables {
 		if t.Constant != nil {
 			continue
 		}
 		// A known size cannot be compared with a guess, and the backlog of a stream says nothing of its rate.
-		source := c.sources[t]
-		if source == nil || c.SourceBytes[source.name] == 0 || t.EventTime != "" {
+		if bytesOf(t) == 0 || t.EventTime != "" {
 			return nil
 		}
-		rows[t] = max(1, float64(c.SourceBytes[source.name])/bytesPerRow)
+		rows[t] = max(1, float64(bytesOf(t))/bytesPerRow)
 		if t.Key == nil {
 			keyless++
 		}

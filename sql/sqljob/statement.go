@@ -211,7 +211,7 @@ func (s *statement) match(q *query) (published, dropped []output) {
 func (s *statement) fits(tables map[string]*algebra.Table) bool {
 	for _, n := range s.Plan.Nodes {
 		t := tables[n.TableID]
-		if n.Op != algebra.ScanOp || (t != nil && t.StoredNames != nil) { // a view keeps its stored columns
+		if n.Op != algebra.ScanOp || n.Shared != nil || (t != nil && t.StoredNames != nil) { // a view keeps its stored columns
 			continue
 		}
 		if t == nil {
@@ -230,6 +230,9 @@ func (s *statement) fits(tables map[string]*algebra.Table) bool {
 func (c *compiler) keep(earlier *statement, q *query, as role) *result {
 	published, dropped := earlier.match(q)
 	if published == nil || earlier.IsView != q.isMaterialized() || (len(dropped) > 0 && !c.mayHide(q, dropped)) {
+		return nil
+	}
+	if !c.canBuild(q, earlier.Plan.Arrangements()) {
 		return nil
 	}
 	for k, o := range published {
@@ -301,7 +304,10 @@ func (c *compiler) derive(earlier *statement, q *query) *result {
 
 // plan gives a result a new statement. earlier is the statement that it continues, or nil.
 func (c *compiler) plan(q *result, earlier *statement) *result {
-	options := algebra.Options{DisabledRules: c.DisabledRules, Rows: c.estimateRows(q.query)}
+	options := c.optionsFor(q.query)
+	if !q.isCopy && slices.Contains(c.script.rebuildable, q.relation) {
+		options.Arrangements = provider{c, q.query}
+	}
 	root := q.binder.Optimize(q.bound.Node, q.bound.Columns(), options)
 	q.statement = &statement{
 		Generation: q.generation,
@@ -329,6 +335,16 @@ func (c *compiler) plan(q *result, earlier *statement) *result {
 	return q
 }
 
+func (c *compiler) optionsFor(q *query) algebra.Options {
+	bytesOf := func(t *algebra.Table) int64 {
+		if c.sources[t] == nil {
+			return 0
+		}
+		return c.SourceBytes[c.sources[t].name]
+	}
+	return algebra.Options{DisabledRules: c.DisabledRules, Rows: estimateRows(q.tables, bytesOf)}
+}
+
 // needsTime reports whether a result needs the event times of a table, which stored rows lack.
 func (q *result) needsTime(t *algebra.Table) bool {
 	return t.EventTime != "" && (q.isCopy || q.Plan.UsesEventTime())
@@ -351,21 +367,32 @@ func (c *compiler) findShares(q *result, root *algebra.Node) (shares map[string]
 			used[n.Table] = append(used[n.Table], algebra.ColumnsOf(n.Exprs...)...)
 		}
 	}
-	extends := len(c.Resnapshot) == 0 // a start that reads tables again converts no stored rows
 	for t, columns := range used {
-		for _, name := range slices.Sorted(maps.Keys(c.Stored)) {
-			isSame := c.Earlier[sourceKey+name] == t.ID && !slices.Contains(c.Resnapshot, name)
-			if !isSame || !c.sources[t].isStoredIn(c.Stored[name], columns, extends) {
-				continue
-			}
-			if shares == nil {
-				shares = map[string]string{}
-			}
-			shares[t.ID] = name
-			break
+		name := c.storedSource(t, columns)
+		if name == "" {
+			continue
 		}
+		if shares == nil {
+			shares = map[string]string{}
+		}
+		shares[t.ID] = name
 	}
 	return shares
+}
+
+// storedSource returns a source of which the job stores, or can store, some columns of a captured table, or "".
+func (c *compiler) storedSource(t *algebra.Table, columns []string) string {
+	if c.sources[t] == nil || !t.Changing {
+		return ""
+	}
+	extends := len(c.Resnapshot) == 0 // a start that reads tables again converts no stored rows
+	for _, name := range slices.Sorted(maps.Keys(c.Stored)) {
+		isSame := c.Earlier[sourceKey+name] == t.ID && !slices.Contains(c.Resnapshot, name)
+		if isSame && c.sources[t].isStoredIn(c.Stored[name], columns, extends) {
+			return name
+		}
+	}
+	return ""
 }
 
 // isEventTime reports whether a column of n is a copy of the event time of its rows.

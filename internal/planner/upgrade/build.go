@@ -47,6 +47,14 @@ func (d *decider) inputsToRebuild(n *plan.Node) (sources []*plan.Node) {
 			return true
 		}
 		stored := d.now.Plan.Nodes[x.Inputs[0]]
+		if stored.Kind == plan.KindSharedJoin {
+			for _, id := range stored.Inputs {
+				if in := d.now.Plan.Nodes[id]; !d.intact(d.was.Node(in.Name), in) {
+					sources = append(sources, d.inputsToRebuild(in)...)
+				}
+			}
+			return false
+		}
 		return stored.View == nil && !d.intact(d.was.Node(stored.Name), stored) // a view is checked as a result
 	})
 	return sources
@@ -69,7 +77,7 @@ func walk(p *plan.Plan, n *plan.Node, visit func(*plan.Node) bool) {
 
 // backfillNode decides on a backfill. If its input starts empty too, it has nothing to replay.
 func (d *decider) backfillNode(was, n *plan.Node) {
-	stored := d.now.Plan.Nodes[n.Inputs[0]]
+	stored := d.replayed(n)
 	progress := checkpoint.BackfillOf(d.manifest, n.Name)
 	hasRows := (d.kept[stored.Name] != nil && d.stored[stored.Name] > 0) || d.backfilled(stored.Name)
 	switch {

@@ -134,6 +134,8 @@ func (d *decider) node(n *plan.Node) {
 		d.index(was, n)
 	case feedsIndex(d.now.Plan, n): // the index decides on its replay
 		d.stateless(was, n)
+	case d.rebuilds(n) && d.followsSharedJoin(n):
+		d.backfillNode(nil, n)
 	case d.rebuilds(n):
 		d.rebuild(was, n)
 	case n.Source != nil:

@@ -185,6 +185,11 @@ func (d *decider) isNew(n *plan.Node) bool {
 
 func (d *decider) isNewBackfill(n *plan.Node) bool { return n.Kind == plan.KindBackfill && d.isNew(n) }
 
+// rebuilds reports whether n reads a table that is rebuilt, or belongs to a sink that starts over.
+func (d *decider) rebuilds(n *plan.Node) bool {
+	return d.restarts[n.Name] || slices.ContainsFunc(d.now.Plan.SourcesOf(n), func(s *plan.Node) bool { return d.rebuilt[s.Name] })
+}
+
 // moves reports whether a sink had another destination in the old plan.
 func (d *decider) moves(sink *plan.Node) bool {
 	was := d.was.Node(sink.Name)

@@ -155,7 +155,7 @@ func (f *definitions) operator(n *plan.Node) definition {
 func rowOptions(n *plan.Node) *plan.Node {
 	name := codeName(n)
 	n, _ = withoutTableVersion(n).Editable()
-	n.ID, n.Name, n.Inputs, n.View = 0, name, nil, nil
+	n.ID, n.Name, n.Inputs, n.View, n.Carry = 0, name, nil, nil, nil
 	switch {
 	case n.Aggregate != nil:
 		n.Aggregate.Aggs = nil

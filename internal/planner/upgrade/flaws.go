@@ -115,7 +115,7 @@ func (d *decider) hasEarlierInput(n *plan.Node) (found bool) {
 	walk(d.now.Plan, n, func(x *plan.Node) bool {
 		found = found || (x.Source != nil && hasRows(sourceOf(d.edit.Sources, x.Name)))
 		isEmpty := x != n && d.replays(x) && d.retainer(x) == ""
-		return !isEmpty && !d.isNewBackfill(x)
+		return !isEmpty && !d.beginsReplay(x)
 	})
 	return found
 }

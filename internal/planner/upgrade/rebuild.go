@@ -125,11 +125,6 @@ func (d *decider) canBackfill(n *plan.Node) bool {
 		d.intact(d.was.Node(from.Name), from)
 }
 
-// rebuilds reports whether n reads a table that is rebuilt, or belongs to a sink that starts over.
-func (d *decider) rebuilds(n *plan.Node) bool {
-	return d.restarts[n.Name] || slices.ContainsFunc(d.now.Plan.SourcesOf(n), func(s *plan.Node) bool { return d.rebuilt[s.Name] })
-}
-
 // onlyRebuilt reports whether the rebuilt tables provide all rows that a node of p has seen.
 func (d *decider) onlyRebuilt(p *plan.Plan, n *plan.Node) bool {
 	return !slices.ContainsFunc(p.SourcesOf(n), func(s *plan.Node) bool { return !d.rebuilt[s.Name] })

@@ -86,7 +86,7 @@ func (d *decider) changesRows(was, n *plan.Node) string {
 // sameRows is like sameOptions, but ignores the options that only add columns to the result.
 func sameRows(was, n *plan.Node) bool {
 	bare := func(n plan.Node) *plan.Node {
-		n.Aggregate = nil
+		n.Aggregate, n.Carry = nil, nil
 		if n.Join != nil {
 			n.Join = new(*n.Join)
 			n.Join.Select = nil
@@ -144,7 +144,7 @@ func (d *decider) retractsUnseen(n *plan.Node) {
 
 // retainer returns the operator, n or upstream, whose kept rows n may retract, or "".
 func (d *decider) retainer(n *plan.Node) string {
-	if !d.retracts(n) || d.isNewBackfill(n) { // a backfill first inserts the kept rows
+	if !d.retracts(n) || d.beginsReplay(n) { // a backfill first inserts the kept rows
 		return ""
 	}
 	stores := false

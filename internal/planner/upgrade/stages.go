@@ -8,6 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // stages gives each keyed stage of the new plan its partitions.
@@ -177,4 +178,24 @@ func (d *decider) checkEnd(st Stage, parts []*pb.Partition) {
 			d.report(name, "", Refused, "its rows go to stage %d, whose input has already ended", st.ID)
 		}
 	}
+}
+
+// JoinableArrangements returns the names of the arrangements to which an edit may add joins. A join merges the
+// stages of its inputs, so these must have the same partitions, and no watermarks that would be ahead of a new input.
+func JoinableArrangements(manifest *pb.Manifest) (names []string) {
+	var first *pb.Stage
+	for _, t := range manifest.Tables {
+		stage := checkpoint.StageOf(manifest, t.Stage)
+		if t.Kind != string(plan.KindArrange) || stage == nil ||
+			slices.ContainsFunc(stage.Partitions, (*pb.Partition).GetHasWatermark) {
+			continue
+		}
+		if first == nil {
+			first = stage
+		}
+		if sameProgress(first.Partitions, stage.Partitions) {
+			names = append(names, t.Operator)
+		}
+	}
+	return names
 }

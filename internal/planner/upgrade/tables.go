@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/operators/arrange"
 	"github.com/sabot-stream/sabot/internal/operators/evolve"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/over"
@@ -119,6 +120,11 @@ func (d *decider) incompatibility(was, t *pb.Table) string {
 		return "it belonged to another kind of operator"
 	case t.Needs != "" && d.kept[t.Needs] == nil:
 		return fmt.Sprintf("it belongs to the state %q, which is not kept", t.Needs)
+	}
+	if r := arrange.Narrow(was, t); r != nil && sameColumns(was.Key, t.Key) && d.cannotRetract(n) == "" {
+		d.rewrites[t.Name] = r
+		d.report(t.Operator, t.Label, Changed, "the columns that nothing reads are no longer stored")
+		return ""
 	}
 	if why := cmp.Or(d.now.Lossy[t.Operator], d.key(was, t), termsDiffer(comparedTerms(was, t), comparedTerms(t, was)),
 		timersDiffer(was.Timers, t.Timers), d.cannotRetract(n), joinWindowsDiffer(before, n)); why != "" {

@@ -51,9 +51,8 @@ func (l *keyedLane) backfill(hasInput bool) (stepped bool, err error) {
 		return false, nil
 	}
 	n := l.backfills[i]
-	from := l.nodes[slices.IndexFunc(l.nodes, func(x *node) bool { return x.name == n.of })]
 	leave := l.enter(n.call(nil))
-	err = n.op.(operator.Backfiller).Step(from.op.(operator.Replayer), n.node)
+	err = n.op.(operator.Backfiller).Step(l.operator(n.of).(operator.Replayer), n.node)
 	leave()
 	if err != nil {
 		return false, err
@@ -80,4 +79,9 @@ func onlyBuilds(manifest *pb.Manifest, p *plan.Plan, source *plan.Node) bool {
 		return n.IsResult() && !checkpoint.Building(manifest, n.Name) && slices.Contains(p.SourcesOf(n), source)
 	}
 	return slices.Contains(manifest.GetBuild().GetSources(), source.Name) && !slices.ContainsFunc(p.Nodes, isVisible)
+}
+
+// operator returns the lane's operator with the given name, which must exist.
+func (l *lane) operator(name string) operator.Operator {
+	return l.nodes[slices.IndexFunc(l.nodes, func(n *node) bool { return n.name == name })].op
 }

@@ -1,6 +1,8 @@
 package lane
 
 import (
+	"slices"
+
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -8,9 +10,9 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// guard is the target between a captured table and one of its consumers. It withholds the rows that
-// have an invalid value in a column that the consumer uses, and counts them as the consumer's failures
-// unless it would have discarded them anyway.
+// guard is the target between a captured table or a shared join and one of its consumers. It withholds
+// the rows that have an invalid value in a column that the consumer uses, and counts them as the
+// consumer's failures unless it would have discarded them anyway.
 type guard struct {
 	target
 	lane        *lane
@@ -28,10 +30,13 @@ func (l *lane) guard(g *planner.Graph, n *planner.Node, input int, t target) tar
 	if from.Kind == plan.KindBackfill {
 		from = g.Nodes[from.Inputs[0]].Spec
 	}
-	if from.Normalize == nil || n.Spec.Kind == plan.KindBackfill {
+	hasInvalid := from.Normalize != nil || from.Kind == plan.KindSharedJoin
+	if !hasInvalid || n.Spec.Kind == plan.KindBackfill {
 		return t
 	}
-	x := &guard{target: t, lane: l, name: n.Spec.Name, label: n.Spec.Label(), uses: n.Uses[input], shuffles: n.Shuffles()}
+	isCarried := func(column string) bool { return slices.Contains(n.Spec.Carry, column) }
+	uses := slices.DeleteFunc(slices.Clone(n.Uses[input]), isCarried)
+	x := &guard{target: t, lane: l, name: n.Spec.Name, label: n.Spec.Label(), uses: uses, shuffles: n.Shuffles()}
 	if consumer, ok := t.(*node); ok {
 		x.screen, _ = consumer.op.(operator.Screen)
 	}

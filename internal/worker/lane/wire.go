@@ -119,6 +119,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	}
 	op, err := kind.Open(&n.Node, operator.Lane{
 		Log:         log,
+		Input:       func(in int) operator.Operator { return l.operator(b.opt.Graph.Nodes[spec.Inputs[in]].Spec.Name) },
 		Filter:      newRuntimeFilter(n, node),
 		Store:       state.Store,
 		Now:         b.opt.Clock.Now,

@@ -25,25 +25,33 @@ type eagerAggregation struct {
 
 // aggregateEagerly returns an aggregation with a partial one below its join, or else n.
 func (o *optimizer) aggregateEagerly(n *Node) *Node {
+	if e, ok := o.planEagerAggregation(n); ok {
+		return e.split()
+	}
+	return n
+}
+
+// planEagerAggregation reports whether n is an aggregation that should be split.
+func (o *optimizer) planEagerAggregation(n *Node) (e eagerAggregation, ok bool) {
 	if n.Op != AggregateOp || n.Window != nil || n.Preferred != "" || !o.applies(plan.EagerAggregationRule) {
-		return n
+		return e, false
 	}
 	join, inputs := o.joinBelow(n)
 	filterMayFail := func(a plan.Agg) bool { return a.Filter != nil && !o.isTotal(*a.Filter) }
 	// A partial group would count as one failure, and the join would no longer keep facts from failing.
 	if join == nil || !o.isTotal(slices.Concat(inputs, join.Exprs)...) || slices.ContainsFunc(n.Aggs, filterMayFail) {
-		return n
+		return e, false
 	}
-	e := eagerAggregation{optimizer: o, aggregation: n, join: join, definitions: map[string]plan.Expr{}}
+	e = eagerAggregation{optimizer: o, aggregation: n, join: join, definitions: map[string]plan.Expr{}}
 	for _, input := range inputs {
 		e.definitions[input.Name] = input.As("")
 	}
 	for e.side = range join.Inputs {
 		if e.paysOff() && !slices.ContainsFunc(n.Aggs, e.prevents) {
-			return e.split()
+			return e, true
 		}
 	}
-	return n
+	return e, false
 }
 
 // joinBelow returns the inner or left join that only an aggregation reads, through projections, and the named

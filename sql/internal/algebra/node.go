@@ -56,7 +56,8 @@ type Node struct {
 	Greatest  bool         `json:",omitzero"` // the top row has the greatest values in the columns in use, as in the as-of operator
 	Lookup    bool         `json:",omitzero"` // the scan is the right input of a LookupOp
 
-	Moving string `json:",omitzero"` // of a join: the name of the input for plan.JoinSpec.DynamicFilter
+	Moving string      `json:",omitzero"` // of a join: the name of the input for plan.JoinSpec.DynamicFilter
+	Shared *SharedJoin `json:",omitzero"` // the join whose result a scan reads
 
 	// These caches make derived properties linear in the size of a plan with shared nodes.
 	columns []string
@@ -82,6 +83,10 @@ type Table struct {
 	Rows float64
 	// Partitioned is set if the stream may have passed a shuffle.
 	Partitioned bool
+	// Shareable is set if ID also identifies the rows of the table in other statements; see Arrangement.
+	Shareable bool
+	// Depth is the most shared joins that a change passes on its way to the table.
+	Depth int
 
 	// The next fields describe the source of a job. A query that runs once ignores time.
 	Changing  bool   // rows may be retracted
@@ -98,6 +103,9 @@ type Table struct {
 	// Complete computes and checks those of the given columns that Source leaves to each scan, so that a
 	// value on which this fails affects only the statements that use it. It may be nil.
 	Complete func(rows *sabot.Stream, columns []string) *sabot.Stream
+	// Plain reports whether Complete neither computes a column nor reads it to compute another. It then returns
+	// the checks that Complete would apply. It is nil if Complete is.
+	Plain func(column string) (checks []plan.Expr, ok bool)
 }
 
 // Columns returns the names of the output columns. The caller must not modify them.

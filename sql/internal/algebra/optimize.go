@@ -11,25 +11,10 @@ import (
 type Options struct {
 	DisabledRules []string           // those that are not among plan.QueryRules are ignored
 	Rows          map[*Table]float64 // estimates that replace Table.Rows
+	Arrangements  Arrangements       // of the job; nil: the plan shares no joins
 }
 
 func (o Options) applies(rule string) bool { return !slices.Contains(o.DisabledRules, rule) }
-
-// Optimize returns an equivalent plan with only the columns in keep. The plan must not be correlated.
-func (c *Columns) Optimize(root *Node, keep []string, options Options) *Node {
-	c.estimates.sizes = options.Rows
-	o := &optimizer{Columns: c, Options: options, parents: countParents(root), shared: map[*Node]*Node{}}
-	root = o.push(root, nil)
-	root = o.transform(root, o.narrower().pushLimit)
-	root = o.transform(root, o.hashMultikey)
-	root = c.planTime(root)
-	root = o.transform(root, o.aggregateEagerly)
-	root = prune(o.transform(root, c.preserveKeys), keep)
-	if o.applies(plan.DynamicFilterRule) {
-		markDynamicFilters(root, parentsOf(root))
-	}
-	return root
-}
 
 func countParents(root *Node) map[*Node]int {
 	parents := map[*Node]int{}
@@ -54,6 +39,28 @@ func (o *optimizer) transform(root *Node, rewrite func(*Node) *Node) *Node {
 		o.parents[rewritten[original]] = parents[original]
 	}
 	return rewritten[root]
+}
+
+// replaceOutermost rewrites a plan from its root down. It replaces each node that matches by an equivalent one,
+// and continues with the inputs of that.
+func replaceOutermost(root *Node, matches func(*Node) bool, replacement func(*Node) *Node) *Node {
+	rewritten := map[*Node]*Node{}
+	var rewrite func(*Node) *Node
+	rewrite = func(original *Node) *Node {
+		if rewritten[original] == nil {
+			n := original
+			if matches(n) {
+				n = replacement(n)
+			}
+			var inputs []*Node
+			for _, in := range n.Inputs {
+				inputs = append(inputs, rewrite(in))
+			}
+			rewritten[original] = n.with(inputs...)
+		}
+		return rewritten[original]
+	}
+	return rewrite(root)
 }
 
 // preserveKeys makes an aggregation return keys that occur in its input. The operators return a canonical

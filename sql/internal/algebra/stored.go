@@ -77,6 +77,16 @@ func (s Stored) UsesEventTime() bool {
 	})
 }
 
+// Arrangements returns the arrangements that the shared joins of the plan need.
+func (s Stored) Arrangements() (all []*Arrangement) {
+	for _, n := range s.Nodes {
+		if n.Shared != nil {
+			all = append(all, n.Shared.Arrangements()...)
+		}
+	}
+	return all
+}
+
 // Scans returns the scans of a plan.
 func Scans(root *Node) []*Node {
 	return slices.DeleteFunc(postorder(root), func(n *Node) bool { return n.Op != ScanOp })

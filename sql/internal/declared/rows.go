@@ -48,7 +48,7 @@ func (s *Source) Bind(described *arrow.Schema, env binder.Env) (*Rows, error) {
 	for i := range s.stored {
 		r.Checks = append(r.Checks, s.checks(i)...)
 	}
-	r.Complete = r.complete
+	r.Complete, r.Plain = r.complete, r.plain
 	s.setKey(r, described)
 	s.setEventTime(o, r)
 	return r, o.Err
@@ -73,6 +73,20 @@ func (r *Rows) Convert(s *sabot.Stream) *sabot.Stream { return r.convert(s, r.sh
 
 func (r *Rows) complete(s *sabot.Stream, columns []string) *sabot.Stream {
 	return r.convert(s, func(column string) bool { return !r.shared(column) && slices.Contains(columns, column) })
+}
+
+func (r *Rows) plain(column string) (checks []plan.Expr, ok bool) {
+	for _, e := range r.added() {
+		if !r.shared(e.Name) && (e.Name == column || slices.Contains(e.Columns(), column)) {
+			return nil, false
+		}
+	}
+	for _, e := range r.Checks {
+		if e.Columns()[0] == column && !r.shared(column) {
+			checks = append(checks, e)
+		}
+	}
+	return checks, true
 }
 
 // shared reports whether a bad value in a column rejects its row for all scans. A message that does not

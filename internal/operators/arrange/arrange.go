@@ -1,0 +1,86 @@
+package arrange
+
+import (
+	"fmt"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Kind stores its input by key, for the shared joins that consume it.
+type Kind struct{ stored }
+
+// Bind implements Kind. It reads all columns, so that its state does not depend on its consumers.
+func (Kind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	if in[0].Key == nil || in[0].Columns.Field(0).Name != plan.CarriedColumn {
+		return operator.RowType{}, fmt.Errorf("its input needs a key, and must begin with %s", plan.CarriedColumn)
+	}
+	return operator.RowType{
+		Columns: in[0].Columns,
+		Key:     in[0].Key,
+		Traits:  in[0].Traits,
+		Reads:   [][]string{in[0].Names()},
+	}, nil
+}
+
+// Tables implements Kind.
+func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
+	return []*pb.Table{tableOf(n, "", "rows", n.In[0].Columns.Fields())}, nil
+}
+
+// Retention implements operator.Retainer.
+func (Kind) Retention(n *operator.Node) ([]string, error) {
+	return []string{describeRows(n.In[0])}, nil
+}
+
+// Open implements Kind.
+func (k Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	tables, _ := k.Tables(n) // it cannot fail
+	return newArrangement(lane, tables[0], n.In[0], n.In[0].Names())
+}
+
+// newArrangement opens a table for some columns of an input.
+func newArrangement(lane operator.Lane, t *pb.Table, in operator.RowType, columns []string) (_ *arrangement, err error) {
+	a := &arrangement{keys: lane.Store.Keys()}
+	a.rows = openTable(a.keys, t)
+	a.encoder, err = newEncoder(in, columns)
+	return a, err
+}
+
+// arrangement is the operator of Kind. While it emits a batch, its consumers may read the changes of the batch.
+type arrangement struct {
+	operator.Forward
+	*encoder
+	keys  *objstate.Keys
+	rows  *objstate.Ordered
+	slots []uint32 // of the changes
+}
+
+// Batch implements Operator.
+func (a *arrangement) Batch(_ int, b *batch.Batch, out operator.Collector) error {
+	if !a.prepare(a.encoder, b) {
+		b.Release()
+		return nil
+	}
+	a.store()
+	return out.Emit(b)
+}
+
+// prepare encodes a batch and sets a.slots. It reports whether there are any changes.
+func (a *arrangement) prepare(e *encoder, b *batch.Batch) bool {
+	e.encode(b)
+	if len(e.changes) > 0 {
+		a.slots = a.keys.Slots(b.Hashes, b.Keys, e.indexes, a.slots)
+	}
+	return len(e.changes) > 0
+}
+
+// store applies the changes of the arrangement's own encoder.
+func (a *arrangement) store() {
+	for k, c := range a.changes {
+		a.rows.Add(a.slots[k], c.row, int64(c.sign))
+	}
+}

@@ -1,0 +1,19 @@
+package algebra
+
+import "github.com/sabot-stream/sabot/plan"
+
+// Optimize returns an equivalent plan with only the columns in keep. The plan must not be correlated.
+func (c *Columns) Optimize(root *Node, keep []string, options Options) *Node {
+	c.estimates.sizes = options.Rows
+	o := &optimizer{Columns: c, Options: options, parents: countParents(root), shared: map[*Node]*Node{}}
+	root = o.push(root, nil)
+	root = o.transform(root, o.narrower().pushLimit)
+	root = o.transform(root, o.hashMultikey)
+	root = o.share(c.planTime(root), keep)
+	root = o.transform(root, o.aggregateEagerly)
+	root = prune(o.transform(root, c.preserveKeys), keep)
+	if o.applies(plan.DynamicFilterRule) {
+		markDynamicFilters(root, parentsOf(root))
+	}
+	return root
+}

@@ -1,0 +1,279 @@
+package sqljob
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// An arrangement is built like a statement without a result: it reads its table as the statements of its
+// generation do. Its name is a digest of its definition, so it keeps its state while any statement uses it.
+
+// tableOf returns the table of an arrangement that q uses, in the arrangement's generation. It returns nil if
+// the table no longer has all columns that the arrangement reads, even if q does not need them.
+func (c *compiler) tableOf(q *query, a *algebra.Arrangement) *algebra.Table {
+	t := q.tables[a.Table]
+	source := c.sources[t]
+	if source == nil { // a view is the same in all generations, and keeps its stored columns
+		return t
+	}
+	if a.Generation != q.generation {
+		if source.reference.File != "" { // only a query can name it
+			return nil
+		}
+		name := parser.Ident{Identifier: plan.Identifier{Name: t.Name, Quoted: true}}
+		entry, err := catalog{c, a.Generation}.Relation([]parser.Ident{name})
+		if t = entry.Table; err != nil || t == nil || t.ID != a.Table {
+			return nil
+		}
+	}
+	for name, was := range narrowed(c.Earlier, a).Reads() {
+		if now, _ := t.Arranged(name); now != was {
+			return nil
+		}
+	}
+	return t
+}
+
+// canBuild reports whether the tables of q still fit some arrangements.
+func (c *compiler) canBuild(q *query, all []*algebra.Arrangement) bool {
+	return !slices.ContainsFunc(all, func(a *algebra.Arrangement) bool { return a.Join == nil && c.tableOf(q, a) == nil })
+}
+
+// sharedJoin returns the rows of a join for the operators of a generation. If these are newer than its
+// arrangements, they begin with a replay.
+func (c *compiler) sharedJoin(q *result, j *algebra.SharedJoin, generation int) (_ *sabot.Stream, err error) {
+	name := j.Name()
+	var inputs [2]*sabot.Stream
+	for i, a := range j.Inputs {
+		if inputs[i], err = c.arrange(q, a); err != nil {
+			return nil, err
+		}
+	}
+	label := labelOf(j.Inputs[0]) + "." + labelOf(j.Inputs[1])
+	if c.streams[name] == nil {
+		restore := c.Own(name, label, q.place(q.offset))
+		c.streams[name] = c.JoinArranged(j.Kind, name, inputs, j.Outputs())
+		restore()
+	}
+	return c.backfill(c.streams[name], name, label, q.in(generation, nil)), nil
+}
+
+// in returns a stand-in for q that reads its tables in another generation. shares is as in statement.
+func (q *result) in(generation int, shares map[string]string) *result {
+	return &result{query: q.query, statement: &statement{Generation: generation, Shares: shares}}
+}
+
+// labelOf returns the name of an arrangement without its digest.
+func labelOf(a *algebra.Arrangement) string { return a.Name[:strings.LastIndexByte(a.Name, '.')] }
+
+// arrange returns the changes of an arrangement, and adds its operators unless the job has them.
+func (c *compiler) arrange(q *result, a *algebra.Arrangement) (rows *sabot.Stream, err error) {
+	if c.streams[a.Name] != nil {
+		return c.streams[a.Name], nil
+	}
+	t, reader := &algebra.Table{}, q.in(a.Generation, map[string]string{a.Table: a.Source})
+	if a.Join != nil {
+		rows, err = c.sharedJoin(q, a.Join, a.Generation)
+	} else if t, err = c.connect(reader, c.tableOf(q.query, a)); err == nil {
+		rows = t.Source("", c.Job)
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer c.Own(a.Name, labelOf(a), q.place(q.offset))()
+	c.streams[a.Name] = a.Build(c.Expansion, rows, t.Complete)
+	return c.streams[a.Name], nil
+}
+
+// demand holds the arrangements that the results of a script could use, by result and shape.
+type demand map[*relation]map[string][]*algebra.Arrangement
+
+// set replaces the demand of a result.
+func (d demand) set(r *relation, wanted []*algebra.Arrangement) {
+	d[r] = map[string][]*algebra.Arrangement{}
+	for _, a := range wanted {
+		shape := a.Shape()
+		d[r][shape] = append(d[r][shape], a)
+	}
+}
+
+// of returns the arrangements with the given shape, in no order.
+func (d demand) of(shape string) (all []*algebra.Arrangement) {
+	for _, wanted := range d {
+		all = append(all, wanted[shape]...)
+	}
+	return all
+}
+
+// survey is an algebra.Arrangements that only records the demand of a result.
+type survey struct {
+	algebra.Arrangements // Provide is not called
+	demand               demand
+	of                   *relation
+}
+
+func (s survey) Announce(wanted []*algebra.Arrangement) { s.demand.set(s.of, wanted) }
+func (survey) Users(*algebra.Arrangement) int           { return 0 }
+
+// surveyResults adds the results of the script to the demand. It skips a result that reads a view without
+// operators, which may depend on the decision that is being made. A later call adds that result.
+func (c *compiler) surveyResults() {
+	c.surveying = true
+	defer func() { c.surveying = false }()
+	for _, r := range c.script.rebuildable {
+		if _, known := c.demand[r]; known {
+			continue
+		}
+		generation := c.newest + 1
+		if earlier, _ := c.earlier(resultKey + r.name); earlier != nil {
+			generation = earlier.Generation
+		}
+		q, err := c.bind(r, generation, nil)
+		if err != nil { // a mistake is reported when the result is built
+			continue
+		}
+		c.demand[r] = nil
+		options := c.optionsFor(q)
+		options.Arrangements = survey{demand: c.demand, of: r}
+		q.binder.Optimize(q.bound.Node, q.bound.Columns(), options)
+	}
+}
+
+// provider is the algebra.Arrangements of a result that is being planned.
+type provider struct {
+	*compiler
+	q *query
+}
+
+// Announce implements algebra.Arrangements.
+func (p provider) Announce(wanted []*algebra.Arrangement) {
+	p.demand.set(p.q.relation, wanted)
+	p.surveyResults()
+}
+
+// Users implements algebra.Arrangements.
+func (p provider) Users(wanted *algebra.Arrangement) int {
+	users := len(p.demand.of(wanted.Shape()))
+	if p.existing(wanted) != nil { // its other users may have been removed, but it saves reading the table
+		return max(2, users)
+	}
+	return users
+}
+
+// Provide implements algebra.Arrangements.
+func (p provider) Provide(wanted *algebra.SharedJoin) *algebra.SharedJoin {
+	j := *wanted
+	for i, a := range wanted.Inputs {
+		if j.Inputs[i] = p.existing(a); j.Inputs[i] == nil {
+			j.Inputs[i] = p.create(a)
+		}
+	}
+	return &j
+}
+
+// existing returns an arrangement that covers the wanted one, or nil.
+func (p provider) existing(wanted *algebra.Arrangement) *algebra.Arrangement {
+	if p.arrangements == nil {
+		p.compiler.arrangements = p.storedArrangements()
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.arrangements)) {
+		a := p.arrangements[name]
+		if !narrowed(p.Earlier, a).Covers(wanted) {
+			continue
+		}
+		inputs := []*algebra.Arrangement{a}
+		if a.Join != nil {
+			inputs = a.Join.Arrangements()
+		}
+		if p.canBuild(p.q, inputs) {
+			return a
+		}
+	}
+	return nil
+}
+
+// storedArrangements returns the arrangements of the last checkpoint that new statements may join, by name.
+func (c *compiler) storedArrangements() map[string]*algebra.Arrangement {
+	all := map[string]*algebra.Arrangement{}
+	for key := range c.Earlier {
+		// A start that reads tables again may give their columns other types.
+		if !strings.HasPrefix(key, resultKey) || len(c.Resnapshot) > 0 {
+			continue
+		}
+		s, err := c.earlier(key)
+		if err != nil { // decide reports it, if the result still exists
+			continue
+		}
+		for _, a := range s.Plan.Arrangements() {
+			if slices.Contains(c.Joinable, a.Name) {
+				all[a.Name] = a
+			}
+		}
+	}
+	return all
+}
+
+// create returns a new arrangement. It also has the columns that other results want, so that they can use it.
+func (p provider) create(wanted *algebra.Arrangement) *algebra.Arrangement {
+	a := *wanted
+	a.Generation, a.Columns = p.q.generation, maps.Clone(a.Columns)
+	for _, other := range p.demand.of(a.Shape()) {
+		for name, column := range other.Columns {
+			if p.columnOf(&a, name) == column { // another generation may have inferred another type
+				a.Columns[name] = column
+			}
+		}
+	}
+	input := "join"
+	if a.Join == nil {
+		t := p.q.tables[a.Table]
+		input, a.Source = t.Name, p.storedSource(t, slices.Collect(maps.Keys(a.Reads())))
+	} else {
+		a.Join = p.Provide(withColumns(a.Join, a.Columns))
+	}
+	a.Name = operatorName(input+"_by_"+strings.Join(a.Key, "_")) + "." + algebra.Hash(a)
+	p.arrangements[a.Name] = &a
+	return &a
+}
+
+// columnOf returns a column of the input of an arrangement, or the zero value if there is none.
+func (p provider) columnOf(a *algebra.Arrangement, name string) algebra.ArrangedColumn {
+	table, name := a.Origin(name)
+	column, _ := p.q.tables[table].Arranged(name)
+	return column
+}
+
+// withColumns returns a copy of a wanted join whose result has some more columns.
+func withColumns(wanted *algebra.SharedJoin, columns map[string]algebra.ArrangedColumn) *algebra.SharedJoin {
+	j := *wanted
+	for i, a := range j.Inputs {
+		j.Inputs[i] = new(*a)
+		j.Inputs[i].Columns = maps.Clone(a.Columns)
+	}
+	for joined, column := range columns {
+		side, name := algebra.CutJoinedName(joined)
+		j.Inputs[side].Columns[name] = column
+	}
+	return &j
+}
+
+// depthOf returns the most shared joins on any path through a plan.
+func depthOf(p *plan.Plan) (deepest int) {
+	depths := make([]int, len(p.Nodes))
+	for i, n := range p.Nodes {
+		for _, in := range n.Inputs {
+			depths[i] = max(depths[i], depths[in])
+		}
+		if n.Kind == plan.KindSharedJoin {
+			depths[i]++
+		}
+		deepest = max(deepest, depths[i])
+	}
+	return deepest
+}
