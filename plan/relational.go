@@ -26,6 +26,11 @@ const (
 	KindArrange    NodeKind = "arrange"     // stores its input by key, and passes it on
 	KindSharedJoin NodeKind = "shared-join" // Join: rows of two arrangements with equal keys
 
+	// SQL adds these for a join of facts with several dimensions that stores no intermediate results.
+	KindReferrers NodeKind = "referrers"  // Project: these columns of the facts whose dimension has changed
+	KindRevise    NodeKind = "revise"     // the facts with RevisedColumn, and once more those whose dimensions have changed
+	KindDeltaJoin NodeKind = "delta-join" // Join: such facts with the rows of one dimension
+
 	// The planner adds these for captured tables.
 	KindBackfill  NodeKind = "backfill"  // the stored rows of a view or a normalized table, and then their changes
 	KindNormalize NodeKind = "normalize" // Normalize: upserts as a changelog
@@ -34,6 +39,9 @@ const (
 
 // CarriedColumn describes the invalid values of a row of a captured table, and is null if there are none.
 const CarriedColumn = "_carried"
+
+// RevisedColumn is true if a fact joins its dimensions as of the next checkpoint, and false if as of the last.
+const RevisedColumn = "_revised"
 
 // JoinKind determines which rows a join returns.
 type JoinKind string
@@ -162,12 +170,13 @@ const (
 	EagerAggregationRule = "eager-aggregation" // aggregates an input of a join before the join
 	DynamicFilterRule    = "dynamic-filter"    // sorts the rows that are compared with a scalar subquery
 	SharedIndexRule      = "shared-index"      // joins that need the same rows by the same key store them once
+	DeltaJoinRule        = "delta-join"        // joins on the keys of several tables store no intermediate results
 )
 
 // SQLRules returns the names of the optimizations of SQL.
 func SQLRules() []string {
 	return []string{JoinOrderRule, ArrayJoinRule, OrJoinRule, EagerAggregationRule,
-		DynamicFilterRule, SharedIndexRule}
+		DynamicFilterRule, SharedIndexRule, DeltaJoinRule}
 }
 
 // LookupSpec describes a join with a table that is not a stream.

@@ -55,6 +55,14 @@ var editable = map[string][]string{
 		"select s a, k::bigint b from totals",
 		"select k::bigint a, w::bigint b from orders where id < 100",
 	},
+	// These join the same tables on the same keys as other results do, or have three dimensions.
+	"joined": {
+		"select o.id, size from orders o join kinds on o.k = kinds.id where o.id < 50",
+		"select weight, sum(v) s from orders o left join kinds on o.k = kinds.id group by 1",
+		"select id from kinds where id < 9 and not exists (select from orders where k = kinds.id and v > 9)",
+		`select a.weight, b.weight * c.weight x, count(*) n from orders o join kinds a on a.id = o.k
+			left join kinds b on b.id = o.v left join kinds c on c.id = o.w group by 1, 2`,
+	},
 	"sink": {
 		"",
 		"select k, s from totals",
@@ -64,6 +72,13 @@ var editable = map[string][]string{
 		"select k, sum(n)::bigint from history group by k",
 	},
 }
+
+// weights and star are never edited. The first lets other results share its join, and the second is a delta join.
+const (
+	weights = "select weight, count(distinct v) n from orders o join kinds on o.k = kinds.id group by 1"
+	star    = `select a.weight + b.weight + c.weight x, sum(o.id) s from orders o
+		left join kinds a on a.id = o.w and a.size < 9 left join kinds b on b.id = o.v join kinds c on c.id = o.id group by 1`
+)
 
 const history = "select k, count(*) n from events where k >= 0 group by k"
 
@@ -111,7 +126,7 @@ func TestRandomEdits(t *testing.T) {
 func newEditTrial(t *testing.T, db *servertest.Database, seed uint64) *editTrial {
 	c := &editTrial{capturedTrial: &capturedTrial{r: rand.New(rand.NewPCG(seed, 0)), db: db, folder: t.TempDir()}}
 	c.versions = map[string]string{"totals": editable["totals"][0], "pairs": editable["pairs"][0], "history": history,
-		"last_write": lastWrite}
+		"last_write": lastWrite, "joined": editable["joined"][0], "weights": weights, "star": star}
 	c.copies, c.counts = map[string]int{}, map[string]int{}
 	c.allowed, c.shown = map[string]map[string]bool{}, map[string][]string{}
 	db.Exec(`create table orders (id int primary key, k int, v int, w int);
@@ -524,7 +539,8 @@ func (c *editTrial) compareWithFreshStart() {
 		}
 		return checkpoint.StateBytes(manifest)
 	}
-	// In a small table, the headers of segments would outweigh the rows.
+	// In a small table, the headers of segments would outweigh the rows. These results have many tables.
+	c.versions["joined"], c.versions["weights"], c.versions["star"] = "", "", ""
 	c.deploy("process")
 	c.stop()
 	c.opt.Rate, c.opt.Memory = 0, 0

@@ -55,6 +55,9 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindCarry:      arrange.CarryKind{},
 	plan.KindArrange:    arrange.Kind{},
 	plan.KindSharedJoin: arrange.JoinKind{},
+	plan.KindReferrers:  arrange.ReferrersKind{},
+	plan.KindRevise:     arrange.ReviseKind{},
+	plan.KindDeltaJoin:  arrange.DeltaJoinKind{},
 }
 
 // KindOf returns the kind of a node. The error is Invalid if this version does not know it.
@@ -69,7 +72,8 @@ func KindOf(n *plan.Node) (operator.Kind, error) {
 // StatefulKinds returns the kinds of operator that keep state and that a job can put before a sink,
 // in alphabetical order. Tests run over this list.
 func StatefulKinds() []plan.NodeKind {
-	internal := []plan.NodeKind{plan.KindNormalize, plan.KindView, plan.KindIndex, plan.KindArrange}
+	internal := []plan.NodeKind{plan.KindNormalize, plan.KindView, plan.KindIndex, plan.KindArrange,
+		plan.KindReferrers, plan.KindRevise, plan.KindDeltaJoin}
 	return slices.Sorted(func(yield func(plan.NodeKind) bool) {
 		for name, kind := range kinds {
 			_, stateless := kind.(interface{ IsStateless() })

@@ -30,7 +30,7 @@ func (g *Graph) combinesRows(n *Node) bool {
 			return false
 		}
 		switch in.Spec.Kind {
-		case plan.KindJoin, plan.KindSharedJoin, plan.KindAggregate, plan.KindTop, plan.KindOver:
+		case plan.KindJoin, plan.KindSharedJoin, plan.KindDeltaJoin, plan.KindAggregate, plan.KindTop, plan.KindOver:
 			return true
 		}
 		return g.combinesRows(in)

@@ -306,7 +306,7 @@ func (c *compiler) derive(earlier *statement, q *query) *result {
 func (c *compiler) plan(q *result, earlier *statement) *result {
 	options := c.optionsFor(q.query)
 	if !q.isCopy && slices.Contains(c.script.rebuildable, q.relation) {
-		options.Arrangements = provider{c, q.query}
+		options.Arrangements, options.HasCheckpoints = provider{c, q.query}, true
 	}
 	root := q.binder.Optimize(q.bound.Node, q.bound.Columns(), options)
 	q.statement = &statement{

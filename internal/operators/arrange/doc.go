@@ -16,15 +16,36 @@
 // A value that could not be read must fail its row only in the views that use its column. CarryKind
 // therefore turns batch.Batch.Invalid into a column, and the join turns it back.
 //
+// # Delta joins
+//
+// A chain of joins of facts F with dimensions D = D1, D2 ... stores the facts again at each step. A delta join
+// (Blakeley et al., "Efficiently Updating Materialized Views", SIGMOD 1986) computes the change of the result
+// between two barriers from the inputs alone. If A holds the current facts that refer to a changed key, that is
+//
+//	ΔF ⋈ old D  -  A ⋈ old D  +  A ⋈ new D
+//
+// The first term streams, and the others follow at the barrier, which passes the stages in this order:
+//
+//	F, D1 ─> referrers ─┐           D1               D2
+//	F, D2 ─> referrers ─┤           v                v
+//	F ──────────────────┴> revise ─> delta-join ─> delta-join ─> ...
+//
+// ReferrersKind finds the ids of A, and ReviseKind emits its rows. Each DeltaJoinKind keeps its old dimension
+// until the barrier, when all rows that need it have arrived. It then applies the changes, and joins the rows
+// that have waited for them. Stages cannot form a cycle, so revise has its own copy of the facts.
+//
 // # State
 //
-//	NAME   key | all columns, as rowstore.Codec encodes them  ->  :copies
+//	NAME           key | the columns, as rowstore.Codec encodes them  ->  :copies
+//	NAME.pending   key | kind of work | a row, or nothing             ->  :copies
 //
 // The terms of the table list the columns, and Narrow removes some of them.
 //
 // # Invariants
 //
 //   - After each batch, a shared join has emitted the join of the rows of its arrangements.
+//   - At each barrier, a delta join has emitted the join of its inputs, and its pending tables are empty.
+//   - A retraction takes the same path as the insert that it undoes, and does not overtake it.
 //   - A key that contains a null matches nothing.
 //   - Rows have no event time, and never expire.
 package arrange

@@ -70,6 +70,8 @@ func (b *builder) node(n *Node) *sabot.Stream {
 		return in.Filter(combine(plan.OpAnd, n.Exprs))
 	case JoinOp:
 		return b.join(n)
+	case DeltaJoinOp:
+		return b.deltaJoin(n)
 	case AggregateOp:
 		return b.aggregate(in, n)
 	case AsOfOp:
@@ -205,6 +207,25 @@ func (b *builder) join(n *Node) *sabot.Stream {
 		b.smaller[name] = 1
 	}
 	return join(name, inputs[1], options...)
+}
+
+// deltaJoin builds a DeltaJoinOp.
+func (b *builder) deltaJoin(n *Node) *sabot.Stream {
+	// The operators store all columns of their inputs.
+	rows := func(in *Node) *sabot.Stream { return b.streams[in].Select(Refs(in.Columns())...) }
+	var dimensions []sabot.Dimension
+	for i, in := range n.Inputs[1:] {
+		d := sabot.Dimension{How: n.Kinds[i], Rows: rows(in), Columns: in.Columns()}
+		keys, _ := joinKeys(n.Inputs[0].Join(d.How, in, n.Exprs...))
+		for _, k := range keys {
+			d.References, d.Key = append(d.References, k.sides[0].Column), append(d.Key, k.sides[1].Column)
+		}
+		if d.How == plan.SemiJoin || d.How == plan.AntiJoin {
+			d.Columns = nil
+		}
+		dimensions = append(dimensions, d)
+	}
+	return sabot.DeltaJoin(b.name("star"), rows(n.Inputs[0]), n.Inputs[0].Columns(), n.Keys, dimensions)
 }
 
 // keyValues returns expressions whose encodings are equal exactly if the condition of k is true. A key

@@ -30,6 +30,10 @@ const (
 	AsOfOp       // see AsOf
 	LookupOp     // see Lookup
 	DuringOp     // keeps a row while the clock is between the two Keys
+
+	// DeltaJoinOp joins its first input, whose rows the Keys identify, with each of the others. It has their Kinds,
+	// and the equalities of all as Exprs.
+	DeltaJoinOp
 )
 
 // Node is an operator with its inputs. Jobs store its fields and the numbers of the operators; see Stored.
@@ -56,8 +60,9 @@ type Node struct {
 	Greatest  bool         `json:",omitzero"` // the top row has the greatest values in the columns in use, as in the as-of operator
 	Lookup    bool         `json:",omitzero"` // the scan is the right input of a LookupOp
 
-	Moving string      `json:",omitzero"` // of a join: the name of the input for plan.JoinSpec.DynamicFilter
-	Shared *SharedJoin `json:",omitzero"` // the join whose result a scan reads
+	Moving string          `json:",omitzero"` // of a join: the name of the input for plan.JoinSpec.DynamicFilter
+	Shared *SharedJoin     `json:",omitzero"` // the join whose result a scan reads
+	Kinds  []plan.JoinKind `json:",omitzero"` // of a delta join, by dimension
 
 	// These caches make derived properties linear in the size of a plan with shared nodes.
 	columns []string
@@ -119,6 +124,13 @@ func (n *Node) Columns() []string {
 		all = n.Keys
 	case n.Op == JoinOp && !n.testsExistence(), n.Op == AsOfOp, n.Op == LookupOp:
 		all = slices.Concat(n.Inputs[0].Columns(), n.Inputs[1].Columns())
+	case n.Op == DeltaJoinOp:
+		all = n.Inputs[0].Columns()
+		for i, kind := range n.Kinds {
+			if kind == plan.InnerJoin || kind == plan.LeftJoin {
+				all = slices.Concat(all, n.Inputs[i+1].Columns())
+			}
+		}
 	case n.Op != ScanOp && n.Op != ProjectOp:
 		all = n.Inputs[0].Columns()
 	}

@@ -12,6 +12,8 @@ type Options struct {
 	DisabledRules []string           // those that are not among plan.QueryRules are ignored
 	Rows          map[*Table]float64 // estimates that replace Table.Rows
 	Arrangements  Arrangements       // of the job; nil: the plan shares no joins
+	// HasCheckpoints is set if the plan may hold changes back until the next checkpoint of its job.
+	HasCheckpoints bool
 }
 
 func (o Options) applies(rule string) bool { return !slices.Contains(o.DisabledRules, rule) }

@@ -10,7 +10,7 @@ func (c *Columns) Optimize(root *Node, keep []string, options Options) *Node {
 	root = o.transform(root, o.narrower().pushLimit)
 	root = o.transform(root, o.hashMultikey)
 	root = o.share(c.planTime(root), keep)
-	root = o.transform(root, o.aggregateEagerly)
+	root = o.joinStars(o.transform(root, o.aggregateEagerly))
 	root = prune(o.transform(root, c.preserveKeys), keep)
 	if o.applies(plan.DynamicFilterRule) {
 		markDynamicFilters(root, parentsOf(root))

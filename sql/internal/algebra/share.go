@@ -62,7 +62,7 @@ func (o *optimizer) share(root *Node, keep []string) *Node {
 	}
 	o.Arrangements.Announce(s.wanted)
 	s.users, s.lifted = o.Arrangements.Users, map[*Node]*lifted{}
-	if !slices.ContainsFunc(nodes, s.isShared) {
+	if o.prefersDeltaJoin(root, s.wanted) || !slices.ContainsFunc(nodes, s.isShared) {
 		return root
 	}
 	root = replaceOutermost(pruned, s.isShared, s.scan)
@@ -255,19 +255,22 @@ func (s *sharing) sharedKeys(n *Node, in [2]*lifted, first int) (keys [2][]strin
 	nameOf := func(k joinKey, side int) string { return in[side].names[k.sides[side].Column] }
 	slices.SortStableFunc(equalities, func(a, b joinKey) int { return cmp.Compare(nameOf(a, first), nameOf(b, first)) })
 	for _, k := range equalities {
-		if k.nullSafe || !equatesColumns(k.condition) {
+		isRepeated := slices.Contains(keys[0], nameOf(k, 0)) || slices.Contains(keys[1], nameOf(k, 1))
+		if isRepeated || !s.equatesKeyColumns(k) {
 			return [2][]string{}, nil // as a residual, it would make the join read more rows
-		}
-		x, y := s.Type(k.sides[0].Column), s.Type(k.sides[1].Column)
-		if rowkey.CommonType(x, y) == nil || types.LayoutOf(x) == types.Null {
-			return [2][]string{}, nil
-		}
-		if slices.Contains(keys[0], nameOf(k, 0)) || slices.Contains(keys[1], nameOf(k, 1)) {
-			return [2][]string{}, nil
 		}
 		keys = [2][]string{append(keys[0], nameOf(k, 0)), append(keys[1], nameOf(k, 1))}
 	}
 	return keys, residual
+}
+
+// equatesKeyColumns reports whether an equality is between columns that have the same encoding as keys.
+func (c *Columns) equatesKeyColumns(k joinKey) bool {
+	if !equatesColumns(k.condition) {
+		return false
+	}
+	x, y := c.Type(k.sides[0].Column), c.Type(k.sides[1].Column)
+	return rowkey.CommonType(x, y) != nil && types.LayoutOf(x) != types.Null
 }
 
 // unarranged returns an arrangement with only the input of l.

@@ -88,11 +88,15 @@ var joinAggregates = []string{
 
 func (g *generator) joinQuery() string {
 	aliases := []string{"a", "b", "c", "d"}[:2+max(0, g.IntN(5)-2)]
+	isStar := len(aliases) == 4 && !g.oneIn(3)
 	from := g.pick(tables...) + " a"
 	for i, alias := range aliases[1:] {
 		kind := g.pick("join", "join", "join", "join", "left join", "left join", "right join", "full join")
-		from += fmt.Sprintf(" %s %s %s on %s", kind, g.pick(tables...), alias,
-			g.joinCondition(g.pick(aliases[:i+1]...), alias))
+		on := g.joinCondition(g.pick(aliases[:i+1]...), alias)
+		if isStar {
+			kind, on = g.pick("join", "left join"), alias+".id = "+g.pick("a.i", "a.j", "a.dom")
+		}
+		from += fmt.Sprintf(" %s %s %s on %s", kind, g.pick(tables...), alias, on)
 	}
 	if g.oneIn(4) {
 		from += fmt.Sprintf(" where %s exists (select from %s e where %s)", g.pick("", "not"), g.pick(tables...),
