@@ -6,6 +6,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/jsontext"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -28,22 +29,48 @@ func (m *image) has(columns []formats.Column) bool {
 
 // columnGroup decodes either the key or the other columns of an image.
 type columnGroup struct {
-	columns    []formats.Column
-	converters []converter // parallel to columns
-	json       formats.Decoder
-	object     []byte
+	columns []formats.Column
+	plans   []columnPlan // parallel to columns
+	json    formats.Decoder
+	object  []byte
+}
+
+// columnPlan is the decoding plan for one column.
+type columnPlan struct {
+	converter
+	name            string // in JSON, with its colon
+	numeric, string bool   // describe the type
+}
+
+func (g *columnGroup) add(c formats.Column, convert converter) {
+	g.columns = append(g.columns, c)
+	g.plans = append(g.plans, columnPlan{convert, string(appendName(nil, c.Name)), types.IsNumeric(c.Type),
+		types.IsString(c.Type)})
+}
+
+// isVerbatim reports whether a value certainly needs no conversion, like most do.
+func (p *columnPlan) isVerbatim(value []byte, schema *Schema) bool {
+	if p.numeric {
+		return value[0] != '"' && value[0] != '{'
+	}
+	return p.string && schema == nil
 }
 
 func (g *columnGroup) append(ctx context.Context, to *batch.Builder, m *image) (err error) {
 	g.object = append(g.object[:0], '{')
 	for i := range g.columns {
-		c, convert := &g.columns[i], g.converters[i]
+		c, plan := &g.columns[i], &g.plans[i]
 		value := m.values[c.At]
 		if value == nil {
 			continue
 		}
-		g.object, convert.embedded = appendName(g.object, c.Name), !m.plain
-		if g.object, err = convert.append(g.object, value, c.Type, m.schema.child(c.Name)); err != nil {
+		g.object = append(g.object, plan.name...)
+		if plan.isVerbatim(value, m.schema) {
+			g.object = append(append(g.object, value...), ',')
+			continue
+		}
+		plan.embedded = !m.plain
+		if g.object, err = plan.append(g.object, value, c.Type, m.schema.child(c.Name)); err != nil {
 			bad := formats.BadValue(c.Name, "column %q: %.60s %v", c.Name, value, err)
 			bad.Remedy = fmt.Sprintf("set the type or encoding of column %q (columns and encodings in a job file), "+
 				"or enable schemas in Kafka Connect", c.Name)
@@ -56,7 +83,7 @@ func (g *columnGroup) append(ctx context.Context, to *batch.Builder, m *image) (
 }
 
 func (g *columnGroup) appendNulls(to *batch.Builder) {
-	for _, c := range g.columns {
-		to.AppendNull(c.At)
+	for i := range g.columns {
+		to.AppendNull(g.columns[i].At)
 	}
 }

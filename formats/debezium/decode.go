@@ -28,13 +28,15 @@ type Decoder struct {
 	keys, values       columnGroup
 	required           []requiredColumn // the columns of values
 	time               int              // builder column; -1 if it is not read
-	index              map[string]int   // builder column by name; -1 if the job does not read it
+	index              map[string]int   // builder column by name, or unread
 	anyCase            []formats.Column // those that ignore the case of their names
 	unknown            map[string]int64
 	countUnknown       bool
-	valueJSON, keyJSON Transcoder      // nil if the format has none
-	nativeValue        formats.Decoder // for upserts that are not JSON
-	nativeKey          formats.Decoder // for keys that keyJSON cannot read; created on first use
+	events             *eventReader     // nil for upserts
+	valueJSON, keyJSON Transcoder       // nil if the format has none
+	valueRow, keyRow   jsontext.Outline // of their results
+	nativeValue        formats.Decoder  // for upserts that are not JSON
+	nativeKey          formats.Decoder  // for keys that keyJSON cannot read; created on first use
 	topic              formats.Topic
 
 	before, after, recordKey image
@@ -48,7 +50,7 @@ type Decoder struct {
 func (o Options) NewDecoder(ctx context.Context, t formats.Topic, columns []formats.Column) (_ *Decoder, err error) {
 	d := &Decoder{options: o, topic: t, time: -1, index: map[string]int{}, countUnknown: t.Known != nil}
 	for _, name := range t.Known {
-		d.index[name] = -1
+		d.index[name] = unread
 	}
 	var inferred map[string]string
 	if t.Described != nil {
@@ -66,8 +68,7 @@ func (o Options) NewDecoder(ctx context.Context, t formats.Topic, columns []form
 			if slices.Contains(o.Key, c.Name) {
 				group = &d.keys
 			}
-			group.columns = append(group.columns, c)
-			group.converters = append(group.converters, converter{
+			group.add(c, converter{
 				encoding: cmp.Or(o.Encodings[c.Name], inferred[c.Name]),
 				guessed:  o.Encodings[c.Name] == "",
 				anyCase:  formats.IgnoresCase(c.Field),
@@ -87,8 +88,13 @@ func (o Options) NewDecoder(ctx context.Context, t formats.Topic, columns []form
 		}
 	}
 	d.keyJSON = newTranscoder(cmp.Or(o.KeyFormat, o.Format), formats.Topic{Name: t.Name, Key: true})
+	d.valueRow.Classify, d.keyRow.Classify = d.columnOf, d.columnOf
+	if !o.Upserts {
+		d.events = newEventReader(o.Format, t, d.columnOf)
+		return d, nil
+	}
 	d.valueJSON = newTranscoder(o.Format, t)
-	if o.Upserts && !o.isJSON() {
+	if !o.isJSON() {
 		t.Table = true
 		d.nativeValue, err = o.Format.NewDecoder(ctx, t, d.values.columns)
 	}
@@ -105,21 +111,23 @@ func (d *Decoder) Decode(ctx context.Context, to *batch.Builder, message []byte)
 // that has vanished is a *connectors.ChangeError. Any other error is as for formats.Decoder.
 func (d *Decoder) DecodeRecord(ctx context.Context, to *batch.Builder, r Record) error {
 	d.change, d.gaps = connectors.ChangeVersion{}, connectors.Gaps{}
-	decode := d.event
-	if d.options.Upserts {
-		decode = d.upsert
-	}
 	rows := to.Len()
 	d.changes.Truncate(rows) // the caller may have discarded some
-	err := decode(ctx, to, r)
+	var err error
+	if d.options.Upserts {
+		err = d.upsert(ctx, to, r)
+	} else {
+		err = d.event(ctx, to, r)
+	}
+	if err == nil {
+		return nil
+	}
 	if bad := formats.AsBad(err); bad != nil && d.Len() > rows {
 		kept := *bad
 		kept.Keep, err, rows = true, &kept, d.Len()
 	}
-	if err != nil {
-		to.Truncate(rows)
-		d.changes.Truncate(rows)
-	}
+	to.Truncate(rows)
+	d.changes.Truncate(rows)
 	return err
 }
 
@@ -131,7 +139,8 @@ func (d *Decoder) TakeChanges(n int) connectors.Changes {
 	taken := d.changes
 	taken.Truncate(n)
 	taken.Sightings = d.sightings()
-	d.changes = connectors.Changes{}
+	// The next chunk is probably as long.
+	d.changes = connectors.Changes{Ops: make([]string, 0, n), Versions: make([]connectors.ChangeVersion, 0, n)}
 	return taken
 }
 
@@ -161,10 +170,10 @@ func (d *Decoder) upsert(ctx context.Context, to *batch.Builder, r Record) error
 	case m == nil:
 		d.finish(to, connectors.OpDelete)
 		return nil
-	case !isObject(m):
+	case !d.valueRow.Split(m):
 		err = &formats.Bad{Reason: "it is not a JSON object"}
 	default:
-		d.load(&d.after, m, schema, true)
+		d.load(&d.after, m, &d.valueRow, schema, true)
 		err = d.appendAfter(ctx, to)
 	}
 	return d.finishUpsert(to, r, err)
@@ -172,16 +181,14 @@ func (d *Decoder) upsert(ctx context.Context, to *batch.Builder, r Record) error
 
 // event decodes a change event.
 func (d *Decoder) event(ctx context.Context, to *batch.Builder, r Record) error {
-	m, schema, err := d.payload(ctx, r.Value)
-	if err != nil {
+	e := d.events
+	switch ok, err := e.read(ctx, r.Value); {
+	case err != nil:
 		return err
-	}
-	if m == nil {
+	case !ok:
 		return d.tombstone(ctx, to, r)
-	}
-	e, err := parseEvent(m)
-	if err != nil || e.op == 0 {
-		return err
+	case e.op == 0:
+		return nil
 	}
 	d.change = e.version()
 	if e.op == 't' {
@@ -189,10 +196,10 @@ func (d *Decoder) event(ctx context.Context, to *batch.Builder, r Record) error 
 		d.finish(to, connectors.OpTruncate)
 		return nil
 	}
-	d.load(&d.before, e.before, cmp.Or(schema.child("before"), schema.child("after")), e.source == nil)
-	d.load(&d.after, e.after, schema.child("after"), e.source == nil)
+	d.load(&d.before, e.before, &e.oldRow, cmp.Or(e.schema.child("before"), e.schema.child("after")), e.source == nil)
+	d.load(&d.after, e.after, &e.newRow, e.schema.child("after"), e.source == nil)
 	if e.hasWholeRow() {
-		if err := d.checkColumnsExist(&e); err != nil {
+		if err := d.checkColumnsExist(&e.event); err != nil {
 			return err
 		}
 	}
@@ -235,32 +242,52 @@ func (d *Decoder) tombstone(ctx context.Context, to *batch.Builder, r Record) er
 // maxUnknown bounds the number and the length of the names of unknown fields.
 const maxUnknown = 256
 
-// load distributes the members of an object to their columns. Any other value has no columns.
-func (d *Decoder) load(m *image, object []byte, schema *Schema, plain bool) {
+// The results of columnOf if the job reads no column with exactly this name.
+const (
+	unread    = -1 // the table has the column
+	unmatched = -2
+)
+
+// columnOf returns the builder column with a name.
+func (d *Decoder) columnOf(name []byte) int {
+	if at, ok := d.index[string(name)]; ok {
+		return at
+	}
+	return unmatched
+}
+
+// load distributes the members of an object to their columns, given its outline. Any other value has no
+// columns.
+func (d *Decoder) load(m *image, object []byte, members *jsontext.Outline, schema *Schema, plain bool) {
 	clear(m.values)
 	m.schema, m.plain = schema, plain
 	if !isObject(object) {
 		return
 	}
-	for name, value := range jsontext.Children(object) {
-		at, known := d.index[string(name)]
-		for i := 0; !known && i < len(d.anyCase); i++ {
-			if c := &d.anyCase[i]; strings.EqualFold(c.Name, text.UnsafeString(name)) {
-				at, known = c.At, true
-				if m.values[at] != nil { // the exact name wins
-					at = -1
-				}
-			}
+	for k := range members.Len() {
+		if at := members.Tag(k); at >= 0 {
+			m.values[at] = members.Value(k)
+		} else if at == unmatched {
+			d.loadUnmatched(m, members.Name(k), members.Value(k))
 		}
-		if known && at >= 0 {
-			m.values[at] = value
-		} else if !known && d.countUnknown && m == &d.after && len(d.unknown) < maxUnknown &&
-			!d.topic.Knows(text.UnsafeString(name)) {
-			if d.unknown == nil {
-				d.unknown = map[string]int64{}
+	}
+}
+
+// loadUnmatched handles a member whose name differs from a column's in case, or is unknown.
+func (d *Decoder) loadUnmatched(m *image, name, value []byte) {
+	for i := range d.anyCase {
+		if c := &d.anyCase[i]; strings.EqualFold(c.Name, text.UnsafeString(name)) {
+			if m.values[c.At] == nil { // the exact name wins
+				m.values[c.At] = value
 			}
-			d.unknown[strings.ToValidUTF8(string(name[:min(len(name), maxUnknown)]), "")]++
+			return
 		}
+	}
+	if d.countUnknown && m == &d.after && len(d.unknown) < maxUnknown && !d.topic.Knows(text.UnsafeString(name)) {
+		if d.unknown == nil {
+			d.unknown = map[string]int64{}
+		}
+		d.unknown[strings.ToValidUTF8(string(name[:min(len(name), maxUnknown)]), "")]++
 	}
 }
 
@@ -283,10 +310,12 @@ func (d *Decoder) keyChanged() bool {
 // hasKey reports whether an image identifies its row. A database has no null keys, but fills the
 // columns that it does not log with nulls.
 func (d *Decoder) hasKey(m *image) bool {
-	return !slices.ContainsFunc(d.keys.columns, func(c formats.Column) bool {
-		v := m.values[c.At]
-		return v == nil || (v[0] == 'n' && !m.plain)
-	})
+	for i := range d.keys.columns {
+		if v := m.values[d.keys.columns[i].At]; v == nil || (v[0] == 'n' && !m.plain) {
+			return false
+		}
+	}
+	return true
 }
 
 // appendKey appends the key of an image, or else the record's key.
@@ -325,7 +354,8 @@ func (d *Decoder) appendRecordKey(ctx context.Context, to *batch.Builder, key []
 		if err != nil {
 			return err
 		}
-		d.load(&d.recordKey, m, schema, false)
+		d.keyRow.Split(m) // it is valid, and load ignores other values than objects
+		d.load(&d.recordKey, m, &d.keyRow, schema, false)
 		if c := d.keys.columns[0]; single && d.recordKey.values[c.At] == nil && (!isObject(m) || holdsObjects(c)) {
 			d.recordKey.values[c.At], d.recordKey.schema = m, &Schema{Values: schema}
 		}
@@ -355,7 +385,8 @@ func holdsObjects(c formats.Column) bool { return types.IsNested(c.Type) || type
 
 // appendAfter appends the new values outside the key, and notes which of them are omitted.
 func (d *Decoder) appendAfter(ctx context.Context, to *batch.Builder) error {
-	for _, c := range d.values.columns {
+	for i := range d.values.columns {
+		c := &d.values.columns[i]
 		if !isUnavailable(d.after.values[c.At]) {
 			continue
 		}

@@ -6,8 +6,9 @@
 //
 // # Decoding
 //
-// An event becomes JSON first, with an optional Kafka Connect [Schema]. The columns that the job
-// reads are then rewritten from Debezium's encodings to ordinary JSON, which formats.JSON decodes:
+// An event becomes JSON first, with an optional Kafka Connect [Schema]. One pass validates it and finds
+// its members; see jsontext.Outline. The columns that the job reads are then rewritten from Debezium's
+// encodings to ordinary JSON, which formats.JSON decodes:
 //
 //	{"op":"u","after":{"id":7,"price":"BNI=","day":20454}}  ->  {"id":7} {"price":12.34,"day":"2026-01-01"}
 //

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"hash/crc32"
 	"strconv"
@@ -16,119 +15,105 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 )
 
-// newTranscoder returns the transcoder of a format, or nil if it has none.
-func newTranscoder(f formats.Format, t formats.Topic) Transcoder {
-	switch f := f.(type) {
-	case BinaryFormat:
-		return f.NewTranscoder(t)
-	case formats.JSON:
-		return new(envelope).unwrap
-	}
-	return nil
-}
-
-// envelope removes Kafka Connect's schema envelope from JSON messages that have one.
-type envelope struct {
-	text   []byte // of the last schema, which usually repeats
-	schema *Schema
-	prefix []byte // of the last message, up to a payload that follows the schema
-}
-
-// unwrap is a Transcoder.
-func (e *envelope) unwrap(_ context.Context, m []byte) ([]byte, *Schema, error) {
-	m, err := formats.TrimSchemaHeader(m)
-	if err != nil {
-		return nil, nil, err
-	}
-	m = bytes.TrimSpace(m)
-	// The schema is most of the message, so compare it instead of scanning it.
-	if rest, ok := bytes.CutPrefix(m, e.prefix); ok && len(e.prefix) > 0 && bytes.HasSuffix(rest, []byte("}")) {
-		if payload, ok := jsontext.Valid(rest[:len(rest)-1]); ok {
-			return payload, e.schema, nil
-		}
-	}
-	if _, ok := jsontext.Valid(m); !ok {
-		return nil, nil, &formats.Bad{Reason: "it is not valid JSON"}
-	}
-	if m[0] != '{' {
-		return m, nil, nil
-	}
-	var schema, payload []byte
-	for name, value := range jsontext.Children(m) {
-		switch string(name) {
-		case "schema":
-			schema = value
-		case "payload":
-			payload = value
-		default:
-			return m, nil, nil
-		}
-	}
-	if payload == nil || (schema == nil && member(payload, "op") == nil) {
-		return m, nil, nil
-	}
-	if !bytes.Equal(schema, e.text) {
-		var parsed *Schema
-		if err := json.Unmarshal(schema, &parsed); err != nil && schema != nil {
-			return nil, nil, &formats.Bad{Reason: fmt.Sprintf("its Kafka Connect schema is invalid: %v", err)}
-		}
-		e.text, e.schema, e.prefix = bytes.Clone(schema), parsed, nil
-		if prefix, ok := bytes.CutSuffix(m[:len(m)-1], payload); ok && isObject(payload) && bytes.Contains(prefix, schema) {
-			e.prefix = bytes.Clone(prefix)
-		}
-	}
-	return payload, e.schema, nil
-}
-
-func isObject(v []byte) bool { return len(v) > 0 && v[0] == '{' }
-
-// member returns a member of a valid object, or nil.
-func member(object []byte, name string) []byte {
-	if isObject(object) {
-		for n, value := range jsontext.Children(object) {
-			if string(n) == name {
-				return value
-			}
-		}
-	}
-	return nil
-}
-
 // event is a change event. Its fields are JSON.
 type event struct {
 	op                    byte // c, r, u, d or t; 0 for a message that changes nothing
 	before, after, source []byte
-	emitted               []byte // the envelope's ts_ms
+	emitted               []byte  // the envelope's ts_ms
+	schema                *Schema // may be nil
 }
 
-// parseEvent splits a valid JSON value.
-func parseEvent(m []byte) (e event, err error) {
+// eventReader reads one event after the other. Each is valid until the next is read.
+type eventReader struct {
+	event
+	// The outline of the event, and of its fields before, after and source if they are objects.
+	members, oldRow, newRow, origin jsontext.Outline
+
+	transcode Transcoder
+	envelope  *envelope  // nil unless the messages are JSON
+	names     []checksum // of the parts of the table's name in the last event
+}
+
+// newEventReader returns a reader for messages in JSON or in a BinaryFormat. Classify is for the members
+// of the rows, and may be nil.
+func newEventReader(f formats.Format, t formats.Topic, classify func(name []byte) int) *eventReader {
+	r := &eventReader{transcode: newTranscoder(f, t)}
+	if _, ok := f.(formats.JSON); ok {
+		r.envelope = new(envelope)
+		r.transcode = r.envelope.unwrap
+	}
+	r.members.Nested = map[string]*jsontext.Outline{"before": &r.oldRow, "after": &r.newRow, "source": &r.origin}
+	r.oldRow.Classify, r.newRow.Classify = classify, classify
+	return r
+}
+
+// read reads the event in a message, and reports whether there is one. A tombstone has none.
+func (r *eventReader) read(ctx context.Context, message []byte) (ok bool, err error) {
+	r.event = event{}
+	if len(message) == 0 {
+		return false, nil
+	}
+	if r.envelope != nil && r.speculate(message) {
+		return true, r.interpret()
+	}
+	m, schema, err := r.transcode(ctx, message)
+	if err != nil || string(m) == "null" {
+		return false, err
+	}
+	if !r.members.Split(m) {
+		return true, errNoOp
+	}
+	r.schema = schema
+	return true, r.interpret()
+}
+
+// speculate reports whether a message in JSON is an event, either bare or in the last envelope. If so, it
+// has validated and split the event in one pass.
+func (r *eventReader) speculate(message []byte) bool {
+	message = bytes.TrimSpace(message)
+	if payload, ok := r.envelope.cutSchema(message); ok {
+		r.schema = r.envelope.schema
+		return r.members.Split(payload)
+	}
+	if !r.members.Split(message) {
+		return false
+	}
+	for i := range r.members.Len() {
+		if string(r.members.Name(i)) == "op" { // so it is not an envelope
+			return true
+		}
+	}
+	return false
+}
+
+// interpret fills in the event from its members.
+func (r *eventReader) interpret() (err error) {
+	e := &r.event
 	var op []byte
 	control, members := false, 0 // control marks transaction boundaries and schema changes
-	if isObject(m) {
-		for name, value := range jsontext.Children(m) {
-			members++
-			switch string(name) {
-			case "op":
-				op = value
-			case "before":
-				e.before = value
-			case "after":
-				e.after = value
-			case "source":
-				e.source = value
-			case "ts_ms": // a heartbeat has nothing but times
-				e.emitted = value
-				members--
-			case "ts_us", "ts_ns":
-				members--
-			case "ddl", "tableChanges", "data_collections", "event_count":
-				control = true
-			}
+	for i := range r.members.Len() {
+		members++
+		value := r.members.Value(i)
+		switch string(r.members.Name(i)) {
+		case "op":
+			op = value
+		case "before":
+			e.before = value
+		case "after":
+			e.after = value
+		case "source":
+			e.source = value
+		case "ts_ms": // a heartbeat has nothing but times
+			e.emitted = value
+			members--
+		case "ts_us", "ts_ns":
+			members--
+		case "ddl", "tableChanges", "data_collections", "event_count":
+			control = true
 		}
 	}
 	if op != nil && e.isFromMongoDB() {
-		return e, errMongoDB
+		return errMongoDB
 	}
 	switch string(op) {
 	case `"c"`, `"r"`, `"u"`:
@@ -140,16 +125,18 @@ func parseEvent(m []byte) (e event, err error) {
 		e.op = op[1]
 	case `"m"`:
 	case "":
-		if !isObject(m) || (members > 0 && !control) {
-			err = &formats.Bad{
-				Reason: "it is not a Debezium event, because it has no field op",
-				Remedy: "if the events have been flattened, read the topic with compacted instead of debezium",
-			}
+		if members > 0 && !control {
+			err = errNoOp
 		}
 	default:
 		err = &formats.Bad{Reason: fmt.Sprintf("the Debezium event has the unknown op %.20s", op)}
 	}
-	return e, err
+	return err
+}
+
+var errNoOp = &formats.Bad{
+	Reason: "it is not a Debezium event, because it has no field op",
+	Remedy: "if the events have been flattened, read the topic with compacted instead of debezium",
 }
 
 var errMongoDB = &formats.Bad{
@@ -166,9 +153,20 @@ func (e *event) isFromMongoDB() bool {
 // hasWholeRow reports whether after has all columns. Producers other than Debezium may omit nulls.
 func (e *event) hasWholeRow() bool { return isObject(e.after) && isObject(e.source) }
 
+// table returns the name of the event's table in JSON, or nil.
+func (r *eventReader) table() []byte {
+	for i := 0; isObject(r.source) && i < r.origin.Len(); i++ {
+		if string(r.origin.Name(i)) == "table" {
+			return r.origin.Value(i)
+		}
+	}
+	return nil
+}
+
 // version returns the event's place in the log of PostgreSQL, MySQL, SQL Server or Oracle.
 // Row locks make these positions ascend for each key, although not for a whole table.
-func (e *event) version() (v connectors.ChangeVersion) {
+func (r *eventReader) version() (v connectors.ChangeVersion) {
+	e := &r.event
 	if e.op == 'r' {
 		v.Flags = connectors.FromSnapshot
 	}
@@ -176,16 +174,23 @@ func (e *event) version() (v connectors.ChangeVersion) {
 		return v
 	}
 	v.Emitted = int64(unsigned(text.UnsafeString(e.emitted), 10))
-	incremental := false
-	for name, value := range jsontext.Children(e.source) {
-		if value[0] == 'n' {
+	incremental, nameParts := false, 0
+	for i := range r.origin.Len() {
+		name, value := r.origin.Name(i), r.origin.Value(i)
+		switch value[0] {
+		case 'n':
 			continue
+		case '"':
+			value = bytes.TrimRight(value[1:], `"`)
 		}
-		value = bytes.Trim(value, `"`)
 		s := text.UnsafeString(value)
 		switch string(name) {
 		case "name", "db", "schema", "table": // a sum does not depend on the order of the members
-			v.Table += crc32.Update(crc32.ChecksumIEEE(name), crc32.IEEETable, value)
+			if nameParts == len(r.names) {
+				r.names = append(r.names, checksum{})
+			}
+			v.Table += r.names[nameParts].of(name, value)
+			nameParts++
 		case "server_id":
 			v.Server = uint32(unsigned(s, 10))
 		case "ts_ms":
@@ -207,14 +212,42 @@ func (e *event) version() (v connectors.ChangeVersion) {
 	return v
 }
 
+// checksum computes the checksum of a member, and caches the last one.
+type checksum struct {
+	name, value string
+	sum         uint32
+}
+
+func (c *checksum) of(name, value []byte) uint32 {
+	if c.name != string(name) || c.value != string(value) {
+		*c = checksum{string(name), string(value), crc32.Update(crc32.ChecksumIEEE(name), crc32.IEEETable, value)}
+	}
+	return c.sum
+}
+
 // unsigned parses a number, or returns 0.
 func unsigned(s string, base int) uint64 {
 	if s == "" {
 		return 0 // avoids allocating an error
+	}
+	if n, ok := shortDecimal(s); ok && base == 10 {
+		return n
 	}
 	n, err := strconv.ParseUint(s, base, 64)
 	if err != nil {
 		return 0
 	}
 	return n
+}
+
+// shortDecimal is the fast path for 1 to 18 digits, which cannot overflow an int64.
+func shortDecimal(s string) (n uint64, ok bool) {
+	for i := range len(s) {
+		digit := s[i] - '0'
+		if digit > 9 {
+			return 0, false
+		}
+		n = 10*n + uint64(digit)
+	}
+	return n, len(s) > 0 && len(s) <= 18
 }

@@ -35,10 +35,10 @@ func existsSince(recorded connectors.Identity, column string) (millis int64, ok 
 
 // presence samples which columns the events have.
 type presence struct {
-	transcode Transcoder
-	byTable   map[uint32][]sighting
-	names     []string // of the last event, which the next one usually shares
-	err       error    // a failure of the schema registry
+	reader  *eventReader
+	byTable map[uint32][]sighting
+	names   []string // of the last event, which the next one usually shares
+	err     error    // a failure of the schema registry
 }
 
 // sighting lists the columns of one event.
@@ -48,26 +48,26 @@ type sighting struct {
 }
 
 func (p *presence) observe(ctx context.Context, r Record) {
-	if len(r.Value) == 0 || p.err != nil {
+	if p.err != nil {
 		return
 	}
-	m, _, err := p.transcode(ctx, r.Value)
-	if err != nil {
-		if formats.AsBad(err) == nil {
-			p.err = err
-		}
-		return
+	e := p.reader
+	_, err := e.read(ctx, r.Value)
+	if err != nil && formats.AsBad(err) == nil {
+		p.err = err
 	}
-	e, err := parseEvent(m)
 	if err != nil || !e.hasWholeRow() {
 		return
 	}
-	var names []string
-	for name := range jsontext.Children(e.after) {
-		names = append(names, string(name))
+	same := len(p.names) == e.newRow.Len()
+	for i := 0; same && i < len(p.names); i++ {
+		same = p.names[i] == string(e.newRow.Name(i))
 	}
-	if !slices.Equal(names, p.names) {
-		p.names = names
+	if !same {
+		p.names = make([]string, e.newRow.Len())
+		for i := range p.names {
+			p.names[i] = string(e.newRow.Name(i))
+		}
 	}
 	v := e.version()
 	p.byTable[v.Table] = append(p.byTable[v.Table], sighting{v.Millis, p.names})

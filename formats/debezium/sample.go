@@ -22,7 +22,9 @@ import (
 type sample struct {
 	Options
 	declared         []arrow.Field
-	value, key       envelope
+	events           *eventReader
+	value, key       envelope // of upserts
+	valueRow, keyRow jsontext.Outline
 	rows, keys       *infer.Sample
 	typed            map[string]arrow.DataType // from schemas, which take precedence
 	encodings        map[string]string
@@ -41,6 +43,8 @@ func (o Options) infer(ctx context.Context, req connectors.DescribeRequest, t fo
 		typed:     map[string]arrow.DataType{},
 		encodings: map[string]string{},
 	}
+	s.events = newEventReader(o.Format, t, s.declaredColumn)
+	s.valueRow.Classify, s.keyRow.Classify = s.declaredColumn, s.declaredColumn
 	s.rows.Schemaless, s.rows.Members = req.Schemaless, req.JSONMembers
 	if err := sampler(func(r Record) { s.observe(ctx, r) }); err != nil {
 		return nil, nil, err
@@ -74,25 +78,42 @@ func (o Options) infer(ctx context.Context, req connectors.DescribeRequest, t fo
 	return fields, s.encodings, base.WithKind(base.Invalid, s.conflict)
 }
 
+// declaredColumn returns the index of the declared column that reads a member, or -1.
+func (s *sample) declaredColumn(name []byte) int {
+	return slices.IndexFunc(s.declared, func(f arrow.Field) bool { return formats.Reads(f, text.UnsafeString(name)) })
+}
+
 func (s *sample) observe(ctx context.Context, r Record) {
 	if len(r.Value) == 0 || !text.ValidUTF8(r.Value) {
 		return
 	}
-	row, schema, err := s.value.unwrap(ctx, r.Value)
-	if err == nil && !s.Upserts && string(row) != "null" {
-		var e event
-		e, err = parseEvent(row)
-		row, schema = e.after, schema.child("after")
-		s.checkTable(member(e.source, "table"), row)
-	}
+	row, schema, err := s.read(ctx, r.Value)
 	if errors.Is(err, errMongoDB) {
 		s.conflict = errors.New("a message cannot be read: " + explain(errMongoDB))
 	} else if err != nil {
 		s.reason = err
-	} else if isObject(row) {
+	} else if row != nil {
 		s.observeRow(s.rows, row, schema)
 		s.observeKey(ctx, r.Key)
 	}
+}
+
+// read returns the new row of a message, or nil if it has none.
+func (s *sample) read(ctx context.Context, message []byte) (*jsontext.Outline, *Schema, error) {
+	if s.Upserts {
+		row, schema, err := s.value.unwrap(ctx, message)
+		if err != nil || !s.valueRow.Split(row) {
+			return nil, nil, err
+		}
+		return &s.valueRow, schema, nil
+	}
+	e := s.events
+	_, err := e.read(ctx, message)
+	s.checkTable(e.table(), e.after)
+	if !isObject(e.after) {
+		return nil, nil, err
+	}
+	return &e.newRow, e.schema.child("after"), err
 }
 
 // checkTable detects a mix of tables, whose rows would overwrite each other. It allows the shards or
@@ -128,13 +149,32 @@ func (s *sample) observeKey(ctx context.Context, key []byte) {
 	if !isObject(m) {
 		m, schema = append(append(appendName([]byte("{"), s.Key[0]), m...), '}'), &Schema{Values: schema}
 	}
-	s.observeRow(s.keys, m, schema)
+	if s.keyRow.Split(m) {
+		s.observeRow(s.keys, &s.keyRow, schema)
+	}
 }
 
-func (s *sample) observeRow(into *infer.Sample, row []byte, schema *Schema) {
+func (s *sample) observeRow(into *infer.Sample, row *jsontext.Outline, schema *Schema) {
+	if len(s.declared) == 0 {
+		s.observeTypes(into, row, schema)
+		return
+	}
+	// Only the encodings of the declared columns are left to decide.
+	for k := range row.Len() {
+		i, value := row.Tag(k), row.Value(k)
+		if i < 0 || isUnavailable(value) {
+			continue
+		}
+		if field := schema.child(text.UnsafeString(row.Name(k))); field == nil || field.Name == "" {
+			s.observeEncoding(s.declared[i].Name, value, s.declared[i].Type)
+		}
+	}
+}
+
+func (s *sample) observeTypes(into *infer.Sample, row *jsontext.Outline, schema *Schema) {
 	object := []byte("{")
-	for rawName, value := range jsontext.Children(row) {
-		name := string(rawName)
+	for k := range row.Len() {
+		name, value := string(row.Name(k)), row.Value(k)
 		if isUnavailable(value) {
 			value = []byte("null")
 		}
@@ -146,15 +186,9 @@ func (s *sample) observeRow(into *infer.Sample, row []byte, schema *Schema) {
 		if ok && ((field == nil && !s.Upserts) || types.IsNumeric(field.columnType())) {
 			s.widen(name, types.Numeric)
 		}
-		i := slices.IndexFunc(s.declared, func(f arrow.Field) bool { return formats.Reads(f, name) })
-		if i >= 0 && (field == nil || field.Name == "") {
-			s.observeEncoding(s.declared[i].Name, value, s.declared[i].Type)
-		}
 		object = append(append(appendName(object, name), value...), ',')
 	}
-	if len(s.declared) == 0 {
-		into.JSON(jsontext.Close(object, '}'))
-	}
+	into.JSON(jsontext.Close(object, '}'))
 }
 
 // widen records the type of a column. A later schema wins, but a decimal never loses digits.

@@ -198,6 +198,9 @@ func integer(v []byte) (int64, bool) {
 	if len(v) == 0 || (v[0] != '-' && v[0]-'0' > 9) {
 		return 0, false
 	}
+	if n, ok := shortDecimal(text.UnsafeString(v)); ok {
+		return int64(n), true
+	}
 	n, err := strconv.ParseInt(text.UnsafeString(v), 10, 64)
 	return n, err == nil
 }
