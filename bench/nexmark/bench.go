@@ -28,6 +28,8 @@ type Options struct {
 	Events     amount.Count  `help:"Number of events, such as 500k or 10M (default ${default})." default:"1M" placeholder:"N"`
 	Cores      int           `help:"Number of CPUs per query (default ${default})." default:"1" placeholder:"N"`
 	Checkpoint time.Duration `help:"Checkpoint interval (default ${default})." default:"1s" placeholder:"DURATION"`
+	Memory     int64         `help:"Memory limit of each query in MiB (default: two thirds of the machine's)." placeholder:"N"`
+	Generate   bool          `help:"Generate the events inside each job, instead of reading files. With --no-check, no input is stored."`
 	Dir        string        `help:"Folder for the generated events, reused by later runs of the same size (default: a temporary folder)." placeholder:"DIR"`
 	Check      bool          `help:"Check the results against a reference implementation, which needs several GB of memory for 10M events (default: true)." default:"true" negatable:""`
 	Profile    string        `name:"cpuprofile" help:"Folder for CPU profiles, one for each query." placeholder:"FOLDER"`
@@ -60,9 +62,11 @@ func Bench(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
-	events, err := Input(ctx, cmp.Or(o.Dir, work), o.Events)
-	if err != nil {
-		return err
+	var events string // the folder
+	if !o.Generate || o.Check {
+		if events, err = Input(ctx, cmp.Or(o.Dir, work), o.Events); err != nil {
+			return err
+		}
 	}
 	if o.SQL {
 		return o.compareSQL(ctx, events, work)
@@ -115,6 +119,9 @@ func (o *Options) check() error {
 	if o.Events <= 0 || o.Cores <= 0 || o.Checkpoint <= 0 {
 		bad = append(bad, errors.New("--events, --cores and --checkpoint must be above 0"))
 	}
+	if o.Generate && (o.SQL || slices.Contains(o.Queries, "q13")) {
+		bad = append(bad, errors.New("--sql and q13 need files: remove --generate, or choose other --queries"))
+	}
 	return sabot.WithKind(sabot.Invalid, errors.Join(bad...))
 }
 
@@ -125,6 +132,10 @@ func (o Options) request(query, events, work string) request {
 		Bucket:     filepath.Join(work, "bucket"),
 		Cores:      o.Cores,
 		Checkpoint: o.Checkpoint,
+		Memory:     o.Memory << 20,
+	}
+	if o.Generate {
+		m.Generator = generator(o.Events)
 	}
 	if o.Profile != "" {
 		m.Profile = filepath.Join(o.Profile, query+".pprof")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -26,6 +27,26 @@ func TestMain(m *testing.M) {
 	if err := RunMeasured(context.Background(), os.Args[1], os.Stdout); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
+	}
+}
+
+// Generated events give the same results as their files, which the oracle reads.
+func TestGeneratedEvents(t *testing.T) {
+	tier.Integration(t)
+	t.Setenv(asQuery, "1")
+	o := Options{
+		Program:    []string{os.Args[0]},
+		Queries:    []string{"q4", "q20"},
+		Events:     20_000,
+		Cores:      1,
+		Checkpoint: time.Second,
+		Memory:     256,
+		Generate:   true,
+		Check:      true,
+		Figures:    io.Discard,
+	}
+	if err := Bench(t.Context(), o); err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -1,6 +1,7 @@
 package nexmark
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -29,6 +30,7 @@ type request struct {
 	Bucket     string
 	Cores      int
 	Checkpoint time.Duration
+	Memory     int64  // limit in bytes; 0: the default
 	Profile    string // file for a CPU profile; empty: none
 	SQL        bool   // run the SQL version
 	Reading    bool   // only read the columns that the query uses
@@ -79,7 +81,7 @@ func (m request) run(ctx context.Context) (f figures, err error) {
 		job = nexmarksql.Job
 	}
 	res, err := run.Run(ctx, job(m.Params), run.Options{
-		Memory:          memlimit.Default(),
+		Memory:          cmp.Or(m.Memory, memlimit.Default()),
 		Store:           commitObserver{metered.Wrap(plain, clock.Real(), seen.request, nil), seen},
 		Bucket:          m.Bucket,
 		Checkpoint:      m.Checkpoint,

@@ -18,6 +18,10 @@ import (
 // which is Flink's resolution.
 const rate = 1000
 
+func generator(events amount.Count) nexmark.Source {
+	return nexmark.Source{Events: int64(events), Rate: rate, Seed: 1}
+}
+
 // Input returns a folder under dir with the given number of events as Parquet files. It reuses the
 // folder if it exists.
 func Input(ctx context.Context, dir string, events amount.Count) (string, error) {
@@ -34,8 +38,7 @@ func Input(ctx context.Context, dir string, events amount.Count) (string, error)
 	}
 	// Rename at the end, so that an interrupted run is never reused.
 	part := folder + ".part"
-	if err := nexmarkgen.Generate(ctx, nexmark.Source{Events: int64(events), Rate: rate, Seed: 1}, part,
-		file.Parquet); err != nil {
+	if err := nexmarkgen.Generate(ctx, generator(events), part, file.Parquet); err != nil {
 		return "", fmt.Errorf("generate events in %s: %w", part, err)
 	}
 	return folder, os.Rename(part, folder)

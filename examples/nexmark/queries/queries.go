@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/connectors/nexmark"
 )
 
 // Params select a query, its input and its output.
@@ -20,6 +22,9 @@ type Params struct {
 	Query     string `help:"Query to run: q0 to q23." required:""`
 	EventsDir string `help:"Folder with person.parquet, auction.parquet, bid.parquet and side_input.parquet, as sabot nexmark generate writes them." required:"" placeholder:"DIR"`
 	Output    string `help:"Folder in which the result is published as Parquet files." default:"out/nexmark" placeholder:"DIR"`
+
+	// Generator replaces the files of events if its Events is not 0. Each table sets its own Table.
+	Generator nexmark.Source `kong:"-"`
 }
 
 // Names returns the names of all queries, in the order of their numbers.
@@ -48,7 +53,12 @@ func (q query) bids() *sabot.Stream     { return q.events("bid") }
 
 // events reads a table. Generated event times may be far ahead of the wall clock.
 func (q query) events(table string, more ...sabot.SourceOption) *sabot.Stream {
-	return q.job.Source(table, file.Source{URL: strings.TrimSuffix(q.EventsDir, "/") + "/" + table + ".parquet"},
+	var source connectors.Source = file.Source{URL: strings.TrimSuffix(q.EventsDir, "/") + "/" + table + ".parquet"}
+	if generator := q.Generator; generator.Events != 0 {
+		generator.Table = nexmark.Table(table)
+		source = generator
+	}
+	return q.job.Source(table, source,
 		append(more, sabot.EventTime("dateTime", sabot.MaxDelay(4*time.Second), sabot.MaxFuture(100*365*24*time.Hour)))...)
 }
 
