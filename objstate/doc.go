@@ -24,6 +24,7 @@
 //	TimedEntries  entries that fire and expire in event time: sessions, interval joins
 //	Timers        per-key timers
 //	Windows       one Table per event-time window
+//	WriteBuffer   one row per key that is only written: views, the results of sinks
 //
 // Access is vectorized. An operator resolves all keys of a batch to slots, then loops over slices:
 //

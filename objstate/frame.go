@@ -15,6 +15,7 @@ type Frame struct {
 	times    []int64 // selects each row's period; only for parts with periods
 	timed    bool
 	external []func() ExternalRows
+	writes   *writes // if set, it supplies all rows
 
 	pending  []*Table // tables with rows left to copy
 	expected int      // rows that are scheduled, but have no capacity reserved yet
@@ -46,7 +47,7 @@ func newFrame(p *part) *Frame {
 
 // empty reports whether there is nothing to write.
 func (f *Frame) empty() bool {
-	return f.rows.Len() == 0 && f.expected == 0 && len(f.deleted) == 0 && f.external == nil
+	return f.rows.Len() == 0 && f.expected == 0 && len(f.deleted) == 0 && f.external == nil && f.writes == nil
 }
 
 // addTombstones appends a tombstone for each deleted key, and reports whether there were any. The

@@ -124,6 +124,9 @@ func (f *Frozen) Encode(add func(seg []byte, m Meta) error) error {
 			continue
 		}
 		fr.addExternal()
+		if fr.writes != nil {
+			fr.writes.share(&fr.rows)
+		}
 		if err := f.encodePart(f.s.parts[i], f.expiry[i], fr, add); err != nil {
 			return fmt.Errorf("encode table %q: %w", f.s.parts[i].Name, err)
 		}

@@ -65,8 +65,8 @@ func (k *Keys) Values(spec Spec) {
 	k.parts = append(k.parts, k.s.register(spec, (*valuePart)(k)))
 }
 
-// WriteOnly declares that the operator only does blind writes: it overwrites or deletes the values
-// of every key that it passes to Slots. Stored rows are then never loaded, and committed rows are
+// WriteOnly declares that the operator only does blind writes, such as Ordered.Add. For values alone,
+// a WriteBuffer is cheaper. Stored rows are then never loaded, and committed rows are
 // evicted at once.
 func (k *Keys) WriteOnly() {
 	k.writeOnly = true

@@ -26,15 +26,11 @@ const sliceKeys = 1 << 16
 // Slice returns the first error of visit, and panics with a *StorageError if segments cannot be read.
 func (k *Keys) Slice(lo, hi uint64, visit func(Row) error) (end uint64, err error) {
 	k.begin()
-	var owned uint64
-	for _, r := range k.s.o.Ranges {
-		owned += r.Hi - r.Lo
-	}
-	end = min(hi, lo+max(1, owned/uint64(1+k.limit()/sliceKeys)))
+	end = k.s.sliceEnd(lo, hi, k.limit())
 	if k.partial {
 		var stored *segment.Rows
 		end, stored = k.parts[0].slice(lo, end, base.NoTime)
-		if err := k.visitStored(stored, visit); err != nil {
+		if err := k.s.visitStored(stored, visit, k.inMemory); err != nil {
 			return lo, err
 		}
 	}
@@ -49,16 +45,26 @@ func (k *Keys) Slice(lo, hi uint64, visit func(Row) error) (end uint64, err erro
 	return end, nil
 }
 
+// sliceEnd returns the end of a range from lo on that has about sliceKeys of the given keys, or else hi.
+func (s *Store) sliceEnd(lo, hi uint64, keys int) uint64 {
+	var owned uint64
+	for _, r := range s.o.Ranges {
+		owned += r.Hi - r.Lo
+	}
+	return min(hi, lo+max(1, owned/uint64(1+keys/sliceKeys)))
+}
+
 // visitStored visits the rows of segments that have no newer version in memory.
-func (k *Keys) visitStored(stored *segment.Rows, visit func(Row) error) error {
+func (s *Store) visitStored(stored *segment.Rows, visit func(Row) error,
+	inMemory func(hash uint64, key, suffix []byte) bool) error {
 	for i := range stored.Len() {
 		full := stored.Key(i)[4:]
-		n, err := k.s.decoder.Len(full)
+		n, err := s.decoder.Len(full)
 		if err != nil {
 			return err
 		}
 		row := Row{Hash: rowkey.HashOf(full[:n]), Key: full[:n], Cols: stored.Cols, Index: uint32(i), InSegment: true}
-		if k.inMemory(row.Hash, row.Key, full[n:]) {
+		if inMemory(row.Hash, row.Key, full[n:]) {
 			continue
 		}
 		if err := visit(row); err != nil {

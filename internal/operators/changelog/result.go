@@ -26,8 +26,30 @@ func resultFields(rows *arrow.Schema) []arrow.Field { return rows.Fields()[:rows
 // resultWriter applies upserts to the result table of a sink, and passes them on.
 type resultWriter struct {
 	operator.Forward
+	writer *blindWriter
+	signs  []int8
+}
+
+// Batch implements Operator.
+func (r *resultWriter) Batch(_ int, b *batch.Batch, out operator.Collector) error {
+	ops := b.Cols[len(b.Cols)-1].(*array.String)
+	r.signs = r.signs[:0]
+	for row := range ops.Len() {
+		sign := int8(1)
+		if ops.Value(row) == connectors.OpDelete {
+			sign = -1
+		}
+		r.signs = append(r.signs, sign)
+	}
+	r.writer.write(b, r.signs)
+	return out.Emit(b)
+}
+
+// checkedWriter is a resultWriter that fails if several rows have the same key.
+type checkedWriter struct {
+	operator.Forward
 	sink  string
-	key   []string // to check for duplicates; nil: there can be none
+	key   []string
 	keys  *objstate.Keys
 	rows  *rowstore.Rows
 	sel   []int32
@@ -35,7 +57,7 @@ type resultWriter struct {
 }
 
 // Batch implements Operator.
-func (r *resultWriter) Batch(_ int, b *batch.Batch, out operator.Collector) error {
+func (r *checkedWriter) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	ops := b.Cols[len(b.Cols)-1].(*array.String)
 	r.sel = operator.Selected(b, r.sel)
 	r.slots = r.keys.Slots(b.Hashes, b.Keys, b.Sel, r.slots)
@@ -47,7 +69,7 @@ func (r *resultWriter) Batch(_ int, b *batch.Batch, out operator.Collector) erro
 		}
 		// upsertBuffer sees only one checkpoint. A duplicate of an older key reaches us as an
 		// insert.
-		if r.key != nil && r.keys.Has(slot) && ops.Value(int(r.sel[k])) == connectors.OpInsert {
+		if r.keys.Has(slot) && ops.Value(int(r.sel[k])) == connectors.OpInsert {
 			b.Release()
 			return duplicateKey(r.sink, r.key, r.rows, rowstore.Ref{Cols: r.keys.Cols, At: slot})
 		}

@@ -46,13 +46,13 @@ func (k SinkKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator,
 	if n.In[0].Collides && lane.KeepsDuplicates {
 		return newMaterializer(n, lane.Store.Keys()), nil
 	}
-	r := &resultWriter{keys: lane.Store.Keys(), rows: rowstore.NewPacked(resultFields(n.In[0].Columns), 1)}
-	r.keys.Values(r.rows.Spec(n.Spec.Name, presentColumn))
-	if n.In[0].Collides {
-		r.sink, r.key = n.Spec.Name, connectors.OfSink(n.Spec.Impl).Key
-	} else {
-		r.keys.WriteOnly()
+	rows := rowstore.NewPacked(resultFields(n.In[0].Columns), 1)
+	spec := rows.Spec(n.Spec.Name, presentColumn)
+	if !n.In[0].Collides {
+		return &resultWriter{writer: newBlindWriter(lane.Store, rows, spec)}, nil
 	}
+	r := &checkedWriter{sink: n.Spec.Name, key: connectors.OfSink(n.Spec.Impl).Key, keys: lane.Store.Keys(), rows: rows}
+	r.keys.Values(spec)
 	return r, nil
 }
 

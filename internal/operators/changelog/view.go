@@ -47,22 +47,24 @@ func updatesInPlace(n *operator.Node) bool { return n.In[0].HasUpsertKey(n.In[0]
 
 // Open implements Kind.
 func (ViewKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
-	keys, rows := lane.Store.Keys(), rowstore.NewPacked(n.In[0].Columns.Fields(), 1)
+	rows := rowstore.NewPacked(n.In[0].Columns.Fields(), 1)
 	spec := rows.Spec(n.Spec.Name, operator.CopiesColumn)
-	v := &view{keys: keys, rows: rows, out: n.Out, log: lane.Log}
+	v := &view{rows: rows, out: n.Out, log: lane.Log}
 	if updatesInPlace(n) {
-		keys.Values(spec)
-		keys.WriteOnly()
-		v.apply = v.overwrite
+		v.writer = newBlindWriter(lane.Store, rows, spec)
+		v.apply, v.slice = v.overwrite, v.writer.table.Slice
 		return v, nil
 	}
+	keys := lane.Store.Keys()
 	entries := keys.Entries(spec)
 	entries.Sparse()
 	m := &multiset{keys: keys, rows: rowstore.NewSet(rows, entries, -1, nil)}
 	if v.log != nil {
-		m.changed = func(slot, entry uint32, row int32, sign int64) { v.logChange(slot, entries.Suffix(entry), row, sign) }
+		m.changed = func(slot, entry uint32, row int32, sign int64) {
+			v.logChange(keys.Hash(slot), keys.Key(slot), entries.Suffix(entry), row, sign)
+		}
 	}
-	v.apply = m.apply
+	v.apply, v.slice = m.apply, keys.Slice
 	return v, nil
 }
 
@@ -91,15 +93,15 @@ func (ViewKind) Retention(n *operator.Node) ([]string, error) {
 // view is the operator of ViewKind. The first column of its table is the number of copies.
 type view struct {
 	operator.Forward
-	keys    *objstate.Keys
 	rows    *rowstore.Rows
+	writer  *blindWriter // nil for a multiset
 	apply   func(*batch.Batch)
+	slice   func(lo, hi uint64, visit func(objstate.Row) error) (end uint64, err error)
 	out     operator.RowType
 	log     func(key, row []byte, copies int64) // nil without a history
 	encoder viewlog.RowEncoder
 
 	sel      []int32
-	slots    []uint32
 	key, row []byte
 }
 
@@ -112,31 +114,22 @@ func (v *view) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	return out.Emit(b)
 }
 
-// overwrite applies changes whose key is an upsert key. Its writes are blind, so the view keeps only its
-// uncommitted rows in memory.
+// overwrite applies changes whose key is an upsert key.
 func (v *view) overwrite(b *batch.Batch) {
+	v.writer.write(b, b.Signs)
+	if v.log == nil {
+		return
+	}
 	v.sel = operator.Selected(b, v.sel)
-	v.slots = v.keys.Slots(b.Hashes, b.Keys, b.Sel, v.slots)
-	v.rows.Bind(b.Cols)
-	for k, row := range v.sel {
-		slot, sign := v.slots[k], int64(operator.SignAt(b.Signs, row))
-		if v.log != nil {
-			v.logChange(slot, nil, row, sign)
-		}
-		if sign < 0 {
-			v.keys.Delete(slot)
-			continue
-		}
-		v.keys.TouchOne(slot)
-		v.keys.Cols[0].Ints[slot] = 1
-		v.rows.PutRow(v.keys.Cols, row, slot)
+	for _, row := range v.sel {
+		v.logChange(b.Hashes[row], b.Keys.At(int(row)), nil, row, int64(operator.SignAt(b.Signs, row)))
 	}
 }
 
 // Replay implements operator.Replayer.
 func (v *view) Replay(lo, hi uint64, out operator.Collector) (end uint64, err error) {
 	r := newReplay(v.rows, v.out, out)
-	end, err = v.keys.Slice(lo, hi, func(row objstate.Row) error {
+	end, err = v.slice(lo, hi, func(row objstate.Row) error {
 		return r.emit(row, row.Cols[0].Ints[row.Index], nil)
 	})
 	if err != nil {
@@ -146,9 +139,9 @@ func (v *view) Replay(lo, hi uint64, out operator.Collector) (end uint64, err er
 }
 
 // logChange logs a row with the key under which its segments store it.
-func (v *view) logChange(slot uint32, suffix []byte, row int32, sign int64) {
-	v.key = binary.BigEndian.AppendUint32(v.key[:0], rowkey.Hash32(v.keys.Hash(slot)))
-	v.key = append(append(v.key, v.keys.Key(slot)...), suffix...)
+func (v *view) logChange(hash uint64, key, suffix []byte, row int32, sign int64) {
+	v.key = binary.BigEndian.AppendUint32(v.key[:0], rowkey.Hash32(hash))
+	v.key = append(append(v.key, key...), suffix...)
 	v.row = v.encoder.Append(v.row[:0], int(row))
 	v.log(v.key, v.row, sign)
 }

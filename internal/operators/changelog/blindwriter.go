@@ -1,0 +1,32 @@
+package changelog
+
+import (
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/objstate"
+)
+
+// blindWriter stores the last row of each key without reading the table, so it keeps only uncommitted
+// rows in memory. The first column of the table is 1, and the rows follow.
+type blindWriter struct {
+	table *objstate.WriteBuffer
+	rows  *rowstore.Rows
+	sel   []int32
+}
+
+func newBlindWriter(store *objstate.Store, rows *rowstore.Rows, spec objstate.Spec) *blindWriter {
+	return &blindWriter{table: store.WriteBuffer(spec), rows: rows}
+}
+
+// write applies the rows of b. Those with a negative sign delete their keys. Signs may be nil.
+func (w *blindWriter) write(b *batch.Batch, signs []int8) {
+	w.sel = operator.Selected(b, w.sel)
+	w.rows.Bind(b.Cols)
+	w.table.Write(b.Hashes, b.Keys, signs, w.sel, func(cols []objstate.Column, rows []int32, slots []uint32) {
+		for _, slot := range slots {
+			cols[0].Ints[slot] = 1
+		}
+		w.rows.Put(cols, rows, slots)
+	})
+}
