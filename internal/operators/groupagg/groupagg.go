@@ -23,6 +23,9 @@ type hashAggregate struct {
 	changed *changeBuffer
 }
 
+// maxBufferedGroups bounds the groups whose changes wait for a barrier, and so the delay of its checkpoint.
+const maxBufferedGroups = 1 << 20
+
 func newHashAggregate(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	aggs, err := groupAggregates(n)
 	if err != nil {
@@ -37,6 +40,7 @@ func newHashAggregate(n *operator.Node, lane operator.Lane) (operator.Operator, 
 		v.Open(r.keys, objstate.Spec{Name: n.Spec.Name + "." + v.Part, Schema: v.Schema})
 	}
 	r.changed, err = newChangeBuffer(n, r)
+	r.changed.rounds.Budget = int(min(maxBufferedGroups, lane.Store.RowBudget()/2))
 	if n.Spec.Bounded { // the only flush is at the end
 		r.SetRoundSize(math.MaxInt)
 	}

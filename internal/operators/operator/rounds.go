@@ -10,6 +10,9 @@ type Rounds[T keyRound] struct {
 	spare  []T    // emitted rounds, for reuse
 	fresh  func() T
 	Size   int // number of keys in a full round
+	// Budget is the number of keys to which the queue may grow if emitted keys keep changing again. The
+	// queue may always have maxRounds rounds.
+	Budget int
 
 	since   uint32 // number of the first round since the last barrier
 	emitted int    // keys emitted since the last barrier
@@ -28,8 +31,10 @@ const (
 	// roundKeys is the usual size of a round. Emitting one takes some milliseconds.
 	roundKeys = 1 << 11
 	// maxRounds bounds the memory for buffered changes: beyond it, the oldest round is emitted at
-	// once.
+	// once. See also Rounds.Budget.
 	maxRounds = 32
+	// A longer queue pays off if more than one in repeatShare emitted keys changes again before the barrier.
+	repeatShare = 16
 	// barrierRounds is the number of rounds that a barrier emits in 5 to 10 ms.
 	barrierRounds = 3
 	// maxWaits is the number of barriers after which hot keys are measured again.
@@ -75,7 +80,8 @@ func (r *Rounds[T]) Grown(size int) (many bool) {
 		t = r.fresh()
 	}
 	r.open = append(r.open, t)
-	return len(r.open) > maxRounds
+	keysRepeat := repeatShare*r.again > r.emitted
+	return len(r.open) > maxRounds && (!keysRepeat || len(r.open) > r.Budget/r.Size)
 }
 
 // full reports whether any round is full.
@@ -93,15 +99,17 @@ func (r *Rounds[T]) shouldFlushEarly() bool {
 
 func (r *Rounds[T]) hasHotKeys() bool { return 2*r.again > r.emitted }
 
-// Prepare implements Flusher.FlushSome: it emits the oldest round if shouldFlushEarly allows it.
+// Prepare implements Flusher.FlushSome: it emits the oldest round if shouldFlushEarly allows it. A lane
+// takes only so many steps, so each step emits a share of a queue that is longer than maxRounds.
 func (r *Rounds[T]) Prepare(emit func(T) error) (more bool, err error) {
-	if !r.shouldFlushEarly() {
-		return false, nil
+	more = r.shouldFlushEarly()
+	for n := 1 + (len(r.open)-1)/maxRounds; more && n > 0; n-- {
+		if more, err = r.FlushSome(emit); err != nil {
+			return false, err
+		}
+		more = more && r.shouldFlushEarly()
 	}
-	if more, err = r.FlushSome(emit); err != nil {
-		return false, err
-	}
-	return more && r.shouldFlushEarly(), nil
+	return more, nil
 }
 
 // FlushSome emits the oldest round if it is full, and reports whether the next is full too. emit
