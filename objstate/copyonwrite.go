@@ -1,5 +1,7 @@
 package objstate
 
+import "math/bits"
+
 // pendingCopy tracks the dirty rows of a table that a snapshot has not copied to its frame yet.
 //
 // This is row-level copy-on-write. Copying all dirty rows at the barrier would stall the lane, so
@@ -31,6 +33,15 @@ func (t *Table) copyLater(f *Frame, suffix []byte, at int64) {
 	c.slots, t.dirty = t.dirty, c.slots[:0]
 	for _, slot := range c.slots {
 		c.uncopied[slot/64] |= 1 << (slot % 64)
+	}
+	// If they are dense, copy the rows in the order of their slots, which reads the table sequentially.
+	if len(c.slots) >= words {
+		c.slots = c.slots[:0]
+		for word, set := range c.uncopied {
+			for ; set != 0; set &= set - 1 {
+				c.slots = append(c.slots, uint32(64*word+bits.TrailingZeros64(set)))
+			}
+		}
 	}
 	t.pending = c
 	f.pending = append(f.pending, t)

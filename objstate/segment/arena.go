@@ -26,12 +26,17 @@ func (a *rowArena) bytes() int64 {
 	return int64(a.allocated)
 }
 
-// AllocRow returns n uninitialized bytes for a packed row. A column that uses AllocRow must not be
-// written directly through Strings.
-func (c *Column) AllocRow(n int) []byte {
+// UseArena makes an empty memtable column keep its strings in an arena, including loaded strings.
+// It must then be written only through Set, SetRow and Clear.
+func (c *Column) UseArena() {
 	if c.arena == nil {
 		c.arena = &rowArena{}
 	}
+}
+
+// AllocRow returns n uninitialized bytes for a packed row. It implies UseArena.
+func (c *Column) AllocRow(n int) []byte {
+	c.UseArena()
 	a := c.arena
 	if n > len(a.free) {
 		block := min(max(minArenaBlock, a.allocated/8), maxArenaBlock)

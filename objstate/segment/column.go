@@ -140,6 +140,9 @@ func (c *Column) Set(slot uint32, from *Column, i int) {
 		c.Floats[slot] = from.Floats[i]
 	case c.Bools != nil:
 		c.Bools[slot] = from.Bools[i]
+	case from.Offsets != nil && c.arena != nil:
+		s := from.String(i)
+		c.SetRow(slot, append(c.AllocRow(len(s))[:0], s...))
 	case from.Offsets != nil:
 		c.setString(slot, strings.Clone(from.String(i)))
 	case from.Object(uint32(i)) != nil:

@@ -24,10 +24,12 @@ type invalidRow struct {
 	Copies int64                `json:"copies"`
 }
 
-func invalidAt(c *objstate.Column, slot uint32) (rows invalidRows) {
-	if !c.IsNull(int(slot)) {
-		_ = json.Unmarshal([]byte(c.String(int(slot))), &rows) // store has written it, and segments have checksums
+func invalidAt(c *objstate.Column, slot uint32) invalidRows {
+	if c.IsNull(int(slot)) {
+		return nil
 	}
+	var rows invalidRows                                   // declared here, because it escapes to the heap
+	_ = json.Unmarshal([]byte(c.String(int(slot))), &rows) // store has written it, and segments have checksums
 	return rows
 }
 

@@ -31,7 +31,7 @@ type normalize struct {
 	keys     *objstate.Keys
 	rows     *rowstore.Rows
 	patched  *rowstore.Rows // like rows, but bound to the row that patch has completed
-	out      *rowstore.ChangeBuilder
+	out      *emittedRows
 	scan     *objstate.KeyScan // of a truncation in progress
 	versions *versions         // nil if changes arrive exactly once
 
@@ -50,6 +50,9 @@ func normalizedColumns(n *plan.Node) []arrow.Field {
 	return []arrow.Field{operator.TimeColumn, invalidColumn, operator.CopiesColumn}
 }
 
+// warmRows is the number of keys whose state is read into the CPU cache together.
+const warmRows = 128
+
 // truncateStep is the number of rows that a truncation retracts before it yields to checkpoints.
 const truncateStep = 4096
 
@@ -60,10 +63,11 @@ func newNormalize(n *operator.Node, lane operator.Lane) *normalize {
 		keys:    lane.Store.Keys(),
 		rows:    rowstore.NewPacked(n.Out.Columns.Fields(), len(own)),
 		patched: rowstore.NewPacked(n.Out.Columns.Fields(), len(own)),
-		out:     rowstore.NewChangeBuilder(n.Out),
 	}
+	x.out = newEmittedRows(x.rows, n.Out)
 	x.keys.Values(x.rows.Spec(n.Spec.Name, own...))
 	if n.Spec.Normalize.Versioned {
+		x.keys.Cols[normalizedVersion].UseArena() // saves an allocation for each change
 		x.versions = &versions{keys: x.keys, truncated: lane.Truncations}
 	}
 	return x
@@ -81,6 +85,9 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	x.slots = x.keys.Slots(b.Hashes, b.Keys, b.Sel, x.slots)
 	x.rows.Bind(b.Cols)
 	for k, row := range x.sel {
+		if k%warmRows == 0 {
+			x.keys.Warm(x.slots[k:min(k+warmRows, len(x.slots))])
+		}
 		slot, time := x.slots[k], int64(0)
 		op, gaps := changecodec.DecodeOp(ops.Value(int(row)))
 		if b.Times != nil {
@@ -110,7 +117,7 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 			x.remove(slot, row)
 		}
 	}
-	return x.out.Flush(out)
+	return x.out.flush(out)
 }
 
 // remove frees the state of a key without a row, except for a version that is still needed.
@@ -249,26 +256,28 @@ func (x *normalize) truncate(b *batch.Batch, out operator.Collector) error {
 		x.keys.Delete(slot)
 	}
 	b.Truncate <- x.scan != nil
-	return x.out.Flush(out)
+	return x.out.flush(out)
 }
 
 func (x *normalize) emit(slot uint32, sign int8, invalid []connectors.Invalid, out operator.Collector) error {
 	if invalid != nil {
-		if err := x.out.Flush(out); err != nil { // consumers may rely on the order of a key's changes
+		if err := x.out.flush(out); err != nil { // consumers may rely on the order of a key's changes
 			return err
 		}
 	}
-	x.rows.AppendRow(x.out.Builder, 0, x.keys.Cols, slot)
-	x.out.AddMetadata(sign, x.keys.Cols[normalizedTime].Ints[slot], x.keys.Hash(slot), x.keys.Key(slot))
+	x.out.add(x.keys, slot, sign, x.keys.Cols[normalizedTime].Ints[slot])
 	if invalid != nil {
-		return x.out.Flush(markInvalid{out, invalid})
+		return x.out.flush(markInvalid{out, invalid})
 	}
-	return x.out.FlushFull(out)
+	if x.out.full() {
+		return x.out.flush(out)
+	}
+	return nil
 }
 
 // Replay implements operator.Replayer.
 func (x *normalize) Replay(lo, hi uint64, out operator.Collector) (end uint64, err error) {
-	r := newReplay(x.rows, operator.RowType{Columns: x.out.Schema}, out)
+	r := newReplay(x.rows, operator.RowType{Columns: x.out.changes.Schema}, out)
 	end, err = x.keys.Slice(lo, hi, func(row objstate.Row) error {
 		valid := row.Cols[x.rows.First-1].Ints[row.Index]
 		for _, invalid := range invalidAt(&row.Cols[x.rows.First-2], row.Index) {

@@ -59,6 +59,9 @@ func (s *versions) digestOf(v connectors.ChangeVersion) (digest [digestSize]byte
 // stored returns a key's last version, and its history, which is valid until the next call.
 func (s *versions) stored(slot uint32) (connectors.ChangeVersion, history) {
 	s.scratch = append(s.scratch[:0], s.keys.Cols[normalizedVersion].Strings[slot]...)
+	if len(s.scratch) == 0 { // a new key
+		return connectors.ChangeVersion{}, s.scratch
+	}
 	return connectors.ParseChangeVersion(s.scratch)
 }
 
@@ -109,7 +112,8 @@ func (s *versions) store(slot uint32, v connectors.ChangeVersion, seen history) 
 	}
 	s.encoded = append(v.Append(s.encoded[:0]), seen[max(0, len(seen)-maxHistory):]...)
 	s.keys.TouchOne(slot)
-	s.keys.Cols[normalizedVersion].Strings[slot] = string(s.encoded)
+	column := &s.keys.Cols[normalizedVersion]
+	column.SetRow(slot, append(column.AllocRow(len(s.encoded))[:0], s.encoded...))
 }
 
 // beginTruncation adds a truncation to the current scan. Other splits may be ahead of it or behind

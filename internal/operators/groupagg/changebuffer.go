@@ -70,6 +70,7 @@ func (c *changeBuffer) markDirty(slots []uint32) (full bool) {
 		}
 	}
 	fresh := now.slots[first:]
+	c.op.keys.Warm(fresh)
 	c.op.keys.Touch(fresh...)
 	c.existing = c.existing[:0]
 	for _, s := range fresh {
@@ -167,6 +168,7 @@ func (c *changeBuffer) compute(slots []uint32) (n int, err error) {
 	k := c.op.keys
 	for n < len(slots) && !operator.BatchFull(n, c.current.StringBytes()) {
 		some, before := slots[n:min(n+c.chunks.Next(), len(slots))], c.current.StringBytes()
+		k.Warm(some)
 		for i, s := range some {
 			if operator.BatchFull(0, c.current.StringBytes()) {
 				some = some[:i]
