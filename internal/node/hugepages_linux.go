@@ -1,28 +1,49 @@
 package node
 
 import (
-	"runtime"
+	"os"
 	"runtime/debug"
+	"strings"
 	"sync"
 	"syscall"
+
+	"github.com/sabot-stream/sabot/arrow/uncleared"
+	"github.com/sabot-stream/sabot/internal/memlimit"
 )
 
-// hugeBytes is the size of the heap region that uses huge pages. It is not resident until used.
-const hugeBytes = 128 << 20
+// The bounds on the size of the heap region that uses huge pages. It is not resident until used.
+const minHugeBytes, maxHugeBytes = 128 << 20, 4 << 30
 
-// hugePages enables transparent huge pages for the heap, which saves a new process most of its page
-// faults.
+var hugePagesOnce sync.Once
+
+// hugePages enables transparent huge pages for the heap, given the memory limit or 0. That saves a new
+// process most of its page faults, and large hash tables most of their TLB misses.
 //
 // Go has no setting for this. However, madvise applies to an address range and the allocator reuses
 // addresses, so it is enough to advise a temporary slice.
-var hugePages = sync.OnceFunc(func() {
-	// Disable the collector, so that the slice does not inflate the heap goal.
-	defer debug.SetGCPercent(debug.SetGCPercent(-1))
-	advise()
-	runtime.GC()
-})
+func hugePages(limit int64) {
+	hugePagesOnce.Do(func() {
+		// Disable the collector, so that the slice does not inflate the heap goal.
+		defer debug.SetGCPercent(debug.SetGCPercent(-1))
+		advise(hugeBytes(limit))
+		debug.FreeOSMemory() // or the untouched slice would count against the runtime's limit
+	})
+}
 
-func advise() {
+// hugeBytes returns the size of the region. The kernel may keep all of it resident, even pages that Go has
+// released, so it is only a quarter of the limit.
+func hugeBytes(limit int64) int {
+	// Under strict accounting, even untouched memory is taken from other processes.
+	if mode, err := os.ReadFile("/proc/sys/vm/overcommit_memory"); err != nil || strings.HasPrefix(string(mode), "2") {
+		return minHugeBytes
+	}
+	if available := memlimit.Available(); limit <= 0 || limit > available {
+		limit = available
+	}
+	return int(min(max(limit/4, minHugeBytes), maxHugeBytes))
+}
+
+func advise(bytes int) {
 	// This is only an optimization, so ignore kernels without huge pages.
-	_ = syscall.Madvise(make([]byte, hugeBytes), syscall.MADV_HUGEPAGE)
+	_ = syscall.Madvise(uncleared.Make(bytes), syscall.MADV_HUGEPAGE)
 }

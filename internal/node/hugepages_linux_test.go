@@ -30,10 +30,10 @@ func TestHugePages(t *testing.T) {
 	}
 	var flags string
 	for range 10 { // the heap may hand out other addresses while it is being swept
-		advise()
+		advise(minHugeBytes)
 		runtime.GC()
-		b := make([]byte, hugeBytes) // usually reuses the address range, as allocation is first-fit
-		flags = flagsOf(t, uintptr(unsafe.Pointer(unsafe.SliceData(b)))+hugeBytes/2)
+		b := make([]byte, minHugeBytes) // usually reuses the address range, as allocation is first-fit
+		flags = flagsOf(t, uintptr(unsafe.Pointer(unsafe.SliceData(b)))+minHugeBytes/2)
 		if strings.Contains(flags, " hg") {
 			return
 		}

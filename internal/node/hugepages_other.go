@@ -3,4 +3,4 @@
 package node
 
 // hugePages is a no-op outside Linux.
-func hugePages() {}
+func hugePages(int64) {}

@@ -27,7 +27,7 @@ const (
 	reserveFraction = 0.15
 )
 
-// largeMemory is the lowest limit at which we enable the GC ballast and huge pages.
+// largeMemory is the lowest limit at which we enable the GC ballast, huge pages and memlimit.Pace.
 const largeMemory = 1 << 30
 
 // limitMemory configures the Go runtime's memory limit and heap, unless GOMEMLIMIT is set.
@@ -37,7 +37,8 @@ func limitMemory(limit int64, dedicated bool) {
 	}
 	if dedicated && (limit <= 0 || limit >= largeMemory) {
 		memlimit.Ballast()
-		hugePages()
+		hugePages(limit)
+		memlimit.Pace()
 	}
 	if m := float64(limit); m > 0 {
 		debug.SetMemoryLimit(int64(max(m/2, min((1-reserveFraction)*m, m-programBytes))))
