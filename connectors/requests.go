@@ -38,6 +38,9 @@ type DescribeRequest struct {
 	Starting bool   // the job is starting, so all known positions are final
 	SkipLost bool   // the user accepts the loss of deleted rows
 	Lookup   bool   // the source is a lookup table, whose position is never stored
+	// ColumnsOnly is set if the schema serves only to compile SQL, and the source will be described again
+	// before it is read. The source may then omit the identity and the encodings of its columns.
+	ColumnsOnly bool
 	// Schemaless has the lowercase names of the columns and fields that the job reads only with JSON
 	// operators. An inferred struct would hide their members outside the sample.
 	Schemaless []string

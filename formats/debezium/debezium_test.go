@@ -256,6 +256,22 @@ func TestAvro(t *testing.T) {
 	}
 }
 
+func TestDeclaredColumnsNeedNoSample(t *testing.T) {
+	declared := arrow.NewSchema([]arrow.Field{{Name: "id", Type: types.Int64}}, nil)
+	for _, columns := range []*arrow.Schema{declared, nil} {
+		sampled := false
+		schema, err := events.Describe(t.Context(), connectors.DescribeRequest{ColumnsOnly: true},
+			formats.Topic{Columns: columns}, nil, func(observe func(debezium.Record)) error {
+				sampled = true
+				observe(debezium.Record{Value: []byte(insert("", "1"))})
+				return nil
+			})
+		if err != nil || !schema.HasField("id") || sampled != (columns == nil) {
+			t.Errorf("with the declared columns %v: got %v, %v, sampled: %v", columns, schema, err, sampled)
+		}
+	}
+}
+
 func FuzzDecode(f *testing.F) {
 	for i, c := range values {
 		f.Add(uint8(i), i%2 == 0, `{"id":1}|`+insert(c.schema, c.value))

@@ -105,6 +105,9 @@ func (o Options) Describe(ctx context.Context, req connectors.DescribeRequest, t
 	if req.Known != nil && req.Known.Schema != nil {
 		_, resumed = connectors.ChangeKey(req.Known.Schema)
 	}
+	if req.ColumnsOnly && len(fields) > 0 { // a sample would decide nothing else
+		sampler = func(func(Record)) error { return ErrNoSample }
+	}
 	isNew, sampled := !resumed, false
 	sample := func(observe func(Record)) error {
 		sampled = true

@@ -34,7 +34,7 @@ func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*pl
 		}
 		d.old, d.was = last, was
 	}
-	d.req = connectors.DescribeRequest{Env: env.ForConnectors(d.old.GetRun()), Starting: true}
+	d.req = connectors.DescribeRequest{Env: env.ForConnectors(d.old.GetRun()), Starting: true, ColumnsOnly: true}
 	req := ResolveRequest{Last: d.old, Was: d.was, Describe: d.describe, Resnapshot: flags.Resnapshot,
 		SourceBytes: d.bytes, DisabledRules: flags.DisableRules}
 	p, err := job.Resolve(req)
@@ -68,6 +68,7 @@ func explainRenames(job Job, d describer, err error) error {
 	ctx, cancel := context.WithTimeout(d.ctx, renameSearchTimeout)
 	defer cancel()
 	d.ctx = ctx
+	d.req.ColumnsOnly = false // renames show in the identity
 	// Without its earlier decisions, the job asks for all sources again. Only their columns matter here.
 	_, _ = job.Resolve(ResolveRequest{Was: &plan.Plan{}, Describe: func(n *plan.Node) (*arrow.Schema, error) {
 		now, failure := d.describe(n)
