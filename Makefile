@@ -12,7 +12,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 	iceberg-catalog kinesis terraform providers moto duckdb tpch proto clean image release lambda lambda-local rie
 .PHONY: goflags flakes test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes psycopg jdbc
 .PHONY: iceberg-readers iceberg-writers postgres18
-.PHONY: bench-report bench-programs bench-page
+.PHONY: bench-dbsp bench-report bench-programs bench-page
 .PHONY: docs reference cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
 
 help: ## list the targets
@@ -177,6 +177,9 @@ bench: ## run the benchmarks of the hot loops, each next to a plain loop
 bench-pebble: ## compare state access with Pebble: make bench-pebble ARGS="--quick --only read"
 	cd bench/pebble && $(GO) run . $(ARGS)
 
+bench-dbsp: bin/bench-dbsp build ## compare with Feldera's DBSP: make bench-dbsp ARGS="--only top"; needs Rust 1.95
+	bin/sabot-bench dbsp $(ARGS)
+
 bench-flink: bin/flink ## compare with Apache Flink: make bench-flink QUERIES=flights,q4 EVENTS=5M; needs Java 17 and Maven
 	$(GO) run ./bench/flink $(if $(QUERIES),-queries $(QUERIES)) $(if $(EVENTS),-events $(EVENTS)) $(ARGS)
 
@@ -187,8 +190,8 @@ bench-report: bench-programs ## measure the figures of docs/PERFORMANCE.md (30 m
 bench-page: ## update the tables and charts of docs/PERFORMANCE.md from bench/results.jsonl
 	$(GO) run ./bench/cmd/report draw
 
-bench-programs: bin/flink .tools/flights-3m.parquet duckdb tpch minio ## build and install what bench-report runs
-	$(GO) build -o bin/ ./bench/cmd/sabot-bench ./examples/flights ./examples/routes ./examples/nexmark
+bench-programs: bin/flink bin/bench-dbsp .tools/flights-3m.parquet duckdb tpch minio ## build and install what bench-report runs
+	$(GO) build -o bin/ ./cmd/sabot ./bench/cmd/sabot-bench ./examples/flights ./examples/routes ./examples/nexmark
 	$(GO) build -o bin/bench-flink ./bench/flink
 	$(GO) test -vet=off -c -o bin/bench-fanout ./internal/fanout
 	cd bench/pebble && $(GO) build -o ../../bin/bench-pebble .
@@ -197,6 +200,12 @@ bench-programs: bin/flink .tools/flights-3m.parquet duckdb tpch minio ## build a
 	@mkdir -p .tools
 	cd .tools && archive=$$(npm pack --silent vega-datasets@3.2.1) && \
 		tar -xzf $$archive --strip-components=2 package/data/flights-3m.parquet && rm $$archive
+
+# The first build takes about 20 minutes of CPU time.
+CARGO_TARGET_DIR ?= $(CURDIR)/.tools/dbsp
+bin/bench-dbsp: bench/dbsp/Cargo.toml bench/dbsp/Cargo.lock bench/dbsp/src/main.rs
+	cargo build --release --locked --manifest-path $< --target-dir $(CARGO_TARGET_DIR)
+	mkdir -p bin && cp $(CARGO_TARGET_DIR)/release/bench-dbsp $@
 
 bin/flink: .tools/flink $(wildcard bench/flink/java/*.java)
 	@javac -nowarn -d $@ -cp ".tools/flink/*" bench/flink/java/*.java

@@ -15,11 +15,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/sabot-stream/sabot/bench/process"
 	"github.com/sabot-stream/sabot/bench/report"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql/sqljob"
@@ -168,7 +168,7 @@ func loadPostgres(ctx context.Context, url, rows string) (c client, err error) {
 
 // lookUp checks the row of each key, and returns the server's CPU time in seconds.
 func (c client) lookUp(ctx context.Context, p pass, keys []int64) (float64, error) {
-	before, err := cpuTime(c.pid)
+	before, err := process.CPUTime(c.pid)
 	if err != nil {
 		return 0, err
 	}
@@ -185,27 +185,6 @@ func (c client) lookUp(ctx context.Context, p pass, keys []int64) (float64, erro
 			return 0, fmt.Errorf("key %d has the row (%d, %d), want %d cents", key, who, cents, centsOf(key))
 		}
 	}
-	after, err := cpuTime(c.pid)
+	after, err := process.CPUTime(c.pid)
 	return after - before, err
-}
-
-// cpuTime returns the seconds for which the threads of a process have run.
-func cpuTime(pid int) (seconds float64, err error) {
-	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid)) // the pattern is valid
-	if len(threads) == 0 {
-		return 0, fmt.Errorf("/proc has no CPU time for process %d: run both servers on this Linux machine", pid)
-	}
-	for _, path := range threads {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			return 0, err
-		}
-		first, _, _ := strings.Cut(string(text), " ")
-		nanoseconds, err := strconv.ParseFloat(first, 64)
-		if err != nil {
-			return 0, fmt.Errorf("read %s: %w", path, err)
-		}
-		seconds += nanoseconds / 1e9
-	}
-	return seconds, nil
 }

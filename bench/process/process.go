@@ -53,8 +53,10 @@ func Profiled(path string, f func() error) error {
 }
 
 // PeakRSS returns this process's peak resident set size in bytes, or 0 outside Linux.
-func PeakRSS() int64 {
-	b, err := os.ReadFile("/proc/self/status")
+func PeakRSS() int64 { return peakRSS(os.Getpid()) }
+
+func peakRSS(pid int) int64 {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return 0
 	}

@@ -28,6 +28,8 @@ var sections = []section{
 	{"flink-q23", flink + "-queries q23 -events 250k", "-events 100k"},
 	{"tpch", tpch + "--scale 1 --no-views", "--scale 0.01"},
 	{"views", tpch + "--scale 0.25 --no-once", "--scale 0.01"},
+	{"dbsp", "bin/sabot-bench dbsp --json --events 2M --runs 1", "--events 10k"},
+	{"cliffs", "bin/sabot-bench cliffs --json --duckdb .tools/duckdb", "--rows 10k"},
 	{"nested", "bin/sabot-bench nested --json --duckdb .tools/duckdb", "--events 10000"},
 	// For latency, --quick only reduces the number of rounds to three.
 	{"kafka-latency", "bin/sabot-bench kafka --json --only kafka.committed,kafka.immediate --quick", ""},

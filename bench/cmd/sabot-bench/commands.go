@@ -7,7 +7,9 @@ import (
 	"os"
 	"time"
 
+	"github.com/sabot-stream/sabot/bench/cliffs"
 	"github.com/sabot-stream/sabot/bench/cluster"
+	"github.com/sabot-stream/sabot/bench/dbsp"
 	"github.com/sabot-stream/sabot/bench/edits"
 	"github.com/sabot-stream/sabot/bench/kafka"
 	"github.com/sabot-stream/sabot/bench/lake"
@@ -221,6 +223,20 @@ type nestedCmd struct {
 func (c nestedCmd) Run(ctx context.Context, w io.Writer, self executable) error {
 	return nested.Bench(ctx, c.Options, self.command("unnest"), w)
 }
+
+type cliffsCmd struct {
+	cliffs.Options `embed:""`
+}
+
+func (c cliffsCmd) Run(ctx context.Context, w io.Writer) error {
+	return cliffs.Bench(ctx, c.Options, w)
+}
+
+type dbspCmd struct {
+	dbsp.Options `embed:""`
+}
+
+func (c dbspCmd) Run(ctx context.Context, w io.Writer) error { return dbsp.Bench(ctx, c.Options, w) }
 
 type editsCmd struct {
 	edits.Options `embed:""`

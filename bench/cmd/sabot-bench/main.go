@@ -19,8 +19,10 @@ import (
 )
 
 type cli struct {
+	Cliffs     cliffsCmd     `cmd:"" help:"Measure how the cost of ordinary views grows with their tables, and check them against DuckDB."`
 	Cluster    clusterCmd    `cmd:"" help:"Measure a cluster: throughput, scaling, latency, request cost, recovery and pauses."`
 	Compaction compactionCmd `cmd:"" help:"Simulate an hour of snapshots and compactions, and report space, write and read amplification."`
+	DBSP       dbspCmd       `cmd:"" name:"dbsp" help:"Measure views over change events, compared with Feldera's DBSP."`
 	Edits      editsCmd      `cmd:"" help:"Measure adding a view over a stored table, compared with building it from the source."`
 	Iceberg    icebergCmd    `cmd:"" help:"Measure appends to an Iceberg table, compared with Parquet files, and upserts into a large table."`
 	Kafka      kafkaCmd      `cmd:"" help:"Measure how fast a job reads Kafka topics, compared with the client alone."`

@@ -245,6 +245,21 @@ func TestBenchEdits(t *testing.T) {
 	}
 }
 
+// The benchmark fails unless each view matches DuckDB's.
+func TestBenchCliffs(t *testing.T) {
+	duckdb, sabot := servertest.DuckDB(t), filepath.Join(t.TempDir(), "sabot")
+	if out, err := exec.Command("go", "build", "-o", sabot, "../../../cmd/sabot").CombinedOutput(); err != nil {
+		t.Fatalf("build sabot: %v\n%s", err, out)
+	}
+	got := bench(t, "cliffs", "--sabot", sabot, "--duckdb", duckdb, "--rows=10k", "--json",
+		"--only=leaderboard,join_order,keys")
+	for _, name := range []string{"leaderboard, deletes", "leaderboard, restart", "join_order, state", "keys, CPU time"} {
+		if got[name].Value == 0 {
+			t.Errorf("figure %q is missing from %+v", name, got)
+		}
+	}
+}
+
 // The benchmark fails unless both servers return the right rows.
 func TestBenchLookups(t *testing.T) {
 	url := servertest.StartPostgres(t).URL("postgres")
