@@ -20,7 +20,7 @@ var blocks string
 // block matches a generated part of the page. Its name is that of a template in blocks.tmpl.
 var block = regexp.MustCompile(`(?s)<!--begin:(\w+)-->\n.*?<!--end-->`)
 
-// draw returns the contents of the page and of its charts, by their paths under root.
+// draw returns the contents of the pages and of their charts, by their paths under root.
 func draw(root string) (map[string]string, error) {
 	records, err := load(filepath.Join(root, resultsPath))
 	if err != nil {
@@ -31,10 +31,6 @@ func draw(root string) (map[string]string, error) {
 			return nil, fmt.Errorf("%s failed (%s): repeat it with make bench-report ONLY=%[1]s", r.Section, r.Error)
 		}
 	}
-	page, err := os.ReadFile(filepath.Join(root, pagePath))
-	if err != nil {
-		return nil, err
-	}
 	templates, err := template.New("blocks").Funcs(template.FuncMap{
 		"num":    report.Format,
 		"div":    func(a, b float64) float64 { return a / b },
@@ -44,14 +40,20 @@ func draw(root string) (map[string]string, error) {
 		return nil, err
 	}
 	files := map[string]string{}
-	files[pagePath] = block.ReplaceAllStringFunc(string(page), func(old string) string {
-		var text strings.Builder
-		name := block.FindStringSubmatch(old)[1]
-		err = errors.Join(err, templates.ExecuteTemplate(&text, name, results(records)))
-		return fmt.Sprintf("<!--begin:%s-->\n\n%s\n\n<!--end-->", name, strings.TrimSpace(text.String()))
-	})
-	if err != nil {
-		return nil, err
+	for _, path := range []string{pagePath, readmePath} {
+		page, err := os.ReadFile(filepath.Join(root, path))
+		if err != nil {
+			return nil, err
+		}
+		files[path] = block.ReplaceAllStringFunc(string(page), func(old string) string {
+			var text strings.Builder
+			name := block.FindStringSubmatch(old)[1]
+			err = errors.Join(err, templates.ExecuteTemplate(&text, name, results(records)))
+			return fmt.Sprintf("<!--begin:%s-->\n\n%s\n\n<!--end-->", name, strings.TrimSpace(text.String()))
+		})
+		if err != nil {
+			return nil, err
+		}
 	}
 	for _, c := range charts(records) {
 		files["docs/images/"+c.name+".svg"] = c.svg()

@@ -21,6 +21,7 @@ import (
 const (
 	resultsPath = "bench/results.jsonl"
 	pagePath    = "docs/PERFORMANCE.md"
+	readmePath  = "bench/README.md"
 )
 
 func main() {
