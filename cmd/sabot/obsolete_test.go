@@ -30,11 +30,7 @@ const obsoleteAdvice = "from before 0.1, whose state and savepoints this version
 // savepoint and a dead letter.
 func enterObsoleteJob(t *testing.T) {
 	t.Helper()
-	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS("testdata/obsolete")); err != nil {
-		t.Fatal(err)
-	}
-	t.Chdir(dir)
+	enterCopyOf(t, "testdata/obsolete")
 }
 
 // commandVariable passes the arguments of a command to TestCommandProcess, one for each line.
@@ -47,8 +43,16 @@ func TestCommandProcess(t *testing.T) {
 	}
 }
 
-// wantOutput runs a command on the bucket in the working directory. Its exit code follows its output.
+// wantOutput checks that outputOf a command contains want.
 func wantOutput(t *testing.T, want string, args ...string) {
+	t.Helper()
+	if got := outputOf(t, args...); !strings.Contains(got, want) {
+		t.Errorf("sabot %s: want %q in:\n%s", strings.Join(args, " "), want, got)
+	}
+}
+
+// outputOf runs a command on the bucket in the working directory. Its exit code follows its output.
+func outputOf(t *testing.T, args ...string) string {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
@@ -57,9 +61,10 @@ func wantOutput(t *testing.T, want string, args ...string) {
 	c := exec.CommandContext(t.Context(), self, "-test.run=^TestCommandProcess$")
 	c.Env = append(os.Environ(), commandVariable+"="+strings.Join(args, "\n")+"\n--bucket=bucket")
 	out, err := c.CombinedOutput()
-	if got := fmt.Sprintf("%s[exit %d]", out, c.ProcessState.ExitCode()); !strings.Contains(got, want) {
-		t.Errorf("sabot %s: %v: want %q in:\n%s", strings.Join(args, " "), err, want, got)
+	if c.ProcessState == nil {
+		t.Fatal(err)
 	}
+	return fmt.Sprintf("%s[exit %d]", out, c.ProcessState.ExitCode())
 }
 
 func TestObsoleteBucketIsRefused(t *testing.T) {

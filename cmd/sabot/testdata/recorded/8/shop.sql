@@ -1,0 +1,45 @@
+-- A view for each kind of state. This script belongs to its bucket, so do not edit it.
+CREATE TABLE orders (id bigint PRIMARY KEY, store int, cents bigint, rate numeric, note text)
+  WITH (connector = 'file', url = 'in/orders/*.jsonl', debezium = true, watch = '1s');
+CREATE TABLE stores (id int PRIMARY KEY, region text, size int)
+  WITH (connector = 'file', url = 'in/stores/*.jsonl', debezium = true, watch = '1s');
+CREATE TABLE visits (store int, who text, at timestamptz, WATERMARK FOR at AS at - INTERVAL '1 second')
+  WITH (connector = 'file', url = 'in/visits/*.jsonl', watch = '1s');
+
+CREATE MATERIALIZED VIEW totals AS
+  SELECT store, count(*) AS n, sum(cents) AS cents, avg(rate) AS rate, count(DISTINCT note) AS notes, min(cents) AS low,
+    max(note) AS note, percentile_disc(0.5) WITHIN GROUP (ORDER BY cents) AS median
+  FROM orders GROUP BY store;
+CREATE MATERIALIZED VIEW revenue AS
+  SELECT region, sum(cents) AS cents FROM orders JOIN stores ON stores.id = store GROUP BY region;
+CREATE MATERIALIZED VIEW listing AS
+  SELECT orders.id, cents, note, region FROM orders JOIN stores ON stores.id = store;
+CREATE MATERIALIZED VIEW padded AS
+  SELECT orders.id, region FROM orders LEFT JOIN stores ON stores.id = store AND size * 100 < cents;
+CREATE MATERIALIZED VIEW chains AS
+  SELECT o.id, a.region, b.region AS other FROM orders o JOIN stores a ON a.id = o.store JOIN stores b ON b.id = o.cents % 9;
+CREATE MATERIALIZED VIEW orphans AS
+  SELECT id FROM orders WHERE NOT EXISTS (SELECT FROM stores WHERE stores.id = store);
+CREATE MATERIALIZED VIEW large AS
+  SELECT store, count(*) AS n FROM orders WHERE cents > (SELECT avg(cents) FROM orders) GROUP BY store;
+CREATE MATERIALIZED VIEW best AS
+  SELECT store, id, cents FROM (SELECT *, row_number() OVER (PARTITION BY store ORDER BY cents DESC, id) AS place FROM orders) ranked
+  WHERE place <= 3;
+CREATE MATERIALIZED VIEW balances AS
+  SELECT id, sum(cents) OVER (PARTITION BY store ORDER BY id) AS balance, lag(note) OVER (PARTITION BY store ORDER BY id) AS previous
+  FROM orders;
+CREATE MATERIALIZED VIEW guests AS
+  SELECT region, who, count(*) AS n FROM visits JOIN stores ON stores.id = store GROUP BY region, who;
+CREATE MATERIALIZED VIEW minutes AS
+  SELECT store, window_start, count(DISTINCT who) AS visitors FROM TUMBLE(visits, at, INTERVAL '7 minutes')
+  GROUP BY store, window_start, window_end;
+CREATE MATERIALIZED VIEW encounters AS
+  SELECT a.store, count(*) AS n FROM visits a JOIN visits b
+    ON a.store = b.store AND b.at BETWEEN a.at AND a.at + INTERVAL '30 seconds' GROUP BY a.store;
+CREATE MATERIALIZED VIEW star AS
+  SELECT o.id, a.region AS a, b.region AS b, c.region AS c
+  FROM (SELECT id, store, (id % 7)::int AS second, (id % 5)::int AS third FROM orders) o
+  JOIN stores a ON a.id = store JOIN stores b ON b.id = second JOIN stores c ON c.id = third;
+
+CREATE INDEX ON listing (region, cents DESC);
+-- check: select id from shop.listing where region = 'region 1' and cents < 500 order by 1
