@@ -53,6 +53,21 @@ func TestAnInvalidValueInARowThatIsFilteredOutDoesNotFail(t *testing.T) {
 	c.wantView("positive", 1, 0, "")
 }
 
+func TestAViolatedConstraintInARowThatIsFilteredOutDoesNotFail(t *testing.T) {
+	c := newChanging(t, `create materialized view names as select name from t where ok;
+		create materialized view ratios as select ratio from t where ok and ratio > 0;`,
+		"t (id int, ok boolean, name varchar(3) not null, ratio as 10 / id)")
+	c.upsert("t", `"id": 1, "ok": true, "name": "a"`, `"id": 0, "ok": false, "name": "too long"`, `"id": 2, "ok": false`)
+	c.mustTurn()
+	c.wantView("names", 1, 0, "")
+	c.wantView("ratios", 1, 0, "")
+
+	c.upsert("t", `"id": 0, "ok": true, "name": "too long"`)
+	c.mustTurn()
+	c.wantView("names", 1, 1, "too long")
+	c.wantView("ratios", 1, 1, "division by zero")
+}
+
 func TestAComputedColumnOfAFileConcernsOnlyTheViewsThatUseIt(t *testing.T) {
 	c := newChanging(t, `create table t (n int, ratio as 10 / n) with (connector = 'file', url = 'DIR/*.csv', watch = '1s');
 		create materialized view numbers as select n from t;

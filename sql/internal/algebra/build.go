@@ -93,17 +93,39 @@ func (b *builder) node(n *Node) *sabot.Stream {
 // scan filters before it renames the columns, so that the planner can push the filter into the source.
 func (b *builder) scan(n *Node) *sabot.Stream {
 	rows := n.Table.Source(b.name("scan"), b.job)
-	if n.Table.Complete != nil {
-		var columns []string
-		for _, e := range n.Exprs {
-			columns = append(columns, e.Columns()...)
-		}
-		rows = n.Table.Complete(rows, columns)
-	}
+	var conditions []plan.Expr
 	if filter := b.scanFilter(n); filter != nil {
-		rows = rows.Filter(combine(plan.OpAnd, substitute(filter.Exprs, definitionsOf(n))))
+		conditions = filter.Exprs
 	}
+	apply := func(conditions []plan.Expr) {
+		if len(conditions) > 0 {
+			rows = rows.Filter(combine(plan.OpAnd, substitute(conditions, definitionsOf(n))))
+		}
+	}
+	if n.Table.Complete != nil {
+		var guards []plan.Expr
+		guards, conditions = b.guardsOf(n, conditions)
+		apply(guards)
+		rows = n.Table.Complete(rows, ColumnsOf(n.Exprs...))
+	}
+	apply(conditions)
 	return b.project(rows, n.Exprs)
+}
+
+// guardsOf separates the conditions that precede Table.Complete, so that a row which they exclude does not fail
+// for a value in another column.
+func (b *builder) guardsOf(scan *Node, conditions []plan.Expr) (guards, others []plan.Expr) {
+	mayFail := func(column string) bool {
+		checks, isPlain := scan.Table.Plain(column)
+		return !isPlain || len(checks) > 0
+	}
+	if !slices.ContainsFunc(ColumnsOf(scan.Exprs...), mayFail) {
+		return nil, conditions
+	}
+	definitions := definitionsOf(scan)
+	return partition(conditions, func(e plan.Expr) bool {
+		return b.isTotal(e) && !slices.ContainsFunc(ColumnsOf(substitute([]plan.Expr{e}, definitions)...), mayFail)
+	})
 }
 
 // scanFilter returns the filter that is the only parent of a scan, or nil.
