@@ -79,12 +79,18 @@ func inOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) 
 	}
 	args[0] = shared(args[0], argTypes[0])
 	var any node
-	severalConstants := len(slices.DeleteFunc(slices.Clone(args[1:]), func(n node) bool { return !isLiteral(n) })) > 1
+	constants, hasDouble := 0, false
 	for i := 1; i < len(args); i++ {
-		// Unlike a single value, a list of constants takes the type of a real.
+		if _, isFloat := args[i].(*floatConstant); isFloat || isLiteral(args[i]) {
+			constants++
+			hasDouble = hasDouble || argTypes[i].ID() == arrow.FLOAT64
+		}
+	}
+	for i := 1; i < len(args); i++ {
+		// Unlike a single value, a list of constants takes the type of a real, unless one is wider.
 		t := argTypes[i]
 		exactLiteral := isLiteral(args[i]) && (isDecimal(t) || types.IsInteger(t))
-		if severalConstants && argTypes[0].ID() == arrow.FLOAT32 && exactLiteral {
+		if constants > 1 && !hasDouble && argTypes[0].ID() == arrow.FLOAT32 && exactLiteral {
 			args[i], argTypes[i] = narrow(toFloat(args[i], t), argTypes[0]), argTypes[0]
 		}
 		equal, _, err := comparison(plan.OpEq, []node{args[0], args[i]},

@@ -28,6 +28,9 @@ func decimalLiteral(digits string) (node, arrow.DataType, error) {
 // fold replaces an exact number without columns by its value. One that fails is
 // kept, because a conditional may never need it.
 func fold(n node, t arrow.DataType) node {
+	if isFloat(t) && !isLiteral(n) {
+		return &floatConstant{n}
+	}
 	if !types.IsExact(t) {
 		return n
 	}
@@ -48,6 +51,9 @@ func isFloatLiteral(n node) bool {
 	_, ok := n.(*constFloat)
 	return ok
 }
+
+// floatConstant marks a float that reads no column. Unlike a constFloat, it keeps its type.
+type floatConstant struct{ node }
 
 // typedConstant hides a constant from the rules by which literals adapt to other operands.
 type typedConstant struct{ node }
