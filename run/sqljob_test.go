@@ -108,6 +108,29 @@ func TestSQLJobKeepsAViewWithAFixedInput(t *testing.T) {
 	}
 }
 
+// The first snapshot changes the type of a column, and thereby the name of the source.
+func TestResnapshotOfATableWhoseSourceWasRenamed(t *testing.T) {
+	tier.Integration(t)
+	db, state := servertest.StartPostgres(t).Database(t), t.TempDir()
+	db.Exec(`create type mood as enum ('0'); create table e (id int primary key, m mood); insert into e values (1, '0');
+		create table o (id int primary key, m text)`)
+	const job = `create table e with (connector = 'postgres', url = '${PGURL}', table = 'e', create = true);
+		create table o (id int primary key, m text) with (connector = 'postgres', url = '${PGURL}', table = 'o', create = true);
+		insert into o select id, m::text from e where m >= m`
+	for step := range 3 {
+		o := Options{Bucket: state, UntilIdle: true, AllowStateLoss: true, Log: slog.New(slog.DiscardHandler),
+			Notice: func(text string) { t.Log(text) }}
+		if step > 0 {
+			db.Exec(fmt.Sprintf("alter type mood rename value '%d' to '%d'", step-1, step))
+			o.Resnapshot = []string{"e"}
+		}
+		_, err := Run(t.Context(), sqljob.Parse("shop.sql", job, map[string]string{"PGURL": db.URL}), o)
+		if got := db.Int("select m::int from o"); err != nil || int(got) != step {
+			t.Fatalf("step %d: got the label %d and the error %v", step, got, err)
+		}
+	}
+}
+
 // agree waits until each table has the rows of its query.
 func (c *capturedTrial) agree(answers map[string]string) {
 	difference := func() string {

@@ -62,6 +62,7 @@ func decideFlags(facts *Facts, flags Flags) (d Decision, err error) {
 	d = Decision{Plan: facts.Outline, last: facts.Last}
 	d.Flags, d.Notices = flags.afterStandby(last)
 	if facts.Deferred {
+		d.Flags.Resnapshot = sourcesOfTables(d.Flags.Resnapshot, last)
 		if facts.Resolved == nil {
 			return d, need{resolvePlan{d.Flags}}
 		}

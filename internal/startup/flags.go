@@ -98,6 +98,22 @@ func (f Flags) afterStandby(last *pb.Manifest) (flags Flags, notices []string) {
 	return f, notices
 }
 
+// sourcesOfTables replaces the name of each table by those of its sources, which edits may have renamed.
+func sourcesOfTables(names []string, last *pb.Manifest) (sources []string) {
+	for _, name := range names {
+		before := len(sources)
+		for _, s := range last.GetSources() {
+			if plan.WithoutGeneration(s.Name) == name {
+				sources = append(sources, s.Name)
+			}
+		}
+		if len(sources) == before {
+			sources = append(sources, name)
+		}
+	}
+	return sources
+}
+
 // sourcesToResnapshot returns the sources that a start from last reads again. It fails if the user
 // has named a source that captures no table. It leaves out those that this start removes, as when an
 // edited SQL query reads its table again under a new name.

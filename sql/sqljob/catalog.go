@@ -176,7 +176,9 @@ func (c *compiler) columnsOf(n *plan.Node, declaration string) (*arrow.Schema, e
 	}
 	schema, err := pack.DecodeSchema(encoded)
 	// A later generation may read the stored rows of a source, and so has the same types.
-	isResnapshotted := func(name string) bool { return withoutGeneration(name) == withoutGeneration(n.Name) }
+	isResnapshotted := func(name string) bool {
+		return plan.WithoutGeneration(name) == plan.WithoutGeneration(n.Name)
+	}
 	if err != nil || !slices.ContainsFunc(c.Resnapshot, isResnapshotted) {
 		return schema, err
 	}

@@ -22,8 +22,3 @@ func operatorName(name string) string {
 		return r
 	}, name), algebra.Hash(name))
 }
-
-var generationSuffix = regexp.MustCompile(`\.\d+$`)
-
-// withoutGeneration returns the name that a source has in the first generation.
-func withoutGeneration(source string) string { return generationSuffix.ReplaceAllString(source, "") }
