@@ -19,14 +19,24 @@ func markDynamicFilters(root *Node, parents map[*Node][]*Node) {
 		if n.Op != JoinOp || n.Within != nil || n.Kind == plan.FullJoin || !onlyCompares(n) {
 			continue
 		}
-		leftMayMove := n.Kind == plan.InnerJoin && !passesOn(n, 0, parents[n])
-		switch rightMayMove := !passesOn(n, 1, parents[n]); {
+		mayMove := func(side int) bool { return isScalar(n.Inputs[side]) && !passesOn(n, side, parents[n]) }
+		leftMayMove := n.Kind == plan.InnerJoin && mayMove(0)
+		switch rightMayMove := mayMove(1); {
 		case leftMayMove && (!rightMayMove || n.Inputs[0].AtMostOneRow()):
 			n.Moving = joinInputNames[0]
 		case rightMayMove:
 			n.Moving = joinInputNames[1]
 		}
 	}
+}
+
+// isScalar reports whether n may be a scalar subquery, which is an aggregation if it is correlated. The rows
+// of a table are rarely updated in place, and sorting the other input would not pay off.
+func isScalar(n *Node) bool {
+	for n.Op == ProjectOp || n.Op == FilterOp {
+		n = n.Inputs[0]
+	}
+	return n.Op == AggregateOp || n.Op == TopOp || n.AtMostOneRow()
 }
 
 // onlyCompares reports whether the condition of a join, apart from its keys, consists of inequalities.
