@@ -11,6 +11,9 @@ import (
 // probe pairs each probe row with the build entries of its key, and emits the matches.
 func (j *join) probe(out operator.Collector) error {
 	other := j.state[1-j.in]
+	if other.ordered == nil {
+		return j.probeEntries(out)
+	}
 	for v := range j.probes {
 		switch x := &j.probes[v]; {
 		case x.null || x.slot == objstate.NoSlot:
@@ -22,46 +25,54 @@ func (j *join) probe(out operator.Collector) error {
 			if x.keyFound {
 				x.degree = 1
 			}
-		case other.ordered != nil:
+		default:
 			for _, r := range j.rangesOf(x.row) {
 				if err := j.probeOrdered(v, r, out); err != nil {
 					return err
 				}
-			}
-		default:
-			if err := j.probeEntries(v, out); err != nil {
-				return err
 			}
 		}
 	}
 	return j.emitMatches(out)
 }
 
-// probeEntries collects the candidates of probe v from a side that is not ordered.
-func (j *join) probeEntries(v int, out operator.Collector) error {
-	x, other := &j.probes[v], j.state[1-j.in]
+// probeEntries is probe for a build side that is not ordered. It is the hot loop of one-off queries, so it
+// makes no call for each row.
+func (j *join) probeEntries(out operator.Collector) error {
+	other := j.state[1-j.in]
 	bounded := j.spec.Window != nil || j.bounded
-	for e := other.table.First(x.slot); e != objstate.NoSlot; e = other.table.Next(e) {
-		x.keyFound = true
-		if bounded && !j.inTimeBounds(x, e) {
+	for v := range j.probes {
+		x := &j.probes[v]
+		if x.null {
 			continue
 		}
-		if full := j.addCandidate(v, e, false); full {
-			if err := j.emitMatches(out); err != nil {
-				return err
+		for e := other.table.First(x.slot); e != objstate.NoSlot; e = other.table.Next(e) {
+			x.keyFound = true
+			if x.filtered {
+				break
+			}
+			if bounded && !j.inTimeBounds(x, e) {
+				continue
+			}
+			j.addCandidate(v, x, e)
+			if n := len(j.candidates); operator.EstimatesWidth(n) && operator.FullOfPairs(n, j.b, other.width(e)) {
+				if err := j.emitMatches(out); err != nil {
+					return err
+				}
+			}
+			if other.unique {
+				break // avoids a cache miss on the next link
 			}
 		}
-		if other.unique {
-			break // avoids a cache miss on the next link
-		}
 	}
-	return nil
+	return j.emitMatches(out)
 }
 
 // probeOrdered collects the candidates of probe v from a range of an ordered side, which may exceed the
 // memory.
 func (j *join) probeOrdered(v int, r keyRange, out operator.Collector) error {
-	x, table := &j.probes[v], j.state[1-j.in].ordered
+	x, other := &j.probes[v], j.state[1-j.in]
+	table := other.ordered
 	for c := table.Seek(x.slot, []byte(r.lo)); c.Valid(); c.Next() {
 		e := c.Row()
 		if r.hi != "" && !r.contains(table.Suffix(e)) {
@@ -69,8 +80,9 @@ func (j *join) probeOrdered(v int, r keyRange, out operator.Collector) error {
 		}
 		x.keyFound = true
 		if !j.bounded || j.inTimeBounds(x, e) {
-			for n := range table.Count(e) {
-				if full := j.addCandidate(v, e, n > 0); full {
+			for i := range table.Count(e) {
+				j.addCandidate(v, x, e).repeat = i > 0
+				if n := len(j.candidates); operator.EstimatesWidth(n) && operator.FullOfPairs(n, j.b, other.width(e)) {
 					if err := j.emitMatches(out); err != nil {
 						return err
 					}
@@ -87,16 +99,13 @@ func (j *join) probeOrdered(v int, r keyRange, out operator.Collector) error {
 	return nil
 }
 
-// addCandidate pairs probe v with build entry e, and reports whether the candidates fill a batch. They are
-// emitted in chunks, so that a key with many rows cannot exhaust memory.
-func (j *join) addCandidate(v int, e uint32, repeat bool) (full bool) {
-	x := &j.probes[v]
+// addCandidate pairs x, which is probe v, with build entry e. Its callers emit the candidates in chunks, so
+// that a key with many rows cannot exhaust memory.
+func (j *join) addCandidate(v int, x *probeRow, e uint32) *pair {
 	j.candidates = append(j.candidates, pair{})
-	n := len(j.candidates)
-	p := &j.candidates[n-1] // filled in place; see addProbe
+	p := &j.candidates[len(j.candidates)-1] // filled in place; see addProbe
 	p.probe, p.row, p.stored, p.sign, p.end = int32(v), x.row, e, j.sign(x.row), int64(x.at)
-	p.repeat = repeat
-	return operator.EstimatesWidth(n) && operator.FullOfPairs(n, j.b, j.state[1-j.in].width(e))
+	return p
 }
 
 // emitMatches applies the residual predicate to the candidates, updates the degrees of both sides,
