@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"testing"
 
 	"github.com/sabot-stream/sabot"
@@ -127,6 +128,59 @@ func TestResnapshotOfATableWhoseSourceWasRenamed(t *testing.T) {
 		_, err := Run(t.Context(), sqljob.Parse("shop.sql", job, map[string]string{"PGURL": db.URL}), o)
 		if got := db.Int("select m::int from o"); err != nil || int(got) != step {
 			t.Fatalf("step %d: got the label %d and the error %v", step, got, err)
+		}
+	}
+}
+
+// 0 and -0 are equal, but print differently. An update from one to the other must reach every result.
+func TestSignedZerosInCapturedTables(t *testing.T) {
+	tier.Integration(t)
+	db, state := servertest.StartPostgres(t).Database(t), t.TempDir()
+	db.Exec(`create table e (id int primary key, k int, x float8); create table d (k int primary key, y real);
+		create table bag (x float8); alter table bag replica identity full;
+		insert into e select i, i % 3, 0 from generate_series(0, 8) i; insert into d values (0, 0), (1, 0), (2, 0);
+		insert into bag values (0), (0)`)
+	queries := map[string]string{
+		"copied":   `select id, x from e`,
+		"joined":   `select id, x, y from e join d using (k)`,
+		"shared":   `select id, y from e join d using (k) where id > 2`,
+		"ranked":   `select id, x from (select *, row_number() over (partition by k order by x, id) n from e) r where n < 3`,
+		"tied":     `select id, x from (select *, rank() over (order by x) n from e) r where n = 1`,
+		"lagged":   `select id, x, lag(x) over (order by id) from e`,
+		"extremes": `select id, min(x), max(x), percentile_disc(0.5) within group (order by x) p from e group by 1`,
+		"compared": `select id, x from e where x >= (select min(y) from d)`,
+		"counted":  `select x::text id, count(*) from bag group by 1`,
+	}
+	job := ""
+	for _, table := range []string{"e", "d", "bag"} {
+		job += fmt.Sprintf("create table %s with (connector = 'postgres', url = '${PGURL}', table = '%[1]s', create = true);", table)
+	}
+	for name, query := range queries {
+		db.Exec(fmt.Sprintf("create table %s as %s with no data; alter table %[1]s add primary key (id)", name, query))
+		job += fmt.Sprintf(`create table %s (primary key (id)) with (connector = 'postgres', url = '${PGURL}', table = '%[1]s',
+			create = true);
+			insert into %[1]s %s;`, name, query)
+	}
+	for _, change := range []string{
+		"select",
+		"update e set x = -x where id % 2 = 0; insert into bag values ('-0')",
+		"update d set y = -y where k > 0; delete from bag where x::text = '0'",
+		"update e set x = -x; update bag set x = -x",
+		"delete from e where id < 4; update d set y = -y",
+	} {
+		db.Exec(change)
+		_, err := Run(t.Context(), sqljob.Parse("zeros.sql", job, map[string]string{"PGURL": db.URL}), Options{
+			Bucket: state, UntilIdle: true, Log: slog.New(slog.DiscardHandler), Notice: func(text string) { t.Log(text) },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for name, query := range queries {
+			const sorted = "select r::text from (%s) r order by 1"
+			got, want := db.Rows(fmt.Sprintf(sorted, "table "+name)), db.Rows(fmt.Sprintf(sorted, query))
+			if !slices.Equal(got, want) {
+				t.Errorf("after %q, %s has %v, want %v", change, name, got, want)
+			}
 		}
 	}
 }

@@ -65,7 +65,8 @@ type Encoder struct {
 }
 
 // NewEncoder returns an encoder for keys with the given fields. If a field does not have a column
-// type, the error is of kind Invalid. A binary field takes any column with the layout Bytes as it is stored.
+// type, the error is of kind Invalid. A binary field takes any column with the layout Bytes or Float, and
+// keeps its spellings apart; see types.HasSpellings.
 func NewEncoder(fields []arrow.Field) (*Encoder, error) {
 	for _, f := range fields {
 		if types.LayoutOf(f.Type) == types.Unknown {
@@ -121,7 +122,13 @@ func (e *Encoder) appendRow(dst []byte, i int) []byte {
 		case types.Uint:
 			dst = AppendUint64(dst, uint64(v.Ints[i]))
 		case types.Float:
-			dst = AppendFloat64(dst, v.Floats[i])
+			if e.fields[k].Type.ID() == arrow.BINARY {
+				var word [8]byte
+				binary.BigEndian.PutUint64(word[:], types.ExactOrderedFloat(v.Floats[i]))
+				dst = AppendString(dst, word[:])
+			} else {
+				dst = AppendFloat64(dst, v.Floats[i])
+			}
 		case types.Decimal:
 			dst = appendDecimal(dst, v.Decimals[i])
 		case types.Bytes:

@@ -18,6 +18,11 @@ func OrderedFloat(v float64) uint64 {
 	if v == 0 {
 		v = 0 // turns -0 into +0
 	}
+	return ExactOrderedFloat(v)
+}
+
+// ExactOrderedFloat is like OrderedFloat, but sorts -0 just before +0.
+func ExactOrderedFloat(v float64) uint64 {
 	if v != v {
 		return math.MaxUint64
 	}
@@ -28,7 +33,7 @@ func OrderedFloat(v float64) uint64 {
 	return b | signBit
 }
 
-// FloatOfOrdered is the inverse of OrderedFloat.
+// FloatOfOrdered is the inverse of OrderedFloat and ExactOrderedFloat.
 func FloatOfOrdered(u uint64) float64 {
 	switch {
 	case u == math.MaxUint64:

@@ -22,6 +22,10 @@ func HasKeyForm(t arrow.DataType) bool {
 	return Contains(t, func(t arrow.DataType) bool { return Describe(t).keyForm != nil })
 }
 
+// HasSpellings reports whether equal values of t may print differently: those with a key form, and the
+// floats 0 and -0. Such values are one key, but different rows.
+func HasSpellings(t arrow.DataType) bool { return LayoutOf(t) == Float || HasKeyForm(t) }
+
 // AppendKeyForm appends the representative of all values of type t that equal v. It is a valid physical
 // value. The type must have the layout Bytes.
 func AppendKeyForm(dst []byte, t arrow.DataType, v string) []byte {

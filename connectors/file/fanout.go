@@ -93,7 +93,7 @@ func newFanoutWriter(s Sink, schema *arrow.Schema, by []int) (*fanoutWriter, err
 	fields := make([]arrow.Field, len(by))
 	for k, c := range by {
 		fields[k] = schema.Field(c)
-		if types.HasKeyForm(fields[k].Type) { // only the folder records the spelling, as of 1.0 and 1.00
+		if types.HasSpellings(fields[k].Type) { // only the folder records the spelling, as of 1.0 and 1.00
 			fields[k].Type = types.Binary
 		}
 	}

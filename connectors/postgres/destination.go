@@ -194,7 +194,7 @@ func (s *Sink) bind(d *destination, rows *arrow.Schema) (columns []boundColumn, 
 		c.name, c.sqlType = f.Name, typeFor(f.Type)
 		if k := slices.IndexFunc(d.columns, func(c targetColumn) bool { return c.name == f.Name }); k >= 0 {
 			c.targetColumn = d.columns[k]
-			c.respelled = c.key && c.generated == "" && types.HasKeyForm(f.Type)
+			c.respelled = c.key && c.generated == "" && types.HasSpellings(f.Type)
 			c.spelled = c.key && c.generated == "" && !c.respelled && isWrittenAsText(leafType(f.Type)) &&
 				c.hasSpellings()
 		}

@@ -282,7 +282,7 @@ func keyByWholeRows(p *plan.Plan, all, projected map[string]*arrow.Schema) {
 		}
 		keyBy.Key = nil
 		for _, f := range fields[:len(fields)-1] {
-			keyBy.Key, keyBy.ExactKey = append(keyBy.Key, f.Name), keyBy.ExactKey || types.HasKeyForm(f.Type)
+			keyBy.Key, keyBy.ExactKey = append(keyBy.Key, f.Name), keyBy.ExactKey || types.HasSpellings(f.Type)
 		}
 	}
 }

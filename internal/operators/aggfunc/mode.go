@@ -23,7 +23,7 @@ type mode struct {
 
 func newMode(c call) (aggregate, error) {
 	keys, err := rowstore.NewKeyEncoder(c.in, false, c.col)
-	keys.Verbatim = true
+	keys.Verbatim = types.HasKeyForm(c.argType()) // 0 and -0 must be counted together
 	m := &mode{keys, len(c.OrderBy) > 0 && c.OrderBy[0].Descending}
 	if c.InWindow {
 		return &objectAgg{f: listMode{m}}, err

@@ -26,7 +26,7 @@ type upsertBuffer struct {
 	operator.Forward
 	name           string
 	key            []string
-	keyForms       []int // the key fields whose equal values may differ in their bytes
+	spelled        []int // the key fields whose equal values may be written differently
 	rows           *rowstore.Rows
 	out            *rowstore.ChangeBuilder
 	buffer         *rowstore.Buffer // the rows of all changes
@@ -55,8 +55,8 @@ func newUpsertBuffer(n *operator.Node, store *objstate.Store) *upsertBuffer {
 	c.buffer = rowstore.NewBuffer(c.rows.Schema())
 	c.keys.Offsets = []int32{0}
 	for i, f := range c.rows.Fields {
-		if slices.Contains(c.key, f.Name) && types.HasKeyForm(f.Type) {
-			c.keyForms = append(c.keyForms, i)
+		if slices.Contains(c.key, f.Name) && types.HasSpellings(f.Type) {
+			c.spelled = append(c.spelled, i)
 		}
 	}
 	return c
@@ -206,9 +206,10 @@ func (c *upsertBuffer) consolidate(changes []uint32) {
 // respellsKey reports whether two changes write their equal keys differently, as in 1 mon and 30 days. A sink
 // that stores keys as text would keep both rows.
 func (c *upsertBuffer) respellsKey(a, b uint32) bool {
-	return slices.ContainsFunc(c.keyForms, func(field int) bool {
-		return c.rows.Value(rowstore.Ref{Cols: c.buffer.Cols, At: a}, field) !=
-			c.rows.Value(rowstore.Ref{Cols: c.buffer.Cols, At: b}, field)
+	return slices.ContainsFunc(c.spelled, func(field int) bool {
+		x := c.rows.Value(rowstore.Ref{Cols: c.buffer.Cols, At: a}, field)
+		y := c.rows.Value(rowstore.Ref{Cols: c.buffer.Cols, At: b}, field)
+		return rowstore.CompareSpellings(x, y) != 0
 	})
 }
 

@@ -48,7 +48,7 @@ func newMaterializer(n *operator.Node, keys *objstate.Keys) *materializer {
 		codec: rowstore.NewRowCodec(fields),
 		out:   rowstore.NewChangeBuilder(n.In[0]),
 	}
-	m.respells = slices.ContainsFunc(n.In[0].KeyFields(), func(f arrow.Field) bool { return types.HasKeyForm(f.Type) })
+	m.respells = slices.ContainsFunc(n.In[0].KeyFields(), func(f arrow.Field) bool { return types.HasSpellings(f.Type) })
 	keys.Values(m.rows.Spec(n.Spec.Name, presentColumn, duplicatesColumn))
 	return m
 }

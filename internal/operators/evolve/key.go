@@ -80,7 +80,11 @@ func (k *Keys) Append(dst, key []byte) (_ []byte, err error) {
 		if types.HasKeyForm(to) && !keepsSpelling {
 			c = Bytes(types.AppendKeyForm(nil, to, c.Bytes))
 		}
-		dst = AppendNumber(dst, c, to)
+		if keepsSpelling && types.LayoutOf(to) == types.Float {
+			dst = rowkey.AppendUint64(dst, types.ExactOrderedFloat(c.Float))
+		} else {
+			dst = AppendNumber(dst, c, to)
+		}
 	}
 	return dst, nil
 }

@@ -76,7 +76,7 @@ func (t RowType) KeyFields() []arrow.Field {
 	out := make([]arrow.Field, len(t.Key))
 	for i, name := range t.Key {
 		out[i] = t.Columns.Field(t.Columns.FieldIndices(name)[0])
-		if t.ExactKey && types.HasKeyForm(out[i].Type) {
+		if t.ExactKey && types.HasSpellings(out[i].Type) {
 			out[i].Type = types.Binary
 		}
 	}

@@ -29,7 +29,7 @@
 // # Invariants
 //
 //   - Both layouts produce the same segment format, so an operator can switch between them.
-//   - Equality is SQL's IS NOT DISTINCT FROM: nulls are equal, NaNs are equal, and -0 equals +0.
-//     However, byte strings must be identical, so that retracting 1.0 does not remove 1.00.
+//   - Equality is SQL's IS NOT DISTINCT FROM: nulls are equal, and so are NaNs. However, values must
+//     be written alike, so that retracting 1.0 does not remove 1.00, and an update from 0 to -0 is one.
 //   - Row hashes, fingerprints and sort keys are part of stored keys and must never change.
 package rowstore

@@ -43,12 +43,9 @@ func mix(h, v uint64) uint64 {
 	return hi ^ lo
 }
 
-// floatBits returns the bits of a float, with one representation each for zero and NaN.
+// floatBits returns the bits of a float, with one representation for all NaNs, which print alike.
 func floatBits(v float64) uint64 {
-	switch {
-	case v == 0:
-		return 0
-	case v != v:
+	if v != v {
 		return math.Float64bits(math.NaN())
 	}
 	return math.Float64bits(v)

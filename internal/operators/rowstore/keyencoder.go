@@ -20,7 +20,7 @@ import (
 type KeyEncoder struct {
 	cols     []int
 	Timed    bool // the event time comes first
-	Verbatim bool // the last column is not converted to its key form, so that it decodes unchanged
+	Verbatim bool // the last column keeps its spelling, so that it decodes unchanged; -0 then precedes 0
 	Fields   []arrow.Field
 	encoder  *rowkey.Encoder
 	Decoder  *rowkey.Decoder
@@ -80,7 +80,7 @@ func (c *KeyEncoder) Bind(b *batch.Batch) {
 			c.null = append(c.null, b.Cols[i])
 		}
 	}
-	if last := &cols[len(cols)-1]; c.Verbatim && types.HasKeyForm((*last).DataType()) {
+	if last := &cols[len(cols)-1]; c.Verbatim && types.HasSpellings((*last).DataType()) {
 		*last = verbatim(*last)
 		defer (*last).Release()
 	}

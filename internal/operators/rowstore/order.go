@@ -41,7 +41,17 @@ type sortColumn struct {
 	compare    func(a, b string) int // nil if the values sort by their physical form
 	keyed      arrow.DataType        // their type, if compare is set
 	scratch    []byte                // for appendKey
+	floats     floatKey
 }
+
+// floatKey says what a sort key holds of a float.
+type floatKey uint8
+
+const (
+	floatValue    floatKey = iota // 0 and -0 are peers
+	floatSpelling                 // -0 precedes 0
+	floatSign                     // the tie-breaker of a sort column, whose value is already in the key
+)
 
 // Ref refers to slot At of a table or, if Cols is nil, to row At of the bound batch.
 type Ref struct {
@@ -161,7 +171,7 @@ func (o *Order) Compare(a, b Ref) int {
 			cmp.Compare(a.arrival()^o.timeMask, b.arrival()^o.timeMask))
 	}
 	for i := range o.Rows.Fields {
-		if d := CompareValues(o.Rows.Value(a, i), o.Rows.Value(b, i), false); d != 0 {
+		if d := CompareSpellings(o.Rows.Value(a, i), o.Rows.Value(b, i)); d != 0 {
 			return d
 		}
 	}

@@ -63,7 +63,7 @@ func (c *sortColumn) appendKey(dst []byte, v Value) []byte {
 	case IntValue:
 		return appendInt(dst, v.I^reverseMask(c.descending))
 	case FloatValue:
-		dst = rowkey.AppendFloat64(dst, v.F)
+		dst = c.floats.append(dst, v.F)
 	case decimalValue:
 		dst = appendWord(appendInt(dst, v.d.HighBits()), v.d.LowBits(), 0)
 	case StringValue:
@@ -78,6 +78,16 @@ func (c *sortColumn) appendKey(dst []byte, v Value) []byte {
 		dst[i] = ^dst[i]
 	}
 	return dst
+}
+
+func (k floatKey) append(dst []byte, v float64) []byte {
+	switch k {
+	case floatSpelling:
+		return rowkey.AppendUint64(dst, types.ExactOrderedFloat(v))
+	case floatSign:
+		return appendInt(dst, int64(floatBits(v))>>63)
+	}
+	return rowkey.AppendFloat64(dst, v)
 }
 
 // appendInt appends zeroTag plus the number of significant bytes, and then these bytes in big-endian
@@ -97,9 +107,12 @@ func appendWord(dst []byte, v, flip uint64) []byte {
 // tieBreakers returns the fields that order rows whose sort columns and event times are equal. A
 // sort column is among them only if its peers may be written differently.
 func (o *Order) tieBreakers() (columns []sortColumn) {
-	for i := range o.Rows.Fields {
-		if !slices.ContainsFunc(o.by, func(c sortColumn) bool { return c.field == i && c.keyed == nil }) {
-			columns = append(columns, sortColumn{field: i})
+	for i, f := range o.Rows.Fields {
+		sorted := slices.ContainsFunc(o.by, func(c sortColumn) bool { return c.field == i && c.keyed == nil })
+		if !sorted {
+			columns = append(columns, sortColumn{field: i, floats: floatSpelling})
+		} else if types.LayoutOf(f.Type) == types.Float {
+			columns = append(columns, sortColumn{field: i, floats: floatSign})
 		}
 	}
 	return columns

@@ -111,6 +111,15 @@ func CompareValues(a, b Value, descending bool) int {
 	return d
 }
 
+// CompareSpellings is CompareValues in ascending order, except that -0 precedes 0. It returns 0 only for
+// values that are written alike.
+func CompareSpellings(a, b Value) int {
+	if a.Kind == FloatValue && b.Kind == FloatValue {
+		return cmp.Compare(types.ExactOrderedFloat(a.F), types.ExactOrderedFloat(b.F))
+	}
+	return CompareValues(a, b, false)
+}
+
 // AbbreviatedKey maps a value to an int64 such that a lower key implies an earlier value.
 func AbbreviatedKey(c Value, descending, nullsFirst bool) int64 {
 	key := c.I
@@ -118,10 +127,7 @@ func AbbreviatedKey(c Value, descending, nullsFirst bool) int64 {
 	case nullValue:
 		return math.MaxInt64 ^ reverseMask(nullsFirst)
 	case FloatValue:
-		key = int64(floatBits(c.F))
-		if key < 0 { // floats are sign-magnitude
-			key ^= math.MaxInt64
-		}
+		key = int64(types.OrderedFloat(c.F)) ^ math.MinInt64
 	case decimalValue:
 		key = c.d.HighBits()
 	case StringValue:
