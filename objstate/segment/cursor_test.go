@@ -65,7 +65,7 @@ func TestMerge(t *testing.T) {
 			}
 			last = key
 			for v, c := range cursors {
-				if r, at := c.Row(); r == rows && at == i {
+				if c.rows == rows {
 					age = v
 				}
 			}
