@@ -81,9 +81,9 @@ func Encode(dst []byte, schema Schema, r *Rows, order Order, o Options) ([]byte,
 		if err := w.block(r, some.Rows, some.keys); err != nil {
 			return nil, Info{}, err
 		}
-		w.addHashes(order.Hashes[lo:hi])
 		lo = hi
 	}
+	w.hashes = slices.Compact(append(uncleared.WithCap[uint32](len(order.Hashes)), order.Hashes...))
 	return w.Finish()
 }
 
@@ -323,15 +323,6 @@ func (w *Writer) block(r *Rows, rows []uint32, keys keyList) error {
 // cache.
 func (w *Writer) updateChecksum() {
 	w.crc, w.summed = crc32.Update(w.crc, castagnoli, w.dst[w.summed:]), len(w.dst)
-}
-
-// addHashes collects the distinct hashes of a block for the bloom filter.
-func (w *Writer) addHashes(hashes []uint32) {
-	for _, h := range hashes {
-		if n := len(w.hashes); n == 0 || h != w.hashes[n-1] {
-			w.hashes = append(w.hashes, h)
-		}
-	}
 }
 
 // grow ensures capacity for n more bytes. If the total row count is known, it extrapolates the

@@ -42,7 +42,7 @@ func (o *Order) Key(i int) []byte { return o.keys.at(i) }
 // slice returns the part [from,to) of the order.
 func (o *Order) slice(from, to int) Order {
 	keys := keyList{o.keys.offsets[from : to+1], o.keys.bytes}
-	return Order{Rows: o.Rows[from:to], Hashes: o.Hashes[from:to], keys: keys}
+	return Order{Rows: o.Rows[from:to], Hashes: o.Hashes[from:to], keys: keys, keyWidth: o.keyWidth}
 }
 
 // Pick returns the subset of o at the given ascending positions.
@@ -69,17 +69,92 @@ type sortable struct {
 	position    uint32 // among the rows with the same hash32
 }
 
+// pieceRows is the number of rows that can be sorted within the CPU cache.
+const pieceRows = 1 << 13
+
 // Sort returns the stable sort order of r by key. Keys must have at least 4 bytes.
+//
+// Random access to the keys would dominate the cost. Many rows are therefore first partitioned by
+// hash, together with their keys, and each piece is then sorted within the CPU cache.
 func Sort(r *Rows) Order {
-	n := r.Len()
-	o := newOrder(r, n)
-	items := make([]uint64, 2*n) // hash32<<32 | row
-	a, b := items[:n], items[n:]
-	for i := range n {
-		a[i] = uint64(binary.BigEndian.Uint32(r.KeyBytes[r.KeyOffsets[i]:]))<<32 | uint64(i)
+	o, keys := newOrder(r, r.Len()), keyList{r.KeyOffsets[:r.Len()+1], r.KeyBytes}
+	o.keys = keyList{o.keys.offsets[:r.Len()+1], o.keys.bytes[:len(r.KeyBytes)]}
+	var s pieceSorter
+	if r.Len() <= 4*pieceRows {
+		s.sort(o, keys, nil)
+		return o
 	}
-	// LSD radix sort on the hash32, in three passes of 11 bits.
-	for shift := 32; shift < 64; shift += 11 {
+	var rows []uint32
+	var from uint32
+	var own keyList
+	for _, to := range o.partition(keys) {
+		piece := o.slice(int(from), int(to))
+		first, end := o.keys.offsets[from], o.keys.offsets[to]
+		rows = append(rows[:0], piece.Rows...)
+		own.bytes, own.offsets = append(own.bytes[:0], o.keys.bytes[first:end]...), own.offsets[:0]
+		for _, at := range piece.keys.offsets {
+			own.offsets = append(own.offsets, at-first)
+		}
+		s.sort(piece, own, rows)
+		from = to
+	}
+	return o
+}
+
+// hashRange returns the lowest hash32 of the keys, and the number of bits in the distance to the highest.
+func (l keyList) hashRange() (lowest uint32, width int) {
+	lowest, highest := ^uint32(0), uint32(0)
+	for _, at := range l.offsets[:len(l.offsets)-1] {
+		h := hash32(l.bytes[at:])
+		lowest, highest = min(lowest, h), max(highest, h)
+	}
+	return lowest, bits.Len32(highest - lowest)
+}
+
+// partition is one pass of an MSD radix sort. It fills o.Rows and o.keys, and returns the end of each
+// piece.
+func (o *Order) partition(keys keyList) (ends []uint32) {
+	const maxDigit = 9 // each piece needs three cache lines for its writes
+	lowest, width := keys.hashRange()
+	digit := min(maxDigit, width, bits.Len(uint(len(o.Rows)/pieceRows)))
+	shift := width - digit
+	nextRow, nextByte := make([]uint32, 1<<digit), make([]uint32, 1<<digit)
+	for i := range o.Rows {
+		key := keys.at(i)
+		d := (hash32(key) - lowest) >> shift
+		nextRow[d]++
+		nextByte[d] += uint32(len(key))
+	}
+	prefixSum(nextRow)
+	prefixSum(nextByte)
+	for i := range o.Rows {
+		key := keys.at(i)
+		d := (hash32(key) - lowest) >> shift
+		row, at := nextRow[d], nextByte[d]
+		at += uint32(copy(o.keys.bytes[at:], key))
+		o.Rows[row], o.keys.offsets[row+1] = uint32(i), at
+		nextRow[d], nextByte[d] = row+1, at
+	}
+	return nextRow
+}
+
+// pieceSorter sorts the pieces of an Order. Its fields are scratch memory.
+type pieceSorter struct {
+	items []uint64 // distance from the lowest hash32 <<32 | index of the key
+	ties  keySorter
+}
+
+// sort fills o with the sorted keys and their rows. If rows is nil, the row of a key is its index.
+func (s *pieceSorter) sort(o Order, keys keyList, rows []uint32) {
+	n := len(o.Rows)
+	lowest, width := keys.hashRange()
+	s.items = slices.Grow(s.items[:0], 2*n)[:2*n]
+	a, b := s.items[:n], s.items[n:]
+	for i := range a {
+		a[i] = uint64(hash32(keys.bytes[keys.offsets[i]:])-lowest)<<32 | uint64(i)
+	}
+	// LSD radix sort on the hash32, in up to three passes of 11 bits.
+	for shift := 32; shift < 32+width; shift += 11 {
 		var next [1 << 11]uint32
 		for _, v := range a {
 			next[v>>shift&(1<<11-1)]++
@@ -93,47 +168,50 @@ func Sort(r *Rows) Order {
 		a, b = b, a
 	}
 	for i, v := range a {
-		o.Rows[i], o.Hashes[i] = uint32(v), uint32(v>>32)
+		o.Rows[i], o.Hashes[i] = uint32(v), lowest+uint32(v>>32)
 	}
-	// Random access to the keys dominates the cost, so gather them once, then break ties on the
-	// copy.
-	o.copyKeys(r)
-	var s keySorter
+	// Gather the keys once, then break ties on the copy.
+	o.copyKeys(keys)
+	if rows != nil {
+		for i, k := range o.Rows {
+			o.Rows[i] = rows[k]
+		}
+	}
 	for i := 0; i < n; {
 		j := i + 1
 		for j < n && o.Hashes[j] == o.Hashes[i] {
 			j++
 		}
 		if j-i > 1 {
-			s.sort(o.slice(i, j))
+			s.ties.sort(o.slice(i, j))
 		}
 		i = j
 	}
-	return o
 }
 
 // copyKeys gathers the keys in the order of o.Rows.
-func (o *Order) copyKeys(r *Rows) {
-	to, offsets := o.keys.bytes[:len(r.KeyBytes)], o.keys.offsets[:len(o.Rows)+1]
+func (o *Order) copyKeys(keys keyList) {
+	offsets := o.keys.offsets
+	first := offsets[0]
+	to := o.keys.bytes[first:]
 	if w := o.keyWidth; w >= 8 && w <= 32 { // most keys: a few overlapping stores are faster than a call
 		for i, row := range o.Rows {
-			from, to := r.KeyBytes[int(row)*w:][:w], to[i*w:][:w]
+			from, to := keys.bytes[int(row)*w:][:w], to[i*w:][:w]
 			binary.LittleEndian.PutUint64(to, binary.LittleEndian.Uint64(from))
 			if w > 16 {
 				binary.LittleEndian.PutUint64(to[8:], binary.LittleEndian.Uint64(from[8:]))
 				binary.LittleEndian.PutUint64(to[w-16:], binary.LittleEndian.Uint64(from[w-16:]))
 			}
 			binary.LittleEndian.PutUint64(to[w-8:], binary.LittleEndian.Uint64(from[w-8:]))
-			offsets[i+1] = uint32((i + 1) * w)
+			offsets[i+1] = first + uint32((i+1)*w)
 		}
-	} else {
-		at := 0
-		for i, row := range o.Rows {
-			at += copy(to[at:], r.KeyBytes[r.KeyOffsets[row]:r.KeyOffsets[row+1]])
-			offsets[i+1] = uint32(at)
-		}
+		return
 	}
-	o.keys = keyList{offsets, to}
+	at := 0
+	for i, row := range o.Rows {
+		at += copy(to[at:], keys.at(int(row)))
+		offsets[i+1] = first + uint32(at)
+	}
 }
 
 // prefixSum replaces counts by their exclusive prefix sums.

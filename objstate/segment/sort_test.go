@@ -2,6 +2,7 @@ package segment
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"math/rand/v2"
 	"slices"
@@ -69,6 +70,33 @@ func TestKeysOfEveryLength(t *testing.T) {
 		for i, row := range order.Rows {
 			if !bytes.Equal(order.Key(i), rows.Key(int(row))) {
 				t.Fatalf("key %d of %d bytes is %x, want %x", i, width, order.Key(i), rows.Key(int(row)))
+			}
+		}
+	}
+}
+
+// Large inputs are partitioned first. Duplicate keys must keep their order across both steps.
+func TestSortInPieces(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	for _, hashes := range []uint64{1, 3, 5000, 1 << 32} {
+		for _, lengths := range []int{1, 5} {
+			rows := New(nil)
+			for range 5 * pieceRows {
+				rows.KeyBytes = binary.BigEndian.AppendUint32(rows.KeyBytes, ^uint32(r.Uint64N(hashes)))
+				rows.KeyBytes = binary.BigEndian.AppendUint32(rows.KeyBytes, r.Uint32N(1000))
+				rows.KeyBytes = append(rows.KeyBytes, make([]byte, r.IntN(lengths))...)
+				rows.KeyOffsets = append(rows.KeyOffsets, uint32(len(rows.KeyBytes)))
+				rows.Ops = append(rows.Ops, Put)
+			}
+			order := Sort(rows)
+			for i, row := range order.Rows {
+				key := rows.Key(int(row))
+				if !bytes.Equal(order.Key(i), key) || order.Hashes[i] != hash32(key) {
+					t.Fatalf("%d hashes: key %d is %x with hash %x, want %x", hashes, i, order.Key(i), order.Hashes[i], key)
+				}
+				if i > 0 && cmp.Or(bytes.Compare(order.Key(i-1), key), cmp.Compare(order.Rows[i-1], row)) >= 0 {
+					t.Fatalf("%d hashes: row %d comes after row %d", hashes, row, order.Rows[i-1])
+				}
 			}
 		}
 	}
