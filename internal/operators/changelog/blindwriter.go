@@ -1,7 +1,12 @@
 package changelog
 
 import (
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
@@ -13,6 +18,15 @@ type blindWriter struct {
 	table *objstate.WriteBuffer
 	rows  *rowstore.Rows
 	sel   []int32
+}
+
+// blindRows returns the cheaper layout for rows that are only written. Columns of numbers have no
+// pointers for the garbage collector to follow, but a string would need an allocation of its own.
+func blindRows(fields []arrow.Field) *rowstore.Rows {
+	if slices.ContainsFunc(fields, func(f arrow.Field) bool { return types.LayoutOf(f.Type) == types.Bytes }) {
+		return rowstore.NewPacked(fields, 1)
+	}
+	return rowstore.NewColumnar(fields, 1)
 }
 
 func newBlindWriter(store *objstate.Store, rows *rowstore.Rows, spec objstate.Spec) *blindWriter {

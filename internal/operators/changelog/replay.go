@@ -10,21 +10,21 @@ import (
 
 // replay turns the rows of a table into batches, for operator.Replayer.
 type replay struct {
-	packed, columnar *rowstore.Rows // the layouts in memory and in segments
-	rows             *rowstore.ChangeBuilder
-	out              operator.Collector
+	inMemory, inSegment *rowstore.Rows
+	rows                *rowstore.ChangeBuilder
+	out                 operator.Collector
 }
 
-func newReplay(packed *rowstore.Rows, t operator.RowType, out operator.Collector) *replay {
-	return &replay{packed, rowstore.NewColumnar(packed.Fields, packed.First), rowstore.NewChangeBuilder(t), out}
+func newReplay(rows *rowstore.Rows, t operator.RowType, out operator.Collector) *replay {
+	return &replay{rows, rowstore.NewColumnar(rows.Fields, rows.First), rowstore.NewChangeBuilder(t), out}
 }
 
 // emit emits copies of a row, or retracts them if their number is negative. A copy with invalid values
 // gets a batch of its own.
 func (r *replay) emit(row objstate.Row, copies int64, invalid []connectors.Invalid) error {
-	layout, sign := r.packed, int8(1)
+	layout, sign := r.inMemory, int8(1)
 	if row.InSegment {
-		layout = r.columnar
+		layout = r.inSegment
 	}
 	if copies < 0 {
 		copies, sign = -copies, -1

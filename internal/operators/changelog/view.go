@@ -47,7 +47,11 @@ func updatesInPlace(n *operator.Node) bool { return n.In[0].HasUpsertKey(n.In[0]
 
 // Open implements Kind.
 func (ViewKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
-	rows := rowstore.NewPacked(n.In[0].Columns.Fields(), 1)
+	fields := n.In[0].Columns.Fields()
+	rows := rowstore.NewPacked(fields, 1)
+	if updatesInPlace(n) {
+		rows = blindRows(fields)
+	}
 	spec := rows.Spec(n.Spec.Name, operator.CopiesColumn)
 	v := &view{rows: rows, out: n.Out, log: lane.Log}
 	if updatesInPlace(n) {
