@@ -21,6 +21,13 @@ func (t *Table) Warm(slots []uint32) {
 				sum += uint64(c.Ints[slot])
 			}
 		}
+		if c.Valid != nil {
+			for _, slot := range slots {
+				if c.Valid[slot] {
+					sum++
+				}
+			}
+		}
 		if c.Strings != nil {
 			sum += warmStrings(c.Strings, slots)
 		}

@@ -191,16 +191,11 @@ func (c *changeBuffer) emitDiff(slots []uint32, oldRows []int32, old []arrow.Arr
 	now := batch.New(c.schema, c.current.Build(), len(slots), nil)
 	defer now.Release()
 	rows := c.op.keys.Cols[c.op.rows].Ints
-	now.Hashes = make([]uint64, 0, len(slots))
-	now.Keys.Offsets = append(make([]int32, 0, len(slots)+1), 0)
-	for _, s := range slots {
-		now.Hashes = append(now.Hashes, c.op.keys.Hash(s))
-		now.Keys.Bytes = append(now.Keys.Bytes, c.op.keys.Key(s)...)
-		now.Keys.Offsets = append(now.Keys.Offsets, int32(len(now.Keys.Bytes)))
-	}
+	now.Hashes, now.Keys = c.op.keys.KeysOf(slots)
 	// A group whose result is unchanged emits nothing.
 	equal := rowstore.Unchanged(oldRows, old, now.Cols[c.keys:])
-	var retracted, from, inserted []int32 // from holds the row in old for each retraction
+	retracted, inserted := make([]int32, 0, len(slots)), make([]int32, 0, len(slots))
+	from := make([]int32, 0, len(slots)) // the row in old for each retraction
 	for k, s := range slots {
 		reason := c.failure(s)
 		if was := failed[s]; was != reason {
