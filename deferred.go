@@ -43,6 +43,9 @@ type Start struct {
 	// Joinable names the stored results of Expansion.Arrange that may get new joins.
 	Joinable      []string
 	DisabledRules []string // optimizations that must not be applied to new parts
+	// CanReread reports whether a new reader of a source's input would get all rows that the job has read from
+	// it. If it is nil, Expansion.Review has no effect.
+	CanReread func(source *plan.Node) bool
 }
 
 // Expansion is one pass over the deferred parts of a job.
@@ -51,13 +54,20 @@ type Expansion struct {
 	Job       *Job // receives the operators
 	Decisions map[string]string
 	Shared    map[any]any // for the parts of one front end
+	Obsolete  []string    // see Review
 
+	reviews     []func() []string
 	generations map[*Stream]int        // see SetGeneration
 	streams     map[*plan.Node]*Stream // by node of the outline
 }
 
 // Stream returns the counterpart in x.Job of an input of Defer, or nil after a problem.
 func (x *Expansion) Stream(s *Stream) *Stream { return x.streams[s.node] }
+
+// Review adds a function that is called when all parts are built, and names the earlier decisions that the new
+// ones have made obsolete. If there are any, the expansion is repeated once, with these names in Obsolete. The
+// function's own decisions are discarded.
+func (x *Expansion) Review(review func() (obsolete []string)) { x.reviews = append(x.reviews, review) }
 
 // Own attributes the operators that are added from now on to a label and a source location, until the
 // returned function is called. Unnamed operators are numbered within the scope, so that their names, by
@@ -113,22 +123,27 @@ func (x *Expansion) Upstream(s *Stream) *plan.Plan {
 // Resolve returns the complete plan of a job with deferred parts, which package run does at every start.
 // The job is not modified.
 func (j *Job) Resolve(start Start) (*plan.Plan, error) {
-	p, err := j.expand(start)
+	p, obsolete, err := j.expand(start, nil)
+	if err == nil && len(obsolete) > 0 {
+		p, _, err = j.expand(start, obsolete)
+	}
 	if err != nil || maps.Equal(p.Decisions, start.Earlier) {
 		return p, err
 	}
 	// The next start begins with the new decisions, and must arrive at the same plan.
-	return j.expand(Start{Earlier: p.Decisions, Describe: start.Describe})
+	p, _, err = j.expand(Start{Earlier: p.Decisions, Describe: start.Describe}, nil)
+	return p, err
 }
 
-func (j *Job) expand(start Start) (*plan.Plan, error) {
+// expand builds the deferred parts. Unless some decisions are obsolete already, it returns the result of the reviews.
+func (j *Job) expand(start Start, obsolete []string) (p *plan.Plan, found []string, err error) {
 	if _, err := j.Plan(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	out := NewJob(j.name)
 	out.at, out.unnamed, out.decisions = j.at, maps.Clone(j.unnamed), map[string]string{}
 	out.statements = j.statements
-	x := &Expansion{Start: start, Job: out, Decisions: out.decisions, Shared: map[any]any{},
+	x := &Expansion{Start: start, Job: out, Decisions: out.decisions, Shared: map[any]any{}, Obsolete: obsolete,
 		generations: map[*Stream]int{}, streams: map[*plan.Node]*Stream{}}
 	for _, n := range j.nodes {
 		var inputs []*Stream
@@ -139,13 +154,20 @@ func (j *Job) expand(start Start) (*plan.Plan, error) {
 			x.streams[n] = x.repeat(n, inputs)
 		}
 	}
+	if obsolete == nil && start.CanReread != nil && len(out.problems) == 0 {
+		x.Decisions = maps.Clone(x.Decisions)
+		for _, review := range x.reviews {
+			found = append(found, review()...)
+		}
+	}
 	// A part may have built operators only to learn their columns.
 	nodes, copies := out.needed((*plan.Node).IsTerminal)
 	for n, c := range copies {
 		out.automatic[c], out.lateRows[c] = out.automatic[n], out.lateRows[n]
 	}
 	out.nodes = nodes
-	return out.Plan()
+	p, err = out.Plan()
+	return p, found, err
 }
 
 // repeat adds the counterpart of a node of the outline.

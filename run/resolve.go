@@ -34,6 +34,7 @@ func resolve(job *sabot.Job, req startup.ResolveRequest) (*plan.Plan, error) {
 	if req.Last != nil {
 		start.Stored = upgrade.StoredTables(req.Last, req.Was)
 		start.Joinable = upgrade.JoinableArrangements(req.Last)
+		start.CanReread = req.CanReread
 	}
 	return job.Resolve(start)
 }

@@ -36,6 +36,8 @@ type ResolveRequest struct {
 	SourceBytes   map[string]int64 // Describe adds the total size of a source's splits, under its name
 	Resnapshot    []string
 	DisabledRules []string
+	// CanReread reports whether a result over the input of a source could be built again without any loss. It needs Last.
+	CanReread func(source *plan.Node) bool
 }
 
 // Env is what the I/O of a start works with. It serves all starts of one process, and is safe for

@@ -3,6 +3,7 @@ package startup
 import (
 	"context"
 	"slices"
+	"sync"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -25,9 +26,7 @@ func (r findGaps) find(ctx context.Context, env *Env) (map[string]string, error)
 		if source.Source == nil {
 			continue
 		}
-		progress := upgrade.Progress{Source: checkpoint.SourceOf(old, source.Name)}
-		progress.Archived = env.Store.Archived(ctx, old, progress.Source)
-		progress.Whole = slices.Contains(old.GetBuild().GetWhole(), source.Name)
+		progress := progressOf(ctx, env, old, source)
 		readsSame := func(s *pb.Source) bool { return p.Node(s.Name).Source.Identity == source.Source.Identity }
 		isAdded := func(s *pb.Source) bool {
 			resumes := checkpoint.SuspendedOf(old.Suspended, s.Name, source.Source.Identity) != nil
@@ -45,6 +44,34 @@ func (r findGaps) find(ctx context.Context, env *Env) (map[string]string, error)
 		}
 	}
 	return gaps, context.Cause(ctx)
+}
+
+func progressOf(ctx context.Context, env *Env, old *pb.Manifest, source *plan.Node) upgrade.Progress {
+	progress := upgrade.Progress{Source: checkpoint.SourceOf(old, source.Name)}
+	progress.Archived = env.Store.Archived(ctx, old, progress.Source)
+	progress.Whole = slices.Contains(old.GetBuild().GetWhole(), source.Name)
+	return progress
+}
+
+// canReread reports whether a new reader of the input of n would get all rows that any source of was, the plan of
+// old, has read from it. If in doubt, it returns false.
+func canReread(ctx context.Context, env *Env, old *pb.Manifest, was *plan.Plan, n *plan.Node) bool {
+	if c := connectors.OfSource(n.Impl); c.Transient || c.StartsAtEnd {
+		return false
+	}
+	list := sync.OnceValue(func() *upgrade.Listing { return listAll(ctx, env, was, n) })
+	return !slices.ContainsFunc(was.Nodes, func(source *plan.Node) bool {
+		if source.Source == nil || source.Source.Identity != n.Source.Identity {
+			return false
+		}
+		progress := progressOf(ctx, env, old, source)
+		gap, err := upgrade.Gap(source, progress, nil)
+		if gap != "" { // a table that has a snapshot needs no listing
+			gap, err = upgrade.Gap(source, progress, list())
+		}
+		// A record that a replay has accepted might be rejected again.
+		return gap != "" || err != nil || checkpoint.OperatorOf(old, source.Name).GetReplayed() > 0
+	})
 }
 
 // listAll returns the splits that a new run would read from a source, or nil if it cannot tell.

@@ -37,6 +37,13 @@ func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*pl
 	d.req = connectors.DescribeRequest{Env: env.ForConnectors(d.old.GetRun()), Starting: true, ColumnsOnly: true}
 	req := ResolveRequest{Last: d.old, Was: d.was, Describe: d.describe, Resnapshot: flags.Resnapshot,
 		SourceBytes: d.bytes, DisabledRules: flags.DisableRules}
+	rereadable := map[string]bool{} // by source; many results may read the same one
+	req.CanReread = func(n *plan.Node) bool {
+		if _, known := rereadable[n.Name]; !known {
+			rereadable[n.Name] = canReread(ctx, env, d.old, d.was, n)
+		}
+		return rereadable[n.Name]
+	}
 	p, err := job.Resolve(req)
 	if err == nil { // the use of JSON operators decides which types are inferred
 		if d.req.Schemaless, d.req.JSONMembers = planner.Schemaless(p); len(d.req.Schemaless)+len(d.req.JSONMembers) > 0 {

@@ -1,6 +1,7 @@
 package sqljob
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -177,13 +178,15 @@ func (p provider) Provide(wanted *algebra.SharedJoin) *algebra.SharedJoin {
 	return &j
 }
 
-// existing returns an arrangement that covers the wanted one, or nil.
+// existing returns the newest arrangement that covers the wanted one, or nil.
 func (p provider) existing(wanted *algebra.Arrangement) *algebra.Arrangement {
 	if p.arrangements == nil {
 		p.compiler.arrangements = p.storedArrangements()
 	}
-	for _, name := range slices.Sorted(maps.Keys(p.arrangements)) {
-		a := p.arrangements[name]
+	newestFirst := func(a, b *algebra.Arrangement) int {
+		return cmp.Or(cmp.Compare(b.Generation, a.Generation), cmp.Compare(a.Name, b.Name))
+	}
+	for _, a := range slices.SortedFunc(maps.Values(p.arrangements), newestFirst) {
 		if !narrowed(p.Earlier, a).Covers(wanted) {
 			continue
 		}
@@ -211,7 +214,7 @@ func (c *compiler) storedArrangements() map[string]*algebra.Arrangement {
 			continue
 		}
 		for _, a := range s.Plan.Arrangements() {
-			if slices.Contains(c.Joinable, a.Name) {
+			if slices.Contains(c.Joinable, a.Name) && !slices.Contains(c.Obsolete, a.Name) {
 				all[a.Name] = a
 			}
 		}

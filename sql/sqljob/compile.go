@@ -33,6 +33,7 @@ type compiler struct {
 	gained     map[string][]arrow.Field // by source: the columns that later generations know of its table
 	claimed    map[string]bool          // the keys of the earlier statements that renamed views have taken
 	binding    []*relation              // the views that are being bound
+	results    []*result                // that have been decided, without copies
 	inlined    int                      // plain views in the current statement
 
 	demand       demand
@@ -70,6 +71,7 @@ func compilerOf(s *Script, x *sabot.Expansion) *compiler {
 		}
 		c.newest, _ = strconv.Atoi(x.Earlier[newestKey])
 		x.Shared[s] = c
+		x.Review(c.findMoves)
 	}
 	return x.Shared[s].(*compiler)
 }

@@ -18,4 +18,5 @@
 // stored rows of the views and captured tables that it reads, and reads any other input from the beginning.
 //
 // Arrangements are the exception: statements of any generation may share one. See algebra.Arrangement.
+// An unchanged view starts over with an edit if it can then share the edit's arrangements, and loses nothing.
 package sqljob

@@ -90,7 +90,7 @@ func (c *compiler) decide(r *relation, as role) (*result, error) {
 			return renamed, err
 		}
 	}
-	if earlier != nil {
+	if earlier != nil && !slices.Contains(c.Obsolete, resultKey+r.name) {
 		q, err := c.bind(r, earlier.Generation, as.key)
 		if err != nil && as.continues {
 			return nil, err
@@ -184,6 +184,9 @@ func (c *compiler) record(key string, q *result) *result {
 	newest, _ := strconv.Atoi(c.Decisions[newestKey])
 	c.Decisions[newestKey] = strconv.Itoa(max(newest, c.newest, q.Generation))
 	c.Decisions[key] = string(encoded)
+	if !q.isCopy {
+		c.results = append(c.results, q)
+	}
 	return q
 }
 
