@@ -17,7 +17,7 @@ func (x *Expansion) Arrange(rows *Keyed, name string) *Stream {
 	return out
 }
 
-// JoinArranged returns an inner, left, semi or anti join of two different results of Arrange on their keys. It
+// JoinArranged returns an inner, left, full, semi or anti join of two results of Arrange on their keys. It
 // has no state. Each of the columns renames one of an input, such as left.id or right.id.
 func (x *Expansion) JoinArranged(how plan.JoinKind, name string, inputs [2]*Stream, columns []Expr) *Stream {
 	n := x.Job.add(plan.KindSharedJoin, name, nil, inputs[0], inputs[1])

@@ -238,9 +238,9 @@ func (p provider) create(wanted *algebra.Arrangement) *algebra.Arrangement {
 		t := p.q.tables[a.Table]
 		input, a.Source = t.Name, p.storedSource(t, slices.Collect(maps.Keys(a.Reads())))
 	} else {
-		a.Join = p.Provide(withColumns(a.Join, a.Columns))
+		a.Join = p.Provide(withColumns(a.Join, a.Reads()))
 	}
-	a.Name = operatorName(input+"_by_"+strings.Join(a.Key, "_")) + "." + algebra.Hash(a)
+	a.Name = operatorName(input+"_by_"+strings.Join(a.KeyOperands(), "_")) + "." + algebra.Hash(a)
 	p.arrangements[a.Name] = &a
 	return &a
 }
@@ -248,6 +248,9 @@ func (p provider) create(wanted *algebra.Arrangement) *algebra.Arrangement {
 // columnOf returns a column of the input of an arrangement, or the zero value if there is none.
 func (p provider) columnOf(a *algebra.Arrangement, name string) algebra.ArrangedColumn {
 	table, name := a.Origin(name)
+	if table == "" { // all users of the arrangement have its key
+		return algebra.ArrangedColumn{}
+	}
 	column, _ := p.q.tables[table].Arranged(name)
 	return column
 }

@@ -39,8 +39,10 @@ type warehouse struct {
 
 const warehouseColumns = "(id int primary key, a int, b bigint, c int, v int, s text)"
 
-// warehouseTables has the names of the tables. The last one is append-only.
-var warehouseTables = []string{"f", "d", "e", "g", "log"}
+// warehouseTables has the names of the tables. Those that begin with timed also have a watermark.
+var warehouseTables = []string{"f", "d", "e", "g", "log", "timed", "timed_log"}
+
+func isAppendOnly(table string) bool { return strings.HasSuffix(table, "log") }
 
 func newWarehouse(t *testing.T) *warehouse {
 	t.Chdir(t.TempDir())
@@ -68,7 +70,7 @@ func (w *warehouse) change(table string, ids []int, rows ...string) {
 			row += fmt.Sprintf(`,"%c":%s`, "abcvs"[k], value)
 		}
 		w.rows[table][id] = row + "}\n"
-		if table == "log" {
+		if isAppendOnly(table) {
 			events.WriteString(row + "}\n")
 		} else {
 			events.WriteString(`{"op":"u","after":` + row + "}}\n")
@@ -82,8 +84,11 @@ func (w *warehouse) change(table string, ids []int, rows ...string) {
 func declare(options string) (text string) {
 	for _, table := range warehouseTables {
 		columns, own := warehouseColumns, strings.ReplaceAll(options, "%s", table)
-		if table == "log" {
+		if isAppendOnly(table) {
 			columns, own = strings.Replace(columns, " primary key", "", 1), strings.Replace(own, ", debezium = true", "", 1)
+		}
+		if strings.HasPrefix(table, "timed") { // many rows are behind the watermark
+			columns = strings.Replace(columns, ")", ", at as to_timestamp(id + id * 7 % 10), watermark for at as at)", 1)
 		}
 		text += fmt.Sprintf("create table %s %s with (connector = 'file', %s);\n", table, columns, own)
 	}
@@ -189,14 +194,14 @@ func (w *warehouse) changeRandomly(r *rand.Rand, changes int) {
 			id, row := r.IntN(8), ""
 			if table == "f" {
 				id = r.IntN(40)
-			} else if table == "log" {
+			} else if isAppendOnly(table) {
 				id = len(w.rows[table]) + len(ids)
 			}
 			for range 4 {
 				row += cmp.Or(strings.TrimPrefix(fmt.Sprint(r.IntN(9)), "8"), "null") + " "
 			}
 			row += []string{`"x"`, `"y"`, `"long"`, "null"}[r.IntN(4)]
-			if table != "log" && r.IntN(5) == 0 {
+			if !isAppendOnly(table) && r.IntN(5) == 0 {
 				row = ""
 			}
 			ids, rows = append(ids, id), append(rows, row)
@@ -207,10 +212,16 @@ func (w *warehouse) changeRandomly(r *rand.Rand, changes int) {
 	}
 }
 
+// computedKeys lists conditions on two tables whose keys are not columns.
+var computedKeys = []string{
+	"%s.id = %s.a + 1", "%s.id = %s.b %% 4", "%s.id = %s.a::numeric", "%s.a is not distinct from %s.a",
+	"upper(%s.s) = upper(%s.s) and %[1]s.id = %[2]s.a",
+}
+
 // randomJoin returns a query that joins a few tables, mostly in the same ways. It may also read the view base.
 func randomJoin(r *rand.Rand) string {
 	pick := func(choices ...string) string { return choices[r.IntN(len(choices))] }
-	from, aliases := pick("f", "f", "f", "f", "log", "d")+" t0", []string{"t0"}
+	from, aliases := pick("f", "f", "f", "f", "log", "d", "timed", "timed_log")+" t0", []string{"t0"}
 	if r.IntN(4) == 0 {
 		from = "base t0"
 	}
@@ -224,10 +235,16 @@ func randomJoin(r *rand.Rand) string {
 		if r.IntN(5) == 0 {
 			on = fmt.Sprintf(pick("%s.id = %s.a", "%s.a = %s.id", "%s.a = %s.a and %[1]s.s = %[2]s.s"), alias, pick(aliases...))
 		}
+		if r.IntN(5) == 0 {
+			on = fmt.Sprintf(pick(computedKeys...), alias, pick(aliases...))
+		}
+		if i == 0 && r.IntN(6) == 0 {
+			table, on = strings.Fields(from)[0], "t1.a = t0.a"
+		}
 		if r.IntN(6) == 0 {
 			on += " and " + alias + pick(".v > 2", ".v < t0.v")
 		}
-		kind := pick("join", "join", "join", "join", "left join", "left join", "exists", "not exists")
+		kind := pick("join", "join", "join", "join", "left join", "left join", "full join", "exists", "not exists")
 		if strings.HasSuffix(kind, "exists") {
 			conditions = append(conditions, fmt.Sprintf("%s (select from %s %s where %s)", kind, table, alias, on))
 		} else {
@@ -260,7 +277,11 @@ func TestRandomSharedJoins(t *testing.T) {
 			w.changeRandomly(r, 60)
 			for range 6 {
 				for range r.IntN(4) {
-					w.views[fmt.Sprint("v", r.IntN(6))] = randomJoin(r)
+					q := randomJoin(r)
+					if other := w.views[fmt.Sprint("v", r.IntN(6))]; other != "" && r.IntN(2) == 0 {
+						q = "select * from (" + other + ") x" // only equal joins share some shapes
+					}
+					w.views[fmt.Sprint("v", r.IntN(6))] = q
 				}
 				if r.IntN(3) == 0 {
 					delete(w.views, fmt.Sprint("v", r.IntN(6)))

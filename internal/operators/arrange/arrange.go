@@ -84,3 +84,10 @@ func (a *arrangement) store() {
 		a.rows.Add(a.slots[k], c.row, int64(c.sign))
 	}
 }
+
+// unstore undoes store.
+func (a *arrangement) unstore() {
+	for k, c := range a.changes {
+		a.rows.Add(a.slots[k], c.row, -int64(c.sign))
+	}
+}

@@ -1,6 +1,8 @@
 package arrange
 
 import (
+	"errors"
+
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -18,6 +20,9 @@ type DeltaJoinKind struct{ stored }
 func (DeltaJoinKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	if _, err := in[0].Field(plan.RevisedColumn); err != nil {
 		return operator.RowType{}, err
+	}
+	if n.Join.How == plan.FullJoin {
+		return operator.RowType{}, errors.New("it cannot be a full join")
 	}
 	return bindJoin(n.Join, in)
 }
@@ -81,7 +86,7 @@ func (j *deltaJoin) Batch(in int, b *batch.Batch, out operator.Collector) error 
 	for k, c := range j.facts.changes {
 		if revised.Value(int(c.index)) { // it is an insert
 			j.add(c.index, j.slots[k], pendingProbe, c.row)
-		} else if err := j.pairs.probe(keyAt(b, c.index), c.row, int64(c.sign), j.rows, j.slots[k], out); err != nil {
+		} else if err := j.pairs.probe(0, keyAt(b, c.index), c.row, int64(c.sign), j.rows, j.slots[k], out); err != nil {
 			return err
 		}
 	}
@@ -95,7 +100,7 @@ func (j *deltaJoin) Flush(out operator.Collector) error {
 	err := j.drain(j.prefetch, func(key joinKey, slot uint32, kind byte, row []byte, times int64) error {
 		switch kind {
 		case pendingProbe:
-			return j.pairs.probe(key, row, times, j.rows, slot, out)
+			return j.pairs.probe(0, key, row, times, j.rows, slot, out)
 		case pendingRetraction:
 			times = -times
 		}

@@ -11,7 +11,8 @@
 //
 // Kind stores a batch and passes it on. JoinKind has no state: it probes the other arrangement, which is
 // in the same lane. Both arrangements get their rows from shuffles, so the other one is never in the
-// middle of a change. A join that is added later replays its left arrangement; see operator.Replayer.
+// middle of a change. A self-join takes the batch out of its arrangement while it probes with the left side.
+// A join that is added later replays its left arrangement, or both if it is full; see operator.Replayer.
 //
 // A value that could not be read must fail its row only in the views that use its column. CarryKind
 // therefore turns batch.Batch.Invalid into a column, and the join turns it back.

@@ -15,10 +15,10 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// bindJoin returns the result of an inner, left, semi or anti join on the keys of its inputs. Each of its
+// bindJoin returns the result of an inner, left, full, semi or anti join on the keys of its inputs. Each of its
 // columns must rename a different one of an input, with its qualifier.
 func bindJoin(spec *plan.JoinSpec, in []operator.RowType) (out operator.RowType, err error) {
-	if spec.How == plan.RightJoin || spec.How == plan.FullJoin || spec.Where != nil {
+	if spec.How == plan.RightJoin || spec.Where != nil {
 		return out, fmt.Errorf("it cannot be a %s join, or have a condition", spec.How)
 	}
 	var fields []arrow.Field
@@ -32,11 +32,11 @@ func bindJoin(spec *plan.JoinSpec, in []operator.RowType) (out operator.RowType,
 		if err != nil {
 			return out, err
 		}
-		f.Name, f.Nullable = e.Name, f.Nullable || (side == 1 && spec.How == plan.LeftJoin)
+		f.Name, f.Nullable = e.Name, f.Nullable || emitsUnmatched(spec.How, 1-side)
 		fields, out.Copies = append(fields, f), append(out.Copies, operator.Copy{Name: e.Name, Input: side, Column: name})
 	}
 	out.Columns, out.Reads = arrow.NewSchema(fields, nil), [][]string{in[0].Names(), in[1].Names()}
-	out.Changelog = in[0].Changelog || in[1].Changelog || emitsUnmatched(spec.How)
+	out.Changelog = in[0].Changelog || in[1].Changelog || emitsUnmatched(spec.How, 0)
 	for side := range in {
 		of := in[side].Project(func(column string) []string { return outputsOf(out.Copies, side, column) })
 		if out.Firings.Window == "" {
@@ -44,15 +44,25 @@ func bindJoin(spec *plan.JoinSpec, in []operator.RowType) (out operator.RowType,
 		}
 		// The unique keys of a side survive if each of its rows has at most one match, and it is never padded.
 		hasOneMatch := !emitsPairs(spec.How) || in[1-side].IsUnique(in[1-side].Key)
-		if hasOneMatch && (side == 0 || spec.How == plan.InnerJoin) {
+		if hasOneMatch && !emitsUnmatched(spec.How, 1-side) {
 			out.Unique = append(out.Unique, of.Unique...)
 		}
 	}
 	return out, nil
 }
 
-func emitsPairs(how plan.JoinKind) bool     { return how == plan.InnerJoin || how == plan.LeftJoin }
-func emitsUnmatched(how plan.JoinKind) bool { return how == plan.LeftJoin || how == plan.AntiJoin }
+func emitsPairs(how plan.JoinKind) bool { return how != plan.SemiJoin && how != plan.AntiJoin }
+
+// emitsUnmatched reports whether the result has the rows of a side that have no match.
+func emitsUnmatched(how plan.JoinKind, side int) bool {
+	return how == plan.FullJoin || (side == 0 && (how == plan.LeftJoin || how == plan.AntiJoin))
+}
+
+// pairOf returns a row of a side and one of the other side, with the left one first.
+func pairOf(side int, row, other []byte) (pair [2][]byte) {
+	pair[side], pair[1-side] = row, other
+	return pair
+}
 
 // outputsOf returns the names that a column of an input has in the result.
 func outputsOf(copies []operator.Copy, side int, column string) (names []string) {
@@ -112,12 +122,13 @@ func (k *nullKeys) hasNull(key joinKey) bool {
 	return slices.ContainsFunc(k.ends[:len(k.ends)-1], func(at int) bool { return key.bytes[at] == nullField })
 }
 
-// probe emits the results for copies of a left row, given the right rows of its key.
-func (p *pairs) probe(key joinKey, left []byte, copies int64, right *objstate.Ordered, slot uint32,
+// probe emits the results for copies of a row of a side, given the rows of its key on the other side. In a semi or
+// anti join, it must be a left row.
+func (p *pairs) probe(side int, key joinKey, row []byte, copies int64, other *objstate.Ordered, slot uint32,
 	out operator.Collector) error {
-	if p.hasNull(key) || !hasMore(right, slot, 0) {
-		if emitsUnmatched(p.how) {
-			return p.emit(key, [2][]byte{left, nil}, copies, out)
+	if p.hasNull(key) || !hasMore(other, slot, 0) {
+		if emitsUnmatched(p.how, side) {
+			return p.emit(key, pairOf(side, row, nil), copies, out)
 		}
 		return nil
 	}
@@ -125,19 +136,19 @@ func (p *pairs) probe(key joinKey, left []byte, copies int64, right *objstate.Or
 	case plan.AntiJoin:
 		return nil
 	case plan.SemiJoin:
-		return p.emit(key, [2][]byte{left, nil}, copies, out)
+		return p.emit(key, pairOf(side, row, nil), copies, out)
 	}
-	return eachRow(right, slot, func(row []byte, matches int64) error {
-		return p.emit(key, [2][]byte{left, row}, copies*matches, out)
+	return eachRow(other, slot, func(match []byte, matches int64) error {
+		return p.emit(key, pairOf(side, row, match), copies*matches, out)
 	})
 }
 
-// prefetch loads the right rows that probe will read for some keys.
-func (p *pairs) prefetch(right *objstate.Ordered, slots []uint32) {
+// prefetch loads the rows that probe will read for some keys.
+func (p *pairs) prefetch(other *objstate.Ordered, slots []uint32) {
 	if emitsPairs(p.how) {
-		right.PrefetchAll(slots)
+		other.PrefetchAll(slots)
 	} else {
-		right.Prefetch(slots, nil)
+		other.Prefetch(slots, nil)
 	}
 }
 

@@ -2,6 +2,7 @@ package arrange
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
@@ -10,14 +11,12 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// JoinKind joins two operators of Kind on their keys. Its result must have all columns that they carry.
+// JoinKind joins two operators of Kind on their keys, or one with itself. Its result must have all columns that
+// they carry.
 type JoinKind struct{ operator.Stateless }
 
 // Bind implements Kind.
 func (JoinKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
-	if n.Inputs[0] == n.Inputs[1] { // both sides would see a change as stored already
-		return operator.RowType{}, errors.New("it needs two different arrangements")
-	}
 	return bindJoin(n.Join, in)
 }
 
@@ -39,7 +38,7 @@ type sharedJoin struct {
 	sides [2]*arrangement // nil until the first call of connect
 
 	slots, own []uint32
-	net        map[uint32]int64 // by slot of the right arrangement: the rows that a batch has added
+	net        map[uint32]int64 // by slot of its own arrangement: the rows that a batch has added
 }
 
 func (j *sharedJoin) connect() {
@@ -48,15 +47,18 @@ func (j *sharedJoin) connect() {
 	}
 }
 
+func (j *sharedJoin) isSelfJoin() bool { return j.sides[0] == j.sides[1] }
+
 // Batch implements Operator. The arrangement of the input has stored b already.
 func (j *sharedJoin) Batch(in int, b *batch.Batch, out operator.Collector) (err error) {
 	defer b.Release()
 	j.connect()
-	j.slots = j.sides[1-in].keys.Slots(b.Hashes, b.Keys, j.sides[in].indexes, j.slots)
-	if in == 0 {
-		err = j.joinLeft(b, out)
-	} else {
-		err = j.joinRight(b, out)
+	switch {
+	case !j.isSelfJoin():
+		j.slots = j.sides[1-in].keys.Slots(b.Hashes, b.Keys, j.sides[in].indexes, j.slots)
+		err = j.join(in, b, j.findFlips(in), out)
+	case in == 0: // it gets each batch on both inputs
+		err = j.joinSelf(b, out)
 	}
 	if err != nil {
 		return err
@@ -64,84 +66,91 @@ func (j *sharedJoin) Batch(in int, b *batch.Batch, out operator.Collector) (err 
 	return j.rows.Flush(out)
 }
 
-func (j *sharedJoin) joinLeft(b *batch.Batch, out operator.Collector) error {
-	right := j.sides[1].rows
-	j.prefetch(right, j.slots)
-	for k, c := range j.sides[0].changes {
-		if err := j.probe(keyAt(b, c.index), c.row, int64(c.sign), right, j.slots[k], out); err != nil {
-			return err
-		}
+// joinSelf joins a batch as if it had reached the left side first, and then the right one.
+func (j *sharedJoin) joinSelf(b *batch.Batch, out operator.Collector) error {
+	a := j.sides[0]
+	j.slots = append(j.slots[:0], a.slots...)
+	left := j.findFlips(0)
+	a.unstore()
+	err := j.join(0, b, left, out)
+	a.store()
+	if err != nil {
+		return err
 	}
-	return nil
+	return j.join(1, b, j.findFlips(1), out)
 }
 
-func (j *sharedJoin) joinRight(b *batch.Batch, out operator.Collector) error {
-	gained, lost := j.findFlips()
-	// A left row is unmatched while its key has no right row. A semi join wants the opposite.
+// join emits the effect of the changes of a side. Of the stored rows, it reads only those of the other side.
+func (j *sharedJoin) join(side int, b *batch.Batch, f flips, out operator.Collector) error {
+	// A row of the other side is unmatched while this side lacks its key. A semi join wants the opposite.
 	unmatched := int64(1)
 	if j.how == plan.SemiJoin {
 		unmatched = -1
 	}
 	// Padded rows go before their first match comes, and come after their last match has gone.
-	for _, k := range gained {
-		if err := j.eachLeft(b, k, nil, -unmatched, out); err != nil {
-			return err
-		}
+	if err := j.emitAlone(side, b, f.gained, -unmatched, out); err != nil {
+		return err
 	}
-	if emitsPairs(j.how) {
-		j.sides[0].rows.PrefetchAll(j.slots)
-		for k, c := range j.sides[1].changes {
-			if err := j.eachLeft(b, k, c.row, int64(c.sign), out); err != nil {
+	if side == 0 || emitsPairs(j.how) {
+		other := j.sides[1-side].rows
+		j.prefetch(other, j.slots)
+		for k, c := range j.sides[side].changes {
+			if err := j.probe(side, keyAt(b, c.index), c.row, int64(c.sign), other, j.slots[k], out); err != nil {
 				return err
 			}
 		}
 	}
-	for _, k := range lost {
-		if err := j.eachLeft(b, k, nil, unmatched, out); err != nil {
-			return err
-		}
-	}
-	return nil
+	return j.emitAlone(side, b, f.lost, unmatched, out)
 }
 
-// findFlips returns one change of each key that the batch has given its first right row, and of each that has
-// lost its last one. These facts follow from the arrangement, so the join needs no degrees.
-func (j *sharedJoin) findFlips() (gained, lost []int) {
-	if j.how == plan.InnerJoin {
-		return nil, nil
+// flips has one change of each key that a batch has given its first row on a side, and of each that has lost its
+// last one. These facts follow from the arrangement, so the join needs no degrees.
+type flips struct{ gained, lost []int }
+
+// findFlips returns the flips of the changes of a side, or none if the other side does not depend on them.
+func (j *sharedJoin) findFlips(side int) (f flips) {
+	decidesExistence := side == 1 && j.how == plan.SemiJoin
+	if !emitsUnmatched(j.how, 1-side) && !decidesExistence {
+		return f
 	}
-	right := j.sides[1]
-	right.rows.Prefetch(right.slots, nil)
-	for k, c := range right.changes {
-		j.net[right.slots[k]] += int64(c.sign)
+	changed := j.sides[side]
+	changed.rows.Prefetch(changed.slots, nil)
+	for k, c := range changed.changes {
+		j.net[changed.slots[k]] += int64(c.sign)
 	}
 	j.own = j.own[:0]
-	for k, slot := range right.slots {
+	for k, slot := range changed.slots {
 		net := j.net[slot]
 		delete(j.net, slot)
 		switch {
-		case net > 0 && !hasMore(right.rows, slot, net):
-			gained = append(gained, k)
-		case net < 0 && !hasMore(right.rows, slot, 0):
-			lost = append(lost, k)
+		case net > 0 && !hasMore(changed.rows, slot, net):
+			f.gained = append(f.gained, k)
+		case net < 0 && !hasMore(changed.rows, slot, 0):
+			f.lost = append(f.lost, k)
 		default:
 			continue
 		}
 		j.own = append(j.own, j.slots[k])
 	}
-	j.sides[0].rows.PrefetchAll(j.own)
-	return gained, lost
+	j.sides[1-side].rows.PrefetchAll(j.own)
+	return f
 }
 
-// eachLeft emits copies of a right row, which may be nil, with each left row that has the key of change k.
-func (j *sharedJoin) eachLeft(b *batch.Batch, k int, right []byte, copies int64, out operator.Collector) error {
-	key := keyAt(b, j.sides[1].changes[k].index)
-	if j.hasNull(key) {
-		return nil
+// emitAlone emits copies of the rows that the other side has for the keys of some changes of a side, with padding.
+func (j *sharedJoin) emitAlone(side int, b *batch.Batch, changes []int, copies int64, out operator.Collector) error {
+	for _, k := range changes {
+		key := keyAt(b, j.sides[side].changes[k].index)
+		if j.hasNull(key) {
+			continue
+		}
+		err := eachRow(j.sides[1-side].rows, j.slots[k], func(row []byte, n int64) error {
+			return j.emit(key, pairOf(side, nil, row), copies*n, out)
+		})
+		if err != nil {
+			return err
+		}
 	}
-	return eachRow(j.sides[0].rows, j.slots[k], func(left []byte, matches int64) error {
-		return j.emit(key, [2][]byte{left, right}, copies*matches, out)
-	})
+	return nil
 }
 
 // Replay implements operator.Replayer.
@@ -149,16 +158,20 @@ func (j *sharedJoin) Replay(lo, hi uint64, out operator.Collector) (end uint64, 
 	j.connect()
 	left, right, found := j.sides[0], j.sides[1], objstate.NewTable(nil)
 	end = left.rows.CollectKeys(lo, hi, found)
+	if j.how == plan.FullJoin {
+		end = right.rows.CollectKeys(lo, end, found)
+	}
 	err = eachChunk(found, func(hashes []uint64, keys rowkey.Column, rows []int32) error {
+		// The right side may have ended the range before some keys of the left one.
+		rows = slices.DeleteFunc(rows, func(index int32) bool { return uint64(rowkey.Hash32(hashes[index])) >= end })
+		if len(rows) == 0 {
+			return nil
+		}
 		j.own, j.slots = left.keys.Slots(hashes, keys, rows, j.own), right.keys.Slots(hashes, keys, rows, j.slots)
 		left.rows.PrefetchAll(j.own)
 		j.prefetch(right.rows, j.slots)
 		for k, index := range rows {
-			key := joinKey{hashes[index], keys.At(int(index))}
-			err := eachRow(left.rows, j.own[k], func(row []byte, copies int64) error {
-				return j.probe(key, row, copies, right.rows, j.slots[k], out)
-			})
-			if err != nil {
+			if err := j.replayKey(joinKey{hashes[index], keys.At(int(index))}, j.own[k], j.slots[k], out); err != nil {
 				return err
 			}
 		}
@@ -168,4 +181,18 @@ func (j *sharedJoin) Replay(lo, hi uint64, out operator.Collector) (end uint64, 
 		return lo, err
 	}
 	return end, j.rows.Flush(out)
+}
+
+// replayKey emits the result for one key, which has the given slots in the two arrangements.
+func (j *sharedJoin) replayKey(key joinKey, leftSlot, rightSlot uint32, out operator.Collector) error {
+	left, right := j.sides[0].rows, j.sides[1].rows
+	err := eachRow(left, leftSlot, func(row []byte, copies int64) error {
+		return j.probe(0, key, row, copies, right, rightSlot, out)
+	})
+	if err != nil || j.how != plan.FullJoin || (!j.hasNull(key) && hasMore(left, leftSlot, 0)) {
+		return err
+	}
+	return eachRow(right, rightSlot, func(row []byte, copies int64) error {
+		return j.emit(key, pairOf(1, row, nil), copies, out)
+	})
 }

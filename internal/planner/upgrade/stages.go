@@ -40,11 +40,29 @@ func (d *decider) oldStages(stage uint32) (from []*pb.Stage) {
 			func(s *pb.Stage) bool { return s.Id == was.Stage }) {
 			continue
 		}
-		if s := checkpoint.StageOf(d.manifest, was.Stage); s != nil {
+		if s := checkpoint.StageOf(d.manifest, was.Stage); s != nil && t.Kind == string(plan.KindArrange) {
+			from = append(from, withoutWatermarks(s))
+		} else if s != nil {
 			from = append(from, s)
 		}
 	}
 	return from
+}
+
+// withoutWatermarks returns a stage of arrangements that knows only which of its inputs have ended. Neither
+// they nor the results of their joins depend on event time, so they may be joined with inputs at any other.
+func withoutWatermarks(s *pb.Stage) *pb.Stage {
+	s = proto.CloneOf(s)
+	for _, p := range s.Partitions {
+		inputs := checkpoint.InputWatermarks(p, max(1, len(p.InputWatermarksUs)))
+		for i, w := range inputs {
+			if w != base.EndOfTime {
+				inputs[i] = base.NoTime
+			}
+		}
+		checkpoint.SetInputWatermarks(p, inputs)
+	}
+	return s
 }
 
 // inputWatermark returns the lowest committed watermark of a stage's inputs.
@@ -121,7 +139,7 @@ func (d *decider) keptPartitions(st Stage, from []*pb.Stage) []*pb.Partition {
 	}
 	// The partition's watermark is not enough: each operator follows only the inputs that it reads.
 	for i, p := range out {
-		if operator := d.keepWatermarks(st, i, p); operator != "" {
+		if operator := d.keepWatermarks(st, from, i, p); operator != "" {
 			d.report(operator, "", Refused, "its new inputs are ahead of its state in event time: rename the "+
 				"operator, which drops its state")
 			break
@@ -134,16 +152,19 @@ func (d *decider) keptPartitions(st Stage, from []*pb.Stage) []*pb.Partition {
 // keepWatermarks sets the input watermarks of p, the i-th partition of a stage, so that every kept
 // table continues at its old watermark, although inputs may have been added, removed or reordered.
 // If that is impossible for an operator, keepWatermarks returns its name.
-func (d *decider) keepWatermarks(st Stage, i int, p *pb.Partition) (operator string) {
+func (d *decider) keepWatermarks(st Stage, from []*pb.Stage, i int, p *pb.Partition) (operator string) {
 	inputs := checkpoint.InputWatermarks(p, max(1, st.Inputs))
 	old := map[*pb.Table]base.Time{}
 	for _, t := range d.tables {
 		was := d.kept[t.Name]
-		if was == nil || t.Kind == checkpoint.ResultKind || checkpoint.IsPublished(t) || t.Stage != st.ID ||
-			checkpoint.StageOf(d.manifest, was.Stage) == nil {
+		if was == nil || t.Kind == checkpoint.ResultKind || checkpoint.IsPublished(t) || t.Stage != st.ID {
 			continue
 		}
-		old[t] = checkpoint.InputWatermark(checkpoint.StageOf(d.manifest, was.Stage).Partitions[i], was.Inputs...)
+		at := slices.IndexFunc(from, func(s *pb.Stage) bool { return s.Id == was.Stage })
+		if at < 0 {
+			continue
+		}
+		old[t] = checkpoint.InputWatermark(from[at].Partitions[i], was.Inputs...)
 		for k := range inputs {
 			if checkpoint.Reads(t, uint32(k)) {
 				inputs[k] = max(inputs[k], old[t])
@@ -162,14 +183,17 @@ func (d *decider) keepWatermarks(st Stage, i int, p *pb.Partition) (operator str
 // sameProgress reports whether partitions have the same ranges and watermarks.
 func sameProgress(a, b []*pb.Partition) bool {
 	return slices.EqualFunc(a, b, func(x, y *pb.Partition) bool {
-		return x.Lo == y.Lo && x.Hi == y.Hi && x.HasWatermark == y.HasWatermark && x.WatermarkUs == y.WatermarkUs
+		return sameRange(x, y) && x.HasWatermark == y.HasWatermark && x.WatermarkUs == y.WatermarkUs
 	})
 }
+
+func sameRange(a, b *pb.Partition) bool { return a.Lo == b.Lo && a.Hi == b.Hi }
+func hasEnded(p *pb.Partition) bool     { return checkpoint.WatermarkOf(p) == base.EndOfTime }
 
 // checkEnd refuses to send rows to a stage that has seen the end of its input: all of them would be
 // late.
 func (d *decider) checkEnd(st Stage, parts []*pb.Partition) {
-	if !slices.ContainsFunc(parts, func(p *pb.Partition) bool { return checkpoint.WatermarkOf(p) == base.EndOfTime }) {
+	if !slices.ContainsFunc(parts, hasEnded) {
 		return
 	}
 	for _, name := range st.Sources {
@@ -181,19 +205,18 @@ func (d *decider) checkEnd(st Stage, parts []*pb.Partition) {
 }
 
 // JoinableArrangements returns the names of the arrangements to which an edit may add joins. A join merges the
-// stages of its inputs, so these must have the same partitions, and no watermarks that would be ahead of a new input.
+// stages of its inputs, so these must have the same partitions, and must not have ended.
 func JoinableArrangements(manifest *pb.Manifest) (names []string) {
 	var first *pb.Stage
 	for _, t := range manifest.Tables {
 		stage := checkpoint.StageOf(manifest, t.Stage)
-		if t.Kind != string(plan.KindArrange) || stage == nil ||
-			slices.ContainsFunc(stage.Partitions, (*pb.Partition).GetHasWatermark) {
+		if t.Kind != string(plan.KindArrange) || stage == nil || slices.ContainsFunc(stage.Partitions, hasEnded) {
 			continue
 		}
 		if first == nil {
 			first = stage
 		}
-		if sameProgress(first.Partitions, stage.Partitions) {
+		if slices.EqualFunc(first.Partitions, stage.Partitions, sameRange) {
 			names = append(names, t.Operator)
 		}
 	}

@@ -48,15 +48,29 @@ func (a *Arrangement) Covers(wanted *Arrangement) bool {
 func (a *Arrangement) Reads() map[string]ArrangedColumn {
 	all := maps.Clone(a.Columns)
 	maps.Copy(all, a.Strict)
+	maps.DeleteFunc(all, func(name string, _ ArrangedColumn) bool { return a.computes(name) })
 	return all
 }
 
-// Origin returns the ID of the table from which a column of the input of a comes, and its name there.
+func (a *Arrangement) computes(column string) bool {
+	return slices.ContainsFunc(a.Computed, func(e plan.Expr) bool { return e.Name == column })
+}
+
+// KeyOperands returns the columns of the input that make up the key.
+func (a *Arrangement) KeyOperands() []string {
+	return append(slices.DeleteFunc(slices.Clone(a.Key), a.computes), ColumnsOf(a.Computed...)...)
+}
+
+// Origin returns the ID of the table from which a column of the input of a comes, and its name there. The ID is
+// empty for a computed key.
 func (a *Arrangement) Origin(column string) (table, name string) {
-	for a.Join != nil {
+	for a.Join != nil && !a.computes(column) {
 		var side int
 		side, column = CutJoinedName(column)
 		a = a.Join.Inputs[side]
+	}
+	if a.computes(column) {
+		return "", column
 	}
 	return a.Table, column
 }
@@ -103,6 +117,9 @@ func (a *Arrangement) Build(x *sabot.Expansion, rows *sabot.Stream,
 	}
 	if len(a.Filter) > 0 {
 		rows = rows.Filter(combine(plan.OpAnd, a.Filter))
+	}
+	if len(a.Computed) > 0 {
+		rows = rows.Add(a.Computed...)
 	}
 	// Next to the key, a copy of the key compresses well.
 	_, others := partition(columns, func(name string) bool { return slices.Contains(a.Key, name) })

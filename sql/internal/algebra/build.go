@@ -252,19 +252,19 @@ func (b *builder) deltaJoin(n *Node) *sabot.Stream {
 
 // keyValues returns expressions whose encodings are equal exactly if the condition of k is true. A key
 // with a null matches nothing, but a struct with a null field does.
-func (b *builder) keyValues(k joinKey) (sides [2]plan.Expr, ok bool) {
+func (c *Columns) keyValues(k joinKey) (sides [2]plan.Expr, ok bool) {
 	sides = k.sides
-	x, y := b.MustTypeOf(sides[0]), b.MustTypeOf(sides[1])
+	x, y := c.MustTypeOf(sides[0]), c.MustTypeOf(sides[1])
 	sameEncoding := rowkey.Common([]arrow.Field{{Type: x}}, []arrow.Field{{Type: y}}) != nil
 	if !arrow.TypeEqual(x, y) && (k.nullSafe || !sameEncoding) {
-		common, err := b.TypeOf(plan.Coalesce(plan.Cast(nil, kernel.OperandType(x, y)), plan.Cast(nil, kernel.OperandType(y, x))))
+		common, err := c.TypeOf(plan.Coalesce(plan.Cast(nil, kernel.OperandType(x, y)), plan.Cast(nil, kernel.OperandType(y, x))))
 		if err != nil {
 			return sides, false
 		}
 		if common.ID() == arrow.FLOAT32 { // it would round the other side, which a comparison does not
 			common = types.Float64
 		}
-		sides = [2]plan.Expr{b.Convert(sides[0], common), b.Convert(sides[1], common)}
+		sides = [2]plan.Expr{c.Convert(sides[0], common), c.Convert(sides[1], common)}
 	}
 	if k.nullSafe {
 		sides = [2]plan.Expr{plan.Call("row", sides[0]), plan.Call("row", sides[1])}

@@ -5,8 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
@@ -21,24 +19,9 @@ type sharing struct {
 	wanted []*Arrangement
 	lifted map[*Node]*lifted
 	facts  map[*Node]int // for the joins to which eager aggregation applies: the input that it would aggregate
-}
 
-// lifted describes a node as a filtered and renamed table or shared join. Its conditions and the keys of columns
-// use the names of that table or join.
-type lifted struct {
-	table      *Table
-	join       *SharedJoin
-	depth      int // as in Table.Depth
-	changing   bool
-	conditions [][]plan.Expr     // lists of conjuncts; an earlier one may guard a later one
-	names      map[string]string // by column of the node
-	columns    map[string]liftedColumn
-}
-
-type liftedColumn struct {
-	ArrangedColumn
-	typ      arrow.DataType
-	computed bool // it is not Table.Plain
+	readers map[*Node][]*Node
+	timed   map[*Node]bool // see needEventTime
 }
 
 // share returns a plan in which shared joins are scans, or else root.
@@ -51,6 +34,7 @@ func (o *optimizer) share(root *Node, keep []string) *Node {
 	defer func() { o.parents = parents }()
 	s := &sharing{optimizer: o, lifted: map[*Node]*lifted{}, facts: map[*Node]int{}}
 	nodes := postorder(pruned)
+	s.readers, s.timed = parentsOf(pruned), needEventTime(nodes)
 	for _, n := range nodes {
 		s.lift(n)
 		if e, ok := o.planEagerAggregation(n); ok {
@@ -70,7 +54,11 @@ func (o *optimizer) share(root *Node, keep []string) *Node {
 	return root
 }
 
-func (s *sharing) isShared(n *Node) bool { return s.lift(n) != nil && s.lift(n).join != nil }
+// isShared reports whether a shared join has the rows and the columns of n.
+func (s *sharing) isShared(n *Node) bool {
+	l := s.lift(n)
+	return l != nil && l.join != nil && !l.lacks(n.Columns())
+}
 
 // lift returns the description of n, or nil if it has none.
 func (s *sharing) lift(n *Node) *lifted {
@@ -101,8 +89,8 @@ func (s *sharing) liftInput(n *Node) *lifted {
 
 func (s *sharing) liftScan(n *Node) *lifted {
 	t := n.Table
-	// Arrangements have no event times, and constants are too small to matter.
-	if !t.Shareable || t.EventTime != "" || t.ProcTime != "" || n.Lookup || t.Schema.HasField(plan.CarriedColumn) {
+	// Constants are too small to matter.
+	if !t.Shareable || t.ProcTime != "" || n.Lookup || t.Schema.HasField(plan.CarriedColumn) {
 		return nil
 	}
 	l := &lifted{table: t, depth: t.Depth, changing: t.Changing}
@@ -125,89 +113,101 @@ func (s *sharing) liftStep(n *Node) *lifted {
 	if in == nil || slices.Contains(n.reads(), Now) {
 		return nil
 	}
+	if n.Op == FilterOp && in.lacks(n.reads()) {
+		return nil
+	}
 	if n.Op == FilterOp {
 		return in.where(renamed(n.Exprs, in.names))
 	}
-	l := *in
-	l.names = map[string]string{}
+	names := map[string]string{}
 	for _, e := range n.Exprs {
-		if e.Op != plan.OpCol {
+		if !s.isTotal(e) { // as a key, it would fail for rows that a later filter removes
 			return nil
 		}
-		l.names[e.Name] = in.names[e.Column]
+		if in, names[e.Name] = in.define(e, s.Type(e.Name)); in == nil {
+			return nil
+		}
 	}
+	l := *in
+	l.names = names
 	return &l
 }
 
-// where returns l with another condition.
-func (l *lifted) where(conjuncts []plan.Expr) *lifted {
-	out := *l
-	if len(conjuncts) > 0 {
-		out.conditions = append(slices.Clip(l.conditions), conjuncts)
-	}
-	return &out
-}
-
-// renamed returns expressions with other names for their columns.
-func renamed(exprs []plan.Expr, names map[string]string) []plan.Expr {
-	definitions := map[string]plan.Expr{}
-	for from, to := range names {
-		definitions[from] = plan.Col(to)
-	}
-	return substitute(exprs, definitions)
+// sharedInput is an input of a join that is being lifted.
+type sharedInput struct {
+	*lifted
+	key        []string
+	keyMayFail bool
 }
 
 func (s *sharing) liftJoin(n *Node) *lifted {
-	if n.Kind == plan.FullJoin || n.Within != nil || slices.Contains(n.reads(), Now) {
+	if s.timed[n] || n.Within != nil || slices.Contains(n.reads(), Now) {
 		return nil
 	}
-	in := [2]*lifted{s.liftInput(n.Inputs[0]), s.liftInput(n.Inputs[1])}
-	if in[0] == nil || in[1] == nil {
-		return nil
-	}
-	for side := range in {
+	var in [2]sharedInput
+	for i := range in {
+		in[i].lifted = s.liftInput(n.Inputs[i])
 		// An ordinary join checks the key of an append-only input, and drops the rows that have found their match.
-		if !in[side].changing && s.estimates.joinsOnKeyOf(n, side) {
+		if in[i].lifted == nil || (!in[i].changing && s.estimates.joinsOnKeyOf(n, i)) {
 			return nil
 		}
 	}
 	// The order of the text must not matter.
 	order := [2]int{0, 1}
-	if n.Kind == plan.InnerJoin && in[0].identity() > in[1].identity() {
+	isSymmetric := n.Kind == plan.InnerJoin || n.Kind == plan.FullJoin
+	if isSymmetric && in[0].identity() > in[1].identity() {
 		order = [2]int{1, 0}
 	}
-	keys, residual := s.sharedKeys(n, in, order[0])
-	if keys[0] == nil || (residual != nil && n.Kind != plan.InnerJoin) {
+	residual, ok := s.addKeys(n, &in, order[0])
+	if !ok || (residual != nil && n.Kind != plan.InnerJoin) {
 		return nil
 	}
 	level := max(in[0].depth, in[1].depth)
 	l := &lifted{join: &SharedJoin{Kind: n.Kind}, depth: level + 1}
-	l.changing = in[0].changing || in[1].changing || n.Kind == plan.LeftJoin || n.Kind == plan.AntiJoin
+	l.changing = in[0].changing || in[1].changing || (n.Kind != plan.InnerJoin && n.Kind != plan.SemiJoin)
 	l.names, l.columns = map[string]string{}, map[string]liftedColumn{}
-	var users [2]int
+
+	// The rows of an optional input decide which other rows are unmatched, so all its conditions must come first.
+	// They must also precede a key that may fail. An append-only input keeps its filter too, or else it would store
+	// its whole history.
+	var isOptional, keepsFilter [2]bool
+	var wanted [2]*Arrangement
 	for side, i := range order {
-		// The rows of an optional input decide which other rows are unmatched, so all its conditions must come first.
-		// An append-only input keeps its filter too, or else it would store its whole history.
-		isOptional := side == 1 && n.Kind != plan.InnerJoin
-		keepsFilter := isOptional || !in[i].changing
-		a := in[i].arrangement(keys[i], level, keepsFilter, isOptional)
-		users[i] = s.count(a)
+		isOptional[i] = n.Kind == plan.FullJoin || (side == 1 && n.Kind != plan.InnerJoin)
+		keepsFilter[i] = isOptional[i] || in[i].keyMayFail || !in[i].changing
+		wanted[i] = in[i].arrangement(in[i].key, level, keepsFilter[i], isOptional[i])
+	}
+	users := s.countUsers(wanted, len(in[0].conditions)+len(in[1].conditions) > 0)
+	for side, i := range order {
 		if users[i] < 2 && in[i].join != nil { // it has a better plan of its own, or as good a one
 			return nil
 		}
 		if users[i] < 2 {
-			keepsFilter = true
-			a = in[i].arrangement(keys[i], level, keepsFilter, isOptional)
+			keepsFilter[i] = true
+			wanted[i] = in[i].arrangement(in[i].key, level, true, isOptional[i])
 		}
-		l.join.Inputs[side] = a
-		l.add(side, in[i], keepsFilter)
+		l.join.Inputs[side] = wanted[i]
+		l.add(side, in[i].lifted, keepsFilter[i])
 	}
-	// An arrangement cannot be probed with a change that it has just stored.
-	isSelfJoin := l.join.Inputs[0].Shape() == l.join.Inputs[1].Shape()
-	if isSelfJoin || max(users[0], users[1]) < 2 || s.prefersPartialGroups(n, users) {
+	if max(users[0], users[1]) < 2 || s.prefersPartialGroups(n, users) {
 		return nil
 	}
 	return l.where(renamed(residual, l.names))
+}
+
+// countUsers returns the users of the arrangements of a join. It gives both sides of a self-join the same columns.
+// If such a join has conditions, its sides count as one user, because by itself it had better apply them first.
+func (s *sharing) countUsers(wanted [2]*Arrangement, hasConditions bool) [2]int {
+	isSelfJoin := wanted[0].Shape() == wanted[1].Shape()
+	if isSelfJoin {
+		maps.Copy(wanted[0].Columns, wanted[1].Columns)
+		maps.Copy(wanted[1].Columns, wanted[0].Columns)
+	}
+	first := s.count(wanted[0])
+	if isSelfJoin && hasConditions {
+		return [2]int{first, first}
+	}
+	return [2]int{first, s.count(wanted[1])}
 }
 
 // count returns the users of an arrangement. While they are unknown, it records it, and returns enough.
@@ -248,20 +248,47 @@ func (s *sharing) unfilteredRows(n *Node) (rows float64) {
 	return rows
 }
 
-// sharedKeys splits the condition of a join into equalities of columns with the same encoding, and the rest. The
-// keys use the names of the inputs, and are sorted by their names in the input first.
-func (s *sharing) sharedKeys(n *Node, in [2]*lifted, first int) (keys [2][]string, residual []plan.Expr) {
+// addKeys gives the inputs of a join the keys of its equalities, sorted by their names in the input first, and
+// drops the columns that only the keys need. It returns the rest of the condition, or false if there are no keys.
+func (s *sharing) addKeys(n *Node, in *[2]sharedInput, first int) (residual []plan.Expr, ok bool) {
 	equalities, residual := joinKeys(n)
-	nameOf := func(k joinKey, side int) string { return in[side].names[k.sides[side].Column] }
-	slices.SortStableFunc(equalities, func(a, b joinKey) int { return cmp.Compare(nameOf(a, first), nameOf(b, first)) })
-	for _, k := range equalities {
-		isRepeated := slices.Contains(keys[0], nameOf(k, 0)) || slices.Contains(keys[1], nameOf(k, 1))
-		if isRepeated || !s.equatesKeyColumns(k) {
-			return [2][]string{}, nil // as a residual, it would make the join read more rows
+	pairs := make([][2]string, len(equalities))
+	for k, equality := range equalities {
+		values, ok := s.keyValues(equality)
+		if !ok || rowkey.CommonType(s.MustTypeOf(values[0]), s.MustTypeOf(values[1])) == nil {
+			return nil, false // as a residual, it would make the join read more rows
 		}
-		keys = [2][]string{append(keys[0], nameOf(k, 0)), append(keys[1], nameOf(k, 1))}
+		for i, e := range values {
+			if in[i].lifted, pairs[k][i] = in[i].define(e, s.MustTypeOf(e)); in[i].lifted == nil {
+				return nil, false
+			}
+			in[i].keyMayFail = in[i].keyMayFail || !s.isTotal(e)
+		}
 	}
-	return keys, residual
+	slices.SortStableFunc(pairs, func(a, b [2]string) int { return cmp.Compare(a[first], b[first]) })
+	needed := slices.Concat(s.columnsInUse(n), ColumnsOf(residual...))
+	for i := range in {
+		for _, pair := range pairs {
+			if slices.Contains(in[i].key, pair[i]) {
+				return nil, false
+			}
+			in[i].key = append(in[i].key, pair[i])
+		}
+		if in[i].lifted = in[i].only(needed, in[i].key); in[i].lifted == nil {
+			return nil, false
+		}
+	}
+	return residual, len(pairs) > 0
+}
+
+// columnsInUse returns the columns of a join without those that prune has dropped right after it.
+func (s *sharing) columnsInUse(join *Node) []string {
+	if readers := s.readers[join]; len(readers) == 1 && readers[0].Op == ProjectOp {
+		if columns := readers[0].Columns(); readers[0].PassesThrough(columns) {
+			return columns
+		}
+	}
+	return join.Columns()
 }
 
 // equatesKeyColumns reports whether an equality is between columns that have the same encoding as keys.
@@ -271,56 +298,6 @@ func (c *Columns) equatesKeyColumns(k joinKey) bool {
 	}
 	x, y := c.Type(k.sides[0].Column), c.Type(k.sides[1].Column)
 	return rowkey.CommonType(x, y) != nil && types.LayoutOf(x) != types.Null
-}
-
-// unarranged returns an arrangement with only the input of l.
-func (l *lifted) unarranged() *Arrangement {
-	if l.join != nil {
-		return &Arrangement{Join: l.join}
-	}
-	return &Arrangement{Table: l.table.ID}
-}
-
-func (l *lifted) identity() string { return l.unarranged().input() }
-
-// arrangement returns the arrangement by a key that has the columns of l.
-func (l *lifted) arrangement(key []string, level int, keepsFilter, isOptional bool) *Arrangement {
-	a := l.unarranged()
-	a.Key, a.Level, a.Strict, a.Columns = key, level, map[string]ArrangedColumn{}, map[string]ArrangedColumn{}
-	conditions := slices.Concat(l.conditions...)
-	stored, strict := slices.Concat(key, slices.Collect(maps.Values(l.names))), slices.Clone(key)
-	if keepsFilter {
-		a.Filter, strict = conditions, append(strict, ColumnsOf(conditions...)...)
-	} else {
-		stored = append(stored, ColumnsOf(conditions...)...)
-	}
-	for _, name := range stored {
-		a.Columns[name] = l.columns[name].ArrangedColumn
-		if isOptional || l.columns[name].computed {
-			strict = append(strict, name)
-		}
-	}
-	for _, name := range strict {
-		a.Strict[name] = l.columns[name].ArrangedColumn
-	}
-	return a
-}
-
-// add gives a join the columns of one side, and the conditions that its arrangement has not applied.
-func (l *lifted) add(side int, in *lifted, keepsFilter bool) {
-	joined := map[string]string{}
-	for name, column := range in.columns {
-		joined[name], column.computed = JoinedName(side, name), false
-		l.columns[joined[name]] = column
-	}
-	if side == 0 || l.join.Kind == plan.InnerJoin || l.join.Kind == plan.LeftJoin {
-		for column, name := range in.names {
-			l.names[column] = joined[name]
-		}
-	}
-	for i := 0; !keepsFilter && i < len(in.conditions); i++ {
-		l.conditions = append(l.conditions, renamed(in.conditions[i], joined))
-	}
 }
 
 // scan returns the plan that reads the rows of n from a shared join.

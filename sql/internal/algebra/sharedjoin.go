@@ -10,6 +10,8 @@ type Arrangement struct {
 	Join   *SharedJoin `json:",omitzero"` // names the columns as JoinedName does
 	Filter []plan.Expr `json:",omitzero"` // conjuncts
 	Key    []string
+	// Computed has the columns of the key that the input lacks. Their names are digests of their expressions.
+	Computed []plan.Expr `json:",omitzero"`
 	// Strict has the columns in which a bad value rejects its row for all users. A bad value in any other
 	// column concerns only the statements that read it.
 	Strict map[string]ArrangedColumn
@@ -28,7 +30,8 @@ type Arrangement struct {
 // ArrangedColumn identifies the values of a column, as in Table.ColumnID, and spells its type.
 type ArrangedColumn struct{ ID, Type string }
 
-// SharedJoin is an inner, left, semi or anti join on the keys of two arrangements. It has no state of its own.
+// SharedJoin is an inner, left, full, semi or anti join on the keys of two arrangements, which may be the same.
+// It has no state of its own.
 type SharedJoin struct {
 	Kind   plan.JoinKind
 	Inputs [2]*Arrangement

@@ -51,6 +51,45 @@ func (p *timePlanner) boundJoin(n *Node) *Node {
 	return n
 }
 
+// needEventTime returns the joins that compare an event time of streams, and so may discard old rows or keep that
+// time in their result, and the streams below them. nodes must be in postorder.
+func needEventTime(nodes []*Node) map[*Node]bool {
+	times := map[string]bool{} // the event times, and the columns that are computed from them
+	readsTime := func(e plan.Expr) bool {
+		return slices.ContainsFunc(e.Columns(), func(c string) bool { return times[c] })
+	}
+	isStream := map[*Node]bool{}
+	for _, n := range nodes {
+		isStream[n] = slices.ContainsFunc(n.Inputs, func(in *Node) bool { return isStream[in] })
+		if n.Op == ScanOp {
+			isStream[n] = scanTraits(n).offsets != nil
+			for column := range scanTraits(n).offsets {
+				times[column] = true
+			}
+		}
+		for _, e := range n.Exprs {
+			if n.Op == ProjectOp && readsTime(e) {
+				times[e.Name] = true
+			}
+		}
+	}
+	comparesTime := func(e plan.Expr) bool {
+		a, _ := shifted(e.Args[0])
+		b, _ := shifted(e.Args[1])
+		return times[a.Column] || times[b.Column]
+	}
+	needs := map[*Node]bool{}
+	for _, n := range slices.Backward(nodes) {
+		if n.Op == JoinOp && isStream[n.Inputs[0]] && isStream[n.Inputs[1]] {
+			needs[n] = needs[n] || slices.ContainsFunc(comparisons(n.Exprs...), comparesTime)
+		}
+		for _, in := range n.Inputs {
+			needs[in] = needs[in] || (needs[n] && isStream[in])
+		}
+	}
+	return needs
+}
+
 func offsetsOf(first traits, a plan.Expr, second traits, b plan.Expr) (x, y span, ok bool) {
 	x, okA := first.offsets[a.Column]
 	y, okB := second.offsets[b.Column]

@@ -27,6 +27,9 @@ func TestRandomJoinsUnderEachRule(t *testing.T) {
 		for len(queries) < 16 {
 			if q := g.joinQuery(); o.expected(q).err == nil { // Postgres refuses some full joins
 				queries = append(queries, q)
+				if g.oneIn(3) { // a second user, with which any join may be shared
+					queries = append(queries, q)
+				}
 			}
 		}
 		steps := g.joinSteps()
@@ -62,6 +65,7 @@ var joinConditions = []string{
 	"Y.id = any(X.l)", "X.i = any(Y.l)", "X.j = any(Y.l)", "(X.i = Y.id or X.j = Y.id)", "Y.i in (X.i, X.j, X.dom)",
 	"(X.m = Y.m or X.x = Y.x)", "(X.s = Y.s and X.b or Y.i = any(X.l) or upper(X.w) = Y.s)",
 	"X.x = any(array[Y.x, 'A', 'a'])", "X.w = any(array[Y.s, Y.s, 'a'])", "(X.f = Y.f or X.i = Y.i and X.n < Y.n)",
+	"lower(X.s) = lower(Y.s)", "X.i + 1 = Y.id", "X.i = Y.n", "X.j is not distinct from Y.i", "X.f = Y.i", "X.i % 2 = Y.j % 2",
 }
 
 func (g *generator) joinCondition(x, y string) string {
