@@ -86,6 +86,9 @@ const history = "select k, count(*) n from events where k >= 0 group by k"
 // results may ignore some.
 const lastWrite = "select max(id) from writes"
 
+// maxEditPartitions limits the rescales of a trial.
+const maxEditPartitions = 8
+
 var editCount = flag.Int("edits", 0, "number of edits in TestRandomEdits; 0: that of the tier")
 
 // editTrial edits a SQL job while its tables change, and compares all that it shows with Postgres.
@@ -278,7 +281,7 @@ func (c *editTrial) disturb() {
 	case n == 2 && len(c.workers) > 0:
 		c.kill(c.workers[c.r.IntN(len(c.workers))])
 	case n == 3:
-		c.leader.rescale(c.ctx, 1+c.r.IntN(8)) // only a coordinator does
+		c.leader.rescale(c.ctx, 1+c.r.IntN(maxEditPartitions)) // only a coordinator does
 	}
 }
 
@@ -544,10 +547,12 @@ func (c *editTrial) compareWithFreshStart() {
 	c.deploy("process")
 	c.stop()
 	c.opt.Rate, c.opt.Memory = 0, 0
+	// A lane writes one segment for all its partitions. Between their compactions, some rows would count twice.
+	c.opt.Lanes = maxEditPartitions
 	c.db.Exec("insert into orders select i, i % 7, i % 9, i % 5 from generate_series(10000, 100000) i")
 	c.recordAnswers()
 	c.start()
-	edited := measure()
+	edited, editedTables := measure(), checkpoint.TableSizes(c.manifest())
 	c.fsck()
 
 	c.db.DropSlots()
@@ -560,6 +565,7 @@ func (c *editTrial) compareWithFreshStart() {
 	fresh := measure()
 	c.t.Logf("the state has %d bytes, and %d after a fresh start", edited, fresh)
 	if float64(edited) > 1.3*float64(fresh) {
-		c.t.Error("the edits have left too much state")
+		c.t.Errorf("the edits have left too much state: %v; a fresh start has %v",
+			editedTables, checkpoint.TableSizes(c.manifest()))
 	}
 }
