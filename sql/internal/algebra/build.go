@@ -197,10 +197,14 @@ func (b *builder) joinInputs(n *Node) ([2]*sabot.Keyed, []sabot.JoinOption) {
 		}
 		inputs[i] = b.keyBy(s, columns[i])
 	}
-	output := Refs(n.Columns())
+	emitted := n.Columns()
 	if moving := slices.Index(joinInputNames, n.Moving); moving >= 0 {
-		output, residual = Refs(n.Inputs[1-moving].Columns()), splitBetween(residual)
+		emitted, residual = n.Inputs[1-moving].Columns(), splitBetween(residual)
 	}
+	// The operator stores the columns that it emits. Those that only the keys need are in the stored keys already.
+	inUse := columnsInUse(n, b.parents[n])
+	emitted, _ = partition(emitted, func(c string) bool { return slices.Contains(inUse, c) })
+	output := Refs(emitted)
 	if len(output) == 0 {
 		output = append(output, b.constant())
 	}
@@ -210,6 +214,14 @@ func (b *builder) joinInputs(n *Node) ([2]*sabot.Keyed, []sabot.JoinOption) {
 		options = append(options, sabot.Where(combine(plan.OpAnd, residual)))
 	}
 	return inputs, options
+}
+
+// columnsInUse returns the columns of a join without those that its only reader, a projection, drops.
+func columnsInUse(join *Node, readers []*Node) []string {
+	if len(readers) == 1 && readers[0].Op == ProjectOp {
+		return ColumnsOf(readers[0].Exprs...)
+	}
+	return join.Columns()
 }
 
 func (b *builder) join(n *Node) *sabot.Stream {

@@ -266,7 +266,7 @@ func (s *sharing) addKeys(n *Node, in *[2]sharedInput, first int) (residual []pl
 		}
 	}
 	slices.SortStableFunc(pairs, func(a, b [2]string) int { return cmp.Compare(a[first], b[first]) })
-	needed := slices.Concat(s.columnsInUse(n), ColumnsOf(residual...))
+	needed := slices.Concat(columnsInUse(n, s.readers[n]), ColumnsOf(residual...))
 	for i := range in {
 		for _, pair := range pairs {
 			if slices.Contains(in[i].key, pair[i]) {
@@ -279,16 +279,6 @@ func (s *sharing) addKeys(n *Node, in *[2]sharedInput, first int) (residual []pl
 		}
 	}
 	return residual, len(pairs) > 0
-}
-
-// columnsInUse returns the columns of a join without those that prune has dropped right after it.
-func (s *sharing) columnsInUse(join *Node) []string {
-	if readers := s.readers[join]; len(readers) == 1 && readers[0].Op == ProjectOp {
-		if columns := readers[0].Columns(); readers[0].PassesThrough(columns) {
-			return columns
-		}
-	}
-	return join.Columns()
 }
 
 // equatesKeyColumns reports whether an equality is between columns that have the same encoding as keys.
