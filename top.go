@@ -6,7 +6,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// TopOption configures [Keyed.Top]. It is an [Order], [Latest], [Rank] or [Ties].
+// TopOption configures [Keyed.Top]. It is an [Order], [Latest], [Rank], [Ties] or [DenseTies].
 type TopOption interface{ top(*plan.TopSpec) }
 
 // Order is a sort key. As in Postgres, nulls sort last in ascending and first in descending order.
@@ -44,6 +44,10 @@ func Rank(column string) TopOption { return topOption(func(s *plan.TopSpec) { s.
 
 // Ties also keeps the rows that tie with the nth row, like WITH TIES in SQL.
 func Ties() TopOption { return topOption(func(s *plan.TopSpec) { s.Ties = true }) }
+
+// DenseTies keeps all rows with the first n distinct sort values, like a filter on dense_rank in SQL. Their
+// [Rank] has no gaps.
+func DenseTies() TopOption { return topOption(func(s *plan.TopSpec) { s.Ties, s.Dense = true, true }) }
 
 // Top keeps the first n rows per key in a sort order. The name identifies the operator's state.
 //

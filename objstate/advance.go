@@ -17,14 +17,6 @@ func (t *TimedEntries) Advance(watermark base.Time, due func(slot, row uint32) e
 	return t.AdvanceHolding(watermark, due, func() error { return nil })
 }
 
-// Expire is Advance for a table whose rows only expire. It never reads the rows that are not in
-// memory. A table must use only one of the two methods.
-func (t *TimedEntries) Expire(watermark base.Time) {
-	t.k.begin()
-	t.discovered = base.NoTime                                    // evicted rows need no load
-	_ = t.fire(watermark, func(_, _ uint32) error { return nil }) // fails only if its callback does
-}
-
 // AdvanceHolding is like Advance, for an operator that keeps using key slots until release is
 // called. If release is nil, rows always arrive in time order, so all due keys must fit in memory.
 func (t *TimedEntries) AdvanceHolding(
@@ -49,7 +41,7 @@ func (t *TimedEntries) discover(watermark base.Time, due func(slot, row uint32) 
 	from, next := max(t.discovered, min(t.passed, base.EndOfTime-1)+1), min(watermark, base.EndOfTime-1)+1
 	until, rows := t.h.periodsEnd(from, next)
 	if release != nil && rows > t.k.s.RowBudget() {
-		until = t.h.horizon(from, until)
+		until = t.h.horizon(t.h.scanTimes, from, until)
 	}
 	t.discovered = max(until, next)
 	if rows == 0 {
@@ -89,9 +81,12 @@ func (h handle) scanTimes(from, until base.Time, yield func(hash uint64, key []b
 	})
 }
 
-// horizon returns the latest time, at most until, for which the stored rows from that start up to
-// it fit the row budget. It is a top-k selection that buffers at most twice the budget.
-func (h handle) horizon(from, until base.Time) base.Time {
+// timeScan is the signature of scanTimes.
+type timeScan func(from, until base.Time, yield func(hash uint64, key []byte, at base.Time) error) error
+
+// horizon returns the latest time, at most until, for which the rows that scan yields from that start up
+// to it fit the row budget. It is a top-k selection that buffers at most twice the budget.
+func (h handle) horizon(scan timeScan, from, until base.Time) base.Time {
 	most := int(h.s.RowBudget())
 	var times []base.Time
 	narrow := func() {
@@ -100,7 +95,7 @@ func (h handle) horizon(from, until base.Time) base.Time {
 			until, times = times[most], times[:most]
 		}
 	}
-	_ = h.scanTimes(from, until, func(_ uint64, _ []byte, at base.Time) error {
+	_ = scan(from, until, func(_ uint64, _ []byte, at base.Time) error {
 		if at < until {
 			if times = append(times, at); len(times) == 2*most {
 				narrow()

@@ -15,6 +15,7 @@ type Cursor struct {
 	reach   int    // blocks per level of the last read; it doubles with each read
 	// The rows read from segments, and the moves, since the last call of Shed that evicted.
 	loaded, moves int
+	weight        int64 // of these rows in the row budget
 }
 
 // First returns a cursor at the first row of a key.
@@ -123,7 +124,11 @@ func (c *Cursor) enter(t target) {
 	if c.within, covered = o.spanAt(c.slot, t); !covered {
 		c.reach = min(max(1, 2*c.reach), o.longestReach())
 		o.reader.windows = append(o.reader.windows[:0], o.windowAt(o.h.currentLevels(), c.slot, t, c.reach))
-		c.loaded += o.load(o.reader.windows)
+		rows, weight := o.load(o.reader.windows)
+		c.loaded, c.weight = c.loaded+rows, c.weight+weight
+		if weight > o.k.s.RowBudget()/2 { // there are many levels, so the next read must not be longer
+			c.reach /= 2
+		}
 		c.within, _ = o.spanAt(c.slot, t)
 	}
 	o.sorted.keys[c.slot].state |= keyReferenced
@@ -175,7 +180,7 @@ func (c *Cursor) backward() bool {
 // Overflows reports whether the cursor has loaded more rows than one step of work may keep in memory.
 // It must also have passed most of them, or a scan would load the same range over and over.
 func (c *Cursor) Overflows() bool {
-	return c.loaded > 0 && 2*c.moves >= c.loaded && int64(c.loaded) > c.o.k.s.RowBudget()
+	return c.loaded > 0 && 2*c.moves >= c.loaded && c.weight > c.o.k.s.RowBudget()
 }
 
 // Shed bounds the memory of a long scan. If the cursor Overflows, it evicts the clean rows of the key,
@@ -184,6 +189,6 @@ func (c *Cursor) Overflows() bool {
 func (c *Cursor) Shed() {
 	if c.Overflows() {
 		c.o.k.s.stats.Evicted += int64(c.o.evict(c.slot, c.row))
-		c.loaded, c.moves = 0, 0
+		c.loaded, c.moves, c.weight = 0, 0, 0
 	}
 }

@@ -18,10 +18,11 @@
 //
 // # Tables
 //
-//	Keys          one row of values per key; owns the next four
+//	Keys          one row of values per key; owns the next five
 //	Ordered       a sorted multiset per key, with blind writes and range reads: relational operators
+//	Expiring      an Ordered table sorted by the time at which its rows expire: joins by time, large windows
 //	Entries       many rows per key, identified by a suffix and updated in place: maps, lists
-//	TimedEntries  entries that fire and expire in event time: sessions, interval joins
+//	TimedEntries  entries that fire and expire in event time: sessions
 //	Timers        per-key timers
 //	Windows       one Table per event-time window
 //	WriteBuffer   one row per key that is only written: views, the results of sinks

@@ -32,9 +32,6 @@ type Entries struct {
 	serial uint64        // last serial number used by Add
 	number []byte        // scratch
 	batch  entryBatch
-
-	deferred bool   // see Defer
-	unread   []bool // by key slot: its deferred rows are not in memory
 }
 
 // link is a row number plus one, or 0 at the end of a list.
@@ -345,14 +342,11 @@ func (e *Entries) evict(slot uint32) {
 
 // usage returns the memory of the rows, with their links and events.
 func (e *Entries) usage() usage {
-	each, loose := int64(8), int64(0)
+	each := int64(8)
 	if e.timed != nil {
 		each += 8 + timerBytes
-		if e.timed.external != nil {
-			loose = e.timed.external.Bytes()
-		}
 	}
-	return e.t.usage().add(usage{allocated: loose + each*int64(e.t.limit()), live: loose + each*int64(e.t.size())})
+	return e.t.usage().add(usage{allocated: each * int64(e.t.limit()), live: each * int64(e.t.size())})
 }
 
 // timerBytes is the approximate memory per timer in a timers.Set.
@@ -367,9 +361,6 @@ func (r *entryPart) Freeze(f *Frame) {
 		r.timed.flushPostponed()
 	}
 	r.t.freeze(f, nil, 0)
-	if r.timed != nil && r.timed.external != nil {
-		f.external = r.timed.external.Freeze()
-	}
 }
 
 // Load implements Part.

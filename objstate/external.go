@@ -1,7 +1,6 @@
 package objstate
 
 import (
-	"encoding/binary"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
@@ -9,24 +8,17 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// ExternalRows is a batch of rows that belong to a TimedEntries, but that the operator keeps
+// ExternalRows is a batch of rows that belong to an Expiring table, but that the operator keeps
 // outside the table. A snapshot writes them like any other rows of the table.
 type ExternalRows struct {
 	Hashes []uint64      // parallel to Keys
 	Keys   rowkey.Column // stream keys
 	Rows   []int32       // by row: index into Keys
 	Times  []base.Time   // by row
-	Number uint64        // row i has the serial number Number+Rows[i]; see Reserve
+	Number uint64        // row i has the serial number Number+Rows[i]; see Ordered.Reserve
 	Cols   []Column      // values, by row
 
 	Release func() // called once the rows have been copied
-}
-
-// Reserve allocates n consecutive serial numbers for external rows, and returns the first.
-func (t *TimedEntries) Reserve(n int) uint64 {
-	first := t.serial + 1
-	t.serial += uint64(n)
-	return first
 }
 
 // ExternalLog holds the external rows of a complete table.
@@ -42,22 +34,18 @@ type ExternalLog interface {
 }
 
 // AttachLog includes the rows of log in the table's snapshots and memory usage.
-func (t *TimedEntries) AttachLog(log ExternalLog) { t.external = log }
+func (e *Expiring) AttachLog(log ExternalLog) { e.external = log }
 
-// Adopt moves an external row that a snapshot has already written into the table. It returns NoSlot
-// if the row has expired. The caller must fill in the values that were written.
-func (t *TimedEntries) Adopt(slot uint32, at base.Time, number uint64) (row uint32) {
-	if t.isExpired(at) {
-		return NoSlot
-	}
-	t.suffix = externalSuffix(t.suffix[:0], at, number)
-	row, _ = t.Ensure(slot, t.suffix)
-	t.t.flags[row] |= flagStored
+// Adopt moves an external row that a snapshot has already written into the table. The row must not have
+// expired. The caller must fill in the values that were written.
+func (e *Expiring) Adopt(slot uint32, at base.Time, number uint64) (row uint32) {
+	e.suffix = serialSuffix(e.suffix[:0], at, number)
+	p := probeOf(e.suffix)
+	place, _ := e.sorted.seek(slot, &p)
+	row = e.create(slot, place, &p)
+	e.t.flags[row] |= flagStored
+	e.Cols[0].Ints[row] = 1
 	return row
-}
-
-func externalSuffix(dst []byte, at base.Time, number uint64) []byte {
-	return binary.BigEndian.AppendUint64(appendTime(dst, at), number)
 }
 
 // addExternal copies the external rows into the frame. It runs on the encoding goroutine.
@@ -79,7 +67,7 @@ func (f *Frame) addExternal() {
 		slots, suffix := make([]uint32, len(r.Rows)), []byte(nil)
 		for i, k := range r.Rows {
 			slots[i] = uint32(i)
-			suffix = externalSuffix(suffix[:0], r.Times[i], r.Number+uint64(k))
+			suffix = serialSuffix(suffix[:0], r.Times[i], r.Number+uint64(k))
 			f.row(r.Hashes[k], r.Keys.At(int(k)), suffix, int64(r.Times[i]), segment.Put)
 		}
 		for i := range f.rows.Cols {

@@ -159,9 +159,6 @@ func (k *Keys) read() {
 			t.h.lookup(k.lookups, base.NoTime)
 		}
 	}
-	for _, e := range k.entries {
-		e.markUnread(k.missing)
-	}
 	k.markLoaded()
 }
 
@@ -352,11 +349,11 @@ func (k *Keys) evictKey(slot uint32) {
 	for _, e := range k.entries {
 		e.evict(slot)
 	}
+	for _, b := range k.sidecars { // before the ordered tables, because they may hold rows
+		b.Forget(slot)
+	}
 	for _, o := range k.ordered {
 		o.evict(slot, NoSlot)
-	}
-	for _, b := range k.sidecars {
-		b.Forget(slot)
 	}
 	if k.referenced(slot) {
 		k.unload(slot)

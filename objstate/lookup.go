@@ -30,6 +30,16 @@ type span struct{ lo, hi string }
 // endsAfter reports whether the span's upper bound lies beyond the suffix.
 func (s span) endsAfter(suffix []byte) bool { return s.hi == "" || string(suffix) < s.hi }
 
+// meets reports whether the span may have suffixes of a period. In a table with periods, a suffix starts
+// with its time.
+func (s span) meets(p Period) bool {
+	if p == (Period{}) || p == endOfTime { // the last period also holds the rows at its end
+		return true
+	}
+	var lo, hi [8]byte
+	return s.endsAfter(AppendTime(lo[:0], p.Lo)) && s.lo < string(AppendTime(hi[:0], p.Hi))
+}
+
 // compare compares a row's key, without its hash32, with w. It returns 0 if w selects the row.
 func (w *LookupKey) compare(rest []byte) int {
 	n := min(len(rest), len(w.Key))
@@ -174,6 +184,9 @@ func (q *query) plan(number int, l *level) {
 			continue
 		}
 		w := &q.lookups[j]
+		if w.within != nil && !w.within.meets(l.Period) {
+			continue
+		}
 		if b = l.seg.SeekBlock(q.hashes[j], b); b < len(blocks) && w.compareRow(blocks[b].Last) < 0 {
 			b += sort.Search(len(blocks)-b, func(k int) bool { return w.compareRow(blocks[b+k].Last) >= 0 })
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -41,6 +42,8 @@ type Ordered struct {
 	hand   uint32            // clock hand of shrink
 	serial uint64            // last serial number used by Append, or 0 before the first
 
+	expiring *Expiring // nil unless the rows expire
+
 	flights
 	reader rangeReader
 	recent recentLoads
@@ -64,7 +67,7 @@ const (
 )
 
 // Ordered adds an ordered table. It must be called before the first batch. The first column of the
-// schema is the count, an int64. The table has no periods.
+// schema is the count, an int64.
 func (k *Keys) Ordered(spec Spec) *Ordered {
 	o := &Ordered{k: k, t: newTableOf(spec), spans: map[uint32][]span{}}
 	o.Cols, o.sorted.suffix = o.t.Cols, o.Suffix
@@ -84,6 +87,9 @@ func (o *Ordered) addKey(slot uint32) {
 		o.sorted.keys = extend(o.sorted.keys, len(o.k.flags))
 	}
 	o.uncover(slot)
+	if o.expiring != nil {
+		o.expiring.addKey(slot)
+	}
 }
 
 // Add adds n, which may be negative, to the count of a row. It never reads segments. If fresh is set,
@@ -107,13 +113,19 @@ func (o *Ordered) Add(slot uint32, suffix []byte, n int64) (row uint32, fresh bo
 // Append adds a row with a count of one, whose suffix is a new 8-byte serial number. It is for rows that
 // no retraction will look for. The caller must set the row's other columns.
 func (o *Ordered) Append(slot uint32) (row uint32) {
+	o.number = binary.BigEndian.AppendUint64(o.number[:0], o.Reserve(1))
+	row, _ = o.Add(slot, o.number, 1)
+	return row
+}
+
+// Reserve allocates n consecutive serial numbers, and returns the first.
+func (o *Ordered) Reserve(n int) (first uint64) {
 	if o.serial == 0 {
 		o.serial = o.firstSerial()
 	}
-	o.serial++
-	o.number = binary.BigEndian.AppendUint64(o.number[:0], o.serial)
-	row, _ = o.Add(slot, o.number, 1)
-	return row
+	first = o.serial + 1
+	o.serial += uint64(n)
+	return first
 }
 
 // firstSerial returns a pseudorandom start for the serial numbers of this store. A blind write cannot
@@ -135,6 +147,9 @@ func (o *Ordered) create(slot uint32, at position, p *probe) (row uint32) {
 		o.k.ref(slot) // the rows store only the slot of their key
 	}
 	o.sorted.insert(slot, at, it)
+	if o.expiring != nil {
+		o.expiring.schedule(slot, it.time())
+	}
 	if o.k.partial {
 		o.flights.track(it.row, len(o.t.flags))
 		if _, covered := o.spanAt(slot, target{suffix: unsafeString(o.local[4:])}); !covered {
@@ -231,8 +246,17 @@ func (o *Ordered) unlink(row uint32) {
 	slot, p := o.Owner(row), probeOf(o.Suffix(row))
 	at, _ := o.sorted.seek(slot, &p)
 	o.sorted.remove(slot, at)
-	if o.sorted.isEmpty(slot) {
-		o.k.unref(slot)
+	o.releaseIfEmpty(slot)
+}
+
+// releaseIfEmpty releases a key if the last of its rows has just left memory.
+func (o *Ordered) releaseIfEmpty(slot uint32) {
+	if !o.sorted.isEmpty(slot) {
+		return
+	}
+	o.k.unref(slot)
+	if o.expiring != nil {
+		o.expiring.emptied(slot)
 	}
 }
 
@@ -255,9 +279,7 @@ func (o *Ordered) evict(slot, except uint32) (evicted int) {
 	if cap(o.taken) > 1<<itemPageBits { // not counted against the memory limit
 		o.taken = nil
 	}
-	if o.sorted.isEmpty(slot) {
-		o.k.unref(slot)
-	}
+	o.releaseIfEmpty(slot)
 	return evicted
 }
 
@@ -281,10 +303,14 @@ func (o *Ordered) shrink(fraction float64) (evicted int) {
 
 // startPaging prepares a complete table to become partial. All its changes must have been flushed.
 func (o *Ordered) startPaging() {
+	o.flights.track(0, len(o.t.flags))
+	if e := o.expiring; e != nil && e.external != nil { // any key may have rows that only the segments hold now
+		e.external.Drop()
+		return
+	}
 	for slot := range o.k.limit() {
 		o.sorted.keys[slot].state = keyCovered
 	}
-	o.flights.track(0, len(o.t.flags))
 }
 
 // uncommitted returns an upper bound on the number of rows that cannot be evicted yet.
@@ -300,6 +326,9 @@ func (o *Ordered) usage() usage {
 	if n := int64(o.t.size()); n > 0 {
 		u.uncommitted = u.live / n * min(n, int64(o.uncommitted()))
 	}
+	if o.expiring != nil {
+		u = u.add(o.expiring.usage())
+	}
 	return u
 }
 
@@ -307,6 +336,9 @@ func (o *Ordered) usage() usage {
 func (o *Ordered) check(refs []uint32) error {
 	rows := 0
 	for slot := range uint32(len(refs)) {
+		if o.expiring != nil && o.expiring.eventAt[slot] != base.NoTime {
+			refs[slot]++
+		}
 		if o.sorted.isEmpty(slot) {
 			continue
 		}

@@ -73,6 +73,9 @@ func (o *Ordered) freeze(f *Frame) {
 		}
 	}
 	o.freezeOperands(f, operands)
+	if e := o.expiring; e != nil && e.external != nil {
+		f.external = e.external.Freeze()
+	}
 	t.dirty = puts
 	if len(puts) > 0 {
 		t.copyLater(f, nil, 0)
@@ -89,7 +92,11 @@ func (o *Ordered) freeze(f *Frame) {
 
 func (o *Ordered) freezeTombstone(f *Frame, row uint32) {
 	hash, key, suffix := o.t.expanded(row)
-	f.delete(hash, key, suffix, 0)
+	at := int64(0)
+	if f.timed {
+		at = int64(SuffixTime(suffix))
+	}
+	f.delete(hash, key, suffix, at)
 	o.t.flags[row] &^= flagStored
 	if o.t.flags[row]&rowDetached != 0 {
 		f.repeats = true // the suffix may have a new row

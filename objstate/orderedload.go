@@ -130,7 +130,11 @@ func (o *Ordered) prefetch(slots []uint32, at func(i int) []byte, reach int) {
 }
 
 func (o *Ordered) windowAt(levels levelList, slot uint32, t target, reach int) keyWindow {
-	window, stored := levels.window(&LookupKey{Hash: o.k.Hash(slot), Key: o.k.Key(slot)}, t, reach)
+	key := &LookupKey{Hash: o.k.Hash(slot), Key: o.k.Key(slot)}
+	window, stored := levels.window(key, t, reach)
+	if stored && o.expiring != nil {
+		window = window.intersect(levels.nearPeriods(key, t, reach))
+	}
 	return keyWindow{slot, window, stored}
 }
 
@@ -154,10 +158,10 @@ func mergeWindows(windows []keyWindow) []keyWindow {
 }
 
 // load covers disjoint windows, which were chosen from the levels that are open. It returns the number
-// of rows that it has read.
-func (o *Ordered) load(windows []keyWindow) (rows int) {
+// of rows that it has read, and their weight in the row budget.
+func (o *Ordered) load(windows []keyWindow) (rows int, weight int64) {
 	if len(windows) == 0 {
-		return 0
+		return 0, 0
 	}
 	// The bloom filters have ruled out some keys. That holds only for the open version, which the first
 	// read may replace, so these keys come first.
@@ -182,7 +186,9 @@ func (o *Ordered) load(windows []keyWindow) (rows int) {
 		o.h.readVersions(r.lookups, r.versions)
 		// A relative row must count exactly the changes that this version lacks.
 		o.onCommit(o.h.p.committed)
-		rows += o.install(segment.Consolidate(r.versions))
+		n := o.install(segment.Consolidate(r.versions))
+		width := int64(r.versions.Bytes()) / int64(max(1, r.versions.Len()))
+		rows, weight = rows+n, weight+int64(n)*max(width, budgetedWidth)/budgetedWidth
 		for _, w := range chunk {
 			o.makeExact(w)
 		}
@@ -190,9 +196,12 @@ func (o *Ordered) load(windows []keyWindow) (rows int) {
 	if r.versions.Bytes() > scanBytes { // not counted against the memory limit
 		r.versions = nil
 	}
-	o.recent.add(windows, rows)
-	return rows
+	o.recent.add(windows, weight)
+	return rows, weight
 }
+
+// budgetedWidth is the number of stored bytes beyond which a row counts as several in the row budget.
+const budgetedWidth = 256
 
 // install merges the given rows of o.reader.versions, which are in key order, into the table.
 func (o *Ordered) install(live []uint32) int {
@@ -209,6 +218,9 @@ func (o *Ordered) install(live []uint32) int {
 			slot = o.k.lookup(w.Hash, w.Key)
 		}
 		p := probeOf(key[4+len(w.Key):])
+		if o.expiring != nil && p.time() <= o.expiring.passed {
+			continue
+		}
 		switch at, row := o.sorted.seek(slot, &p); {
 		case row == NoSlot:
 			row = o.create(slot, at, &p)

@@ -6,7 +6,8 @@ import (
 )
 
 // recentLoads counts the rows that an Ordered table has loaded during the lane's current event.
-// Memory is reclaimed only between events, so an event that reads many keys must bound its own.
+// Memory is reclaimed only between events, so an event that reads many keys must bound its own. A wide row
+// counts as several.
 type recentLoads struct {
 	rows  int64    // since the last Shed
 	slots []uint32 // their keys; may contain duplicates
@@ -14,9 +15,9 @@ type recentLoads struct {
 	total int64    // never reset
 }
 
-func (l *recentLoads) add(windows []keyWindow, rows int) {
-	l.rows, l.last = l.rows+int64(rows), int64(rows)
-	l.total += int64(rows)
+func (l *recentLoads) add(windows []keyWindow, rows int64) {
+	l.rows, l.last = l.rows+rows, rows
+	l.total += rows
 	for _, w := range windows {
 		l.slots = append(l.slots, w.slot)
 	}

@@ -1,6 +1,8 @@
 package objstate
 
 import (
+	"cmp"
+	"slices"
 	"sort"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
@@ -89,6 +91,64 @@ func (levels levelList) window(w *LookupKey, t target, reach int) (window span, 
 	}
 	return window, stored
 }
+
+// nearPeriods limits a read of a table whose suffixes start with a time. A key may have rows in any number
+// of periods, and window alone would take blocks from each. nearPeriods returns the suffixes of the periods
+// from t on, in the direction of the read, until they have a few times reach blocks of the key.
+func (levels levelList) nearPeriods(w *LookupKey, t target, reach int) span {
+	type share struct {
+		Period
+		blocks int
+	}
+	shares, total, hash := make([]share, 0, 16), 0, rowkey.Hash32(w.Hash)
+	for i := range levels {
+		if l := &levels[i]; l.Bounds.Contains(hash) && l.seg.filter.Has(hash) {
+			n := min(len(l.blocksOf(w)), reach+1)
+			shares, total = append(shares, share{l.Period, n}), total+n
+		}
+	}
+	budget := reach + nearBlocks
+	if total <= budget || len(t.suffix) < 8 {
+		return span{}
+	}
+	at, near := SuffixTime(unsafeBytes(t.suffix)), span{}
+	if at == base.EndOfTime { // no period ends after it
+		return near
+	}
+	if t.backward && len(t.suffix) == 8 { // all rows with that time follow the target
+		at--
+	}
+	// The read starts at the edge of the periods that contain its target, so that neighbors come with it.
+	home := Period{at, at + 1}
+	for _, s := range shares {
+		if s.Contains(at) {
+			home = Period{min(home.Lo, s.Lo), max(home.Hi, s.Hi)}
+		}
+	}
+	if t.backward {
+		near.hi = string(TimeSuffix(home.Hi))
+		slices.SortFunc(shares, func(a, b share) int { return cmp.Compare(b.Hi, a.Hi) })
+	} else {
+		near.lo = string(TimeSuffix(home.Lo))
+		slices.SortFunc(shares, func(a, b share) int { return cmp.Compare(a.Lo, b.Lo) })
+	}
+	for _, s := range shares {
+		switch {
+		case (t.backward && s.Lo > at) || (!t.backward && s.Hi <= at):
+			// The read moves away from this period.
+		case budget > 0 || s.Contains(at):
+			budget -= s.blocks
+		case t.backward:
+			return span{string(TimeSuffix(s.Hi)), near.hi}
+		default:
+			return span{near.lo, string(TimeSuffix(s.Lo))}
+		}
+	}
+	return near
+}
+
+// nearBlocks lets one read cover a small key that has a row in each period of a typical table.
+const nearBlocks = 12
 
 // blocksOf returns the blocks that may hold rows of w's key. The key is a prefix of each of their first
 // and last keys, except for the first key of the first block and the last key of the last.

@@ -23,7 +23,7 @@ func (e *Entries) Paged() bool { return e.t.partial }
 func (k *Keys) pageRows() {
 	for _, e := range k.entries {
 		e.t.partial = e.sparse
-		e.h.p.lazy = e.sparse || e.deferred
+		e.h.p.lazy = e.sparse
 	}
 }
 

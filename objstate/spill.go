@@ -169,13 +169,9 @@ func (k *Keys) startPaging() {
 	for _, e := range k.entries {
 		if t := e.timed; t != nil && complete {
 			t.begin()
-			if t.external != nil {
-				t.external.Drop()
-				reload = true
-			}
 		}
 	}
-	if reload { // resident keys have lost their timers or external rows, and must be reloaded
+	if reload { // resident keys have lost their timers, and must be reloaded
 		k.evict(k.size(), k.evictKey)
 	}
 }
@@ -186,4 +182,28 @@ func (w *windowPart) startPaging() {
 	for _, t := range w.open {
 		t.partial = true
 	}
+}
+
+// SpillWithin lets an operator spill in the middle of a batch, if a long scan has modified too many rows.
+// The given slots and the cursor stay valid, and the next call of Cursor.Shed can evict these rows. Rows
+// with a count of zero may be removed.
+func (c *Cursor) SpillWithin(slots []uint32) error {
+	k, s := c.o.k, c.o.k.s
+	if s.spill == nil {
+		return nil
+	}
+	s.measure()
+	if s.reported.uncommitted <= max(minSpill, s.quota()) {
+		return nil
+	}
+	c.o.Hold(c.row)
+	for _, slot := range slots {
+		k.ref(slot)
+	}
+	err := s.spillNow()
+	for _, slot := range slots {
+		k.unref(slot)
+	}
+	c.o.Release(c.row)
+	return err
 }

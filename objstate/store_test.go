@@ -107,7 +107,7 @@ func TestExpiredExternalRowsWriteNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows := s.Keys().TimedEntries(Spec{Name: "rows", Schema: schema}, 1, 0)
+	rows := s.Keys().Expiring(orderedSpec, 1)
 	rows.AttachLog(expiredLog{})
 	rows.h.activate()
 	written := func([]byte, Meta) error { return errors.New("a segment was written") }

@@ -6,8 +6,7 @@ import (
 )
 
 // TimedEntries is an Entries table in which each row has an event time, such as the end of a
-// session or the last time at which a join row can match. The rows of a key are ordered latest
-// first.
+// session. The rows of a key are ordered latest first.
 //
 // A row is due when the watermark reaches its time, and expires after the allowed lateness. Expired
 // rows need no tombstones, because their period is dropped as a whole.
@@ -22,7 +21,6 @@ type TimedEntries struct {
 	pending    []event     // by row
 	times      []base.Time // by row
 	postponed  []uint32    // rows with a stale suffix; may include deleted rows; see Postpone
-	external   ExternalLog // may be nil
 	suffix     []byte      // scratch
 }
 
@@ -126,30 +124,12 @@ func (t *TimedEntries) Put(slot uint32, at base.Time, more []byte) (row uint32) 
 	if t.isExpired(at) {
 		return NoSlot
 	}
-	t.suffix = append(appendTime(t.suffix[:0], at), more...)
+	t.suffix = append(AppendTime(t.suffix[:0], at), more...)
 	// A row that is later than all others of its key must be new, so the index can stay unbuilt.
 	if last := t.First(slot); !t.t.built && !t.k.partial && (last == NoSlot || t.times[last] < at) {
 		return t.insert(slot, t.suffix)
 	}
 	return t.Entries.Put(slot, t.suffix)
-}
-
-// Add creates a row at a time, or returns NoSlot if the time has expired. A serial number
-// distinguishes rows with equal times.
-func (t *TimedEntries) Add(slot uint32, at base.Time) (row uint32) {
-	for {
-		t.serial++
-		// A 3-byte serial number keeps the local key within a narrow cell.
-		t.number = append(t.number[:0], byte(t.serial>>16), byte(t.serial>>8), byte(t.serial))
-		t.suffix = append(appendTime(t.suffix[:0], at), t.number...)
-		if t.isExpired(at) {
-			return NoSlot
-		}
-		if row, fresh := t.Ensure(slot, t.suffix); fresh {
-			t.Touch(row)
-			return row
-		}
-	}
 }
 
 // Time returns the time of a row.
@@ -170,7 +150,7 @@ func (t *TimedEntries) Move(row uint32, at base.Time) uint32 {
 		t.linked(row, slot)
 		return row
 	}
-	t.suffix = append(appendTime(t.suffix[:0], at), t.Suffix(row)[8:]...)
+	t.suffix = append(AppendTime(t.suffix[:0], at), t.Suffix(row)[8:]...)
 	to := t.Entries.Put(slot, t.suffix)
 	for i := range t.Cols {
 		t.Cols[i].Set(to, &t.Cols[i], int(row))
@@ -187,7 +167,7 @@ func (t *TimedEntries) keepsOrder(row uint32, at base.Time) bool {
 
 // updateSuffix rewrites the suffix of a row to match its time.
 func (t *TimedEntries) updateSuffix(row, slot uint32) {
-	t.suffix = append(appendTime(t.suffix[:0], t.times[row]), t.Suffix(row)[8:]...)
+	t.suffix = append(AppendTime(t.suffix[:0], t.times[row]), t.Suffix(row)[8:]...)
 	t.setProbe(slot, t.suffix)
 	t.t.rekey(row, t.hash, t.local)
 	t.last = row

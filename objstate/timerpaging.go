@@ -90,7 +90,7 @@ func (t *Timers) advance(now base.Time) {
 		if f.hash > 0 {
 			until = f.at
 		} else if rows > t.k.s.RowBudget() {
-			until = t.h.horizon(f.at, until)
+			until = t.h.horizon(t.h.scanTimes, f.at, until)
 		}
 		*f = t.readUntil(until)
 	}

@@ -62,9 +62,10 @@ func (s *Store) Windows(spec Spec, slide, lateness base.Time) *Windows {
 func (w *Windows) AllowAnyEnd() { w.anyEnd = true }
 
 // TimeSuffix encodes a time as the first 8 bytes of a suffix. The encoding preserves order.
-func TimeSuffix(t base.Time) []byte { return appendTime(nil, t) }
+func TimeSuffix(t base.Time) []byte { return AppendTime(nil, t) }
 
-func appendTime(b []byte, t base.Time) []byte {
+// AppendTime appends the result of TimeSuffix.
+func AppendTime(b []byte, t base.Time) []byte {
 	return binary.BigEndian.AppendUint64(b, uint64(t)^1<<63)
 }
 

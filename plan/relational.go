@@ -96,9 +96,11 @@ type TopSpec struct {
 	By []Order `json:"by,omitempty"` // then by event time, then by all columns; nil: by event time alone
 	N  int     `json:"n"`
 	// Latest breaks ties in favor of the later row.
-	Latest bool   `json:"latest,omitempty"`
-	Ties   bool   `json:"ties,omitempty"` // also return rows that tie with the last
-	Rank   string `json:"rank,omitempty"` // name of a column with the row's number, from 1; empty: none
+	Latest bool `json:"latest,omitempty"`
+	Ties   bool `json:"ties,omitempty"` // also return rows that tie with the last
+	// Dense counts tied rows as one, for N and for the rank. It requires Ties.
+	Dense bool   `json:"dense,omitempty"`
+	Rank  string `json:"rank,omitempty"` // name of a column with the row's number, from 1; empty: none
 	// Within starts a new selection when a row is more than this much later than the key's first
 	// row or, with Latest, its last row. 0: never.
 	Within time.Duration `json:"within,omitempty"`

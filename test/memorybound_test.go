@@ -35,6 +35,9 @@ func TestMemoryBound(t *testing.T) {
 		{"final", keyed + count, ", final: true", million / 2, million / 2, million / 2, ",1", false},
 		{"append-only over", keyed + "over: {rows: 1}, " + count, "", million, million / 2, million / 2, ",2", false},
 		{"over", keyed + "over: {rows: 1, changelog: true}, " + count, changes, 800_000, 10, 800_000 - 10, ",2", false},
+		{"waiting rows of one key", keyed + "over: {rows: 1}, " + count, "", million, 1, million - 1, ",2", false},
+		{"interval join of one key", "join: {a: s, b: s}, on: k, within: 1ms, select: {x: a.v, y: b.v}", "",
+			million, 1, 3*million - 2, "", false},
 		{"distinct", keyed + distinct, changes, million, 1, 1, ",1000000", false},
 		{"distinct in a window", keyed + day + distinct, "", million, 1, 1, ",1000000", true},
 	} {

@@ -212,6 +212,8 @@ func (b *builder) best(x relation, key []column, first ...column) relation {
 		options = append(options, o)
 	}
 	switch latest := b.chance(2); {
+	case ties && latest: // the coin is free, because ties need no tie-breaker
+		options, function = append(options, sabot.DenseTies()), "dense_rank()"
 	case ties:
 		options, function = append(options, sabot.Ties()), "rank()"
 	case latest && x.clock() && x.apart:

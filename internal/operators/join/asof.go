@@ -1,6 +1,8 @@
 package join
 
 import (
+	"slices"
+
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -15,12 +17,14 @@ import (
 // asOf is a temporal join: each left row gets the right row of its key that was current at the left
 // row's event time. Both inputs are buffered until the watermark passes them, because only then is
 // that version known. Of the versions behind the watermark, each key keeps only the latest.
+//
+// The buffers are sorted by time, so a version is found by a range read, and a key may be larger than memory.
 type asOf struct {
 	*joinPlan
 	keys      *objstate.Keys
 	watermark base.Time
-	inputs    [2]asOfState
-	latest    asOfState
+	inputs    [2]asOfInput
+	latest    latestVersions
 	order     *rowstore.Order // breaks ties between versions with the same time
 	age       base.Time       // maximum age of a match; -1: no limit
 	key       []int           // key columns of the right input
@@ -28,34 +32,32 @@ type asOf struct {
 	// value when earlier input ended, or base.NoTime.
 	reached, closed base.Time
 
-	due     dueRows
+	joined  joinedRows
 	columns pairColumns
 	project operator.Operator
-	cursors []cursor // by key slot
-	serial  uint32   // number of the current call of match; invalidates the cursors
 	slots   []uint32
 }
 
-// asOfState is one state table of an as-of join.
-type asOfState struct {
-	*rowstore.Rows
+// asOfInput holds the rows of an input that the watermark has not passed. A row expires one microsecond after
+// its event time.
+type asOfInput struct {
+	rows  *rowstore.Rows
+	table *objstate.Expiring
+	input []int // maps stored columns to batch columns
+}
+
+// latestVersions holds one version for each key. Its first column is the event time.
+type latestVersions struct {
+	rows    *rowstore.Rows
 	entries *objstate.Entries
-	timed   *objstate.TimedEntries // nil if the rows never expire
-	input   []int                  // maps stored columns to batch columns
+	timed   *objstate.TimedEntries // nil if versions never expire
 }
 
-// dueRows holds copies of left rows that the watermark has passed, in time order.
-type dueRows struct {
-	columns *batch.Builder
-	meta    batch.Rows
-	slots   []uint32 // key slots
-}
-
-// cursor is a position in a key's versions, which are listed from newest to oldest.
-type cursor struct {
-	serial uint32
-	row    uint32
-	best   bool // row has already won the tie among versions with its time
+// joinedRows holds copies of left rows and their versions, until they are emitted.
+type joinedRows struct {
+	sides [2]*batch.Builder
+	meta  batch.Rows
+	n     int
 }
 
 func newAsOf(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
@@ -67,42 +69,38 @@ func newAsOf(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 		key: operator.ColumnsAt(n.In[1].Columns, n.In[1].Key)}
 	a.reached, a.closed = base.NoTime+1, lane.ClosedAt() // an end counts even if the first input was empty
 	t := p.asOfTables(n)
-	for i, table := range []joinTable{t.left, t.right} {
-		if a.inputs[i], err = a.open(table, true, 0); err != nil {
+	var specs [3]objstate.Spec
+	for i, table := range []joinTable{t.left, t.right, t.latest} {
+		stored, err := operator.NewStoredTable(table.Table)
+		if err != nil {
 			return nil, err
 		}
-		for _, f := range a.sides[i].fields {
-			a.inputs[i].input = append(a.inputs[i].input, n.In[i].Columns.FieldIndices(f.Name)[0])
+		specs[i] = objstate.Spec{Name: table.Name, Schema: stored.Schema}
+	}
+	const periodWidth = base.Time(1_000_000)
+	for i, table := range []joinTable{t.left, t.right} {
+		in := &a.inputs[i]
+		in.rows, in.table = table.rows, a.keys.Expiring(specs[i], periodWidth)
+		fields := slices.Clone(a.sides[i].fields)
+		for k, f := range fields {
+			in.input = append(in.input, n.In[i].Columns.FieldIndices(f.Name)[0])
+			fields[k].Nullable = f.Nullable || a.names.optional[i]
 		}
+		a.joined.sides[i] = batch.NewBuilder(arrow.NewSchema(fields, nil))
 	}
-	if a.latest, err = a.open(t.latest, a.age >= 0, a.age); err != nil {
-		return nil, err
-	}
-	if a.latest.timed != nil {
+	a.inputs[0].table.ReadAlong(a.inputs[1].table)
+	a.latest.rows = t.latest.rows
+	if a.age < 0 {
+		a.latest.entries = a.keys.Entries(specs[2])
+	} else {
+		a.latest.timed = a.keys.TimedEntries(specs[2], max(a.age/8, periodWidth), 0)
 		a.latest.timed.RetainAtEnd()
+		a.latest.entries = a.latest.timed.Entries
 	}
 	a.order = rowstore.NewOrder(nil, t.right.rows, -1, false)
-	a.due.columns = batch.NewBuilder(arrow.NewSchema(p.sides[0].fields, nil))
 	a.columns = p.columnsFor(p.out.exprs...)
 	a.project, err = stateless.NewProject(p.out.exprs, a.columns.schema, n.Out.Columns, nil)
 	return a, err
-}
-
-// open opens a table. If it is timed, stay is the expected lifetime of its rows.
-func (a *asOf) open(t joinTable, timed bool, stay base.Time) (asOfState, error) {
-	out := asOfState{Rows: t.rows}
-	stored, err := operator.NewStoredTable(t.Table)
-	if err != nil {
-		return out, err
-	}
-	spec := objstate.Spec{Name: t.Name, Schema: stored.Schema}
-	if !timed {
-		out.entries = a.keys.Entries(spec)
-		return out, nil
-	}
-	out.timed = a.keys.TimedEntries(spec, max(stay/8, base.Time(1_000_000)), 0)
-	out.entries = out.timed.Entries
-	return out, nil
 }
 
 // Batch implements Operator. It only buffers the rows; Watermark joins them.
@@ -136,14 +134,14 @@ func (a *asOf) Batch(in int, b *batch.Batch, out operator.Collector) error {
 		if in == 0 {
 			a.reached = max(a.reached, at-1)
 		}
-		rows, entries = append(rows, row), append(entries, to.timed.Add(slot, at))
+		rows, entries = append(rows, row), append(entries, to.table.AppendAt(slot, at))
 	}
 	cols := make([]arrow.Array, len(to.input))
 	for i, c := range to.input {
 		cols[i] = b.Cols[c]
 	}
-	to.Bind(cols)
-	to.Put(to.entries.Cols, rows, entries)
+	to.rows.Bind(cols)
+	to.rows.Put(to.table.Cols, rows, entries)
 	if late == nil {
 		return nil
 	}
@@ -171,23 +169,14 @@ func (a *asOf) Latest() base.Time { return a.reached }
 // Watermark implements Operator.
 func (a *asOf) Watermark(watermark base.Time, out operator.Collector) error {
 	a.watermark = watermark
-	left, right := &a.inputs[0], &a.inputs[1]
 	// Emit the due left rows first: they may need versions that the next phase discards.
-	err := left.timed.AdvanceHolding(watermark, func(slot, e uint32) error {
-		left.AppendRow(a.due.columns, 0, left.entries.Cols, e)
-		a.due.meta.Add(int64(left.timed.Time(e)-1), a.keys.Hash(slot), a.keys.Key(slot))
-		a.due.slots = append(a.due.slots, slot)
-		if operator.BatchFull(len(a.due.slots), a.due.columns.StringBytes()) {
-			return a.match(out)
-		}
-		return nil
-	}, func() error { return a.match(out) })
+	err := a.inputs[0].table.Advance(watermark, func(slot, e uint32) error { return a.join(slot, e, out) })
 	if err == nil {
-		err = a.match(out)
+		err = a.emit(out)
 	}
 	// Collapse the versions behind the watermark to the latest of each key.
 	if err == nil {
-		err = right.timed.Advance(watermark, func(slot, e uint32) error {
+		err = a.inputs[1].table.Advance(watermark, func(slot, e uint32) error {
 			a.keepLatest(slot, e)
 			return nil
 		})
@@ -200,13 +189,14 @@ func (a *asOf) Watermark(watermark base.Time, out operator.Collector) error {
 	return err
 }
 
-// keepLatest makes right row e, which the watermark has passed, the latest version of its key.
+// keepLatest makes right row e, which the watermark has passed, the latest version of its key, unless the
+// key has a later one. Ties are broken by value, so that the result does not depend on arrival order.
 func (a *asOf) keepLatest(slot, e uint32) {
-	from, to := &a.inputs[1], &a.latest
-	at := from.timed.Time(e) - 1
+	from, to := a.inputs[1].table, &a.latest
+	at := from.Time(e) - 1
 	if was := to.entries.First(slot); was != objstate.NoSlot {
-		if a.timeOfLatest(was) == at &&
-			a.later(rowstore.Ref{Cols: to.entries.Cols[1:], At: was}, rowstore.Ref{Cols: from.entries.Cols, At: e}) {
+		kept, offered := rowstore.Ref{Cols: to.entries.Cols, At: was}, rowstore.Ref{Cols: from.Cols, At: e}
+		if t := a.timeOfLatest(was); t > at || (t == at && a.order.Compare(kept, offered) > 0) {
 			return
 		}
 		if to.timed != nil {
@@ -220,102 +210,64 @@ func (a *asOf) keepLatest(slot, e uint32) {
 		return // too old for any future row
 	}
 	to.entries.Cols[0].Ints[row] = int64(at)
-	for i := range from.entries.Cols {
-		to.entries.Cols[i+1].Set(row, &from.entries.Cols[i], int(e))
+	for i := 1; i < len(from.Cols); i++ {
+		to.entries.Cols[i].Set(row, &from.Cols[i], int(e))
 	}
 }
 
 func (a *asOf) timeOfLatest(e uint32) base.Time { return base.Time(a.latest.entries.Cols[0].Ints[e]) }
 
-// later reports whether x wins the tie against y, which has the same time.
-func (a *asOf) later(x, y rowstore.Ref) bool { return a.order.Compare(x, y) > 0 }
-
-// find returns the version that was current at a time: either a buffered right row (pending) or the
-// key's latest version behind the watermark. At least one result is NoSlot. Callers must pass
-// descending times, which makes this a merge join that scans each version once.
-func (a *asOf) find(slot uint32, at base.Time) (pending, latest uint32) {
-	right := &a.inputs[1]
-	for int(slot) >= len(a.cursors) {
-		a.cursors = append(a.cursors, make([]cursor, len(a.cursors)+16)...)
-	}
-	c := &a.cursors[slot]
-	if c.serial != a.serial {
-		*c = cursor{serial: a.serial, row: right.entries.First(slot)}
-	}
-	for c.row != objstate.NoSlot && right.timed.Time(c.row)-1 > at {
-		c.row, c.best = right.entries.Next(c.row), false
-	}
-	// No buffered version is old enough, so fall back to the one behind the watermark.
-	if c.row == objstate.NoSlot {
-		e := a.latest.entries.First(slot)
-		if e != objstate.NoSlot && a.age >= 0 && at-a.timeOfLatest(e) > a.age {
-			e = objstate.NoSlot
+// versionAt returns the entry of a.latest that was current at a time, or NoSlot. If a buffered version is
+// newer, it becomes the latest first. The times of a key must therefore ascend.
+func (a *asOf) versionAt(slot uint32, at base.Time) uint32 {
+	e := a.latest.entries.First(slot)
+	c := a.inputs[1].table.Before(slot, shift(at, 2))
+	if c.Valid() && (e == objstate.NoSlot || c.Time()-1 > a.timeOfLatest(e)) {
+		for newest := c.Time(); c.Valid() && c.Time() == newest; c.Prev() {
+			a.keepLatest(slot, c.Row())
+			c.Shed()
 		}
-		return objstate.NoSlot, e
+		e = a.latest.entries.First(slot)
 	}
-	// Break ties by value, so that the result does not depend on arrival order.
-	t := right.timed.Time(c.row)
-	if !c.best {
-		for e := right.entries.Next(c.row); e != objstate.NoSlot && right.timed.Time(e) == t; e = right.entries.Next(e) {
-			if a.later(rowstore.Ref{Cols: right.entries.Cols, At: e}, rowstore.Ref{Cols: right.entries.Cols, At: c.row}) {
-				c.row = e
-			}
-		}
-		c.best = true
+	if e != objstate.NoSlot && a.age >= 0 && at-a.timeOfLatest(e) > a.age {
+		return objstate.NoSlot
 	}
-	if a.age >= 0 && at-(right.timed.Time(c.row)-1) > a.age {
-		return objstate.NoSlot, objstate.NoSlot
-	}
-	return c.row, objstate.NoSlot
+	return e
 }
 
-// match joins and emits the due rows.
-func (a *asOf) match(out operator.Collector) error {
-	n := len(a.due.slots)
-	if n == 0 {
+// join buffers left row e with its version, and emits the buffer if it is full.
+func (a *asOf) join(slot, e uint32, out operator.Collector) error {
+	left, to := &a.inputs[0], &a.joined
+	at := left.table.Time(e) - 1
+	version := a.versionAt(slot, at)
+	if version == objstate.NoSlot && a.spec.How != plan.LeftJoin {
 		return nil
 	}
-	a.serial++
-	pending, latest := make([]uint32, n), make([]uint32, n)
-	for i := n - 1; i >= 0; i-- {
-		pending[i], latest[i] = a.find(a.due.slots[i], base.Time(a.due.meta.Times[i]))
+	left.rows.AppendRow(to.sides[0], 0, left.table.Cols, e)
+	a.latest.rows.AppendRow(to.sides[1], 0, a.latest.entries.Cols, version)
+	to.meta.Add(int64(at), a.keys.Hash(slot), a.keys.Key(slot))
+	to.n++
+	if operator.BatchFull(to.n, to.sides[0].StringBytes()+to.sides[1].StringBytes()) {
+		return a.emit(out)
 	}
-	cols, meta := a.due.columns.Build(), a.due.meta
-	defer release(cols)
-	a.due.meta, a.due.slots = batch.Rows{}, a.due.slots[:0]
-	// Matches come from two tables, so the output is built as two batches.
-	var now, before []int32
-	var nows, befores []uint32
-	for i := range int32(n) {
-		switch {
-		case pending[i] != objstate.NoSlot:
-			now, nows = append(now, i), append(nows, pending[i])
-		case latest[i] != objstate.NoSlot || a.spec.How == plan.LeftJoin:
-			before, befores = append(before, i), append(befores, latest[i])
-		}
-	}
-	if err := a.emit(cols, meta, before, &a.latest, befores, out); err != nil {
-		return err
-	}
-	return a.emit(cols, meta, now, &a.inputs[1], nows, out)
+	return nil
 }
 
-// emit emits due rows with their matches in one table. A match of NoSlot yields nulls.
-func (a *asOf) emit(cols []arrow.Array, meta batch.Rows, rows []int32, from *asOfState, matches []uint32,
-	out operator.Collector) error {
-	if len(rows) == 0 {
+// emit emits the buffered rows.
+func (a *asOf) emit(out operator.Collector) error {
+	from := &a.joined
+	if from.n == 0 {
 		return nil
 	}
-	kept := from.TakeFields(a.columns.stored(1), from.entries.Cols, matches)
+	sides := [2][]arrow.Array{from.sides[0].Build(), from.sides[1].Build()}
 	pairs := make([]arrow.Array, len(a.columns.from))
 	for i, c := range a.columns.from {
-		if c.side == 0 {
-			pairs[i] = batch.Take(cols[c.stored], rows)
-		} else {
-			pairs[i], kept = kept[0], kept[1:]
-		}
+		pairs[i] = sides[c.side][c.stored]
+		pairs[i].Retain()
 	}
-	d := batch.New(a.columns.schema, pairs, len(rows), nil)
-	d.Rows = meta.Take(rows)
+	release(sides[0])
+	release(sides[1])
+	d := batch.New(a.columns.schema, pairs, from.n, nil)
+	d.Rows, from.meta, from.n = from.meta, batch.Rows{}, 0
 	return a.project.Batch(0, d, out)
 }

@@ -95,6 +95,7 @@ func TestAsOfHistories(t *testing.T) {
 		}
 		g := &joinRig{t: t, r: r, node: n, water: base.NoTime, total: map[string]int{}, disk: optest.NewDisk(t, n.In[0].KeyFields())}
 		g.feeds = [2]*optest.Feed{optest.NewFeed(t, in.Columns, 0), optest.NewFeed(t, in.Columns, 0)}
+		g.disk.Spills = seed%2 == 1
 		optest.NewHistory(r, g.disk, asOfRig{g}).Run(fmt.Sprintf("seed %d (%+v)", seed, *s), 60)
 	}
 }

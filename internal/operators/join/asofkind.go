@@ -62,8 +62,8 @@ func (j *joinPlan) asOfTables(n *operator.Node) (t asOfTables) {
 		t.Terms = []*pb.Term{{Name: "join", Value: "as of"}, {Name: "rule", Value: rule}}
 		return t
 	}
-	t.left = table(0, timedJoinTable, "left", "until the watermark has passed them")
-	t.right = table(1, timedJoinTable, "right", "until the watermark has passed them")
+	t.left = table(0, timedJoinTable, "left", "until the watermark has passed them", countField())
+	t.right = table(1, timedJoinTable, "right", "until the watermark has passed them", countField())
 	kind, rule := joinTableKind, "the latest row of each key"
 	if age := j.age(); age >= 0 {
 		kind, rule = timedJoinTable, fmt.Sprintf("%s, for %s", rule, time.Duration(age)*time.Microsecond)
@@ -101,9 +101,5 @@ func (AsOfKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	if (t.Kind != joinTableKind && t.Kind != timedJoinTable) || n.Join == nil {
 		return nil, operator.UnknownTable(n, t)
 	}
-	own := 0
-	if len(t.Columns) > 0 && t.Columns[0].Name == timeColumn {
-		own = 1
-	}
-	return rowstore.ViewRows(t, own, t.Kind == timedJoinTable)
+	return rowstore.ViewRows(t, 1, t.Kind == timedJoinTable) // the rows follow :count or :time
 }

@@ -9,7 +9,7 @@
 // join.process takes a batch through these steps:
 //
 //  1. prepareProbes computes each row's expiry time, and drops rows that have already expired as late.
-//  2. probe collects the build entries with the same key and compatible times.
+//  2. probe collects the build entries with the same key. If they expire, it reads only a range of times.
 //  3. emitMatches applies the residual predicate to these pairs and emits the matches.
 //  4. handleMissedPartners finds rows whose partners may have expired. They have joined the remaining
 //     partners, but count as late and are never emitted as unmatched.
@@ -33,13 +33,14 @@
 // # State
 //
 //	NAME.left, NAME.right
-//	  rows that expire      key | expiry time | sequence number -> [:time] [:matches] columns in use
-//	  append-only input     key | sequence number               -> :count [:time] [:matches] columns in use
+//	  rows that expire      key | expiry time | sequence number -> :count [:time] [:matches] columns in use
+//	  append-only input     key | sequence number               -> the same
 //	  changelog             key | fingerprint                   -> the same
 //	  dynamic filter        key | sort key | fingerprint        -> the same
 //	NAME.latest (as-of)     key | [expiry time]                 -> :time, columns in use
 //
-// The tables with :count are of type objstate.Ordered. The column :matches holds the degree. A lookup has no state.
+// The tables with :count are of type objstate.Ordered, so a key may be larger than memory. The column
+// :matches holds the degree. A lookup has no state.
 //
 // # Invariants
 //

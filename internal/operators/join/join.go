@@ -163,12 +163,14 @@ func (j *join) process(in int, b *batch.Batch, out operator.Collector) error {
 // side only to learn whether a key has rows.
 func (j *join) prefetch() {
 	me, other := j.state[j.in], j.state[1-j.in]
-	if me.ordered != nil && (me.unique || me.existenceOnly || j.watchesPresence()) {
-		me.ordered.Prefetch(j.slots, nil)
+	if me.ordered != nil && (me.unique || (me.existenceOnly && !me.expiry.window) || j.watchesPresence()) {
+		me.prefetchFirst(j.slots)
 	}
 	switch {
 	case other.ordered == nil:
 		// Its entries were loaded with their keys.
+	case other.expires != nil:
+		// See probeByTime.
 	case j.ranges != nil:
 		j.prefetchRanges()
 	case j.needsNoPairs():
@@ -299,21 +301,13 @@ func (j *join) isDuplicate(me *joinState, slot uint32) bool {
 	return again
 }
 
-// inTimeBounds reports whether a probe row and build entry e share a window or satisfy the
-// interval.
-func (j *join) inTimeBounds(x *probeRow, e uint32) bool {
-	other := j.state[1-j.in]
-	switch {
-	case j.spec.Window != nil:
-		return other.expires.Time(e) == x.at
-	case j.bounded:
-		after := other.timeOf(e) - base.Time(j.b.Times[x.row]) // from the probe row to the entry
-		if j.in == 1 {
-			after = -after
-		}
-		return after >= -j.reach[1] && after <= j.reach[0]
+// inInterval reports whether a probe row and build entry e satisfy the interval of a bounded join.
+func (j *join) inInterval(x *probeRow, e uint32) bool {
+	after := j.state[1-j.in].timeOf(e) - base.Time(j.b.Times[x.row]) // from the probe row to the entry
+	if j.in == 1 {
+		after = -after
 	}
-	return true
+	return after >= -j.reach[1] && after <= j.reach[0]
 }
 
 // replay probes with all logged rows again, and keeps the rows that still have no partner.
@@ -351,17 +345,16 @@ func (j *join) open(t joinTable, i int, n *operator.Node) (*joinState, error) {
 	}
 	spec := objstate.Spec{Name: t.Name, Schema: stored.Schema}
 	switch {
+	case s.expiry.ends():
+		s.expires = j.keys.Expiring(spec, j.periodWidth(s.expiry))
+		s.ordered, s.cols, s.unmatched = s.expires.Ordered, s.expires.Cols, newUnmatchedRows(t.rows)
 	case s.isOrdered:
 		s.ordered = j.keys.Ordered(spec)
 		s.cols = s.ordered.Cols
-		return s, nil
-	case s.expiry.ends():
-		s.expires = j.keys.TimedEntries(spec, j.periodWidth(s.expiry), 0)
-		s.table, s.unmatched = s.expires.Entries, newUnmatchedRows(t.rows)
 	default:
 		s.table = j.keys.Entries(spec)
+		s.cols = s.table.Cols
 	}
-	s.cols = s.table.Cols
 	return s, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
 // batchLog indexes short-lived rows lazily. Most rows of an interval join expire without a match,
@@ -126,15 +127,16 @@ func (l *batchLog) promote(keys *objstate.Keys, x *loggedBatch, rows []int32) {
 	s := l.s
 	l.slots = keys.Slots(x.Hashes, x.Keys, rows, l.slots)
 	for k, r := range rows {
-		e := uint32(0)
-		if x.written {
-			e = s.expires.Adopt(l.slots[k], l.until(x, r), x.number+uint64(r))
-		} else {
-			e = s.expires.Add(l.slots[k], l.until(x, r))
+		var e uint32
+		switch at := l.until(x, r); {
+		case at <= objstate.ExpiredAt(l.watermark, 0):
+			continue
+		case x.written:
+			e = s.expires.Adopt(l.slots[k], at, x.number+uint64(r))
+		default:
+			e = s.expires.AppendAt(l.slots[k], at)
 		}
-		if e != objstate.NoSlot {
-			s.newRows, s.newEntries = append(s.newRows, r), append(s.newEntries, e)
-		}
+		s.newRows, s.newEntries = append(s.newRows, r), append(s.newEntries, e)
 	}
 	s.bind(x.Batch)
 	s.writeValues()
@@ -195,7 +197,7 @@ func (l *batchLog) Freeze() (out []func() objstate.ExternalRows) {
 func (l *batchLog) toColumns(b *loggedBatch, watermark base.Time) objstate.ExternalRows {
 	rows := l.live(b, watermark)
 	layout := rowstore.NewColumnar(l.s.rows.Fields, l.s.rows.First)
-	saved := rowstore.NewBuffer(layout.Schema())
+	saved := rowstore.NewBuffer(append(segment.Schema{countField()}, layout.Schema()...))
 	saved.Extend(len(rows))
 	layout.Bind(l.s.columnsOf(b.Batch))
 	out := objstate.ExternalRows{Hashes: b.Hashes, Keys: b.Keys, Rows: rows, Number: b.number, Cols: saved.Cols,
@@ -203,6 +205,7 @@ func (l *batchLog) toColumns(b *loggedBatch, watermark base.Time) objstate.Exter
 	slots := make([]uint32, len(rows))
 	for i, r := range rows {
 		slots[i] = uint32(i)
+		saved.Cols[0].Ints[i] = 1
 		out.Times = append(out.Times, l.until(b, r))
 	}
 	layout.Put(saved.Cols, rows, slots)

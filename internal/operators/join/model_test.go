@@ -462,5 +462,6 @@ func runJoin(t *testing.T, seed uint64, g *joinRig, spec *plan.Node, in [2]opera
 	}
 	g.t, g.node, g.water, g.total, g.disk = t, n, base.NoTime, map[string]int{}, optest.NewDisk(t, n.In[0].KeyFields())
 	g.feeds = [2]*optest.Feed{optest.NewFeed(t, in[0].Columns, 0), optest.NewFeed(t, in[1].Columns, 0)}
+	g.disk.Spills = seed%2 == 1
 	optest.NewHistory(g.r, g.disk, g).Run(fmt.Sprintf("seed %d (%+v)", seed, *spec.Join), 60)
 }

@@ -27,8 +27,8 @@ type joinPlan struct {
 	// defersOuter is set if an outer row is emitted when it expires. Otherwise it is emitted at
 	// once, and retracted when a match arrives.
 	defersOuter bool
-	// matchesByKey is set if both sides are ordered and all rows with equal keys match. Whether a row has a
-	// match then follows from its key, and no degrees are stored.
+	// matchesByKey is set if both sides are ordered, no row expires, and all rows with equal keys match. Whether a
+	// row has a match then follows from its key, and no degrees are stored.
 	matchesByKey bool
 	// dynamic is set if the join runs as a dynamicFilter.
 	dynamic *dynamicPlan
@@ -46,8 +46,8 @@ type joinSide struct {
 	fields []arrow.Field // the stored columns: all that the output or the condition reads
 	// retracts is set if the input is a changelog.
 	retracts bool
-	// isOrdered is set if the rows are in an objstate.Ordered. The exceptions are rows that expire, which
-	// leave the bucket with their period, and those of a twoPhaseJoin, which never reach it.
+	// isOrdered is set if the rows are in an objstate.Ordered. Only those of a twoPhaseJoin are not,
+	// because they never reach the bucket.
 	isOrdered bool
 	// unique is set if the input never has a second row for a key.
 	unique bool
@@ -136,7 +136,7 @@ func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 	for i, side := range j.sides {
 		// If rows are dropped once they have met their partner, only its degree remembers them.
 		forgetsMatches := side.uniquePartner && j.sides[1-i].dependsOnMatch
-		j.matchesByKey = j.matchesByKey && side.isOrdered && !forgetsMatches
+		j.matchesByKey = j.matchesByKey && side.isOrdered && !side.expiry.ends() && !forgetsMatches
 	}
 	j.dynamic = j.planDynamicFilter()
 	// Outer rows can be deferred only if they expire; otherwise they would never be emitted.
@@ -187,7 +187,7 @@ func (j *joinPlan) side(i int, outer bool) {
 		me.unique = me.unique && j.spec.Window == nil
 	}
 	me.retracts = of.Changelog
-	me.isOrdered = !me.expiry.ends() && j.build < 0
+	me.isOrdered = j.build < 0
 	me.latest = me.expiry.timed && me.expiry.after == 0 && j.spec.Keep == 0
 	used := slices.Clone(j.uses[i])
 	for _, c := range j.out.copies {

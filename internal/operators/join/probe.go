@@ -14,6 +14,9 @@ func (j *join) probe(out operator.Collector) error {
 	if other.ordered == nil {
 		return j.probeEntries(out)
 	}
+	if other.expires != nil {
+		return j.probeByTime(out)
+	}
 	for v := range j.probes {
 		switch x := &j.probes[v]; {
 		case x.null || x.slot == objstate.NoSlot:
@@ -40,7 +43,6 @@ func (j *join) probe(out operator.Collector) error {
 // makes no call for each row.
 func (j *join) probeEntries(out operator.Collector) error {
 	other := j.state[1-j.in]
-	bounded := j.spec.Window != nil || j.bounded
 	for v := range j.probes {
 		x := &j.probes[v]
 		if x.null {
@@ -50,9 +52,6 @@ func (j *join) probeEntries(out operator.Collector) error {
 			x.keyFound = true
 			if x.filtered {
 				break
-			}
-			if bounded && !j.inTimeBounds(x, e) {
-				continue
 			}
 			j.addCandidate(v, x, e)
 			if n := len(j.candidates); operator.EstimatesWidth(n) && operator.FullOfPairs(n, j.b, other.width(e)) {
@@ -79,7 +78,7 @@ func (j *join) probeOrdered(v int, r keyRange, out operator.Collector) error {
 			break
 		}
 		x.keyFound = true
-		if !j.bounded || j.inTimeBounds(x, e) {
+		if !j.bounded || j.inInterval(x, e) {
 			for i := range table.Count(e) {
 				j.addCandidate(v, x, e).repeat = i > 0
 				if n := len(j.candidates); operator.EstimatesWidth(n) && operator.FullOfPairs(n, j.b, other.width(e)) {
@@ -89,14 +88,25 @@ func (j *join) probeOrdered(v int, r keyRange, out operator.Collector) error {
 				}
 			}
 		}
-		if c.Overflows() { // the candidates refer to the entries that are about to be evicted
-			if err := j.emitMatches(out); err != nil {
+		if c.Overflows() {
+			if err := j.shed(&c, out); err != nil {
 				return err
 			}
-			c.Shed()
 		}
 	}
 	return nil
+}
+
+// shed frees the memory of the build entries that a long scan has passed. The candidates refer to them,
+// so it emits these first. Entries whose degree has changed must be spilled.
+func (j *join) shed(c *objstate.Cursor, out operator.Collector) error {
+	if err := j.emitMatches(out); err != nil {
+		return err
+	}
+	j.deleteObsolete()
+	err := c.SpillWithin(j.slots)
+	c.Shed()
+	return err
 }
 
 // addCandidate pairs x, which is probe v, with build entry e. Its callers emit the candidates in chunks, so
@@ -234,16 +244,18 @@ func (j *join) emitAndStore(out operator.Collector) error {
 	if err := j.flush(out); err != nil {
 		return err
 	}
+	j.deleteObsolete()
 	for v := 0; other.uniquePartner && v < len(j.probes); v++ {
 		if x := &j.probes[v]; x.keyFound {
-			j.release(other, x)
+			if err := j.release(other, x, out); err != nil {
+				return err
+			}
 		}
 	}
-	j.deleteObsolete()
 	return nil
 }
 
-// deleteObsolete must come last, because the pairs of the batch refer to these entries.
+// deleteObsolete must not be called while a pair refers to these entries.
 func (j *join) deleteObsolete() {
 	slices.Sort(j.obsolete)
 	for _, e := range slices.Compact(j.obsolete) {
@@ -252,14 +264,20 @@ func (j *join) deleteObsolete() {
 	j.obsolete = j.obsolete[:0]
 }
 
-// release marks the build entries of x's key for deletion, because x was their only possible
-// partner. A deferred outer row stays until it is emitted.
-func (j *join) release(other *joinState, x *probeRow) {
-	for e := range other.entriesOf(x.slot) {
-		if !other.outer || !j.defersOuter || other.cols[other.degree].Ints[e] > 0 {
-			j.obsolete = append(j.obsolete, e)
+// release deletes the build entries of x's key, because x was their only possible partner. A deferred outer
+// row stays until it is emitted.
+func (j *join) release(other *joinState, x *probeRow, out operator.Collector) error {
+	for c := other.first(x.slot); c.Valid(); c.Next() {
+		if e := c.Row(); !other.outer || !j.defersOuter || other.cols[other.degree].Ints[e] > 0 {
+			other.delete(e)
+		}
+		if c.Overflows() {
+			if err := j.shed(&c, out); err != nil {
+				return err
+			}
 		}
 	}
+	return nil
 }
 
 // hasOne reports whether the key has a stored row in the same window.
@@ -267,12 +285,8 @@ func (j *join) hasOne(me *joinState, x *probeRow) bool {
 	if !me.expiry.window {
 		return me.hasRows(x.slot)
 	}
-	for e := range me.table.Of(x.slot) {
-		if me.expires.Time(e) == x.at {
-			return true
-		}
-	}
-	return false
+	c := me.expires.From(x.slot, x.at)
+	return c.Valid() && c.Time() == x.at
 }
 
 // probeOnly joins a batch of the second input, and stores nothing.

@@ -1,7 +1,6 @@
 package join
 
 import (
-	"iter"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -21,7 +20,7 @@ type joinState struct {
 	// Exactly one of ordered and table is set; see joinSide.isOrdered.
 	ordered *objstate.Ordered
 	table   *objstate.Entries
-	expires *objstate.TimedEntries // nil if rows do not expire
+	expires *objstate.Expiring // extends ordered; nil if rows do not expire
 
 	time       int            // state column of the event time; -1 if the expiry time implies it
 	degree     int            // state column of the degree; -1 if it is not stored
@@ -37,14 +36,20 @@ type joinState struct {
 	suffixes   [2][]byte      // scratch
 }
 
-// entriesOf iterates over the entries of a key. The loop may delete the current entry.
-func (s *joinState) entriesOf(slot uint32) iter.Seq[uint32] {
-	if s.ordered == nil {
-		return s.table.Of(slot)
+// first returns a cursor at the first entry of a key. The side must be ordered.
+func (s *joinState) first(slot uint32) objstate.Cursor {
+	if s.expires != nil {
+		return s.expires.From(slot, base.NoTime)
 	}
-	return func(yield func(uint32) bool) {
-		for c := s.ordered.First(slot); c.Valid() && yield(c.Row()); c.Next() {
-		}
+	return s.ordered.First(slot)
+}
+
+// prefetchFirst loads what first will read.
+func (s *joinState) prefetchFirst(slots []uint32) {
+	if s.expires != nil {
+		s.ordered.Prefetch(slots, func(int) []byte { return s.expires.Start(base.NoTime) })
+	} else {
+		s.ordered.Prefetch(slots, nil)
 	}
 }
 
@@ -53,7 +58,7 @@ func (s *joinState) hasRows(slot uint32) bool {
 	if s.ordered == nil {
 		return s.table.First(slot) != objstate.NoSlot
 	}
-	c := s.ordered.First(slot)
+	c := s.first(slot)
 	return c.Valid()
 }
 
@@ -130,7 +135,7 @@ func (s *joinState) writeValues() {
 // insertMarker records that the only row of a key was filtered.
 func (s *joinState) insertMarker(x *probeRow) {
 	if s.expires != nil {
-		s.expires.Put(x.slot, x.at, nil)
+		s.ordered.Add(x.slot, s.expires.Start(x.at), 1)
 	} else {
 		s.ordered.Add(x.slot, nil, 1)
 	}

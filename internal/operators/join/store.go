@@ -9,7 +9,7 @@ func (j *join) store(me *joinState, x *probeRow) {
 	fresh := true
 	switch {
 	case me.expires != nil:
-		e = me.expires.Add(x.slot, x.at)
+		e = me.expires.AppendAt(x.slot, x.at)
 	case me.ordered == nil:
 		e = me.table.Add(x.slot)
 	case me.retracts || me.sortKeys != nil:

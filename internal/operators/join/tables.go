@@ -26,6 +26,8 @@ const (
 	degreeColumn = ":matches"
 )
 
+func countField() arrow.Field { return arrow.Field{Name: countColumn, Type: types.Int64} }
+
 // joinTable describes the state table of one side.
 type joinTable struct {
 	*pb.Table

@@ -93,6 +93,15 @@ func (g *aggregates) accumulate(t *table, acc []objstate.Column, entries []uint3
 	return err
 }
 
+// restart empties the accumulators that all keys share, and returns them. The queue must be empty.
+func (g *aggregates) restart() []objstate.Column {
+	if g.buffer.N == 0 {
+		g.buffer.Extend(1)
+	}
+	g.clear(0)
+	return g.acc
+}
+
 // move queues the step from p's previous frame to [lo, hi). It reports whether the queue is full.
 func (g *aggregates) move(p *partition, slot uint32, lo, hi int) (full bool) {
 	s := step{from: len(g.members), reset: g.recomputed || lo >= p.hi || p.lo == p.hi}

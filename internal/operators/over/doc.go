@@ -10,7 +10,8 @@
 //     rows in order, but no results. A flush finds the spans that the changes affect, and evaluates
 //     them twice: over the old rows for the retractions, and over the new rows for the inserts. It
 //     reads only these spans and their frames. If results depend on all earlier rows, it resumes
-//     from a summary of them; see marks and totals.
+//     from a summary of them; see marks and totals. If they depend on all later rows, a first pass
+//     summarizes these; see unread.
 //
 // Both ends of a frame only move forward, so an aggregate adds and removes each row once. This is
 // the removable cumulative aggregation of Leis et al., "Efficient Processing of Window Functions in
@@ -21,11 +22,11 @@
 //
 //	updating   NAME         all rows in order, with counts; see rowstore.Sorted
 //	           NAME.marks   positions, ranks and running accumulators, every few dozen rows
-//	streaming  NAME         waiting rows, and emitted rows that later results need
+//	streaming  NAME         by time: waiting rows, and emitted rows that later results need
 //	           NAME.keys    positions, ranks, and accumulators of frames with an unbounded start
 //	           NAME.timers  the times at which keys can make progress
 //
-// The sorted lists of streaming and the accumulators of sliding frames are rebuilt after a restart
+// The partitions of streaming and the accumulators of sliding frames are rebuilt after a restart
 // or an eviction.
 //
 // # Invariants

@@ -106,7 +106,7 @@ func (e *evaluator) advance(p *partition, i int) {
 	}
 	p.next = i + 1
 	if e.Lookahead == 0 {
-		p.visible = p.end()
+		p.visible = p.length()
 		return
 	}
 	horizon := operator.AddSaturating(e.time(p.at(i)), e.maxWait())
@@ -133,12 +133,17 @@ func (e *evaluator) call(f *function, p *partition, i int) {
 	case plan.DenseRankFunc:
 		f.ints = append(f.ints, int64(p.dense))
 	case plan.NtileFunc:
-		f.ints = append(f.ints, int64(ntile(i, p.end(), f.N)))
+		f.ints = append(f.ints, int64(ntile(i, p.length(), f.N)))
 	case plan.PercentRankFunc:
-		f.floats = append(f.floats, float64(p.rank-1)/float64(max(1, p.end()-1)))
+		f.floats = append(f.floats, float64(p.rank-1)/float64(max(1, p.length()-1)))
 	case plan.CumeDistFunc:
-		p.peersEnd = p.seek(p.peersEnd, func(x uint32) bool { return e.comparePeers(x, p.at(i)) > 0 })
-		f.floats = append(f.floats, float64(p.peersEnd)/float64(p.end()))
+		if p.peersEnd <= i {
+			p.peersEnd = p.seek(i, func(x uint32) bool { return e.comparePeers(x, p.at(i)) > 0 })
+		}
+		if p.peersEnd == p.end() {
+			p.peersEnd = max(p.peersEnd, p.lastPeersEnd)
+		}
+		f.floats = append(f.floats, float64(p.peersEnd)/float64(p.length()))
 	}
 }
 

@@ -3,7 +3,6 @@ package over
 import (
 	"bytes"
 	"encoding/binary"
-	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -65,11 +64,10 @@ func (w *window) markSchema(incremental *aggregates) segment.Schema {
 	for _, name := range []string{"position", "rank", "dense_rank"} {
 		schema = append(schema, arrow.Field{Name: name, Type: types.Int64})
 	}
-	recomputes := slices.ContainsFunc(w.Aggs, func(a plan.Agg) bool { return isAggregate(a) && w.recomputes(a) })
 	switch {
 	case !w.fromStart:
 		return schema
-	case !w.running || recomputes:
+	case !w.running || w.recomputesAny():
 		return nil
 	case incremental == nil:
 		return schema

@@ -56,6 +56,9 @@ func (g *rig) Open() {
 	var err error
 	g.op, err = Kind{}.Open(g.node, operator.Lane{Store: g.disk.Resume()})
 	g.must(err)
+	if s, ok := g.op.(*streaming); ok && g.spacing > 0 {
+		s.chunk = int64(g.spacing)
+	}
 	if u, ok := g.op.(*updating); ok {
 		u.SetRoundSize(3)
 		if g.spacing > 0 {
@@ -124,6 +127,8 @@ func (g *rig) check(name string) {
 	})
 	if u, ok := g.op.(*updating); ok {
 		g.must(u.keys.Check())
+	} else {
+		g.must(g.op.(*streaming).keys.Check())
 	}
 	optest.Same(g.t, name, g.got.Text(), optest.TallyOf(g.t, want, w.AppendOnly).Text())
 }
@@ -154,6 +159,8 @@ func randomSpec(r *rand.Rand, timed, streams bool) plan.OverSpec {
 	if !streams && r.IntN(8) == 0 {
 		whole := plan.FrameBound{Unbounded: true}
 		spec.Frame.Start, spec.Frame.End, spec.Frame.Exclude = whole, whole, ""
+	} else if !streams && r.IntN(6) == 0 {
+		spec.Frame.End, spec.Frame.Exclude = plan.FrameBound{Unbounded: true}, ""
 	}
 	column := pick(r, "n", "f", "s")
 	all := []plan.Agg{
@@ -187,6 +194,7 @@ func TestOver(t *testing.T) {
 		g := newRig(t, spec, timed, changelog)
 		g.log = optest.Changelog{R: r, Keys: 1 + r.IntN(9), Times: 1 + r.Int64N(20), Since: -20, Appends: !changelog}
 		g.spacing = pick(r, 1, 2, 5, 9, 0)
+		g.disk.Spills = streams && seed%4 == 0
 		name := fmt.Sprintf("seed %d, %+v, %+v", seed, spec, *spec.Frame)
 		optest.NewHistory(r, g.disk, g).Run(name, 60)
 		g.advance(base.EndOfTime)
@@ -223,7 +231,10 @@ func TestKeepsOnlyItsFrame(t *testing.T) {
 		g.send(0, make([]int64, 3000)...)
 		g.advance(3000)
 		s := g.op.(*streaming)
-		rows := s.stored.Count(0)
+		rows := 0
+		for c := s.stored.First(0); c.Valid(); c.Next() {
+			rows++
+		}
 		g.advance(3020)
 		if rows != c.rows || s.keys.Len() != c.idleKeys || g.got.N != 3000 {
 			t.Errorf("%+v: %d rows emitted, %d rows and %d idle keys kept", c, g.got.N, rows, s.keys.Len())

@@ -25,13 +25,23 @@ type partition struct {
 	rank, dense int // its ranks, if window.ranked
 	visible     int // end of the rows within its lookahead
 	peersEnd    int // end of its peer group, for cume_dist
+
+	unread // the zero value if no result depends on rows beyond the end
 }
 
+// end returns the position after the rows in memory.
 func (p *partition) end() int { return p.offset + len(p.rows) }
 
+// length returns the number of rows, including those that are unread.
+func (p *partition) length() int { return max(p.end(), p.total) }
+
+// at returns the entry at a position. Of the unread rows, only the last is available.
 func (p *partition) at(position int) uint32 {
 	if position < p.offset {
 		return p.head[position]
+	}
+	if position == p.total-1 {
+		return p.last
 	}
 	return p.rows[position-p.offset]
 }
@@ -174,7 +184,7 @@ func (t *table) frame(p *partition, i int) (lo, hi int) {
 	}
 	switch {
 	case t.end.Unbounded:
-		hi = p.end()
+		hi = p.length()
 	case t.ranged:
 		hi = p.seek(p.hi, func(x uint32) bool { return t.compareBound(x, current, &t.end) > 0 })
 	default:

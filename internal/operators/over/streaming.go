@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
@@ -15,18 +16,27 @@ import (
 
 // streaming is the operator that emits append-only rows. Each key has a timer for the next time at
 // which it can make progress. Timers are never canceled, because firing a key again does no harm.
+//
+// The rows of a key are sorted by time. New rows are blind writes, and are read when the watermark passes
+// them, so the waiting rows of a key may be larger than memory.
 type streaming struct {
 	*evaluator
 	store    *objstate.Store
-	stored   *objstate.Entries // the rows
+	stored   *objstate.Ordered // the rows, by time and number
 	timers   *objstate.Timers
 	counters []objstate.Column // see counterNames
 	cache    []*streamingKey   // by key slot; see cached
 	bytes    int64             // of the cache
+	chunk    int64             // the most rows of one key that a group reads, apart from ties
 
 	watermark base.Time
 	closed    base.Time // rows up to this time are late, because an earlier run's input ended there
 	latest    base.Time // see operator.Finalizer
+
+	// The keys that have more due rows than one group may read. They are not slots, because the state may
+	// be evicted between groups.
+	unfinishedHashes []uint64
+	unfinishedKeys   rowkey.Column
 
 	// Scratch space.
 	onTime        []int32
@@ -38,14 +48,14 @@ func newStreaming(e *evaluator, name string, lane operator.Lane) *streaming {
 	s := &streaming{
 		evaluator: e,
 		store:     lane.Store,
-		stored:    e.keys.Entries(e.rows.Spec(name, rowstore.SortedColumns()...)),
+		stored:    e.keys.Ordered(e.rows.Spec(name, rowstore.SortedColumns()...)),
 		timers:    e.keys.Timers(name+"."+operator.EventTimers, false),
 		watermark: lane.Store.Watermark(),
 		closed:    lane.ClosedAt(),
 		latest:    base.NoTime,
+		chunk:     1 << 16,
 	}
 	e.cols = s.stored.Cols
-	s.stored.Defer() // while the watermark is held back, new rows are blind writes
 	spec := objstate.Spec{Name: name + "." + keysPart, Schema: counterFields()}
 	accumulates := e.running && len(e.aggregates) > 0
 	if accumulates {
@@ -94,22 +104,30 @@ func (s *streaming) insert(b *batch.Batch, rows []int32) {
 	s.keys.Touch(s.owners...)
 	for k, slot := range s.owners {
 		at, received := base.Time(b.Times[rows[k]]), s.counter(slot, receivedCounter)
+		if *received == 0 {
+			*s.counter(slot, keptFromCounter), *s.counter(slot, waitingFromCounter) = int64(s.watermark), int64(s.watermark)
+		}
 		if *received == 0 || at < base.Time(*s.counter(slot, dueCounter)) {
 			s.schedule(slot, at)
 		}
+		// A row must sort among the waiting ones, even if the lane has resumed at a lower watermark.
+		place := max(at, base.Time(*s.counter(slot, waitingFromCounter)))
 		// The count restarts if the key expires, but the time keeps old suffixes from being reused.
-		s.suffix = binary.AppendUvarint(binary.BigEndian.AppendUint64(s.suffix[:0], uint64(at)), uint64(*received))
-		entry := s.stored.Put(slot, s.suffix)
-		s.cols[rowstore.SortedTime].Ints[entry], s.cols[rowstore.SortedCopies].Ints[entry] = int64(at), 1
+		s.suffix = binary.AppendUvarint(s.suffixAt(place), uint64(*received))
+		entry, _ := s.stored.Add(slot, s.suffix, 1)
+		s.cols[rowstore.SortedTime].Ints[entry] = int64(at)
 		*received++
 		s.added = append(s.added, entry)
 		s.latest = max(s.latest, at)
-		if s.cached(slot) {
-			s.cache[slot].waiting.push(waitingRow{at, entry})
-		}
 	}
 	s.rows.Bind(b.Cols)
 	s.rows.Put(s.cols, rows, s.added)
+}
+
+// suffixAt returns the least suffix of the rows with a time. It is valid until the next call.
+func (s *streaming) suffixAt(at base.Time) []byte {
+	s.suffix = objstate.AppendTime(s.suffix[:0], at)
+	return s.suffix
 }
 
 // schedule makes a key fire once the watermark has passed a time.
@@ -134,6 +152,7 @@ func (s *streaming) Watermark(watermark base.Time, out operator.Collector) error
 		for _, slot := range s.owners {
 			s.settle(slot)
 		}
+		more = more || len(s.unfinishedHashes) > 0
 		if more && !s.keys.Complete() {
 			if err := s.keys.Reclaim(); err != nil {
 				return err
@@ -143,10 +162,29 @@ func (s *streaming) Watermark(watermark base.Time, out operator.Collector) error
 	return s.out.Flush(out)
 }
 
-// loadDue sets s.owners to the next group of due keys and loads their rows. It reports whether more
+// loadDue sets s.owners to the next group of due keys and prefetches their rows. It reports whether more
 // keys may be due.
 func (s *streaming) loadDue() (more bool) {
 	s.owners = s.owners[:0]
+	if len(s.unfinishedHashes) > 0 {
+		s.owners = s.keys.Slots(s.unfinishedHashes, s.unfinishedKeys, nil, s.owners)
+		s.keys.Touch(s.owners...)
+		s.unfinishedHashes, s.unfinishedKeys = nil, rowkey.Column{}
+		more = true
+	} else {
+		more = s.popDue()
+	}
+	s.stored.Prefetch(s.owners, func(i int) []byte {
+		if slot := s.owners[i]; s.cached(slot) {
+			return s.suffixAt(base.Time(*s.counter(slot, waitingFromCounter)))
+		}
+		return s.suffixAt(s.firstKept(s.owners[i]))
+	})
+	return more
+}
+
+// popDue appends the keys of the next timers to s.owners, and reports whether more may be due.
+func (s *streaming) popDue() (more bool) {
 	for rows, budget := int64(0), s.store.RowBudget(); len(s.owners) < operator.EvictEvery && rows <= budget; {
 		var t timers.Timer
 		if t, more = s.timers.Pop(s.watermark); !more {
@@ -159,11 +197,8 @@ func (s *streaming) loadDue() (more bool) {
 	}
 	slices.Sort(s.owners)
 	s.owners = slices.Compact(s.owners)
-	s.stored.LoadDeferred(s.owners)
 	return more
 }
-
-func (s *streaming) passed(t base.Time) bool { return t < s.watermark || s.watermark == base.EndOfTime }
 
 // fire moves the rows that the watermark has passed to the key's partition, and queues the results
 // that have become final.
@@ -172,20 +207,47 @@ func (s *streaming) fire(slot uint32, out operator.Collector) error {
 		s.restore(slot)
 	}
 	key := s.cache[slot]
-	for len(key.waiting) > 0 && s.passed(key.waiting[0].at) {
-		from := len(key.rows)
-		for at := key.waiting[0].at; len(key.waiting) > 0 && key.waiting[0].at == at; {
-			key.rows = append(key.rows, key.waiting.pop().entry)
-		}
-		if ties := key.rows[from:]; len(ties) > 1 {
-			slices.SortFunc(ties, s.compare)
-		}
-	}
+	s.readPassed(slot, key)
 	to := key.next
-	for to < key.end() && s.passed(s.finalAt(&key.partition, to)) {
+	for to < key.end() && key.passed(s.finalAt(&key.partition, to)) {
 		to++
 	}
 	return s.evaluate(&key.partition, slot, key.next, to, 1, out)
+}
+
+// readPassed appends the waiting rows that the watermark has passed to a key's partition. If they exceed the
+// row budget, it stops early, and the key proceeds as if the watermark had only reached the next row.
+func (s *streaming) readPassed(slot uint32, key *streamingKey) {
+	key.watermark, key.nextWaiting = s.watermark, base.EndOfTime
+	if int64(key.end()) == *s.counter(slot, receivedCounter) {
+		return
+	}
+	waitingFrom, known := s.counter(slot, waitingFromCounter), len(key.rows)
+	c := s.stored.Seek(slot, s.suffixAt(base.Time(*waitingFrom)))
+	for c.Valid() && key.passed(c.Time()) {
+		if int64(len(key.rows)-known) >= min(s.chunk, s.store.RowBudget()) {
+			key.watermark = c.Time()
+			break
+		}
+		*waitingFrom = int64(c.Time()) + 1
+		key.rows = s.appendTies(key.rows, &c)
+	}
+	if c.Valid() {
+		key.nextWaiting = c.Time()
+	}
+}
+
+// appendTies appends the row at a cursor and all others with its time in order, and holds them.
+func (s *streaming) appendTies(rows []uint32, c *objstate.Cursor) []uint32 {
+	from := len(rows)
+	for at := c.Time(); c.Valid() && c.Time() == at; c.Next() {
+		s.stored.Hold(c.Row())
+		rows = append(rows, c.Row())
+	}
+	if ties := rows[from:]; len(ties) > 1 {
+		slices.SortFunc(ties, s.compare)
+	}
+	return rows
 }
 
 // finalAt returns the time that the watermark must pass to make the result of row i final, unless
@@ -206,25 +268,32 @@ func (s *streaming) settle(slot uint32) {
 	key := s.cache[slot]
 	due, waits := base.EndOfTime, false
 	switch {
-	case s.watermark == base.EndOfTime: // nothing expires, because a later run may find more input
+	case key.watermark == base.EndOfTime: // nothing expires, because a later run may find more input
 	case key.next < key.end():
 		due, waits = s.finalAt(&key.partition, key.next), true
 	case s.fromStart || len(key.rows) == 0:
-	case !s.ranged || s.passed(s.expiry(key)):
+	case !s.ranged || key.passed(s.expiry(key)):
 		if s.ranged || s.behind == 0 { // no later frame reaches these rows
 			key.lo, key.hi = key.next, key.next
 		}
 	default:
 		due, waits = s.expiry(key), true
 	}
-	if len(key.waiting) > 0 {
-		due, waits = min(due, key.waiting[0].at), true
+	if key.nextWaiting != base.EndOfTime {
+		due, waits = min(due, key.nextWaiting), true
 	}
-	s.trim(&key.partition, s.stored.Delete)
+	s.trim(&key.partition, func(entry uint32) {
+		s.stored.Delete(entry)
+		s.stored.Release(entry)
+	})
 	s.save(slot)
-	if waits {
+	switch {
+	case key.watermark < s.watermark:
+		// A timer behind the watermark would be lost if the timers started paging.
+		s.unfinishedHashes, s.unfinishedKeys = s.keys.AppendKey(slot, s.unfinishedHashes, s.unfinishedKeys)
+	case waits:
 		s.schedule(slot, due)
-	} else if len(key.rows) == 0 && !s.running && !s.numbered {
+	case len(key.rows) == 0 && !s.running && !s.numbered:
 		s.keys.Delete(slot)
 		s.Forget(slot)
 	}

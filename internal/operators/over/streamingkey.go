@@ -1,13 +1,13 @@
 package over
 
 import (
-	"slices"
 	"unsafe"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/objstate"
 )
 
 // The leading columns of the keys table.
@@ -18,10 +18,14 @@ const (
 	frameEndCounter        // partition.hi
 	rankCounter
 	denseRankCounter
-	dueCounter // time of the key's next timer, or base.EndOfTime
+	dueCounter         // time of the key's next timer, or base.EndOfTime
+	keptFromCounter    // a time before which only the rows in partition.head are left
+	waitingFromCounter // the rows before this time are in the partition, and the others wait
 )
 
-var counterNames = [...]string{"received", "emitted", "dropped", "frame_end", "rank", "dense_rank", "due"}
+var counterNames = [...]string{
+	"received", "emitted", "dropped", "frame_end", "rank", "dense_rank", "due", "kept_from", "waiting_from",
+}
 
 func counterFields() (fields []arrow.Field) {
 	for _, name := range counterNames {
@@ -34,14 +38,29 @@ func (s *streaming) counter(slot uint32, column int) *int64 { return &s.counters
 
 // streamingKey is the derived state of a key.
 type streamingKey struct {
-	partition // the rows that the watermark has passed
-	waiting   waitingRows
+	partition       // the rows that the watermark has passed; they are held in memory
 	bytes     int64 // its share of streaming.bytes
+
+	// The results of readPassed.
+	watermark   base.Time // trails that of the operator if more rows are due
+	nextWaiting base.Time // the time of the first waiting row, or base.EndOfTime
+}
+
+func (k *streamingKey) passed(t base.Time) bool {
+	return t < k.watermark || k.watermark == base.EndOfTime
 }
 
 func (s *streaming) cached(slot uint32) bool { return s.keys.Cached(slot) && s.cache[slot] != nil }
 
-// restore rebuilds the derived state of a key whose rows are loaded.
+// firstKept returns a time before which a key has no rows. Starting there skips the tombstones.
+func (s *streaming) firstKept(slot uint32) base.Time {
+	if s.head > 0 {
+		return base.NoTime
+	}
+	return base.Time(*s.counter(slot, keptFromCounter))
+}
+
+// restore rebuilds the derived state of a key, and reads its partition.
 func (s *streaming) restore(slot uint32) {
 	s.Forget(slot)
 	get := func(column int) int { return int(*s.counter(slot, column)) }
@@ -53,13 +72,14 @@ func (s *streaming) restore(slot uint32) {
 	if s.running {
 		key.lo, key.hi = 0, get(frameEndCounter)
 	}
-	all := slices.SortedFunc(s.stored.Of(slot), s.compare)
-	head := min(s.head, key.offset)
-	emitted := head + key.next - key.offset
-	key.head, key.rows = append(key.head, all[:head]...), all[head:emitted]
-	for _, entry := range all[emitted:] {
-		key.waiting.push(waitingRow{s.time(entry), entry})
+	var all []uint32
+	if from, to := s.firstKept(slot), base.Time(*s.counter(slot, waitingFromCounter)); from < to {
+		for c := s.stored.Seek(slot, s.suffixAt(from)); c.Valid() && c.Time() < to; {
+			all = s.appendTies(all, &c)
+		}
 	}
+	head := min(s.head, key.offset)
+	key.head, key.rows = append(key.head, all[:head]...), all[head:]
 	s.cache[slot] = key
 	s.keys.MarkCached(slot)
 }
@@ -73,8 +93,12 @@ func (s *streaming) save(slot uint32) {
 	*s.counter(slot, rankCounter) = int64(key.rank)
 	*s.counter(slot, denseRankCounter) = int64(key.dense)
 	*s.counter(slot, dueCounter) = int64(base.EndOfTime)
+	*s.counter(slot, keptFromCounter) = *s.counter(slot, waitingFromCounter)
+	if len(key.rows) > 0 {
+		*s.counter(slot, keptFromCounter) = int64(objstate.SuffixTime(s.stored.Suffix(key.rows[0])))
+	}
 
-	bytes := int(unsafe.Sizeof(*key)) + 4*cap(key.rows) + int(unsafe.Sizeof(waitingRow{}))*cap(key.waiting)
+	bytes := int(unsafe.Sizeof(*key)) + 4*cap(key.rows)
 	for _, g := range s.aggregates {
 		bytes += g.cachedBytes(slot)
 	}
@@ -89,42 +113,15 @@ func (s *streaming) Bytes() int64 { return s.bytes }
 func (s *streaming) Forget(slot uint32) {
 	if key := *element(&s.cache, slot); key != nil {
 		s.bytes, s.cache[slot] = s.bytes-key.bytes, nil
+		for _, entries := range [...][]uint32{key.head, key.rows} {
+			for _, entry := range entries {
+				s.stored.Release(entry)
+			}
+		}
 	}
 	for _, g := range s.aggregates {
 		if g.caches(slot) {
 			g.clear(slot)
 		}
 	}
-}
-
-type waitingRow struct {
-	at    base.Time
-	entry uint32
-}
-
-// waitingRows is a binary min-heap by time. Unlike container/heap, it does not allocate per row.
-type waitingRows []waitingRow
-
-func (w *waitingRows) push(row waitingRow) {
-	h := append(*w, row)
-	for i := len(h) - 1; i > 0 && h[i].at < h[(i-1)/2].at; i = (i - 1) / 2 {
-		h[i], h[(i-1)/2] = h[(i-1)/2], h[i]
-	}
-	*w = h
-}
-
-func (w *waitingRows) pop() waitingRow {
-	h, n := *w, len(*w)-1
-	h[0], h[n] = h[n], h[0]
-	for i, child := 0, 1; child < n; i, child = child, 2*child+1 {
-		if child+1 < n && h[child+1].at < h[child].at {
-			child++
-		}
-		if h[i].at <= h[child].at {
-			break
-		}
-		h[i], h[child] = h[child], h[i]
-	}
-	*w = h[:n]
-	return h[n]
 }

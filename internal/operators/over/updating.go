@@ -23,7 +23,8 @@ type updating struct {
 	state   []updatingKey // by key slot
 	deltas  []delta       // by entry
 
-	chunk int // the least number of rows that are evaluated at once
+	chunk      int  // the least number of rows that are evaluated at once
+	holdsFrame bool // see window.holdsUnboundedFrame
 
 	// The key that is being emitted.
 	changes   []change // sorted
@@ -61,7 +62,7 @@ func newUpdating(e *evaluator, name string) *updating {
 		pending:   operator.NewRounds(func() *round { return &round{} }),
 		chunk:     operator.EvictEvery,
 	}
-	e.cols = u.sorted.Cols
+	e.cols, u.holdsFrame = u.sorted.Cols, e.holdsUnboundedFrame()
 	u.marks = newMarks(u, name)
 	if u.marks != nil && u.whole {
 		u.totals = &totals{marks: u.marks, versions: rowstore.NewBuffer(u.marks.running.list.Schema)}
@@ -240,11 +241,16 @@ func (u *updating) emitSpan(slot uint32, s span, sign int8, out operator.Collect
 		for r.valid() && u.needsMore(p, to-1) {
 			load()
 		}
+		if u.whole && r.valid() {
+			if err := u.surveyUnread(p, &r, out); err != nil {
+				return err
+			}
+		}
 		if err := u.evaluate(p, slot, from, to, sign, out); err != nil {
 			return err
 		}
 		from = to
-		if needsAllRows := u.whole || (u.fromStart && u.marks == nil); !needsAllRows {
+		if needsAllRows := u.holdsFrame && u.fromStart; !needsAllRows {
 			u.trim(p, func(uint32) {})
 		}
 		if err := u.shedBehind(&r.cursor, out, p.head, p.rows); err != nil {
@@ -279,12 +285,26 @@ func (u *updating) resume(p *partition, slot uint32, context point) (next point,
 	return next, mark
 }
 
-// needsMore reports whether the result of row i may depend on rows beyond the end of p.
+// needsMore reports whether the result of row i may depend on rows beyond the end of p, other than by their
+// summary; see unread.
 func (u *updating) needsMore(p *partition, i int) bool {
-	if u.whole || i+u.ahead >= p.end() {
+	switch {
+	case i+u.ahead >= p.end():
+		return true
+	case !u.framed || !u.end.Unbounded:
+		return u.ranged && u.compareBound(p.at(p.end()-1), p.at(i), &u.end) <= 0
+	case u.holdsFrame:
 		return true
 	}
-	return u.ranged && u.compareBound(p.at(p.end()-1), p.at(i), &u.end) <= 0
+	// The frame has no end, and only its first rows are needed: it has them if it starts by this position.
+	switch first := p.end() - max(1, u.nth); {
+	case u.fromStart:
+		return first < 0
+	case u.ranged:
+		return first < p.offset || u.compareBound(p.at(first), p.at(i), &u.start) < 0
+	default:
+		return first < max(0, i+u.start.rows)
+	}
 }
 
 // shed frees memory if many rows or marks have been loaded. Only the changed rows stay valid.
@@ -314,6 +334,11 @@ func (u *updating) shedBehind(c *objstate.Cursor, out operator.Collector, keep .
 	if !c.Overflows() {
 		return nil
 	}
+	return u.shedExcept(c.Shed, out, keep...)
+}
+
+// shedExcept emits the queued rows, and calls shed while it holds the rows in keep.
+func (u *updating) shedExcept(shed func(), out operator.Collector, keep ...[]uint32) error {
 	if err := u.drain(out); err != nil {
 		return err
 	}
@@ -322,7 +347,7 @@ func (u *updating) shedBehind(c *objstate.Cursor, out operator.Collector, keep .
 			u.sorted.Hold(entry)
 		}
 	}
-	c.Shed()
+	shed()
 	for _, entries := range keep {
 		for _, entry := range entries {
 			u.sorted.Release(entry)

@@ -52,6 +52,36 @@ func TestTotalOfLargePartitionChanges(t *testing.T) {
 	l.Check()
 }
 
+// Results that depend on all later rows take two passes over a partition, and neither needs it in memory.
+func TestWholePartitionLargerThanMemory(t *testing.T) {
+	tier.Integration(t)
+	byN, byS := []plan.Order{{Column: "n"}}, []plan.Order{{Column: "s"}} // all rows have the same s
+	unbounded := plan.FrameBound{Unbounded: true}
+	cumeDist := plan.Agg{Func: plan.CumeDistFunc, Name: "cume_dist"}
+	ends := []plan.Agg{
+		{Func: plan.SumAgg, Column: "n", Name: "sum"},
+		{Func: plan.NthValueFunc, Column: "f", N: 3, Name: "third"},
+		{Func: plan.LastValueFunc, Column: "n", Name: "last"},
+	}
+	for name, spec := range map[string]plan.OverSpec{
+		"positions": {By: byN, Aggs: []plan.Agg{
+			cumeDist, {Func: plan.PercentRankFunc, Name: "percent_rank"}, {Func: plan.NtileFunc, N: 7, Name: "ntile"},
+		}},
+		"peers":     {By: byS, Aggs: []plan.Agg{cumeDist}},
+		"rest":      {By: byN, Frame: &plan.Frame{Range: true, End: unbounded}, Aggs: ends},
+		"all":       {By: byN, Frame: &plan.Frame{Start: unbounded, End: unbounded}, Aggs: ends},
+		"few kinds": {By: byN, Aggs: []plan.Agg{{Func: plan.CountAgg, Column: "f", Distinct: true, Name: "kinds"}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := optest.NewLargeKey(t, Kind{}, &plan.Node{Name: "over", Over: &spec})
+			if c := l.Change(100, 102, 30_000); c.Bytes > 2<<20 { // all rows take over 4 MiB
+				t.Errorf("a change costs %+v", c)
+			}
+			l.Check()
+		})
+	}
+}
+
 func TestEmptyPartitionHasNoMarks(t *testing.T) {
 	g := newRig(t, plan.OverSpec{Aggs: sumOfN}, true, true)
 	u := g.op.(*updating)

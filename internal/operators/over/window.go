@@ -30,6 +30,7 @@ type window struct {
 
 	behind, ahead int  // rows on either side, for lag, lead and ROWS frames
 	head          int  // rows at the start of the partition, for first_value and nth_value if running
+	nth           int  // rows at the start of a frame, for the same functions
 	numbered      bool // the number of all earlier rows matters
 	ranked        bool // so do their peer groups
 	whole         bool // all later rows matter
@@ -66,8 +67,8 @@ func newWindow(spec *plan.OverSpec, in operator.RowType) (*window, error) {
 		w.reach(w.start.rows)
 		w.reach(w.end.rows)
 	}
-	if !w.running {
-		w.head = 0
+	if w.running {
+		w.head = w.nth
 	}
 	if spec.Lookahead > 0 && !w.streams() {
 		return nil, errors.New("lookahead needs append-only output in event time, but this operator emits a " +
@@ -99,8 +100,9 @@ func (w *window) require(a plan.Agg) error {
 		w.reach(-1)
 	case plan.PercentRankFunc, plan.CumeDistFunc, plan.NtileFunc:
 		w.numbered, w.ranked, w.whole = true, true, true
+		w.reach(-1)
 	case plan.FirstValueFunc, plan.NthValueFunc:
-		w.framed, w.head = true, max(w.head, a.N, 1)
+		w.framed, w.nth = true, max(w.nth, a.N, 1)
 	default:
 		w.framed = true
 	}
@@ -112,6 +114,18 @@ func (w *window) reach(offset int) { w.behind, w.ahead = max(w.behind, -offset),
 // calls reports whether f is among the functions.
 func (w *window) calls(f plan.AggFunc) bool {
 	return slices.ContainsFunc(w.Aggs, func(a plan.Agg) bool { return a.Func == f })
+}
+
+// recomputesAny reports whether some aggregate starts from scratch for each frame.
+func (w *window) recomputesAny() bool {
+	return slices.ContainsFunc(w.Aggs, func(a plan.Agg) bool { return isAggregate(a) && w.recomputes(a) })
+}
+
+// holdsUnboundedFrame reports whether a frame without a start or without an end must be in memory. Otherwise
+// its accumulators stand for the distant rows.
+func (w *window) holdsUnboundedFrame() bool {
+	unbounded := w.framed && (w.start.Unbounded || w.end.Unbounded)
+	return unbounded && (w.exclude != "" || w.recomputesAny())
 }
 
 func isAggregate(a plan.Agg) bool { return !a.Func.IsRanking() && !a.Func.IsNavigation() }

@@ -213,6 +213,9 @@ func (t *top) full(slot uint32, list []uint32, r rowstore.Ref) bool {
 
 // nth returns the position of the n-th row in a list, or -1 if there are fewer.
 func (t *top) nth(slot uint32, list []uint32) int {
+	if t.dense {
+		return t.nthDistinct(list)
+	}
 	if !t.state[slot].duplicates {
 		if len(list) < t.n {
 			return -1

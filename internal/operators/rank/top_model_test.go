@@ -73,11 +73,13 @@ func (m *topModel) Result(present []optest.Row) (out []optest.Row) {
 		rank := 0
 		for i, r := range rows {
 			tie := m.spec.Ties && i > 0 && m.compareBy(rows[i-1], r) == 0
-			if i >= m.spec.N && !tie {
-				break
-			}
-			if !tie {
+			if !tie && m.spec.Dense {
+				rank++
+			} else if !tie {
 				rank = i + 1
+			}
+			if rank > m.spec.N {
+				break
 			}
 			r.Vals = slices.Clone(r.Vals)
 			if m.spec.Rank != "" {
@@ -174,6 +176,9 @@ func randomTop(r *rand.Rand) plan.TopSpec {
 		s.By = append(s.By, plan.Order{Column: optest.ChangeSchema.Field(c + 1).Name, Descending: r.IntN(2) == 0})
 	}
 	s.Ties = s.Ties && s.By != nil
+	if s.By != nil && r.IntN(4) == 0 {
+		s.N, s.Ties, s.Dense = 1+r.IntN(4), true, true
+	}
 	if r.IntN(2) == 0 {
 		s.Rank = "rank"
 	}
@@ -317,7 +322,12 @@ func (g *windowRig) pass(name string, watermark base.Time) {
 
 // After a restart, a change to a large key reads only its first rows.
 func TestTopOfLargeKey(t *testing.T) {
-	spec := &plan.TopSpec{N: 10, By: []plan.Order{{Column: "n"}}, Rank: "rank"}
+	for _, dense := range []bool{false, true} {
+		checkLargeKey(t, &plan.TopSpec{N: 10, By: []plan.Order{{Column: "n"}}, Rank: "rank", Ties: dense, Dense: dense})
+	}
+}
+
+func checkLargeKey(t *testing.T, spec *plan.TopSpec) {
 	l := optest.NewLargeKey(t, TopKind{}, &plan.Node{Name: "top", Top: spec})
 	if c := l.Change(20_000, 20_100, 30_000); c.Blocks > 2 || c.Emitted > 0 {
 		t.Errorf("a change beyond the result costs %+v", c)

@@ -114,10 +114,14 @@ func (TopKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	if spec.Latest {
 		order += " desc"
 	}
+	ties := fmt.Sprint(spec.Ties)
+	if spec.Dense {
+		ties = "dense"
+	}
 	t.Terms = []*pb.Term{
 		{Name: "order", Value: order},
 		{Name: "rows", Value: fmt.Sprint(spec.N)},
-		{Name: "ties", Value: fmt.Sprint(spec.Ties)},
+		{Name: "ties", Value: ties},
 		{Name: "within", Value: spec.Within.String()},
 	}
 	return []*pb.Table{t}, nil
@@ -163,6 +167,9 @@ func (TopKind) Retention(n *operator.Node) ([]string, error) {
 		return nil, nil // stored rows expire with the watermark
 	}
 	kept := fmt.Sprintf("the first %d rows of each key", n.Spec.Top.N)
+	if n.Spec.Top.Dense {
+		kept = fmt.Sprintf("the rows with the first %d values of each key", n.Spec.Top.N)
+	}
 	if n.In[0].Changelog {
 		kept = "all rows, because input rows may be retracted"
 	}

@@ -108,7 +108,7 @@ func (t *updatingTop) hold(r *updatingRound, entry uint32) {
 
 // result appends the entries of a key's result to dst in order, once per copy.
 func (t *updatingTop) result(slot uint32, dst []uint32) []uint32 {
-	missing := int64(t.n)
+	from, missing := len(dst), int64(t.n)
 	for c := t.rows.First(slot); c.Valid(); c.Next() {
 		entry := c.Row()
 		if missing <= 0 && !t.tied(dst[len(dst)-1], entry) {
@@ -118,10 +118,14 @@ func (t *updatingTop) result(slot uint32, dst []uint32) []uint32 {
 		if !t.ties {
 			copies = min(copies, missing)
 		}
+		if !t.dense {
+			missing -= copies
+		} else if len(dst) == from || !t.tied(dst[len(dst)-1], entry) {
+			missing--
+		}
 		for range copies {
 			dst = append(dst, entry)
 		}
-		missing -= copies
 		if missing <= 0 && !t.ties { // the next row might have to be read from a segment
 			break
 		}
@@ -135,7 +139,7 @@ func (t *updatingTop) newResult(slot uint32, dst []uint32) []uint32 {
 	dst = t.result(slot, dst)
 	key := &t.state[slot]
 	switch {
-	case len(dst)-from < t.n:
+	case len(dst)-from < t.n, t.dense && t.nthDistinct(dst[from:]) < 0:
 		key.threshold = math.MaxUint64
 	case t.ties: // a later row enters if it has the same sort values
 		t.sortKey = t.order.AppendKeyBy(t.sortKey[:0], t.row(dst[len(dst)-1]))

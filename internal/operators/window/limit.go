@@ -20,6 +20,9 @@ func LimitOf(window *operator.Node, key []string, top *plan.TopSpec) *operator.L
 	if window.Spec.Kind != plan.KindWindow || w.Lateness > 0 || len(top.By) == 0 || top.N > maxLimit || top.Within > 0 {
 		return nil
 	}
+	if top.Dense { // any number of results may share the first N values
+		return nil
+	}
 	for _, c := range key {
 		if !slices.Contains(window.Out.TimeKeys, c) { // one window could span several top-N partitions
 			return nil

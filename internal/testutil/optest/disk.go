@@ -39,6 +39,17 @@ type Disk struct {
 	Bounded bool             // there has been a limit at some time
 	other   *objstate.Store  // simulates another lane's memory use; may be nil
 	stats   objstate.Stats   // of earlier stores
+
+	// Spills lets the stores spill. The operator must not buffer changes that point into its state.
+	Spills      bool
+	spilled     []diskSegment // part of the next snapshot
+	awaitCommit func()        // commits the frozen snapshot, if there is one; may be nil
+}
+
+// diskSegment is a reference of one partition to a segment.
+type diskSegment struct {
+	table string
+	ref   objstate.Ref
 }
 
 func NewDisk(t testing.TB, keyFields []arrow.Field) *Disk {
@@ -62,8 +73,38 @@ func (d *Disk) Resume() *objstate.Store {
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	d.Store = s
+	d.Store, d.spilled = s, nil
+	if d.Spills {
+		s.SpillWith(d.spill)
+	}
 	return s
+}
+
+func (d *Disk) spill() error {
+	if d.awaitCommit != nil {
+		d.awaitCommit()
+	}
+	d.spilled = append(d.spilled, d.encode(d.Store.FreezeEarly(d.Watermark, d.snapshot+1))...)
+	d.version++
+	return nil
+}
+
+// encode writes the segments of a snapshot.
+func (d *Disk) encode(f *objstate.Frozen) (written []diskSegment) {
+	d.t.Helper()
+	err := f.Encode(func(seg []byte, m objstate.Meta) error {
+		name := d.write(seg)
+		for _, r := range m.Ranges {
+			ref := objstate.Ref{Object: name, Length: int64(len(seg)), CRC: m.Info.CRC, Period: m.Period,
+				Bounds: r, Rows: int64(m.Info.Rows)}
+			written = append(written, diskSegment{m.Table, ref})
+		}
+		return nil
+	})
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	return written
 }
 
 // total returns the sum of the counts of all stores.
@@ -77,6 +118,11 @@ func (d *Disk) current() objstate.Version {
 	return objstate.Version{ID: d.version, Of: func(table string) (refs []objstate.Ref) {
 		for _, p := range d.Refs {
 			refs = append(refs, p[table]...)
+		}
+		for _, s := range d.spilled {
+			if s.table == table {
+				refs = append(refs, s.ref)
+			}
 		}
 		return refs
 	}}
@@ -115,18 +161,11 @@ func (d *Disk) Freeze(watermark base.Time) (commit func()) {
 		d.t.Helper()
 		d.done = snapshot
 		d.version++
-		if err := f.Encode(func(seg []byte, m objstate.Meta) error {
-			name := d.write(seg)
-			for _, r := range m.Ranges {
-				p := d.Refs[slices.Index(d.parts, r)]
-				p[m.Table] = append(p[m.Table],
-					objstate.Ref{Object: name, Length: int64(len(seg)), CRC: m.Info.CRC, Period: m.Period,
-						Bounds: r, Rows: int64(m.Info.Rows)})
-			}
-			return nil
-		}); err != nil {
-			d.t.Fatal(err)
+		for _, s := range append(d.spilled, d.encode(f)...) {
+			p := d.Refs[slices.Index(d.parts, s.ref.Bounds)]
+			p[s.table] = append(p[s.table], s.ref)
 		}
+		d.spilled = nil
 		for _, x := range f.Expired() {
 			for _, p := range d.Refs {
 				p[x.Table] = slices.DeleteFunc(p[x.Table], func(r objstate.Ref) bool { return r.Period.Hi <= x.Before })

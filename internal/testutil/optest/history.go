@@ -61,6 +61,7 @@ type history struct {
 func NewHistory(r *rand.Rand, d *Disk, rig Rig) *history {
 	h := &history{Rig: rig, r: r, disk: d, Kept: rig.Mark()}
 	h.unbounded = h.r.IntN(5) == 0
+	d.awaitCommit = h.Commit
 	h.limit()
 	rig.Open()
 	return h
@@ -79,7 +80,9 @@ func (h *history) limit() {
 func (h *history) Run(name string, steps int) {
 	h.disk.t.Helper()
 	for i := range steps {
-		h.disk.Store.Trim()
+		if err := h.disk.Store.Reclaim(); err != nil {
+			h.disk.t.Fatal(err)
+		}
 		h.event(fmt.Sprintf("%s, step %d", name, i))
 	}
 }

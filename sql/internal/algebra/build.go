@@ -336,7 +336,9 @@ func (b *builder) top(in *sabot.Stream, n *Node) *sabot.Stream {
 	for _, o := range order {
 		options = append(options, o)
 	}
-	if n.Ties {
+	if n.Dense {
+		options = append(options, sabot.DenseTies())
+	} else if n.Ties {
 		options = append(options, sabot.Ties())
 	}
 	if n.Position != "" {

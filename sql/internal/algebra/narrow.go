@@ -57,7 +57,7 @@ func (d Demand) below(n *Node) Demand {
 func (w narrower) pushLimit(n *Node) *Node {
 	var d Demand
 	switch {
-	case len(n.Keys) > 0:
+	case len(n.Keys) > 0, n.Dense: // the limit does not bound the number of rows
 		return n
 	case n.Op == TopOp:
 		d = Demand{Order: n.Order, Limit: n.Limit, Ties: n.Ties}

@@ -49,6 +49,7 @@ type Node struct {
 	Kind      plan.JoinKind `json:",omitzero"`
 	Limit     int           `json:",omitzero"`
 	Ties      bool          `json:",omitzero"`
+	Dense     bool          `json:",omitzero"` // with Ties: tied rows count as one
 	Frame     plan.Frame    `json:",omitzero"`
 	Position  string        `json:",omitzero"` // a column that numbers the elements, or the top rows, from 1; empty: none
 	KeepEmpty bool          `json:",omitzero"` // a row without elements is padded with nulls

@@ -75,6 +75,7 @@ func describe(n *algebra.Node) string {
 	add(n.Frame.Range, "(range)")
 	add(n.Op == algebra.TopOp, "limit %d", n.Limit)
 	add(n.Ties, "with ties")
+	add(n.Dense, "dense")
 	add(n.Position != "", "numbered as %s", n.Position)
 	add(n.KeepEmpty, "keep empty")
 	add(n.KeepFirst, "keep first")

@@ -227,13 +227,14 @@ func comparisons(conditions ...plan.Expr) (all []plan.Expr) {
 	return all
 }
 
-// topN turns a filter on row_number or rank into a top-N operator, which keeps only the first rows.
+// topN turns a filter on row_number, rank or dense_rank into a top-N operator, which keeps only the first rows.
 func (p *timePlanner) topN(filter *Node) *Node {
 	w := filter.Inputs[0]
 	if w.Op != WindowOp || len(w.Aggs) != 1 {
 		return filter
 	}
-	if f := w.Aggs[0].Func; f != plan.RowNumberFunc && f != plan.RankFunc {
+	f := w.Aggs[0].Func
+	if f != plan.RowNumberFunc && f != plan.RankFunc && f != plan.DenseRankFunc {
 		return filter
 	}
 	rank, in := w.Aggs[0].Name, w.Inputs[0]
@@ -254,7 +255,8 @@ func (p *timePlanner) topN(filter *Node) *Node {
 		}
 		top := &Node{Op: TopOp, Inputs: w.Inputs, Keys: w.Keys, Order: w.Order, Limit: int(limit), Position: rank}
 		rest := filter.Exprs
-		top.Ties = w.Aggs[0].Func == plan.RankFunc
+		top.Ties = f != plan.RowNumberFunc
+		top.Dense = f == plan.DenseRankFunc && limit > 1 // both ranks are 1 for the same rows
 		if len(bounds) == 1 || (limit == 1 && condition.Op == plan.OpEq) {
 			rest = slices.Delete(slices.Clone(rest), i, i+1)
 		}
