@@ -2,7 +2,8 @@
 //
 // Top-N is incremental maintenance of a top-k view, like Flink's rank operators and RisingWave's
 // TopN executors. For a changelog, it stores all rows in order, and reads only the first N of a
-// key. A change beyond them reads nothing, and a key may be larger than memory.
+// key. A change beyond them reads nothing, and a key may be larger than memory. With ties, so may its
+// result.
 //
 // # State
 //
@@ -12,6 +13,7 @@
 //	top          append-only input         the best N rows, with counts
 //	top          changelog of a window     all rows, with counts
 //	updatingTop  other changelogs          all rows in order, with counts; see rowstore.Sorted
+//	tiedTop      ties, except in a window  the same, but of append-only input only the result
 //	keepFirst    deduplication             the last emitted time, and rows ahead of the watermark
 //	keepLast     latest row with a gap     the start time and latest row of each open run
 //

@@ -75,6 +75,13 @@ func (r *rankedEntries) add(key uint32, e rankedEntry) {
 	r.entries, r.keys, r.ranks = append(r.entries, e.entry), append(r.keys, key), append(r.ranks, e.rank)
 }
 
+// addCopies adds a row n times, or not at all if n is negative.
+func (r *rankedEntries) addCopies(key uint32, e rankedEntry, n int64) {
+	for range n {
+		r.add(key, e)
+	}
+}
+
 func (t *ranking) row(entry uint32) rowstore.Ref { return rowstore.Ref{Cols: t.cols, At: entry} }
 
 // tied reports whether two entries share a rank.
@@ -161,16 +168,16 @@ func (t *ranking) diff(slot uint32, old, now []uint32) {
 }
 
 // sortedByRank appends the rows of a result to dst, sorted by rank and entry so that diff can merge
-// them.
+// them. The result must not have ties.
 func (t *ranking) sortedByRank(result []uint32, dst []rankedEntry) []rankedEntry {
 	rank := uint32(0)
-	for i, entry := range result {
+	for _, entry := range result {
 		if t.ranked {
-			rank = t.rank(result, i, rank)
+			rank++
 		}
 		dst = append(dst, rankedEntry{entry, rank})
 	}
-	if !t.ranked || t.ties { // otherwise the ranks are already strictly ascending
+	if !t.ranked { // otherwise the ranks are already strictly ascending
 		slices.SortFunc(dst, compareRanked)
 	}
 	return dst

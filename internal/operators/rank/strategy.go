@@ -17,7 +17,7 @@ type strategy string
 const (
 	// topOneStrategy stores one row per key; see topOne.
 	topOneStrategy strategy = "best"
-	// generalStrategy stores many rows per key; see top, and updatingTop for a changelog.
+	// generalStrategy stores many rows per key; see top, updatingTop and tiedTop.
 	generalStrategy strategy = "ranked"
 	// windowStrategy is a top whose key includes a window end. Its output is append-only.
 	windowStrategy strategy = "dated"
@@ -41,9 +41,9 @@ func strategyOf(s *plan.TopSpec, in operator.RowType) strategy {
 	return generalStrategy
 }
 
-// isUpdating reports whether a node is an updatingTop.
-func isUpdating(n *operator.Node) bool {
-	return n.In[0].Changelog && strategyOf(n.Spec.Top, n.In[0]) == generalStrategy
+// isSorted reports whether a node is an updatingTop or a tiedTop, whose rows are in a rowstore.Sorted.
+func isSorted(n *operator.Node) bool {
+	return (n.In[0].Changelog || n.Spec.Top.Ties) && strategyOf(n.Spec.Top, n.In[0]) == generalStrategy
 }
 
 // orderedTable returns the order of a node's packed rows, and their table. The operator's own

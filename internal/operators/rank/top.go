@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// top is the top-N of append-only input, and of windows.
+// top is the top-N of append-only input without ties, and of windows.
 //
 // Over append-only input, it stores the best n rows of each key, and caches their sorted list. A
 // flush emits the difference between the old and new result of each changed key.

@@ -327,6 +327,22 @@ func TestTopOfLargeKey(t *testing.T) {
 	}
 }
 
+// A result with ties may exceed the memory, and a change reads only the groups whose ranks it changes.
+func TestTopWithManyTies(t *testing.T) {
+	const group = optest.LargeKeyRows / 4
+	spec := &plan.TopSpec{N: 2, By: []plan.Order{{Column: "n"}}, Rank: "rank", Ties: true, Dense: true}
+	l := optest.NewLargeKey(t, TopKind{}, &plan.Node{Name: "top", Top: spec})
+	l.Change(0, 2*group, slices.Repeat([]int64{1, 2}, group)...)
+	if c := l.Change(0, 2, 2, 2, 3); c.Blocks > 12 || c.Emitted != 2 {
+		t.Errorf("a change within the result costs %+v", c)
+	}
+	// The first group gets another rank, and the second leaves the result.
+	if c := l.Change(0, 0, 0); c.Emitted != 3*group || c.Bytes > 1<<20 {
+		t.Errorf("a new first group costs %+v", c)
+	}
+	l.Check()
+}
+
 func checkLargeKey(t *testing.T, spec *plan.TopSpec) {
 	l := optest.NewLargeKey(t, TopKind{}, &plan.Node{Name: "top", Top: spec})
 	if c := l.Change(20_000, 20_100, 30_000); c.Blocks > 2 || c.Emitted > 0 {

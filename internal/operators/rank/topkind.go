@@ -82,7 +82,7 @@ func (TopKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	t := operator.TableOf(n, string(chosen), "", "rows")
 	var before []arrow.Field
 	switch {
-	case isUpdating(n):
+	case isSorted(n):
 		before = rowstore.SortedColumns()
 		t.Terms = []*pb.Term{rowstore.SortedOrder(n.In[0], spec.By, spec.Latest).Term()}
 	case chosen == topOneStrategy:
@@ -118,12 +118,12 @@ func (TopKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	if spec.Dense {
 		ties = "dense"
 	}
-	t.Terms = []*pb.Term{
+	t.Terms = append(t.Terms, []*pb.Term{
 		{Name: "order", Value: order},
 		{Name: "rows", Value: fmt.Sprint(spec.N)},
 		{Name: "ties", Value: ties},
 		{Name: "within", Value: spec.Within.String()},
-	}
+	}...)
 	return []*pb.Table{t}, nil
 }
 
@@ -138,7 +138,10 @@ func (TopKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, er
 	case keepLastStrategy:
 		return newKeepLast(n, lane), nil
 	}
-	if isUpdating(n) {
+	if isSorted(n) && n.Spec.Top.Ties {
+		return newTiedTop(n, lane), nil
+	}
+	if isSorted(n) {
 		return newUpdatingTop(n, lane), nil
 	}
 	return newTop(n.Spec.Top, n, lane, chosen == windowStrategy), nil
@@ -183,6 +186,8 @@ func (TopKind) Features(n *operator.Node) operator.Features {
 	case chosen == keepFirstStrategy:
 		return 0
 	case chosen == keepLastStrategy || n.In[0].Changelog: // a retraction may promote any row
+		return dictionaries
+	case isSorted(n): // tiedTop has no abbreviated keys
 		return dictionaries
 	}
 	return dictionaries | operator.Prefilters

@@ -9,8 +9,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 )
 
-// updatingTop is the top-N of a changelog. A retraction may promote any row, so it stores them all,
-// in order. The result of a key is its first rows.
+// updatingTop is the top-N of a changelog, without ties. A retraction may promote any row, so it stores
+// them all, in order. The result of a key is its first rows.
 //
 // Every change is a blind write. Only if it may reach the result are the first rows read: before
 // the key's first such change, and again when the difference is emitted.
@@ -26,7 +26,6 @@ type updatingTop struct {
 	slots   []uint32
 	entries []uint32
 	causes  []int // by key that has joined the round: the row of the batch that made it
-	sortKey []byte
 }
 
 // updatingKey is derived per-key state.
@@ -108,25 +107,14 @@ func (t *updatingTop) hold(r *updatingRound, entry uint32) {
 
 // result appends the entries of a key's result to dst in order, once per copy.
 func (t *updatingTop) result(slot uint32, dst []uint32) []uint32 {
-	from, missing := len(dst), int64(t.n)
+	missing := int64(t.n)
 	for c := t.rows.First(slot); c.Valid(); c.Next() {
-		entry := c.Row()
-		if missing <= 0 && !t.tied(dst[len(dst)-1], entry) {
-			break
-		}
-		copies := t.rows.Count(entry)
-		if !t.ties {
-			copies = min(copies, missing)
-		}
-		if !t.dense {
-			missing -= copies
-		} else if len(dst) == from || !t.tied(dst[len(dst)-1], entry) {
-			missing--
-		}
+		copies := min(t.rows.Count(c.Row()), missing)
 		for range copies {
-			dst = append(dst, entry)
+			dst = append(dst, c.Row())
 		}
-		if missing <= 0 && !t.ties { // the next row might have to be read from a segment
+		missing -= copies
+		if missing == 0 { // the next row might have to be read from a segment
 			break
 		}
 	}
@@ -138,13 +126,8 @@ func (t *updatingTop) newResult(slot uint32, dst []uint32) []uint32 {
 	from := len(dst)
 	dst = t.result(slot, dst)
 	key := &t.state[slot]
-	switch {
-	case len(dst)-from < t.n, t.dense && t.nthDistinct(dst[from:]) < 0:
-		key.threshold = math.MaxUint64
-	case t.ties: // a later row enters if it has the same sort values
-		t.sortKey = t.order.AppendKeyBy(t.sortKey[:0], t.row(dst[len(dst)-1]))
-		key.threshold = prefix(t.sortKey, math.MaxUint64)
-	default:
+	key.threshold = math.MaxUint64
+	if len(dst)-from == t.n {
 		key.threshold = prefix(t.rows.Suffix(dst[len(dst)-1]), 0)
 	}
 	t.keys.MarkCached(slot)
