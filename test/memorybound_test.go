@@ -39,7 +39,8 @@ func TestMemoryBound(t *testing.T) {
 		{"interval join of one key", "join: {a: s, b: s}, on: k, within: 1ms, select: {x: a.v, y: b.v}", "",
 			million, 1, 3*million - 2, "", false},
 		{"distinct", keyed + distinct, changes, million, 1, 1, ",1000000", false},
-		{"distinct in a window", keyed + day + distinct, "", million, 1, 1, ",1000000", true},
+		{"distinct in a window", keyed + day + distinct, "", million, 1, 1, ",1000000", false},
+		{"distinct in a session", keyed + "window: {session: 24h}, " + distinct, "", million, 1, 1, ",1000000", true},
 	} {
 		t.Run(j.name, func(t *testing.T) {
 			dir := j.write(t)

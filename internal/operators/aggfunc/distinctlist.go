@@ -1,8 +1,6 @@
 package aggfunc
 
 import (
-	"slices"
-
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -22,10 +20,14 @@ type distinctList struct {
 	set    bool      // there are no retractions, so identical values are kept once
 	inner  aggregate // reads a single-column batch
 	schema *arrow.Schema
+
+	holdsValues bool     // the inner aggregate keeps all its values in memory
+	chunk       []string // scratch for aggregate
 }
 
 func newDistinctList(c call, keys rowstore.KeyEncoder) (_ *distinctList, err error) {
 	d := &distinctList{KeyEncoder: keys, set: !c.Changelog, schema: arrow.NewSchema(keys.Fields, nil)}
+	d.holdsValues = c.list || c.orderedSet
 	c.in, c.col, c.Context = d.schema, 0, Context{InWindow: true}
 	d.inner, err = c.build(c)
 	return d, err
@@ -43,8 +45,9 @@ func (d *distinctList) add(to accumulator, row int32, sign int64) {
 }
 
 func (d *distinctList) result(of accumulator, out *batch.Builder, col int) {
-	if _, ok := d.inner.(*count); ok { // it is a set of key forms
-		out.AppendInt(col, int64(len(of.(*valueList).values)))
+	l := of.(*valueList)
+	if _, counts := d.inner.(*count); counts && !l.moved { // it is a set of key forms
+		out.AppendInt(col, int64(len(l.values)))
 		return
 	}
 	if acc, fits := d.aggregate(of); fits {
@@ -63,22 +66,46 @@ func (d *distinctList) overflows(of accumulator) bool {
 	return !fits
 }
 
-// aggregate runs the inner aggregate over the distinct values, and returns its accumulators.
-func (d *distinctList) aggregate(of accumulator) (acc []objstate.Column, fits bool) {
-	all := of.(*valueList).all()
-	if d.Verbatim {
-		all = slices.CompactFunc(slices.Clone(all), func(a, b string) bool { return d.CompareValues(a, b) == 0 })
+func (d *distinctList) streamedKeys() *rowstore.KeyEncoder {
+	if d.holdsValues {
+		return nil
 	}
-	b := batch.New(d.schema, []arrow.Array{d.Last(all)}, len(all), nil)
-	defer b.Release()
+	return &d.KeyEncoder
+}
+
+// aggregate runs the inner aggregate over the distinct values, a chunk at a time, and returns its accumulators.
+func (d *distinctList) aggregate(of accumulator) (acc []objstate.Column, fits bool) {
 	for _, f := range d.inner.accumulators() {
 		acc = append(acc, objstate.OneSlot(f))
 	}
-	d.inner.Bind(b)
-	d.inner.update(acc, operator.Iota(len(all)), make([]uint32, len(all)))
-	if c, ok := d.inner.(checked); ok {
-		return acc, c.inRange()
+	const chunkBytes = 256 << 10
+	chunk, size, previous := d.chunk[:0], 0, ""
+	for v := range of.(*valueList).each {
+		if v == previous || (d.Verbatim && previous != "" && d.CompareValues(previous, v) == 0) {
+			continue
+		}
+		if size > chunkBytes {
+			if !d.update(acc, chunk) {
+				return acc, false
+			}
+			chunk, size = chunk[:0], 0
+		}
+		chunk, size, previous = append(chunk, v), size+len(v), v
 	}
+	fits = d.update(acc, chunk)
 	o := overflowingOf(d.inner)
-	return acc, o == nil || !o.overflows(acc, 0)
+	return acc, fits && (o == nil || !o.overflows(acc, 0))
+}
+
+// update adds values to the accumulators of the inner aggregate, and reports whether they are in range. It
+// takes over the slice.
+func (d *distinctList) update(acc []objstate.Column, values []string) (inRange bool) {
+	b := batch.New(d.schema, []arrow.Array{d.Last(values)}, len(values), nil)
+	defer b.Release()
+	d.inner.Bind(b)
+	d.inner.update(acc, operator.Iota(len(values)), make([]uint32, len(values)))
+	clear(values) // so that they can be freed
+	d.chunk = values
+	c, ok := d.inner.(checked)
+	return !ok || c.inRange()
 }

@@ -25,6 +25,10 @@
 //	                  key, sequence  ->  a run of changes to an integer set
 //	ranked values     key, value     ->  row count, in value order; see multiset
 //
+// So may fixed windows, for the lists that would not fit into memory:
+//
+//	window values     key, window end, value  ->  count; see ExternalValues
+//
 // # Invariants
 //
 //   - A slot of zeros and nulls is an empty accumulator.

@@ -34,7 +34,7 @@ func (c Change) Values(committed func(name string) *pb.Table, t *pb.Table) (r *e
 		return nil, err
 	case t.Columns[0].Name == seenColumn:
 		return r, convertFlags(r, keys, bits)
-	case t.Kind == RankedTable:
+	case t.Kind == RankedTable || t.Kind == WindowValuesTable:
 		return r, convertMultiset(r, keys)
 	}
 	for _, bit := range bits {
@@ -55,8 +55,8 @@ func (c Change) Values(committed func(name string) *pb.Table, t *pb.Table) (r *e
 func (c Change) origin(t *pb.Table) (part string, bits []int, err error) {
 	for k, a := range c.Now {
 		from := c.From[k]
-		if t.Name == fmt.Sprintf("%s.%d.values", t.Operator, k) && from >= 0 {
-			return fmt.Sprintf("%d.values", from), nil, nil
+		if t.Name == t.Operator+"."+valuesPart(k) && from >= 0 {
+			return valuesPart(from), nil, nil
 		}
 		if t.Kind != DistinctTable || !deduplicates(a, t.Columns[0].Aggregate.Column) {
 			continue
@@ -96,7 +96,7 @@ func filterIndex(specs []plan.Agg, k int) int {
 	return index(specs[k])
 }
 
-// convertMultiset completes the rewrite of a RankedTable.
+// convertMultiset completes the rewrite of a RankedTable or a WindowValuesTable.
 func convertMultiset(r *evolve.Rewrite, keys *evolve.Keys) error {
 	was, errWas := storedKeys(r.From.Columns[0].Aggregate)
 	now, errNow := storedKeys(r.To.Columns[0].Aggregate)
@@ -104,10 +104,14 @@ func convertMultiset(r *evolve.Rewrite, keys *evolve.Keys) error {
 	if !keys.Unchanged { // 1.0 and 1.00 become the same integer
 		r.Merge = func(into, from []evolve.Cell) { into[0].Int += from[0].Int }
 	}
+	start := 0 // of the value in a suffix
+	if r.To.Kind == WindowValuesTable {
+		start = timeBytes
+	}
 	r.Convert = func(in evolve.Row, emit func([]byte, []evolve.Cell)) error {
-		key, err := keys.Append(nil, was.FromSortable(in.Suffix))
+		key, err := keys.Append(nil, was.FromSortable(in.Suffix[start:]))
 		if err == nil {
-			emit(now.AppendSortable(nil, string(key)), slices.Clone(in.Cells))
+			emit(now.AppendSortable(slices.Clone(in.Suffix[:start]), string(key)), slices.Clone(in.Cells))
 		}
 		return err
 	}

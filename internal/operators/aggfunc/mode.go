@@ -50,19 +50,21 @@ func (m listMode) decode(encoded string) accumulator {
 func (m listMode) add(to accumulator, row int32, sign int64) { to.(*valueList).apply(m.Of(row), sign) }
 
 func (m listMode) result(of accumulator, out *batch.Builder, col int) {
-	values, best, most := of.(*valueList).all(), "", 0
-	for len(values) > 0 {
-		n := 1
-		for n < len(values) && m.CompareValues(values[0], values[n]) == 0 {
-			n++
+	var best, first string // first is the first of the current peers
+	var most, n int64
+	for v, copies := range of.(*valueList).each {
+		if n == 0 || m.CompareValues(first, v) != 0 {
+			first, n = v, 0
 		}
+		n += copies
 		if n > most || (n == most && m.descending) {
-			best, most = values[0], n
+			best, most = first, n
 		}
-		values = values[n:]
 	}
 	m.emitKey(best, out, col)
 }
+
+func (m listMode) streamedKeys() *rowstore.KeyEncoder { return &m.KeyEncoder }
 
 // groupMode is the mode of a group, whose values are in a multiset. A change reads the count of its
 // own value only. The values are scanned if the mode falls to a count that another value may have.

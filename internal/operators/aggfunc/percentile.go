@@ -90,13 +90,41 @@ func (p listPercentile) add(to accumulator, row int32, sign int64) {
 }
 
 func (p listPercentile) result(of accumulator, out *batch.Builder, col int) {
-	values := of.(*valueList).all()
+	l := of.(*valueList)
+	if l.moved {
+		p.streamResult(l, out, col)
+		return
+	}
+	values := l.all()
 	if len(values) == 0 {
 		out.AppendNull(col)
 		return
 	}
 	lo, hi := p.neighbors(int64(len(values)))
 	p.interpolate(values[lo], values[hi], int64(len(values)), out, col)
+}
+
+func (p listPercentile) streamedKeys() *rowstore.KeyEncoder { return &p.KeyEncoder }
+
+// streamResult is result in two passes over the values: one counts them, and one finds the neighbors.
+func (p listPercentile) streamResult(l *valueList, out *batch.Builder, col int) {
+	var n, passed int64
+	for _, copies := range l.each {
+		n += copies
+	}
+	lo, hi := p.neighbors(n)
+	var low string
+	for v, copies := range l.each {
+		if passed <= lo {
+			low = v
+		}
+		passed += copies
+		if passed > hi {
+			p.interpolate(low, v, n, out, col)
+			return
+		}
+	}
+	out.AppendNull(col) // the values had expired when an edit raised the lateness
 }
 
 // groupPercentile is the percentile of a group, whose values are in a multiset. The accumulators

@@ -82,6 +82,8 @@ func (s *storedAggregate) open(t *operator.StoredTable, prefix string, spec plan
 	for _, ctx := range contexts {
 		a, err := newAggregate(spec, arrow.NewSchema(args, nil), ctx)
 		if err != nil || s.resolve(a, t, prefix) {
+			mayMove := ctx.InWindow && streamedKeysOf(a) != nil // see hasMovedValues
+			field.Nullable = field.Nullable || mayMove
 			return field, err
 		}
 	}
@@ -113,13 +115,18 @@ func storedArguments(a *pb.Aggregate) ([]arrow.Field, error) {
 	}, func(c *pb.Column) bool { return c.Name == "" }))
 }
 
-// Show appends the results for stored row i to b, starting at column col.
+// Show appends the results for stored row i to b, starting at column col. A result that depends on moved
+// values is null.
 func (r *Reader) Show(b *batch.Builder, col int, rows *segment.Rows, i int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for k, a := range r.aggs {
 		a.load(rows, i)
-		a.emit(a.acc, 0, b, col+k)
+		if a.hasMovedValues() {
+			b.AppendNull(col + k)
+		} else {
+			a.emit(a.acc, 0, b, col+k)
+		}
 	}
 }
 
@@ -133,8 +140,13 @@ func (r *Reader) Fails(rows *segment.Rows, i int) bool {
 			return false
 		}
 		a.load(rows, i)
-		return o.overflows(a.acc, 0)
+		return !a.hasMovedValues() && o.overflows(a.acc, 0)
 	})
+}
+
+// hasMovedValues reports whether the result of the loaded row depends on a WindowValuesTable.
+func (s storedAggregate) hasMovedValues() bool {
+	return streamedKeysOf(s.emitter) != nil && s.emitter.(*objectAgg).at(s.acc, 0).(*valueList).moved
 }
 
 func (s storedAggregate) load(rows *segment.Rows, i int) {

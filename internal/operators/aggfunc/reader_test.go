@@ -66,6 +66,9 @@ func checkReader(t *testing.T, specs []plan.Agg, ctx Context, fields []arrow.Fie
 	}
 	out := batch.NewBuilder(arrow.NewSchema(fields, nil))
 	list.Emit(keys.Cols, slots, out, 0)
+	for k, a := range list.aggs { // a Reader shows null if values have moved to a table
+		fields[k].Nullable = fields[k].Nullable || (ctx.InWindow && streamedKeysOf(a) != nil)
+	}
 	want := fmt.Sprint(fields, out.Build())
 
 	table := &pb.Table{Kind: GroupsTable, Columns: list.Columns()}

@@ -20,6 +20,10 @@ const (
 	DistinctTable = "distinct values" // the valueSet of one column
 )
 
+// WindowValuesTable is the table kind of the values that an aggregate has moved out of its windows; see
+// ExternalValues.
+const WindowValuesTable = "window values"
+
 // RowsColumn names the state column that counts a group's rows.
 const RowsColumn = "rows"
 
@@ -79,7 +83,7 @@ func withoutLabels(t arrow.DataType) arrow.DataType {
 	return t
 }
 
-// ValueTable is a table of per-group values that a group aggregation must create for its List.
+// ValueTable is a table of per-group values that an aggregation must create for its List.
 type ValueTable struct {
 	Kind, Part, Label string // see operator.TableOf
 	Schema            segment.Schema
@@ -89,6 +93,17 @@ type ValueTable struct {
 	Open func(*objstate.Keys, objstate.Spec)
 }
 
+// Describe returns the manifest entry of the table, given its operator and the table of the accumulators.
+func (v ValueTable) Describe(n *operator.Node, accumulators *pb.Table) *pb.Table {
+	t := operator.TableOf(n, v.Kind, v.Part, v.Label)
+	t.Evolution, t.Needs = pb.Evolution_POSITIONAL, accumulators.Name
+	t.Columns = operator.ColumnsOf(v.Schema)
+	for i, a := range v.Aggregates {
+		t.Columns[i].Aggregate = a
+	}
+	return t
+}
+
 // ValueTables returns the value tables. Dropping aggregates from the end of the list does not
 // rename the remaining tables.
 func (g *List) ValueTables() (out []ValueTable) {
@@ -96,9 +111,9 @@ func (g *List) ValueTables() (out []ValueTable) {
 		if m := multisetOf(a); m != nil {
 			out = append(out, ValueTable{
 				Kind:       RankedTable,
-				Part:       fmt.Sprintf("%d.values", k),
+				Part:       valuesPart(k),
 				Label:      fmt.Sprintf("values of %s", g.specs[k].Name),
-				Schema:     segment.Schema{{Name: RowsColumn, Type: types.Int64}},
+				Schema:     countSchema(),
 				Aggregates: []*pb.Aggregate{g.describe(k)},
 				Open:       func(k *objstate.Keys, spec objstate.Spec) { m.table = k.Ordered(spec) },
 			})

@@ -2,7 +2,9 @@ package aggfunc
 
 import (
 	"encoding/binary"
+	"iter"
 	"slices"
+	"strings"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/text"
@@ -20,6 +22,22 @@ type valueList struct {
 	seen   map[string]struct{} // only if distinct
 
 	compare func(a, b string) int // nil if the keys sort by their bytes
+
+	moved  bool                     // more values are in a table; see ExternalValues
+	merged iter.Seq2[string, int64] // all values if some have moved; nil in a Reader
+}
+
+// each yields the values in order, with their copies. It may yield a value several times in a row.
+func (l *valueList) each(yield func(v string, copies int64) bool) {
+	if l.moved {
+		l.merged(yield)
+		return
+	}
+	for _, v := range l.all() {
+		if !yield(v, 1) {
+			return
+		}
+	}
 }
 
 // orderedBy makes l a list of the keys of an encoder, and returns it.
@@ -96,8 +114,12 @@ func (l *valueList) all() []string {
 	return l.values
 }
 
-// Append implements objstate.Object. It appends the length and the bytes of each value.
+// Append implements objstate.Object. It appends the length and the bytes of each value. No value is
+// empty, so a length of zero can mark a list whose earlier values have moved.
 func (l *valueList) Append(dst []byte) []byte {
+	if l.moved {
+		dst = append(dst, 0)
+	}
 	for _, v := range l.all() {
 		dst = append(binary.AppendUvarint(dst, uint64(len(v))), v...)
 	}
@@ -121,6 +143,7 @@ func (l *valueList) merge(other accumulator) {
 
 func decodeList(encoded string, distinct bool) *valueList {
 	l := &valueList{distinct: distinct}
+	encoded, l.moved = strings.CutPrefix(encoded, "\x00")
 	for len(encoded) > 0 {
 		n, k := binary.Uvarint([]byte(encoded[:min(len(encoded), binary.MaxVarintLen64)]))
 		l.add(encoded[k : k+int(n)])

@@ -23,7 +23,8 @@ type valueRows struct {
 	changes  int                  // column index of the integer runs; 0 if there is none
 }
 
-// ViewValues returns the state view of a RankedTable or a DistinctTable.
+// ViewValues returns the state view of a RankedTable or a DistinctTable. For a WindowValuesTable, the
+// caller must remove the window end from the suffixes.
 func ViewValues(t *operator.StoredTable) (*operator.View, error) {
 	keys, err := storedKeys(t.Columns[0].Aggregate)
 	if err != nil {
@@ -31,10 +32,11 @@ func ViewValues(t *operator.StoredTable) (*operator.View, error) {
 	}
 	fields := slices.Clip(keys.Fields)
 	v := &operator.View{Values: fields}
+	countsMoves := t.Kind == WindowValuesTable && t.Columns[0].Aggregate.GetDistinct()
 	k := valueRows{
 		keys:     keys,
-		sorted:   t.Kind == RankedTable,
-		hasCount: t.Schema[0].Name != seenColumn,
+		sorted:   t.Kind != DistinctTable,
+		hasCount: t.Schema[0].Name != seenColumn && !countsMoves,
 		changes:  max(0, t.ColumnIndex(changesColumn)),
 	}
 	v.Rows = k

@@ -39,13 +39,7 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	t.Columns = append(g.Columns(), operator.ColumnsOf(groupColumns())...)
 	all := []*pb.Table{t}
 	for _, v := range g.ValueTables() {
-		x := operator.TableOf(n, v.Kind, v.Part, v.Label)
-		x.Evolution, x.Needs = pb.Evolution_POSITIONAL, t.Name
-		x.Columns = operator.ColumnsOf(v.Schema)
-		for i, a := range v.Aggregates {
-			x.Columns[i].Aggregate = a
-		}
-		all = append(all, x)
+		all = append(all, v.Describe(n, t))
 	}
 	if len(all) > 1 { // the value tables depend on the kind of input, even if the accumulators do not
 		t.Terms = []*pb.Term{{Name: "input", Value: "append-only"}}

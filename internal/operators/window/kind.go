@@ -80,20 +80,27 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	if w.Lateness > 0 {
 		extra = append(extra, firingColumn)
 	}
-	t, err := windowTable(n, "window", "windows", extra)
+	t, aggs, err := windowTable(n, "window", "windows", extra)
 	t.Terms = operator.WindowTerms(w)
 	if w.Kind == plan.CumulatingWindow {
 		t.Terms = append(t.Terms, &pb.Term{Name: "kind", Value: string(w.Kind)})
 	}
-	return []*pb.Table{t}, err
+	all := []*pb.Table{t}
+	if err != nil {
+		return all, err
+	}
+	for _, v := range aggs.WindowValueTables() {
+		all = append(all, v.Describe(n, t))
+	}
+	return all, nil
 }
 
 // windowTable describes a table of accumulators followed by extra columns. It is never nil.
-func windowTable(n *operator.Node, kind, label string, extra []arrow.Field) (*pb.Table, error) {
+func windowTable(n *operator.Node, kind, label string, extra []arrow.Field) (*pb.Table, *aggfunc.List, error) {
 	t, in := operator.TableOf(n, kind, "", label), n.In[0]
 	aggs, err := aggfunc.NewList(n.Spec.Window.Aggs, in.Columns, aggfunc.Context{InWindow: true, Timed: in.Timed})
 	if err != nil {
-		return t, err
+		return t, nil, err
 	}
 	t.Evolution, t.Columns = pb.Evolution_POSITIONAL, append(aggs.Columns(), operator.ColumnsOf(extra)...)
 	for _, c := range t.Columns {
@@ -101,7 +108,7 @@ func windowTable(n *operator.Node, kind, label string, extra []arrow.Field) (*pb
 			c.Role = pb.Role_FIRING
 		}
 	}
-	return t, nil
+	return t, aggs, nil
 }
 
 // Open implements operator.Kind.
@@ -128,10 +135,14 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.Kind != "window" || n.Window == nil {
-		return nil, operator.UnknownTable(n, t)
+	switch {
+	case n.Window == nil:
+	case t.Kind == "window":
+		return viewWindows(s, n.Window)
+	case t.Kind == aggfunc.WindowValuesTable:
+		return viewValues(s, n.Window)
 	}
-	return viewWindows(s, n.Window)
+	return nil, operator.UnknownTable(n, t)
 }
 
 // Features implements operator.Optimizable.

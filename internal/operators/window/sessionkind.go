@@ -16,7 +16,7 @@ type SessionKind struct{ Kind }
 // Tables implements operator.Kind.
 func (SessionKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	w := n.Spec.Window
-	t, err := windowTable(n, "session", "sessions", sessionColumns(w.Lateness > 0))
+	t, _, err := windowTable(n, "session", "sessions", sessionColumns(w.Lateness > 0))
 	t.Terms = []*pb.Term{{Name: "gap", Value: w.Gap.String()}}
 	return []*pb.Table{t}, err
 }

@@ -22,7 +22,7 @@ type SingleKind struct {
 // Tables implements operator.Kind.
 func (k SingleKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	w := n.Spec.Window
-	t, err := windowTable(n, "key window", "windows", singleWindowColumns())
+	t, _, err := windowTable(n, "key window", "windows", singleWindowColumns())
 	t.Terms = []*pb.Term{{Name: "rows", Value: fmt.Sprint(w.Rows)}}
 	part, label := operator.EventTimers, "ends of windows"
 	if k.Clock {

@@ -84,3 +84,30 @@ func (k windowRows) nextFiring(c *segment.Column, i int, end base.Time, at opera
 	}
 	return n
 }
+
+// valueRows is the state view of the values that an aggregate has moved out of its windows.
+type valueRows struct {
+	windowRows
+	values operator.RowView
+}
+
+func viewValues(t *operator.StoredTable, w *plan.WindowSpec) (*operator.View, error) {
+	v, err := aggfunc.ViewValues(t)
+	if err != nil {
+		return nil, err
+	}
+	v.Values = append([]arrow.Field{{Name: "window_end", Type: types.TimestampTZ}}, v.Values...)
+	v.Rows = valueRows{windowRows{lateness: base.Time(w.Lateness.Microseconds())}, v.Rows}
+	return v, nil
+}
+
+func (k valueRows) Live(suffix []byte, rows *segment.Rows, i int, at operator.Instant) bool {
+	return k.windowRows.Live(suffix[:8], rows, i, at)
+}
+
+func (k valueRows) Suffix(any) []byte { return nil }
+
+func (k valueRows) Show(b *batch.Builder, col int, suffix []byte, rows *segment.Rows, i int, at operator.Instant) error {
+	b.AppendInt(col, int64(objstate.SuffixTime(suffix)))
+	return k.values.Show(b, col+1, suffix[8:], rows, i, at)
+}

@@ -34,6 +34,7 @@ type window struct {
 	aggs      *aggfunc.List
 	firingCol int // column index of the firing count; -1 without lateness
 	state     *objstate.Windows
+	external  *aggfunc.ExternalValues
 	watermark base.Time
 	closed    base.Time // an earlier end of input closed all windows up to this end
 	latest    base.Time // see Closer
@@ -87,8 +88,9 @@ func New(cfg Config, lane operator.Lane) (operator.Operator, error) {
 	if cfg.Limit != nil {
 		w.top = &topFilter{limit: cfg.Limit, aggs: aggs}
 	}
-	w.state = lane.Store.Windows(objstate.Spec{Name: cfg.Name, Schema: schema}, base.Time(bounds.Slide()),
-		base.Time(cfg.Spec.Lateness.Microseconds()))
+	slide, lateness := base.Time(bounds.Slide()), base.Time(cfg.Spec.Lateness.Microseconds())
+	w.state = lane.Store.Windows(objstate.Spec{Name: cfg.Name, Schema: schema}, slide, lateness)
+	w.external = aggs.OpenExternalValues(cfg.Name, slide, lateness)
 	if !bounds.EpochAligned() {
 		w.state.AllowAnyEnd()
 	}
@@ -186,6 +188,7 @@ func (w *window) Watermark(watermark base.Time, out operator.Collector) error {
 	if err != nil {
 		return err
 	}
+	w.external.Expire(watermark)
 	return w.results.flush(out)
 }
 
@@ -201,6 +204,7 @@ func (w *window) emit(end base.Time, t *objstate.Table, slots []uint32, out oper
 			w.countFiring(t, s)
 		}
 	}
+	w.external.Attach(end, t, slots)
 	return w.results.addAll(t, windowBounds{w.startOf(end), end}, slots, w.firings, out)
 }
 

@@ -65,6 +65,8 @@ type windowRun struct {
 	model bruteForce
 	now   int64 // processing time
 	steps []func(bruteForce) optest.Answer
+
+	maxBytes int // of a list of values, before it moves to a table
 }
 
 // bruteForce is the model of a window operator.
@@ -106,7 +108,7 @@ func newWindowRun(t *testing.T, seed uint64, kind plan.WindowKind) *windowRun {
 	for i := range spec.Aggs {
 		spec.Aggs[i].Filter = optest.TestFilters()[r.IntN(6)/2].Expr // none fails
 	}
-	w := &windowRun{RowGenerator: gen, spec: spec}
+	w := &windowRun{RowGenerator: gen, spec: spec, maxBytes: int(seed % 3 * 100)}
 	w.Huge, w.At = r.IntN(3) == 0, r.Int64N(400)-200
 	w.ExactFloats = kind == plan.SessionWindow // merging sessions changes the order of additions
 	w.model = w.newModel()
@@ -140,6 +142,9 @@ func (w *windowRun) Open() {
 	op, err := open(cfg, operator.Lane{Store: w.disk.Resume(), Now: func() time.Time { return base.Time(w.now).UTC() }})
 	if err != nil {
 		w.Feed.T.Fatal(err)
+	}
+	if fixed, ok := op.(*window); ok {
+		fixed.external.MaxBytes = w.maxBytes
 	}
 	w.op = op
 }

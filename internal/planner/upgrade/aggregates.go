@@ -118,7 +118,7 @@ func isIdentity(from []int) bool {
 }
 
 func isValueTable(t *pb.Table) bool {
-	return t.Kind == aggfunc.RankedTable || t.Kind == aggfunc.DistinctTable
+	return t.Kind == aggfunc.RankedTable || t.Kind == aggfunc.DistinctTable || t.Kind == aggfunc.WindowValuesTable
 }
 
 // reportAggregates reports each changed aggregate, and records its fate.
