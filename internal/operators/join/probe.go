@@ -3,6 +3,7 @@ package join
 import (
 	"slices"
 
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
@@ -95,6 +96,109 @@ func (j *join) probeOrdered(v int, r keyRange, out operator.Collector) error {
 		}
 	}
 	return nil
+}
+
+// probeByTime is probe for a build side whose rows expire. They are sorted by their expiry time, so each
+// probe row reads only the range that it can match.
+func (j *join) probeByTime(out operator.Collector) error {
+	if j.keys.Complete() {
+		if err := j.probeTimes(0, len(j.probes), out); err != nil {
+			return err
+		}
+		return j.emitMatches(out)
+	}
+	me, table := j.state[j.in], j.state[1-j.in].expires
+	slots := make([]uint32, len(j.probes))
+	for v := range j.probes {
+		slots[v] = j.probes[v].slot
+	}
+	if me.existenceOnly && me.expiry.window { // for hasOne
+		me.ordered.Prefetch(slots, func(v int) []byte { return me.expires.Start(j.probes[v].at) })
+	}
+	start := func(v int) []byte {
+		first, _ := j.partnerTimes(&j.probes[v])
+		return table.Start(first)
+	}
+	for from, to := range table.Steps(slots, start) {
+		if err := j.probeTimes(from, to, out); err != nil {
+			return err
+		}
+		if table.Overflows() {
+			if err := j.emitMatches(out); err != nil {
+				return err
+			}
+			table.Shed()
+		}
+	}
+	return j.emitMatches(out)
+}
+
+// probeTimes collects the candidates of the probes [from, to).
+func (j *join) probeTimes(from, to int, out operator.Collector) error {
+	me, other := j.state[j.in], j.state[1-j.in]
+	for v := from; v < to; v++ {
+		x := &j.probes[v]
+		if x.null || x.slot == objstate.NoSlot {
+			continue
+		}
+		if !x.filtered {
+			if err := j.probeTime(v, out); err != nil {
+				return err
+			}
+		}
+		// A row of a unique key is the only partner, whatever its time.
+		if !x.keyFound && (me.uniquePartner || other.uniquePartner) {
+			x.keyFound = other.hasRows(x.slot)
+		}
+	}
+	return nil
+}
+
+// probeTime collects the candidates of probe v.
+func (j *join) probeTime(v int, out operator.Collector) error {
+	x, other := &j.probes[v], j.state[1-j.in]
+	first, last := j.partnerTimes(x)
+	for c := other.expires.From(x.slot, first); c.Valid() && c.Time() <= last; c.Next() {
+		x.keyFound = true
+		j.addCandidate(v, x, c.Row())
+		if n := len(j.candidates); operator.EstimatesWidth(n) && operator.FullOfPairs(n, j.b, other.width(c.Row())) {
+			if err := j.emitMatches(out); err != nil {
+				return err
+			}
+		}
+		if other.unique {
+			break
+		}
+		if c.Overflows() {
+			if err := j.shed(&c, out); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// partnerTimes returns the first and the last expiry time of the build entries that a probe row can match.
+func (j *join) partnerTimes(x *probeRow) (first, last base.Time) {
+	at, other := base.Time(j.b.Times[x.row]), &j.sides[1-j.in].expiry
+	switch {
+	case other.window:
+		return x.at, x.at
+	case j.bounded:
+		return shift(at, other.after+1-j.reach[1-j.in]), shift(at, other.after+1+j.reach[j.in])
+	case other.timed && j.sides[j.in].expiry.ends():
+		// The condition also bounds the time of the entry, by the time at which the probe row expires.
+		return shift(at, 1), x.at
+	}
+	return shift(at, 1), base.EndOfTime
+}
+
+// shift returns t + d, and saturates in both directions.
+func shift(t, d base.Time) base.Time {
+	if d < 0 {
+		return max(t, base.NoTime-d) + d
+	}
+	return operator.AddSaturating(t, d)
 }
 
 // shed frees the memory of the build entries that a long scan has passed. The candidates refer to them,

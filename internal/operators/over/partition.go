@@ -29,6 +29,14 @@ type partition struct {
 	unread // the zero value if no result depends on rows beyond the end
 }
 
+// unread summarizes the rows beyond the end of a partition, for results that depend on all later rows. With
+// it, a partition is evaluated in two passes, and neither needs it in memory.
+type unread struct {
+	total        int    // the number of all rows, read or not; 0 before the first pass
+	last         uint32 // the last of them, which is held until the round ends
+	lastPeersEnd int    // the position after the peers of the last row that has been read, for cume_dist
+}
+
 // end returns the position after the rows in memory.
 func (p *partition) end() int { return p.offset + len(p.rows) }
 

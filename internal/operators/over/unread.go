@@ -5,14 +5,6 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// unread summarizes the rows beyond the end of a partition, for results that depend on all later rows. With
-// it, a partition is evaluated in two passes, and neither needs it in memory.
-type unread struct {
-	total        int    // the number of all rows, read or not; 0 before the first pass
-	last         uint32 // the last of them, which is held until the round ends
-	lastPeersEnd int    // the position after the peers of the last row that has been read, for cume_dist
-}
-
 // surveyUnread brings p.unread up to date for the next chunk. The reader is at the end of p, and stays there.
 func (u *updating) surveyUnread(p *partition, r *reader, out operator.Collector) error {
 	if p.total == 0 {

@@ -297,7 +297,8 @@ func (u *updating) needsMore(p *partition, i int) bool {
 		return true
 	}
 	// The frame has no end, and only its first rows are needed: it has them if it starts by this position.
-	switch first := p.end() - max(1, u.nth); {
+	first := p.end() - max(1, u.nth)
+	switch {
 	case u.fromStart:
 		return first < 0
 	case u.ranged:
