@@ -89,6 +89,20 @@ func (e *Expiring) From(slot uint32, at base.Time) (c Cursor) {
 	return c
 }
 
+// Sole is a shortcut for From in a complete table. If a key has one row, it returns that with its time, and if it
+// has none, NoSlot. Otherwise ok is false.
+func (e *Expiring) Sole(slot uint32) (row uint32, at base.Time, ok bool) {
+	k := &e.sorted.keys[slot]
+	if e.k.partial || k.large || k.n > 1 {
+		return NoSlot, 0, false
+	}
+	if k.n == 0 {
+		return NoSlot, 0, true
+	}
+	it := e.sorted.arena.items(k.leaf)[0]
+	return it.row, it.time(), e.Cols[0].Ints[it.row] > 0
+}
+
 // Before returns a cursor at the last row of a key that is earlier than a time.
 func (e *Expiring) Before(slot uint32, at base.Time) Cursor { return e.SeekBefore(slot, e.Start(at)) }
 

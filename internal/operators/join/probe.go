@@ -141,6 +141,25 @@ func (j *join) probeTimes(from, to int, out operator.Collector) error {
 		if x.null || x.slot == objstate.NoSlot {
 			continue
 		}
+		// Most keys have at most one row. Without a cursor, the cache misses of several probes overlap.
+		if e, at, ok := other.expires.Sole(x.slot); ok {
+			if e == objstate.NoSlot {
+				continue
+			}
+			first, last := j.partnerTimes(x)
+			matches := !x.filtered && at >= first && at <= last
+			x.keyFound = x.keyFound || matches || me.uniquePartner || other.uniquePartner
+			if !matches {
+				continue
+			}
+			j.addCandidate(v, x, e)
+			if n := len(j.candidates); operator.EstimatesWidth(n) && operator.FullOfPairs(n, j.b, other.width(e)) {
+				if err := j.emitMatches(out); err != nil {
+					return err
+				}
+			}
+			continue
+		}
 		if !x.filtered {
 			if err := j.probeTime(v, out); err != nil {
 				return err
