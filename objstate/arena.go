@@ -31,10 +31,7 @@ func (p arenaRef) put(cell []byte) {
 func (a *arena) add(key []byte) arenaRef {
 	last := len(a.chunks) - 1
 	if last < 0 || len(a.chunks[last])+len(key) > cap(a.chunks[last]) {
-		size := chunkBytes
-		if last < 0 {
-			size = 1024
-		}
+		size := min(chunkBytes, max(1024, a.used)) // most tables are small
 		a.chunks = append(a.chunks, make([]byte, 0, max(size, len(key))))
 		last++
 	}

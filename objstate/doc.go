@@ -68,7 +68,8 @@
 //
 // All stores of a worker share one Memory budget. Store.Trim evicts cold keys with the CLOCK
 // algorithm. If uncommitted changes grow too large, Store.Reclaim spills them to segments ahead of
-// the barrier. Eviction maintains these invariants:
+// the barrier. Only an empty table returns its memory, so far above the limit tables are emptied.
+// Eviction maintains these invariants:
 //
 //   - A modified or deleted key stays in memory until its change is committed or spilled. Otherwise
 //     a lookup would return the previous version.

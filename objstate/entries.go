@@ -346,7 +346,7 @@ func (e *Entries) usage() usage {
 	if e.timed != nil {
 		each += 8 + timerBytes
 	}
-	return e.t.usage().add(usage{allocated: each * int64(e.t.limit()), live: each * int64(e.t.size())})
+	return e.t.usage().add(usage{allocated: each * int64(len(e.next)), live: each * int64(e.t.size())})
 }
 
 // timerBytes is the approximate memory per timer in a timers.Set.

@@ -33,6 +33,10 @@ func (m *Memory) NeedsSnapshot() bool { return m != nil && m.uncommitted.Load() 
 // until the next commit.
 func (m *Memory) Full() bool { return m != nil && m.uncommitted.Load() > m.limit/3 }
 
+// isBloated reports whether tables must give up all their keys to return their memory. A table grows by
+// half, so one step of growth cannot cause that.
+func (m *Memory) isBloated() bool { return m.used.Load() > m.limit+m.limit/2 }
+
 // evictor is state that can be evicted and reloaded. Only the lane's goroutine calls its methods.
 type evictor interface {
 	// onCommit makes the changes up to the given committed snapshot evictable.
@@ -40,6 +44,8 @@ type evictor interface {
 	memory() usage
 	// shrink tries to evict the given number of bytes, and returns the number of evicted slots.
 	shrink(bytes int64) (slots int)
+	// release frees the memory of the tables that are empty.
+	release()
 	// startPaging makes complete tables partial. All their changes must have been flushed.
 	startPaging()
 }
@@ -82,14 +88,19 @@ func (s *Store) Trim() {
 	if m.used.Load() <= m.limit {
 		return
 	}
-	// Tables never release slots. Eviction instead frees slots for new keys, which stops the
-	// growth. Every table of every store evicts the same fraction.
-	keep := evictionTarget * float64(m.limit) / float64(m.used.Load())
+	// Eviction frees slots for new keys, which stops the growth. Every table of every store evicts
+	// the same fraction. Only an empty table returns memory.
+	keep, bloated := evictionTarget*float64(m.limit)/float64(m.used.Load()), m.isBloated()
 	for _, t := range s.evictors {
 		u := t.memory()
-		if drop := u.live - int64(keep*float64(u.allocated)); drop > u.live/64 {
+		drop := u.live - int64(keep*float64(u.allocated))
+		if bloated && u.uncommitted == 0 && u.allocated > minRelease {
+			drop = u.live
+		}
+		if drop > u.live/64 {
 			s.stats.Evicted += int64(t.shrink(drop))
 		}
+		t.release()
 	}
 	s.measure()
 }
@@ -125,6 +136,8 @@ func (t *Table) dropStale() {
 const (
 	// evictionTarget is the fraction of a table's allowance that remains occupied after eviction.
 	evictionTarget = 0.9
+	// minRelease is the size below which a table is not worth emptying.
+	minRelease = 16 << 10
 	// While plentiful bytes are free, Trim measures only every measureEvery calls. That many
 	// batches usually add far less.
 	plentiful, measureEvery = 256 << 20, 8
@@ -190,8 +203,11 @@ func (s *Store) RowBudget() int64 {
 	if s.o.Memory == nil {
 		return math.MaxInt64
 	}
-	return max(256, s.o.Memory.limit/(512*max(2, s.o.Memory.stores.Load())))
+	return s.o.Memory.RowBudget(s.o.Memory.stores.Load())
 }
+
+// RowBudget is like Store.RowBudget, if the given number of stores share m.
+func (m *Memory) RowBudget(stores int64) int64 { return max(256, m.limit/(512*max(2, stores))) }
 
 // preloadBytes returns the stored size up to which a table is preloaded instead of loaded on
 // demand.

@@ -103,6 +103,31 @@ func TestSpillingBoundsChanges(t *testing.T) {
 	}
 }
 
+// Stores that are busy one after the other do not each keep the memory of their peak.
+func TestIdleStoresReleaseMemory(t *testing.T) {
+	const limit, keys = 1 << 20, 5000
+	memory := NewMemory(limit)
+	for i := range 20 {
+		r := newMemoryRun(t, limit)
+		r.store.o.Memory = memory
+		ordered := r.keys.Ordered(orderedSpec)
+		ordered.h.p.Name = "ordered"
+		for range 2 { // a released table must work again
+			r.change(0, keys)
+			for slot := range uint32(r.keys.Limit()) {
+				ordered.Append(slot)
+			}
+			r.commit()
+			if err := r.keys.Check(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if used := memory.Used(); used > limit*3/2 {
+			t.Fatalf("%d stores hold %d bytes, with a limit of %d", i+1, used, limit)
+		}
+	}
+}
+
 // A key whose values and entries have changed takes its memory once, before and after the barrier.
 func TestBusyKeysCountOnce(t *testing.T) {
 	const keys = 1000

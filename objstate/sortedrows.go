@@ -335,6 +335,12 @@ func (x *sortedRows) takeAll(slot uint32, dst []item) []item {
 	return dst
 }
 
+// release frees the memory of the lists, which must all be empty.
+func (x *sortedRows) release() {
+	x.version++
+	x.trees, x.freeTrees, x.arena = nil, nil, itemArena{}
+}
+
 // usage returns the memory of the lists.
 func (x *sortedRows) usage() usage {
 	const itemBytes, keyBytes, branchBytes = 16, 12, 48 // a group has spare capacity

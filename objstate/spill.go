@@ -9,7 +9,7 @@ import (
 type pressure struct {
 	spill    func() error // nil if the store cannot spill
 	paging   bool         // memory has run short, so all tables are partial
-	pinned   int64        // live bytes that the last spill could not free
+	pinned   usage        // what the last spill could not free
 	trims    uint         // number of calls to Trim
 	started  bool         // Admit has been called
 	step     int          // maximum rows admitted at once, or 0 for no limit
@@ -17,8 +17,11 @@ type pressure struct {
 }
 
 const (
-	// minSpill is the size below which changes are not worth a request of their own.
-	minSpill = 256 << 10
+	// minSpill is the size below which changes are not worth a request of their own. If there are so
+	// many stores that it exceeds their quota, it falls as far as minCrowdedSpill.
+	minSpill, minCrowdedSpill = 256 << 10, 32 << 10
+	// scratchBytes is about the most that the buffers of a store's reads take.
+	scratchBytes = 1 << 20
 	// Admit starts with firstStep rows, and lifts its limit once that reaches maxStep.
 	firstStep, maxStep = 16, 1 << 16
 )
@@ -40,6 +43,9 @@ func (s *Store) Reclaim() error {
 	if s.spill == nil {
 		return s.check()
 	}
+	if s.quota() < scratchBytes {
+		s.dropScratch()
+	}
 	// Complete tables do not track in-flight changes, so they can become partial only after a
 	// spill.
 	m := s.o.Memory
@@ -55,22 +61,30 @@ func (s *Store) Reclaim() error {
 		t.startPaging()
 	}
 	s.Trim()
-	s.pinned = s.reported.live
+	s.pinned = s.reported
 	return s.check()
 }
 
 // quota returns the usage below which a store is too small to be worth spilling.
 func (s *Store) quota() int64 { return s.o.Memory.limit / (4 * s.o.Memory.stores.Load()) }
 
+// leastSpill returns the size below which changes are not spilled. All stores may take a step at once, so
+// their steps must fit together.
+func (s *Store) leastSpill() int64 { return min(minSpill, max(minCrowdedSpill, s.quota())) }
+
 // shouldSpill reports whether uncommitted changes hold too much memory, either directly or by
-// pinning the other entries of their keys.
+// pinning the other entries of their keys, or the free slots of their tables.
 func (s *Store) shouldSpill() bool {
-	m, least := s.o.Memory, max(minSpill, s.quota())
-	s.pinned = min(s.pinned, s.reported.live)
-	tooMuchUncommitted := m.uncommitted.Load() > m.limit/2 && s.reported.uncommitted > least
-	overLimit := m.live.Load() > m.limit+m.limit/8
-	canFree := s.reported.uncommitted > 0 && s.reported.live > s.pinned+least
-	return tooMuchUncommitted || (overLimit && canFree)
+	m, now := s.o.Memory, s.reported
+	s.pinned.live, s.pinned.allocated = min(s.pinned.live, now.live), min(s.pinned.allocated, now.allocated)
+	if now.uncommitted == 0 {
+		return false
+	}
+	least := max(s.leastSpill(), s.quota())
+	tooMuchUncommitted := m.uncommitted.Load() > m.limit/2 && now.uncommitted > least
+	overLimit := m.live.Load() > m.limit+m.limit/8 && now.live > s.pinned.live+least
+	bloated := m.isBloated() && now.allocated > s.pinned.allocated+least
+	return tooMuchUncommitted || overLimit || bloated
 }
 
 // spillNow writes all changes to segments, which makes every slot evictable.
@@ -111,7 +125,8 @@ func (s *Store) reserve(bytes int64) error {
 
 // Admit returns how many of n rows the operator may process before the next call to Reclaim. One
 // row can load a large key or open many windows, so the limit starts low, as in TCP slow start, and
-// adapts to the observed memory growth per row.
+// adapts to the observed memory growth per row. It never exceeds RowBudget, because the operator's buffers
+// keep the size of its largest step.
 func (s *Store) Admit(n int) int {
 	if s.spill == nil {
 		return n
@@ -123,6 +138,7 @@ func (s *Store) Admit(n int) int {
 			s.step = firstStep
 		}
 	}
+	n = int(min(int64(n), s.RowBudget()))
 	if s.step > 0 {
 		n = min(n, s.step)
 	}
@@ -135,7 +151,7 @@ func (s *Store) adapt(grown int64) {
 	if s.admitted == 0 {
 		return
 	}
-	fit := int64(s.admitted) * max(4*minSpill, s.quota()) / max(1, grown)
+	fit := int64(s.admitted) * max(4*s.leastSpill(), s.quota()) / max(1, grown)
 	if s.step > 0 {
 		fit = min(fit, 4*int64(s.step))
 	}

@@ -71,6 +71,63 @@ func TestMemoryBound(t *testing.T) {
 	}
 }
 
+// The bound also holds for a job with dozens of operators, none of which has much state.
+func TestMemoryBoundOfManyOperators(t *testing.T) {
+	tier.Full(t)
+	const limit, facts, keys, dimensions, views = 128, 14_000, 300, 5, 3
+	keyOf := func(fact, dimension int) int { return (fact*(2*dimension+7) + fact/keys) % keys }
+	dir, script := t.TempDir(), ""
+	table := func(name, columns string, rows int, members func(id int) string) {
+		var events []byte
+		for id := range rows {
+			events = fmt.Appendf(events, `{"op":"c","after":{"id":%d%s}}`+"\n", id, members(id))
+		}
+		if err := os.WriteFile(filepath.Join(dir, name+".jsonl"), events, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		script += fmt.Sprintf("create table %s (id bigint primary key%s) "+
+			"with (connector = 'file', url = '%[1]s.jsonl', debezium = true);\n", name, columns)
+	}
+	var columns, names, joins, sum string
+	for d := range dimensions {
+		table(fmt.Sprint("d", d), ", s text", keys, func(id int) string { return fmt.Sprintf(`,"s":"%d"`, id) })
+		columns += fmt.Sprintf(", k%d bigint", d)
+		names += fmt.Sprintf(", d%d.s s%[1]d", d)
+		joins += fmt.Sprintf(" join d%d on d%[1]d.id = f.k%[1]d", d)
+		sum += fmt.Sprintf(" + id * s%d::bigint", d)
+	}
+	want := 0
+	table("f", columns, facts, func(id int) (members string) {
+		for d := range dimensions {
+			members += fmt.Sprintf(`,"k%d":%d`, d, keyOf(id, d))
+			want += id * keyOf(id, d)
+		}
+		return members
+	})
+	for v := range views {
+		script += fmt.Sprintf("create materialized view v%d as select f.id, f.k0 + %[1]d n%s from f%s;\n", v, names, joins)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "job.sql"), []byte(script), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	command := func(args ...string) *exec.Cmd {
+		cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "sabot"), append(args, "--bucket", "bucket")...)
+		cmd.Dir = dir
+		return cmd
+	}
+	// Without shared indexes, each view is a delta join with its own operators.
+	run := command("run", "job.sql", "--lanes", "2", "--disable-rule", "shared-index", "--memory", fmt.Sprint(limit, "MiB"))
+	if peak := measured(t, run); peak > limit*3/2 {
+		t.Errorf("the process took %d MiB with --memory %dMiB", peak, limit)
+	}
+	for v := range views {
+		got, err := command("sql", "--csv", "-c", fmt.Sprintf("select count(*) n, sum(0%s) s from job.v%d", sum, v)).Output()
+		if want := fmt.Sprintf("n,s\n%d,%d\n", facts, want); err != nil || string(got) != want {
+			t.Errorf("view %d has %q, want %q: %v", v, got, want, err)
+		}
+	}
+}
+
 // write returns a folder with the job and its input.
 func (j boundedJob) write(t *testing.T) (dir string) {
 	dir, in := t.TempDir(), []byte("at,k,v\n")

@@ -76,6 +76,15 @@ func (r *Rows) Preallocate() Rows {
 	}
 }
 
+// Reserve makes room for n rows with signs, whose keys have the given size in total.
+func (r *Rows) Reserve(n, keyBytes int) {
+	r.Keys.Bytes = append(uncleared.Make(keyBytes)[:0], r.Keys.Bytes...)
+	r.Keys.Offsets = append(uncleared.WithCap[int32](n+1), r.Keys.Offsets...)
+	r.Times = append(uncleared.WithCap[int64](n), r.Times...)
+	r.Signs = append(uncleared.WithCap[int8](n), r.Signs...)
+	r.Hashes = append(uncleared.WithCap[uint64](n), r.Hashes...)
+}
+
 // Inserts returns n signs of +1, for merging append-only rows with signed rows.
 func Inserts(n int) []int8 { return slices.Repeat([]int8{1}, n) }
 

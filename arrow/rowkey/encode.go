@@ -106,6 +106,9 @@ func (e *Encoder) Encode(cols []arrow.Array, n int, dst *Column) {
 	}
 }
 
+// Forget drops the encoder's references to the last columns, and its buffers for them.
+func (e *Encoder) Forget() { clear(e.cols) }
+
 // appendRow is the general path, which handles every layout, nulls and dictionaries.
 func (e *Encoder) appendRow(dst []byte, i int) []byte {
 	for k := range e.cols {

@@ -27,6 +27,8 @@ type column struct {
 	// A nested column keeps its values in adjacent child columns, into which the Offsets of a list
 	// or map point. firstChild is 0 for other columns.
 	firstChild, children int
+
+	nextLen, nextBytes int // the expected size of the next batch
 }
 
 // NewBuilder returns an empty builder for the columns of a schema.
@@ -49,25 +51,39 @@ func NewBuilder(schema *arrow.Schema) *Builder {
 	return b
 }
 
-// startBatch gives the column new buffers. They are slightly larger than the previous batch, so
-// that appends rarely have to reallocate.
+// startBatch empties the column, and drops its buffers.
 func (c *column) startBatch() {
-	n, size := c.Len+c.Len/8, len(c.Data)+len(c.Data)/8
+	// The next ones are slightly larger, so that appends rarely have to reallocate.
+	c.nextLen, c.nextBytes = c.Len+c.Len/8, len(c.Data)+len(c.Data)/8
 	c.Vector = Vector{Type: c.Type, Layout: c.Layout}
-	switch c.Layout {
-	case types.Bool:
-		c.Bools = make([]bool, 0, n)
-	case types.Int, types.Uint:
-		c.Ints = uncleared.WithCap[int64](n)
-	case types.Float:
-		c.Floats = uncleared.WithCap[float64](n)
-	case types.Decimal:
-		c.Decimals = make([]decimal.Num, 0, n)
-	case types.Bytes:
-		if c.dict != nil && c.dict.startBatch() {
-			c.Indices = uncleared.WithCap[int32](n + 1)
-		} else if c.Type.ID() != arrow.STRUCT {
-			c.Offsets, c.Data = append(uncleared.WithCap[int32](n+1), 0), uncleared.Make(size)[:0]
+	switch {
+	case c.Layout != types.Bytes: // an empty column needs no buffer
+	case c.dict != nil && c.dict.startBatch():
+		c.Indices = []int32{}
+	case c.Type.ID() != arrow.STRUCT:
+		c.Offsets = []int32{0}
+	}
+}
+
+// Reserve makes room for a batch of about the size of the last one. The builder may have rows.
+func (b *Builder) Reserve() {
+	for i := range b.cols {
+		c := &b.cols[i]
+		switch n := c.nextLen; {
+		case c.Len >= n: // it has been filled at once
+		case c.Layout == types.Bool:
+			c.Bools = append(make([]bool, 0, n), c.Bools...)
+		case c.Layout == types.Int, c.Layout == types.Uint:
+			c.Ints = append(uncleared.WithCap[int64](n), c.Ints...)
+		case c.Layout == types.Float:
+			c.Floats = append(uncleared.WithCap[float64](n), c.Floats...)
+		case c.Layout == types.Decimal:
+			c.Decimals = append(make([]decimal.Num, 0, n), c.Decimals...)
+		case c.Indices != nil:
+			c.Indices = append(uncleared.WithCap[int32](n+1), c.Indices...)
+		case c.Offsets != nil:
+			c.Offsets = append(uncleared.WithCap[int32](n+1), c.Offsets...)
+			c.Data = append(uncleared.Make(c.nextBytes)[:0], c.Data...)
 		}
 	}
 }
@@ -248,6 +264,14 @@ func prefix[T any](v []T, n int) []T { return v[:min(n, len(v))] }
 
 // Build returns the columns and empties the builder. The caller must release them.
 func (b *Builder) Build() []arrow.Array {
+	out := b.Drain()
+	b.Reserve()
+	return out
+}
+
+// Drain is like Build, but leaves the builder without buffers, for an owner that may then stay idle.
+// See Reserve.
+func (b *Builder) Drain() []arrow.Array {
 	b.stringBytes = 0
 	out := b.arrays(0, b.fields)
 	for i := range b.cols {

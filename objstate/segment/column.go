@@ -175,6 +175,15 @@ func (c *Column) Reset() {
 	c.Strings, c.Bytes, c.Offsets = c.Strings[:0], c.Bytes[:0], c.Offsets[:min(1, len(c.Offsets))]
 }
 
+// Release removes all values of a memtable column, and frees its buffers.
+func (c *Column) Release() {
+	usesArena := c.arena != nil
+	*c = NewColumns(Schema{c.Field})[0]
+	if usesArena {
+		c.UseArena()
+	}
+}
+
 // Gather appends the given slots of a memtable column to c, which has n values so far. Strings are
 // shared, and objects are serialized.
 func (c *Column) Gather(n int, from *Column, slots []uint32) {

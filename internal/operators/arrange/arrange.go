@@ -44,7 +44,7 @@ func (k Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, err
 
 // newArrangement opens a table for some columns of an input.
 func newArrangement(lane operator.Lane, t *pb.Table, in operator.RowType, columns []string) (_ *arrangement, err error) {
-	a := &arrangement{keys: lane.Store.Keys()}
+	a := &arrangement{owner: lane.Store, keys: lane.Store.Keys()}
 	a.rows = openTable(a.keys, t)
 	a.encoder, err = newEncoder(in, columns)
 	return a, err
@@ -54,13 +54,15 @@ func newArrangement(lane operator.Lane, t *pb.Table, in operator.RowType, column
 type arrangement struct {
 	operator.Forward
 	*encoder
-	keys  *objstate.Keys
-	rows  *objstate.Ordered
-	slots []uint32 // of the changes
+	*changeSet // of the current batch; nil between batches
+	owner      *objstate.Store
+	keys       *objstate.Keys
+	rows       *objstate.Ordered
 }
 
 // Batch implements Operator.
 func (a *arrangement) Batch(_ int, b *batch.Batch, out operator.Collector) error {
+	defer a.endBatch()
 	if !a.prepare(a.encoder, b) {
 		b.Release()
 		return nil
@@ -69,13 +71,19 @@ func (a *arrangement) Batch(_ int, b *batch.Batch, out operator.Collector) error
 	return out.Emit(b)
 }
 
-// prepare encodes a batch and sets a.slots. It reports whether there are any changes.
+// prepare sets a.changeSet, and reports whether there are any changes. endBatch must follow.
 func (a *arrangement) prepare(e *encoder, b *batch.Batch) bool {
-	e.encode(b)
-	if len(e.changes) > 0 {
-		a.slots = a.keys.Slots(b.Hashes, b.Keys, e.indexes, a.slots)
+	a.changeSet = changeSets.Get().(*changeSet)
+	e.encode(b, a.changeSet)
+	if len(a.changes) > 0 {
+		a.slots = a.keys.Slots(b.Hashes, b.Keys, a.indexes, a.slots)
 	}
-	return len(e.changes) > 0
+	return len(a.changes) > 0
+}
+
+func (a *arrangement) endBatch() {
+	changeSets.Put(a.changeSet)
+	a.changeSet = nil
 }
 
 // store applies the changes of the arrangement's own encoder.

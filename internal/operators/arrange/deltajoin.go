@@ -66,6 +66,7 @@ type deltaJoin struct {
 // Batch implements Operator.
 func (j *deltaJoin) Batch(in int, b *batch.Batch, out operator.Collector) error {
 	defer b.Release()
+	defer j.endBatch()
 	defer j.list(b)
 	if in == 1 {
 		j.prepare(j.encoder, b)
@@ -83,7 +84,7 @@ func (j *deltaJoin) Batch(in int, b *batch.Batch, out operator.Collector) error 
 	}
 	j.prefetch(j.slots)
 	revised := b.Cols[j.revised].(*array.Boolean)
-	for k, c := range j.facts.changes {
+	for k, c := range j.changes {
 		if revised.Value(int(c.index)) { // it is an insert
 			j.add(c.index, j.slots[k], pendingProbe, c.row)
 		} else if err := j.pairs.probe(0, keyAt(b, c.index), c.row, int64(c.sign), j.rows, j.slots[k], out); err != nil {

@@ -74,7 +74,7 @@ type workFunc func(key joinKey, slot uint32, kind byte, row []byte, times int64)
 // drain does and removes all work. prefetch gets the slots of several keys before do does.
 func (p *pending) drain(prefetch func(slots []uint32), do workFunc) error {
 	drainAll := func(set *objstate.Table) error {
-		return eachChunk(set, func(hashes []uint64, keys rowkey.Column, rows []int32) (err error) {
+		return eachChunk(set, p.owner, func(hashes []uint64, keys rowkey.Column, rows []int32) (err error) {
 			for from := []byte(nil); len(rows) > 0 && err == nil; {
 				p.workSlots = p.keys.Slots(hashes, keys, rows, p.workSlots)
 				p.work.PrefetchAll(p.workSlots)

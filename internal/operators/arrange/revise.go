@@ -75,6 +75,7 @@ type referrers struct {
 // Batch implements Operator.
 func (r *referrers) Batch(in int, b *batch.Batch, _ operator.Collector) error {
 	defer b.Release()
+	defer r.endBatch()
 	if in == 1 {
 		r.visitLater(r.dimension, b)
 		return nil
@@ -149,6 +150,7 @@ type revise struct {
 
 // Batch implements Operator.
 func (r *revise) Batch(in int, b *batch.Batch, out operator.Collector) error {
+	defer r.endBatch()
 	if in > 0 {
 		defer b.Release()
 		r.visitLater(r.requests, b)
@@ -207,7 +209,7 @@ func newVisitor(n *operator.Node, lane operator.Lane, t *pb.Table, columns []str
 // visitLater schedules a visit to the keys that a batch changes.
 func (v *visitor) visitLater(e *encoder, b *batch.Batch) {
 	v.prepare(e, b)
-	for k, c := range e.changes {
+	for k, c := range v.changes {
 		v.add(c.index, v.slots[k], pendingVisit, nil)
 	}
 	v.list(b)

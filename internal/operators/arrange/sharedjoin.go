@@ -161,7 +161,7 @@ func (j *sharedJoin) Replay(lo, hi uint64, out operator.Collector) (end uint64, 
 	if j.how == plan.FullJoin {
 		end = right.rows.CollectKeys(lo, end, found)
 	}
-	err = eachChunk(found, func(hashes []uint64, keys rowkey.Column, rows []int32) error {
+	err = eachChunk(found, left.owner, func(hashes []uint64, keys rowkey.Column, rows []int32) error {
 		// The right side may have ended the range before some keys of the left one.
 		rows = slices.DeleteFunc(rows, func(index int32) bool { return uint64(rowkey.Hash32(hashes[index])) >= end })
 		if len(rows) == 0 {

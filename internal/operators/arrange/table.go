@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -44,11 +45,19 @@ type change struct {
 // encoder converts the batches of one input to changes.
 type encoder struct {
 	*rowstore.Codec
-	columns []int    // the encoded columns of the input
-	changes []change // of the last batch
+	columns []int // the encoded columns of the input
+}
+
+// changeSet is an encoded batch.
+type changeSet struct {
+	changes []change
 	indexes []int32  // of the changes, as a selection
+	slots   []uint32 // of the changes, in an arrangement
 	encoded rowkey.Column
 }
+
+// changeSets lends buffers for one batch, so that idle operators hold none.
+var changeSets = sync.Pool{New: func() any { return &changeSet{} }}
 
 func newEncoder(in operator.RowType, columns []string) (e *encoder, err error) {
 	e = &encoder{columns: operator.ColumnsAt(in.Columns, columns)}
@@ -64,30 +73,30 @@ func fieldsOf(in operator.RowType, columns []string) (fields []arrow.Field) {
 	return fields
 }
 
-// encode sets e.changes and e.indexes. It leaves out a retraction that the next row undoes, as an update of
+// encode sets s.changes and s.indexes. It leaves out a retraction that the next row undoes, as an update of
 // another column does, because both would pass all matching rows.
-func (e *encoder) encode(b *batch.Batch) {
-	e.indexes, e.changes = operator.Selected(b, e.indexes), e.changes[:0]
+func (e *encoder) encode(b *batch.Batch, s *changeSet) {
+	s.indexes, s.changes = operator.Selected(b, s.indexes), s.changes[:0]
 	cols := make([]arrow.Array, len(e.columns))
 	for i, column := range e.columns {
 		cols[i] = b.Cols[column]
 	}
-	e.Encode(cols, e.indexes, &e.encoded)
+	e.Encode(cols, s.indexes, &s.encoded)
 	undoes := func(c, earlier change) bool {
 		return c.sign != earlier.sign && bytes.Equal(c.row, earlier.row) &&
 			bytes.Equal(b.Keys.At(int(c.index)), b.Keys.At(int(earlier.index)))
 	}
-	for k, index := range e.indexes {
-		c, last := change{e.encoded.At(k), index, int8(operator.SignAt(b.Signs, index))}, len(e.changes)-1
-		if last >= 0 && undoes(c, e.changes[last]) {
-			e.changes = e.changes[:last]
+	for k, index := range s.indexes {
+		c, last := change{s.encoded.At(k), index, int8(operator.SignAt(b.Signs, index))}, len(s.changes)-1
+		if last >= 0 && undoes(c, s.changes[last]) {
+			s.changes = s.changes[:last]
 		} else {
-			e.changes = append(e.changes, c)
+			s.changes = append(s.changes, c)
 		}
 	}
-	e.indexes = e.indexes[:0]
-	for _, c := range e.changes {
-		e.indexes = append(e.indexes, c.index)
+	s.indexes = s.indexes[:0]
+	for _, c := range s.changes {
+		s.indexes = append(s.indexes, c.index)
 	}
 }
 
@@ -110,17 +119,20 @@ func hasMore(rows *objstate.Ordered, slot uint32, n int64) bool {
 	return n < 0
 }
 
-// keyChunk is the number of keys whose rows are read together, in a pass over many keys.
-const keyChunk = 512
+// A pass over many keys reads the rows of up to keyChunk together. Under a tight memory limit it
+// takes fewer, assuming that each has rowsPerKey.
+const keyChunk, rowsPerKey = 512, 32
 
-// eachChunk calls visit with the keys of a standalone table, and with each selection of keyChunk of them.
-func eachChunk(set *objstate.Table, visit func(hashes []uint64, keys rowkey.Column, rows []int32) error) error {
+// eachChunk calls visit with the keys of a standalone table, and with one selection of them after
+// the other. The rows of a selection should fit the budget of the store.
+func eachChunk(set *objstate.Table, store *objstate.Store,
+	visit func(hashes []uint64, keys rowkey.Column, rows []int32) error) error {
 	hashes, keys := set.AppendKeys(nil, rowkey.Column{})
 	all := make([]int32, len(hashes))
 	for i := range all {
 		all[i] = int32(i)
 	}
-	for rows := range slices.Chunk(all, keyChunk) {
+	for rows := range slices.Chunk(all, int(min(keyChunk, store.RowBudget()/rowsPerKey))) {
 		if err := visit(hashes, keys, rows); err != nil {
 			return err
 		}

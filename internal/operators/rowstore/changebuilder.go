@@ -9,13 +9,15 @@ import (
 )
 
 // ChangeBuilder builds changelog batches. For each row, the operator appends the values to the
-// embedded builder and then calls Add.
+// embedded builder and then calls Add. Between two batches, it holds no memory.
 type ChangeBuilder struct {
 	*batch.Builder
 	Schema         *arrow.Schema
 	timed          bool
 	data           batch.Rows
 	hasRetractions bool // some row is a retraction
+	// These are the capacities that a batch gets after its first row. nextRows is 0 once it has them.
+	nextRows, nextKeyBytes int
 	// Failed has the buffered rows that are reported instead of emitted.
 	Failed operator.FailedResults
 }
@@ -60,7 +62,19 @@ func (r *ChangeBuilder) FlushFull(out operator.Collector) error {
 	if operator.BatchFull(len(r.data.Signs), r.StringBytes()) {
 		return r.Flush(out)
 	}
+	if r.nextRows > 0 && r.Buffered() > 0 {
+		r.reserve()
+	}
 	return nil
+}
+
+// reserve makes room for a batch like the last one.
+func (r *ChangeBuilder) reserve() {
+	if r.Buffered() < r.nextRows {
+		r.Reserve()
+		r.data.Reserve(r.nextRows, r.nextKeyBytes)
+	}
+	r.nextRows = 0
 }
 
 // Flush emits the buffered rows, if any.
@@ -69,7 +83,7 @@ func (r *ChangeBuilder) Flush(out operator.Collector) error {
 	if n == 0 {
 		return nil
 	}
-	cols := r.Build()
+	cols := r.Drain()
 	b := batch.New(batch.SchemaOf(r.Schema, cols), cols, n, nil)
 	b.Rows = r.data
 	if !r.timed {
@@ -78,6 +92,7 @@ func (r *ChangeBuilder) Flush(out operator.Collector) error {
 	if !r.hasRetractions {
 		b.Signs = nil
 	}
-	r.data, r.hasRetractions = r.data.Preallocate(), false
+	r.nextRows, r.nextKeyBytes = n+n/8, len(b.Keys.Bytes)*9/8
+	r.data, r.hasRetractions = batch.Rows{}, false
 	return r.Failed.Emit(b, out)
 }

@@ -39,6 +39,7 @@ func (c *Codec) Encode(columns []arrow.Array, rows []int32, dst *rowkey.Column) 
 		}
 	}
 	c.encoder.Encode(c.cols, len(rows), dst)
+	c.encoder.Forget()
 	for i, col := range c.cols {
 		col.Release()
 		c.cols[i] = nil

@@ -220,6 +220,12 @@ func (b *builder) openRequest() connectors.OpenRequest {
 	req := connectors.OpenRequest{Env: b.env(), MaxRows: chunkRows(b.opt.Rate)}
 	if b.opt.Memory != nil {
 		req.BufferBytes = max(1<<20, b.opt.Memory.Limit()*2/5/int64(max(1, len(b.manifest.Sources))))
+		// Each stage that gets the rows has its own buffers for them.
+		lanes := 0
+		for _, st := range b.stages[1:] {
+			lanes += st.n
+		}
+		req.MaxRows = int(min(int64(req.MaxRows), b.opt.Memory.RowBudget(int64(lanes))))
 	}
 	return req
 }
