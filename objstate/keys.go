@@ -245,6 +245,8 @@ func (k *Keys) freeEmpty() {
 		o.freeZeros()
 		o.recent.reset()
 	}
+	// Most new keys have rows by now, and their index entries need not be read.
+	k.maybeEmpty = slices.DeleteFunc(k.maybeEmpty, k.referenced)
 	for i, slot := range k.maybeEmpty {
 		if i%probeRows == 0 {
 			k.prefetch(k.maybeEmpty[i:min(i+probeRows, len(k.maybeEmpty))])

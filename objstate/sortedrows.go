@@ -3,6 +3,7 @@ package objstate
 import (
 	"bytes"
 	"encoding/binary"
+	"math/bits"
 	"slices"
 )
 
@@ -64,6 +65,10 @@ type probe struct {
 }
 
 func probeOf(suffix []byte) probe {
+	if len(suffix) > abbreviatedBytes { // reading back a copy would stall the CPU
+		lo := binary.BigEndian.Uint32(suffix[8:])&^0xff | (abbreviatedBytes + 1)
+		return probe{item{hi: binary.BigEndian.Uint64(suffix), lo: lo}, suffix}
+	}
 	var b [abbreviatedBytes + 1]byte
 	copy(b[:abbreviatedBytes], suffix)
 	b[abbreviatedBytes] = byte(min(len(suffix), abbreviatedBytes+1))
@@ -124,25 +129,18 @@ func (x *sortedRows) seek(slot uint32, p *probe) (at position, row uint32) {
 	l := k.leaf
 	if k.large {
 		t := x.trees[k.at]
-		for hi := len(t); hi-at.group > 1; {
-			if m := (at.group + hi) / 2; x.compare(t[m][0].first, p) <= 0 {
-				at.group = m
-			} else {
-				hi = m
-			}
-		}
-		group := t[at.group]
-		for hi := len(group); hi-at.leaf > 1; {
-			if m := (at.leaf + hi) / 2; x.compare(group[m].first, p) <= 0 {
-				at.leaf = m
-			} else {
-				hi = m
-			}
-		}
-		l = group[at.leaf].leaf
+		at = x.descend(t, p)
+		l = t[at.group][at.leaf].leaf
 	}
 	items := x.arena.items(l)
-	for hi := len(items); at.item < hi; {
+	// The first word decides most comparisons. Random suffixes would make a branch on it
+	// unpredictable, so this search has none.
+	for n := len(items); n > 0; n /= 2 {
+		_, less := bits.Sub64(items[at.item+n/2].hi, p.hi, 0)
+		at.item += (n - n/2) & -int(less)
+	}
+	// Suffixes with a common prefix need a second search.
+	for hi := len(items); at.item < hi && items[at.item].hi == p.hi; {
 		m := (at.item + hi) / 2
 		switch d := x.compare(items[m], p); {
 		case d < 0:
@@ -155,6 +153,32 @@ func (x *sortedRows) seek(slot uint32, p *probe) (at position, row uint32) {
 		}
 	}
 	return at, NoSlot
+}
+
+// descend returns the position of the last leaf that starts by a probe, or else of the first leaf.
+func (x *sortedRows) descend(t tree, p *probe) (at position) {
+	for n := len(t); n > 1; n -= n / 2 {
+		at.group += n / 2 & x.startsBy(&t[at.group+n/2][0], p)
+	}
+	group := t[at.group]
+	for n := len(group); n > 1; n -= n / 2 {
+		b := &group[at.leaf+n/2]
+		_, after := bits.Sub64(p.hi, b.first.hi, 0)
+		mask := int(after) - 1
+		if b.first.hi == p.hi {
+			mask = x.startsBy(b, p)
+		}
+		at.leaf += n / 2 & mask
+	}
+	return at
+}
+
+// startsBy returns all ones if the first item of a leaf is at most a probe, and otherwise 0.
+func (x *sortedRows) startsBy(b *branch, p *probe) (mask int) {
+	if x.compare(b.first, p) <= 0 {
+		return -1
+	}
+	return 0
 }
 
 // nextLeaf moves to the first item of the following leaf, and reports whether there is one.

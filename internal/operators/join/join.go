@@ -54,6 +54,9 @@ type join struct {
 	stored       []uint32
 	distinct     operator.DistinctRows
 
+	prepared struct{ from, to int }    // the probes whose suffixes are in joinState.next
+	warm     [objstate.WarmRows]uint32 // scratch
+
 	sliceStart int64   // in a window join, the slice of the previous row
 	windowEnds []int64 // the windows of that slice
 }
@@ -115,6 +118,7 @@ func (j *join) Batch(in int, b *batch.Batch, out operator.Collector) error {
 func (j *join) process(in int, b *batch.Batch, out operator.Collector) error {
 	j.in, j.b, j.logged = in, b, j.logged[:0]
 	j.serial++
+	j.prepared.to = 0
 	if j.build == 1-in {
 		return j.probeOnly(out)
 	}

@@ -19,6 +19,9 @@ func (j *join) probe(out operator.Collector) error {
 		return j.probeByTime(out)
 	}
 	for v := range j.probes {
+		if v%objstate.WarmRows == 0 && other.ordered.IsLarge() {
+			j.warmProbes(j.groupAt(v))
+		}
 		switch x := &j.probes[v]; {
 		case x.null || x.slot == objstate.NoSlot:
 			// Nothing can match.
@@ -355,7 +358,7 @@ func (j *join) emitAndStore(out operator.Collector) error {
 		case j.logs:
 			j.logged = append(j.logged, x.row)
 		default:
-			j.store(me, x)
+			j.store(me, v)
 		}
 	}
 	me.writeValues()

@@ -6,6 +6,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
@@ -33,6 +34,7 @@ type joinState struct {
 	sortKeys   *sortKeys      // nil unless a dynamicFilter sorts this side
 	newRows    []int32        // batch rows whose values are not written yet
 	newEntries []uint32       // their entries
+	next       rowkey.Column  // suffixes of the probes that are stored next
 	suffixes   [2][]byte      // scratch
 }
 

@@ -1,10 +1,47 @@
 package join
 
-import "slices"
+import (
+	"slices"
 
-// store adds a probe row to its table, or retracts it. Neither reads the table. The row's values are
+	"github.com/sabot-stream/sabot/objstate"
+)
+
+// prepareStores computes the suffixes of some probes, and warms the places at which they will be
+// stored. There are at most objstate.WarmRows.
+func (j *join) prepareStores(me *joinState, probes []probeRow) {
+	next, slots := &me.next, j.warm[:0]
+	next.Bytes, next.Offsets = next.Bytes[:0], append(next.Offsets[:0], 0)
+	for v := range probes {
+		x := &probes[v]
+		if me.sortKeys != nil {
+			next.Bytes = me.sortKeys.append(next.Bytes, x.row)
+		}
+		next.Bytes = me.appendFingerprint(next.Bytes, j.b, x.row)
+		next.Offsets, slots = append(next.Offsets, int32(len(next.Bytes))), append(slots, x.slot)
+	}
+	if me.ordered.IsLarge() {
+		me.ordered.WarmWrites(slots, *next)
+	}
+}
+
+// warmProbes warms the build entries of some probes. There are at most objstate.WarmRows.
+func (j *join) warmProbes(probes []probeRow) {
+	slots := j.warm[:0]
+	for v := range probes {
+		if slot := probes[v].slot; slot != objstate.NoSlot {
+			slots = append(slots, slot)
+		}
+	}
+	j.state[1-j.in].ordered.WarmReads(slots)
+}
+
+// groupAt returns the probes from v on that are warmed together.
+func (j *join) groupAt(v int) []probeRow { return j.probes[v:min(len(j.probes), v+objstate.WarmRows)] }
+
+// store adds probe v to its table, or retracts it. Neither reads the table. The row's values are
 // written later, by writeValues.
-func (j *join) store(me *joinState, x *probeRow) {
+func (j *join) store(me *joinState, v int) {
+	x := &j.probes[v]
 	var e uint32
 	fresh := true
 	switch {
@@ -13,12 +50,12 @@ func (j *join) store(me *joinState, x *probeRow) {
 	case me.ordered == nil:
 		e = me.table.Add(x.slot)
 	case me.retracts || me.sortKeys != nil:
-		suffix := me.suffixes[0][:0]
-		if me.sortKeys != nil {
-			suffix = me.sortKeys.append(suffix, x.row)
+		if v >= j.prepared.to {
+			group := j.groupAt(v)
+			j.prepareStores(me, group)
+			j.prepared.from, j.prepared.to = v, v+len(group)
 		}
-		me.suffixes[0] = me.appendFingerprint(suffix, j.b, x.row)
-		e, fresh = me.ordered.Add(x.slot, me.suffixes[0], int64(j.sign(x.row)))
+		e, fresh = me.ordered.Add(x.slot, me.next.At(v-j.prepared.from), int64(j.sign(x.row)))
 	default:
 		e = me.ordered.Append(x.slot)
 	}
