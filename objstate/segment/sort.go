@@ -95,6 +95,9 @@ func Sort(r *Rows) Order {
 		for _, at := range piece.keys.offsets {
 			own.offsets = append(own.offsets, at-first)
 		}
+		// One stream key may have all rows. Ties are broken after own has been read, so they can
+		// share its memory.
+		s.ties.keys.bytes = own.bytes
 		s.sort(piece, own, rows)
 		from = to
 	}
@@ -261,8 +264,9 @@ func (s *keySorter) sort(o Order) {
 		i = j
 	}
 	// Apply the permutation to the rows and keys.
-	s.rows, s.keys.offsets, s.keys.bytes = s.rows[:0], s.keys.offsets[:0], s.keys.bytes[:0]
 	start := o.keys.offsets[0]
+	s.rows, s.keys.offsets = slices.Grow(s.rows[:0], n), slices.Grow(s.keys.offsets[:0], n)
+	s.keys.bytes = slices.Grow(s.keys.bytes[:0], int(o.keys.offsets[n]-start))
 	for _, x := range sorted {
 		s.rows = append(s.rows, o.Rows[x.position])
 		s.keys.offsets = append(s.keys.offsets, start+uint32(len(s.keys.bytes)))
