@@ -40,6 +40,25 @@ CREATE MATERIALIZED VIEW star AS
   SELECT o.id, a.region AS a, b.region AS b, c.region AS c
   FROM (SELECT id, store, (id % 7)::int AS second, (id % 5)::int AS third FROM orders) o
   JOIN stores a ON a.id = store JOIN stores b ON b.id = second JOIN stores c ON c.id = third;
+CREATE MATERIALIZED VIEW everything AS
+  SELECT orders.id, stores.id AS store, cents * 0::float8 * (size - 4) AS zero FROM orders FULL JOIN stores ON stores.id = store;
+CREATE MATERIALIZED VIEW parents AS
+  SELECT a.id, b.cents FROM orders a JOIN orders b ON b.id = a.cents;
+CREATE MATERIALIZED VIEW tiers AS
+  SELECT id, dense_rank() OVER (PARTITION BY store ORDER BY cents / 100) AS tier FROM orders QUALIFY tier <= 2;
+CREATE MATERIALIZED VIEW quartiles AS
+  SELECT id, ntile(4) OVER (PARTITION BY store ORDER BY cents, id) AS quartile FROM orders;
+CREATE MATERIALIZED VIEW returning_guests AS
+  SELECT a.at, b.at AS earlier FROM (SELECT * FROM visits WHERE store = 0) a
+    ASOF LEFT JOIN (SELECT * FROM visits WHERE store = 1) b ON a.who = b.who AND a.at >= b.at;
+CREATE MATERIALIZED VIEW alone AS
+  SELECT at FROM visits a WHERE NOT EXISTS (SELECT FROM visits b
+    WHERE b.who = a.who AND b.store = 0 AND b.at BETWEEN a.at AND a.at + INTERVAL '2 minutes');
+CREATE MATERIALIZED VIEW companions AS
+  SELECT a.at, b.at AS other FROM TUMBLE(visits, at, INTERVAL '3 minutes') a
+    JOIN TUMBLE(visits, at, INTERVAL '3 minutes') b USING (who, window_start);
+CREATE MATERIALIZED VIEW crowds AS
+  SELECT at, count(*) OVER (PARTITION BY store ORDER BY at RANGE INTERVAL '2 minutes' PRECEDING) AS n FROM visits;
 
 CREATE INDEX ON listing (region, cents DESC);
 -- check: select id from shop.listing where region = 'region 1' and cents < 500 order by 1
