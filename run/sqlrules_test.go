@@ -17,7 +17,7 @@ import (
 
 // ruleQueries has a query for each rule of SQL, and for each operator with ordered state. The column id is unique.
 var ruleQueries = map[string]string{
-	"reordered": "select f.id, b.w from dims a, dims b, facts f where a.id = f.a and b.id = a.w and b.w < 4",
+	"reordered": "select f.id, b.w from dims a, dims b, facts f where a.id = f.c + 1 and b.id = f.v + 1 and b.w < 4",
 	"by_array":  "select f.id * 100 + d.id id, d.w from facts f join dims d on d.id = any(f.tags)",
 	"by_or":     "select f.id * 100 + d.id id, d.w from facts f join dims d on d.id = f.a or d.id = f.b",
 	"eager":     "select d.w id, sum(f.v) s, count(*) n from facts f join dims d on d.id = f.c group by 1",

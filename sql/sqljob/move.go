@@ -8,12 +8,12 @@ import (
 
 // An unchanged view moves to the arrangements of the statements that an edit has added or changed, so that the
 // job's state does not depend on the order in which it has grown. The view and its readers start over, like
-// changed ones. Nobody has asked for that, so it must lose nothing, and need no consent.
+// changed ones. The user has not requested the move, so it must be lossless and need no flag.
 
 // mover plans the unchanged views of an expansion again, on trial.
 type mover struct {
 	*compiler
-	offered []*algebra.Arrangement // those that the edited statements use
+	offered []*algebra.Arrangement // the arrangements of the edited statements
 	trials  map[*result]*result    // see trial
 }
 

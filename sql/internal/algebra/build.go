@@ -201,7 +201,7 @@ func (b *builder) joinInputs(n *Node) ([2]*sabot.Keyed, []sabot.JoinOption) {
 	if moving := slices.Index(joinInputNames, n.Moving); moving >= 0 {
 		emitted, residual = n.Inputs[1-moving].Columns(), splitBetween(residual)
 	}
-	// The operator stores the columns that it emits. Those that only the keys need are in the stored keys already.
+	// The operator stores every column that it emits, so omit the key columns that nothing reads.
 	inUse := columnsInUse(n, b.parents[n])
 	emitted, _ = partition(emitted, func(c string) bool { return slices.Contains(inUse, c) })
 	output := Refs(emitted)
@@ -216,7 +216,7 @@ func (b *builder) joinInputs(n *Node) ([2]*sabot.Keyed, []sabot.JoinOption) {
 	return inputs, options
 }
 
-// columnsInUse returns the columns of a join without those that its only reader, a projection, drops.
+// columnsInUse returns the columns of a join that are read. It can only tell if a projection is the sole reader.
 func columnsInUse(join *Node, readers []*Node) []string {
 	if len(readers) == 1 && readers[0].Op == ProjectOp {
 		return ColumnsOf(readers[0].Exprs...)
