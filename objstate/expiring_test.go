@@ -58,7 +58,11 @@ func (g *expiringRig) Mark() func() {
 func (g *expiringRig) CurrentWatermark() base.Time { return g.watermark }
 
 func (g *expiringRig) randomKey() (key string, slot uint32) {
-	encoded := rowkey.AppendInt64(nil, g.r.Int64N([]int64{2, 2000}[g.r.IntN(2)]))
+	return g.key(g.r.Int64N([]int64{2, 2000}[g.r.IntN(2)]))
+}
+
+func (g *expiringRig) key(number int64) (key string, slot uint32) {
+	encoded := rowkey.AppendInt64(nil, number)
 	column := rowkey.Column{Offsets: []int32{0, int32(len(encoded))}, Bytes: encoded}
 	return string(encoded), g.keys.Slots([]uint64{rowkey.HashOf(encoded)}, column, nil, nil)[0]
 }
@@ -86,15 +90,17 @@ func (g *expiringRig) Step(name string) {
 }
 
 func (g *expiringRig) insert() {
-	padding := strings.Repeat(".", 500)
 	for range g.r.IntN(1200) {
 		key, slot := g.randomKey()
-		g.lastID++
-		x := timedRow{key: key, at: g.randomTime(), id: g.lastID}
-		row := g.table.AppendAt(slot, x.at)
-		g.table.Cols[1].Ints[row], g.table.Cols[3].Strings[row] = x.id, padding
-		g.rows = append(g.rows, x)
+		g.append(key, slot, g.randomTime())
 	}
+}
+
+func (g *expiringRig) append(key string, slot uint32, at base.Time) {
+	g.lastID++
+	row := g.table.AppendAt(slot, at)
+	g.table.Cols[1].Ints[row], g.table.Cols[3].Strings[row] = g.lastID, strings.Repeat(".", 500)
+	g.rows = append(g.rows, timedRow{key: key, at: at, id: g.lastID})
 }
 
 // walk reads a range of a key in either direction, and updates or deletes some of its rows.
@@ -184,5 +190,25 @@ func TestExpiringAgainstModel(t *testing.T) {
 		g.disk.Spills = r.IntN(2) == 0
 		optest.NewHistory(r, g.disk, g).Run(name, 60)
 		g.advance(name, base.EndOfTime)
+	}
+}
+
+// An event that moves to an earlier row and back is in the wheel twice. If its key is evicted between the two
+// copies, the second must not load the rows that the first has fired.
+func TestExpiringFiresRescheduledKeysOnce(t *testing.T) {
+	g := &expiringRig{t: t, fires: true, width: 1024}
+	g.disk = optest.NewDisk(t, []arrow.Field{{Name: "key", Type: types.Int64}})
+	g.disk.Bound(1)
+	g.Open()
+	for _, at := range append(slices.Repeat([]base.Time{100}, 50), 50) {
+		for number := range int64(40) {
+			key, slot := g.key(number)
+			g.append(key, slot, at)
+		}
+	}
+	g.disk.Freeze(0)()
+	for _, watermark := range []base.Time{60, 200} {
+		g.disk.Store.Trim()
+		g.advance(fmt.Sprint("watermark ", int64(watermark)), watermark)
 	}
 }

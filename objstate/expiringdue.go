@@ -2,6 +2,7 @@ package objstate
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/sabot-stream/sabot/internal/base"
 )
@@ -96,7 +97,9 @@ func (e *Expiring) queueKey(slot uint32, watermark base.Time, due func(slot, row
 
 // fireQueued loads the queued keys and fires their rows up to the watermark.
 func (e *Expiring) fireQueued(watermark base.Time, due func(slot, row uint32) error) error {
-	queued := e.dueKeys
+	// The wheel may hold an event twice. A second prefetch of its key would bring back the rows that have
+	// just fired, because e.passed hides them only when Advance returns.
+	queued := withoutRepeats(e.dueKeys)
 	if len(queued) == 0 {
 		return nil
 	}
@@ -116,6 +119,16 @@ func (e *Expiring) fireQueued(watermark base.Time, due func(slot, row uint32) er
 	return nil
 }
 
+// withoutRepeats keeps the first occurrence of each slot, in place.
+func withoutRepeats(slots []uint32) []uint32 {
+	seen := make(map[uint32]bool, len(slots))
+	return slices.DeleteFunc(slots, func(slot uint32) bool {
+		repeated := seen[slot]
+		seen[slot] = true
+		return repeated
+	})
+}
+
 // fireKeys fires keys whose first rows have been prefetched.
 func (e *Expiring) fireKeys(slots []uint32, watermark base.Time, due func(slot, row uint32) error) error {
 	steps := func(yield func(from, to int) bool) { yield(0, len(slots)) }
@@ -132,8 +145,7 @@ func (e *Expiring) fireKeys(slots []uint32, watermark base.Time, due func(slot, 
 	return nil
 }
 
-// fireKey calls due for the rows of a key up to a time, and drops them. A key may be queued twice, because
-// the wheel may hold its event twice. It then has no rows left for the second call.
+// fireKey calls due for the rows of a key up to a time, and drops them.
 func (e *Expiring) fireKey(slot uint32, until base.Time, due func(slot, row uint32) error) error {
 	if at := e.eventAt[slot]; at == base.NoTime || at > until {
 		return nil
