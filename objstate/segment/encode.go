@@ -177,9 +177,7 @@ func (w *Writer) Finish() ([]byte, Info, error) {
 	// The filter and the index come last, next to the footer, so that one request reads them all.
 	if !w.o.NoFilter {
 		f := newFilter(len(w.hashes))
-		for _, h := range w.hashes {
-			f.add(h)
-		}
+		f.addAll(w.hashes)
 		at := len(dst)
 		dst = append(dst, f...)
 		region("sabot.filter", at)

@@ -22,51 +22,78 @@ func newFilter(n int) Filter {
 	return make(Filter, filterBlock*max(1, blocks))
 }
 
-// locate maps a hash32 to a block, and to two bits in each of the block's four words.
-func (f Filter) locate(hash uint32) (block uint64, m [4]uint64) {
+// locate maps a hash32 to the offset of a block, and to a pattern: two bits in each of the block's four words.
+func (f Filter) locate(hash uint32) (offset, pattern uint64) {
 	h := uint64(hash) * 0x9e3779b97f4a7c15
 	h ^= h >> 29
 	h *= 0xbf58476d1ce4e5b9
-	block, _ = bits.Mul64(h, uint64(len(f)/filterBlock))
-	h ^= h >> 32
-	for i := range m {
-		m[i] = 1<<(h&63) | 1<<(h>>6&63)
-		h >>= 12
-	}
-	return block, m
+	block, _ := bits.Mul64(h, uint64(len(f)/filterBlock))
+	return block * filterBlock, h ^ h>>32
 }
 
-func (f Filter) add(hash uint32) {
-	block, m := f.locate(hash)
-	b := f[block*filterBlock : (block+1)*filterBlock]
-	for i, v := range m {
-		binary.LittleEndian.PutUint64(b[8*i:], binary.LittleEndian.Uint64(b[8*i:])|v)
+// mask returns the bits of a pattern in one word of its block.
+func mask(pattern uint64, word int) uint64 {
+	pattern >>= 12 * word
+	return 1<<(pattern&63) | 1<<(pattern>>6&63)
+}
+
+// filterGroup is the number of hashes whose cache misses overlap.
+const filterGroup = 64
+
+// filterProbe is a located hash, with the first word of its block.
+type filterProbe struct{ offset, pattern, first uint64 }
+
+// probe locates up to filterGroup hashes. It reads their blocks in a loop of its own, which is short
+// enough for the CPU to overlap many cache misses.
+func (f Filter) probe(hashes []uint32, group *[filterGroup]filterProbe) []filterProbe {
+	probes := group[:len(hashes)]
+	for i, h := range hashes {
+		probes[i].offset, probes[i].pattern = f.locate(h)
+	}
+	for i := range probes {
+		probes[i].first = binary.LittleEndian.Uint64(f[probes[i].offset:])
+	}
+	return probes
+}
+
+func (f Filter) addAll(hashes []uint32) {
+	var group [filterGroup]filterProbe
+	for some := range slices.Chunk(hashes, filterGroup) {
+		for _, p := range f.probe(some, &group) {
+			b := (*[filterBlock]byte)(f[p.offset:])
+			for word := range 4 {
+				binary.LittleEndian.PutUint64(b[8*word:], binary.LittleEndian.Uint64(b[8*word:])|mask(p.pattern, word))
+			}
+		}
 	}
 }
 
 // Has reports whether the segment may contain the hash.
-func (f Filter) Has(hash uint32) bool { return f == nil || f.missing(hash) == 0 }
+func (f Filter) Has(hash uint32) bool { return f == nil || f.hasPattern(f.locate(hash)) }
 
-// missing returns a nonzero value if any of the hash's bits is unset.
-func (f Filter) missing(hash uint32) uint64 {
-	block, m := f.locate(hash)
-	b := f[block*filterBlock : (block+1)*filterBlock]
-	return m[0]&^binary.LittleEndian.Uint64(b) | m[1]&^binary.LittleEndian.Uint64(b[8:]) |
-		m[2]&^binary.LittleEndian.Uint64(b[16:]) | m[3]&^binary.LittleEndian.Uint64(b[24:])
+func (f Filter) hasPattern(offset, pattern uint64) bool {
+	b := (*[filterBlock]byte)(f[offset:])
+	missing := mask(pattern, 0)&^binary.LittleEndian.Uint64(b[:]) | mask(pattern, 1)&^binary.LittleEndian.Uint64(b[8:]) |
+		mask(pattern, 2)&^binary.LittleEndian.Uint64(b[16:]) | mask(pattern, 3)&^binary.LittleEndian.Uint64(b[24:])
+	return missing == 0
 }
 
-// Select appends first+i to dst for each hashes[i] that the segment may contain. The loop does not
-// branch on the filter's content, so that its cache misses overlap.
+// Select appends first+i to dst for each hashes[i] that the segment may contain.
 func (f Filter) Select(hashes []uint32, first int, dst []int32) []int32 {
-	n := len(dst)
-	dst = slices.Grow(dst, len(hashes))[:n+len(hashes)]
-	for i, h := range hashes {
-		dst[n] = int32(first + i)
-		v := uint64(0)
-		if f != nil {
-			v = f.missing(h)
+	if f == nil {
+		for i := range hashes {
+			dst = append(dst, int32(first+i))
 		}
-		n += int(1 - (v|-v)>>63) // advances only if v is 0
+		return dst
 	}
-	return dst[:n]
+	var group [filterGroup]filterProbe
+	for some := range slices.Chunk(hashes, filterGroup) {
+		for i, p := range f.probe(some, &group) {
+			if f.hasPattern(p.offset, p.pattern) {
+				dst = append(dst, int32(first+i))
+			}
+		}
+		first += len(some)
+	}
+	return dst
 }

@@ -13,7 +13,7 @@ func TestFilter(t *testing.T) {
 		f, in := newFilter(n), map[uint32]bool{}
 		for range n {
 			h := src.Uint32()
-			f.add(h)
+			f.addAll([]uint32{h})
 			in[h] = true
 		}
 		for h := range in {
@@ -61,7 +61,7 @@ func BenchmarkFilter(b *testing.B) {
 	hashes := make([]uint32, n) // half of the queried hashes are in the filter, in random order
 	for i := range hashes {
 		hashes[i] = src.Uint32()
-		f.add(hashes[i])
+		f.addAll(hashes[i : i+1])
 		m[hashes[i]] = struct{}{}
 		hashes[i] += src.Uint32() & 1
 	}
