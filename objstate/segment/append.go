@@ -3,7 +3,6 @@ package segment
 import (
 	"bytes"
 	"cmp"
-	"slices"
 )
 
 // Append appends row i of r. Keys must be strictly ascending, which is not checked. Options.Bounds
@@ -117,4 +116,4 @@ func (w *Writer) addHashesOf(r *Rows) {
 }
 
 // Reserve reserves memory for n more bytes.
-func (w *Writer) Reserve(n int) { w.dst = slices.Grow(w.dst, n) }
+func (w *Writer) Reserve(n int) { w.dst = reserve(w.dst, n) }

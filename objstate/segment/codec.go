@@ -1,10 +1,12 @@
 package segment
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
@@ -145,9 +147,12 @@ func (c *compressor) compress(raw []byte, divisor int) bool {
 // appendLZ4 appends a buffer as an LZ4 frame.
 func appendLZ4(dst, raw []byte) []byte {
 	dst = append(dst, lz4Frame[:]...)
-	for len(raw) > 0 {
-		block := raw[:min(len(raw), lz4Block)]
-		raw = raw[len(block):]
+	var last, encoded []byte // the previous block
+	for block := range slices.Chunk(raw, lz4Block) {
+		if bytes.Equal(block, last) { // as in a constant column
+			dst = append(dst, encoded...)
+			continue
+		}
 		at := len(dst)
 		dst = appendLZ4Block(append(dst, 0, 0, 0, 0), block)
 		head := uint32(len(dst) - at - 4)
@@ -156,6 +161,7 @@ func appendLZ4(dst, raw []byte) []byte {
 			head = uint32(len(block)) | 1<<31 // uncompressed
 		}
 		binary.LittleEndian.PutUint32(dst[at:], head)
+		last, encoded = block, dst[at:]
 	}
 	return binary.LittleEndian.AppendUint32(dst, 0)
 }
