@@ -246,7 +246,7 @@ func (k *Keys) freeEmpty() {
 		o.recent.reset()
 	}
 	// Most new keys have rows by now, and their index entries need not be read.
-	k.maybeEmpty = slices.DeleteFunc(k.maybeEmpty, k.referenced)
+	k.maybeEmpty = slices.DeleteFunc(k.maybeEmpty, func(slot uint32) bool { return !k.isEmpty(slot) })
 	for i, slot := range k.maybeEmpty {
 		if i%probeRows == 0 {
 			k.prefetch(k.maybeEmpty[i:min(i+probeRows, len(k.maybeEmpty))])

@@ -219,7 +219,10 @@ func (o *Ordered) list(row uint32) {
 // freeZeros removes the rows whose count is zero. A row that must stay is listed again when the reason
 // ends: by Release, or by the commit of its last change. The operator must not hold any row number.
 func (o *Ordered) freeZeros() {
-	for _, row := range o.zeros {
+	for i, row := range o.zeros {
+		if i%WarmRows == 0 && o.IsLarge() {
+			o.warmRemovals(o.zeros[i:min(i+WarmRows, len(o.zeros))])
+		}
 		flags := o.t.flags[row]
 		if flags&rowListed == 0 { // it has been evicted since
 			continue

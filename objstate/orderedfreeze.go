@@ -1,6 +1,10 @@
 package objstate
 
-import "github.com/sabot-stream/sabot/objstate/segment"
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/objstate/segment"
+)
 
 // flights tracks the changes of a partial Ordered table that are frozen but not committed. Several
 // snapshots may be in flight, and a relative row must know which of its changes the segments include.
@@ -47,7 +51,7 @@ func (o *Ordered) freeze(f *Frame) {
 	// Puts are copied later, like the rows of other tables. Merge operands are copied now, because their
 	// counts differ from those in the table.
 	var frozen []frozenRow
-	var operands []uint32
+	var operands, deleted []uint32
 	puts := t.dirty[:0]
 	for _, row := range t.dirty {
 		flags := t.flags[row]
@@ -66,10 +70,19 @@ func (o *Ordered) freeze(f *Frame) {
 			t.flags[row] |= flagStored
 			puts = append(puts, row)
 		case flags&flagStored != 0:
-			o.freezeTombstone(f, row)
+			deleted = append(deleted, row)
 		}
 		if o.k.partial {
 			frozen = append(frozen, frozenRow{row, delta})
+		}
+	}
+	if len(deleted) > 0 { // reserve for the other rows too, because each reservation copies the frame
+		f.reserve(len(deleted)+len(operands)+len(puts), 4+t.keyLength(deleted))
+	}
+	for rows := range slices.Chunk(deleted, WarmRows) {
+		t.Warm(rows)
+		for _, row := range rows {
+			o.freezeTombstone(f, row)
 		}
 	}
 	o.freezeOperands(f, operands)

@@ -15,6 +15,24 @@ func (o *Ordered) IsLarge() bool { return o.t.limit() > cachedSlots }
 // WarmWrites reads into the CPU cache the leaf that Add will search for each slot and suffix. As in
 // Table.Warm, tight loops overlap the cache misses, on each of which a binary search would stall.
 func (o *Ordered) WarmWrites(slots []uint32, suffixes rowkey.Column) {
+	o.warmLeaves(slots, suffixes.At)
+}
+
+// warmRemovals is like WarmWrites for the rows that freeZeros examines next.
+func (o *Ordered) warmRemovals(zeros []uint32) {
+	o.t.Warm(zeros)
+	var rows, slots [WarmRows]uint32
+	n := 0
+	for _, row := range zeros {
+		if o.t.flags[row]&rowListed != 0 {
+			rows[n], slots[n] = row, o.Owner(row)
+			n++
+		}
+	}
+	o.warmLeaves(slots[:n], func(i int) []byte { return o.Suffix(rows[i]) })
+}
+
+func (o *Ordered) warmLeaves(slots []uint32, suffix func(i int) []byte) {
 	x := &o.sorted
 	var keys [WarmRows]keyRows
 	for i, slot := range slots {
@@ -22,7 +40,7 @@ func (o *Ordered) WarmWrites(slots []uint32, suffixes rowkey.Column) {
 	}
 	for i := range slots {
 		if k := &keys[i]; k.large {
-			p := probeOf(suffixes.At(i))
+			p := probeOf(suffix(i))
 			t := x.trees[k.at]
 			at := x.descend(t, &p)
 			k.leaf = t[at.group][at.leaf].leaf
