@@ -212,3 +212,18 @@ func TestExpiringFiresRescheduledKeysOnce(t *testing.T) {
 		g.advance(fmt.Sprint("watermark ", int64(watermark)), watermark)
 	}
 }
+
+// A large snapshot reorders its rows before it sorts them. Each must still reach the period of its own time.
+func TestLargeSnapshotWithPeriods(t *testing.T) {
+	g := &expiringRig{t: t, r: rand.New(rand.NewPCG(1, 1)), fires: true, width: 8}
+	g.disk = optest.NewDisk(t, []arrow.Field{{Name: "key", Type: types.Int64}})
+	g.Open()
+	for len(g.rows) < 70_000 {
+		g.insert()
+	}
+	g.disk.Freeze(0)()
+	g.advance("before the restart", 300)
+	g.disk.Freeze(300)()
+	g.Open()
+	g.advance("after the restart", base.EndOfTime)
+}

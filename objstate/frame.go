@@ -15,7 +15,7 @@ type Frame struct {
 	times    []int64 // selects each row's period; only for parts with periods
 	timed    bool
 	external []func() ExternalRows
-	writes   *writes // if set, it supplies all rows
+	writes   []*segment.Rows // of a WriteBuffer, oldest first; if set, they supply all rows
 
 	pending  []*Table // tables with rows left to copy
 	expected int      // rows that are scheduled, but have no capacity reserved yet
@@ -50,8 +50,36 @@ func (f *Frame) empty() bool {
 	return f.rows.Len() == 0 && f.expected == 0 && len(f.deleted) == 0 && f.external == nil && f.writes == nil
 }
 
+// sort completes and reorders the rows, and returns their order by key, with one row for each key.
+func (f *Frame) sort() (order segment.Order) {
+	if f.writes != nil {
+		f.rows = *segment.Partition(f.writes...)
+		order = segment.Sort(&f.rows)
+		order.Dedupe(func(uint32) bool { return true })
+		return order
+	}
+	repeats := f.addTombstones()
+	if f.rows.Len() == 0 {
+		return order
+	}
+	columns := len(f.rows.Cols)
+	if f.timed { // the times must move with their rows
+		f.rows.Cols = append(f.rows.Cols, Column{Ints: f.times})
+	}
+	f.rows = *segment.Partition(&f.rows)
+	if f.timed {
+		f.times, f.rows.Cols = f.rows.Cols[columns].Ints, f.rows.Cols[:columns]
+	}
+	order = segment.Sort(&f.rows)
+	if repeats {
+		// Puts are taken from the table at the barrier, so the key was inserted again after its deletion.
+		order.Dedupe(func(row uint32) bool { return f.rows.Ops[row] == segment.Put })
+	}
+	return order
+}
+
 // addTombstones appends a tombstone for each deleted key, and reports whether there were any. The
-// frame may then have duplicate keys; see dedupe.
+// frame may then have duplicate keys.
 func (f *Frame) addTombstones() bool {
 	for _, d := range f.deleted {
 		for _, k := range d.keys {

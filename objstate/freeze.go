@@ -1,7 +1,6 @@
 package objstate
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -124,9 +123,6 @@ func (f *Frozen) Encode(add func(seg []byte, m Meta) error) error {
 			continue
 		}
 		fr.addExternal()
-		if fr.writes != nil {
-			fr.writes.share(&fr.rows)
-		}
 		if err := f.encodePart(f.s.parts[i], f.expiry[i], fr, add); err != nil {
 			return fmt.Errorf("encode table %q: %w", f.s.parts[i].Name, err)
 		}
@@ -138,13 +134,9 @@ func (f *Frozen) Encode(add func(seg []byte, m Meta) error) error {
 type addSegment = func([]byte, Meta) error
 
 func (f *Frozen) encodePart(p *part, expiry base.Time, fr *Frame, add addSegment) error {
-	deletes := fr.addTombstones()
-	if fr.rows.Len() == 0 { // all external rows have expired since the barrier
+	order := fr.sort()
+	if len(order.Rows) == 0 { // all external rows have expired since the barrier
 		return nil
-	}
-	order := segment.Sort(&fr.rows)
-	if deletes {
-		order = dedupe(&fr.rows, order)
 	}
 	if p.PeriodWidth == 0 {
 		return f.encode(p, Period{}, &fr.rows, order, add)
@@ -191,26 +183,6 @@ func (f *Frozen) byPeriod(p *part, expiry base.Time, fr *Frame, order *segment.O
 		groups[g].positions = append(groups[g].positions, uint32(i))
 	}
 	return groups
-}
-
-// dedupe keeps one row per key. A put wins over a tombstone: puts are taken from the table at the
-// barrier, so the key must have been inserted again after its deletion.
-func dedupe(rows *segment.Rows, order segment.Order) segment.Order {
-	duplicate := func(k int) bool {
-		return k > 0 && order.Hashes[k] == order.Hashes[k-1] && bytes.Equal(order.Key(k), order.Key(k-1))
-	}
-	keep := make([]uint32, 0, len(order.Rows))
-	for k, row := range order.Rows {
-		if !duplicate(k) {
-			keep = append(keep, uint32(k))
-		} else if rows.Ops[row] == segment.Put {
-			keep[len(keep)-1] = uint32(k)
-		}
-	}
-	if len(keep) == len(order.Rows) {
-		return order
-	}
-	return order.Pick(keep)
 }
 
 // period returns the live period for row i, which lies in hash range k, and creates one for a put

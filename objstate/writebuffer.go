@@ -12,29 +12,33 @@ import (
 // WriteBuffer is a table with one row per key, for an operator that only does blind writes. Its segments
 // have the same layout as for Keys.Values.
 //
-// Nothing is read back, so its memtables need not be caches, and work as in LevelDB: a barrier makes the
-// current one immutable, and the commit drops it. No row is copied for a snapshot or evicted.
+// Nothing is read back, so its memtable need not be a cache. It only absorbs repeated writes, and is sealed
+// before it outgrows the CPU cache. A snapshot keeps the last write of each key, and its commit drops the
+// sealed rows.
 type WriteBuffer struct {
 	h      handle
-	spec   Spec      // of the memtables, in which not all columns are nullable
-	active *writes   // nil if nothing has been written since the last barrier
-	frozen []*writes // not committed yet; oldest first
+	spec   Spec         // of the memtable, in which not all columns are nullable
+	active *Table       // nil if nothing has been written since the last barrier; frees no slots
+	ops    []segment.Op // by slot: the last write
+	sealed []sealedRows // not committed yet; oldest first
+	frozen int          // number of these that belong to a snapshot
+	sealAt int          // number of keys; tests lower it
 
 	// Scratch space.
 	slots, putSlots []uint32
 	putRows         []int32
 }
 
-// writes is a memtable of a WriteBuffer. Its slots are never freed.
-type writes struct {
-	*Table
-	ops      []segment.Op // by slot: the last write
-	snapshot uint64       // that has frozen it
+// sealedRows is an immutable copy of a memtable.
+type sealedRows struct {
+	*segment.Rows
+	bytes    int64
+	snapshot uint64 // that has frozen it, if any
 }
 
 // WriteBuffer adds a write-only table to the store.
 func (s *Store) WriteBuffer(spec Spec) *WriteBuffer {
-	b := &WriteBuffer{spec: spec}
+	b := &WriteBuffer{spec: spec, sealAt: cachedSlots / 2}
 	spec.Schema = nullable(spec.Schema)
 	spec.SingleRow = true
 	b.h = s.register(spec, (*bufferPart)(b))
@@ -53,89 +57,96 @@ func (b *WriteBuffer) Write(hashes []uint64, keys rowkey.Column, signs []int8, r
 		b.h.s.manage((*bufferPart)(b))
 	}
 	if b.active == nil {
-		b.active = &writes{Table: newTableOf(b.spec)}
+		b.active = newTableOf(b.spec)
 	}
 	w := b.active
 	b.slots = w.Slots(hashes, keys, rows, b.slots)
-	w.ops = append(w.ops, make([]segment.Op, w.limit()-len(w.ops))...)
+	b.ops = append(b.ops, make([]segment.Op, w.limit()-len(b.ops))...)
 
 	b.putRows, b.putSlots = b.putRows[:0], b.putSlots[:0]
 	for k, slot := range b.slots {
 		if signs != nil && signs[rows[k]] < 0 {
-			w.ops[slot] = segment.Delete
+			b.ops[slot] = segment.Delete
 			continue
 		}
-		w.ops[slot] = segment.Put
+		b.ops[slot] = segment.Put
 		b.putRows, b.putSlots = append(b.putRows, rows[k]), append(b.putSlots, slot)
 	}
 	fill(w.Cols, b.putRows, b.putSlots)
-	if len(b.putRows) == len(rows) {
-		return
+	if len(b.putRows) < len(rows) {
+		b.clearDeleted()
 	}
-	// A tombstone has no values. This comes last, because the batch may have put the key before.
+	// An update is often a batch of deletes and then one of puts, which should reach the same memtable.
+	if n := w.limit(); n >= 2*b.sealAt || (n >= b.sealAt && len(b.putRows) > 0) {
+		b.seal()
+	}
+}
+
+// clearDeleted clears the values of the keys that the last batch has deleted, perhaps after it has put them.
+func (b *WriteBuffer) clearDeleted() {
 	for _, slot := range b.slots {
-		if w.ops[slot] == segment.Delete {
-			w.clearValues(slot)
+		if b.ops[slot] == segment.Delete {
+			b.active.clearValues(slot)
 		}
 	}
 }
 
-// memtables returns all memtables, oldest first.
-func (b *WriteBuffer) memtables() []*writes {
-	if b.active == nil {
-		return b.frozen
+// seal moves the rows of the memtable, if there are any, to b.sealed.
+func (b *WriteBuffer) seal() {
+	t, n := b.active, len(b.ops)
+	if n == 0 {
+		return
 	}
-	return append(slices.Clip(b.frozen), b.active)
+	size := 4 * n
+	for slot := range uint32(n) {
+		size += len(t.Key(slot))
+	}
+	keys, offsets := make([]byte, 0, size), make([]uint32, 1, n+1)
+	for slot := range uint32(n) {
+		keys = append(binary.BigEndian.AppendUint32(keys, rowkey.Hash32(t.Hash(slot))), t.Key(slot)...)
+		offsets = append(offsets, uint32(len(keys)))
+	}
+	r := &segment.Rows{KeyBytes: keys, KeyOffsets: offsets, Ops: slices.Clone(b.ops), Packing: t.packing}
+	bytes := int64(size + 5*n)
+	for i := range t.Cols {
+		r.Cols = append(r.Cols, t.Cols[i].Head(n))
+		data, _ := t.Cols[i].DataBytes()
+		bytes += data + r.Cols[i].SlotBytes()
+	}
+	b.sealed = append(b.sealed, sealedRows{Rows: r, bytes: bytes})
+	b.ops = b.ops[:0]
+	t.reset()
 }
 
 // Slice is like Keys.Slice.
 func (b *WriteBuffer) Slice(lo, hi uint64, visit func(Row) error) (end uint64, err error) {
-	memtables, slots := b.memtables(), 0
-	for _, w := range memtables {
-		slots += w.limit()
+	b.seal()
+	rows := 0
+	for _, r := range b.sealed {
+		rows += r.Len()
 	}
-	overwritten := func(newer []*writes, hash uint64, key []byte) bool {
-		return slices.ContainsFunc(newer, func(w *writes) bool { return w.lookup(hash, key) != NoSlot })
-	}
-	end, stored := b.h.slice(lo, b.h.s.sliceEnd(lo, hi, slots), base.NoTime)
-	err = b.h.s.visitStored(stored, visit, func(hash uint64, key, _ []byte) bool {
-		return overwritten(memtables, hash, key)
-	})
-	if err != nil {
-		return lo, err
-	}
-	within := rowkey.Range{Lo: lo, Hi: end}
-	for i, w := range memtables {
-		for slot := range uint32(w.limit()) {
-			hash := w.Hash(slot)
-			isPut := within.Contains(rowkey.Hash32(hash)) && w.ops[slot] == segment.Put
-			if !isPut || overwritten(memtables[i+1:], hash, w.Key(slot)) {
+	end, stored := b.h.slice(lo, b.h.s.sliceEnd(lo, hi, rows), base.NoTime)
+	within, written := rowkey.Range{Lo: lo, Hi: end}, map[string]bool{}
+	for _, r := range slices.Backward(b.sealed) {
+		for i, op := range r.Ops {
+			hash32, key := binary.BigEndian.Uint32(r.Key(i)), r.Key(i)[4:]
+			if !within.Contains(hash32) || written[string(key)] {
 				continue
 			}
-			if err := visit(Row{Hash: hash, Key: w.Key(slot), Cols: w.Cols, Index: slot}); err != nil {
+			written[unsafeString(key)] = true
+			if op == segment.Delete {
+				continue
+			}
+			if err := visit(Row{Hash: rowkey.HashOf(key), Key: key, Cols: r.Cols, Index: uint32(i)}); err != nil {
 				return lo, err
 			}
 		}
 	}
+	err = b.h.s.visitStored(stored, visit, func(_ uint64, key, _ []byte) bool { return written[string(key)] })
+	if err != nil {
+		return lo, err
+	}
 	return end, nil
-}
-
-// share makes r consist of the rows of w, without copying their values. It runs on the encoding goroutine.
-func (w *writes) share(r *segment.Rows) {
-	n := w.limit()
-	size := 4 * n
-	for slot := range uint32(n) {
-		size += len(w.Key(slot))
-	}
-	keys, offsets := make([]byte, 0, size), make([]uint32, 1, n+1)
-	for slot := range uint32(n) {
-		keys = append(binary.BigEndian.AppendUint32(keys, rowkey.Hash32(w.Hash(slot))), w.Key(slot)...)
-		offsets = append(offsets, uint32(len(keys)))
-	}
-	r.KeyBytes, r.KeyOffsets, r.Ops = keys, offsets, w.ops
-	for i := range r.Cols {
-		r.Cols[i] = w.Cols[i].Head(n)
-	}
 }
 
 // bufferPart adapts a WriteBuffer to Part and to evictor.
@@ -144,14 +155,12 @@ type bufferPart WriteBuffer
 // Freeze implements Part.
 func (b *bufferPart) Freeze(f *Frame) {
 	b.onCommit(f.committed)
-	w := b.active
-	if w == nil {
-		return
+	(*WriteBuffer)(b).seal()
+	b.active, b.ops = nil, nil
+	for ; b.frozen < len(b.sealed); b.frozen++ {
+		b.sealed[b.frozen].snapshot = f.snapshot
+		f.writes = append(f.writes, b.sealed[b.frozen].Rows)
 	}
-	w.snapshot = f.snapshot
-	w.dir, w.built = nil, false // only Slice needs the index, and rebuilds it
-	f.writes = w
-	b.frozen, b.active = append(b.frozen, w), nil
 }
 
 // Load implements Part.
@@ -160,15 +169,22 @@ func (*bufferPart) Load(uint64, []byte, []byte, *segment.Rows, int) {
 }
 
 func (b *bufferPart) onCommit(committed uint64) {
-	b.frozen = slices.DeleteFunc(b.frozen, func(w *writes) bool { return w.snapshot <= committed })
+	n := 0
+	for n < b.frozen && b.sealed[n].snapshot <= committed {
+		n++
+	}
+	b.sealed, b.frozen = slices.Delete(b.sealed, 0, n), b.frozen-n
 }
 
-func (b *bufferPart) memory() (u usage) {
-	for _, w := range (*WriteBuffer)(b).memtables() {
-		n := w.usage().allocated + int64(cap(w.ops))
-		u = u.add(usage{allocated: n, live: n, uncommitted: n})
+func (b *bufferPart) memory() usage {
+	n := int64(cap(b.ops))
+	if b.active != nil {
+		n += b.active.usage().allocated
 	}
-	return u
+	for _, r := range b.sealed {
+		n += r.bytes
+	}
+	return usage{allocated: n, live: n, uncommitted: n}
 }
 
 // shrink evicts nothing, because all rows are uncommitted.

@@ -22,6 +22,7 @@ func (w *bufferWorld) restart() {
 		w.t.Fatal(err)
 	}
 	w.keys, w.buffer = store.Keys(), store.WriteBuffer(orderedSpec)
+	w.buffer.sealAt = 10 << w.r.IntN(4)
 }
 
 // write applies a batch in which keys repeat, and some rows are not selected.
@@ -86,7 +87,9 @@ func TestWriteBufferAgainstModel(t *testing.T) {
 				w.restart()
 			}
 			steps[w.r.IntN(len(steps))]()
-			w.check()
+			if w.r.IntN(3) == 0 { // a check seals the memtable
+				w.check()
+			}
 		}
 	}
 }

@@ -23,6 +23,10 @@ type keyList struct {
 	bytes   []byte
 }
 
+func (r *Rows) keyList() keyList { return keyList{r.KeyOffsets[:r.Len()+1], r.KeyBytes} }
+
+func (l keyList) len() int { return len(l.offsets) - 1 }
+
 func (l keyList) at(i int) []byte { return l.bytes[l.offsets[i]:l.offsets[i+1]] }
 
 // newOrder allocates an Order for n rows of r.
@@ -63,82 +67,48 @@ func (o *Order) Pick(positions []uint32) Order {
 	return out
 }
 
+// Dedupe keeps one row of each key, in place. A later row replaces an earlier one if replaces reports true
+// for it.
+func (o *Order) Dedupe(replaces func(row uint32) bool) {
+	n, from := 0, uint32(0)
+	for i, row := range o.Rows {
+		to := o.keys.offsets[i+1]
+		key := o.keys.bytes[from:to]
+		from = to
+		if n > 0 && o.Hashes[i] == o.Hashes[n-1] && bytes.Equal(key, o.Key(n-1)) {
+			if replaces(row) {
+				o.Rows[n-1] = row
+			}
+			continue
+		}
+		if n < i {
+			at := o.keys.offsets[n]
+			o.keys.offsets[n+1] = at + uint32(copy(o.keys.bytes[at:], key))
+			o.Rows[n], o.Hashes[n] = row, o.Hashes[i]
+		}
+		n++
+	}
+	o.Rows, o.Hashes, o.keys.offsets = o.Rows[:n], o.Hashes[:n], o.keys.offsets[:n+1]
+}
+
 // sortable is a row with an abbreviated key: the first 8 bytes after the common prefix.
 type sortable struct {
 	abbreviated uint64
 	position    uint32 // among the rows with the same hash32
 }
 
-// pieceRows is the number of rows that can be sorted within the CPU cache.
-const pieceRows = 1 << 13
-
-// Sort returns the stable sort order of r by key. Keys must have at least 4 bytes.
-//
-// Random access to the keys would dominate the cost. Many rows are therefore first partitioned by
-// hash, together with their keys, and each piece is then sorted within the CPU cache.
+// Sort returns the stable sort order of r by key. Keys must have at least 4 bytes. It is much faster for
+// many rows if they come from Partition.
 func Sort(r *Rows) Order {
-	o, keys := newOrder(r, r.Len()), keyList{r.KeyOffsets[:r.Len()+1], r.KeyBytes}
+	o, keys := newOrder(r, r.Len()), r.keyList()
 	o.keys = keyList{o.keys.offsets[:r.Len()+1], o.keys.bytes[:len(r.KeyBytes)]}
 	var s pieceSorter
-	if r.Len() <= 4*pieceRows {
-		s.sort(o, keys, nil)
-		return o
-	}
-	var rows []uint32
-	var from uint32
-	var own keyList
-	for _, to := range o.partition(keys) {
-		piece := o.slice(int(from), int(to))
-		first, end := o.keys.offsets[from], o.keys.offsets[to]
-		rows = append(rows[:0], piece.Rows...)
-		own.bytes, own.offsets = append(own.bytes[:0], o.keys.bytes[first:end]...), own.offsets[:0]
-		for _, at := range piece.keys.offsets {
-			own.offsets = append(own.offsets, at-first)
-		}
-		// One stream key may have all rows. Ties are broken after own has been read, so they can
-		// share its memory.
-		s.ties.keys.bytes = own.bytes
-		s.sort(piece, own, rows)
+	from := 0
+	for _, to := range keys.pieceEnds() {
+		s.sort(o.slice(from, to), keys, from)
 		from = to
 	}
 	return o
-}
-
-// hashRange returns the lowest hash32 of the keys, and the number of bits in the distance to the highest.
-func (l keyList) hashRange() (lowest uint32, width int) {
-	lowest, highest := ^uint32(0), uint32(0)
-	for _, at := range l.offsets[:len(l.offsets)-1] {
-		h := hash32(l.bytes[at:])
-		lowest, highest = min(lowest, h), max(highest, h)
-	}
-	return lowest, bits.Len32(highest - lowest)
-}
-
-// partition is one pass of an MSD radix sort. It fills o.Rows and o.keys, and returns the end of each
-// piece.
-func (o *Order) partition(keys keyList) (ends []uint32) {
-	const maxDigit = 9 // each piece needs three cache lines for its writes
-	lowest, width := keys.hashRange()
-	digit := min(maxDigit, width, bits.Len(uint(len(o.Rows)/pieceRows)))
-	shift := width - digit
-	nextRow, nextByte := make([]uint32, 1<<digit), make([]uint32, 1<<digit)
-	for i := range o.Rows {
-		key := keys.at(i)
-		d := (hash32(key) - lowest) >> shift
-		nextRow[d]++
-		nextByte[d] += uint32(len(key))
-	}
-	prefixSum(nextRow)
-	prefixSum(nextByte)
-	for i := range o.Rows {
-		key := keys.at(i)
-		d := (hash32(key) - lowest) >> shift
-		row, at := nextRow[d], nextByte[d]
-		at += uint32(copy(o.keys.bytes[at:], key))
-		o.Rows[row], o.keys.offsets[row+1] = uint32(i), at
-		nextRow[d], nextByte[d] = row+1, at
-	}
-	return nextRow
 }
 
 // pieceSorter sorts the pieces of an Order. Its fields are scratch memory.
@@ -147,14 +117,14 @@ type pieceSorter struct {
 	ties  keySorter
 }
 
-// sort fills o with the sorted keys and their rows. If rows is nil, the row of a key is its index.
-func (s *pieceSorter) sort(o Order, keys keyList, rows []uint32) {
+// sort fills o with the rows from the index first on, and with their keys.
+func (s *pieceSorter) sort(o Order, keys keyList, first int) {
 	n := len(o.Rows)
-	lowest, width := keys.hashRange()
+	lowest, width := hashRange(keyList{keys.offsets[first : first+n+1], keys.bytes})
 	s.items = slices.Grow(s.items[:0], 2*n)[:2*n]
 	a, b := s.items[:n], s.items[n:]
 	for i := range a {
-		a[i] = uint64(hash32(keys.bytes[keys.offsets[i]:])-lowest)<<32 | uint64(i)
+		a[i] = uint64(hash32(keys.bytes[keys.offsets[first+i]:])-lowest)<<32 | uint64(first+i)
 	}
 	// LSD radix sort on the hash32, in up to three passes of 11 bits.
 	for shift := 32; shift < 32+width; shift += 11 {
@@ -175,11 +145,6 @@ func (s *pieceSorter) sort(o Order, keys keyList, rows []uint32) {
 	}
 	// Gather the keys once, then break ties on the copy.
 	o.copyKeys(keys)
-	if rows != nil {
-		for i, k := range o.Rows {
-			o.Rows[i] = rows[k]
-		}
-	}
 	for i := 0; i < n; {
 		j := i + 1
 		for j < n && o.Hashes[j] == o.Hashes[i] {
