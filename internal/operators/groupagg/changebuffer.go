@@ -25,6 +25,12 @@ type changeBuffer struct {
 	current  *batch.Builder
 	existing []uint32 // scratch for markDirty
 	chunks   operator.ChunkSizer
+
+	// What compute has read besides the results, so that each group is brought into the CPU cache once.
+	meta    batch.Rows        // hashes and keys
+	present []bool            // the group has a result
+	failing map[uint32]string // by slot: the reason that a group with rows has none
+	empty   []uint32          // the groups of the round that have no rows
 }
 
 // oldResults holds the dirty groups of one round.
@@ -51,12 +57,12 @@ func newChangeBuffer(n *operator.Node, op *hashAggregate) (*changeBuffer, error)
 			return &oldResults{old: batch.NewBuilder(results), failed: map[uint32]string{}}
 		}),
 		current: batch.NewBuilder(n.Out.Columns),
+		failing: map[uint32]string{},
 	}, err
 }
 
-// markDirty saves the current results of slots, and must be called before they are updated. It
-// reports whether the buffer is so full that the oldest round must be emitted.
-func (c *changeBuffer) markDirty(slots []uint32) (full bool) {
+// markDirty saves the current results of slots, and must be called before they are updated.
+func (c *changeBuffer) markDirty(slots []uint32) {
 	cols := c.op.keys.Cols
 	if n := len(cols[c.op.rows].Ints); len(c.marked) < n {
 		c.marked = append(c.marked, make([]uint32, n-len(c.marked))...)
@@ -86,7 +92,7 @@ func (c *changeBuffer) markDirty(slots []uint32) (full bool) {
 		c.existing = append(c.existing, s)
 	}
 	c.op.aggs.Emit(cols, c.existing, now.old, 0)
-	return c.rounds.Grown(len(now.slots))
+	c.rounds.Grown(len(now.slots))
 }
 
 // failure returns the reason that a group with rows has no result, or "".
@@ -117,9 +123,14 @@ func (c *changeBuffer) prepare(out operator.Collector) (more bool, err error) {
 	return c.rounds.Prepare(func(old *oldResults) error { return c.emit(old, out) })
 }
 
-// flushSome emits the oldest round.
-func (c *changeBuffer) flushSome(out operator.Collector) (more bool, err error) {
-	return c.rounds.FlushSome(func(old *oldResults) error { return c.emit(old, out) })
+// flushExcess emits the oldest rounds until the buffer no longer overflows.
+func (c *changeBuffer) flushExcess(out operator.Collector) error {
+	for c.rounds.Overflows() {
+		if _, err := c.rounds.FlushSome(func(old *oldResults) error { return c.emit(old, out) }); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // flush emits all rounds.
@@ -145,12 +156,10 @@ func (c *changeBuffer) emit(r *oldResults, out operator.Collector) error {
 		}
 		slots, oldRows = slots[n:], oldRows[n:]
 	}
-	rows := c.op.keys.Cols[c.op.rows].Ints
-	for _, s := range r.slots {
-		if rows[s] == 0 {
-			c.op.delete(s)
-		}
+	for _, s := range c.empty {
+		c.op.delete(s)
 	}
+	c.empty = c.empty[:0]
 	r.slots, r.oldRows = r.slots[:0], r.oldRows[:0]
 	clear(r.failed)
 	return nil
@@ -165,9 +174,14 @@ func release(cols []arrow.Array) {
 // compute builds current results for a prefix of slots that fits in one batch, and returns the
 // length of the prefix.
 func (c *changeBuffer) compute(slots []uint32) (n int, err error) {
-	k := c.op.keys
+	const usualKeyBytes = 16
+	k, most := c.op.keys, min(len(slots), operator.EmitRows)
+	c.meta.Hashes = make([]uint64, 0, most)
+	c.meta.Keys = rowkey.Column{Offsets: make([]int32, 1, most+1), Bytes: make([]byte, 0, most*usualKeyBytes)}
+	c.present = c.present[:0]
+	clear(c.failing)
 	for n < len(slots) && !operator.BatchFull(n, c.current.StringBytes()) {
-		some, before := slots[n:min(n+c.chunks.Next(), len(slots))], c.current.StringBytes()
+		some, before := slots[n:min(n+c.op.step(c.chunks.Next()), len(slots))], c.current.StringBytes()
 		k.Warm(some)
 		for i, s := range some {
 			if operator.BatchFull(0, c.current.StringBytes()) {
@@ -179,10 +193,29 @@ func (c *changeBuffer) compute(slots []uint32) (n int, err error) {
 			}
 		}
 		c.op.aggs.Emit(k.Cols, some, c.current, c.keys)
+		c.describe(some)
 		c.chunks.Built(len(some), c.current.StringBytes()-before)
 		n += len(some)
 	}
 	return n, nil
+}
+
+// describe records the keys of groups whose results have just been built, and which of these are valid.
+func (c *changeBuffer) describe(slots []uint32) {
+	k, keys := c.op.keys, &c.meta.Keys
+	rows := k.Cols[c.op.rows].Ints
+	for _, s := range slots {
+		c.meta.Hashes, keys.Bytes = append(c.meta.Hashes, k.Hash(s)), append(keys.Bytes, k.Key(s)...)
+		keys.Offsets = append(keys.Offsets, int32(len(keys.Bytes)))
+		reason := c.failure(s)
+		if reason != "" {
+			c.failing[s] = reason
+		}
+		if rows[s] == 0 {
+			c.empty = append(c.empty, s)
+		}
+		c.present = append(c.present, rows[s] > 0 && reason == "")
+	}
 }
 
 // emitDiff compares the results built by compute with the old results, and emits the changes.
@@ -190,20 +223,18 @@ func (c *changeBuffer) emitDiff(slots []uint32, oldRows []int32, old []arrow.Arr
 	out operator.Collector) error {
 	now := batch.New(c.schema, c.current.Build(), len(slots), nil)
 	defer now.Release()
-	rows := c.op.keys.Cols[c.op.rows].Ints
-	now.Hashes, now.Keys = c.op.keys.KeysOf(slots)
+	now.Hashes, now.Keys = c.meta.Hashes, c.meta.Keys
 	// A group whose result is unchanged emits nothing.
 	equal := rowstore.Unchanged(oldRows, old, now.Cols[c.keys:])
 	retracted, inserted := make([]int32, 0, len(slots)), make([]int32, 0, len(slots))
 	from := make([]int32, 0, len(slots)) // the row in old for each retraction
 	for k, s := range slots {
-		reason := c.failure(s)
-		if was := failed[s]; was != reason {
+		if was, reason := failed[s], c.failing[s]; was != reason {
 			if err := replaceFailure(now, k, was, reason, out); err != nil {
 				return err
 			}
 		}
-		present := rows[s] > 0 && reason == ""
+		present := c.present[k]
 		if equal[k] && present {
 			continue
 		}

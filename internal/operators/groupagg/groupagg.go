@@ -21,10 +21,18 @@ type hashAggregate struct {
 	slots   []uint32
 	all     operator.Selection
 	changed *changeBuffer
+
+	// A table with more than stepsFrom groups is processed in steps of stepSize.
+	stepsFrom, stepSize int
 }
 
 // maxBufferedGroups bounds the groups whose changes wait for a barrier, and so the delay of its checkpoint.
 const maxBufferedGroups = 1 << 20
+
+const (
+	cachedGroups = 1 << 17 // a larger table exceeds the CPU's cache and TLB
+	warmGroups   = 64      // this many scattered groups still fit into both
+)
 
 func newHashAggregate(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 	aggs, err := groupAggregates(n)
@@ -38,6 +46,10 @@ func newHashAggregate(n *operator.Node, lane operator.Lane) (operator.Operator, 
 	r.keys.Values(objstate.Spec{Name: n.Spec.Name, Schema: schema})
 	for _, v := range aggs.ValueTables() {
 		v.Open(r.keys, objstate.Spec{Name: n.Spec.Name + "." + v.Part, Schema: v.Schema})
+	}
+	r.stepsFrom, r.stepSize = cachedGroups, warmGroups
+	if len(aggs.ValueTables()) > 0 { // these need a whole batch, to load its rows in one round of requests
+		r.stepsFrom = math.MaxInt
 	}
 	r.changed, err = newChangeBuffer(n, r)
 	r.changed.rounds.Budget = int(min(maxBufferedGroups, lane.Store.RowBudget()/2))
@@ -67,13 +79,34 @@ func (r *hashAggregate) Batch(_ int, b *batch.Batch, out operator.Collector) err
 	}
 	rows := r.all.Of(b)
 	r.slots = r.keys.Slots(b.Hashes, b.Keys, rows, r.slots)
+	// An update makes several passes over its groups, of which only the first should miss the cache.
+	step := r.step(len(rows))
+	for from := 0; from < len(rows); from += step {
+		to := min(from+step, len(rows))
+		if err := r.update(b, rows[from:to], r.slots[from:to], out); err != nil {
+			return err
+		}
+	}
+	return r.changed.flushExcess(out)
+}
+
+// step returns how many of n groups are processed together.
+func (r *hashAggregate) step(n int) int {
+	if len(r.keys.Cols[r.rows].Ints) <= r.stepsFrom {
+		return n
+	}
+	return min(n, r.stepSize)
+}
+
+// update adds rows of the bound batch to their groups.
+func (r *hashAggregate) update(b *batch.Batch, rows []int32, slots []uint32, out operator.Collector) error {
 	// Save the old results before the update destroys them.
-	changing := r.slots
+	changing := slots
 	if aggfunc.SingleGroup(changing) {
 		changing = changing[:1]
 	}
-	full := r.changed.markDirty(changing)
-	rows, slots, err := r.aggs.Update(b, r.keys.Cols, rows, r.slots, out)
+	r.changed.markDirty(changing)
+	rows, slots, err := r.aggs.Update(b, r.keys.Cols, rows, slots, out)
 	if err != nil {
 		return err
 	}
@@ -91,10 +124,7 @@ func (r *hashAggregate) Batch(_ int, b *batch.Batch, out operator.Collector) err
 			n[s]++
 		}
 	}
-	if full {
-		_, err = r.changed.flushSome(out)
-	}
-	return err
+	return nil
 }
 
 // mergePartials merges a batch of partial aggregates, and releases it.
@@ -102,7 +132,7 @@ func (r *hashAggregate) mergePartials(b *batch.Batch, out operator.Collector) er
 	defer b.Release()
 	rows, from := r.all.Of(b), aggfunc.PartialColumns(b)
 	r.slots = r.keys.Slots(b.Hashes, b.Keys, rows, r.slots)
-	full := r.changed.markDirty(r.slots)
+	r.changed.markDirty(r.slots)
 	rows, slots, err := r.aggs.MergePartials(b, r.keys.Cols, r.slots, from, rows, out)
 	if err != nil {
 		return err
@@ -111,10 +141,7 @@ func (r *hashAggregate) mergePartials(b *batch.Batch, out operator.Collector) er
 	for k, s := range slots {
 		n[s] += from[len(from)-1].Ints[rows[k]]
 	}
-	if full {
-		_, err = r.changed.flushSome(out)
-	}
-	return err
+	return r.changed.flushExcess(out)
 }
 
 // FlushEarly implements EarlyFlusher.

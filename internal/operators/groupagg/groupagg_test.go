@@ -87,6 +87,9 @@ func (r *runningRun) Open() {
 	r.op = op.(*hashAggregate)
 	if r.round > 0 {
 		optest.SetRound(r.op, r.round)
+		if r.op.stepsFrom == cachedGroups {
+			r.op.stepsFrom, r.op.stepSize = 0, r.round
+		}
 	}
 }
 

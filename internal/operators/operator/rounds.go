@@ -10,8 +10,8 @@ type Rounds[T keyRound] struct {
 	spare  []T    // emitted rounds, for reuse
 	fresh  func() T
 	Size   int // number of keys in a full round
-	// Budget is the number of keys to which the queue may grow if emitted keys keep changing again. The
-	// queue may always have maxRounds rounds.
+	// Budget is the number of keys to which the queue may grow if emitted keys keep changing again. If they
+	// do not, it shrinks to one round. Without a budget, the queue has up to maxRounds rounds.
 	Budget int
 
 	since   uint32 // number of the first round since the last barrier
@@ -34,7 +34,7 @@ const (
 	// once. See also Rounds.Budget.
 	maxRounds = 32
 	// A longer queue pays off if more than one in repeatShare emitted keys changes again before the barrier.
-	repeatShare = 16
+	repeatShare = 8
 	// barrierRounds is the number of rounds that a barrier emits in 5 to 10 ms.
 	barrierRounds = 3
 	// maxWaits is the number of barriers after which hot keys are measured again.
@@ -80,8 +80,19 @@ func (r *Rounds[T]) Grown(size int) (many bool) {
 		t = r.fresh()
 	}
 	r.open = append(r.open, t)
-	keysRepeat := repeatShare*r.again > r.emitted
-	return len(r.open) > maxRounds && (!keysRepeat || len(r.open) > r.Budget/r.Size)
+	return r.Overflows()
+}
+
+// Overflows reports whether the queue is longer than pays off.
+func (r *Rounds[T]) Overflows() bool {
+	switch {
+	case repeatShare*r.again > r.emitted:
+		return len(r.open) > max(maxRounds, r.Budget/r.Size)
+	case r.Budget > 0 && r.emitted/r.Size > maxRounds:
+		// Few keys repeat, so it is cheaper to emit them while their state is still in the CPU cache.
+		return r.full()
+	}
+	return len(r.open) > maxRounds
 }
 
 // full reports whether any round is full.

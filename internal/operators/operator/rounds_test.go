@@ -41,9 +41,12 @@ func TestRoundsGrowIfKeysRepeat(t *testing.T) {
 				buffered++
 			}
 			mostBuffered = max(mostBuffered, buffered)
-			if rounds.Grown(len(round.keys)) {
+			for many := rounds.Grown(len(round.keys)); many; many = rounds.Overflows() {
 				_, _ = rounds.FlushSome(emit) // emit never fails
 			}
+		}
+		if c.keys > changes && buffered > size {
+			t.Errorf("%s: %d keys are still buffered, want at most one round", c.name, buffered)
 		}
 		_ = rounds.Flush(emit)
 		if buffered != 0 || mostBuffered > c.mostBuffered || emits > c.emits {
