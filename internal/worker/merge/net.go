@@ -1,19 +1,20 @@
 package merge
 
 import (
-	"crypto/sha256"
 	"encoding/binary"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/zeebo/xxh3"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
 )
 
 // digest is a hash of a row's values, so that memory use does not depend on the width of the rows.
-type digest [16]byte
+// Like the fingerprints of stored rows, it has 128 bits.
+type digest = xxh3.Uint128
 
 // Net reduces a log of changes to its net changes: an insert and a delete of equal rows cancel out.
 // It is used like a Filter.
@@ -45,8 +46,7 @@ func (n *Net) add(columns []arrow.Array, op, row int) {
 			n.scratch = appendValue(n.scratch, c, row)
 		}
 	}
-	sum := sha256.Sum256(n.scratch)
-	n.digests, n.deletes = append(n.digests, digest(sum[:len(digest{})])), append(n.deletes, isDelete(columns, op, row))
+	n.digests, n.deletes = append(n.digests, xxh3.Hash128(n.scratch)), append(n.deletes, isDelete(columns, op, row))
 }
 
 func isDelete(columns []arrow.Array, op, row int) bool {
