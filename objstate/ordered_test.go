@@ -153,7 +153,7 @@ func (w *orderedWorld) randomRow() (key, suffix string) {
 	case 0:
 		suffix = string(bytes.TrimRight(binary.BigEndian.AppendUint16(nil, uint16(n)), "\x00"))
 	case 1:
-		suffix = fmt.Sprint("a common prefix ", n)
+		suffix = fmt.Sprint("a common prefix ", n, strings.Repeat("\xff.", n%32)) // block indexes shorten it
 	default:
 		suffix = "z" + strings.Repeat("\x00", n%14) + fmt.Sprint(n / 42)[:min(1, n/42)]
 	}

@@ -1,7 +1,6 @@
 package segment
 
 import (
-	"bytes"
 	"cmp"
 )
 
@@ -44,7 +43,7 @@ func (w *Writer) rowsLeft(r *Rows) int {
 	if w.o.BlockRows > 0 {
 		return max(0, w.o.BlockRows-w.pending.Len())
 	}
-	left := w.blockBytes() - w.pending.Bytes()
+	left := w.blockBytes(r) - w.pending.Bytes()
 	if left <= 0 {
 		return 0
 	}
@@ -52,7 +51,11 @@ func (w *Writer) rowsLeft(r *Rows) int {
 	return max(0, min(int((left+each-1)/each), minBlockRows, maxBlockRows-w.pending.Len()))
 }
 
-func (w *Writer) blockBytes() int64 { return int64(cmp.Or(w.o.BlockBytes, defaultBlockBytes)) }
+// blockBytes returns the target size of a block with rows like those of r.
+func (w *Writer) blockBytes(r *Rows) int64 {
+	least := min(minRowsBytes, minBlockRows*r.Bytes()/int64(max(1, r.Len())))
+	return cmp.Or(int64(w.o.BlockBytes), max(defaultBlockBytes, least))
+}
 
 func (w *Writer) flush() error {
 	if w.pending == nil || w.pending.Len() == 0 {
@@ -72,7 +75,7 @@ func (w *Writer) AppendRun(x Run) error {
 		return w.AppendRows(x.Rows, x.From, x.To)
 	}
 	if w.pending != nil && w.pending.Len() > 0 {
-		if w.pending.Bytes() < w.blockBytes()/2 { // merge, to avoid writing a tiny block
+		if w.pending.Bytes() < w.blockBytes(x.Rows)/2 { // merge, to avoid writing a tiny block
 			w.pending.AppendRows(x.Rows, x.From, x.To)
 			return w.flush()
 		}
@@ -82,10 +85,8 @@ func (w *Writer) AppendRun(x Run) error {
 	}
 	stored, b := x.whole.stored, x.whole.at
 	b.Offset = int64(len(w.dst) - w.base)
-	b.First, b.Last = bytes.Clone(b.First), bytes.Clone(b.Last)
 	w.dst = append(w.dst, stored...)
-	w.blocks = append(w.blocks, b)
-	w.rows += b.Rows
+	w.addBlock(b, x.Rows.Key(x.From), x.Rows.Key(x.To-1))
 	w.addHashesOf(x.Rows)
 	return nil
 }
@@ -103,8 +104,8 @@ func (w *Writer) canCopy(x Run) bool {
 	if w.Len()%8 != 0 || len(stored)%8 != 0 {
 		return false
 	}
-	n := x.Rows.Bytes()
-	return n >= w.blockBytes()/2 && n <= 2*w.blockBytes()
+	n, target := x.Rows.Bytes(), w.blockBytes(x.Rows)
+	return n >= target/2 && n <= 2*target
 }
 
 func (w *Writer) addHashesOf(r *Rows) {

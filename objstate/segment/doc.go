@@ -21,7 +21,10 @@
 // The index has an entry for each block. Integers are little-endian:
 //
 //	offset u64 | metadata length u32 | body length u32 | rows u32 | CRC32C of metadata and body u32
-//	length u32, first key | length u32, last key
+//	length u32, lower bound | length u32, upper bound
+//
+// The bounds are the block's first and last keys, unless these are long. A shortened bound has the
+// hash32 of its key, and the bounds of two blocks never overlap.
 //
 // The custom metadata of the footer:
 //

@@ -28,11 +28,12 @@ type Options struct {
 	ShortLived bool
 }
 
-// Limits of a block, unless Options.BlockRows is set.
+// Limits of a block, unless Options.BlockRows is set. Wide rows get larger blocks, which keeps the
+// index small. But a range read holds a block of each level, so these must not be large either.
 const (
 	defaultBlockBytes = 8 << 10
 	minBlockRows      = 32 // unless they exceed minRowsBytes
-	minRowsBytes      = 1 << 20
+	minRowsBytes      = 32 << 10
 	maxBlockRows      = 4096
 )
 
@@ -183,6 +184,7 @@ func (w *Writer) Finish() ([]byte, Info, error) {
 		region("sabot.filter", at)
 	}
 	at := len(dst)
+	w.shortenLast(nil)
 	for _, b := range w.blocks {
 		dst = b.append(dst)
 	}
@@ -303,17 +305,14 @@ func (w *Writer) block(r *Rows, rows []uint32, keys keyList) error {
 		w.dst = slices.Replace(w.dst, start, start+gap, w.meta...)
 	}
 	copy(w.dst[start:], w.meta)
-	w.blocks = append(w.blocks, BlockInfo{
+	w.addBlock(BlockInfo{
 		Offset: int64(start - w.base),
 		Rows:   n,
-		First:  bytes.Clone(keys.at(0)),
-		Last:   bytes.Clone(keys.at(n - 1)),
 		meta:   uint32(len(w.meta)),
 		body:   uint32(body),
 		crc:    crc32.Checksum(w.dst[start:], castagnoli),
-	})
+	}, keys.at(0), keys.at(n-1))
 	w.updateChecksum()
-	w.rows += n
 	return nil
 }
 

@@ -10,7 +10,7 @@ func TestRowsOfBlock(t *testing.T) {
 		row   int64
 		want  int
 	}{
-		{0, 100, 81}, {0, 0, maxBlockRows}, {0, 1 << 10, 32}, {0, 64 << 10, 16}, {0, 1 << 20, 1}, {0, 1 << 30, 1},
+		{0, 100, 81}, {0, 0, maxBlockRows}, {0, 1 << 10, 32}, {0, 4 << 10, 8}, {0, 1 << 20, 1}, {0, 1 << 30, 1},
 		{64 << 10, 100, 655},
 	} {
 		if got := rowsPerBlock(c.block, c.row); got != c.want {

@@ -15,7 +15,7 @@ import (
 type BlockInfo struct {
 	Offset      int64 // from the start of the segment
 	Rows        int
-	First, Last []byte // first and last key
+	First, Last []byte // inclusive bounds of the keys; see the package documentation
 	meta, body  uint32 // lengths in bytes
 	crc         uint32
 }
