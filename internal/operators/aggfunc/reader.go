@@ -82,8 +82,6 @@ func (s *storedAggregate) open(t *operator.StoredTable, prefix string, spec plan
 	for _, ctx := range contexts {
 		a, err := newAggregate(spec, arrow.NewSchema(args, nil), ctx)
 		if err != nil || s.resolve(a, t, prefix) {
-			mayMove := ctx.InWindow && streamedKeysOf(a) != nil // see hasMovedValues
-			field.Nullable = field.Nullable || mayMove
 			return field, err
 		}
 	}
@@ -115,19 +113,20 @@ func storedArguments(a *pb.Aggregate) ([]arrow.Field, error) {
 	}, func(c *pb.Column) bool { return c.Name == "" }))
 }
 
-// Show appends the results for stored row i to b, starting at column col. A result that depends on moved
-// values is null.
-func (r *Reader) Show(b *batch.Builder, col int, rows *segment.Rows, i int) {
+// Show appends the results for stored row i to b, starting at column col. It fails if a result depends on
+// moved values.
+func (r *Reader) Show(b *batch.Builder, col int, rows *segment.Rows, i int) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for k, a := range r.aggs {
 		a.load(rows, i)
 		if a.hasMovedValues() {
-			b.AppendNull(col + k)
-		} else {
-			a.emit(a.acc, 0, b, col+k)
+			return base.WithKind(base.Invalid, fmt.Errorf("aggregate %q has too many values in an open window to be "+
+				"shown: wait for the window's result, or look up other keys", r.Fields[k].Name))
 		}
+		a.emit(a.acc, 0, b, col+k)
 	}
+	return nil
 }
 
 // Fails reports whether stored row i has no result, as List.Failure does.

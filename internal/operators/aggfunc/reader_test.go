@@ -66,9 +66,6 @@ func checkReader(t *testing.T, specs []plan.Agg, ctx Context, fields []arrow.Fie
 	}
 	out := batch.NewBuilder(arrow.NewSchema(fields, nil))
 	list.Emit(keys.Cols, slots, out, 0)
-	for k, a := range list.aggs { // a Reader shows null if values have moved to a table
-		fields[k].Nullable = fields[k].Nullable || (ctx.InWindow && streamedKeysOf(a) != nil)
-	}
 	want := fmt.Sprint(fields, out.Build())
 
 	table := &pb.Table{Kind: GroupsTable, Columns: list.Columns()}
@@ -85,7 +82,9 @@ func checkReader(t *testing.T, specs []plan.Agg, ctx Context, fields []arrow.Fie
 		wg.Go(func() {
 			out := batch.NewBuilder(arrow.NewSchema(reader.Fields, nil))
 			for _, slot := range slots {
-				reader.Show(out, 0, stored, int(slot))
+				if err := reader.Show(out, 0, stored, int(slot)); err != nil {
+					t.Error(err)
+				}
 			}
 			if got := fmt.Sprint(reader.Fields, out.Build()); got != want {
 				t.Errorf("got\n%s\nwant\n%s", got, want)
@@ -93,6 +92,14 @@ func checkReader(t *testing.T, specs []plan.Agg, ctx Context, fields []arrow.Fie
 		})
 	}
 	wg.Wait()
+
+	// Without the values that have moved to a table, any result would be wrong.
+	if a := list.aggs[1]; ctx.InWindow && streamedKeysOf(a) != nil {
+		a.(*objectAgg).at(list.acc(1, keys.Cols), slots[0]).(*valueList).moved = true
+		if err := reader.Show(out, 0, storedRows(keys.Cols), int(slots[0])); err == nil {
+			t.Errorf("%s is shown although its values have moved", specs[1].Name)
+		}
+	}
 }
 
 // storedRows returns accumulators as a segment would hold them, with one row per slot.

@@ -38,6 +38,5 @@ func (k groupRows) Live(_ []byte, rows *segment.Rows, i int, _ operator.Instant)
 }
 
 func (k groupRows) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, i int, _ operator.Instant) error {
-	k.aggs.Show(b, col, rows, i)
-	return nil
+	return k.aggs.Show(b, col, rows, i)
 }

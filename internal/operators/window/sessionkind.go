@@ -62,7 +62,9 @@ func (k sessionRows) Show(b *batch.Builder, col int, _ []byte, rows *segment.Row
 	end := base.Time(rows.Cols[k.last].Ints[i]) + k.gap
 	b.AppendInt(col, rows.Cols[k.first].Ints[i])
 	b.AppendInt(col+1, int64(end))
-	k.aggs.Show(b, col+2, rows, i)
+	if err := k.aggs.Show(b, col+2, rows, i); err != nil {
+		return err
+	}
 	if k.firing >= 0 {
 		next := int64(0)
 		if c := &rows.Cols[k.firing]; !operator.IsNull(c, i) {

@@ -84,6 +84,5 @@ func (k singleWindowRows) Show(b *batch.Builder, col int, _ []byte, rows *segmen
 	_ operator.Instant) error {
 	b.AppendInt(col, rows.Cols[k.first].Ints[i])
 	b.AppendInt(col+1, rows.Cols[k.last].Ints[i])
-	k.aggs.Show(b, col+2, rows, i)
-	return nil
+	return k.aggs.Show(b, col+2, rows, i)
 }

@@ -66,7 +66,9 @@ func (k windowRows) Show(b *batch.Builder, col int, suffix []byte, rows *segment
 	end := objstate.SuffixTime(suffix)
 	b.AppendInt(col, int64(end))
 	b.AppendInt(col+1, k.bounds.Start(int64(end)))
-	k.aggs.Show(b, col+2, rows, i)
+	if err := k.aggs.Show(b, col+2, rows, i); err != nil {
+		return err
+	}
 	if k.firing >= 0 {
 		b.AppendInt(col+2+len(k.aggs.Fields), k.nextFiring(&rows.Cols[k.firing], i, end, at))
 	}
