@@ -75,8 +75,7 @@ func newAggregates(w *window, recomputed bool) (*aggregates, error) {
 
 func (g *aggregates) beginRun() { g.runEnd = 0 }
 
-// resume makes the next move start from the accumulators in a row of a table. The row that moves must
-// be queued before the next drain.
+// resume makes the next move start from the accumulators in a row of a table.
 func (g *aggregates) resume(acc []objstate.Column, row uint32) {
 	g.saved.Add(acc, []uint32{row})
 	g.steps = append(g.steps, step{saved: g.saved.N, partial: true})
@@ -93,18 +92,14 @@ func (g *aggregates) accumulate(t *table, acc []objstate.Column, entries []uint3
 	return err
 }
 
-// restart empties the accumulators that all keys share, and returns them. The queue must be empty.
-func (g *aggregates) restart() []objstate.Column {
-	if g.buffer.N == 0 {
-		g.buffer.Extend(1)
-	}
-	g.clear(0)
-	return g.acc
+// restarts reports whether a frame that starts at lo is aggregated from scratch.
+func (g *aggregates) restarts(p *partition, lo int) bool {
+	return g.recomputed || lo >= p.hi || p.lo == p.hi
 }
 
 // move queues the step from p's previous frame to [lo, hi). It reports whether the queue is full.
 func (g *aggregates) move(p *partition, slot uint32, lo, hi int) (full bool) {
-	s := step{from: len(g.members), reset: g.recomputed || lo >= p.hi || p.lo == p.hi}
+	s := step{from: len(g.members), reset: g.restarts(p, lo)}
 	if g.perKey {
 		s.slot = slot
 	}
@@ -125,7 +120,7 @@ func (g *aggregates) move(p *partition, slot uint32, lo, hi int) (full bool) {
 
 // moveWithHole is move for frames with EXCLUDE.
 func (g *aggregates) moveWithHole(p *partition, slot uint32, next frameRows) (full bool) {
-	s := step{from: len(g.members), reset: g.recomputed || next.lo >= p.hi || p.lo == p.hi}
+	s := step{from: len(g.members), reset: g.restarts(p, next.lo)}
 	if g.perKey {
 		s.slot = slot
 	}
@@ -179,21 +174,8 @@ func (g *aggregates) bind(t *table, entries []uint32, signs []int8, out operator
 // row has no result, it sets the row's element of failures to the reason.
 func (g *aggregates) build(out *batch.Builder, failures []string) {
 	for i := 0; i < len(failures); g.done++ {
-		s := g.steps[g.done]
-		if g.buffer != nil && int(s.slot) >= g.buffer.N {
-			g.buffer.Extend(int(s.slot) + 1 - g.buffer.N)
-		}
-		if s.reset {
-			g.clear(s.slot)
-		}
-		for c := 0; s.saved > 0 && c < len(g.acc); c++ {
-			g.acc[c].Set(s.slot, &g.saved.Cols[c], s.saved-1)
-		}
-		g.slots = slices.Grow(g.slots[:0], s.to-s.from)[:s.to-s.from]
-		for k := range g.slots {
-			g.slots[k] = s.slot
-		}
-		g.list.UpdateUnchecked(g.acc, g.all.First(s.to)[s.from:], g.slots)
+		s := &g.steps[g.done]
+		g.execute(s)
 		if s.partial {
 			continue
 		}
@@ -205,13 +187,36 @@ func (g *aggregates) build(out *batch.Builder, failures []string) {
 	}
 }
 
+func (g *aggregates) execute(s *step) {
+	if g.buffer != nil && int(s.slot) >= g.buffer.N {
+		g.buffer.Extend(int(s.slot) + 1 - g.buffer.N)
+	}
+	if s.reset {
+		g.clear(s.slot)
+	}
+	for c := 0; s.saved > 0 && c < len(g.acc); c++ {
+		g.acc[c].Set(s.slot, &g.saved.Cols[c], s.saved-1)
+	}
+	g.slots = slices.Grow(g.slots[:0], s.to-s.from)[:s.to-s.from]
+	for k := range g.slots {
+		g.slots[k] = s.slot
+	}
+	g.list.UpdateUnchecked(g.acc, g.all.First(s.to)[s.from:], g.slots)
+}
+
 func (g *aggregates) clear(slot uint32) {
 	for i := range g.list.Schema {
 		g.acc[i].Clear(slot)
 	}
 }
 
-func (g *aggregates) clearQueue() {
+func (g *aggregates) hasSteps() bool { return len(g.steps) > 0 }
+
+// finishQueue executes the partial steps of a row that is not queued yet, and empties the queue.
+func (g *aggregates) finishQueue() {
+	for ; g.done < len(g.steps); g.done++ {
+		g.execute(&g.steps[g.done])
+	}
 	g.steps, g.members, g.signs, g.runEnd = g.steps[:0], g.members[:0], g.signs[:0], 0
 	g.done = 0
 	g.saved.Reset()

@@ -10,8 +10,8 @@
 //     rows in order, but no results. A flush finds the spans that the changes affect, and evaluates
 //     them twice: over the old rows for the retractions, and over the new rows for the inserts. It
 //     reads only these spans and their frames. If results depend on all earlier rows, it resumes
-//     from a summary of them; see marks and totals. If they depend on all later rows, a first pass
-//     summarizes these; see unread.
+//     from a summary of them; see marks and totals. A span and its frames may be larger than
+//     memory; see pages.
 //
 // Both ends of a frame only move forward, so an aggregate adds and removes each row once. This is
 // the removable cumulative aggregation of Leis et al., "Efficient Processing of Window Functions in

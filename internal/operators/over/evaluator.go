@@ -67,19 +67,11 @@ func (e *evaluator) evaluate(p *partition, slot uint32, from, to int, sign int8,
 	for i := from; i < to; i++ {
 		e.advance(p, i)
 		full := len(e.entries) >= queueRows
-		if e.exclude != "" {
-			lo, hi := e.frame(p, i)
-			next := frameRows{lo, hi, e.excluded(p, i, lo, hi)}
-			for _, g := range e.aggregates {
-				full = g.moveWithHole(p, slot, next) || full
-			}
-			p.frameRows = next
-		} else if e.framed {
-			lo, hi := e.frame(p, i)
-			for _, g := range e.aggregates {
-				full = g.move(p, slot, lo, hi) || full
-			}
-			p.lo, p.hi = lo, hi
+		if e.framed {
+			full = e.moveFrame(p, slot, i) || full
+		}
+		if p.pages != nil && p.pages.err != nil {
+			return p.pages.err
 		}
 		for k := range e.functions {
 			e.call(&e.functions[k], p, i)
@@ -94,6 +86,38 @@ func (e *evaluator) evaluate(p *partition, slot uint32, from, to int, sign int8,
 	return nil
 }
 
+// moveFrame moves the aggregates to the frame of row i. It reports whether their queues are full.
+func (e *evaluator) moveFrame(p *partition, slot uint32, i int) (full bool) {
+	var next frameRows
+	next.lo, next.hi = e.frame(p, i)
+	if e.exclude != "" {
+		next.hole = e.excluded(p, i, next.lo, next.hi)
+	}
+	switch {
+	case p.pages != nil && !e.movesWithinPage(p, next):
+		full = p.pages.move(p, next)
+	case e.exclude != "":
+		for _, g := range e.aggregates {
+			full = g.moveWithHole(p, slot, next) || full
+		}
+	default:
+		for _, g := range e.aggregates {
+			full = g.move(p, slot, next.lo, next.hi) || full
+		}
+	}
+	p.frameRows = next
+	return full
+}
+
+// movesWithinPage reports whether the aggregates need only p.rows to reach the next frame.
+func (e *evaluator) movesWithinPage(p *partition, next frameRows) bool {
+	first := p.lo
+	if e.running && !slices.ContainsFunc(e.aggregates, func(g *aggregates) bool { return g.recomputed }) {
+		first = p.hi
+	}
+	return first >= p.offset && next.hi <= p.offset+len(p.rows)
+}
+
 // queueRows is the number of output rows that are queued at a time.
 const queueRows = 1024
 
@@ -103,14 +127,23 @@ func (e *evaluator) advance(p *partition, i int) {
 		if p.next == 0 || e.comparePeers(p.at(p.next-1), p.at(p.next)) != 0 {
 			p.rank, p.dense = p.next+1, p.dense+1
 		}
+		if p.pages != nil { // without marks, this loop starts at the first row
+			p.pages.relax()
+		}
 	}
 	p.next = i + 1
+	if p.pages != nil {
+		p.pages.relax()
+	}
+	if e.countsPeers && p.peersEnd <= i {
+		p.peersEnd = p.seek(i, p.end(), func(x uint32) bool { return e.comparePeers(x, p.at(i)) > 0 })
+	}
 	if e.Lookahead == 0 {
-		p.visible = p.length()
+		p.visible = p.end()
 		return
 	}
 	horizon := operator.AddSaturating(e.time(p.at(i)), e.maxWait())
-	p.visible = p.seek(max(i, p.visible), func(x uint32) bool { return e.time(x) > horizon })
+	p.visible = p.seek(max(i, p.visible), p.end(), func(x uint32) bool { return e.time(x) > horizon })
 }
 
 // call queues the result of f for row i.
@@ -133,17 +166,11 @@ func (e *evaluator) call(f *function, p *partition, i int) {
 	case plan.DenseRankFunc:
 		f.ints = append(f.ints, int64(p.dense))
 	case plan.NtileFunc:
-		f.ints = append(f.ints, int64(ntile(i, p.length(), f.N)))
+		f.ints = append(f.ints, int64(ntile(i, p.end(), f.N)))
 	case plan.PercentRankFunc:
-		f.floats = append(f.floats, float64(p.rank-1)/float64(max(1, p.length()-1)))
+		f.floats = append(f.floats, float64(p.rank-1)/float64(max(1, p.end()-1)))
 	case plan.CumeDistFunc:
-		if p.peersEnd <= i {
-			p.peersEnd = p.seek(i, func(x uint32) bool { return e.comparePeers(x, p.at(i)) > 0 })
-		}
-		if p.peersEnd == p.end() {
-			p.peersEnd = max(p.peersEnd, p.lastPeersEnd)
-		}
-		f.floats = append(f.floats, float64(p.peersEnd)/float64(p.length()))
+		f.floats = append(f.floats, float64(p.peersEnd)/float64(p.end()))
 	}
 }
 
@@ -158,7 +185,7 @@ func ntile(i, rows, buckets int) int {
 
 // drain appends the queued rows to e.out, and emits the batches that fill up.
 func (e *evaluator) drain(out operator.Collector) error {
-	if len(e.entries) == 0 {
+	if len(e.entries) == 0 && !slices.ContainsFunc(e.aggregates, (*aggregates).hasSteps) {
 		return nil
 	}
 	for _, g := range e.aggregates {
@@ -183,7 +210,7 @@ func (e *evaluator) drain(out operator.Collector) error {
 		f.ints, f.floats, f.entries = f.ints[:0], f.floats[:0], f.entries[:0]
 	}
 	for _, g := range e.aggregates {
-		g.clearQueue()
+		g.finishQueue()
 	}
 	return nil
 }

@@ -169,7 +169,7 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 	if w.AppendOnly {
 		return newStreaming(e, n.Spec.Name, lane), nil
 	}
-	return newUpdating(e, n.Spec.Name), nil
+	return newUpdating(e, n.Spec.Name, lane.Store), nil
 }
 
 // View implements Kind.

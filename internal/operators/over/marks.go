@@ -274,5 +274,5 @@ func (m *marks) shedBehind(r *reader, stale *objstate.Cursor, out operator.Colle
 		return err
 	}
 	stale.Shed()
-	return m.u.shedBehind(&r.cursor, out, []uint32{m.last})
+	return m.u.shedBehind(&r.cursor, out, m.last)
 }

@@ -26,32 +26,22 @@ type partition struct {
 	visible     int // end of the rows within its lookahead
 	peersEnd    int // end of its peer group, for cume_dist
 
-	unread // the zero value if no result depends on rows beyond the end
+	pages *pages // if set, rows is only the current page
+	known int    // the position after the last page
 }
 
-// unread summarizes the rows beyond the end of a partition, for results that depend on all later rows. With
-// it, a partition is evaluated in two passes, and neither needs it in memory.
-type unread struct {
-	total        int    // the number of all rows, read or not; 0 before the first pass
-	last         uint32 // the last of them, which is held until the round ends
-	lastPeersEnd int    // the position after the peers of the last row that has been read, for cume_dist
-}
+// end returns the position after the rows that have been read.
+func (p *partition) end() int { return max(p.offset+len(p.rows), p.known) }
 
-// end returns the position after the rows in memory.
-func (p *partition) end() int { return p.offset + len(p.rows) }
-
-// length returns the number of rows, including those that are unread.
-func (p *partition) length() int { return max(p.end(), p.total) }
-
-// at returns the entry at a position. Of the unread rows, only the last is available.
+// at returns the entry at a position.
 func (p *partition) at(position int) uint32 {
-	if position < p.offset {
+	if i := position - p.offset; uint(i) < uint(len(p.rows)) {
+		return p.rows[i]
+	}
+	if position < len(p.head) {
 		return p.head[position]
 	}
-	if position == p.total-1 {
-		return p.last
-	}
-	return p.rows[position-p.offset]
+	return p.pages.from(position)[0]
 }
 
 // within returns the entry at a position, or NoSlot if that is outside [from, to).
@@ -69,13 +59,21 @@ func (p *partition) slice(from, to int) []uint32 {
 	return p.rows[from-p.offset : to-p.offset]
 }
 
-// seek returns the first position at or after from whose entry satisfies a monotonic predicate, or
-// the end. It is an exponential search, because most cursors move by one row.
-func (p *partition) seek(from int, reached func(entry uint32) bool) int {
-	for step := 1; ; step *= 2 {
-		probe := min(from+step-1, p.end())
-		if probe == p.end() || reached(p.at(probe)) {
-			return from + sort.Search(probe-from, func(i int) bool { return reached(p.at(from + i)) })
+// seek returns the first position in [from, to) whose entry satisfies a monotonic predicate, or else
+// the end of that range.
+func (p *partition) seek(from, to int, reached func(entry uint32) bool) int {
+	if p.pages != nil {
+		return p.pages.seek(from, to, reached)
+	}
+	return from + gallop(p.slice(from, to), reached)
+}
+
+// gallop is seek within a slice. It is an exponential search, because most cursors move by one row.
+func gallop(rows []uint32, reached func(entry uint32) bool) int {
+	for from, step := 0, 1; ; step *= 2 {
+		probe := min(from+step-1, len(rows))
+		if probe == len(rows) || reached(rows[probe]) {
+			return from + sort.Search(probe-from, func(i int) bool { return reached(rows[from+i]) })
 		}
 		from = probe + 1
 	}
@@ -186,15 +184,15 @@ func (t *table) frame(p *partition, i int) (lo, hi int) {
 	switch {
 	case t.start.Unbounded:
 	case t.ranged:
-		lo = p.seek(p.lo, func(x uint32) bool { return t.compareBound(x, current, &t.start) >= 0 })
+		lo = p.seek(p.lo, p.end(), func(x uint32) bool { return t.compareBound(x, current, &t.start) >= 0 })
 	default:
 		lo = max(0, i+t.start.rows)
 	}
 	switch {
 	case t.end.Unbounded:
-		hi = p.length()
+		hi = p.end()
 	case t.ranged:
-		hi = p.seek(p.hi, func(x uint32) bool { return t.compareBound(x, current, &t.end) > 0 })
+		hi = p.seek(p.hi, p.end(), func(x uint32) bool { return t.compareBound(x, current, &t.end) > 0 })
 	default:
 		hi = i + t.end.rows + 1
 	}
@@ -211,11 +209,9 @@ func (t *table) excluded(p *partition, i, lo, hi int) hole {
 		}
 		return hole{from: i, to: i + 1}
 	}
-	current, rows := p.at(i), p.slice(lo, hi)
-	return hole{
-		from:   lo + sort.Search(len(rows), func(k int) bool { return t.comparePeers(rows[k], current) >= 0 }),
-		to:     lo + sort.Search(len(rows), func(k int) bool { return t.comparePeers(rows[k], current) > 0 }),
-		spares: inFrame && t.exclude == plan.ExcludeTies,
-		spared: i,
-	}
+	// Like the frame, the hole only moves forward.
+	current := p.at(i)
+	from := p.seek(max(lo, p.from), hi, func(x uint32) bool { return t.comparePeers(x, current) >= 0 })
+	to := p.seek(max(from, p.to), hi, func(x uint32) bool { return t.comparePeers(x, current) > 0 })
+	return hole{from: from, to: to, spares: inFrame && t.exclude == plan.ExcludeTies, spared: i}
 }

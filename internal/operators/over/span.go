@@ -1,6 +1,7 @@
 package over
 
 import (
+	"bytes"
 	"math"
 
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -28,7 +29,9 @@ func (u *updating) findSpans(slot uint32, out operator.Collector) (err error) {
 			if err := u.shedBetweenSpans(out); err != nil {
 				return err
 			}
-			u.startSpan(slot, rest[0])
+			if err := u.startSpan(slot, rest[0], out); err != nil {
+				return err
+			}
 		}
 		// From this point on, a row is affected only if it looks back to the given entry.
 		settled, entry, covered := point{rest[0].suffix, math.MaxInt64}, rest[0].entry, 1
@@ -59,6 +62,9 @@ func (u *updating) findSpans(slot uint32, out operator.Collector) (err error) {
 				break
 			}
 			r.next()
+			if err := u.shedBehind(&r.cursor, out, entry); err != nil {
+				return err
+			}
 		}
 		if err := u.shedBehind(&r.cursor, out); err != nil {
 			return err
@@ -81,19 +87,21 @@ func (u *updating) looksBack(row, entry uint32) bool {
 
 // startSpan appends a span that starts at the first row that a change affects, unless that row or
 // its context is in the previous span. That span then continues instead.
-func (u *updating) startSpan(slot uint32, c change) {
+func (u *updating) startSpan(slot uint32, c change, out operator.Collector) error {
 	floor := point{}
 	if len(u.spans) > 0 {
 		floor = u.spans[len(u.spans)-1].to
 	}
-	if s := u.reachBack(slot, c, floor); len(u.spans) == 0 || floor.before(s.context) {
+	s, err := u.reachBack(slot, c, floor, out)
+	if len(u.spans) == 0 || floor.before(s.context) {
 		u.spans = append(u.spans, s)
 	}
+	return err
 }
 
 // reachBack returns the start of the span of a change. If its context reaches the point floor, it
 // stops there, and the context is the start of the partition.
-func (u *updating) reachBack(slot uint32, c change, floor point) span {
+func (u *updating) reachBack(slot uint32, c change, floor point, out operator.Collector) (span, error) {
 	first, s := c.entry, span{from: c.point}
 	r := u.readBackward(slot, c.point)
 	aboveFloor := func() bool { return r.valid() && !r.point().before(floor) }
@@ -101,10 +109,13 @@ func (u *updating) reachBack(slot uint32, c change, floor point) span {
 	for n := 0; aboveFloor() && (n < u.ahead || looksAhead()); n++ {
 		first, s.from.copy = r.entry, r.copy
 		r.prev()
+		if err := u.shedBehind(&r.cursor, out, first); err != nil {
+			return s, err
+		}
 	}
 	s.from = u.retain(point{u.sorted.Suffix(first), s.from.copy})
 	if u.marks == nil && (u.fromStart || u.numbered) {
-		return s
+		return s, nil
 	}
 	earliest, copy := first, s.from.copy
 	for n := 0; aboveFloor(); n++ {
@@ -114,12 +125,22 @@ func (u *updating) reachBack(slot uint32, c change, floor point) span {
 		}
 		earliest, copy = r.entry, r.copy
 		r.prev()
+		if err := u.shedBehind(&r.cursor, out, first, earliest); err != nil {
+			return s, err
+		}
 	}
-	return s
+	return s, nil
 }
+
+// longSuffix is the length above which a point gets its own allocation. Most points are soon
+// garbage, and their suffixes contain whole rows.
+const longSuffix = 64
 
 // retain returns a copy of a point that is valid until the next key is emitted.
 func (u *updating) retain(p point) point {
+	if len(p.suffix) > longSuffix {
+		return point{bytes.Clone(p.suffix), p.copy}
+	}
 	from := len(u.suffixes)
 	u.suffixes = append(u.suffixes, p.suffix...)
 	return point{u.suffixes[from:], p.copy}

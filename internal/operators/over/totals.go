@@ -87,7 +87,9 @@ func (t *totals) emitChanged(slot uint32, sign int8, out operator.Collector) err
 func (t *totals) emitAll(slot uint32, sign int8, out operator.Collector) error {
 	u, p := t.u, &t.u.partition
 	for r := u.read(slot, point{}, u.undo(sign)); r.valid(); {
-		for p.rows = p.rows[:0]; r.valid() && len(p.rows) < u.chunk; r.next() {
+		p.rows = p.rows[:0]
+		for left := u.pageBytes(); r.valid() && left > 0; r.next() {
+			left -= u.rowBytes(r.entry)
 			p.rows = append(p.rows, r.entry)
 		}
 		if err := t.emitChunk(slot, sign, out); err != nil {

@@ -2,7 +2,6 @@ package over
 
 import (
 	"bytes"
-	"math"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -16,6 +15,7 @@ import (
 type updating struct {
 	operator.Forward
 	*evaluator
+	store   *objstate.Store
 	sorted  *rowstore.Sorted
 	marks   *marks  // may be nil
 	totals  *totals // nil unless the window isTotal and has marks
@@ -23,13 +23,12 @@ type updating struct {
 	state   []updatingKey // by key slot
 	deltas  []delta       // by entry
 
-	chunk      int  // the least number of rows that are evaluated at once
-	holdsFrame bool // see window.holdsUnboundedFrame
+	chunk int // if positive, the most rows in a page; for tests
 
 	// The key that is being emitted.
 	changes   []change // sorted
 	spans     []span
-	suffixes  []byte // of their points
+	suffixes  []byte // the short suffixes of their points
 	partition partition
 
 	// Scratch space.
@@ -55,14 +54,14 @@ type round struct{ slots []uint32 }
 
 func (r *round) ChangedKeys() int { return len(r.slots) }
 
-func newUpdating(e *evaluator, name string) *updating {
+func newUpdating(e *evaluator, name string, store *objstate.Store) *updating {
 	u := &updating{
 		evaluator: e,
 		sorted:    rowstore.NewSorted(e.keys, name, e.order),
 		pending:   operator.NewRounds(func() *round { return &round{} }),
-		chunk:     operator.EvictEvery,
+		store:     store,
 	}
-	e.cols, u.holdsFrame = u.sorted.Cols, e.holdsUnboundedFrame()
+	e.cols = u.sorted.Cols
 	u.marks = newMarks(u, name)
 	if u.marks != nil && u.whole {
 		u.totals = &totals{marks: u.marks, versions: rowstore.NewBuffer(u.marks.running.list.Schema)}
@@ -125,10 +124,9 @@ func (u *updating) emitter(out operator.Collector) func(*round) error {
 			}
 		}
 		err := u.drain(out)
-		for _, entry := range u.held {
-			u.sorted.Release(entry)
-		}
+		u.release(u.held)
 		r.slots, u.held = r.slots[:0], u.held[:0]
+		u.forgetKey()
 		return err
 	}
 }
@@ -164,16 +162,23 @@ func (u *updating) emitKey(slot uint32, out operator.Collector) error {
 	return nil
 }
 
+// forgetKey drops the points of the last key, which would keep the memory of evicted rows alive.
+func (u *updating) forgetKey() {
+	clear(u.changes)
+	clear(u.spans)
+	u.changes, u.spans, u.suffixes = u.changes[:0], u.spans[:0], u.suffixes[:0]
+}
+
 // takeChanges moves the deltas of a key to u.changes.
 func (u *updating) takeChanges(slot uint32, out operator.Collector) error {
-	u.changes, u.suffixes = u.changes[:0], u.suffixes[:0]
+	u.forgetKey()
 	for key := &u.state[slot]; key.changed != 0; {
 		entry := key.changed - 1
 		d := u.deltas[entry]
 		key.changed, u.deltas[entry] = d.next, delta{}
 		u.held = append(u.held, entry)
 		if d.copies != 0 { // was and now are relative to the stored count for the moment
-			u.changes = append(u.changes, change{u.retain(point{suffix: u.sorted.Suffix(entry)}), entry, -d.copies, 0})
+			u.changes = append(u.changes, change{point{suffix: u.sorted.Suffix(entry)}, entry, -d.copies, 0})
 		}
 	}
 	slices.SortFunc(u.changes, func(a, b change) int { return bytes.Compare(a.suffix, b.suffix) })
@@ -210,54 +215,43 @@ func (u *updating) undo(sign int8) []change {
 	return nil
 }
 
-// emitSpan emits the old version of a span if sign is negative, and otherwise the new version. It
-// works in chunks, and keeps only the rows that the next chunk depends on.
+// emitSpan emits the old version of a span if sign is negative, and otherwise the new version.
 func (u *updating) emitSpan(slot uint32, s span, sign int8, out operator.Collector) error {
 	p := &u.partition
-	context, mark := u.resume(p, slot, s.context)
-	r := u.read(slot, context, u.undo(sign))
-	for ; r.point().before(s.from); r.next() {
+	var mark uint32
+	s.context, mark = u.resume(p, slot, s.context)
+	r, resumed, left := u.read(slot, s.context, u.undo(sign)), len(p.rows), u.pageBytes()
+	load := func() {
 		p.rows = append(p.rows, r.entry)
+		left -= u.rowBytes(r.entry)
+		r.next()
+	}
+	for left > 0 && r.point().before(s.from) {
+		load()
 	}
 	if !r.point().before(s.to) {
 		return nil
 	}
+	from := p.end()
+	for left > 0 && r.point().before(s.to) {
+		load()
+	}
+	to := p.end()
+	for left > 0 && r.valid() && u.needsMore(p, to-1) {
+		load()
+	}
 	if mark != objstate.NoSlot && u.marks.running != nil {
 		u.marks.running.resume(u.marks.Cols[markAccumulators:], mark)
 	}
-	from, end := p.end(), math.MaxInt // end is the position of s.to, once the reader is there
-	load := func() {
-		p.rows = append(p.rows, r.entry)
-		r.next()
-		if end == math.MaxInt && !r.point().before(s.to) {
-			end = p.end()
-		}
+	if left > 0 {
+		return u.evaluate(p, slot, from, to, sign, out)
 	}
-	for from < end {
-		for n := max(u.chunk, len(p.rows)); n > 0 && p.end() < end; n-- {
-			load()
-		}
-		to := min(p.end(), end)
-		for r.valid() && u.needsMore(p, to-1) {
-			load()
-		}
-		if u.whole && r.valid() {
-			if err := u.surveyUnread(p, &r, out); err != nil {
-				return err
-			}
-		}
-		if err := u.evaluate(p, slot, from, to, sign, out); err != nil {
-			return err
-		}
-		from = to
-		if needsAllRows := u.holdsFrame && u.fromStart; !needsAllRows {
-			u.trim(p, func(uint32) {})
-		}
-		if err := u.shedBehind(&r.cursor, out, p.head, p.rows); err != nil {
-			return err
-		}
+	// Paging evicts the rows that earlier spans have queued.
+	if err := u.drain(out); err != nil {
+		return err
 	}
-	return nil
+	p.rows = p.rows[:resumed]
+	return u.emitPaged(p, slot, s, sign, out)
 }
 
 // resume makes p an empty partition whose next row is at or before a point, and returns the point of
@@ -285,27 +279,12 @@ func (u *updating) resume(p *partition, slot uint32, context point) (next point,
 	return next, mark
 }
 
-// needsMore reports whether the result of row i may depend on rows beyond the end of p, other than by their
-// summary; see unread.
+// needsMore reports whether the result of row i may depend on rows beyond the end of p.
 func (u *updating) needsMore(p *partition, i int) bool {
-	switch {
-	case i+u.ahead >= p.end():
-		return true
-	case !u.framed || !u.end.Unbounded:
-		return u.ranged && u.compareBound(p.at(p.end()-1), p.at(i), &u.end) <= 0
-	case u.holdsFrame:
+	if u.whole || i+u.ahead >= p.end() {
 		return true
 	}
-	// The frame has no end, and only its first rows are needed: it has them if it starts by this position.
-	first := p.end() - max(1, u.nth)
-	switch {
-	case u.fromStart:
-		return first < 0
-	case u.ranged:
-		return first < p.offset || u.compareBound(p.at(first), p.at(i), &u.start) < 0
-	default:
-		return first < max(0, i+u.start.rows)
-	}
+	return u.ranged && u.compareBound(p.at(p.end()-1), p.at(i), &u.end) <= 0
 }
 
 // shed frees memory if many rows or marks have been loaded. Only the changed rows stay valid.
@@ -331,30 +310,27 @@ func (u *updating) shedBetweenSpans(out operator.Collector) error {
 
 // shedBehind frees memory if a long scan has loaded many rows. Only the row at the cursor, the changed
 // rows and those in keep stay valid.
-func (u *updating) shedBehind(c *objstate.Cursor, out operator.Collector, keep ...[]uint32) error {
+func (u *updating) shedBehind(c *objstate.Cursor, out operator.Collector, keep ...uint32) error {
 	if !c.Overflows() {
 		return nil
 	}
-	return u.shedExcept(c.Shed, out, keep...)
+	err := u.drain(out)
+	u.hold(keep)
+	c.Shed()
+	u.release(keep)
+	return err
 }
 
-// shedExcept emits the queued rows, and calls shed while it holds the rows in keep.
-func (u *updating) shedExcept(shed func(), out operator.Collector, keep ...[]uint32) error {
-	if err := u.drain(out); err != nil {
-		return err
+func (u *updating) hold(entries []uint32) {
+	for _, entry := range entries {
+		u.sorted.Hold(entry)
 	}
-	for _, entries := range keep {
-		for _, entry := range entries {
-			u.sorted.Hold(entry)
-		}
+}
+
+func (u *updating) release(entries []uint32) {
+	for _, entry := range entries {
+		u.sorted.Release(entry)
 	}
-	shed()
-	for _, entries := range keep {
-		for _, entry := range entries {
-			u.sorted.Release(entry)
-		}
-	}
-	return nil
 }
 
 // Flush implements Flusher.

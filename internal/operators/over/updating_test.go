@@ -52,12 +52,14 @@ func TestTotalOfLargePartitionChanges(t *testing.T) {
 	l.Check()
 }
 
-// Results that depend on all later rows take two passes over a partition, and neither needs it in memory.
+// A result may depend on any number of rows, which need not be in memory at once.
 func TestWholePartitionLargerThanMemory(t *testing.T) {
 	tier.Integration(t)
 	byN, byS := []plan.Order{{Column: "n"}}, []plan.Order{{Column: "s"}} // all rows have the same s
 	unbounded := plan.FrameBound{Unbounded: true}
 	cumeDist := plan.Agg{Func: plan.CumeDistFunc, Name: "cume_dist"}
+	others := plan.Frame{Start: unbounded, End: unbounded, Exclude: plan.ExcludeGroup}
+	wide := plan.Frame{Range: true, Start: plan.FrameBound{Number: "-25000"}, End: plan.FrameBound{Number: "25000"}}
 	ends := []plan.Agg{
 		{Func: plan.SumAgg, Column: "n", Name: "sum"},
 		{Func: plan.NthValueFunc, Column: "f", N: 3, Name: "third"},
@@ -67,10 +69,13 @@ func TestWholePartitionLargerThanMemory(t *testing.T) {
 		"positions": {By: byN, Aggs: []plan.Agg{
 			cumeDist, {Func: plan.PercentRankFunc, Name: "percent_rank"}, {Func: plan.NtileFunc, N: 7, Name: "ntile"},
 		}},
-		"peers":     {By: byS, Aggs: []plan.Agg{cumeDist}},
-		"rest":      {By: byN, Frame: &plan.Frame{Range: true, End: unbounded}, Aggs: ends},
-		"all":       {By: byN, Frame: &plan.Frame{Start: unbounded, End: unbounded}, Aggs: ends},
-		"few kinds": {By: byN, Aggs: []plan.Agg{{Func: plan.CountAgg, Column: "f", Distinct: true, Name: "kinds"}}},
+		"peers":      {By: byS, Aggs: []plan.Agg{cumeDist}},
+		"rest":       {By: byN, Frame: &plan.Frame{Range: true, End: unbounded}, Aggs: ends},
+		"all":        {By: byN, Frame: &plan.Frame{Start: unbounded, End: unbounded}, Aggs: ends},
+		"ties":       {By: byS, Frame: &plan.Frame{Range: true, Start: unbounded}, Aggs: ends},
+		"others":     {By: byN, Frame: &others, Aggs: ends},
+		"wide range": {By: byN, Frame: &wide, Aggs: ends},
+		"few kinds":  {By: byN, Aggs: []plan.Agg{{Func: plan.CountAgg, Column: "f", Distinct: true, Name: "kinds"}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := optest.NewLargeKey(t, Kind{}, &plan.Node{Name: "over", Over: &spec})

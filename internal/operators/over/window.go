@@ -34,6 +34,7 @@ type window struct {
 	numbered      bool // the number of all earlier rows matters
 	ranked        bool // so do their peer groups
 	whole         bool // all later rows matter
+	countsPeers   bool // so does the number of later peers
 }
 
 func newWindow(spec *plan.OverSpec, in operator.RowType) (*window, error) {
@@ -100,6 +101,7 @@ func (w *window) require(a plan.Agg) error {
 		w.reach(-1)
 	case plan.PercentRankFunc, plan.CumeDistFunc, plan.NtileFunc:
 		w.numbered, w.ranked, w.whole = true, true, true
+		w.countsPeers = w.countsPeers || a.Func == plan.CumeDistFunc
 		w.reach(-1)
 	case plan.FirstValueFunc, plan.NthValueFunc:
 		w.framed, w.nth = true, max(w.nth, a.N, 1)
@@ -119,13 +121,6 @@ func (w *window) calls(f plan.AggFunc) bool {
 // recomputesAny reports whether some aggregate starts from scratch for each frame.
 func (w *window) recomputesAny() bool {
 	return slices.ContainsFunc(w.Aggs, func(a plan.Agg) bool { return isAggregate(a) && w.recomputes(a) })
-}
-
-// holdsUnboundedFrame reports whether a frame without a start or without an end must be in memory. Otherwise
-// its accumulators stand for the distant rows.
-func (w *window) holdsUnboundedFrame() bool {
-	unbounded := w.framed && (w.start.Unbounded || w.end.Unbounded)
-	return unbounded && (w.exclude != "" || w.recomputesAny())
 }
 
 func isAggregate(a plan.Agg) bool { return !a.Func.IsRanking() && !a.Func.IsNavigation() }
