@@ -16,6 +16,7 @@ type Cursor struct {
 	// The rows read from segments, and the moves, since the last call of Shed that evicted.
 	loaded, moves int
 	weight        int64 // of these rows in the row budget
+	sheds         bool  // see Ordered.Scan
 }
 
 // First returns a cursor at the first row of a key.
@@ -35,6 +36,15 @@ func (o *Ordered) Last(slot uint32) (c Cursor) {
 // Seek returns a cursor at the first row of a key whose suffix is at least the given one.
 func (o *Ordered) Seek(slot uint32, suffix []byte) (c Cursor) {
 	c.o, c.slot = o, slot
+	c.seek(target{suffix: unsafeString(suffix)})
+	return c
+}
+
+// Scan is Seek for a part of a long scan. Before the cursor loads a range, it may evict as Ordered.Shed
+// does, which wastes none of the rows that it has read ahead. The caller must hold all rows that it
+// needs, and the suffix must not alias a row that is not held.
+func (o *Ordered) Scan(slot uint32, suffix []byte) Cursor {
+	c := Cursor{o: o, slot: slot, reach: 1, sheds: true}
 	c.seek(target{suffix: unsafeString(suffix)})
 	return c
 }
@@ -122,12 +132,17 @@ func (c *Cursor) enter(t target) {
 	o := c.o
 	var covered bool
 	if c.within, covered = o.spanAt(c.slot, t); !covered {
-		c.reach = min(max(1, 2*c.reach), o.longestReach())
+		if c.sheds && o.recent.rows > o.k.s.RowBudget() {
+			o.shed()
+		}
+		// A window ends with the first level's last block. With only one block of each of many levels,
+		// a scan would read every block once for each level.
+		c.reach = min(max(1, 2*c.reach), max(2, o.longestReach()))
 		o.reader.windows = append(o.reader.windows[:0], o.windowAt(o.h.currentLevels(), c.slot, t, c.reach))
 		rows, weight := o.load(o.reader.windows)
 		c.loaded, c.weight = c.loaded+rows, c.weight+weight
 		if weight > o.k.s.RowBudget()/2 { // there are many levels, so the next read must not be longer
-			c.reach /= 2
+			c.reach = max(1, c.reach/2)
 		}
 		c.within, _ = o.spanAt(c.slot, t)
 	}

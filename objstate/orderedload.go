@@ -197,6 +197,7 @@ func (o *Ordered) load(windows []keyWindow) (rows int, weight int64) {
 		r.versions = nil
 	}
 	o.recent.add(windows, weight)
+	o.recent.unweighted += int64(rows)
 	return rows, weight
 }
 

@@ -9,10 +9,11 @@ import (
 // Memory is reclaimed only between events, so an event that reads many keys must bound its own. A wide row
 // counts as several.
 type recentLoads struct {
-	rows  int64    // since the last Shed
-	slots []uint32 // their keys; may contain duplicates
-	last  int64    // the rows of the last read
-	total int64    // never reset
+	rows       int64    // since the last Shed
+	slots      []uint32 // their keys; may contain duplicates
+	last       int64    // the rows of the last read
+	total      int64    // never reset
+	unweighted int64    // like total, but each row counts once
 }
 
 func (l *recentLoads) add(windows []keyWindow, rows int64) {
@@ -62,13 +63,27 @@ func (o *Ordered) prefetchFrom(slots []uint32, from int, at func(i int) []byte) 
 // The last read does not count, or a range that exceeds the budget would be loaded for each of its rows.
 func (o *Ordered) Overflows() bool { return o.recent.rows-o.recent.last > o.k.s.RowBudget() }
 
+// Loaded returns the number of rows that the table has ever loaded on demand.
+func (o *Ordered) Loaded() int64 { return o.recent.unweighted }
+
+// Evict drops the clean rows of a key from a partial table, unless they are held. Unlike Shed, it is
+// for rows that the operator has written and spilled. Only cursors at held rows stay valid.
+func (o *Ordered) Evict(slot uint32) {
+	if o.k.partial {
+		o.k.s.stats.Evicted += int64(o.evict(slot, NoSlot))
+	}
+}
+
 // Shed bounds the memory of many short reads. If the table Overflows, it evicts the clean rows of the
 // keys that it has read during this event, unless they are held. The numbers of evicted
 // rows become invalid, and so do all cursors.
 func (o *Ordered) Shed() {
-	if !o.Overflows() {
-		return
+	if o.Overflows() {
+		o.shed()
 	}
+}
+
+func (o *Ordered) shed() {
 	slices.Sort(o.recent.slots)
 	for _, slot := range slices.Compact(o.recent.slots) {
 		o.k.s.stats.Evicted += int64(o.evict(slot, NoSlot))

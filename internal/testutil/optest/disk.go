@@ -40,8 +40,9 @@ type Disk struct {
 	other   *objstate.Store  // simulates another lane's memory use; may be nil
 	stats   objstate.Stats   // of earlier stores
 
-	// Spills lets the stores spill. The operator must not buffer changes that point into its state.
+	// Spills lets the stores spill. If the operator buffers changes, FlushEarly must be set.
 	Spills      bool
+	FlushEarly  func() error
 	spilled     []diskSegment // part of the next snapshot
 	awaitCommit func()        // commits the frozen snapshot, if there is one; may be nil
 }
@@ -83,6 +84,11 @@ func (d *Disk) Resume() *objstate.Store {
 func (d *Disk) spill() error {
 	if d.awaitCommit != nil {
 		d.awaitCommit()
+	}
+	if d.FlushEarly != nil {
+		if err := d.FlushEarly(); err != nil {
+			return err
+		}
 	}
 	d.spilled = append(d.spilled, d.encode(d.Store.FreezeEarly(d.Watermark, d.snapshot+1))...)
 	d.version++
