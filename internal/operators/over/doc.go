@@ -34,5 +34,6 @@
 //   - Rows are totally ordered (see rowstore.Order), so results do not depend on arrival order.
 //   - A result depends only on the rows, never on where the evaluation began. Otherwise a
 //     retraction would differ from its insert.
-//   - Within one flush, the retractions of a key precede its inserts.
+//   - Within one flush, the retractions of a key precede its inserts. A spill may leave the inserts
+//     to the next barrier; see withdrawals.
 package over

@@ -27,6 +27,7 @@ type marks struct {
 	u                 *updating
 	running           *aggregates // nil if no accumulators are stored
 	spacing           int         // rows from one mark to the next, at most
+	spills            bool        // shedBehind is spilling
 
 	// The summary of the rows that refresh has passed.
 	position, rank, dense int
@@ -140,12 +141,19 @@ func (m *marks) counters(mark uint32) (position, rank, dense int) {
 
 // refresh updates the marks that follow the first of a key's sorted changes, until it finds one that
 // is unchanged. It returns that mark's point, the row before it, and the number of changes before
-// it. If all marks change, the point is the end.
+// it. If all marks change, the point is the end. Without changes, it updates all marks.
 func (m *marks) refresh(slot uint32, changes []change, out operator.Collector) (at point, last uint32, covered int,
 	err error) {
-	u, first := m.u, changes[0].point
+	u, first := m.u, point{}
+	if len(changes) > 0 {
+		first = changes[0].point
+	}
 	r := u.read(slot, m.start(slot, first), nil)
-	stale := m.Seek(slot, m.suffixOf(point{first.suffix, first.copy + 1}))
+	var after []byte
+	if len(changes) > 0 {
+		after = m.suffixOf(point{first.suffix, first.copy + 1})
+	}
+	stale := m.Seek(slot, after)
 	headChanged := false // first_value and nth_value then change in all later rows
 	for gap := 0; ; gap++ {
 		for ; stale.Valid() && !r.point().before(m.pointOf(stale.Row())); stale.Next() {
@@ -157,7 +165,7 @@ func (m *marks) refresh(slot uint32, changes []change, out operator.Collector) (
 				return point{}, 0, 0, err
 			}
 			switch {
-			case !headChanged && m.isUnchanged(mark, changes[covered-1]):
+			case covered > 0 && !headChanged && m.isUnchanged(mark, changes[covered-1]):
 				return u.retain(m.pointOf(mark)), m.last, covered, nil
 			case 4*gap < m.spacing:
 				m.Delete(mark)
@@ -178,8 +186,8 @@ func (m *marks) refresh(slot uint32, changes []change, out operator.Collector) (
 		headChanged = headChanged || (m.position < u.head && !r.point().before(first))
 		m.pass(r.entry)
 		r.next()
-		if r.cursor.Overflows() {
-			if err := m.shedBehind(&r, &stale, out); err != nil {
+		if r.valid() && r.cursor.Overflows() {
+			if err := m.shedBehind(slot, &r, &stale, out); err != nil {
 				return point{}, 0, 0, err
 			}
 		}
@@ -269,10 +277,21 @@ func (m *marks) store(mark uint32) {
 }
 
 // shedBehind keeps a long refresh within the memory limit.
-func (m *marks) shedBehind(r *reader, stale *objstate.Cursor, out operator.Collector) error {
+func (m *marks) shedBehind(slot uint32, r *reader, stale *objstate.Cursor, out operator.Collector) error {
 	if err := m.summarize(out); err != nil {
 		return err
 	}
-	stale.Shed()
-	return m.u.shedBehind(&r.cursor, out, m.last)
+	if err := m.u.shedBehind(&r.cursor, out, m.last); err != nil {
+		return err
+	}
+	if stale.Valid() {
+		m.Hold(stale.Row())
+		defer m.Release(stale.Row())
+	}
+	// A mark is as wide as a row, so those that have changed may not fit into memory either.
+	m.spills = true
+	err := r.cursor.SpillWithin([]uint32{slot})
+	m.spills = false
+	m.Evict(slot)
+	return err
 }

@@ -61,8 +61,9 @@ func (g *rig) Open() {
 	}
 	if u, ok := g.op.(*updating); ok {
 		u.SetRoundSize(3)
+		g.disk.FlushEarly = func() error { return u.FlushEarly(g.got) }
 		if g.spacing > 0 {
-			u.chunk = g.spacing
+			u.chunk, u.minWork = g.spacing, g.spacing
 		}
 		if g.spacing > 0 && u.marks != nil {
 			u.marks.spacing = g.spacing
@@ -104,6 +105,9 @@ func (g *rig) Step(name string) {
 		if len(onTime)+len(g.got.LateRows) != len(added) {
 			g.t.Fatalf("%s: %d rows are late, want %d", name, len(g.got.LateRows), len(added)-len(onTime))
 		}
+	}
+	if f, ok := g.op.(operator.EarlyFlusher); ok && g.log.R.IntN(4) == 0 {
+		g.must(f.FlushEarly(g.got))
 	}
 	g.log.Since += g.log.R.Int64N(6)
 	if g.log.R.IntN(2) == 0 {
@@ -194,7 +198,7 @@ func TestOver(t *testing.T) {
 		g := newRig(t, spec, timed, changelog)
 		g.log = optest.Changelog{R: r, Keys: 1 + r.IntN(9), Times: 1 + r.Int64N(20), Since: -20, Appends: !changelog}
 		g.spacing = pick(r, 1, 2, 5, 9, 0)
-		g.disk.Spills = streams && seed%4 == 0
+		g.disk.Spills = seed%4 < 2
 		name := fmt.Sprintf("seed %d, %+v, %+v", seed, spec, *spec.Frame)
 		optest.NewHistory(r, g.disk, g).Run(name, 60)
 		g.advance(base.EndOfTime)

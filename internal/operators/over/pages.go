@@ -110,6 +110,7 @@ func (x *pages) extend(p *partition, edge point) {
 	}
 	for left := x.u.pageBytes(); left > 0 && r.point().before(edge); r.next() {
 		g.rows = append(g.rows, r.entry)
+		x.u.sorted.Hold(r.entry)
 		left -= x.u.rowBytes(r.entry)
 	}
 	x.next = r.point()
@@ -120,7 +121,6 @@ func (x *pages) extend(p *partition, edge point) {
 	}
 	g.to = g.from + len(g.rows)
 	p.known = g.to
-	x.u.hold(g.rows)
 	x.all, x.resident = append(x.all, g), append(x.resident, g)
 }
 
@@ -134,8 +134,7 @@ func distinguishingPrefix(a, b []byte) int {
 }
 
 func (x *pages) read(at point) reader {
-	x.u.sorted.Shed()
-	return x.u.read(x.slot, at, x.undo)
+	return x.u.readFrom(x.u.sorted.Scan(x.slot, at.suffix), at, x.undo)
 }
 
 // load makes a page resident, and the most recently used.
@@ -146,8 +145,8 @@ func (x *pages) load(g *page) *page {
 		g.rows = make([]uint32, 0, g.to-g.from)
 		for r := x.read(g.start); len(g.rows) < cap(g.rows); r.next() {
 			g.rows = append(g.rows, r.entry)
+			x.u.sorted.Hold(r.entry)
 		}
-		x.u.hold(g.rows)
 		x.resident = append(x.resident, g)
 	}
 	return g

@@ -51,8 +51,13 @@ type reader struct {
 // read returns a reader at the first row after a point, which must not be the end. It undoes the
 // given changes, which must be sorted.
 func (u *updating) read(slot uint32, at point, undo []change) reader {
+	return u.readFrom(u.sorted.Seek(slot, at.suffix), at, undo)
+}
+
+// readFrom is read for a cursor that is at the point's suffix.
+func (u *updating) readFrom(c objstate.Cursor, at point, undo []change) reader {
 	passed := sort.Search(len(undo), func(i int) bool { return bytes.Compare(undo[i].suffix, at.suffix) >= 0 })
-	r := reader{u: u, cursor: u.sorted.Seek(slot, at.suffix), changes: undo[passed:]}
+	r := reader{u: u, cursor: c, changes: undo[passed:]}
 	r.nextEntry()
 	if at.copy > 0 && r.valid() && bytes.Equal(r.point().suffix, at.suffix) {
 		r.copy = at.copy
@@ -88,6 +93,7 @@ func (r *reader) point() point {
 }
 
 func (r *reader) next() {
+	r.u.work++
 	r.copy++
 	if r.copy >= r.copies {
 		r.nextEntry()
@@ -125,6 +131,7 @@ func (r *reader) atDeletedRow() bool {
 }
 
 func (r *reader) prev() {
+	r.u.work++
 	if r.copy > 0 {
 		r.copy--
 		return

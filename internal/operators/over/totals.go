@@ -50,12 +50,16 @@ func (t *totals) emitKey(slot uint32, out operator.Collector) (done bool, err er
 	if err := t.addVersion(slot, nil, out); err != nil {
 		return false, err
 	}
-	emit := t.emitAll
-	if rowstore.SameRow(t.versions.Cols, 0, t.versions.Cols, 1, 0) {
+	emit, same := t.emitAll, rowstore.SameRow(t.versions.Cols, 0, t.versions.Cols, 1, 0)
+	if same {
 		emit = t.emitChanged
 	}
 	if err := emit(slot, -1, out); err != nil {
 		return false, err
+	}
+	if !same && u.mayWithdraw() {
+		u.withdraw(slot)
+		return true, nil
 	}
 	return true, emit(slot, 1, out)
 }

@@ -22,6 +22,7 @@ type updating struct {
 	pending operator.Rounds[*round]
 	state   []updatingKey // by key slot
 	deltas  []delta       // by entry
+	withdrawals
 
 	chunk int // if positive, the most rows in a page; for tests
 
@@ -62,6 +63,7 @@ func newUpdating(e *evaluator, name string, store *objstate.Store) *updating {
 		store:     store,
 	}
 	e.cols = u.sorted.Cols
+	u.minWork = minWithdrawnWork
 	u.marks = newMarks(u, name)
 	if u.marks != nil && u.whole {
 		u.totals = &totals{marks: u.marks, versions: rowstore.NewBuffer(u.marks.running.list.Schema)}
@@ -80,6 +82,9 @@ func (u *updating) Batch(_ int, b *batch.Batch, out operator.Collector) (err err
 	}
 	r, number := u.pending.Current()
 	for k, slot := range u.owners {
+		if u.isWithdrawn(slot) {
+			continue
+		}
 		entry := u.entries[k]
 		key, d := element(&u.state, slot), element(&u.deltas, entry)
 		d.copies += operator.SignAt(b.Signs, rows[k])
@@ -132,7 +137,8 @@ func (u *updating) emitter(out operator.Collector) func(*round) error {
 }
 
 // emitKey replaces the results of the rows that a key's changes affect.
-func (u *updating) emitKey(slot uint32, out operator.Collector) error {
+func (u *updating) emitKey(slot uint32, out operator.Collector) (err error) {
+	u.work, u.loadedBefore = 0, u.sorted.Loaded()
 	if err := u.takeChanges(slot, out); err != nil {
 		return err
 	}
@@ -144,19 +150,38 @@ func (u *updating) emitKey(slot uint32, out operator.Collector) error {
 			return err
 		}
 	}
-	if u.whole {
+	all := u.whole
+	if !all {
+		if err := u.findSpans(slot, out); err != nil {
+			return err
+		}
+	}
+	if !all && u.mayWithdraw() {
+		if all, err = u.spansCoverMost(slot, out); err != nil {
+			return err
+		}
+	}
+	if all {
+		clear(u.spans)
 		u.spans = append(u.spans[:0], span{to: endPoint()})
-	} else if err := u.findSpans(slot, out); err != nil {
+	}
+	if err := u.emitSpans(slot, -1, out); err != nil {
 		return err
 	}
-	for _, sign := range [...]int8{-1, 1} {
-		for _, s := range u.spans {
-			if err := u.shedBetweenSpans(out); err != nil {
-				return err
-			}
-			if err := u.emitSpan(slot, s, sign, out); err != nil {
-				return err
-			}
+	if all && u.mayWithdraw() {
+		u.withdraw(slot)
+		return nil
+	}
+	return u.emitSpans(slot, 1, out)
+}
+
+func (u *updating) emitSpans(slot uint32, sign int8, out operator.Collector) error {
+	for _, s := range u.spans {
+		if err := u.shedBetweenSpans(out); err != nil {
+			return err
+		}
+		if err := u.emitSpan(slot, s, sign, out); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -338,6 +363,9 @@ func (u *updating) Flush(out operator.Collector) error {
 	if err := u.pending.Flush(u.emitter(out)); err != nil {
 		return err
 	}
+	if err := u.reinstate(out); err != nil {
+		return err
+	}
 	return u.out.Flush(out)
 }
 
@@ -345,9 +373,6 @@ func (u *updating) Flush(out operator.Collector) error {
 func (u *updating) FlushSome(out operator.Collector) (more bool, err error) {
 	return u.pending.Prepare(u.emitter(out))
 }
-
-// FlushEarly implements EarlyFlusher.
-func (u *updating) FlushEarly(out operator.Collector) error { return u.Flush(out) }
 
 // SetRoundSize sets the number of changed keys in a round. Tests use small rounds.
 func (u *updating) SetRoundSize(keys int) { u.pending.Size = keys }

@@ -1,6 +1,7 @@
 package over
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/base"
@@ -109,5 +110,44 @@ func TestEmptyPartitionHasNoMarks(t *testing.T) {
 	g.disk.Freeze(base.NoTime)()
 	if n := u.keys.Len(); n > 0 || len(g.got.Rows) > 0 {
 		t.Errorf("%d keys and the results %v remain", n, g.got.Text())
+	}
+}
+
+// However often the state spills, loading a partition in random order emits each row about once.
+func TestSpillsDoNotRepeatResults(t *testing.T) {
+	const spills, each = 8, 150
+	by, unbounded := []plan.Order{{Column: "n"}}, plan.FrameBound{Unbounded: true}
+	for name, spec := range map[string]plan.OverSpec{
+		"whole":   {By: by, Aggs: []plan.Agg{{Func: plan.PercentRankFunc, Name: "percent_rank"}}},
+		"total":   {Frame: &plan.Frame{Start: unbounded, End: unbounded}, Aggs: sumOfN},
+		"running": {By: by, Aggs: sumOfN},
+	} {
+		g, unlimited := newRig(t, spec, false, true), newRig(t, spec, false, true)
+		g.disk.Bound(1)
+		g.disk.Spills = true
+		g.Open()
+		for checkpoint := range int64(2) {
+			for spill := range int64(spills) {
+				var rows []optest.Row
+				for i := range int64(each) {
+					n := (i*spills+spill)*2 + checkpoint
+					rows = append(rows, optest.Row{Vals: []any{int64(0), n, 0.0, strings.Repeat("s", 100)}})
+				}
+				for _, to := range []*rig{g, unlimited} {
+					to.must(to.op.Batch(0, to.feed.Batch(rows, nil), to.got))
+					to.must(to.disk.Store.Reclaim())
+				}
+			}
+			g.flush()
+			unlimited.flush()
+			g.disk.Freeze(base.NoTime)()
+		}
+		if n := g.disk.Store.Stats().Spills; n < spills || g.got.N > 4*spills*each {
+			t.Errorf("%s: %d spills emitted %d changes, and none %d", name, n, g.got.N, unlimited.got.N)
+		}
+		for _, to := range []*rig{g, unlimited} {
+			to.send(0, spills*each) // resumes from a mark
+		}
+		optest.Same(t, name, g.got.Text(), unlimited.got.Text())
 	}
 }
