@@ -92,6 +92,14 @@ func (g *aggregates) accumulate(t *table, acc []objstate.Column, entries []uint3
 	return err
 }
 
+// slotOf returns the slot of a key's accumulators.
+func (g *aggregates) slotOf(key uint32) uint32 {
+	if g.perKey {
+		return key
+	}
+	return 0
+}
+
 // restarts reports whether a frame that starts at lo is aggregated from scratch.
 func (g *aggregates) restarts(p *partition, lo int) bool {
 	return g.recomputed || lo >= p.hi || p.lo == p.hi
@@ -99,10 +107,7 @@ func (g *aggregates) restarts(p *partition, lo int) bool {
 
 // move queues the step from p's previous frame to [lo, hi). It reports whether the queue is full.
 func (g *aggregates) move(p *partition, slot uint32, lo, hi int) (full bool) {
-	s := step{from: len(g.members), reset: g.restarts(p, lo)}
-	if g.perKey {
-		s.slot = slot
-	}
+	s := step{slot: g.slotOf(slot), from: len(g.members), reset: g.restarts(p, lo)}
 	switch {
 	case g.recomputed: // overlapping frames share their members
 		g.add(p.slice(max(lo, g.runEnd), hi), 1)
@@ -120,10 +125,7 @@ func (g *aggregates) move(p *partition, slot uint32, lo, hi int) (full bool) {
 
 // moveWithHole is move for frames with EXCLUDE.
 func (g *aggregates) moveWithHole(p *partition, slot uint32, next frameRows) (full bool) {
-	s := step{from: len(g.members), reset: g.restarts(p, next.lo)}
-	if g.perKey {
-		s.slot = slot
-	}
+	s := step{slot: g.slotOf(slot), from: len(g.members), reset: g.restarts(p, next.lo)}
 	if g.recomputed { // overlapping frames share their members, so each run of rows takes a step
 		g.add(p.slice(max(next.lo, g.runEnd), next.hi), 1)
 		g.runEnd = next.hi

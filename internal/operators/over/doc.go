@@ -10,13 +10,13 @@
 //     rows in order, but no results. A flush finds the spans that the changes affect, and evaluates
 //     them twice: over the old rows for the retractions, and over the new rows for the inserts. It
 //     reads only these spans and their frames. If results depend on all earlier rows, it resumes
-//     from a summary of them; see marks and totals. A span and its frames may be larger than
-//     memory; see pages.
+//     from a summary of them; see marks and totals.
 //
 // Both ends of a frame only move forward, so an aggregate adds and removes each row once. This is
 // the removable cumulative aggregation of Leis et al., "Efficient Processing of Window Functions in
 // Analytical SQL Queries" (VLDB 2015). The exceptions are listed at window.recomputes. With
 // EXCLUDE, a frame has a hole that also only moves forward, so a row may enter and leave twice.
+// Frames and spans may therefore be larger than memory; see pages.
 //
 // # State
 //

@@ -16,6 +16,8 @@ type evaluator struct {
 	out        *rowstore.ChangeBuilder
 	functions  []function
 	aggregates []*aggregates
+	store      *objstate.Store
+	chunk      int // if positive, the most rows in a page; for tests
 
 	// The queued rows.
 	entries, slots []uint32
@@ -35,8 +37,8 @@ type function struct {
 	entries []uint32
 }
 
-func newEvaluator(t *table, n *operator.Node) (e *evaluator, err error) {
-	e = &evaluator{table: t, out: rowstore.NewChangeBuilder(n.Out)}
+func newEvaluator(t *table, n *operator.Node, store *objstate.Store) (e *evaluator, err error) {
+	e = &evaluator{table: t, store: store, out: rowstore.NewChangeBuilder(n.Out)}
 	if n.Enabled.Has(operator.EmitDictionaries) {
 		e.out.EnableDictionaries()
 	}
@@ -95,7 +97,7 @@ func (e *evaluator) moveFrame(p *partition, slot uint32, i int) (full bool) {
 	}
 	switch {
 	case p.pages != nil && !e.movesWithinPage(p, next):
-		full = p.pages.move(p, next)
+		full = p.pages.move(slot, next)
 	case e.exclude != "":
 		for _, g := range e.aggregates {
 			full = g.moveWithHole(p, slot, next) || full

@@ -159,7 +159,7 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 	if err != nil {
 		return nil, err
 	}
-	e, err := newEvaluator(newTable(w, lane.Store.Keys()), n)
+	e, err := newEvaluator(newTable(w, lane.Store.Keys()), n, lane.Store)
 	if err != nil {
 		return nil, err
 	}
@@ -169,7 +169,7 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 	if w.AppendOnly {
 		return newStreaming(e, n.Spec.Name, lane), nil
 	}
-	return newUpdating(e, n.Spec.Name, lane.Store), nil
+	return newUpdating(e, n.Spec.Name), nil
 }
 
 // View implements Kind.

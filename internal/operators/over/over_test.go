@@ -57,7 +57,7 @@ func (g *rig) Open() {
 	g.op, err = Kind{}.Open(g.node, operator.Lane{Store: g.disk.Resume()})
 	g.must(err)
 	if s, ok := g.op.(*streaming); ok && g.spacing > 0 {
-		s.chunk = int64(g.spacing)
+		s.chunk = g.spacing
 	}
 	if u, ok := g.op.(*updating); ok {
 		u.SetRoundSize(3)

@@ -26,8 +26,16 @@ type partition struct {
 	visible     int // end of the rows within its lookahead
 	peersEnd    int // end of its peer group, for cume_dist
 
-	pages *pages // if set, rows is only the current page
-	known int    // the position after the last page
+	pages *pages // the other rows; nil if there are none
+	known int    // the position after the last page, if pages follow rows
+}
+
+// first returns the position of the first row after the head that is available.
+func (p *partition) first() int {
+	if p.pages != nil {
+		return p.pages.all[0].from
+	}
+	return p.offset
 }
 
 // end returns the position after the rows that have been read.
@@ -76,30 +84,6 @@ func gallop(rows []uint32, reached func(entry uint32) bool) int {
 			return from + sort.Search(probe-from, func(i int) bool { return reached(rows[from+i]) })
 		}
 		from = probe + 1
-	}
-}
-
-// trim removes the rows that no later result depends on, and passes each to drop.
-func (w *window) trim(p *partition, drop func(entry uint32)) {
-	keep := p.next - w.behind
-	if w.running {
-		keep = min(keep, p.hi-1) // the last row of the frame may be the next last_value too
-	} else if w.framed {
-		keep = min(keep, p.lo)
-	}
-	n := max(0, keep-p.offset)
-	for _, entry := range p.rows[:n] {
-		if len(p.head) < w.head {
-			p.head = append(p.head, entry)
-		} else {
-			drop(entry)
-		}
-	}
-	p.offset += n
-	if n < len(p.rows)/2 {
-		p.rows = p.rows[n:]
-	} else { // copying is amortized by the deletions, and reuses the memory
-		p.rows = p.rows[:copy(p.rows, p.rows[n:])]
 	}
 }
 

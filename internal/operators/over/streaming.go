@@ -21,13 +21,11 @@ import (
 // them, so the waiting rows of a key may be larger than memory.
 type streaming struct {
 	*evaluator
-	store    *objstate.Store
 	stored   *objstate.Ordered // the rows, by time and number
 	timers   *objstate.Timers
 	counters []objstate.Column // see counterNames
 	cache    []*streamingKey   // by key slot; see cached
 	bytes    int64             // of the cache
-	chunk    int64             // the most rows of one key that a group reads, apart from ties
 
 	watermark base.Time
 	closed    base.Time // rows up to this time are late, because an earlier run's input ended there
@@ -47,13 +45,11 @@ type streaming struct {
 func newStreaming(e *evaluator, name string, lane operator.Lane) *streaming {
 	s := &streaming{
 		evaluator: e,
-		store:     lane.Store,
 		stored:    e.keys.Ordered(e.rows.Spec(name, rowstore.SortedColumns()...)),
 		timers:    e.keys.Timers(name+"."+operator.EventTimers, false),
 		watermark: lane.Store.Watermark(),
 		closed:    lane.ClosedAt(),
 		latest:    base.NoTime,
-		chunk:     1 << 16,
 	}
 	e.cols = s.stored.Cols
 	spec := objstate.Spec{Name: name + "." + keysPart, Schema: counterFields()}
@@ -204,33 +200,43 @@ func (s *streaming) popDue() (more bool) {
 // that have become final.
 func (s *streaming) fire(slot uint32, out operator.Collector) error {
 	if !s.cached(slot) {
-		s.restore(slot)
+		s.restore(slot, out)
 	}
 	key := s.cache[slot]
+	if key.pages != nil {
+		key.pages.out = out
+	}
+	s.pageOut(slot, key, out)
 	s.readPassed(slot, key)
 	to := key.next
 	for to < key.end() && key.passed(s.finalAt(&key.partition, to)) {
 		to++
+		if key.pages != nil {
+			key.pages.relax()
+		}
+	}
+	if key.pages != nil && key.pages.err != nil {
+		return key.pages.err
 	}
 	return s.evaluate(&key.partition, slot, key.next, to, 1, out)
 }
 
-// readPassed appends the waiting rows that the watermark has passed to a key's partition. If they exceed the
-// row budget, it stops early, and the key proceeds as if the watermark had only reached the next row.
+// readPassed appends the waiting rows that the watermark has passed to a key's partition. If they fill a
+// page, it stops early, and the key proceeds as if the watermark had only reached the next row.
 func (s *streaming) readPassed(slot uint32, key *streamingKey) {
 	key.watermark, key.nextWaiting = s.watermark, base.EndOfTime
 	if int64(key.end()) == *s.counter(slot, receivedCounter) {
 		return
 	}
-	waitingFrom, known := s.counter(slot, waitingFromCounter), len(key.rows)
+	waitingFrom, full := s.counter(slot, waitingFromCounter), key.rowBytes+s.pageBytes()
 	c := s.stored.Seek(slot, s.suffixAt(base.Time(*waitingFrom)))
 	for c.Valid() && key.passed(c.Time()) {
-		if int64(len(key.rows)-known) >= min(s.chunk, s.store.RowBudget()) {
+		if key.rowBytes >= full {
 			key.watermark = c.Time()
 			break
 		}
 		*waitingFrom = int64(c.Time()) + 1
-		key.rows = s.appendTies(key.rows, &c)
+		s.take(key, &c)
 	}
 	if c.Valid() {
 		key.nextWaiting = c.Time()
@@ -271,7 +277,7 @@ func (s *streaming) settle(slot uint32) {
 	case key.watermark == base.EndOfTime: // nothing expires, because a later run may find more input
 	case key.next < key.end():
 		due, waits = s.finalAt(&key.partition, key.next), true
-	case s.fromStart || len(key.rows) == 0:
+	case s.fromStart || key.first() == key.end():
 	case !s.ranged || key.passed(s.expiry(key)):
 		if s.ranged || s.behind == 0 { // no later frame reaches these rows
 			key.lo, key.hi = key.next, key.next
@@ -282,18 +288,15 @@ func (s *streaming) settle(slot uint32) {
 	if key.nextWaiting != base.EndOfTime {
 		due, waits = min(due, key.nextWaiting), true
 	}
-	s.trim(&key.partition, func(entry uint32) {
-		s.stored.Delete(entry)
-		s.stored.Release(entry)
-	})
+	trimsMore := s.trim(key)
 	s.save(slot)
 	switch {
-	case key.watermark < s.watermark:
+	case key.watermark < s.watermark || trimsMore:
 		// A timer behind the watermark would be lost if the timers started paging.
 		s.unfinishedHashes, s.unfinishedKeys = s.keys.AppendKey(slot, s.unfinishedHashes, s.unfinishedKeys)
 	case waits:
 		s.schedule(slot, due)
-	case len(key.rows) == 0 && !s.running && !s.numbered:
+	case key.first() == key.end() && !s.running && !s.numbered:
 		s.keys.Delete(slot)
 		s.Forget(slot)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -14,7 +15,7 @@ import (
 const (
 	receivedCounter = iota // rows that the key has had
 	emittedCounter         // partition.next
-	droppedCounter         // partition.offset
+	droppedCounter         // partition.first
 	frameEndCounter        // partition.hi
 	rankCounter
 	denseRankCounter
@@ -38,7 +39,8 @@ func (s *streaming) counter(slot uint32, column int) *int64 { return &s.counters
 
 // streamingKey is the derived state of a key.
 type streamingKey struct {
-	partition       // the rows that the watermark has passed; they are held in memory
+	partition       // the rows that the watermark has passed
+	rowBytes  int   // of partition.rows, which are held in memory
 	bytes     int64 // its share of streaming.bytes
 
 	// The results of readPassed.
@@ -61,7 +63,7 @@ func (s *streaming) firstKept(slot uint32) base.Time {
 }
 
 // restore rebuilds the derived state of a key, and reads its partition.
-func (s *streaming) restore(slot uint32) {
+func (s *streaming) restore(slot uint32, out operator.Collector) {
 	s.Forget(slot)
 	get := func(column int) int { return int(*s.counter(slot, column)) }
 	key := &streamingKey{}
@@ -72,14 +74,17 @@ func (s *streaming) restore(slot uint32) {
 	if s.running {
 		key.lo, key.hi = 0, get(frameEndCounter)
 	}
-	var all []uint32
 	if from, to := s.firstKept(slot), base.Time(*s.counter(slot, waitingFromCounter)); from < to {
-		for c := s.stored.Seek(slot, s.suffixAt(from)); c.Valid() && c.Time() < to; {
-			all = s.appendTies(all, &c)
+		head := min(s.head, key.offset)
+		for c := s.stored.Scan(slot, s.suffixAt(from)); c.Valid() && c.Time() < to; {
+			s.take(key, &c)
+			for len(key.head) < head && len(key.rows) > 0 {
+				key.rowBytes -= s.rowBytes(key.rows[0])
+				key.head, key.rows = append(key.head, key.rows[0]), key.rows[1:]
+			}
+			s.pageOut(slot, key, out)
 		}
 	}
-	head := min(s.head, key.offset)
-	key.head, key.rows = append(key.head, all[:head]...), all[head:]
 	s.cache[slot] = key
 	s.keys.MarkCached(slot)
 }
@@ -88,13 +93,15 @@ func (s *streaming) restore(slot uint32) {
 func (s *streaming) save(slot uint32) {
 	key := s.cache[slot]
 	*s.counter(slot, emittedCounter) = int64(key.next)
-	*s.counter(slot, droppedCounter) = int64(key.offset)
+	*s.counter(slot, droppedCounter) = int64(key.first())
 	*s.counter(slot, frameEndCounter) = int64(key.hi)
 	*s.counter(slot, rankCounter) = int64(key.rank)
 	*s.counter(slot, denseRankCounter) = int64(key.dense)
 	*s.counter(slot, dueCounter) = int64(base.EndOfTime)
 	*s.counter(slot, keptFromCounter) = *s.counter(slot, waitingFromCounter)
-	if len(key.rows) > 0 {
+	if key.pages != nil {
+		*s.counter(slot, keptFromCounter) = int64(objstate.SuffixTime(key.pages.all[0].start.suffix))
+	} else if len(key.rows) > 0 {
 		*s.counter(slot, keptFromCounter) = int64(objstate.SuffixTime(s.stored.Suffix(key.rows[0])))
 	}
 
@@ -113,6 +120,9 @@ func (s *streaming) Bytes() int64 { return s.bytes }
 func (s *streaming) Forget(slot uint32) {
 	if key := *element(&s.cache, slot); key != nil {
 		s.bytes, s.cache[slot] = s.bytes-key.bytes, nil
+		if key.pages != nil {
+			key.pages.releaseAll()
+		}
 		for _, entries := range [...][]uint32{key.head, key.rows} {
 			for _, entry := range entries {
 				s.stored.Release(entry)

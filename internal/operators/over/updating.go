@@ -15,7 +15,6 @@ import (
 type updating struct {
 	operator.Forward
 	*evaluator
-	store   *objstate.Store
 	sorted  *rowstore.Sorted
 	marks   *marks  // may be nil
 	totals  *totals // nil unless the window isTotal and has marks
@@ -23,8 +22,6 @@ type updating struct {
 	state   []updatingKey // by key slot
 	deltas  []delta       // by entry
 	withdrawals
-
-	chunk int // if positive, the most rows in a page; for tests
 
 	// The key that is being emitted.
 	changes   []change // sorted
@@ -55,12 +52,11 @@ type round struct{ slots []uint32 }
 
 func (r *round) ChangedKeys() int { return len(r.slots) }
 
-func newUpdating(e *evaluator, name string, store *objstate.Store) *updating {
+func newUpdating(e *evaluator, name string) *updating {
 	u := &updating{
 		evaluator: e,
 		sorted:    rowstore.NewSorted(e.keys, name, e.order),
 		pending:   operator.NewRounds(func() *round { return &round{} }),
-		store:     store,
 	}
 	e.cols = u.sorted.Cols
 	u.minWork = minWithdrawnWork
