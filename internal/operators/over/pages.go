@@ -34,8 +34,6 @@ type page struct {
 }
 
 const (
-	// frameCursors is the number of pages that the bounds of a frame and of its hole may be in.
-	frameCursors = 4
 	// A row takes about rowOverhead bytes, plus its values.
 	rowOverhead = 128
 	// maxPageBudget replaces the row budget if the memory has no limit.
@@ -93,7 +91,11 @@ func (x *pages) from(position int) []uint32 {
 // relax releases the least recently used pages if there are too many. It first emits the queued
 // rows, so the evaluator must not have queued a part of a row's results.
 func (x *pages) relax() {
-	for len(x.resident) > 1+frameCursors+len(x.e.functions) {
+	cursors := 3 + len(x.e.functions) // the current row, and both bounds of its frame
+	if x.e.exclude != "" {
+		cursors += 2
+	}
+	for len(x.resident) > cursors {
 		if x.err == nil {
 			x.err = x.e.drain(x.out)
 		}
