@@ -61,3 +61,16 @@ func TestPercentileSurvivesEdits(t *testing.T) {
 	r.run("k1,500,0,3")
 	r.expect("out", "50,99.5- 51,100+")
 }
+
+// A sum of distinct numerics has a list of its own, and no filter in the table of the counts.
+func TestDistinctNumericsSurviveEdits(t *testing.T) {
+	tier.Integration(t)
+	const aggs = "{a: sum(distinct n), b: count(distinct n) filter (where m > 0)}"
+	r := newRig(t, job("z: {from: in, key_by: [k], aggregate: "+aggs+"}", changes))
+	r.edit("int32", "numeric")
+	r.run("k,1.5,1,1", "k,2,0,1")
+	r.expect("out", "k,3.5,1+")
+	r.edit("{a:", "{c: count(distinct n), a:")
+	r.run("k,1.5,1,2", "k,4,1,2")
+	r.expect("out", "k,0,3.5,1- k,2,7.5,2+")
+}

@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/evolve"
@@ -19,7 +21,7 @@ func (c Change) Values(committed func(name string) *pb.Table, t *pb.Table) (r *e
 	if r.Writes, err = operator.FieldsOf(t.Columns); err != nil {
 		return nil, err
 	}
-	part, bits, err := c.origin(t)
+	part, bits, err := c.origin(committed(t.Needs), t)
 	if err != nil || part == "" {
 		return r, err
 	}
@@ -51,19 +53,29 @@ func (c Change) Values(committed func(name string) *pb.Table, t *pb.Table) (r *e
 }
 
 // origin returns the ValueTable.Part of the table that t continues, or "". For distinct values, it
-// also returns the old index of each filter, or -1 for a new filter.
-func (c Change) origin(t *pb.Table) (part string, bits []int, err error) {
+// also returns the old index of each filter, or -1 for a new filter. accumulators is the committed
+// table of the aggregates.
+func (c Change) origin(accumulators, t *pb.Table) (part string, bits []int, err error) {
+	of := t.Columns[0].Aggregate
+	argument, err := types.FromArrowName(of.Type)
+	if err != nil {
+		return "", nil, err
+	}
 	for k, a := range c.Now {
 		from := c.From[k]
 		if t.Name == t.Operator+"."+valuesPart(k) && from >= 0 {
 			return valuesPart(from), nil, nil
 		}
-		if t.Kind != DistinctTable || !deduplicates(a, t.Columns[0].Aggregate.Column) {
+		if t.Kind != DistinctTable || !deduplicates(a, of.Column, argument) {
 			continue
 		}
-		bit, old := filterIndex(c.Now, k), -1
+		bit, old := filterIndex(c.Now, k, argument), -1
 		if from >= 0 {
-			part, old = "distinct."+c.Was[from].Column, filterIndex(c.Was, from)
+			was, err := types.FromArrowName(Described(accumulators, from).Type)
+			if err != nil {
+				return "", nil, err
+			}
+			part, old = "distinct."+c.Was[from].Column, filterIndex(c.Was, from, was)
 		}
 		switch {
 		case max(bit, old) >= maxFilters:
@@ -78,18 +90,19 @@ func (c Change) origin(t *pb.Table) (part string, bits []int, err error) {
 	return part, bits, nil
 }
 
-func deduplicates(a plan.Agg, column string) bool {
-	return a.Distinct && functions[a.Func].distinct && a.Column == column
+// deduplicates reports whether a uses the deduplicator of a column of type t.
+func deduplicates(a plan.Agg, column string, t arrow.DataType) bool {
+	return a.Distinct && functions[a.Func].distinct && a.Column == column && !dependsOnSpelling(a.Func, t)
 }
 
 // filterIndex returns the index that deduplicator.attach gives to the filter of aggregate k.
-func filterIndex(specs []plan.Agg, k int) int {
+func filterIndex(specs []plan.Agg, k int, argument arrow.DataType) int {
 	var filters []*plan.Expr
 	index := func(a plan.Agg) int {
 		return slices.IndexFunc(filters, func(f *plan.Expr) bool { return reflect.DeepEqual(f, a.Filter) })
 	}
 	for _, a := range specs {
-		if deduplicates(a, specs[k].Column) && index(a) < 0 {
+		if deduplicates(a, specs[k].Column, argument) && index(a) < 0 {
 			filters = append(filters, a.Filter)
 		}
 	}
