@@ -135,14 +135,17 @@ func (c *Cursor) enter(t target) {
 		if c.sheds && o.recent.rows > o.k.s.RowBudget() {
 			o.shed()
 		}
-		// A window ends with the first level's last block. With only one block of each of many levels,
-		// a scan would read every block once for each level.
-		c.reach = min(max(1, 2*c.reach), max(2, o.longestReach()))
+		c.reach = min(max(1, 2*c.reach), o.longestReach())
+		if c.sheds {
+			// A window ends with the first level's last block. With only one block of each of many levels,
+			// a scan would read every block once for each level.
+			c.reach = max(2, c.reach)
+		}
 		o.reader.windows = append(o.reader.windows[:0], o.windowAt(o.h.currentLevels(), c.slot, t, c.reach))
 		rows, weight := o.load(o.reader.windows)
 		c.loaded, c.weight = c.loaded+rows, c.weight+weight
 		if weight > o.k.s.RowBudget()/2 { // there are many levels, so the next read must not be longer
-			c.reach = max(1, c.reach/2)
+			c.reach /= 2
 		}
 		c.within, _ = o.spanAt(c.slot, t)
 	}
