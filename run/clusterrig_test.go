@@ -41,7 +41,8 @@ type cluster struct {
 }
 
 func newCluster(t testing.TB, job func() *sabot.Job) *cluster {
-	ctx, cancel := context.WithTimeout(context.Background(), tier.Timeout)
+	// This bounds a whole history, which may need a minute of CPU time while a dozen others run.
+	ctx, cancel := context.WithTimeout(context.Background(), 4*tier.Timeout)
 	c := &cluster{t: t, ctx: ctx, bucket: mem.New(), job: job, arrivals: make(chan arrival)}
 	level := slog.LevelError
 	if os.Getenv("SABOT_TEST_LOG") != "" {
