@@ -19,6 +19,7 @@ type Entries struct {
 	k      *Keys
 	h      handle
 	sparse bool   // see Sparse
+	always bool   // see AlwaysSparse
 	t      *Table // indexed by local key
 	head   []link // by key slot
 	next   []link // by row

@@ -113,9 +113,7 @@ func (k *Keys) begin() {
 	tooLarge := stored > k.s.preloadBytes() || rows > min(maxPreloadRows, k.s.RowBudget())
 	if k.writeOnly || pageTimers || tooLarge || (k.s.bounded() && len(k.parts) > 0) {
 		k.partial = true
-		if k.s.bounded() || rows > k.s.RowBudget() {
-			k.pageRows()
-		}
+		k.pageRows(k.s.bounded() || rows > k.s.RowBudget())
 	} else {
 		for _, h := range k.parts {
 			h.load()

@@ -16,14 +16,21 @@ import (
 // allowed lateness, and its Advance callback must not modify rows.
 func (e *Entries) Sparse() { e.sparse, e.t.fill = true, e.readRows }
 
+// AlwaysSparse is like Sparse, but never loads rows together with their key, even if memory is plentiful.
+// After a restart, the cost of an access then does not depend on the size of its key.
+func (e *Entries) AlwaysSparse() {
+	e.Sparse()
+	e.always = true
+}
+
 // Paged reports whether a sparse table has started to load rows individually.
 func (e *Entries) Paged() bool { return e.t.partial }
 
 // pageRows stops loading entries together with their keys, where the operator allows it.
-func (k *Keys) pageRows() {
+func (k *Keys) pageRows(shortOfMemory bool) {
 	for _, e := range k.entries {
-		e.t.partial = e.sparse
-		e.h.p.lazy = e.sparse
+		e.t.partial = e.always || (e.sparse && shortOfMemory)
+		e.h.p.lazy = e.t.partial
 	}
 }
 

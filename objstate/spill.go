@@ -177,7 +177,7 @@ func (k *Keys) startPaging() {
 		}
 	}
 	k.partial = true
-	k.pageRows()
+	k.pageRows(true)
 	reload := false
 	for _, t := range k.timers {
 		reload = t.startPaging() || reload

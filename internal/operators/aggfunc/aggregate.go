@@ -89,6 +89,7 @@ type Context struct {
 	InWindow  bool // slots are append-only windows, rather than groups
 	Changelog bool // rows may be retracted
 	Timed     bool // the rows have an event time
+	Bounded   bool // the input ends before the first result, so no small changes follow a restart
 	InFrames  bool // the windows are OVER frames; with Changelog, rows leave in the order of entry
 
 	AnyRowLeaves bool // despite InFrames, rows leave in any order; see FollowsRowOrder

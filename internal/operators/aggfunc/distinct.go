@@ -101,9 +101,9 @@ func (d *deduplicator) attach(a *distinctInGroup, k int, f *filter) {
 	a.bit = slices.Index(d.filters, f)
 }
 
-func (d *deduplicator) open(keys *objstate.Keys, spec objstate.Spec) {
+func (d *deduplicator) open(store *objstate.Store, keys *objstate.Keys, spec objstate.Spec) {
 	d.table = keys.Entries(spec)
-	d.set.open(keys, d.table, len(d.filters))
+	d.set.open(store, keys, d.table, len(d.filters))
 }
 
 func (d *deduplicator) bind(b *batch.Batch) {

@@ -22,7 +22,8 @@
 // into a binary column at each snapshot. Group aggregations may also have value tables:
 //
 //	distinct values   key, value     ->  filter bits, or one row count per filter
-//	                  key, sequence  ->  a run of changes to an integer set
+//	                  key, sequence  ->  a run of changes to a small integer set
+//	                  key, value/64  ->  bitmaps of a large integer set
 //	ranked values     key, value     ->  row count, in value order; see multiset
 //
 // So may fixed windows, for the lists that would not fit into memory:

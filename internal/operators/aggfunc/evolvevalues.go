@@ -131,33 +131,80 @@ func convertMultiset(r *evolve.Rewrite, keys *evolve.Keys) error {
 	return cmp.Or(errWas, errNow)
 }
 
-// convertFlags completes the rewrite of distinct values over append-only input. It expands runs to
-// one row per value, which every valueSet can read.
+// convertFlags completes the rewrite of distinct values over append-only input. A row does not tell how
+// large its set is, so all integer sets get pages.
 func convertFlags(r *evolve.Rewrite, keys *evolve.Keys, bits []int) error {
-	was, err := types.FromArrowName(r.From.Columns[0].Aggregate.Type)
-	seen, changes := r.Read(seenColumn), r.Read(changesColumn)
-	r.Merge = func(into, from []evolve.Cell) { into[0].Int |= from[0].Int }
+	was, errWas := types.FromArrowName(r.From.Columns[0].Aggregate.Type)
+	now, errNow := types.FromArrowName(r.To.Columns[0].Aggregate.Type)
+	if err := cmp.Or(errWas, errNow); err != nil {
+		return err
+	}
+	r.Read(seenColumn)
+	r.Read(changesColumn)
+	wasInt, decodeInt := intDecoder(was) != nil, intDecoder(now)
+	r.Merge = mergeFlags
 	r.Convert = func(in evolve.Row, emit func([]byte, []evolve.Cell)) (failed error) {
+		pages := map[int64]intPage{}
 		add := func(value []byte, old uint64) {
-			flags := int64(0)
-			for bit, from := range bits {
-				if from >= 0 {
-					flags |= int64(old>>from&1) << bit
-				}
-			}
+			flags := renumberFlags(old, bits)
 			suffix, err := keys.Append(nil, value)
-			failed = cmp.Or(failed, err)
-			if err == nil && flags != 0 {
-				emit(suffix, []evolve.Cell{evolve.Int(flags), evolve.Null}[:len(r.Writes)])
+			switch {
+			case err != nil || flags == 0:
+				failed = cmp.Or(failed, err)
+			case decodeInt == nil:
+				emit(suffix, []evolve.Cell{evolve.Int(int64(flags))})
+			default:
+				v := decodeInt(suffix)
+				page := pages[v>>pageBits]
+				page.add(v, flags)
+				pages[v>>pageBits] = page
 			}
 		}
-		if in.Cells[changes].Null {
-			add(in.Suffix, uint64(in.Cells[seen].Int))
+		addInt := func(v int64, flags uint64) { add(evolve.AppendNumber(nil, evolve.Int(v), was), flags) }
+		switch {
+		case !wasInt:
+			add(in.Suffix, uint64(in.Cells[0].Int))
+		case in.Suffix[0] == pageRow:
+			pageOf(in.Cells).each(pageNumber(in.Suffix), addInt)
+		default:
+			run(in.Cells[1].Bytes).each(func(v int64, flags uint64, _ bool) { addInt(v, flags) })
 		}
-		run(in.Cells[changes].Bytes).each(func(v int64, flags uint64, _ bool) {
-			add(evolve.AppendNumber(nil, evolve.Int(v), was), flags)
-		})
+		if len(pages) > 0 {
+			emit(appendRowSuffix(nil, logRow, 0), []evolve.Cell{evolve.Int(pagedHead), evolve.Bytes(nil)})
+		}
+		for number, page := range pages {
+			emit(appendRowSuffix(nil, pageRow, number), page.cells())
+		}
 		return failed
 	}
-	return err
+	return nil
+}
+
+// renumberFlags returns the flags of the new filters, given the old index of each.
+func renumberFlags(old uint64, bits []int) (flags uint64) {
+	for bit, from := range bits {
+		if from >= 0 {
+			flags |= (old >> from & 1) << bit
+		}
+	}
+	return flags
+}
+
+// mergeFlags unites two rows that convertFlags has emitted.
+func mergeFlags(into, from []evolve.Cell) {
+	into[0].Int |= from[0].Int
+	if len(from) > 1 && from[1].Bytes != "" {
+		page := pageOf(into)
+		pageOf(from).each(0, page.add)
+		copy(into, page.cells())
+	}
+}
+
+func pageOf(cells []evolve.Cell) intPage { return intPage{cells[0].Int, []byte(cells[1].Bytes)} }
+
+func (p intPage) cells() []evolve.Cell {
+	if len(p.others) == 0 {
+		return []evolve.Cell{evolve.Int(p.first), evolve.Null}
+	}
+	return []evolve.Cell{evolve.Int(p.first), evolve.Bytes(p.others)}
 }

@@ -2,7 +2,6 @@ package aggfunc
 
 import (
 	"encoding/binary"
-	"math/bits"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -14,30 +13,43 @@ import (
 
 // intSets is the valueSet for integers over append-only input.
 //
-// Its state is log-structured: each checkpoint appends one run per changed key, so its cost is
-// proportional to the changes rather than to the size of the sets. The sets themselves exist only
-// in memory, and are rebuilt from the runs when a key is loaded.
+// A small set is stored as a log of runs, so a checkpoint costs what has changed. The set itself exists
+// only in memory, and is rebuilt from the log when its key is loaded. A set that outgrows maxLogged
+// moves to pages, which are read and evicted one by one. Its intSet is then a cache that discards
+// duplicates.
 type intSets struct {
 	argument
-	runs       *objstate.Entries
-	decodeKey  func(suffix []byte) int64 // decodes a row with a single value; see convertFlags
-	all        uint64                    // mask of the filters in use
-	sets       []keyInts                 // indexed by slot
-	changes    []intChange               // not yet appended to runs
-	sorted     []intChange               // scratch: changes grouped by key
-	changed    []uint32                  // slots that occur in changes
-	barrier    uint32                    // number of the next barrier
-	bytes      int64                     // total size of the sets
-	prefetched uint64                    // keeps the compiler from eliminating prefetch loads
+	store      *objstate.Store
+	table      *objstate.Entries
+	all        uint64      // mask of the filters in use
+	bounded    bool        // see Context.Bounded
+	maxLogged  int32       // the number of values beyond which a set moves to pages
+	sets       []keyInts   // indexed by slot
+	changes    []intChange // not yet appended to runs
+	changed    []uint32    // slots that occur in changes
+	barrier    uint32      // number of the next barrier
+	bytes      int64       // total size of the sets
+	prefetched uint64      // keeps the compiler from eliminating prefetch loads
+
+	// Scratch space.
+	sorted        []intChange // changes grouped by key
+	unsure        []pagedValue
+	heads, others rowRequests
 }
 
 // keyInts is the set of one key.
 type keyInts struct {
 	intSet
 	changes uint32 // number of buffered changes; see sort
-	barrier uint32 // the barrier that seals run
-	run     *run   // the latest run, which a state row references
+	barrier uint32 // run and head are valid until this barrier
+	run     *run   // the end of the log, which the head references
+	head    uint32 // a row of the table
+	loaded  bool
+	paged   bool
 }
+
+// maxLoggedValues bounds intSets.maxLogged. Replaying such a log takes less than a millisecond.
+const maxLoggedValues = 1 << 14
 
 // intChange records that a value has gained flags.
 type intChange struct {
@@ -55,8 +67,10 @@ func (*intSets) schema(int) segment.Schema {
 	return segment.Schema{{Name: seenColumn, Type: types.Int64}, changesField}
 }
 
-func (x *intSets) open(keys *objstate.Keys, table *objstate.Entries, filters int) {
-	x.runs, x.all, x.barrier = table, 1<<filters-1, 1
+func (x *intSets) open(store *objstate.Store, keys *objstate.Keys, table *objstate.Entries, filters int) {
+	x.store, x.table = store, table
+	x.all, x.barrier = 1<<filters-1, 1
+	table.AlwaysSparse()
 	keys.AddSidecar(x)
 }
 
@@ -74,6 +88,8 @@ func (x *intSets) insert(slots []uint32, rows []int32, values []int64, masks []u
 		x.extend(slots)
 	}
 	fresh = fresh[:0]
+	x.maxLogged = x.logLimit()
+	largest, most := objstate.NoSlot, x.maxLogged
 	// Most rows are duplicates. A cheap probe discards them, and only the rest take the full
 	// insert.
 	for from := 0; from < len(slots); from += probeBatch {
@@ -87,16 +103,41 @@ func (x *intSets) insert(slots []uint32, rows []int32, values []int64, masks []u
 		}
 		for _, i := range unseen[:n] {
 			k := from + int(i)
-			row := rows[k]
-			if flags := x.add(slots[k], values[row], masks[row]); flags != 0 {
+			slot, v := slots[k], values[rows[k]]
+			s := &x.sets[slot]
+			if !s.loaded {
+				x.load(slots[k:])
+			}
+			switch flags := x.add(slot, v, masks[rows[k]]); {
+			case flags == 0:
+			// A duplicate that was not in its home cell.
+			case s.paged:
+				x.unsure = append(x.unsure, pagedValue{setChange: setChange{k, flags}, v: v, slot: slot})
+			default:
 				fresh = append(fresh, setChange{k, flags})
+				if s.n > most {
+					largest, most = slot, s.n
+				}
 			}
 		}
 		if len(x.changes) >= maxChanges {
 			x.save()
 		}
 	}
+	fresh = x.resolve(fresh)
+	// Pages may take several times the memory of their set, so only one set moves per batch.
+	if largest != objstate.NoSlot {
+		x.moveToPages(largest)
+	}
 	return fresh
+}
+
+// logLimit returns the current value for x.maxLogged.
+func (x *intSets) logLimit() int32 {
+	if x.bounded { // pages would only save memory
+		return int32(min(1<<30, x.store.RowBudget()))
+	}
+	return int32(min(maxLoggedValues, x.store.RowBudget()/8))
 }
 
 // extend grows x.sets to cover slots.
@@ -138,14 +179,11 @@ func (x *intSets) probe(slots []uint32, rows []int32, values []int64, masks []ui
 // add adds a value to a key's set, and returns the flags that it gained.
 func (x *intSets) add(slot uint32, v int64, flags uint64) uint64 {
 	s := &x.sets[slot]
-	if s.table == nil {
-		x.load(slot)
-	}
 	held := len(s.table)
 	was := s.add(v, flags)
 	x.bytes += 8 * int64(len(s.table)-held)
-	if flags &^= was; flags == 0 {
-		return 0
+	if flags &^= was; flags == 0 || s.paged {
+		return flags
 	}
 	if s.changes == 0 {
 		x.changed = append(x.changed, slot)
@@ -155,144 +193,7 @@ func (x *intSets) add(slot uint32, v int64, flags uint64) uint64 {
 	return flags
 }
 
-// save appends the buffered changes to the runs of their keys.
-func (x *intSets) save() {
-	x.sort()
-	from := uint32(0)
-	for k, slot := range x.changed {
-		if k%probeBatch == 0 {
-			x.prefetchRuns(x.changed[k:min(k+probeBatch, len(x.changed))])
-		}
-		s := &x.sets[slot]
-		if s.barrier != x.barrier {
-			x.begin(slot)
-		}
-		r, before := append(*s.run, 0), int64(0)
-		for i := from; i < s.changes; i++ {
-			c := &x.sorted[i]
-			r, before = r.append(c.v, before, c.flags, c.known), c.v
-		}
-		*s.run, from, s.changes = r, s.changes, 0
-	}
-	x.changes, x.changed = x.changes[:0], x.changed[:0]
-}
-
-// sort groups the changes by key with a counting sort. Afterwards, each key's changes field holds
-// the end offset of its group in x.sorted.
-func (x *intSets) sort() {
-	if len(x.sorted) < len(x.changes) {
-		x.sorted = make([]intChange, len(x.changes)+len(x.changes)/4)
-	}
-	at := uint32(0)
-	for _, slot := range x.changed {
-		s := &x.sets[slot]
-		at, s.changes = at+s.changes, at
-	}
-	for _, c := range x.changes {
-		s := &x.sets[c.slot]
-		x.sorted[s.changes] = c
-		s.changes++
-	}
-}
-
-// prefetchRuns loads the tails of several runs, so that their cache misses overlap.
-func (x *intSets) prefetchRuns(slots []uint32) {
-	sum := byte(0)
-	for _, slot := range slots {
-		if r := x.sets[slot].run; r != nil {
-			sum |= (*r)[len(*r)-1]
-		}
-	}
-	x.prefetched = uint64(sum)
-}
-
-// begin starts a key's run for the current checkpoint interval.
-func (x *intSets) begin(slot uint32) {
-	if x.runs.Count(slot)%mergedRuns == mergedRuns-1 {
-		x.compact(slot)
-	}
-	s, size := &x.sets[slot], 16
-	if s.run != nil { // expect a similar length
-		size += len(*s.run) * 9 / 8
-	}
-	r := make(run, 0, size)
-	s.barrier, s.run = x.barrier, &r
-	x.put(slot, s.run)
-}
-
-func (x *intSets) put(slot uint32, r *run) (row uint32) {
-	row = x.runs.Add(slot)
-	column := &x.runs.Cols[1]
-	column.SetObject(row, r)
-	column.Valid[row] = true
-	return row
-}
-
-// load rebuilds a key's set from its runs.
-func (x *intSets) load(slot uint32) {
-	s := &x.sets[slot]
-	for row := x.runs.First(slot); row != objstate.NoSlot; row = x.runs.Next(row) {
-		x.run(row).each(func(v int64, flags uint64, _ bool) {
-			if flags &= x.all; flags != 0 {
-				s.add(v, flags)
-			}
-		})
-	}
-	x.bytes += 8 * int64(len(s.table))
-}
-
-// run returns the run in a state row. It converts the single-value rows that convertFlags writes.
-func (x *intSets) run(row uint32) run {
-	column := &x.runs.Cols[1]
-	if r, ok := column.Object(row).(*run); ok {
-		return *r
-	}
-	if column.Valid[row] {
-		return run(column.Strings[row])
-	}
-	return run{0}.append(x.decodeKey(x.runs.Suffix(row)), 0, uint64(x.runs.Cols[0].Ints[row]), false)
-}
-
-const (
-	// mergedRuns is the number of runs in a size class that triggers a compaction.
-	mergedRuns = 8
-	// runClasses is the number of size classes, which grow by a factor of eight. The largest class
-	// is never compacted.
-	runClasses = 6
-	largeRun   = 1 << (3 * (runClasses - 1))
-)
-
-// compact concatenates a key's small runs, by size-tiered compaction. Each value is rewritten at
-// most once per size class.
-func (x *intSets) compact(slot uint32) {
-	var by [runClasses][]uint32
-	add := func(row uint32, bytes int) {
-		c := min((bits.Len(uint(bytes))-1)/3, runClasses-1)
-		by[c] = append(by[c], row)
-	}
-	for row := range x.runs.Of(slot) {
-		add(row, len(x.run(row)))
-	}
-	for c := range runClasses - 1 {
-		if len(by[c]) < mergedRuns {
-			continue
-		}
-		all := new(run)
-		for _, row := range by[c] {
-			*all = append(*all, x.run(row)...)
-			x.runs.Delete(row)
-			if len(*all) >= largeRun {
-				x.put(slot, all)
-				all = new(run)
-			}
-		}
-		if len(*all) > 0 {
-			add(x.put(slot, all), len(*all))
-		}
-	}
-}
-
-// flush implements valueSet. A barrier seals all runs.
+// flush implements valueSet.
 func (x *intSets) flush(barrier bool) {
 	x.save()
 	if barrier {

@@ -24,10 +24,11 @@ func BenchmarkIntSets(b *testing.B) {
 				slots[i], rows[i], values[i], under[i] = uint32(r.IntN(c.keys)), int32(i), int64(i/20+r.IntN(1000)), uint64(1|2<<r.IntN(3))
 			}
 			for range b.N {
-				k := optest.NewDisk(b, nil).Resume().Keys()
+				store := optest.NewDisk(b, nil).Resume()
+				k := store.Keys()
 				k.Values(objstate.Spec{Name: "a", Schema: segment.Schema{{Name: "n", Type: types.Int64}}})
 				sets := &intSets{}
-				sets.open(k, k.Entries(objstate.Spec{Name: "b", Schema: sets.schema(4)}), 4)
+				sets.open(store, k, k.Entries(objstate.Spec{Name: "b", Schema: sets.schema(4)}), 4)
 				var keys rowkey.Column
 				keys.Offsets = append(keys.Offsets, 0)
 				var hashes []uint64

@@ -84,8 +84,8 @@ func newIntSetsRig(t *testing.T, keys int) *intSetsRig {
 func (r *intSetsRig) Open() {
 	r.keys = r.disk.Resume().Keys()
 	r.keys.Values(objstate.Spec{Name: "groups", Schema: segment.Schema{{Name: "n", Type: types.Int64}}})
-	r.sets = &intSets{decodeKey: intDecoder(types.Int64)}
-	r.sets.open(r.keys, r.keys.Entries(objstate.Spec{Name: "values", Schema: r.sets.schema(5)}), 5)
+	r.sets = &intSets{}
+	r.sets.open(r.disk.Store, r.keys, r.keys.Entries(objstate.Spec{Name: "values", Schema: r.sets.schema(5)}), 5)
 }
 
 // slots returns the slots of all keys, whose state has changed.
@@ -129,7 +129,7 @@ func (r *intSetsRig) commit() {
 	r.disk.Freeze(base.NoTime)()
 }
 
-// Sets survive restarts and evictions, and a key has few rows of state, however many snapshots there were.
+// Sets survive restarts and evictions, as logs and as pages.
 func TestIntSetsResume(t *testing.T) {
 	tier.Integration(t)
 	r := rand.New(rand.NewPCG(3, 4))
@@ -157,41 +157,34 @@ func TestIntSetsResume(t *testing.T) {
 			}
 			rig.commit()
 			rig.Open()
-			for k, slot := range rig.slots() {
-				rig.sets.insert([]uint32{slot}, []int32{0}, []int64{1 << 40}, []uint64{1}, nil)
-				got := map[int64]uint64{}
-				rig.sets.sets[slot].each(func(v int64, flags uint64) { got[v] = flags })
-				rig.want[k][1<<40] |= 1
-				if !maps.Equal(got, rig.want[k]) {
-					t.Errorf("key %d has %d values, want %d", k, len(got), len(rig.want[k]))
-				}
-				if n := rig.sets.runs.Count(slot); n > mergedRuns*runClasses {
-					t.Errorf("key %d has %d rows of state", k, n)
-				}
+			for k, want := range rig.want {
+				values := slices.Collect(maps.Keys(want))
+				rig.see(slices.Repeat([]int{k}, len(values)), values, slices.Repeat([]uint64{31}, len(values)))
 			}
 		})
 	}
 }
 
-// After an edit of the job, the state has a row for each value. It is read, and the rows become runs.
-func TestIntSetsReadSingleValues(t *testing.T) {
+// After a restart, a change to a large set reads only its own pages, with or without a memory limit.
+func TestLargeIntSet(t *testing.T) {
 	tier.Integration(t)
+	const batchRows, batches = 10_000, 27 // too many to be preloaded
 	rig := newIntSetsRig(t, 1)
-	slot := rig.slots()[0]
-	for v := range int64(50_000) {
-		row := rig.sets.runs.Put(slot, rowkey.AppendInt64(nil, v-10))
-		rig.sets.runs.Cols[0].Ints[row] = 3
-		rig.want[0][v-10] = 3
+	for b := range batches {
+		values := make([]int64, batchRows)
+		for i := range values {
+			values[i] = int64(b*batchRows+i) * 1000
+		}
+		rig.see(make([]int, batchRows), values, slices.Repeat([]uint64{1}, batchRows))
 	}
-	rig.commit()
-	for range 2 * mergedRuns {
-		rig.Open()
-		rig.see([]int{0, 0, 0}, []int64{-10, 7, 49_989}, []uint64{1, 4, 8})
-		rig.see([]int{0}, []int64{int64(len(rig.want[0]))}, []uint64{1})
+	for _, limit := range []int64{0, 1 << 20} {
 		rig.commit()
-	}
-	if n := rig.sets.runs.Count(rig.slots()[0]); n > mergedRuns*runClasses {
-		t.Errorf("the key still has %d rows of state", n)
+		rig.disk.Bound(limit)
+		rig.Open()
+		rig.see([]int{0, 0, 0}, []int64{7000, 7001, 200_000_000}, []uint64{3, 1, 1})
+		if s := rig.disk.Store; s.Stats().Blocks > 8 || s.Bytes() > 1<<20 {
+			t.Errorf("limit %d: three values read %d blocks, and take %d bytes", limit, s.Stats().Blocks, s.Bytes())
+		}
 	}
 }
 

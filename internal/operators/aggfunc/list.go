@@ -20,12 +20,12 @@ import (
 // leading columns are the accumulators, and passes its columns to each call as cols.
 type List struct {
 	Schema segment.Schema  // the accumulators
-	Store  *objstate.Store // if the operator sets it, Emit reserves memory for large results
+	Store  *objstate.Store // value tables need it; if it is set, Emit reserves memory for large results
 
-	in        *arrow.Schema
-	changelog bool
-	filters   []*filter       // without duplicates
-	distinct  []*deduplicator // only in group aggregation
+	in       *arrow.Schema
+	ctx      Context
+	filters  []*filter       // without duplicates
+	distinct []*deduplicator // only in group aggregation
 
 	// Indexed by aggregate.
 	specs       []plan.Agg
@@ -53,7 +53,7 @@ func Features(specs []plan.Agg, in *arrow.Schema) operator.Features {
 
 // NewList builds aggregates that ResultFields has accepted.
 func NewList(specs []plan.Agg, in *arrow.Schema, ctx Context) (*List, error) {
-	g := &List{specs: specs, in: in, changelog: ctx.Changelog}
+	g := &List{specs: specs, in: in, ctx: ctx}
 	for k, a := range specs {
 		if err := g.add(k, ctx); err != nil {
 			return nil, fmt.Errorf("aggregate %q: %w", a.Name, err)
@@ -104,7 +104,7 @@ func (g *List) deduplicatorFor(column string, f *filter) (*deduplicator, error) 
 		prev = d
 	}
 	col := g.in.FieldIndices(column)[0]
-	set, err := newValueSet(g.in.Field(col), col, g.changelog)
+	set, err := newValueSet(g.in.Field(col), col, g.ctx)
 	d := &deduplicator{col: col, column: column, set: set, prev: prev}
 	g.distinct = append(g.distinct, d)
 	return d, err

@@ -52,7 +52,8 @@ func checkReader(t *testing.T, specs []plan.Agg, ctx Context, fields []arrow.Fie
 	if err != nil {
 		t.Fatal(err)
 	}
-	keys := optest.NewDisk(t, b.Schema.Fields()[:1]).Resume().Keys()
+	list.Store = optest.NewDisk(t, b.Schema.Fields()[:1]).Resume()
+	keys := list.Store.Keys()
 	keys.Values(objstate.Spec{Name: "groups", Schema: list.Schema})
 	for _, v := range list.ValueTables() {
 		v.Open(keys, objstate.Spec{Name: v.Part, Schema: v.Schema})

@@ -126,7 +126,7 @@ func (g *List) ValueTables() (out []ValueTable) {
 			Part:   "distinct." + d.column,
 			Label:  "distinct values of " + d.column,
 			Schema: d.set.schema(len(d.filters)),
-			Open:   d.open,
+			Open:   func(k *objstate.Keys, spec objstate.Spec) { d.open(g.Store, k, spec) },
 		}
 		// Record the aggregate of each column, so that a changed job cannot reuse it for another
 		// filter.

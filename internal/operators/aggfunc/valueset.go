@@ -18,7 +18,7 @@ type valueSet interface {
 	// schema returns the columns of the value table, given the number of filters.
 	schema(filters int) segment.Schema
 	// open attaches the set to its value table, which belongs to keys.
-	open(keys *objstate.Keys, table *objstate.Entries, filters int)
+	open(store *objstate.Store, keys *objstate.Keys, table *objstate.Entries, filters int)
 	// Bind sets the input batch for apply.
 	Bind(b *batch.Batch)
 	// apply inserts or retracts the non-null value of rows[k] in group slots[k], under the filters
@@ -34,22 +34,22 @@ type setChange struct {
 	flags uint64
 }
 
-func newValueSet(f arrow.Field, col int, changelog bool) (valueSet, error) {
-	if decode := intDecoder(f.Type); decode != nil && !changelog {
-		return &intSets{argument: argument{col: col}, decodeKey: decode}, nil
+func newValueSet(f arrow.Field, col int, ctx Context) (valueSet, error) {
+	if intDecoder(f.Type) != nil && !ctx.Changelog {
+		return &intSets{argument: argument{col: col}, bounded: ctx.Bounded}, nil
 	}
 	encoder, err := rowkey.NewEncoder([]arrow.Field{f})
 	set := entrySet{col: col, encoder: encoder}
-	if changelog {
+	if ctx.Changelog {
 		return &refCountSet{set}, err
 	}
 	return &flagSet{set}, err
 }
 
-// Columns of a DistinctTable over append-only input. A row uses either one or the other.
+// Columns of a DistinctTable over append-only input. Only intSets has the second.
 const (
-	seenColumn    = "seen"    // the filter bits of a single value
-	changesColumn = "changes" // a run
+	seenColumn    = "seen"    // the filter bits of a value; for integers, a bitmap or the number of sealed runs
+	changesColumn = "changes" // a run, or more bitmaps
 )
 
 var changesField = arrow.Field{Name: changesColumn, Type: arrow.BinaryTypes.Binary, Nullable: true}
@@ -64,9 +64,9 @@ type entrySet struct {
 	entries []uint32 // scratch for apply
 }
 
-func (s *entrySet) open(_ *objstate.Keys, table *objstate.Entries, _ int) {
+func (s *entrySet) open(_ *objstate.Store, _ *objstate.Keys, table *objstate.Entries, _ int) {
 	s.table = table
-	table.Sparse()
+	table.AlwaysSparse()
 }
 
 func (s *entrySet) Bind(b *batch.Batch) {

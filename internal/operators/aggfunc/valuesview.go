@@ -70,39 +70,35 @@ func (k valueRows) Suffix(any) []byte { return nil }
 // Live implements RowView.
 func (k valueRows) Live([]byte, *segment.Rows, int, operator.Instant) bool { return true }
 
-// run returns the run in a row, or nil if the row has a single value.
-func (k valueRows) run(rows *segment.Rows, i int) run {
-	if k.changes == 0 || operator.IsNull(&rows.Cols[k.changes], i) {
-		return nil
-	}
+// eachInt calls f for the values in a row of intSets, given the number in its suffix. A value can occur
+// in several runs, but only its first occurrence counts.
+func (k valueRows) eachInt(rows *segment.Rows, i int, number int64, f func(v int64)) {
 	c := &rows.Cols[k.changes]
-	return run(c.Bytes[c.Offsets[i]:c.Offsets[i+1]])
+	changes := c.Bytes[c.Offsets[i]:c.Offsets[i+1]]
+	if operator.IsNull(c, i) || !isRun(changes) {
+		intPage{rows.Cols[0].Ints[i], changes}.each(number, func(v int64, _ uint64) { f(v) })
+		return
+	}
+	run(changes).each(func(v int64, _ uint64, known bool) {
+		if !known {
+			f(v)
+		}
+	})
 }
 
 // Len implements ListView.
-func (k valueRows) Len(rows *segment.Rows, i int) int {
-	r := k.run(rows, i)
-	if r == nil {
+func (k valueRows) Len(rows *segment.Rows, i int) (n int) {
+	if k.changes == 0 {
 		return 1
 	}
-	n := 0
-	r.each(func(_ int64, _ uint64, known bool) {
-		if !known {
-			n++
-		}
-	})
+	k.eachInt(rows, i, 0, func(int64) { n++ })
 	return n
 }
 
-// Show implements RowView. A value can occur in several runs, but only its first occurrence is
-// shown.
+// Show implements RowView.
 func (k valueRows) Show(b *batch.Builder, col int, suffix []byte, rows *segment.Rows, i int, _ operator.Instant) error {
-	if r := k.run(rows, i); r != nil {
-		r.each(func(v int64, _ uint64, known bool) {
-			if !known {
-				b.AppendInt(col, v)
-			}
-		})
+	if k.changes > 0 {
+		k.eachInt(rows, i, pageNumber(suffix), func(v int64) { b.AppendInt(col, v) })
 		return nil
 	}
 	if k.sorted {

@@ -52,7 +52,8 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 
 func groupAggregates(n *operator.Node) (*aggfunc.List, error) {
 	in := n.In[0]
-	return aggfunc.NewList(n.Spec.Aggregate.Aggs, in.Columns, aggfunc.Context{Changelog: in.Changelog, Timed: in.Timed})
+	ctx := aggfunc.Context{Changelog: in.Changelog, Timed: in.Timed, Bounded: n.Spec.Bounded}
+	return aggfunc.NewList(n.Spec.Aggregate.Aggs, in.Columns, ctx)
 }
 
 // Open implements operator.Kind.
