@@ -25,6 +25,9 @@ func newDistinct(c call) (aggregate, error) {
 	c.Timed = false // a distinct value has no single event time
 	// A frame that only grows sorts its floats like a window, so that both round alike.
 	inFrames := c.InFrames && (c.Changelog || !c.rounding())
+	if keys.Verbatim && !c.InWindow && !c.list && !c.orderedSet {
+		return newDistinctSpellings(c, keys)
+	}
 	if keys.Verbatim || (c.InWindow && !inFrames) {
 		d, err := newDistinctList(c, keys)
 		return &objectAgg{f: d, set: keys.Verbatim && d.set}, err

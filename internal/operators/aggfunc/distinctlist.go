@@ -13,8 +13,8 @@ import (
 // aggregate runs over the sorted, distinct values for each result. There are two uses:
 //
 //   - Windows, because sessions can merge.
-//   - Equal values that are written differently. The row that retracts 1 month from a set may be
-//     the equal 30 days, which a running sum could not subtract. The same goes for 1.0 and 1.00.
+//   - Equal values that are written differently, in lists and ordered-set aggregates. For the other
+//     aggregates of a group, see distinctSpellings.
 type distinctList struct {
 	rowstore.KeyEncoder
 	set    bool      // there are no retractions, so identical values are kept once

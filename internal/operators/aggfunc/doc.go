@@ -24,6 +24,7 @@
 //	distinct values   key, value     ->  filter bits, or one row count per filter
 //	                  key, sequence  ->  a run of changes to a small integer set
 //	                  key, value/64  ->  bitmaps of a large integer set
+//	                  key, value     ->  a row count per spelling; see distinctSpellings
 //	ranked values     key, value     ->  row count, in value order; see multiset
 //
 // So may fixed windows, for the lists that would not fit into memory:

@@ -36,6 +36,13 @@ func (c Change) Values(committed func(name string) *pb.Table, t *pb.Table) (r *e
 		return nil, err
 	case t.Columns[0].Name == seenColumn:
 		return r, convertFlags(r, keys, bits)
+	case t.Columns[0].Name == spellingsColumn: // argumentKeys has refused any change of their type
+		r.Read(spellingsColumn)
+		r.Convert = func(in evolve.Row, emit func([]byte, []evolve.Cell)) error {
+			emit(in.Suffix, in.Cells)
+			return nil
+		}
+		return r, nil
 	case t.Kind == RankedTable || t.Kind == WindowValuesTable:
 		return r, convertMultiset(r, keys)
 	}
@@ -61,12 +68,13 @@ func (c Change) origin(accumulators, t *pb.Table) (part string, bits []int, err 
 	if err != nil {
 		return "", nil, err
 	}
+	shared := t.Kind == DistinctTable && t.Columns[0].Name != spellingsColumn
 	for k, a := range c.Now {
 		from := c.From[k]
 		if t.Name == t.Operator+"."+valuesPart(k) && from >= 0 {
 			return valuesPart(from), nil, nil
 		}
-		if t.Kind != DistinctTable || !deduplicates(a, of.Column, argument) {
+		if !shared || !deduplicates(a, of.Column, argument) {
 			continue
 		}
 		bit, old := filterIndex(c.Now, k, argument), -1

@@ -17,7 +17,7 @@ import (
 const (
 	GroupsTable   = "groups"          // the accumulators of each group
 	RankedTable   = "ranked values"   // the multiset of one aggregate
-	DistinctTable = "distinct values" // the valueSet of one column
+	DistinctTable = "distinct values" // the valueSet of one column, or the spellings of one aggregate
 )
 
 // WindowValuesTable is the table kind of the values that an aggregate has moved out of its windows; see
@@ -108,6 +108,16 @@ func (v ValueTable) Describe(n *operator.Node, accumulators *pb.Table) *pb.Table
 // rename the remaining tables.
 func (g *List) ValueTables() (out []ValueTable) {
 	for k, a := range g.aggs {
+		if s, ok := a.(*distinctSpellings); ok {
+			out = append(out, ValueTable{
+				Kind:       DistinctTable,
+				Part:       valuesPart(k),
+				Label:      fmt.Sprintf("values of %s", g.specs[k].Name),
+				Schema:     spellingsSchema(),
+				Aggregates: []*pb.Aggregate{g.describe(k)},
+				Open:       func(k *objstate.Keys, spec objstate.Spec) { s.values.open(g.Store, k, k.Entries(spec), 1) },
+			})
+		}
 		if m := multisetOf(a); m != nil {
 			out = append(out, ValueTable{
 				Kind:       RankedTable,
@@ -160,7 +170,7 @@ func multisetOf(a aggregate) *multiset {
 	return nil
 }
 
-// Delete deletes the distinct values of a group without rows. Its multisets are empty already.
+// Delete deletes the distinct values of a group without rows. Its other values are gone already.
 func (g *List) Delete(slot uint32) {
 	for _, d := range g.distinct {
 		for x := range d.table.Of(slot) {

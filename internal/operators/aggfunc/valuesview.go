@@ -2,6 +2,7 @@ package aggfunc
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -36,7 +37,7 @@ func ViewValues(t *operator.StoredTable) (*operator.View, error) {
 	k := valueRows{
 		keys:     keys,
 		sorted:   t.Kind != DistinctTable,
-		hasCount: t.Schema[0].Name != seenColumn && !countsMoves,
+		hasCount: strings.HasSuffix(t.Schema[0].Name, RowsColumn) && !countsMoves,
 		changes:  max(0, t.ColumnIndex(changesColumn)),
 	}
 	v.Rows = k
