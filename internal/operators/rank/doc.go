@@ -11,9 +11,9 @@
 //
 //	topOne       N = 1, append-only input  the best row
 //	top          append-only input         the best N rows, with counts
-//	top          changelog of a window     all rows, with counts
-//	updatingTop  other changelogs          all rows in order, with counts; see rowstore.Sorted
-//	tiedTop      ties, except in a window  the same, but of append-only input only the result
+//	updatingTop  a changelog               all rows in order, with counts; see rowstore.Sorted
+//	tiedTop      ties                      the same, but of append-only input only the result
+//	windowTop    either, in a window       the same, by window end; displaced rows only expire
 //	keepFirst    deduplication             the last emitted time, and rows ahead of the watermark
 //	keepLast     latest row with a gap     the start time and latest row of each open run
 //

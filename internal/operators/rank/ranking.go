@@ -2,7 +2,6 @@ package rank
 
 import (
 	"slices"
-	"sort"
 
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
@@ -14,7 +13,6 @@ import (
 // between two results. A result is a list of entries in order, once per copy.
 type ranking struct {
 	n      int
-	ties   bool // WITH TIES: include rows that tie with the nth
 	dense  bool // tied rows count as one
 	ranked bool // the output has a column with the rank
 
@@ -33,7 +31,6 @@ func newRanking(spec *plan.TopSpec, keys *objstate.Keys, cols []objstate.Column,
 	changes *rowstore.ChangeBuilder) ranking {
 	return ranking{
 		n:       spec.N,
-		ties:    spec.Ties,
 		dense:   spec.Dense,
 		ranked:  spec.Rank != "",
 		keys:    keys,
@@ -83,41 +80,6 @@ func (r *rankedEntries) addCopies(key uint32, e rankedEntry, n int64) {
 }
 
 func (t *ranking) row(entry uint32) rowstore.Ref { return rowstore.Ref{Cols: t.cols, At: entry} }
-
-// tied reports whether two entries share a rank.
-func (t *ranking) tied(a, b uint32) bool { return t.ties && t.order.CompareBy(t.row(a), t.row(b)) == 0 }
-
-// rank returns the 1-based rank of result[i], given the rank of its predecessor. Ties share a rank,
-// as with SQL's RANK or DENSE_RANK.
-func (t *ranking) rank(result []uint32, i int, before uint32) uint32 {
-	switch {
-	case i > 0 && t.tied(result[i-1], result[i]):
-		return before
-	case t.dense:
-		return before + 1
-	}
-	return uint32(i) + 1
-}
-
-// nthDistinct returns the position of the first entry with the n-th distinct sort value in a sorted list, or
-// -1 if there are fewer values.
-func (t *ranking) nthDistinct(list []uint32) int {
-	if len(list) < t.n {
-		return -1
-	}
-	at := 0
-	for range t.n - 1 {
-		first := list[at]
-		at++
-		if rest := list[at:]; len(rest) > 0 && t.tied(first, rest[0]) {
-			at += sort.Search(len(rest), func(i int) bool { return !t.tied(first, rest[i]) })
-		}
-		if at == len(list) {
-			return -1
-		}
-	}
-	return at
-}
 
 // emitChanges emits the differences from the old results of the changed keys [from, to). result
 // appends the current result of a key to dst.

@@ -95,3 +95,18 @@ func (t *top) Prefilter(b *batch.Batch, dst []int32) []int32 {
 	}
 	return dst
 }
+
+// FilterColumns implements operator.RuntimeFilter.
+func (t *windowTop) FilterColumns() []int { return t.abbreviator.columns() }
+
+// Prefilter implements operator.RuntimeFilter. It drops rows beyond their key's threshold.
+func (t *windowTop) Prefilter(b *batch.Batch, dst []int32) []int32 {
+	rows, abbrevs := t.abbreviator.of(b)
+	t.slots = t.keys.Slots(b.Hashes, b.Keys, rows, t.slots)
+	for k, slot := range t.slots {
+		if abbrevs[k] <= t.bounds.threshold(slot) {
+			dst = append(dst, rows[k])
+		}
+	}
+	return dst
+}

@@ -19,7 +19,7 @@ const (
 	topOneStrategy strategy = "best"
 	// generalStrategy stores many rows per key; see top, updatingTop and tiedTop.
 	generalStrategy strategy = "ranked"
-	// windowStrategy is a top whose key includes a window end. Its output is append-only.
+	// windowStrategy has a window end in its key, and append-only output; see top and windowTop.
 	windowStrategy strategy = "dated"
 	// keepFirstStrategy deduplicates with append-only output; see keepFirst.
 	keepFirstStrategy strategy = "first"
@@ -41,9 +41,17 @@ func strategyOf(s *plan.TopSpec, in operator.RowType) strategy {
 	return generalStrategy
 }
 
-// isSorted reports whether a node is an updatingTop or a tiedTop, whose rows are in a rowstore.Sorted.
+// isSorted reports whether a node keeps its rows in a rowstore.Sorted, because N does not bound them.
 func isSorted(n *operator.Node) bool {
-	return (n.In[0].Changelog || n.Spec.Top.Ties) && strategyOf(n.Spec.Top, n.In[0]) == generalStrategy
+	chosen := strategyOf(n.Spec.Top, n.In[0])
+	return (n.In[0].Changelog || n.Spec.Top.Ties) && (chosen == generalStrategy || chosen == windowStrategy)
+}
+
+// SortedOrder returns the order of a top-N that keeps its rows in a rowstore.Sorted.
+func SortedOrder(s *plan.TopSpec, in operator.RowType) *rowstore.Order {
+	order := rowstore.SortedOrder(in, s.By, s.Latest)
+	order.Expires = strategyOf(s, in) == windowStrategy
+	return order
 }
 
 // orderedTable returns the order of a node's packed rows, and their table. The operator's own

@@ -94,7 +94,7 @@ func groupOf(groups []peerGroup, suffix []byte) *peerGroup {
 func newTiedTop(n *operator.Node, lane operator.Lane) *tiedTop {
 	spec, keys := n.Spec.Top, lane.Store.Keys()
 	t := &tiedTop{store: lane.Store, retracts: n.In[0].Changelog}
-	t.rows = rowstore.NewSorted(keys, n.Spec.Name, rowstore.SortedOrder(n.In[0], spec.By, spec.Latest))
+	t.rows = rowstore.NewSorted(keys, n.Spec.Name, SortedOrder(spec, n.In[0]))
 	t.init(n, func() *tiedRound { return &tiedRound{} }, t.emitRound)
 	t.ranking = newRanking(spec, keys, t.rows.Cols, t.rows.Order, t.out)
 	return t

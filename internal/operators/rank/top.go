@@ -14,17 +14,16 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// top is the top-N of append-only input without ties, and of windows.
+// top is the top-N of append-only input without ties.
 //
-// Over append-only input, it stores the best n rows of each key, and caches their sorted list. A
-// flush emits the difference between the old and new result of each changed key.
+// It stores the best n rows of each key, and caches their sorted list. A flush emits the difference
+// between the old and new result of each changed key.
 //
 // If the key includes a window end, the result is instead emitted once, when the watermark passes
-// that time. The input may then be a changelog, whose rows are all stored, and sorted at the end.
+// that time.
 type top struct {
 	ranking
 	miniBatch[*topRound]
-	retracts bool // the input is a changelog
 
 	rows      *rowstore.Set
 	best      slotLists
@@ -60,7 +59,7 @@ const (
 func newTop(spec *plan.TopSpec, n *operator.Node, lane operator.Lane, windowed bool) *top {
 	in := n.In[0]
 	keys := lane.Store.Keys()
-	t := &top{retracts: in.Changelog, watermark: lane.Store.Watermark()}
+	t := &top{watermark: lane.Store.Watermark()}
 	t.init(n, func() *topRound { return &topRound{} }, t.emitRound)
 	rows, time := rowstore.NewPacked(in.Columns.Fields(), copiesOfRow+1), timeOfRow
 	if !in.Timed {
@@ -90,7 +89,7 @@ func (t *top) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	return t.endBatch(len(r.changed)+len(r.garbage), out)
 }
 
-// apply applies the inserts and retractions of a batch, and takes ownership of it.
+// apply applies the rows of a batch, and takes ownership of it.
 func (t *top) apply(b *batch.Batch, out operator.Collector) error {
 	defer b.Release()
 	t.sel, t.late = operator.Selected(b, t.sel), nil
@@ -99,18 +98,14 @@ func (t *top) apply(b *batch.Batch, out operator.Collector) error {
 	t.order.Bind(b, t.sel)
 	for k, slot := range t.slots {
 		row, abbrev := t.sel[k], t.order.AbbreviatedKeys[k]
-		if !t.retracts && !t.keys.Cached(slot) {
+		if !t.keys.Cached(slot) {
 			t.restore(slot)
 		}
 		switch sign := operator.SignAt(b.Signs, row); {
-		case !t.retracts && abbrev > t.state[slot].threshold:
+		case abbrev > t.state[slot].threshold:
 			// Most rows of an append-only input are rejected here, without reading a stored row.
 		case t.windowed != nil && !t.rows.SetDue(b.Times[row], t.watermark):
 			t.late = append(t.late, row)
-		case t.retracts:
-			if err := t.count(slot, row, sign); err != nil {
-				return err
-			}
 		case sign < 0:
 			return base.WithKind(base.Invalid, errors.New("unexpected retraction in an append-only input"))
 		default:
@@ -140,35 +135,16 @@ func (t *top) restore(slot uint32) {
 	for i, entry := range t.found {
 		t.best.insert(slot, i, entry)
 	}
-	if !t.retracts {
-		t.trim(slot)
-	}
+	t.trim(slot)
 }
 
 func (t *top) copies(entry uint32) *int64 { return &t.rows.Entries.Cols[copiesOfRow].Ints[entry] }
-
-// count inserts or retracts a row of a window's changelog.
-func (t *top) count(slot uint32, row int32, sign int64) error {
-	entry := t.rows.FindOne(slot, row)
-	switch {
-	case sign < 0 && (entry == objstate.NoSlot || *t.copies(entry) == 0):
-		return rowstore.ErrNotInserted
-	case entry == objstate.NoSlot:
-		entry = t.rows.Add(slot, row)
-	}
-	t.rows.Entries.Touch(entry)
-	*t.copies(entry) += sign
-	if *t.copies(entry) == 0 {
-		t.rows.Remove(slot, entry)
-	}
-	return nil
-}
 
 // insert adds a row of an append-only input, unless it cannot belong to the result.
 func (t *top) insert(slot uint32, row int32, abbrev int64) {
 	list, r := t.best.of(slot), rowstore.Ref{At: uint32(row)}
 	at, equal := t.search(list, r, abbrev)
-	if at == len(list) && t.full(slot, list, r) {
+	if at == len(list) && t.nth(slot, list) >= 0 {
 		return
 	}
 	t.recordOld(slot)
@@ -205,17 +181,8 @@ func (t *top) search(list []uint32, r rowstore.Ref, abbrev int64) (at int, found
 	return slices.BinarySearchFunc(list, r, func(entry uint32, r rowstore.Ref) int { return t.compare(entry, r, abbrev) })
 }
 
-// full reports whether r, which sorts after the whole list, falls outside the result.
-func (t *top) full(slot uint32, list []uint32, r rowstore.Ref) bool {
-	last := t.nth(slot, list)
-	return last >= 0 && !(t.ties && t.order.CompareBy(t.row(list[last]), r) == 0)
-}
-
 // nth returns the position of the n-th row in a list, or -1 if there are fewer.
 func (t *top) nth(slot uint32, list []uint32) int {
-	if t.dense {
-		return t.nthDistinct(list)
-	}
 	if !t.state[slot].duplicates {
 		if len(list) < t.n {
 			return -1
@@ -238,7 +205,7 @@ func (t *top) trim(slot uint32) {
 	if last < 0 {
 		return
 	}
-	for n := len(list) - 1; n > last && !t.tied(list[last], list[n]); n-- {
+	for n := len(list) - 1; n > last; n-- {
 		t.rows.Entries.Touch(list[n])
 		*t.copies(list[n]) = 0
 		t.drop(slot, list[n])
@@ -247,26 +214,12 @@ func (t *top) trim(slot uint32) {
 	t.state[slot].threshold = t.abbrevs[list[last]]
 }
 
-// end returns the end of the result in a list.
-func (t *top) end(slot uint32, list []uint32) int {
-	last := t.nth(slot, list)
-	if last < 0 {
-		return len(list)
-	}
-	end := last + 1
-	for end < len(list) && t.tied(list[last], list[end]) {
-		end++
-	}
-	return end
-}
-
 // result appends the entries of a key's result to dst in order, once per copy.
 func (t *top) result(slot uint32, dst []uint32) []uint32 {
-	list := t.best.of(slot)
 	from := len(dst)
-	for _, entry := range list[:t.end(slot, list)] {
+	for _, entry := range t.best.of(slot) {
 		for range *t.copies(entry) {
-			if !t.ties && len(dst)-from == t.n {
+			if len(dst)-from == t.n {
 				return dst
 			}
 			dst = append(dst, entry)
@@ -325,12 +278,10 @@ func (t *top) Watermark(watermark base.Time, out operator.Collector) error {
 		}
 		// All entries of a key are due together. The first emits the result and empties the list.
 		t.now = t.result(slot, t.now[:0])
-		rank := uint32(0)
 		for i, entry := range t.now {
 			t.rows.AppendRow(t.out.Builder, 0, t.rows.Entries.Cols, entry)
-			rank = t.rank(t.now, i, rank)
 			if t.ranked {
-				t.out.AppendInt(len(t.rows.Fields), int64(rank))
+				t.out.AppendInt(len(t.rows.Fields), int64(i+1))
 			}
 			at := t.rows.Entries.Cols[timeOfRow].Ints[entry]
 			if err := t.out.Add(1, at, t.keys.Hash(slot), t.keys.Key(slot), out); err != nil {

@@ -262,6 +262,7 @@ func TestTopOfWindows(t *testing.T) {
 			m:    &topModel{spec: spec, timed: true},
 			at:   base.NoTime,
 		}}
+		g.disk.Spills = seed%2 == 1
 		optest.NewHistory(r, g.disk, g).Run(fmt.Sprintf("seed %d, %+v", seed, spec), 60)
 		g.pass(fmt.Sprint("end of seed ", seed), base.EndOfTime)
 		if f.Open != 0 {
@@ -312,9 +313,6 @@ func (g *windowRig) pass(name string, watermark base.Time) {
 	g.at = watermark
 	got := optest.NewTally(g.t, true)
 	if err := g.op.Watermark(watermark, got); err != nil {
-		g.t.Fatalf("%s: %v", name, err)
-	}
-	if err := g.op.(operator.Flusher).Flush(got); err != nil {
 		g.t.Fatalf("%s: %v", name, err)
 	}
 	optest.Same(g.t, name, got.Text(), optest.TallyOf(g.t, g.m.Result(due), true).Text())

@@ -84,7 +84,7 @@ func (TopKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	switch {
 	case isSorted(n):
 		before = rowstore.SortedColumns()
-		t.Terms = []*pb.Term{rowstore.SortedOrder(n.In[0], spec.By, spec.Latest).Term()}
+		t.Terms = []*pb.Term{SortedOrder(spec, n.In[0]).Term()}
 	case chosen == topOneStrategy:
 		before = []arrow.Field{operator.TimeColumn}
 	case chosen == keepLastStrategy:
@@ -138,6 +138,9 @@ func (TopKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, er
 	case keepLastStrategy:
 		return newKeepLast(n, lane), nil
 	}
+	if isSorted(n) && chosen == windowStrategy {
+		return newWindowTop(n, lane), nil
+	}
 	if isSorted(n) && n.Spec.Top.Ties {
 		return newTiedTop(n, lane), nil
 	}
@@ -187,7 +190,7 @@ func (TopKind) Features(n *operator.Node) operator.Features {
 		return 0
 	case chosen == keepLastStrategy || n.In[0].Changelog: // a retraction may promote any row
 		return dictionaries
-	case isSorted(n): // tiedTop has no abbreviated keys
+	case isSorted(n) && chosen != windowStrategy: // tiedTop has no abbreviated keys
 		return dictionaries
 	}
 	return dictionaries | operator.Prefilters

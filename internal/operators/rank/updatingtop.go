@@ -42,7 +42,7 @@ type updatingRound struct {
 
 func newUpdatingTop(n *operator.Node, lane operator.Lane) *updatingTop {
 	spec, keys := n.Spec.Top, lane.Store.Keys()
-	t := &updatingTop{rows: rowstore.NewSorted(keys, n.Spec.Name, rowstore.SortedOrder(n.In[0], spec.By, spec.Latest))}
+	t := &updatingTop{rows: rowstore.NewSorted(keys, n.Spec.Name, SortedOrder(spec, n.In[0]))}
 	t.init(n, func() *updatingRound { return &updatingRound{} }, t.emitRound)
 	t.ranking = newRanking(spec, keys, t.rows.Cols, t.rows.Order, t.out)
 	return t

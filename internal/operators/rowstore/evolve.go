@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/evolve"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/objstate"
 )
 
 // Change describes how the fields of stored rows change in an upgrade.
@@ -96,6 +97,9 @@ func (c Change) sortKey(in evolve.Row, values []evolve.Cell) (key []byte) {
 			}
 			key = columns[i].appendKey(key, v)
 		}
+	}
+	if c.Order.Expires {
+		key = objstate.AppendTime(key, Due(in.Cells[c.Order.Time].Int))
 	}
 	add(c.Order.by)
 	if c.Order.Time >= 0 {

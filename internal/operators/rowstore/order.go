@@ -21,6 +21,9 @@ import (
 // Each row has an abbreviated key, an int64 derived from its leading sort value. A row with a lower
 // key sorts first, so Compare is needed only if the keys are equal.
 type Order struct {
+	// Expires makes the keys of EncodeKeys start with the time at which their rows are Due.
+	Expires bool
+
 	Rows            *Rows
 	Time            int     // table column with the event time, or -1
 	Position        int     // table column that is operator.PositionColumn, or -1

@@ -21,8 +21,7 @@ type Set struct {
 	times     []int64 // event times of the bound batch
 	suffix    []byte  // suffix of the last lookup
 	prefixLen int     // length of the time prefix in suffix
-	hash      []uint64
-	added     uint64 // sequence number for AddNew
+	added     uint64  // sequence number for AddNew
 }
 
 // NewSet returns a set stored in entries, whose suffixes start with prefix. time is the column with
@@ -87,13 +86,6 @@ func (s *Set) Prefetch(slots []uint32, rows []int32, hashes []uint64, signs []in
 	s.Entries.EnsureAll(owners, suffixes, operator.Iota(len(owners)), nil)
 }
 
-// FindOne is like Find, but computes the hash itself.
-func (s *Set) FindOne(slot uint32, row int32) (entry uint32) {
-	s.row[0] = row
-	s.hash = s.Hashes(s.row[:], s.hash)
-	return s.Find(slot, row, s.hash[0])
-}
-
 // Add creates an entry with a count of 0. It must directly follow a Find that missed the same row.
 func (s *Set) Add(slot uint32, row int32) (entry uint32) {
 	entry = s.Entries.Put(slot, s.suffix)
@@ -145,7 +137,7 @@ func (s *Set) Remove(slot, entry uint32) {
 // SetDue sets the time prefix, so that entries become due when the watermark passes at. It returns
 // false if the watermark already has.
 func (s *Set) SetDue(at int64, watermark base.Time) bool {
-	due := min(base.Time(at), operator.LastDue-1) + 1
+	due := Due(at)
 	copy(s.suffix, objstate.TimeSuffix(due))
 	return due > objstate.ExpiredAt(watermark, 0)
 }

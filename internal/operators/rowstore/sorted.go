@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/plan"
@@ -55,6 +56,16 @@ func SortedOrder(in operator.RowType, by []plan.Order, latest bool) *Order {
 func NewSorted(keys *objstate.Keys, name string, o *Order) *Sorted {
 	return &Sorted{Ordered: keys.Ordered(o.Rows.Spec(name, SortedColumns()...)), Order: o, owner: keys}
 }
+
+// NewExpiringSorted is like NewSorted for an order that Expires. It also returns the table, which the
+// caller must advance. See objstate.Keys.Expiring for width.
+func NewExpiringSorted(keys *objstate.Keys, name string, o *Order, width base.Time) (*Sorted, *objstate.Expiring) {
+	table := keys.Expiring(o.Rows.Spec(name, SortedColumns()...), width)
+	return &Sorted{Ordered: table.Ordered, Order: o, owner: keys}, table
+}
+
+// Due returns the first watermark that has passed an event time.
+func Due(at int64) base.Time { return min(base.Time(at), operator.LastDue-1) + 1 }
 
 // SortKeyTerm names the term of a table that describes its sort keys. If only this term changes in
 // an upgrade, the rows are kept and sorted again; see Change.Order.

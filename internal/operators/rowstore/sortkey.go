@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/objstate"
 )
 
 // The first byte of a field of a sort key. That of a value is never 0x00 or 0xff, even if it is
@@ -150,6 +151,9 @@ func (o *Order) EncodeKeys(b *batch.Batch, rows []int32, dst *rowkey.Column) {
 	o.bound.Times = b.Times
 	dst.Bytes, dst.Offsets = dst.Bytes[:0], append(dst.Offsets[:0], 0)
 	for _, row := range rows {
+		if o.Expires {
+			dst.Bytes = objstate.AppendTime(dst.Bytes, Due(b.Times[row]))
+		}
 		dst.Bytes = o.AppendKey(dst.Bytes, Ref{At: uint32(row)})
 		dst.Offsets = append(dst.Offsets, int32(len(dst.Bytes)))
 	}

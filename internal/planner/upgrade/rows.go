@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/evolve"
 	"github.com/sabot-stream/sabot/internal/operators/join"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rank"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -121,7 +122,7 @@ func sortedOrder(n *plan.Node, t *pb.Table, rows operator.RowType) *rowstore.Ord
 	case n.Over != nil:
 		return rowstore.SortedOrder(rows, n.Over.By, false)
 	}
-	return rowstore.SortedOrder(rows, n.Top.By, n.Top.Latest)
+	return rank.SortedOrder(n.Top, rows)
 }
 
 // evolveField checks and reports how f is computed from old[k]. If k is negative, f is new.
