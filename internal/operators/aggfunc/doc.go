@@ -27,9 +27,9 @@
 //	                  key, value     ->  a row count per spelling; see distinctSpellings
 //	ranked values     key, value     ->  row count, in value order; see multiset
 //
-// So may fixed windows, for the lists that would not fit into memory:
+// So may windows, for the lists that would not fit into memory:
 //
-//	window values     key, window end, value  ->  count; see ExternalValues
+//	window values     key, time, value  ->  count; see ExternalValues
 //
 // # Invariants
 //

@@ -2,7 +2,7 @@ package aggfunc
 
 import (
 	"fmt"
-	"iter"
+	"math"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
@@ -30,9 +30,12 @@ func streamedKeysOf(a emitter) *rowstore.KeyEncoder {
 	return nil
 }
 
-// ExternalValues lets the distinct values, percentiles and modes of a fixed window exceed the memory. As in an
+// ExternalValues lets the distinct values, percentiles and modes of a window exceed the memory. As in an
 // external sort, a valueList that has grown too large moves to a WindowValuesTable, and starts empty again. The
 // result comes from a merge of the table with the list. Small lists never touch the table.
+//
+// Moved values are stored under a time that identifies their window. That of a fixed window is its end,
+// at which they expire. That of a session is any time within it, so merging sessions moves no values.
 type ExternalValues struct {
 	// MaxBytes is the size beyond which a list moves. If it is 0, the size follows from the memory limit.
 	MaxBytes int
@@ -40,12 +43,21 @@ type ExternalValues struct {
 	list   *List
 	keys   *objstate.Keys // nil if no aggregate has a table
 	tables []externalTable
-	suffix []byte // scratch
+	closed []Extent // windows whose values Purge will delete
+	suffix []byte   // scratch
+}
+
+// Extent identifies a window of one key by a closed range of times, which no other open window shares.
+type Extent struct {
+	Hash        uint64
+	Key         []byte
+	First, Last base.Time
 }
 
 // externalTable holds the moved values of one aggregate.
 type externalTable struct {
-	*objstate.Expiring
+	*objstate.Ordered
+	expiring  *objstate.Expiring // the same table; nil if Purge deletes its rows
 	aggregate int
 	encoder   *rowstore.KeyEncoder
 }
@@ -71,6 +83,7 @@ func valuesPart(aggregate int) string { return fmt.Sprintf("%d.values", aggregat
 func countSchema() segment.Schema { return segment.Schema{{Name: RowsColumn, Type: types.Int64}} }
 
 // OpenExternalValues adds the tables of the named operator to g.Store. It must be called before the first batch.
+// If slide is 0, values do not expire, and the operator must Close its windows.
 func (g *List) OpenExternalValues(name string, slide, lateness base.Time) *ExternalValues {
 	x := &ExternalValues{list: g}
 	for k, a := range g.aggs {
@@ -81,88 +94,118 @@ func (g *List) OpenExternalValues(name string, slide, lateness base.Time) *Exter
 		if x.keys == nil {
 			x.keys = g.Store.Keys()
 		}
-		table := x.keys.Expiring(objstate.Spec{Name: name + "." + valuesPart(k), Schema: countSchema()}, slide)
-		table.AllowLateness(lateness)
-		x.tables = append(x.tables, externalTable{table, k, encoder})
+		spec := objstate.Spec{Name: name + "." + valuesPart(k), Schema: countSchema()}
+		table := externalTable{aggregate: k, encoder: encoder}
+		if slide == 0 {
+			table.Ordered = x.keys.Ordered(spec)
+		} else {
+			table.expiring = x.keys.Expiring(spec, slide)
+			table.expiring.AllowLateness(lateness)
+			table.Ordered = table.expiring.Ordered
+		}
+		x.tables = append(x.tables, table)
 	}
 	return x
 }
 
-func (x *ExternalValues) listAt(table externalTable, t *objstate.Table, slot uint32) *valueList {
-	return x.list.aggs[table.aggregate].(*objectAgg).at(x.list.acc(table.aggregate, t.Cols), slot).(*valueList)
+func (x *ExternalValues) listAt(table externalTable, cols []objstate.Column, slot uint32) *valueList {
+	return x.list.aggs[table.aggregate].(*objectAgg).at(x.list.acc(table.aggregate, cols), slot).(*valueList)
 }
 
-// slotOf returns the slot of a key in x.keys.
-func (x *ExternalValues) slotOf(hash uint64, key []byte) uint32 {
-	return x.keys.Slots([]uint64{hash}, rowkey.Column{Bytes: key, Offsets: []int32{0, int32(len(key))}}, nil, nil)[0]
+// slotOf returns the slot of a window's key in x.keys.
+func (x *ExternalValues) slotOf(w Extent) uint32 {
+	key := rowkey.Column{Bytes: w.Key, Offsets: []int32{0, int32(len(w.Key))}}
+	return x.keys.Slots([]uint64{w.Hash}, key, nil, nil)[0]
 }
 
-// MoveLarge moves the large lists among some dirty slots of the window with the given end.
-func (x *ExternalValues) MoveLarge(end base.Time, t *objstate.Table, slots []uint32) {
+// bytesPerValue converts between the row budget and bytes.
+const bytesPerValue = 64
+
+// maxBytes returns the size beyond which a list moves.
+func (x *ExternalValues) maxBytes() int64 {
+	if x.MaxBytes > 0 {
+		return int64(x.MaxBytes)
+	}
+	return min(x.list.Store.RowBudget(), math.MaxInt64/bytesPerValue) * bytesPerValue
+}
+
+// MoveLarge moves the large lists among some dirty slots.
+func (x *ExternalValues) MoveLarge(cols []objstate.Column, slots []uint32, extentOf func(slot uint32) Extent) {
 	for _, table := range x.tables {
-		const bytesPerValue = 64
-		most := x.list.Store.RowBudget()
-		if x.MaxBytes > 0 {
-			most = int64(x.MaxBytes / bytesPerValue)
-		}
+		most := x.maxBytes()
 		for _, slot := range slots {
-			l := x.listAt(table, t, slot)
-			if int64(l.Size()/bytesPerValue) <= most {
-				continue
+			if l := x.listAt(table, cols, slot); int64(l.Size()) > most {
+				x.move(table, extentOf(slot), l)
 			}
-			owner := x.slotOf(t.Hash(slot), t.Key(slot))
-			for _, v := range l.all() {
-				x.suffix = table.encoder.AppendSortable(objstate.AppendTime(x.suffix[:0], end), v)
-				table.Add(owner, x.suffix, 1)
-			}
-			*l = valueList{distinct: l.distinct, compare: l.compare, moved: true}
 		}
 	}
 }
 
-// Attach lets the lists in some slots of a window read their moved values. It must precede List.Emit.
-func (x *ExternalValues) Attach(end base.Time, t *objstate.Table, slots []uint32) {
+func (x *ExternalValues) move(table externalTable, w Extent, l *valueList) {
+	owner, at := x.slotOf(w), w.First
+	// The start of a session may have moved back. A run for each start would slow the merge down.
+	if l.moved && w.First < w.Last {
+		if earlier, ok := table.firstTime(owner, w.First, w.Last); ok {
+			at = earlier
+		}
+	}
+	for _, v := range l.all() {
+		x.suffix = table.encoder.AppendSortable(objstate.AppendTime(x.suffix[:0], at), v)
+		table.Add(owner, x.suffix, 1)
+	}
+	*l = valueList{distinct: l.distinct, compare: l.compare, moved: true}
+}
+
+// Attach lets the lists in some slots read their moved values, and reports whether there are any. It must
+// precede List.Emit.
+func (x *ExternalValues) Attach(cols []objstate.Column, slots []uint32, extentOf func(uint32) Extent) (moved bool) {
 	for _, table := range x.tables {
 		for _, slot := range slots {
-			if l := x.listAt(table, t, slot); l.moved {
-				l.merged = x.merge(table, end, t.Hash(slot), slices.Clone(t.Key(slot)), l)
+			if l := x.listAt(table, cols, slot); l.moved {
+				w := extentOf(slot).clone()
+				l.merged = func(yield func(string, int64) bool) { x.merge(table, w, l, yield) }
+				moved = true
 			}
 		}
 	}
+	return moved
 }
 
-// merge returns the values of a list and those that it has moved, as valueList.each does.
-func (x *ExternalValues) merge(table externalTable, end base.Time, hash uint64, key []byte,
-	l *valueList) iter.Seq2[string, int64] {
-	return func(yield func(string, int64) bool) {
-		defer table.Shed()
-		recent := l.all()
-		for c := table.From(x.slotOf(hash, key), end); c.Valid() && c.Time() == end; c.Next() {
-			v := string(table.encoder.FromSortable(table.Suffix(c.Row())[timeBytes:]))
-			for ; len(recent) > 0 && table.encoder.Compare(recent[0], v) < 0; recent = recent[1:] {
-				if !yield(recent[0], 1) {
-					return
-				}
+func (w Extent) clone() Extent {
+	w.Key = slices.Clone(w.Key)
+	return w
+}
+
+// Close is Attach for a window that will not be read after the next Purge.
+func (x *ExternalValues) Close(cols []objstate.Column, slot uint32, extentOf func(uint32) Extent) (moved bool) {
+	moved = x.Attach(cols, []uint32{slot}, extentOf)
+	if moved {
+		x.closed = append(x.closed, extentOf(slot).clone())
+	}
+	return moved
+}
+
+// Recall returns the values of a closed window to its lists, so that they outlive Purge. The slot must be
+// dirty.
+func (x *ExternalValues) Recall(cols []objstate.Column, slot uint32) {
+	for _, table := range x.tables {
+		l := x.listAt(table, cols, slot)
+		all := valueList{distinct: l.distinct, compare: l.compare}
+		for v, copies := range l.each {
+			for range copies {
+				all.add(v)
 			}
-			if !yield(v, table.Count(c.Row())) {
-				return
-			}
-			c.Shed()
 		}
-		for _, v := range recent {
-			if !yield(v, 1) {
-				return
-			}
-		}
+		*l = all
 	}
 }
 
-// timeBytes is the length of the window end with which the suffixes of a WindowValuesTable start.
+// timeBytes is the length of the time with which the suffixes of a WindowValuesTable start.
 const timeBytes = 8
 
 // Expire drops the values of the windows that a watermark has closed. They must have been emitted.
 func (x *ExternalValues) Expire(watermark base.Time) {
 	for _, table := range x.tables {
-		table.Expire(watermark)
+		table.expiring.Expire(watermark)
 	}
 }

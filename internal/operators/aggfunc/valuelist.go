@@ -136,6 +136,7 @@ func (l *valueList) Size() int {
 }
 
 func (l *valueList) merge(other accumulator) {
+	l.moved = l.moved || other.(*valueList).moved
 	for _, v := range other.(*valueList).values {
 		l.add(v)
 	}

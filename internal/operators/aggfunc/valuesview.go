@@ -25,7 +25,7 @@ type valueRows struct {
 }
 
 // ViewValues returns the state view of a RankedTable or a DistinctTable. For a WindowValuesTable, the
-// caller must remove the window end from the suffixes.
+// caller must remove the time from the suffixes.
 func ViewValues(t *operator.StoredTable) (*operator.View, error) {
 	keys, err := storedKeys(t.Columns[0].Aggregate)
 	if err != nil {

@@ -203,7 +203,7 @@ func (w *window) markDirty(x *target, slots []uint32) {
 		return
 	}
 	x.t.Touch(slots...)
-	w.external.MoveLarge(x.end, x.t, slots)
+	w.external.MoveLarge(x.t.Cols, slots, extentsIn(x.t, x.end))
 	if x.end <= w.watermark {
 		w.markRefired(x.end, slots)
 	}

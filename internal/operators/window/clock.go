@@ -60,6 +60,7 @@ func (w *clockWindows) Batch(_ int, b *batch.Batch, out operator.Collector) erro
 	}
 	w.keys.Touch(w.slots...)
 	_, slots, err := w.aggs.Update(b, w.keys.Cols, rows, w.slots, out)
+	w.external.MoveLarge(w.keys.Cols, slots, w.extentOf)
 	n := w.column(w.rows)
 	for _, s := range slots {
 		n[s]++

@@ -23,9 +23,9 @@
 // # State
 //
 //	fixed windows            key, window end  ->  accumulators [, firing]
-//	                         key, window end, value  ->  count; see aggfunc.ExternalValues
 //	sessions                 key, due time    ->  accumulators, first, last [, firing]
 //	count, processing time   key              ->  accumulators, rows, first, last; one timer
+//	all but count windows    key, time, value ->  count; see aggfunc.ExternalValues
 //
 // # Invariants
 //

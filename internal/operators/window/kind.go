@@ -80,23 +80,17 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	if w.Lateness > 0 {
 		extra = append(extra, firingColumn)
 	}
-	t, aggs, err := windowTable(n, "window", "windows", extra)
+	t, values, err := windowTable(n, "window", "windows", extra)
 	t.Terms = operator.WindowTerms(w)
 	if w.Kind == plan.CumulatingWindow {
 		t.Terms = append(t.Terms, &pb.Term{Name: "kind", Value: string(w.Kind)})
 	}
-	all := []*pb.Table{t}
-	if err != nil {
-		return all, err
-	}
-	for _, v := range aggs.WindowValueTables() {
-		all = append(all, v.Describe(n, t))
-	}
-	return all, nil
+	return append([]*pb.Table{t}, values...), err
 }
 
-// windowTable describes a table of accumulators followed by extra columns. It is never nil.
-func windowTable(n *operator.Node, kind, label string, extra []arrow.Field) (*pb.Table, *aggfunc.List, error) {
+// windowTable describes a table of accumulators followed by extra columns, which is never nil, and the
+// tables of their moved values.
+func windowTable(n *operator.Node, kind, label string, extra []arrow.Field) (*pb.Table, []*pb.Table, error) {
 	t, in := operator.TableOf(n, kind, "", label), n.In[0]
 	aggs, err := aggfunc.NewList(n.Spec.Window.Aggs, in.Columns, aggfunc.Context{InWindow: true, Timed: in.Timed})
 	if err != nil {
@@ -108,7 +102,11 @@ func windowTable(n *operator.Node, kind, label string, extra []arrow.Field) (*pb
 			c.Role = pb.Role_FIRING
 		}
 	}
-	return t, aggs, nil
+	var values []*pb.Table
+	for _, v := range aggs.WindowValueTables() {
+		values = append(values, v.Describe(n, t))
+	}
+	return t, values, nil
 }
 
 // Open implements operator.Kind.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -14,8 +15,17 @@ import (
 
 // Results do not depend on how many of a window's values have moved to a table.
 func TestMovedValues(t *testing.T) {
+	for _, kind := range []plan.WindowKind{plan.HoppingWindow, plan.SessionWindow} {
+		t.Run(string(kind), func(t *testing.T) { checkMovedValues(t, kind) })
+	}
+}
+
+func checkMovedValues(t *testing.T, kind plan.WindowKind) {
 	for seed := range optest.Seeds(20) {
-		w := newWindowRun(t, seed, plan.HoppingWindow)
+		w := newWindowRun(t, seed, kind)
+		if kind == plan.SessionWindow { // otherwise no values would move
+			w.spec.Lateness = 0
+		}
 		w.spec.Aggs, w.Keys, w.maxBytes = nil, 3, 100
 		for _, column := range []string{"i", "f", "m"} {
 			for _, a := range []sabot.Agg{
@@ -30,8 +40,48 @@ func TestMovedValues(t *testing.T) {
 		}
 		r := unmovedRun{w}
 		w.model, w.disk.Spills = r.newModel(), seed%2 == 1
-		optest.NewHistory(w.R, w.disk, r).Run(fmt.Sprintf("seed %d", seed), 40)
+		history := optest.NewHistory(w.R, w.disk, r)
+		history.Run(fmt.Sprintf("seed %d", seed), 40)
+		history.Commit()
 		w.Watermark(fmt.Sprintf("seed %d, end", seed), base.EndOfTime)
+		if kind == plan.SessionWindow {
+			checkPurged(t, w)
+		}
+	}
+}
+
+// checkPurged checks that the first aggregate has no moved values left.
+func checkPurged(t *testing.T, w *windowRun) {
+	spec := w.disk.Store.Specs()[1]
+	w.disk.Freeze(base.EndOfTime)()
+	keys := w.disk.Resume().Keys()
+	values := keys.Ordered(spec)
+	b := w.Feed.Batch(slices.Concat(w.Rows(), w.Rows(), w.Rows()), nil)
+	defer b.Release()
+	for _, slot := range keys.Slots(b.Hashes, b.Keys, nil, nil) {
+		if c := values.First(slot); c.Valid() {
+			t.Fatalf("table %s keeps values of a closed session", spec.Name)
+		}
+	}
+}
+
+// A session whose values moved before an edit allowed lateness still has them when it fires again.
+func TestMovedValuesOfLateSession(t *testing.T) {
+	for seed := range optest.Seeds(10) {
+		w := newWindowRun(t, seed, plan.SessionWindow)
+		w.spec.Aggs = []sabot.Agg{sabot.CountDistinct("i").As("n"), {Func: plan.ModeAgg, Column: "i", Name: "mode"}}
+		w.spec.Lateness, w.Keys, w.maxBytes = time.Second, 3, 1
+		w.model = unmovedRun{w}.newModel()
+		w.Open()
+		s := w.op.(*sessions)
+		for i := range 30 {
+			w.Step(fmt.Sprintf("seed %d, step %d", seed, i))
+			for _, slot := range s.slots {
+				if s.watermark == base.NoTime {
+					s.external.MoveLarge(s.open.Cols, slices.Collect(s.open.Of(slot)), s.extentOf)
+				}
+			}
+		}
 	}
 }
 

@@ -27,6 +27,7 @@ type sessions struct {
 	aggs      *aggfunc.List
 	keys      *objstate.Keys
 	open      *objstate.TimedEntries
+	external  *aggfunc.ExternalValues
 	watermark base.Time
 	closed    base.Time // an earlier end of input closed all sessions up to this time
 	latest    base.Time // see Closer
@@ -98,6 +99,7 @@ func newSessions(cfg Config, lane operator.Lane) (operator.Operator, error) {
 	}
 	schema := slices.Concat(aggs.Schema, sessionColumns(s.lateness > 0))
 	s.open = s.keys.TimedEntries(objstate.Spec{Name: cfg.Name, Schema: schema}, max(1, s.gap/8), s.lateness)
+	s.external = aggs.OpenExternalValues(cfg.Name, 0, 0)
 	return s, nil
 }
 
@@ -282,6 +284,7 @@ func (s *sessions) applyPending(b *batch.Batch, out operator.Collector) error {
 	s.pending = pendingRows{j.rows[:0], j.entries[:0], j.slots[:0], j.before[:0]}
 	if s.aggs.UpdateChecked(s.open.Cols, j.rows, j.entries) {
 		s.aggs.UpdateUnchecked(s.open.Cols, j.rows, j.entries)
+		s.moveLarge(j.entries...)
 		return nil
 	}
 	for k, was := range slices.Backward(j.before) {
@@ -344,6 +347,7 @@ func (s *sessions) insert(b *batch.Batch, row int32, slot uint32, out operator.C
 	s.aggs.UpdateChecked(s.open.Cols, []int32{row}, []uint32{x})
 	s.aggs.UpdateUnchecked(s.open.Cols, []int32{row}, []uint32{x})
 	s.open.Cols[s.first].Ints[x], s.open.Cols[s.last].Ints[x] = merged.first, merged.last
+	s.moveLarge(x)
 	if s.firing >= 0 {
 		s.open.Cols[s.firing].Ints[x], s.open.Cols[s.firing].Valid[x] = firing, true
 	}
@@ -379,7 +383,7 @@ func (s *sessions) refire(out operator.Collector) error {
 		}
 	}
 	clear(s.refired)
-	return s.results.flush(out)
+	return s.flush(out)
 }
 
 // Watermark implements Operator. It fires the sessions whose end the watermark has passed.
@@ -395,7 +399,7 @@ func (s *sessions) Watermark(watermark base.Time, out operator.Collector) error 
 	if err != nil {
 		return err
 	}
-	return s.results.flush(out)
+	return s.flush(out)
 }
 
 func (s *sessions) emit(slot, x uint32, out operator.Collector) error {
@@ -403,6 +407,33 @@ func (s *sessions) emit(slot, x uint32, out operator.Collector) error {
 	if s.firing >= 0 {
 		firing = s.open.Cols[s.firing].Ints[x]
 	}
+	if s.external.Close(s.open.Cols, x, s.extentOf) && s.lateness > 0 {
+		// The values moved before an edit allowed lateness, and the session may fire again.
+		s.open.Touch(x)
+		s.external.Recall(s.open.Cols, x)
+	}
 	w := windowBounds{base.Time(s.open.Cols[s.first].Ints[x]), end}
 	return s.results.add(s.keys.Key(slot), s.keys.Hash(slot), w, end, s.open.Cols, x, firing, out)
+}
+
+// flush emits the buffered results, and deletes their moved values.
+func (s *sessions) flush(out operator.Collector) error {
+	if err := s.results.flush(out); err != nil {
+		return err
+	}
+	return s.external.Purge()
+}
+
+// moveLarge moves the large lists of some dirty sessions. With allowed lateness, a session expires
+// without being read, so nothing would delete its moved values.
+func (s *sessions) moveLarge(entries ...uint32) {
+	if s.lateness == 0 {
+		s.external.MoveLarge(s.open.Cols, entries, s.extentOf)
+	}
+}
+
+func (s *sessions) extentOf(x uint32) aggfunc.Extent {
+	slot := s.open.Owner(x)
+	first, last := base.Time(s.open.Cols[s.first].Ints[x]), base.Time(s.open.Cols[s.last].Ints[x])
+	return aggfunc.Extent{Hash: s.keys.Hash(slot), Key: s.keys.Key(slot), First: first, Last: last}
 }

@@ -16,9 +16,9 @@ type SessionKind struct{ Kind }
 // Tables implements operator.Kind.
 func (SessionKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	w := n.Spec.Window
-	t, _, err := windowTable(n, "session", "sessions", sessionColumns(w.Lateness > 0))
+	t, values, err := windowTable(n, "session", "sessions", sessionColumns(w.Lateness > 0))
 	t.Terms = []*pb.Term{{Name: "gap", Value: w.Gap.String()}}
-	return []*pb.Table{t}, err
+	return append([]*pb.Table{t}, values...), err
 }
 
 // Open implements operator.Kind.
@@ -31,6 +31,9 @@ func (SessionKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	s, err := operator.NewStoredTable(t)
 	if err != nil {
 		return nil, err
+	}
+	if t.Kind == aggfunc.WindowValuesTable && n.Window != nil {
+		return viewValues(s, n.Window)
 	}
 	if t.Kind != "session" || n.Window == nil {
 		return nil, operator.UnknownTable(n, t)

@@ -17,12 +17,13 @@ import (
 // singleWindow is the common part of processing-time windows and count windows. Each key has at
 // most one open window, whose lifetime does not depend on the watermark.
 type singleWindow struct {
-	aggs    *aggfunc.List
-	keys    *objstate.Keys
-	ends    *objstate.Timers // one timer per open window
-	results *resultBuilder
-	slots   []uint32
-	all     operator.Selection
+	aggs     *aggfunc.List
+	keys     *objstate.Keys
+	ends     *objstate.Timers        // one timer per open window
+	external *aggfunc.ExternalValues // has no tables in count windows
+	results  *resultBuilder
+	slots    []uint32
+	all      operator.Selection
 
 	// Column indexes of the row count and the window bounds.
 	rows, from, to int
@@ -51,6 +52,10 @@ func newSingleWindow(cfg Config, lane operator.Lane, clock bool) (singleWindow, 
 	}
 	w.ends = w.keys.Timers(cfg.Name+"."+part, clock)
 	aggs.Store = lane.Store
+	w.external = &aggfunc.ExternalValues{}
+	if clock {
+		w.external = aggs.OpenExternalValues(cfg.Name, 0, 0)
+	}
 	w.results, err = newResultBuilder(cfg, aggs)
 	return w, err
 }
@@ -76,6 +81,7 @@ func (w *singleWindow) column(c int) []int64 { return w.keys.Cols[c].Ints }
 func (w *singleWindow) fire(slot uint32, out operator.Collector) error {
 	if w.column(w.rows)[slot] > 0 {
 		bounds := windowBounds{base.Time(w.column(w.from)[slot]), base.Time(w.column(w.to)[slot])}
+		w.external.Close(w.keys.Cols, slot, w.extentOf)
 		err := w.results.add(w.keys.Key(slot), w.keys.Hash(slot), bounds, bounds.end, w.keys.Cols, slot, 0, out)
 		if err != nil {
 			return err
@@ -95,12 +101,21 @@ func (w *singleWindow) fireDue(now base.Time, out operator.Collector) error {
 		}
 		x, ok := w.ends.Pop(now)
 		if !ok {
-			return w.results.flush(out)
+			break
 		}
 		if err := w.fire(x.Slot, out); err != nil {
 			return err
 		}
 	}
+	if err := w.results.flush(out); err != nil {
+		return err
+	}
+	return w.external.Purge()
+}
+
+func (w *singleWindow) extentOf(slot uint32) aggfunc.Extent {
+	end := base.Time(w.column(w.to)[slot])
+	return aggfunc.Extent{Hash: w.keys.Hash(slot), Key: w.keys.Key(slot), First: end, Last: end}
 }
 
 func timerOf(slot uint32, at base.Time) timers.Timer { return timers.Timer{At: at, Slot: slot} }

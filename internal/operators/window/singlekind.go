@@ -22,7 +22,7 @@ type SingleKind struct {
 // Tables implements operator.Kind.
 func (k SingleKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	w := n.Spec.Window
-	t, _, err := windowTable(n, "key window", "windows", singleWindowColumns())
+	t, values, err := windowTable(n, "key window", "windows", singleWindowColumns())
 	t.Terms = []*pb.Term{{Name: "rows", Value: fmt.Sprint(w.Rows)}}
 	part, label := operator.EventTimers, "ends of windows"
 	if k.Clock {
@@ -33,7 +33,11 @@ func (k SingleKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	ends := operator.TableOf(n, operator.TimersTable, part, label)
 	ends.Timers = []*pb.Timer{{Name: "end", ProcessingTime: k.Clock}}
 	ends.Needs = t.Name
-	return []*pb.Table{t, ends}, err
+	all := []*pb.Table{t, ends}
+	if k.Clock {
+		all = append(all, values...)
+	}
+	return all, err
 }
 
 // Open implements operator.Kind.
@@ -54,6 +58,8 @@ func (SingleKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	case n.Window == nil:
 	case t.Kind == operator.TimersTable:
 		return s.ViewTimers(), nil
+	case t.Kind == aggfunc.WindowValuesTable:
+		return viewValues(s, n.Window)
 	case t.Kind == "key window":
 		k := singleWindowRows{first: s.ColumnIndex("first"), last: s.ColumnIndex("last")}
 		if k.aggs, err = aggfunc.NewReader(s, n.Window.Aggs); err != nil {

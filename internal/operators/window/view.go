@@ -90,7 +90,8 @@ func (k windowRows) nextFiring(c *segment.Column, i int, end base.Time, at opera
 // valueRows is the state view of the values that an aggregate has moved out of its windows.
 type valueRows struct {
 	windowRows
-	values operator.RowView
+	values  operator.RowView
+	expires bool // otherwise the operator deletes the values
 }
 
 func viewValues(t *operator.StoredTable, w *plan.WindowSpec) (*operator.View, error) {
@@ -98,13 +99,25 @@ func viewValues(t *operator.StoredTable, w *plan.WindowSpec) (*operator.View, er
 	if err != nil {
 		return nil, err
 	}
-	v.Values = append([]arrow.Field{{Name: "window_end", Type: types.TimestampTZ}}, v.Values...)
-	v.Rows = valueRows{windowRows{lateness: base.Time(w.Lateness.Microseconds())}, v.Rows}
+	time := "window_end"
+	if w.Kind == plan.SessionWindow {
+		time = "session_time"
+	}
+	expires := w.Kind != plan.SessionWindow && w.Kind != plan.ClockWindow
+	v.Values = append([]arrow.Field{{Name: time, Type: types.TimestampTZ}}, v.Values...)
+	v.Rows = valueRows{windowRows{lateness: base.Time(w.Lateness.Microseconds())}, v.Rows, expires}
 	return v, nil
 }
 
+func (k valueRows) ExpiredBefore(at operator.Instant) base.Time {
+	if !k.expires {
+		return base.NoTime
+	}
+	return k.windowRows.ExpiredBefore(at)
+}
+
 func (k valueRows) Live(suffix []byte, rows *segment.Rows, i int, at operator.Instant) bool {
-	return k.windowRows.Live(suffix[:8], rows, i, at)
+	return !k.expires || k.windowRows.Live(suffix[:8], rows, i, at)
 }
 
 func (k valueRows) Suffix(any) []byte { return nil }

@@ -204,8 +204,15 @@ func (w *window) emit(end base.Time, t *objstate.Table, slots []uint32, out oper
 			w.countFiring(t, s)
 		}
 	}
-	w.external.Attach(end, t, slots)
+	w.external.Attach(t.Cols, slots, extentsIn(t, end))
 	return w.results.addAll(t, windowBounds{w.startOf(end), end}, slots, w.firings, out)
+}
+
+// extentsIn returns the function that identifies the slots of the window with the given end.
+func extentsIn(t *objstate.Table, end base.Time) func(slot uint32) aggfunc.Extent {
+	return func(slot uint32) aggfunc.Extent {
+		return aggfunc.Extent{Hash: t.Hash(slot), Key: t.Key(slot), First: end, Last: end}
+	}
 }
 
 // startOf returns the start of the window with the given end.

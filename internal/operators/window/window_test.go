@@ -143,8 +143,13 @@ func (w *windowRun) Open() {
 	if err != nil {
 		w.Feed.T.Fatal(err)
 	}
-	if fixed, ok := op.(*window); ok {
-		fixed.external.MaxBytes = w.maxBytes
+	switch op := op.(type) {
+	case *window:
+		op.external.MaxBytes = w.maxBytes
+	case *sessions:
+		op.external.MaxBytes = w.maxBytes
+	case *clockWindows:
+		op.external.MaxBytes = w.maxBytes
 	}
 	w.op = op
 }
