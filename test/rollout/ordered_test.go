@@ -62,7 +62,24 @@ func TestPercentileSurvivesEdits(t *testing.T) {
 	r.expect("out", "50,99.5- 51,100+")
 }
 
-// A sum of distinct numerics has a list of its own, and no filter in the table of the counts.
+// The first edit turns the log of an integer set into pages, and the others convert these.
+func TestDistinctIntegersSurviveEdits(t *testing.T) {
+	tier.Integration(t)
+	r := newRig(t, job("z: {from: in, key_by: [k], aggregate: {a: count(distinct n)}}", changes))
+	r.run("k,-1,0,1", "k,1,0,1", "k,2,0,1", "k,700,0,1")
+	r.expect("out", "k,4+")
+	r.edit("{a:", "{b: count(distinct n) filter (where m > 0), a:")
+	r.run("k,-1,1,2", "k,3,1,2", "k,700,0,2")
+	r.expect("out", "k,0,4- k,2,5+")
+	r.edit("int32", "int64")
+	r.run("k,-1,1,3", "k,2,1,3", "k,1,0,3")
+	r.expect("out", "k,2,5- k,3,5+")
+	r.edit("n: int64", "n: float64")
+	r.run("k,-1,1,4", "k,700,1,4", "k,1.5,0,4")
+	r.expect("out", "k,3,5- k,4,6+")
+}
+
+// A sum of distinct numerics has a table of its own, and no filter in the table of the counts.
 func TestDistinctNumericsSurviveEdits(t *testing.T) {
 	tier.Integration(t)
 	const aggs = "{a: sum(distinct n), b: count(distinct n) filter (where m > 0)}"
