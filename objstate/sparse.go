@@ -16,8 +16,8 @@ import (
 // allowed lateness, and its Advance callback must not modify rows.
 func (e *Entries) Sparse() { e.sparse, e.t.fill = true, e.readRows }
 
-// AlwaysSparse is like Sparse, but never loads rows together with their key, even if memory is plentiful.
-// After a restart, the cost of an access then does not depend on the size of its key.
+// AlwaysSparse is like Sparse, but never loads rows together with their key, even if memory is
+// plentiful. After a restart, the cost of an access then does not depend on the size of its key.
 func (e *Entries) AlwaysSparse() {
 	e.Sparse()
 	e.always = true

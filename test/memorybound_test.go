@@ -42,7 +42,8 @@ func TestMemoryBound(t *testing.T) {
 		{"distinct in a window", keyed + day + distinct, "", million, 1, 1, ",1000000", false},
 		{"distinct in a session", keyed + "window: {session: 24h}, " + distinct, "", million, 1, 1, ",1000000", false},
 		{"distinct in a count window", keyed + "window: {count: 2000000}, " + distinct, "", million, 1, 1, ",1000000", true},
-		{"percentile in a window", keyed + day + "aggregate: {p: 'percentile_disc(v, 0.5)'}", "", million, 1, 1, "0499999", false},
+		{"percentile in a window", keyed + day + "aggregate: {p: 'percentile_disc(v, 0.5)'}", "",
+			million, 1, 1, "0499999", false},
 	} {
 		t.Run(j.name, func(t *testing.T) {
 			dir := j.write(t)

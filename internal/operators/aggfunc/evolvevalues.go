@@ -139,8 +139,8 @@ func convertMultiset(r *evolve.Rewrite, keys *evolve.Keys) error {
 	return cmp.Or(errWas, errNow)
 }
 
-// convertFlags completes the rewrite of distinct values over append-only input. A row does not tell how
-// large its set is, so all integer sets get pages.
+// convertFlags completes the rewrite of distinct values over append-only input. A row does not show
+// how large its set is, so all integer sets get pages.
 func convertFlags(r *evolve.Rewrite, keys *evolve.Keys, bits []int) error {
 	was, errWas := types.FromArrowName(r.From.Columns[0].Aggregate.Type)
 	now, errNow := types.FromArrowName(r.To.Columns[0].Aggregate.Type)

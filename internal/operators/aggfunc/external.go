@@ -30,12 +30,13 @@ func streamedKeysOf(a emitter) *rowstore.KeyEncoder {
 	return nil
 }
 
-// ExternalValues lets the distinct values, percentiles and modes of a window exceed the memory. As in an
-// external sort, a valueList that has grown too large moves to a WindowValuesTable, and starts empty again. The
-// result comes from a merge of the table with the list. Small lists never touch the table.
+// ExternalValues lets the distinct values, percentiles and modes of a window exceed the memory. As
+// in an external sort, a valueList that has grown too large moves to a WindowValuesTable, and
+// starts empty again. The result comes from a merge of the table with the list. Small lists never
+// touch the table.
 //
-// Moved values are stored under a time that identifies their window. That of a fixed window is its end,
-// at which they expire. That of a session is any time within it, so merging sessions moves no values.
+// Moved values are stored under a time that identifies their window. A fixed window uses its end,
+// at which they expire. A session uses any time within it, so merging sessions moves no values.
 type ExternalValues struct {
 	// MaxBytes is the size beyond which a list moves. If it is 0, the size follows from the memory limit.
 	MaxBytes int
@@ -47,7 +48,8 @@ type ExternalValues struct {
 	suffix []byte   // scratch
 }
 
-// Extent identifies a window of one key by a closed range of times, which no other open window shares.
+// Extent identifies a window of one key by a closed range of times, which no other open window
+// shares.
 type Extent struct {
 	Hash        uint64
 	Key         []byte
@@ -156,8 +158,8 @@ func (x *ExternalValues) move(table externalTable, w Extent, l *valueList) {
 	*l = valueList{distinct: l.distinct, compare: l.compare, moved: true}
 }
 
-// Attach lets the lists in some slots read their moved values, and reports whether there are any. It must
-// precede List.Emit.
+// Attach lets the lists in some slots read their moved values, and reports whether there are any.
+// It must precede List.Emit.
 func (x *ExternalValues) Attach(cols []objstate.Column, slots []uint32, extentOf func(uint32) Extent) (moved bool) {
 	for _, table := range x.tables {
 		for _, slot := range slots {
@@ -185,8 +187,8 @@ func (x *ExternalValues) Close(cols []objstate.Column, slot uint32, extentOf fun
 	return moved
 }
 
-// Recall returns the values of a closed window to its lists, so that they outlive Purge. The slot must be
-// dirty.
+// Recall returns the values of a closed window to its lists, so that they outlive Purge. The slot
+// must be dirty.
 func (x *ExternalValues) Recall(cols []objstate.Column, slot uint32) {
 	for _, table := range x.tables {
 		l := x.listAt(table, cols, slot)

@@ -7,7 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// sortedRun is an input of a k-way merge: the moved values with one time, or those of the list. It
+// sortedRun is an input of a k-way merge: the moved values with one time, or the list itself. It
 // reads a chunk at a time, because evicting rows invalidates all cursors of their key.
 type sortedRun struct {
 	values []string
@@ -57,7 +57,7 @@ func (t externalTable) refill(slot uint32, r *sortedRun, size int64) {
 	}
 }
 
-// merge yields the values of a list and those that it has moved, as valueList.each does.
+// merge yields the recent and the moved values of a list, as valueList.each does.
 func (x *ExternalValues) merge(t externalTable, w Extent, l *valueList, yield func(string, int64) bool) {
 	slot := x.slotOf(w)
 	runs := append(t.runsOf(slot, w), sortedRun{values: l.all()})
@@ -107,8 +107,8 @@ func (x *ExternalValues) Purge() error {
 	return nil
 }
 
-// deleteChunk deletes values from a suffix up to a time. If they exceed size, it returns the suffix at
-// which it has stopped.
+// deleteChunk deletes values from a suffix up to a time. If they exceed size, it returns the suffix
+// at which it has stopped.
 func (t externalTable) deleteChunk(slot uint32, from []byte, last base.Time, size int64) (rest []byte) {
 	for c := t.Seek(slot, from); c.Valid() && c.Time() <= last; c.Next() {
 		suffix := t.Suffix(c.Row())

@@ -17,8 +17,8 @@ const (
 // pagedHead replaces the number of sealed runs in the head of a set that has pages instead.
 const pagedHead = -1
 
-// sealBytes is the length at which the run of a head is sealed. It bounds what a checkpoint writes
-// again.
+// sealBytes is the length at which the run of a head is sealed. It bounds the bytes that a
+// checkpoint writes again.
 const sealBytes = 256
 
 func appendRowSuffix(dst []byte, kind byte, number int64) []byte {
@@ -44,7 +44,8 @@ func (r *rowRequests) add(slot uint32, kind byte, number int64) {
 	r.suffixes.Offsets = append(r.suffixes.Offsets, int32(len(r.suffixes.Bytes)))
 }
 
-// ensure finds or creates the rows. The result is parallel to r.slots, and valid until the next call.
+// ensure finds or creates the rows. The result is parallel to r.slots, and valid until the next
+// call.
 func (r *rowRequests) ensure(table *objstate.Entries) []uint32 {
 	if len(r.slots) == 0 {
 		return nil
@@ -53,7 +54,8 @@ func (r *rowRequests) ensure(table *objstate.Entries) []uint32 {
 	return r.rows
 }
 
-// load rebuilds the sets among slots that are not in memory. A paged set starts with an empty cache.
+// load rebuilds the sets among slots that are not in memory. A paged set starts with an empty
+// cache.
 func (x *intSets) load(slots []uint32) {
 	x.heads.reset()
 	for _, slot := range slots {
@@ -97,8 +99,8 @@ func (x *intSets) replay(slot, row uint32) {
 	x.bytes += 8 * int64(len(s.table)-held)
 }
 
-// bytesOf returns the changesColumn of a row, and makes it non-null. The caller may modify the bytes
-// if the row is dirty.
+// bytesOf returns the changesColumn of a row, and makes it non-null. The caller may modify the
+// bytes if the row is dirty.
 func (x *intSets) bytesOf(row uint32) *run {
 	column := &x.table.Cols[1]
 	r, ok := column.Object(row).(*run)

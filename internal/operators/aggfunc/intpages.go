@@ -11,8 +11,8 @@ const (
 	pageMask = 1<<pageBits - 1
 )
 
-// intPage is a stored part of a large integer set, with one bitmap per filter. Most sets have a single
-// filter, and then need no bytes.
+// intPage is a stored part of a large integer set, with one bitmap per filter. Most sets have a
+// single filter, and then need no bytes.
 type intPage struct {
 	first  int64  // the bitmap of filter 0, in seenColumn
 	others []byte // changesColumn: null, or the byte pageRow and little-endian bitmaps

@@ -13,10 +13,10 @@ import (
 
 // intSets is the valueSet for integers over append-only input.
 //
-// A small set is stored as a log of runs, so a checkpoint costs what has changed. The set itself exists
-// only in memory, and is rebuilt from the log when its key is loaded. A set that outgrows maxLogged
-// moves to pages, which are read and evicted one by one. Its intSet is then a cache that discards
-// duplicates.
+// A small set is stored as a log of runs, so a checkpoint writes little more than the changes. The
+// set itself exists only in memory, and is rebuilt from the log when its key is loaded. A set that
+// outgrows maxLogged moves to pages, which are read and evicted one by one. Its intSet is then a
+// cache that discards duplicates.
 type intSets struct {
 	argument
 	store      *objstate.Store

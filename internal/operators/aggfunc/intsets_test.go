@@ -165,7 +165,8 @@ func TestIntSetsResume(t *testing.T) {
 	}
 }
 
-// After a restart, a change to a large set reads only its own pages, with or without a memory limit.
+// After a restart, a change to a large set reads only its own pages, with or without a memory
+// limit.
 func TestLargeIntSet(t *testing.T) {
 	tier.Integration(t)
 	const batchRows, batches = 10_000, 27 // too many to be preloaded

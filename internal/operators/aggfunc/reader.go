@@ -113,8 +113,8 @@ func storedArguments(a *pb.Aggregate) ([]arrow.Field, error) {
 	}, func(c *pb.Column) bool { return c.Name == "" }))
 }
 
-// Show appends the results for stored row i to b, starting at column col. It fails if a result depends on
-// moved values.
+// Show appends the results for stored row i to b, starting at column col. It fails if a result
+// depends on moved values.
 func (r *Reader) Show(b *batch.Builder, col int, rows *segment.Rows, i int) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

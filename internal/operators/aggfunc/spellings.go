@@ -16,9 +16,9 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// distinctSpellings implements DISTINCT in group aggregation if equal values may be written differently.
-// The row that retracts 1 month from a set may be the equal 30 days, which a running sum could not
-// subtract. The same goes for 1.0 and 1.00.
+// distinctSpellings implements DISTINCT in group aggregation if equal values may be written
+// differently. The row that retracts 1 month from a set may be the equal 30 days, which a running
+// sum could not subtract. The same goes for 1.0 and 1.00.
 //
 // It therefore counts the spellings of each value, and the first in byte order represents them. The
 // inner aggregate reads a changelog of these representatives.

@@ -71,8 +71,8 @@ func (k valueRows) Suffix(any) []byte { return nil }
 // Live implements RowView.
 func (k valueRows) Live([]byte, *segment.Rows, int, operator.Instant) bool { return true }
 
-// eachInt calls f for the values in a row of intSets, given the number in its suffix. A value can occur
-// in several runs, but only its first occurrence counts.
+// eachInt calls f for the values in a row of intSets, given the number in its suffix. A value can
+// occur in several runs, but only its first occurrence counts.
 func (k valueRows) eachInt(rows *segment.Rows, i int, number int64, f func(v int64)) {
 	c := &rows.Cols[k.changes]
 	changes := c.Bytes[c.Offsets[i]:c.Offsets[i+1]]

@@ -41,7 +41,8 @@ func strategyOf(s *plan.TopSpec, in operator.RowType) strategy {
 	return generalStrategy
 }
 
-// isSorted reports whether a node keeps its rows in a rowstore.Sorted, because N does not bound them.
+// isSorted reports whether a node keeps its rows in a rowstore.Sorted, because N does not bound
+// them.
 func isSorted(n *operator.Node) bool {
 	chosen := strategyOf(n.Spec.Top, n.In[0])
 	return (n.In[0].Changelog || n.Spec.Top.Ties) && (chosen == generalStrategy || chosen == windowStrategy)

@@ -14,8 +14,8 @@ import (
 )
 
 // windowTop is the top-N of a window whose rows N does not bound: it has ties, or its input is a
-// changelog. It writes rows blindly, and streams them in order when the watermark passes their time.
-// A row that has left the result stays until then.
+// changelog. It writes rows blindly, and streams them in order when the watermark passes their
+// time. A row that has left the result stays until then.
 type windowTop struct {
 	spec      *plan.TopSpec
 	retracts  bool // the input is a changelog
@@ -100,8 +100,8 @@ func (t *windowTop) Watermark(watermark base.Time, out operator.Collector) error
 	return t.out.Flush(out)
 }
 
-// emit appends the copies of a row that belong to the result. The rows of a key must arrive together
-// and in order.
+// emit appends the copies of a row that belong to the result. The rows of a key must arrive
+// together and in order.
 func (t *windowTop) emit(slot, entry uint32, out operator.Collector) error {
 	if key := t.keys.Key(slot); !bytes.Equal(key, t.key) { // the next key may reuse the slot
 		t.key = append(t.key[:0], key...)
@@ -138,8 +138,8 @@ func (t *windowTop) emit(slot, entry uint32, out operator.Collector) error {
 	return nil
 }
 
-// rankBounds holds the N least abbreviated keys that each key has had since it came into memory. Without
-// retractions, a row beyond them cannot enter the result.
+// rankBounds holds the N least abbreviated keys that each key has had since it came into memory.
+// Without retractions, a row beyond them cannot enter the result.
 type rankBounds struct {
 	n     int
 	dense bool // equal values count as one

@@ -57,8 +57,8 @@ func NewSorted(keys *objstate.Keys, name string, o *Order) *Sorted {
 	return &Sorted{Ordered: keys.Ordered(o.Rows.Spec(name, SortedColumns()...)), Order: o, owner: keys}
 }
 
-// NewExpiringSorted is like NewSorted for an order that Expires. It also returns the table, which the
-// caller must advance. See objstate.Keys.Expiring for width.
+// NewExpiringSorted is like NewSorted for an order that Expires. It also returns the table, which
+// the caller must advance. See objstate.Keys.Expiring for width.
 func NewExpiringSorted(keys *objstate.Keys, name string, o *Order, width base.Time) (*Sorted, *objstate.Expiring) {
 	table := keys.Expiring(o.Rows.Spec(name, SortedColumns()...), width)
 	return &Sorted{Ordered: table.Ordered, Order: o, owner: keys}, table

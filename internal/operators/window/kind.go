@@ -88,8 +88,8 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	return append([]*pb.Table{t}, values...), err
 }
 
-// windowTable describes a table of accumulators followed by extra columns, which is never nil, and the
-// tables of their moved values.
+// windowTable describes a table of accumulators followed by extra columns, which is never nil, and
+// the tables of their moved values.
 func windowTable(n *operator.Node, kind, label string, extra []arrow.Field) (*pb.Table, []*pb.Table, error) {
 	t, in := operator.TableOf(n, kind, "", label), n.In[0]
 	aggs, err := aggfunc.NewList(n.Spec.Window.Aggs, in.Columns, aggfunc.Context{InWindow: true, Timed: in.Timed})
