@@ -59,6 +59,19 @@ CREATE MATERIALIZED VIEW companions AS
     JOIN TUMBLE(visits, at, INTERVAL '3 minutes') b USING (who, window_start);
 CREATE MATERIALIZED VIEW crowds AS
   SELECT at, count(*) OVER (PARTITION BY store ORDER BY at RANGE INTERVAL '2 minutes' PRECEDING) AS n FROM visits;
+CREATE MATERIALIZED VIEW rates AS
+  SELECT store, sum(DISTINCT rate) AS rates FROM orders GROUP BY store;
+CREATE MATERIALIZED VIEW numbers AS
+  SELECT store = 0 AS first, count(DISTINCT n) AS few,
+    count(DISTINCT extract(epoch FROM at)::bigint % 2300 * 16 + n) AS many
+  FROM visits, generate_series(1, 80) n GROUP BY 1;
+CREATE MATERIALIZED VIEW stays AS
+  SELECT store, window_start, count(DISTINCT who) AS guests, percentile_disc(0.5) WITHIN GROUP (ORDER BY who) AS median
+  FROM SESSION((SELECT * FROM visits WHERE extract(minute FROM at)::int % 5 > 0), at, INTERVAL '50 seconds', partition => store)
+  GROUP BY store, window_start, window_end;
+CREATE MATERIALIZED VIEW leaders AS
+  SELECT at, rank() OVER (PARTITION BY window_start, window_end ORDER BY store) AS place
+  FROM TUMBLE(visits, at, INTERVAL '7 minutes') QUALIFY place <= 2;
 
 CREATE INDEX ON listing (region, cents DESC);
 -- check: select id from shop.listing where region = 'region 1' and cents < 500 order by 1
