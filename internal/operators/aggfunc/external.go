@@ -40,6 +40,9 @@ func streamedKeysOf(a emitter) *rowstore.KeyEncoder {
 type ExternalValues struct {
 	// MaxBytes is the size beyond which a list moves. If it is 0, the size follows from the memory limit.
 	MaxBytes int
+	// Loaded returns the number of windows that are in memory whenever the one in a slot is, such as the open
+	// sessions of its key. They share one budget. If it is nil, each window is loaded by itself.
+	Loaded func(slot uint32) int
 
 	list   *List
 	keys   *objstate.Keys // nil if no aggregate has a table
@@ -123,20 +126,32 @@ func (x *ExternalValues) slotOf(w Extent) uint32 {
 // bytesPerValue converts between the row budget and bytes.
 const bytesPerValue = 64
 
-// maxBytes returns the size beyond which a list moves.
+// minShare is the size up to which a list stays, however many windows share its budget.
+const minShare = 1 << 10
+
+// maxBytes returns the budget of one aggregate: the size beyond which the list of a single window moves.
 func (x *ExternalValues) maxBytes() int64 {
 	if x.MaxBytes > 0 {
 		return int64(x.MaxBytes)
 	}
-	return min(x.list.Store.RowBudget(), math.MaxInt64/bytesPerValue) * bytesPerValue
+	return min(x.list.Store.RowBudget(), math.MaxInt64/bytesPerValue) * bytesPerValue / int64(len(x.tables))
 }
 
 // MoveLarge moves the large lists among some dirty slots.
 func (x *ExternalValues) MoveLarge(cols []objstate.Column, slots []uint32, extentOf func(slot uint32) Extent) {
+	loaded := map[uint32]int64{} // slots repeat, and counting takes a pass over the windows
 	for _, table := range x.tables {
 		most := x.maxBytes()
 		for _, slot := range slots {
-			if l := x.listAt(table, cols, slot); int64(l.Size()) > most {
+			l := x.listAt(table, cols, slot)
+			size := int64(l.Size())
+			if x.Loaded != nil && size > minShare {
+				if loaded[slot] == 0 {
+					loaded[slot] = int64(x.Loaded(slot))
+				}
+				size *= loaded[slot]
+			}
+			if size > most {
 				x.move(table, extentOf(slot), l)
 			}
 		}

@@ -2,6 +2,7 @@ package aggfunc
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
@@ -62,23 +63,24 @@ func (x *ExternalValues) merge(t externalTable, w Extent, l *valueList, yield fu
 	slot := x.slotOf(w)
 	runs := append(t.runsOf(slot, w), sortedRun{values: l.all()})
 	size := x.maxBytes() / int64(len(runs))
-	for {
-		var least *sortedRun
-		for i := range runs {
-			r := &runs[i]
-			if r.at == len(r.values) && r.rest != nil {
-				t.refill(slot, r, size)
-			}
-			if r.at == len(r.values) {
-				continue
-			}
-			if least == nil || t.encoder.Compare(r.values[r.at], least.values[least.at]) < 0 {
-				least = r
-			}
+	var queue []*sortedRun // by descending next value
+	enqueue := func(r *sortedRun) {
+		if r.at == len(r.values) && r.rest != nil {
+			t.refill(slot, r, size)
 		}
-		if least == nil {
-			return
+		if r.at < len(r.values) {
+			i, _ := slices.BinarySearchFunc(queue, r.values[r.at], func(other *sortedRun, v string) int {
+				return t.encoder.Compare(v, other.values[other.at])
+			})
+			queue = slices.Insert(queue, i, r)
 		}
+	}
+	for i := range runs {
+		enqueue(&runs[i])
+	}
+	for len(queue) > 0 {
+		least := queue[len(queue)-1]
+		queue = queue[:len(queue)-1]
 		copies := int64(1)
 		if least.copies != nil {
 			copies = least.copies[least.at]
@@ -87,6 +89,7 @@ func (x *ExternalValues) merge(t externalTable, w Extent, l *valueList, yield fu
 			return
 		}
 		least.at++
+		enqueue(least)
 	}
 }
 

@@ -85,6 +85,41 @@ func TestMovedValuesOfLateSession(t *testing.T) {
 	}
 }
 
+// The open sessions of a key are loaded together, so their lists move although each is within the budget.
+func TestSessionsOfAKeyShareOneBudget(t *testing.T) {
+	const count, rowsEach, budget = 60, 200, 16 << 10
+	w := newWindowRun(t, 1, plan.SessionWindow)
+	w.spec.Aggs = []sabot.Agg{{Func: plan.ModeAgg, Column: "i", Name: "mode"}}
+	w.spec.Lateness, w.spec.Gap, w.maxBytes = 0, 10*time.Microsecond, budget
+	w.model = unmovedRun{w}.newModel()
+	w.Open()
+	add := func(at int64, n int) {
+		var rows []optest.Row
+		for len(rows) < n {
+			rows = append(rows, w.Rows()...)
+		}
+		for i := range rows {
+			rows[i].Time, rows[i].Vals[0] = at, int64(1)
+		}
+		w.both("batch", func() error { return w.op.Batch(0, w.Feed.Batch(rows, nil), w.got) },
+			func(m bruteForce) optest.Answer { return m.Batch(rows) })
+	}
+	for i := range int64(count) {
+		add(20*i, rowsEach)
+	}
+	s, held := w.op.(*sessions), 0
+	for x := range s.open.Of(s.slots[0]) {
+		held += s.open.Cols[0].Object(x).Size()
+	}
+	if held > 2*budget {
+		t.Errorf("the sessions hold %d bytes, with a budget of %d", held, budget)
+	}
+	for i := range int64(count) { // these rows merge all sessions
+		add(20*i+10, 1)
+	}
+	w.Watermark("end", base.EndOfTime)
+}
+
 // unmovedRun is a windowRun whose model is an unmovedWindow.
 type unmovedRun struct{ *windowRun }
 

@@ -100,6 +100,7 @@ func newSessions(cfg Config, lane operator.Lane) (operator.Operator, error) {
 	schema := slices.Concat(aggs.Schema, sessionColumns(s.lateness > 0))
 	s.open = s.keys.TimedEntries(objstate.Spec{Name: cfg.Name, Schema: schema}, max(1, s.gap/8), s.lateness)
 	s.external = aggs.OpenExternalValues(cfg.Name, 0, 0)
+	s.external.Loaded = s.countOfSameKey
 	return s, nil
 }
 
@@ -430,6 +431,14 @@ func (s *sessions) moveLarge(entries ...uint32) {
 	if s.lateness == 0 {
 		s.external.MoveLarge(s.open.Cols, entries, s.extentOf)
 	}
+}
+
+// countOfSameKey returns the number of open sessions of the key that has session x.
+func (s *sessions) countOfSameKey(x uint32) (n int) {
+	for range s.open.Of(s.open.Owner(x)) {
+		n++
+	}
+	return n
 }
 
 func (s *sessions) extentOf(x uint32) aggfunc.Extent {
