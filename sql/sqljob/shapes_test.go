@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -39,6 +40,23 @@ func TestJoinsOfEachShapeAreShared(t *testing.T) {
 				w.step(r)
 			}
 			w.expectState(c.arrangements, 0)
+		})
+	}
+}
+
+// No key is declared, and the joined values repeat on both sides.
+func TestTablesWithoutKeysAreAggregatedEagerly(t *testing.T) {
+	for _, from := range []string{"log x join log y", "f x left join log y", "log y left join log x"} {
+		t.Run(from, func(t *testing.T) {
+			w, r := newWarehouse(t), rand.New(rand.NewPCG(11, 0))
+			w.views["v"] = "select y.s, count(*), count(x.c) c, sum(x.v) from " + from + " on y.c = x.a group by 1"
+			for i := range 3 {
+				w.options.Lanes, w.options.Memory = 1+i, int64(i/2*2)
+				w.step(r)
+			}
+			if tables := w.tables(aggfunc.GroupsTable); len(tables) != 2 {
+				t.Errorf("the job has the aggregations %q, want a partial and a final one", tables)
+			}
 		})
 	}
 }

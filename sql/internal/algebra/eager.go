@@ -95,12 +95,34 @@ func (e eagerAggregation) partialKeys() []string {
 	return slices.Compact(slices.Sorted(slices.Values(keys)))
 }
 
+// reference returns the equalities by which the facts refer to the dimension. It returns nil if there are none,
+// or if the join may not have to store the facts.
+func (e eagerAggregation) reference() []joinKey {
+	tables := Scans(e.dimension())
+	if covering, _ := e.estimates.coveredKey(e.join, 1-e.side); covering != nil {
+		// If the dimension never changes, the join need not store a fact that has found its row.
+		if !slices.ContainsFunc(tables, func(scan *Node) bool { return scan.Table.Changing }) {
+			return nil
+		}
+		return covering
+	}
+	// Files often declare no key. The input by which a view groups is then taken for the dimension, unless a
+	// watermark may let the join discard its rows.
+	hasKey := slices.ContainsFunc(tables, func(scan *Node) bool { return scan.Table.Key != nil })
+	hasTime := slices.ContainsFunc(Scans(e.join), func(scan *Node) bool { return scan.Table.EventTime != "" })
+	groups := slices.ContainsFunc(e.sourcesOf(e.aggregation.Keys), func(c string) bool { return e.dimension().Has(c) })
+	isViewOfJob := e.Arrangements != nil
+	if !isViewOfJob || hasKey || hasTime || !groups {
+		return nil
+	}
+	equalities, _ := joinKeys(e.join)
+	return equalities
+}
+
 // paysOff reports whether the partial groups are likely to be far fewer than the rows that the join would store.
 func (e eagerAggregation) paysOff() bool {
-	covering, _ := e.estimates.coveredKey(e.join, 1-e.side)
-	// If the dimension never changes, the join need not store a fact that has found its row.
-	changes := slices.ContainsFunc(Scans(e.dimension()), func(scan *Node) bool { return scan.Table.Changing })
-	if covering == nil || !changes || e.estimates.joinsOnKeyOf(e.join, e.side) {
+	covering := e.reference()
+	if covering == nil || e.estimates.joinsOnKeyOf(e.join, e.side) {
 		return false
 	}
 	var references []string
