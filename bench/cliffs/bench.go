@@ -64,6 +64,8 @@ var cliffs = []cliff{
 	{"views", (*benchmark).views},
 	{"join_order", (*benchmark).joinOrder},
 	{"backfill", (*benchmark).backfill},
+	{"backfill_join", backfillJoin(true)},
+	{"backfill_keyless", backfillJoin(false)},
 	{"keys", (*benchmark).keys},
 	{"lookup", (*benchmark).lookup},
 }

@@ -18,17 +18,45 @@ func payments(rows int, who, cents string) []table {
 		rows: fmt.Sprintf("SELECT %s AS who, %s AS cents FROM range(%d)", who, cents, rows)}}
 }
 
-// backfill compares the CPU time of building a view with many groups with DuckDB's, on one thread.
+// backfill builds a view with many groups.
 func (b *benchmark) backfill(ctx context.Context) error {
-	tables := payments(3*b.large, random(b.large, "who"), random(1000, "cents"))
-	return b.withJob(ctx, tables, []string{spend}, func(j *job) error {
+	return b.build(ctx, payments(3*b.large, random(b.large, "who"), random(1000, "cents")), spend)
+}
+
+// backfillJoin builds a view that aggregates a join of append-only orders, ten for each customer. Eager
+// aggregation applies only if the customers are a changing table with a key.
+func backfillJoin(withKey bool) func(*benchmark, context.Context) error {
+	const query = "SELECT city, count(*) AS n, sum(cents) AS cents " +
+		"FROM orders JOIN customers ON customers.id = customer GROUP BY city"
+	return func(b *benchmark, ctx context.Context) error {
+		tables := shop(3*b.large, query)
+		for i, t := range tables {
+			if t.name == "orders" || !withKey {
+				tables[i].appendOnly = true
+				tables[i].columns = strings.Replace(t.columns, " PRIMARY KEY", "", 1)
+			}
+		}
+		return b.build(ctx, tables, query)
+	}
+}
+
+// build compares the CPU time of building a view with DuckDB's over the same files, on one thread.
+func (b *benchmark) build(ctx context.Context, tables []table, query string) error {
+	open := "SET threads = 1;"
+	for _, t := range tables {
+		if t.appendOnly {
+			open += fmt.Sprintf("CREATE VIEW %s AS FROM 'in/%[1]s/*.parquet';", t.name)
+		} else { // all initial events are inserts
+			open += fmt.Sprintf("CREATE VIEW %s AS SELECT unnest(after) FROM 'in/%[1]s/*.jsonl';", t.name)
+		}
+	}
+	return b.withJob(ctx, tables, []string{query}, func(j *job) error {
 		ours, err := j.catchUp(ctx)
 		if err != nil {
 			return err
 		}
-		const open = "SET threads = 1; CREATE VIEW events AS FROM 'in/events/*.parquet';"
 		_, start, errStart := process.Measure(j.command(ctx, j.DuckDB, "-c", open))
-		_, whole, errWhole := process.Measure(j.command(ctx, j.DuckDB, "-c", open+"CREATE TABLE result AS "+spend))
+		_, whole, errWhole := process.Measure(j.command(ctx, j.DuckDB, "-c", open+"CREATE TABLE result AS "+query))
 		if err := errors.Join(errStart, errWhole); err != nil {
 			return err
 		}
