@@ -158,6 +158,26 @@ func TestStatementStartsOverIfItsCommitIsCollected(t *testing.T) {
 	}
 }
 
+func TestPinnedSessionFailsIfItsCommitIsCollected(t *testing.T) {
+	bucket := mem.New()
+	finishShop(t, bucket, 3000)
+	db := sql.Open(sql.Options{Bucket: bucket})
+	defer db.Close()
+	s := db.Session()
+	read := func() error { return s.Run(t.Context(), "test", "table shop.orders", sql.CSV(io.Discard)) }
+	if err := errors.Join(s.Pin(t.Context(), ""), read()); err != nil {
+		t.Fatal(err)
+	}
+	finishShop(t, bucket, 6)
+	if e, _ := errors.AsType[*sql.Error](read()); e == nil || e.State != sqlstate.SerializationFailure {
+		t.Errorf("got %v, want a serialization failure", e)
+	}
+	s.Unpin()
+	if err := read(); err != nil {
+		t.Error(err)
+	}
+}
+
 // The table changes between the two snapshots of the first attempt to bind the query.
 func TestBindingReadsTheBucketWithoutTheLock(t *testing.T) {
 	bucket := mem.New()

@@ -53,7 +53,7 @@ func (x *execution) relation(name []parser.Ident) (*relation, error) {
 	if r.hasSecret {
 		x.secretTable = r.name
 	}
-	return r, nil
+	return r, x.checkUnchanged(r)
 }
 
 // snapshot is the binder.Catalog of one statement. Its tables have the rows of the moment at which
@@ -212,7 +212,7 @@ func (x *execution) newName(name []parser.Ident, ifNotExists bool) (string, erro
 // add adds a relation to the DB.
 func (x *execution) add(r *relation) {
 	r.declared, r.files = x.access.isOwner(), x.files
-	r.types = parser.UserTypesIn(x.Tree)
+	r.types, r.changed = parser.UserTypesIn(x.Tree), x.db.version+1
 	x.db.relations = append(x.db.relations, r)
 }
 

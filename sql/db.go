@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -59,7 +60,8 @@ type DB struct {
 	types     parser.UserTypes
 	origins   map[*parser.UserType]typeOrigin
 
-	polls published.Polls // has its own lock
+	polls    published.Polls // has its own lock
+	exported sync.Map        // *pinned by its name
 }
 
 // Open returns a DB without tables.
@@ -96,6 +98,7 @@ func (db *DB) Close() error {
 type Session struct {
 	db     *DB
 	access access
+	pinned *pinned // nil unless the session is between Pin and Unpin
 
 	User, Database string // only reported
 	Settings       Settings
@@ -105,6 +108,14 @@ type Session struct {
 	// reads a job's view gets one if the job has failed, or if the view omits rows that the job could not
 	// process. It may be nil.
 	Warn func(message string)
+}
+
+// pinned is what the statements of a REPEATABLE READ transaction see.
+type pinned struct {
+	commits *published.Pins
+	version int64               // of the DB
+	written map[*relation]int64 // the later versions that the transaction has made itself
+	name    string              // empty unless it is exported
 }
 
 // Session returns a new session for the owner of the process. Its statements can read and write any
@@ -117,7 +128,9 @@ func (db *DB) Session() *Session { return db.session(ownerAccess{db.opt.Variable
 func (db *DB) ClientSession() *Session { return db.session(clientAccess{}) }
 
 func (db *DB) session(a access) *Session {
-	return &Session{db: db, access: a, User: "sabot", Database: "sabot"}
+	s := &Session{db: db, access: a, User: "sabot", Database: "sabot"}
+	s.Settings.SetUser(s.User)
+	return s
 }
 
 // execution is one run of a statement.
@@ -150,7 +163,11 @@ type execution struct {
 
 // begin starts a run of a statement. The caller must call admit first.
 func (s *Session) begin(st Statement) *execution {
-	return &execution{Session: s, Statement: st, now: s.db.opt.Now(), memory: s.db.budget(), jobs: s.db.jobs(),
+	jobs := s.db.jobs()
+	if s.pinned != nil {
+		jobs.Pins = s.pinned.commits
+	}
+	return &execution{Session: s, Statement: st, now: s.db.opt.Now(), memory: s.db.budget(), jobs: jobs,
 		files: fileGrants{}, inputs: map[string]string{}, fetched: map[any]fetched{}}
 }
 

@@ -51,6 +51,7 @@ func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error
 		return err
 	}
 	if n, ok := st.Tree.(*parser.Subscribe); ok {
+		x.jobs.Pins = nil // it follows the newest commit
 		return x.subscribe(ctx, n, out)
 	}
 	ctx, cancel := withTimeout(ctx, s.db.opt.Timeout, s.Settings.Timeout())
@@ -116,7 +117,14 @@ func (x *execution) checkVariables() error {
 // run returns the command tag.
 func (x *execution) run(ctx context.Context, out Output) (tag string, err error) {
 	switch n := x.Tree.(type) {
+	case *parser.CopyOut:
+		rows, err := x.query(ctx, n.Query, out)
+		return fmt.Sprint("COPY ", rows), err
 	case *parser.Query:
+		if c := configurationOf(n); c != nil {
+			rows, err := x.query(ctx, c.query, &configuringOutput{Output: out, configuration: c, settings: &x.Settings})
+			return fmt.Sprint("SELECT ", rows), err
+		}
 		rows, done, err := x.queryByKeptPlan(ctx, out)
 		if !done {
 			rows, err = x.query(ctx, n, out)
@@ -128,7 +136,7 @@ func (x *execution) run(ctx context.Context, out Output) (tag string, err error)
 		return "DESCRIBE", x.describe(ctx, n, out)
 	}
 	err = x.locked(ctx, func() error {
-		defer func() { x.db.version++ }()
+		defer x.advanceVersion()
 		tag, err = x.runLocked(ctx, out)
 		return err
 	})
@@ -194,6 +202,10 @@ func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err 
 		}
 		if !errors.Is(err, view.ErrStale) {
 			return "", err
+		}
+		if x.pinned != nil {
+			return "", problem(sqlstate.SerializationFailure, "a job has deleted the commit that this transaction was "+
+				"reading: run the transaction again")
 		}
 		x.jobs.Reset()
 		if held.released {

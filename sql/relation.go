@@ -18,6 +18,7 @@ type relation struct {
 	types     []*parser.UserType // the enums and domains that its definition names
 	declared  bool               // by the owner, so clients can only read it
 	files     fileGrants         // for the files that its definition names
+	changed   int64              // the DB.version that followed its creation, or the last write to it
 	hasSecret bool               // its columns are computed from a variable
 
 	table        *memoryTable
@@ -35,6 +36,18 @@ func (r *relation) kind() string {
 		return "materialized view"
 	}
 	return "table"
+}
+
+// closure returns the set of r and all relations that it reads, directly or not.
+func (r *relation) closure() map[*relation]bool {
+	all := map[*relation]bool{}
+	for queue := []*relation{r}; len(queue) > 0; queue = queue[1:] {
+		if !all[queue[0]] {
+			all[queue[0]] = true
+			queue = append(queue, queue[0].uses...)
+		}
+	}
+	return all
 }
 
 func (r *relation) close() error {

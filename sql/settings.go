@@ -19,6 +19,9 @@ func setOrShow(values *Settings, st Statement, out Output) (tag string, err erro
 		if st.Source[set.Start]|' ' == 'r' {
 			tag = "RESET"
 		}
+		if set.Local {
+			return tag, values.SetLocal(set.Name, set.Values...)
+		}
 		return tag, values.Set(set.Name, set.Values...)
 	}
 	name := st.Tree.(*parser.Show).Name

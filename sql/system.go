@@ -25,6 +25,12 @@ func (s *snapshot) system() *pgcatalog.Catalog {
 
 // SystemFunction implements binder.SystemCatalog.
 func (s *snapshot) SystemFunction(name string) func([]plan.Expr) (plan.Expr, error) {
+	switch name {
+	case setConfig:
+		return refuseSetConfig
+	case "pg_export_snapshot":
+		return s.exportSnapshot
+	}
 	return s.system().Function(name)
 }
 

@@ -109,6 +109,7 @@ func (db *DB) change(table *relation, ids []int64, inserted []arrow.RecordBatch)
 	if err != nil {
 		return err
 	}
+	table.changed = db.version + 1
 	for _, rows := range deleted {
 		db.announce(change{table, rows, -1})
 	}

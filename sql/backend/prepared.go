@@ -150,7 +150,7 @@ func (s *Session) execute(ctx context.Context, st sql.Statement, n *parser.Execu
 	if err != nil {
 		return err
 	}
-	if _, recursive := p.Tree.(*parser.Execute); recursive || p.Tree == nil {
+	if _, recursive := p.Tree.(*parser.Execute); recursive || p.Tree == nil || parser.CopyFormatOf(p.Tree) != nil {
 		return fail(st, sqlstate.Unsupported, "the prepared statement %q is not a query or a write", n.Name)
 	}
 	values, err := s.evaluate(ctx, st, converted(n.Args, p.Types))

@@ -1,12 +1,12 @@
 package backend
 
 import (
+	"math"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors"
@@ -19,8 +19,6 @@ type Result struct {
 	Columns []sql.Column
 	Batches []arrow.RecordBatch
 	Tag     string
-
-	reserve func(bytes int64) error // may be nil
 }
 
 // Begin implements sql.Output.
@@ -44,9 +42,6 @@ func (r *Result) Rows(rec arrow.RecordBatch) error {
 	}
 	rec = array.NewRecordBatch(rec.Schema(), builder.Build(), rec.NumRows())
 	r.Batches = append(r.Batches, rec)
-	if r.reserve != nil {
-		return r.reserve(int64(batch.Bytes(rec.Columns())))
-	}
 	return nil
 }
 
@@ -89,15 +84,7 @@ func (r *Result) Since(earlier *Result) *Result {
 				return
 			}
 			surplus[row] -= sign
-			for c := range r.Columns {
-				v, null, rest := types.NextElement(row)
-				row = rest
-				if null {
-					builder.AppendNull(c)
-				} else {
-					builder.Append(c, v)
-				}
-			}
+			decodeRow(builder, r.Columns, row)
 			builder.AppendString(len(r.Columns), op)
 		}
 	}
@@ -109,22 +96,46 @@ func (r *Result) Since(earlier *Result) *Result {
 	return changes
 }
 
-// eachRow passes each row as the elements of a struct.
+// eachRow passes each row in the form of encodeRow.
 func (r *Result) eachRow(visit func(row string)) {
 	var row []byte
 	for _, rec := range r.Batches {
-		columns := make([]vector.Vector, rec.NumCols())
-		for c := range columns {
-			columns[c].Reset(rec.Column(c))
-		}
+		columns := sql.Vectors(rec)
 		for i := range int(rec.NumRows()) {
-			row = row[:0]
-			for c := range columns {
-				row = columns[c].AppendElement(row, i)
-			}
+			row = encodeRow(row[:0], columns, i)
 			visit(string(row))
 		}
 	}
+}
+
+// encodeRow appends row i as the elements of a struct. A float is stored as its bits, since an element
+// would lose the sign of a zero.
+func encodeRow(dst []byte, columns []vector.Vector, i int) []byte {
+	for c := range columns {
+		if v := &columns[c]; arrow.IsFloating(v.Type.ID()) && !v.IsNull(i) {
+			dst = types.AppendElement(dst, types.Int64, types.Value{Int: int64(math.Float64bits(v.Value(i).Float))})
+		} else {
+			dst = v.AppendElement(dst, i)
+		}
+	}
+	return dst
+}
+
+// decodeRow appends the first of some encoded rows to a builder, and returns the others.
+func decodeRow(to *vector.Builder, columns []sql.Column, rows string) string {
+	for c := range columns {
+		v, null, rest := types.NextElement(rows)
+		rows = rest
+		switch {
+		case null:
+			to.AppendNull(c)
+		case arrow.IsFloating(columns[c].Type.ID()):
+			to.Append(c, types.Value{Float: math.Float64frombits(uint64(v.Int))})
+		default:
+			to.Append(c, v)
+		}
+	}
+	return rows
 }
 
 // discard is an output that drops the rows.

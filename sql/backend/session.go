@@ -1,8 +1,8 @@
 // Package backend adds to a SQL session the state that a Postgres backend keeps between statements:
 // the transaction, prepared statements and portals. A cursor is a portal.
 //
-// A transaction neither isolates nor undoes writes. Each statement sees the newest rows, and its
-// writes take effect at once, so ROLLBACK fails if the transaction has written.
+// Each statement runs in a transaction: a block from BEGIN, or else an implicit one that Sync ends. Writes
+// take effect at once, so a rollback fails if it would have to undo one. See ADR 300.
 package backend
 
 import (
@@ -23,9 +23,12 @@ const (
 	failedTransaction   sqlstate.Code = "25P02"
 	undefinedStatement  sqlstate.Code = "26000"
 	undefinedCursor     sqlstate.Code = "34000"
+	undefinedSavepoint  sqlstate.Code = "3B001"
 	duplicateCursor     sqlstate.Code = "42P03"
 	duplicateStatement  sqlstate.Code = "42P05"
 	outOfMemory         sqlstate.Code = "53200"
+	diskFull            sqlstate.Code = "53100"
+	wrongState          sqlstate.Code = "55000"
 )
 
 // Session runs statements one at a time. It is not safe for concurrent use. Errors have the type
@@ -35,20 +38,15 @@ type Session struct {
 	memory   int64        // limits held; 0 means no limit
 	held     int64        // bytes of the prepared statements and portals
 	tx       *transaction // nil outside a transaction
+	spilled  int64        // bytes of the portals on disk
+	opened   int          // portals so far
 	plans    int          // prepared statements that keep their plan
 	prepared map[string]*Prepared
 	portals  map[string]*Portal
 }
 
-type transaction struct {
-	failed, wrote bool
-	// before and after are the settings after ROLLBACK and after COMMIT. They differ by SET, but
-	// not SET LOCAL.
-	before, after sql.Settings
-}
-
 // New wraps a session. Its prepared statements and portals may hold that many bytes; 0 means no
-// limit.
+// limit. The caller must Close it.
 func New(s *sql.Session, memory int64) *Session {
 	return &Session{Session: s, memory: memory, prepared: map[string]*Prepared{}, portals: map[string]*Portal{}}
 }
@@ -72,43 +70,10 @@ func (s *Session) reserve(st sql.Statement, bytes int64) error {
 	return nil
 }
 
-// Status returns 'I' outside a transaction, 'T' inside one, and 'E' if it has failed.
-func (s *Session) Status() byte {
-	switch {
-	case s.tx == nil:
-		return 'I'
-	case s.tx.failed:
-		return 'E'
-	}
-	return 'T'
-}
-
-// Fail marks the transaction as failed, if there is one. The caller must call it after each error
-// that it survives.
-func (s *Session) Fail() {
-	if s.tx != nil {
-		s.tx.failed = true
-	}
-}
-
-// Sync closes the portals that have outlived their transaction.
-func (s *Session) Sync() {
-	for name, p := range s.portals {
-		if s.tx == nil && !p.hold {
-			s.ClosePortal(name)
-		}
-	}
-}
-
-// admit refuses a statement that does not end a failed transaction.
-func (s *Session) admit(st sql.Statement) error {
-	t, ok := st.Tree.(*parser.Transaction)
-	endsTransaction := ok && (t.Command == "COMMIT" || t.Command == "ROLLBACK")
-	if s.Status() != 'E' || endsTransaction {
-		return nil
-	}
-	return fail(st, failedTransaction,
-		"current transaction is aborted, commands ignored until end of transaction block")
+// Close releases the transaction and the cursors.
+func (s *Session) Close() {
+	s.Unpin()
+	s.closePortals()
 }
 
 // Exec executes a statement.
@@ -116,11 +81,24 @@ func (s *Session) Exec(ctx context.Context, st sql.Statement, out sql.Output) er
 	if err := s.admit(st); err != nil {
 		return err
 	}
+	s.begin()
+	if err := s.takeSnapshot(ctx, st); err != nil {
+		return err
+	}
+	return s.run(ctx, st, out)
+}
+
+func (s *Session) run(ctx context.Context, st sql.Statement, out sql.Output) (err error) {
 	var tag string
-	var err error
 	switch n := st.Tree.(type) {
 	case *parser.Transaction:
-		tag, err = s.transaction(st, n)
+		tag, err = s.transaction(ctx, st, n)
+	case *parser.Savepoint:
+		tag, err = n.Command, s.savepoint(st, n)
+	case *parser.Lock:
+		tag, err = "LOCK TABLE", s.lock(ctx, st, n)
+	case *parser.NoOp:
+		tag = n.Command
 	case *parser.Prepare:
 		tag, err = "PREPARE", s.prepare(ctx, st, n)
 	case *parser.Execute:
@@ -131,9 +109,8 @@ func (s *Session) Exec(ctx context.Context, st sql.Statement, out sql.Output) er
 		tag, err = s.fetch(ctx, st, n, out)
 	case *parser.Release:
 		tag, err = s.release(st, n)
-	case *parser.Set:
-		return s.set(ctx, st, n, out)
-	case *parser.Query, *parser.Subscribe, *parser.Show, *parser.Describe, *parser.Explain, *parser.Flush:
+	case *parser.Query, *parser.CopyOut, *parser.Subscribe, *parser.Set, *parser.Show, *parser.Describe,
+		*parser.Explain, *parser.Flush:
 		return s.Session.Exec(ctx, st, out)
 	default:
 		return s.write(ctx, st, out)
@@ -145,75 +122,41 @@ func (s *Session) Exec(ctx context.Context, st sql.Statement, out sql.Output) er
 }
 
 func (s *Session) write(ctx context.Context, st sql.Statement, out sql.Output) error {
-	if s.Settings.Value("transaction_read_only") == "on" ||
-		(s.tx == nil && s.Settings.Value("default_transaction_read_only") == "on") {
-		return fail(st, readOnlyTransaction, "the transaction is read-only")
-	}
-	err := s.Session.Exec(ctx, st, out)
-	if err == nil && s.tx != nil {
-		s.tx.wrote = true
-	}
-	return err
-}
-
-func (s *Session) set(ctx context.Context, st sql.Statement, n *parser.Set, out sql.Output) error {
-	before := s.Settings
-	err := s.Session.Exec(ctx, st, out)
-	switch local := n.Local || n.Name == "transaction_read_only"; {
-	case local && s.tx == nil:
-		s.Settings = before
-	case !local && s.tx != nil && err == nil:
-		err = s.tx.after.Set(n.Name, n.Values...)
-	}
-	return err
-}
-
-func (s *Session) transaction(st sql.Statement, n *parser.Transaction) (tag string, err error) {
 	switch {
-	case n.Command == "COMMIT" || n.Command == "ROLLBACK":
-		return s.end(st, n.Command)
-	case n.Default && n.ReadOnly != "":
-		if s.tx != nil {
-			_ = s.tx.after.Set("default_transaction_read_only", n.ReadOnly) // it is valid
-		}
-		return "SET", s.Settings.Set("default_transaction_read_only", n.ReadOnly)
-	case n.Command != "SET" && s.tx == nil:
-		s.tx = &transaction{before: s.Settings, after: s.Settings}
-		err = s.Settings.Set("transaction_read_only", s.Settings.Value("default_transaction_read_only"))
+	case s.Settings.Value("transaction_read_only") == "on":
+		return fail(st, readOnlyTransaction, "the transaction is read-only")
+	case s.inBlock() && s.Settings.Value("transaction_isolation") == "serializable":
+		return fail(st, sqlstate.Unsupported, "a SERIALIZABLE transaction can only read: write outside of it")
 	}
-	if s.tx != nil && n.ReadOnly != "" {
-		err = s.Settings.Set("transaction_read_only", n.ReadOnly)
+	err := s.Session.Exec(ctx, st, out)
+	if err == nil {
+		s.tx.writes++
 	}
-	return n.Command, err
+	return err
 }
 
-// end ends the transaction, even if it returns an error.
-func (s *Session) end(st sql.Statement, command string) (tag string, err error) {
-	tx := s.tx
-	if tx == nil {
-		return command, nil
+// lock checks that the tables exist. A reader blocks nobody.
+func (s *Session) lock(ctx context.Context, st sql.Statement, n *parser.Lock) error {
+	if !s.inBlock() {
+		return fail(st, noTransaction, "LOCK TABLE needs a transaction")
 	}
-	s.tx = nil
-	s.Sync()
-	if command == "COMMIT" && !tx.failed {
-		s.Settings = tx.after
-		return command, nil
+	for _, st.Tree = range n.Tables {
+		if _, _, err := s.Session.Prepare(ctx, st, nil); err != nil {
+			return err
+		}
 	}
-	s.Settings = tx.before
-	if tx.wrote {
-		err = fail(st, sqlstate.Unsupported,
-			"rolling back writes is not supported: the transaction has ended, and its writes remain")
-	}
-	return "ROLLBACK", err
+	return nil
 }
 
 func (s *Session) release(st sql.Statement, n *parser.Release) (tag string, err error) {
 	switch {
 	case n.Command == "DISCARD" && (n.Name == "plans" || n.Name == "sequences"):
 		return "DISCARD " + strings.ToUpper(n.Name), nil
+	case n.Command == "DISCARD" && (n.Name == "temp" || n.Name == "temporary"): // no table belongs to one session
+		return "DISCARD TEMP", nil
 	case n.Command == "DISCARD" && n.Name != "":
 		return "", fail(st, sqlstate.Unsupported, "DISCARD %s is not supported", strings.ToUpper(n.Name))
-	case n.Command == "DISCARD" && s.tx != nil:
+	case n.Command == "DISCARD" && s.inBlock():
 		return "", fail(st, activeTransaction, "DISCARD ALL cannot run inside a transaction")
 	case n.Command == "DISCARD":
 		s.closePortals()

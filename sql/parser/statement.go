@@ -41,7 +41,7 @@ func ParseScriptWithin(limit Limit, source string) (all []Statement, err error) 
 var statementWords = strings.Fields(`select with values table create drop insert update delete truncate copy explain
 	describe subscribe flush set reset show`)
 
-var unsupportedStatements = wordSet(`alter analyze call cluster comment do grant import listen load lock merge notify
+var unsupportedStatements = wordSet(`alter analyze call cluster comment do grant import load merge notify
 	refresh reindex revoke vacuum`)
 
 func (p *parser) statement() (s Statement) {
@@ -120,9 +120,20 @@ func (p *parser) queryOrTable() *Query {
 	if p.seesQuery(0) || p.sees("(") {
 		return p.query()
 	}
-	table := p.tableOrFile()
+	return selectFrom(p.tableOrFile(), nil)
+}
+
+// selectFrom returns the query for some columns of a table, or for all if there are none.
+func selectFrom(table From, columns []Ident) *Query {
 	at := *table.Pos()
-	return &Query{Span: at, Body: &Select{Span: at, Items: []SelectItem{{Expr: &Star{Span: at}}}, From: []From{table}}}
+	body := &Select{Span: at, From: []From{table}}
+	for _, c := range columns {
+		body.Items = append(body.Items, SelectItem{Expr: &Name{c.Span, []plan.Identifier{c.Identifier}}})
+	}
+	if columns == nil {
+		body.Items = []SelectItem{{Expr: &Star{Span: at}}}
+	}
+	return &Query{Span: at, Body: body}
 }
 
 func (p *parser) tableOrFile() From {
@@ -347,55 +358,4 @@ func (p *parser) assignments() (all []SelectItem) {
 		all = append(all, SelectItem{value, columns[i]})
 	}
 	return all
-}
-
-func (p *parser) copyTo() Statement {
-	s := &Copy{Query: p.queryOrTable()}
-	if p.sees("from") {
-		p.unsupported("COPY FROM is not supported: write INSERT INTO t SELECT * FROM 'file'")
-	}
-	p.expect("to")
-	p.refuse("stdout", "COPY TO STDOUT")
-	if p.peek(0).kind != text {
-		p.expected("a file name in single quotes")
-	}
-	s.URL = p.next().text
-	if p.take("with") || p.sees("(") {
-		s.Options = p.options()
-	}
-	return s
-}
-
-func (p *parser) set() Statement {
-	s := &Set{Local: p.takeAny("session", "local") == "local", Name: p.settingName()}
-	if p.takeAny("=", "to") == "" && s.Name != "timezone" {
-		p.expected(`"=" or "to"`)
-	}
-	if p.takeAny("default", "local") != "" {
-		return s
-	}
-	s.Values = separated(p, func() string {
-		sign := p.takeAny("-", "+")
-		if k := p.peek(0).kind; k == symbol || k == end {
-			p.expected("a value")
-		}
-		return sign + p.next().text
-	})
-	return s
-}
-
-func (p *parser) settingName() string {
-	switch phrase := p.takeAny("time zone", "transaction isolation level"); {
-	case phrase == "time zone":
-		return "timezone"
-	case phrase != "":
-		return "transaction_isolation"
-	case p.peek(0).kind == text:
-		return strings.ToLower(p.next().text)
-	}
-	var parts []string
-	for _, part := range p.qualifiedName() {
-		parts = append(parts, strings.ToLower(part.Name))
-	}
-	return strings.Join(parts, ".")
 }

@@ -124,8 +124,21 @@ type Subscribe struct {
 	Copy  *CopyFormat // nil without COPY
 }
 
-// CopyFormat has the options of COPY TO STDOUT.
-type CopyFormat struct{ CSV, Header bool }
+// CopyOut is COPY TO STDOUT.
+type CopyOut struct {
+	Span
+	Query  *Query
+	Format *CopyFormat
+}
+
+// CopyFormat has the options of COPY TO STDOUT, with their defaults filled in.
+type CopyFormat struct {
+	CSV, Binary, Header      bool
+	Delimiter, Quote, Escape byte
+	Null                     string
+	QuoteAll                 bool
+	Quoted                   []string // the columns of FORCE_QUOTE
+}
 
 // Flush is FLUSH.
 type Flush struct{ Span }

@@ -20,23 +20,9 @@ func (p *parser) subscribe() *Subscribe {
 // copySubscription parses the rest of COPY (SUBSCRIBE.
 func (p *parser) copySubscription() *Subscribe {
 	s := p.subscribe()
-	s.Copy = &CopyFormat{}
 	p.expect(")")
 	p.expect("to")
 	p.expect("stdout")
-	if !p.take("with") && !p.sees("(") {
-		return s
-	}
-	p.expect("(")
-	p.until(")", func() {
-		switch p.takeAny("format csv", "format text", "header") {
-		case "format csv":
-			s.Copy.CSV = true
-		case "header":
-			s.Copy.Header = p.takeAny("true", "false") != "false"
-		case "":
-			p.expected("FORMAT csv, FORMAT text or HEADER")
-		}
-	})
+	s.Copy = p.copyFormat()
 	return s
 }

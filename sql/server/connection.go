@@ -143,7 +143,7 @@ func (c *connection) handle(ctx context.Context, message pgproto3.FrontendMessag
 
 // reportedSettings are those whose changes Postgres announces.
 var reportedSettings = strings.Fields(`application_name client_encoding DateStyle default_transaction_read_only
-	in_hot_standby integer_datetimes IntervalStyle is_superuser server_encoding server_version
+	in_hot_standby integer_datetimes IntervalStyle is_superuser server_encoding server_version session_authorization
 	standard_conforming_strings TimeZone`)
 
 func (c *connection) ready() {
@@ -194,11 +194,21 @@ func (c *connection) query(ctx context.Context, text string) error {
 	}
 	for i := 0; err == nil && i < len(statements); i++ {
 		if err = context.Cause(ctx); err == nil || i == 0 {
-			out := &rows{sender: c.sender, session: c.Session.Session}
+			out := &rows{sender: c.sender, session: c.Session.Session, formats: c.formatsOf(statements[i])}
 			err = c.Exec(ctx, statements[i], out.outputFor(statements[i]))
 		}
 	}
 	return err
+}
+
+// formatsOf returns the formats of a simple query's columns. They are text, except from a binary cursor.
+func (c *connection) formatsOf(st sql.Statement) []int16 {
+	if fetch, ok := st.Tree.(*parser.Fetch); ok {
+		if cursor, err := c.Portal(fetch.Name); err == nil {
+			return cursor.Formats
+		}
+	}
+	return nil
 }
 
 func (c *connection) parse(ctx context.Context, m *pgproto3.Parse) error {

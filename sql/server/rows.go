@@ -90,7 +90,7 @@ func (r *rows) Begin(columns []sql.Column) error {
 	case len(columns) > maxColumns:
 		return refusal(sqlstate.TooComplex, "a result may have at most %d columns", maxColumns)
 	case !r.described:
-		r.describeRows(append([]sql.Column{}, columns...), nil)
+		r.describeRows(append([]sql.Column{}, columns...), r.formats)
 	case !slices.EqualFunc(columns, r.columns, sameType):
 		return refusal(sqlstate.Unsupported, "cached plan must not change result type") // drivers look for these words
 	}
@@ -99,31 +99,51 @@ func (r *rows) Begin(columns []sql.Column) error {
 }
 
 func (r *rows) Rows(rec arrow.RecordBatch) error {
-	vectors, encoders := make([]vector.Vector, len(r.columns)), make([]encoder, len(r.columns))
-	for c, column := range r.columns {
-		vectors[c].Reset(rec.Column(c))
-		encoders[c] = textEncoder(column, r.session.Settings)
-		if isBinary(r.formats, c) {
-			encoders[c] = binaryEncoder(column.TextType())
+	return r.sendEach('D', rec, newTupleEncoder(r.columns, r.formats, r.session.Settings).appendRow)
+}
+
+// rowEncoder appends row i of some columns.
+type rowEncoder func(dst []byte, columns []vector.Vector, i int) []byte
+
+// sendEach sends a message of the given type for each row.
+func (s *sender) sendEach(kind byte, rec arrow.RecordBatch, appendRow rowEncoder) error {
+	columns, n := sql.Vectors(rec), int(rec.NumRows())
+	for i := 0; i < n && s.err == nil; i++ {
+		start := len(s.pending) + 1
+		s.pending = appendRow(append(s.pending, kind, 0, 0, 0, 0), columns, i)
+		binary.BigEndian.PutUint32(s.pending[start:], uint32(len(s.pending)-start))
+		if len(s.pending) >= flushBytes {
+			s.flush()
 		}
 	}
-	for i := 0; i < int(rec.NumRows()) && r.err == nil; i++ {
-		start := len(r.pending) + 1
-		b := binary.BigEndian.AppendUint16(append(r.pending, 'D', 0, 0, 0, 0), uint16(len(vectors)))
-		for c := range vectors {
-			if vectors[c].IsNull(i) {
-				b = appendNull(b)
-			} else {
-				b = encoders[c].appendWithLength(b, vectors[c].Value(i))
-			}
-		}
-		binary.BigEndian.PutUint32(b[start:], uint32(len(b)-start))
-		r.pending = b
-		if len(b) >= flushBytes {
-			r.flush()
+	return s.err
+}
+
+// tupleEncoder writes the body of a DataRow, which is also a row of a binary COPY.
+type tupleEncoder []encoder
+
+func newTupleEncoder(columns []sql.Column, formats []int16, settings sql.Settings) tupleEncoder {
+	e := make(tupleEncoder, len(columns))
+	for c, column := range columns {
+		if isBinary(formats, c) {
+			e[c] = binaryEncoder(column.TextType())
+		} else {
+			e[c] = column.TextEncoder(settings)
 		}
 	}
-	return r.err
+	return e
+}
+
+func (e tupleEncoder) appendRow(dst []byte, columns []vector.Vector, i int) []byte {
+	dst = binary.BigEndian.AppendUint16(dst, uint16(len(e)))
+	for c := range e {
+		if columns[c].IsNull(i) {
+			dst = appendNull(dst)
+		} else {
+			dst = e[c].appendWithLength(dst, columns[c].Value(i))
+		}
+	}
+	return dst
 }
 
 func (r *rows) End(tag string) error {

@@ -135,6 +135,7 @@ func (s *server) serve(ctx context.Context, conn net.Conn) {
 	}
 	c := newConnection(stream, reader, backend.New(s.db.ClientSession(), s.Memory))
 	c.heapFull = &s.heapFull
+	defer c.Close()
 	defer c.flush()
 	key, err := s.start(ctx, c, version, stream != net.Conn(raw))
 	if err != nil {
@@ -203,6 +204,7 @@ func (c *connection) startupParameter(name, value string) error {
 	switch {
 	case name == "user":
 		c.User = strings.ToValidUTF8(value, "?")
+		c.Settings.SetUser(c.User)
 	case name == "database":
 		c.Database = strings.ToValidUTF8(value, "?")
 	case name == "options": // as in -c name=value --name=value

@@ -127,7 +127,7 @@ func TestSubscriptionAsRows(t *testing.T) {
 func TestIdleSubscriptionNoticesThatItsClientHasLeft(t *testing.T) {
 	stream, client := net.Pipe()
 	client.Close()
-	out := &liveRows{rows: &rows{sender: &sender{stream: stream}, session: sql.Open(sql.Options{}).Session()}}
+	out := &liveRows{sender: &sender{stream: stream}, session: sql.Open(sql.Options{}).Session()}
 	if err := out.Idle(); !errors.Is(err, io.ErrClosedPipe) {
 		t.Errorf("got %v, want the error of a write", err)
 	}

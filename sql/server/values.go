@@ -3,7 +3,6 @@ package server
 import (
 	"fmt"
 	"math"
-	"strconv"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -32,21 +31,6 @@ func (e encoder) appendWithLength(dst []byte, v types.Value) []byte {
 
 func appendNull(dst []byte) []byte { return be.AppendUint32(dst, math.MaxUint32) }
 
-// textEncoder rounds floats unless extra_float_digits is positive.
-func textEncoder(c sql.Column, settings sql.Settings) encoder {
-	extra, _ := strconv.Atoi(settings.Value("extra_float_digits"))
-	digits := map[arrow.Type]int{arrow.FLOAT32: 6, arrow.FLOAT64: 15}[c.Type.ID()]
-	if digits == 0 || extra > 0 {
-		return c.AppendText
-	}
-	return func(dst []byte, v types.Value) []byte {
-		if math.IsInf(v.Float, 0) {
-			return c.AppendText(dst, v)
-		}
-		return strconv.AppendFloat(dst, v.Float, 'g', max(1, digits+extra), 64)
-	}
-}
-
 func binaryEncoder(t arrow.DataType) encoder {
 	pg, isArray := pgtypes.Of(t)
 	if isArray {
@@ -74,7 +58,7 @@ func binaryEncoder(t arrow.DataType) encoder {
 			return be.AppendUint32(dst, math.Float32bits(float32(v.Float)))
 		}
 	case "float8":
-		return func(dst []byte, v types.Value) []byte { return be.AppendUint64(dst, math.Float64bits(v.Float)) }
+		return appendDouble
 	case "bytea", "uuid":
 		return func(dst []byte, v types.Value) []byte { return append(dst, v.Bytes...) }
 	case "date":
@@ -97,6 +81,13 @@ func binaryEncoder(t arrow.DataType) encoder {
 		return func(dst []byte, v types.Value) []byte { return sql.AppendText(append(dst, 1), t, v) }
 	}
 	return func(dst []byte, v types.Value) []byte { return sql.AppendText(dst, t, v) }
+}
+
+func appendDouble(dst []byte, v types.Value) []byte {
+	if math.IsNaN(v.Float) { // Go's has another payload than that of Postgres
+		return be.AppendUint64(dst, 0x7ff8<<48)
+	}
+	return be.AppendUint64(dst, math.Float64bits(v.Float))
 }
 
 // sinceEpoch moves a date or a time to the epoch of Postgres, where the extremes are the

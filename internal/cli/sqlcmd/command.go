@@ -94,6 +94,7 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 	db := sql.Open(opt)
 	defer func() { err = errors.Join(err, db.Close()) }()
 	r := &sqlshell.Runner{Session: backend.New(db.Session(), opt.Memory), Out: p.Out, Err: p.Err}
+	defer r.Session.Close()
 	if f.CSV {
 		r.Format = sql.CSV
 	} else if f.JSON {

@@ -30,7 +30,10 @@ type Runner struct {
 	Format   func(io.Writer) sql.Output // nil: aligned tables
 }
 
-func (r *Runner) output(w io.Writer) sql.Output {
+func (r *Runner) output(st sql.Statement, w io.Writer) sql.Output {
+	if c, ok := st.Tree.(*parser.CopyOut); ok {
+		return sql.Lines(w, c.Format)
+	}
 	if r.Format == nil {
 		return sqltable.New(w)
 	}
@@ -50,6 +53,7 @@ func (r *Runner) Script(ctx context.Context, file, source string) error {
 
 // exec runs a statement. It prints to w, except for SUBSCRIBE.
 func (r *Runner) exec(ctx context.Context, st sql.Statement, w io.Writer) error {
+	defer r.Session.Sync()
 	// SUBSCRIBE runs its query many times, and would repeat each warning.
 	warned := map[string]bool{}
 	r.Session.Warn = func(message string) {
@@ -65,7 +69,7 @@ func (r *Runner) exec(ctx context.Context, st sql.Statement, w io.Writer) error 
 		}
 		return err
 	}
-	return r.Session.Exec(ctx, st, r.output(w))
+	return r.Session.Exec(ctx, st, r.output(st, w))
 }
 
 // subscribe follows the checkpoints of a job. It repeats the query instead for a terminal, which
@@ -73,7 +77,7 @@ func (r *Runner) exec(ctx context.Context, st sql.Statement, w io.Writer) error 
 func (r *Runner) subscribe(ctx context.Context, st sql.Statement, s *parser.Subscribe) error {
 	needsCheckpoints := s.After != nil || s.Copy != nil
 	if needsCheckpoints || r.Format != nil || !screen.New(r.Out).IsTerminal() {
-		out := &liveOutput{Output: r.output(r.Out), isTable: r.Format == nil}
+		out := &liveOutput{Output: r.output(st, r.Out), isTable: r.Format == nil}
 		err := r.Session.Exec(ctx, st, out)
 		e, failed := errors.AsType[*sql.Error](err)
 		if !failed || e.State != sqlstate.Unsupported || needsCheckpoints || out.columns != nil {
@@ -111,13 +115,14 @@ const pollInterval = 250 * time.Millisecond
 // repeat runs a query whenever its inputs have changed, and shows the result if it differs. A
 // terminal gets the whole result in place, and any other output gets the changes.
 func (r *Runner) repeat(ctx context.Context, st sql.Statement) error {
-	display, out, now := screen.New(r.Out), r.output(r.Out), clock.Real().Now
+	display, out, now := screen.New(r.Out), r.output(st, r.Out), clock.Real().Now
 	for last := (&backend.Result{}); ; {
 		began, result := now(), &backend.Result{}
 		st.Inputs = &sql.Inputs{}
 		if err := r.Session.Exec(ctx, st, result); err != nil {
 			return err
 		}
+		r.Session.Sync()
 		first := last.Columns == nil
 		if !first && !slices.EqualFunc(last.Columns, result.Columns, sameColumn) {
 			return errors.New("the columns of the query have changed: subscribe again")

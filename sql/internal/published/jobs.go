@@ -12,6 +12,7 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -32,6 +33,7 @@ type Jobs struct {
 	Bucket objstore.Bucket // nil: there are no jobs
 	Only   string          // hides all other jobs; may be empty
 	Cache  *view.Cache     // of Bucket; outlives the statement
+	Pins   *Pins           // replaces the newest commits; may be nil
 
 	opened map[string]*view.View // nil for a job that does not exist
 }
@@ -54,8 +56,8 @@ func (j *Jobs) Views(ctx context.Context, job string) (views []*view.Materialize
 	}
 	v, known := j.opened[job]
 	if !known {
-		v, err = j.Cache.Newest(ctx, job)
-		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+		v, err = j.open(ctx, job)
+		if err != nil {
 			return nil, false, err
 		}
 		if j.opened == nil {
@@ -68,6 +70,30 @@ func (j *Jobs) Views(ctx context.Context, job string) (views []*view.Materialize
 	}
 	views, err = v.Materialized()
 	return views, true, err
+}
+
+// Pins holds the commits that several statements share. The zero value is ready to use. It is safe for
+// concurrent use.
+type Pins struct {
+	commits sync.Map // *view.View by job; nil for a job that does not exist
+}
+
+// open returns the commit to read, or nil if there is no such job.
+func (j *Jobs) open(ctx context.Context, job string) (*view.View, error) {
+	if j.Pins != nil {
+		if v, ok := j.Pins.commits.Load(job); ok {
+			return v.(*view.View), nil
+		}
+	}
+	v, err := j.Cache.Newest(ctx, job)
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+		return nil, err
+	}
+	if j.Pins != nil {
+		first, _ := j.Pins.commits.LoadOrStore(job, v)
+		v = first.(*view.View)
+	}
+	return v, nil
 }
 
 // View returns a job that Views has found.

@@ -5,18 +5,16 @@
 package settings
 
 import (
+	_ "embed"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
-	"github.com/sabot-stream/sabot/arrow/sqlstate"
-	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 // definition describes a setting.
@@ -26,37 +24,71 @@ type definition struct {
 	parse func(string) (normal string, ok bool)
 }
 
-var definitions = []definition{
+// own lists the settings that have an effect, that would change a result, or whose default is ours.
+var own = []definition{
 	{"application_name", "", anything},
+	{"array_nulls", "on", only("on", "true")},
 	{"bytea_output", "hex", only("hex")},
 	{"client_encoding", "UTF8", only("UTF8", "utf-8", "unicode", "sql_ascii")},
 	{"client_min_messages", "notice", anything},
 	{"DateStyle", "ISO, MDY", only("ISO, MDY", "iso", "iso,mdy")},
-	{"default_transaction_isolation", "read committed", only("read committed", "read uncommitted")},
+	{"default_transaction_isolation", "read committed", isolation},
 	{"default_transaction_read_only", "off", boolean},
 	{"enable_indexscan", "on", boolean},
 	{"extra_float_digits", "1", floatDigits},
 	{"idle_in_transaction_session_timeout", "0", duration},
-	{"in_hot_standby", "off", nil},
-	{"integer_datetimes", "on", nil},
+	{"idle_session_timeout", "0", duration},
 	{"IntervalStyle", "postgres", only("postgres")},
 	{"is_superuser", "off", nil},
 	{"jit", "off", boolean},
-	{"lc_collate", "C", nil},
-	{"lc_ctype", "C", nil},
+	{"lc_monetary", "C", only("C", "POSIX")},
+	{"lc_numeric", "C", only("C", "POSIX")},
+	{"lc_time", "C", only("C", "POSIX")},
 	{"lock_timeout", "0", duration},
-	{"max_identifier_length", "63", nil},
-	{"max_index_keys", "32", nil},
+	{"quote_all_identifiers", "off", only("off", "false")},
+	{"role", "none", anything},
 	{"search_path", `"$user", public`, anything},
 	{"server_encoding", "UTF8", nil},
 	{"server_version", "15.0", nil},
 	{"server_version_num", "150000", nil},
+	{"session_authorization", "", anything},
 	{"standard_conforming_strings", "on", only("on", "true")},
 	{"statement_timeout", "0", duration},
 	{"TimeZone", "UTC", zoneName},
-	{"transaction_isolation", "read committed", only("read committed", "read uncommitted")},
+	{"timezone_abbreviations", "Default", only("Default")},
+	{"transaction_isolation", "read committed", isolation},
 	{"transaction_read_only", "off", boolean},
+	{"transform_null_equals", "off", only("off", "false")},
 }
+
+var isolation = oneOf("read uncommitted", "read committed", "repeatable read", "serializable")
+
+// postgres is the output of postgres.sql.
+//
+//go:embed postgres.tsv
+var postgres string
+
+// definitions returns all settings by their names in lower case.
+var definitions = sync.OnceValue(func() map[string]definition {
+	all := map[string]definition{}
+	for line := range strings.Lines(postgres) {
+		fields := strings.Split(strings.TrimRight(line, "\r\n"), "\t")
+		d := definition{name: fields[0], initial: fields[1]}
+		switch kind := fields[2]; {
+		case kind == "bool":
+			d.parse = boolean
+		case strings.Contains(kind, "|"):
+			d.parse = oneOf(strings.Split(kind, "|")...)
+		case kind != "":
+			d.parse = anything
+		}
+		all[strings.ToLower(d.name)] = d
+	}
+	for _, d := range own {
+		all[strings.ToLower(d.name)] = d
+	}
+	return all
+})
 
 // maxValue bounds the length of a value.
 const maxValue = 4096
@@ -71,11 +103,22 @@ func only(spellings ...string) func(string) (string, bool) {
 	}
 }
 
+// oneOf accepts the values of an enum. Those named on and off have all spellings of a boolean.
+func oneOf(values ...string) func(string) (string, bool) {
+	return func(s string) (string, bool) {
+		if normal, ok := boolean(s); ok {
+			s = normal
+		}
+		s = strings.ToLower(s)
+		return s, slices.Contains(values, s)
+	}
+}
+
 func boolean(s string) (string, bool) {
-	if on, ok := only("on", "true", "yes", "1")(s); ok {
+	if on, ok := only("on", "true", "yes", "1", "t", "y")(s); ok {
 		return on, true
 	}
-	return only("off", "false", "no", "0")(s)
+	return only("off", "false", "no", "0", "f", "n")(s)
 }
 
 func floatDigits(s string) (string, bool) {
@@ -88,6 +131,8 @@ func duration(s string) (string, bool) {
 	switch {
 	case d == 0:
 		s = "0"
+	case d%time.Hour == 0:
+		s = fmt.Sprintf("%dh", d/time.Hour)
 	case d%time.Minute == 0:
 		s = fmt.Sprintf("%dmin", d/time.Minute)
 	case d%time.Second == 0:
@@ -110,7 +155,7 @@ func zoneName(s string) (string, bool) {
 		return "UTC", true
 	}
 	if hours, err := strconv.ParseFloat(s, 64); err == nil && math.Abs(hours) < 100 {
-		s = offsetZoneName(int(hours * 3600))
+		s = offsetZoneName(int(math.Round(hours * 3600)))
 	}
 	_, err := calendar.SQLZone(s)
 	return s, err == nil
@@ -125,95 +170,4 @@ func offsetZoneName(seconds int) string {
 	clock := fmt.Sprintf("%02d:%02d:%02d", seconds/3600, seconds/60%60, seconds%60)
 	clock = strings.TrimSuffix(strings.TrimSuffix(clock, ":00"), ":00")
 	return "<" + east + clock + ">" + west + clock
-}
-
-// Values are the settings of a session. The zero value has the defaults. A change replaces the
-// maps, so a copy is a snapshot.
-type Values struct {
-	initial, changed map[string]string // by the name of the definition
-}
-
-func find(name string) (definition, error) {
-	for _, d := range definitions {
-		if strings.EqualFold(d.name, name) {
-			return d, nil
-		}
-	}
-	var names []string
-	for _, d := range definitions {
-		names = append(names, strings.ToLower(d.name))
-	}
-	return definition{}, &parser.Error{State: sqlstate.UndefinedObject,
-		Message: fmt.Sprintf("there is no setting %q%s", name, base.DidYouMean(name, names))}
-}
-
-// Get returns the name of a setting as Postgres spells it, and its value.
-func (v Values) Get(name string) (spelled, value string, err error) {
-	d, err := find(name)
-	for _, m := range []map[string]string{v.changed, v.initial} {
-		if value, ok := m[d.name]; ok {
-			return d.name, value, nil
-		}
-	}
-	return d.name, d.initial, err
-}
-
-// Value returns the value of a setting that is known to exist.
-func (v Values) Value(name string) string {
-	_, value, _ := v.Get(name)
-	return value
-}
-
-// All returns the name and the value of each setting.
-func (v Values) All() (rows [][]string) {
-	for _, d := range definitions {
-		rows = append(rows, []string{d.name, v.Value(d.name)})
-	}
-	return rows
-}
-
-// Set changes a setting to a list of values. Without values, it resets the setting, or "all".
-func (v *Values) Set(name string, values ...string) error {
-	if name == "all" && values == nil {
-		v.changed = nil
-		return nil
-	}
-	d, err := find(name)
-	if err != nil {
-		return err
-	} else if d.parse == nil {
-		return &parser.Error{State: sqlstate.ReadOnlySetting,
-			Message: fmt.Sprintf("the setting %q cannot be changed", d.name)}
-	}
-	changed := map[string]string{}
-	maps.Copy(changed, v.changed)
-	delete(changed, d.name)
-	if values != nil {
-		value, ok := strings.Join(values, ", "), false
-		if changed[d.name], ok = d.parse(value); !ok {
-			return &parser.Error{State: sqlstate.InvalidParameter,
-				Message: fmt.Sprintf("%.100q is not a supported value for the setting %q", value, d.name)}
-		}
-	}
-	v.changed = changed
-	return nil
-}
-
-// Keep makes the current values those to which RESET returns.
-func (v *Values) Keep() { v.initial = v.changed }
-
-// Timeout returns statement_timeout.
-func (v Values) Timeout() time.Duration {
-	d, _ := parseDuration(v.Value("statement_timeout"))
-	return d
-}
-
-// SearchPath returns the schemas in which a name without a schema is looked up.
-func (v Values) SearchPath() (schemas []string) {
-	for name := range strings.SplitSeq(v.Value("search_path"), ",") {
-		if name = strings.Trim(name, ` "`); name != "$user" && name != "" {
-			schemas = append(schemas, name)
-		}
-	}
-	return schemas
 }

@@ -1,0 +1,70 @@
+package server
+
+import (
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+const (
+	binaryHeader  = "PGCOPY\n\xff\r\n\x00" + "\x00\x00\x00\x00" + "\x00\x00\x00\x00" // signature, flags, extension
+	binaryTrailer = "\xff\xff"
+)
+
+// copyRows is the sql.Output of COPY TO STDOUT. Each row is one message.
+type copyRows struct {
+	*sender
+	settings  sql.Settings
+	format    *parser.CopyFormat
+	appendRow rowEncoder
+	// header is not sent by itself, because clients expect it in one message with the first row.
+	header string
+}
+
+func (r *copyRows) Begin(columns []sql.Column) error {
+	if len(columns) > maxColumns {
+		return refusal(sqlstate.TooComplex, "a result may have at most %d columns", maxColumns)
+	}
+	if r.format.Binary {
+		r.beginBinary(columns)
+		return r.err
+	}
+	lines, err := sql.NewLineEncoder(r.format, columns, r.settings)
+	if err != nil {
+		return err
+	}
+	r.appendRow = lines.AppendRow
+	r.send(&pgproto3.CopyOutResponse{ColumnFormatCodes: make([]uint16, len(columns))})
+	if r.format.Header {
+		r.send(&pgproto3.CopyData{Data: lines.AppendHeader(nil)})
+	}
+	return r.err
+}
+
+func (r *copyRows) beginBinary(columns []sql.Column) {
+	const code = pgproto3.BinaryFormat
+	tuples := newTupleEncoder(columns, []int16{code}, r.settings)
+	r.header = binaryHeader
+	r.appendRow = func(dst []byte, columns []vector.Vector, i int) []byte {
+		dst, r.header = append(dst, r.header...), ""
+		return tuples.appendRow(dst, columns, i)
+	}
+	r.send(&pgproto3.CopyOutResponse{OverallFormat: code, ColumnFormatCodes: slices.Repeat([]uint16{code}, len(columns))})
+}
+
+func (r *copyRows) Rows(rec arrow.RecordBatch) error { return r.sendEach('d', rec, r.appendRow) }
+
+func (r *copyRows) End(tag string) error {
+	if r.format.Binary {
+		r.send(&pgproto3.CopyData{Data: []byte(r.header + binaryTrailer)})
+	}
+	r.send(&pgproto3.CopyDone{})
+	r.send(&pgproto3.CommandComplete{CommandTag: []byte(tag)})
+	return r.err
+}
