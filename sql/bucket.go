@@ -40,6 +40,7 @@ func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation,
 		for _, v := range views {
 			freshness := func() (view.Freshness, error) {
 				f, err := x.freshnessOf(ctx, job)
+				f.Error = x.visibleCause(job, f.Error)
 				return f.Of(v), err
 			}
 			all = append(all, pgcatalog.Relation{Schema: job, Name: v.Name, Kind: "materialized view",
@@ -74,7 +75,7 @@ func (x *execution) findJobView(ctx context.Context, name []parser.Ident) (strin
 	var missing error
 	for _, job := range schemas {
 		if job == "public" {
-			if _, err := x.db.lookup(name); err == nil {
+			if _, err := x.lookup(name); err == nil {
 				return "", nil, nil
 			}
 		}
@@ -119,7 +120,7 @@ func (x *execution) warnOfOmissions(job string, v *view.Materialized) {
 	message := fmt.Sprintf("view %s.%s omits %s that its job could not process", job, v.Name,
 		english.Plural(int(v.Omitted.Rows), "row", ""))
 	if v.Omitted.Reason != "" {
-		message += ": " + v.Omitted.Reason
+		message += ": " + x.visibleCause(job, v.Omitted.Reason)
 	}
 	x.warn(message)
 }

@@ -27,25 +27,25 @@ import (
 )
 
 // lookup returns the relation with a name. The caller holds the lock.
-func (db *DB) lookup(name []parser.Ident) (*relation, error) {
-	id := name[len(name)-1]
+func (s *Session) lookup(name []parser.Ident) (*relation, error) {
+	id, relations := name[len(name)-1], s.visibleRelations()
 	if len(name) > 2 || (len(name) == 2 && name[0].Normalized() != "public") {
 		return nil, problem(sqlstate.UndefinedTable, "there is no schema %q", name[len(name)-2].Name)
 	}
-	if found := binder.Find(db.relations, func(r *relation) string { return r.name }, id.Identifier); len(found) == 1 {
-		return db.relations[found[0]], nil
+	if found := binder.Find(relations, func(r *relation) string { return r.name }, id.Identifier); len(found) == 1 {
+		return relations[found[0]], nil
 	}
 	var names []string
-	for _, r := range db.relations {
+	for _, r := range relations {
 		names = append(names, r.name)
 	}
 	return nil, problem(sqlstate.UndefinedTable, "there is no table or view %q%s", id.Name,
 		base.DidYouMean(id.Name, names))
 }
 
-// relation is like DB.lookup for a relation whose definition the statement may bind.
+// relation is like Session.lookup for a relation whose definition the statement may bind.
 func (x *execution) relation(name []parser.Ident) (*relation, error) {
-	r, err := x.db.lookup(name)
+	r, err := x.lookup(name)
 	if err != nil {
 		return nil, err
 	}
@@ -123,6 +123,9 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 	case r.materialized != nil:
 		if rows.Batches, err = s.db.current(s.ctx, r); err != nil {
 			s.check(0)
+			if !s.grants.Covers("public") {
+				err = problem(sqlstate.SystemError, "%s", s.withhold(fmt.Sprintf("the view %q has failed", r.name), err))
+			}
 			return binder.Entry{}, err
 		}
 	case s.numbered != nil && &s.numbered.Name[0] == &name[0]:
@@ -244,7 +247,7 @@ func (x *execution) drop(d *parser.Drop) (string, error) {
 	tag := "DROP " + strings.ToUpper(d.Kind)
 	var dropped []*relation
 	for _, name := range d.Names {
-		r, err := x.db.lookup(name)
+		r, err := x.lookup(name)
 		switch {
 		case err != nil && d.IfExists:
 		case err != nil:

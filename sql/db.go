@@ -98,6 +98,7 @@ func (db *DB) Close() error {
 type Session struct {
 	db     *DB
 	access access
+	grants published.Grants
 	pinned *pinned // nil unless the session is between Pin and Unpin
 
 	User, Database string // only reported
@@ -164,6 +165,7 @@ type execution struct {
 // begin starts a run of a statement. The caller must call admit first.
 func (s *Session) begin(st Statement) *execution {
 	jobs := s.db.jobs()
+	jobs.Grants = s.grants
 	if s.pinned != nil {
 		jobs.Pins = s.pinned.commits
 	}

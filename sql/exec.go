@@ -144,6 +144,10 @@ func (x *execution) run(ctx context.Context, out Output) (tag string, err error)
 }
 
 func (x *execution) runLocked(ctx context.Context, out Output) (string, error) {
+	if _, reads := x.Tree.(*parser.Explain); !reads && x.grants != nil {
+		// All sessions share their tables, so these would carry rows from one user to another.
+		return "", problem(sqlstate.InsufficientPrivilege, "permission denied: the user %q can only read", x.User)
+	}
 	switch n := x.Tree.(type) {
 	case *parser.CreateTable:
 		return x.createTable(ctx, n)

@@ -26,7 +26,7 @@ func (x *execution) warnOfFailure(ctx context.Context, job, name string) error {
 	case err != nil: // the rows may be readable all the same
 		x.warn(x.withhold(fmt.Sprintf("cannot tell whether job %s has failed", job), err))
 	case failure != "":
-		summary, _, _ := strings.Cut(failure, "\n")
+		summary, _, _ := strings.Cut(x.visibleCause(job, failure), "\n")
 		x.warn(fmt.Sprintf("view %s.%s may be out of date, because its job has failed: %s", job, name,
 			strings.TrimSuffix(summary, ":")))
 	}

@@ -20,7 +20,7 @@ func (s *snapshot) versioned(name []parser.Ident) (job string, m *view.Materiali
 	if m != nil || err != nil {
 		return job, m, err
 	}
-	r, err := s.db.lookup(name)
+	r, err := s.lookup(name)
 	if err != nil {
 		return "", nil, err
 	}
@@ -49,7 +49,7 @@ func (s *snapshot) Saved(name []parser.Ident, savepoint string) (*algebra.Table,
 	}
 	m, err := saved.Find(current.Name)
 	if err != nil {
-		return nil, problem(sqlstate.UndefinedTable, "in savepoint %q, %v", savepoint, err)
+		return nil, problem(sqlstate.UndefinedTable, "in savepoint %q, %v", savepoint, s.withoutHiddenViews(err))
 	}
 	s.warnOfOmissions(job, m)
 	return published.Table(m), nil

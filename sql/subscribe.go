@@ -83,7 +83,7 @@ func (x *execution) subscribe(ctx context.Context, n *parser.Subscribe, out Outp
 		case errors.Is(err, view.ErrNoHistory):
 			return problem(outsideHistory, "%v; subscribe without AFTER", err)
 		case !errors.Is(err, view.ErrStale):
-			return err
+			return x.withoutHiddenViews(err)
 		case attempt == maxAttempts:
 			return problem(sqlstate.SerializationFailure, "job %s keeps deleting the commit that this statement "+
 				"is reading: run it again", s.job)

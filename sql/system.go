@@ -62,11 +62,17 @@ func (s *snapshot) systemTable(name []parser.Ident) (entry binder.Entry, found b
 
 // list describes all relations. The caller holds the lock.
 func (x *execution) list(ctx context.Context) (all []pgcatalog.Relation, err error) {
-	for _, r := range x.db.relations {
+	for _, r := range x.visibleRelations() {
 		all = append(all, r.describe())
 	}
 	views, err := x.listJobViews(ctx)
-	return append(all, views...), err
+	all = append(all, views...)
+	for i, r := range all {
+		if r.Kind == "materialized view" {
+			all[i].Query = x.visibleDefinition(r.Schema, r.Query)
+		}
+	}
+	return all, err
 }
 
 func (r *relation) describe() pgcatalog.Relation {

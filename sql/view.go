@@ -48,7 +48,7 @@ func (x *execution) createView(ctx context.Context, c *parser.CreateView) (tag s
 		r.view, r.materialized = nil, &materializedView{query: c.Query.In(x.Source), scans: catalog.scans}
 	}
 	tag = "CREATE " + strings.ToUpper(r.kind())
-	old, _ := x.db.lookup(c.Name)
+	old, _ := x.lookup(c.Name)
 	replaces := c.Replace && old != nil && old.kind() == r.kind() && !slices.Contains(r.uses, old)
 	if replaces {
 		r.name, err = old.name, x.checkOwner(old)

@@ -37,9 +37,18 @@ func (v *View) Find(name string) (*Materialized, error) {
 	case manifest.Recovery.GetFromStart():
 		return nil, base.WithKind(base.Retry, fmt.Errorf("job %s has no views until it starts over", manifest.Job))
 	default:
-		return nil, base.WithKind(base.Invalid, fmt.Errorf("job %s has no view %q among %q%s",
-			manifest.Job, name, names, base.DidYouMean(name, names)))
+		return nil, base.WithKind(base.Invalid, &MissingError{manifest.Job, name, names})
 	}
+}
+
+// MissingError reports that a job has no materialized view with a name.
+type MissingError struct {
+	Job, Name string
+	Views     []string // those that it has
+}
+
+func (e *MissingError) Error() string {
+	return fmt.Sprintf("job %s has no view %q among %q%s", e.Job, e.Name, e.Views, base.DidYouMean(e.Name, e.Views))
 }
 
 // Followed is a materialized view that a Follower reads.

@@ -57,7 +57,7 @@ func TestFloodDisplacesItsOwnConnections(t *testing.T) {
 
 func TestClientsLogInAndCancelDuringAFlood(t *testing.T) {
 	tier.Integration(t)
-	address := start(t, "", Options{Password: "secret", Connections: 2})
+	address := start(t, "", Options{Users: usersOf(t, "secret"), Connections: 2})
 	login := func() *pgconn.PgConn {
 		c, err := pgconn.Connect(t.Context(), "postgres://ann:secret@"+address+"?sslmode=disable")
 		if err != nil {

@@ -1,6 +1,6 @@
 // Package server answers Postgres clients from a sql.DB.
 //
-// psql-wire negotiates TLS, asks for the password and frames the messages. The loop over the
+// psql-wire negotiates TLS and frames the messages. The loop over the
 // messages is our own: see ADR 180. Each connection has a goroutine and a client session. A
 // panic ends only its connection.
 package server
@@ -8,8 +8,6 @@ package server
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
-	"crypto/subtle"
 	"crypto/tls"
 	"encoding/binary"
 	"errors"
@@ -24,7 +22,6 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 	wire "github.com/jeroenrinzema/psql-wire"
-	"github.com/jeroenrinzema/psql-wire/pkg/buffer"
 	"github.com/jeroenrinzema/psql-wire/pkg/types"
 
 	"github.com/sabot-stream/sabot/internal/clock"
@@ -34,7 +31,7 @@ import (
 
 // Options configures a server.
 type Options struct {
-	Password    string       // empty: clients need none
+	Users       *Users       // nil: clients need no password
 	TLS         *tls.Config  // if set, clients must use TLS
 	Connections int          // the most sessions at a time; must be positive
 	Memory      int64        // bytes for the cursors and prepared statements of a session; 0 means no limit
@@ -55,8 +52,7 @@ const (
 
 type server struct {
 	Options
-	db    *sql.DB
-	quiet *slog.Logger // psql-wire would log queries
+	db *sql.DB
 
 	handshake *wire.Server
 	lobby     lobby
@@ -68,9 +64,10 @@ type server struct {
 
 // Serve accepts clients until ctx ends. It then closes the listener and all connections.
 func Serve(ctx context.Context, l net.Listener, db *sql.DB, opt Options) error {
-	s := &server{Options: opt, db: db, quiet: slog.New(slog.DiscardHandler), sessions: map[uint64]*connection{}}
+	s := &server{Options: opt, db: db, sessions: map[uint64]*connection{}}
 	s.lobby.capacity = maxWaiting
-	s.handshake, _ = wire.NewServer(nil, wire.Logger(s.quiet)) // the option cannot fail
+	quiet := slog.New(slog.DiscardHandler)                   // psql-wire would log queries
+	s.handshake, _ = wire.NewServer(nil, wire.Logger(quiet)) // the option cannot fail
 	s.handshake.BufferedMsgSize, s.handshake.TLSConfig, s.handshake.CancelRequest = maxStartupMessage, s.TLS, s.cancel
 	var connections sync.WaitGroup
 	defer connections.Wait()
@@ -137,7 +134,7 @@ func (s *server) serve(ctx context.Context, conn net.Conn) {
 	c.heapFull = &s.heapFull
 	defer c.Close()
 	defer c.flush()
-	key, err := s.start(ctx, c, version, stream != net.Conn(raw))
+	key, err := s.start(c, version, stream != net.Conn(raw))
 	if err != nil {
 		c.sendError("FATAL", err)
 		return
@@ -150,8 +147,7 @@ func (s *server) serve(ctx context.Context, conn net.Conn) {
 }
 
 // start authenticates a client, and applies the settings of its startup message.
-func (s *server) start(ctx context.Context, c *connection, version types.Version,
-	encrypted bool) (key uint64, err error) {
+func (s *server) start(c *connection, version types.Version, encrypted bool) (key uint64, err error) {
 	if version.Major() != 3 {
 		return 0, refusal("0A000", "unsupported frontend protocol %d.%d", version.Major(), version.Minor())
 	} else if s.TLS != nil && !encrypted {
@@ -160,6 +156,9 @@ func (s *server) start(ctx context.Context, c *connection, version types.Version
 	fields := strings.Split(string(c.reader.Msg), "\x00")
 	var unknown []string
 	for i := 0; i+1 < len(fields); i += 2 {
+		if fields[i] == "user" {
+			c.User = strings.ToValidUTF8(fields[i+1], "?")
+		}
 		if strings.HasPrefix(fields[i], "_pq_.") {
 			unknown = append(unknown, fields[i])
 		}
@@ -167,9 +166,13 @@ func (s *server) start(ctx context.Context, c *connection, version types.Version
 	if version.Minor() > 0 || unknown != nil {
 		c.send(&pgproto3.NegotiateProtocolVersion{NewestMinorProtocol: 3 << 16, UnrecognizedOptions: unknown})
 	}
-	if err := s.authenticate(ctx, c); err != nil {
-		return 0, err
+	if s.Users != nil {
+		if err := c.authenticate(s.Users); err != nil {
+			return 0, err
+		}
 	}
+	c.send(&pgproto3.AuthenticationOk{})
+	c.Settings.SetUser(c.User)
 	c.Database = ""
 	for i := 0; i+1 < len(fields) && fields[i] != ""; i += 2 {
 		if err := c.startupParameter(fields[i], fields[i+1]); err != nil {
@@ -183,28 +186,9 @@ func (s *server) start(ctx context.Context, c *connection, version types.Version
 	return s.join(c)
 }
 
-func (s *server) authenticate(ctx context.Context, c *connection) error {
-	if s.Password == "" {
-		c.send(&pgproto3.AuthenticationOk{})
-		return nil
-	}
-	c.flush()
-	ask := wire.ClearTextPassword(func(ctx context.Context, _, _, password string) (context.Context, bool, error) {
-		got, want := sha256.Sum256([]byte(password)), sha256.Sum256([]byte(s.Password))
-		if subtle.ConstantTimeCompare(got[:], want[:]) != 1 {
-			return ctx, false, refusal("28P01", "password authentication failed")
-		}
-		return ctx, true, nil
-	})
-	_, err := ask(ctx, buffer.NewWriter(s.quiet, c.stream), c.reader)
-	return err
-}
-
 func (c *connection) startupParameter(name, value string) error {
 	switch {
-	case name == "user":
-		c.User = strings.ToValidUTF8(value, "?")
-		c.Settings.SetUser(c.User)
+	case name == "user": // it has been authenticated
 	case name == "database":
 		c.Database = strings.ToValidUTF8(value, "?")
 	case name == "options": // as in -c name=value --name=value

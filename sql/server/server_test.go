@@ -328,7 +328,7 @@ func TestCancel(t *testing.T) {
 }
 
 func TestAdmission(t *testing.T) {
-	address := start(t, "", Options{Password: "secret", Connections: 1})
+	address := start(t, "", Options{Users: usersOf(t, "secret\n"), Connections: 1})
 	for _, step := range [][2]string{{"wrong", "28P01"}, {"secret", "<nil>"}, {"secret", "53300"}} {
 		c, err := pgconn.Connect(t.Context(), "postgres://ann:"+step[0]+"@"+address)
 		if err == nil {

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"errors"
 	"io"
 	"net"
@@ -32,18 +31,7 @@ func serveNotes(t *testing.T) (address string, add func(name, line string)) {
 			t.Fatal(err)
 		}
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	db, done := sql.Open(sql.Options{Bucket: bucket}), make(chan error)
-	go func(ctx context.Context) { done <- Serve(ctx, l, db, Options{Connections: 10}) }(t.Context())
-	t.Cleanup(func() {
-		if err := errors.Join(<-done, db.Close()); err != nil {
-			t.Error(err)
-		}
-	})
-	return l.Addr().String(), add
+	return serveBucket(t, bucket, "", Options{}), add
 }
 
 // messages receives each CopyData message.

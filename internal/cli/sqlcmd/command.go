@@ -42,7 +42,7 @@ type Flags struct {
 	DisableRule []string `env:"-" help:"Turn off an optimization of queries, such as index-scan." placeholder:"RULE"`
 
 	Listen         string `group:"Server" env:"-" help:"Serve Postgres clients at this address, after running -f or -c." placeholder:"HOST:PORT"`
-	PasswordFile   string `group:"Server" help:"File whose first line is the password. Required beyond loopback." placeholder:"FILE"`
+	PasswordFile   string `group:"Server" help:"File with the users, their passwords and their grants, or with one password. Required beyond loopback." placeholder:"FILE"`
 	TLSCert        string `group:"Server" name:"tls-cert" and:"tls" help:"Certificate in PEM format. Clients must then use TLS. Required beyond loopback." placeholder:"FILE"`
 	TLSKey         string `group:"Server" name:"tls-key" and:"tls" help:"Private key of the certificate." placeholder:"FILE"`
 	MaxConnections int    `group:"Server" help:"Maximum number of clients (default ${default})." default:"100" placeholder:"N"`

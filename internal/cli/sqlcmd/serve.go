@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"runtime/debug"
-	"strings"
 
 	"github.com/sabot-stream/sabot/internal/cli/sqlshell"
 	"github.com/sabot-stream/sabot/internal/memlimit"
@@ -42,7 +41,7 @@ func (f Flags) serve(ctx context.Context, db *sql.DB, r *sqlshell.Runner, limits
 	return server.Serve(ctx, l, db, opt)
 }
 
-// secure loads the password and the certificate. Both are required unless the address is loopback.
+// secure loads the users and the certificate. Both are required unless the address is loopback.
 func (f Flags) secure(address *net.TCPAddr, opt *server.Options) error {
 	switch {
 	case !address.IP.IsLoopback() && (f.PasswordFile == "" || f.TLSCert == ""):
@@ -56,9 +55,9 @@ func (f Flags) secure(address *net.TCPAddr, opt *server.Options) error {
 		if err != nil {
 			return usage("--password-file: %v", err)
 		}
-		line, _, _ := strings.Cut(string(text), "\n")
-		if opt.Password = strings.TrimSuffix(line, "\r"); opt.Password == "" {
-			return usage("--password-file: the first line of %s is empty", f.PasswordFile)
+		opt.Users, err = server.ParseUsers(string(text))
+		if err != nil {
+			return usage("--password-file %s: %v", f.PasswordFile, err)
 		}
 	}
 	if f.TLSCert != "" {

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"slices"
 	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -34,6 +35,7 @@ type Jobs struct {
 	Only   string          // hides all other jobs; may be empty
 	Cache  *view.Cache     // of Bucket; outlives the statement
 	Pins   *Pins           // replaces the newest commits; may be nil
+	Grants Grants          // hides all other views
 
 	opened map[string]*view.View // nil for a job that does not exist
 }
@@ -51,7 +53,7 @@ func (j *Jobs) Names(ctx context.Context) ([]string, error) {
 
 // Views returns the views of a job, and reports whether the job exists.
 func (j *Jobs) Views(ctx context.Context, job string) (views []*view.Materialized, exists bool, err error) {
-	if j.Bucket == nil || (j.Only != "" && job != j.Only) || checkpoint.CheckName(job) != nil {
+	if j.Bucket == nil || (j.Only != "" && job != j.Only) || checkpoint.CheckName(job) != nil || !j.Grants.mentions(job) {
 		return nil, false, nil
 	}
 	v, known := j.opened[job]
@@ -69,6 +71,9 @@ func (j *Jobs) Views(ctx context.Context, job string) (views []*view.Materialize
 		return nil, false, nil
 	}
 	views, err = v.Materialized()
+	if !j.Grants.Covers(job) {
+		views = slices.DeleteFunc(slices.Clone(views), func(m *view.Materialized) bool { return !j.Grants.Allows(job, m.Name) })
+	}
 	return views, true, err
 }
 
