@@ -2,6 +2,8 @@ package aggfunc
 
 import (
 	"bytes"
+	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -74,8 +76,14 @@ type groupMode struct {
 	signs  []int8
 
 	// Scratch space for update.
-	changed selection
-	entries []uint32
+	changed []modeChange
+	slots   []uint32
+}
+
+// modeChange is a value that a batch has added or removed.
+type modeChange struct {
+	row         int32
+	slot, entry uint32
 }
 
 // The accumulators of a groupMode.
@@ -104,19 +112,27 @@ func (m *groupMode) Bind(b *batch.Batch) {
 }
 
 func (m *groupMode) update(acc []objstate.Column, rows []int32, slots []uint32) {
-	m.changed.reset()
-	m.entries = m.entries[:0]
+	m.changed, m.slots = m.changed[:0], m.slots[:0]
 	for k, row := range rows {
 		if key := m.Of(row); key != nil {
-			m.entries = append(m.entries, m.values.add(slots[k], key, operator.SignAt(m.signs, row)))
-			m.changed.add(row, slots[k])
+			entry := m.values.add(slots[k], key, operator.SignAt(m.signs, row))
+			m.changed = append(m.changed, modeChange{row, slots[k], entry})
 		}
 	}
-	key := func(i int) string { return text.UnsafeString(m.Of(m.changed.rows[i])) }
+	// In the order of the input, each value could load a block that the previous step has just evicted.
+	if t := m.values.table; t.Loaded() > 0 {
+		slices.SortFunc(m.changed, func(a, b modeChange) int {
+			return cmp.Or(cmp.Compare(a.slot, b.slot), bytes.Compare(t.Suffix(a.entry), t.Suffix(b.entry)))
+		})
+	}
+	for _, c := range m.changed {
+		m.slots = append(m.slots, c.slot)
+	}
+	key := func(i int) string { return text.UnsafeString(m.Of(m.changed[i].row)) }
 	at := func(i int) []byte { return m.peersOf(m.values.suffixOf(key(i))) }
-	for from, to := range m.values.table.Steps(m.changed.slots, at) {
+	for from, to := range m.values.table.Steps(m.slots, at) {
 		for i := from; i < to; i++ {
-			slot, first, n := m.changed.slots[i], key(i), m.values.table.Count(m.entries[i])
+			slot, first, n := m.slots[i], key(i), m.values.table.Count(m.changed[i].entry)
 			if !m.SortsByBytes() {
 				peers := at(i)
 				c := m.values.table.Seek(slot, peers)
