@@ -40,8 +40,8 @@ func streamedKeysOf(a emitter) *rowstore.KeyEncoder {
 type ExternalValues struct {
 	// MaxBytes is the size beyond which a list moves. If it is 0, the size follows from the memory limit.
 	MaxBytes int
-	// Loaded returns the number of windows that are in memory whenever the one in a slot is, such as the open
-	// sessions of its key. They share one budget. If it is nil, each window is loaded by itself.
+	// Loaded returns the number of windows that a row brings into memory along with the one in a slot, such as
+	// all open sessions of its key. If it is nil, that is just the one.
 	Loaded func(slot uint32) int
 
 	list   *List
@@ -49,6 +49,7 @@ type ExternalValues struct {
 	tables []externalTable
 	closed []Extent // windows whose values Purge will delete
 	suffix []byte   // scratch
+	large  []uint32 // scratch
 }
 
 // Extent identifies a window of one key by a closed range of times, which no other open window
@@ -137,21 +138,24 @@ func (x *ExternalValues) maxBytes() int64 {
 	return min(x.list.Store.RowBudget(), math.MaxInt64/bytesPerValue) * bytesPerValue / int64(len(x.tables))
 }
 
-// MoveLarge moves the large lists among some dirty slots.
+// MoveLarge moves the large lists among the slots that a batch has changed, which may repeat. All windows
+// that the batch has needed in memory share one budget, since the next batch is likely to need them too.
 func (x *ExternalValues) MoveLarge(cols []objstate.Column, slots []uint32, extentOf func(slot uint32) Extent) {
-	loaded := map[uint32]int64{} // slots repeat, and counting takes a pass over the windows
 	for _, table := range x.tables {
 		most := x.maxBytes()
+		x.large = x.large[:0]
 		for _, slot := range slots {
-			l := x.listAt(table, cols, slot)
-			size := int64(l.Size())
-			if x.Loaded != nil && size > minShare {
-				if loaded[slot] == 0 {
-					loaded[slot] = int64(x.Loaded(slot))
-				}
-				size *= loaded[slot]
+			if l := x.listAt(table, cols, slot); !l.marked && int64(l.Size()) > min(most, minShare) {
+				l.marked, x.large = true, append(x.large, slot)
 			}
-			if size > most {
+		}
+		for _, slot := range x.large {
+			l, sharing := x.listAt(table, cols, slot), len(x.large)
+			if x.Loaded != nil {
+				sharing *= x.Loaded(slot)
+			}
+			l.marked = false
+			if int64(l.Size()) > most/int64(sharing) {
 				x.move(table, extentOf(slot), l)
 			}
 		}

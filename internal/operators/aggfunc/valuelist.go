@@ -25,6 +25,7 @@ type valueList struct {
 
 	moved  bool                     // more values are in a table; see ExternalValues
 	merged iter.Seq2[string, int64] // all values if some have moved; nil in a Reader
+	marked bool                     // only during ExternalValues.MoveLarge
 }
 
 // each yields the values in order, with their copies. It may yield a value several times in a row.

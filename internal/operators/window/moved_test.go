@@ -120,6 +120,33 @@ func TestSessionsOfAKeyShareOneBudget(t *testing.T) {
 	w.Watermark("end", base.EndOfTime)
 }
 
+// Each list stays within the budget, but a batch needs them all.
+func TestGroupsOfABatchShareOneBudget(t *testing.T) {
+	const groups, rowsEach, budget = 16, 400, 32 << 10
+	w := newWindowRun(t, 1, plan.HoppingWindow)
+	w.spec.Aggs = []sabot.Agg{{Func: plan.ModeAgg, Column: "i", Name: "mode"}}
+	w.spec.Size, w.maxBytes = w.spec.Slide, budget
+	w.model = unmovedRun{w}.newModel()
+	w.Open()
+	var rows []optest.Row
+	for len(rows) < groups*rowsEach {
+		rows = append(rows, w.Rows()...)
+	}
+	for i := range rows {
+		rows[i].Time, rows[i].Vals[0] = 0, int64(i%groups)
+	}
+	w.both("batch", func() error { return w.op.Batch(0, w.Feed.Batch(rows, nil), w.got) },
+		func(m bruteForce) optest.Answer { return m.Batch(rows) })
+	x, held := w.op.(*window).targets[0], 0
+	for _, slot := range x.slots[:groups] {
+		held += x.t.Cols[0].Object(slot).Size()
+	}
+	if held > budget {
+		t.Errorf("the groups hold %d bytes, with a budget of %d", held, budget)
+	}
+	w.Watermark("end", base.EndOfTime)
+}
+
 // unmovedRun is a windowRun whose model is an unmovedWindow.
 type unmovedRun struct{ *windowRun }
 
