@@ -37,12 +37,15 @@ func newOneGroup(t *testing.T, a plan.Agg, typ arrow.DataType, ctx Context) *one
 	for _, f := range g.agg.accumulators() {
 		g.acc = append(g.acc, objstate.OneSlot(f))
 	}
+	keys := optest.NewDisk(t, []arrow.Field{{Type: types.Int64}}).Resume().Keys()
 	if m := multisetOf(g.agg); m != nil {
-		keys := optest.NewDisk(t, []arrow.Field{{Type: types.Int64}}).Resume().Keys()
 		m.table = keys.Ordered(objstate.Spec{Name: "values", Schema: []arrow.Field{operator.CopiesColumn}})
-		key := rowkey.AppendInt64(nil, 0)
-		keys.Slots([]uint64{0}, rowkey.Column{Bytes: key, Offsets: []int32{0, int32(len(key))}}, nil, nil)
 	}
+	if s, ok := g.agg.(*distinctSpellings); ok {
+		s.values.table = keys.Entries(objstate.Spec{Name: "values", Schema: spellingsSchema()})
+	}
+	key := rowkey.AppendInt64(nil, 0)
+	keys.Slots([]uint64{0}, rowkey.Column{Bytes: key, Offsets: []int32{0, int32(len(key))}}, nil, nil)
 	return g
 }
 
