@@ -23,6 +23,9 @@ const (
 	maxPause = 10 * time.Second
 	// drainTimeout is how long a clean stop waits for the remaining deletes.
 	drainTimeout = 10 * time.Second
+	// readerGrace is how long a job with views keeps the packs of earlier commits. Readers cannot write to the
+	// bucket, so nothing tells the job that one is still in a long statement or a transaction.
+	readerGrace = time.Minute
 )
 
 // errDeposed ends deleting, because a newer term has been committed.
@@ -43,8 +46,15 @@ type deleter struct {
 
 	mu     sync.Mutex
 	keys   []string
-	list   bool      // sweep for objects that earlier processes left behind
-	queued time.Time // when this process last knew that it leads the job
+	spared []sparedPack // oldest first
+	list   bool         // sweep for objects that earlier processes left behind
+	queued time.Time    // when this process last knew that it leads the job
+}
+
+// sparedPack is garbage that readers may still need.
+type sparedPack struct {
+	key   string
+	until time.Time
 }
 
 func newDeleter(store *checkpoint.Store, c clock.Clock, log *slog.Logger, manifest func() *pb.Manifest) *deleter {
@@ -64,9 +74,24 @@ func newDeleter(store *checkpoint.Store, c clock.Clock, log *slog.Logger, manife
 // collectable, which proves that this process leads the job.
 func (d *deleter) add(keys []string) {
 	d.mu.Lock()
-	d.keys, d.queued = append(d.keys, keys...), d.clock.Now()
+	d.queued = d.clock.Now()
+	hasReaders := checkpoint.HasViews(d.manifest())
+	for _, k := range keys {
+		if _, _, isPack := d.store.Paths.ParsePack(k); isPack && hasReaders {
+			d.spared = append(d.spared, sparedPack{k, d.queued.Add(readerGrace)})
+		} else {
+			d.keys = append(d.keys, k)
+		}
+	}
 	d.mu.Unlock()
 	base.Signal(d.wake)
+}
+
+// release queues the packs that are spared no later than a time. The caller holds the lock.
+func (d *deleter) release(by time.Time) {
+	for len(d.spared) > 0 && !d.spared[0].until.After(by) {
+		d.keys, d.spared = append(d.keys, d.spared[0].key), d.spared[1:]
+	}
 }
 
 // sweep queues a search for objects that earlier processes left behind.
@@ -79,6 +104,9 @@ func (d *deleter) sweep() {
 
 // drain waits until everything queued has been deleted, but no longer than drainTimeout.
 func (d *deleter) drain(ctx context.Context) {
+	d.mu.Lock()
+	d.release(d.queued.Add(readerGrace)) // there may be no next process to delete them
+	d.mu.Unlock()
 	close(d.last)
 	timeout := d.clock.NewTimer(drainTimeout)
 	defer timeout.Stop()
@@ -94,8 +122,11 @@ func (d *deleter) drain(ctx context.Context) {
 func (d *deleter) run(ctx context.Context) {
 	defer close(d.done)
 	var failed []string
+	var due <-chan time.Time // nil while no pack is spared
 	for {
 		select {
+		case <-due:
+			due = nil
 		case <-d.wake:
 		case <-d.last:
 			if !d.waiting() {
@@ -107,6 +138,11 @@ func (d *deleter) run(ctx context.Context) {
 		// Take the queue and unlock before any I/O, because the coordinator's loop calls add.
 		// Failed keys wait for the next wakeup, so a bucket outage does not cause a busy loop.
 		d.mu.Lock()
+		d.release(d.clock.Now())
+		if due == nil && len(d.spared) > 0 {
+			// If the job has gone idle, each round costs a check of its leadership.
+			due = d.clock.NewTimer(readerGrace).C
+		}
 		b := batch{deleter: d, keys: append(d.keys, failed...), alive: d.queued}
 		list := d.list
 		d.keys, d.list = nil, false
