@@ -27,6 +27,9 @@ type Options struct {
 	// Memory limits the bytes that one statement, or one materialized view, holds in operators and
 	// results. The process may need twice as much, because of garbage. 0 means no limit.
 	Memory int64
+	// Shared limits the bytes that all sessions use to read the bucket. Half of it bounds the cache of lookups.
+	// The rest is for scans of large views, which wait for their turn. 0 means no such limit.
+	Shared int64
 
 	// Bucket makes each of its jobs a read-only schema with the job's materialized views. It may be
 	// nil. Lookups in these views share a cache of half of Memory, or of 256 MiB if that is 0.
@@ -60,8 +63,9 @@ type DB struct {
 	types     parser.UserTypes
 	origins   map[*parser.UserType]typeOrigin
 
-	polls    published.Polls // has its own lock
-	exported sync.Map        // *pinned by its name
+	polls     published.Polls      // has its own lock
+	admission *published.Admission // may be nil
+	exported  sync.Map             // *pinned by its name
 }
 
 // Open returns a DB without tables.
@@ -73,8 +77,12 @@ func Open(opt Options) *DB {
 		opt.Log = slog.New(slog.DiscardHandler)
 	}
 	db := &DB{opt: opt, mu: make(chan struct{}, 1)}
+	cacheBytes := cmp.Or(max(0, opt.Memory)/2, 256<<20)
+	if opt.Shared > 0 {
+		cacheBytes, db.admission = min(cacheBytes, opt.Shared/2), published.NewAdmission(opt.Shared/2)
+	}
 	if opt.Bucket != nil {
-		db.cache = view.NewCache(opt.Bucket, cmp.Or(max(0, opt.Memory)/2, 256<<20))
+		db.cache = view.NewCache(opt.Bucket, cacheBytes)
 	}
 	return db
 }

@@ -193,6 +193,8 @@ func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err 
 	if x.jobs.Bucket == nil {
 		return x.run(ctx, out)
 	}
+	ctx, release := x.db.admission.For(ctx)
+	defer release()
 	memory := x.memory
 	for range maxAttempts {
 		if memory != nil {

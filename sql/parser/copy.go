@@ -18,9 +18,13 @@ func CopyFormatOf(s Statement) *CopyFormat {
 
 func (p *parser) copyTo() Statement {
 	var query *Query
-	if p.seesQuery(0) || p.sees("(") {
+	switch {
+	case p.take("("): // this is no subquery, whose LIMIT would have to see all rows
 		query = p.query()
-	} else {
+		p.expect(")")
+	case p.seesQuery(0):
+		query = p.query()
+	default:
 		query = selectFrom(p.tableOrFile(), p.columnList())
 	}
 	if p.sees("from") {

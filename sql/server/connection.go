@@ -1,12 +1,15 @@
 package server
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"net"
+	"os"
 	"strings"
 	"sync/atomic"
+	"time"
 	"unicode/utf8"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -15,6 +18,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/backend"
 	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
@@ -77,7 +81,18 @@ func (c *connection) run(ctx context.Context) {
 }
 
 func (c *connection) receive() (m pgproto3.FrontendMessage, err error) {
+	timeout, state := "idle_session_timeout", sqlstate.Code("57P05")
+	if c.Status() != 'I' {
+		timeout, state = "idle_in_transaction_session_timeout", "25P03"
+	}
+	if d := c.Settings.Duration(timeout); d > 0 {
+		_ = c.stream.SetReadDeadline(clock.Real().Now().Add(d)) // a closed connection fails below
+		defer c.stream.SetReadDeadline(time.Time{})
+	}
 	kind, _, err := c.reader.ReadTypedMsg()
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return nil, refusal(state, "the connection has exceeded its %s", timeout)
+	}
 	if errors.Is(err, buffer.ErrMessageSizeExceeded) {
 		return nil, refusal("54000", "a message may have at most %d bytes", maxMessage)
 	} else if err != nil {
@@ -113,6 +128,7 @@ func (c *connection) handle(ctx context.Context, message pgproto3.FrontendMessag
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	c.cancel.Store(&cancel)
+	defer watchPeer(c.stream, c.reader.Buffer.(*bufio.Reader), cancel)()
 	if c.heapFull.Load() {
 		cancel(errHeapFull)
 	}

@@ -3,11 +3,21 @@ package server
 import (
 	"context"
 	"runtime"
+	"runtime/debug"
 	"runtime/metrics"
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/clock"
 )
+
+// LimitProcess sets the Go runtime's memory limit, so that a server stays within that many bytes. It returns
+// the values for Options.Heap and sql.Options.Shared.
+func LimitProcess(bytes int64) (heap, shared int64) {
+	const code = 80 << 20 // the resident pages of the program, which the runtime does not count
+	bytes = max(bytes-code, bytes/2)
+	debug.SetMemoryLimit(min(bytes*95/100, debug.SetMemoryLimit(-1)))
+	return bytes * 85 / 100, bytes * 60 / 100
+}
 
 const heapInterval = 100 * time.Millisecond
 

@@ -37,7 +37,7 @@ type Flags struct {
 	Bucket  string            `help:"Bucket of jobs, a folder or URL. Each job is a read-only schema with its materialized views." placeholder:"URL"`
 	Param   map[string]string `help:"Parameters for the options of connectors." placeholder:"NAME=VALUE;..."`
 	Timeout *time.Duration    `help:"Time limit of a statement. 0 means no limit (default: 0, or 1m with --listen)." placeholder:"DURATION"`
-	Memory  string            `help:"Memory limit of a statement or a materialized view, such as 512MiB. 0 means no limit (default: a third of the container's or machine's memory, or an eighth with --listen)." placeholder:"SIZE"`
+	Memory  string            `help:"Memory limit of a statement or a materialized view, such as 512MiB. From that size up, it also limits a whole server. 0 means no limit (default: a third of the container's or machine's memory, or an eighth with --listen)." placeholder:"SIZE"`
 
 	DisableRule []string `env:"-" help:"Turn off an optimization of queries, such as index-scan." placeholder:"RULE"`
 
@@ -45,7 +45,7 @@ type Flags struct {
 	PasswordFile   string `group:"Server" help:"File with the users, their passwords and their grants, or with one password. Required beyond loopback." placeholder:"FILE"`
 	TLSCert        string `group:"Server" name:"tls-cert" and:"tls" help:"Certificate in PEM format. Clients must then use TLS. Required beyond loopback." placeholder:"FILE"`
 	TLSKey         string `group:"Server" name:"tls-key" and:"tls" help:"Private key of the certificate." placeholder:"FILE"`
-	MaxConnections int    `group:"Server" help:"Maximum number of clients (default ${default})." default:"100" placeholder:"N"`
+	MaxConnections int    `group:"Server" help:"Maximum number of clients (default ${default})." default:"250" placeholder:"N"`
 }
 
 // Process is the environment of the command.
@@ -91,6 +91,10 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 		defer opt.Bucket.Close()
 	}
 	opt.Log = slog.New(slog.NewTextHandler(p.Err, &slog.HandlerOptions{ReplaceAttr: secret.RedactAttr}))
+	var heap int64
+	if f.Listen != "" {
+		heap = f.limitServer(&opt)
+	}
 	db := sql.Open(opt)
 	defer func() { err = errors.Join(err, db.Close()) }()
 	r := &sqlshell.Runner{Session: backend.New(db.Session(), opt.Memory), Out: p.Out, Err: p.Err}
@@ -109,7 +113,7 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	return f.serve(ctx, db, r, opt)
+	return f.serve(ctx, db, r, opt, heap)
 }
 
 // options resolves the limits. A server has lower limits, because its clients share the machine.

@@ -1,12 +1,13 @@
 package sqlcmd
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
+	"math"
 	"net"
 	"os"
-	"runtime/debug"
 
 	"github.com/sabot-stream/sabot/internal/cli/sqlshell"
 	"github.com/sabot-stream/sabot/internal/memlimit"
@@ -15,16 +16,12 @@ import (
 )
 
 // serve runs the script of the flags, if there is one, and then serves clients until ctx ends.
-func (f Flags) serve(ctx context.Context, db *sql.DB, r *sqlshell.Runner, limits sql.Options) error {
+func (f Flags) serve(ctx context.Context, db *sql.DB, r *sqlshell.Runner, limits sql.Options, heap int64) error {
 	address, err := net.ResolveTCPAddr("tcp", f.Listen)
 	if err != nil {
 		return usage("--listen: %v", err)
 	}
-	opt := server.Options{Connections: f.MaxConnections, Memory: limits.Memory, Log: limits.Log}
-	opt.Heap = memlimit.Available() / 2
-	if limit := memlimit.Default(); limit > 0 {
-		debug.SetMemoryLimit(min(limit, debug.SetMemoryLimit(-1))) // collect garbage before it doubles the heap
-	}
+	opt := server.Options{Connections: f.MaxConnections, Memory: limits.Memory, Heap: heap, Log: limits.Log}
 	if err := f.secure(address, &opt); err != nil {
 		return err
 	}
@@ -39,6 +36,21 @@ func (f Flags) serve(ctx context.Context, db *sql.DB, r *sqlshell.Runner, limits
 	}
 	fmt.Fprintf(r.Err, "Listening on %s\n", l.Addr())
 	return server.Serve(ctx, l, db, opt)
+}
+
+// minServerMemory is the least for a whole server. A lower --memory applies only to each statement.
+const minServerMemory = 512 << 20
+
+// limitServer limits the memory of the process, and returns the limit of its live heap.
+func (f Flags) limitServer(opt *sql.Options) (heap int64) {
+	total := memlimit.Available() * 3 / 4
+	if f.Memory != "" && opt.Memory > 0 {
+		total = min(cmp.Or(total, math.MaxInt64/100), max(opt.Memory, minServerMemory))
+	}
+	if total > 0 { // the machine's memory may be unknown
+		heap, opt.Shared = server.LimitProcess(total)
+	}
+	return heap
 }
 
 // secure loads the users and the certificate. Both are required unless the address is loopback.

@@ -215,7 +215,13 @@ func (s source) read(ctx context.Context, columns []string) iter.Seq2[arrow.Reco
 	case s.scan != nil:
 		return s.scan.read(ctx, columns)
 	}
-	return s.view.Scan(ctx, columns...)
+	return func(yield func(arrow.RecordBatch, error) bool) {
+		if err := admit(ctx, s.view.Rows); err != nil {
+			yield(nil, err)
+			return
+		}
+		s.view.Scan(ctx, columns...)(yield)
+	}
 }
 
 type reader struct {
@@ -224,6 +230,7 @@ type reader struct {
 	stop   func()
 	memory *inline.Budget // may be nil
 	held   int64
+	rows   int64 // so far
 }
 
 func (r *reader) hold(bytes int64) error { return r.memory.Resize(&r.held, bytes) }
@@ -235,6 +242,10 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	}
 	if err == nil {
 		err = ctx.Err()
+	}
+	if err == nil { // the size of a lookup or an index scan is not known in advance
+		r.rows += rows.NumRows()
+		err = admit(ctx, r.rows)
 	}
 	if err == nil {
 		rows, err = batch.ProjectByName(rows, r.schema)
