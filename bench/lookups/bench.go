@@ -1,5 +1,5 @@
 // Package lookups measures lookups by key and by an indexed column through the Postgres wire protocol,
-// compared with PostgreSQL.
+// compared with PostgreSQL. It also measures COPY, and the memory of a server with many clients.
 //
 // Both servers have the same rows. One client sends them the same random keys in alternating rounds,
 // and checks each answer. A first pass over the keys fills the caches, and is reported separately.
@@ -18,6 +18,7 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/sabot-stream/sabot/bench/process"
 	"github.com/sabot-stream/sabot/bench/report"
@@ -30,6 +31,7 @@ type Options struct {
 	Postgres string `required:"" help:"URL of a PostgreSQL database on this machine. It gets a temporary table." placeholder:"URL"`
 	Rows     int    `default:"1000000" help:"Number of rows in the view and in the table."`
 	Lookups  int    `default:"10000" help:"Number of lookups in each pass over the keys."`
+	Clients  int    `default:"200" help:"Number of connections that read at the same time."`
 	Profile  string `help:"File for the CPU profile of Sabot's server."`
 	JSON     bool   `help:"Print the figures as JSON."`
 }
@@ -104,13 +106,16 @@ func Bench(ctx context.Context, o Options, program []string, w io.Writer) (err e
 			return err
 		}
 	}
-	return nil
+	if err := compareCopies(ctx, o, sabot, postgres, w); err != nil {
+		return err
+	}
+	return measureCrowd(ctx, o, sabot, keys, w)
 }
 
 // compare sends all keys to both servers. It returns their CPU times in seconds, and Sabot's requests.
 func compare(ctx context.Context, sabot *child, postgres client, p pass, keys []int64) (
 	ours, theirs float64, requests int64, err error) {
-	before, err := sabot.requests()
+	before, _, err := sabot.usage()
 	if err != nil {
 		return 0, 0, 0, err
 	}
@@ -122,7 +127,7 @@ func compare(ctx context.Context, sabot *child, postgres client, p pass, keys []
 		}
 		ours, theirs = ours+a, theirs+b
 	}
-	after, err := sabot.requests()
+	after, _, err := sabot.usage()
 	return ours, theirs, after - before, err
 }
 
@@ -187,4 +192,70 @@ func (c client) lookUp(ctx context.Context, p pass, keys []int64) (float64, erro
 	}
 	after, err := process.CPUTime(c.pid)
 	return after - before, err
+}
+
+// compareCopies prints the CPU time of copying all rows in each format. Both outputs must have the same size.
+func compareCopies(ctx context.Context, o Options, sabot *child, postgres client, w io.Writer) error {
+	for _, format := range []string{"text", "csv", "binary"} {
+		ours, got, errSabot := sabot.copyOut(ctx, "spend", format)
+		theirs, want, errPostgres := postgres.copyOut(ctx, "spend", format)
+		if err := errors.Join(errSabot, errPostgres); err != nil {
+			return err
+		}
+		if got != want {
+			return fmt.Errorf("COPY as %s has %d bytes, want %d", format, got, want)
+		}
+		if err := errors.Join(
+			report.Print(w, o.JSON, "COPY "+format+": CPU time", "s", ours),
+			report.Print(w, o.JSON, "COPY "+format+": CPU time over PostgreSQL's", "x", ours/theirs),
+		); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+type byteCount int64
+
+func (n *byteCount) Write(p []byte) (int, error) {
+	*n += byteCount(len(p))
+	return len(p), nil
+}
+
+// copyOut returns the server's CPU time in seconds, and the size of the output.
+func (c client) copyOut(ctx context.Context, rows, format string) (seconds float64, size byteCount, _ error) {
+	before, errBefore := process.CPUTime(c.pid)
+	_, errCopy := c.conn.PgConn().CopyTo(ctx, &size, "copy "+rows+" to stdout (format "+format+")")
+	after, errAfter := process.CPUTime(c.pid)
+	return after - before, size, errors.Join(errBefore, errCopy, errAfter)
+}
+
+// measureCrowd prints the server's peak memory, after all clients have looked up keys and copied rows at once.
+func measureCrowd(ctx context.Context, o Options, sabot *child, keys []int64, w io.Writer) error {
+	clients := make([]client, o.Clients)
+	for i := range clients {
+		conn, err := pgx.ConnectConfig(ctx, sabot.conn.Config())
+		if err != nil {
+			return err
+		}
+		defer conn.Close(ctx)
+		clients[i] = client{conn, sabot.pid}
+	}
+	var g errgroup.Group
+	for i, c := range clients {
+		g.Go(func() error {
+			own := keys[i*len(keys)/len(clients) : (i+1)*len(keys)/len(clients)]
+			_, errLookups := c.lookUp(ctx, passes[i%len(passes)], own)
+			_, _, errCopy := c.copyOut(ctx, fmt.Sprintf("(select * from spend limit %d)", o.Rows/10), "binary")
+			return errors.Join(errLookups, errCopy)
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	_, peak, err := sabot.usage()
+	if err != nil {
+		return err
+	}
+	return report.Print(w, o.JSON, "many clients: peak RSS", "MiB", float64(peak>>20))
 }

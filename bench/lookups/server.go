@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math"
 	"net"
 	"os"
 	"os/exec"
@@ -25,11 +26,14 @@ import (
 	"github.com/sabot-stream/sabot/sql/server"
 )
 
+// memory is the server's --memory.
+const memory = 512 << 20
+
 // request is the argument of the child process.
 type request struct{ Bucket, Profile string }
 
 // Serve is the entry point of the child process. It serves the bucket of the JSON request in arg until
-// in ends. It writes its address to w, and then the number of requests so far for each line of in.
+// in ends. It writes its address to w, and then its usage for each line of in.
 func Serve(ctx context.Context, arg string, in io.Reader, w io.Writer) error {
 	var r request
 	if err := json.Unmarshal([]byte(arg), &r); err != nil {
@@ -41,10 +45,10 @@ func Serve(ctx context.Context, arg string, in io.Reader, w io.Writer) error {
 	}
 	var requests atomic.Int64
 	bucket := metered.Wrap(folder, clock.Real(), func(metered.Call) { requests.Add(1) }, nil)
-	// These are the limits of sabot sql --listen on a machine with 8 GiB.
-	db := sql.Open(sql.Options{Bucket: bucket, Memory: 1 << 30, Timeout: time.Minute})
+	heap, shared := server.LimitProcess(memory)
+	db := sql.Open(sql.Options{Bucket: bucket, Memory: memory, Shared: shared, Timeout: time.Hour})
 	defer db.Close()
-	opt := server.Options{Connections: 100, Memory: 1 << 30, Heap: 4 << 30, Log: slog.Default()}
+	opt := server.Options{Connections: math.MaxInt, Memory: memory, Heap: heap, Log: slog.Default()}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
@@ -54,7 +58,7 @@ func Serve(ctx context.Context, arg string, in io.Reader, w io.Writer) error {
 	go func() {
 		defer stop()
 		for lines := bufio.NewScanner(in); lines.Scan(); {
-			fmt.Fprintln(w, requests.Load())
+			fmt.Fprintln(w, requests.Load(), process.PeakRSS())
 		}
 	}()
 	return process.Profiled(r.Profile, func() error { return server.Serve(ctx, l, db, opt) })
@@ -95,12 +99,12 @@ func startServer(ctx context.Context, program []string, r request) (*child, erro
 	return c, nil
 }
 
-// requests returns the number of requests that the server has sent to its bucket.
-func (c *child) requests() (n int64, err error) {
+// usage returns the number of requests that the server has sent to its bucket, and its peak memory in bytes.
+func (c *child) usage() (requests, peak int64, err error) {
 	if _, err = fmt.Fprintln(c.in); err == nil {
-		_, err = fmt.Fscanln(c.out, &n)
+		_, err = fmt.Fscanln(c.out, &requests, &peak)
 	}
-	return n, err
+	return requests, peak, err
 }
 
 func (c *child) stop(ctx context.Context) error {

@@ -26,7 +26,7 @@ type cli struct {
 	Edits      editsCmd      `cmd:"" help:"Measure adding a view over a stored table, compared with building it from the source."`
 	Iceberg    icebergCmd    `cmd:"" help:"Measure appends to an Iceberg table, compared with Parquet files, and upserts into a large table."`
 	Kafka      kafkaCmd      `cmd:"" help:"Measure how fast a job reads Kafka topics, compared with the client alone."`
-	Lookups    lookupsCmd    `cmd:"" help:"Measure lookups by key and by index in the SQL server, compared with PostgreSQL."`
+	Lookups    lookupsCmd    `cmd:"" help:"Measure lookups, COPY and many clients in the SQL server, compared with PostgreSQL."`
 	Micro      microCmd      `cmd:"" help:"Measure the components of a job, each compared with a plain loop or map."`
 	Nested     nestedCmd     `cmd:"" help:"Measure a job over nested JSON, compared with DuckDB."`
 	Nexmark    nexmarkCmd    `cmd:"" help:"Measure the queries of the Nexmark benchmark, and check their results."`

@@ -263,7 +263,10 @@ func TestBenchCliffs(t *testing.T) {
 // The benchmark fails unless both servers return the right rows.
 func TestBenchLookups(t *testing.T) {
 	url := servertest.StartPostgres(t).URL("postgres")
-	got := bench(t, "lookups", "--postgres", url, "--rows=2000", "--lookups=200", "--json")
+	got := bench(t, "lookups", "--postgres", url, "--rows=2000", "--lookups=200", "--clients=5", "--json")
+	if got["COPY binary: CPU time"].Value == 0 || got["many clients: peak RSS"].Value == 0 {
+		t.Errorf("the figures of COPY and of many clients are missing from %+v", got)
+	}
 	for _, pass := range []string{"simple", "prepared", "by index, simple", "by index, prepared"} {
 		if got[pass+": CPU time over PostgreSQL's"].Value == 0 || got[pass+": requests"].Value < 1 {
 			t.Errorf("the figures of the pass %q are missing from %+v", pass, got)
