@@ -63,7 +63,7 @@ func TestServerWithTLS(t *testing.T) {
 	for name, content := range map[string][]byte{
 		"cert":     pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate.Certificate[0]}),
 		"key":      pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}),
-		"password": []byte("secret\nignored\n"),
+		"password": []byte("secret\n"),
 	} {
 		if err := os.WriteFile(name, content, 0o600); err != nil {
 			t.Fatal(err)
