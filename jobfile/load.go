@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base/envfile"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
@@ -35,15 +35,8 @@ func Load(path string, params map[string]string, schemes ...objstore.Scheme) *sa
 }
 
 func read(path string, schemes []objstore.Scheme) (content []byte, err error) {
-	if name, ok := strings.CutPrefix(path, "env:"); ok {
-		text, ok := os.LookupEnv(name)
-		if !ok {
-			return nil, fmt.Errorf("the environment variable %s is not set", name)
-		}
-		return []byte(text), nil
-	}
 	if !strings.Contains(path, "://") {
-		return os.ReadFile(path)
+		return envfile.Read(path)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), loadTimeout)
 	defer cancel()

@@ -17,7 +17,7 @@ const checkTimeout = 5 * time.Second
 func startupHandler(started func() bool) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		if !started() {
-			http.Error(w, "the process has not joined the job yet", http.StatusServiceUnavailable)
+			http.Error(w, "the process is still starting", http.StatusServiceUnavailable)
 			return
 		}
 		fmt.Fprintln(w, "ok")

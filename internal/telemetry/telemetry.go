@@ -50,6 +50,19 @@ type Process struct {
 // and ready at each request for /readyz.
 func New(job string, c clock.Clock, state func() State, ready func() error) *Process {
 	labels := prometheus.Labels{"job_name": job}
+	p := newProcess(labels, c, ready)
+	p.snapshots = prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		Name:        "sabot_cut_seconds",
+		Help:        "Duration of the phases of this worker's checkpoints.",
+		ConstLabels: labels,
+		Buckets:     prometheus.ExponentialBuckets(0.0005, 2, 16),
+	}, []string{"phase"})
+	p.registry.MustRegister(p.snapshots, collector{p, func(g scrape) { g.state(state()) }})
+	return p
+}
+
+// newProcess returns the metrics that all processes have: those of the runtime and the bucket.
+func newProcess(labels prometheus.Labels, c clock.Clock, ready func() error) *Process {
 	p := &Process{registry: prometheus.NewRegistry(), ready: ready, clock: c, labels: labels}
 	p.ops = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "sabot_storage_operations_total",
 		Help: "Calls to the bucket.", ConstLabels: labels}, []string{"op", "outcome"})
@@ -61,15 +74,8 @@ func New(job string, c clock.Clock, state func() State, ready func() error) *Pro
 	}, []string{"op"})
 	p.bytes = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "sabot_storage_bytes_total",
 		Help: "Bytes sent to and received from the bucket.", ConstLabels: labels}, []string{"op"})
-	p.snapshots = prometheus.NewHistogramVec(prometheus.HistogramOpts{
-		Name:        "sabot_cut_seconds",
-		Help:        "Duration of the phases of this worker's checkpoints.",
-		ConstLabels: labels,
-		Buckets:     prometheus.ExponentialBuckets(0.0005, 2, 16),
-	}, []string{"phase"})
-	p.registry.MustRegister(p.ops, p.seconds, p.bytes, p.snapshots, collectors.NewGoCollector(),
-		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		collector{p, func(g scrape) { g.state(state()) }})
+	p.registry.MustRegister(p.ops, p.seconds, p.bytes, collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	// Create these series now, so that their rates are defined before the first failure.
 	for _, op := range metered.Ops {
 		p.ops.WithLabelValues(string(op), string(metered.OK))
@@ -135,7 +141,7 @@ type Endpoints struct {
 	Token secret.Token            // if set, required as a bearer token, except for probes and Page
 	Pprof bool                    // serve /debug/pprof
 	Extra map[string]http.Handler // by pattern
-	Page  http.Handler            // gets all other requests, and checks tokens itself
+	Page  http.Handler            // if set, gets all other requests, and checks tokens itself
 
 	Started func() bool // if set, decides the response of /startupz
 }
@@ -155,7 +161,9 @@ func (p *Process) Serve(ctx context.Context, addr string, e Endpoints) (at strin
 	if e.Started != nil {
 		mux.Handle("GET /startupz", startupHandler(e.Started))
 	}
-	mux.Handle("/", e.Page)
+	if e.Page != nil {
+		mux.Handle("/", e.Page)
+	}
 	srv := &http.Server{
 		Handler:           mux,
 		MaxHeaderBytes:    16 << 10,

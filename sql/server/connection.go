@@ -36,6 +36,7 @@ type connection struct {
 	cancel   atomic.Pointer[context.CancelCauseFunc] // of the current message
 	reported map[string]string                       // the settings as the client knows them
 	source   string                                  // the text that the positions of errors refer to
+	observer Observer
 }
 
 func newConnection(stream net.Conn, reader *buffer.Reader, session *backend.Session) *connection {
@@ -187,6 +188,7 @@ func (c *connection) sendError(severity string, err error) {
 		m.Code, m.Message = string(e.State), e.Message
 	}
 	m.Message = messageField(m.Message)
+	c.observer.Failed(m.Code)
 	c.send(m)
 }
 
@@ -211,7 +213,9 @@ func (c *connection) query(ctx context.Context, text string) error {
 	for i := 0; err == nil && i < len(statements); i++ {
 		if err = context.Cause(ctx); err == nil || i == 0 {
 			out := &rows{sender: c.sender, session: c.Session.Session, formats: c.formatsOf(statements[i])}
+			began := clock.Real().Now()
 			err = c.Exec(ctx, statements[i], out.outputFor(statements[i]))
+			c.observe(statements[i], began)
 		}
 	}
 	return err
@@ -356,6 +360,7 @@ func (c *connection) execute(ctx context.Context, m *pgproto3.Execute) error {
 		return nil
 	}
 	c.source = p.Source
+	defer c.observe(p.Statement, clock.Real().Now())
 	out := &rows{sender: c.sender, session: c.Session.Session, described: true, columns: p.Columns, formats: p.Formats}
 	suspended, err := c.Execute(ctx, p, int64(max(0, int32(m.MaxRows))), out.outputFor(p.Statement))
 	if suspended {

@@ -37,6 +37,7 @@ type Options struct {
 	Memory      int64        // bytes for the cursors and prepared statements of a session; 0 means no limit
 	Heap        int64        // live bytes of the process above which statements fail; 0 means no limit
 	Log         *slog.Logger // for defects of the server
+	Observer    Observer     // may be nil
 }
 
 const (
@@ -66,6 +67,9 @@ type server struct {
 func Serve(ctx context.Context, l net.Listener, db *sql.DB, opt Options) error {
 	s := &server{Options: opt, db: db, sessions: map[uint64]*connection{}}
 	s.lobby.capacity = maxWaiting
+	if s.Observer == nil {
+		s.Observer = noObserver{}
+	}
 	quiet := slog.New(slog.DiscardHandler)                   // psql-wire would log queries
 	s.handshake, _ = wire.NewServer(nil, wire.Logger(quiet)) // the option cannot fail
 	s.handshake.BufferedMsgSize, s.handshake.TLSConfig, s.handshake.CancelRequest = maxStartupMessage, s.TLS, s.cancel
@@ -134,12 +138,15 @@ func (s *server) serve(ctx context.Context, conn net.Conn) {
 	c.heapFull = &s.heapFull
 	defer c.Close()
 	defer c.flush()
+	c.observer = s.Observer
 	key, err := s.start(c, version, stream != net.Conn(raw))
 	if err != nil {
 		c.sendError("FATAL", err)
 		return
 	}
 	defer s.leave(key)
+	s.Observer.LoggedIn()
+	defer s.Observer.LoggedOut()
 	s.lobby.leave(conn)
 	raw.writesLeft, reader.MaxMessageSize = -1, maxMessage
 	_ = conn.SetDeadline(time.Time{})

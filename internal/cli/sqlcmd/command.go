@@ -18,6 +18,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base/envfile"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/cli/sqlshell"
 	"github.com/sabot-stream/sabot/internal/memlimit"
@@ -31,7 +32,7 @@ import (
 // Flags is the command line of sabot sql.
 type Flags struct {
 	Command *string           `short:"c" xor:"input" env:"-" help:"Run these statements (default: standard input, or the shell on a terminal)." placeholder:"TEXT"`
-	File    string            `short:"f" xor:"input" env:"-" help:"Run the statements in this file." placeholder:"FILE"`
+	File    string            `short:"f" xor:"input" env:"-" help:"Run the statements in this file, or with env:NAME in that variable." placeholder:"FILE"`
 	CSV     bool              `xor:"format" help:"Print the results of queries as CSV with a header, and nothing else."`
 	JSON    bool              `xor:"format" help:"Print each row of a query as a line of JSON, and nothing else."`
 	Bucket  string            `help:"Bucket of jobs, a folder or URL. Each job is a read-only schema with its materialized views." placeholder:"URL"`
@@ -42,10 +43,12 @@ type Flags struct {
 	DisableRule []string `env:"-" help:"Turn off an optimization of queries, such as index-scan." placeholder:"RULE"`
 
 	Listen         string `group:"Server" env:"-" help:"Serve Postgres clients at this address, after running -f or -c." placeholder:"HOST:PORT"`
-	PasswordFile   string `group:"Server" help:"File with the users, their passwords and their grants, or with one password. Required beyond loopback." placeholder:"FILE"`
-	TLSCert        string `group:"Server" name:"tls-cert" and:"tls" help:"Certificate in PEM format. Clients must then use TLS. Required beyond loopback." placeholder:"FILE"`
-	TLSKey         string `group:"Server" name:"tls-key" and:"tls" help:"Private key of the certificate." placeholder:"FILE"`
+	PasswordFile   string `group:"Server" help:"File with the users, their passwords and their grants, or with one password; env:NAME reads a variable. Required beyond loopback." placeholder:"FILE"`
+	TLSCert        string `group:"Server" name:"tls-cert" and:"tls" help:"Certificate in PEM format, or env:NAME. Clients must then use TLS. Required beyond loopback." placeholder:"FILE"`
+	TLSKey         string `group:"Server" name:"tls-key" and:"tls" help:"Private key of the certificate, or env:NAME." placeholder:"FILE"`
 	MaxConnections int    `group:"Server" help:"Maximum number of clients (default ${default})." default:"250" placeholder:"N"`
+	HTTP           string `group:"Server" help:"Listen address for /metrics, /livez, /readyz and /startupz (default: none)." placeholder:"HOST:PORT"`
+	HTTPTokenFile  string `group:"Server" name:"http-token-file" help:"File with the bearer token for /metrics (default: the token itself in $SABOT_HTTP_TOKEN)." placeholder:"FILE"`
 }
 
 // Process is the environment of the command.
@@ -95,6 +98,11 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 	if f.Listen != "" {
 		heap = f.limitServer(&opt)
 	}
+	m, err := f.startMonitor(ctx, &opt, p.Err)
+	if err != nil {
+		return err
+	}
+	defer m.stop()
 	db := sql.Open(opt)
 	defer func() { err = errors.Join(err, db.Close()) }()
 	r := &sqlshell.Runner{Session: backend.New(db.Session(), opt.Memory), Out: p.Out, Err: p.Err}
@@ -113,7 +121,7 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	return f.serve(ctx, db, r, opt, heap)
+	return f.serve(ctx, db, r, opt, heap, m)
 }
 
 // options resolves the limits. A server has lower limits, because its clients share the machine.
@@ -147,7 +155,7 @@ func (f Flags) runScript(ctx context.Context, r *sqlshell.Runner, in io.Reader) 
 		name, text = "<command>", []byte(*f.Command)
 	case f.File != "" && f.File != "-":
 		name = f.File
-		text, err = os.ReadFile(name)
+		text, err = envfile.Read(name)
 	default:
 		text, err = io.ReadAll(in)
 	}

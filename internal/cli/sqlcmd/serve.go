@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"math"
 	"net"
 	"os"
 
+	"github.com/sabot-stream/sabot/internal/base/envfile"
 	"github.com/sabot-stream/sabot/internal/cli/sqlshell"
 	"github.com/sabot-stream/sabot/internal/memlimit"
 	"github.com/sabot-stream/sabot/sql"
@@ -16,7 +18,8 @@ import (
 )
 
 // serve runs the script of the flags, if there is one, and then serves clients until ctx ends.
-func (f Flags) serve(ctx context.Context, db *sql.DB, r *sqlshell.Runner, limits sql.Options, heap int64) error {
+func (f Flags) serve(ctx context.Context, db *sql.DB, r *sqlshell.Runner, limits sql.Options, heap int64,
+	m *monitor) error {
 	address, err := net.ResolveTCPAddr("tcp", f.Listen)
 	if err != nil {
 		return usage("--listen: %v", err)
@@ -34,6 +37,8 @@ func (f Flags) serve(ctx context.Context, db *sql.DB, r *sqlshell.Runner, limits
 	if err != nil {
 		return err
 	}
+	opt.Observer = m.observer
+	m.listening.Store(true)
 	fmt.Fprintf(r.Err, "Listening on %s\n", l.Addr())
 	return server.Serve(ctx, l, db, opt)
 }
@@ -63,7 +68,7 @@ func (f Flags) secure(address *net.TCPAddr, opt *server.Options) error {
 		return usage("--max-connections must be at least 1")
 	}
 	if f.PasswordFile != "" {
-		text, err := os.ReadFile(f.PasswordFile)
+		text, err := envfile.Read(f.PasswordFile)
 		if err != nil {
 			return usage("--password-file: %v", err)
 		}
@@ -73,11 +78,20 @@ func (f Flags) secure(address *net.TCPAddr, opt *server.Options) error {
 		}
 	}
 	if f.TLSCert != "" {
-		certificate, err := tls.LoadX509KeyPair(f.TLSCert, f.TLSKey)
+		certificate, err := f.certificate()
 		if err != nil {
 			return usage("--tls-cert and --tls-key: %v", err)
 		}
 		opt.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}}
 	}
 	return nil
+}
+
+func (f Flags) certificate() (tls.Certificate, error) {
+	chain, chainErr := envfile.Read(f.TLSCert)
+	key, keyErr := envfile.Read(f.TLSKey)
+	if err := errors.Join(chainErr, keyErr); err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(chain, key)
 }
