@@ -132,6 +132,10 @@ func (x *execution) run(ctx context.Context, out Output) (tag string, err error)
 		return fmt.Sprint("SELECT ", rows), err
 	case *parser.Set, *parser.Show:
 		return setOrShow(&x.Settings, x.Statement, out)
+	case *parser.ShowTables:
+		return "SHOW", x.showTables(ctx, n, out)
+	case *parser.ShowCreate:
+		return "SHOW", x.showCreate(ctx, n, out)
 	case *parser.Describe:
 		return "DESCRIBE", x.describe(ctx, n, out)
 	}

@@ -29,7 +29,7 @@ func (x *execution) createExternal(name string, c *parser.CreateTable) error {
 	})
 	t, err := x.access.declare(x.Source, c)
 	if err == nil {
-		r := &relation{name: name, schema: t.Columns, external: t, hasSecret: hasSecret}
+		r := &relation{name: name, schema: t.Columns, external: t, written: c.In(x.Source), hasSecret: hasSecret}
 		if r.schema == nil {
 			r.schema = arrow.NewSchema(nil, nil)
 		}

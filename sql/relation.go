@@ -13,6 +13,7 @@ import (
 // set.
 type relation struct {
 	name      string
+	written   string // the CREATE TABLE statement, with any credentials; empty if a query has defined it
 	schema    *arrow.Schema
 	uses      []*relation        // the relations that a view names
 	types     []*parser.UserType // the enums and domains that its definition names

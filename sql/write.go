@@ -66,7 +66,7 @@ func (x *execution) createTable(ctx context.Context, c *parser.CreateTable) (str
 	for _, i := range key {
 		t.key, t.notNull = append(t.key, fields[i].Name), append(t.notNull, i)
 	}
-	x.add(&relation{name: name, schema: t.schema, table: t})
+	x.add(&relation{name: name, schema: t.schema, table: t, written: c.In(x.Source)})
 	return tag, nil
 }
 

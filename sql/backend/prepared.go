@@ -87,7 +87,7 @@ func (s *Session) describe(ctx context.Context, p *Prepared, declared []arrow.Da
 		return err
 	}
 	switch n := st.Tree.(type) {
-	case *parser.Show, *parser.Describe, *parser.Explain: // they have no effect
+	case *parser.Show, *parser.ShowTables, *parser.ShowCreate, *parser.Describe, *parser.Explain: // they have no effect
 		var r Result
 		if st, err = p.With(make([]*string, len(p.Types))); err == nil {
 			err = s.Session.Exec(ctx, st, &r)

@@ -79,7 +79,7 @@ func (p *parser) statement() (s Statement) {
 	case p.take("reset"):
 		s = &Set{Name: p.settingName()}
 	case p.take("show"):
-		s = &Show{Name: p.settingName()}
+		s = p.show()
 	case unsupportedStatements[first.key]:
 		p.refuse(first.key, strings.ToUpper(first.key))
 	default:

@@ -151,7 +151,7 @@ type Set struct {
 	Local  bool // until the end of the transaction
 }
 
-// Show is SHOW.
+// Show is SHOW for a setting.
 type Show struct {
 	Span
 	Name string // in lower case, with single spaces between words

@@ -143,6 +143,8 @@ func TestGrants(t *testing.T) {
 	expect(t, bob, "create table copied as table shop.open", "42501")
 	expect(t, bob, "table over_table", "42P01")
 	expect(t, bob, "set session authorization ann", "42501")
+	expect(t, bob, "show tables from shop", "shop open materialized view")
+	expect(t, bob, "show tables from secret_job", "3F000")
 	cy := dial(t, "postgres://cy:x@"+address)
 	expect(t, cy, "select count(*) from shop.secret_view", "2")
 	expect(t, cy, "select count(*) from pg_matviews where definition <> ''", "2")
@@ -151,6 +153,8 @@ func TestGrants(t *testing.T) {
 		"table shop.open", "table shop.secrt_view", "table secrt_table", "table over_view",
 		"table pg_class", "table pg_namespace", "table pg_attribute", "table pg_matviews", "table pg_views",
 		"table pg_enum", "table pg_type", "table sabot_views", "table information_schema.columns",
+		"show tables", "show tables from shop", "show create shop.open", "show create stored", "show create over_view",
+		"show create shop.secrt_view", "show create secrt_table",
 	} {
 		if got := heard(t, "ann", address, query); !strings.Contains(got, "secret") {
 			t.Errorf("%s: has nothing to hide: %.300s", query, got)
@@ -163,6 +167,7 @@ func TestGrants(t *testing.T) {
 		"table %s", "copy %s to stdout", "describe %s", "explain table %s", "subscribe %s", "select '%s'::regclass",
 		"select * from %s for system_time as of now()", "begin; lock %s in access share mode", "drop table %s",
 		"prepare p as insert into %s values ($1)", "set search_path = shop, secret_job; table %s",
+		"show create %s", "show create view %s", "set search_path = shop, secret_job; show create %s",
 	} {
 		for _, name := range []string{"shop.secret_view", "secret_job.open", "secret_table", "secret_view"} {
 			hidden := heard(t, "bob", address, fmt.Sprintf(form, name))
