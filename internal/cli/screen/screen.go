@@ -66,6 +66,14 @@ func (s *Screen) Show(text string) error {
 // IsTerminal reports whether frames overwrite each other.
 func (s *Screen) IsTerminal() bool { return s.size != nil }
 
+// Size returns the current size of the window in characters, or zeros if there is no terminal.
+func (s *Screen) Size() (columns, rows int) {
+	if s.size == nil {
+		return 0, 0
+	}
+	return s.size()
+}
+
 // Clear erases the current frame from a terminal.
 func (s *Screen) Clear() {
 	if s.lines > 0 {

@@ -28,38 +28,44 @@ type Runner struct {
 	Session  *backend.Session
 	Out, Err io.Writer
 	Format   func(io.Writer) sql.Output // nil: aligned tables
+
+	layout sqltable.Layout // of tables
 }
 
 func (r *Runner) output(st sql.Statement, w io.Writer) sql.Output {
 	if c, ok := st.Tree.(*parser.CopyOut); ok {
 		return sql.Lines(w, c.Format)
 	}
-	if r.Format == nil {
-		return sqltable.New(w)
+	if r.Format != nil {
+		return r.Format(w)
 	}
-	return r.Format(w)
+	if _, ok := st.Tree.(*parser.ShowCreate); ok {
+		return sqltable.New(w, sqltable.Text, 0)
+	}
+	window, _ := screen.New(r.Out).Size()
+	return sqltable.New(w, r.layout, window)
 }
 
 // Script runs statements up to the first error.
 func (r *Runner) Script(ctx context.Context, file, source string) error {
 	statements, syntaxErr := sql.Parse(file, source)
 	for _, st := range statements {
-		if err := r.exec(ctx, st, r.Out); err != nil {
+		if err := r.exec(ctx, st, r.Out, r.Err); err != nil {
 			return err
 		}
 	}
 	return syntaxErr
 }
 
-// exec runs a statement. It prints to w, except for SUBSCRIBE.
-func (r *Runner) exec(ctx context.Context, st sql.Statement, w io.Writer) error {
+// exec runs a statement. It prints the result to w, except for SUBSCRIBE.
+func (r *Runner) exec(ctx context.Context, st sql.Statement, w, warnings io.Writer) error {
 	defer r.Session.Sync()
 	// SUBSCRIBE runs its query many times, and would repeat each warning.
 	warned := map[string]bool{}
 	r.Session.Warn = func(message string) {
 		if !warned[message] {
 			warned[message] = true
-			fmt.Fprintln(r.Err, "WARNING:", command.Printable(message))
+			fmt.Fprintln(warnings, "WARNING:", command.Printable(message))
 		}
 	}
 	if s, ok := st.Tree.(*parser.Subscribe); ok {
@@ -133,7 +139,7 @@ func (r *Runner) repeat(ctx context.Context, st sql.Statement) error {
 		case r.Format == nil && display.IsTerminal():
 			var frame strings.Builder
 			fmt.Fprintf(&frame, "Last change at %s. Press Ctrl-C to stop.\n", now().Format(time.TimeOnly))
-			err = errors.Join(result.Send(sqltable.New(&frame)), display.Show(frame.String()))
+			err = errors.Join(result.Send(r.output(st, &frame)), display.Show(frame.String()))
 		case first || r.Format == nil:
 			err = changes.Send(out)
 		default: // without another header

@@ -17,23 +17,21 @@ import (
 	"github.com/reeflective/readline"
 
 	"github.com/sabot-stream/sabot/internal/cli/screen"
+	"github.com/sabot-stream/sabot/internal/cli/sqltable"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 const help = `End a statement with a semicolon. Tab completes a word, and Ctrl-R searches the history.
-  \d               list the tables and views
-  \d NAME          list the columns of a table, a view or a 'file'; also DESCRIBE NAME
-  \timing          turn the timing of statements off or on
-  \q               quit; also Ctrl-D
-  SUBSCRIBE query  keep the result on the screen up to date, until Ctrl-C
+  \d                list the tables and views; also SHOW TABLES [FROM SCHEMA]
+  \d NAME           list the columns of a table, a view or a 'file'; also DESCRIBE NAME
+  \x [on|off|auto]  print each value on its own line; with auto, if the table is too wide
+  \timing           turn the timing of statements off or on
+  \q                quit; also Ctrl-D
+  SHOW CREATE NAME  print the definition of a table or view
+  SUBSCRIBE query   keep the result on the screen up to date, until Ctrl-C
 `
-
-const listRelations = `select nspname as schema, relname as name,
-	case relkind when 'r' then 'table' when 'v' then 'view' else 'materialized view' end as type
-	from pg_class c join pg_namespace n on n.oid = c.relnamespace
-	where relkind <> 'i' and nspname not in ('pg_catalog', 'information_schema') order by 1, 2`
 
 // Shell reads statements from the terminal of the process until the user quits. Errors of
 // statements do not end it.
@@ -68,8 +66,10 @@ func (r *Runner) Shell(ctx context.Context) error {
 		case command == `\timing`:
 			timing = !timing
 			fmt.Fprintf(r.Out, "Timing is %s.\n", map[bool]string{true: "on", false: "off"}[timing])
+		case command == `\x`:
+			r.setExpanded(strings.ToLower(strings.TrimSpace(name)))
 		case command == `\d` && name == "":
-			r.interact(ctx, listRelations, false)
+			r.interact(ctx, "show tables", false)
 		case command == `\d`:
 			r.interact(ctx, "describe "+name, false)
 		case strings.HasPrefix(command, `\`), command == "help":
@@ -79,6 +79,23 @@ func (r *Runner) Shell(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// setExpanded implements \x. Without a mode, it toggles, and auto counts as on.
+func (r *Runner) setExpanded(mode string) {
+	switch {
+	case mode == "on", mode == "" && r.layout == sqltable.Aligned:
+		r.layout = sqltable.Expanded
+		fmt.Fprintln(r.Out, "Expanded display is on.")
+	case mode == "off", mode == "":
+		r.layout = sqltable.Aligned
+		fmt.Fprintln(r.Out, "Expanded display is off.")
+	case mode == "auto":
+		r.layout = sqltable.Auto
+		fmt.Fprintln(r.Out, "Expanded display is on for tables that are too wide.")
+	default:
+		fmt.Fprintf(r.Err, "error: \\x takes on, off or auto, not %q\n", mode)
+	}
 }
 
 // isComplete reports whether Enter submits the input, rather than starting another line.
@@ -94,18 +111,11 @@ func (r *Runner) interact(ctx context.Context, source string, timing bool) {
 	defer stop()
 	statements, err := sql.Parse("<input>", source)
 	for i := 0; err == nil && ctx.Err() == nil && i < len(statements); i++ {
-		began := clock.Real().Now()
-		p := &progress{out: r.Out, screen: screen.New(r.Err)}
-		_, live := statements[i].Tree.(*parser.Subscribe)
-		if !live && p.screen.IsTerminal() {
-			p.start(began, &r.Session.RowsRead)
-		}
-		err = r.exec(ctx, statements[i], p)
-		p.stop()
-		if live {
+		if _, live := statements[i].Tree.(*parser.Subscribe); live {
+			err = r.exec(ctx, statements[i], r.Out, r.Err)
 			fmt.Fprintln(r.Err) // after the echo of Ctrl-C
-		} else if timing && err == nil {
-			fmt.Fprintf(r.Err, "Time: %.1f ms\n", clock.Real().Now().Sub(began).Seconds()*1000)
+		} else {
+			err = r.execPaged(ctx, statements[i], timing)
 		}
 	}
 	if e, ok := errors.AsType[*sql.Error](err); ok && ctx.Err() != nil {
@@ -118,6 +128,33 @@ func (r *Runner) interact(ctx context.Context, source string, timing bool) {
 	if err != nil {
 		r.Session.Fail()
 	}
+}
+
+// execPaged runs a statement, and returns once the user has left the pager, if the result needs one.
+func (r *Runner) execPaged(ctx context.Context, st sql.Statement, timing bool) error {
+	began := clock.Real().Now()
+	pages := newPager(r.Out, r.Err)
+	p := &progress{out: pages, screen: screen.New(r.Err)}
+	if p.screen.IsTerminal() {
+		p.start(began, &r.Session.RowsRead)
+	}
+	var warnings strings.Builder // held back, because the pager would draw over them
+	err := r.exec(ctx, st, p, &warnings)
+	p.stop()
+	took := clock.Real().Now().Sub(began)
+
+	// Some pagers fail on Ctrl-C. In no case does a pager fail the transaction.
+	if err := pages.Close(); err != nil && ctx.Err() == nil {
+		fmt.Fprintln(r.Err, "error:", err)
+	}
+	fmt.Fprint(r.Err, warnings.String())
+	if pages.quit { // the statement has only failed to write the rest
+		return nil
+	}
+	if timing && err == nil {
+		fmt.Fprintf(r.Err, "Time: %.1f ms\n", took.Seconds()*1000)
+	}
+	return err
 }
 
 // progress shows that a statement is running, until it writes its first output.

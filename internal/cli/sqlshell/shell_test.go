@@ -74,20 +74,52 @@ func replaceFile(t *testing.T, name, content string) {
 	}
 }
 
-func TestShell(t *testing.T) {
+// startShell runs the shell on a terminal of 40 lines and 120 columns, up to its first prompt.
+func startShell(t *testing.T, pager string) (*terminal, *exec.Cmd) {
 	tier.Integration(t)
 	ctx, cancel := context.WithTimeout(t.Context(), tier.Timeout)
-	defer cancel()
+	t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, os.Args[0])
 	cmd.Dir = t.TempDir()
-	cmd.Env = []string{shellVariable + "=1", "HOME=" + cmd.Dir, "TERM=xterm"}
+	cmd.Env = []string{shellVariable + "=1", "HOME=" + cmd.Dir, "TERM=xterm", "PAGER=" + pager}
 	file, err := pty.StartWithSize(cmd, &pty.Winsize{Rows: 40, Cols: 120})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer file.Close()
+	t.Cleanup(func() { file.Close() })
 	user := &terminal{T: t, file: file}
 	user.press("", prompt)
+	return user, cmd
+}
+
+func TestExpandedDisplay(t *testing.T) {
+	user, _ := startShell(t, "")
+	const query = "select chr(233) as a_rather_long_name, 123 as n;\r"
+	user.press("\\x\r", "is on.", prompt)
+	user.press(query, "-[ RECORD 1 ]------+----\r\na_rather_long_name | é\r\nn                  | 123\r\n\r\n", prompt)
+	user.press("select 1 where false;\r", "(0 rows)", prompt)
+	user.press("\\x auto\r", "too wide", prompt)
+	user.press(query, "(1 row)", prompt)
+	user.press("select 1, repeat('x', 120);\r", "RECORD 1", prompt)
+	user.press("\\x\r", "is off.", prompt)
+	user.press("\\x maybe\r", "takes on, off or auto", prompt)
+	user.press("create view v as select 1 as n; show create v;\r", "CREATE VIEW v (n) AS\r\nselect 1 as n\r\n", prompt)
+}
+
+func TestPager(t *testing.T) {
+	user, _ := startShell(t, `read header; echo "paged $header"`)
+	user.press("select * from generate_series(1, 34) n;\r", "(34 rows)", prompt)
+	user.press("select * from generate_series(1, 35) n;\r", "paged n", prompt)
+	user.press("select repeat('x', 120) as wide;\r", "paged wide", prompt)
+	// Leaving the pager ends the query, but not the transaction.
+	user.press("begin; select * from generate_series(1, 9000000000) n;\r", "paged n", "sabot*> ")
+
+	user, _ = startShell(t, "no-such-pager")
+	user.press("select repeat('x', 120);\r", "Set PAGER", prompt)
+}
+
+func TestShell(t *testing.T) {
+	user, cmd := startShell(t, "")
 	user.press("create table fruits as\rselect 'a;\rb' as variety;\r", "SELECT 1", "Time: ", prompt)
 	user.press("select vari\t from fru\t;\r", `a;\nb`, "(1 row)", prompt)
 	user.press("\x1b[A\r", `a;\nb`, "(1 row)", prompt)
