@@ -39,6 +39,9 @@ func (r *Runner) Shell(ctx context.Context) error {
 	editor := readline.NewShell()
 	// The editor would drop keys that arrive while it asks for the cursor's position.
 	_ = editor.Config.Set("cursor-position-probe", false) // it cannot fail
+	// By default, it would take the letters of Latin-1, such as é, for keys with Meta.
+	_ = editor.Config.Set("convert-meta", false)
+	_ = editor.Config.Set("output-meta", true)
 	editor.Prompt.Primary(func() string {
 		return "sabot" + map[byte]string{'T': "*", 'E': "!"}[r.Session.Status()] + "> "
 	})

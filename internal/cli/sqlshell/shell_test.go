@@ -125,6 +125,7 @@ func TestShell(t *testing.T) {
 	user.press("\x1b[A\r", `a;\nb`, "(1 row)", prompt)
 	user.press("\\d\r", "public | fruits | table", prompt)
 	user.press("\\d fruits\r", "variety | text", prompt)
+	user.press("select upper('éü') || '語';\r", "ÉÜ語", prompt)
 	user.press("select varity from fruits;\r", `did you mean "variety"`, prompt)
 	user.press("select count(*) from fruits, (values (1), (2)), generate_series(1, 9000000000);\r", "Running for",
 		"rows read")
