@@ -18,7 +18,7 @@ func TestRenderedChart(t *testing.T) {
 	if err != nil {
 		t.Fatal("rendering the chart needs helm: run make helm")
 	}
-	for _, name := range []string{"program", "jobfile"} {
+	for _, name := range []string{"program", "jobfile", "sql"} {
 		cmd := exec.CommandContext(t.Context(), helm, "template", "flights", "sabot", "--namespace", "jobs",
 			"--values", "testdata/"+name+".values.yaml")
 		var errs bytes.Buffer
@@ -49,7 +49,8 @@ func TestRenderedChart(t *testing.T) {
 		}
 	}
 	for _, wrong := range []string{"image=flights", "image=flights,bucket=jobs", "image=flights,bucket=s3://jobs,worker.replicas=2",
-		"image=flights,bucket=s3://jobs,parameters.http=:80"} {
+		"image=flights,bucket=s3://jobs,parameters.http=:80", "bucket=s3://jobs",
+		"bucket=s3://jobs,sql.enabled=true,sql.tlsSecret=a", "bucket=s3://jobs,sql.enabled=true,sql.passwordSecret=a"} {
 		if out, err := exec.CommandContext(t.Context(), helm, "template", "sabot", "--set", wrong).CombinedOutput(); err == nil {
 			t.Errorf("the chart accepts the values %s:\n%s", wrong, out)
 		}

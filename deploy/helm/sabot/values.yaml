@@ -15,7 +15,7 @@ jobFile: ""
 # The params of a job file share one entry: {param: "input=s3://shop/orders;output=s3://shop/totals"}
 parameters: {}
 
-# More environment variables of all containers, in Kubernetes' format. Store credentials in a secret:
+# More environment variables of coordinators and workers, in Kubernetes' format. Keep credentials in a secret:
 #   envFrom: [{secretRef: {name: aws}}]
 env: []
 envFrom: []
@@ -51,11 +51,42 @@ autoscaling:
   min: 1
   max: 16
 
+# Serves the views of all jobs in the bucket to Postgres clients, at RELEASE-sql:5432. Without image and jobFile, the
+# release runs only this server.
+sql:
+  enabled: false
+  # Name of a secret with the password file (docs/sqlserver.md), under the key "passwords". Required.
+  passwordSecret: ""
+  # Name of a secret with the keys tls.crt and tls.key, as from cert-manager. Required.
+  tlsSecret: ""
+  # Image of Sabot. By default, the one that runs jobFile, or else that of the chart's version.
+  image: ""
+  # Statements that each pod runs before it accepts clients, such as CREATE VIEW.
+  script: ""
+  # Flags of sabot sql by name: {max-connections: 200, timeout: 5m}
+  parameters: {}
+  replicas: 1
+  # The server derives its memory limits from this one.
+  resources:
+    requests: {cpu: 500m, memory: 2Gi}
+    limits: {memory: 2Gi}
+  service:
+    type: ClusterIP
+    annotations: {}
+  # The server inherits none of these from the job. Use them to grant it read-only access to the bucket.
+  serviceAccount:
+    annotations: {}
+  env: []
+  envFrom: []
+  podAnnotations: {}
+
 networkPolicy:
   # Only workers, coordinators and, at the HTTP port, httpFrom can connect.
   enabled: true
   # Peers in Kubernetes' format that can read metrics and the wanted number of workers: Prometheus and KEDA. Empty: all.
   httpFrom: []
+  # Peers that can connect to the SQL server. Empty: all.
+  sqlFrom: []
 
 # Makes Prometheus scrape all pods. Needs the Prometheus Operator.
 serviceMonitor:
@@ -66,13 +97,13 @@ serviceMonitor:
   # If env sets SABOT_HTTP_TOKEN: the name of a secret with that token, under the key "token".
   tokenSecret: ""
 
-# Additional volumes of all pods, in Kubernetes' format:
+# Additional volumes of coordinators and workers, in Kubernetes' format:
 #   extraVolumes: [{name: kafka, secret: {secretName: kafka-tls}}]
 #   extraVolumeMounts: [{name: kafka, mountPath: /etc/kafka, readOnly: true}]
 extraVolumes: []
 extraVolumeMounts: []
 
-# Applied to all pods, in Kubernetes' format.
+# Applied to all pods, in Kubernetes' format. The SQL server has its own podAnnotations.
 podAnnotations: {}
 podLabels: {}
 nodeSelector: {}

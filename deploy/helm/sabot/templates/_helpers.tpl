@@ -29,8 +29,17 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- join "\n" $lines }}
 {{- end }}
 
+{{/* Empty if the release runs only the SQL server. */}}
+{{- define "sabot.hasJob" -}}
+{{ if or .Values.image .Values.jobFile }}true{{ end }}
+{{- end }}
+
+{{- define "sabot.defaultImage" -}}
+ghcr.io/sabot-stream/sabot:{{ .Chart.AppVersion }}
+{{- end }}
+
 {{- define "sabot.image" -}}
-{{ .Values.image | default (printf "ghcr.io/sabot-stream/sabot:%s" .Chart.AppVersion) }}
+{{ .Values.image | default (include "sabot.defaultImage" .) }}
 {{- end }}
 
 {{- define "sabot.secret" -}}
@@ -62,9 +71,8 @@ keeps other pods out.
 {{- end }}
 {{- end }}
 
-{{/* Fields that the pods of coordinators and workers share. */}}
+{{/* Fields that all pods share. */}}
 {{- define "sabot.pod" -}}
-serviceAccountName: {{ include "sabot.name" . }}
 automountServiceAccountToken: false
 enableServiceLinks: false # a release named sabot would get variables that look like flags
 securityContext:
@@ -84,12 +92,17 @@ imagePullSecrets: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end }}
 
-{{/* Fields that their containers share. */}}
+{{/* Fields that the containers of coordinators and workers share. */}}
 {{- define "sabot.container" -}}
 image: {{ include "sabot.image" . }}
 {{- with .Values.envFrom }}
 envFrom: {{- toYaml . | nindent 2 }}
 {{- end }}
+{{ include "sabot.process" . }}
+{{- end }}
+
+{{/* Fields that all containers share. */}}
+{{- define "sabot.process" -}}
 livenessProbe: {httpGet: {path: /livez, port: http}}
 securityContext:
   allowPrivilegeEscalation: false

@@ -1,3 +1,4 @@
+{{- if include "sabot.hasJob" . }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -21,6 +22,7 @@ spec:
       {{- . | nindent 6 }}
       {{- end }}
     spec:
+      serviceAccountName: {{ include "sabot.name" . }}
       {{- include "sabot.pod" . | nindent 6 }}
       # Standbys on other nodes survive the leader's node.
       topologySpreadConstraints:
@@ -58,3 +60,4 @@ spec:
   selector: {{- include "sabot.selector" . | nindent 4 }}
     app.kubernetes.io/component: coordinator
   ports: [{name: control, port: 7070, targetPort: control}, {name: http, port: 8080, targetPort: http}]
+{{- end }}

@@ -12,7 +12,16 @@ spec:
     - from:
         - podSelector:
             matchLabels: {{- include "sabot.selector" . | nindent 14 }}
+            {{- if .Values.sql.enabled }}
+            matchExpressions: [{key: app.kubernetes.io/component, operator: NotIn, values: [sql]}]
+            {{- end }}
       ports: [{port: control}]
+    {{- if .Values.sql.enabled }}
+    - ports: [{port: postgres}]
+      {{- with .Values.networkPolicy.sqlFrom }}
+      from: {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- end }}
     - ports: [{port: http}]
       {{- with .Values.networkPolicy.httpFrom }}
       from: {{- toYaml . | nindent 8 }}

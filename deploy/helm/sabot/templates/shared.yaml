@@ -1,3 +1,4 @@
+{{- if include "sabot.hasJob" . }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -35,4 +36,5 @@ metadata:
   labels: {{- include "sabot.labels" . | nindent 4 }}
 data:
   job.yaml: {{ .Values.jobFile | quote }}
+{{- end }}
 {{- end }}

@@ -1,3 +1,4 @@
+{{- if include "sabot.hasJob" . }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -21,6 +22,7 @@ spec:
       {{- . | nindent 6 }}
       {{- end }}
     spec:
+      serviceAccountName: {{ include "sabot.name" . }}
       {{- include "sabot.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: 120 # a last checkpoint may take 90 seconds
       containers:
@@ -84,4 +86,5 @@ spec:
         url: http://{{ include "sabot.name" . }}-coordinator.{{ .Release.Namespace }}.svc:8080/v1/scaling
         valueLocation: workers
         targetValue: "1" # one worker for each that is asked for
+{{- end }}
 {{- end }}
