@@ -1,6 +1,7 @@
 // Command localstack runs a job as AWS would, on one machine: its bucket in MinIO, its function
 // and its tasks under AWS's Runtime Interface Emulator, and a schedule that starts an invocation
-// every few seconds. localstack/up builds the programs and starts it.
+// every few seconds. It also serves the job's views to Postgres clients. localstack/up builds the
+// programs and starts it.
 //
 // It prints the addresses as lines NAME=VALUE, and runs until it is interrupted. Meanwhile, the file
 // env next to the function's program exports the same variables to a shell. The logs of the function
@@ -101,6 +102,10 @@ func run(ctx context.Context, f function) error {
 	if err != nil {
 		return err
 	}
+	sqlURL, err := startSQL(ctx, servers, filepath.Join(filepath.Dir(f.bootstrap), "sabot"))
+	if err != nil {
+		return err
+	}
 	// Print the addresses only after a successful invocation, so that they signal readiness.
 	s := schedule{every: every, url: "http://" + addr + invokeapi.Path, log: servers.log}
 	if err := untilReady(ctx, s.invoke); err != nil {
@@ -108,15 +113,15 @@ func run(ctx context.Context, f function) error {
 	}
 	envFile := filepath.Join(filepath.Dir(f.bootstrap), "env")
 	defer os.Remove(envFile)
-	if err := announce(envFile, every); err != nil {
+	if err := announce(envFile, sqlURL, every); err != nil {
 		return err
 	}
 	return s.run(ctx)
 }
 
 // announce prints the variables that a client of the stack needs, and writes them to a shell script.
-func announce(script string, every time.Duration) error {
-	vars := []string{"INPUT=" + input, "OUTPUT=" + output, "STATE=" + state}
+func announce(script, sqlURL string, every time.Duration) error {
+	vars := []string{"INPUT=" + input, "OUTPUT=" + output, "STATE=" + state, "SQL=" + sqlURL}
 	for _, name := range []string{"ENDPOINT_URL", "ACCESS_KEY_ID", "SECRET_ACCESS_KEY", "SESSION_TOKEN", "REGION"} {
 		vars = append(vars, "AWS_"+name+"="+os.Getenv("AWS_"+name))
 	}

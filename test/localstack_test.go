@@ -39,8 +39,9 @@ func emulator(t *testing.T) string {
 	return at
 }
 
-// startLocalStack runs a job in the local stack until the test ends, and returns its folders.
-func startLocalStack(t *testing.T, job string) (input, output *s3.Bucket) {
+// startLocalStack runs a job in the local stack until the test ends, and returns its folders and
+// the URL of its SQL server.
+func startLocalStack(t *testing.T, job string) (input, output *s3.Bucket, sqlURL string) {
 	t.Helper()
 	rie := emulator(t)
 	if miniotest.Binary() == "" {
@@ -76,12 +77,12 @@ func startLocalStack(t *testing.T, job string) (input, output *s3.Bucket) {
 		t.Cleanup(func() { b.Close() })
 		return b
 	}
-	return open(at["INPUT"]), open(at["OUTPUT"])
+	return open(at["INPUT"]), open(at["OUTPUT"]), at["SQL"]
 }
 
 // A file that is put into the local stack's input comes out aggregated.
 func TestLocalStack(t *testing.T) {
-	input, output := startLocalStack(t, "")
+	input, output, _ := startLocalStack(t, "")
 	flights, err := os.ReadFile(slice)
 	if err != nil {
 		t.Fatal(err)
@@ -105,7 +106,7 @@ func TestLocalStack(t *testing.T) {
 func TestTutorialInLocalStack(t *testing.T) {
 	tier.Full(t)
 	shop := follow(t, testedSection.FindStringSubmatch(readPage(t, "../docs/getting-started.md"))[2]) + "/shop"
-	input, output := startLocalStack(t, shop+"/sales.sql")
+	input, output, _ := startLocalStack(t, shop+"/sales.sql")
 	for _, name := range []string{"monday.jsonl", "tuesday.jsonl"} {
 		if err := input.Put(t.Context(), name, []byte(readPage(t, shop+"/in/"+name))); err != nil {
 			t.Fatal(err)
@@ -124,6 +125,27 @@ func TestTutorialInLocalStack(t *testing.T) {
 	tier.Wait(t, "the function's output", func() bool {
 		got, err = rows(download(t, output)) // fails until the first file is published
 		return err == nil && got == want
+	}, func() string { return got })
+}
+
+func TestLocalStackServesViews(t *testing.T) {
+	tier.Full(t)
+	t.Setenv("SABOT_PARAM", "")
+	const script = `CREATE TABLE orders (n int) WITH (connector = 'file', url = 's3://sabot/input/*.csv', watch = '1s');
+		CREATE MATERIALIZED VIEW total AS SELECT sum(n) FROM orders`
+	job := filepath.Join(t.TempDir(), "shop.sql")
+	if err := os.WriteFile(job, []byte(script), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	input, _, url := startLocalStack(t, job)
+	if err := input.Put(t.Context(), "a.csv", []byte("n\n40\n2\n")); err != nil {
+		t.Fatal(err)
+	}
+	got := ""
+	tier.Wait(t, "psql to read the view", func() bool {
+		out, err := exec.Command("psql", "-XAt", "-c", "table shop.total", url).CombinedOutput()
+		got = string(out)
+		return err == nil && got == "42\n"
 	}, func() string { return got })
 }
 
