@@ -19,6 +19,7 @@ type podSpec struct {
 	Volumes            []struct {
 		Name      string
 		ConfigMap *struct{ Name string }
+		Secret    *struct{ SecretName string }
 	}
 }
 
@@ -89,7 +90,14 @@ func (k *kubelet) mount(spec podSpec) (pairs []string) {
 	dirs := map[string]string{}
 	for _, v := range spec.Volumes {
 		dirs[v.Name] = k.t.TempDir()
-		var config struct{ Data map[string]string }
+		config := struct{ Data map[string]string }{map[string]string{}}
+		if v.Secret != nil {
+			var secret struct{ Data map[string][]byte }
+			k.get("secrets/"+v.Secret.SecretName, "data", &secret)
+			for name, content := range secret.Data {
+				config.Data[name] = string(content)
+			}
+		}
 		if v.ConfigMap != nil {
 			k.get("configmaps/"+v.ConfigMap.Name, "data", &config)
 		}

@@ -67,6 +67,16 @@ func TestKubernetes(t *testing.T) {
 	w.aws.s3("PUT", bucket+"/events/1.jsonl", `{"n":1}`)
 	w.aws.checkRows(worker.process, bucket, "copies/", `{"n":1,"label":"a;b"}`)
 
+	secrets := serverSecrets(t)
+	api.apply("/api/v1/namespaces/default/secrets/sql",
+		w.aws.encode(fields{"apiVersion": "v1", "kind": "Secret", "metadata": fields{"name": "sql"},
+			"stringData": secrets}))
+	server := jobFile.run("sql")
+	server.probe(server.ReadinessProbe, http.StatusOK)
+	w.checkServer(sqlServer{server.process, server.addrs["postgres"], aws{t, "http://" + server.addrs["http"]}},
+		bucket, secrets)
+	w.aws.checkReadOnly(eks.role("copy-sql"), bucket)
+
 	// An upgrade must keep the token, or running workers could not reach the new coordinators.
 	token := api.secret("copy-control-token", "token")
 	w.apply(folder, append(settings, "-var", "note=new")...)
@@ -96,7 +106,7 @@ func checkRenderedCharts(api apiServer) {
 		"github.com/prometheus-operator/prometheus-operator@v0.85.0", "example/prometheus-operator-crd")
 	header := regexp.MustCompile(`(?s)apiVersion: (\S+)\nkind: (\S+).*?\n  name: (\S+)`)
 	plural := strings.NewReplacer("policys/", "policies/", "/apis/v1/", "/api/v1/")
-	for _, name := range []string{"program", "jobfile"} {
+	for _, name := range []string{"program", "jobfile", "sql"} {
 		for text := range strings.SplitSeq(read(api.t, "../deploy/helm/testdata/"+name+".golden.yaml"), "\n---\n") {
 			m := header.FindStringSubmatch(text)
 			path := plural.Replace(fmt.Sprintf("/apis/%s/namespaces/default/%ss/%s", m[1], strings.ToLower(m[2]), m[3])) +

@@ -200,8 +200,8 @@ type task struct {
 
 // startTask reads a service's task definition from AWS, and starts program as ECS would. Tasks share
 // this machine, so ports, the coordinators' DNS name and /tmp are mapped. The task listens at the
-// first of the coordinators' addresses, if it is one of them.
-func (m aws) startTask(cluster, service, program string, coordinators ...string) task {
+// first of the addresses, which are those of the coordinators or the SQL server, unless it is a worker.
+func (m aws) startTask(cluster, service, program string, addrs ...string) task {
 	m.t.Helper()
 	const api = "AmazonEC2ContainerServiceV20141113."
 	var found struct {
@@ -218,8 +218,8 @@ func (m aws) startTask(cluster, service, program string, coordinators ...string)
 	m.rpc(admin, "ecs", api+"DescribeServices", fields{"cluster": cluster, "services": []string{service}}, &found)
 	m.rpc(admin, "ecs", api+"DescribeTaskDefinition", fields{"taskDefinition": found.Services[0].TaskDefinition}, &found)
 	container, page := found.TaskDefinition.ContainerDefinitions[0], freeport.Must(m.t)
-	local := strings.NewReplacer("0.0.0.0:7070", coordinators[0], "0.0.0.0:8080", page, "/tmp", m.t.TempDir(),
-		"coordinator."+cluster+".internal:7070", strings.Join(coordinators, ","))
+	local := strings.NewReplacer("0.0.0.0:7070", addrs[0], "0.0.0.0:8080", page, "/tmp", m.t.TempDir(),
+		"coordinator."+cluster+".internal:7070", strings.Join(addrs, ","), "0.0.0.0:5432", addrs[0])
 	env := m.assume(found.TaskDefinition.TaskRoleArn).env(m)
 	for _, v := range container.Environment {
 		env = append(env, v.Name+"="+local.Replace(v.Value))

@@ -111,6 +111,9 @@ func TestEveryResourceIsPricedOrFree(t *testing.T) {
 		cloudwatch_log_group cloudwatch_metric_alarm cloudwatch_metric_alarm cloudwatch_metric_alarm ecs_service ecs_service
 		lambda_event_source_mapping lambda_function lambda_function
 		scheduler_schedule secretsmanager_secret service_discovery_private_dns_namespace sqs_queue`)
+	// The module ecs-sql serves all jobs of a bucket, so it is not part of any job's estimate.
+	priced = append(priced, "cloudwatch_log_group", "ecs_service", "service_discovery_private_dns_namespace")
+	slices.Sort(priced)
 	free := regexp.MustCompile(`^(iam_|s3_bucket|s3_object|ecs_cluster|ecs_task_definition|eks_pod_identity|` +
 		`service_discovery_service)|security_group|(_target|_version|_invoke_config|_queue_policy)$`)
 	var got []string

@@ -73,7 +73,7 @@ resource "aws_ecs_task_definition" "role" {
   network_mode             = "awsvpc"
   cpu                      = each.value.cpu
   memory                   = each.value.memory
-  execution_role_arn       = aws_iam_role.start.arn
+  execution_role_arn       = module.start.arn
   task_role_arn            = module.role.arn
   skip_destroy             = true # a rollback needs the previous revision
   runtime_platform {
@@ -156,7 +156,6 @@ resource "aws_ecs_service" "coordinator" {
   service_registries {
     registry_arn = aws_service_discovery_service.coordinator.arn
   }
-  depends_on = [aws_iam_role_policy.start]
 }
 
 resource "aws_ecs_service" "worker" {
@@ -194,5 +193,5 @@ resource "aws_ecs_service" "worker" {
   lifecycle {
     ignore_changes = [desired_count] # the scaling policy sets it
   }
-  depends_on = [aws_iam_role_policy.start, aws_ecs_cluster_capacity_providers.job]
+  depends_on = [aws_ecs_cluster_capacity_providers.job]
 }

@@ -1,70 +1,23 @@
-# The execution role, for access to the image, the log group and the secrets.
-
-data "aws_partition" "current" {}
-
 locals {
   secrets = merge(var.secrets, { for name, variable in local.tokens : variable => aws_secretsmanager_secret.tokens[name].arn })
-
-  # The repository, if the image is in ECR.
-  ecr = try(regex("^(?P<account>\\d+)\\.dkr\\.ecr\\.(?P<region>[a-z0-9-]+)\\.amazonaws\\.com[a-z.]*/(?P<name>[^:@]+)", var.image), null)
-
-  start_statements = concat(
-    [
-      {
-        Sid      = "Logs"
-        Action   = ["logs:CreateLogStream", "logs:PutLogEvents"]
-        Resource = ["${aws_cloudwatch_log_group.job.arn}:*"]
-      },
-      {
-        # The ARN of a secret may be followed by a key within it.
-        Sid      = "Secrets"
-        Action   = ["secretsmanager:GetSecretValue"]
-        Resource = distinct(flatten([for arn in local.secrets : regexall("^arn:[a-z-]+:secretsmanager:[^:]*:[^:]*:secret:[^:]+", arn)]))
-      },
-      {
-        Sid      = "Parameters"
-        Action   = ["ssm:GetParameter", "ssm:GetParameters"]
-        Resource = distinct(flatten([for arn in local.secrets : regexall("^arn:[a-z-]+:ssm:[^:]*:[^:]*:[^:]+", arn)]))
-      },
-      {
-        Sid      = "Keys"
-        Action   = ["kms:Decrypt"]
-        Resource = local.kms_keys
-      },
-    ],
-    local.ecr == null ? [] : [
-      {
-        Sid      = "Image"
-        Action   = ["ecr:BatchCheckLayerAvailability", "ecr:BatchGetImage", "ecr:GetDownloadUrlForLayer"]
-        Resource = ["arn:${data.aws_partition.current.partition}:ecr:${local.ecr.region}:${local.ecr.account}:repository/${local.ecr.name}"]
-      },
-      {
-        Sid      = "Registry"
-        Action   = ["ecr:GetAuthorizationToken"]
-        Resource = ["*"] # this action has no resource-level permissions
-      },
-    ],
-  )
 }
 
-resource "aws_iam_role" "start" {
-  name                 = "${local.name}-start"
+module "start" {
+  source               = "../ecs-start"
+  name                 = local.name
+  image                = var.image
+  log_group            = aws_cloudwatch_log_group.job.arn
+  secrets              = local.secrets
+  kms_keys             = local.kms_keys
   permissions_boundary = var.permissions_boundary
-  assume_role_policy = jsonencode({
-    Version = "2012-10-17"
-    Statement = [{
-      Effect    = "Allow"
-      Principal = { Service = "ecs-tasks.amazonaws.com" }
-      Action    = ["sts:AssumeRole"]
-    }]
-  })
 }
 
-resource "aws_iam_role_policy" "start" {
-  name = "start"
-  role = aws_iam_role.start.name
-  policy = jsonencode({
-    Version   = "2012-10-17"
-    Statement = [for s in local.start_statements : merge({ Effect = "Allow" }, s) if length(s.Resource) > 0]
-  })
+moved {
+  from = aws_iam_role.start
+  to   = module.start.aws_iam_role.start
+}
+
+moved {
+  from = aws_iam_role_policy.start
+  to   = module.start.aws_iam_role_policy.start
 }

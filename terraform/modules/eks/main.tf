@@ -44,5 +44,5 @@ module "release" {
   chart               = var.chart
 
   # EKS injects credentials only into pods that are created after the association.
-  depends_on = [aws_eks_pod_identity_association.job]
+  depends_on = [aws_eks_pod_identity_association.job, aws_eks_pod_identity_association.sql]
 }

@@ -1,4 +1,5 @@
 # The IAM role of a job. It grants access to the job's state, to its input and to its output, and to nothing else.
+# Without a job, it is the role of the SQL server, which reads the state of all jobs.
 # TestPolicies runs a job with this role, and again without each of its S3 permissions.
 
 terraform {
@@ -31,14 +32,14 @@ locals {
   statements = [
     {
       Sid      = "State"
-      Action   = ["s3:GetObject", "s3:PutObject", "s3:DeleteObject"]
+      Action   = concat(["s3:GetObject"], var.job == null ? [] : ["s3:PutObject", "s3:DeleteObject"])
       Resource = ["${local.s3}${local.state}*"]
     },
     {
       # This permission covers the whole bucket: with a condition on the prefix, S3 would answer 403 instead of 404 for
       # an object that does not exist. The other two let the job warn of settings that would delete its state.
       Sid      = "StateBucket"
-      Action   = ["s3:ListBucket", "s3:GetLifecycleConfiguration", "s3:GetBucketVersioning"]
+      Action   = concat(["s3:ListBucket"], var.job == null ? [] : ["s3:GetLifecycleConfiguration", "s3:GetBucketVersioning"])
       Resource = ["${local.s3}${var.bucket}"]
     },
     {
@@ -88,7 +89,7 @@ locals {
     },
     {
       Sid      = "Keys"
-      Action   = ["kms:Decrypt", "kms:GenerateDataKey"]
+      Action   = concat(["kms:Decrypt"], var.job == null ? [] : ["kms:GenerateDataKey"])
       Resource = var.kms_keys
     },
   ]

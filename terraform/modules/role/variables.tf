@@ -19,10 +19,10 @@ variable "prefix" {
 }
 
 variable "job" {
-  description = "Name under which the job runs. The role covers only the state of this job."
+  description = "Name under which the job runs. The role covers only the state of this job. With null, it can only read, but covers all jobs."
   type        = string
   validation {
-    condition     = can(regex("^[a-z0-9][a-z0-9._-]{0,99}$", var.job))
+    condition     = var.job == null || can(regex("^[a-z0-9][a-z0-9._-]{0,99}$", var.job))
     error_message = "A job's name has 1 to 100 lower-case letters, digits, dots, underscores and hyphens."
   }
 }

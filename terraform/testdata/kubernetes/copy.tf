@@ -4,6 +4,16 @@ variable "note" {
   default = "a;b"
 }
 
+locals {
+  sql = {
+    enabled        = true
+    passwordSecret = "sql"
+    tlsSecret      = "sql"
+    script         = "CREATE VIEW declared AS SELECT 6 AS m"
+    parameters     = { max-connections = 7 }
+  }
+}
+
 module "copy" {
   source              = "../../modules/eks"
   job                 = "copy"
@@ -11,7 +21,7 @@ module "copy" {
   bucket              = module.bucket.name
   read                = ["s3://${module.bucket.name}/events/"]
   write               = ["s3://${module.bucket.name}/copies"]
-  values              = { serviceMonitor = { enabled = true }, autoscaling = { enabled = true } }
+  values              = { serviceMonitor = { enabled = true }, autoscaling = { enabled = true }, sql = local.sql }
   job_file_parameters = { bucket = module.bucket.name, note = var.note }
   job_file            = <<-EOT
     CREATE TABLE events WITH (connector = 'file', url = 's3://$${bucket}/events/', watch = '1s');

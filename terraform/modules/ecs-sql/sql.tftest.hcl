@@ -1,0 +1,50 @@
+mock_provider "aws" {
+  mock_resource "aws_iam_role" {
+    defaults = { arn = "arn:aws:iam::123456789012:role/sabot-sql" }
+  }
+  mock_resource "aws_service_discovery_service" {
+    defaults = { arn = "arn:aws:servicediscovery:eu-central-1:123456789012:service/srv-1" }
+  }
+}
+
+variables {
+  image         = "registry.example.com/sabot:1"
+  bucket        = "my-jobs"
+  vpc           = "vpc-1"
+  subnets       = ["subnet-1"]
+  password_file = "arn:aws:ssm:eu-central-1:123456789012:parameter/passwords"
+  tls = {
+    cert = "arn:aws:ssm:eu-central-1:123456789012:parameter/cert"
+    key  = "arn:aws:ssm:eu-central-1:123456789012:parameter/key"
+  }
+}
+
+run "no_port_is_open_by_default" {
+  command = plan
+  assert {
+    condition     = length(aws_vpc_security_group_ingress_rule.server) == 0
+    error_message = "a port is open"
+  }
+}
+
+run "each_peer_reaches_only_its_port" {
+  command = plan
+  variables {
+    clients = { cidrs = ["10.0.0.0/16"] }
+    metrics = { security_groups = ["sg-1"] }
+  }
+  assert {
+    condition = { "10.0.0.0/16" = 5432, "sg-1" = 8080 } == {
+      for r in aws_vpc_security_group_ingress_rule.server : coalesce(r.cidr_ipv4, r.referenced_security_group_id) => r.to_port
+    }
+    error_message = "the rules differ from the variables"
+  }
+}
+
+run "a_plain_password_is_refused" {
+  command = plan
+  variables {
+    password_file = "open sesame"
+  }
+  expect_failures = [var.password_file]
+}
