@@ -60,6 +60,9 @@ func findFunction(name string, argTypes []arrow.DataType) (function, bool) {
 	if name == plan.Reinterpret {
 		return takes(2, 2, reinterpretOf), true
 	}
+	if name == lookupFunction {
+		return takes(2, 2, lookupOf), true
+	}
 	return findBuiltIn(name, argTypes)
 }
 

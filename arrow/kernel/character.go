@@ -73,7 +73,7 @@ func commonText(a, b arrow.DataType) arrow.DataType {
 		return a
 	case isCaseless(a) && types.Is(b, types.Varchar):
 		return b
-	case isCaseless(a), isCaseless(b) && types.IsPadded(a):
+	case isCaseless(a), isCaseless(b) && types.IsPadded(a), types.Is(a, types.SystemChar):
 		return types.String
 	case types.IsPadded(a):
 		return types.BlankPadded

@@ -27,6 +27,8 @@ func castExtended(n node, t, u arrow.DataType) (out node, err error) {
 		return n, nil
 	case types.IsNumeric(t) && types.IsNumeric(u):
 		out, err = castNumber(n, t, u)
+	case convertsToOID(t) && convertsToOID(u):
+		out, err = castOID(n, t, u)
 	case types.Is(t, types.Inet) && u.ID() == arrow.STRING: // unlike its output, this shows every prefix length
 		out = textForm(n, types.CIDR)
 	case u.ID() == arrow.STRING:
@@ -108,6 +110,8 @@ func commonExtended(a, b arrow.DataType) arrow.DataType {
 		return types.DeriveCollation(commonText(a, b), a, b)
 	case types.IsNetwork(a) && types.IsNetwork(b):
 		return types.Inet
+	case convertsToOID(a) && convertsToOID(b):
+		return types.OID
 	}
 	return nil
 }

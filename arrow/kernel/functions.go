@@ -54,6 +54,7 @@ var functions = map[string]function{
 	"||":               takes(2, 2, joinOf).inZone(spellAsText),
 	"format":           takes(1, many, formatOf).inZone(spellAsText),
 	"quote_ident":      stringFunction(strfunc.QuoteIdentifier),
+	"parse_ident":      takes(1, 2, parseIdentOf).partial(1),
 	"quote_literal":    takes(1, 1, quoteLiteralOf).inZone(spellAsText),
 	"quote_nullable":   takes(1, 1, quoteNullableOf).inZone(spellAsText),
 	"unistr":           rowFunction(types.String, decodeUnicode, textParam),

@@ -30,6 +30,7 @@ const (
 	DuplicateAlias        Code = "42712"
 	GroupingError         Code = "42803"
 	WindowingError        Code = "42P20"
+	InvalidRecursion      Code = "42P19"
 	DatatypeMismatch      Code = "42804"
 	CannotCast            Code = "42846"
 	InvalidColumnRef      Code = "42P10"

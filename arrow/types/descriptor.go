@@ -26,6 +26,7 @@ type Descriptor struct {
 	sortKey     keyFunc // nil if the key form sorts correctly; see AppendSortKey
 
 	character    bool // see IsText
+	identifier   bool // see IsOID
 	incomparable bool // see CheckComparable
 
 	// These write and parse the text between the parentheses in the name of an Extension.

@@ -167,6 +167,9 @@ func extensionNamed(name string) arrow.DataType {
 	if arguments == "" && collate != "" {
 		t = scalarNamed(kind)
 	}
+	if name, ok := strings.CutPrefix(kind, systemPrefix); ok && arguments == "" {
+		t = System(name)
+	}
 	for _, d := range table {
 		if example, ok := d.Type.(*Extension); ok && t == nil && d.hasName(kind) {
 			t = d.instance(*example, arguments)
