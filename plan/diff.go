@@ -34,7 +34,14 @@ func (p *Plan) Digest() string {
 		}
 		_, _ = h.Write(n.options()) // a hash never fails
 	}
-	_, _ = fmt.Fprint(h, p.Script)
+	// Buckets store the digest, so it must not change when Statement gains a field that follows
+	// from Text.
+	type hashed struct{ text, view, query string }
+	var script []hashed
+	for _, s := range p.Script {
+		script = append(script, hashed{s.Text, s.View, s.Query})
+	}
+	_, _ = fmt.Fprint(h, script)
 	sum := h.Sum128().Bytes()
 	return hex.EncodeToString(sum[:])
 }

@@ -8,6 +8,15 @@ type Statement struct {
 	Text  string `json:"text"`            // with the comments and white space that surround it
 	View  string `json:"view,omitempty"`  // the materialized view that it creates; empty: none
 	Query string `json:"query,omitempty"` // of that view
+	// Comment is set if the statement is a COMMENT ON.
+	Comment Comment `json:"comment,omitzero"`
+}
+
+// Comment describes a table or a view, or one of its columns.
+type Comment struct {
+	Relation string `json:"relation"`
+	Column   string `json:"column,omitempty"` // empty: the relation itself
+	Text     string `json:"text,omitempty"`   // empty: removes an earlier comment
 }
 
 // Script is the SQL of a job, in the order in which it was written.
@@ -30,4 +39,15 @@ func (script Script) QueryOf(view string) string {
 		}
 	}
 	return ""
+}
+
+// CommentsOn returns the comments on the columns of a view by name, and its own under "".
+func (script Script) CommentsOn(view string) map[string]string {
+	comments := map[string]string{}
+	for _, s := range script {
+		if s.Comment.Relation == view {
+			comments[s.Comment.Column] = s.Comment.Text
+		}
+	}
+	return comments
 }

@@ -32,6 +32,10 @@ type Materialized struct {
 	Key    []arrow.Field // the columns by which rows can be looked up
 	// Rows is the number of stored rows. It includes old versions, and counts duplicates once.
 	Rows int64
+	// Bytes is the size of the stored rows in the bucket.
+	Bytes int64
+	// Comments has the texts of COMMENT ON by column, and that of the view under "".
+	Comments map[string]string
 	// Omitted describes the input that is missing from the view because the job could not process it.
 	Omitted Omitted
 	// Query is the view's SQL as it was written, with each ${NAME} unexpanded. It is empty if the view
@@ -67,7 +71,8 @@ func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 		if t.published == nil {
 			continue
 		}
-		m := &Materialized{Name: t.published.Name, Rows: sizes[t.Name].Rows, Query: t.query, view: v, snap: s}
+		m := &Materialized{Name: t.published.Name, Query: t.query, Comments: t.comments, view: v, snap: s}
+		size := sizes[t.Name]
 		if checkpoint.Building(s.manifest, t.Operator) {
 			m.Building = checkpoint.DescribeBuild(s.manifest)
 		}
@@ -76,8 +81,9 @@ func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 				return nil, err
 			}
 			m.Earlier = &Earlier{earlier.Epoch, time.UnixMicro(earlier.CommittedUs)}
-			m.Rows = checkpoint.TableSizes(&pb.Manifest{Stages: []*pb.Stage{earlier.Stage}})[t.Name].Rows
+			size = checkpoint.TableSizes(&pb.Manifest{Stages: []*pb.Stage{earlier.Stage}})[t.Name]
 		}
+		m.Rows, m.Bytes = size.Rows, size.Bytes
 		m.use(t)
 		all = append(all, m)
 	}
@@ -347,4 +353,21 @@ func (r *rowReader) flush() error {
 		return errStopped
 	}
 	return nil
+}
+
+// UniqueKey returns the names of the columns of Key if no two rows are equal in them, and nil if
+// that is not known. The columns may have nulls.
+func (m *Materialized) UniqueKey() (columns []string) {
+	// SQL leaves the key to the planner, which takes a unique one, or else all columns.
+	isImplied := m.Query != "" && len(m.Key) < len(m.table.published.Columns)
+	if !isImplied && !m.table.inPlace {
+		return nil
+	}
+	for _, f := range m.Key {
+		if !m.Schema.HasField(f.Name) { // an edit has dropped it
+			return nil
+		}
+		columns = append(columns, f.Name)
+	}
+	return columns
 }

@@ -43,11 +43,12 @@ type table struct {
 	decoder *rowkey.Decoder
 	rows    operator.RowView
 
-	published *plan.ViewSpec // nil unless the table is a materialized view
-	fields    []arrow.Field  // of such a view: the fields of its stored rows
-	inPlace   bool           // of such a view: see checkpoint.InPlaceTerm
-	omitted   Omitted        // of such a view
-	query     string         // of such a view
+	published *plan.ViewSpec    // nil unless the table is a materialized view
+	fields    []arrow.Field     // of such a view: the fields of its stored rows
+	inPlace   bool              // of such a view: see checkpoint.InPlaceTerm
+	omitted   Omitted           // of such a view
+	comments  map[string]string // of such a view
+	query     string            // of such a view
 	// replaced is set if the table holds the earlier rows of a view that is being built.
 	replaced *pb.ReplacedView
 
@@ -153,6 +154,7 @@ func tablesOf(manifest *pb.Manifest) ([]*table, error) {
 		if x.published != nil {
 			x.omitted = omittedBy(manifest, &job, n)
 			x.query = job.Script.QueryOf(x.View)
+			x.comments = job.Script.CommentsOn(x.View)
 		}
 		if n.Index != nil {
 			_, of := job.IndexInputs(n)
