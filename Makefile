@@ -10,7 +10,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 
 .PHONY: help install run ui routes live lakehouse test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
 	iceberg-catalog kinesis terraform providers moto duckdb tpch proto clean image release lambda lambda-local rie
-.PHONY: goflags flakes test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes psycopg jdbc
+.PHONY: goflags flakes test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes sql-clients jdbc
 .PHONY: iceberg-readers iceberg-writers postgres18
 .PHONY: bench-dbsp bench-report bench-programs bench-page
 .PHONY: docs reference cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
@@ -101,7 +101,7 @@ integration-tools: $(if $(SABOT_ICEBERG_READERS),,iceberg-readers) $(if $(SABOT_
 
 full-tools: integration-tools helm $(if $(SABOT_VERSITYGW),,versitygw) $(if $(SABOT_AZURITE),,azurite)
 full-tools: $(if $(SABOT_KINESIS),,kinesis) $(if $(SABOT_MOTO),,moto) $(if $(SABOT_RIE),,rie)
-full-tools: $(if $(SABOT_PSYCOPG),,psycopg) $(if $(SABOT_JDBC),,jdbc)
+full-tools: $(if $(SABOT_SQL_CLIENTS),,sql-clients) $(if $(SABOT_JDBC),,jdbc)
 full-tools: $(if $(SABOT_ICEBERG_CATALOG),,iceberg-catalog) $(if $(SABOT_ICEBERG_WRITERS),,iceberg-writers)
 full-tools: $(if $(SABOT_PROVIDERS),,providers) $(if $(SABOT_KUBERNETES),,kubernetes)
 full-tools: $(if $(SABOT_TERRAFORM)$(shell command -v tofu || command -v terraform),,terraform)
@@ -320,12 +320,18 @@ moto: .tools/moto/bin/moto_server ## install moto, which imitates AWS, for tests
 	python3 -m venv --system-site-packages .tools/moto
 	.tools/moto/bin/pip install -q --disable-pip-version-check 'moto[server]==$(MOTO_VERSION)'
 
-psycopg: .tools/psycopg/installed ## install psycopg, for the tests of the SQL server; needs Python
+sql-clients: .tools/clients/installed .tools/node-postgres/node_modules/pg ## install clients for the tests of the SQL server; needs Python and npm
+sql-clients: .tools/dbt/installed .tools/superset/installed
 
-.tools/psycopg/installed:
-	python3 -m venv .tools/psycopg
-	.tools/psycopg/bin/pip install -q --disable-pip-version-check 'psycopg[binary]>=3.2,<4'
+# dbt and Superset each need their own versions of common libraries.
+.tools/clients/installed .tools/dbt/installed .tools/superset/installed: .tools/%/installed: sql/server/testdata/tools/%.txt
+	python3 -m venv $(@D)
+	$(@D)/bin/pip install -q --disable-pip-version-check -r $<
 	@touch $@
+
+.tools/node-postgres/node_modules/pg:
+	mkdir -p .tools/node-postgres
+	npm install --silent --no-audit --no-fund --ignore-scripts --prefix .tools/node-postgres pg@8.23.1
 
 jdbc: .tools/postgresql.jar ## install the JDBC driver of Postgres, for the tests of the SQL server; needs Maven
 

@@ -44,7 +44,8 @@ func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation,
 				return f.Of(v), err
 			}
 			all = append(all, pgcatalog.Relation{Schema: job, Name: v.Name, Kind: "materialized view",
-				Columns: v.Schema, Query: v.Query, Building: v.Building, Indexes: v.Indexes(), Freshness: freshness})
+				Columns: v.Schema, Query: v.Query, Building: v.Building, Indexes: v.Indexes(), Freshness: freshness,
+				Key: v.UniqueKey(), Comments: v.Comments, Rows: v.Rows, Bytes: &v.Bytes})
 		}
 	}
 	return all, nil

@@ -52,6 +52,8 @@ type Options struct {
 
 // DB holds the tables and views that its sessions share. It is safe for concurrent use.
 type DB struct {
+	opened time.Time
+
 	opt   Options
 	cache *view.Cache // of the jobs in the bucket; nil without a bucket
 
@@ -76,7 +78,7 @@ func Open(opt Options) *DB {
 	if opt.Log == nil {
 		opt.Log = slog.New(slog.DiscardHandler)
 	}
-	db := &DB{opt: opt, mu: make(chan struct{}, 1)}
+	db := &DB{opt: opt, opened: opt.Now(), mu: make(chan struct{}, 1)}
 	cacheBytes := cmp.Or(max(0, opt.Memory)/2, 256<<20)
 	if opt.Shared > 0 {
 		cacheBytes, db.admission = min(cacheBytes, opt.Shared/2), published.NewAdmission(opt.Shared/2)
@@ -110,6 +112,7 @@ type Session struct {
 	pinned *pinned // nil unless the session is between Pin and Unpin
 
 	User, Database string // only reported
+	ProcessID      uint32 // the result of pg_backend_pid
 	Settings       Settings
 	// RowsRead counts the rows that all statements have read. Any goroutine may load it.
 	RowsRead atomic.Int64

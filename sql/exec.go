@@ -76,6 +76,9 @@ func (x *execution) admit() error {
 			return err
 		}
 	}
+	if err := x.dropDatabaseNames(); err != nil {
+		return err
+	}
 	x.db.types.Resolve(x.Tree)
 	for _, name := range binder.FileNames(x.Tree) {
 		grant, err := x.access.grant(name.URL)
@@ -182,6 +185,8 @@ func (x *execution) runLocked(ctx context.Context, out Output) (string, error) {
 		return x.copyTo(ctx, n)
 	case *parser.Explain:
 		return "EXPLAIN", x.explain(ctx, n, out)
+	case *parser.Comment:
+		return "COMMENT", x.comment(n)
 	case *parser.Flush:
 		return "FLUSH", x.db.flush(ctx)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
@@ -14,6 +15,9 @@ import (
 // open starts the job of a query. prepare adjusts its plan.
 func (x *execution) open(ctx context.Context, b *binder.Binder, r binder.Relation, sink *resultSink,
 	prepare func(*plan.Plan)) (*inline.Flow, error) {
+	if b.Recursions != nil { // a query that runs once has computed them
+		return nil, problem(sqlstate.Unsupported, "a recursive query cannot be kept up to date: run it once")
+	}
 	job := sabot.NewJob("query")
 	job.At(x.File)
 	rows := b.Build(job, "query", b.Optimize(r.Node, sink.columns, x.optimizations()))

@@ -285,7 +285,8 @@ func TestStatementsAboutIndexes(t *testing.T) {
 			`copies,"CREATE INDEX copies_b_a_s_idx ON j.copies USING btree (b, a DESC, s)" ` +
 			`grid,"CREATE INDEX sb ON j.grid USING btree (s DESC NULLS LAST, b NULLS FIRST, a)"`},
 		{"select indkey, indoption, indisvalid, indisunique, pg_get_indexdef(indexrelid, 2, true) from pg_index " +
-			"where indexrelid = 'j.sb'::regclass", `indkey,indoption,indisvalid,indisunique,pg_get_indexdef "{4,3,2}","{1,2,0}",t,f,b`},
+			"where indexrelid = 'j.sb'::regclass",
+			`indkey,indoption,indisvalid,indisunique,pg_get_indexdef 4 3 2,1 2 0,t,f,b`},
 		{"select amname from pg_class c join pg_am m on relam = m.oid where relname = 'ab'", "amname btree"},
 		{"create table t (a int); create materialized view m as table t; create index on t ((a + 1)) where a > 0; " +
 			"create index concurrently if not exists i on only m using btree (a) include (a); drop index i; select 1 x", "x 1"},

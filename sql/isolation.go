@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/rand"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
@@ -43,7 +45,7 @@ func (s *Session) Unpin() {
 }
 
 // exportSnapshot binds pg_export_snapshot.
-func (x *execution) exportSnapshot(args []plan.Expr) (plan.Expr, error) {
+func (x *execution) exportSnapshot(args []plan.Expr, _ []arrow.DataType) (plan.Expr, error) {
 	switch {
 	case len(args) > 0:
 		return plan.Expr{}, problem(sqlstate.UndefinedFunction, "pg_export_snapshot takes no arguments")

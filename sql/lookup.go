@@ -137,7 +137,7 @@ func (c *lookupCatalog) Relation([]parser.Ident) (binder.Entry, error) {
 }
 
 // SystemFunction implements binder.SystemCatalog.
-func (c *lookupCatalog) SystemFunction(name string) func([]plan.Expr) (plan.Expr, error) {
+func (c *lookupCatalog) SystemFunction(name string) binder.SystemFunction {
 	f := c.snapshot.SystemFunction(name)
 	c.readsSession = c.readsSession || f != nil
 	return f
@@ -165,7 +165,7 @@ func (x *execution) planLookup(ctx context.Context, p *lookupPlan, shape *lookup
 		r, p.page, errRest = b.QueryPage(shape.rest)
 		return errors.Join(errNames, errRest)
 	})
-	if err != nil || b.ReadsClock || catalog.readsSession {
+	if err != nil || b.ReadsClock || b.Recursions != nil || catalog.readsSession {
 		return err
 	}
 	p.equated = fieldsOf(names, m.Schema)

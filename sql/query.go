@@ -105,8 +105,24 @@ func (x *execution) compute(ctx context.Context, b *binder.Binder, r binder.Rela
 	return x.drain(ctx, flow, end, emit)
 }
 
+// computeAndRelease is like compute, and then returns the memory of the query to the statement.
+func (x *execution) computeAndRelease(ctx context.Context, b *binder.Binder, r binder.Relation,
+	emit func(arrow.RecordBatch) error) error {
+	if x.memory != nil {
+		defer func(before inline.Budget) { *x.memory = before }(*x.memory)
+	}
+	return x.compute(ctx, b, r, emit)
+}
+
 // openOnce starts the job of a query that runs once.
 func (x *execution) openOnce(ctx context.Context, b *binder.Binder, r binder.Relation) (*inline.Flow, flowEnd, error) {
+	recursions := b.Recursions
+	b.Recursions = nil // their own queries come here too
+	for _, recursion := range recursions {
+		if err := recurse(ctx, b, recursion, x.computeAndRelease); err != nil {
+			return nil, flowEnd{}, err
+		}
+	}
 	columns := r.Columns()
 	for _, o := range r.Order {
 		columns = append(columns, o.Column)

@@ -21,6 +21,7 @@ type relation struct {
 	files     fileGrants         // for the files that its definition names
 	changed   int64              // the DB.version that followed its creation, or the last write to it
 	hasSecret bool               // its columns are computed from a variable
+	comments  map[string]string  // by column; its own is under ""
 
 	table        *memoryTable
 	view         *binder.View

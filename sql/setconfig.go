@@ -73,7 +73,7 @@ func readsSetting(e parser.Statement) (found bool) {
 }
 
 // refuseSetConfig binds a call that is not part of a configuration.
-func refuseSetConfig([]plan.Expr) (plan.Expr, error) {
+func refuseSetConfig([]plan.Expr, []arrow.DataType) (plan.Expr, error) {
 	return plan.Expr{}, problem(sqlstate.Unsupported, "set_config is supported only at the end of a statement's "+
 		"select list: run SELECT set_config(name, value, is_local) by itself")
 }

@@ -2,11 +2,14 @@ package sql
 
 import (
 	"context"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
@@ -18,13 +21,24 @@ import (
 func (s *snapshot) system() *pgcatalog.Catalog {
 	if s.pgCatalog == nil {
 		s.pgCatalog = &pgcatalog.Catalog{User: s.User, Database: s.Database, Settings: s.Settings,
+			ProcessID: s.ProcessID, Started: s.db.opened, Statement: s.Source, Names: s.namesTable,
 			List: func() ([]pgcatalog.Relation, error) { return s.list(s.ctx) }}
 	}
 	return s.pgCatalog
 }
 
+func (s *snapshot) namesTable(table string) (found bool) {
+	_ = parser.Walk(s.Tree, func(node parser.Statement, _ int) error { // the visitor never fails
+		if ref, ok := node.(*parser.TableRef); ok && ref.Name[len(ref.Name)-1].Normalized() == table {
+			found = true
+		}
+		return nil
+	})
+	return found
+}
+
 // SystemFunction implements binder.SystemCatalog.
-func (s *snapshot) SystemFunction(name string) func([]plan.Expr) (plan.Expr, error) {
+func (s *snapshot) SystemFunction(name string) binder.SystemFunction {
 	switch name {
 	case setConfig:
 		return refuseSetConfig
@@ -34,6 +48,9 @@ func (s *snapshot) SystemFunction(name string) func([]plan.Expr) (plan.Expr, err
 	return s.system().Function(name)
 }
 
+// ReturnsSet implements binder.SystemCatalog.
+func (*snapshot) ReturnsSet(name string) bool { return pgcatalog.ReturnsSet(name) }
+
 // systemTable returns a table of pg_catalog or information_schema, if the name is one.
 func (s *snapshot) systemTable(name []parser.Ident) (entry binder.Entry, found bool, err error) {
 	schema, table := "pg_catalog", name[len(name)-1].Normalized()
@@ -42,7 +59,7 @@ func (s *snapshot) systemTable(name []parser.Ident) (entry binder.Entry, found b
 	}
 	if !pgcatalog.Has(schema, table) {
 		if len(name) > 1 && (schema == "pg_catalog" || schema == "information_schema") {
-			return entry, true, problem(sqlstate.UndefinedTable, "the system table %s.%s is not supported", schema, table)
+			return entry, true, problem(sqlstate.UndefinedTable, "there is no table or view %s.%s", schema, table)
 		}
 		return entry, false, nil
 	}
@@ -52,8 +69,9 @@ func (s *snapshot) systemTable(name []parser.Ident) (entry binder.Entry, found b
 	if err := s.checkFollowable("the system table " + table); err != nil {
 		return entry, true, err
 	}
-	rows, err := s.system().Table(schema, table)
+	rows, systemColumns, err := s.system().Table(table)
 	if err == nil {
+		entry.SystemColumns = systemColumns
 		entry.Table = algebra.Constant(algebra.Records{Schema: rows.Schema(), Batches: []arrow.RecordBatch{rows}})
 		entry.Table.Name, entry.Table.Rows = table, max(1, entry.Table.Rows)
 	}
@@ -63,7 +81,9 @@ func (s *snapshot) systemTable(name []parser.Ident) (entry binder.Entry, found b
 // list describes all relations. The caller holds the lock.
 func (x *execution) list(ctx context.Context) (all []pgcatalog.Relation, err error) {
 	for _, r := range x.visibleRelations() {
-		all = append(all, r.describe())
+		d := r.describe()
+		d.Writable = r.table != nil && x.grants == nil && x.checkOwner(r) == nil
+		all = append(all, d)
 	}
 	views, err := x.listJobViews(ctx)
 	all = append(all, views...)
@@ -76,12 +96,13 @@ func (x *execution) list(ctx context.Context) (all []pgcatalog.Relation, err err
 }
 
 func (r *relation) describe() pgcatalog.Relation {
-	d := pgcatalog.Relation{Schema: "public", Name: r.name, Kind: r.kind(), Columns: r.schema}
+	d := pgcatalog.Relation{Schema: "public", Name: r.name, Kind: r.kind(), Columns: r.schema, Comments: r.comments}
 	switch t := r.table; {
 	case r.view != nil:
 		d.Query = r.view.Query.In(r.view.Source)
 	case r.materialized != nil:
 		d.Query, d.Bytes = r.materialized.query, new(r.materialized.rows.bytes)
+		d.Rows = int64(r.materialized.rows.count())
 	case t != nil:
 		d.Key, d.NotNull, d.Bytes = t.key, t.notNull, new(int64)
 		for _, name := range t.declared {
@@ -89,15 +110,39 @@ func (r *relation) describe() pgcatalog.Relation {
 		}
 		for _, chunk := range t.chunks {
 			*d.Bytes += batch.Bytes(chunk.Columns())
+			d.Rows += chunk.NumRows()
 		}
 		d.Defaults = make([]string, len(t.defaults))
 		for c, value := range t.defaults {
 			if value != nil {
 				d.Defaults[c] = value.Pos().In(t.source)
 			}
+			l, ok := value.(*parser.Literal)
+			if ok && l.Kind == parser.StringLiteral && types.IsText(t.schema.Field(c).Type) {
+				d.Defaults[c] += "::" + TypeName(kernel.LiteralType(t.schema.Field(c).Type)) // as Postgres prints it
+			}
 		}
 	}
 	return d
+}
+
+// dropDatabaseNames shortens each database.schema.table, as dbt writes it, to schema.table.
+func (x *execution) dropDatabaseNames() error {
+	if strings.Count(x.Tree.Pos().In(x.Source), ".") < 2 { // spares most lookups the walk
+		return nil
+	}
+	return parser.Walk(x.Tree, func(node parser.Statement, _ int) error {
+		ref, ok := node.(*parser.TableRef)
+		if !ok || len(ref.Name) != 3 {
+			return nil
+		}
+		if name := ref.Name[0].Normalized(); name != x.Database {
+			return x.errorAt(ref, sqlstate.Unsupported, "the database of this session is %q, not %q: omit its name",
+				x.Database, name)
+		}
+		ref.Name = ref.Name[1:]
+		return nil
+	})
 }
 
 // pinSchemas adds its schema to each name that the statement has found along the search path, so

@@ -278,7 +278,7 @@ func (p *parser) primary() (e Expr) {
 		e = p.pairs("named_struct", p.label)
 	case p.take("map", "{"):
 		e = p.pairs("map", p.expr)
-	case p.statements && p.peek(3).key == "(" && p.take("pg_catalog", "."), t.kind == quoted && p.peek(1).key == "(":
+	case p.statements && p.takeFunctionSchema(), t.kind == quoted && p.peek(1).key == "(":
 		e = p.call()
 	case t.kind == quoted, t.kind == word && p.peek(1).key == ".":
 		e = p.name()

@@ -65,7 +65,7 @@ func (p *parser) fromOperand() (f From) {
 		f = p.rowsFrom()
 	case reservedWords[t.key] && t.key != "order" && t.key != "group":
 		p.expected("a table")
-	case t.kind == word && p.peek(1).key == "(", p.peek(3).key == "(" && p.take("pg_catalog", "."):
+	case t.kind == word && p.peek(1).key == "(", p.takeFunctionSchema():
 		call := p.tableFunction()
 		call.Ordinality = p.take("with", "ordinality")
 		p.functionAlias(call)

@@ -208,6 +208,8 @@ func (t *TypeName) scalar() (arrow.DataType, error) {
 	case t.Units != nil:
 		return nil, errors.New("the type of a column cannot have units: omit them, and cast the value, " +
 			"as in v::interval day")
+	case name == QuotedChar && m == nil:
+		return types.String, nil
 	case name == "jsonpath" && m == nil:
 		return types.JSONPath, nil
 	case (name == "char" || name == "bpchar") && len(m) == 1:

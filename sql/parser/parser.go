@@ -161,3 +161,15 @@ func wordSet(words string) map[string]bool {
 	}
 	return set
 }
+
+// takeFunctionSchema consumes the name of a system schema, if a call follows it.
+func (p *parser) takeFunctionSchema() bool {
+	if p.peek(1).key != "." || p.peek(3).key != "(" {
+		return false
+	}
+	if schema := strings.ToLower(p.peek(0).text); schema != "pg_catalog" && schema != "information_schema" {
+		return false
+	}
+	p.at += 2
+	return true
+}

@@ -76,16 +76,18 @@ func (p *parser) with() []CTE {
 	if !p.take("with") {
 		return nil
 	}
-	p.refuse("recursive", "WITH RECURSIVE")
-	return separated(p, p.cte)
+	recursive := p.take("recursive")
+	return separated(p, func() CTE { return p.cte(recursive) })
 }
 
-func (p *parser) cte() CTE {
-	c := CTE{Alias: Alias{Name: p.ident(), Columns: p.columnList()}}
+func (p *parser) cte(recursive bool) CTE {
+	c := CTE{Alias: Alias{Name: p.ident(), Columns: p.columnList()}, Recursive: recursive}
 	p.expect("as")
 	p.takeAny("materialized", "not materialized")
 	p.expect("(")
 	c.Query = p.subquery()
+	p.refuse("search", "SEARCH")
+	p.refuse("cycle", "CYCLE")
 	return c
 }
 

@@ -21,7 +21,8 @@ type Query struct {
 // CTE is a common table expression: an item of WITH.
 type CTE struct {
 	Alias
-	Query *Query
+	Query     *Query
+	Recursive bool // its WITH has RECURSIVE, so the query may read its own name
 }
 
 // Alias names a relation, and optionally its first columns. Name is empty if there is no alias.

@@ -41,7 +41,7 @@ func ParseScriptWithin(limit Limit, source string) (all []Statement, err error) 
 var statementWords = strings.Fields(`select with values table create drop insert update delete truncate copy explain
 	describe subscribe flush set reset show`)
 
-var unsupportedStatements = wordSet(`alter analyze call cluster comment do grant import load merge notify
+var unsupportedStatements = wordSet(`alter analyze call cluster do grant import load merge notify
 	refresh reindex revoke vacuum`)
 
 func (p *parser) statement() (s Statement) {
@@ -72,6 +72,8 @@ func (p *parser) statement() (s Statement) {
 		s = &Describe{Query: p.queryOrTable()}
 	case p.take("subscribe"):
 		s = p.subscribe()
+	case p.take("comment"):
+		s = p.comment()
 	case p.take("flush"):
 		s = &Flush{}
 	case p.take("set"):

@@ -8,16 +8,20 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
+// QuotedChar is the name of the type that the catalog of Postgres has for single letters.
+const QuotedChar = `"char"`
+
 // typeName parses a type, such as double precision, numeric(10, 2) or struct(a int, b text[]).
 func (p *parser) typeName() *TypeName {
 	defer p.descend()()
 	start := p.peek(0).Start
-	p.take("pg_catalog", ".")
-	if p.peek(0).kind == quoted && p.peek(0).text == "char" {
-		return &TypeName{Span: p.next().Span, Name: "text"}
-	}
+	qualified := p.take("pg_catalog", ".")
 	t := &TypeName{Name: p.takeAny("double precision", "character varying", "char varying")}
-	if t.Name == "" && p.peek(0).kind == text {
+	// Only the keyword CHAR means char(1).
+	if t.Name == "" && p.peek(0).text == "char" && (qualified || p.peek(0).kind == quoted) {
+		p.next()
+		t.Name = QuotedChar
+	} else if t.Name == "" && p.peek(0).kind == text {
 		t.Name = strings.ToLower(p.next().text)
 	} else if t.Name == "" {
 		t.Name = strings.ToLower(p.identifier().Name)

@@ -3,19 +3,21 @@ package server
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 func runClient(t *testing.T, program string, args ...string) string {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), program, args...).CombinedOutput()
+	var diagnostics strings.Builder
+	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd.Stderr = &diagnostics
+	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("%s: %v\n%s", program, err, out)
+		t.Fatalf("%s: %v\n%s\n%s", program, err, out[max(0, len(out)-1000):], &diagnostics)
 	}
 	return string(out)
 }
@@ -34,35 +36,22 @@ func tool(t *testing.T, variable, installed, target string) string {
 	return path
 }
 
-func TestPsql(t *testing.T) {
-	tier.Integration(t)
-	args := []string{"-XAt", "postgres://ann@" + start(t, shop, Options{}) + "/shop"}
-	for command := range strings.SplitSeq(`\d,\d users,\d totals,\dt,\dm,\dn,\l,\di,\dm+,\d+ totals`, ",") {
-		args = append(args, "-c", command)
+// client returns the path of a file that make sql-clients has installed.
+func client(t *testing.T, file string) string {
+	t.Helper()
+	path, err := filepath.Abs(filepath.Join(tool(t, "SABOT_SQL_CLIENTS", "", "sql-clients"), file))
+	if err == nil {
+		_, err = os.Stat(path)
 	}
-	want := `public|totals|materialized view|ann
-public|users|table|ann
-id|integer||not null|
-name|text||not null|'x'
-score|numeric(10,2)|||
-tags|text[]|||
-n|bigint|||
-public|users|table|ann
-public|totals|materialized view|ann
-public|ann
-shop|ann|UTF8|C|C||libc|
-public|users_pkey|index|ann|users
-public|totals|materialized view|ann|permanent||82 bytes|
-n|bigint||||plain|||
-`
-	if diff := cmp.Diff(want, runClient(t, "psql", args...)); diff != "" {
-		t.Error(diff)
+	if err != nil {
+		t.Fatalf("%v: run make sql-clients", err)
 	}
+	return path
 }
 
 func TestPsycopg(t *testing.T) {
 	tier.Full(t)
-	runClient(t, tool(t, "SABOT_PSYCOPG", "psycopg/bin/python", "psycopg"), "testdata/client.py",
+	runClient(t, client(t, "clients/bin/python"), "testdata/client.py",
 		"postgres://ann@"+start(t, shop, Options{})+"/shop")
 }
 

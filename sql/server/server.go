@@ -227,7 +227,8 @@ func (s *server) join(c *connection) (key uint64, err error) {
 		key = binary.BigEndian.Uint64(secret[:]) >> 1 // a process id is positive
 	}
 	s.sessions[key] = c
-	c.send(&pgproto3.BackendKeyData{ProcessID: uint32(key >> 32),
+	c.ProcessID = uint32(key >> 32)
+	c.send(&pgproto3.BackendKeyData{ProcessID: c.ProcessID,
 		SecretKey: binary.BigEndian.AppendUint32(nil, uint32(key))})
 	return key, nil
 }

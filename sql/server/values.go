@@ -41,6 +41,12 @@ func binaryEncoder(t arrow.DataType) encoder {
 		return rangeEncoder(t)
 	case types.IsNetwork(t):
 		return networkEncoder(t)
+	case types.IsOID(t):
+		return func(dst []byte, v types.Value) []byte { return append(dst, v.Bytes[:types.OIDSize]...) }
+	case types.Is(t, types.SystemChar):
+		return appendChar
+	case types.VectorElement(t) != nil:
+		return vectorEncoder(types.VectorElement(t))
 	case types.IsEnum(t): // whatever its name is
 		pg.Name = "text"
 	}
@@ -127,6 +133,32 @@ func arrayEncoder(t arrow.DataType, oid uint32) encoder {
 	}
 }
 
+// appendChar encodes a "char", in which the byte 0 stands for the empty string.
+func appendChar(dst []byte, v types.Value) []byte {
+	if v.Bytes == "" {
+		return append(dst, 0)
+	}
+	return append(dst, v.Bytes[0])
+}
+
+// vectorEncoder encodes an int2vector or an oidvector: an array whose first subscript is 0.
+func vectorEncoder(of arrow.DataType) encoder {
+	pg, _ := pgtypes.Of(of)
+	element := binaryEncoder(of)
+	return func(dst []byte, v types.Value) []byte {
+		const dimensions, hasNull, lowerBound = 1, 0, 0
+		numbers := strings.Fields(v.Bytes)
+		for _, word := range []uint32{dimensions, hasNull, pg.OID, uint32(len(numbers)), lowerBound} {
+			dst = be.AppendUint32(dst, word)
+		}
+		for _, number := range numbers {
+			value, _ := types.Parse(of, number) // a vector has only numbers
+			dst = element.appendWithLength(dst, value)
+		}
+		return dst
+	}
+}
+
 // decode converts a parameter from its binary form to its text form.
 func decode(t pgtypes.Type, data []byte) (s string, ok bool) {
 	switch {
@@ -134,6 +166,10 @@ func decode(t pgtypes.Type, data []byte) (s string, ok bool) {
 		return string(data), true
 	case t.Size > 0 && len(data) != int(t.Size):
 		return "", false
+	case types.IsOID(t.Column):
+		return fmt.Sprint(be.Uint32(data)), true
+	case types.Is(t.Column, types.SystemChar):
+		return strings.TrimSuffix(string(data), "\x00"), true
 	case types.IsRange(t.Column):
 		return decodeRange(t.Column, data)
 	case types.IsNetwork(t.Column):
@@ -142,12 +178,12 @@ func decode(t pgtypes.Type, data []byte) (s string, ok bool) {
 	var v types.Value
 	for i := 0; t.Size > 0 && i < min(8, len(data)); i++ {
 		v.Int = v.Int<<8 | int64(data[i])
-		if i == 0 && t.Name != "oid" {
+		if i == 0 {
 			v.Int = int64(int8(data[0]))
 		}
 	}
 	switch t.Name {
-	case "int2", "int4", "int8", "oid":
+	case "int2", "int4", "int8":
 	case "bool":
 		v.Int = int64(min(data[0], 1))
 	case "float4":

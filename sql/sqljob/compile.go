@@ -308,6 +308,11 @@ func (c *compiler) view(r *relation) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, comment := range r.comments {
+		if err := declared.CheckComment(comment.text, comment.tree, r.kind(), q.schema); err != nil {
+			comment.report(c.Job, comment.tree.Start, err)
+		}
+	}
 	v := &view{result: q}
 	if v.computed, err = c.build(q, q.Outputs); err != nil {
 		return nil, err

@@ -21,7 +21,7 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-var scriptStart = regexp.MustCompile(`^(?is)(\s|--[^\n]*\n|/\*.*?\*/)*(create|set|insert)\s+[\w'"]`)
+var scriptStart = regexp.MustCompile(`^(?is)(\s|--[^\n]*\n|/\*.*?\*/)*(create|set|insert|comment)\s+[\w'"]`)
 
 // IsScript reports whether the text of a job is SQL, for deployments that pass it without a file name.
 func IsScript(text string) bool { return scriptStart.MatchString(text) }
@@ -83,9 +83,10 @@ type relation struct {
 	view    *parser.CreateView
 	stream  *sabot.Stream
 
-	history time.Duration // of a materialized view
-	indexes []*index      // of a materialized view
-	follows reference     // of a table that stands for the view of another job
+	history  time.Duration // of a materialized view
+	indexes  []*index      // of a materialized view
+	comments []comment
+	follows  reference // of a table that stands for the view of another job
 }
 
 func (r *relation) isMaterialized() bool { return r.view != nil && r.view.Materialized }
@@ -185,6 +186,8 @@ func (s *Script) add(src *source, statements []parser.Statement) (count int) {
 				err = s.insert(src, insert, results)
 			} else if _, ok := statement.(*parser.CreateIndex); ok {
 				continue // its view may follow
+			} else if _, ok := statement.(*parser.Comment); ok {
+				continue // likewise
 			} else if set, ok := statement.(*parser.Set); ok {
 				options.Set(given, set.Start, set.Name, settingValue(set))
 			} else {
@@ -197,6 +200,7 @@ func (s *Script) add(src *source, statements []parser.Statement) (count int) {
 		}
 	}
 	s.addIndexes(src, statements)
+	s.addComments(src, statements)
 	s.configure(src, options, given)
 	if options.Err != nil {
 		src.report(s.job, 0, options.Err)
@@ -246,7 +250,47 @@ func (s *Script) create(src *source, statement parser.Statement, results map[str
 		return errors.New("a job cannot have EXPLAIN: use sabot plan, or sabot sql -f")
 	}
 	return fmt.Errorf("a job cannot have %s: it takes CREATE TABLE, CREATE [MATERIALIZED] VIEW, CREATE INDEX, "+
-		"INSERT INTO and SET", strings.ToUpper(strings.Fields(statement.Pos().In(src.text))[0]))
+		"COMMENT ON, INSERT INTO and SET", strings.ToUpper(strings.Fields(statement.Pos().In(src.text))[0]))
+}
+
+// comment is a COMMENT ON statement. Readers take its text from the stored script, so it has no
+// effect on the operators.
+type comment struct {
+	*source
+	tree *parser.Comment
+}
+
+// addComments checks what it can of the COMMENT ON statements before the columns are known.
+func (s *Script) addComments(src *source, statements []parser.Statement) {
+	for _, statement := range statements {
+		c, ok := statement.(*parser.Comment)
+		if !ok {
+			continue
+		}
+		r, err := s.lookup(c.Relation)
+		if err == nil && r.name != c.Relation[len(c.Relation)-1].Normalized() {
+			err = fmt.Errorf("write the name as %q, with the quotes", r.name)
+		}
+		if err == nil {
+			err = declared.CheckComment(src.text, c, r.kind(), nil)
+		}
+		if err != nil {
+			src.report(s.job, c.Start, err)
+			continue
+		}
+		r.comments = append(r.comments, comment{src, c})
+	}
+}
+
+// kind returns the name of the relation's kind in SQL.
+func (r *relation) kind() string {
+	switch {
+	case r.isMaterialized():
+		return "materialized view"
+	case r.view != nil:
+		return "view"
+	}
+	return "table"
 }
 
 func (s *Script) insert(src *source, insert *parser.Insert, results map[string]*relation) error {

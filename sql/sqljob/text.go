@@ -30,6 +30,10 @@ func storedText(script string) (stored []plan.Statement) {
 		if v, ok := statement.(*parser.CreateView); ok && v.Materialized {
 			s.View, s.Query = v.Name[len(v.Name)-1].Normalized(), redacted.Of(v.Query.Span)
 		}
+		if c, ok := statement.(*parser.Comment); ok {
+			relation := c.Relation[len(c.Relation)-1]
+			s.Comment = plan.Comment{Relation: relation.Normalized(), Column: c.Column.Normalized(), Text: c.Text}
+		}
 		stored, from = append(stored, s), to
 	}
 	return stored

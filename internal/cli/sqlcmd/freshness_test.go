@@ -111,8 +111,8 @@ func TestCatalogHasTheQueryOfAView(t *testing.T) {
 	}
 	for _, query := range []string{
 		"select definition from sabot_views",
-		"select definition from pg_matviews",
-		"select pg_get_viewdef('j.total'::regclass)",
+		"select btrim(definition, ' ;') from pg_matviews",
+		"select btrim(pg_get_viewdef('j.total'::regclass), ' ;')",
 	} {
 		j.want(query, "select sum(n) from numbers")
 	}

@@ -24,8 +24,11 @@ const maxExprDepth = 10_000
 
 // Spend records that planning has added expression nodes or columns, and calls Check. Every loop
 // that a statement can make long must call it.
-func (c *Columns) Spend(exprs int) {
-	c.spent += int64(exprs) * exprBytes
+func (c *Columns) Spend(exprs int) { c.SpendBytes(int64(exprs) * exprBytes) }
+
+// SpendBytes is like Spend for other memory that the plan holds.
+func (c *Columns) SpendBytes(bytes int64) {
+	c.spent += bytes
 	_ = c.limit(0) // Check panics instead
 }
 

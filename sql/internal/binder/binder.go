@@ -38,10 +38,12 @@ type FileName struct {
 	URL string
 }
 
-// Entry is a relation of a catalog. Exactly one field is set.
+// Entry is a relation of a catalog. Either Table or View is set.
 type Entry struct {
 	Table *algebra.Table
 	View  *View
+	// SystemColumns counts the last columns of Table that * omits, such as tableoid.
+	SystemColumns int
 }
 
 // View is a query that is bound again wherever its name appears.
@@ -99,10 +101,22 @@ func (r Relation) Columns() (columns []string) {
 	return columns
 }
 
+// Recursion is a query of WITH RECURSIVE. A plan has no cycles, so the rest of the statement reads
+// its result as a table, which must be computed first; see Binder.Recursions.
+type Recursion struct {
+	Initial, Step Relation // their outputs have the schema of Working and Result
+	Distinct      bool     // UNION without ALL
+
+	// The caller sets the batches of both. Step reads Working: the new rows of the last iteration.
+	Working, Result *algebra.Records
+}
+
 // Binder binds the queries of one statement.
 type Binder struct {
 	*algebra.Columns
 	ReadsClock bool // a query depends on Env.Now
+	// Recursions must be computed in this order before a plan of the statement is built.
+	Recursions []Recursion
 
 	env    Env
 	source string
@@ -114,6 +128,8 @@ type Binder struct {
 	work                  int    // the number of query blocks so far
 	viewHeight            int    // the sum of the heights of the views that are being bound
 	literalZone           string // see writtenIn; empty: the zone of the session
+
+	zeroBased map[string]bool // the columns of arrays that are cast from a vector; see startsAtZero
 
 	unevaluated bool                    // Postgres would discard the current expression before it computes constants
 	unreadLists map[*parser.Select]bool // the queries of EXISTS
@@ -168,6 +184,7 @@ func (b *Binder) define(hint string, e plan.Expr) plan.Expr {
 	column := b.Define(hint, e)
 	b.eventTimes[column.Name] = b.eventTimes[e.Column]
 	b.procTimes[column.Name] = b.procTimes[e.Column] || e.Column == algebra.ProcTime
+	b.zeroBased[column.Name] = b.zeroBased[e.Column]
 	return column
 }
 

@@ -171,7 +171,7 @@ func (k *block) call(c *parser.Call) (e plan.Expr, ok bool) {
 		return k.groupingCall(c), true
 	case c.Name == "regexp_matches" && !k.clause.sets: // in a condition, it is the predicate of job files
 		return e, false
-	case returnsSet(c.Name):
+	case k.returnsSet(c.Name):
 		return k.setCall(c), true
 	case len(c.Args) == 0 && (c.Name == "now" || c.Name == "transaction_timestamp" || c.Name == "statement_timestamp"):
 		return k.now(), true

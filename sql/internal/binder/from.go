@@ -112,7 +112,7 @@ func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
 	entry, err := b.env.Catalog.Relation(f.Name)
 	b.check(f, sqlstate.UndefinedTable, err)
 	if entry.Table != nil {
-		return b.scan(entry.Table, name, f.Alias)
+		return b.scan(entry.Table, name, f.Alias).hiding(entry.SystemColumns)
 	}
 	height := parser.Height(entry.View.Query)
 	b.viewHeight += height

@@ -54,10 +54,22 @@ func (b *Binder) with(q *parser.Query, outer *scope) *scope {
 		return nil
 	})
 	s := &scope{outer: outer, ctes: map[string]Relation{}}
-	for _, cte := range q.With {
+	for i, cte := range q.With {
 		name := cte.Name.Normalized()
 		restore := b.unevaluatedIf(!named[name])
-		r := b.query(cte.Query, s)
+		if cte.Recursive {
+			b.refuseForwardReferences(cte, q.With[i+1:])
+		}
+		var r Relation
+		if cte.Recursive && references(cte.Query, name) > 0 {
+			earlier := b.Recursions
+			r = b.recursive(cte, s, b.body)
+			if references(q, name) == 1 { // nothing else reads it, so it need not end
+				b.Recursions = earlier
+			}
+		} else {
+			r = b.query(cte.Query, s)
+		}
 		restore()
 		if s.ctes[name].Node != nil {
 			b.fail(&cte.Name, sqlstate.DuplicateAlias, "WITH defines %q twice", name)

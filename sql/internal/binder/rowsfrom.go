@@ -34,8 +34,12 @@ func (b *Binder) rowsFrom(f *parser.RowsFrom, lateral *scope) source {
 
 // rowsOf is like lists, but also accepts a scalar function, which has one row.
 func (k *block) rowsOf(f *parser.TableFunction) []plan.Expr {
-	if returnsSet(f.Name) {
-		return k.lists(f, f.Name, f.Args)
+	if k.returnsSet(f.Name) {
+		lists, fields := k.lists(f, f.Name, f.Args)
+		if fields != nil {
+			k.unsupported(f, f.Name+" next to other functions in ROWS FROM")
+		}
+		return lists
 	}
 	value := k.expr(&parser.Call{Span: f.Span, Name: f.Name, Args: f.Args})
 	return []plan.Expr{plan.Call("array", value).As(k.New(f.Name, k.MustTypeOf(value)))}

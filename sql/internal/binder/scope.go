@@ -27,6 +27,7 @@ type scope struct {
 type table struct {
 	name    string
 	columns []Output
+	system  []Output // the columns that * omits
 	key     []string // the columns of its primary key; nil: none
 	present string   // a column that is null where an outer join has padded the row; empty: none
 	scalar  bool     // it is a function with one column, which the name of the table also denotes
@@ -74,22 +75,27 @@ func (s *scope) table(id plan.Identifier) *table {
 	return nil
 }
 
-// resolve returns the value that a dotted name denotes, and the name of a result column for it. Each level
-// tries [schema.]table.column, then column, and any further parts select fields. The name of a table
-// alone stands for its row.
+// resolve returns the value that a dotted name denotes, and the name of a result column for it.
+// Each level tries [[database.]schema.]table.column, then column, and any further parts select
+// fields. The name of a table alone stands for its row.
 func (b *Binder) resolve(s *scope, n *parser.Name) (plan.Expr, string) {
 	for level := s; level != nil; level = level.outer {
-		for _, qualifiers := range []int{1, 2, 0} {
+		for _, qualifiers := range []int{1, 2, 3, 0} {
 			if len(n.Parts) <= qualifiers {
 				continue
 			}
-			columns := level.columns
+			columns, tables := level.columns, level.tables
 			if qualifiers > 0 {
 				t := level.table(n.Parts[qualifiers-1])
-				if t == nil || (qualifiers == 2 && b.findColumn(n, level.columns, n.Parts[0]) != nil) {
+				if t == nil || (qualifiers >= 2 && b.findColumn(n, level.columns, n.Parts[0]) != nil) {
 					continue
 				}
-				columns = t.columns
+				columns, tables = t.columns, []table{*t}
+			}
+			for _, t := range tables {
+				if Find(t.system, outputName, n.Parts[qualifiers]) != nil {
+					columns = slices.Concat(columns, t.system)
+				}
 			}
 			if c := b.findColumn(n, columns, n.Parts[qualifiers]); c != nil {
 				if e, name, ok := b.fields(plan.Col(c.Column), c.Name, n.Parts[qualifiers+1:]); ok {
@@ -258,4 +264,16 @@ type source struct {
 	names      *scope
 	order      []plan.Order
 	incidental bool // see Relation
+}
+
+// hiding turns the last n columns of a scan into system columns.
+func (s source) hiding(n int) source {
+	if n == 0 {
+		return s
+	}
+	t := s.names.tables[0]
+	visible := len(t.columns) - n
+	t.columns, t.system = t.columns[:visible:visible], t.columns[visible:]
+	s.names = &scope{columns: t.columns, tables: []table{t}}
+	return s
 }

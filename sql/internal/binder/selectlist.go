@@ -77,6 +77,7 @@ func (k *block) outputs(items []item) (r Relation) {
 	for _, it := range items {
 		untyped := isUntyped(it.expr) || k.MustTypeOf(it.expr).ID() == arrow.NULL
 		r.Outputs = append(r.Outputs, Output{it.name, k.column(it.at, it.name, it.expr), untyped, it.expr.Lit.Kind == "string"})
+		k.zeroBased[r.Outputs[len(r.Outputs)-1].Column] = k.startsAtZero(it.expr)
 		if k.IsRow(it.expr) {
 			k.noteRow(plan.Col(r.Outputs[len(r.Outputs)-1].Column))
 		}
@@ -192,7 +193,9 @@ func (k *block) nameOf(tree parser.Expr) (name string, strong bool) {
 var typeLabels = map[string]string{
 	"smallint": "int2", "int": "int4", "integer": "int4", "bigint": "int8", "real": "float4", "float": "float8",
 	"double precision": "float8", "decimal": "numeric", "dec": "numeric", "boolean": "bool",
-	"char": "bpchar", "character": "bpchar", "character varying": "varchar", "time without time zone": "time",
+	parser.QuotedChar: "char",
+	"char":            "bpchar", "character": "bpchar", "character varying": "varchar",
+	"time without time zone":      "time",
 	"timestamp without time zone": "timestamp", "timestamp with time zone": "timestamptz",
 }
 

@@ -1,6 +1,7 @@
 package binder
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -12,27 +13,61 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// SystemCatalog is a Catalog that has the functions of pg_catalog.
+// SystemCatalog is a Catalog that has the functions and types of pg_catalog.
 type SystemCatalog interface {
-	// SystemFunction returns nil if there is no such function.
-	SystemFunction(name string) func(args []plan.Expr) (plan.Expr, error)
+	// SystemFunction returns nil if there is no such function. A cast to a type such as regclass is
+	// the function with the name of the type.
+	SystemFunction(name string) SystemFunction
+	// ReturnsSet reports whether a system function yields rows.
+	ReturnsSet(name string) bool
 }
 
-func (b *Binder) systemFunction(name string) func([]plan.Expr) (plan.Expr, error) {
+// SystemFunction expands a call to an expression. For a function that yields rows, the arguments of
+// that expression are lists of the same length, each of which is named after its column.
+type SystemFunction = func(args []plan.Expr, argTypes []arrow.DataType) (plan.Expr, error)
+
+// callSystem expands a call. A parameter takes the type to which the expansion casts it.
+func (b *Binder) callSystem(at node, f SystemFunction, args ...plan.Expr) plan.Expr {
+	argTypes := make([]arrow.DataType, len(args))
+	for i, arg := range args {
+		argTypes[i] = b.typeOf(at, arg)
+	}
+	e, err := f(args, argTypes)
+	b.check(at, sqlstate.UndefinedFunction, err)
+	algebra.CheckSize(e)
+	return algebra.Rewrite(e, func(e plan.Expr) (plan.Expr, bool) {
+		if e.Op == plan.OpCast && isPlaceholder(e.Args[0]) {
+			b.infer(e.Args[0], types.Named(e.Type))
+		}
+		b.SpendBytes(int64(len(e.Lit.Str))) // a literal may list all relations
+		return e, false
+	})
+}
+
+func (b *Binder) isSystemSet(name string) bool {
+	c, ok := b.env.Catalog.(SystemCatalog)
+	return ok && c.ReturnsSet(name)
+}
+
+func (b *Binder) systemFunction(name string) SystemFunction {
 	if c, ok := b.env.Catalog.(SystemCatalog); ok {
 		return c.SystemFunction(name)
 	}
 	return nil
 }
 
+var sessionSynonyms = map[string]string{
+	"current_role": "current_user", "user": "current_user", "current_catalog": "current_database",
+}
+
 // sessionValue binds current_user and the like.
 func (b *Binder) sessionValue(n *parser.Name) (e plan.Expr, ok bool) {
 	name := strings.ToLower(n.Parts[0].Name)
-	f := b.systemFunction(name)
+	f := b.systemFunction(cmp.Or(sessionSynonyms[name], name))
 	switch name {
 	case "current_user", "session_user", "current_role", "user", "current_schema", "current_catalog":
 		if f != nil && len(n.Parts) == 1 && !n.Parts[0].Quoted {
-			e, err := f(nil)
+			e, err := f(nil, nil)
 			return e, err == nil
 		}
 	}

@@ -17,8 +17,8 @@ import (
 
 // returnsSet reports whether a function yields rows. Two such functions are not in the catalog: unnest
 // returns its argument, and regexp_matches is a predicate there.
-func returnsSet(name string) bool {
-	return name == "unnest" || name == "regexp_matches" || kernel.TraitsOf(name).ReturnsSet
+func (b *Binder) returnsSet(name string) bool {
+	return name == "unnest" || name == "regexp_matches" || kernel.TraitsOf(name).ReturnsSet || b.isSystemSet(name)
 }
 
 // setCall binds a set-returning function in an expression.
@@ -27,30 +27,51 @@ func (k *block) setCall(c *parser.Call) plan.Expr {
 		k.fail(c, sqlstate.Unsupported, "the set-returning function %s is not allowed in %s: move it to FROM", c.Name,
 			k.clause.name)
 	}
-	lists := k.lists(c, c.Name, c.Args)
-	if len(lists) != 1 {
+	lists, fields := k.lists(c, c.Name, c.Args)
+	if len(lists) != 1 && fields == nil {
 		k.fail(c, sqlstate.UndefinedFunction, "unnest takes several arrays only in FROM")
 	}
-	for _, known := range k.sets {
-		if algebra.Equal(known.list, lists[0]) {
-			return plan.Col(known.list.Name)
+	var values []plan.Expr
+	for _, list := range lists {
+		i := slices.IndexFunc(k.sets, func(known setCall) bool { return algebra.Equal(known.list, list) })
+		if i < 0 {
+			i, k.sets = len(k.sets), append(k.sets, setCall{c, list})
 		}
+		values = append(values, plan.Col(k.sets[i].list.Name))
 	}
-	k.sets = append(k.sets, setCall{c, lists[0]})
-	if c.Name != "unnest" {
-		k.noteRow(plan.Col(lists[0].Name))
+	switch {
+	case len(fields) > 1:
+		return k.noteRow(rowOf(fields, values))
+	case c.Name == "unnest":
+		return values[0]
 	}
-	return plan.Col(lists[0].Name)
+	return k.noteRow(values[0])
 }
 
-// lists binds the arguments of a set-returning function. Each result is named after a new column for its
-// elements.
-func (k *block) lists(at node, name string, args []parser.Expr) []plan.Expr {
-	lists := k.exprs(args)
-	if name == "regexp_matches" {
+func rowOf(fields []string, values []plan.Expr) plan.Expr {
+	var pairs []any
+	for i, name := range fields {
+		pairs = append(pairs, name, values[i])
+	}
+	return plan.Call("named_struct", pairs...)
+}
+
+// lists binds the arguments of a set-returning function. Each list is named after a new column for
+// its elements. A system function has a list for each field of its rows; for others, fields is nil.
+func (k *block) lists(at node, name string, args []parser.Expr) (lists []plan.Expr, fields []string) {
+	lists = k.exprs(args)
+	switch {
+	case k.isSystemSet(name):
+		lists = k.callSystem(at, k.systemFunction(name), mapped(lists, k.vectorAsList)...).Args
+		for _, list := range lists {
+			fields = append(fields, list.Name)
+		}
+	case name == "regexp_matches":
 		lists = []plan.Expr{regexpMatches(lists)}
-	} else if name != "unnest" {
-		lists = []plan.Expr{k.inZone(at, plan.Expr{Op: plan.OpCall, Func: name, Args: lists})}
+	case name == "unnest":
+		lists = mapped(lists, k.vectorAsList)
+	default:
+		lists = []plan.Expr{k.inZone(at, k.withSystemArrays(at, plan.Expr{Op: plan.OpCall, Func: name, Args: lists}))}
 	}
 	if len(lists) == 0 {
 		k.fail(at, sqlstate.UndefinedFunction, "unnest needs an array")
@@ -77,7 +98,7 @@ func (k *block) lists(at node, name string, args []parser.Expr) []plan.Expr {
 		}
 		lists[i].Name = k.New(name, t)
 	}
-	return lists
+	return lists, fields
 }
 
 // regexpMatches returns the groups of the first match, or of all matches with the flag g.
@@ -215,15 +236,18 @@ func (b *Binder) tableFunction(f *parser.TableFunction, lateral *scope) source {
 	f = k.withRowArgument(f)
 	var values []plan.Expr
 	position := b.New("ordinality", types.Int64)
-	if !returnsSet(f.Name) { // a scalar function has one row
+	if !b.returnsSet(f.Name) { // a scalar function has one row
 		values = []plan.Expr{k.expr(&parser.Call{Span: f.Span, Name: f.Name, Args: f.Args})}
 		k.deferred[position] = &deferred{at: f, value: plan.Lit(1)}
 	} else {
-		lists := k.lists(f, f.Name, f.Args)
+		lists, fields := k.lists(f, f.Name, f.Args)
 		for i, e := range lists {
 			lists[i], values = k.ready(f, e), append(values, plan.Col(e.Name))
 		}
 		k.unnestInOrder(lists, map[bool]string{true: position}[f.Ordinality])
+		if fields != nil {
+			values = []plan.Expr{rowOf(fields, values)}
+		}
 	}
 	items := k.functionColumns(f, values)
 	scalar := len(items) == 1 && !f.Ordinality && f.Row == nil

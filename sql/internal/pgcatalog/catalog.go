@@ -1,23 +1,15 @@
-// Package pgcatalog generates the parts of pg_catalog and information_schema that Postgres clients
-// read.
-//
-// They are ordinary tables, which are built when a statement names them, and functions that expand
-// to expressions over constants. OIDs are bigint columns, and names are text. The OID of a relation
-// is a hash of its name, so it is the same in every statement.
 package pgcatalog
 
 import (
-	"fmt"
 	"hash/crc32"
 	"maps"
 	"slices"
-	"strings"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/arrow/strfunc"
+	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
 	"github.com/sabot-stream/sabot/sql/internal/settings"
 	"github.com/sabot-stream/sabot/view"
@@ -30,157 +22,165 @@ type Relation struct {
 	Columns      *arrow.Schema
 	Key          []string
 	NotNull      []int
-	Defaults     []string      // by column, in SQL; may be nil
-	Query        string        // of a view
-	Lengths      []int         // by column: the n of varchar(n), or 0; may be nil
-	Bytes        *int64        // of the rows in memory; nil if they are elsewhere
-	Building     string        // as in view.Materialized
-	Indexes      []*view.Index // of the view of a job
+	Defaults     []string          // by column, in SQL; may be nil
+	Query        string            // of a view; empty if it has none, or the user may not see it
+	Comments     map[string]string // by column; its own is under ""
+	Lengths      []int             // by column: the n of varchar(n), or 0; may be nil
+	Bytes        *int64            // of the rows in memory or in the bucket; nil if they are elsewhere
+	Rows         int64             // an estimate; unknown if Bytes is nil
+	Writable     bool              // the user may change its rows
+	Building     string            // as in view.Materialized
+	Indexes      []*view.Index     // of the view of a job
 	// Freshness reads the bucket. It is nil unless the relation is the view of a job.
 	Freshness func() (view.Freshness, error)
 
-	oid, indexOID int64   // the latter is that of the primary key
-	indexes       []index // with that of the primary key
+	oid     int64
+	indexes []index     // a primary key comes first
+	system  *definition // nil for a relation of the user
 }
 
-// Catalog is the state of a database, as one statement sees it.
+// index is a primary key, or a secondary index of a job's view.
+type index struct {
+	oid       int64
+	name      string
+	by        []plan.Order
+	isPrimary bool
+	isValid   bool // queries can use it
+}
+
+// Catalog is the state of a database, as one statement sees it. It is not safe for concurrent use.
 type Catalog struct {
 	User, Database string
+	ProcessID      uint32    // of the session
+	Started        time.Time // of the server
 	Settings       settings.Values
-	// List returns the relations of the user. It is called at most once.
+	Statement      string // its text
+	// Names reports whether the statement has a table of that name in any FROM.
+	Names func(table string) bool
+	// List returns the relations of the user. Once it has succeeded, it is not called again.
 	List func() ([]Relation, error)
 
-	relations []Relation
-	types     []pgtypes.Type // the built-in ones, and the enums of the relations
-	schemas   []string
-	oids      map[string]int64 // of the schemas
-	rowsErr   error            // why the rows of the table that is being built are incomplete
+	relations  []*Relation         // the user's relations, then the system tables
+	own        []*Relation         // only the former
+	byName     map[[2]string]int64 // the OIDs of relations and indexes, by schema and name
+	types      []row               // of pg_type, with the further column sqlname
+	typeByOID  map[int64]row
+	ownTypes   []pgtypes.Type
+	schemas    map[string]int64             // OIDs by name
+	lookupPath []string                     // the schemas in which a name without one is looked up
+	taken      map[int64]string             // the name of the object with each OID; see oidOf
+	built      map[string]arrow.RecordBatch // by name of a system table
 }
 
-// The fixed OIDs of Postgres.
-const (
-	ownerOID      = 10
-	catalogOID    = 11
-	publicOID     = 2200
-	varcharOID    = 1043
-	bpcharOID     = 1042
-	catalogSchema = "pg_catalog"
-)
-
 // load lists the relations, adds the system tables, and assigns the OIDs.
-func (c *Catalog) load() (err error) {
-	if c.oids != nil {
+func (c *Catalog) load() error {
+	if c.schemas != nil {
 		return nil
 	}
-	if c.relations, err = c.List(); err != nil {
+	listed, err := c.List()
+	if err != nil {
 		return err
 	}
-	for _, name := range slices.Sorted(maps.Keys(tables)) {
-		r := Relation{Kind: "table"}
-		r.Schema, r.Name, _ = strings.Cut(name, ".")
-		r.Columns, _ = parseColumns(tables[name].columns)
-		c.relations = append(c.relations, r)
+	c.schemas = map[string]int64{catalogSchema: catalogOID, "public": publicOID, standardSchema: standardOID}
+	c.taken = map[int64]string{}
+	c.byName = map[[2]string]int64{}
+	for _, r := range listed {
+		r.oid = c.oidOf(r.qualifiedName())
+		r.indexes = c.indexesOf(&r)
+		c.add(&r)
 	}
-	taken := map[int64]bool{}
-	assign := func(name string) int64 {
-		oid := pgtypes.FirstUserOID + int64(crc32.ChecksumIEEE([]byte(name))>>2)
-		for taken[oid] {
-			oid++
-		}
-		taken[oid] = true
-		return oid
+	c.own = slices.Clip(c.relations)
+	for _, name := range slices.Sorted(maps.Keys(definitions())) {
+		d := definitions()[name]
+		c.add(&Relation{Schema: d.schema, Name: name, Kind: d.kind, Columns: arrow.NewSchema(d.fields, nil),
+			oid: d.oid, system: d})
 	}
-	c.schemas = []string{catalogSchema, "public"}
-	c.oids = map[string]int64{catalogSchema: catalogOID, "public": publicOID}
-	addSchema := func(name string) {
-		if c.oids[name] == 0 {
-			c.schemas, c.oids[name] = append(c.schemas, name), assign(name)
-		}
-	}
-	for i := range c.relations {
-		r := &c.relations[i]
-		addSchema(r.Schema)
-		r.oid, r.indexOID = assign(r.Schema+"."+r.Name), assign(r.Schema+"."+r.Name+" key")
-		r.indexes = indexesOf(r, assign)
-	}
-	c.types = typesOf(c.relations)
+	c.ownTypes = ownTypesOf(c.own)
+	c.types = typeRows(c.ownTypes, c.schemaOID)
+	c.typeByOID = map[int64]row{}
 	for _, t := range c.types {
-		addSchema(schemaOf(t))
+		c.typeByOID[t.int("oid")] = t
+	}
+	c.lookupPath = c.path()
+	if !slices.Contains(c.lookupPath, catalogSchema) {
+		c.lookupPath = slices.Insert(c.lookupPath, 0, catalogSchema)
 	}
 	return nil
+}
+
+func (c *Catalog) add(r *Relation) {
+	c.schemaOID(r.Schema)
+	c.relations = append(c.relations, r)
+	for _, x := range r.indexes {
+		c.byName[[2]string{r.Schema, x.name}] = x.oid
+	}
+	c.byName[[2]string{r.Schema, r.Name}] = r.oid
+}
+
+// oidOf returns the OID of the object with a unique name.
+func (c *Catalog) oidOf(name string) int64 {
+	oid := pgtypes.FirstUserOID + int64(crc32.ChecksumIEEE([]byte(name))>>2)
+	for c.taken[oid] != "" && c.taken[oid] != name {
+		oid++
+	}
+	c.taken[oid] = name
+	return oid
+}
+
+// partOID returns the OID of an object that belongs to a relation, such as its "key" or its "rule".
+func (c *Catalog) partOID(r *Relation, part string) int64 {
+	return c.oidOf(r.qualifiedName() + " " + part)
+}
+
+// schemaOID returns the OID of a schema, which it adds if necessary.
+func (c *Catalog) schemaOID(name string) int64 {
+	if c.schemas[name] == 0 {
+		c.schemas[name] = c.oidOf(quote(name))
+	}
+	return c.schemas[name]
+}
+
+func (c *Catalog) indexesOf(r *Relation) (all []index) {
+	if r.Key != nil {
+		key := index{oid: c.partOID(r, "key index"), name: r.Name + "_pkey", isPrimary: true, isValid: true}
+		for _, column := range r.Key {
+			key.by = append(key.by, plan.Order{Column: column})
+		}
+		all = append(all, key)
+	}
+	for _, x := range r.Indexes {
+		all = append(all, index{oid: c.partOID(r, "index "+x.Name), name: x.Name, by: x.By, isValid: x.Ready})
+	}
+	return all
 }
 
 // path returns the schemas of the search path that exist.
 func (c *Catalog) path() []string {
-	return slices.DeleteFunc(c.Settings.SearchPath(), func(schema string) bool { return c.oids[schema] == 0 })
+	return slices.DeleteFunc(c.Settings.SearchPath(), func(schema string) bool { return c.schemas[schema] == 0 })
 }
 
-// find returns the relation that a name without a schema means, or nil.
-func (c *Catalog) find(name string) *Relation {
-	for _, schema := range slices.Concat([]string{catalogSchema}, c.path(), []string{"public"}) {
-		i := slices.IndexFunc(c.relations, func(r Relation) bool { return r.Schema == schema && r.Name == name })
-		if i >= 0 {
-			return &c.relations[i]
+func (r *Relation) qualifiedName() string { return quote(r.Schema) + "." + quote(r.Name) }
+
+// number returns the position of a column, counting from 1.
+func (r *Relation) number(column string) int { return r.Columns.FieldIndices(column)[0] + 1 }
+
+// viewDefinition returns the query of a view between a space and a semicolon, which pg_dump
+// removes.
+func (r *Relation) viewDefinition() any {
+	if r.Query == "" {
+		return nil
+	}
+	return " " + r.Query + ";"
+}
+
+func quote(name string) string { return strfunc.QuoteIdentifier(name) }
+
+// ownTypesOf returns the enums and citext, if they are in the columns of relations.
+func ownTypesOf(relations []*Relation) (all []pgtypes.Type) {
+	for _, r := range relations {
+		for _, f := range r.Columns.Fields() {
+			all = appendOwnTypes(all, f.Type)
 		}
 	}
-	return nil
-}
-
-// Has reports whether there is a system table with that name.
-func Has(schema, name string) bool { return tables[schema+"."+name].columns != "" }
-
-// Table returns the rows of a table for which Has is true.
-func (c *Catalog) Table(schema, name string) (arrow.RecordBatch, error) {
-	t := tables[schema+"."+name]
-	columns, defaults := parseColumns(t.columns)
-	builder, rows := vector.NewBuilder(columns), int64(0)
-	if t.rows != nil {
-		if err := c.load(); err != nil {
-			return nil, err
-		}
-		t.rows(c, func(values ...any) {
-			for i, f := range columns.Fields() {
-				value := defaults[i]
-				if i < len(values) {
-					value = values[i]
-				}
-				if v, ok := types.Parse(f.Type, fmt.Sprint(value)); ok && value != nil {
-					builder.Append(i, v)
-				} else {
-					builder.AppendNull(i)
-				}
-			}
-			rows++
-		})
-		if c.rowsErr != nil {
-			return nil, c.rowsErr
-		}
-	}
-	return array.NewRecordBatch(columns, builder.Build(), rows), nil
-}
-
-var columnTypes = map[string]arrow.DataType{
-	"": types.String, "oid": types.Int64, "int": arrow.PrimitiveTypes.Int32, "bool": types.Boolean,
-	"real": arrow.PrimitiveTypes.Float32, "bigint": types.Int64, "timestamptz": types.TimestampTZ,
-	"interval": types.Interval,
-}
-
-// parseColumns reads a list of name[:type][=default]. The type defaults to text, and the default to
-// null.
-func parseColumns(list string) (_ *arrow.Schema, defaults []any) {
-	var fields []arrow.Field
-	for column := range strings.FieldsSeq(list) {
-		column, value, hasDefault := strings.Cut(column, "=")
-		name, typeName, _ := strings.Cut(column, ":")
-		element, isList := strings.CutSuffix(typeName, "[]")
-		f := arrow.Field{Name: name, Type: columnTypes[element], Nullable: true}
-		if isList {
-			f.Type = types.ListOf(f.Type)
-		}
-		fields, defaults = append(fields, f), append(defaults, nil)
-		if hasDefault {
-			defaults[len(defaults)-1] = value
-		}
-	}
-	return arrow.NewSchema(fields, nil), defaults
+	return all
 }

@@ -1,273 +1,194 @@
 package pgcatalog
 
-import (
-	"fmt"
-	"regexp"
-	"strconv"
-	"strings"
+import "github.com/sabot-stream/sabot/plan"
 
-	"github.com/sabot-stream/sabot/arrow/sqlstate"
-	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/plan"
-	"github.com/sabot-stream/sabot/sql/parser"
-)
-
-// function defines a system function.
+// function implements all overloads of a system function. Its result is cast to the type of the
+// signature, so it may be text. A set-returning function returns a call with a list for each
+// column.
 type function struct {
-	min, max int  // arguments
-	loads    bool // it needs the relations
-	expand   func(c *Catalog, args []plan.Expr) (plan.Expr, error)
+	loads  bool // it needs the relations, which costs a listing of the bucket
+	expand func(call) plan.Expr
 }
-
-var noText = plan.Cast(nil, types.String)
 
 var functions = map[string]function{
-	"version":          constant(0, func(*Catalog) any { return "PostgreSQL 15.0 (Sabot)" }),
-	"current_database": constant(0, func(c *Catalog) any { return c.Database }),
-	"current_catalog":  constant(0, func(c *Catalog) any { return c.Database }),
-	"current_user":     constant(0, user),
-	"current_role":     constant(0, user),
-	"session_user":     constant(0, user),
-	"user":             constant(0, user),
-	"pg_get_userbyid":  constant(1, user),
-	"current_setting":  {1, 2, false, currentSetting},
-	"current_schema": {0, 0, true, func(c *Catalog, _ []plan.Expr) (plan.Expr, error) {
-		return plan.Call("subscript", list(c.path()), 1), nil
-	}},
-	"current_schemas": {1, 1, true, func(c *Catalog, a []plan.Expr) (plan.Expr, error) {
-		return plan.If(a[0], list(append([]string{catalogSchema}, c.path()...)), list(c.path())), nil
-	}},
+	"version":                  constant("PostgreSQL 15.0 (Sabot)"),
+	"current_database":         ofSession(func(c call) any { return c.Database }),
+	"current_user":             ofSession(func(c call) any { return c.User }),
+	"session_user":             ofSession(func(c call) any { return c.User }),
+	"pg_backend_pid":           ofSession(func(c call) any { return int64(c.ProcessID) }),
+	"pg_postmaster_start_time": ofSession(func(c call) any { return c.Started }),
+	"pg_conf_load_time":        ofSession(func(c call) any { return c.Started }),
+	"current_query":            ofSession(func(c call) any { return c.Statement }),
+	"current_setting":          {false, currentSetting},
+	"current_schema":           {true, currentSchema},
+	"current_schemas":          {true, currentSchemas},
+	"getdatabaseencoding":      constant("UTF8"),
+	"pg_client_encoding":       constant("UTF8"),
+	"pg_encoding_to_char":      formula(`case a when 6 then 'UTF8' when 0 then 'SQL_ASCII' else '' end`),
+	"pg_char_to_encoding": formula(`case replace(upper(a), '-', '')
+		when 'UTF8' then 6 when 'SQL_ASCII' then 0 else -1 end`),
+	"pg_get_keywords": {false, keywordColumns},
+	"pg_get_userbyid": {false, userByID},
 
-	"pg_is_in_recovery":          constant(0, func(*Catalog) any { return false }),
-	"pg_encoding_to_char":        constant(1, func(*Catalog) any { return "UTF8" }),
-	"pg_relation_is_publishable": constant(1, func(*Catalog) any { return false }),
-	"pg_type_is_visible":         constant(1, func(*Catalog) any { return true }),
+	"to_regclass":     finding("regclass"),
+	"to_regcollation": finding("regcollation"),
+	"to_regnamespace": finding("regnamespace"),
+	"to_regoper":      finding("regoper"),
+	"to_regoperator":  finding("regoperator"),
+	"to_regproc":      finding("regproc"),
+	"to_regprocedure": finding("regprocedure"),
+	"to_regrole":      finding("regrole"),
+	"to_regtype":      finding("regtype"),
 
-	// There are no comments, rules or statistics.
-	"obj_description":                 {1, 2, false, null},
-	"col_description":                 {2, 2, false, null},
-	"shobj_description":               {2, 2, false, null},
-	"pg_get_ruledef":                  {1, 2, false, null},
-	"pg_get_statisticsobjdef_columns": {1, 1, false, null},
+	"pg_table_is_visible":     visibility("regclass"),
+	"pg_type_is_visible":      visibility("regtype"),
+	"pg_function_is_visible":  visibility("regproc"),
+	"pg_collation_is_visible": visibility("regcollation"),
+	"pg_opclass_is_visible":   constant(true),
+	"pg_opfamily_is_visible":  constant(true),
 
-	"pg_get_expr": {2, 3, false, func(_ *Catalog, a []plan.Expr) (plan.Expr, error) { return a[0], nil }},
-	"pg_table_is_visible": {1, 1, true, func(c *Catalog, a []plan.Expr) (plan.Expr, error) {
-		var visible mapping
-		for _, r := range c.relations {
-			found := c.find(r.Name)
-			visible.add(r.oid, found != nil && found.oid == r.oid)
-			for _, x := range r.indexes {
-				visible.add(x.oid, found != nil && found.oid == r.oid)
-			}
-		}
-		return visible.at(a[0]), nil
-	}},
-	"pg_get_viewdef": definition(2, func(r Relation) (int64, string) { return r.oid, r.Query }),
-	"pg_get_constraintdef": definition(2, func(r Relation) (int64, string) {
-		return r.indexOID, fmt.Sprintf("PRIMARY KEY (%s)", strings.Join(r.Key, ", "))
-	}),
-	"pg_get_indexdef":        {1, 3, true, indexDefinition},
-	"pg_table_size":          {1, 1, true, relationSize},
-	"pg_relation_size":       {1, 1, true, relationSize},
-	"pg_total_relation_size": {1, 1, true, relationSize},
-	"pg_size_pretty":         {1, 1, false, prettySize},
-	"format_type":            {2, 2, true, formatType},
+	"format_type":                        {true, formatType},
+	"obj_description":                    {true, objectDescription},
+	"col_description":                    {true, columnDescription},
+	"pg_describe_object":                 {true, describeObject},
+	"pg_get_viewdef":                     ofRelation((*Relation).viewDefinition),
+	"pg_get_ruledef":                     {true, ruleDefinition},
+	"pg_get_indexdef":                    {true, indexDefinition},
+	"pg_index_column_has_property":       {true, indexColumnProperty},
+	"pg_get_constraintdef":               {true, constraintDefinition},
+	"pg_get_function_arguments":          {true, functionArguments},
+	"pg_get_function_identity_arguments": {true, functionArguments},
+	"pg_get_function_result":             {true, functionResult},
+	"pg_get_expr":                        formula("a"),
+	"pg_options_to_table":                {false, optionColumns},
 
-	"regclass":        reference(relationNames, sqlstate.UndefinedTable),
-	"regnamespace":    reference(schemaNames, sqlstate.UndefinedObject),
-	"regtype":         reference(typeNames, sqlstate.UndefinedObject),
-	"to_regclass":     reference(relationNames, ""),
-	"to_regnamespace": reference(schemaNames, ""),
-	"to_regtype":      reference(typeNames, ""),
-	"regproc": {1, 1, false, func(_ *Catalog, a []plan.Expr) (plan.Expr, error) {
-		return plan.Call("replace", a[0], catalogSchema+".", ""), nil
-	}},
+	"pg_relation_size":        {true, relationSize},
+	"pg_table_size":           {true, relationSize},
+	"pg_total_relation_size":  {true, relationSize},
+	"pg_indexes_size":         ofRelation((*Relation).indexesSize),
+	"pg_database_size":        {true, databaseSize},
+	"pg_tablespace_size":      {true, databaseSize},
+	"pg_size_bytes":           {false, sizeInBytes},
+	"pg_size_pretty":          {false, prettySize},
+	"pg_stat_get_live_tuples": ofRelation(func(r *Relation) any { return r.Rows }),
+
+	"has_table_privilege":      {true, tablePrivilege},
+	"has_any_column_privilege": {true, tablePrivilege},
+	"has_column_privilege":     {true, columnPrivilege},
+	"has_schema_privilege":     {true, schemaPrivilege},
+	"has_database_privilege":   granting("CONNECT", "TEMP", "TEMPORARY"),
+	"has_function_privilege":   granting("EXECUTE"),
+	"has_language_privilege":   granting("USAGE"),
+	"has_type_privilege":       granting("USAGE"),
+	"has_parameter_privilege":  granting("SET"),
+	"has_tablespace_privilege": granting(),
+	"pg_has_role":              {false, roleMembership},
+	"acldefault":               {false, defaultACL},
+	"aclexplode":               {false, aclColumns},
+	"pg_relation_is_updatable": ofRelation((*Relation).updatableEvents),
+	"pg_column_is_updatable":   ofRelation(func(r *Relation) any { return r.Writable }),
+
+	// The helpers of information_schema take the OID of a type, and a modifier. There are no
+	// domains.
+	"_pg_expandarray":     formula(`row(a, generate_subscripts(a, 1))`),
+	"nameconcatoid":       formula(`a || '_' || b::text`),
+	"_pg_index_position":  {true, indexPosition},
+	"_pg_truetypid":       formula(`(a).atttypid`),
+	"_pg_truetypmod":      formula(`(a).atttypmod`),
+	"_pg_char_max_length": formula(`case when a in (1042, 1043) and b >= 4 then b - 4 end`),
+	"_pg_char_octet_length": formula(`case when a not in (25, 1042, 1043) then null
+		when b >= 4 then 4 * (b - 4) else 1 << 30 end`),
+	"_pg_numeric_precision": formula(`case a when 21 then 16 when 23 then 32 when 20 then 64 when 700 then 24
+		when 701 then 53 when 1700 then (nullif(b, -1) - 4) / 65536 end`),
+	"_pg_numeric_precision_radix": formula(`case when a = 1700 then 10 when a in (20, 21, 23, 700, 701) then 2 end`),
+	"_pg_numeric_scale": formula(`case when a = 1700 then (nullif(b, -1) - 4) % 65536
+		when a in (20, 21, 23) then 0 end`),
+	"_pg_datetime_precision": formula(`case when a = 1082 then 0
+		when a in (1083, 1114, 1184, 1186, 1266) then least(b & 65535, 6) end`),
+
+	// These are about things that Sabot lacks, and answer as Postgres does if there are none.
+	"txid_current":                        constant(0),
+	"_pg_interval_type":                   nothing,
+	"pg_advisory_unlock_all":              constant(""),
+	"pg_blocking_pids":                    constant("{}"),
+	"pg_is_in_recovery":                   constant(false),
+	"pg_is_other_temp_schema":             constant(false),
+	"pg_jit_available":                    constant(false),
+	"pg_my_temp_schema":                   constant(0),
+	"pg_relation_is_publishable":          constant(false),
+	"pg_stat_get_dead_tuples":             constant(0),
+	"pg_stat_get_numscans":                constant(0),
+	"pg_tablespace_location":              constant(""),
+	"pg_trigger_depth":                    constant(0),
+	"row_security_active":                 constant(false),
+	"has_foreign_data_wrapper_privilege":  nothing,
+	"has_sequence_privilege":              nothing,
+	"has_server_privilege":                nothing,
+	"inet_client_addr":                    nothing,
+	"inet_client_port":                    nothing,
+	"inet_server_addr":                    nothing,
+	"inet_server_port":                    nothing,
+	"pg_collation_actual_version":         nothing,
+	"pg_conversion_is_visible":            nothing,
+	"pg_current_xact_id_if_assigned":      nothing,
+	"pg_get_function_arg_default":         nothing,
+	"pg_get_function_sqlbody":             nothing,
+	"pg_get_functiondef":                  nothing,
+	"pg_get_partition_constraintdef":      nothing,
+	"pg_get_partkeydef":                   nothing,
+	"pg_get_replica_identity_index":       nothing,
+	"pg_get_serial_sequence":              nothing,
+	"pg_get_statisticsobjdef":             nothing,
+	"pg_get_statisticsobjdef_columns":     nothing,
+	"pg_get_statisticsobjdef_expressions": nothing,
+	"pg_get_triggerdef":                   nothing,
+	"pg_last_wal_receive_lsn":             nothing,
+	"pg_last_wal_replay_lsn":              nothing,
+	"pg_last_xact_replay_timestamp":       nothing,
+	"pg_operator_is_visible":              nothing,
+	"pg_partition_ancestors":              nothing,
+	"pg_partition_root":                   nothing,
+	"pg_partition_tree":                   nothing,
+	"pg_relation_filenode":                nothing,
+	"pg_relation_filepath":                nothing,
+	"pg_sequence_last_value":              nothing,
+	"pg_statistics_obj_is_visible":        nothing,
+	"pg_ts_config_is_visible":             nothing,
+	"pg_ts_dict_is_visible":               nothing,
+	"pg_ts_parser_is_visible":             nothing,
+	"pg_ts_template_is_visible":           nothing,
+	"shobj_description":                   nothing,
+	"txid_current_if_assigned":            nothing,
 }
 
-// Function returns the expansion of a system function, or nil if there is none with that name.
-func (c *Catalog) Function(name string) func(args []plan.Expr) (plan.Expr, error) {
-	f, ok := functions[name]
-	if !ok {
-		return nil
-	}
-	return func(args []plan.Expr) (plan.Expr, error) {
-		if len(args) < f.min || len(args) > f.max {
-			return plan.Expr{}, fmt.Errorf("%s takes %d arguments, not %d", name, min(max(len(args), f.min), f.max),
-				len(args))
-		}
-		if f.loads {
-			if err := c.load(); err != nil {
-				return plan.Expr{}, err
-			}
-		}
-		return f.expand(c, args)
-	}
+// nothing returns null, or no rows.
+var nothing = constant(nil)
+
+func constant(value any) function { return ofSession(func(call) any { return value }) }
+
+func ofSession(value func(call) any) function {
+	return function{false, func(c call) plan.Expr { return plan.Lit(value(c)) }}
 }
 
-func user(c *Catalog) any { return c.User }
-
-func null(*Catalog, []plan.Expr) (plan.Expr, error) { return noText, nil }
-
-func constant(args int, value func(*Catalog) any) function {
-	return function{args, args, false, func(c *Catalog, _ []plan.Expr) (plan.Expr, error) {
-		return plan.Lit(value(c)), nil
-	}}
+// formula defines a function in SQL; see expand.
+func formula(source string) function {
+	return function{false, func(c call) plan.Expr { return expand(source, c.args...) }}
 }
 
-func list(values []string) plan.Expr {
-	e := plan.Call("array")
-	for _, v := range values {
-		e.Args = append(e.Args, plan.Lit(v))
-	}
-	return plan.Cast(e, types.ListOf(types.String))
+func finding(kind string) function {
+	return function{true, func(c call) plan.Expr { return c.named(kind, c.findOID(kind, c.args[0])) }}
 }
 
-// mapping is a function of constants.
-type mapping struct{ keys, values []any }
-
-func (m *mapping) add(key, value any) {
-	m.keys, m.values = append(m.keys, key), append(m.values, value)
+func visibility(kind string) function {
+	return function{true, func(c call) plan.Expr { return c.namesOf(kind).visible.at(c.args[0]) }}
 }
 
-// find returns the value of a key, or null.
-func (m mapping) find(key plan.Expr) plan.Expr {
-	return plan.Call("subscript", plan.Call("array", m.values...),
-		plan.Call("array_position", plan.Call("array", m.keys...), key))
+// ofRelation defines a function of the relation that is its first argument.
+func ofRelation(value func(*Relation) any) function {
+	return function{true, func(c call) plan.Expr { return c.byRelation(0, value) }}
 }
 
-// at is like find for an OID.
-func (m mapping) at(oid plan.Expr) plan.Expr { return m.find(plan.Cast(oid, types.Int64)) }
-
-func currentSetting(c *Catalog, args []plan.Expr) (plan.Expr, error) {
-	if args[0].Lit.Kind == "string" && len(args) == 1 {
-		_, value, err := c.Settings.Get(args[0].Lit.Str)
-		return plan.Cast(value, types.String), err
-	}
-	var values mapping
-	for _, s := range c.Settings.All() {
-		values.add(strings.ToLower(s[0]), s[1])
-	}
-	return values.find(plan.Call("lower", args[0])), nil
-}
-
-func definition(maxArgs int, of func(Relation) (oid int64, text string)) function {
-	return function{1, maxArgs, true, func(c *Catalog, a []plan.Expr) (plan.Expr, error) {
-		var texts mapping
-		for _, r := range c.relations {
-			texts.add(of(r))
-		}
-		return texts.at(a[0]), nil
-	}}
-}
-
-func formatType(c *Catalog, a []plan.Expr) (plan.Expr, error) {
-	modifier := plan.Cast(a[1], types.Int64).Sub(4)
-	numeric := plan.Call("concat", "numeric(", modifier.Div(1<<16), ",", modifier.Mod(1<<16), ")")
-	character := plan.If(plan.Cast(a[0], types.Int64).Eq(bpcharOID), "character(", "character varying(")
-	name := plan.If(modifier.Gt(0), plan.Call("concat", character, modifier, ")"), typeNames(c).at(a[0]))
-	return plan.If(modifier.Ge(1<<16), numeric, name), nil
-}
-
-// relationSize is null for a relation whose rows are not in memory.
-func relationSize(c *Catalog, a []plan.Expr) (plan.Expr, error) {
-	if a[0].Lit.Kind == "string" {
-		oid, err := reference(relationNames, sqlstate.UndefinedTable).expand(c, a)
-		a = []plan.Expr{oid}
-		if err != nil {
-			return oid, err
-		}
-	}
-	sizes := mapping{[]any{0}, []any{plan.Cast(nil, types.Int64)}} // an empty array would have no type
-	for _, r := range c.relations {
-		if r.Bytes != nil {
-			sizes.add(r.oid, *r.Bytes)
-		}
-	}
-	return plan.Cast(sizes.at(a[0]), types.Int64), nil
-}
-
-// prettySize uses the smallest unit in which a size is below 10,240.
-func prettySize(_ *Catalog, a []plan.Expr) (text plan.Expr, _ error) {
-	for i, unit := range []string{" TB", " GB", " MB", " kB", " bytes"} {
-		scale := int64(1) << (40 - 10*i)
-		n := plan.Cast(a[0], types.Int64).Add(scale / 2).Div(scale)
-		in := plan.Call("||", n, unit)
-		if i == 0 {
-			text = in
-		} else {
-			text = plan.If(n.Lt(10240), in, text)
-		}
-	}
-	return text, nil
-}
-
-// reference defines a cast to a type such as regclass. A constant name yields its OID, and an OID
-// its name. An unknown name is an error with the given state, or null if that is empty.
-func reference(names func(*Catalog) mapping, state sqlstate.Code) function {
-	return function{1, 1, true, func(c *Catalog, a []plan.Expr) (plan.Expr, error) {
-		m, name := names(c), a[0].Lit.Str
-		if a[0].Op == plan.OpCast && a[0].Type == types.ArrowName(types.String) && a[0].Args[0].Lit.Kind == "null" {
-			return plan.Cast(nil, types.Int64), nil // a parameter before it is bound
-		} else if a[0].Lit.Kind != "string" {
-			return m.at(a[0]), nil
-		} else if oid, err := strconv.ParseInt(name, 10, 64); err == nil {
-			return plan.Lit(oid), nil
-		}
-		if !strings.Contains(name, `"`) {
-			name = strings.ToLower(name)
-		}
-		for i, known := range m.values {
-			if strings.ReplaceAll(known.(string), `"`, "") == strings.ReplaceAll(name, `"`, "") {
-				return plan.Lit(m.keys[i]), nil
-			}
-		}
-		if state == "" {
-			return plan.Cast(nil, types.Int64), nil
-		}
-		return plan.Expr{}, &parser.Error{State: state, Message: fmt.Sprintf("%q does not exist", name)}
-	}}
-}
-
-// relationNames, schemaNames and typeNames map each OID to its names, of which the first is for
-// printing.
-func relationNames(c *Catalog) (m mapping) {
-	for _, r := range c.relations {
-		if found := c.find(r.Name); found != nil && found.oid == r.oid {
-			m.add(r.oid, quote(r.Name))
-		}
-		m.add(r.oid, quote(r.Schema)+"."+quote(r.Name))
-		for _, x := range r.indexes {
-			if found := c.find(r.Name); found != nil && found.oid == r.oid {
-				m.add(x.oid, quote(x.name))
-			}
-			m.add(x.oid, quote(r.Schema)+"."+quote(x.name))
-		}
-	}
-	return m
-}
-
-func schemaNames(c *Catalog) (m mapping) {
-	for _, name := range c.schemas {
-		m.add(c.oids[name], quote(name))
-	}
-	return m
-}
-
-func typeNames(c *Catalog) (m mapping) {
-	for _, t := range c.types {
-		m.add(int64(t.OID), t.SQLName)
-		m.add(int64(t.OID), t.Name)
-		m.add(int64(t.OID), schemaOf(t)+"."+t.Name)
-		m.add(int64(t.ArrayOID), t.SQLName+"[]")
-	}
-	return m
-}
-
-var plainName = regexp.MustCompile(`^[a-z_][a-z0-9_]*$`)
-
-func quote(name string) string {
-	if plainName.MatchString(name) {
-		return name
-	}
-	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
+// granting defines a function that reports the same privileges for each object.
+func granting(privileges ...string) function {
+	return function{false, func(c call) plan.Expr { return c.isAmong(plan.Lit(arrayOf(privileges))) }}
 }

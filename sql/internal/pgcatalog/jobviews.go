@@ -7,36 +7,26 @@ import (
 	"github.com/sabot-stream/sabot/view"
 )
 
-// jobViews defines sabot_views, which has a row for each materialized view of a job.
-var jobViews = table{
-	`job name state checkpoint:bigint committed_at:timestamptz lag:interval failed:bool error building
-	definition`,
-	func(c *Catalog, row func(...any)) {
-		for _, r := range c.relations {
-			if r.Freshness == nil {
-				continue
-			}
-			f, err := r.Freshness()
-			if err != nil {
-				c.rowsErr = err
-				return
-			}
-			var lag, failure, building, definition any // null
-			if f.Lag >= 0 {
-				lag = fmt.Sprintf("%.3f seconds", f.Lag.Seconds())
-			}
-			if f.State == view.Failed {
-				failure = f.Error
-			}
-			if r.Building != "" {
-				building = r.Building
-			}
-			if r.Query != "" {
-				definition = r.Query
-			}
-			committed := f.Committed.UTC().Format(time.RFC3339Nano)
-			row(f.Job, r.Name, f.State, f.Checkpoint, committed, lag, f.State == view.Failed, failure, building,
-				definition)
+// jobViews lists sabot_views, which has a row for each materialized view of a job.
+func (c *Catalog) jobViews() (rows []row, _ error) {
+	for _, r := range c.own {
+		if r.Freshness == nil {
+			continue
 		}
-	},
+		f, err := r.Freshness()
+		if err != nil {
+			return nil, err
+		}
+		v := row{"job": f.Job, "name": r.Name, "state": f.State, "checkpoint": f.Checkpoint,
+			"committed_at": f.Committed.UTC().Format(time.RFC3339Nano), "failed": f.State == view.Failed,
+			"building": nullIfEmpty(r.Building), "definition": nullIfEmpty(r.Query)}
+		if f.Lag >= 0 {
+			v["lag"] = fmt.Sprintf("%.3f seconds", f.Lag.Seconds())
+		}
+		if f.State == view.Failed {
+			v["error"] = f.Error
+		}
+		rows = append(rows, v)
+	}
+	return rows, nil
 }

@@ -5,79 +5,66 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/strfunc"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
 )
 
-// typesOf returns the built-in types, followed by the enums in the columns of the relations.
-func typesOf(relations []Relation) []pgtypes.Type {
-	all := slices.Clone(pgtypes.All)
-	add := func(leaf arrow.DataType) arrow.DataType {
-		if !types.IsEnum(leaf) {
+// appendOwnTypes adds the enums and citext inside a type to a list, unless it has them.
+func appendOwnTypes(all []pgtypes.Type, t arrow.DataType) []pgtypes.Type {
+	types.MapLeaves(t, func(leaf arrow.DataType) arrow.DataType {
+		if !types.IsEnum(leaf) && !types.Is(leaf, types.CIText) {
 			return leaf
 		}
 		enum, _ := pgtypes.Of(leaf)
 		i := slices.IndexFunc(all, func(t pgtypes.Type) bool { return t.OID == enum.OID })
 		if i < 0 {
 			all = append(all, enum)
-		} else if len(types.Labels(leaf)) > len(types.Labels(all[i].Column)) { // it was described later
-			all[i] = enum
+		} else if types.IsEnum(leaf) && len(types.Labels(leaf)) > len(types.Labels(all[i].Column)) {
+			all[i] = enum // it was described later
 		}
 		return leaf
+	})
+	return all
+}
+
+// citext is the only type of an extension, and citextExtensionOID that extension.
+var citext, _ = pgtypes.Of(types.CIText)
+
+const citextExtensionOID = pgtypes.FirstUserOID + 2
+
+// typeRows lists the built-in types, and the given ones with their arrays. Beyond the columns of
+// pg_type, a row has sqlname, and schema unless it is built in.
+func typeRows(own []pgtypes.Type, schemaOID func(name string) int64) []row {
+	all := slices.Clone(builtInTypes())
+	builtIn := func(oid int64) row {
+		return all[slices.IndexFunc(all, func(t row) bool { return t.int("oid") == oid })]
 	}
-	for _, r := range relations {
-		for _, f := range r.Columns.Fields() {
-			types.MapLeaves(f.Type, add)
+	add := func(t pgtypes.Type, schema string, like row) {
+		name := strfunc.QuoteIdentifier(t.Name)
+		common := row{"schema": schema, "typnamespace": schemaOID(schema), "typispreferred": false,
+			"typcollation": like["typcollation"]}
+		element := row{"oid": t.OID, "typname": t.Name, "typarray": t.ArrayOID, "sqlname": name}
+		array := row{"oid": t.ArrayOID, "typname": "_" + t.Name, "typelem": t.OID, "sqlname": name + "[]"}
+		all = append(all, like.with(common).with(element), builtIn(textArrayOID).with(common).with(array))
+	}
+	enum := builtIn(anyEnumOID).with(row{"typtype": "e", "typcategory": "E", "typinput": "3506 enum_in",
+		"typoutput": "3507 enum_out", "typreceive": "3532 enum_recv", "typsend": "3533 enum_send"})
+	for _, t := range own {
+		if t.OID == citext.OID {
+			add(t, "public", builtIn(textOID))
+			continue
 		}
+		schema, _ := pgtypes.SplitName(t.Column)
+		add(t, schema, enum)
 	}
 	return all
 }
 
-func schemaOf(t pgtypes.Type) string {
-	switch {
-	case types.IsEnum(t.Column):
-		schema, _ := pgtypes.SplitName(t.Column)
-		return schema
-	case t.OID >= pgtypes.FirstUserOID: // an extension
-		return "public"
+// schemaOfType returns the schema of a row of typeRows.
+func schemaOfType(t row) string {
+	if t["schema"] == nil {
+		return catalogSchema
 	}
-	return catalogSchema
-}
-
-// typeRows lists pg_type.
-func typeRows(c *Catalog, row func(...any)) {
-	for _, t := range c.types {
-		input, kind, schema := t.Name+"in", "b", c.oids[schemaOf(t)]
-		if types.IsEnum(t.Column) {
-			input, kind = "enum_in", "e"
-		} else if types.IsRange(t.Column) {
-			input, kind = "range_in", "r"
-		}
-		row(t.OID, t.Name, t.Size, 0, t.ArrayOID, input, schema, kind)
-		row(t.ArrayOID, "_"+t.Name, -1, t.OID, 0, "array_in", schema)
-	}
-}
-
-// labelRows lists pg_enum. Nothing refers to the OID of a label, so it is merely a serial number.
-func labelRows(c *Catalog, row func(...any)) {
-	oid := pgtypes.FirstUserOID
-	for _, t := range c.types {
-		if !types.IsEnum(t.Column) {
-			continue
-		}
-		for _, l := range types.Labels(t.Column) {
-			row(oid, t.OID, l.Order, l.Text)
-			oid++
-		}
-	}
-}
-
-// rangeRows lists pg_range.
-func rangeRows(c *Catalog, row func(...any)) {
-	for _, t := range c.types {
-		if types.IsRange(t.Column) {
-			element, _ := pgtypes.Of(types.RangeElement(t.Column))
-			row(t.OID, element.OID)
-		}
-	}
+	return t.text("schema")
 }

@@ -51,12 +51,33 @@ var All = []Type{
 	{3926, 3927, "int8range", "int8range", -1, types.Int8Range},
 	{FirstUserOID, FirstUserOID + 1, "citext", "citext", -1, types.CIText}, // an extension has no fixed OID
 
-	{18, 1002, "char", `"char"`, 1, types.String},
-	{19, 1003, "name", "name", 64, types.String},
-	{26, 1028, "oid", "oid", 4, types.Int64},
+	{18, 1002, "char", `"char"`, 1, types.System("char")},
+	{19, 1003, "name", "name", 64, types.System("name")},
+	{22, 1006, "int2vector", "int2vector", -1, types.System("int2vector")},
+	{24, 1008, "regproc", "regproc", 4, types.System("regproc")},
+	{26, 1028, "oid", "oid", 4, types.System("oid")},
+	{28, 1011, "xid", "xid", 4, types.System("xid")},
+	{30, 1013, "oidvector", "oidvector", -1, types.System("oidvector")},
+	{2202, 2207, "regprocedure", "regprocedure", 4, types.System("regprocedure")},
+	{2203, 2208, "regoper", "regoper", 4, types.System("regoper")},
+	{2204, 2209, "regoperator", "regoperator", 4, types.System("regoperator")},
+	{2205, 2210, "regclass", "regclass", 4, types.System("regclass")},
+	{2206, 2211, "regtype", "regtype", 4, types.System("regtype")},
+	{3734, 3735, "regconfig", "regconfig", 4, types.System("regconfig")},
+	{3769, 3770, "regdictionary", "regdictionary", 4, types.System("regdictionary")},
+	{4089, 4090, "regnamespace", "regnamespace", 4, types.System("regnamespace")},
+	{4096, 4097, "regrole", "regrole", 4, types.System("regrole")},
+	{4191, 4192, "regcollation", "regcollation", 4, types.System("regcollation")},
+
 	{1042, 1014, "bpchar", "character", -1, types.String},
 	{1043, 1015, "varchar", "character varying", -1, types.String},
 }
+
+// Unknown and Record are the types of a literal and of a row. No column has them.
+var (
+	Unknown = Type{OID: 705, Name: "unknown", SQLName: "unknown"}
+	Record  = Type{OID: 2249, ArrayOID: 2287, Name: "record", SQLName: "record"}
+)
 
 var byColumnName = map[string]string{
 	"bool": "bool", "tinyint": "int2", "uint8": "int2", "int16": "int2", "uint16": "int4", "int32": "int4",

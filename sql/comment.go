@@ -1,0 +1,30 @@
+package sql
+
+import (
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/sql/internal/declared"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// comment executes COMMENT ON.
+func (x *execution) comment(c *parser.Comment) error {
+	if len(c.Relation) > 1 && c.Relation[0].Normalized() != "public" {
+		return x.errorAt(&c.Relation[0], sqlstate.InsufficientPrivilege,
+			"comments can only be set in the schema public: for the view of a job, add COMMENT ON to its script")
+	}
+	r, err := x.lookup(c.Relation)
+	if err == nil {
+		err = x.checkOwner(r)
+	}
+	if err != nil {
+		return x.at(&c.Relation[0], err)
+	}
+	if err := declared.CheckComment(x.Source, c, r.kind(), r.schema); err != nil {
+		return err
+	}
+	if r.comments == nil {
+		r.comments = map[string]string{}
+	}
+	r.comments[c.Column.Normalized()] = c.Text
+	return nil
+}
