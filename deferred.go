@@ -53,8 +53,9 @@ type Expansion struct {
 	Start
 	Job       *Job // receives the operators
 	Decisions map[string]string
-	Shared    map[any]any // for the parts of one front end
-	Obsolete  []string    // see Review
+	Relations []*plan.Relation // for plan.Plan.Relations
+	Shared    map[any]any      // for the parts of one front end
+	Obsolete  []string         // see Review
 
 	reviews     []func() []string
 	generations map[*Stream]int        // see SetGeneration
@@ -166,7 +167,9 @@ func (j *Job) expand(start Start, obsolete []string) (p *plan.Plan, found []stri
 		out.automatic[c], out.lateRows[c] = out.automatic[n], out.lateRows[n]
 	}
 	out.nodes = nodes
-	p, err = out.Plan()
+	if p, err = out.Plan(); err == nil {
+		p.Relations = x.Relations
+	}
 	return p, found, err
 }
 

@@ -27,6 +27,8 @@ type Plan struct {
 	Decisions map[string]string `json:"decisions,omitempty"`
 	// Script is empty unless the job is written in SQL. It is not part of the fingerprint either.
 	Script Script `json:"script,omitempty"`
+	// Relations describes the tables, views and sinks of Script, and is not part of the fingerprint.
+	Relations []*Relation `json:"relations,omitempty"`
 	// Program identifies the program that has built the plan. Only the same program has the connectors and
 	// functions of its nodes.
 	Program string `json:"program,omitempty"`

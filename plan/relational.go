@@ -195,13 +195,6 @@ type LookupSpec struct {
 	Version string   `json:"version,omitempty"` // empty: the content may change at any time
 }
 
-// Column is a column of a table or of stored rows. Type is an Arrow type as arrow.DataType.String prints it.
-type Column struct {
-	Name     string `json:"name"`
-	Type     string `json:"type"`
-	Nullable bool   `json:"nullable,omitempty"`
-}
-
 // On equates a column of the stream with a column of the table.
 type On struct {
 	Column string `json:"column"`

@@ -3,7 +3,6 @@ package jobview
 import (
 	"context"
 	"encoding/json"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -14,37 +13,21 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// address is the Location of a source. The plan of a job thus tells which jobs it follows.
-type address struct {
-	job, view string
-	bucket    string // without the query, whose endpoint may change; empty: that of the follower
-}
-
-func (s Source) address() address {
+// address returns the Location of a source. The plan of a job thus tells which jobs it follows.
+func (s Source) address() plan.ViewAddress {
 	bucket, _, _ := strings.Cut(s.Bucket, "?")
-	return address{s.Job, s.View, strings.TrimSuffix(bucket, "/")}
-}
-
-const addressScheme = "view"
-
-func (a address) String() string {
-	u := url.URL{Scheme: addressScheme, Path: "/" + a.job + "/" + a.view, Fragment: a.bucket, OmitHost: true}
-	return u.String()
+	return plan.ViewAddress{Job: s.Job, View: s.View, Bucket: strings.TrimSuffix(bucket, "/")}
 }
 
 // followedBy returns the views that the committed plan of a job follows.
-func followedBy(manifest *pb.Manifest) (followed []address) {
+func followedBy(manifest *pb.Manifest) (followed []plan.ViewAddress) {
 	var p plan.Plan
 	if err := json.Unmarshal(manifest.Plan, &p); err != nil {
 		return nil // reading the job's views reports it
 	}
 	for _, n := range p.Nodes {
-		if n.Source == nil {
-			continue
-		}
-		if u, err := url.Parse(n.Source.Identity); err == nil && u.Scheme == addressScheme {
-			job, view, _ := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
-			followed = append(followed, address{job, view, u.Fragment})
+		if a, ok := n.Follows(); ok {
+			followed = append(followed, a)
 		}
 	}
 	return followed
@@ -54,7 +37,7 @@ func followedBy(manifest *pb.Manifest) (followed []address) {
 // the buckets of both, and skips the jobs that it may not read.
 func (s Source) refuseCycle(ctx context.Context, p *producer, follower string) error {
 	search := &cycleSearch{follower: follower, seen: map[string]bool{}}
-	search.buckets = map[string]objstore.Bucket{s.address().bucket: p.bucket}
+	search.buckets = map[string]objstore.Bucket{s.address().Bucket: p.bucket}
 	search.home = p.bucket
 	if s.Bucket != "" || s.Store != nil {
 		home, release, err := Source{}.openBucket(ctx)
@@ -64,7 +47,7 @@ func (s Source) refuseCycle(ctx context.Context, p *producer, follower string) e
 		defer release()
 		search.home = home
 	}
-	search.buckets[Source{Bucket: bucketurl.HomeOf(ctx).URL}.address().bucket] = search.home
+	search.buckets[Source{Bucket: bucketurl.HomeOf(ctx).URL}.address().Bucket] = search.home
 	if path := search.from(ctx, p.bucket, p.view.Manifest()); path != nil {
 		return invalid("jobs cannot follow each other in a cycle, but %s follows %s: compute these views in one job",
 			follower, strings.Join(path, ", which follows "))
@@ -75,7 +58,7 @@ func (s Source) refuseCycle(ctx context.Context, p *producer, follower string) e
 type cycleSearch struct {
 	follower string
 	home     objstore.Bucket            // of the follower
-	buckets  map[string]objstore.Bucket // by address.bucket
+	buckets  map[string]objstore.Bucket // by plan.ViewAddress.Bucket
 	seen     map[string]bool            // by run
 }
 
@@ -91,10 +74,10 @@ func (c *cycleSearch) from(ctx context.Context, bucket objstore.Bucket, manifest
 	}
 	for _, a := range followedBy(manifest) {
 		next := bucket
-		if a.bucket != "" {
-			next = c.buckets[a.bucket]
+		if a.Bucket != "" {
+			next = c.buckets[a.Bucket]
 		}
-		if path := c.from(ctx, next, readJob(ctx, next, a.job)); path != nil {
+		if path := c.from(ctx, next, readJob(ctx, next, a.Job)); path != nil {
 			return slices.Insert(path, 0, manifest.Job)
 		}
 	}

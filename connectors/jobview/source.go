@@ -43,7 +43,7 @@ const defaultPoll = time.Second
 
 // Capabilities implements connectors.Source.
 func (s Source) Capabilities() connectors.SourceCapabilities {
-	log := fmt.Sprintf("view %q %q", s.Job, s.address().bucket)
+	log := fmt.Sprintf("view %q %q", s.Job, s.address().Bucket)
 	if s.Store != nil {
 		log += fmt.Sprintf(" %p", s.Store)
 	}
@@ -177,7 +177,7 @@ func (s Source) blame(err error) error {
 		return invalid("cannot read job %s, which needs a repair: %v", s.Job, err)
 	case errors.Is(err, objstore.ErrNotFound), errors.Is(err, fs.ErrNotExist):
 		return invalid("%w: there is no job %q in %s; start it first", connectors.ErrNoInput, s.Job,
-			cmp.Or(s.address().bucket, "this job's bucket"))
+			cmp.Or(s.address().Bucket, "this job's bucket"))
 	}
 	return err
 }

@@ -38,7 +38,7 @@ func Apply(ctx context.Context, env *Env, d Decision) (Start, error) {
 		var err error
 		switch action.Kind {
 		case StoreScript:
-			err = storeScript(ctx, env.Store, d.last, d.Plan.Script)
+			err = storeScript(ctx, env.Store, d.last, d.Plan)
 		case CheckBucket:
 			err = checkBucket(ctx, env)
 		case ClaimOutputs:
@@ -125,12 +125,12 @@ func (a *applier) reconcile(ctx context.Context) ([]removal, error) {
 }
 
 // storeScript commits the manifest of a finished run with another text of its SQL.
-func storeScript(ctx context.Context, store *checkpoint.Store, finished checkpoint.Head, script plan.Script) error {
+func storeScript(ctx context.Context, store *checkpoint.Store, finished checkpoint.Head, edited *plan.Plan) error {
 	p, err := CommittedPlan(finished.Manifest)
 	if err != nil {
 		return err
 	}
-	p.Script = script
+	p.Script, p.Relations = edited.Script, edited.Relations
 	next := checkpoint.TakeOver(finished.Manifest)
 	if next.Plan, err = p.Encode(); err != nil {
 		return err

@@ -332,3 +332,119 @@ func eventTimeOf(p *plan.Plan, n *plan.Node) string {
 	}
 	return ""
 }
+
+// mention is a table, view or file that the text of a query names.
+type mention struct {
+	relation *relation      // nil for a file
+	table    *algebra.Table // nil for a plain view
+}
+
+// mentionRecorder is a catalog that fills in query.mentions. Unlike a walk of the syntax tree, it
+// never mistakes the name of a WITH query for a table.
+type mentionRecorder struct {
+	catalog
+	q *query
+}
+
+// Relation implements binder.Catalog.
+func (m mentionRecorder) Relation(name []parser.Ident) (binder.Entry, error) {
+	entry, err := m.catalog.Relation(name)
+	last := name[len(name)-1]
+	if err != nil || !m.q.spells(last.Span, last.Name) {
+		return entry, err
+	}
+	r, err := m.lookup(name)
+	m.q.mentions = append(m.q.mentions, mention{r, entry.Table})
+	return entry, err
+}
+
+// File implements binder.Catalog.
+func (m mentionRecorder) File(file binder.FileName) (*algebra.Table, error) {
+	t, err := m.catalog.File(file)
+	if err == nil && m.q.spells(*file.At, "'") { // the URL itself may come from a parameter
+		m.q.mentions = append(m.q.mentions, mention{table: t})
+	}
+	return t, err
+}
+
+// spells reports whether the query of r has a word at a position. The binder also resolves the
+// names inside the plain views that it inlines, which may come from another text of a Go program.
+func (r *relation) spells(at parser.Span, word string) bool {
+	covers := func(s parser.Span) bool { return s.Start <= at.Start && at.End <= s.End }
+	inView := r.view != nil && covers(r.view.Span)
+	inInsert := slices.ContainsFunc(r.inserts, func(s *parser.Insert) bool { return covers(s.Span) })
+	fold := func(s string) string { return strings.ToLower(strings.ReplaceAll(s, `"`, "")) }
+	return (inView || inInsert) && strings.Contains(fold(at.In(r.text)), fold(word))
+}
+
+// planRelation returns the entry of plan.Plan.Relations with a name, and adds it if there is none.
+func (c *compiler) planRelation(kind plan.RelationKind, name string) *plan.Relation {
+	id := kind.ID(name)
+	if i := slices.IndexFunc(c.Relations, func(r *plan.Relation) bool { return r.ID == id }); i >= 0 {
+		return c.Relations[i]
+	}
+	r := &plan.Relation{ID: id, Kind: kind, Name: name}
+	c.Relations = append(c.Relations, r)
+	return r
+}
+
+// tableRelation is planRelation for the table to which a reference leads.
+func (c *compiler) tableRelation(ref reference) *plan.Relation {
+	switch {
+	case ref.File != "":
+		r := c.planRelation(plan.TableRelation, ref.File)
+		r.Name = "" // its URL may hold secrets
+		return r
+	case ref.View != "":
+		return c.planRelation(plan.TableRelation, ref.Job+"."+ref.View)
+	}
+	return c.planRelation(plan.TableRelation, ref.Table)
+}
+
+// describeQuery adds a view or a sink to the plan's relations, with all that it reads.
+func (c *compiler) describeQuery(kind plan.RelationKind, q *query, nodes ...string) {
+	r := c.planRelation(kind, q.name)
+	r.SQL, r.Columns, r.Nodes = q.definition, planColumns(q.schema), nodes
+	for _, m := range q.mentions {
+		id := c.describeMention(m, q.generation)
+		if len(c.script.streams) == 0 && !slices.Contains(r.Reads, id) {
+			r.Reads = append(r.Reads, id)
+		}
+	}
+}
+
+// describeMention returns the ID of a relation that a query reads, or "" for a stream of the
+// program.
+func (c *compiler) describeMention(m mention, generation int) string {
+	switch source := c.sources[m.table]; {
+	case source != nil:
+		r := c.tableRelation(source.reference)
+		if m.table.Schema.NumFields() > len(r.Columns) { // a later generation may know more columns
+			r.Columns = planColumns(m.table.Schema)
+		}
+		if m.relation != nil {
+			r.SQL = m.relation.definition
+		}
+		return r.ID
+	case m.relation.stream != nil:
+		return ""
+	case m.relation.isMaterialized():
+		return plan.MaterializedRelation.ID(m.relation.name)
+	}
+	r := c.planRelation(plan.PlainViewRelation, m.relation.name)
+	if r.SQL == "" {
+		r.SQL = m.relation.definition
+		// A view that repeats a column name can be read, but not bound on its own.
+		if q, err := c.bind(m.relation, generation, nil); err == nil {
+			c.describeQuery(plan.PlainViewRelation, q)
+		}
+	}
+	return r.ID
+}
+
+func planColumns(schema *arrow.Schema) (columns []plan.Column) {
+	for _, f := range schema.Fields() {
+		columns = append(columns, plan.Column{Name: f.Name, Type: types.ArrowName(f.Type)})
+	}
+	return columns
+}

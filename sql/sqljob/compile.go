@@ -83,8 +83,9 @@ func (c *compiler) bind(r *relation, generation int, key []string) (q *query, er
 	}
 	c.binding, c.inlined = append(c.binding, r), 0
 	defer func() { c.binding = c.binding[:len(c.binding)-1] }()
-	b := binder.New(binder.Env{Catalog: catalog{c, generation}, Zone: r.zone}, r.text)
-	q = &query{relation: r, generation: generation, binder: b, tables: map[string]*algebra.Table{}}
+	q = &query{relation: r, generation: generation, tables: map[string]*algebra.Table{}}
+	b := binder.New(binder.Env{Catalog: mentionRecorder{catalog{c, generation}, q}, Zone: r.zone}, r.text)
+	q.binder = b
 	if r.view == nil {
 		q.bound, err = bindInserts(b, r)
 	} else if q.bound, err = b.Query(r.view.Query); err == nil {
@@ -328,6 +329,7 @@ func (c *compiler) view(r *relation) (*view, error) {
 	}
 	defer c.own(q)()
 	v.stored, c.views[r] = c.View(v.computed, spec, q.Prefix+".view"), v
+	c.describeQuery(plan.MaterializedRelation, q.query, q.Prefix+".view")
 	return v, nil
 }
 
@@ -389,6 +391,7 @@ func (c *compiler) insert(r *relation, sink declared.Sink) (*sabot.Stream, error
 	if err != nil {
 		return nil, err
 	}
+	c.describeQuery(plan.SinkRelation, q.query, operatorName(r.name))
 	if !as.continues {
 		c.SetGeneration(rows, q.Generation)
 	}

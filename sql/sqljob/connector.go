@@ -29,6 +29,10 @@ type reference struct {
 func (c *compiler) refer(node string, r reference) {
 	encoded, _ := json.Marshal(r) // it consists of strings
 	c.Decisions[connectorKey+node] = string(encoded)
+	if r.Rows == nil {
+		table := c.tableRelation(r)
+		table.Nodes = append(table.Nodes, node)
+	}
 }
 
 // connectConstant returns a table whose rows are stored with the plan.

@@ -76,7 +76,8 @@ func New(job *sabot.Job) *Script {
 type relation struct {
 	name string
 	*source
-	offset int
+	offset     int
+	definition string // its statements, as storedText has them
 
 	table   *declared.Table
 	inserts []*parser.Insert
@@ -175,15 +176,17 @@ func (s *Script) add(src *source, statements []parser.Statement) (count int) {
 	results := map[string]*relation{}
 	options := &declared.Options{Source: src.text}
 	given := options.Tree(0, nil)
+	texts := storedText(src.text)
 	for _, inserts := range []bool{false, true} {
-		for _, statement := range statements {
+		for i, statement := range statements {
+			text := strings.TrimSpace(texts[i].Text)
 			s.types.Resolve(statement) // a type must be created before its use
 			s.noteFiles(statement)
 			var err error
 			if insert, ok := statement.(*parser.Insert); ok != inserts {
 				continue
 			} else if ok {
-				err = s.insert(src, insert, results)
+				err = s.insert(src, insert, text, results)
 			} else if _, ok := statement.(*parser.CreateIndex); ok {
 				continue // its view may follow
 			} else if _, ok := statement.(*parser.Comment); ok {
@@ -191,7 +194,7 @@ func (s *Script) add(src *source, statements []parser.Statement) (count int) {
 			} else if set, ok := statement.(*parser.Set); ok {
 				options.Set(given, set.Start, set.Name, settingValue(set))
 			} else {
-				err = s.create(src, statement, results)
+				err = s.create(src, statement, text, results)
 			}
 			if err != nil {
 				src.report(s.job, statement.Pos().Start, err)
@@ -211,8 +214,9 @@ func (s *Script) add(src *source, statements []parser.Statement) (count int) {
 	return count + len(results)
 }
 
-func (s *Script) create(src *source, statement parser.Statement, results map[string]*relation) (err error) {
-	r := &relation{source: src, offset: statement.Pos().Start}
+func (s *Script) create(src *source, statement parser.Statement, text string,
+	results map[string]*relation) (err error) {
+	r := &relation{source: src, offset: statement.Pos().Start, definition: text}
 	switch c := statement.(type) {
 	case *parser.CreateTable:
 		if c.Options == nil {
@@ -293,7 +297,7 @@ func (r *relation) kind() string {
 	return "table"
 }
 
-func (s *Script) insert(src *source, insert *parser.Insert, results map[string]*relation) error {
+func (s *Script) insert(src *source, insert *parser.Insert, text string, results map[string]*relation) error {
 	target, err := s.lookup(insert.Table)
 	switch {
 	case err != nil:
@@ -301,8 +305,10 @@ func (s *Script) insert(src *source, insert *parser.Insert, results map[string]*
 	case target.table == nil:
 		return fmt.Errorf("%q is not a table with a connector, so it takes no INSERT", target.name)
 	case results[target.name] == nil:
-		results[target.name] = &relation{name: target.name, source: src, offset: insert.Start, table: target.table}
+		results[target.name] = &relation{name: target.name, source: src, offset: insert.Start, table: target.table,
+			definition: target.definition}
 	}
+	results[target.name].definition += "\n" + text
 	target.inserts = append(target.inserts, insert)
 	results[target.name].inserts = append(results[target.name].inserts, insert)
 	return nil

@@ -60,6 +60,7 @@ type query struct {
 	identity   algebra.Identity
 	schema     *arrow.Schema
 	tables     map[string]*algebra.Table // by ID
+	mentions   []mention
 }
 
 // result is a query with the statement that computes it.

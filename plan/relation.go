@@ -1,0 +1,31 @@
+package plan
+
+// RelationKind is the role of a relation in its job.
+type RelationKind string
+
+// The kinds of relation. A table that a job both reads and writes is two relations.
+const (
+	TableRelation        RelationKind = "table" // a source, or the table of a lookup
+	PlainViewRelation    RelationKind = "view"  // its readers compute it, so it has no nodes
+	MaterializedRelation RelationKind = "materialized"
+	SinkRelation         RelationKind = "sink"
+)
+
+// ID returns the Relation.ID for a name.
+func (k RelationKind) ID(name string) string { return string(k) + ":" + name }
+
+// Relation is a table, view or sink as its SQL declares it. It is for display only. The nodes
+// cannot tell this, because the optimizer inlines views, prunes columns and shares operators.
+type Relation struct {
+	ID      string       `json:"id"` // unique in the job
+	Kind    RelationKind `json:"kind"`
+	Name    string       `json:"name,omitempty"` // empty for a file that a query names
+	SQL     string       `json:"sql,omitempty"`  // its statements, redacted like Statement.Text
+	Columns []Column     `json:"columns,omitempty"`
+	// Reads has the IDs of the relations that its query names. It is empty if the script also reads
+	// streams of a Go program, whose inputs only the nodes tell.
+	Reads []string `json:"reads,omitempty"`
+	// Nodes names its sources and lookups, its view or its sink. The plan may lack those that no
+	// result needs.
+	Nodes []string `json:"nodes,omitempty"`
+}
