@@ -87,9 +87,14 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 	d.outputs()
 	d.edit.Tables, d.edit.Destinations = d.tables, d.destinations()
 	for _, o := range manifest.Operators {
-		if n := now.Plan.Node(o.Name); n != nil && d.rebuilds(n) {
+		n := now.Plan.Node(o.Name)
+		if n == nil {
+			continue
+		}
+		isEmptiedView := n.View != nil && d.emptied[n.Name] // the counts tell how many rows it has
+		if d.rebuilds(n) || isEmptiedView {
 			d.edit.Operators = append(d.edit.Operators, checkpoint.Rebuilt(o))
-		} else if n != nil {
+		} else {
 			d.edit.Operators = append(d.edit.Operators, o)
 		}
 	}
