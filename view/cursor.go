@@ -3,6 +3,7 @@ package view
 import (
 	"fmt"
 	"hash/crc32"
+	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -39,6 +40,17 @@ func (m *Materialized) logID(l *pb.ViewLog) string {
 func (m *Materialized) cursorAtEnd(l *pb.ViewLog) Cursor {
 	last, _ := checkpoint.LastChange(l)
 	return Cursor{Log: m.logID(l), Checkpoint: last}
+}
+
+// LastChange returns the cursor of a follower that has the view's current rows, and the time at
+// which these were committed. If the view is being built, the error is of kind Retry.
+func (m *Materialized) LastChange() (Cursor, time.Time, error) {
+	l, err := m.log()
+	if err != nil {
+		return Cursor{}, time.Time{}, err
+	}
+	_, committedUs := checkpoint.LastChange(l)
+	return m.cursorAtEnd(l), time.UnixMicro(committedUs), nil
 }
 
 // Gap is the reason why a follower cannot continue from its cursor.
