@@ -12,7 +12,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 	iceberg-catalog kinesis terraform providers moto duckdb tpch proto clean image release lambda lambda-local rie
 .PHONY: goflags flakes test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes sql-clients jdbc
 .PHONY: iceberg-readers iceberg-writers postgres18
-.PHONY: bench-dbsp bench-report bench-programs bench-page
+.PHONY: bench-dbsp bench-report bench-programs bench-page page-libraries
 .PHONY: docs reference cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
 
 help: ## list the targets
@@ -84,6 +84,7 @@ test-all: full-tools
 	SABOT_POSTGRES=$(POSTGRES18) $(TEST) -timeout 20m ./connectors/postgres
 	cd deploy && PATH="$$PATH:$(CURDIR)/.tools/conda/helm/bin" $(TEST) -timeout 20m ./...
 	cd test/page && $(TEST) ./...
+	$(MAKE) page-libraries && git diff --exit-code --stat internal/web/assets/vendor
 	promtool test rules deploy/monitoring/alerts_test.yaml
 
 race: ## run the unit tier with the race detector; needs a C compiler
@@ -389,6 +390,9 @@ rie: .tools/aws-lambda-rie ## build AWS's emulator of Lambda, the Runtime Interf
 
 .tools/aws-lambda-rie:
 	GOBIN=$(CURDIR)/.tools GOFLAGS=-mod=mod $(GO) install github.com/aws/aws-lambda-runtime-interface-emulator/cmd/aws-lambda-rie@$(RIE_VERSION)
+
+page-libraries: ## bundle the libraries of the web page into internal/web/assets/vendor; needs npm
+	cd internal/web/bundle && npm ci --ignore-scripts --no-audit --no-fund && node build.js && rm -r node_modules
 
 proto: ## generate Go code from the .proto files; needs protoc, protoc-gen-go and protoc-gen-go-grpc
 	protoc --go_out=. --go_opt=module=github.com/sabot-stream/sabot checkpoint/pb/checkpoint.proto

@@ -2,7 +2,8 @@ package web
 
 import "embed"
 
-// assets holds the static files of the UI, which has no build step.
+// assets holds the static files of the UI. Only its folder vendor is generated; see
+// bundle/build.js.
 //
 //go:embed assets
 var assets embed.FS

@@ -23,7 +23,8 @@ func TestAssetsLoadQuickly(t *testing.T) {
 			return err
 		}
 		loaded := strings.HasSuffix(path, ".js") || strings.HasSuffix(path, ".css")
-		if loaded && !strings.Contains(string(page), `"/`+path+`"`) {
+		onDemand := path == "assets/vendor/editor.js"
+		if loaded && !onDemand && !strings.Contains(string(page), `"/`+path+`"`) {
 			t.Errorf("index.html does not name %s: a browser would find it late", path)
 		}
 		return compress(&sum, path)

@@ -14,15 +14,16 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// planOf returns a job's plan. Status replies omit the plan, so it is read from the bucket and
-// cached.
-func (s *Server) planOf(ctx context.Context, j *jobSnapshot) (*plan.Plan, error) {
-	of := j.manifest.Run + " " + j.manifest.Fingerprint
+// lineageOf returns a job's plan with its relations. Status replies omit the plan, so it is read
+// from the bucket and cached.
+func (s *Server) lineageOf(ctx context.Context, j *jobSnapshot) (*lineage, error) {
+	// Any start may change the SQL, which is not part of the fingerprint.
+	of := fmt.Sprint(j.manifest.Run, " ", j.manifest.Term, " ", j.manifest.Fingerprint)
 	s.mu.Lock()
 	known := s.plans[j.name]
 	s.mu.Unlock()
 	if known.key == of {
-		return known.plan, nil
+		return known.lineage, nil
 	}
 	text := j.manifest.Plan
 	if len(text) == 0 {
@@ -36,16 +37,17 @@ func (s *Server) planOf(ctx context.Context, j *jobSnapshot) (*plan.Plan, error)
 	if err := json.Unmarshal(text, p); err != nil {
 		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of job %s: %w", j.name, err))
 	}
+	l := lineageOf(p)
 	if !j.past {
 		s.mu.Lock()
-		s.plans[j.name] = cachedPlan{of, p}
+		s.plans[j.name] = cachedPlan{of, l}
 		s.mu.Unlock()
 	}
-	return p, nil
+	return l, nil
 }
 
-// graphOf returns a job's operators in topological order.
-func graphOf(j *jobSnapshot, p *plan.Plan) []Node {
+// graphOf describes some operators of a job.
+func graphOf(j *jobSnapshot, p *plan.Plan, operators []*userOperator) []Node {
 	described := map[string]*pb.Described{}
 	for _, d := range j.manifest.Described {
 		described[d.Name] = d
@@ -63,12 +65,13 @@ func graphOf(j *jobSnapshot, p *plan.Plan) []Node {
 		}
 	}
 	out := []Node{}
-	for _, o := range userOperators(j.manifest, p) {
+	for _, o := range operators {
 		n, d, flow := o.main, described[o.main.Name], o.flow(flows)
 		x := Node{
 			Name:      o.name,
+			Title:     titleOf(p, o.name),
 			Kind:      o.kind(),
-			Inputs:    []string{},
+			Inputs:    append([]string{}, o.reads...),
 			Stage:     int(d.GetStage()),
 			Key:       append([]string{}, plan.Visible(d.GetKey())...),
 			Columns:   described[o.result.Name].GetColumns(),
@@ -77,11 +80,6 @@ func graphOf(j *jobSnapshot, p *plan.Plan) []Node {
 			RowsOut:   flow[1],
 			Tables:    []string{},
 		}
-		for _, in := range o.inputs {
-			if name := checkpoint.LabelOf(j.manifest, in.Name); !slices.Contains(x.Inputs, name) {
-				x.Inputs = append(x.Inputs, name)
-			}
-		}
 		for _, step := range o.steps {
 			x.Retention = append(x.Retention, described[step.Name].GetKeeps()...)
 			x.RowsLate += counts[step.Name].GetLate()
@@ -89,7 +87,7 @@ func graphOf(j *jobSnapshot, p *plan.Plan) []Node {
 			x.RowsDead += counts[step.Name].GetDead() + failing
 		}
 		for _, t := range j.manifest.Tables {
-			if checkpoint.LabelOf(j.manifest, t.Operator) == o.name {
+			if slices.ContainsFunc(o.steps, func(step *plan.Node) bool { return step.Name == t.Operator }) {
 				x.Tables = append(x.Tables, t.Name)
 				x.StateBytes += sizes[t.Name].Bytes
 			}

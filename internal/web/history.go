@@ -17,8 +17,8 @@ func known(n int64, unit float64) *float64 {
 }
 
 // historyOf returns the samples of the manifest's history.
-func historyOf(manifest *pb.Manifest, p *plan.Plan) []Sample {
-	out, operators := []Sample{}, userOperators(manifest, p)
+func historyOf(manifest *pb.Manifest, p *plan.Plan, operators []*userOperator) []Sample {
+	out := []Sample{}
 	for _, x := range manifest.History.GetSamples() {
 		s := Sample{
 			At:          float64(x.ToUs) * microseconds,
@@ -58,6 +58,11 @@ func historyOf(manifest *pb.Manifest, p *plan.Plan) []Sample {
 			nodes[manifest.Operators[i].Name] = []int64{x.OperatorsIn[i], x.OperatorsOut[i]}
 		}
 		addPassThrough(p, nodes)
+		for _, n := range p.Nodes {
+			if n.View != nil {
+				s.ViewChanges += nodes[n.Name][0]
+			}
+		}
 		for _, o := range operators {
 			s.Operators[o.name] = o.flow(nodes)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/control/health"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 func (s *Server) stateOf(ctx context.Context, j *jobSnapshot) State {
@@ -68,20 +69,22 @@ func (s *Server) job(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	plan, err := s.planOf(ctx, j)
+	l, err := s.lineageOf(ctx, j)
 	if err != nil {
 		return nil, err
 	}
 	s.addFailures(ctx, j)
+	operators := groupNodes(l.plan, l.plan.Nodes, l.label)
 	out := &Job{
+		SQL:      len(l.plan.Script) > 0,
 		State:    s.stateOf(ctx, j),
 		Live:     j.live,
 		Controls: j.live && s.opt.ControlToken.Set(),
 		Now:      checkpoint.Instant(s.opt.Clock.Now().UnixMicro()),
 		Status:   j.status,
-		Summary:  summaryOf(j.manifest),
-		Graph:    graphOf(j, plan),
-		History:  historyOf(j.manifest, plan),
+		Summary:  summaryOf(j.manifest, l.plan),
+		Graph:    graphOf(j, l.plan, operators),
+		History:  historyOf(j.manifest, l.plan, operators),
 		Pins:     pinsOf(j.manifest),
 	}
 	// There may be thousands of splits and partitions, so they have their own endpoint.
@@ -99,7 +102,7 @@ func (s *Server) assignments(r *http.Request) (any, error) {
 	return Assignments{j.status.Splits, j.status.Partitions}, nil
 }
 
-func summaryOf(manifest *pb.Manifest) Summary {
+func summaryOf(manifest *pb.Manifest, p *plan.Plan) Summary {
 	sum := checkpoint.Summarize(manifest)
 	out := Summary{
 		StartedAt:      sum.StartedAt,
@@ -117,6 +120,12 @@ func summaryOf(manifest *pb.Manifest) Summary {
 		out.UnknownFields = append(out.UnknownFields, UnknownField(u))
 	}
 	rows := countsOf(manifest)
+	for _, n := range p.Nodes {
+		if n.View != nil {
+			out.Views++
+			out.ViewChanges += rows[n.Name].GetRowsIn()
+		}
+	}
 	for _, d := range manifest.Described {
 		if d.Publishes {
 			out.RowsPublished += rows[d.Name].GetRowsIn()

@@ -48,6 +48,7 @@ type Job struct {
 	// and Status lists no workers.
 	Live     bool         `json:"live"`
 	Controls bool         `json:"controls"` // actions are possible with the control token
+	SQL      bool         `json:"sql"`      // the job is written in SQL, at least in part
 	Now      string       `json:"now"`
 	Status   *status.Job  `json:"status"`
 	Summary  Summary      `json:"summary"`
@@ -62,6 +63,8 @@ type Summary struct {
 	CommittedAt    string         `json:"committed_at"`
 	FinishedAt     *string        `json:"finished_at"`
 	RowsPublished  int64          `json:"rows_published"` // rows passed to committed sinks
+	Views          int            `json:"views"`          // materialized ones
+	ViewChanges    int64          `json:"view_changes"`   // rows inserted into them or deleted
 	StateBytes     int64          `json:"state_bytes"`    // keyed state
 	StoredBytes    int64          `json:"stored_bytes"`   // includes unpublished outputs
 	Objects        int            `json:"objects"`
@@ -82,7 +85,8 @@ type UnknownField struct {
 // stage run in the same lanes.
 type Node struct {
 	Name       string   `json:"name"`
-	Kind       string   `json:"kind"` // source, filter, window, sink ...
+	Title      string   `json:"title"` // for display; not unique
+	Kind       string   `json:"kind"`  // source, filter, window, sink ...
 	Inputs     []string `json:"inputs"`
 	Stage      int      `json:"stage"`
 	Key        []string `json:"key"`     // columns by which its stage is partitioned
@@ -112,6 +116,7 @@ type Sample struct {
 	Checkpoints int                `json:"checkpoints"` // in this interval
 	RowsIn      int64              `json:"rows_in"`
 	RowsOut     int64              `json:"rows_out"` // passed to sinks
+	ViewChanges int64              `json:"view_changes"`
 	RowsDead    int64              `json:"rows_dead"`
 	RowsLate    int64              `json:"rows_late"`
 	StateBytes  int64              `json:"state_bytes"`
@@ -210,6 +215,7 @@ type Tables struct {
 // Table is a table of keyed state.
 type Table struct {
 	Name     string   `json:"name"`
+	Title    string   `json:"title"` // for display; not unique
 	Operator string   `json:"operator"`
 	Kind     string   `json:"kind"`
 	View     string   `json:"view,omitempty"` // its name, if it is a materialized view

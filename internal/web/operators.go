@@ -1,10 +1,9 @@
 package web
 
 import (
+	"regexp"
 	"slices"
 
-	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -13,15 +12,16 @@ type userOperator struct {
 	name   string
 	steps  []*plan.Node
 	inputs []*plan.Node // nodes of other operators that feed it
+	reads  []string     // the names of these operators
 	main   *plan.Node   // the step that bears its name, or else the last step
 	result *plan.Node   // the step that emits its results
 }
 
-// userOperators groups a plan's nodes by operator, in topological order.
-func userOperators(manifest *pb.Manifest, p *plan.Plan) (all []*userOperator) {
+// groupNodes groups some nodes of a plan by their labels, in topological order.
+func groupNodes(p *plan.Plan, nodes []*plan.Node, label func(*plan.Node) string) (all []*userOperator) {
 	byName := map[string]*userOperator{}
-	for _, n := range p.Nodes {
-		name := checkpoint.LabelOf(manifest, n.Name)
+	for _, n := range nodes {
+		name := label(n)
 		o := byName[name]
 		if o == nil {
 			o = &userOperator{name: name, main: n, result: n}
@@ -30,6 +30,7 @@ func userOperators(manifest *pb.Manifest, p *plan.Plan) (all []*userOperator) {
 		for _, in := range n.Inputs {
 			if !slices.Contains(o.steps, p.Nodes[in]) {
 				o.inputs = append(o.inputs, p.Nodes[in])
+				o.reads = union(o.reads, label(p.Nodes[in]))
 			}
 		}
 		o.steps = append(o.steps, n)
@@ -59,10 +60,23 @@ func (o *userOperator) flow(nodes map[string][]int64) []int64 {
 // kind describes the operator in the words of a job file.
 func (o *userOperator) kind() string {
 	switch {
+	case o.main.View != nil: // in SQL, it is the last of many steps
+		return string(plan.KindView)
 	case o.main.Name != o.name && slices.ContainsFunc(o.steps, func(n *plan.Node) bool { return n.Kind != o.main.Kind }):
 		return "transform"
 	case o.main.Kind == plan.KindProject:
 		return "select"
 	}
 	return string(o.main.Kind)
+}
+
+// digests matches the hashes with which SQL makes the names of operators unique.
+var digests = regexp.MustCompile(`\.[0-9a-f]{6,}\b`)
+
+// titleOf returns the name of an operator or a state table for display.
+func titleOf(p *plan.Plan, name string) string {
+	if len(p.Script) == 0 {
+		return name
+	}
+	return digests.ReplaceAllString(name, "")
 }

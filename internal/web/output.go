@@ -6,6 +6,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // output replies with each sink's latest rows. It reads the bucket, because status replies omit them.
@@ -14,25 +15,34 @@ func (s *Server) output(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := s.planOf(r.Context(), j)
+	l, err := s.lineageOf(r.Context(), j)
 	if err != nil {
 		return nil, err
 	}
 	out := Output{Checkpoint: j.manifest.Epoch, Sinks: []SinkRows{}}
-	for _, n := range p.Nodes {
-		if n.Sink == nil {
-			continue
+	for _, n := range l.plan.Nodes {
+		if n.Sink != nil {
+			out.Sinks = append(out.Sinks, sinkRowsOf(j.manifest, n))
 		}
-		sink := SinkRows{Name: n.Name, Location: locationOf(j.manifest, n.Name, n.Sink.Identity),
-			Columns: []Column{}, Strings: [][]string{}}
-		for _, l := range j.manifest.Latest {
-			if l.Sink == n.Name {
-				sink.add(l)
-			}
-		}
-		out.Sinks = append(out.Sinks, sink)
 	}
 	return out, nil
+}
+
+func sinkRowsOf(manifest *pb.Manifest, n *plan.Node) SinkRows {
+	sink := SinkRows{Name: n.Name, Location: locationOf(manifest, n.Name, n.Sink.Identity),
+		Columns: []Column{}, Strings: [][]string{}}
+	if latest := latestOf(manifest, n.Name); latest != nil {
+		sink.add(latest)
+	}
+	return sink
+}
+
+// latestOf returns the latest rows of a sink, or nil.
+func latestOf(manifest *pb.Manifest, sink string) *pb.LatestRows {
+	if i := slices.IndexFunc(manifest.Latest, func(l *pb.LatestRows) bool { return l.Sink == sink }); i >= 0 {
+		return manifest.Latest[i]
+	}
+	return nil
 }
 
 func (s *SinkRows) add(l *pb.LatestRows) {

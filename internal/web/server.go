@@ -17,7 +17,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 	controlpb "github.com/sabot-stream/sabot/internal/control/pb"
 	"github.com/sabot-stream/sabot/objstore"
-	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -75,10 +74,10 @@ func (v *openView) close() {
 	}
 }
 
-// cachedPlan is a decoded plan, keyed by run and fingerprint.
+// cachedPlan is a decoded plan, keyed by run, term and fingerprint.
 type cachedPlan struct {
-	key  string
-	plan *plan.Plan
+	key     string
+	lineage *lineage
 }
 
 // jobNames caches the names of the bucket's jobs.

@@ -62,11 +62,17 @@ func (s *Server) tables(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	l, err := s.lineageOf(r.Context(), &jobSnapshot{name: r.PathValue("job"), manifest: v.Manifest(),
+		past: r.FormValue("at") != ""})
+	if err != nil {
+		return nil, err
+	}
 	sizes := checkpoint.TableSizes(v.Manifest())
 	out := Tables{Checkpoint: v.Epoch(), Tables: []Table{}}
 	for _, t := range v.Tables() {
 		out.Tables = append(out.Tables, Table{
 			Name:     t.Name,
+			Title:    titleOf(l.plan, t.Name),
 			Operator: checkpoint.LabelOf(v.Manifest(), t.Operator),
 			Kind:     t.Kind,
 			View:     t.View,

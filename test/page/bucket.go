@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/web"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // bucket is a fake backend for the web UI.
@@ -62,11 +63,19 @@ func (b bucket) replies() http.Handler {
 	about("/dead-letters", func(j *job, _ url.Values) any { return j.dead })
 	about("/state", func(j *job, _ url.Values) any {
 		tables := append([]web.Table{}, j.tables...)
-		if j.name == "orders" {
-			region := []web.Column{{Name: "region", Type: "utf8"}}
-			tables = append(tables, web.Table{Name: "totals.view", Kind: "view", View: "totals", Key: region})
+		for i := range tables {
+			tables[i].Title = tables[i].Name
 		}
 		return web.Tables{Checkpoint: 812, Tables: tables}
+	})
+	about("/relations", func(j *job, _ url.Values) any { return j.relations() })
+	about("/relations/{id}", func(*job, url.Values) any { return web.Details{Columns: []web.Column{}} })
+	about("/views", func(j *job, _ url.Values) any {
+		views := map[string][]web.Column{}
+		if j.name == "orders" {
+			views["totals"] = []web.Column{{Name: "region", Type: "text"}, {Name: "total", Type: "numeric(18,2)"}}
+		}
+		return web.Views{Views: views}
 	})
 	about("/query", func(*job, url.Values) any {
 		return web.Answer{
@@ -88,6 +97,25 @@ func (b bucket) replies() http.Handler {
 		}
 		api.ServeHTTP(w, r)
 	})
+}
+
+// relations returns the sources of the job, and sinks that read them all.
+func (j *job) relations() (all web.Relations) {
+	var sources []string
+	for _, n := range j.state(time.Now()).Graph {
+		r := web.Relation{ID: n.Name, Name: n.Name, Location: n.Location, Inputs: []string{}}
+		switch n.Kind {
+		case "source":
+			r.Kind, r.Rows = plan.TableRelation, &n.RowsOut
+			sources = append(sources, r.ID)
+		case "sink":
+			r.Kind, r.Rows, r.Inputs = plan.SinkRelation, &n.RowsIn, sources
+		default:
+			continue
+		}
+		all.Relations = append(all.Relations, r)
+	}
+	return all
 }
 
 // lookup returns the rows whose first column is a key.

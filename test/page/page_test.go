@@ -47,7 +47,7 @@ var states = []struct {
 	{"past", "orders?at=before-upgrade", []string{"As of", "Back to now"}},
 	{"dead-letters", "orders/dead-letters", []string{"961", "is not a decimal number"}},
 	{"state", "orders/state?table=sales&scan=yes", []string{"Look up", "40 rows at checkpoint 812"}},
-	{"query", "orders/query?sql=select+1", []string{"by region", "2 rows", "total by region", "1250.50"}},
+	{"query", "orders/query?sql=select+1", []string{"region, total", "2 rows", "total by region", "1250.50"}},
 	{"query-none", "flights/query", []string{"No views"}},
 	{"actions", "orders/actions", []string{"Create a savepoint", "Drain a worker"}},
 }
@@ -61,14 +61,20 @@ func TestStates(t *testing.T) {
 			for _, c := range states {
 				b.do(chromedp.Navigate(url + "/#/" + c.path))
 				b.wait(c.wanted...)
-				if weak := eval[[]string](b, contrast); len(weak) > 0 {
-					t.Errorf("%s: texts with too little contrast: %q", c.name, weak)
-				}
-				if wide := eval[int64](b, `document.documentElement.scrollWidth`); wide > look.width {
-					t.Errorf("%s: the page is %d pixels wide in a window of %d", c.name, wide, look.width)
-				}
-				b.picture(c.name + "/" + look.name)
+				b.inspect(c.name + "/" + look.name)
 			}
 		})
 	}
+}
+
+// inspect checks that the text can be read and fits into the window, and takes a screenshot.
+func (b tab) inspect(name string) {
+	b.t.Helper()
+	if weak := eval[[]string](b, contrast); len(weak) > 0 {
+		b.t.Errorf("%s: texts with too little contrast: %q", name, weak)
+	}
+	if excess := eval[int64](b, `document.documentElement.scrollWidth - innerWidth`); excess > 0 {
+		b.t.Errorf("%s: the page is %d pixels wider than the window", name, excess)
+	}
+	b.picture(name)
 }

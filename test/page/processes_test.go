@@ -68,15 +68,8 @@ sinks: {out: {from: priced, file: {url: out, format: jsonl}}}
 // The page shows a job's output, its dead letters, and the failure that they lead to.
 func TestFailures(t *testing.T) {
 	bin, dir := build(t, "./cmd/sabot"), t.TempDir()
-	put := func(name, text string) {
-		tmp, path := filepath.Join(dir, "tmp"), filepath.Join(dir, name)
-		err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(tmp, []byte(text), 0o644))
-		if err = errors.Join(err, os.Rename(tmp, path)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	put("job.yaml", shopJob)
-	put("in/a.csv", "item,cents\n<b>tea</b>,300\ncake,free\n")
+	put(t, dir, "job.yaml", shopJob)
+	put(t, dir, "in/a.csv", "item,cents\n<b>tea</b>,300\ncake,free\n")
 	job := start(t, dir, filepath.Join(bin, "sabot"), "run", "job.yaml", "--http", "127.0.0.1:0")
 	b := open(t, job.page, 1400, 900, false)
 	b.wait("Degraded", `"orders" rejected 1 record`, "priced")
@@ -86,7 +79,7 @@ func TestFailures(t *testing.T) {
 	b.do(chromedp.Navigate(job.page + "#/shop/output"))
 	b.wait("euros", "<b>tea</b>")
 	b.picture("real-output")
-	put("in/b.csv", "item,cents\n"+strings.Repeat("cake,free\n", 1000))
+	put(t, dir, "in/b.csv", "item,cents\n"+strings.Repeat("cake,free\n", 1000))
 	b.wait("No answer")
 
 	all := start(t, dir, filepath.Join(bin, "sabot"), "ui", "--listen", "127.0.0.1:0", "--no-open")
@@ -96,6 +89,16 @@ func TestFailures(t *testing.T) {
 	b.do(chromedp.Navigate(all.page + "#/shop/incidents"))
 	b.wait("The job failed", `"orders" rejected 1 record`)
 	b.picture("real-incidents")
+}
+
+// put writes a file atomically, because a job may be watching its folder.
+func put(t *testing.T, dir, name, text string) {
+	t.Helper()
+	tmp, path := filepath.Join(dir, "tmp"), filepath.Join(dir, name)
+	err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(tmp, []byte(text), 0o644))
+	if err = errors.Join(err, os.Rename(tmp, path)); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // build compiles programs, and returns their folder.

@@ -66,7 +66,7 @@ func load(stage int, busy, blocked, queue float64, nodes ...operator) []operator
 }
 
 func node(kind, name string, in, out float64, inputs ...string) operator {
-	n := web.Node{Name: name, Kind: kind, Inputs: append([]string{}, inputs...), Key: []string{},
+	n := web.Node{Name: name, Title: name, Kind: kind, Inputs: append([]string{}, inputs...), Key: []string{},
 		Retention: []string{}, Tables: []string{}}
 	return operator{Node: n, in: in, out: out}
 }

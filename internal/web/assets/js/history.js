@@ -44,7 +44,10 @@ export function recent(job, seconds) {
 /** sum merges two adjacent samples. Gauges take the later value. */
 function sum(a, b) {
   const added = Object.fromEntries(
-    ["seconds", "checkpoints", "rows_in", "rows_out", "rows_dead", "rows_late"].map((f) => [f, a[f] + b[f]]),
+    ["seconds", "checkpoints", "rows_in", "rows_out", "view_changes", "rows_dead", "rows_late"].map((f) => [
+      f,
+      a[f] + b[f],
+    ]),
   );
   const names = new Set([...Object.keys(a.operators ?? {}), ...Object.keys(b.operators ?? {})]);
   const rows = (s, name, i) => s.operators?.[name]?.[i] ?? 0;

@@ -1,8 +1,8 @@
 // Lays out the operator graph with dagre: left to right if it fits, otherwise top to bottom.
 
-import * as dagre from "../vendor/dagre.esm.js";
+import { Graph, layout } from "../vendor/drawing.js";
+import { readable } from "./viewport.js";
 
-export const smallest = 0.8; // zoom at which the text can still be read
 const box = { width: 184, height: 74 };
 const frame = { side: 10, top: 60, bottom: 10 };
 const queue = { width: 100, height: 30 }; // space for the fill of a queue between two stages
@@ -19,20 +19,23 @@ const bend = 40; // pixels at both ends of an edge that it needs to change its d
 
 let last = { key: "", layout: null };
 
-/** layoutOf returns the places of all operators for the given width, in which they may be zoomed out to smallest. */
+/**
+ * layoutOf returns the places of all operators for the given width, in which they may be zoomed out
+ * a little.
+ */
 export function layoutOf(stages, width) {
   const shape = stages.map((s) => [s.id, s.nodes.map((n) => [n.name, n.inputs])]);
   const key = JSON.stringify([shape, width]);
   if (last.key !== key) {
     const across = arrange(stages, "LR");
-    last = { key, layout: across.width * smallest <= width ? across : arrange(stages, "TB") };
+    last = { key, layout: across.width * readable <= width ? across : arrange(stages, "TB") };
   }
   return last.layout;
 }
 
 function arrange(stages, direction) {
   const down = direction === "TB";
-  const graph = new dagre.Graph({ compound: true });
+  const graph = new Graph({ compound: true });
   graph.setDefaultEdgeLabel(() => ({}));
   graph.setGraph({
     rankdir: direction,
@@ -54,7 +57,7 @@ function arrange(stages, direction) {
       graph.setEdge(input, node.name, between ? { ...labelSize, labelpos: "c" } : {});
     }
   }
-  dagre.layout(graph);
+  layout(graph);
   return measured(graph, stages, stageOf, down);
 }
 
@@ -86,23 +89,30 @@ function measured(graph, stages, stageOf, down) {
   }
   const edges = graph.edges().map(({ v, w }) => {
     const { points, x, y } = graph.edge(v, w);
-    const ends = [port(nodes.get(v), down, 1), port(nodes.get(w), down, 0)];
-    const along = (p) => (down ? p.y : p.x);
-    const inner = points
-      .map((p) => ({ x: p.x - x0, y: p.y - y0 }))
-      .filter((p) => along(p) > along(ends[0]) + bend && along(p) < along(ends[1]) - bend);
+    const moved = points.map((p) => ({ x: p.x - x0, y: p.y - y0 }));
     const between = stageOf.get(v) !== stageOf.get(w);
     const middle = { x: x - x0, y: down ? frames.get(stageOf.get(w)).y - queue.height / 2 - 4 : y - y0 };
-    return { from: v, to: w, path: curve([ends[0], ...inner, ends[1]], down), queue: between ? middle : null };
+    return { from: v, to: w, path: route(nodes.get(v), nodes.get(w), moved, down), queue: between ? middle : null };
   });
   return {
     width: Math.max(...all.map((f) => f.x + f.width)),
     height: Math.max(...all.map((f) => f.y + f.height)),
     down,
+    start: { x: all[0].x + all[0].width / 2, y: all[0].y },
     nodes,
     frames,
     edges,
   };
+}
+
+/**
+ * route returns the path of an edge between two places, through the points that dagre has chosen.
+ */
+export function route(from, to, points, down) {
+  const ends = [port(from, down, 1), port(to, down, 0)];
+  const along = (p) => (down ? p.y : p.x);
+  const inner = points.filter((p) => along(p) > along(ends[0]) + bend && along(p) < along(ends[1]) - bend);
+  return curve([ends[0], ...inner, ends[1]], down);
 }
 
 /** port returns the middle of the side where edges leave (end is 1) or reach (end is 0) an operator. */

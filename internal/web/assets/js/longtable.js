@@ -12,6 +12,7 @@ const scrolled = new Map(); // first visible row of each table
 /**
  * @typedef {{
  *   name: string, text: (row: any) => any, sort?: (row: any) => any, number?: boolean, width: string,
+ *   href?: (row: any) => string,
  * }} TableColumn sort returns the value to sort by, if it is not the text
  */
 
@@ -97,7 +98,7 @@ export function longTable({ name, rows, columns, query, redraw }) {
               "tr",
               null,
               columns.map((c) =>
-                h("td", { class: c.number ? "number" : "", title: c.number ? null : c.text(r) }, c.text(r)),
+                h("td", { class: c.number ? "number" : "", title: c.number ? null : c.text(r) }, cell(c, r)),
               ),
             ),
           ),
@@ -108,6 +109,7 @@ export function longTable({ name, rows, columns, query, redraw }) {
   ];
 }
 
+const cell = (column, row) => (column.href ? h("a", { href: column.href(row) }, column.text(row)) : column.text(row));
 const valueOf = (column, row) => (column.sort ?? column.text)(row);
 
 /** next returns the sort order after a click. Numbers start descending, and strings ascending. */

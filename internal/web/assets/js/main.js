@@ -8,6 +8,7 @@ import { Rates } from "./rates.js";
 import { jobPath } from "./server.js";
 import { withoutKeys } from "./stages.js";
 import { views } from "./views.js";
+import { jobsPaths } from "./views/jobs.js";
 
 const often = 1,
   seldom = 5; // polling intervals in seconds; longer for stopped jobs, which are read from the bucket
@@ -35,7 +36,9 @@ function show() {
   const wanted = { "/v1/jobs": at.job ? 30 : 2 };
   if (at.job) {
     wanted[path] = at.query.at ? 0 : feed.get(path).data?.live === false ? seldom : often;
-    Object.assign(wanted, view.wants?.(at) ?? {});
+    Object.assign(wanted, view.wants?.(at, feed.get(path).data) ?? {});
+  } else {
+    Object.assign(wanted, jobsPaths(at, feed.get("/v1/jobs").data));
   }
   const jobs = feed.get("/v1/jobs"),
     reply = at.job ? feed.get(path) : jobs;
@@ -74,7 +77,8 @@ function panelWidth() {
 addEventListener("hashchange", draw);
 addEventListener("resize", draw);
 addEventListener("keydown", (event) => {
-  if (event.key === "Escape" && !document.querySelector("dialog[open]")) change({ operator: "", compare: "" });
+  if (event.key === "Escape" && !document.querySelector("dialog[open]"))
+    change({ operator: "", relation: "", focus: "", compare: "" });
 });
 setInterval(() => feed.failing && draw(), 1000); // updates the outage duration
 draw();

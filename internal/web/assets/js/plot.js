@@ -1,6 +1,6 @@
 // Plots over time, drawn by uPlot. Colours come from the style sheet and follow the theme.
 
-/* global uPlot */
+import { uPlot } from "../vendor/drawing.js";
 import { bytes, clock, duration } from "./format.js";
 
 /**

@@ -3,6 +3,9 @@
 
 import { recent } from "./history.js";
 
+/** allViews stands for an operator whose input is the changes of all materialized views. */
+export const allViews = Symbol("views");
+
 const span = 10; // seconds over which rates are averaged
 
 /** @typedef {{in: number, out: number}} Rate rows per second into and out of an operator */
@@ -19,6 +22,7 @@ export class Rates {
     this.#run = run;
     if (at === this.#seen.at(-1)?.at) return;
     const rows = new Map(job.graph.map((n) => [n.name, [n.rows_in, n.rows_out]]));
+    rows.set(allViews, [job.summary.view_changes, 0]);
     this.#seen.push({ at, rows });
     while (this.#seen.length > 2 && this.#seen[1].at <= at - span) this.#seen.shift();
   }
@@ -27,7 +31,7 @@ export class Rates {
   of(job, name) {
     if (job.state === "unknown") return null;
     const sample = recent(job, span),
-      rows = sample?.operators && (sample.operators[name] ?? [0, 0]);
+      rows = sample?.operators && (name === allViews ? [sample.view_changes, 0] : (sample.operators[name] ?? [0, 0]));
     if (job.state !== "past" && (!job.live || pauses(job, sample))) return { in: 0, out: 0 };
     const first = this.#seen[0],
       last = this.#seen.at(-1);
@@ -58,6 +62,11 @@ function pauses(job, sample) {
   const usual = sample ? sample.seconds / Math.max(1, sample.checkpoints) : span;
   return job.status.commit_age_seconds > 5 + 3 * usual;
 }
+
+/**
+ * isResult reports whether an operator is measured by its input, because it need not emit anything.
+ */
+export const isResult = (node) => isSink(node) || node.kind === "view";
 
 /** isSink reports whether an operator passes its rows out of the job. */
 export function isSink(node) {

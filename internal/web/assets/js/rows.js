@@ -48,3 +48,12 @@ function indent(json) {
     return { ",": "," + newline(), ":": ": ", " ": "" }[token] ?? token;
   });
 }
+
+/** changeTable is like rowTable, but marks the inserts and deletes if there are any deletes. */
+export function changeTable({ columns, texts, retractions }) {
+  if (!retractions.includes(true)) return rowTable(columns, texts);
+  return rowTable(
+    [{ name: "change", type: "" }, ...columns],
+    texts.map((row, i) => [retractions[i] ? "− delete" : "+ insert", ...row]),
+  );
+}

@@ -1,6 +1,6 @@
 // The views of a job, by their names in the URL, in the order of the navigation. A view has a
-// title, draw(page), which returns its content, and optionally wants(address), the paths to request
-// with the seconds between two requests, and badge(job), a number next to the title.
+// title, draw(page), which returns its content, and optionally wants(address, job), the paths to
+// request with the seconds between two requests, and badge(job), a number next to the title.
 
 import * as actions from "./views/actions.js";
 import * as checkpoints from "./views/checkpoints.js";

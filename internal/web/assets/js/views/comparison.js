@@ -57,7 +57,9 @@ export function comparison(then, now, address) {
           "tbody",
           null,
           row("Rows read", then.status.rows_read, now.status.rows_read),
-          row("Rows published", then.summary.rows_published, now.summary.rows_published),
+          (!now.summary.views || now.summary.rows_published > 0) &&
+            row("Rows published", then.summary.rows_published, now.summary.rows_published),
+          now.summary.views > 0 && row("Changes to views", then.summary.view_changes, now.summary.view_changes),
           row("Late rows", then.status.rows_late, now.status.rows_late),
           row("Dead letters", then.status.rows_dead, now.status.rows_dead),
           row("State", then.summary.state_bytes, now.summary.state_bytes, bytes),

@@ -3,9 +3,10 @@
 import { change } from "../address.js";
 import { h } from "../dom.js";
 import { bytes, count, day, instant, percent, plural, roughly } from "../format.js";
-import { layoutOf, smallest } from "../layout.js";
-import { isSink } from "../rates.js";
+import { layoutOf } from "../layout.js";
+import { isResult } from "../rates.js";
 import { stagesOf } from "../stages.js";
+import { arrows, placed, viewport } from "../viewport.js";
 
 /** legend explains the marks of the graph. */
 function legend(job) {
@@ -22,59 +23,32 @@ function legend(job) {
   );
 }
 
-/** graph draws the operators; selected is the name of the one whose details are open. */
-export function graph({ job, rates, width }, selected) {
-  const stages = stagesOf(job.graph);
+/**
+ * graph draws some operators; selected names the one whose details are open. Without rates, it
+ * shows totals.
+ */
+export function graph({ job, rates, width }, nodes, selected) {
+  const stages = stagesOf(nodes);
   if (!stages.length) return h("p", { class: "quiet" }, "The graph of this job is not known.");
   const at = layoutOf(stages, width);
-  const byName = new Map(job.graph.map((n) => [n.name, n]));
-  const zoom = Math.max(smallest, Math.min(1, width / at.width));
-  return [
-    h(
-      "div",
-      { class: "scroll", tabindex: at.width * zoom > width ? "0" : null },
-      h(
-        "div",
-        { class: at.down ? "graph down" : "graph", style: { width: `${at.width}px`, height: `${at.height}px`, zoom } },
-        stages.map((s) =>
-          h("div", {
-            key: `stage ${s.id}`,
-            class: s.bottleneck ? "stage bottleneck" : "stage",
-            style: placed(at.frames.get(s.id)),
-          }),
-        ),
-        h(
-          "svg",
-          { key: "edges", width: at.width, height: at.height, "aria-hidden": "true" },
-          h(
-            "defs",
-            null,
-            h(
-              "marker",
-              {
-                id: "arrow",
-                viewBox: "0 0 8 8",
-                refX: 7,
-                refY: 4,
-                markerWidth: 7,
-                markerHeight: 7,
-                orient: "auto",
-              },
-              h("path", { d: "M0,0L8,4L0,8z" }),
-            ),
-          ),
-          at.edges.map((e) => h("path", { class: "edge", d: e.path, "marker-end": "url(#arrow)" })),
-        ),
-        stages.map((s) => head(s, at.frames.get(s.id), job.now)),
-        at.edges.map((e) => e.queue && queue(byName.get(e.to), e)),
-        job.graph.map((n) => operator(job, n, at.nodes.get(n.name), rates.of(job, n.name), n.name === selected)),
-      ),
-    ),
-    legend(job),
-  ];
+  const byName = new Map(nodes.map((n) => [n.name, n]));
+  const frame = (s) =>
+    h("div", {
+      key: `stage ${s.id}`,
+      class: s.bottleneck ? "stage bottleneck" : "stage",
+      style: placed(at.frames.get(s.id)),
+    });
+  const content = h(
+    "div",
+    { class: at.down ? "down" : "" },
+    stages.map(frame),
+    arrows(at),
+    stages.map((s) => head(s, at.frames.get(s.id), job.now)),
+    at.edges.map((e) => e.queue && queue(byName.get(e.to), e)),
+    nodes.map((n) => operator(job, n, at.nodes.get(n.name), rates?.of(job, n.name), n.name === selected)),
+  );
+  return [viewport(at, content), legend(job)];
 }
-
-const placed = (p) => ({ left: `${p.x}px`, top: `${p.y}px`, width: `${p.width}px`, height: `${p.height}px` });
 
 /** head draws a stage's title and load. */
 function head(stage, { x, y, width }, now) {
@@ -138,7 +112,7 @@ function queue(node, edge) {
 }
 
 function operator(job, node, place, rate, selected) {
-  const sink = isSink(node),
+  const sink = isResult(node),
     own = Math.min(1, node.own ?? 0);
   const rows =
     rate && (job.live || job.state === "past")
@@ -165,7 +139,7 @@ function operator(job, node, place, rate, selected) {
     h(
       "span",
       { class: "operator-line" },
-      h("span", { class: "operator-name", title: node.name }, node.name),
+      h("span", { class: "operator-name", title: node.name }, node.title),
       own >= 0.01 && h("span", { class: "operator-own" }, percent(own)),
     ),
     h("span", { class: "operator-rows" }, rows, note(node)),

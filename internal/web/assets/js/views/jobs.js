@@ -4,9 +4,16 @@ import { link } from "../address.js";
 import { h } from "../dom.js";
 import { age, bytes, count, exact, since } from "../format.js";
 import { states } from "../health.js";
+import { lineage, lineagePaths, modes } from "./lineage.js";
 
-/** jobs draws the job list, with unhealthy jobs first. */
-export function jobs({ jobs: reply, error }) {
+const namesOf = (reply) => (reply?.jobs ?? []).filter((j) => !j.error).map((j) => j.name);
+
+/** jobsPaths returns the requests for the lineage of all jobs in a reply. */
+export const jobsPaths = (address, reply) => lineagePaths(address, namesOf(reply));
+
+/** jobs draws the lineage across all jobs, and their list. */
+export function jobs(page) {
+  const { jobs: reply, error, address } = page;
   if (error)
     return h(
       "section",
@@ -30,6 +37,12 @@ export function jobs({ jobs: reply, error }) {
       ),
     );
   }
+  const chooser = modes({ lineage: "Lineage", list: "List" }, address.query.show ?? "lineage");
+  return h("div", { class: "view" }, lineage(page, namesOf(reply), chooser), table(reply));
+}
+
+/** table lists the jobs, with unhealthy ones first. */
+function table(reply) {
   const order = ["failed", "stuck", "degraded", "slow", "unknown", "running", "stopped", "finished"];
   const sorted = reply.jobs.toSorted(
     (a, b) => order.indexOf(a.state) - order.indexOf(b.state) || a.name.localeCompare(b.name),
@@ -37,7 +50,7 @@ export function jobs({ jobs: reply, error }) {
   const now = new Date().toISOString();
   return h(
     "section",
-    { class: "panel" },
+    { key: "jobs", class: "panel" },
     h("h1", null, `${reply.jobs.length} jobs`),
     h(
       "div",

@@ -20,7 +20,7 @@ export function operator({ job, address }, node) {
     h(
       "header",
       null,
-      h("div", null, h("span", { class: "muted" }, node.kind), h("h2", null, node.name)),
+      h("div", null, h("span", { class: "muted" }, node.kind), h("h2", null, node.title)),
       h(
         "button",
         { class: "plain", type: "button", onclick: () => change({ operator: "" }), "aria-label": "Close" },
@@ -81,6 +81,7 @@ function facts(job, node) {
 }
 
 function history(job, node) {
+  if (!job.graph.includes(node)) return null; // the steps of a relation have none
   const rate = (i) => series(job, `${node.name} ${i}`, (s) => s.operators?.[node.name]?.[i] / s.seconds);
   const [[times, into], [, out]] = [rate(0), rate(1)];
   if (times.length < 2) return null;

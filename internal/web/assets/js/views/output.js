@@ -2,7 +2,7 @@
 
 import { h } from "../dom.js";
 import { exact, instant } from "../format.js";
-import { rowTable } from "../rows.js";
+import { changeTable } from "../rows.js";
 import { jobPath } from "../server.js";
 
 export const title = "Output";
@@ -15,6 +15,14 @@ export function draw({ job, address, feed }) {
   const { data, error } = feed.get(path(address));
   if (error) return h("section", { class: "panel empty" }, h("p", { class: "bad" }, `■ ${error.message}`));
   if (!data) return null;
+  if (!data.sinks.length) {
+    return h(
+      "section",
+      { class: "panel empty" },
+      h("h1", null, "No sinks"),
+      h("p", null, "The results of this job are its views. Select one in the lineage to see its changes, or query it."),
+    );
+  }
   return [
     h(
       "p",
@@ -27,16 +35,8 @@ export function draw({ job, address, feed }) {
         { key: s.name, class: "panel results", "aria-label": `Sink ${s.name}` },
         h("header", null, h("h2", null, s.name), s.at && h("span", { class: "muted" }, instant(s.at, job.now))),
         s.place && h("p", { class: "quiet" }, "Writes to ", h("code", null, s.place)),
-        s.texts.length ? rows(s) : h("p", { class: "quiet" }, "No rows have been recorded yet."),
+        s.texts.length ? changeTable(s) : h("p", { class: "quiet" }, "No rows have been recorded yet."),
       ),
     ),
   ];
-}
-
-function rows({ columns, texts, retractions }) {
-  if (!retractions.includes(true)) return rowTable(columns, texts);
-  return rowTable(
-    [{ name: "change", type: "" }, ...columns],
-    texts.map((row, i) => [retractions[i] ? "− delete" : "+ insert", ...row]),
-  );
 }

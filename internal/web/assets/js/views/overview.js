@@ -1,34 +1,62 @@
-// The first view of a job: five numbers with their last hour, the graph, and the workers.
+// The first view of a job: five numbers with their last hour, the lineage or the operators, and the
+// workers.
 
 import { h } from "../dom.js";
 import { age, bytes, clock, count, duration, exact, instant, plural, roughly, since } from "../format.js";
 import { lagOf } from "../health.js";
 import { series } from "../history.js";
 import { plot } from "../plot.js";
+import { allViews } from "../rates.js";
 import { graph } from "./graph.js";
+import { lineage, lineagePaths, modes } from "./lineage.js";
 import { operator } from "./operator.js";
 import { workers } from "./workers.js";
 
 export const title = "Overview";
 
+const maxOperators = 100; // the layout of several hundred would freeze the tab
+
+// A job opens with what its author has named: relations in SQL, and operators otherwise.
+const modeOf = ({ query }, job) =>
+  query.show ?? (job?.sql || job?.graph.length > maxOperators ? "lineage" : "operators");
+
+export const wants = (address, job) =>
+  modeOf(address, job) === "operators" ? {} : lineagePaths(address, [address.job]);
+
 /** draw returns the view. */
 export function draw(page) {
   const { job, address } = page;
   if (job.state === "failed" && !job.graph.length) return h("p", { class: "lead" }, "The job has never started.");
-  const selected = job.graph.find((n) => n.name === address.query.operator);
+  const mode = modeOf(address, job);
+  const chooser = modes({ lineage: "Lineage", list: "List", operators: "Operators" }, mode);
   return [
     h(
       "div",
       { class: "tiles" },
       tiles(page).map((t) => tile(page, t)),
     ),
-    h("section", { key: "graph", class: "panel", "aria-label": "Operators" }, graph(page, selected?.name)),
-    selected && operator(page, selected),
+    mode === "operators" ? operators(page, chooser) : lineage(page, [address.job], chooser),
     job.live && workers(job),
     totals(job),
   ];
 }
 
+function operators(page, chooser) {
+  const nodes = page.job.graph;
+  const tooMany = `${nodes.length} operators are too many for one graph. Select a relation to see its operators.`;
+  const selected = nodes.find((n) => n.name === page.address.query.operator);
+  return [
+    h(
+      "section",
+      { key: "graph", class: "panel", "aria-label": "Operators" },
+      chooser,
+      nodes.length > maxOperators ? h("p", { class: "search quiet" }, tooMany) : graph(page, nodes, selected?.name),
+    ),
+    selected && operator(page, selected),
+  ];
+}
+
+const perSecond = (x) => `${count(x)}/s`;
 const longAgo = 30 * 86400; // seconds; older data is a replay, so its delay is meaningless
 
 /**
@@ -36,9 +64,8 @@ const longAgo = 30 * 86400; // seconds; older data is a replay, so its delay is 
  * `present` is the number at the end of the plot.
  */
 function tiles({ job, rates }) {
-  const { status, summary } = job;
+  const { status } = job;
   const rate = rates.total(job);
-  const perSecond = (x) => `${count(x)}/s`;
   return [
     {
       name: "Rows in",
@@ -48,14 +75,7 @@ function tiles({ job, rates }) {
       present: rate?.in,
       format: perSecond,
     },
-    {
-      name: "Rows out",
-      value: rate ? perSecond(rate.out) : "–",
-      more: `${plural(summary.rows_published, "row")} published`,
-      of: (s) => s.rows_out / s.seconds,
-      present: rate?.out,
-      format: perSecond,
-    },
+    outputTile(job, rate, rates.of(job, allViews)),
     job.live || status.ended || job.state === "past" ? lagTile(lagOf(job)) : staleLagTile(job),
     watermarkTile(job),
     {
@@ -68,6 +88,23 @@ function tiles({ job, rates }) {
       about: "without a commit",
     },
   ];
+}
+
+/** outputTile counts the rows for sinks together with the changes of views. */
+function outputTile({ summary }, rate, viewRate) {
+  const present = rate && viewRate ? rate.out + viewRate.in : null;
+  const { views, view_changes: changes, rows_published: published } = summary;
+  let more = `${plural(published, "row")} published`;
+  if (views > 0 && published > 0) more = `${count(changes)} to views, ${count(published)} to sinks`;
+  else if (views > 0) more = `${plural(changes, "change")} to ${plural(views, "view")}`;
+  return {
+    name: "Rows out",
+    value: present === null ? "–" : perSecond(present),
+    more,
+    of: (s) => (s.rows_out + s.view_changes) / s.seconds,
+    present,
+    format: perSecond,
+  };
 }
 
 const commitInterval = (sample) => (sample ? sample.seconds / Math.max(1, sample.checkpoints) : 0);

@@ -5,72 +5,103 @@ import { h } from "../dom.js";
 import { plural } from "../format.js";
 import { numeric, rowTable } from "../rows.js";
 import { jobPath } from "../server.js";
+import { editor, selectAll } from "../sql.js";
 
 export const title = "Query";
 
+const remembered = 50; // queries of each job
 const bars = 30; // the chart shows this many rows
-const tablesPath = ({ job }) => jobPath(job, "/state");
+const viewsPath = ({ job }) => jobPath(job, "/views");
 // A new value of run repeats the same query.
 const queryPath = ({ job, query }) => jobPath(job, "/query", { sql: query.sql, run: query.run });
 
-export const wants = (address) => ({ [tablesPath(address)]: 0, [queryPath(address)]: 0 });
+export const wants = (address) => ({ [viewsPath(address)]: 0, [queryPath(address)]: 0 });
 
 const notice = (heading, ...text) => h("section", { class: "panel empty" }, h("h1", null, heading), h("p", null, text));
 
 /** draw returns the view. */
-export function draw({ address, feed }) {
-  const tables = feed.get(tablesPath(address));
+export function draw({ address, feed, redraw }) {
+  const catalog = feed.get(viewsPath(address));
   const answer = feed.get(queryPath(address));
   if (answer.error?.status === 501) return notice("No queries here", answer.error.message);
-  if (tables.error) return h("section", { class: "panel empty" }, h("p", { class: "bad" }, `■ ${tables.error.message}`));
-  if (!tables.data) return null;
-  const views = tables.data.tables.filter((t) => t.view);
-  if (!views.length) {
+  if (catalog.error)
+    return h("section", { class: "panel empty" }, h("p", { class: "bad" }, `■ ${catalog.error.message}`));
+  if (!catalog.data) return null;
+  const { views } = catalog.data;
+  if (!Object.keys(views).length) {
     return notice("No views", "Add one to the job with CREATE MATERIALIZED VIEW, views: in a job file, or View in Go.");
   }
   return h(
     "div",
     { class: "state" },
-    h("section", { class: "panel", "aria-label": "Views" }, h("h2", null, "Views"), list(views)),
-    h("section", { class: "panel results" }, editor(address), address.query.sql && result(answer)),
+    h("section", { class: "panel", "aria-label": "Views" }, h("h2", null, "Views"), list(address.job, views)),
+    h(
+      "section",
+      { class: "panel results" },
+      form(address, views, redraw),
+      history(address.job, redraw),
+      address.query.sql && result(answer),
+    ),
   );
 }
 
-const run = (sql) => change({ sql, run: String(Date.now()) });
+const historySlot = (job) => `sabot-queries ${job}`;
+const earlierQueries = (job) => JSON.parse(localStorage.getItem(historySlot(job))) ?? [];
 
-function list(views) {
-  const item = (t) =>
-    h(
-      "li",
-      { key: t.name },
-      h(
-        "button",
-        { type: "button", class: "plain", onclick: () => run(`SELECT * FROM "${t.view.replaceAll('"', '""')}" LIMIT 100`) },
-        h("b", null, t.view),
-        h("span", { class: "muted" }, `by ${t.key.map((c) => c.name).join(", ")}`),
-      ),
-    );
-  return h("ul", { class: "tables" }, views.map(item));
+function run(job, sql) {
+  if (!sql?.trim()) return;
+  change({ sql, run: String(Date.now()) });
+  const others = earlierQueries(job).filter((other) => other !== sql);
+  localStorage.setItem(historySlot(job), JSON.stringify([sql, ...others].slice(0, remembered)));
 }
 
-function editor({ query }) {
+/** shortcut draws a list item that runs a query. */
+function shortcut(job, sql, ...content) {
+  return h("li", { key: sql }, h("button", { type: "button", class: "plain", onclick: () => run(job, sql) }, content));
+}
+
+function list(job, views) {
+  const item = ([name, columns]) =>
+    shortcut(
+      job,
+      selectAll(name),
+      h("b", null, name),
+      h("span", { class: "muted" }, columns.map((c) => c.name).join(", ")),
+    );
+  return h("ul", { class: "tables" }, Object.entries(views).map(item));
+}
+
+function form({ job, query }, views, redraw) {
   const submit = (event) => {
     event.preventDefault();
-    run(new FormData(event.target).get("sql"));
-  };
-  const shortcut = (event) => {
-    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) event.target.form.requestSubmit();
+    run(job, event.target.querySelector(".editor").widget?.text());
   };
   return h(
     "form",
-    { key: query.sql ?? "", class: "query", onsubmit: submit },
-    h(
-      "textarea",
-      { name: "sql", rows: "5", "aria-label": "Query", spellcheck: "false", required: true, onkeydown: shortcut },
-      query.sql ?? "",
-    ),
+    { key: job, class: "query", onsubmit: submit },
+    editor({ text: query.sql ?? "", version: `${query.run} ${query.sql}`, views, run: (sql) => run(job, sql) }, redraw),
     h("button", { class: "main" }, "Run"),
-    h("span", { class: "quiet" }, "Ctrl+Enter. Queries read the newest checkpoint."),
+    h("span", { class: "quiet" }, "Ctrl+Enter runs, Ctrl+Space completes. Queries read the newest checkpoint."),
+  );
+}
+
+function history(job, redraw) {
+  const queries = earlierQueries(job);
+  if (!queries.length) return null;
+  const clear = () => {
+    localStorage.removeItem(historySlot(job));
+    redraw();
+  };
+  return h(
+    "details",
+    { key: "earlier queries", class: "history" },
+    h("summary", null, `History (${queries.length})`),
+    h(
+      "ul",
+      { class: "tables" },
+      queries.map((sql) => shortcut(job, sql, h("code", { title: sql }, sql))),
+    ),
+    h("button", { type: "button", onclick: clear }, "Clear the history"),
   );
 }
 
@@ -79,7 +110,11 @@ function result({ data, error }) {
   if (!data) return h("p", { class: "quiet", role: "status" }, "Running…");
   const rows = data.texts ?? [];
   return [
-    h("p", { class: "quiet", role: "status" }, `${plural(rows.length, "row")}${data.more ? "; the result has more" : ""}.`),
+    h(
+      "p",
+      { class: "quiet", role: "status" },
+      `${plural(rows.length, "row")}${data.more ? "; the result has more" : ""}.`,
+    ),
     (data.warnings ?? []).map((text) => h("p", { class: "warn", role: "alert" }, `▲ Warning: ${text}`)),
     chart(data.columns, rows),
     rows.length > 0 && rowTable(data.columns, rows),
@@ -96,7 +131,12 @@ function chart(columns, rows) {
   return h(
     "figure",
     { class: "result-chart" },
-    h("figcaption", null, `${columns[column].name} by ${columns[0].name}`, rows.length > bars && `, first ${bars} rows`),
+    h(
+      "figcaption",
+      null,
+      `${columns[column].name} by ${columns[0].name}`,
+      rows.length > bars && `, first ${bars} rows`,
+    ),
     shown.map((row, i) => [
       h("span", { title: row[0] }, row[0]),
       h("progress", {

@@ -64,7 +64,7 @@ export function draw(page) {
                 "aria-current": t === table ? "true" : null,
                 onclick: () => change({ table: t.name, key: "", scan: "", skip: "" }),
               },
-              h("b", null, t.name),
+              h("b", { title: t.name }, t.view || t.title),
               h("span", { class: "muted" }, `${t.kind} of ${t.operator}`),
               h("span", { class: "muted" }, `${bytes(t.bytes)}, at most ${plural(t.rows, "row")}`),
             ),
@@ -115,7 +115,11 @@ function lookup(table, address) {
       ),
     ),
     h("button", { class: "main" }, "Look up"),
-    h("button", { type: "button", onclick: () => change({ key: "", scan: "yes", skip: "" }) }, `Show any ${limit} rows`),
+    h(
+      "button",
+      { type: "button", onclick: () => change({ key: "", scan: "yes", skip: "" }) },
+      `Show any ${limit} rows`,
+    ),
   );
 }
 
@@ -132,7 +136,7 @@ function results({ address, feed }, table) {
       "p",
       { class: "quiet", role: "status" },
       rows.length === 0
-        ? `${table.name} has no ${key.length ? "row with this key" : "more rows"} at checkpoint ${exact(data.checkpoint)}.`
+        ? `${table.title} has no ${key.length ? "row with this key" : "more rows"} at checkpoint ${exact(data.checkpoint)}.`
         : `${plural(rows.length, "row")} at checkpoint ${exact(data.checkpoint)}${data.more ? "; the table has more" : ""}.`,
     ),
     rows.length > 0 && rowTable(data.columns, rows),

@@ -1,0 +1,177 @@
+// Decides which relations the lineage shows, which of them it collapses, and where it places them.
+
+import { Graph, layout } from "../vendor/drawing.js";
+import { route } from "./layout.js";
+import { readable } from "./viewport.js";
+
+const crowded = 8; // a job's relations at one depth are collapsed if there are more
+const card = { width: 196, height: 60 };
+const cell = { width: 176, height: 28, gap: 6 }; // a member of an expanded group
+export const groupHeader = 32;
+
+/**
+ * @typedef {Object} Relation as the API has it, with its job, a key that is unique in the bucket,
+ * the keys that it reads, and a title
+ * @typedef {{key: string, members: Relation[], type: "relation" | "group" | "job", expanded?:
+ * boolean}} Box
+ */
+
+export const keyOf = (job, id) => `${job}/${id}`;
+
+/**
+ * connect joins the relations of some jobs. A table that follows a view of one of them is replaced
+ * by that view.
+ * @param {[string, any[]][]} jobs names with their relations
+ * @returns {Map<string, Relation>}
+ */
+export function connect(jobs) {
+  const all = new Map();
+  for (const [job, relations] of jobs) {
+    for (const r of relations) {
+      const key = keyOf(job, r.id);
+      const title = jobs.length > 1 ? `${job}.${r.name}` : r.name;
+      all.set(key, { ...r, job, key, title, reads: r.inputs.map((id) => keyOf(job, id)) });
+    }
+  }
+  const producers = new Map();
+  for (const r of all.values()) {
+    const producer = r.follows && keyOf(r.follows.job, r.follows.id);
+    if (!all.has(producer)) continue;
+    producers.set(r.key, producer);
+    all.delete(r.key);
+  }
+  for (const r of all.values()) r.reads = r.reads.map((key) => producers.get(key) ?? key).filter((key) => all.has(key));
+  return all;
+}
+
+/** related returns some keys, and those of all relations upstream and downstream of them. */
+export function related(all, keys) {
+  const readers = new Map([...all.keys()].map((key) => [key, []]));
+  for (const r of all.values()) for (const input of r.reads) readers.get(input).push(r.key);
+  const reach = (next) => {
+    const reached = new Set(keys);
+    for (const key of reached) for (const other of next(key)) reached.add(other);
+    return reached;
+  };
+  return new Set([...reach((key) => all.get(key).reads), ...reach((key) => readers.get(key))]);
+}
+
+/** depthsOf returns the length of the longest path to each relation. */
+function depthsOf(all) {
+  const depths = new Map();
+  const depth = (key) => {
+    if (!depths.has(key)) {
+      depths.set(key, 0); // replies from different moments may form a cycle
+      depths.set(key, Math.max(-1, ...all.get(key).reads.map(depth)) + 1);
+    }
+    return depths.get(key);
+  };
+  for (const key of all.keys()) depth(key);
+  return depths;
+}
+
+/**
+ * collapse returns the boxes for the shown relations. The members of a group have the same depth,
+ * so none reads another, and groups form no cycle.
+ * @param {{pinned: string[], expanded: string[], closedJobs: string[]}} _ pinned relations are
+ * never collapsed
+ * @returns {Box[]}
+ */
+export function collapse(all, shown, { pinned, expanded, closedJobs }) {
+  const depths = depthsOf(all);
+  const boxes = [];
+  const boxKeys = new Map(); // by relation
+  const add = (box) => {
+    boxes.push(box);
+    for (const r of box.members) boxKeys.set(r.key, box.key);
+  };
+  const addAlone = (r) => add({ key: r.key, type: "relation", members: [r] });
+  const few = pinned.length <= crowded;
+  if (few) shown.filter((r) => pinned.includes(r.key)).forEach(addAlone);
+  for (const job of closedJobs) {
+    const members = shown.filter((r) => r.job === job && !pinned.includes(r.key));
+    if (members.length) add({ key: job, type: "job", members });
+  }
+  const rest = shown.filter((r) => !boxKeys.has(r.key));
+  rest.sort((a, b) => depths.get(a.key) - depths.get(b.key) || a.name.localeCompare(b.name, "en", { numeric: true }));
+  for (const layer of Map.groupBy(rest, (r) => `${depths.get(r.key)} ${r.job}`).values()) {
+    // Relations with the same inputs make the most telling groups, unless there are too many of
+    // those.
+    const inputs = (r) => JSON.stringify([r.kind, ...new Set(r.reads.map((key) => boxKeys.get(key)).sort())]);
+    let groups = Map.groupBy(layer, layer.length > crowded ? inputs : (r) => r.key);
+    if (groups.size > crowded) groups = Map.groupBy(layer, (r) => r.kind);
+    for (const members of groups.values()) {
+      const key = `+${members[0].key}`;
+      const opensItself = members.some((r) => pinned.includes(r.key)); // a search has many matches
+      if (members.length === 1) addAlone(members[0]);
+      else add({ key, type: "group", members, expanded: expanded.includes(key) !== opensItself });
+    }
+  }
+  return boxes;
+}
+
+let last = { key: "", layout: null };
+
+/**
+ * arrange returns the places of boxes, of the members of expanded groups, and of edges. It starts
+ * at a given key.
+ */
+export function arrange(boxes, width, startKey) {
+  const key = JSON.stringify([width, boxes.map((b) => [b.key, b.expanded, b.members.map((r) => [r.key, r.reads])])]);
+  if (last.key !== key) {
+    const result = place(boxes, width);
+    const [first] = [...result.places.values()].sort((a, b) => (result.down ? a.y - b.y : a.x - b.x || a.y - b.y));
+    const { x, y, width: across } = result.places.get(startKey) ?? first;
+    last = { key, layout: { ...result, start: { x: x + across / 2, y: y + card.height * 3 } } };
+  }
+  return last.layout;
+}
+
+function place(boxes, width) {
+  const down = width < 600;
+  const graph = new Graph();
+  graph.setGraph({ rankdir: down ? "TB" : "LR", ranksep: down ? 36 : 56, nodesep: 12, edgesep: 6 });
+  const boxOf = new Map(boxes.flatMap((b) => b.members.map((r) => [r.key, b.key])));
+  const grids = new Map(boxes.filter((b) => b.expanded).map((b) => [b.key, grid(b.members.length, width)]));
+  for (const box of boxes) graph.setNode(box.key, { ...(grids.get(box.key) ?? card) });
+  for (const box of boxes) {
+    for (const from of box.members.flatMap((r) => r.reads).map((key) => boxOf.get(key))) {
+      if (from && from !== box.key) graph.setEdge(from, box.key, {});
+    }
+  }
+  layout(graph);
+  const places = new Map();
+  for (const box of boxes) {
+    const { x, y, width, height } = graph.node(box.key);
+    const corner = { x: x - width / 2, y: y - height / 2, width, height };
+    places.set(box.key, corner);
+    if (!box.expanded) continue;
+    const { rows } = grids.get(box.key);
+    box.members.forEach((r, i) => {
+      const left = corner.x + cell.gap + Math.floor(i / rows) * (cell.width + cell.gap);
+      const top = corner.y + groupHeader + (i % rows) * (cell.height + cell.gap);
+      places.set(r.key, { ...cell, x: left, y: top });
+    });
+  }
+  const edges = graph.edges().map(({ v, w }) => ({
+    from: v,
+    to: w,
+    path: route(places.get(v), places.get(w), graph.edge(v, w).points, down),
+  }));
+  return { width: graph.graph().width, height: graph.graph().height, down, places, edges };
+}
+
+/**
+ * grid returns the size of an expanded group. Its members wrap, because one column would be many
+ * screens tall.
+ */
+function grid(members, available) {
+  const fitting = Math.max(1, Math.floor(available / readable / (cell.width + cell.gap)));
+  const columns = Math.min(fitting, Math.ceil(Math.sqrt(members / 6)));
+  const rows = Math.ceil(members / columns);
+  return {
+    rows,
+    width: cell.gap + columns * (cell.width + cell.gap),
+    height: groupHeader + rows * (cell.height + cell.gap),
+  };
+}

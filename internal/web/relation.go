@@ -1,0 +1,157 @@
+package web
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/base/secret"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/view"
+)
+
+// Details is the reply of GET /v1/jobs/NAME/relations/ID.
+type Details struct {
+	SQL       string    `json:"sql"`     // without secrets; empty if it comes from Go or a job file
+	Columns   []Column  `json:"columns"` // with their types in SQL
+	Operators []Node    `json:"operators"`
+	Latest    *SinkRows `json:"latest,omitempty"` // of a sink
+
+	// The rest describes a materialized view.
+	Key           []string `json:"key,omitempty"`
+	LagSeconds    *float64 `json:"lag_seconds"`  // as view.Freshness.Lag; null: unknown
+	Omitted       int64    `json:"rows_omitted"` // also counts failures in the relations that it reads
+	OmittedReason string   `json:"omitted_reason,omitempty"`
+}
+
+// Views is the reply of GET /v1/jobs/NAME/views. It has the columns that queries can name, by view.
+type Views struct {
+	Views map[string][]Column `json:"views"`
+}
+
+func (s *Server) details(r *http.Request) (any, error) {
+	ctx, job, at := r.Context(), r.PathValue("job"), r.FormValue("at")
+	j, err := s.read(ctx, job, at)
+	if err != nil {
+		return nil, err
+	}
+	l, err := s.lineageOf(ctx, j)
+	if err != nil {
+		return nil, err
+	}
+	found := l.find(r.PathValue("id"))
+	if found == nil {
+		return nil, notFound("job %s has no relation %q", job, r.PathValue("id"))
+	}
+	out := &Details{SQL: found.SQL, Columns: []Column{}, Operators: graphOf(j, l.plan, l.operatorsOf(found))}
+	for _, c := range found.Columns {
+		out.Columns = append(out.Columns, sqlColumn(c.Name, c.Type))
+	}
+	if found.anchors == nil {
+		return out, nil
+	}
+	// The rest comes from the bucket, because status replies omit schemas and rows.
+	v, err := s.view(ctx, job, at)
+	if err != nil {
+		return nil, err
+	}
+	switch n := found.anchors[0]; {
+	case n.View != nil:
+		return out, out.addView(ctx, v, n.View.Name)
+	case n.Sink != nil:
+		out.Latest = new(sinkRowsOf(v.Manifest(), n))
+		if found.Columns == nil {
+			for _, c := range out.Latest.Columns {
+				out.Columns = append(out.Columns, sqlColumn(c.Name, c.Type))
+			}
+		}
+	case n.Source != nil && found.Columns == nil:
+		// A recovery leaves a manifest without schemas.
+		if schema, err := pack.DecodeSchema(checkpoint.SourceOf(v.Manifest(), n.Name).GetSchema()); err == nil {
+			out.Columns = sqlColumns(schema)
+		}
+	}
+	return out, nil
+}
+
+func (d *Details) addView(ctx context.Context, v *view.View, name string) error {
+	m, err := v.Find(name)
+	if err != nil {
+		return err
+	}
+	if len(d.Columns) == 0 {
+		d.Columns = sqlColumns(m.Schema)
+	}
+	for _, f := range m.Key {
+		d.Key = append(d.Key, f.Name)
+	}
+	d.Omitted, d.OmittedReason = m.Omitted.Rows, secret.RedactReason(m.Omitted.Reason)
+	freshness, err := v.Freshness(ctx)
+	if err != nil {
+		return err
+	}
+	if lag := freshness.Of(m).Lag; lag >= 0 {
+		d.LagSeconds = new(lag.Seconds())
+	}
+	return nil
+}
+
+// minorKinds are the steps that would only clutter the graph of a statement.
+var minorKinds = []plan.NodeKind{plan.KindProject, plan.KindFilter, plan.KindKeyBy, plan.KindCarry}
+
+// operatorsOf returns the operators of a relation. In SQL, the user's operator is a whole
+// statement, so it is divided into its joins, aggregations and so on.
+func (l *lineage) operatorsOf(r *relation) []*userOperator {
+	if r.SQL == "" {
+		return groupNodes(l.plan, r.steps, l.label)
+	}
+	// As in a Go job, a minor step belongs to the operator that it feeds.
+	labels, consumers := map[int]string{}, map[int][]string{}
+	label := func(n *plan.Node) string { return cmp.Or(labels[n.ID], n.Name) }
+	for _, n := range slices.Backward(r.steps) {
+		isMinor := slices.Contains(minorKinds, n.Kind)
+		if to := consumers[n.ID]; isMinor && len(to) == 1 {
+			labels[n.ID] = to[0]
+		}
+		for _, in := range n.Inputs {
+			consumers[in] = union(consumers[in], label(n))
+		}
+	}
+	return groupNodes(l.plan, r.steps, label)
+}
+
+func (s *Server) viewColumns(r *http.Request) (any, error) {
+	v, err := s.view(r.Context(), r.PathValue("job"), "")
+	if err != nil {
+		return nil, err
+	}
+	all, err := v.Materialized()
+	out := Views{Views: map[string][]Column{}}
+	for _, m := range all {
+		out.Views[m.Name] = sqlColumns(m.Schema)
+	}
+	return out, err
+}
+
+func sqlColumns(schema *arrow.Schema) []Column {
+	out := []Column{}
+	for _, f := range batch.NormalizeSchema(schema).Fields() {
+		out = append(out, Column{f.Name, types.SQLName(f.Type)})
+	}
+	return out
+}
+
+// sqlColumn translates the stored name of a type, unless this version does not know it.
+func sqlColumn(name, stored string) Column {
+	if t := types.Named(stored); t != nil {
+		return Column{name, types.SQLName(t)}
+	}
+	return Column{name, stored}
+}
