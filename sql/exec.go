@@ -47,11 +47,12 @@ func (s *Session) parseScript(ctx context.Context, file, source string) ([]State
 func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error) {
 	x := s.begin(st)
 	defer x.finish(&err)
-	if err := x.admit(); err != nil {
+	if err := x.admit(ctx); err != nil {
 		return err
 	}
 	if n, ok := st.Tree.(*parser.Subscribe); ok {
 		x.jobs.Pins = nil // it follows the newest commit
+		x.jobs.Reset()
 		return x.subscribe(ctx, n, out)
 	}
 	ctx, cancel := withTimeout(ctx, s.db.opt.Timeout, s.Settings.Timeout())
@@ -70,7 +71,7 @@ func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error
 }
 
 // admit prepares the text of a statement for binding.
-func (x *execution) admit() error {
+func (x *execution) admit(ctx context.Context) error {
 	if !x.access.isOwner() {
 		if err := x.checkHeight(); err != nil {
 			return err
@@ -80,6 +81,9 @@ func (x *execution) admit() error {
 		return err
 	}
 	x.db.types.Resolve(x.Tree)
+	if err := x.resolveJobTypes(ctx); err != nil {
+		return err
+	}
 	for _, name := range binder.FileNames(x.Tree) {
 		grant, err := x.access.grant(name.URL)
 		if err != nil {

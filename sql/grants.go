@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/sql/internal/declared"
 	"github.com/sabot-stream/sabot/sql/internal/published"
 	"github.com/sabot-stream/sabot/sql/parser"
 	"github.com/sabot-stream/sabot/view"
@@ -76,4 +77,15 @@ func (s *Session) withoutHiddenViews(err error) error {
 		return problem(sqlstate.UndefinedTable, "job %s has no view %q", e.Job, e.Name)
 	}
 	return err
+}
+
+// withoutCredentials redacts the options, URLs and comments of a statement.
+func withoutCredentials(statement string) (string, error) {
+	trees, err := parser.ParseScript(statement)
+	if err != nil {
+		// The parser's error would quote the text.
+		return "", problem(sqlstate.Unsupported, "the definition cannot be written as SQL: use DESCRIBE")
+	}
+	redaction := declared.Redact(statement, trees, parser.OutlineOf(statement))
+	return redaction.Of(parser.Span{End: len(statement)}), nil
 }

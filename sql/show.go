@@ -8,7 +8,6 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/strfunc"
-	"github.com/sabot-stream/sabot/sql/internal/declared"
 	"github.com/sabot-stream/sabot/sql/internal/pgcatalog"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -129,15 +128,4 @@ func (x *execution) createStatement(d pgcatalog.Relation, local *relation) (stri
 		return withColumns, nil
 	}
 	return withoutCredentials(local.written)
-}
-
-// withoutCredentials redacts the options, URLs and comments of a statement.
-func withoutCredentials(statement string) (string, error) {
-	trees, err := parser.ParseScript(statement)
-	if err != nil {
-		// The parser's error would quote the text.
-		return "", problem(sqlstate.Unsupported, "the definition cannot be written as SQL: use DESCRIBE")
-	}
-	redaction := declared.Redact(statement, trees, parser.OutlineOf(statement))
-	return redaction.Of(parser.Span{End: len(statement)}), nil
 }

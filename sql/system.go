@@ -83,6 +83,9 @@ func (x *execution) list(ctx context.Context) (all []pgcatalog.Relation, err err
 	for _, r := range x.visibleRelations() {
 		d := r.describe()
 		d.Writable = r.table != nil && x.grants == nil && x.checkOwner(r) == nil
+		if len(r.files) > 0 && !x.access.isOwner() { // a URL may have a password
+			d.Query, _ = withoutCredentials(d.Query) // it is empty after an error
+		}
 		all = append(all, d)
 	}
 	views, err := x.listJobViews(ctx)

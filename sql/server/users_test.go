@@ -147,7 +147,13 @@ func TestGrants(t *testing.T) {
 	expect(t, bob, "show tables from secret_job", "3F000")
 	cy := dial(t, "postgres://cy:x@"+address)
 	expect(t, cy, "select count(*) from shop.secret_view", "2")
-	expect(t, cy, "select count(*) from pg_matviews where definition <> ''", "2")
+	expect(t, cy, "select count(*) from pg_matviews where definition like '%secret%'", "2")
+	expect(t, bob, "select left(pg_get_viewdef('shop.open'::regclass), 26)", " SELECT NULL::integer AS n")
+	expect(t, bob, "select null::secret_enum", "42704")
+	expect(t, cy, "select '{secret label}'::public.secret_enum[]", `{"secret label"}`)
+	expect(t, cy, "select 'other'::secret_enum", "22P02")
+	expect(t, cy, `prepare p as select count(*) from shop.secret_view where e = $1::secret_enum or e is null;
+		execute p(null); execute p(null); execute p('secret label')`, "2")
 
 	for _, query := range []string{
 		"table shop.open", "table shop.secrt_view", "table secrt_table", "table over_view",

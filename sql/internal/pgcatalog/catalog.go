@@ -4,11 +4,13 @@ import (
 	"hash/crc32"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/strfunc"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
 	"github.com/sabot-stream/sabot/sql/internal/settings"
@@ -167,10 +169,18 @@ func (r *Relation) number(column string) int { return r.Columns.FieldIndices(col
 // viewDefinition returns the query of a view between a space and a semicolon, which pg_dump
 // removes.
 func (r *Relation) viewDefinition() any {
-	if r.Query == "" {
+	if r.Query != "" {
+		return " " + r.Query + ";"
+	}
+	if r.Kind == tableKind || r.system != nil {
 		return nil
 	}
-	return " " + r.Query + ";"
+	// pg_dump fails for a view without a definition.
+	var columns []string
+	for _, f := range r.Columns.Fields() {
+		columns = append(columns, "NULL::"+types.SQLName(f.Type)+" AS "+quote(f.Name))
+	}
+	return " SELECT " + strings.Join(columns, ", ") + " WHERE false /* the query is not SQL, or needs more grants */;"
 }
 
 func quote(name string) string { return strfunc.QuoteIdentifier(name) }
