@@ -275,6 +275,11 @@ func (f *applier) applyCounts() {
 		if o.LatestUs != nil && (c.LatestUs == nil || *o.LatestUs > *c.LatestUs) {
 			c.LatestUs = proto.Int64(*o.LatestUs)
 		}
+		for _, l := range o.Labels {
+			if !slices.ContainsFunc(c.Labels, func(known *pb.EnumLabel) bool { return proto.Equal(known, l) }) {
+				c.Labels = append(c.Labels, l)
+			}
+		}
 		for _, u := range o.Unknown {
 			c.Unknown = CountUnknown(c.Unknown, u.Name, u.Records)
 		}

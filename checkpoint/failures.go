@@ -93,7 +93,7 @@ func StillFails(manifest *pb.Manifest, operator string, snapshot uint64) bool {
 // retracted, so their failures end here.
 func Rebuilt(o *pb.OperatorCounts) *pb.OperatorCounts {
 	o = proto.CloneOf(o)
-	o.RowsGone, o.Failures = o.RowsIn, nil
+	o.RowsGone, o.Failures, o.Labels = o.RowsIn, nil, nil
 	return o
 }
 

@@ -1,7 +1,6 @@
 package sql
 
 import (
-	"cmp"
 	"context"
 	"strings"
 
@@ -65,15 +64,17 @@ func linkEnums(names []*parser.TypeName, views []*arrow.Schema) bool {
 				return t
 			}
 			schema, name := pgtypes.SplitName(t)
-			if key := [2]string{strings.ToLower(schema), strings.ToLower(name)}; enums[key] == nil {
-				enums[key] = &parser.UserType{Type: t}
+			for _, schema := range []string{strings.ToLower(schema), ""} { // a name may omit any schema
+				if key := [2]string{schema, strings.ToLower(name)}; enums[key] == nil {
+					enums[key] = &parser.UserType{Type: t}
+				}
 			}
 			return t
 		})
 	}
 	complete := true
 	for _, name := range names {
-		name.Defined = enums[[2]string{cmp.Or(name.Schema, "public"), name.Name}]
+		name.Defined = enums[[2]string{name.Schema, name.Name}]
 		complete = complete && name.Defined != nil
 	}
 	return complete

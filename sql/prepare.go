@@ -18,7 +18,7 @@ func Parameter(t arrow.DataType, value *string) plan.Expr {
 	e := plan.Lit(nil)
 	if value != nil {
 		e = plan.Lit(*value)
-		if t.ID() == arrow.STRING {
+		if t.ID() == arrow.STRING || lacksLabel(t, *value) {
 			return e
 		}
 	}
@@ -27,6 +27,16 @@ func Parameter(t arrow.DataType, value *string) plan.Expr {
 		cast.Type = plan.AnyDecimal
 	}
 	return cast
+}
+
+// lacksLabel reports whether t is an enum without a label. It may have gained that since the
+// statement was prepared, so the context of the parameter must decide.
+func lacksLabel(t arrow.DataType, text string) bool {
+	if !types.IsEnum(t) {
+		return false
+	}
+	_, ok := types.Parse(t, text)
+	return !ok
 }
 
 // withoutModifier removes the length or precision of an inferred type, which would alter the value of a

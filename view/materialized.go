@@ -94,12 +94,28 @@ func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 func (m *Materialized) use(t *table) {
 	var fields []arrow.Field
 	for _, c := range t.published.Visible() {
-		fields = append(fields, arrow.Field{Name: c.Name, Type: t.typeOf(c.Stored), Nullable: true})
+		fields = append(fields, arrow.Field{Name: c.Name, Type: t.withLabels(t.typeOf(c.Stored)), Nullable: true})
 	}
 	m.Schema, m.Key, m.Omitted, m.table = arrow.NewSchema(fields, nil), slices.Clone(t.Key), t.omitted, t
 	for i := range m.Key {
-		m.Key[i].Nullable = true
+		m.Key[i].Type, m.Key[i].Nullable = t.withLabels(m.Key[i].Type), true
 	}
+}
+
+// withLabels adds to the enums in a type the labels that they have gained since the view was planned.
+func (t *table) withLabels(column arrow.DataType) arrow.DataType {
+	if len(t.labels) == 0 {
+		return column
+	}
+	return types.MapLeaves(column, func(leaf arrow.DataType) arrow.DataType {
+		for _, l := range t.labels {
+			label, ok := types.LabelOf(types.Value{Bytes: string(l.Value)})
+			if ok && types.IsEnum(leaf) && types.ForeignName(leaf) == l.Type {
+				leaf = types.WithLabels(leaf, label)
+			}
+		}
+		return leaf
+	})
 }
 
 // typeOf returns the type of a view's column, by its stored name.

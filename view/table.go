@@ -47,6 +47,7 @@ type table struct {
 	fields    []arrow.Field     // of such a view: the fields of its stored rows
 	inPlace   bool              // of such a view: see checkpoint.InPlaceTerm
 	omitted   Omitted           // of such a view
+	labels    []*pb.EnumLabel   // of such a view, followed by those of the whole job
 	comments  map[string]string // of such a view
 	query     string            // of such a view
 	// replaced is set if the table holds the earlier rows of a view that is being built.
@@ -139,6 +140,10 @@ func tablesOf(manifest *pb.Manifest) ([]*table, error) {
 	if err := json.Unmarshal(manifest.Plan, &job); err != nil {
 		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of job %s: %w", manifest.Job, err))
 	}
+	var labels []*pb.EnumLabel
+	for _, o := range manifest.Operators {
+		labels = append(labels, o.Labels...)
+	}
 	var out []*table
 	for _, t := range manifest.Tables {
 		n := job.Node(t.Operator)
@@ -154,6 +159,7 @@ func tablesOf(manifest *pb.Manifest) ([]*table, error) {
 		if x.published != nil {
 			x.omitted = omittedBy(manifest, &job, n)
 			x.query = job.Script.QueryOf(x.View)
+			x.labels = slices.Concat(checkpoint.OperatorOf(manifest, n.Name).GetLabels(), labels)
 			x.comments = job.Script.CommentsOn(x.View)
 		}
 		if n.Index != nil {

@@ -54,6 +54,28 @@ func EnumValue(l Label) Value {
 	return bytesValue(append(binary.BigEndian.AppendUint64(nil, OrderedFloat(float64(l.Order))), l.Text...))
 }
 
+// LabelOf is the inverse of EnumValue. It reports false if the value is too short.
+func LabelOf(v Value) (Label, bool) {
+	if len(v.Bytes) < 8 {
+		return Label{}, false
+	}
+	return Label{v.Bytes[8:], float32(FloatOfOrdered(binary.BigEndian.Uint64([]byte(v.Bytes[:8]))))}, true
+}
+
+// WithLabels returns an enum with more labels. It ignores those whose text or place is taken.
+func WithLabels(t arrow.DataType, more ...Label) arrow.DataType {
+	all := slices.Clip(Labels(t))
+	for _, l := range more {
+		if !slices.ContainsFunc(all, func(known Label) bool { return known.Text == l.Text || known.Order == l.Order }) {
+			all = append(all, l)
+		}
+	}
+	if len(all) == len(Labels(t)) {
+		return t
+	}
+	return Enum(ForeignName(t), all...)
+}
+
 func indexLabels(all []Label) *labels {
 	byOrder := func(a, b Label) int { return cmp.Compare(a.Order, b.Order) }
 	index := &labels{slices.SortedFunc(slices.Values(all), byOrder), map[string]Value{}}

@@ -19,6 +19,7 @@ type counts struct {
 	lost                int64  // sources only: rows that no longer existed
 	label               string // the operator's name in its dead letters, if it is not a source
 	unknown, removed    []*pb.UnknownField
+	labels              []*pb.EnumLabel
 	sightings           []*pb.Sighting
 	schemas             []*pb.SchemaUse
 	failures            []*pb.FailureCause // changes to the failing rows
@@ -39,6 +40,7 @@ func (c counts) plus(d counts) counts {
 		replayed: c.replayed + d.replayed,
 		failures: checkpoint.SumFailures(c.failures, d.failures),
 	}
+	sum.labels = slices.Concat(c.labels, d.labels)
 	sum.schemas = slices.Concat(c.schemas, d.schemas)
 	sum.sightings = checkpoint.MergeSightings(nil, slices.Concat(c.sightings, d.sightings)...)
 	for _, u := range append(slices.Clone(c.unknown), d.unknown...) {
@@ -92,6 +94,7 @@ func reportCounts(r *pb.Report, ops map[string]counts, why causes) {
 			Remedy:   worst.remedy,
 			LatestUs: (*int64)(n.latest),
 
+			Labels:    n.labels,
 			Sightings: n.sightings,
 			Schemas:   n.schemas,
 		})

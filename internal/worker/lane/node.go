@@ -40,6 +40,7 @@ type node struct {
 	time      atomic.Int64 // see call
 
 	state    nodeState    // nil: the operator has none
+	labels   *labelFinder // nil unless the operator is a view with enums
 	throttle func() error // see lane.throttle; may be nil
 }
 
@@ -59,6 +60,9 @@ func (n *node) from(in int, b *batch.Batch) error {
 func (n *node) process(in int, b *batch.Batch) error {
 	n.counts.in += int64(b.Len())
 	n.counts.gone += 2 * retractions(b)
+	if n.labels != nil {
+		n.counts.labels = n.labels.appendNew(n.counts.labels, b)
+	}
 	leave := n.scope.enter(n.call(b))
 	b.Retain() // kept for the panic message
 	err := n.op.Batch(in, b, n)

@@ -111,6 +111,9 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	node := &node{scope: &l.scope, name: spec.Name, key: n.Key, watermark: watermark, throttle: l.throttle}
 	node.label, node.changelog = spec.Label(), n.ReadsChangelog()
 	node.to, node.late = b.splitLate(to[spec.ID])
+	if spec.View != nil {
+		node.labels = newLabelFinder(n.In[0].Columns)
+	}
 	unreplayed := checkpoint.Unreplayed(b.manifest, spec.Name, l.ranges)
 	var log func(key, row []byte, copies int64)
 	if spec.View != nil && spec.View.History > 0 && b.opt.tap == nil {

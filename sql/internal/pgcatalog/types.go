@@ -20,8 +20,8 @@ func appendOwnTypes(all []pgtypes.Type, t arrow.DataType) []pgtypes.Type {
 		i := slices.IndexFunc(all, func(t pgtypes.Type) bool { return t.OID == enum.OID })
 		if i < 0 {
 			all = append(all, enum)
-		} else if types.IsEnum(leaf) && len(types.Labels(leaf)) > len(types.Labels(all[i].Column)) {
-			all[i] = enum // it was described later
+		} else if types.IsEnum(leaf) { // each view may know other labels
+			all[i].Column = types.WithLabels(all[i].Column, types.Labels(leaf)...)
 		}
 		return leaf
 	})
