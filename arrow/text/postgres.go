@@ -110,7 +110,7 @@ func appendArray(dst []byte, t arrow.DataType, v types.Value, zone *calendar.Zon
 // separator stands between the children of v, but not between theirs.
 func AppendPostgresJSON(dst []byte, t arrow.DataType, v types.Value, zone *calendar.Zone, separator string) []byte {
 	switch {
-	case t.ID() == arrow.BOOL:
+	case t.ID() == arrow.BOOL, types.VectorElement(t) != nil:
 		return types.AppendJSON(dst, t, v)
 	case t.ID() == arrow.TIMESTAMP, t.ID() == arrow.DATE32:
 		return append(types.AppendPostgresTime(append(dst, '"'), t, v.Int, zone, true), '"')

@@ -36,6 +36,9 @@ func AppendJSON(dst []byte, t arrow.DataType, v Value) []byte {
 		if IsJSON(t) || d.Layout == Bool || isFiniteNumber {
 			return d.format(dst, t, v)
 		}
+		if element := VectorElement(t); element != nil {
+			return appendVectorJSON(dst, element, v.Bytes)
+		}
 		if math.IsInf(v.Float, 0) { // as in canonical JSON
 			return jsontext.AppendJSONString(dst, strings.TrimPrefix(Format(t, v), "+")+"inity")
 		}

@@ -111,3 +111,12 @@ func parseVector(_ arrow.DataType, s string) (Value, bool) {
 	}
 	return Value{Bytes: strings.Join(numbers, " ")}, true
 }
+
+// appendVectorJSON writes a vector as an array. As in PostgreSQL, an OID is a string.
+func appendVectorJSON(dst []byte, element arrow.DataType, vector string) []byte {
+	numbers := strings.Fields(vector)
+	for i := 0; IsOID(element) && i < len(numbers); i++ {
+		numbers[i] = strconv.Quote(numbers[i])
+	}
+	return append(dst, "["+strings.Join(numbers, ",")+"]"...)
+}

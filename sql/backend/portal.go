@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -151,6 +152,10 @@ func (s *Session) advance(ctx context.Context, p *Portal, n *parser.Fetch, out s
 	rows = max(0, last-first+1)
 	if n.Move {
 		return rows, nil
+	}
+	zone, _ := calendar.SQLZone(s.Settings.Value("timezone")) // it is valid, but may have changed since DECLARE
+	for c := range r.columns {
+		r.columns[c].Zone = zone
 	}
 	err = out.Begin(r.columns)
 	const step = 4096 // rows between two checks for cancellation

@@ -140,6 +140,7 @@ func TestSession(t *testing.T) {
 		{"rollback; begin; savepoint a; delete from users where id = 3; rollback to a", "0A000 E"},
 		{"rollback", "0A000 I"},
 		{"select set_config('jit', 'on', false), current_setting('jit')", "0A000 I"},
+		{"select indkey::int2[] || 1::int2 from pg_index", "0A000 I"},
 		{"set role bob", "42501 I"},
 		{"prepare p as select name from users where id = $1", "PREPARE I"},
 		{"execute p(1 + 1)", "bob SELECT 1 I"},

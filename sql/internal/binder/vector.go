@@ -70,8 +70,11 @@ func (b *Binder) withSystemArrays(at node, e plan.Expr) plan.Expr {
 			return ascending
 		}
 		b.unsupported(at, "reversing the subscripts of a vector")
-	case "array_dims", "array_positions":
+	case "array_dims", "array_positions", "array_append", "array_prepend", "array_cat", "array_remove", "array_replace":
 		b.unsupported(at, e.Func+" of a vector")
+	}
+	if e.Func == "||" && b.typeOrNull(onLists).ID() == arrow.LIST { // the result would have to start at 0
+		b.unsupported(at, "concatenating a vector")
 	}
 	if _, err := b.TypeOf(e); err == nil { // such as a cast to text
 		return e

@@ -53,13 +53,15 @@ set session authorization default; show session authorization; reset all; close 
 begin; declare c scroll cursor with hold for select * from t order by id; fetch 0 c; fetch prior c; fetch 2 c; fetch 0 from c; commit
 fetch all c; fetch relative 0 c; fetch backward 2 c; fetch -1 in c; fetch backward all c; fetch next c; fetch last c; fetch c; fetch c; fetch prior c
 fetch absolute -2 c; fetch relative -3 c; fetch absolute 9 c; fetch backward c; fetch absolute -9 c; fetch c; move 0 c; move forward all c; move backward all c; fetch first c
-move absolute 0 c; fetch 6 c; fetch prior c; close c
+set local timezone = 'Asia/Tokyo'; move absolute 0 c; fetch 6 c; fetch prior c; close c
 begin; declare next binary no scroll cursor for select * from t order by id; fetch next; fetch absolute 3 next; move 0 next
 savepoint a; fetch prior next
 rollback; begin; declare c scroll cursor for select n, md5(n::text) from generate_series(1, 9000) n order by 1
 fetch 5000 c; fetch backward 3000 c; fetch absolute 8999 c; fetch all c
 declare h cursor with hold for select from t; fetch 2 h; rollback
 fetch h
+-- Vectors of the catalog
+select to_json('1 2'::int2vector), to_jsonb('1 2'::oidvector)
 -- COPY
 copy t to stdout
 copy t (s) to stdout csv
