@@ -15,7 +15,7 @@ const (
 func (k RelationKind) ID(name string) string { return string(k) + ":" + name }
 
 // Relation is a table, view or sink as its SQL declares it. It is for display only. The nodes
-// cannot tell this, because the optimizer inlines views, prunes columns and shares operators.
+// do not show this, because the optimizer inlines views, prunes columns and shares operators.
 type Relation struct {
 	ID      string       `json:"id"` // unique in the job
 	Kind    RelationKind `json:"kind"`
@@ -23,7 +23,7 @@ type Relation struct {
 	SQL     string       `json:"sql,omitempty"`  // its statements, redacted like Statement.Text
 	Columns []Column     `json:"columns,omitempty"`
 	// Reads has the IDs of the relations that its query names. It is empty if the script also reads
-	// streams of a Go program, whose inputs only the nodes tell.
+	// streams of a Go program, whose inputs only the nodes show.
 	Reads []string `json:"reads,omitempty"`
 	// Nodes names its sources and lookups, its view or its sink. The plan may lack those that no
 	// result needs.

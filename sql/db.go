@@ -122,7 +122,7 @@ type Session struct {
 	Warn func(message string)
 }
 
-// pinned is what the statements of a REPEATABLE READ transaction see.
+// pinned is the snapshot of a REPEATABLE READ transaction.
 type pinned struct {
 	commits *published.Pins
 	version int64               // of the DB

@@ -15,7 +15,7 @@ import (
 // such as "shop.totals". All others seem not to exist. It must precede the first statement.
 func (s *Session) Restrict(grants []string) { s.grants = published.ParseGrants(grants) }
 
-// visibleRelations returns those that the session may read. The caller holds the lock.
+// visibleRelations returns the relations that the session may read. The caller holds the lock.
 func (s *Session) visibleRelations() []*relation {
 	if s.grants == nil {
 		return s.db.relations
@@ -23,7 +23,7 @@ func (s *Session) visibleRelations() []*relation {
 	var visible []*relation
 	for _, r := range s.db.relations { // a view follows its inputs
 		isHidden := func(input *relation) bool { return !slices.Contains(visible, input) }
-		// A plain view is no barrier, since its errors and plans show its inputs.
+		// A plain view is not a security barrier, since its errors and plans show its inputs.
 		showsHidden := r.view != nil && (slices.ContainsFunc(r.uses, isHidden) || !s.namesOnlyGranted("", r.view.Query))
 		if s.grants.Allows("public", r.name) && !showsHidden {
 			visible = append(visible, r)

@@ -14,7 +14,7 @@ import (
 
 // Pin makes all statements until Unpin see one commit of each job: the newest when the first of them reads
 // the job. A statement fails with SQLSTATE 40001 if the job has deleted that commit, or if it reads a table
-// that another session has changed since Pin. Files and connectors are read anew each time.
+// that another session has changed since Pin. Files and connectors are read again each time.
 //
 // If exported is a result of pg_export_snapshot, the session shares the commits of the one that made it.
 func (s *Session) Pin(ctx context.Context, exported string) error {

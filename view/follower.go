@@ -44,7 +44,7 @@ func (v *View) Find(name string) (*Materialized, error) {
 // MissingError reports that a job has no materialized view with a name.
 type MissingError struct {
 	Job, Name string
-	Views     []string // those that it has
+	Views     []string // the job's views
 }
 
 func (e *MissingError) Error() string {

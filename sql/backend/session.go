@@ -135,7 +135,7 @@ func (s *Session) write(ctx context.Context, st sql.Statement, out sql.Output) e
 	return err
 }
 
-// lock checks that the tables exist. A reader blocks nobody.
+// lock checks that the tables exist. It takes no lock.
 func (s *Session) lock(ctx context.Context, st sql.Statement, n *parser.Lock) error {
 	if !s.inBlock() {
 		return fail(st, noTransaction, "LOCK TABLE needs a transaction")

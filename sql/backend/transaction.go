@@ -18,7 +18,7 @@ type transaction struct {
 	savepoints []savepoint
 }
 
-// savepoint is what a rollback returns to.
+// savepoint is the state that a rollback restores.
 type savepoint struct {
 	name           string
 	settings       sql.Settings

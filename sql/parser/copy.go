@@ -19,7 +19,7 @@ func CopyFormatOf(s Statement) *CopyFormat {
 func (p *parser) copyTo() Statement {
 	var query *Query
 	switch {
-	case p.take("("): // this is no subquery, whose LIMIT would have to see all rows
+	case p.take("("): // as a subquery, it could not stop early at its LIMIT
 		query = p.query()
 		p.expect(")")
 	case p.seesQuery(0):

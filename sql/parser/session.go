@@ -67,7 +67,7 @@ type Fetch struct {
 	Count int64 // negative: backward. ALL is AllRows
 }
 
-// FetchKind tells how a Fetch uses its count.
+// FetchKind determines how a Fetch uses its count.
 type FetchKind int
 
 // The kinds of a Fetch.

@@ -38,11 +38,11 @@ var (
 )
 
 // ParseUsers reads a password file. It ignores blank lines and those that start with #. Each other line has
-// a name, a password or its verifier from pg_authid, and grants as in sql.Session.Restrict, or * for all rights:
+// a name, a password or its verifier from pg_authid, and grants as in sql.Session.Restrict, or * for full access:
 //
 //	"ann" "correct horse" shop billing.totals
 //
-// A file may instead have a single password without quotes, which gives all rights under any name.
+// A file may instead have a single password without quotes, which gives full access under any name.
 // Errors have the number of the line, and none of its text.
 func ParseUsers(text string) (*Users, error) {
 	u := &Users{byName: map[string]account{}, secret: rand.Text()}
@@ -77,7 +77,7 @@ func (u *Users) add(line string) (err error) {
 	case exists:
 		return errors.New("an earlier line has the same user")
 	case len(a.grants) == 0:
-		return errors.New("the user has no grants: add jobs, views such as shop.totals, or * for all rights")
+		return errors.New("the user has no grants: add jobs, views such as shop.totals, or * for full access")
 	case slices.Contains(a.grants, "*"):
 		a.grants = nil
 	}

@@ -90,7 +90,7 @@ func binaryEncoder(t arrow.DataType) encoder {
 }
 
 func appendDouble(dst []byte, v types.Value) []byte {
-	if math.IsNaN(v.Float) { // Go's has another payload than that of Postgres
+	if math.IsNaN(v.Float) { // Go and Postgres use different payloads
 		return be.AppendUint64(dst, 0x7ff8<<48)
 	}
 	return be.AppendUint64(dst, math.Float64bits(v.Float))
