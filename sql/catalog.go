@@ -62,7 +62,8 @@ type snapshot struct {
 	*execution
 	ctx context.Context
 
-	uses []*relation
+	uses        []*relation
+	inlinesView bool // one of them is a plain view
 	// scans maps the sources of the job to the relations that they read.
 	scans map[string]*relation
 	// numbered is the reference whose rows get the column rowID; it may be nil.
@@ -100,6 +101,9 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 	}
 	if t, err := s.jobView(s.ctx, name); t != nil || err != nil {
 		s.check(0)
+		if t != nil {
+			t.OID = s.oidOf(s.schemas[&name[0]], t.Name)
+		}
 		return binder.Entry{Table: t}, err
 	}
 	r, err := s.relation(name)
@@ -109,6 +113,7 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 	s.foundIn("public", name)
 	s.uses = append(s.uses, r)
 	if r.view != nil {
+		s.inlinesView = true
 		return binder.Entry{View: r.view}, nil
 	}
 	if err := s.checkFollowable(fmt.Sprintf("the %s %q", r.kind(), r.name)); err != nil {
@@ -135,11 +140,21 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 	}
 	t := algebra.Constant(rows)
 	t.Name, t.Key, t.Rows = r.name, key, max(1, t.Rows)
+	t.OID = s.oidOf("public", r.name)
 	t.Source = func(name string, job *sabot.Job) *sabot.Stream {
 		s.scans[name] = r
 		return job.Source(name, rows)
 	}
 	return binder.Entry{Table: t}, nil
+}
+
+// oidOf returns the OID that results report for a relation. It is 0 after a plain view, since the binder
+// inlines that, and its columns would seem to belong to its inputs.
+func (s *snapshot) oidOf(schema, name string) uint32 {
+	if s.inlinesView {
+		return 0
+	}
+	return pgcatalog.RelationOID(schema, name)
 }
 
 // File implements binder.Catalog.

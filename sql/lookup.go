@@ -50,8 +50,7 @@ func (x *execution) queryByKeptPlan(ctx context.Context, out Output) (rows int64
 	}
 	p.source.Set(m, selection)
 	defer p.source.Set(nil, published.Selection{})
-	columns := func() []Column { return slices.Clone(p.columns) }
-	rows, err = sendPage(out, p.page, columns, func(emit func(arrow.RecordBatch) error) error {
+	rows, err = sendPage(out, p.page, slices.Clone(p.columns), func(emit func(arrow.RecordBatch) error) error {
 		flow, err := p.flow.Fresh(ctx)
 		if err != nil {
 			return err

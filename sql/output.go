@@ -15,6 +15,9 @@ type Column struct {
 	// IsRow marks a struct that is the row of a table or a function. Its text form is (1,a) instead
 	// of JSON.
 	IsRow bool
+	// Table and Number identify the column in pg_attribute. Both are 0 if it is computed, or its origin is unknown.
+	Table  uint32
+	Number uint16
 }
 
 // Output receives the results of statements.

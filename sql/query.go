@@ -37,7 +37,12 @@ func (x *execution) bindOnce(ctx context.Context, q *parser.Query) (
 func columnsOf(b *binder.Binder, r binder.Relation) (columns []Column) {
 	for _, o := range r.Outputs {
 		isRow := b.IsRow(plan.Col(o.Column))
-		columns = append(columns, Column{Name: o.Name, Type: b.Type(o.Column), Zone: b.Zone(), IsRow: isRow})
+		c := Column{Name: o.Name, Type: b.Type(o.Column), Zone: b.Zone(), IsRow: isRow}
+		b.SpendBytes(0) // tracing many columns through a deep plan must not outlast the timeout
+		if t, index := r.Node.Origin(o.Column); t != nil && t.OID != 0 {
+			c.Table, c.Number = t.OID, uint16(index+1)
+		}
+		columns = append(columns, c)
 	}
 	return columns
 }
@@ -51,17 +56,16 @@ func (x *execution) query(ctx context.Context, q *parser.Query, out Output) (int
 	if err != nil {
 		return 0, err
 	}
-	columns := func() []Column { return columnsOf(b, r) }
-	return sendPage(out, page, columns, func(emit func(arrow.RecordBatch) error) error {
+	return sendPage(out, page, columnsOf(b, r), func(emit func(arrow.RecordBatch) error) error {
 		return x.compute(ctx, b, r, emit)
 	})
 }
 
 // sendPage sends a page of the rows that compute emits, and returns their number.
-func sendPage(out Output, page binder.Page, columns func() []Column,
+func sendPage(out Output, page binder.Page, columns []Column,
 	compute func(emit func(arrow.RecordBatch) error) error) (rows int64, err error) {
 	// The header waits for the first row, so that most failures leave no partial result.
-	begin, skip := func() error { return out.Begin(columns()) }, page.Offset
+	begin, skip := func() error { return out.Begin(columns) }, page.Offset
 	if page.Limit != 0 {
 		err = compute(func(rec arrow.RecordBatch) error {
 			from, to := min(skip, rec.NumRows()), rec.NumRows()

@@ -42,7 +42,7 @@ func transcript(t *testing.T, c *pgconn.PgConn, query string) string {
 		switch m := message.(type) {
 		case *pgproto3.RowDescription: // it counts only on success, since an error may precede or follow it
 			for _, f := range m.Fields {
-				header += fmt.Sprintf("%s:%d:%d ", f.Name, f.DataTypeOID, f.Format)
+				header += fmt.Sprintf("%s:%d:%d:%d ", f.Name, f.TableAttributeNumber, f.DataTypeOID, f.Format)
 			}
 		case *pgproto3.CommandComplete:
 			fmt.Fprintf(&lines, "%s%s\n", header, m.CommandTag)
@@ -74,4 +74,16 @@ func TestSessionsEqualThoseOfPostgres(t *testing.T) {
 			t.Errorf("%sgot\n%.2000s\nwant\n%.2000s", query, got, want)
 		}
 	}
+}
+
+func TestResultsNameTheirTable(t *testing.T) {
+	address, add := serveNotes(t)
+	add("a", `{"n": 1}`)
+	c := connect(t, address).PgConn()
+	d, err := c.Prepare(t.Context(), "", "select note as renamed from shop.notes", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(t, c, fmt.Sprintf("select attrelid::regclass, attname from pg_attribute where attrelid = %d and attnum = %d",
+		d.Fields[0].TableOID, d.Fields[0].TableAttributeNumber), "shop.notes note")
 }

@@ -53,7 +53,7 @@ func (s *sender) describeRows(columns []sql.Column, formats []int16) {
 	for c, column := range columns {
 		f := &fields[c]
 		f.DataTypeOID, f.DataTypeSize, f.TypeModifier = pgtypes.Describe(column.TextType())
-		f.Name = []byte(column.Name)
+		f.Name, f.TableOID, f.TableAttributeNumber = []byte(column.Name), column.Table, column.Number
 		if isBinary(formats, c) {
 			f.Format = pgproto3.BinaryFormat
 		}

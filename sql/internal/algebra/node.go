@@ -76,6 +76,7 @@ type Table struct {
 	Name   string
 	Schema *arrow.Schema
 	Key    []string // the primary key; nil: none
+	OID    uint32   // in the catalog of a session; may be 0
 	// ID identifies the rows of a table of a job, and ColumnID the values of one of its columns. If ColumnID
 	// is nil, the name does.
 	ID       string

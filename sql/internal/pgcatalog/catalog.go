@@ -119,9 +119,16 @@ func (c *Catalog) add(r *Relation) {
 	c.byName[[2]string{r.Schema, r.Name}] = r.oid
 }
 
+func hashOID(name string) uint32 { return pgtypes.FirstUserOID + crc32.ChecksumIEEE([]byte(name))>>2 }
+
+// RelationOID returns the OID of a user's relation without listing the others. It ignores hash collisions.
+func RelationOID(schema, name string) uint32 {
+	return hashOID((&Relation{Schema: schema, Name: name}).qualifiedName())
+}
+
 // oidOf returns the OID of the object with a unique name.
 func (c *Catalog) oidOf(name string) int64 {
-	oid := pgtypes.FirstUserOID + int64(crc32.ChecksumIEEE([]byte(name))>>2)
+	oid := int64(hashOID(name))
 	for c.taken[oid] != "" && c.taken[oid] != name {
 		oid++
 	}

@@ -62,6 +62,9 @@ declare h cursor with hold for select from t; fetch 2 h; rollback
 fetch h
 -- Vectors of the catalog
 select to_json('1 2'::int2vector), to_jsonb('1 2'::oidvector)
+-- Origins of columns
+select a.s, b.f as other, a.id + 1 from t a left join (select f, id from t) b using (id) where id = 1
+select s, max(id) from t group by s order by 2 limit 1; select id from t where id = 1 union all select 2
 -- COPY
 copy t to stdout
 copy t (s) to stdout csv
