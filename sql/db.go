@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/internal/pgcatalog"
 	"github.com/sabot-stream/sabot/sql/internal/published"
 	"github.com/sabot-stream/sabot/sql/parser"
 	"github.com/sabot-stream/sabot/view"
@@ -120,7 +121,12 @@ type Session struct {
 	// reads a job's view gets one if the job has failed, or if the view omits rows that the job could not
 	// process. It may be nil.
 	Warn func(message string)
+	// Kept lists the prepared statements and cursors for the catalog. It may be nil.
+	Kept func() []KeptStatement
 }
+
+// KeptStatement is a row of pg_prepared_statements or pg_cursors.
+type KeptStatement = pgcatalog.KeptStatement
 
 // pinned is the snapshot of a REPEATABLE READ transaction.
 type pinned struct {

@@ -21,7 +21,7 @@ import (
 func (s *snapshot) system() *pgcatalog.Catalog {
 	if s.pgCatalog == nil {
 		s.pgCatalog = &pgcatalog.Catalog{User: s.User, Database: s.Database, Settings: s.Settings,
-			ProcessID: s.ProcessID, Started: s.db.opened, Statement: s.Source, Names: s.namesTable,
+			ProcessID: s.ProcessID, Started: s.db.opened, Statement: s.Source, Names: s.namesTable, Kept: s.Kept,
 			List: func() ([]pgcatalog.Relation, error) { return s.list(s.ctx) }}
 	}
 	return s.pgCatalog

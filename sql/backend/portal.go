@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -19,6 +21,7 @@ type Portal struct {
 
 	hold     bool // it outlives its transaction
 	noScroll bool
+	created  time.Time
 	number   int    // in the order in which the session has opened them
 	size     int64  // bytes in memory
 	spilled  int64  // bytes on disk
@@ -55,7 +58,7 @@ func (s *Session) open(name string, p *Portal) error {
 	err := s.reserve(p.Statement, p.size)
 	if err == nil {
 		s.opened++
-		s.portals[name], p.number = p, s.opened
+		s.portals[name], p.number, p.created = p, s.opened, clock.Real().Now()
 	}
 	return err
 }

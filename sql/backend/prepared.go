@@ -3,12 +3,14 @@ package backend
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -20,6 +22,9 @@ type Prepared struct {
 	Columns []sql.Column     // nil if it returns no rows
 	// OIDs are the types of the parameters on the wire. Only the server uses them.
 	OIDs []uint32
+
+	created time.Time
+	fromSQL bool
 }
 
 // size estimates the memory of a statement with its syntax tree.
@@ -50,7 +55,7 @@ func (s *Session) Prepare(ctx context.Context, name string, st sql.Statement,
 	}
 	s.CloseStatement(name)
 	st.Zone = s.Settings.Value("timezone")
-	p := &Prepared{Statement: st}
+	p := &Prepared{Statement: st, created: clock.Real().Now()}
 	if st.Tree != nil {
 		if err := s.describe(ctx, p, declared); err != nil {
 			return nil, err
@@ -139,7 +144,10 @@ func (s *Session) prepare(ctx context.Context, st sql.Statement, n *parser.Prepa
 	}
 	switch st.Tree = n.Statement; st.Tree.(type) {
 	case *parser.Query, *parser.Insert, *parser.Update:
-		_, err := s.Prepare(ctx, n.Name, st, declared)
+		p, err := s.Prepare(ctx, n.Name, st, declared)
+		if err == nil {
+			p.fromSQL = true
+		}
 		return err
 	}
 	return fail(st, sqlstate.SyntaxError, "PREPARE takes a query, INSERT, UPDATE or DELETE")

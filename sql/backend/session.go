@@ -8,6 +8,7 @@ package backend
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
@@ -48,7 +49,23 @@ type Session struct {
 // New wraps a session. Its prepared statements and portals may hold that many bytes; 0 means no
 // limit. The caller must Close it.
 func New(s *sql.Session, memory int64) *Session {
-	return &Session{Session: s, memory: memory, prepared: map[string]*Prepared{}, portals: map[string]*Portal{}}
+	b := &Session{Session: s, memory: memory, prepared: map[string]*Prepared{}, portals: map[string]*Portal{}}
+	s.Kept = b.kept
+	return b
+}
+
+func (s *Session) kept() (all []sql.KeptStatement) {
+	for name, p := range s.prepared {
+		if name != "" {
+			all = append(all, sql.KeptStatement{Name: name, Text: p.Source, Created: p.created, Parameters: p.Types,
+				FromSQL: p.fromSQL})
+		}
+	}
+	for name, p := range s.portals {
+		all = append(all, sql.KeptStatement{Name: name, Text: p.Source, Created: p.created, IsCursor: true,
+			Holdable: p.hold, Binary: slices.Contains(p.Formats, 1), Scrollable: !p.noScroll})
+	}
+	return all
 }
 
 func fail(st sql.Statement, state sqlstate.Code, format string, args ...any) error {

@@ -50,13 +50,26 @@ type index struct {
 	isValid   bool // queries can use it
 }
 
+// KeptStatement describes a prepared statement or a cursor of the session.
+type KeptStatement struct {
+	Name, Text string
+	Created    time.Time
+	IsCursor   bool
+
+	Holdable, Binary, Scrollable bool // of a cursor
+
+	Parameters []arrow.DataType // of a prepared statement
+	FromSQL    bool             // it comes from PREPARE
+}
+
 // Catalog is the state of a database, as one statement sees it. It is not safe for concurrent use.
 type Catalog struct {
 	User, Database string
 	ProcessID      uint32    // of the session
 	Started        time.Time // of the server
 	Settings       settings.Values
-	Statement      string // its text
+	Statement      string                 // its text
+	Kept           func() []KeptStatement // may be nil
 	// Names reports whether the statement has a table of that name in any FROM.
 	Names func(table string) bool
 	// List returns the relations of the user. Once it has succeeded, it is not called again.

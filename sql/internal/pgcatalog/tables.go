@@ -43,6 +43,9 @@ var contents = map[string]func(*Catalog) []row{
 	"pg_shadow":   (*Catalog).users,
 	"pg_user":     (*Catalog).users,
 
+	"pg_cursors":             kept(true),
+	"pg_prepared_statements": kept(false),
+
 	"pg_stat_activity":       (*Catalog).activity,
 	"pg_stat_database":       (*Catalog).databases,
 	"pg_stat_all_indexes":    (*Catalog).indexes,

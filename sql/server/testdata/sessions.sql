@@ -65,6 +65,11 @@ select to_json('1 2'::int2vector), to_jsonb('1 2'::oidvector)
 -- Origins of columns
 select a.s, b.f as other, a.id + 1 from t a left join (select f, id from t) b using (id) where id = 1
 select s, max(id) from t group by s order by 2 limit 1; select id from t where id = 1 union all select 2
+-- Cursors and prepared statements in the catalog
+prepare p(int, text[]) as select $1, $2; declare c binary no scroll cursor with hold for select 1
+select concat(name, statement, parameter_types::text, from_sql, prepare_time <= now()) from pg_prepared_statements
+select concat(name, statement, is_holdable, is_binary, is_scrollable) from pg_cursors
+deallocate p; close c; select 1 from pg_cursors union all select 2 from pg_prepared_statements
 -- COPY
 copy t to stdout
 copy t (s) to stdout csv
