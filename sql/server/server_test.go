@@ -140,6 +140,8 @@ func TestSession(t *testing.T) {
 		{"rollback; begin; savepoint a; delete from users where id = 3; rollback to a", "0A000 E"},
 		{"rollback", "0A000 I"},
 		{"select set_config('jit', 'on', false), current_setting('jit')", "0A000 I"},
+		{"select a[1] from (select indkey::int2[] from pg_index union all select '{1}') t(a)", "0A000 I"},
+		{"select indkey::int2[] = conkey from pg_index, pg_constraint", "0A000 I"},
 		{"select indkey::int2[] || 1::int2 from pg_index", "0A000 I"},
 		{"set role bob", "42501 I"},
 		{"prepare p as select name from users where id = $1", "PREPARE I"},

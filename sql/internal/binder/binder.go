@@ -129,7 +129,8 @@ type Binder struct {
 	viewHeight            int    // the sum of the heights of the views that are being bound
 	literalZone           string // see writtenIn; empty: the zone of the session
 
-	zeroBased map[string]bool // the columns of arrays that are cast from a vector; see startsAtZero
+	lowerBounds map[string]lowerBound // by column; see boundOf
+	vectorCasts []arrow.DataType      // the array types to which vectors have been cast
 
 	unevaluated bool                    // Postgres would discard the current expression before it computes constants
 	unreadLists map[*parser.Select]bool // the queries of EXISTS
@@ -184,7 +185,7 @@ func (b *Binder) define(hint string, e plan.Expr) plan.Expr {
 	column := b.Define(hint, e)
 	b.eventTimes[column.Name] = b.eventTimes[e.Column]
 	b.procTimes[column.Name] = b.procTimes[e.Column] || e.Column == algebra.ProcTime
-	b.zeroBased[column.Name] = b.zeroBased[e.Column]
+	b.lowerBounds[column.Name] = b.boundOf(e)
 	return column
 }
 

@@ -153,6 +153,7 @@ func (b *Binder) scan(t *algebra.Table, name string, alias parser.Alias) source 
 	b.noteCollation(t.Collation)
 	for _, e := range n.Exprs {
 		b.eventTimes[e.Name] = t.EventTime != "" && e.Column == t.EventTime
+		b.lowerBounds[e.Name] = fromOne
 		names.columns = append(names.columns, Output{Name: e.Column, Column: e.Name})
 		if slices.Contains(t.Key, e.Column) {
 			names.key = append(names.key, e.Name)

@@ -77,7 +77,7 @@ func (k *block) outputs(items []item) (r Relation) {
 	for _, it := range items {
 		untyped := isUntyped(it.expr) || k.MustTypeOf(it.expr).ID() == arrow.NULL
 		r.Outputs = append(r.Outputs, Output{it.name, k.column(it.at, it.name, it.expr), untyped, it.expr.Lit.Kind == "string"})
-		k.zeroBased[r.Outputs[len(r.Outputs)-1].Column] = k.startsAtZero(it.expr)
+		k.lowerBounds[r.Outputs[len(r.Outputs)-1].Column] = k.boundOf(it.expr)
 		if k.IsRow(it.expr) {
 			k.noteRow(plan.Col(r.Outputs[len(r.Outputs)-1].Column))
 		}

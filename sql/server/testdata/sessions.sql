@@ -89,3 +89,6 @@ copy t to stdout (header, header)
 copy t to stdout (nope)
 copy t to stdout (format csv, force_quote (nope))
 copy t (nope) to stdout
+select a, (coalesce(a, '7 8'::int2vector::int2[]))[1] as second from (select null::int2[] as a) t
+select (case when n = 1 then '7 8'::int2vector::int2[] else '{7,8}' end)[1] as first from generate_series(1, 2) n order by n
+select generate_subscripts(coalesce('7 8'::int2vector::int2[], '{}'), 1)
