@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/klauspost/compress/s2"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -114,6 +116,15 @@ func TestDecodeManifestOfNewerFormat(t *testing.T) {
 	if base.KindOf(err) != base.Invalid || err == nil ||
 		!strings.Contains(err.Error(), fmt.Sprint("format 70; this one reads up to ", Format)) {
 		t.Errorf("error %v", err)
+	}
+}
+
+func TestObsoleteManifestMayBeCompressed(t *testing.T) {
+	want := sampleManifest()
+	b := encoded(t, want)
+	b = reseal(slices.Concat(b[:headerSize], []byte{compressed}, s2.Encode(nil, b[headerSize:])), oldestFormat-1)
+	if got, err := decodeObsolete(b); err != nil || got.Sequence != want.Sequence {
+		t.Errorf("got %v and the error %v, want the sequence %d", got, err, want.Sequence)
 	}
 }
 

@@ -37,7 +37,11 @@ func (s Store) ReadHeadToReplace(ctx context.Context) (Head, error) {
 // its processes, and the runs whose outputs must be removed. b has passed the checks of its header.
 func decodeObsolete(b []byte) (*pb.Manifest, error) {
 	var old pb.ObsoleteManifest
-	if err := proto.Unmarshal(b[headerSize:], &old); err != nil {
+	body, err := decompress(b[headerSize:])
+	if err == nil {
+		err = proto.Unmarshal(body, &old)
+	}
+	if err != nil {
 		return nil, base.WithKind(base.Corrupt, fmt.Errorf("manifest is corrupt: %w", err))
 	}
 	manifest := FreshManifest(nil, Start{Job: old.Job, Run: old.Run, Plan: []byte(emptyPlan)})
