@@ -2,9 +2,7 @@ package sql
 
 import (
 	"cmp"
-	"encoding/binary"
 	"iter"
-	"math"
 	"slices"
 	"strings"
 
@@ -26,8 +24,7 @@ const (
 // bag is a multiset of rows, which it consolidates from a changelog. Rows stay in the order of
 // their first insertion.
 //
-// A row is the sequence of its values as elements of a struct, in their physical order. That
-// encoding has no negative zero, so the row ends with the index of each column that has one.
+// A row is the sequence of its values as elements of a struct, in their physical order.
 type bag struct {
 	schema  *arrow.Schema
 	entries []entry
@@ -98,11 +95,6 @@ func encodeRow(row []byte, columns []vector.Vector, i int) []byte {
 	for c := range columns {
 		row = columns[c].AppendElement(row, i)
 	}
-	for c := range columns {
-		if v := &columns[c]; v.Layout == types.Float && !v.IsNull(i) && v.Floats[i] == 0 && math.Signbit(v.Floats[i]) {
-			row = binary.BigEndian.AppendUint32(row, uint32(c))
-		}
-	}
 	return row
 }
 
@@ -169,6 +161,8 @@ func (b *bag) appendSortKey(key []byte, row string, first int, order []plan.Orde
 		if t := b.schema.Field(c).Type; !null && types.HasSortKey(t) {
 			v.Bytes = string(types.AppendSortKey(nil, t, v.Bytes))
 			element = string(types.AppendElement(nil, types.Binary, v))
+		} else if !null && types.LayoutOf(t) == types.Float && v.Float == 0 { // -0 ties with 0
+			element = string(types.AppendElement(nil, t, types.Value{}))
 		}
 		key = append(key, element...)
 		for i := len(key) - len(element); o.Descending && i < len(key); i++ {
@@ -225,22 +219,14 @@ func (r *recordBuilder) full() bool { return r.rows >= batchRows || r.StringByte
 
 // appendRow decodes a row of a bag.
 func (r *recordBuilder) appendRow(row string) {
-	var space [16]types.Element
-	values := space[:0]
-	for range r.schema.NumFields() {
-		var e types.Element
-		e.Value, e.Null, row = types.NextElement(row)
-		values = append(values, e)
-	}
-	for ; row != ""; row = row[4:] {
-		values[binary.BigEndian.Uint32([]byte(row))].Float = math.Copysign(0, -1)
-	}
-	for c, e := range values {
-		if e.Null {
+	for c := range r.schema.NumFields() {
+		v, null, rest := types.NextElement(row)
+		if null {
 			r.AppendNull(c)
 		} else {
-			r.Append(c, e.Value)
+			r.Append(c, v)
 		}
+		row = rest
 	}
 	r.rows++
 }

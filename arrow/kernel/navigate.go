@@ -135,11 +135,6 @@ func takeOrNull(c arrow.Array, n int, index func(i int) int) arrow.Array {
 	}
 	v = v.at(rows)
 	v.Nulls = nulls
-	for i, x := range v.Floats {
-		if x == 0 {
-			v.Floats[i] = 0 // nested values have no -0
-		}
-	}
 	return newMeter(nil).toArray(v, c.DataType(), n)
 }
 

@@ -61,7 +61,7 @@ func AppendElement(dst []byte, t arrow.DataType, v Value) []byte {
 		dst = append(dst, byte(tag))
 		return binary.BigEndian.AppendUint64(dst, uint64(v.Int)<<(64-8*n))[:len(dst)+n]
 	case Float:
-		return binary.BigEndian.AppendUint64(append(dst, tagFloat), OrderedFloat(v.Float))
+		return binary.BigEndian.AppendUint64(append(dst, tagFloat), ExactOrderedFloat(v.Float))
 	case Decimal:
 		dst = binary.BigEndian.AppendUint64(append(dst, tagDecimal), uint64(v.Decimal.HighBits())^signBit)
 		return binary.BigEndian.AppendUint64(dst, v.Decimal.LowBits())

@@ -12,7 +12,7 @@ import (
 func TestNestedEncoding(t *testing.T) {
 	typ := Named(`struct(n int64[], s string, m map(string, bool), f float64, d decimal(3, 1))`)
 	v, ok := Parse(typ, `{"n":[0,-1,300,-300,null],"s":"a\u0000","m":{"b":true,"a":true,"a":false},"f":-0.0,"d":1.5}`)
-	const want = "02807f82012c7dfed4ff01" + "036100ff0001" + "02036100018003620001810101" + "048000000000000000" +
+	const want = "02807f82012c7dfed4ff01" + "036100ff0001" + "02036100018003620001810101" + "047fffffffffffffff" +
 		"058000000000000000000000000000000f"
 	if got := hex.EncodeToString([]byte(v.Bytes)); !ok || got != want {
 		t.Errorf("got %s, %t; want %s", got, ok, want)

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -19,7 +20,7 @@ import (
 // HasKeyForm reports whether equal values of t may differ in their bytes, as 1 and 1.0 do in numeric.
 // Such values must pass through AppendKeyForm before they are tested for equality or hashed.
 func HasKeyForm(t arrow.DataType) bool {
-	return Contains(t, func(t arrow.DataType) bool { return Describe(t).keyForm != nil })
+	return Describe(t).keyForm != nil || slices.ContainsFunc(Children(t), HasSpellings)
 }
 
 // HasSpellings reports whether equal values of t may print differently: those with a key form, and the
@@ -38,7 +39,7 @@ func AppendKeyForm(dst []byte, t arrow.DataType, v string) []byte {
 // HasSortKey reports whether values of t must pass through AppendSortKey, or Compare, to be ordered. That
 // holds for every type with a key form.
 func HasSortKey(t arrow.DataType) bool {
-	return Contains(t, func(t arrow.DataType) bool { return Describe(t).keyForm != nil || parametersOf(t).order != nil })
+	return HasKeyForm(t) || Contains(t, func(t arrow.DataType) bool { return parametersOf(t).order != nil })
 }
 
 // AppendSortKey appends bytes that sort like v, and are equal exactly for equal values. The value cannot
@@ -69,6 +70,8 @@ func appendElementKeys(dst []byte, t arrow.DataType, v string, convert keyFunc) 
 			dst = AppendNullElement(dst)
 		case LayoutOf(e.Type) == Bytes:
 			dst = AppendElement(dst, e.Type, bytesValue(convert(nil, e.Type, e.Bytes)))
+		case LayoutOf(e.Type) == Float && e.Float == 0:
+			dst = AppendElement(dst, e.Type, Value{}) // -0 equals 0
 		default:
 			dst = AppendElement(dst, e.Type, e.Value)
 		}

@@ -10,7 +10,7 @@ const (
 	tagEnd     = 0x01 // closes tagNested
 	tagNested  = 0x02 // elements, then tagEnd
 	tagBytes   = 0x03 // the bytes, with 0x00 escaped as 0x00 0xff; then 0x00 0x01
-	tagFloat   = 0x04 // 8 bytes; see OrderedFloat
+	tagFloat   = 0x04 // 8 bytes; see ExactOrderedFloat
 	tagDecimal = 0x05 // 16 bytes, big-endian, sign bit flipped
 	tagZero    = 0x80 // an integer or bool of n big-endian bytes has tagZero+n, or tagZero-1-n if negative
 	tagNull    = 0xff

@@ -1,7 +1,6 @@
 package vector
 
 import (
-	"math"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -117,7 +116,7 @@ func WithNulls(c arrow.Array, nulls []bool) arrow.Array {
 // column's values, and the caller must release it.
 func Field(c arrow.Array, i int) arrow.Array {
 	d := c.Data()
-	return withoutNegativeZero(WithNulls(slice(d.Children()[i], d.Offset(), d.Offset()+d.Len()), Nulls(c)))
+	return WithNulls(slice(d.Children()[i], d.Offset(), d.Offset()+d.Len()), Nulls(c))
 }
 
 // Elements returns the elements of a list column, or the entries of a map column as structs with
@@ -132,7 +131,7 @@ func Elements(c arrow.Array) (offsets []int32, elements arrow.Array) {
 		return offsets, Nest(ElementType(m), children[0].Len(), nil, nil, children)
 	}
 	offsets, children := Children(c)
-	return offsets, withoutNegativeZero(children[0])
+	return offsets, children[0]
 }
 
 // ElementType returns the type of the result of Elements, or nil if t is not a list or map.
@@ -144,26 +143,6 @@ func ElementType(t arrow.DataType) arrow.DataType {
 		return t.Elem()
 	}
 	return nil
-}
-
-// withoutNegativeZero replaces -0 with +0, as the physical encoding does, and consumes c. An insert
-// and its retraction must yield the same element even if only one has passed through state.
-func withoutNegativeZero(c arrow.Array) arrow.Array {
-	if types.LayoutOf(c.DataType()) != types.Float {
-		return c
-	}
-	v := Of(c)
-	if !slices.ContainsFunc(v.Floats, func(x float64) bool { return x == 0 && math.Signbit(x) }) {
-		return c
-	}
-	defer c.Release()
-	v.Floats = slices.Clone(v.Floats)
-	for i, x := range v.Floats {
-		if x == 0 {
-			v.Floats[i] = 0
-		}
-	}
-	return v.Array()
 }
 
 // encodeNested sets v to the physical values of a nested column. It allocates new buffers, because

@@ -1,7 +1,6 @@
 package viewlog
 
 import (
-	"math"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -25,12 +24,7 @@ func (e *RowEncoder) Bind(columns []arrow.Array) {
 // Append appends a row of the batch to dst.
 func (e *RowEncoder) Append(dst []byte, row int) []byte {
 	for i := range e.columns {
-		c := &e.columns[i]
-		if c.Layout == types.Float && !c.IsNull(row) { // as an element, -0 would lose its sign
-			dst = types.AppendElement(dst, types.Int64, types.Value{Int: int64(math.Float64bits(c.Value(row).Float))})
-		} else {
-			dst = c.AppendElement(dst, row)
-		}
+		dst = e.columns[i].AppendElement(dst, row)
 	}
 	return dst
 }
@@ -38,8 +32,7 @@ func (e *RowEncoder) Append(dst []byte, row int) []byte {
 // RowDecoder builds batches from the rows of changes.
 type RowDecoder struct {
 	schema  *arrow.Schema
-	targets []int  // by column of the view: its index in schema, or -1
-	floats  []bool // by column of the view
+	targets []int // by column of the view: its index in schema, or -1
 	builder *vector.Builder
 	rows    int
 }
@@ -53,7 +46,7 @@ func NewRowDecoder(view *arrow.Schema, selected []string) *RowDecoder {
 		if target >= 0 {
 			fields[target] = f
 		}
-		d.targets, d.floats = append(d.targets, target), append(d.floats, types.LayoutOf(f.Type) == types.Float)
+		d.targets = append(d.targets, target)
 	}
 	d.schema = arrow.NewSchema(fields, nil)
 	d.builder = vector.NewBuilder(d.schema)
@@ -62,15 +55,13 @@ func NewRowDecoder(view *arrow.Schema, selected []string) *RowDecoder {
 
 // Append adds one copy of a row to the batch.
 func (d *RowDecoder) Append(row string) {
-	for c, target := range d.targets {
+	for _, target := range d.targets {
 		v, null, rest := types.NextElement(row)
 		row = rest
 		switch {
 		case target < 0: // not selected
 		case null:
 			d.builder.AppendNull(target)
-		case d.floats[c]:
-			d.builder.AppendFloat(target, math.Float64frombits(uint64(v.Int)))
 		default:
 			d.builder.Append(target, v)
 		}

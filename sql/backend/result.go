@@ -1,7 +1,6 @@
 package backend
 
 import (
-	"math"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -108,15 +107,10 @@ func (r *Result) eachRow(visit func(row string)) {
 	}
 }
 
-// encodeRow appends row i as the elements of a struct. A float is stored as its bits, since an element
-// would lose the sign of a zero.
+// encodeRow appends row i as the elements of a struct.
 func encodeRow(dst []byte, columns []vector.Vector, i int) []byte {
 	for c := range columns {
-		if v := &columns[c]; arrow.IsFloating(v.Type.ID()) && !v.IsNull(i) {
-			dst = types.AppendElement(dst, types.Int64, types.Value{Int: int64(math.Float64bits(v.Value(i).Float))})
-		} else {
-			dst = v.AppendElement(dst, i)
-		}
+		dst = columns[c].AppendElement(dst, i)
 	}
 	return dst
 }
@@ -126,12 +120,9 @@ func decodeRow(to *vector.Builder, columns []sql.Column, rows string) string {
 	for c := range columns {
 		v, null, rest := types.NextElement(rows)
 		rows = rest
-		switch {
-		case null:
+		if null {
 			to.AppendNull(c)
-		case arrow.IsFloating(columns[c].Type.ID()):
-			to.Append(c, types.Value{Float: math.Float64frombits(uint64(v.Int))})
-		default:
+		} else {
 			to.Append(c, v)
 		}
 	}
