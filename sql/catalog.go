@@ -87,6 +87,7 @@ func (s *snapshot) binder() *binder.Binder {
 // statement.
 func (s *snapshot) binderFor(env binder.Env) *binder.Binder {
 	env.Catalog = s
+	env.Style = s.Settings.Style()
 	b := binder.New(env, s.Source)
 	b.Check = s.check
 	return b

@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"io"
 	"math"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/sql/internal/settings"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
@@ -143,13 +145,17 @@ func CSV(w io.Writer) Output {
 func Lines(w io.Writer, f *parser.CopyFormat) Output { return &lineOutput{w: w, format: f} }
 
 type lineOutput struct {
-	w       io.Writer
-	format  *parser.CopyFormat
-	encoder *LineEncoder
-	pending []byte
+	w        io.Writer
+	format   *parser.CopyFormat
+	encoder  *LineEncoder
+	pending  []byte
+	encoding *settings.Encoding
 }
 
 func (o *lineOutput) Begin(columns []Column) (err error) {
+	if o.encoding, err = settings.FindEncoding(cmp.Or(o.format.Encoding, "UTF8")); err != nil {
+		return err
+	}
 	o.encoder, err = NewLineEncoder(o.format, columns, Settings{})
 	if err == nil && o.format.Header {
 		o.pending = o.encoder.AppendHeader(o.pending)
@@ -175,7 +181,8 @@ func (o *lineOutput) Rows(rec arrow.RecordBatch) error {
 func (o *lineOutput) End(string) error { return o.flush() }
 
 func (o *lineOutput) flush() (err error) {
-	if len(o.pending) > 0 {
+	o.pending, err = o.encoding.Encode(o.pending, 0)
+	if err == nil && len(o.pending) > 0 {
 		_, err = o.w.Write(o.pending)
 	}
 	o.pending = o.pending[:0]

@@ -42,7 +42,8 @@ func (o *jsonOutput) Rows(rec arrow.RecordBatch) error {
 				line = append(line, "null"...)
 			} else {
 				zone := cmp.Or(column.Zone, calendar.UTC)
-				line = text.AppendPostgresJSON(line, column.Type, vectors[c].Value(i), zone, ",")
+				t, v := column.Style.Apply(column.Type, vectors[c].Value(i))
+				line = text.AppendPostgresJSON(line, t, v, zone, ",")
 			}
 			line = append(line, ',')
 		}

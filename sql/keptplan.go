@@ -192,6 +192,7 @@ func readsOtherInput(q *parser.Query, table *parser.TableRef) (found bool) {
 type lookupPlan struct {
 	version int64 // of the DB, whose types the query may name
 	zone    string
+	style   Style
 	counts  []plan.Expr // the values of lookupShape.page
 	source  *published.Lookup
 

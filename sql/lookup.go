@@ -28,14 +28,19 @@ func (x *execution) queryByKeptPlan(ctx context.Context, out Output) (rows int64
 	if kept.shape.last >= len(x.Parameters) {
 		return 0, false, nil
 	}
+	style := x.Settings.Style()
+	if style.DayFirst { // only the binder checks the dates among the parameters
+		return 0, false, nil
+	}
 	m, version, ok := x.viewToLookUp(ctx, kept.shape.table.Name)
 	if !ok {
 		return 0, false, nil
 	}
 	p, counts := kept.plan, x.parametersAt(kept.shape.page)
-	isCurrent := p != nil && p.version == version && p.zone == x.timeZone() && p.source.Fits(m)
+	isCurrent := p != nil && p.version == version && p.zone == x.timeZone() && p.style == style && p.source.Fits(m)
 	if !isCurrent || !slices.EqualFunc(p.counts, counts, algebra.Equal) {
-		p = &lookupPlan{version: version, zone: x.timeZone(), counts: counts, source: published.NewLookup(m)}
+		p = &lookupPlan{version: version, zone: x.timeZone(), style: style, counts: counts,
+			source: published.NewLookup(m)}
 		if x.planLookup(ctx, p, kept.shape, m) != nil {
 			return 0, false, nil // the plan of this run will report the error in the terms of the whole query
 		}
@@ -145,6 +150,7 @@ func (c *lookupCatalog) SystemFunction(name string) binder.SystemFunction {
 // binder returns a binder over the catalog, with the parameters of this run.
 func (c *lookupCatalog) binder() *binder.Binder {
 	env := binder.Env{Catalog: c, Now: c.now, Parameters: c.Parameters, Zone: c.timeZone(), LiteralZone: c.Statement.Zone}
+	env.Style = c.Settings.Style()
 	b := binder.New(env, c.Source)
 	b.Check = c.check
 	return b

@@ -9,9 +9,10 @@ import (
 
 // Column describes a column of a result.
 type Column struct {
-	Name string
-	Type arrow.DataType
-	Zone *calendar.Zone // in which instants are written; nil: UTC
+	Name  string
+	Type  arrow.DataType
+	Zone  *calendar.Zone // in which instants are written; nil: UTC
+	Style Style          // in which intervals and bytea are written
 	// IsRow marks a struct that is the row of a table or a function. Its text form is (1,a) instead
 	// of JSON.
 	IsRow bool

@@ -37,7 +37,7 @@ func (x *execution) bindOnce(ctx context.Context, q *parser.Query) (
 func columnsOf(b *binder.Binder, r binder.Relation) (columns []Column) {
 	for _, o := range r.Outputs {
 		isRow := b.IsRow(plan.Col(o.Column))
-		c := Column{Name: o.Name, Type: b.Type(o.Column), Zone: b.Zone(), IsRow: isRow}
+		c := Column{Name: o.Name, Type: b.Type(o.Column), Zone: b.Zone(), Style: b.Style(), IsRow: isRow}
 		b.SpendBytes(0) // tracing many columns through a deep plan must not outlast the timeout
 		if t, index := r.Node.Origin(o.Column); t != nil && t.OID != 0 {
 			c.Table, c.Number = t.OID, uint16(index+1)

@@ -12,6 +12,9 @@ import (
 // Settings are the values of SET and SHOW. A copy is a snapshot.
 type Settings = settings.Values
 
+// Style holds the settings that change the text form of values.
+type Style = settings.Style
+
 // setOrShow runs SET, RESET or SHOW.
 func setOrShow(values *Settings, st Statement, out Output) (tag string, err error) {
 	if set, ok := st.Tree.(*parser.Set); ok {

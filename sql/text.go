@@ -17,7 +17,8 @@ func AppendText(dst []byte, t arrow.DataType, v types.Value) []byte {
 
 // AppendText appends a value of the column in the text form of Postgres.
 func (c Column) AppendText(dst []byte, v types.Value) []byte {
-	return text.AppendPostgres(dst, c.TextType(), v, cmp.Or(c.Zone, calendar.UTC))
+	t, v := c.Style.Apply(c.TextType(), v)
+	return text.AppendPostgres(dst, t, v, cmp.Or(c.Zone, calendar.UTC))
 }
 
 // TextType returns the type whose text form the column's values have.

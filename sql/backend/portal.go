@@ -159,6 +159,7 @@ func (s *Session) advance(ctx context.Context, p *Portal, n *parser.Fetch, out s
 	zone, _ := calendar.SQLZone(s.Settings.Value("timezone")) // it is valid, but may have changed since DECLARE
 	for c := range r.columns {
 		r.columns[c].Zone = zone
+		r.columns[c].Style = s.Settings.Style()
 	}
 	err = out.Begin(r.columns)
 	const step = 4096 // rows between two checks for cancellation

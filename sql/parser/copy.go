@@ -92,7 +92,11 @@ func (p *parser) copyOption(f *CopyFormat) (name string) {
 	case "null":
 		f.Null = p.quoted("the text of a null")
 	case "encoding":
-		p.choice("utf8", "utf-8", "unicode")
+		if p.peek(0).kind == word {
+			f.Encoding = p.next().text
+		} else {
+			f.Encoding = p.quoted("the name of an encoding")
+		}
 	case "force_quote", "force quote":
 		p.forceQuote(f)
 		return "force_quote"

@@ -108,6 +108,8 @@ type Copy struct {
 type Explain struct {
 	Span
 	Statement Statement
+	Costs     bool
+	JSON      bool // FORMAT JSON
 }
 
 // Describe is DESCRIBE.
@@ -133,6 +135,8 @@ type CopyOut struct {
 
 // CopyFormat has the options of COPY TO STDOUT, with their defaults filled in.
 type CopyFormat struct {
+	Encoding string // as written; empty for that of the client
+
 	CSV, Binary, Header      bool
 	Delimiter, Quote, Escape byte
 	Null                     string

@@ -134,6 +134,9 @@ func (c *connection) handle(ctx context.Context, message pgproto3.FrontendMessag
 		cancel(errHeapFull)
 	}
 	c.source = ""
+	if err := decodeMessage(message, c.Settings.Encoding()); err != nil {
+		return err
+	}
 	switch m := message.(type) {
 	case *pgproto3.Query:
 		return c.query(ctx, m.String)
@@ -169,7 +172,7 @@ func (c *connection) ready() {
 		value := c.Settings.Value(name)
 		if known, ok := c.reported[name]; !ok || known != value {
 			c.reported[name] = value
-			c.send(&pgproto3.ParameterStatus{Name: name, Value: strings.ReplaceAll(value, "\x00", "")})
+			c.send(&pgproto3.ParameterStatus{Name: name, Value: c.messageField(value)})
 		}
 	}
 	c.send(&pgproto3.ReadyForQuery{TxStatus: c.Status()})
@@ -187,7 +190,7 @@ func (c *connection) sendError(severity string, err error) {
 	} else if e, ok := errors.AsType[*parser.Error](err); ok {
 		m.Code, m.Message = string(e.State), e.Message
 	}
-	m.Message = messageField(m.Message)
+	m.Message = c.messageField(m.Message)
 	c.observer.Failed(m.Code)
 	c.send(m)
 }
@@ -195,12 +198,14 @@ func (c *connection) sendError(severity string, err error) {
 func (c *connection) sendWarning(message string) {
 	const severity, code = "WARNING", "01000"
 	c.send(&pgproto3.NoticeResponse{Severity: severity, SeverityUnlocalized: severity, Code: code,
-		Message: messageField(message)})
+		Message: c.messageField(message)})
 }
 
 // messageField returns a text that may quote user data as a field of the protocol, which ends at a zero byte.
-func messageField(text string) string {
-	return strings.ToValidUTF8(strings.ReplaceAll(text, "\x00", `\0`), "?")
+func (c *connection) messageField(text string) string {
+	text = strings.ToValidUTF8(strings.ReplaceAll(text, "\x00", `\0`), "?")
+	field, _ := c.Settings.Encoding().Encode([]byte(text), 0) // question marks are better than no message
+	return string(field)
 }
 
 // query runs a simple query. As in Postgres, a syntax error prevents all its statements.
@@ -312,6 +317,9 @@ func (c *connection) bind(m *pgproto3.Bind) error {
 				return refusal("22P03", "parameter $%d has an invalid binary form", i+1)
 			}
 		}
+		if text, err = c.Settings.Encoding().Decode(text); err != nil {
+			return err
+		}
 		if !utf8.ValidString(text) || strings.Contains(text, "\x00") {
 			return refusal("22021", "parameter $%d is not valid UTF-8 text", i+1)
 		}
@@ -334,7 +342,7 @@ func (c *connection) describe(m *pgproto3.Describe) error {
 	if m.ObjectType != 'S' {
 		p, err := c.Portal(m.Name)
 		if err == nil {
-			c.describeRows(p.Columns, p.Formats)
+			err = c.describeRows(p.Columns, p.Formats, c.Settings)
 		}
 		return err
 	}
@@ -347,8 +355,7 @@ func (c *connection) describe(m *pgproto3.Describe) error {
 		oids[i] = parameterOID(p, i)
 	}
 	c.send(&pgproto3.ParameterDescription{ParameterOIDs: oids})
-	c.describeRows(p.Columns, nil)
-	return nil
+	return c.describeRows(p.Columns, nil, c.Settings)
 }
 
 func (c *connection) execute(ctx context.Context, m *pgproto3.Execute) error {

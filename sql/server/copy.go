@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -9,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/internal/settings"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
@@ -23,6 +25,7 @@ type copyRows struct {
 	settings  sql.Settings
 	format    *parser.CopyFormat
 	appendRow rowEncoder
+	to        transcoder
 	// header is not sent by itself, because clients expect it in one message with the first row.
 	header string
 }
@@ -30,6 +33,10 @@ type copyRows struct {
 func (r *copyRows) Begin(columns []sql.Column) error {
 	if len(columns) > maxColumns {
 		return refusal(sqlstate.TooComplex, "a result may have at most %d columns", maxColumns)
+	}
+	encoding, err := settings.FindEncoding(cmp.Or(r.format.Encoding, r.settings.Value("client_encoding")))
+	if err != nil {
+		return err
 	}
 	if r.format.Binary {
 		r.beginBinary(columns)
@@ -39,17 +46,25 @@ func (r *copyRows) Begin(columns []sql.Column) error {
 	if err != nil {
 		return err
 	}
-	r.appendRow = lines.AppendRow
+	r.to.encoding = encoding
+	r.appendRow = func(dst []byte, columns []vector.Vector, i int) []byte {
+		return r.to.convert(lines.AppendRow(dst, columns, i), len(dst))
+	}
 	r.send(&pgproto3.CopyOutResponse{ColumnFormatCodes: make([]uint16, len(columns))})
 	if r.format.Header {
-		r.send(&pgproto3.CopyData{Data: lines.AppendHeader(nil)})
+		header, err := encoding.Encode(lines.AppendHeader(nil), 0)
+		if err != nil {
+			return err
+		}
+		r.send(&pgproto3.CopyData{Data: header})
 	}
 	return r.err
 }
 
 func (r *copyRows) beginBinary(columns []sql.Column) {
 	const code = pgproto3.BinaryFormat
-	tuples := newTupleEncoder(columns, []int16{code}, r.settings)
+	r.to.encoding = r.settings.Encoding() // as in Postgres, the option ENCODING does not apply
+	tuples := newTupleEncoder(columns, []int16{code}, r.settings, &r.to)
 	r.header = binaryHeader
 	r.appendRow = func(dst []byte, columns []vector.Vector, i int) []byte {
 		dst, r.header = append(dst, r.header...), ""
@@ -58,7 +73,7 @@ func (r *copyRows) beginBinary(columns []sql.Column) {
 	r.send(&pgproto3.CopyOutResponse{OverallFormat: code, ColumnFormatCodes: slices.Repeat([]uint16{code}, len(columns))})
 }
 
-func (r *copyRows) Rows(rec arrow.RecordBatch) error { return r.sendEach('d', rec, r.appendRow) }
+func (r *copyRows) Rows(rec arrow.RecordBatch) error { return r.sendEach('d', rec, r.appendRow, &r.to) }
 
 func (r *copyRows) End(tag string) error {
 	if r.format.Binary {

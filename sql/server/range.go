@@ -16,7 +16,7 @@ const (
 )
 
 func rangeEncoder(t arrow.DataType) encoder {
-	element := binaryEncoder(types.RangeElement(t))
+	element := binaryEncoder(types.RangeElement(t), &transcoder{})
 	return func(dst []byte, v types.Value) []byte {
 		r, flags := types.RangeOf(v.Bytes), len(dst)
 		if r.Empty {

@@ -44,21 +44,26 @@ func (s *sender) flush() {
 	}
 }
 
-func (s *sender) describeRows(columns []sql.Column, formats []int16) {
+func (s *sender) describeRows(columns []sql.Column, formats []int16, settings sql.Settings) error {
 	if columns == nil {
 		s.send(&pgproto3.NoData{})
-		return
+		return nil
 	}
+	to := transcoder{encoding: settings.Encoding()}
 	fields := make([]pgproto3.FieldDescription, len(columns))
 	for c, column := range columns {
 		f := &fields[c]
 		f.DataTypeOID, f.DataTypeSize, f.TypeModifier = pgtypes.Describe(column.TextType())
-		f.Name, f.TableOID, f.TableAttributeNumber = []byte(column.Name), column.Table, column.Number
+		f.Name = to.convert([]byte(column.Name), 0)
+		f.TableOID, f.TableAttributeNumber = column.Table, column.Number
 		if isBinary(formats, c) {
 			f.Format = pgproto3.BinaryFormat
 		}
 	}
-	s.send(&pgproto3.RowDescription{Fields: fields})
+	if to.err == nil {
+		s.send(&pgproto3.RowDescription{Fields: fields})
+	}
+	return to.err
 }
 
 // validFormats reports whether there are no format codes, one for all values, or one for each.
@@ -90,7 +95,9 @@ func (r *rows) Begin(columns []sql.Column) error {
 	case len(columns) > maxColumns:
 		return refusal(sqlstate.TooComplex, "a result may have at most %d columns", maxColumns)
 	case !r.described:
-		r.describeRows(append([]sql.Column{}, columns...), r.formats)
+		if err := r.describeRows(append([]sql.Column{}, columns...), r.formats, r.session.Settings); err != nil {
+			return err
+		}
 	case !slices.EqualFunc(columns, r.columns, sameType):
 		return refusal(sqlstate.Unsupported, "cached plan must not change result type") // drivers look for these words
 	}
@@ -99,18 +106,23 @@ func (r *rows) Begin(columns []sql.Column) error {
 }
 
 func (r *rows) Rows(rec arrow.RecordBatch) error {
-	return r.sendEach('D', rec, newTupleEncoder(r.columns, r.formats, r.session.Settings).appendRow)
+	to := &transcoder{encoding: r.session.Settings.Encoding()}
+	return r.sendEach('D', rec, newTupleEncoder(r.columns, r.formats, r.session.Settings, to).appendRow, to)
 }
 
 // rowEncoder appends row i of some columns.
 type rowEncoder func(dst []byte, columns []vector.Vector, i int) []byte
 
-// sendEach sends a message of the given type for each row.
-func (s *sender) sendEach(kind byte, rec arrow.RecordBatch, appendRow rowEncoder) error {
+// sendEach sends a message of the given type for each row, until the transcoder of appendRow fails.
+func (s *sender) sendEach(kind byte, rec arrow.RecordBatch, appendRow rowEncoder, to *transcoder) error {
 	columns, n := sql.Vectors(rec), int(rec.NumRows())
 	for i := 0; i < n && s.err == nil; i++ {
 		start := len(s.pending) + 1
 		s.pending = appendRow(append(s.pending, kind, 0, 0, 0, 0), columns, i)
+		if to.err != nil {
+			s.pending = s.pending[:start-1]
+			return to.err
+		}
 		binary.BigEndian.PutUint32(s.pending[start:], uint32(len(s.pending)-start))
 		if len(s.pending) >= flushBytes {
 			s.flush()
@@ -122,13 +134,13 @@ func (s *sender) sendEach(kind byte, rec arrow.RecordBatch, appendRow rowEncoder
 // tupleEncoder writes the body of a DataRow, which is also a row of a binary COPY.
 type tupleEncoder []encoder
 
-func newTupleEncoder(columns []sql.Column, formats []int16, settings sql.Settings) tupleEncoder {
+func newTupleEncoder(columns []sql.Column, formats []int16, settings sql.Settings, to *transcoder) tupleEncoder {
 	e := make(tupleEncoder, len(columns))
 	for c, column := range columns {
 		if isBinary(formats, c) {
-			e[c] = binaryEncoder(column.TextType())
+			e[c] = binaryEncoder(column.TextType(), to)
 		} else {
-			e[c] = column.TextEncoder(settings)
+			e[c] = to.wrap(column.TextEncoder(settings))
 		}
 	}
 	return e

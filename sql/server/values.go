@@ -31,10 +31,10 @@ func (e encoder) appendWithLength(dst []byte, v types.Value) []byte {
 
 func appendNull(dst []byte) []byte { return be.AppendUint32(dst, math.MaxUint32) }
 
-func binaryEncoder(t arrow.DataType) encoder {
+func binaryEncoder(t arrow.DataType, to *transcoder) encoder {
 	pg, isArray := pgtypes.Of(t)
 	if isArray {
-		return arrayEncoder(t, pg.OID)
+		return arrayEncoder(t, pg.OID, to)
 	}
 	switch {
 	case types.IsRange(t):
@@ -84,9 +84,9 @@ func binaryEncoder(t arrow.DataType) encoder {
 	case "numeric":
 		return func(dst []byte, v types.Value) []byte { return appendNumeric(dst, string(sql.AppendText(nil, t, v))) }
 	case "jsonb":
-		return func(dst []byte, v types.Value) []byte { return sql.AppendText(append(dst, 1), t, v) }
+		return to.wrap(func(dst []byte, v types.Value) []byte { return sql.AppendText(append(dst, 1), t, v) })
 	}
-	return func(dst []byte, v types.Value) []byte { return sql.AppendText(dst, t, v) }
+	return to.wrap(func(dst []byte, v types.Value) []byte { return sql.AppendText(dst, t, v) })
 }
 
 func appendDouble(dst []byte, v types.Value) []byte {
@@ -108,8 +108,8 @@ func sinceEpoch(v, infinite, epoch, extreme int64) int64 {
 	return v - epoch
 }
 
-func arrayEncoder(t arrow.DataType, oid uint32) encoder {
-	element := binaryEncoder(t.(*arrow.ListType).Elem())
+func arrayEncoder(t arrow.DataType, oid uint32, to *transcoder) encoder {
+	element := binaryEncoder(t.(*arrow.ListType).Elem(), to)
 	return func(dst []byte, v types.Value) []byte {
 		var length, hasNull uint32
 		for e := range types.Elements(t, v.Bytes) {
@@ -144,7 +144,7 @@ func appendChar(dst []byte, v types.Value) []byte {
 // vectorEncoder encodes an int2vector or an oidvector: an array whose first subscript is 0.
 func vectorEncoder(of arrow.DataType) encoder {
 	pg, _ := pgtypes.Of(of)
-	element := binaryEncoder(of)
+	element := binaryEncoder(of, &transcoder{})
 	return func(dst []byte, v types.Value) []byte {
 		const dimensions, hasNull, lowerBound = 1, 0, 0
 		numbers := strings.Fields(v.Bytes)

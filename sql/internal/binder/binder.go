@@ -19,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/internal/settings"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
@@ -62,6 +63,8 @@ type Env struct {
 	Parameters []plan.Expr // the values of $1, $2 and so on; a string literal adopts the type of its context
 
 	LiteralZone string // the time zone of timestamptz literals; defaults to Zone
+
+	Style settings.Style // of the session
 
 	Inferred map[int]arrow.DataType // receives the type of each Placeholder by number; may be nil
 }

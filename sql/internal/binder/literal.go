@@ -19,6 +19,7 @@ func (b *Binder) parameter(at node, e plan.Expr) plan.Expr {
 	if !ok || e.Args[0].Lit.Kind != "string" {
 		return b.inZone(at, e)
 	}
+	e = b.inStyle(at, e)
 	literal := e.Args[0].Lit.Str
 	if !types.HasZone(list.Elem()) || b.env.Zone == "" {
 		return e

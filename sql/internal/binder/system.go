@@ -65,7 +65,7 @@ func (k *block) castToSystem(c *parser.Cast, t arrow.DataType) plan.Expr {
 	} else if types.Is(t, types.SystemChar) {
 		e = plan.Call("left", e, 1)
 	}
-	e = plan.Cast(e, t)
+	e = k.inStyle(c, plan.Cast(e, t))
 	e.Try = c.Try
 	return k.withSystemArrays(c, e)
 }

@@ -47,9 +47,9 @@ func (b *Binder) Zone() *calendar.Zone {
 	return zone
 }
 
-// inZone applies the session time zone to the outermost operation of e.
+// inZone applies the time zone and the style of the session to the outermost operation of e.
 func (b *Binder) inZone(at node, e plan.Expr) plan.Expr {
-	e, err := b.Checker().InZone(e, kernel.Zones{Session: b.env.Zone, Literals: b.literalZone})
+	e, err := b.Checker().InZone(b.inStyle(at, e), kernel.Zones{Session: b.env.Zone, Literals: b.literalZone})
 	b.check(at, sqlstate.Unsupported, err)
 	return e
 }

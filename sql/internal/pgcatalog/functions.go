@@ -23,7 +23,7 @@ var functions = map[string]function{
 	"current_schema":           {true, currentSchema},
 	"current_schemas":          {true, currentSchemas},
 	"getdatabaseencoding":      constant("UTF8"),
-	"pg_client_encoding":       constant("UTF8"),
+	"pg_client_encoding":       ofSession(func(c call) any { return c.Settings.Value("client_encoding") }),
 	"pg_encoding_to_char":      formula(`case a when 6 then 'UTF8' when 0 then 'SQL_ASCII' else '' end`),
 	"pg_char_to_encoding": formula(`case replace(upper(a), '-', '')
 		when 'UTF8' then 6 when 'SQL_ASCII' then 0 else -1 end`),

@@ -135,6 +135,9 @@ func (v *Values) normalize(key string, values []string) (string, error) {
 	if !ok {
 		return "", problem(sqlstate.InvalidParameter, "%.100q is not a supported value for the setting %q", written, d.name)
 	}
+	if key == "datestyle" && value == "ISO" { // the order of the fields stays
+		return v.Value(key), nil
+	}
 	namesUser := key == userSetting || (key == "role" && value != d.initial)
 	if namesUser && value != v.initial[userSetting] {
 		return "", problem(sqlstate.InsufficientPrivilege, "permission denied to become %.100q: connect as that user", value)

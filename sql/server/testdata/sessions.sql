@@ -92,3 +92,30 @@ copy t (nope) to stdout
 select a, (coalesce(a, '7 8'::int2vector::int2[]))[1] as second from (select null::int2[] as a) t
 select (case when n = 1 then '7 8'::int2vector::int2[] else '{7,8}' end)[1] as first from generate_series(1, 2) n order by n
 select generate_subscripts(coalesce('7 8'::int2vector::int2[], '{}'), 1)
+-- Styles
+create table spans as select n, i, array[i, null] as a from unnest('{0,1 sec,-1 sec,-0.5 sec,10 sec,0.000001 sec,14 mon -1 day 100:01:50.25,-13 mon 1 day 1 sec,-1 day -2 hour,1 min}'::interval[]) with ordinality u (i, n)
+set intervalstyle = iso_8601; show intervalstyle; table spans order by n
+copy (select row(i, 1, a) from spans order by n) to stdout csv
+select to_char(interval '1 hour', 'HH24'), array[interval '1 day'] || interval 'P2D', 1::text
+declare styled cursor with hold for table spans order by n
+set intervalstyle = postgres_verbose; fetch all styled; close styled
+set intervalstyle = nope
+set bytea_output = escape; select b, array[b], b || b, encode(b, 'hex') from (select '\x005c27417e7fff20'::bytea) v (b)
+copy (select '\x005c41'::bytea) to stdout
+set datestyle = 'ISO, DMY'; set datestyle = iso; show datestyle
+select date '2024-01-02', '2 Jan 2024'::date, to_date('01/02/2024', 'DD/MM/YYYY'), '1/2/3' || date '20240102'
+select s::timestamptz from (values ('2024-01-02 03:04:05+01'), (null)) v (s) group by s::timestamptz order by 1
+select * from json_to_record('{"d": "2024-01-02"}') r (d date)
+set datestyle = dmy, mdy
+set datestyle = us; show datestyle; reset intervalstyle; reset bytea_output
+-- Encodings. Each byte of a character in this file is then a character of its own.
+set client_encoding = 'iso-8859-1'; show client_encoding; select pg_client_encoding()
+select length('é') as "é", chr(233), array[chr(233)], to_jsonb(chr(233))
+select chr(8364)
+copy (select chr(233) as "é") to stdout csv header
+copy (select chr(233)) to stdout (encoding 'utf8')
+copy (select chr(233), array[chr(233)], to_jsonb(chr(233)), '\xc3a9'::bytea, 233) to stdout binary
+set names 'win1252'; select chr(8364)
+select 'Á'
+reset client_encoding; copy (select chr(233)) to stdout (encoding latin9)
+copy t to stdout (encoding 'nope')
