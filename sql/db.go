@@ -123,6 +123,9 @@ type Session struct {
 	Warn func(message string)
 	// Kept lists the prepared statements and cursors for the catalog. It may be nil.
 	Kept func() []KeptStatement
+	// Signal cancels the statement of the session with a ProcessID, or terminates that session. It
+	// reports whether it has done so. It is nil outside a server.
+	Signal func(process uint32, terminate bool) (bool, error)
 }
 
 // KeptStatement is a row of pg_prepared_statements or pg_cursors.

@@ -128,8 +128,8 @@ func (x *execution) run(ctx context.Context, out Output) (tag string, err error)
 		rows, err := x.query(ctx, n.Query, out)
 		return fmt.Sprint("COPY ", rows), err
 	case *parser.Query:
-		if c := configurationOf(n); c != nil {
-			rows, err := x.query(ctx, c.query, &configuringOutput{Output: out, configuration: c, settings: &x.Settings})
+		if e := effectsOf(n); e != nil {
+			rows, err := x.query(ctx, e.query, &effectOutput{Output: out, effectQuery: e, ctx: ctx, session: x.Session})
 			return fmt.Sprint("SELECT ", rows), err
 		}
 		rows, done, err := x.queryByKeptPlan(ctx, out)

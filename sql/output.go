@@ -16,6 +16,8 @@ type Column struct {
 	// IsRow marks a struct that is the row of a table or a function. Its text form is (1,a) instead
 	// of JSON.
 	IsRow bool
+	// IsVoid marks the empty text from a function without a result, such as pg_sleep.
+	IsVoid bool
 	// Table and Number identify the column in pg_attribute. Both are 0 if it is computed, or its origin is unknown.
 	Table  uint32
 	Number uint16

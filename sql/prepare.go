@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -100,15 +101,12 @@ func (s *Session) Prepare(ctx context.Context, st Statement, declared []arrow.Da
 // check binds a statement that may have parameters.
 func (x *execution) check(ctx context.Context) ([]Column, error) {
 	if q, ok := x.Tree.(*parser.Query); ok {
-		hidden := 0
-		if c := configurationOf(q); c != nil {
-			q, hidden = c.query, c.hiddenColumns()
-		}
-		b, r, _, err := x.bindOnce(ctx, q)
+		e := cmp.Or(effectsOf(q), &effectQuery{query: q})
+		b, r, _, err := x.bindOnce(ctx, e.query)
 		if err != nil {
 			return nil, err
 		}
-		return append([]Column{}, columnsOf(b, r)[:len(r.Outputs)-hidden]...), nil
+		return append([]Column{}, e.shown(columnsOf(b, r))...), nil
 	}
 	if n, ok := x.Tree.(*parser.Subscribe); ok && n.Copy == nil {
 		b, r, _, err := x.bindOnce(ctx, n.Query)

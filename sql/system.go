@@ -39,13 +39,28 @@ func (s *snapshot) namesTable(table string) (found bool) {
 
 // SystemFunction implements binder.SystemCatalog.
 func (s *snapshot) SystemFunction(name string) binder.SystemFunction {
+	if f, ok := effects[name]; ok { // effectsOf has replaced the supported calls
+		return refusing("%s is not supported in this place or with these arguments: run SELECT %[1]s(%s) by itself",
+			name, strings.Join(f.parameters, ", "))
+	}
 	switch name {
-	case setConfig:
-		return refuseSetConfig
+	case "pg_sleep_for", "pg_sleep_until":
+		return refusing("%s is not supported: use pg_sleep(seconds)", name)
+	case "current_time":
+		return refusing("current_time is not supported: use localtime or now()")
+	case "pg_column_size":
+		return refusing("pg_column_size is not supported, since values are not stored as in Postgres: " +
+			"use octet_length(value::text) or pg_relation_size")
 	case "pg_export_snapshot":
 		return s.exportSnapshot
 	}
 	return s.system().Function(name)
+}
+
+func refusing(format string, args ...any) binder.SystemFunction {
+	return func([]plan.Expr, []arrow.DataType) (plan.Expr, error) {
+		return plan.Expr{}, problem(sqlstate.Unsupported, format, args...)
+	}
 }
 
 // ReturnsSet implements binder.SystemCatalog.

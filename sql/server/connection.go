@@ -27,7 +27,12 @@ import (
 
 const protocolViolation sqlstate.Code = "08P01"
 
-// connection is the state of one client. Other goroutines only call interrupt.
+var (
+	errCanceled   = refusal(sqlstate.QueryCanceled, "canceling statement due to user request")
+	errTerminated = refusal("57P01", "terminating connection due to administrator command")
+)
+
+// connection is the state of one client. Other goroutines only call interrupt and terminate.
 type connection struct {
 	*backend.Session
 	*sender
@@ -37,6 +42,8 @@ type connection struct {
 	reported map[string]string                       // the settings as the client knows them
 	source   string                                  // the text that the positions of errors refer to
 	observer Observer
+
+	terminated atomic.Bool
 }
 
 func newConnection(stream net.Conn, reader *buffer.Reader, session *backend.Session) *connection {
@@ -52,11 +59,21 @@ func (c *connection) interrupt(cause error) {
 	}
 }
 
+// terminate ends the connection, whether it is busy or idle.
+func (c *connection) terminate() {
+	c.terminated.Store(true)
+	c.interrupt(errTerminated)
+	_ = c.stream.SetReadDeadline(time.Unix(1, 0)) // a closed connection ends the read too
+}
+
 // run handles messages until the client leaves or violates the protocol.
 func (c *connection) run(ctx context.Context) {
 	c.ready()
 	for skipping := false; c.err == nil; {
 		message, err := c.receive()
+		if c.terminated.Load() {
+			err = errTerminated
+		}
 		if _, done := message.(*pgproto3.Terminate); done {
 			return
 		} else if err != nil {
@@ -68,7 +85,12 @@ func (c *connection) run(ctx context.Context) {
 		if skipping && !isSync {
 			continue
 		}
-		if err = c.handle(ctx, message); err != nil {
+		err = c.handle(ctx, message)
+		if c.terminated.Load() {
+			c.sendError("FATAL", errTerminated)
+			return
+		}
+		if err != nil {
 			c.Fail()
 			c.sendError("ERROR", err)
 			c.flush()
@@ -89,6 +111,9 @@ func (c *connection) receive() (m pgproto3.FrontendMessage, err error) {
 	if d := c.Settings.Duration(timeout); d > 0 {
 		_ = c.stream.SetReadDeadline(clock.Real().Now().Add(d)) // a closed connection fails below
 		defer c.stream.SetReadDeadline(time.Time{})
+	}
+	if c.terminated.Load() { // the deadline that terminate has set may have been replaced
+		return nil, errTerminated
 	}
 	kind, _, err := c.reader.ReadTypedMsg()
 	if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -129,6 +154,9 @@ func (c *connection) handle(ctx context.Context, message pgproto3.FrontendMessag
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	c.cancel.Store(&cancel)
+	if c.terminated.Load() { // terminate may have canceled only the previous message
+		return errTerminated
+	}
 	defer watchPeer(c.stream, c.reader.Buffer.(*bufio.Reader), cancel)()
 	if c.heapFull.Load() {
 		cancel(errHeapFull)

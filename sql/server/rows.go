@@ -54,6 +54,9 @@ func (s *sender) describeRows(columns []sql.Column, formats []int16, settings sq
 	for c, column := range columns {
 		f := &fields[c]
 		f.DataTypeOID, f.DataTypeSize, f.TypeModifier = pgtypes.Describe(column.TextType())
+		if column.IsVoid {
+			f.DataTypeOID, f.DataTypeSize = pgtypes.Void.OID, pgtypes.Void.Size
+		}
 		f.Name = to.convert([]byte(column.Name), 0)
 		f.TableOID, f.TableAttributeNumber = column.Table, column.Number
 		if isBinary(formats, c) {

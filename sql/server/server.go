@@ -139,6 +139,7 @@ func (s *server) serve(ctx context.Context, conn net.Conn) {
 	defer c.Close()
 	defer c.flush()
 	c.observer = s.Observer
+	c.Signal = func(process uint32, terminate bool) (bool, error) { return s.signal(c.User, process, terminate) }
 	key, err := s.start(c, version, stream != net.Conn(raw))
 	if err != nil {
 		c.sendError("FATAL", err)
@@ -244,7 +245,27 @@ func (s *server) cancel(_ context.Context, process, secret int32) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c := s.sessions[uint64(uint32(process))<<32|uint64(uint32(secret))]; c != nil {
-		c.interrupt(refusal("57014", "canceling statement due to user request"))
+		c.interrupt(errCanceled)
 	}
 	return nil
+}
+
+// signal implements sql.Session.Signal for a user.
+func (s *server) signal(user string, process uint32, terminate bool) (bool, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.sessions {
+		switch {
+		case c.ProcessID != process:
+			continue
+		case c.User != user:
+			return false, refusal("42501", "permission denied: the connection %d belongs to another user", process)
+		case terminate:
+			c.terminate()
+		default:
+			c.interrupt(errCanceled)
+		}
+		return true, nil
+	}
+	return false, nil
 }

@@ -79,6 +79,9 @@ var (
 	Record  = Type{OID: 2249, ArrayOID: 2287, Name: "record", SQLName: "record"}
 )
 
+// Void is the type of a function without a result.
+var Void = Type{OID: 2278, Name: "void", SQLName: "void", Size: 4}
+
 var byColumnName = map[string]string{
 	"bool": "bool", "tinyint": "int2", "uint8": "int2", "int16": "int2", "uint16": "int4", "int32": "int4",
 	"uint32": "int8", "int64": "int8", "uint64": "numeric", "float32": "float4", "float64": "float8",

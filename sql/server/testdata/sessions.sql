@@ -119,3 +119,9 @@ set names 'win1252'; select chr(8364)
 select 'Á'
 reset client_encoding; copy (select chr(233)) to stdout (encoding latin9)
 copy t to stdout (encoding 'nope')
+-- Functions with effects
+select pg_sleep(0.001), 1 as one, pg_catalog.pg_sleep(null), pg_sleep(-1) as negative
+select *, pg_sleep(n / 1000.0) from generate_series(1, 2) n order by n desc
+set statement_timeout = 20; select pg_sleep(1000)
+select pg_cancel_backend(0), pg_terminate_backend(-1), pg_cancel_backend(null)
+select pg_cancel_backend(pg_backend_pid()), pg_sleep(1000)
