@@ -3,6 +3,9 @@ package sql
 import (
 	"cmp"
 	"context"
+	"encoding/json"
+	"fmt"
+	"math"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -10,11 +13,14 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
 	"github.com/sabot-stream/sabot/sql/internal/published"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -50,7 +56,12 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 	}
 	job := sabot.NewJob("query")
 	job.At(x.File)
-	rows := b.Build(job, "query", b.Optimize(r.Node, r.Columns(), x.optimizations()))
+	root := b.Optimize(r.Node, r.Columns(), x.optimizations())
+	described := explanation{NodeType: "Result"}
+	if e.Costs {
+		described.estimate = estimateOf(root, columnsOf(b, r))
+	}
+	rows := b.Build(job, "query", root)
 	if view {
 		rows.View("result")
 	} else {
@@ -69,11 +80,77 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 			n.Applied = append(n.Applied, planner.AppliedRule{Name: plan.IndexScanRule, Effect: effect})
 		}
 	}
-	var lines [][]string
 	for line := range strings.Lines(x.access.redact(graph.Describe() + graph.StateNotes())) {
-		lines = append(lines, []string{strings.TrimSuffix(line, "\n")})
+		described.Operators = append(described.Operators, strings.TrimSuffix(line, "\n"))
 	}
-	return writeStrings(out, []string{"QUERY PLAN"}, lines)
+	if e.JSON {
+		return described.writeJSON(out)
+	}
+	return described.writeText(out)
+}
+
+const planColumn = "QUERY PLAN"
+
+// explanation presents a whole plan as one node of a plan of Postgres.
+type explanation struct {
+	NodeType  string   `json:"Node Type"`
+	*estimate          // nil with COSTS OFF
+	Operators []string // the lines of the text format
+}
+
+type estimate struct {
+	StartupCost float64 `json:"Startup Cost"`
+	TotalCost   float64 `json:"Total Cost"`
+	Rows        float64 `json:"Plan Rows"`
+	Width       int     `json:"Plan Width"` // bytes of a row
+}
+
+// estimateOf uses the units of Postgres, since postgres_fdw compares the cost with its own.
+func estimateOf(root *algebra.Node, columns []Column) *estimate {
+	const (
+		rowsPerCost   = 100  // the inverse of the default cpu_tuple_cost
+		variableWidth = 32   // what Postgres assumes without statistics
+		maxRows       = 1e18 // the estimate for many cross joins may be infinite
+	)
+	rows, total := algebra.Estimate(root)
+	e := &estimate{TotalCost: min(total, maxRows) / rowsPerCost, Rows: math.Round(min(rows, maxRows))}
+	for _, c := range columns {
+		_, size, _ := pgtypes.Describe(c.Type)
+		if size < 0 {
+			size = variableWidth
+		}
+		e.Width += int(size)
+	}
+	return e
+}
+
+func (e explanation) writeText(out Output) error {
+	var lines [][]string
+	if e.estimate != nil {
+		lines = append(lines, []string{fmt.Sprintf("%s  (cost=%.2f..%.2f rows=%.0f width=%d)",
+			e.NodeType, e.StartupCost, e.TotalCost, e.Rows, e.Width)})
+	}
+	for _, line := range e.Operators {
+		lines = append(lines, []string{line})
+	}
+	return writeStrings(out, []string{planColumn}, lines)
+}
+
+func (e explanation) writeJSON(out Output) error {
+	var document strings.Builder
+	encoder := json.NewEncoder(&document)
+	encoder.SetIndent("", "  ")
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode([]map[string]explanation{{"Plan": e}}); err != nil {
+		return err
+	}
+	if err := out.Begin([]Column{{Name: planColumn, Type: types.JSONText}}); err != nil {
+		return err
+	}
+	result := newRecordBuilder(arrow.NewSchema([]arrow.Field{{Name: planColumn, Type: types.JSONText}}, nil))
+	result.AppendString(0, strings.TrimSpace(document.String()))
+	result.rows++
+	return out.Rows(result.record())
 }
 
 // bindPlan describes the inputs of a plan, without reading or changing them, and binds it.

@@ -66,8 +66,7 @@ func (p *parser) statement() (s Statement) {
 	case p.take("copy"):
 		s = p.copyTo()
 	case p.take("explain"):
-		p.refuse("analyze", "EXPLAIN ANALYZE")
-		s = &Explain{Statement: p.statement()}
+		s = p.explain()
 	case p.takeAny("describe", "desc") != "":
 		s = &Describe{Query: p.queryOrTable()}
 	case p.take("subscribe"):
@@ -360,4 +359,31 @@ func (p *parser) assignments() (all []SelectItem) {
 		all = append(all, SelectItem{value, columns[i]})
 	}
 	return all
+}
+
+func (p *parser) explain() *Explain {
+	e := &Explain{Costs: true}
+	if p.sees("(") && !p.seesQuery(1) {
+		p.next()
+		p.until(")", func() { p.explainOption(e) })
+	}
+	p.refuse("analyze", "EXPLAIN ANALYZE")
+	p.take("verbose")
+	e.Statement = p.statement()
+	return e
+}
+
+func (p *parser) explainOption(e *Explain) {
+	switch p.choice("format", "costs", "analyze", "verbose", "settings", "buffers", "wal", "timing", "summary") {
+	case "format":
+		e.JSON = p.choice("text", "json") == "json"
+	case "costs":
+		e.Costs = p.optionalBoolean()
+	case "analyze":
+		if p.optionalBoolean() {
+			p.unsupported("EXPLAIN ANALYZE is not supported")
+		}
+	default: // tools send these, but a plan has no further details
+		p.optionalBoolean()
+	}
 }

@@ -24,6 +24,16 @@ func newEstimator() *estimator {
 	return &estimator{known: map[*Node]float64{}, domains: map[string]float64{}, unique: map[*Node][][]string{}}
 }
 
+// Estimate guesses the rows of a plan's result, and the rows that all its operators emit together.
+func Estimate(root *Node) (rows, total float64) {
+	s := newEstimator()
+	rows = s.rows(root)
+	for _, emitted := range s.known {
+		total += math.Round(emitted) // whole numbers have the same sum in any order
+	}
+	return rows, total
+}
+
 // size returns the estimated rows of a table, or 0 if they are unknown.
 func (s *estimator) size(t *Table) float64 { return cmp.Or(s.sizes[t], t.Rows) }
 
