@@ -19,15 +19,30 @@ import (
 //go:embed zoneinfo.zip.gz
 var compressedDatabase string
 
+var archive = sync.OnceValue(func() *zip.Reader {
+	data := embedded(io.ReadAll(embedded(gzip.NewReader(strings.NewReader(compressedDatabase)))))
+	return embedded(zip.NewReader(bytes.NewReader(data), int64(len(data))))
+})
+
+func location(name string) *time.Location {
+	return embedded(time.LoadLocationFromTZData(name, embedded(fs.ReadFile(archive(), name))))
+}
+
+// Locations returns all IANA zones of the embedded database. Each call parses them anew.
+func Locations() (all []*time.Location) {
+	for _, f := range archive().File {
+		all = append(all, location(f.Name))
+	}
+	return all
+}
+
 // database returns a loader for each zone by its name in lower case, and the proper names.
 var database = sync.OnceValues(func() (loaders map[string]func() *Zone, names []string) {
-	data := embedded(io.ReadAll(embedded(gzip.NewReader(strings.NewReader(compressedDatabase)))))
-	archive := embedded(zip.NewReader(bytes.NewReader(data), int64(len(data))))
 	loaders = map[string]func() *Zone{}
-	for _, f := range archive.File {
+	for _, f := range archive().File {
 		names = append(names, f.Name)
 		loaders[strings.ToLower(f.Name)] = sync.OnceValue(func() *Zone {
-			z := tabulate(embedded(time.LoadLocationFromTZData(f.Name, embedded(fs.ReadFile(archive, f.Name)))))
+			z := tabulate(location(f.Name))
 			z.checksum = f.CRC32
 			return z
 		})

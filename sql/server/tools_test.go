@@ -183,9 +183,15 @@ func TestPgDump(t *testing.T) {
 		return varying.ReplaceAllString(runClient(t, w.Program("pg_dump"), "-T", "high", "-T", "shop.*", url), "")
 	})
 	// Sabot has the query of a view as it was written, whereas Postgres prints it anew.
-	views := regexp.MustCompile(`(?m)^(CREATE|REFRESH|COMMENT) .*`)
+	views := regexp.MustCompile(`(?m)^(CREATE [^U]|REFRESH|COMMENT).*`) // only its views have UNIQUE keys
 	w.compare(t, "views", func(t *testing.T, url string) string {
 		return strings.Join(views.FindAllString(runClient(t, w.Program("pg_dump"), url), -1), "\n")
+	})
+	w.compare(t, "restore", func(t *testing.T, url string) string {
+		dump := varying.ReplaceAllString(runClient(t, w.Program("pg_dump"), "--inserts", "--no-owner", url), "")
+		restored := w.Database(t).URL
+		w.psql(t, restored, strings.Replace(dump, "'search_path', ''", "'search_path', 'shop, public'", 1))
+		return w.psql(t, restored, "table shop.cities order by city")
 	})
 }
 

@@ -67,6 +67,7 @@ type Catalog struct {
 	User, Database string
 	ProcessID      uint32    // of the session
 	Started        time.Time // of the server
+	Now            time.Time // of the statement
 	Settings       settings.Values
 	Statement      string                 // its text
 	Kept           func() []KeptStatement // may be nil

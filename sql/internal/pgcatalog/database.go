@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -66,6 +67,17 @@ func (c *Catalog) settings() (rows []row) {
 			setting["setting"] = inUnit(s[1], unit)
 		}
 		rows = append(rows, setting)
+	}
+	return rows
+}
+
+// timeZones lists pg_timezone_names.
+func (c *Catalog) timeZones() (rows []row) {
+	for _, zone := range calendar.Locations() {
+		now := c.Now.In(zone)
+		abbreviation, offset := now.Zone()
+		rows = append(rows, row{"name": zone.String(), "abbrev": abbreviation,
+			"utc_offset": fmt.Sprint(offset, " seconds"), "is_dst": now.IsDST()})
 	}
 	return rows
 }

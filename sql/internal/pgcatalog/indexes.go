@@ -93,8 +93,11 @@ func (x index) keys() string {
 
 // constraints lists pg_constraint, with the further column definition.
 func (c *Catalog) constraints() (rows []row) {
+	// Postgres cannot restore a constraint on a materialized view. Without one, pg_dump writes the
+	// key as a unique index. An alias in its query identifies it, whatever its application_name is.
+	isDump := strings.Contains(c.Statement, "AS contableoid")
 	for _, r := range c.own {
-		if r.Key == nil {
+		if r.Key == nil || (isDump && r.Kind == materializedKind) {
 			continue
 		}
 		var numbers []string

@@ -43,6 +43,8 @@ var contents = map[string]func(*Catalog) []row{
 	"pg_shadow":   (*Catalog).users,
 	"pg_user":     (*Catalog).users,
 
+	"pg_timezone_names": (*Catalog).timeZones,
+
 	"pg_cursors":             kept(true),
 	"pg_prepared_statements": kept(false),
 

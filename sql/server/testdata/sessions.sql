@@ -125,3 +125,5 @@ select *, pg_sleep(n / 1000.0) from generate_series(1, 2) n order by n desc
 set statement_timeout = 20; select pg_sleep(1000)
 select pg_cancel_backend(0), pg_terminate_backend(-1), pg_cancel_backend(null)
 select pg_cancel_backend(pg_backend_pid()), pg_sleep(1000)
+-- Time zones
+select concat(name, abbrev, utc_offset, is_dst) from pg_timezone_names where name in ('UTC', 'Asia/Kathmandu', 'America/St_Johns', 'Australia/Sydney') order by name
