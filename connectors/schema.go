@@ -12,6 +12,7 @@ const (
 	encodingMetadata  = "sabot.encodings"
 	identityMetadata  = "sabot.identity"
 	collationMetadata = "sabot.collation"
+	modifierMetadata  = "sabot.type_modifiers"
 )
 
 func annotate(s *arrow.Schema, key string, value any) *arrow.Schema {
@@ -27,9 +28,10 @@ func annotation[T any](s *arrow.Schema, key string) (value T, ok bool) {
 	return value, ok
 }
 
-// KeepAnnotations returns s with the change key, encodings, identity and collation copied from another schema.
+// KeepAnnotations returns s with the change key, encodings, identity, collation and type modifiers
+// copied from another schema.
 func KeepAnnotations(s, from *arrow.Schema) *arrow.Schema {
-	for _, key := range []string{keyMetadata, encodingMetadata, identityMetadata, collationMetadata} {
+	for _, key := range []string{keyMetadata, encodingMetadata, identityMetadata, collationMetadata, modifierMetadata} {
 		if value, ok := annotation[json.RawMessage](from, key); ok {
 			s = annotate(s, key, value)
 		}
@@ -68,4 +70,17 @@ func WithEncodings(s *arrow.Schema, encodings map[string]string) *arrow.Schema {
 func Encodings(s *arrow.Schema) map[string]string {
 	encodings, _ := annotation[map[string]string](s, encodingMetadata)
 	return encodings
+}
+
+// WithTypeModifiers returns s with the lengths and precisions that its types lack, such as the n of
+// varchar(n). They are keyed by column name, and encoded like atttypmod in PostgreSQL. They only
+// describe columns to clients, and may differ from one start of a job to the next.
+func WithTypeModifiers(s *arrow.Schema, modifiers map[string]int32) *arrow.Schema {
+	return annotate(s, modifierMetadata, modifiers)
+}
+
+// TypeModifiers returns the modifiers that were passed to WithTypeModifiers, or nil.
+func TypeModifiers(s *arrow.Schema) map[string]int32 {
+	modifiers, _ := annotation[map[string]int32](s, modifierMetadata)
+	return modifiers
 }

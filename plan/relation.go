@@ -28,4 +28,12 @@ type Relation struct {
 	// Nodes names its sources and lookups, its view or its sink. The plan may lack those that no
 	// result needs.
 	Nodes []string `json:"nodes,omitempty"`
+	// Origins has the columns that a materialized view takes unchanged from captured tables, by name.
+	Origins map[string]ColumnOrigin `json:"origins,omitempty"`
+}
+
+// ColumnOrigin is a column of a source.
+type ColumnOrigin struct {
+	Source string `json:"source"` // the name of its node
+	Column string `json:"column"`
 }

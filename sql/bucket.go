@@ -45,7 +45,7 @@ func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation,
 			}
 			all = append(all, pgcatalog.Relation{Schema: job, Name: v.Name, Kind: "materialized view",
 				Columns: v.Schema, Query: v.Query, Building: v.Building, Indexes: v.Indexes(), Freshness: freshness,
-				Key: v.UniqueKey(), Comments: v.Comments, Rows: v.Rows, Bytes: &v.Bytes})
+				Key: v.UniqueKey(), Comments: v.Comments, Rows: v.Rows, Bytes: &v.Bytes, Modifiers: v.TypeModifiers})
 		}
 	}
 	return all, nil

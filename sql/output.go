@@ -21,6 +21,8 @@ type Column struct {
 	// Table and Number identify the column in pg_attribute. Both are 0 if it is computed, or its origin is unknown.
 	Table  uint32
 	Number uint16
+	// Modifier is the atttypmod of a captured column whose Type lacks it, as for varchar(n), or nil.
+	Modifier *int32
 }
 
 // Output receives the results of statements.

@@ -39,8 +39,13 @@ func columnsOf(b *binder.Binder, r binder.Relation) (columns []Column) {
 		isRow := b.IsRow(plan.Col(o.Column))
 		c := Column{Name: o.Name, Type: b.Type(o.Column), Zone: b.Zone(), Style: b.Style(), IsRow: isRow}
 		b.SpendBytes(0) // tracing many columns through a deep plan must not outlast the timeout
-		if t, index := r.Node.Origin(o.Column); t != nil && t.OID != 0 {
-			c.Table, c.Number = t.OID, uint16(index+1)
+		if t, index := r.Node.Origin(o.Column); t != nil {
+			if t.OID != 0 {
+				c.Table, c.Number = t.OID, uint16(index+1)
+			}
+			if modifier, ok := t.TypeModifiers[t.Schema.Field(index).Name]; ok {
+				c.Modifier = &modifier
+			}
 		}
 		columns = append(columns, c)
 	}

@@ -36,6 +36,9 @@ type Materialized struct {
 	Bytes int64
 	// Comments has the texts of COMMENT ON by column, and that of the view under "".
 	Comments map[string]string
+	// TypeModifiers has the modifiers of the columns that come unchanged from a captured table, by
+	// name, as of the job's last start. See connectors.WithTypeModifiers.
+	TypeModifiers map[string]int32
 	// Omitted describes the input that is missing from the view because the job could not process it.
 	Omitted Omitted
 	// Query is the view's SQL as it was written, with each ${NAME} unexpanded. It is empty if the view
@@ -67,6 +70,7 @@ func (v *View) Materialized() ([]*Materialized, error) {
 
 func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 	sizes := checkpoint.TableSizes(s.manifest)
+	modifiers := sourceModifiers{}
 	for _, t := range s.tables {
 		if t.published == nil {
 			continue
@@ -84,6 +88,7 @@ func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 			size = checkpoint.TableSizes(&pb.Manifest{Stages: []*pb.Stage{earlier.Stage}})[t.Name]
 		}
 		m.Rows, m.Bytes = size.Rows, size.Bytes
+		m.TypeModifiers = modifiers.of(s.manifest, t)
 		m.use(t)
 		all = append(all, m)
 	}

@@ -10,9 +10,11 @@ import (
 	"github.com/sabot-stream/sabot/arrow/rowkey"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -43,13 +45,14 @@ type table struct {
 	decoder *rowkey.Decoder
 	rows    operator.RowView
 
-	published *plan.ViewSpec    // nil unless the table is a materialized view
-	fields    []arrow.Field     // of such a view: the fields of its stored rows
-	inPlace   bool              // of such a view: see checkpoint.InPlaceTerm
-	omitted   Omitted           // of such a view
-	labels    []*pb.EnumLabel   // of such a view, followed by those of the whole job
-	comments  map[string]string // of such a view
-	query     string            // of such a view
+	published *plan.ViewSpec               // nil unless the table is a materialized view
+	fields    []arrow.Field                // of such a view: the fields of its stored rows
+	inPlace   bool                         // of such a view: see checkpoint.InPlaceTerm
+	omitted   Omitted                      // of such a view
+	labels    []*pb.EnumLabel              // of such a view, followed by those of the whole job
+	comments  map[string]string            // of such a view
+	origins   map[string]plan.ColumnOrigin // of such a view
+	query     string                       // of such a view
 	// replaced is set if the table holds the earlier rows of a view that is being built.
 	replaced *pb.ReplacedView
 
@@ -161,6 +164,7 @@ func tablesOf(manifest *pb.Manifest) ([]*table, error) {
 			x.query = job.Script.QueryOf(x.View)
 			x.labels = slices.Concat(checkpoint.OperatorOf(manifest, n.Name).GetLabels(), labels)
 			x.comments = job.Script.CommentsOn(x.View)
+			x.origins = originsOf(&job, x.View)
 		}
 		if n.Index != nil {
 			_, of := job.IndexInputs(n)
@@ -169,4 +173,34 @@ func tablesOf(manifest *pb.Manifest) ([]*table, error) {
 		out = append(out, x)
 	}
 	return out, nil
+}
+
+func originsOf(job *plan.Plan, view string) map[string]plan.ColumnOrigin {
+	for _, r := range job.Relations {
+		if r.Kind == plan.MaterializedRelation && r.Name == view {
+			return r.Origins
+		}
+	}
+	return nil
+}
+
+// sourceModifiers caches the type modifiers of a manifest's sources, by source and column.
+type sourceModifiers map[string]map[string]int32
+
+// of returns the modifiers of a view's columns.
+func (s sourceModifiers) of(manifest *pb.Manifest, view *table) map[string]int32 {
+	modifiers := map[string]int32{}
+	for column, origin := range view.origins {
+		if _, cached := s[origin.Source]; !cached {
+			schema, err := pack.DecodeSchema(checkpoint.SourceOf(manifest, origin.Source).GetSchema())
+			if err != nil { // the optimizer may have removed the source
+				continue
+			}
+			s[origin.Source] = connectors.TypeModifiers(schema)
+		}
+		if modifier, ok := s[origin.Source][origin.Column]; ok {
+			modifiers[column] = modifier
+		}
+	}
+	return modifiers
 }

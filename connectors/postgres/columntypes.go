@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
@@ -42,6 +43,21 @@ func (s Source) fields(ctx context.Context, db *pgx.Conn, req connectors.Describ
 		fields = append(fields, f)
 	}
 	return fields, nil
+}
+
+// typeModifiers returns the modifiers that are not part of the types in schema, which has all
+// columns of the table. It omits columns that are read as another type.
+func (c *catalog) typeModifiers(schema *arrow.Schema) map[string]int32 {
+	modifiers := map[string]int32{}
+	for i, column := range c.Columns {
+		switch e := column.element(); e.Base {
+		case pgtype.VarcharOID, pgtype.TimeOID, pgtype.TimestampOID, pgtype.TimestamptzOID, pgtype.IntervalOID:
+			if e.Modifier >= 0 && arrow.TypeEqual(schema.Field(i).Type, column.defaultType()) {
+				modifiers[column.Name] = e.Modifier
+			}
+		}
+	}
+	return modifiers
 }
 
 // wasOpaque reports whether the run has recorded an opaque type for a column.

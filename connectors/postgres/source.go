@@ -117,6 +117,9 @@ func (s Source) describe(ctx context.Context, req connectors.DescribeRequest) (
 	if name := c.defaultCollation(); name != "" {
 		schema = connectors.WithDefaultCollation(schema, name)
 	}
+	if modifiers := c.typeModifiers(schema); len(modifiers) > 0 {
+		schema = connectors.WithTypeModifiers(schema, modifiers)
+	}
 	incarnation, err := incarnationOf(ctx, db)
 	if err != nil {
 		return nil, nil, err

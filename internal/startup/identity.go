@@ -3,6 +3,7 @@ package startup
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -40,7 +41,7 @@ func (a *attempt) compareSources() error {
 			next, err = info.found, nil
 		}
 		if err == nil {
-			err = a.recordSource(checkpoint.SourceOf(a.Manifest, name), next)
+			err = a.recordSource(checkpoint.SourceOf(a.Manifest, name), next, connectors.TypeModifiers(info.Schema))
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("source %q (%s): %w", name, n.Spec.At, caps.Advise(err, name)))
@@ -54,11 +55,21 @@ func isReplaced(err error) bool {
 	return ok && change.Kind == connectors.Replaced
 }
 
-func (a *attempt) recordSource(source *pb.Source, identity connectors.Identity) error {
-	schema, err := pack.DecodeSchema(source.Schema)
-	if err != nil || reflect.DeepEqual(connectors.IdentityOf(schema), identity) {
+// recordSource updates the parts of a committed schema that may change within a run.
+func (a *attempt) recordSource(source *pb.Source, identity connectors.Identity, modifiers map[string]int32) error {
+	recorded, err := pack.DecodeSchema(source.Schema)
+	if err != nil {
 		return err
 	}
-	source.Schema, a.MustCommit = pack.EncodeSchema(connectors.WithIdentity(schema, identity)), true
+	schema := recorded
+	if !reflect.DeepEqual(connectors.IdentityOf(schema), identity) {
+		schema = connectors.WithIdentity(schema, identity)
+	}
+	if !maps.Equal(connectors.TypeModifiers(schema), modifiers) {
+		schema = connectors.WithTypeModifiers(schema, modifiers)
+	}
+	if schema != recorded {
+		source.Schema, a.MustCommit = pack.EncodeSchema(schema), true
+	}
 	return nil
 }

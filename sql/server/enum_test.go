@@ -6,8 +6,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
-	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql/sqljob"
 )
 
 func TestLabelsAddedInPostgres(t *testing.T) {
@@ -17,12 +15,8 @@ func TestLabelsAddedInPostgres(t *testing.T) {
 	const orders = "view orders as table source;"
 	apply := func(statements ...string) {
 		db.Exec(statements...)
-		job := sqljob.Parse("shop.sql", "create table source with (connector = 'postgres', url = '${PG}', "+
-			"table = 'source', create = true); create materialized "+counts+"create materialized "+orders+
-			"create index on orders (s)", map[string]string{"PG": db.URL})
-		if _, err := run.Run(t.Context(), job, run.Options{Store: bucket, UntilIdle: true}); err != nil {
-			t.Fatal(err)
-		}
+		capture(t, bucket, db.URL, "create materialized "+counts+"create materialized "+orders+
+			"create index on orders (s)")
 	}
 	apply(`create type "Stage" as enum ('new', 'paid')`, `create table source (id int primary key, s "Stage", l "Stage"[])`,
 		"insert into source values (1, 'new'), (2, 'paid'), (3, 'paid')", "create "+counts, "create "+orders)

@@ -59,6 +59,9 @@ func (s *sender) describeRows(columns []sql.Column, formats []int16, settings sq
 		}
 		f.Name = to.convert([]byte(column.Name), 0)
 		f.TableOID, f.TableAttributeNumber = column.Table, column.Number
+		if column.Modifier != nil {
+			f.TypeModifier = *column.Modifier
+		}
 		if isBinary(formats, c) {
 			f.Format = pgproto3.BinaryFormat
 		}

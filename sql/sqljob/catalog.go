@@ -448,3 +448,37 @@ func planColumns(schema *arrow.Schema) (columns []plan.Column) {
 	}
 	return columns
 }
+
+// originsOf traces the columns of a view to captured tables, also through other views.
+func (c *compiler) originsOf(q *result) map[string]plan.ColumnOrigin {
+	origins := map[string]plan.ColumnOrigin{}
+	for _, o := range q.bound.Outputs {
+		t, index := q.bound.Node.Origin(o.Column)
+		if t == nil {
+			continue
+		}
+		if origin, ok := c.originOf(q, t, t.Schema.Field(index).Name); ok {
+			origins[o.Name] = origin
+		}
+	}
+	return origins
+}
+
+// originOf traces a column of a table that q reads.
+func (c *compiler) originOf(q *result, t *algebra.Table, column string) (origin plan.ColumnOrigin, ok bool) {
+	if v := c.viewTables[t]; v != nil {
+		origin, ok = c.planRelation(plan.MaterializedRelation, v.name).Origins[column]
+		return origin, ok
+	}
+	source := c.sources[t]
+	if source == nil {
+		return origin, false
+	}
+	value := source.definition(column)
+	origin = plan.ColumnOrigin{Source: source.name, Column: value.Column}
+	if c.backfills(q, t) {
+		origin.Source = q.Shares[t.ID]
+	}
+	_, isCaptured := connectors.AsCapture(source.input)
+	return origin, isCaptured && value.Op == plan.OpCol
+}

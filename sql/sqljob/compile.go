@@ -330,6 +330,7 @@ func (c *compiler) view(r *relation) (*view, error) {
 	defer c.own(q)()
 	v.stored, c.views[r] = c.View(v.computed, spec, q.Prefix+".view"), v
 	c.describeQuery(plan.MaterializedRelation, q.query, q.Prefix+".view")
+	c.planRelation(plan.MaterializedRelation, q.name).Origins = c.originsOf(q)
 	return v, nil
 }
 

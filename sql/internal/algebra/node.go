@@ -84,6 +84,8 @@ type Table struct {
 	Constant *Records // its rows, if they are part of the statement
 	// StoredNames has the name that Source gives each column, if that is not its name in Schema.
 	StoredNames map[string]string
+	// TypeModifiers describes columns to clients; see connectors.WithTypeModifiers. It may be nil.
+	TypeModifiers map[string]int32
 	// Collation is the default of the database that has the table. It is empty if that is Sabot's.
 	Collation string
 	// Rows estimates the number of rows. It is 0 if that is unknown; see also Options.Rows.

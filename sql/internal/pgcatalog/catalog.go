@@ -28,6 +28,7 @@ type Relation struct {
 	Query        string            // of a view; empty if it has none, or the user may not see it
 	Comments     map[string]string // by column; its own is under ""
 	Lengths      []int             // by column: the n of varchar(n), or 0; may be nil
+	Modifiers    map[string]int32  // as in view.Materialized
 	Bytes        *int64            // of the rows in memory or in the bucket; nil if they are elsewhere
 	Rows         int64             // an estimate; unknown if Bytes is nil
 	Writable     bool              // the user may change its rows

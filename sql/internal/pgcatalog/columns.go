@@ -5,7 +5,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
 )
 
@@ -15,7 +14,6 @@ type attribute struct {
 	number   int // from 1
 	typ      row // of pg_type
 	modifier int32
-	length   int // of a varchar(n) or char(n), or 0
 	notNull  bool
 	initial  any // the default in SQL, or nil
 }
@@ -32,10 +30,12 @@ func (c *Catalog) columnsOf(r *Relation) (all []attribute) {
 		}
 		oid, _, modifier := pgtypes.Describe(f.Type)
 		a := attribute{Field: f, number: i + 1, typ: c.typeByOID[int64(oid)], modifier: modifier,
-			length: types.CharLength(f.Type), notNull: slices.Contains(r.NotNull, i)}
+			notNull: slices.Contains(r.NotNull, i)}
 		if r.Lengths != nil && r.Lengths[i] > 0 {
-			a.length = r.Lengths[i]
-			a.typ, a.modifier = c.typeByOID[varcharOID], int32(a.length+lengthBytes)
+			a.typ, a.modifier = c.typeByOID[varcharOID], int32(r.Lengths[i]+lengthBytes)
+		}
+		if captured, ok := r.Modifiers[f.Name]; ok {
+			a.modifier = captured
 		}
 		if r.Defaults != nil {
 			a.initial = nullIfEmpty(r.Defaults[i])

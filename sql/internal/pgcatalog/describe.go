@@ -93,6 +93,7 @@ func formatType(c call) plan.Expr {
 			when a in (1700, 1231) then concat('(', (b - 4) / 65536, ',', (b - 4) % 65536, ')')
 			when a in (1042, 1014, 1043, 1015) then concat('(', b - 4, ')')
 			when a in (1083, 1183, 1114, 1115, 1184, 1185, 1266, 1270, 1560, 1561, 1562, 1563) then concat('(', b, ')')
+			when a in (1186, 1187) then concat(' ' || `+intervalFieldsSQL+`, `+intervalPrecisionSQL+`)
 			else '' end || '\1') end`, c.args[0], c.args[1], name)
 }
 

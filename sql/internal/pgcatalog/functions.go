@@ -105,10 +105,11 @@ var functions = map[string]function{
 		when a in (20, 21, 23) then 0 end`),
 	"_pg_datetime_precision": formula(`case when a = 1082 then 0
 		when a in (1083, 1114, 1184, 1186, 1266) then least(b & 65535, 6) end`),
+	"_pg_interval_type": formula(`case when a = 1186
+		then upper(` + intervalFieldsSQL + `) || ` + intervalPrecisionSQL + ` end`),
 
 	// These are about things that Sabot lacks, and answer as Postgres does if there are none.
 	"txid_current":                        constant(0),
-	"_pg_interval_type":                   nothing,
 	"pg_advisory_unlock_all":              constant(""),
 	"pg_blocking_pids":                    constant("{}"),
 	"pg_is_in_recovery":                   constant(false),

@@ -105,8 +105,8 @@ func setPrecision(column row, a attribute) {
 	switch a.typ["typname"] {
 	case "text", "varchar", "bpchar":
 		column["character_octet_length"] = maxStringBytes
-		if a.length > 0 {
-			column["character_maximum_length"], column["character_octet_length"] = a.length, maxCharBytes*a.length
+		if length := int(a.modifier) - lengthBytes; length > 0 {
+			column["character_maximum_length"], column["character_octet_length"] = length, maxCharBytes*length
 		}
 	case "int2", "int4", "int8":
 		column["numeric_precision"], column["numeric_precision_radix"] = 8*a.typ.int("typlen"), 2
@@ -123,7 +123,8 @@ func setPrecision(column row, a attribute) {
 	case "date":
 		column["datetime_precision"] = 0
 	case "time", "timestamp", "timestamptz", "interval":
-		column["datetime_precision"] = 6
+		column["datetime_precision"] = min(a.modifier&anyPrecision, 6)
+		column["interval_type"] = nullIfEmpty(intervalType(a.modifier))
 	}
 }
 

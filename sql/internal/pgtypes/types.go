@@ -159,13 +159,16 @@ func SplitName(enum arrow.DataType) (schema, name string) {
 // there is none.
 func Describe(t arrow.DataType) (oid uint32, size int16, modifier int32) {
 	const header = 4 // Postgres adds the size of a value's length to each modifier
+	element, isArray := Of(t)
+	if isArray { // it has the modifier of its elements
+		t = t.(*arrow.ListType).Elem()
+	}
 	modifier = -1
 	if precision, scale, ok := Digits(t); ok {
 		modifier = precision<<16 + scale + header
 	} else if n := types.CharLength(t); n > 0 {
 		modifier = int32(n) + header
 	}
-	element, isArray := Of(t)
 	if isArray {
 		return element.ArrayOID, -1, modifier
 	}

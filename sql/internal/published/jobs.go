@@ -180,10 +180,11 @@ type source struct {
 
 func (s source) table(rows int64) *algebra.Table {
 	return &algebra.Table{
-		Name:   s.view.Name,
-		Schema: s.view.Schema,
-		Rows:   float64(max(1, rows)),
-		Source: func(name string, job *sabot.Job) *sabot.Stream { return job.Source(name, s) },
+		Name:          s.view.Name,
+		Schema:        s.view.Schema,
+		TypeModifiers: s.view.TypeModifiers,
+		Rows:          float64(max(1, rows)),
+		Source:        func(name string, job *sabot.Job) *sabot.Stream { return job.Source(name, s) },
 	}
 }
 

@@ -3,6 +3,7 @@ package published
 import (
 	"context"
 	"iter"
+	"maps"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -23,8 +24,9 @@ import (
 // Lookup is the table of a plan that runs repeatedly. It has selected rows of a view, and both may
 // change between runs. It is not safe for concurrent use.
 type Lookup struct {
-	schema *arrow.Schema
-	key    []arrow.Field
+	schema    *arrow.Schema
+	key       []arrow.Field
+	modifiers map[string]int32
 
 	view      *view.Materialized
 	selection Selection
@@ -41,21 +43,25 @@ type Selection struct {
 }
 
 // NewLookup returns a lookup in views that have the columns and the key of v.
-func NewLookup(v *view.Materialized) *Lookup { return &Lookup{schema: v.Schema, key: v.Key} }
+func NewLookup(v *view.Materialized) *Lookup {
+	return &Lookup{schema: v.Schema, key: v.Key, modifiers: v.TypeModifiers}
+}
 
 // Table returns the lookup as a table.
 func (l *Lookup) Table(name string) *algebra.Table {
 	var narrow func(algebra.Demand) *algebra.Table
 	narrow = func(d algebra.Demand) *algebra.Table {
 		source := func(name string, job *sabot.Job) *sabot.Stream { return job.Source(name, &lookupSource{l, d}) }
-		return &algebra.Table{Name: name, Schema: l.schema, Rows: 1, Source: source, Narrow: narrow}
+		return &algebra.Table{Name: name, Schema: l.schema, Rows: 1, Source: source, Narrow: narrow,
+			TypeModifiers: l.modifiers}
 	}
 	return narrow(algebra.Demand{})
 }
 
 // Fits reports whether a view has the columns and the key for which the lookup was made.
 func (l *Lookup) Fits(v *view.Materialized) bool {
-	return l.schema.Equal(v.Schema) && slices.EqualFunc(l.key, v.Key, arrow.Field.Equal)
+	return l.schema.Equal(v.Schema) && slices.EqualFunc(l.key, v.Key, arrow.Field.Equal) &&
+		maps.Equal(l.modifiers, v.TypeModifiers)
 }
 
 // Set selects rows of a view that fits. Flows that open or run must have such rows. With a nil view, it
