@@ -47,7 +47,7 @@ func (s *Session) parseScript(ctx context.Context, file, source string) ([]State
 func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error) {
 	x := s.begin(st)
 	defer x.finish(&err)
-	if err := x.admit(ctx); err != nil {
+	if err := x.admit(); err != nil {
 		return err
 	}
 	if n, ok := st.Tree.(*parser.Subscribe); ok {
@@ -71,7 +71,7 @@ func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error
 }
 
 // admit prepares the text of a statement for binding.
-func (x *execution) admit(ctx context.Context) error {
+func (x *execution) admit() error {
 	if !x.access.isOwner() {
 		if err := x.checkHeight(); err != nil {
 			return err
@@ -81,9 +81,6 @@ func (x *execution) admit(ctx context.Context) error {
 		return err
 	}
 	x.db.types.Resolve(x.Tree)
-	if err := x.resolveJobTypes(ctx); err != nil {
-		return err
-	}
 	for _, name := range binder.FileNames(x.Tree) {
 		grant, err := x.access.grant(name.URL)
 		if err != nil {

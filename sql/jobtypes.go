@@ -2,44 +2,45 @@ package sql
 
 import (
 	"context"
-	"strings"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// resolveJobTypes links the unknown type names of a query to the enums in the views of jobs. Tools find these
-// names in the catalog, and cast their parameters to them.
-func (x *execution) resolveJobTypes(ctx context.Context) error {
-	switch x.Tree.(type) {
+// FindType implements binder.SystemCatalog. It searches the views of jobs, because tools find their
+// enums in the catalog, and cast parameters to them.
+func (s *snapshot) FindType(matches func(arrow.DataType) bool) (found arrow.DataType, err error) {
+	switch s.Tree.(type) {
 	case *parser.Query, *parser.CopyOut, *parser.Subscribe, *parser.Describe, *parser.Explain:
 	default: // a table or view would keep the labels, which a job may change
-		return nil
+		return nil, nil
 	}
-	if x.jobs.Bucket == nil {
-		return nil
+	search := func(columns *arrow.Schema) bool {
+		return types.Contains(types.StructOf(columns.Fields()...), func(t arrow.DataType) bool {
+			if matches(t) {
+				found = t
+			}
+			return found != nil
+		})
 	}
-	unknown := x.db.types.Unknown(x.Tree)
-	if unknown == nil {
-		return nil
+	// Two jobs may have different enums of one name, so the views of the query come first.
+	named := s.namedJobViews(s.ctx)
+	if s.outdated { // failing makes the binding start over
+		return nil, errOutdated
 	}
-	x.Plan = nil // it would keep the labels too
-	return x.locked(ctx, func() error {
-		// Two jobs may have different enums of one name, so the views of the query come first.
-		if linkEnums(unknown, x.namedJobViews(ctx)) {
-			return nil
+	if slices.ContainsFunc(named, search) {
+		return found, nil
+	}
+	all, err := s.listJobViews(s.ctx)
+	for _, v := range all {
+		if search(v.Columns) {
+			break
 		}
-		all, err := x.listJobViews(ctx)
-		views := x.namedJobViews(ctx)
-		for _, v := range all {
-			views = append(views, v.Columns)
-		}
-		linkEnums(unknown, views)
-		return err
-	})
+	}
+	return found, err
 }
 
 // namedJobViews returns the columns of the views that the statement names. The caller holds the lock.
@@ -53,29 +54,4 @@ func (x *execution) namedJobViews(ctx context.Context) (views []*arrow.Schema) {
 		return nil
 	})
 	return views
-}
-
-// linkEnums links each name to its first enum in some views, and reports whether all have one.
-func linkEnums(names []*parser.TypeName, views []*arrow.Schema) bool {
-	enums := map[[2]string]*parser.UserType{} // by schema and name
-	for _, columns := range views {
-		types.MapLeaves(types.StructOf(columns.Fields()...), func(t arrow.DataType) arrow.DataType {
-			if !types.IsEnum(t) {
-				return t
-			}
-			schema, name := pgtypes.SplitName(t)
-			for _, schema := range []string{strings.ToLower(schema), ""} { // a name may omit any schema
-				if key := [2]string{schema, strings.ToLower(name)}; enums[key] == nil {
-					enums[key] = &parser.UserType{Type: t}
-				}
-			}
-			return t
-		})
-	}
-	complete := true
-	for _, name := range names {
-		name.Defined = enums[[2]string{name.Schema, name.Name}]
-		complete = complete && name.Defined != nil
-	}
-	return complete
 }

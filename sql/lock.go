@@ -37,6 +37,8 @@ func (x *execution) locked(ctx context.Context, f func() error) error {
 	}
 }
 
+var errOutdated = errors.New("the tables have changed")
+
 // fetched is the result of a call of fetch.
 type fetched struct {
 	value any
@@ -58,7 +60,7 @@ func fetch[T any](x *execution, key any, load func() (T, error)) (value T, err e
 	}()
 	x.fetched[key] = (fetched{value, err})
 	if x.db.version != version {
-		x.outdated, err = true, errors.New("the tables have changed")
+		x.outdated, err = true, errOutdated
 	}
 	return value, err
 }

@@ -170,7 +170,8 @@ func (x *execution) planLookup(ctx context.Context, p *lookupPlan, shape *lookup
 		r, p.page, errRest = b.QueryPage(shape.rest)
 		return errors.Join(errNames, errRest)
 	})
-	if err != nil || b.ReadsClock || b.Recursions != nil || catalog.readsSession {
+	mayChange := b.ReadsClock || b.NamesSourceEnum || catalog.readsSession
+	if err != nil || mayChange || b.Recursions != nil {
 		return err
 	}
 	p.equated = fieldsOf(names, m.Schema)

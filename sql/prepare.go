@@ -62,7 +62,7 @@ func (s *Session) Prepare(ctx context.Context, st Statement, declared []arrow.Da
 	parameters []arrow.DataType, columns []Column, err error) {
 	x := s.begin(st)
 	defer x.finish(&err)
-	if err := x.admit(ctx); err != nil {
+	if err := x.admit(); err != nil {
 		return nil, nil, err
 	}
 	ctx, cancel := withTimeout(ctx, s.db.opt.Timeout, s.Settings.Timeout())

@@ -192,23 +192,6 @@ func (u *UserTypes) Resolve(s Statement) {
 	})
 }
 
-// Unknown returns the type names in a statement that are neither built in nor defined in u.
-func (u *UserTypes) Unknown(s Statement) (unknown []*TypeName) {
-	u.mu.RLock()
-	defer u.mu.RUnlock()
-	_ = Walk(s, func(node Statement, _ int) error { // the visitor never fails
-		t, ok := node.(*TypeName)
-		if !ok || t.Children != nil || (t.Defined != nil && t.Defined == u.byName[t.Name]) {
-			return nil
-		}
-		if _, err := t.scalar(); err != nil {
-			unknown = append(unknown, t)
-		}
-		return nil
-	})
-	return unknown
-}
-
 // constrain returns a value of the base type, or fails its row if it violates a constraint of the domain.
 // It does nothing for an enum.
 func (t *UserType) constrain(value plan.Expr) plan.Expr {

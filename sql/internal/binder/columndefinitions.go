@@ -1,6 +1,7 @@
 package binder
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -48,7 +49,7 @@ func (k *block) applyDefinitions(row *parser.TypeName, items []item) {
 	if len(items) != len(row.Fields) {
 		k.fail(row, sqlstate.DatatypeMismatch, "there are %d column definitions for %d columns", len(row.Fields), len(items))
 	}
-	for i, definition := range row.Children {
+	for i, definition := range cmp.Or(k.withSourceEnum(row), row).Children {
 		declared, err := definition.Type()
 		k.check(definition, sqlstate.UndefinedObject, err)
 		t := k.MustTypeOf(items[i].expr)

@@ -20,6 +20,8 @@ type SystemCatalog interface {
 	SystemFunction(name string) SystemFunction
 	// ReturnsSet reports whether a system function yields rows.
 	ReturnsSet(name string) bool
+	// FindType returns a matching type from the columns of any relation, or nil.
+	FindType(matches func(arrow.DataType) bool) (arrow.DataType, error)
 }
 
 // SystemFunction expands a call to an expression. For a function that yields rows, the arguments of

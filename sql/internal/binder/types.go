@@ -1,6 +1,7 @@
 package binder
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
@@ -146,25 +148,47 @@ func (b *Binder) duration(at node, v types.Value) time.Duration {
 	return time.Duration(us) * time.Microsecond
 }
 
-// withSourceEnum resolves a name that denotes the enum of a column which the statement has read, or an
-// array of it. Such a type is defined in another database. It returns nil for other names.
+// withSourceEnum returns a copy of a type name in which the enums of other databases are resolved,
+// at any depth. It returns nil if there are none.
 func (b *Binder) withSourceEnum(name *parser.TypeName) *parser.TypeName {
-	resolved := *name
-	if name.Name == "array" && len(name.Children) == 1 {
-		if element := b.withSourceEnum(name.Children[0]); element != nil {
-			resolved.Children = []*parser.TypeName{element}
-			return &resolved
-		}
-	}
 	if _, err := name.Type(); err == nil {
 		return nil
 	}
-	for _, t := range b.Enums() {
-		schema, own, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(types.ForeignName(t), `"`, "")), ".")
-		if own == name.Name && (name.Schema == "" || name.Schema == schema) {
-			resolved.Defined = &parser.UserType{Type: t}
-			return &resolved
-		}
+	resolved := *name
+	resolved.Children = slices.Clone(name.Children)
+	for i, child := range name.Children {
+		resolved.Children[i] = cmp.Or(b.withSourceEnum(child), child)
+	}
+	if !slices.Equal(resolved.Children, name.Children) {
+		return &resolved
+	}
+	if name.Children != nil || name.Defined != nil { // it is invalid for another reason
+		return nil
+	}
+	t := b.findEnum(name)
+	if t == nil {
+		return nil
+	}
+	b.NamesSourceEnum = true
+	resolved.Defined = &parser.UserType{Type: t}
+	return &resolved
+}
+
+// findEnum searches the columns that the statement has read, and then the catalog. The name may
+// omit any schema. The result is nil if there is no such enum.
+func (b *Binder) findEnum(name *parser.TypeName) arrow.DataType {
+	matches := func(t arrow.DataType) bool {
+		schema, own := pgtypes.SplitName(t)
+		inSchema := name.Schema == "" || name.Schema == strings.ToLower(schema)
+		return types.IsEnum(t) && inSchema && name.Name == strings.ToLower(own)
+	}
+	if i := slices.IndexFunc(b.Enums(), matches); i >= 0 {
+		return b.Enums()[i]
+	}
+	if catalog, ok := b.env.Catalog.(SystemCatalog); ok {
+		t, err := catalog.FindType(matches)
+		b.check(name, sqlstate.SystemError, err)
+		return t
 	}
 	return nil
 }
