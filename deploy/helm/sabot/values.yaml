@@ -6,8 +6,7 @@ bucket: ""
 image: ""
 
 # Text of a job file (docs/jobfile.md): --set-file jobFile=flights.yaml
-# A SQL job (docs/sqljobs.md) without SET job is named after the release.
-# A SQL job (docs/sqljobs.md) takes its name from SET job, or from parameters.as.
+# A SQL job (docs/sqljobs.md) takes its name from parameters.as or SET job, or else from the release.
 jobFile: ""
 
 # Parameters of the job and flags of the engine by name. Each becomes an environment variable: SABOT_INPUT for input.

@@ -190,7 +190,7 @@ spec:
           envFrom:
             - secretRef:
                 name: credentials
-          livenessProbe: {httpGet: {path: /livez, port: http}}
+          livenessProbe: {httpGet: {path: /livez, port: http}, timeoutSeconds: 10} # a busy process may need over a second
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -288,7 +288,7 @@ spec:
           envFrom:
             - secretRef:
                 name: credentials
-          livenessProbe: {httpGet: {path: /livez, port: http}}
+          livenessProbe: {httpGet: {path: /livez, port: http}, timeoutSeconds: 10} # a busy process may need over a second
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

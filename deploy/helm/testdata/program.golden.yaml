@@ -162,7 +162,7 @@ spec:
       containers:
         - name: coordinator
           image: ghcr.io/me/flights:1
-          livenessProbe: {httpGet: {path: /livez, port: http}}
+          livenessProbe: {httpGet: {path: /livez, port: http}, timeoutSeconds: 10} # a busy process may need over a second
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -236,7 +236,7 @@ spec:
       containers:
         - name: worker
           image: ghcr.io/me/flights:1
-          livenessProbe: {httpGet: {path: /livez, port: http}}
+          livenessProbe: {httpGet: {path: /livez, port: http}, timeoutSeconds: 10} # a busy process may need over a second
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -148,7 +148,7 @@ spec:
       containers:
         - name: sql
           image: ghcr.io/sabot-stream/sabot:0.1.0
-          livenessProbe: {httpGet: {path: /livez, port: http}}
+          livenessProbe: {httpGet: {path: /livez, port: http}, timeoutSeconds: 10} # a busy process may need over a second
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -173,7 +173,7 @@ spec:
             - secretRef:
                 name: reader
           ports: [{name: postgres, containerPort: 5432}, {name: http, containerPort: 8080}]
-          readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 5}
+          readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 5, timeoutSeconds: 5}
           resources:
             limits:
               memory: 2Gi

@@ -103,7 +103,7 @@ envFrom: {{- toYaml . | nindent 2 }}
 
 {{/* Fields that all containers share. */}}
 {{- define "sabot.process" -}}
-livenessProbe: {httpGet: {path: /livez, port: http}}
+livenessProbe: {httpGet: {path: /livez, port: http}, timeoutSeconds: 10} # a busy process may need over a second
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true

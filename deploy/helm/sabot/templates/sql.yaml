@@ -65,7 +65,7 @@ spec:
           envFrom: {{- toYaml . | nindent 12 }}
           {{- end }}
           ports: [{name: postgres, containerPort: 5432}, {name: http, containerPort: 8080}]
-          readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 5}
+          readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 5, timeoutSeconds: 5}
           resources: {{- toYaml $sql.resources | nindent 12 }}
           volumeMounts:
             - {name: tmp, mountPath: /tmp}
