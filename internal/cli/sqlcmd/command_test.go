@@ -3,6 +3,7 @@ package sqlcmd
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"io"
@@ -88,6 +89,22 @@ func TestServerWithTLS(t *testing.T) {
 	}
 	if _, err := c.Exec(ctx, "select * from t where a = $1", 1); err != nil {
 		t.Error(err)
+	}
+	go io.Copy(io.Discard, messages)
+	defer w.Close()
+	// A renewal, here to a longer chain, needs no restart. A half-written file changes nothing.
+	link := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate.Certificate[0]})
+	for _, chain := range []string{strings.Repeat(string(link), 2), "-----BEGIN"} {
+		if err := os.WriteFile("cert", []byte(chain), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c, err := pgx.Connect(ctx, url+"require")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n := len(c.PgConn().Conn().(*tls.Conn).ConnectionState().PeerCertificates); n != 2 {
+			t.Errorf("the chain has %d certificates, want 2", n)
+		}
 	}
 	stop()
 	if <-code != 0 {

@@ -3,8 +3,6 @@ package sqlcmd
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
-	"errors"
 	"fmt"
 	"math"
 	"net"
@@ -78,20 +76,11 @@ func (f Flags) secure(address *net.TCPAddr, opt *server.Options) error {
 		}
 	}
 	if f.TLSCert != "" {
-		certificate, err := f.certificate()
+		config, err := renewingTLS(f.TLSCert, f.TLSKey, opt.Log)
 		if err != nil {
 			return usage("--tls-cert and --tls-key: %v", err)
 		}
-		opt.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}}
+		opt.TLS = config
 	}
 	return nil
-}
-
-func (f Flags) certificate() (tls.Certificate, error) {
-	chain, chainErr := envfile.Read(f.TLSCert)
-	key, keyErr := envfile.Read(f.TLSKey)
-	if err := errors.Join(chainErr, keyErr); err != nil {
-		return tls.Certificate{}, err
-	}
-	return tls.X509KeyPair(chain, key)
 }
