@@ -63,7 +63,7 @@ func (a *answerOutput) Rows(rows arrow.RecordBatch) error {
 		}
 		row := make([]string, rows.NumCols())
 		for c := range row {
-			row[c] = view.Text(rows.Column(c), i)
+			row[c] = view.ResultText(rows.Column(c), i)
 			a.bytes += len(row[c])
 		}
 		a.Answer.Rows = append(a.Answer.Rows, row)

@@ -38,3 +38,14 @@ func Text(c arrow.Array, i int) string {
 		return s
 	}
 }
+
+// ResultText is like Text, but writes JSON and an infinite timestamp as SQL does. It is for values
+// that will not be passed to ParseKey.
+func ResultText(c arrow.Array, i int) string {
+	t := c.DataType()
+	differs := types.IsJSON(t) || t.ID() == arrow.TIMESTAMP
+	if differs && batch.Supported(t) && !c.IsNull(i) {
+		return types.Format(t, vector.ValueAt(c, i))
+	}
+	return Text(c, i)
+}

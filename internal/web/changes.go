@@ -121,7 +121,7 @@ func (c *Changes) add(rows arrow.RecordBatch, signs []int8, at string, limit int
 		}
 		change := Change{At: at, Retraction: signs != nil && signs[i] < 0}
 		for _, column := range rows.Columns() {
-			text := view.Text(column, i)
+			text := view.ResultText(column, i)
 			change.Strings = append(change.Strings, text)
 			c.bytes += len(text)
 		}

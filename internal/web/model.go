@@ -247,7 +247,7 @@ type Rows struct {
 // Answer is the reply of GET /v1/jobs/NAME/query?sql=.
 type Answer struct {
 	Columns []Column   `json:"columns"`
-	Strings [][]string `json:"texts"` // as in Rows
+	Strings [][]string `json:"texts"` // as from view.ResultText
 	More    bool       `json:"more"`  // the result has further rows
 	// Warnings names the views of the query that omit rows.
 	Warnings []string `json:"warnings,omitempty"`
