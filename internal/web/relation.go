@@ -9,6 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/strfunc"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/base/secret"
@@ -34,6 +35,8 @@ type Details struct {
 // Views is the reply of GET /v1/jobs/NAME/views. It has the columns that queries can name, by view.
 type Views struct {
 	Views map[string][]Column `json:"views"`
+	// NeedQuotes has the names of views and columns that a query must quote, such as keywords.
+	NeedQuotes []string `json:"need_quotes,omitempty"`
 }
 
 func (s *Server) details(r *http.Request) (any, error) {
@@ -134,9 +137,17 @@ func (s *Server) viewColumns(r *http.Request) (any, error) {
 	}
 	all, err := v.Materialized()
 	out := Views{Views: map[string][]Column{}}
+	var names []string
 	for _, m := range all {
 		out.Views[m.Name] = sqlColumns(m.Schema)
+		names = append(names, m.Name)
+		for _, c := range out.Views[m.Name] {
+			names = append(names, c.Name)
+		}
 	}
+	slices.Sort(names)
+	isPlain := func(name string) bool { return strfunc.QuoteIdentifier(name) == name }
+	out.NeedQuotes = slices.DeleteFunc(slices.Compact(names), isPlain)
 	return out, err
 }
 

@@ -53,6 +53,7 @@ func TestSQL(t *testing.T) {
 	t.Run("changes", func(t *testing.T) { testChanges(t, shop.page, dir) })
 	t.Run("200 views", func(t *testing.T) { testLargeLineage(t, all.page) })
 	t.Run("editor", func(t *testing.T) { testEditor(t, shop.page) })
+	t.Run("oddities", func(t *testing.T) { testOddities(t, sabot) })
 	t.Run("looks", func(t *testing.T) { testLooks(t, shop.page, all.page) })
 	t.Run("build", func(t *testing.T) {
 		shop.stop()
@@ -139,18 +140,10 @@ func testLargeLineage(t *testing.T, page string) {
 
 func testEditor(t *testing.T, page string) {
 	b := open(t, page+"#/shop/query", 1400, 900, true)
-	const editor = `document.querySelector(".editor")?.shadowRoot`
-	complete := func(typed, want string) {
-		b.do(chromedp.KeyEvent(typed))
-		b.until(fmt.Sprintf(`%s.querySelector(".cm-tooltip:not([class*=disabled]) [aria-selected]")
-			?.textContent.startsWith(%q)`, editor, want))
-		b.picture("sql-completion")
-		b.do(chromedp.KeyEvent(kb.Tab))
-	}
-	b.until(editor)
+	b.until(editorRoot)
 	b.click(".editor")
-	complete("select item, pie", "pieces")
-	complete(" from bask", "basket")
+	b.complete("select item, pie", "pieces")
+	b.complete(" from bask", "basket")
 	b.click(".query button")
 	b.wait("2 rows", "pieces by item")
 
@@ -159,7 +152,7 @@ func testEditor(t *testing.T, page string) {
 	b.wait("select item, pieces from basket")
 	b.click(".history li button")
 	b.wait("pieces by item")
-	b.until(editor + `?.textContent.includes("from basket")`)
+	b.until(editorRoot + `?.textContent.includes("from basket")`)
 	b.inspect("sql-history")
 	b.click(".history > button")
 	b.until(`localStorage.length === 0`)

@@ -8,9 +8,18 @@
 
 /** address parses the URL. @returns {Address} */
 export function address() {
-  const [path, query] = location.hash.replace(/^#\/?/, "").split("?");
-  const [job = "", view = ""] = path.split("/").map(decodeURIComponent);
+  const [, path, query] = location.hash.match(/^#?\/?([^?]*)(.*)/);
+  const [job = "", view = ""] = path.split("/").map(decode);
   return { job, view: view || "overview", query: Object.fromEntries(new URLSearchParams(query)) };
+}
+
+/** decode tolerates a stray percent sign, as in a link that was cut short. */
+function decode(text) {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
 }
 
 /** link returns the URL of a view. Parameters that are empty are left out. */

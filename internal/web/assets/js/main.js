@@ -31,7 +31,7 @@ function draw() {
 
 function show() {
   const at = address();
-  const view = views[at.view] ?? views.overview;
+  const view = Object.hasOwn(views, at.view) ? views[at.view] : views.overview;
   const path = jobPath(at.job, "", { at: at.query.at });
   const wanted = { "/v1/jobs": at.job ? 30 : 2 };
   if (at.job) {

@@ -1,5 +1,7 @@
 // Requests to the process that serves the page.
 
+import { session } from "./storage.js";
+
 /** Refused is an error response from the server. */
 export class Refused extends Error {
   constructor(status, message) {
@@ -13,12 +15,12 @@ const slot = "sabot-token";
 
 /** keepToken keeps the token for reading until this tab is closed. */
 export function keepToken(token) {
-  sessionStorage.setItem(slot, token);
+  session.set(slot, token);
 }
 
 /** hasToken reports whether a token is kept. */
 export function hasToken() {
-  return sessionStorage.getItem(slot) !== null;
+  return session.get(slot) !== null;
 }
 
 /** jobPath returns the path of a job's resource. */
@@ -33,7 +35,7 @@ export function jobPath(job, rest = "", query = {}) {
 
 /** read returns the reply to a GET request. It throws Refused, or another error if there is no answer. */
 export async function read(path) {
-  const token = sessionStorage.getItem(slot);
+  const token = session.get(slot);
   return answer(
     await fetch(path, {
       headers: token ? { Authorization: `Bearer ${token}` } : {},
@@ -55,6 +57,10 @@ export async function act(job, action, body, token) {
 }
 
 async function answer(response) {
+  // The HTTP server or a proxy refuses a long URL in plain text, which is not an outage.
+  if ([414, 431].includes(response.status)) {
+    throw new Refused(400, "the request is too long for the page: for a long query, use sabot sql");
+  }
   const text = await response.text();
   let body;
   try {

@@ -37,17 +37,19 @@ export function highlighted(text, redraw) {
 /**
  * editor draws a field for a query. Its element has the current text in `widget.text()`. That is
  * replaced by data.text whenever data.version changes.
- * @param {{text: string, version: string, views: Object<string, {name: string, type: string}[]>,
- * run: Function}} data
+ * @param {{text: string, version: string, catalog: Object, run: Function}} data the catalog is the
+ * reply of /views
  */
 export function editor(data, redraw) {
   return h("div", { key: "editor", class: "editor", ...(isLoaded(redraw) && { widget, data }) });
 }
 
 const widget = {
-  mount(el, { text, version, views, run }) {
+  mount(el, { text, version, catalog, run }) {
     const { EditorView, PostgreSQL, keymap } = library;
-    const schema = Object.fromEntries(Object.entries(views).map(([name, columns]) => [name, columns.map(completion)]));
+    const views = completions(catalog);
+    // CodeMirror would take a dot in a key for the end of a schema's name.
+    const schema = Object.fromEntries(views.map((v) => [v.self.label.replaceAll(".", "\\."), v]));
     const submit = () => {
       run(view.state.doc.toString());
       return true;
@@ -69,7 +71,7 @@ const widget = {
         ]),
         library.history(),
         library.sql({ dialect: PostgreSQL, schema, upperCaseKeywords: true }),
-        PostgreSQL.language.data.of({ autocomplete: (context) => bareColumns(context, schema) }),
+        PostgreSQL.language.data.of({ autocomplete: (context) => bareColumns(context, views) }),
         library.autocompletion({ icons: false, interactionDelay: 0 }),
         library.syntaxHighlighting(library.classHighlighter),
         library.placeholder("SELECT …"),
@@ -91,22 +93,27 @@ const widget = {
   },
 };
 
-function completion({ name, type }) {
-  return { label: name, detail: type, boost: 1, apply: /^[a-z_][a-z_\d]*$/.test(name) ? undefined : quoted(name) };
+/** completions returns a completion for each view, with those of its columns as children. */
+function completions({ views, need_quotes = [] }) {
+  const completion = (name) => ({ label: name, apply: need_quotes.includes(name) ? quoted(name) : name });
+  return Object.entries(views).map(([name, columns]) => ({
+    self: completion(name),
+    children: columns.map((c) => ({ ...completion(c.name), detail: c.type, boost: 1 })),
+  }));
 }
 
 /**
  * bareColumns completes the columns of the views that the query names, or of all. CodeMirror needs
  * a qualifier.
  */
-function bareColumns(context, schema) {
+function bareColumns(context, views) {
   const word = context.matchBefore(/\w*/);
   const isLiteral = context.tokenBefore(["String", "LineComment", "BlockComment", "QuotedIdentifier"]);
   const expectsOther = context.matchBefore(/(\.|\b(from|join)\s+)\w*/i);
   if (isLiteral || expectsOther || (!word.text && !context.explicit)) return null;
   const query = context.state.doc.toString().toLowerCase();
-  const named = Object.keys(schema).filter((view) => query.includes(view.toLowerCase()));
-  const options = (named.length ? named : Object.keys(schema)).flatMap((view) => schema[view]);
+  const named = views.filter((view) => query.includes(view.self.label.toLowerCase()));
+  const options = (named.length ? named : views).flatMap((view) => view.children);
   return { from: word.from, options, validFor: /^\w*$/ };
 }
 

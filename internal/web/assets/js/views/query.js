@@ -6,6 +6,7 @@ import { plural } from "../format.js";
 import { numeric, rowTable } from "../rows.js";
 import { jobPath } from "../server.js";
 import { editor, selectAll } from "../sql.js";
+import { local } from "../storage.js";
 
 export const title = "Query";
 
@@ -38,7 +39,7 @@ export function draw({ address, feed, redraw }) {
     h(
       "section",
       { class: "panel results" },
-      form(address, views, redraw),
+      form(address, catalog.data, redraw),
       history(address.job, redraw),
       address.query.sql && result(answer),
     ),
@@ -46,13 +47,13 @@ export function draw({ address, feed, redraw }) {
 }
 
 const historySlot = (job) => `sabot-queries ${job}`;
-const earlierQueries = (job) => JSON.parse(localStorage.getItem(historySlot(job))) ?? [];
+const earlierQueries = (job) => JSON.parse(local.get(historySlot(job))) ?? [];
 
 function run(job, sql) {
   if (!sql?.trim()) return;
   change({ sql, run: String(Date.now()) });
   const others = earlierQueries(job).filter((other) => other !== sql);
-  localStorage.setItem(historySlot(job), JSON.stringify([sql, ...others].slice(0, remembered)));
+  local.set(historySlot(job), JSON.stringify([sql, ...others].slice(0, remembered)));
 }
 
 /** shortcut draws a list item that runs a query. */
@@ -71,15 +72,16 @@ function list(job, views) {
   return h("ul", { class: "tables" }, Object.entries(views).map(item));
 }
 
-function form({ job, query }, views, redraw) {
+function form({ job, query }, catalog, redraw) {
   const submit = (event) => {
     event.preventDefault();
     run(job, event.target.querySelector(".editor").widget?.text());
   };
+  const version = `${query.run} ${query.sql}`;
   return h(
     "form",
     { key: job, class: "query", onsubmit: submit },
-    editor({ text: query.sql ?? "", version: `${query.run} ${query.sql}`, views, run: (sql) => run(job, sql) }, redraw),
+    editor({ text: query.sql ?? "", version, catalog, run: (sql) => run(job, sql) }, redraw),
     h("button", { class: "main" }, "Run"),
     h("span", { class: "quiet" }, "Ctrl+Enter runs, Ctrl+Space completes. Queries read the newest checkpoint."),
   );
@@ -89,7 +91,7 @@ function history(job, redraw) {
   const queries = earlierQueries(job);
   if (!queries.length) return null;
   const clear = () => {
-    localStorage.removeItem(historySlot(job));
+    local.set(historySlot(job), null);
     redraw();
   };
   return h(

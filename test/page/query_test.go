@@ -1,0 +1,64 @@
+package main
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+)
+
+const oddScript = `
+CREATE TABLE t (id bigint, s text) WITH (connector = 'file', url = 'in/*.csv', watch = '1s');
+CREATE MATERIALIZED VIEW "order" AS SELECT id AS "where", s FROM t;
+CREATE MATERIALIZED VIEW revenue_of_each_customer_and_product_by_day AS SELECT id FROM t;`
+
+// testOddities covers unusual names, values, links and browser settings.
+func testOddities(t *testing.T, sabot string) {
+	dir := t.TempDir()
+	put(t, dir, "odd.sql", oddScript)
+	put(t, dir, "in/1.csv", "id,s\n6684121293811353602,<b>a   b</b>\n2,c\n")
+	page := start(t, dir, sabot, "run", "odd.sql", "--http", "127.0.0.1:0").page
+	b := open(t, page+"#/odd/constructor", 1400, 900, false)
+	b.wait("1 table, 2 views")
+	b.until(`document.querySelector(".relation[title=order]").innerText.includes("2 rows")`)
+	b.until(`document.querySelector(".relation[title$=day] .name-end").innerText.endsWith("by_day")`)
+	b.inspect("sql-long-names")
+
+	eval[bool](b, `["localStorage", "sessionStorage"].every((name) =>
+		Object.defineProperty(window, name, { get() { throw new Error("blocked") } }))`)
+	visit := func(fragment string) { eval[string](b, fmt.Sprintf("location.hash = %q", fragment)) }
+	visit("/odd/query")
+	b.until(editorRoot)
+	b.click(".editor")
+	b.complete("select s, avg(wher", "where")
+	b.complete(") from orde", "order")
+	b.do(chromedp.KeyEvent(" group by 1"))
+	b.until(editorRoot + `.textContent.includes('avg("where") from "order"')`)
+	b.click(".query button")
+	b.wait("<b>a   b</b>\t6684121293811353602", "avg by s", "History (1)")
+
+	visit("/odd/query?sql=select upper('why?')")
+	b.wait("WHY?")
+	visit("/odd/query?sql=select to_jsonb('x'::text), 'infinity'::timestamp, int4range(1, 3)")
+	b.wait("\"x\"\tinfinity\t[1,3)")
+	b.until(`!document.querySelector(".rows .number")`)
+	visit("/odd/query?sql=" + url.QueryEscape("select 1 in ("+strings.Repeat("1, ", 5000)+"1)"))
+	b.wait("too long for the page")
+	visit("/100%")
+	b.wait("100%")
+}
+
+const editorRoot = `document.querySelector(".editor")?.shadowRoot`
+
+// complete types into the editor, and accepts the first completion.
+func (b tab) complete(typed, want string) {
+	b.t.Helper()
+	b.do(chromedp.KeyEvent(typed))
+	b.until(fmt.Sprintf(`%s.querySelector(".cm-tooltip:not([class*=disabled]) [aria-selected]")
+		?.textContent.startsWith(%q)`, editorRoot, want))
+	b.picture("sql-completion")
+	b.do(chromedp.KeyEvent(kb.Tab))
+}
