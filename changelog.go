@@ -22,17 +22,6 @@ func (s *Stream) Changes() *Stream {
 	return out
 }
 
-// During keeps each row in the result while the wall clock is at or after the timestamp column from, and
-// before the timestamp column until. A null bound is no bound. The output is a changelog without event
-// time, in which rows come and go as time passes. A row stays in state, under the given name, until its
-// period is over. Each bound that passes reads all rows of its key, so the bounds themselves are a good key.
-func (k *Keyed) During(name, from, until string) *Stream {
-	out, n := k.stream.then(plan.KindDuring, name, nil)
-	n.Period = []string{from, until}
-	out.job.requireName(n, "During")
-	return out
-}
-
 // Final buffers a changelog and emits the rows that remain when the input ends. An append-only
 // stream passes through immediately. The name identifies the operator's state.
 //

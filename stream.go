@@ -134,6 +134,15 @@ func (s *Stream) KeyBy(columns ...string) *Keyed {
 	return &Keyed{out}
 }
 
+// columns returns the names of the key.
+func (k *Keyed) columns() []string {
+	n := k.stream.node
+	for n.Kind == plan.KindUnion {
+		n = k.stream.job.nodes[n.Inputs[0]]
+	}
+	return n.Key
+}
+
 // Stream returns the rows without a key. They stay in their lanes.
 func (k *Keyed) Stream() *Stream { return k.stream }
 

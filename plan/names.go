@@ -59,7 +59,14 @@ func (n *Node) Editable() (*Node, References) {
 	detach(&n)
 	r.optional(&n.Filter)
 	r.Exprs = append(r.Exprs, detachAll(&n.Project)...)
-	r.Columns = append(detachAll(&n.Key), detachAll(&n.Period)...)
+	r.Columns = detachAll(&n.Key)
+	if detach(&n.During) {
+		r.Columns = append(r.Columns, &n.During.Stamp)
+		r.optional(&n.During.Where)
+		for _, w := range detachAll(&n.During.Watches) {
+			r.Exprs = append(append(r.Exprs, &w.Value), detachAll(&w.Offsets)...)
+		}
+	}
 	if detach(&n.Source) {
 		r.optional(&n.Source.TimeExpr)
 	}

@@ -182,7 +182,7 @@ type Node struct {
 	Over      *OverSpec      `json:"over,omitempty"`
 	Changes   *ChangesSpec   `json:"changes,omitempty"`
 	Normalize *NormalizeSpec `json:"normalize,omitempty"`
-	Period    []string       `json:"period,omitempty"` // the columns of its inclusive start and its exclusive end
+	During    *DuringSpec    `json:"during,omitempty"`
 	View      *ViewSpec      `json:"view,omitempty"`
 	Index     *IndexSpec     `json:"index,omitempty"`
 	Carry     []string       `json:"carry,omitempty"` // the columns whose invalid values do not fail a row here

@@ -19,7 +19,7 @@ const (
 	KindFinal     NodeKind = "final"     // the rows that remain of a changelog at the end of input
 	KindView      NodeKind = "view"      // View: the current rows of its input, stored for readers of the bucket
 	KindIndex     NodeKind = "index"     // Index: the rows of a view in another order, for the same readers
-	KindDuring    NodeKind = "during"    // Period: the rows whose period contains the processing time
+	KindDuring    NodeKind = "during"    // During
 
 	// SQL adds these for joins that share their state.
 	KindCarry      NodeKind = "carry"       // Carry: appends CarriedColumn

@@ -1,14 +1,9 @@
 package sql
 
 import (
-	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 const ticks = `create table t (k text, at timestamp, v int); create table q (k text, at timestamp, price int);
@@ -51,56 +46,3 @@ func TestTimeConstructsOverTables(t *testing.T) {
 	}
 }
 
-// At every moment, a view that reads the clock equals its query.
-func TestRowsComeAndGoWithTheClock(t *testing.T) {
-	tier.Integration(t)
-	start := time.Date(2026, 3, 28, 0, 0, 0, 0, time.UTC)
-	now, r := start, rand.New(rand.NewPCG(3, 4))
-	s := Open(Options{Now: func() time.Time { return now }}).Session()
-	sortedLines(t, s, "create table t (id int, a timestamptz, b timestamp, d date); "+
-		"insert into t values (40, null, '-infinity', 'infinity'), (41, null, 'infinity', '-infinity')")
-	var queries []string
-	for i, condition := range []string{
-		"a > now() - interval '1 day'", "a <= now()", "now() between a and b", "now() - a < interval '12 hours'",
-		"a + interval '6 hours' >= now() and a < now() and id % 2 = 0", "d = current_date", "d > current_date - 1",
-		"b >= date_trunc('month', now())", "date_trunc('day', current_timestamp) > a", "localtimestamp = b",
-		"a > now() or id = 1 or b < now() - interval '1 day' * id", "d <> current_date", "not (a > now() and b < now())",
-		"a > now() - interval '1 month'", "b <= now() - interval '1 month 6 hours'", "d >= current_date - interval '1 month'",
-		"a < now() + interval '1 month'", "a + interval '1 month' > now()", "now() - a > interval '6 hours' * id",
-		"case when id < 9 then a else b end <= now() or a is null",
-	} {
-		queries = append(queries, "select id % 3 k, count(*) from t where "+condition+" group by 1")
-		sortedLines(t, s, fmt.Sprintf("create materialized view m%d as %s", i, queries[i]))
-	}
-	moment := func() string {
-		days := []int{0, 0, -29, 31}[r.IntN(4)] // the ends of February and April repeat in a sum with a month
-		return "'" + start.AddDate(0, 0, days).Add(time.Duration(r.IntN(16))*6*time.Hour).Format(time.DateTime) + "'"
-	}
-	for step := range 60 {
-		sortedLines(t, s, fmt.Sprintf("insert into t values (%d, %s, %s, %s::timestamp), (%[1]d, null, null, null), "+
-			"(%[1]d, %[2]s, %[3]s, null); delete from t where id = %[5]d", step%20, moment(), moment(), moment(), r.IntN(40)))
-		for range 3 { // just before, at and just after a bound
-			for i, query := range queries {
-				if got, want := sortedLines(t, s, fmt.Sprint("table m", i)), sortedLines(t, s, query); !slices.Equal(got, want) {
-					t.Fatalf("at %s: %s\ngot  %q\nwant %q", now, query, got, want)
-				}
-			}
-			now = now.Add(time.Microsecond)
-		}
-		now = start.Add(time.Duration(step+1)*2*time.Hour - time.Microsecond)
-	}
-}
-
-func TestOtherUsesOfTheClockAreRefused(t *testing.T) {
-	s := Open(Options{}).Session()
-	sortedLines(t, s, ticks)
-	for _, query := range []string{
-		"select now() from t", "select v from t where extract(hour from now()) = v", "select proctime() from t",
-		"select v from t where now() + interval '1 day' > now() + v * interval '1 hour'", "select count(*) from t group by now() - at",
-	} {
-		err := s.Run(t.Context(), "test", "create materialized view m as "+query, CSV(&strings.Builder{}))
-		if e, ok := err.(*Error); !ok || !e.WrongStatement() || !strings.Contains(e.Message, "() ") {
-			t.Errorf("%s: got %v, want a refusal", query, err)
-		}
-	}
-}

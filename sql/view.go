@@ -22,11 +22,12 @@ import (
 
 func (x *execution) createView(ctx context.Context, c *parser.CreateView) (tag string, err error) {
 	// A session keeps no history, but accepts the option, so that it can run the script of a job.
-	if _, err := declared.History(x.Source, c); err != nil {
+	options, err := declared.OptionsOfView(x.Source, c)
+	if err != nil {
 		return "", err
 	}
 	catalog := x.snapshot(ctx)
-	env := binder.Env{Zone: x.timeZone()}
+	env := binder.Env{Zone: x.timeZone(), ClockStep: options.Clock}
 	if !c.Materialized {
 		env.Now = x.now
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/arrange"
 	"github.com/sabot-stream/sabot/internal/operators/changelog"
+	"github.com/sabot-stream/sabot/internal/operators/during"
 	"github.com/sabot-stream/sabot/internal/operators/groupagg"
 	"github.com/sabot-stream/sabot/internal/operators/index"
 	"github.com/sabot-stream/sabot/internal/operators/join"
@@ -37,7 +38,7 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindLateRows:  stateless.LateKind{},
 	plan.KindProcess:   process.Kind{},
 	plan.KindChanges:   changelog.ChangesKind{},
-	plan.KindDuring:    changelog.DuringKind{},
+	plan.KindDuring:    during.Kind{},
 	plan.KindFinal:     changelog.FinalKind{},
 	plan.KindView:      changelog.ViewKind{},
 	plan.KindIndex:     index.Kind{},

@@ -84,7 +84,8 @@ func (c *compiler) bind(r *relation, generation int, key []string) (q *query, er
 	c.binding, c.inlined = append(c.binding, r), 0
 	defer func() { c.binding = c.binding[:len(c.binding)-1] }()
 	q = &query{relation: r, generation: generation, tables: map[string]*algebra.Table{}}
-	b := binder.New(binder.Env{Catalog: mentionRecorder{catalog{c, generation}, q}, Zone: r.zone}, r.text)
+	env := binder.Env{Catalog: mentionRecorder{catalog{c, generation}, q}, Zone: r.zone, ClockStep: r.options.Clock}
+	b := binder.New(env, r.text)
 	q.binder = b
 	if r.view == nil {
 		q.bound, err = bindInserts(b, r)
@@ -321,7 +322,7 @@ func (c *compiler) view(r *relation) (*view, error) {
 	if q.Aggregates != nil && endsInAggregation(c.Upstream(v.computed)) {
 		c.Decisions[replaysKey+q.Prefix] = "true"
 	}
-	spec := plan.ViewSpec{Name: r.name, History: r.history}
+	spec := plan.ViewSpec{Name: r.name, History: r.options.History}
 	if !slices.Equal(q.named(), q.Outputs) {
 		for k, o := range q.published {
 			spec.Published = append(spec.Published, plan.PublishedColumn{Name: q.schema.Field(k).Name, Stored: o.Name})

@@ -99,7 +99,7 @@ func (m mover) trial(q *result) *result {
 func (m mover) mayStartOver(q *result) bool {
 	// A sink would be written again. A renamed view could not be read during its build, and a history would end.
 	key := resultKey + q.name
-	if !q.IsView || m.Earlier[key] != m.Decisions[key] || q.history > 0 {
+	if !q.IsView || m.Earlier[key] != m.Decisions[key] || q.options.History > 0 {
 		return false
 	}
 	if slices.ContainsFunc(q.Plan.Nodes, func(n algebra.StoredNode) bool { return n.Lookup }) {

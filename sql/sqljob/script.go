@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/kernel"
@@ -84,8 +83,8 @@ type relation struct {
 	view    *parser.CreateView
 	stream  *sabot.Stream
 
-	history  time.Duration // of a materialized view
-	indexes  []*index      // of a materialized view
+	options  declared.ViewOptions // of a materialized view
+	indexes  []*index             // of a materialized view
 	comments []comment
 	follows  reference // of a table that stands for the view of another job
 }
@@ -231,7 +230,7 @@ func (s *Script) create(src *source, statement parser.Statement, text string,
 	case *parser.CreateView:
 		r.name = c.Name[len(c.Name)-1].Normalized()
 		r.view = c
-		if r.history, err = declared.History(src.text, c); err != nil {
+		if r.options, err = declared.OptionsOfView(src.text, c); err != nil {
 			return err
 		}
 		if s.declare(r, c.IfNotExists) && c.Materialized {

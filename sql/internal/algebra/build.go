@@ -79,7 +79,7 @@ func (b *builder) node(n *Node) *sabot.Stream {
 	case LookupOp:
 		return b.lookup(n)
 	case DuringOp:
-		return in.KeyBy(n.Keys...).During(b.name("clock"), n.Keys[0], n.Keys[1])
+		return sabot.Stamp(b.name("clock"), b.keyBy(in, n.Keys), *n.During)
 	case UnionOp:
 		return b.union(n)
 	case TopOp:

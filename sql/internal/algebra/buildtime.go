@@ -13,8 +13,9 @@ import (
 func checkClock(root *Node) error {
 	switch free := root.Free(); {
 	case free[Now]:
-		return errors.New("in a query that is kept up to date, now() and current_date can only be compared with a " +
-			"column in WHERE, as in at > now() - interval '1 day', and only in the time zone UTC if days are involved")
+		return errors.New("this use of now() may change the result all the time: compare it with a column, round it " +
+			"as in date_trunc('hour', now()), or advance the clock in steps with " +
+			"CREATE MATERIALIZED VIEW name WITH (clock = '1m') AS ...")
 	case free[ProcTime]:
 		return errors.New("proctime() can only be the time of tumbling windows that are aggregated, or follow " +
 			"FOR SYSTEM_TIME AS OF")

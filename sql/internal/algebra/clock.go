@@ -2,149 +2,181 @@ package algebra
 
 import (
 	"slices"
-	"time"
-
-	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
 
-const day = 24 * time.Hour
-
-// filterByClock replaces conditions on now() with the periods in which each row satisfies them. For a
-// given row, a condition can change only at a few times, so one probe decides each period between them.
-// Other uses of the clock remain, and Build reports them.
-func (p *timePlanner) filterByClock(n *Node) *Node {
-	if n.Op != FilterOp || !slices.Contains(n.reads(), Now) {
-		return p.derive(n)
-	}
-	timed, others := partition(n.Exprs, readsClock)
-	breakpoints, ok := p.breakpoints(combine(plan.OpAnd, timed))
-	if !ok {
-		return p.derive(n)
-	}
-	var finite []any
-	for _, t := range breakpoints {
-		finite = append(finite, plan.Cast(plan.If(plan.Call("isfinite", t), t, nil), types.TimestampTZ))
-	}
-	times := p.Define("breakpoints", plan.Call("array_sort", plan.Call("array_distinct",
-		plan.Call("array_remove", plan.Call("array", finite...), nil))))
-	from, until := p.New("from", types.TimestampTZ), p.New("until", types.TimestampTZ)
-	periods := &Node{Op: UnnestOp, Inputs: []*Node{n.Inputs[0].Filter(others...).Extend(times)}, Exprs: []plan.Expr{
-		plan.Call("array_prepend", nil, plan.Col(times.Name)).As(from),
-		plan.Col(times.Name).As(until), // shorter, so the last period has no end
-	}}
-	probe := plan.Coalesce(plan.Col(from), plan.Col(until).Sub(time.Microsecond), time.Unix(0, 0))
-	valid := periods.Filter(substitute(timed, map[string]plan.Expr{Now: plan.Cast(probe, types.TimestampTZ)})...)
-	return p.derive(&Node{Op: DuringOp, Inputs: []*Node{valid}, Keys: []string{from, until}})
-}
+// The clock is planned in three steps:
+//
+//  1. hoistClock moves each value that changes all the time, such as now() - at, up to where it is compared or
+//     rounded.
+//  2. stampRows puts a DuringOp below each operator that reads the clock. The operator reads its stamp instead.
+//     clockAnalysis finds the watches that tell when a stamp is out of date.
+//  3. keyStampedRows partitions these operators, once their columns are known.
+//
+// Any other use of the clock remains, and Build reports it.
 
 func readsClock(e plan.Expr) bool { return slices.Contains(e.Columns(), Now) }
 
-// breakpoints returns times that include all at which the value of e changes. It returns false unless e
-// reads the clock only in comparisons with values that do not.
-func (c *Columns) breakpoints(e plan.Expr) (times []plan.Expr, ok bool) {
-	if e.Op == plan.OpNe {
-		e.Op = plan.OpEq
+func (o *optimizer) stampRows(root *Node, keep []string) *Node {
+	if !root.Free()[Now] {
+		return root
 	}
-	all := comparisons(e)
-	for _, comparison := range all {
-		value, clock, atValue := comparison.Args[0], comparison.Args[1], comparison.Op == plan.OpLe
-		if readsClock(value) {
-			value, clock, atValue = clock, value, !atValue
+	// A column that nothing reads must neither be refused, nor turn a stream into a changelog.
+	live := map[string]bool{}
+	for _, n := range postorder(prune(root, keep)) {
+		for _, name := range n.defines() {
+			live[name] = true
 		}
-		if !readsClock(clock) {
+	}
+	return o.transform(root, func(n *Node) *Node {
+		if !slices.Contains(n.reads(), Now) {
+			return n
+		}
+		var stamped *Node
+		switch n.Op {
+		case FilterOp:
+			stamped = o.filterByClock(n.Inputs[0], n.Exprs)
+		case JoinOp:
+			stamped = o.joinByClock(n)
+		case ProjectOp, AggregateOp:
+			return o.computeByClock(n, live)
+		case UnnestOp, WindowOp:
+			stamped = o.computeByClock(n, live)
+		default:
+			return n
+		}
+		return stamped.Project(Refs(n.Columns())...) // without the stamps
+	})
+}
+
+// stamp returns the rows of n with a stamp for some expressions, and these expressions with the stamp in
+// place of the clock. It returns false unless they change in steps that the columns of n determine.
+func (c *Columns) stamp(n *Node, exprs []plan.Expr) (_ *Node, stamped []plan.Expr, ok bool) {
+	watches, ok := c.watchesOf(n, exprs...)
+	if !ok {
+		return n, exprs, false
+	}
+	column := c.Define("clock", plan.Cast(nil, types.TimestampTZ))
+	atStamp := map[string]plan.Expr{Now: plan.Col(column.Name)}
+	spec := &plan.DuringSpec{Stamp: column.Name}
+	for _, w := range watches {
+		w.Value, w.Offsets = substitute([]plan.Expr{w.Value}, atStamp)[0], substitute(w.Offsets, atStamp)
+		spec.Watches = append(spec.Watches, w)
+	}
+	return &Node{Op: DuringOp, Inputs: []*Node{n.Extend(column)}, During: spec}, substitute(exprs, atStamp), true
+}
+
+// filterByClock applies the other conditions first, so that fewer rows are stored, unless a condition on the clock
+// may guard them.
+func (c *Columns) filterByClock(in *Node, conditions []plan.Expr) *Node {
+	first := slices.IndexFunc(conditions, readsClock)
+	if first < 0 {
+		return in.Filter(conditions...)
+	}
+	early, timed := partition(conditions[first:], func(e plan.Expr) bool { return c.isTotal(e) })
+	n, timed, ok := c.stamp(in.Filter(slices.Concat(conditions[:first], early)...), timed)
+	if ok {
+		n.During.Where = new(combine(plan.OpAnd, timed))
+	}
+	return n.Filter(timed...)
+}
+
+// computeByClock stamps the input of an operator for its expressions, and for the filters of its aggregates.
+func (c *Columns) computeByClock(original *Node, live map[string]bool) *Node {
+	n := original.with(original.Inputs[0])
+	n.Exprs, n.Aggs = slices.Clone(n.Exprs), slices.Clone(n.Aggs)
+	var places []*plan.Expr
+	for i, e := range n.Exprs {
+		if live[e.Name] && readsClock(e) {
+			places = append(places, &n.Exprs[i])
+		}
+	}
+	for i, a := range n.Aggs {
+		if live[a.Name] && a.Filter != nil && readsClock(*a.Filter) {
+			n.Aggs[i].Filter = new(*a.Filter)
+			places = append(places, n.Aggs[i].Filter)
+		}
+	}
+	n.Inputs[0] = c.stampInPlace(n.Inputs[0], places)
+	return n
+}
+
+func (c *Columns) stampInPlace(n *Node, places []*plan.Expr) *Node {
+	if places == nil {
+		return n
+	}
+	var exprs []plan.Expr
+	for _, e := range places {
+		exprs = append(exprs, *e)
+	}
+	n, exprs, _ = c.stamp(n, exprs) // Build reports a clock that remains
+	for i, e := range places {
+		*e = exprs[i]
+	}
+	return n
+}
+
+// joinByClock stamps the inputs of a join, or filters the pairs of an inner join.
+func (c *Columns) joinByClock(original *Node) *Node {
+	n := original.with(slices.Clone(original.Inputs)...)
+	n.Exprs = slices.Clone(n.Exprs)
+	var onPairs []plan.Expr
+	if n.Kind == plan.InnerJoin {
+		onPairs, n.Exprs = partition(n.Exprs, func(e plan.Expr) bool { return c.needsPairs(original, e) })
+	}
+	var places [2][]*plan.Expr
+	for i, e := range n.Exprs {
+		if side, ok := c.stampedSide(original, e); ok {
+			places[side] = append(places[side], &n.Exprs[i])
+		}
+	}
+	for side, in := range n.Inputs {
+		n.Inputs[side] = c.stampInPlace(in, places[side])
+	}
+	return c.filterByClock(n, onPairs)
+}
+
+// needsPairs reports whether a condition of a join must be watched for each pair of rows.
+func (c *Columns) needsPairs(join *Node, condition plan.Expr) bool {
+	_, ok := c.stampedSide(join, condition)
+	return !ok && readsClock(condition)
+}
+
+// stampedSide returns the input of a join whose stamp should stand for the clock in a condition. A new stamp
+// replaces all pairs of its row. For a condition on both inputs, that is worthwhile only if it is a join key,
+// or if the join is full and so has no other form.
+func (c *Columns) stampedSide(join *Node, condition plan.Expr) (side int, ok bool) {
+	timed := []plan.Expr{condition}
+	if operands, _ := equality(condition); operands != nil {
+		timed = operands
+	}
+	timed, _ = partition(timed, readsClock)
+	for side, in := range join.Inputs {
+		if len(timed) == 0 || (join.Kind != plan.FullJoin && !over(in.Columns())(timed[0])) {
 			continue
 		}
-		if readsClock(value) {
-			return nil, false
-		}
-		if t, _ := c.TypeOf(clock); clock.Op == plan.OpSub && t != nil && types.IsInterval(t) &&
-			!readsClock(clock.Args[1]) { // the age of a row, in which a month has 30 days
-			age := plan.Lit(time.Microsecond).Mul(plan.Cast(plan.Cast(value, types.Interval), types.Int64))
-			clock, value = clock.Args[0], plan.Cast(clock.Args[1], types.TimestampTZ).Add(age)
-		}
-		if t, _ := c.TypeOf(value); t != nil && (t.ID() == arrow.DATE32 || t.ID() == arrow.TIMESTAMP) {
-			value = plan.If(plan.Call("isfinite", value), value, nil)
-		}
-		value = plan.Cast(value, types.TimestampTZ)
-		if !atValue {
-			value = value.Add(time.Microsecond)
-		}
-		found := c.crossings(clock, value)
-		times = append(times, found...)
-		if found == nil {
-			return nil, false
+		if _, ok := c.watchesOf(in, condition); ok {
+			return side, true
 		}
 	}
-	for i := 0; all == nil && i < len(e.Args); i++ {
-		found, ok := c.breakpoints(e.Args[i])
-		times = append(times, found...)
-		if !ok {
-			return nil, false
-		}
-	}
-	return times, e.Column != Now
+	return 0, false
 }
 
-// crossings returns times that include all at which clock >= value changes, or nil for an unknown
-// expression of the clock.
-func (c *Columns) crossings(clock, value plan.Expr) []plan.Expr {
-	clock, shift := shifted(clock)
-	if shift != 0 {
-		value = value.Sub(shift)
-	}
-	before := value.Sub(time.Microsecond)
-	switch a := clock.Args; {
-	case clock.Column == Now:
-		return []plan.Expr{value}
-	case clock.Op == plan.OpCast && clock.Type == types.ArrowName(types.Date):
-		return c.crossings(a[0], plan.TruncateTime(before, day).Add(day))
-	case clock.Op == plan.OpAdd && !readsClock(a[0]):
-		return c.sumCrossings(a[1], a[0], value)
-	case clock.Op == plan.OpAdd && !readsClock(a[1]):
-		return c.sumCrossings(a[0], a[1], value)
-	case clock.Op == plan.OpSub && !readsClock(a[1]):
-		return c.sumCrossings(a[0], a[1].Neg(), value)
-	case clock.Func == "date_trunc" && len(a) == 2 && a[0].Lit.Kind == "string":
-		unit := "1 " + a[0].Lit.Str
-		if a[0].Lit.Str == "quarter" {
-			unit = "3 months"
+// keyStampedRows chooses the keys of each DuringOp of a pruned plan. A timer reads all rows of its key, so
+// few rows may share one.
+func (c *Columns) keyStampedRows(root *Node) {
+	for _, n := range postorder(root) {
+		if n.Op != DuringOp {
+			continue
 		}
-		return c.crossings(a[1], plan.Call(clock.Func, a[0], before).Add(plan.Cast(unit, types.Interval)))
-	}
-	return nil
-}
-
-// sumCrossings is like crossings for clock + addend, where addend is an interval or a number of days.
-func (c *Columns) sumCrossings(clock, addend, value plan.Expr) (times []plan.Expr) {
-	switch t, err := c.TypeOf(addend); {
-	case err == nil && types.IsInteger(t):
-		return c.crossings(clock, value.Sub(plan.Lit(day).Mul(addend)))
-	case err != nil || !types.IsInterval(t):
-		return nil
-	}
-	// Months are added first, and move a day that the resulting month lacks to its last one. The sum
-	// therefore skips the last days of some months, and passes the last day of others up to four times.
-	months := plan.Call("date_trunc", "month", addend)
-	value = value.Sub(addend.Sub(months))
-	first := value.Sub(months)
-	candidates := []plan.Expr{plan.If(first.Add(months).Eq(value), first, plan.TruncateTime(first, day).Add(day))}
-	for days := range time.Duration(3) {
-		again := first.Add((days + 1) * day)
-		repeats := again.Add(months).Eq(value)
-		candidates = append(candidates, plan.If(repeats, again, nil),
-			plan.If(repeats, plan.TruncateTime(again, day), nil))
-	}
-	for _, candidate := range candidates {
-		found := c.crossings(clock, candidate)
-		if times = append(times, found...); found == nil || len(times) > maxBreakpoints {
-			return nil
+		columns := n.Columns()
+		if unique := c.estimates.uniqueKeys(n); len(unique) > 0 {
+			columns = unique[0]
 		}
+		n.Keys, _ = partition(columns, func(column string) bool {
+			return column != n.During.Stamp && types.CheckComparable(c.Type(column)) == nil
+		})
 	}
-	return times
 }
-
-// maxBreakpoints allows two intervals with months in a row. Each multiplies the size of the plan.
-const maxBreakpoints = 49

@@ -15,7 +15,7 @@ import (
 )
 
 // These pseudo-columns stand for the clock in a query that is kept up to date. No operator has them, so
-// planTime must replace every use.
+// Optimize must replace every use.
 const (
 	Now      = "now()"
 	ProcTime = "proctime()"

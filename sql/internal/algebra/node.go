@@ -25,11 +25,11 @@ const (
 	WindowOp              // appends Aggs over Frame, partitioned by Keys and in Order
 	UnnestOp              // appends the elements of Exprs in step, and perhaps Position
 
-	// These operators use time. Only the time planner, in time.go, creates or removes them.
+	// These operators use time. Only Optimize creates or removes them.
 	TimeWindowOp // appends the bounds of Window; sessions are partitioned by Keys
 	AsOfOp       // see AsOf
 	LookupOp     // see Lookup
-	DuringOp     // keeps a row while the clock is between the two Keys
+	DuringOp     // stamps each row as During says, partitioned by Keys; see clock.go
 
 	// DeltaJoinOp joins its first input, whose rows the Keys identify, with each of the others. It has their Kinds,
 	// and the equalities of all as Exprs.
@@ -60,6 +60,8 @@ type Node struct {
 	KeepFirst bool         `json:",omitzero"` // the top row is the earliest in event time
 	Greatest  bool         `json:",omitzero"` // the top row has the greatest values in the columns in use, as in the as-of operator
 	Lookup    bool         `json:",omitzero"` // the scan is the right input of a LookupOp
+
+	During *plan.DuringSpec `json:",omitzero"`
 
 	Moving string          `json:",omitzero"` // of a join: the name of the input for plan.JoinSpec.DynamicFilter
 	Shared *SharedJoin     `json:",omitzero"` // the join whose result a scan reads
@@ -169,6 +171,9 @@ func (n *Node) reads() (names []string) {
 	names = append(ColumnsOf(n.Exprs...), n.Keys...)
 	for _, a := range n.Aggs {
 		names = append(names, a.Columns()...)
+	}
+	if n.During != nil {
+		names = append(names, n.During.Columns()...)
 	}
 	if n.Op == TimeWindowOp {
 		names = append(names, n.Window.Time)

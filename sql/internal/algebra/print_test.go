@@ -86,6 +86,9 @@ func describe(n *algebra.Node) string {
 		add(w.Size > 0, "size %s slide %s", w.Size, w.Slide)
 		add(w.Gap > 0, "gap %s", w.Gap)
 	}
+	if n.During != nil {
+		add(true, "watches [%s]", list(n.During.Watches, func(w plan.Watch) string { return w.Value.Text() }))
+	}
 	if n.Within != nil {
 		add(true, "within %s before, %s after", n.Within.Before, n.Within.After)
 	}

@@ -53,7 +53,7 @@ type timePlanner struct {
 	traits  map[*Node]traits // of the planned nodes
 }
 
-// planTime removes the time windows, as-of joins and uses of the clock from an optimized plan.
+// planTime removes the time windows and as-of joins from an optimized plan.
 func (c *Columns) planTime(root *Node) *Node {
 	return (&timePlanner{c, map[*Node]*Node{}, map[*Node]traits{}}).plan(root)
 }
@@ -83,7 +83,7 @@ func (p *timePlanner) rewrite(original *Node) *Node {
 	case JoinOp:
 		return p.boundJoin(n)
 	case FilterOp:
-		return p.filterByClock(p.topN(n))
+		return p.derive(p.topN(n))
 	case AggregateOp:
 		if windows := p.regroup(n); windows != nil {
 			return windows

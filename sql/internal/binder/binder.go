@@ -62,6 +62,9 @@ type Env struct {
 	Zone       string      // the session time zone, as calendar.SQLZone takes it; empty: UTC
 	Parameters []plan.Expr // the values of $1, $2 and so on; a string literal adopts the type of its context
 
+	// ClockStep makes now() advance in steps in a query that is kept up to date; 0: continuously.
+	ClockStep time.Duration
+
 	LiteralZone string // the time zone of timestamptz literals; defaults to Zone
 
 	Style settings.Style // of the session

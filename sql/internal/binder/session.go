@@ -3,6 +3,7 @@ package binder
 import (
 	"cmp"
 	"strings"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -79,9 +80,22 @@ func (b *Binder) sessionValue(n *parser.Name) (e plan.Expr, ok bool) {
 func (b *Binder) now() plan.Expr {
 	b.ReadsClock = true
 	if b.env.Now.IsZero() {
-		return plan.Col(algebra.Now)
+		return b.steppedClock()
 	}
 	return plan.Cast(plan.Lit(b.env.Now), types.TimestampTZ)
+}
+
+// steppedClock rounds the clock down to a multiple of Env.ClockStep. Whole days begin at local midnight.
+func (b *Binder) steppedClock() plan.Expr {
+	now, step, zone := plan.Col(algebra.Now), b.env.ClockStep, b.env.Zone
+	switch {
+	case step == 0:
+		return now
+	case step%(24*time.Hour) == 0 && zone != "":
+		day := plan.Cast(plan.TruncateTime(plan.Call("timezone", zone, now), step), types.Timestamp)
+		return plan.Call("timezone", zone, day)
+	}
+	return plan.TruncateTime(now, step)
 }
 
 var clockTypes = map[string]arrow.DataType{

@@ -1,0 +1,249 @@
+package during
+
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/timers"
+)
+
+// during is the operator. The timer of a row is set to the last microsecond of its period, because a timer
+// fires once the clock has passed it.
+type during struct {
+	lane     operator.Lane
+	in       operator.RowType
+	schedule *schedule
+	keys     *objstate.Keys
+	rows     *rowstore.Set
+	timers   *objstate.Timers
+	out      *rowstore.ChangeBuilder
+	stamps   []int64 // of the rows in out
+
+	slots  []uint32
+	sel    []int32
+	hashes []uint64
+}
+
+// storedRow locates a row in the state.
+type storedRow struct{ slot, entry uint32 }
+
+// Batch implements operator.Operator.
+func (d *during) Batch(_ int, b *batch.Batch, out operator.Collector) error {
+	defer b.Release()
+	d.sel = operator.Selected(b, d.sel)
+	inserts := slices.DeleteFunc(slices.Clone(d.sel), func(row int32) bool { return operator.SignAt(b.Signs, row) < 0 })
+	periods, err := d.schedule.periodsAt(int64(base.TimeOf(d.lane.Now())), b.Cols, inserts)
+	if err != nil {
+		return err
+	}
+	d.slots = d.keys.Slots(b.Hashes, b.Keys, b.Sel, d.slots)
+	d.rows.BindRows(b)
+	d.hashes = d.rows.Hashes(d.sel, d.hashes)
+	var visible []int32
+	stamps := make([]int64, b.N)
+	for k, row := range d.sel {
+		var p period
+		stored := storedRow{d.slots[k], d.rows.Find(d.slots[k], row, d.hashes[k])}
+		if operator.SignAt(b.Signs, row) < 0 {
+			p = d.retract(stored)
+		} else {
+			p = d.insert(stored, row, periods[0])
+			periods = periods[1:]
+		}
+		if p.visible() {
+			visible = append(visible, row)
+			stamps[row] = p.stamp
+		}
+	}
+	if len(visible) == 0 {
+		return nil
+	}
+	b.Retain()
+	return out.Emit(d.stamped(batch.Select(b, visible), stamps))
+}
+
+// stamped returns b with other stamps, and without event times. It consumes b.
+func (d *during) stamped(b *batch.Batch, stamps []int64) *batch.Batch {
+	columns := slices.Clone(b.Cols)
+	for i, c := range columns {
+		if i == d.schedule.stamp {
+			columns[i] = timestamps(stamps)
+		} else {
+			c.Retain()
+		}
+	}
+	b = batch.Derive(b, b.Schema, columns)
+	b.Times = nil
+	return b
+}
+
+func (d *during) cell(column int, r storedRow) *int64 {
+	return &d.rows.Entries.Cols[column].Ints[r.entry]
+}
+
+func (d *during) exists(r storedRow) bool {
+	return r.entry != objstate.NoSlot && *d.cell(copiesColumn, r) > 0
+}
+
+func (d *during) periodOf(r storedRow) period {
+	return period{*d.cell(stampColumn, r), *d.cell(untilColumn, r), outcome(*d.cell(outcomeColumn, r))}
+}
+
+func (d *during) setPeriod(r storedRow, p period) {
+	d.rows.Entries.Touch(r.entry)
+	*d.cell(stampColumn, r), *d.cell(untilColumn, r) = p.stamp, p.until
+	*d.cell(outcomeColumn, r) = int64(p.outcome)
+	if p.until < never {
+		d.timers.Set(timers.Timer{At: base.Time(p.until - 1), Slot: r.slot})
+	}
+}
+
+func (d *during) needsState(p period) bool { return p.until < never || (p.visible() && d.in.Changelog) }
+
+// insert counts a row of the bound batch, and returns its period. A further copy gets that of the first.
+func (d *during) insert(r storedRow, row int32, current period) period {
+	if !d.exists(r) {
+		if !d.needsState(current) {
+			return current
+		}
+		if r.entry == objstate.NoSlot {
+			r.entry = d.rows.Add(r.slot, row)
+		}
+		d.setPeriod(r, current)
+	}
+	d.rows.Entries.Touch(r.entry)
+	*d.cell(copiesColumn, r)++
+	return d.periodOf(r)
+}
+
+// retract removes one copy of a row, and returns its period.
+func (d *during) retract(r storedRow) period {
+	if !d.exists(r) { // it has expired
+		return period{}
+	}
+	p := d.periodOf(r)
+	d.rows.Entries.Touch(r.entry)
+	*d.cell(copiesColumn, r)--
+	if d.exists(r) {
+		return p
+	}
+	if p.until < never && d.appendEnding(nil, r.slot, p.until) == nil { // the rows of a key share their timers
+		d.timers.Cancel(timers.Timer{At: base.Time(p.until - 1), Slot: r.slot})
+	}
+	d.rows.Remove(r.slot, r.entry)
+	return p
+}
+
+// appendEnding appends the rows of a key whose period ends at until.
+func (d *during) appendEnding(dst []storedRow, slot uint32, until int64) []storedRow {
+	for entry := range d.rows.Entries.Of(slot) {
+		if r := (storedRow{slot, entry}); d.exists(r) && *d.cell(untilColumn, r) == until {
+			dst = append(dst, r)
+		}
+	}
+	return dst
+}
+
+// Watermark implements operator.Operator.
+func (*during) Watermark(base.Time, operator.Collector) error { return nil }
+
+// NextTick implements operator.Ticker.
+func (d *during) NextTick() (base.Time, bool) {
+	at, ok := d.timers.Next()
+	return at + 1, ok && at < base.EndOfTime-1
+}
+
+// Tick implements operator.Ticker. After a pause, each row moves straight to its current period.
+func (d *during) Tick(now base.Time, out operator.Collector) error {
+	out = stamping{out, d}
+	var due []storedRow
+	for {
+		t, more := d.timers.Pop(now)
+		if more {
+			due = d.appendEnding(due, t.Slot, int64(t.At+1))
+		}
+		if more && len(due) < operator.EvictEvery {
+			continue
+		}
+		if err := d.advance(due, int64(now), out); err != nil || !more {
+			return err
+		}
+		due = due[:0]
+		if !d.keys.Complete() {
+			if err := d.keys.Reclaim(); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// advance replaces the rows whose period is over.
+func (d *during) advance(due []storedRow, now int64, out operator.Collector) error {
+	if len(due) == 0 {
+		return nil
+	}
+	builder := batch.NewBuilder(d.in.Columns)
+	for _, r := range due {
+		d.rows.AppendRow(builder, 0, d.rows.Entries.Cols, r.entry)
+	}
+	columns := builder.Drain()
+	defer vector.Release(columns)
+	periods, err := d.schedule.periodsAt(now, columns, operator.Iota(len(due)))
+	if err != nil {
+		return err
+	}
+	for i, r := range due {
+		was, p := d.periodOf(r), periods[i]
+		// A stamp at which the filter passes is as good as a later one, and spares the sinks an update.
+		if was.outcome == passes && p.outcome == passes {
+			p.stamp = was.stamp
+		} else if err := d.replace(r, was, p, out); err != nil {
+			return err
+		}
+		d.setPeriod(r, p)
+		if !d.needsState(p) {
+			*d.cell(copiesColumn, r) = 0
+			d.rows.Remove(r.slot, r.entry)
+		}
+	}
+	return d.out.Flush(out)
+}
+
+func (d *during) replace(r storedRow, was, now period, out operator.Collector) error {
+	if err := d.emit(r, was, -1, out); err != nil {
+		return err
+	}
+	return d.emit(r, now, 1, out)
+}
+
+// emit emits all copies of a row, if it is visible in a period.
+func (d *during) emit(r storedRow, p period, sign int8, out operator.Collector) error {
+	if !p.visible() {
+		return nil
+	}
+	for range *d.cell(copiesColumn, r) {
+		d.rows.AppendRow(d.out.Builder, 0, d.rows.Entries.Cols, r.entry)
+		d.stamps = append(d.stamps, p.stamp)
+		if err := d.out.Add(sign, 0, d.keys.Hash(r.slot), d.keys.Key(r.slot), out); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// stamping is a collector that completes the batches of during.out.
+type stamping struct {
+	operator.Collector
+	d *during
+}
+
+func (s stamping) Emit(b *batch.Batch) error {
+	b = s.d.stamped(b, s.d.stamps)
+	s.d.stamps = nil // the batch owns them
+	return s.Collector.Emit(b)
+}

@@ -1,0 +1,105 @@
+package during
+
+import (
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Kind implements operator.Kind for plan.KindDuring.
+type Kind struct{}
+
+// A stored row begins with its period and its number of copies.
+const (
+	stampColumn = iota
+	untilColumn
+	outcomeColumn
+	copiesColumn
+	ownColumns
+)
+
+var ownFields = []arrow.Field{
+	{Name: ":stamp", Type: types.Int64}, {Name: ":until", Type: types.Int64}, {Name: ":outcome", Type: types.Int64},
+	operator.CopiesColumn,
+}
+
+const rowsTable = "during"
+
+// Bind implements operator.Kind.
+func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	reads := slices.Concat(in[0].Key, n.During.Columns())
+	out := operator.RowType{Columns: in[0].Columns, Reads: [][]string{reads}, Passes: true}
+	out.Traits = operator.Traits{Changelog: true, Unique: in[0].Unique, Firings: in[0].Firings}
+	for _, name := range reads {
+		if _, err := in[0].Field(name); err != nil {
+			return out, err
+		}
+	}
+	_, err := newSchedule(n.During, in[0].Columns)
+	return out, err
+}
+
+// Tables implements operator.Kind.
+func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
+	rows := operator.TableOf(n, rowsTable, "", "rows")
+	rows.Columns = append(operator.ColumnsOf(ownFields),
+		rowstore.NewColumnar(n.In[0].Columns.Fields(), ownColumns).Columns()...)
+	rows.Terms = []*pb.Term{{Name: "period", Value: describe(n.Spec.During)}}
+	steps := operator.TableOf(n, operator.TimersTable, operator.ClockTimers, "timers of processing time")
+	steps.Timers = []*pb.Timer{{Name: "until", ProcessingTime: true}}
+	steps.Needs = rows.Name
+	return []*pb.Table{rows, steps}, nil
+}
+
+func describe(spec *plan.DuringSpec) (text string) {
+	if spec.Where != nil {
+		return spec.Where.Text()
+	}
+	for _, w := range spec.Watches {
+		text += "[" + w.Value.Text() + "]"
+	}
+	return text
+}
+
+// Open implements operator.Kind.
+func (k Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	s, err := newSchedule(n.Spec.During, n.In[0].Columns)
+	if err != nil {
+		return nil, err
+	}
+	tables, _ := k.Tables(n)
+	d := &during{lane: lane, in: n.In[0], schedule: s, keys: lane.Store.Keys(), out: rowstore.NewChangeBuilder(n.Out)}
+	rows := rowstore.NewPacked(n.In[0].Columns.Fields(), ownColumns)
+	d.rows = rowstore.NewSet(rows, d.keys.Entries(rows.Spec(n.Spec.Name, ownFields...)), -1, nil)
+	d.timers = d.keys.Timers(tables[1].Name, true)
+	return d, nil
+}
+
+// View implements operator.Kind.
+func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
+	switch t.Kind {
+	case rowsTable:
+		return rowstore.ViewRows(t, ownColumns, false)
+	case operator.TimersTable:
+		s, err := operator.NewStoredTable(t)
+		if err != nil {
+			return nil, err
+		}
+		return s.ViewTimers(), nil
+	}
+	return nil, operator.UnknownTable(n, t)
+}
+
+// Retention implements operator.Retainer.
+func (Kind) Retention(n *operator.Node) ([]string, error) {
+	if n.In[0].Changelog && n.Spec.During.Where == nil {
+		return []string{"each row, until it is retracted"}, nil
+	}
+	return []string{"each row, until the clock has passed its period"}, nil
+}
