@@ -152,6 +152,9 @@ func (d *during) appendEnding(dst []storedRow, slot uint32, until int64) []store
 // Watermark implements operator.Operator.
 func (*during) Watermark(base.Time, operator.Collector) error { return nil }
 
+// StopsForSnapshots implements operator.SnapshotTicker. Otherwise, a commit could have two dates for today.
+func (*during) StopsForSnapshots() {}
+
 // NextTick implements operator.Ticker.
 func (d *during) NextTick() (base.Time, bool) {
 	at, ok := d.timers.Next()

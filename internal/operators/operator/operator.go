@@ -29,6 +29,13 @@ type Ticker interface {
 	Tick(now base.Time, out Collector) error
 }
 
+// SnapshotTicker is a Ticker whose processing time stands still from when a worker starts a snapshot until the
+// barrier has passed. All such operators of the worker are thus at the same instant in each checkpoint.
+type SnapshotTicker interface {
+	Ticker
+	StopsForSnapshots()
+}
+
 // Flusher is implemented by operators that hold changes back, so that rows which change several times
 // between two checkpoints are emitted once.
 type Flusher interface {

@@ -89,6 +89,11 @@ func (l *keyedLane) announce() error {
 // take handles a barrier, a truncation, or a batch and its watermark.
 func (l *keyedLane) take(ev exchange.Event) error {
 	if ev.Barrier != 0 {
+		if len(l.tickers) > 0 { // the snapshot must have all that was due when it was triggered
+			if err := l.tick(); err != nil {
+				return err
+			}
+		}
 		p, err := l.freeze(ev.Barrier)
 		if err != nil {
 			return err
@@ -206,10 +211,19 @@ func (l *keyedLane) copySome() bool {
 // noteEnd records whether all rows have been processed and all windows have fired.
 func (l *keyedLane) noteEnd() { l.ended = l.watermark == base.EndOfTime && !l.backfilling() }
 
+// now returns the processing time of an operator, and reports whether that stands still.
+func (n *node) now(snapshots *snapshotter, passed exchange.Snapshot) (now time.Time, stopped bool) {
+	if _, ok := n.op.(operator.SnapshotTicker); ok {
+		return snapshots.timeAfter(passed)
+	}
+	return snapshots.clock.Now(), false
+}
+
 // tick runs the operators whose processing-time timers are due.
 func (l *keyedLane) tick() error {
-	now := base.TimeOf(l.clock.Now())
 	for _, n := range l.tickers {
+		instant, _ := n.now(l.snapshots, l.passed)
+		now := base.TimeOf(instant)
 		if at, ok := n.op.(operator.Ticker).NextTick(); ok && at <= now {
 			if err := n.tick(now); err != nil {
 				return err
@@ -227,7 +241,8 @@ func (l *keyedLane) tick() error {
 func (l *keyedLane) wait(ctx context.Context) {
 	next, some := base.EndOfTime, false
 	for _, n := range l.tickers {
-		if at, ok := n.op.(operator.Ticker).NextTick(); ok {
+		_, stopped := n.now(l.snapshots, l.passed) // the barrier then ends the wait
+		if at, ok := n.op.(operator.Ticker).NextTick(); ok && !stopped {
 			next, some = min(next, at), true
 		}
 	}

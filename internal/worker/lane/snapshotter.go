@@ -3,14 +3,17 @@ package lane
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/exchange"
 )
 
 // snapshotter coordinates a snapshot within a group. It first lets buffering lanes flush early,
 // then requests the barrier from the sources, and finally collects a part from every lane.
 type snapshotter struct {
+	clock      clock.Clock
 	lanes      int
 	buffering  []chan struct{} // wakes the lanes that buffer changes
 	triggered  atomic.Uint64   // number of the barrier for which they prepare
@@ -22,13 +25,14 @@ type snapshotter struct {
 
 	mu    sync.Mutex
 	held  bool          // value of hold for the triggered barrier
+	at    time.Time     // when it was triggered
 	next  chan struct{} // closed when triggered changes
 	parts []*part
 }
 
 // newSnapshotter returns a snapshotter whose lanes and wakes the caller must still set.
-func newSnapshotter(hold bool) *snapshotter {
-	c := &snapshotter{complete: make(chan *Snapshot, 1), next: make(chan struct{})}
+func newSnapshotter(hold bool, clock clock.Clock) *snapshotter {
+	c := &snapshotter{clock: clock, complete: make(chan *Snapshot, 1), next: make(chan struct{})}
 	c.hold.Store(hold)
 	return c
 }
@@ -37,6 +41,7 @@ func newSnapshotter(hold bool) *snapshotter {
 func (c *snapshotter) trigger(n exchange.Snapshot, hold bool) {
 	c.mu.Lock()
 	c.held = hold
+	c.at = c.clock.Now()
 	c.unprepared.Store(int64(len(c.buffering)))
 	c.triggered.Store(uint64(n))
 	close(c.next)
@@ -49,6 +54,17 @@ func (c *snapshotter) trigger(n exchange.Snapshot, hold bool) {
 		c.request()
 	}
 	base.Signal(c.buffering...)
+}
+
+// timeAfter returns the time of an operator.SnapshotTicker whose lane has passed a barrier, and reports
+// whether it stands still. The lock ensures that no lane has seen a later time than a snapshot gets.
+func (c *snapshotter) timeAfter(passed exchange.Snapshot) (now time.Time, stopped bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if exchange.Snapshot(c.triggered.Load()) > passed {
+		return c.at, true
+	}
+	return c.clock.Now(), false
 }
 
 // latest returns the number of the last requested snapshot, and a channel that the next request

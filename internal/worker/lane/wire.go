@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
@@ -120,12 +121,16 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		v := &viewLog{table: spec.Name, history: spec.View.History, held: l.held}
 		l.viewLogs, log = append(l.viewLogs, v), v.add
 	}
+	now := func() time.Time {
+		instant, _ := node.now(b.set.snapshots, l.passed)
+		return instant
+	}
 	op, err := kind.Open(&n.Node, operator.Lane{
 		Log:         log,
 		Input:       func(in int) operator.Operator { return l.operator(b.opt.Graph.Nodes[spec.Inputs[in]].Spec.Name) },
 		Filter:      newRuntimeFilter(n, node),
 		Store:       state.Store,
-		Now:         b.opt.Clock.Now,
+		Now:         now,
 		Closed:      checkpoint.ClosedOf(b.manifest, spec.Name),
 		Latest:      b.latest,
 		Truncations: truncationsOf(b.manifest, spec),
