@@ -310,7 +310,7 @@ func (k *Keys) memory() usage {
 		u = u.add(usage{allocated: n, live: n})
 	}
 	for _, t := range k.timers {
-		n, removed := timerBytes*int64(t.set.Len()), 4*timerBytes*int64(len(t.removed))
+		n, removed := timerBytes*int64(t.set.Len())+t.set.Overhead(), 4*timerBytes*int64(len(t.removed))
 		u = u.add(usage{allocated: n + removed, live: n + removed, uncommitted: removed})
 	}
 	return u

@@ -1,7 +1,7 @@
 package timers
 
 import (
-	"cmp"
+	"container/heap"
 	"slices"
 
 	"github.com/sabot-stream/sabot/internal/base"
@@ -19,7 +19,7 @@ type Set struct {
 	live      int
 	intervals map[int64]*interval
 	cache     [256]*interval // direct-mapped cache of intervals
-	order     []*interval    // all intervals, ascending
+	order     intervalHeap   // all intervals
 	dirty     []*interval    // intervals with timers added since Changes; may include recycled intervals
 	spare     []*interval    // pool of past intervals
 	pooled    int            // entries of all spare intervals
@@ -31,6 +31,13 @@ func NewSet() *Set { return &Set{intervals: map[int64]*interval{}} }
 
 // Len returns the number of timers that are set.
 func (s *Set) Len() int { return s.live }
+
+// intervalBytes estimates the memory of an interval with few timers.
+const intervalBytes = 320
+
+// Overhead estimates the bytes that the set needs in addition to a few for each timer. They dominate if the
+// timers are seconds apart.
+func (s *Set) Overhead() int64 { return intervalBytes * int64(min(len(s.order), s.live)) }
 
 // Add sets a timer, which the next call to Changes will report. It returns false if the timer was
 // already set.
@@ -95,8 +102,7 @@ func (s *Set) ensure(number int64) *interval {
 	}
 	v.reset(number)
 	s.intervals[number] = v
-	i, _ := slices.BinarySearchFunc(s.order, number, func(v *interval, n int64) int { return cmp.Compare(v.number, n) })
-	s.order = slices.Insert(s.order, i, v)
+	heap.Push(&s.order, v)
 	return v
 }
 
@@ -106,9 +112,7 @@ const maxPooledEntries = 4 << 20
 // removeFirst removes the earliest interval, which must have no live timers. It pools the interval
 // unless its hash set was oversized.
 func (s *Set) removeFirst() {
-	v := s.order[0]
-	s.order[0] = nil
-	s.order = s.order[1:] // reslice, because there may be thousands to shift
+	v := heap.Pop(&s.order).(*interval)
 	delete(s.intervals, v.number)
 	if cache := &s.cache[uint64(v.number)%uint64(len(s.cache))]; *cache == v {
 		*cache = nil
@@ -132,16 +136,16 @@ func (s *Set) find(t Timer) (v *interval, at int, is state) {
 // Within calls yield for each timer in the closed range [lo,hi], in no particular order. inStore
 // reports whether the timer is stored. yield must not modify the set.
 func (s *Set) Within(lo, hi base.Time, yield func(t Timer, inStore bool)) {
-	for _, v := range s.order {
-		if v.number < intervalOf(lo) || v.number > intervalOf(hi) {
-			continue
+	s.order.visit(0, intervalOf(hi), func(v *interval) {
+		if v.number < intervalOf(lo) {
+			return
 		}
 		for _, e := range v.entries {
 			if t := v.timer(e); e.set() && t.At >= lo && t.At <= hi {
 				yield(t, e.state() == stored)
 			}
 		}
-	}
+	})
 }
 
 // MarkUnstored undoes the effect of Load on a timer that was added since the last call to Changes.
@@ -162,7 +166,24 @@ func (s *Set) Remove(t Timer) (was, inStore bool) {
 	s.live--
 	v.drop(at)
 	v.compact(&s.sorter)
+	if len(s.order) > 2*s.live+maxEmptyIntervals {
+		s.removeEmpty()
+	}
 	return true, is == stored
+}
+
+// maxEmptyIntervals keeps removeEmpty from running for small sets.
+const maxEmptyIntervals = 1024
+
+// removeEmpty frees the intervals of canceled timers, which the clock may not reach for months.
+func (s *Set) removeEmpty() {
+	s.order = slices.DeleteFunc(s.order, func(v *interval) bool { return v.live == 0 })
+	heap.Init(&s.order)
+	s.intervals = make(map[int64]*interval, len(s.order))
+	for _, v := range s.order {
+		s.intervals[v.number] = v
+	}
+	clear(s.cache[:])
 }
 
 // first returns the earliest interval with a timer that is set, or nil if there is none.

@@ -278,3 +278,30 @@ func TestComing(t *testing.T) {
 		}
 	}
 }
+
+func TestScatteredTimers(t *testing.T) {
+	const n = 10_000
+	s := NewSet()
+	timer := func(i int) Timer { return Timer{At: base.Time(i * intervalWidth)} }
+	for i := range n {
+		s.Add(timer(i * 7919 % n))
+	}
+	for i := range n {
+		if i%100 != 0 {
+			s.Remove(timer(i))
+		}
+	}
+	if len(s.intervals) > n/4 {
+		t.Errorf("%d timers keep %d intervals", s.Len(), len(s.intervals))
+	}
+	within := 0
+	s.Within(timer(100).At, timer(1000).At, func(Timer, bool) { within++ })
+	if within != 10 {
+		t.Errorf("Within has found %d timers, want 10", within)
+	}
+	for i := 0; i < n; i += 100 {
+		if got, _, ok := s.Pop(base.EndOfTime); !ok || got != timer(i) {
+			t.Fatalf("got %v, want %v", got, timer(i))
+		}
+	}
+}
