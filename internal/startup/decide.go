@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // Decide returns the course of a start, a refusal, or the next fact that it needs. It does no I/O,
@@ -144,7 +145,7 @@ func (a *attempt) chooseCourse() (err error) {
 		return a.input.Err
 	case old == nil:
 		return a.newRun(a.run)
-	case finished && !a.hasMore(old):
+	case finished && !a.hasMore(old) && !a.followsClock():
 		return a.resume(old)
 	case finished:
 		if old, err = reopened(old); err != nil {
@@ -165,6 +166,15 @@ func (a *attempt) chooseCourse() (err error) {
 		a.noticeKeptTypes(old)
 	}
 	return a.resume(old)
+}
+
+// followsClock reports whether a finished job must run again, because its results may have changed with the
+// time. A result that is published when the input ends is meant to stay, and a standby has just seen the end.
+func (a *attempt) followsClock() bool {
+	has := func(kind plan.NodeKind) bool {
+		return slices.ContainsFunc(a.Plan.Nodes, func(n *plan.Node) bool { return n.Kind == kind })
+	}
+	return has(plan.KindDuring) && !has(plan.KindFinal) && !a.flags.wasStandby() && !a.flags.Drain
 }
 
 // complete adds what every course but Finished ends with.

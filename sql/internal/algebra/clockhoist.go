@@ -91,6 +91,9 @@ func (c *Columns) hoistProjection(in *Node, exprs []plan.Expr) hoisted {
 	for _, e := range substitute(moving, copies) {
 		definitions[e.Name] = e
 	}
+	if kept == nil && in.Table == unit { // a join then drops this input
+		return hoisted{in, definitions}
+	}
 	return hoisted{in.Project(kept...), definitions}
 }
 

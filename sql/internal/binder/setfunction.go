@@ -181,6 +181,9 @@ func (b *Binder) unnest(in *algebra.Node, lists []plan.Expr, position string) *a
 	if len(lists) > 1 || series.Func != "generate_series" {
 		return n
 	}
+	if a := series.Args; len(a) == 3 && a[2].Lit.Kind == "string" && b.Type(series.Name).ID() == arrow.TIMESTAMP {
+		series.Args = []plan.Expr{a[0], a[1], asDuration(a[2])}
+	}
 	if a := series.Args; len(a) == 3 && a[2].Lit.Kind == "duration" && a[2].Lit.Int > 0 {
 		return b.timeSeries(in, series, position)
 	}
@@ -212,6 +215,18 @@ func (b *Binder) unnest(in *algebra.Node, lists []plan.Expr, position string) *a
 		return n
 	}
 	return n.Extend(start.Sub(first).Div(step).Add(1).As(position))
+}
+
+// asDuration converts a string literal if it is an interval of a fixed length.
+func asDuration(literal plan.Expr) plan.Expr {
+	v, ok := types.Parse(types.Interval, literal.Lit.Str)
+	if !ok || types.IntervalOf(v.Bytes).Months != 0 {
+		return literal
+	}
+	if micros, ok := types.IntervalOf(v.Bytes).TotalMicros(); ok {
+		literal.Lit = plan.Literal{Kind: "duration", Int: micros}
+	}
+	return literal
 }
 
 // timeSeries computes a series of times with a fixed step from a series of integers.
