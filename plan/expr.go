@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -184,6 +185,15 @@ func Extract(part string, v any) Expr {
 // Reinterpret is a function for generated plans. It returns the bytes of its first argument unchecked, with
 // the type of its second. The parser rejects it, because arbitrary bytes are not valid values of most types.
 const Reinterpret = "$reinterpret"
+
+// Assert is a function for the filters of generated plans. It takes a number of violations and a message.
+// It returns true if that number is 0. Otherwise it fails, which stops a job whatever its limit for bad rows.
+const Assert = "$assert"
+
+// Calls reports whether e or any of its operands calls a function.
+func (e Expr) Calls(function string) bool {
+	return e.Func == function || slices.ContainsFunc(e.Args, func(a Expr) bool { return a.Calls(function) })
+}
 
 // Call calls a scalar function by its name in job files, as in Call("lower", Col("city")).
 // docs/functions.md lists all functions.

@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
 	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/internal/declared"
 	"github.com/sabot-stream/sabot/sql/internal/pgtypes"
 	"github.com/sabot-stream/sabot/sql/internal/published"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -28,10 +29,15 @@ import (
 // explain shows the operators that would keep the query of a statement up to date, and their state.
 func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) error {
 	q, _ := e.Statement.(*parser.Query)
-	view := false
+	view, env := false, binder.Env{Parameters: x.Parameters}
 	switch s := e.Statement.(type) {
 	case *parser.CreateView:
+		options, err := declared.OptionsOfView(x.Source, s)
+		if err != nil {
+			return err
+		}
 		q, view = s.Query, s.Materialized
+		env.ClockStep, env.MaxDepth = options.Clock, options.MaxDepth
 	case *parser.Insert:
 		q = s.Query
 	}
@@ -40,7 +46,7 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 	}
 	catalog := x.snapshot(ctx)
 	catalog.asJob = true
-	b := catalog.binderFor(binder.Env{Parameters: x.Parameters})
+	b := catalog.binderFor(env)
 	r, err := b.Query(q)
 	if x.jobs.InUse() && !view {
 		// A query over the views of a job runs once, so the time is a constant that can bound an index scan.

@@ -45,4 +45,3 @@ func TestTimeConstructsOverTables(t *testing.T) {
 		}
 	}
 }
-

@@ -27,7 +27,7 @@ func (x *execution) createView(ctx context.Context, c *parser.CreateView) (tag s
 		return "", err
 	}
 	catalog := x.snapshot(ctx)
-	env := binder.Env{Zone: x.timeZone(), ClockStep: options.Clock}
+	env := binder.Env{Zone: x.timeZone(), ClockStep: options.Clock, MaxDepth: options.MaxDepth}
 	if !c.Materialized {
 		env.Now = x.now
 	}

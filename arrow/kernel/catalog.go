@@ -60,6 +60,9 @@ func findFunction(name string, argTypes []arrow.DataType) (function, bool) {
 	if name == plan.Reinterpret {
 		return takes(2, 2, reinterpretOf), true
 	}
+	if name == plan.Assert {
+		return takes(2, 2, assertOf).partial(1), true
+	}
 	if name == lookupFunction {
 		return takes(2, 2, lookupOf), true
 	}

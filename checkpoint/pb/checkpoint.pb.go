@@ -2034,6 +2034,7 @@ type Described struct {
 	Keeps     []string               `protobuf:"bytes,4,rep,name=keeps,proto3" json:"keeps,omitempty"`          // description of the node's state
 	Key       []string               `protobuf:"bytes,5,rep,name=key,proto3" json:"key,omitempty"`              // partitioning key of its stage
 	Publishes bool                   `protobuf:"varint,6,opt,name=publishes,proto3" json:"publishes,omitempty"` // the node is a committed sink
+	Asserts   bool                   `protobuf:"varint,7,opt,name=asserts,proto3" json:"asserts,omitempty"`     // a row that fails in it stops the job; see plan.Assert
 	// These tell a recovery, which runs without the job's program, what to expect of a source or sink.
 	Transient     bool   `protobuf:"varint,250,opt,name=transient,proto3" json:"transient,omitempty"`                     // the source cannot read committed rows again
 	FollowsLog    bool   `protobuf:"varint,251,opt,name=follows_log,json=followsLog,proto3" json:"follows_log,omitempty"` // the source captures a table from a log that is released at each commit
@@ -2113,6 +2114,13 @@ func (x *Described) GetKey() []string {
 func (x *Described) GetPublishes() bool {
 	if x != nil {
 		return x.Publishes
+	}
+	return false
+}
+
+func (x *Described) GetAsserts() bool {
+	if x != nil {
+		return x.Asserts
 	}
 	return false
 }
@@ -8548,14 +8556,15 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05cells\x18\x01 \x03(\tR\x05cells\x12\x1e\n" +
 	"\n" +
 	"retraction\x18\x02 \x01(\bR\n" +
-	"retraction\"\xbc\x02\n" +
+	"retraction\"\xd6\x02\n" +
 	"\tDescribed\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05stage\x18\x02 \x01(\rR\x05stage\x12\x18\n" +
 	"\acolumns\x18\x03 \x01(\tR\acolumns\x12\x14\n" +
 	"\x05keeps\x18\x04 \x03(\tR\x05keeps\x12\x10\n" +
 	"\x03key\x18\x05 \x03(\tR\x03key\x12\x1c\n" +
-	"\tpublishes\x18\x06 \x01(\bR\tpublishes\x12\x1d\n" +
+	"\tpublishes\x18\x06 \x01(\bR\tpublishes\x12\x18\n" +
+	"\aasserts\x18\a \x01(\bR\aasserts\x12\x1d\n" +
 	"\ttransient\x18\xfa\x01 \x01(\bR\ttransient\x12 \n" +
 	"\vfollows_log\x18\xfb\x01 \x01(\bR\n" +
 	"followsLog\x12\x15\n" +

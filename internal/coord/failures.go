@@ -36,6 +36,8 @@ func (m *Machine) tooManyFailing(manifest *pb.Manifest, reports []*pb.Report) er
 		case publishes(manifest, o.Name): // omitting either row would make the destination arbitrary
 			return base.WithKind(base.Invalid, fmt.Errorf("sink %q, at %s: %s\nUse a key that identifies the rows, or "+
 				"correct them at their source, and start the job again", label, cause.Example, cause.Reason))
+		case asserts(manifest, o.Name): // the result would lack an unknown number of rows
+			return base.WithKind(base.Invalid, fmt.Errorf("%q: %s", label, cause.Reason))
 		case failOnBad:
 			problem = fmt.Sprintf("operator %q fails on %s (stopped by --on-bad-record fail)",
 				label, english.Plural(int(failing), "row", ""))
@@ -86,6 +88,10 @@ func (m *Machine) applyAsPartial(manifest *pb.Manifest, reports []*pb.Report) ch
 		r.Partial = true
 	}
 	return m.apply(manifest, reports...)
+}
+
+func asserts(manifest *pb.Manifest, name string) bool {
+	return slices.ContainsFunc(manifest.Described, func(n *pb.Described) bool { return n.Asserts && n.Name == name })
 }
 
 // publishes reports whether a node is a committed sink.

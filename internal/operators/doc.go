@@ -2,6 +2,7 @@
 // state:
 //
 //	stateless   filters, projections, unions, Go functions
+//	during      expressions of the wall clock
 //	groupagg    hash aggregation
 //	window      windowed aggregation
 //	join        stream, as-of and lookup joins

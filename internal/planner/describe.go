@@ -119,6 +119,7 @@ func (g *Graph) Described() (out []*pb.Described) {
 				Key:       st.keys(),
 				Keeps:     operators.Retention(&n.Node),
 				Publishes: n.Spec.Publishes(),
+				Asserts:   n.Spec.Filter != nil && n.Spec.Filter.Calls(plan.Assert),
 				Transient: connectors.OfSource(n.Spec.Impl).Transient,
 			}
 			_, d.FollowsLog = connectors.AsCapture(n.Spec.Impl)

@@ -1,6 +1,7 @@
 package sqljob
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -84,7 +85,9 @@ func (c *compiler) bind(r *relation, generation int, key []string) (q *query, er
 	c.binding, c.inlined = append(c.binding, r), 0
 	defer func() { c.binding = c.binding[:len(c.binding)-1] }()
 	q = &query{relation: r, generation: generation, tables: map[string]*algebra.Table{}}
-	env := binder.Env{Catalog: mentionRecorder{catalog{c, generation}, q}, Zone: r.zone, ClockStep: r.options.Clock}
+	env := binder.Env{Catalog: mentionRecorder{catalog{c, generation}, q}, Zone: r.zone}
+	env.ClockStep = cmp.Or(r.options.Clock, r.defaults.Clock)
+	env.MaxDepth = cmp.Or(r.options.MaxDepth, r.defaults.MaxDepth)
 	b := binder.New(env, r.text)
 	q.binder = b
 	if r.view == nil {
@@ -173,6 +176,9 @@ func (c *compiler) build(q *result, outputs []output) (*sabot.Stream, error) {
 		}
 	}
 	root, columns, err := q.Plan.Load(tables)
+	if err == nil {
+		err = algebra.CheckClock(root)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -416,6 +416,8 @@ func (s *Script) configure(src *source, o *declared.Options, given *option.Node)
 		"params":       handled,
 		"dead_letters": handled,
 		"max_bad":      func(v option.Value) { s.job.MaxBad(frontend.Percentage(v)) },
+		"clock":        src.defaults.SetClock,
+		"max_depth":    src.defaults.SetMaxDepth,
 		"timezone": func(v option.Value) {
 			var session settings.Values
 			if err := session.Set("timezone", v.Text()); err != nil {

@@ -17,6 +17,8 @@ import (
 type source struct {
 	file, text string
 	zone       string // from SET TIME ZONE, for all of them; empty: UTC
+
+	defaults declared.ViewOptions // from SET, also for INSERT statements
 }
 
 func (s *source) place(offset int) string {

@@ -18,7 +18,7 @@ import (
 func (c *Columns) Build(job *sabot.Job, prefix string, root *Node) *sabot.Stream {
 	b := &builder{Columns: c, job: job, prefix: prefix, counts: map[string]int{}, streams: map[*Node]*sabot.Stream{}}
 	b.parents = parentsOf(root)
-	if err := checkClock(root); err != nil {
+	if err := CheckClock(root); err != nil {
 		job.Problem(prefix, err)
 	}
 	for _, n := range postorder(root) {

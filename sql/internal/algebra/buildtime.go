@@ -9,8 +9,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// checkClock returns an error if an optimized plan uses the clock in a way that cannot be kept up to date.
-func checkClock(root *Node) error {
+// CheckClock returns an error if an optimized plan uses the clock in a way that cannot be kept up to date.
+func CheckClock(root *Node) error {
 	switch free := root.Free(); {
 	case free[Now]:
 		return errors.New("this use of now() may change the result all the time: compare it with a column, round it " +

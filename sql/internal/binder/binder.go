@@ -64,6 +64,8 @@ type Env struct {
 
 	// ClockStep makes now() advance in steps in a query that is kept up to date; 0: continuously.
 	ClockStep time.Duration
+	// MaxDepth limits the steps of a recursive query that is kept up to date; 0: DefaultMaxDepth.
+	MaxDepth int
 
 	LiteralZone string // the time zone of timestamptz literals; defaults to Zone
 

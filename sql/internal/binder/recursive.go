@@ -43,9 +43,6 @@ func (b *Binder) recursiveUnion(cte parser.CTE) *parser.SetOperation {
 	q, name := cte.Query, cte.Name.Normalized()
 	union, ok := q.Body.(*parser.SetOperation)
 	switch {
-	case b.env.Now.IsZero():
-		b.fail(&cte.Name, sqlstate.Unsupported,
-			"a recursive query cannot be kept up to date: run it once, or use CREATE VIEW")
 	case q.With != nil, q.OrderBy != nil, q.Limit != nil, q.Offset != nil:
 		b.unsupported(q, "WITH, ORDER BY, LIMIT or OFFSET around the UNION of a recursive query")
 	case !ok, union.Op != "union", references(union.Left, name) > 0, references(union.Right, name) > 1:
@@ -58,6 +55,9 @@ func (b *Binder) recursiveUnion(cte parser.CTE) *parser.SetOperation {
 // recursive binds a query that reads its own name. If it also reads columns of an enclosing query,
 // it runs for all their values at once, and each row carries the values to which it belongs.
 func (b *Binder) recursive(cte parser.CTE, outer *scope, bind func(parser.QueryBody, *scope) Relation) Relation {
+	if b.env.Now.IsZero() {
+		return b.unrolled(cte, outer, bind)
+	}
 	union := b.recursiveUnion(cte)
 	guards := b.guards
 	b.guards = nil // their conditions are not known before the enclosing query runs
@@ -81,19 +81,23 @@ func (b *Binder) recursive(cte parser.CTE, outer *scope, bind func(parser.QueryB
 	if correlated != nil {
 		step = bindStep(correlated)
 	}
-	if len(step.Outputs) != len(initial.Outputs) {
-		b.fail(union.Right, sqlstate.SyntaxError, "the queries of UNION have %d and %d columns",
-			len(initial.Outputs), len(step.Outputs))
-	}
-	for i := 0; rec.Distinct && i < len(initial.Outputs); i++ {
-		b.checkComparable(union.Right, plan.Col(initial.Outputs[i].Column))
-	}
+	b.checkStep(union, initial, step)
 	rec.Result = &algebra.Records{Schema: rec.Working.Schema}
 	domain := b.domainOf(&cte.Name, correlated, outer)
 	rec.Initial = b.recursiveTerm(union.Left, initial, domain, rec.Result.Schema)
 	rec.Step = b.recursiveTerm(union.Right, step, domain, rec.Result.Schema)
 	b.Recursions = append(b.Recursions, rec)
 	return b.scanRecords(rec.Result, initial, correlated)
+}
+
+func (b *Binder) checkStep(union *parser.SetOperation, initial, step Relation) {
+	if len(step.Outputs) != len(initial.Outputs) {
+		b.fail(union.Right, sqlstate.SyntaxError, "the queries of UNION have %d and %d columns",
+			len(initial.Outputs), len(step.Outputs))
+	}
+	for i := 0; !union.All && i < len(initial.Outputs); i++ {
+		b.checkComparable(union.Right, plan.Col(initial.Outputs[i].Column))
+	}
 }
 
 // checkIndependent refuses the recursions inside a step that read its working table. They are

@@ -185,20 +185,3 @@ func (o *Options) Destination(n option.Node) option.Sink {
 	}
 	return c.Sink(o.Value(c.Name, &n))
 }
-
-// ViewOptions are the options of a materialized view.
-type ViewOptions struct {
-	History time.Duration // how long its changes are kept
-	Clock   time.Duration // see binder.Env.ClockStep
-}
-
-// OptionsOfView decodes the WITH clause of a view.
-func OptionsOfView(text string, c *parser.CreateView) (v ViewOptions, err error) {
-	o := &Options{Source: text}
-	o.Value("a materialized view", o.Tree(c.Start, c.Options)).Decode(option.Fields{"history": &v.History, "clock": &v.Clock})
-	if o.Err == nil && v.Clock != 0 && v.Clock < time.Second {
-		return v, &parser.Error{Source: text, Offset: c.Start, State: sqlstate.InvalidParameter,
-			Message: "the clock of a view needs steps of at least a second, as in clock = '1m'"}
-	}
-	return v, o.Err
-}
