@@ -67,6 +67,7 @@ var cliffs = []cliff{
 	{"backfill_join", backfillJoin(true)},
 	{"backfill_keyless", backfillJoin(false)},
 	{"keys", (*benchmark).keys},
+	{"clock", (*benchmark).clock},
 	{"lookup", (*benchmark).lookup},
 }
 

@@ -19,9 +19,13 @@ type runningJob struct {
 }
 
 // whileRunning starts a process, waits until it is idle, calls f, and stops the process.
-func (j *job) whileRunning(ctx context.Context, f func(runningJob) error) (err error) {
+func (j *job) whileRunning(ctx context.Context, f func(runningJob) error) error {
 	// Frequent checkpoints only shorten the wait for each commit.
-	cmd, err := j.start(ctx, "--checkpoint", "200ms")
+	return j.whileRunningWith(ctx, []string{"--checkpoint", "200ms"}, f)
+}
+
+func (j *job) whileRunningWith(ctx context.Context, flags []string, f func(runningJob) error) (err error) {
+	cmd, err := j.start(ctx, flags...)
 	if err != nil {
 		return err
 	}
