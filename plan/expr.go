@@ -186,8 +186,8 @@ func Extract(part string, v any) Expr {
 // the type of its second. The parser rejects it, because arbitrary bytes are not valid values of most types.
 const Reinterpret = "$reinterpret"
 
-// Assert is a function for the filters of generated plans. It takes a number of violations and a message.
-// It returns true if that number is 0. Otherwise it fails, which stops a job whatever its limit for bad rows.
+// Assert is the function assert for the filters of generated plans. Its failure stops a job, whatever the limit
+// for bad rows.
 const Assert = "$assert"
 
 // Calls reports whether e or any of its operands calls a function.

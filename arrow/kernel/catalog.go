@@ -61,7 +61,8 @@ func findFunction(name string, argTypes []arrow.DataType) (function, bool) {
 		return takes(2, 2, reinterpretOf), true
 	}
 	if name == plan.Assert {
-		return takes(2, 2, assertOf).partial(1), true
+		f, ok := findBuiltIn("assert", argTypes)
+		return f.partial(1), ok
 	}
 	if name == lookupFunction {
 		return takes(2, 2, lookupOf), true

@@ -3,6 +3,7 @@ package algebra
 import (
 	"slices"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -13,7 +14,7 @@ func (c *Columns) FailUnlessEmpty(n, excess *Node, message string) *Node {
 	// and the second keeps the conditions of the enclosing query from hiding it.
 	found, passed := c.New("excess", types.Int64), c.New("passed", types.Int64)
 	none := excess.Aggregate(nil, plan.Agg{Func: plan.CountAgg, Name: found}).
-		Filter(plan.Call(plan.Assert, plan.Col(found), message)).
+		Filter(plan.Call(plan.Assert, plan.Col(found).Eq(0), message, string(sqlstate.LimitExceeded))).
 		Aggregate(nil, plan.Agg{Func: plan.CountAgg, Name: passed}).
 		Filter(plan.Col(passed).Lt(0))
 	var nulls []plan.Expr

@@ -77,7 +77,8 @@ func (b *Binder) isVectorAsList(e plan.Expr) bool {
 
 // subscriptShift returns what must be added to a subscript of an array to get that of its list.
 func (b *Binder) subscriptShift(at node, e plan.Expr) plan.Expr {
-	switch a := e.Args; {
+	a := e.Args
+	switch {
 	case b.boundOf(e) == fromOne:
 		return plan.Lit(int32(0))
 	case b.boundOf(e) == fromZero:
