@@ -3,7 +3,6 @@ package jobfile_test
 import (
 	"compress/gzip"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,13 +11,15 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sql"
 )
 
-// A recipe is a heading with a job, its input and its output.
+// A recipe is a heading with a job, its input files, and a block with the rows of its view.
 var (
 	recipeFile = regexp.MustCompile("(?s)```(?:csv|json|text) (\\S+)\n(.*?)```")
-	recipeURL  = regexp.MustCompile(`url: (\w)`)
+	recipeJob  = regexp.MustCompile("(?s)```sql\n(.*?MATERIALIZED VIEW (\\w+).*?)```")
 )
 
 // maxRecipe is the number of lines that a job of the cookbook may have.
@@ -37,7 +38,7 @@ func TestCookbook(t *testing.T) {
 	for i, recipe := range recipes {
 		title, _, _ := strings.Cut(recipe, "\n")
 		t.Run(strings.ReplaceAll(title, ",", ""), func(t *testing.T) {
-			job, files := yamlBlock.FindStringSubmatch(recipe), map[string]string{}
+			job, files := recipeJob.FindStringSubmatch(recipe), map[string]string{}
 			for _, f := range recipeFile.FindAllStringSubmatch(recipe, -1) {
 				files[f[1]] = f[2]
 				if strings.HasSuffix(f[1], ".gz") {
@@ -49,22 +50,25 @@ func TestCookbook(t *testing.T) {
 					files[f[1]] = compressed.String()
 				}
 			}
-			if job == nil || files["out"] == "" {
+			if job == nil || files[job[2]] == "" {
 				t.Fatalf("recipe %d has no job or no output", i+1)
 			}
 			if n := strings.Count(job[1], "\n"); n > maxRecipe {
 				t.Errorf("the job has %d lines, want at most %d", n, maxRecipe)
 			}
-			want := strings.Split(strings.TrimSpace(files["out"]), "\n")
-			delete(files, "out")
-			f := newFolder(t, files)
-			parsed := jobfile.Parse("job.yaml", []byte(recipeURL.ReplaceAllString(job[1], "url: "+f.path+"/$1")), nil)
-			options := run.Options{Bucket: filepath.Join(f.path, "state"), UntilIdle: strings.Contains(recipe, "--until-idle")}
-			if _, err := run.Run(t.Context(), parsed, options); err != nil {
+			want := slices.Sorted(strings.Lines(files[job[2]]))
+			delete(files, job[2])
+			t.Chdir(newFolder(t, files).path)
+			options := run.Options{Store: mem.New(), UntilIdle: strings.Contains(recipe, "--until-idle")}
+			if _, err := run.Run(t.Context(), jobfile.Parse("job.sql", []byte(job[1]), nil), options); err != nil {
 				t.Fatal(err)
 			}
-			slices.Sort(want)
-			if d := cmp.Diff(want, slices.Compact(f.lines("out/[^.]*"))); d != "" { // each file has a header
+			var got strings.Builder
+			session := sql.Open(sql.Options{Bucket: options.Store, Job: "job"}).Session()
+			if err := session.Run(t.Context(), "query", "select * from "+job[2], sql.CSV(&got)); err != nil {
+				t.Fatal(err)
+			}
+			if d := cmp.Diff(want, slices.Sorted(strings.Lines(got.String()))); d != "" {
 				t.Errorf("output (-want +got):\n%s", d)
 			}
 		})

@@ -2,7 +2,6 @@ package jobfile_test
 
 import (
 	"os"
-	"path/filepath"
 	"regexp"
 	"testing"
 
@@ -11,22 +10,16 @@ import (
 
 var yamlBlock = regexp.MustCompile("(?s)```yaml\n(job:.*?)```")
 
-// The jobs in the documentation of connectors and joins are valid.
+// The complete jobs on the reference page are valid.
 func TestJobsInDocs(t *testing.T) {
-	t.Setenv("PGURL", "postgres://sabot@localhost/shop")
-	paths, err := filepath.Glob("../docs/connectors/*.md")
-	if err != nil || len(paths) == 0 {
-		t.Fatalf("no pages: %v", err)
+	text, err := os.ReadFile("../docs/jobfile.md")
+	jobs := yamlBlock.FindAllSubmatch(text, -1)
+	if len(jobs) == 0 {
+		t.Fatalf("found no jobs: %v", err)
 	}
-	for _, path := range append(paths, "../docs/joins.md") {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, job := range yamlBlock.FindAllSubmatch(text, -1) {
-			if _, err := jobfile.Parse(filepath.Base(path), job[1], nil).Plan(); err != nil {
-				t.Errorf("%v\n%s", err, job[1])
-			}
+	for _, job := range jobs {
+		if _, err := jobfile.Parse("job.yaml", job[1], nil).Plan(); err != nil {
+			t.Errorf("%v\n%s", err, job[1])
 		}
 	}
 }

@@ -40,11 +40,12 @@ func declaredOptions(decode func(option.Value), path ...string) (names []string)
 
 // Every option appears on its connector's page, and the option tables list only declared options.
 func TestOptionsMatchDocs(t *testing.T) {
+	sharedPages := map[string]string{"file": "jobfile", "stdout": "jobfile", "tick": "connectors/http", "view": "chaining"}
 	pages := map[string][]string{}
 	for _, c := range frontend.Connectors {
-		page := "connectors/" + c.Name
-		if c.Name == "file" || c.Name == "stdout" {
-			page = "jobfile"
+		page, ok := sharedPages[c.Name]
+		if !ok {
+			page = "connectors/" + c.Name
 		}
 		if c.Source != nil {
 			pages[page] = append(pages[page], declaredOptions(func(v option.Value) { c.Source(v) })...)
@@ -64,7 +65,7 @@ func TestOptionsMatchDocs(t *testing.T) {
 			t.Fatalf("%s has %d options: %v", page, len(declared), err)
 		}
 		for _, name := range declared {
-			if !regexp.MustCompile("`" + name + "[`:]|(\\{|, |  )" + name + ":").Match(text) {
+			if !regexp.MustCompile("[`.]" + name + "([`:.]| =)|(\\{|, |  )" + name + ":").Match(text) {
 				t.Errorf("docs/%s.md does not mention the option %s", page, name)
 			}
 		}

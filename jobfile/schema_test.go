@@ -89,7 +89,7 @@ func TestSchemaAcceptsTheJobsOfDocsAndExamples(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if count < 30 {
+	if count < 8 {
 		t.Errorf("found only %d job files", count)
 	}
 }

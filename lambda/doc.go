@@ -13,9 +13,9 @@
 //
 // If SABOT_TASK_FUNCTION names a second function with the same package and settings, an invocation
 // that falls behind spreads its backlog over up to SABOT_MAX_WORKERS invocations of that function;
-// see docs/fanout.md.
+// see docs/lambda.md.
 //
-// SABOT_SECRETS sets environment variables from Secrets Manager and SSM; see docs/aws.md.
+// SABOT_SECRETS sets environment variables from Secrets Manager and SSM; see docs/lambda.md.
 //
 // lambda/bootstrap runs job files, and lambda/package builds the deployment zip.
 package lambda

@@ -15,8 +15,9 @@ import (
 )
 
 var (
-	testedSection = regexp.MustCompile(`(?s)<!-- test( full)? -->\n(.*?)<!-- end -->`)
-	exampleStep   = regexp.MustCompile("(?m)^```(\\w*) ?(.*)\n((?s).*?)^```$|^    (.*)$")
+	testedSection  = regexp.MustCompile(`(?s)<!-- test( full)? -->\n(.*?)<!-- end -->`)
+	exampleStep    = regexp.MustCompile("(?m)^```(\\w*) ?(.*)\n((?s).*?)^```$|^    (.*)$")
+	trailingSpaces = regexp.MustCompile(`(?m) +$`)
 )
 
 // TestDocExamples follows the parts of the documentation between <!-- test --> and <!-- end -->.
@@ -26,7 +27,8 @@ func TestDocExamples(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, page := range append(pages, "../README.md") {
+	connectors, _ := filepath.Glob("../docs/connectors/*.md")
+	for _, page := range append(append(pages, connectors...), "../README.md") {
 		text := readPage(t, page)
 		sections := testedSection.FindAllStringSubmatch(text, -1)
 		if len(sections) != strings.Count(text, "<!-- test") || (page == "../README.md" && len(sections) < 2) {
@@ -71,7 +73,7 @@ func follow(t *testing.T, example string) (dir string) {
 		case command != "":
 			script += fmt.Sprintf("{ %s\n} >%q/last\n", command, top)
 		case name != "":
-			script += fmt.Sprintf("cat >%s <<'END OF FILE'\n%sEND OF FILE\n", name, body)
+			script += fmt.Sprintf("mkdir -p %s\ncat >%s <<'END OF FILE'\n%sEND OF FILE\n", filepath.Dir(name), name, body)
 		case language == "text":
 			script += fmt.Sprintf("cp %[1]q/last %[1]q/%d\n", top, len(want))
 			want = append(want, body)
@@ -89,6 +91,7 @@ func follow(t *testing.T, example string) (dir string) {
 	}
 	for i := range want {
 		got := readPage(t, filepath.Join(top, fmt.Sprint(i)))
+		got = trailingSpaces.ReplaceAllString(got, "") // a null in a table's last column
 		if d := cmp.Diff(strings.TrimRight(want[i], "\n"), strings.TrimRight(got, "\n")); d != "" {
 			t.Errorf("output %d (-page +got):\n%s", i+1, d)
 		}

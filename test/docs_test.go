@@ -27,7 +27,12 @@ var (
 	docName  = regexp.MustCompile(`^\w+\.[A-Z]\w*(?:\.[A-Z]\w*)?\b`)
 	testName = regexp.MustCompile(`\b(?:Test|Fuzz|Benchmark)[A-Z]\w*`)
 	flagName = regexp.MustCompile(`(?:^|[\s(])--([a-z][a-z-]+)(?:[^a-zA-Z]|$)`)
+
+	otherProgram = regexp.MustCompile(`^ *(aws|helm|protoc) `)
 )
+
+// kafkaGroup begins the names of a sink's consumer groups, and only looks like an identifier.
+const kafkaGroup = "sabot.JOB"
 
 // TestDocsNameWhatExists checks that the files, identifiers, tests and flags in the documentation
 // exist.
@@ -42,9 +47,8 @@ func TestDocsNameWhatExists(t *testing.T) {
 		t.Fatal(err)
 	}
 	docs = append(append(docs, adrs...), "../README.md", "../CONTRIBUTING.md", "../testdata/README.md")
-	guides, _ := filepath.Glob("../docs/coming-from/*.md")
-	docs = append(append(docs, guides...), "../docs/connectors/tick.md", "../docs/connectors/view.md",
-		"../SECURITY.md", "../CHANGELOG.md")
+	connectors, _ := filepath.Glob("../docs/connectors/*.md")
+	docs = append(append(docs, connectors...), "../examples/nexmark/README.md", "../SECURITY.md", "../CHANGELOG.md")
 	for _, doc := range docs {
 		body, err := os.ReadFile(doc)
 		if err != nil {
@@ -64,7 +68,7 @@ func (n named) missing(line string) (out []string) {
 		if path, _, _ := strings.Cut(m[1], " "); !n.exists(strings.TrimSuffix(path, "/...")) {
 			out = append(out, path)
 		}
-		if name := docName.FindString(m[1]); name != "" && !n.has(name) {
+		if name := docName.FindString(m[1]); name != "" && name != kafkaGroup && !n.has(name) {
 			out = append(out, name)
 		}
 	}
@@ -73,7 +77,7 @@ func (n named) missing(line string) (out []string) {
 			out = append(out, name)
 		}
 	}
-	if strings.HasPrefix(line, "    aws ") { // these are another program's flags
+	if otherProgram.MatchString(line) { // its flags are not ours
 		return out
 	}
 	for _, m := range flagName.FindAllStringSubmatch(line, -1) {

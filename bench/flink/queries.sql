@@ -1,4 +1,4 @@
--- The jobs that Flink runs, with the columns that docs/nexmark.md and the examples give their results.
+-- The jobs that Flink runs, with the columns that the examples give their results.
 -- BY names columns whose values are folders.
 
 -- flights

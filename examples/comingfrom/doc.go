@@ -1,3 +1,3 @@
-// Package comingfrom tests the guides in docs/coming-from. Its tests contain every Go block of the
-// guides, and run their SQL and job files on the input that the guides show.
+// Package comingfrom tests docs/coming-from.md. Its tests contain every Go block of the page, and
+// run its SQL on the input that it shows.
 package comingfrom

@@ -172,10 +172,10 @@ func TestPostThenQuery(t *testing.T) {
 	check(t, err)
 	address := free.Addr().String()
 	check(t, free.Close())
-	text := strings.ReplaceAll(readPage(t, "coming-from/faust").code("yaml"), "127.0.0.1:8080", address)
+	text := strings.ReplaceAll(readSection(t, "coming-from", "Faust").script("accounts.sql"), "127.0.0.1:8080", address)
 	o := inMemory()
 	o.Checkpoint, o.Lanes = 20*time.Millisecond, 2
-	start(t, jobfile.Parse("shop.yaml", []byte(text), nil), o)
+	start(t, jobfile.Parse("accounts.sql", []byte(text), nil), o)
 	tier.Wait(t, "the source to listen", func() bool {
 		c, err := net.Dial("tcp", address)
 		return err == nil && c.Close() == nil

@@ -23,7 +23,7 @@ func TestSQLOnTopics(t *testing.T) {
 	check(t, err)
 	defer client.Close()
 
-	p, o := readPage(t, "coming-from/kafka-streams"), inMemory()
+	p, o := readSection(t, "coming-from", "Kafka Streams"), inMemory()
 	for _, b := range p {
 		topic, isInput := strings.CutSuffix(b.name, ".topic")
 		if !isInput {
@@ -40,7 +40,7 @@ func TestSQLOnTopics(t *testing.T) {
 	}
 	t.Setenv("BROKERS", cluster.ListenAddrs()[0])
 	o.UntilIdle = true
-	_, err = run.Run(t.Context(), p.job("sql"), o)
+	_, err = run.Run(t.Context(), p.job(), o)
 	check(t, err)
 	p.expectResults(t, o, "shop")
 

@@ -43,26 +43,32 @@ func check(t *testing.T, err error) {
 	}
 }
 
-func readPage(t *testing.T, name string) (p page) {
+// readSection returns the blocks under a second-level heading of a page.
+func readSection(t *testing.T, name, heading string) (p page) {
 	t.Helper()
-	for _, m := range fence.FindAllStringSubmatch(read(t, "../../docs/"+name+".md"), -1) {
+	_, text, found := strings.Cut(read(t, "../../docs/"+name+".md"), "\n## "+heading+"\n")
+	if !found {
+		t.Fatalf("docs/%s.md has no section %q", name, heading)
+	}
+	text, _, _ = strings.Cut(text, "\n## ")
+	for _, m := range fence.FindAllStringSubmatch(text, -1) {
 		p = append(p, block{m[1], m[2], m[3]})
 	}
 	return p
 }
 
-// code concatenates the blocks in one language.
-func (p page) code(language string) (text string) {
+// script concatenates the SQL blocks with a name, which may be empty.
+func (p page) script(name string) (text string) {
 	for _, b := range p {
-		if b.language == language {
+		if b.language == "sql" && b.name == name {
 			text += b.text
 		}
 	}
 	return text
 }
 
-func (p page) job(language string) *sabot.Job {
-	return jobfile.Parse("shop."+language, []byte(p.code(language)), nil)
+func (p page) job() *sabot.Job {
+	return jobfile.Parse("shop.sql", []byte(p.script("")), nil)
 }
 
 func inMemory() run.Options {
@@ -111,36 +117,31 @@ func expectLines(t *testing.T, want block, got string) {
 func TestGoBlocksAreTested(t *testing.T) {
 	tier.Integration(t)
 	unindented := func(text string) string { return "\n" + strings.ReplaceAll(text, "\t", "") }
-	pages, _ := filepath.Glob("../../docs/coming-from/*.md")
-	if len(pages) == 0 {
-		t.Fatal("found no pages")
-	}
-	for _, path := range pages {
-		name := strings.TrimSuffix(filepath.Base(path), ".md")
-		file := strings.ReplaceAll(name, "-", "") + "_test.go"
+	for _, name := range []string{"Flink", "Kafka Streams", "Spark", "Faust"} {
+		file := strings.ToLower(strings.ReplaceAll(name, " ", "")) + "_test.go"
 		source := unindented(read(t, file))
-		for _, b := range readPage(t, "coming-from/"+name) {
+		for _, b := range readSection(t, "coming-from", name) {
 			if b.language == "go" && !strings.Contains(source, unindented(b.text)) {
-				t.Errorf("%s lacks this block of %s:\n%s", file, path, b.text)
+				t.Errorf("%s lacks this block of the section %s:\n%s", file, name, b.text)
 			}
 		}
 	}
 }
 
-// The SQL blocks of a page form one job.
+// The unnamed SQL blocks of a section form one job.
 func TestSQLOnFiles(t *testing.T) {
 	tier.Integration(t)
-	for _, name := range []string{"flink", "spark", "faust"} {
+	for _, name := range []string{"Flink", "Spark", "Faust"} {
 		t.Run(name, func(t *testing.T) {
-			p, o := readPage(t, "coming-from/"+name), inMemory()
+			p, o := readSection(t, "coming-from", name), inMemory()
 			t.Chdir(t.TempDir())
 			for _, b := range p {
 				if filepath.Ext(b.name) != "" && !strings.Contains(b.name, "*") {
 					check(t, os.WriteFile(b.name, []byte(b.text), 0o600))
 				}
 			}
-			o.UntilIdle = strings.Contains(p.code("sql"), "watch")
-			_, err := run.Run(t.Context(), p.job("sql"), o)
+			o.UntilIdle = strings.Contains(p.script(""), "watch")
+			_, err := run.Run(t.Context(), p.job(), o)
 			check(t, err)
 			p.expectResults(t, o, "shop")
 		})
@@ -149,17 +150,15 @@ func TestSQLOnFiles(t *testing.T) {
 
 func TestTickPage(t *testing.T) {
 	tier.Integration(t)
-	p := readPage(t, "connectors/tick")
-	for _, language := range []string{"yaml", "sql"} {
-		synctest.Test(t, func(t *testing.T) {
-			o := inMemory()
-			o.UntilIdle = true
-			for _, day := range []int{27, 30} {
-				time.Sleep(time.Until(time.Date(2026, 3, day, 12, 0, 0, 0, time.UTC)))
-				_, err := run.Run(t.Context(), p.job(language), o)
-				check(t, err)
-			}
-			p.expectResults(t, o, p.job(language).Name())
-		})
-	}
+	p := readSection(t, "connectors/http", "Schedules")
+	synctest.Test(t, func(t *testing.T) {
+		o := inMemory()
+		o.UntilIdle = true
+		for _, day := range []int{27, 30} {
+			time.Sleep(time.Until(time.Date(2026, 3, day, 12, 0, 0, 0, time.UTC)))
+			_, err := run.Run(t.Context(), p.job(), o)
+			check(t, err)
+		}
+		p.expectResults(t, o, "shop")
+	})
 }

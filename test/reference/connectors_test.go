@@ -29,7 +29,7 @@ func (c catalog) page() string {
 	var b strings.Builder
 	b.WriteString(generated + connectorsIntro)
 	section(&b, "## Every source", "In a job file, these options go beside the connector, not inside it. "+
-		"So does [`then`](../connectors/backfill.md), which names the input that follows.",
+		"So does [`then`](../input.md#backfill-from-files-then-go-live), which names the input that follows.",
 		option{options: c.everySource})
 	section(&b, "## Every sink", "These options go inside the connector, with its own.", option{options: c.everySink})
 

@@ -40,10 +40,11 @@ func (s *source) functionsPage() string {
 	s.scalarTable(&b)
 	b.WriteString("\n## Aggregate functions\n\nSee [aggregates](../aggregates.md) and [SQL](../sql.md).\n\n")
 	bullets(&b, aggregates)
-	b.WriteString("\n## Window functions\n\nAggregates work over a frame too. See [window functions](../over.md).\n\n")
+	b.WriteString("\n## Window functions\n\nAggregates work over a frame too. " +
+		"See [window functions](../aggregates.md#window-functions).\n\n")
 	bullets(&b, windows)
 	b.WriteString("\n## Set-returning functions\n\nIn [SQL](../sql.md), they return rows " +
-		"in the select list or in `FROM`. A job file applies [`unnest`](../nested.md) to a list instead.\n\n")
+		"in the select list or in `FROM`. A job file applies [`unnest`](../jobfile.md#unnest) to a list instead.\n\n")
 	bullets(&b, append(sets, "unnest", "regexp_matches"))
 	b.WriteString("\n## Time windows\n\nIn `FROM`, they [assign rows to windows](../sqlstreams.md).\n\n")
 	bullets(&b, s.keys(binder, "timeWindows"))

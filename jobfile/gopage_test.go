@@ -37,10 +37,10 @@ func pages(p params) *sabot.Job {
 	return job
 }
 
-// TestYAMLAndGo runs both jobs of docs/yaml-and-go.md on its input and checks the
+// TestGoPage runs both jobs of docs/go.md on its input and checks the
 // documented results. The Go job above must match the page.
-func TestYAMLAndGo(t *testing.T) {
-	page, err := os.ReadFile("../docs/yaml-and-go.md")
+func TestGoPage(t *testing.T) {
+	page, err := os.ReadFile("../docs/go.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestYAMLAndGo(t *testing.T) {
 		}
 		return text
 	}
-	source, err := os.ReadFile("yamlandgo_test.go")
+	source, err := os.ReadFile("gopage_test.go")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,8 +68,8 @@ func TestYAMLAndGo(t *testing.T) {
 	}
 	want := slices.Sorted(strings.Lines(block("json")))
 	for name, job := range map[string]*sabot.Job{
-		"job file": jobfile.Parse("pages.yaml", []byte(block("yaml")), nil),
-		"Go":       pages(params{Input: "views.csv"}),
+		"SQL": jobfile.Parse("pages.sql", []byte(block("sql")), nil),
+		"Go":  pages(params{Input: "views.csv"}),
 	} {
 		result, err := run.Run(t.Context(), job, run.Options{Fresh: true})
 		if err != nil {

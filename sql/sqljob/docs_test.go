@@ -1,0 +1,132 @@
+package sqljob
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/connectors/kafka"
+	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/sql/internal/declared"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+var codeBlock = regexp.MustCompile("(?s)```(\\w+)[^\n]*\n(.*?)```\n")
+
+// codeBlocks returns each fenced block of a page, followed by its language and its content.
+func codeBlocks(t *testing.T, path string) [][]string {
+	t.Helper()
+	page, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return codeBlock.FindAllStringSubmatch(string(page), -1)
+}
+
+// declaredTables parses a script, and returns its tables with connectors.
+func declaredTables(t *testing.T, script string) (tables []*declared.Table) {
+	t.Helper()
+	src := &source{file: "example.sql", text: script}
+	statements, err := src.parse(nil)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, script)
+	}
+	for _, s := range statements {
+		if create, ok := s.(*parser.CreateTable); ok && len(create.Options) > 0 {
+			table, err := declared.New(script, create)
+			if err != nil {
+				t.Fatalf("%v\n%s", err, script)
+			}
+			tables = append(tables, table)
+		}
+	}
+	return tables
+}
+
+// Most examples of connectors need a server to run. This checks their syntax and their options.
+func TestTablesInDocs(t *testing.T) {
+	t.Setenv("PGURL", "postgres://sabot@localhost/shop")
+	pages, _ := filepath.Glob("../../docs/connectors/*.md")
+	for _, guide := range []string{"input", "chaining", "joins", "lambda", "sqljobs"} {
+		pages = append(pages, "../../docs/"+guide+".md")
+	}
+	count := 0
+	for _, page := range pages {
+		for _, b := range codeBlocks(t, page) {
+			if b[1] != "sql" {
+				continue
+			}
+			for _, table := range declaredTables(t, b[2]) {
+				count++
+				_, err := table.Source()
+				if strings.Contains(b[2], "INSERT INTO "+table.Name) {
+					_, err = table.Sink()
+				}
+				if err != nil {
+					t.Errorf("%s: %v\n%s", page, err, b[2])
+				}
+			}
+		}
+	}
+	if count < 30 {
+		t.Errorf("found only %d tables", count)
+	}
+}
+
+// Where messages and rows follow a table on the page about formats, the messages decode to the rows.
+func TestFormatsPage(t *testing.T) {
+	blocks := codeBlocks(t, "../../docs/connectors/formats.md")
+	decoded := 0
+	for i, b := range blocks[:len(blocks)-2] {
+		messages, rows := blocks[i+1], blocks[i+2]
+		if b[1] != "sql" || messages[1] == "sql" || rows[1] != "text" {
+			continue
+		}
+		s, err := declaredTables(t, b[2])[0].Source()
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := printed(t, s.Input.(kafka.Source).Format, formats.Topic{Columns: s.Columns}, messages[2])
+		if got != rows[2] {
+			t.Errorf("the messages of\n%sbecome\n%s, not\n%s", b[2], got, rows[2])
+		}
+		decoded++
+	}
+	if decoded < 3 {
+		t.Errorf("only %d examples have messages", decoded)
+	}
+}
+
+// printed decodes a message of each line, and returns the rows as the sink stdout prints them.
+func printed(t *testing.T, f formats.Format, topic formats.Topic, messages string) string {
+	t.Helper()
+	schema, err := f.Describe(t.Context(), topic)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d, err := f.NewDecoder(t.Context(), topic, formats.Columns(schema))
+	if err != nil {
+		t.Fatal(err)
+	}
+	to := batch.NewBuilder(schema)
+	for m := range strings.Lines(messages) {
+		if err := d.Decode(t.Context(), to, []byte(strings.TrimSuffix(m, "\n"))); err != nil {
+			t.Fatalf("%s: %v", m, err)
+		}
+	}
+	n := int64(to.Len())
+	rows := array.NewRecordBatch(schema, to.Build(), n)
+	defer rows.Release()
+	var out bytes.Buffer
+	if err := text.WriteJSONLines(&out, rows); err != nil {
+		t.Fatal(err)
+	}
+	return out.String()
+}
