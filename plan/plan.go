@@ -53,7 +53,8 @@ func (p *Plan) Node(name string) *Node {
 
 // SourcesOf returns the sources whose rows reach n.
 func (p *Plan) SourcesOf(n *Node) (sources []*Node) {
-	reaches := map[int]bool{n.ID: true}
+	reaches := make([]bool, max(len(p.Nodes), n.ID+1))
+	reaches[n.ID] = true
 	for _, x := range slices.Backward(p.Nodes) {
 		if !reaches[x.ID] {
 			continue

@@ -132,13 +132,22 @@ func (d *decider) onlyRebuilt(p *plan.Plan, n *plan.Node) bool {
 
 // intact reports whether n computes the same from its captured tables as was did.
 func (d *decider) intact(was, n *plan.Node) bool {
+	return d.intactOnce(was, n, map[[2]*plan.Node]bool{})
+}
+
+// intactOnce skips the pairs that it has seen, because many paths may lead to a node, as in a recursive query.
+func (d *decider) intactOnce(was, n *plan.Node, seen map[[2]*plan.Node]bool) bool {
+	if seen[[2]*plan.Node{was, n}] { // a difference would have ended the search
+		return true
+	}
+	seen[[2]*plan.Node{was, n}] = true
 	switch {
 	case !slices.ContainsFunc(d.now.Plan.SourcesOf(n), mirrors):
 		return true
 	case was != nil && d.avoidRebuild && d.retracts(n) && (was.Kind == plan.KindProject || n.Kind == plan.KindProject):
 		was, _ = inline(&d.was, was, plan.Expr{}) // breaksRetractions compares the columns
 		n, _ = inline(d.now.Plan, n, plan.Expr{})
-		return d.intact(was, n)
+		return d.intactOnce(was, n, seen)
 	case was == nil || len(was.Inputs) != len(n.Inputs):
 		return false
 	case n.Source != nil:
@@ -151,14 +160,17 @@ func (d *decider) intact(was, n *plan.Node) bool {
 		return false
 	}
 	for _, t := range d.now.Tables {
+		if t.Operator != n.Name {
+			continue
+		}
 		old := tableOf(d.manifest.Tables, t.Name)
 		columnsChanged := old == nil || !sameColumns(old.Columns, t.Columns)
-		if t.Operator == n.Name && (was.Name != n.Name || (!d.avoidRebuild && columnsChanged)) {
+		if was.Name != n.Name || (!d.avoidRebuild && columnsChanged) {
 			return false
 		}
 	}
 	for i, in := range n.Inputs {
-		if !d.intact(d.was.Nodes[was.Inputs[i]], d.now.Plan.Nodes[in]) {
+		if !d.intactOnce(d.was.Nodes[was.Inputs[i]], d.now.Plan.Nodes[in], seen) {
 			return false
 		}
 	}
