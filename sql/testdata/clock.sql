@@ -52,3 +52,4 @@ select id from t where a > (select now() - interval '1 day')
 with p as (select now() - interval '1 day' cutoff) select count(*) filter (where a > cutoff) from t, p
 with s as (select id, now() - a age from t) select x.id, y.age > '1 hour' o from s x left join s y on x.id = y.id + 1 where x.age > '3 hours'
 select id from (select id, now() seen from t) s
+select id from t where (date_part('epoch', a) * 1000)::bigint << 22 >= (date_part('epoch', now() - interval '1 day') * 1000)::bigint << 22

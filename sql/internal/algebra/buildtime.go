@@ -13,8 +13,8 @@ import (
 func CheckClock(root *Node) error {
 	switch free := root.Free(); {
 	case free[Now]:
-		return errors.New("this use of now() may change the result all the time: compare it with a column, round it " +
-			"as in date_trunc('hour', now()), or advance the clock in steps with " +
+		return errors.New("now() may change the result of this query all the time: compare it with a column, " +
+			"round it as in date_trunc('hour', now()), or advance the clock in steps with " +
 			"CREATE MATERIALIZED VIEW name WITH (clock = '1m') AS ...")
 	case free[ProcTime]:
 		return errors.New("proctime() can only be the time of tumbling windows that are aggregated, or follow " +

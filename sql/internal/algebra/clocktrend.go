@@ -150,6 +150,8 @@ func (a clockAnalysis) trendOf(e plan.Expr, args []motion) *trend {
 		return along(args, 0).times(a.numberOf(e.Args[1]))
 	case plan.OpDiv:
 		return along(args, 0).times(1 / a.numberOf(e.Args[1]))
+	case "<<":
+		return a.shiftTrend(e, args[0].trend)
 	case plan.OpCast:
 		return a.castTrend(e, args[0].trend)
 	case "date_trunc", "date_bin":
@@ -184,6 +186,18 @@ func (a clockAnalysis) sumTrend(e plan.Expr, args []motion, subtract bool) *tren
 		}
 	}
 	return t
+}
+
+// shiftTrend handles IDs that begin with their time of creation. A shift wraps around instead of failing, so
+// its trend holds only while the bits that it discards stay the same.
+func (a clockAnalysis) shiftTrend(e plan.Expr, t *trend) *trend {
+	bits := a.numberOf(e.Args[1])
+	if isInRange := bits > 0 && bits < 32; !isInRange || t == nil || a.MustTypeOf(e).ID() != arrow.INT64 {
+		return nil
+	}
+	product := t.times(math.Exp2(bits))
+	product.guards = t.watch(plan.Call(">>", e.Args[0], int32(63-bits)))
+	return product
 }
 
 func (a clockAnalysis) castTrend(e plan.Expr, t *trend) *trend {

@@ -13,9 +13,9 @@ import (
 
 // Style holds the settings that change the text form of values. The zero value has the defaults.
 type Style struct {
-	Interval    string // IntervalStyle; empty for postgres
+	Interval    string // intervalstyle; empty for postgres
 	EscapeBytea bool   // bytea_output is escape
-	DayFirst    bool   // DateStyle is DMY, which affects only input
+	DayFirst    bool   // datestyle is DMY, which affects only input
 }
 
 // Style returns the current style.
