@@ -53,3 +53,4 @@ with p as (select now() - interval '1 day' cutoff) select count(*) filter (where
 with s as (select id, now() - a age from t) select x.id, y.age > '1 hour' o from s x left join s y on x.id = y.id + 1 where x.age > '3 hours'
 select id from (select id, now() seen from t) s
 select id from t where (date_part('epoch', a) * 1000)::bigint << 22 >= (date_part('epoch', now() - interval '1 day') * 1000)::bigint << 22
+select id, coalesce(a, now()) >= now() c, greatest(a, now()) = now() g, abs(extract(epoch from now() - a)) < 3600 from t

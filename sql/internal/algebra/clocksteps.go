@@ -109,17 +109,20 @@ func (a clockAnalysis) stepsOf(e plan.Expr, t *trend, args []motion) (_ []plan.W
 	if field, i := extracted(e); field != "" {
 		return a.stepsOfUnit(calendar.Resolution(field), args[i].trend, e.Args[i])
 	}
-	switch x := e.Args; e.Operation() {
+	x := e.Args
+	switch e.Operation() {
 	case plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe:
 		if difference := sumOf(args[0], args[1], true); difference != nil {
 			return difference.watch(e), true
 		}
+		return a.stepsOfBranches(e)
 	case "between":
 		return a.stepsOfAll(splitBetween([]plan.Expr{e}))
 	case plan.OpEq, plan.OpNe, "is distinct from":
 		if difference := sumOf(args[0], args[1], true); difference != nil {
 			return difference.watch(x[0].Lt(x[1]), x[0].Le(x[1])), true
 		}
+		return a.stepsOfBranches(e)
 	case plan.OpIsNull:
 		if args[0].trend != nil {
 			return args[0].trend.watch(e), true
@@ -145,7 +148,7 @@ func (a clockAnalysis) stepsOf(e plan.Expr, t *trend, args []motion) (_ []plan.W
 
 // stepSize returns the least difference between two values of e, as in trend.rate, or else 0.
 func (a clockAnalysis) stepSize(e plan.Expr) float64 {
-	switch t := a.MustTypeOf(e); e.Operation() {
+	switch e.Operation() {
 	case "date_trunc":
 		return secondsIn(e.Args[0].Lit.Str)
 	case "date_bin":
@@ -160,7 +163,7 @@ func (a clockAnalysis) stepSize(e plan.Expr) float64 {
 			return math.Pow10(-int(digits.Int))
 		}
 	case plan.OpCast, plan.OpDiv:
-		if types.IsInteger(t) || t.ID() == arrow.DATE32 {
+		if t := a.MustTypeOf(e); types.IsInteger(t) || t.ID() == arrow.DATE32 {
 			return 1
 		}
 	}
@@ -201,15 +204,37 @@ func (a clockAnalysis) stepsOfAll(exprs []plan.Expr) (watches []plan.Watch, ok b
 	return watches, true
 }
 
-// stepsOfOrder returns the watches of a function that depends only on the order of some values.
-func (a clockAnalysis) stepsOfOrder(values []plan.Expr) (_ []plan.Watch, ok bool) {
-	var equalities []plan.Expr
-	for i, x := range values {
-		for _, y := range values[:i] {
-			equalities = append(equalities, x.Eq(y))
+// stepsOfBranches returns the watches of a comparison such as coalesce(ends, now()) >= now(), in which an operand
+// has another trend in each of its branches.
+func (a clockAnalysis) stepsOfBranches(comparison plan.Expr) (_ []plan.Watch, ok bool) {
+	i := slices.IndexFunc(comparison.Args, func(e plan.Expr) bool {
+		return readsClock(e) && slices.Contains([]plan.ExprOp{plan.OpCoalesce, plan.OpIf, "least", "greatest"}, e.Operation())
+	})
+	if i < 0 {
+		return nil, false
+	}
+	choice, other := comparison.Args[i], comparison.Args[1-i]
+	var parts []plan.Expr
+	for k, branch := range choice.Args {
+		if choice.Op == plan.OpIf && k == 0 {
+			parts = append(parts, branch)
+		} else {
+			value := a.Convert(branch, a.MustTypeOf(choice))
+			parts = append(parts, value.IsNull(), value.Lt(other), value.Le(other))
 		}
 	}
-	return a.stepsOfAll(equalities)
+	return a.stepsOfAll(parts)
+}
+
+// stepsOfOrder returns the watches of a function that depends only on the order of some values.
+func (a clockAnalysis) stepsOfOrder(values []plan.Expr) (_ []plan.Watch, ok bool) {
+	var comparisons []plan.Expr
+	for i, x := range values {
+		for _, y := range values[:i] {
+			comparisons = append(comparisons, x.Lt(y), x.Le(y))
+		}
+	}
+	return a.stepsOfAll(comparisons)
 }
 
 func (a clockAnalysis) isRange(e plan.Expr) bool { return types.IsRange(a.MustTypeOf(e)) }

@@ -138,8 +138,8 @@ func (a clockAnalysis) trendOf(e plan.Expr, args []motion) *trend {
 		return along(args, 1).jumping(distance(e, e.Args[1]), zoneSlack)
 	case "age":
 		offset := plan.Cast(e.Sub(distance(e.Args[0], e.Args[1])), types.Int64)
-		if t := sumOf(args[0], args[1], true); args[0].moves != args[1].moves {
-			return t.jumping(offset, monthSlack)
+		if args[0].moves != args[1].moves {
+			return sumOf(args[0], args[1], true).jumping(offset, monthSlack)
 		}
 	case plan.OpNeg:
 		return args[0].trend.times(-1)
@@ -150,6 +150,11 @@ func (a clockAnalysis) trendOf(e plan.Expr, args []motion) *trend {
 		return along(args, 0).times(a.numberOf(e.Args[1]))
 	case plan.OpDiv:
 		return along(args, 0).times(1 / a.numberOf(e.Args[1]))
+	case "abs":
+		if t := args[0].trend.times(math.NaN()); t != nil {
+			t.guards = t.watch(e.Args[0].Lt(0))
+			return t
+		}
 	case "<<":
 		return a.shiftTrend(e, args[0].trend)
 	case plan.OpCast:
