@@ -194,7 +194,10 @@ func (o mainOptions[P]) execute(ctx context.Context, params P, opt Options, stdo
 	if len(res.Waiting) > 0 {
 		onStop = "Drained " + res.position() + ", except for the rows above. A changed job can resume."
 	}
-	if opt.UntilIdle {
+	if !opt.Drain { // sabot stop or the web UI has asked for it
+		onStop = onSignal
+	}
+	if opt.UntilIdle && !res.stopRequested {
 		onStop = fmt.Sprintf("Read all available input: %s so far. The next run continues from checkpoint %d.",
 			plural(res.RowsRead, "row"), res.Epoch)
 	}

@@ -69,8 +69,9 @@ type Result struct {
 	// sources are paused.
 	SlowSinks map[string]time.Duration
 
-	damage       string // describes DamagedObjects
-	freshDeletes string // clause listing the outputs that --fresh would delete
+	damage        string // describes DamagedObjects
+	stopRequested bool   // as in node.Outcome
+	freshDeletes  string // clause listing the outputs that --fresh would delete
 }
 
 // SourceResult describes the rows read from one source.
@@ -93,6 +94,7 @@ func resultOf(job *sabot.Job, bucket string, o node.Outcome) Result {
 	res.SlowSinks = o.SlowSinks
 	res.NewLate, res.NewDead = o.NewLate, o.NewDead
 	res.Stalled = o.Stalled
+	res.stopRequested = o.StopRequested
 	if res.Dead+res.Failing > 0 {
 		res.DeadAt = deadLettersAt(job, bucket, o.Manifest)
 	}

@@ -43,6 +43,10 @@ func (c *Client) Close() error { return c.conn.Close() }
 
 // Dial returns a client for the coordinator at an address. It makes no request.
 func Dial(addr string, sec Security) (*Client, error) {
+	target := "passthrough:///" + addr
+	if strings.HasPrefix(addr, socketScheme) { // the permissions of its folder protect it
+		target, sec = addr, Security{PlainToken: true}
+	}
 	opts, err := sec.client(addr)
 	if err != nil {
 		return nil, err
@@ -54,7 +58,7 @@ func Dial(addr string, sec Security) (*Client, error) {
 			Timeout:             pingTimeout,
 			PermitWithoutStream: true,
 		}))
-	conn, err := grpc.NewClient("passthrough:///"+addr, opts...)
+	conn, err := grpc.NewClient(target, opts...)
 	if err != nil {
 		return nil, base.WithKind(base.Invalid, fmt.Errorf("coordinator address %q: %w", addr, err))
 	}

@@ -55,6 +55,7 @@ type Server struct {
 	standby  func() StandbyState  // may be nil
 	ended    chan struct{}        // closed by End
 	outcome  error                // set by End
+	stopping atomic.Bool          // a client has asked for a stop
 }
 
 // term is a period during which the process leads its job.
@@ -242,6 +243,7 @@ func (s *Server) Stop(ctx context.Context, r *controlpb.StopRequest) (*controlpb
 	if err != nil {
 		return nil, err
 	}
+	s.stopping.Store(true)
 	switch {
 	case r.SavepointId != "":
 		err = s.do(ctx, func(m *coord.Machine, now time.Time) error {
@@ -262,6 +264,9 @@ func (s *Server) Stop(ctx context.Context, r *controlpb.StopRequest) (*controlpb
 		return nil, unavailable(ctx.Err())
 	}
 }
+
+// StopRequested reports whether a client has asked the leader to stop.
+func (s *Server) StopRequested() bool { return s.stopping.Load() }
 
 // Savepoint implements controlpb.ControlServer.
 func (s *Server) Savepoint(ctx context.Context, r *controlpb.SavepointRequest) (*controlpb.SavepointReply, error) {

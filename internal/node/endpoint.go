@@ -38,6 +38,12 @@ func (e *Endpoint) Listen() error {
 	if err != nil {
 		return err
 	}
+	e.serve(s)
+	return nil
+}
+
+// serve handles the requests of s until Close.
+func (e *Endpoint) serve(s *control.Server) {
 	ctx, cancel := context.WithCancel(context.Background())
 	served := make(chan struct{})
 	go func() {
@@ -48,7 +54,6 @@ func (e *Endpoint) Listen() error {
 		cancel()
 		<-served
 	}
-	return nil
 }
 
 // Network returns the network of the coordinator that uses this endpoint. Call it once.

@@ -19,6 +19,9 @@ type Outcome struct {
 	NewLate, NewDead int64
 	Stalled          time.Duration // how long runs have been failing; 0 after a clean end
 
+	// StopRequested is set after sabot stop, so even a run with --until-idle may have left input unread.
+	StopRequested bool
+
 	// AlreadyFinished is set if the start has found nothing to do. FreshDeletes then is a clause that
 	// lists the outputs that --fresh would delete.
 	AlreadyFinished bool

@@ -64,7 +64,8 @@ func (r *recorder) record(ctx context.Context, run func() (Outcome, error)) (Out
 		storeErr = log.Resolve(after, r.ownTerm())
 	}
 	if d := h.activity.driver.Load(); d != nil {
-		caughtUp := err == nil && r.flags.UntilIdle && !r.flags.Cluster
+		endsWhenIdle := r.flags.UntilIdle && !r.flags.Cluster
+		caughtUp := err == nil && endsWhenIdle && !outcome.StopRequested
 		storeErr = errors.Join(storeErr, monitor.End(after, log, d.Manifest(), caughtUp))
 	}
 	if storeErr != nil {

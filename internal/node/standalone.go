@@ -21,7 +21,7 @@ type Standalone struct {
 
 // Run runs the job until it finishes, fails or is stopped. If ctx is canceled, Run takes a final
 // checkpoint and returns context.Cause(ctx).
-func (s Standalone) Run(ctx context.Context) (Outcome, error) {
+func (s Standalone) Run(ctx context.Context) (_ Outcome, err error) {
 	h, err := s.open(ctx, &activity{clock: s.Clock})
 	if err != nil {
 		recordUnopened(ctx, s.Process, s.Flags, err)
@@ -32,6 +32,13 @@ func (s Standalone) Run(ctx context.Context) (Outcome, error) {
 	defer starter.close()
 	executor := newExecutor(h, s.Execution)
 	defer executor.close()
+
+	// The socket outlives the leadership, so that the job can be started as soon as a stop returns.
+	var local *socket
+	if s.Dedicated && !h.store.Bucket.Limits().Private {
+		local = &socket{}
+	}
+	defer func() { local.close(err) }()
 
 	rehearse := func(ctx context.Context) error { return starter.rehearse(ctx, s.Flags) }
 	tenure, err := candidate{Election: s.Election, host: h, retrier: starter.retrier, standby: &standby{},
@@ -47,6 +54,7 @@ func (s Standalone) Run(ctx context.Context) (Outcome, error) {
 		executor: executor,
 		worker:   worker.Config{RestartFor: restartLimit(s.Flags.UntilIdle)},
 		progress: s.Progress,
+		socket:   local,
 	}
 	recorder := recorder{host: h, starter: starter, flags: s.Flags}
 	return recorder.record(ctx, func() (Outcome, error) { return pair.runToEnd(ctx, s.Flags) })
@@ -58,6 +66,7 @@ type localPair struct {
 	executor *executor
 	worker   worker.Config                                                // the settings that depend on the role
 	progress func(ctx context.Context, stats func() (worker.Stats, bool)) // may be nil
+	socket   *socket                                                      // may be nil
 }
 
 // runToEnd runs a term, and another one if more input arrived while the job was finishing.
@@ -68,7 +77,8 @@ func (p localPair) runToEnd(ctx context.Context, flags startup.Flags) (Outcome, 
 			return before, err
 		}
 		outcome, err := p.runTerm(ctx, flags, start)
-		if err != nil || !outcome.finished() || !start.MoreInput {
+		continues := outcome.finished() && start.MoreInput && !outcome.StopRequested
+		if err != nil || !continues {
 			return outcome, err
 		}
 	}
@@ -101,5 +111,7 @@ func (p localPair) runTerm(ctx context.Context, flags startup.Flags, start start
 		}
 		return nil
 	}
-	return p.leader.run(ctx, t, attach, work, showProgress)
+	outcome, err := p.leader.run(ctx, t, attach, work, showProgress, p.socket.open(p.leader.host, t))
+	outcome.StopRequested = p.socket.stopRequested()
+	return outcome, err
 }

@@ -59,8 +59,8 @@ func (o Offline) lock(ctx context.Context, f func(checkpoint.Store) error) error
 		leader, err := locker.Lead(ctx, s.Paths.Prefix(), leaseTime, false)
 		if held := (*objstore.HeldError)(nil); errors.As(err, &held) {
 			return base.WithKind(base.Fenced,
-				fmt.Errorf("job %s: %w; pass the address of its coordinator with --coordinator, or stop the job first",
-					o.Job, err))
+				fmt.Errorf("job %s: %w; pass the address of its coordinator with --coordinator, or stop the job first; "+
+					"a job under sabot run can be reached only from its machine, by its user", o.Job, err))
 		}
 		if err != nil {
 			return err
