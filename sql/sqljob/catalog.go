@@ -154,7 +154,7 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref re
 	if c.generation > 1 {
 		name = fmt.Sprint(name, ".", c.generation)
 	}
-	declaration, err := t.Source()
+	declaration, err := c.script.sourceOf(t, ref)
 	if err != nil {
 		return nil, err
 	}

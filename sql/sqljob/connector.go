@@ -70,7 +70,7 @@ func (s *Script) connector(stored *plan.Plan, n *plan.Node) (any, error) {
 	if t == nil || err != nil {
 		return nil, err
 	}
-	source, err := t.Source()
+	source, err := s.sourceOf(t, r)
 	switch {
 	case err != nil:
 		return nil, err

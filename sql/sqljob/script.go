@@ -28,7 +28,11 @@ func IsScript(text string) bool { return scriptStart.MatchString(text) }
 // Parse compiles a script into a job that is named after the file, unless the script has SET job. The
 // job's Plan method reports errors. The params are values for ${NAME}.
 func Parse(file, text string, params map[string]string) *sabot.Job {
-	src := &source{file: file, text: text}
+	return parseJob(&source{file: file, text: text}, params)
+}
+
+func parseJob(src *source, params map[string]string) *sabot.Job {
+	file, text := src.file, src.text
 	statements, err := src.parse(params)
 	name := strings.ToLower(strings.TrimSuffix(path.Base(strings.TrimPrefix(file, "env:")), path.Ext(file)))
 	for _, s := range statements {
@@ -59,6 +63,7 @@ type Script struct {
 	relations []*relation
 	streams   []*sabot.Stream // of Table
 	files     []string        // the URLs that its queries name
+	fakes     declared.Fakes  // nil except in a test
 	types     parser.UserTypes
 
 	rebuildable []*relation // the results that may start over, and so may share joins
@@ -172,6 +177,7 @@ func (s *Script) lookup(name []parser.Ident) (*relation, error) {
 // add declares all names before it adds any result, and adds results in the order of their names, so that
 // the order of the statements has no effect on the plan. It returns the number of results and errors.
 func (s *Script) add(src *source, statements []parser.Statement) (count int) {
+	s.fakes = src.fakes
 	results := map[string]*relation{}
 	options := &declared.Options{Source: src.text}
 	given := options.Tree(0, nil)
@@ -223,7 +229,7 @@ func (s *Script) create(src *source, statement parser.Statement, text string,
 				"or use CREATE MATERIALIZED VIEW")
 		}
 		if r.table, err = declared.New(src.text, c); err == nil {
-			r.name = r.table.Name
+			r.name, r.table.Fakes = r.table.Name, src.fakes
 			s.declare(r, c.IfNotExists)
 		}
 		return err
@@ -401,7 +407,7 @@ func settingValue(set *parser.Set) *option.Node {
 // configure applies the SET statements, which have the top-level keys of job files.
 func (s *Script) configure(src *source, o *declared.Options, given *option.Node) {
 	for _, e := range given.Entries {
-		if e.Key.Text != "dead_letters" {
+		if e.Key.Text != "dead_letters" || src.fakes != nil { // a test collects them itself
 			continue
 		}
 		if sink := o.Destination(*e.Value); sink.Committed != nil {

@@ -19,6 +19,7 @@ type source struct {
 	zone       string // from SET TIME ZONE, for all of them; empty: UTC
 
 	defaults declared.ViewOptions // from SET, also for INSERT statements
+	fakes    declared.Fakes       // nil except in a test
 }
 
 func (s *source) place(offset int) string {
@@ -63,11 +64,15 @@ func (s *source) parse(given map[string]string) ([]parser.Statement, error) {
 			secret.NoteParameter(name, value)
 			return value, true
 		}
-		return secret.LookupEnv(name)
+		value, ok := secret.LookupEnv(name)
+		if !ok && s.fakes != nil { // a test needs neither addresses nor credentials
+			return "${" + name + "}", true
+		}
+		return value, ok
 	}
 	for _, statement := range statements {
 		if err := declared.Substitute(s.text, statement, lookup); err != nil {
-			return nil, err
+			return statements, err // they still name the job, for commands such as sabot stop
 		}
 	}
 	if len(unused) > 0 { // a misspelled name would silently leave the default in effect

@@ -156,6 +156,9 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 	if chunk.Unordered {
 		s.watermark, s.deferred = before, s.watermark
 	}
+	if p, ok := s.in.impl.(Punctuated); ok && len(s.in.assigners) > 0 {
+		s.watermark = max(s.watermark, p.WatermarkAt(chunk.After))
+	}
 	// No barrier can fall between processing the rows and this update, so snapshots see both or
 	// neither.
 	s.position, s.done = chunk.After, chunk.Done

@@ -3,11 +3,19 @@ package lane
 import (
 	"slices"
 
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/timers"
 )
+
+// Punctuated is a source of one split whose input has watermarks besides rows, such as a table of
+// sabot test. Each watermark must have a position of its own.
+type Punctuated interface {
+	// WatermarkAt returns the watermark that ends at a position, or base.NoTime.
+	WatermarkAt(connectors.Position) base.Time
+}
 
 func newSourcePeers(lanes int) *sourcePeers {
 	return &sourcePeers{lanes: slices.Repeat([]timers.Source{timers.NewSource(true, base.NoTime)}, lanes)}

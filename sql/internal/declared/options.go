@@ -24,6 +24,8 @@ var allConnectors = append(slices.Clip(frontend.Connectors), nexmark.Connector()
 type Options struct {
 	Source string // the text of the script
 	Err    error  // nil, or a *parser.Error
+
+	tolerates func(offset int) bool // selects the errors of connectors that are ignored; may be nil
 }
 
 // Fail records an error at a byte offset.
@@ -34,10 +36,14 @@ func (o *Options) Fail(offset int, format string, args ...any) {
 }
 
 // Value starts decoding a node from this script.
-func (o *Options) Value(name string, n *option.Node) option.Value {
+func (o *Options) Value(name string, n *option.Node) option.Value { return o.valueExcept(nil, name, n) }
+
+// valueExcept is like Value, but drops the errors that ignores selects. That may be nil.
+func (o *Options) valueExcept(ignores func(offset int) bool, name string, n *option.Node) option.Value {
 	report := func(pos string, err error) {
-		offset, _ := strconv.Atoi(pos)
-		o.Fail(offset, "%v", err)
+		if offset, _ := strconv.Atoi(pos); ignores == nil || !ignores(offset) {
+			o.Fail(offset, "%v", err)
+		}
 	}
 	return (&option.Decoder{Formats: frontend.Formats, Report: report}).Value(name, n)
 }
@@ -165,7 +171,7 @@ func (o *Options) input(n option.Node, columns *option.Node) (in connectors.Sour
 		}
 		o.Set(&n, offset, "columns", columns)
 	}
-	in = c.Source(o.Value(c.Name, &n))
+	in = c.Source(o.valueExcept(o.tolerates, c.Name, &n))
 	if next == nil {
 		return in
 	}
@@ -183,5 +189,5 @@ func (o *Options) Destination(n option.Node) option.Sink {
 	if o.Err != nil {
 		return option.Sink{}
 	}
-	return c.Sink(o.Value(c.Name, &n))
+	return c.Sink(o.valueExcept(o.tolerates, c.Name, &n))
 }

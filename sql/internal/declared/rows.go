@@ -51,6 +51,9 @@ func (s *Source) Bind(described *arrow.Schema, env binder.Env) (*Rows, error) {
 	r.Complete, r.Plain = r.complete, r.plain
 	s.setKey(r, described)
 	s.setEventTime(o, r)
+	if s.Fakes != nil {
+		s.Fakes.Bound(r)
+	}
 	return r, o.Err
 }
 

@@ -30,6 +30,7 @@ type Table struct {
 	Defaults  []parser.Expr // parallel to Columns
 	Text      string        // of the script
 	Tree      *parser.CreateTable
+	Fakes     Fakes // nil except in a test
 
 	options *option.Node
 	key     []string
@@ -165,7 +166,11 @@ func (t *Table) Sink() (s Sink, err error) {
 	if t.key != nil && find(&n, "key") == nil && slices.Contains([]string{"postgres", "kafka", "kinesis", "iceberg"}, t.Connector) {
 		o.Set(&n, t.Tree.Start, "key", t.list(t.key))
 	}
+	o.tolerates = t.lacksVariable
 	s.Sink = o.Destination(n)
+	if o.Err == nil && t.Fakes != nil {
+		s.Sink = option.Sink{Committed: t.Fakes.Sink(t, connectors.OfSink(s.Committed))}
+	}
 	return s, o.Err
 }
 
@@ -210,7 +215,11 @@ func (t *Table) Source() (*Source, error) {
 		columns = t.list(names)
 		columns.Schema = arrow.NewSchema(fields, nil)
 	}
+	o.tolerates = t.lacksVariable
 	s.Input = o.input(n, columns)
+	if o.Err == nil && t.Fakes != nil {
+		s.Input = t.fakeSource(o, s.Input)
+	}
 	return s, o.Err
 }
 

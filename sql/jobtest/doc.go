@@ -1,0 +1,15 @@
+// Package jobtest tests a SQL job against files in the format of sqllogictest. It is the command
+// sabot test, and docs/testing.md describes the files. A Go program whose SQL calls its own
+// functions can use it in a test:
+//
+//	job := jobtest.Job{File: "job.sql", Text: script}
+//	passed, err := job.Test(t.Context(), "job.slt", t.Output())
+//
+// The job has its real plan and runs on the real engine, with a bucket in memory. Only its connectors
+// are replaced, by fakes with the same capabilities. The statements of a test change the tables of
+// a SQL session. After each record, the differences are appended to the logs of the fake sources,
+// and the job resumes from its checkpoint and runs until it is idle. The clock stands still
+// meanwhile, so results do not depend on timing.
+//
+// The package does not test formats or connections, and does not replace the job's functions.
+package jobtest

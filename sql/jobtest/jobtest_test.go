@@ -1,0 +1,102 @@
+package jobtest
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+)
+
+func readText(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func writeTest(t *testing.T, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "job.slt")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func mustPass(t *testing.T, script, path string) {
+	t.Helper()
+	if passed, err := (Job{File: "job.sql", Text: script}).Test(t.Context(), path, t.Output()); !passed {
+		t.Errorf("the test has failed; error: %v", err)
+	}
+}
+
+func TestFiles(t *testing.T) {
+	scripts, _ := filepath.Glob("testdata/*.sql")
+	for _, script := range scripts {
+		t.Run(filepath.Base(script), func(t *testing.T) {
+			mustPass(t, readText(t, script), strings.TrimSuffix(script, ".sql")+".slt")
+		})
+	}
+}
+
+func TestGuide(t *testing.T) {
+	example := regexp.MustCompile("(?s)```sql\n(.*?)```.*?```slt\n(.*?)```")
+	examples := example.FindAllStringSubmatch(readText(t, "../../docs/testing.md"), -1)
+	if len(examples) == 0 {
+		t.Fatal("the guide has no examples")
+	}
+	for _, e := range examples {
+		mustPass(t, e[1], writeTest(t, e[2]))
+	}
+}
+
+const (
+	copyJob = `CREATE TABLE t (n int) WITH (connector = 'postgres', url = '${UNSET}', table = 't');
+		CREATE MATERIALIZED VIEW v AS SELECT n FROM t`
+	insert = "# Two rows.\nstatement ok\nINSERT INTO t VALUES (1), (2)\n\n"
+)
+
+func TestFailures(t *testing.T) {
+	for name, c := range map[string]struct{ script, test, want string }{
+		"rows":      {copyJob, insert + "query\nTABLE v\n----\nn\n1\n3", "  1\n- 3\n+ 2\n"},
+		"order":     {copyJob, insert + "query I\nTABLE v ORDER BY n\n----\n2\n1", "job.slt:5: the result differs"},
+		"type":      {copyJob, "query\nTABLE v\n----\nn:text", "+ n:integer"},
+		"no answer": {copyJob, "query\nTABLE v", "differs"},
+		"recheck":   {copyJob, "query I\nTABLE v\n\n" + insert + "recheck x", "after x differs"},
+		"position":  {copyJob, insert + "query\nSELECT m FROM v", "job.slt:6:8"},
+		"no error":  {copyJob, "statement error\nDELETE FROM t", "there was none"},
+		"count":     {copyJob, "statement count 1\nDELETE FROM t", "got DELETE 0"},
+		"bare SQL":  {copyJob, "DELETE FROM t", "job.slt:1: expected"},
+		"time":      {copyJob, "statement ok\nSET clock = 'soon'", "is not a time"},
+		"source":    {copyJob, "statement ok\nSET watermark.u = 'infinity'", `reads no table "u"`},
+		"columns":   {strings.Replace(copyJob, "(n int)", "", 1), "statement error\nTABLE v", `CREATE TABLE "t"`},
+		"option":    {strings.Replace(copyJob, "url", "ulr", 1), "", "ulr"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var out strings.Builder
+			passed, err := Job{File: "job.sql", Text: c.script}.Test(t.Context(), writeTest(t, c.test), &out)
+			if got := fmt.Sprint(&out, err); passed || !strings.Contains(got, c.want) {
+				t.Errorf("want a failure with %q, got:\n%s", c.want, got)
+			}
+		})
+	}
+}
+
+func TestRecord(t *testing.T) {
+	const query = insert + "query\nTABLE v\n"
+	const broken = query + "\nquery\nTABLE missing\n"
+	for before, want := range map[string]string{query: query + "----\nn:integer\n1\n2\n", broken: broken} {
+		path := writeTest(t, before)
+		passed, err := Job{File: "job.sql", Text: copyJob}.Record(t.Context(), path, io.Discard)
+		if got := readText(t, path); err != nil || got != want || passed != (before == query) {
+			t.Errorf("passed: %t, error: %v; the file has:\n%s", passed, err, got)
+		}
+	}
+}
