@@ -31,13 +31,13 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 	if copied.Run != current.Run {
 		return nil, Repeated{}, base.WithKind(base.Invalid, fmt.Errorf(
 			"it belongs to run %s of job %s, whose outputs were removed when run %s was started afresh; "+
-				"start a new job from it with --as",
+				"start a new job from it with --to",
 			copied.Run, current.Job, current.Run))
 	}
 	if pin.Abandoned {
 		return nil, Repeated{}, base.WithKind(base.Invalid, fmt.Errorf(
 			"job %s has since gone back to a checkpoint before %d and published the rows in between again; "+
-				"start a new job from it with --as",
+				"start a new job from it with --to",
 			current.Job, pin.Epoch))
 	}
 	manifest := withoutCommit(copied)

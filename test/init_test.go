@@ -54,7 +54,11 @@ func TestInit(t *testing.T) {
 					script += command
 				}
 			}
-			mustContain(t, inShell(t, "sh", dir, script), "(4 rows)", "PASS")
+			verdict := "PASS"
+			if language == "sql" {
+				verdict = "ok   job.slt"
+			}
+			mustContain(t, inShell(t, "sh", dir, script), "(4 rows)", verdict)
 
 			got := inShell(t, "sh", dir, `sabot sql --csv -c "SELECT country, to_char(window_start, 'HH24') AS h,
 				quantity, cents FROM 'output/*.parquet' ORDER BY h, country"`)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,14 +12,64 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control"
+	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/control/pb"
 )
 
 // coordinator identifies a running job by the addresses of its coordinators.
 type coordinator struct {
-	Coordinator []string         `help:"Addresses of the job's coordinator and its standbys (default ${default})." default:"127.0.0.1:7070,127.0.0.1:7071" placeholder:"HOST:PORT,..."`
-	Security    control.Security `embed:""`
+	Coordinator []string         `help:"Addresses of the job's coordinator and its standbys (default 127.0.0.1:7070,127.0.0.1:7071)." placeholder:"HOST:PORT" group:"Cluster"`
+	Security    control.Security `embed:"" group:"Cluster"`
+
+	job string // if it is not empty, the leaders of other jobs are passed over
 }
+
+var defaultCoordinators = []string{"127.0.0.1:7070", "127.0.0.1:7071"}
+
+// liveTarget names a job that may be running, in one process or as a cluster.
+type liveTarget struct {
+	target  `embed:""`
+	Cluster coordinator `embed:""`
+}
+
+// locate returns the job's coordinator. Without --coordinator, a process on this machine that runs
+// the whole job takes precedence over the default addresses.
+func (t liveTarget) locate(ctx context.Context) (c coordinator, err error) {
+	c = t.Cluster
+	if c.job, err = t.name(); err != nil || len(c.Coordinator) > 0 || !control.MayHaveLocal() {
+		return c, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if manifest, err := t.manifest(ctx); err == nil { // a cluster can be reached without its bucket
+		if addr, ok := control.FindLocal(t.Bucket, manifest); ok {
+			c.Coordinator = []string{addr}
+		}
+	}
+	return c, nil
+}
+
+// call is like coordinator.call. If no process responds, it adds what the bucket says about the job.
+func (t liveTarget) call(ctx context.Context, f func(context.Context, *control.Client) error) error {
+	c, err := t.locate(ctx)
+	if err != nil {
+		return err
+	}
+	if err = c.call(ctx, f); !errors.Is(err, errNoCoordinator) || len(c.Coordinator) > 0 {
+		return err
+	}
+	job, bucketErr := t.readHealth(ctx)
+	switch {
+	case bucketErr != nil:
+		return errors.Join(bucketErr, errNoCoordinator)
+	case job.state != health.Running && job.state != health.Unknown:
+		return fmt.Errorf("job %s is not running: its state is %s", job.manifest.Job, job.state)
+	}
+	return err
+}
+
+var errNoCoordinator = errors.New("no coordinator responds: name that of a cluster with --coordinator; " +
+	"a job under sabot run can be reached only from its machine, by its user")
 
 // requestTimeout bounds a request to a coordinator.
 const requestTimeout = 10 * time.Second
@@ -26,6 +77,9 @@ const requestTimeout = 10 * time.Second
 // call tries f on each coordinator until it reaches the leader. If there is no leader, it prefers a
 // standby's error, which is more informative than a refused connection.
 func (c coordinator) call(ctx context.Context, f func(context.Context, *control.Client) error) error {
+	if len(c.Coordinator) == 0 {
+		c.Coordinator = defaultCoordinators
+	}
 	var errs []error
 	for _, addr := range c.Coordinator {
 		err := c.callOne(ctx, addr, f)
@@ -40,8 +94,7 @@ func (c coordinator) call(ctx context.Context, f func(context.Context, *control.
 			return err
 		}
 	}
-	return fmt.Errorf("%w\nNo coordinator responds. The job may be stopped, or run in a single process; "+
-		"sabot inspect shows its progress in both cases", errors.Join(errs...))
+	return errors.Join(append(errs, errNoCoordinator)...)
 }
 
 func (c coordinator) callOne(ctx context.Context, addr string, f func(context.Context, *control.Client) error) error {
@@ -52,19 +105,42 @@ func (c coordinator) callOne(ctx context.Context, addr string, f func(context.Co
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if err := control.ConvertError(f(ctx, client)); err != nil {
+	if err = c.checkJob(ctx, client); err == nil {
+		err = control.ConvertError(f(ctx, client))
+	}
+	if err != nil {
 		return fmt.Errorf("ask the coordinator at %s: %w", addr, err)
 	}
 	return nil
 }
 
-type drainCmd struct {
-	coordinator `embed:""`
-	Worker      string `arg:"" help:"Name or id of the worker, as shown by sabot status."`
+// checkJob fails if a coordinator leads another job than the selected one.
+func (c coordinator) checkJob(ctx context.Context, client *control.Client) error {
+	if c.job == "" {
+		return nil
+	}
+	reply, err := control.Remote{Client: client}.Status(ctx, &controlpb.StatusRequest{})
+	if err == nil && reply.Manifest.Job != c.job {
+		err = sabot.WithKind(sabot.Retry, fmt.Errorf("it leads job %q, not %q", reply.Manifest.Job, c.job))
+	}
+	return err
 }
 
-func (c drainCmd) Run(ctx context.Context, w io.Writer) error {
-	err := c.call(ctx, func(ctx context.Context, client *control.Client) error {
+type retireCmd struct {
+	liveTarget `embed:""`
+	Worker     string `arg:"" optional:"" needed:"" help:"Name or id of the worker, as shown by sabot status."`
+}
+
+func (c retireCmd) Run(ctx context.Context, w io.Writer) error {
+	err := c.require("worker", &c.Worker)
+	if err != nil {
+		return err
+	}
+	// A job in one process cannot lose its only worker, so only a cluster is asked.
+	if c.Cluster.job, err = c.name(); err != nil {
+		return err
+	}
+	err = c.Cluster.call(ctx, func(ctx context.Context, client *control.Client) error {
 		_, err := client.Drain(ctx, &controlpb.DrainRequest{Worker: c.Worker})
 		return err
 	})
@@ -76,17 +152,18 @@ func (c drainCmd) Run(ctx context.Context, w io.Writer) error {
 }
 
 type stopCmd struct {
-	coordinator `embed:""`
-	Drain       bool          `help:"Publish all open outputs first. Some job upgrades require this."`
-	Savepoint   bool          `help:"Keep the last checkpoint as a savepoint."`
-	Name        string        `help:"Name of the savepoint (default: the current time)." placeholder:"NAME"`
-	Timeout     time.Duration `help:"How long to wait until the job has stopped (default ${default}); 0: do not wait." default:"5m" placeholder:"DURATION"`
+	liveTarget    `embed:""`
+	Drain         bool          `help:"Publish all open outputs first. Some job upgrades require this."`
+	Savepoint     bool          `help:"Keep the last checkpoint as a savepoint."`
+	SavepointName string        `help:"Name of that savepoint (default: the current time). Implies --savepoint." placeholder:"NAME"`
+	Name          string        `hidden:""` // the earlier spelling of SavepointName
+	Timeout       time.Duration `help:"How long to wait until the job has stopped (default ${default}); 0: do not wait." default:"5m" placeholder:"DURATION"`
 }
 
 func (c stopCmd) Run(ctx context.Context, w io.Writer) error {
 	req := &controlpb.StopRequest{Drain: c.Drain, Wait: c.Timeout > 0}
-	if c.Savepoint {
-		req.SavepointId, req.SavepointName = clock.Real().Random(8), savepointName(c.Name)
+	if c.Savepoint || c.SavepointName != "" {
+		req.SavepointId, req.SavepointName = clock.Real().Random(8), savepointName(cmp.Or(c.SavepointName, c.Name))
 	} else if c.Name != "" {
 		return sabot.WithKind(sabot.Invalid, errors.New("--name needs --savepoint"))
 	}
@@ -102,7 +179,7 @@ func (c stopCmd) Run(ctx context.Context, w io.Writer) error {
 	if c.Drain {
 		fmt.Fprintln(w, "Its committed output is published.")
 	}
-	if c.Savepoint {
+	if req.SavepointId != "" {
 		fmt.Fprintf(w, "The checkpoint is kept as savepoint %s.\n", req.SavepointName)
 	}
 	return nil
@@ -136,8 +213,8 @@ func (c stopCmd) stop(ctx context.Context, req *controlpb.StopRequest) (reply *c
 }
 
 type rescaleCmd struct {
-	coordinator `embed:""`
-	Partitions  uint32 `help:"Number of keyed partitions of each stage, 1 to 65536." required:"" placeholder:"N"`
+	liveTarget `embed:""`
+	Partitions uint32 `help:"Number of keyed partitions of each stage, 1 to 65536." required:"" placeholder:"N"`
 }
 
 // Run changes the number of partitions and waits until the change is committed.

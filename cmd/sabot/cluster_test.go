@@ -68,7 +68,7 @@ func TestCommandsReportTheLeadersResponse(t *testing.T) {
 	} {
 		addrs := fakeLeader{stop: c.stop}.listen(t) + "," + next
 		got := transcript(t, append(strings.Fields(c.command), "--coordinator", addrs)...)
-		if !strings.Contains(got, c.want) || !strings.Contains(got, c.exit) || strings.Contains(got, "No coordinator") {
+		if !strings.Contains(got, c.want) || !strings.Contains(got, c.exit) || strings.Contains(got, "no coordinator") {
 			t.Errorf("want %q and %s:\n%s", c.want, c.exit, got)
 		}
 	}

@@ -16,15 +16,15 @@ type deadLettersCmd struct {
 	Ls struct {
 		Arg string `arg:"" optional:"" name:"job" help:"Job file or name of the job."`
 		jobcmd.ListLetters
-	} `cmd:"" help:"List a job's dead letters: sabot dead-letters ls job.yaml."`
+	} `cmd:"" help:"List a job's dead letters: sabot dead-letters ls job.sql."`
 	Show struct {
 		Args []string `arg:"" optional:"" name:"job" help:"Job file or name of the job, and the ids of the dead letters to show (default: all)."`
 		letters.Filter
-	} `cmd:"" help:"Show dead letters with their records: sabot dead-letters show job.yaml ID."`
+	} `cmd:"" help:"Show dead letters with their records: sabot dead-letters show job.sql ID."`
 	Replay struct {
 		Arg string `arg:"" optional:"" name:"job" help:"Job file or name of the job."`
 		jobcmd.ReplayLetters
-	} `cmd:"" help:"Pass rejected source records through the job again, exactly once: sabot dead-letters replay job.yaml."`
+	} `cmd:"" help:"Pass rejected source records through the job again, exactly once: sabot dead-letters replay job.sql."`
 }
 
 // command returns the selected subcommand, and the argument that names the job.

@@ -10,25 +10,40 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/health"
+	"github.com/sabot-stream/sabot/objstore"
 )
 
 // shownIncidents is the number of past incidents in text output. JSON has all of them.
 const shownIncidents = 5
 
+// storedJob is what the bucket says about a job.
+type storedJob struct {
+	manifest *pb.Manifest
+	report   health.Report
+	state    health.State
+}
+
 // readHealth reads the job's last checkpoint and its health from the bucket.
-func (t target) readHealth(ctx context.Context) (*pb.Manifest, health.Report, error) {
+func (t target) readHealth(ctx context.Context) (storedJob, error) {
 	bucket, job, err := t.open(ctx)
 	if err != nil {
-		return nil, health.Report{}, err
+		return storedJob{}, err
 	}
 	defer bucket.Close()
-	log := health.Log{Store: checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(job), Clock: clock.Real()}}
-	manifest, err := log.Manifest(ctx)
-	if err != nil {
-		return nil, health.Report{}, err
+	return readJob(ctx, bucket, job)
+}
+
+func readJob(ctx context.Context, bucket objstore.Bucket, name string) (job storedJob, err error) {
+	log := health.Log{Store: checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(name), Clock: clock.Real()}}
+	if job.manifest, err = log.Manifest(ctx); err != nil {
+		return job, err
 	}
-	report, err := log.Report(ctx, manifest)
-	return manifest, report, err
+	if job.report, err = log.Report(ctx, job.manifest); err != nil {
+		return job, err
+	}
+	freshness, err := log.Freshness(ctx, job.manifest)
+	job.state = freshness.State
+	return job, err
 }
 
 // printHealth prints nothing for a job that has never had an incident.

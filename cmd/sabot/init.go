@@ -39,6 +39,9 @@ func (c initCmd) Run(w io.Writer) error {
 	} else {
 		fmt.Fprintf(w, "    sabot run job.%s --until-idle\n", c.Language)
 	}
+	if c.Language == string(scaffold.SQL) {
+		fmt.Fprint(w, "\nTest it:\n\n    sabot test job.sql job.slt\n")
+	}
 	_, err = fmt.Fprintln(w, "\nREADME.md says how to read the results, test the job and deploy it.")
 	return err
 }

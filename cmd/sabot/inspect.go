@@ -10,6 +10,7 @@ import (
 	"github.com/jedib0t/go-pretty/v6/text"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/health"
 )
@@ -22,29 +23,40 @@ type inspectCmd struct {
 // Run prints the state of the job as of its last checkpoint.
 func (c inspectCmd) Run(ctx context.Context, w io.Writer) error {
 	// Only the bucket is read, so the command also works while the job is stopped.
-	manifest, report, err := c.readHealth(ctx)
+	job, err := c.readHealth(ctx)
 	if err != nil {
 		return err
 	}
-	s := checkpoint.Summarize(manifest)
-	slowSinks := checkpoint.SlowSinks(manifest, clock.Real().Now())
+	s := inspect(job.manifest, job.report)
 	if c.JSON {
-		return printJSON(w, struct {
-			*checkpoint.Summary
-			health.Report
-			SlowSinks []string `json:"slow_sinks,omitempty"`
-		}{s, report, slowSinks})
+		return printJSON(w, s)
 	}
-	defer printHealth(w, report)
-	if manifest.Term == 0 {
+	defer printHealth(w, job.report)
+	if s.Term == 0 {
 		fmt.Fprintf(w, "Job %s has never started.\n", s.Job)
 		return nil
 	}
+	s.print(w)
+	return nil
+}
+
+// inspection describes the last checkpoint of a job.
+type inspection struct {
+	*checkpoint.Summary
+	health.Report
+	SlowSinks []string `json:"slow_sinks,omitempty"`
+}
+
+func inspect(manifest *pb.Manifest, report health.Report) *inspection {
+	return &inspection{checkpoint.Summarize(manifest), report, checkpoint.SlowSinks(manifest, clock.Real().Now())}
+}
+
+func (s *inspection) print(w io.Writer) {
 	t := newTable(w)
 	state := "input remains"
 	// A finished job has also ended its input, so Finished must be tested first.
 	switch {
-	case report.Failure != nil:
+	case s.Failure != nil:
 		state = "Failed"
 	case s.Finished:
 		state = "finished at " + *s.FinishedAt
@@ -84,7 +96,7 @@ func (c inspectCmd) Run(ctx context.Context, w io.Writer) error {
 	if s.Building != nil {
 		fmt.Fprintln(w, "build:", s.Building)
 	}
-	for _, backlog := range slowSinks {
+	for _, backlog := range s.SlowSinks {
 		fmt.Fprintln(w, "slow:", backlog)
 	}
 	for _, warning := range s.Warnings {
@@ -94,7 +106,6 @@ func (c inspectCmd) Run(ctx context.Context, w io.Writer) error {
 		fmt.Fprintf(w, "not read: field %q in %d records of source %q, because the source has no such column\n",
 			u.Field, u.Records, u.Source)
 	}
-	return nil
 }
 
 func orDash(s *string) string {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -19,6 +20,8 @@ import (
 type usageError string
 
 func (e usageError) Error() string { return string(e) }
+
+const errTwoJobs usageError = "the command line selects two jobs: give either one job file or one name"
 
 // jobFlags are the flags of every command that can load a job.
 type jobFlags struct{ jobcmd.Shared[jobs.Flags] }
@@ -45,12 +48,12 @@ func onCommandLine(k *kong.Context, flags ...string) bool {
 
 // jobFile is the part of a command that needs the job's program.
 type jobFile struct {
-	File string `arg:"" optional:"" help:"Job file, in place of --job-file."`
+	File string `arg:"" optional:"" name:"job" help:"Job file, or a name for NAME.sql or NAME.yaml."`
 	jobFlags
 }
 
 func (j jobFile) execute(ctx context.Context, k *kong.Context, c jobcmd.Command) error {
-	return j.executeFile(ctx, k, j.File, c)
+	return j.executeFile(ctx, k, fileOf(j.File), c)
 }
 
 type runCmd struct {
@@ -102,6 +105,9 @@ type checkCmd struct {
 	Own jobcmd.Check `embed:""`
 }
 
+// Help explains the exit code.
+func (checkCmd) Help() string { return "It changes nothing. The exit code is 2 if there are problems." }
+
 // Run tests whether the job can run.
 func (c checkCmd) Run(ctx context.Context, k *kong.Context) error { return c.execute(ctx, k, c.Own) }
 
@@ -116,7 +122,7 @@ func (c previewCmd) Run(ctx context.Context, k *kong.Context) error { return c.e
 // jobOrName is the part of a command that works either with the job's program or on the bucket
 // alone.
 type jobOrName struct {
-	Job string `help:"Name of the job, if no job file is given (default: the only job in the bucket)." placeholder:"NAME"`
+	Job string `hidden:""` // as in target
 	jobFlags
 }
 
@@ -138,7 +144,7 @@ func (j jobOrName) selectJob(k *kong.Context, arg string) (selection, error) {
 	nameGiven := name != "" || onCommandLine(k, "job")
 	twoNames := name != "" && onCommandLine(k, "job")
 	if twoNames || (programGiven && nameGiven) {
-		return selection{}, usageError("the command line selects two jobs: give either one job file or one name")
+		return selection{}, errTwoJobs
 	}
 	name = cmp.Or(name, j.Job)
 	if programGiven || (name == "" && j.Params.JobFile+j.Params.Example != "") {
@@ -147,8 +153,20 @@ func (j jobOrName) selectJob(k *kong.Context, arg string) (selection, error) {
 	return selection{target: target{Bucket: j.Engine.Bucket, Job: cmp.Or(name, j.Engine.As)}}, nil
 }
 
+var jobExtensions = []string{".sql", ".yaml", ".yml"}
+
+// fileOf returns the job file for an argument, which may lack its extension.
+func fileOf(arg string) string {
+	for _, extension := range append([]string{""}, jobExtensions...) {
+		if info, err := os.Stat(arg + extension); arg != "" && err == nil && !info.IsDir() {
+			return arg + extension
+		}
+	}
+	return arg
+}
+
 // isJobFile reports whether an argument is the path or URL of a job file.
 func isJobFile(arg string) bool {
 	location, _, _ := strings.Cut(arg, "?")
-	return slices.Contains([]string{".yaml", ".yml", ".sql"}, path.Ext(location))
+	return slices.Contains(jobExtensions, path.Ext(location))
 }

@@ -20,43 +20,57 @@ import (
 )
 
 type cli struct {
-	Init    initCmd    `cmd:"" help:"Create a project with a job, sample data, a test and a Terraform configuration."`
-	Inspect inspectCmd `cmd:"" help:"Show the progress of a job as of its last checkpoint."`
-	Script  scriptCmd  `cmd:"" help:"Print the SQL that a job runs."`
-	State   struct {
-		Ls     stateLsCmd     `cmd:"" help:"List the tables of a job's keyed state."`
-		Get    stateGetCmd    `cmd:"" help:"Show the rows of a key."`
-		Scan   stateScanCmd   `cmd:"" help:"Show the rows of a table."`
-		Export stateExportCmd `cmd:"" help:"Write a table to a Parquet, Arrow IPC, CSV or JSON lines file."`
-	} `cmd:"" help:"Read keyed state."`
-	Fsck   fsckCmd `cmd:"" help:"Check that all objects of a job's last checkpoint are present and intact. Exit code 1 if not."`
-	Bucket struct {
-		Create bucketCreateCmd `cmd:"" help:"Create a bucket unless it exists."`
-	} `cmd:"" help:"Set up buckets."`
-	UI        uiCmd        `cmd:"" name:"ui" help:"Serve a web UI for the running and stopped jobs in a bucket."`
-	Status    statusCmd    `cmd:"" help:"Show the status of a job that runs as a cluster."`
-	Drain     drainCmd     `cmd:"" help:"Checkpoint a worker and reassign its splits and partitions."`
-	Rescale   rescaleCmd   `cmd:"" help:"Change the number of keyed partitions of a running job, without copying state."`
-	Autoscale autoscaleCmd `cmd:"" help:"Start and stop local workers to match the load."`
-	Stop      stopCmd      `cmd:"" help:"Stop a running job after a final checkpoint."`
+	Init initCmd `cmd:"" group:"Get started" help:"Create a project with a job, sample data and a test."`
+	Run  runCmd  `cmd:"" group:"Get started" help:"Run a job in this process: sabot run job.sql."`
+	SQL  sqlCmd  `cmd:"" name:"sql" group:"Get started" help:"Run SQL, open a SQL shell, or serve Postgres clients."`
 
-	Savepoint savepointCmd `cmd:"" help:"Create, list, restore and remove savepoints."`
-	Clone     cloneCmd     `cmd:"" help:"Create a job from another job's latest checkpoint, without copying state."`
+	Test    testCmd    `cmd:"" group:"Develop a job" help:"Test a SQL job without servers: sabot test job.sql job.slt."`
+	Preview previewCmd `cmd:"" group:"Develop a job" help:"Show the types and first rows of each step, and write nothing."`
+	Check   checkCmd   `cmd:"" group:"Develop a job" help:"Check a job's connections, permissions and server settings."`
+	Plan    planCmd    `cmd:"" group:"Develop a job" help:"Show a job's graph or, with --diff, which state an edit keeps."`
 
-	Run         runCmd         `cmd:"" help:"Run a job file in this process: sabot run job.yaml, or job.sql."`
-	Coordinator coordinatorCmd `cmd:"" help:"Run the coordinator of a job file. Its workers are separate processes."`
-	Worker      workerCmd      `cmd:"" help:"Run a worker for the coordinator of a job file."`
-	Healthcheck healthcheckCmd `cmd:"" hidden:"" help:"Exit with 0 if the process at --http has started, otherwise with 1."`
-	Plan        planCmd        `cmd:"" help:"Show the graph of a job file (sabot plan job.yaml) or, with --diff, which state the job would keep if it were started."`
-	Check       checkCmd       `cmd:"" help:"Test the connections, permissions and server settings of a job file without changing anything: sabot check job.yaml. Exit code 2 if there are problems."`
-	Preview     previewCmd     `cmd:"" help:"Show the types and first rows of each operator, and write nothing: sabot preview job.yaml."`
-	Recover     recoverCmd     `cmd:"" help:"Find the newest intact state of a job whose bucket is damaged, and restore it after confirmation."`
-	DeadLetters deadLettersCmd `cmd:"" help:"List, show and replay dead letters. Name the job with its job file, or with --job."`
-	SQL         sqlCmd         `cmd:"" name:"sql" help:"Run SQL statements, open a SQL shell, or serve SQL to Postgres clients."`
-	Nexmark     nexmarkCmd     `cmd:"" help:"Generate the events of the Nexmark benchmark."`
-	Cost        costCmd        `cmd:"" help:"Estimate a job's monthly cost on AWS Lambda, ECS and Kubernetes."`
-	Completion  completionCmd  `cmd:"" help:"Print the script for tab completion in bash, zsh or fish."`
-	Version     versionCmd     `cmd:"" help:"Show the version."`
+	Ls          lsCmd          `cmd:"" group:"Operate jobs" help:"List the jobs in a bucket."`
+	Status      statusCmd      `cmd:"" group:"Operate jobs" help:"Show the progress and health of a running or stopped job."`
+	UI          uiCmd          `cmd:"" name:"ui" group:"Operate jobs" help:"Show the jobs of a bucket in the browser."`
+	Stop        stopCmd        `cmd:"" group:"Operate jobs" help:"Stop a running job after a final checkpoint."`
+	Savepoint   savepointCmd   `cmd:"" group:"Operate jobs" help:"Create, list, restore and remove savepoints, or clone a job."`
+	DeadLetters deadLettersCmd `cmd:"" group:"Operate jobs" help:"List, show and replay the records that a job has rejected."`
+
+	Script  scriptCmd  `cmd:"" group:"Examine and repair" help:"Print the SQL that a job runs."`
+	State   stateCmd   `cmd:"" group:"Examine and repair" help:"Read a job's keyed state."`
+	Fsck    fsckCmd    `cmd:"" group:"Examine and repair" help:"Verify a job's last checkpoint. Exit code 1 if it is damaged."`
+	Recover recoverCmd `cmd:"" group:"Examine and repair" help:"Restore the newest intact state of a damaged job, after confirmation."`
+
+	Coordinator coordinatorCmd `cmd:"" group:"Run a cluster" help:"Run a job's coordinator. Its workers are separate processes."`
+	Worker      workerCmd      `cmd:"" group:"Run a cluster" help:"Run a worker for a job's coordinator."`
+	Rescale     rescaleCmd     `cmd:"" group:"Run a cluster" help:"Change the number of partitions of a running job."`
+	Retire      retireCmd      `cmd:"" group:"Run a cluster" help:"Move a worker's share to the other workers, and let it exit."`
+	Autoscale   autoscaleCmd   `cmd:"" group:"Run a cluster" help:"Start and stop local workers to match the load."`
+
+	Bucket     bucketCmd     `cmd:"" group:"Other" help:"Create a bucket."`
+	Cost       costCmd       `cmd:"" group:"Other" help:"Estimate a job's monthly cost on Lambda, ECS and Kubernetes."`
+	Nexmark    nexmarkCmd    `cmd:"" group:"Other" help:"Generate the events of the Nexmark benchmark."`
+	Completion completionCmd `cmd:"" group:"Other" help:"Print the script for tab completion in bash, zsh or fish."`
+	Version    versionCmd    `cmd:"" group:"Other" help:"Show the version. So does --version."`
+
+	// Without a group, a hidden command would get an empty heading in the help.
+	Healthcheck healthcheckCmd `cmd:"" hidden:"" group:"Other" help:"Exit with 0 if the process at --http has started, otherwise with 1."`
+
+	// Scripts may still use these earlier spellings.
+	Inspect inspectCmd `cmd:"" hidden:"" group:"Other" help:"Show a job's last checkpoint, like sabot status --details."`
+	Clone   cloneCmd   `cmd:"" hidden:"" group:"Other" help:"The same as sabot savepoint restore --to."`
+	Drain   retireCmd  `cmd:"" hidden:"" group:"Other" help:"The same as sabot retire."`
+}
+
+type stateCmd struct {
+	Ls     stateLsCmd     `cmd:"" help:"List the tables of a job's keyed state."`
+	Get    stateGetCmd    `cmd:"" help:"Show the rows of a key."`
+	Scan   stateScanCmd   `cmd:"" help:"Show the rows of a table."`
+	Export stateExportCmd `cmd:"" help:"Write a table to a Parquet, Arrow IPC, CSV or JSON lines file."`
+}
+
+type bucketCmd struct {
+	Create bucketCreateCmd `cmd:"" help:"Create a bucket unless it exists."`
 }
 
 func main() {
@@ -78,8 +92,13 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if len(args) > 1 && args[0] == "run" && (args[1] == "coordinator" || args[1] == "worker") {
 		args = args[1:]
 	}
+	if len(args) == 0 {
+		args = []string{"--help"}
+	} else if args[0] == "--version" { // as a flag, it would appear in the help of every command
+		args = []string{"version"}
+	}
 	k, code := command.Parse(&cli{}, args, stdout, stderr, kong.Name("sabot"),
-		kong.Description("Inspects, controls and runs Sabot jobs."), kong.BindTo(ctx, (*context.Context)(nil)),
+		kong.Description(about), kong.Help(printHelp), kong.BindTo(ctx, (*context.Context)(nil)),
 		jobcmd.WithConfig())
 	if k == nil {
 		return code

@@ -20,6 +20,11 @@ var cliIntro = strings.ReplaceAll(`<!-- Generated from the code by make referenc
 
 The commands and flags of ´sabot´, and of a job that is written in Go. ´--help´ after a command prints the same.
 
+The first argument names the job, by its file or by its name: ´sabot stop job.sql´ or ´sabot stop orders´. Omit it
+if the bucket has only one job. Commands that compile the job, such as ´run´ and ´plan´, need the file.
+´status´, ´stop´, ´savepoint´ and ´rescale´ find a job under ´sabot run´ if they run on its machine, as its user. For a
+cluster, pass ´--coordinator´.
+
 A flag can also be set by the environment variable beside it. The command line overrides the environment, which
 overrides a job's ´--config´ file. For tab completion, see [´sabot completion´](#sabot-completion).
 `, "´", "`")
@@ -27,8 +32,7 @@ overrides a job's ´--config´ file. For tab completion, see [´sabot completion
 var jobIntro = strings.ReplaceAll(`
 ## Commands of a job
 
-For a job file or a SQL job, name the file after the command: ´sabot run job.sql´. A job in Go is a binary of its
-own, with the same commands: ´./myjob plan´. It takes neither a file nor ´--job´.
+A job in Go is a binary of its own, with the commands that take the flags below: ´./myjob plan´. It takes no file.
 The programs ´cmd/coordinator´ and ´cmd/worker´ take the same flags as ´sabot coordinator´ and ´sabot worker´.
 
 ### Flags of every job command
@@ -42,23 +46,22 @@ func TestReferenceIsCurrent(t *testing.T) {
 		t.Fatal(err)
 	}
 	var b strings.Builder
-	b.WriteString(cliIntro + jobIntro)
-	var ofJobs, others []*kong.Node
+	b.WriteString(cliIntro)
+	tidyForHelp(parser.Model.Node)
+	var group string
+	var shared []*kong.Flag
 	for _, c := range parser.Model.Leaves(true) {
-		if jobcmd.IsJobCommand(c) {
-			ofJobs = append(ofJobs, c)
-		} else {
-			others = append(others, c)
+		if title := c.ClosestGroup().Title; title != group {
+			group = title
+			fmt.Fprintf(&b, "\n## %s\n", group)
+		}
+		describeCommand(&b, c)
+		if c.Name == "run" {
+			shared = slices.DeleteFunc(slices.Clone(c.Flags), func(f *kong.Flag) bool { return !jobcmd.IsShared(f) })
 		}
 	}
-	flagTable(&b, slices.DeleteFunc(slices.Clone(ofJobs[0].Flags), func(f *kong.Flag) bool { return !jobcmd.IsShared(f) }))
-	for _, c := range ofJobs {
-		describeCommand(&b, c)
-	}
-	b.WriteString("\n## Other commands of sabot\n")
-	for _, c := range others {
-		describeCommand(&b, c)
-	}
+	b.WriteString(jobIntro)
+	flagTable(&b, shared)
 
 	const path = "../../docs/reference/cli.md"
 	if *update {
@@ -77,6 +80,9 @@ func describeCommand(b *strings.Builder, c *kong.Node) {
 	fmt.Fprintf(b, "\n### %s\n\n%s\n", c.FullPath(), prose(c.Help))
 	if c.Detail != "" {
 		fmt.Fprintf(b, "\n%s\n", c.Detail)
+	}
+	if jobcmd.IsJobCommand(c) {
+		b.WriteString("\nIt takes the [flags of every job command](#flags-of-every-job-command).\n")
 	}
 	if len(c.Positional) > 0 {
 		b.WriteString("\n| argument | meaning |\n|---|---|\n")

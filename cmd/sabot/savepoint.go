@@ -14,35 +14,32 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
 )
 
 type savepointCmd struct {
 	Create  savepointCreateCmd  `cmd:"" help:"Keep a job's latest checkpoint until the savepoint is removed."`
 	Ls      savepointLsCmd      `cmd:"" help:"List savepoints, retained checkpoints, and checkpoints that clones depend on."`
-	Restore savepointRestoreCmd `cmd:"" help:"Reset a stopped job to a savepoint or retained checkpoint, or create a new job from it."`
+	Restore savepointRestoreCmd `cmd:"" help:"Reset a stopped job to a savepoint or retained checkpoint, or clone a job with --to."`
 	Rm      savepointRmCmd      `cmd:"" help:"Remove a savepoint, a retained checkpoint, or a checkpoint that a clone no longer needs."`
 }
 
-// pinTarget identifies a job in a bucket and, if the job is running, its coordinators.
-type pinTarget struct {
-	target      `embed:""`
-	Coordinator []string         `help:"Addresses of the job's coordinators, if it is running as a cluster." placeholder:"HOST:PORT,..."`
-	Security    control.Security `embed:""`
-}
-
 // editor opens the bucket and returns an editor for the job's pins. Edits go through the
-// coordinator if one was given, and otherwise directly to the bucket. The caller must close the
-// store's bucket.
-func (k pinTarget) editor(ctx context.Context) (savepoint.PinEditor, checkpoint.Store, error) {
-	bucket, job, err := k.open(ctx)
+// coordinator if one was given or runs the whole job on this machine,
+// and otherwise directly to the bucket. The caller must close the store's bucket.
+func (t liveTarget) editor(ctx context.Context) (savepoint.PinEditor, checkpoint.Store, error) {
+	c, err := t.locate(ctx)
+	if err != nil {
+		return nil, checkpoint.Store{}, err
+	}
+	bucket, job, err := t.open(ctx)
 	if err != nil {
 		return nil, checkpoint.Store{}, err
 	}
 	s := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(job), Clock: clock.Real()}
-	if len(k.Coordinator) > 0 {
-		return savepoint.Live{Call: coordinator{k.Coordinator, k.Security}.call, Clock: clock.Real()}, s, nil
+	if len(c.Coordinator) > 0 {
+		c.job = job
+		return savepoint.Live{Call: c.call, Clock: clock.Real()}, s, nil
 	}
 	return savepoint.Offline{Bucket: bucket, Job: job, Clock: clock.Real()}, s, nil
 }
@@ -53,11 +50,12 @@ func savepointName(name string) string {
 }
 
 type savepointCreateCmd struct {
-	pinTarget `embed:""`
-	Name      string `arg:"" optional:"" help:"Name of the savepoint (default: the current time)."`
+	liveTarget `embed:""`
+	Name       string `arg:"" optional:"" help:"Name of the savepoint (default: the current time)."`
 }
 
 func (c savepointCreateCmd) Run(ctx context.Context, w io.Writer) error {
+	c.allow(ctx, &c.Name)
 	k, s, err := c.editor(ctx)
 	if err != nil {
 		return err
@@ -169,11 +167,14 @@ func (c savepointLsCmd) Run(ctx context.Context, w io.Writer) error {
 }
 
 type savepointRmCmd struct {
-	pinTarget `embed:""`
-	Name      string `arg:"" help:"Name of the savepoint, or an id listed by sabot savepoint ls."`
+	liveTarget `embed:""`
+	Name       string `arg:"" optional:"" needed:"" help:"Name of the savepoint, or an id listed by sabot savepoint ls."`
 }
 
 func (c savepointRmCmd) Run(ctx context.Context, w io.Writer) error {
+	if err := c.require("name", &c.Name); err != nil {
+		return err
+	}
 	k, s, err := c.editor(ctx)
 	if err != nil {
 		return err
@@ -189,26 +190,35 @@ func (c savepointRmCmd) Run(ctx context.Context, w io.Writer) error {
 }
 
 type savepointRestoreCmd struct {
-	pinTarget `embed:""`
-	Name      string `arg:"" help:"Name of the savepoint, or an id listed by sabot savepoint ls."`
-	As        string `help:"Create a new job with this name from the savepoint, and leave the original job unchanged." placeholder:"JOB"`
+	liveTarget `embed:""`
+	Name       string `arg:"" optional:"" help:"Name of the savepoint, or an id listed by sabot savepoint ls. With --to, the default is the latest checkpoint."`
+	To         string `help:"Create a clone with this name, without copying state. The original job is unchanged, and may be running." placeholder:"NAME" env:"-"`
+	As         string `hidden:""` // the earlier spelling of To
 }
 
 // Run resets a job to a savepoint, or creates a new job from it.
 func (c savepointRestoreCmd) Run(ctx context.Context, w io.Writer) error {
+	if c.To != "" {
+		c.allow(ctx, &c.Name)
+	} else if err := c.require("name", &c.Name); err != nil {
+		return err
+	}
+	if c.Name == "" {
+		return cloneCmd{c.liveTarget, c.To}.Run(ctx, w)
+	}
 	k, s, err := c.editor(ctx)
 	if err != nil {
 		return err
 	}
 	defer s.Bucket.Close()
 	// A clone does not rewind the original job, so it is allowed while that job runs.
-	if c.As != "" {
-		return createClone(ctx, w, k, s, c.Name, c.As)
+	if clone := cmp.Or(c.To, c.As); clone != "" {
+		return createClone(ctx, w, k, s, c.Name, clone)
 	}
 	o, ok := k.(savepoint.Offline)
 	if !ok {
 		return sabot.WithKind(sabot.Invalid, fmt.Errorf("job %s is running: stop it first (sabot stop), "+
-			"or create a new job from the savepoint with --as", s.Paths.Job()))
+			"or create a new job from the savepoint with --to", s.Paths.Job()))
 	}
 	manifest, rep, err := o.Restore(ctx, c.Name)
 	if err != nil {
@@ -244,12 +254,15 @@ func createClone(ctx context.Context, w io.Writer, k savepoint.PinEditor, s chec
 }
 
 type cloneCmd struct {
-	pinTarget `embed:""`
-	As        string `arg:"" help:"Name of the new job."`
+	liveTarget `embed:""`
+	As         string `arg:"" optional:"" needed:"" help:"Name of the new job."`
 }
 
 // Run clones the latest checkpoint. A temporary savepoint protects it from garbage collection.
 func (c cloneCmd) Run(ctx context.Context, w io.Writer) error {
+	if err := c.require("as", &c.As); err != nil {
+		return err
+	}
 	k, s, err := c.editor(ctx)
 	if err != nil {
 		return err

@@ -3,9 +3,12 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
 
+	"github.com/alecthomas/kong"
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"github.com/jedib0t/go-pretty/v6/table"
@@ -50,12 +53,40 @@ func (c checkpointFlags) view(ctx context.Context) (v *view.View, done func(), e
 
 type stateGetCmd struct {
 	checkpointFlags `embed:""`
-	Table           string   `arg:"" help:"Name of the table; sabot state ls lists them."`
-	Key             []string `arg:"" help:"One value for each column of the key, optionally followed by a map key, the end of a window or the time of a timer. Write null for null, times in RFC 3339 and bytes as 0x...; put -- before a key that starts with a dash."`
+	Table           string   `arg:"" optional:"" needed:"" help:"Name of the table; sabot state ls lists them."`
+	Key             []string `arg:"" optional:"" needed:"" help:"One value for each column of the key, optionally followed by a map key, the end of a window or the time of a timer. Write null for null, times in RFC 3339 and bytes as 0x...; put -- before a key that starts with a dash."`
+}
+
+// Validate counts the arguments, because a key may be the empty string.
+func (stateGetCmd) Validate(k *kong.Context) error {
+	isSecond := func(p *kong.Path) bool { return p.Positional != nil && p.Positional.Position == 1 }
+	if !slices.ContainsFunc(k.Path, isSecond) {
+		return errors.New("expected a table and a key")
+	}
+	return nil
+}
+
+// beginsWithJob reports whether the first argument is a job. A table may have the name of its job, and
+// a key any number of values, so the second argument must also be a table of that job.
+func (c stateGetCmd) beginsWithJob(ctx context.Context) bool {
+	if isJobFile(c.Arg) || len(c.Key) == 0 {
+		return isJobFile(c.Arg)
+	}
+	v, done, err := c.view(ctx)
+	if err != nil {
+		return false
+	}
+	defer done()
+	_, firstErr := v.Table(c.Arg)
+	_, secondErr := v.Table(c.Table)
+	return firstErr != nil || secondErr == nil
 }
 
 // Run shows the rows of a key. The exit code is 1 if there are none.
 func (c stateGetCmd) Run(ctx context.Context, w io.Writer) error {
+	if !c.beginsWithJob(ctx) {
+		c.Arg, c.Table, c.Key = "", c.Arg, append([]string{c.Table}, c.Key...)
+	}
 	v, done, err := c.view(ctx)
 	if err != nil {
 		return err
@@ -89,12 +120,15 @@ func (c stateGetCmd) Run(ctx context.Context, w io.Writer) error {
 
 type stateScanCmd struct {
 	checkpointFlags `embed:""`
-	Table           string       `arg:"" help:"Name of the table; sabot state ls lists them."`
+	Table           string       `arg:"" optional:"" needed:"" help:"Name of the table; sabot state ls lists them."`
 	Limit           amount.Count `help:"Maximum number of rows to show (default ${default}); 0: all." default:"100" placeholder:"N"`
 }
 
 // Run shows rows in key hash order.
 func (c stateScanCmd) Run(ctx context.Context, w io.Writer) error {
+	if err := c.require("table", &c.Table); err != nil {
+		return err
+	}
 	v, done, err := c.view(ctx)
 	if err != nil {
 		return err
@@ -172,12 +206,15 @@ func (p *printer) end() {
 
 type stateExportCmd struct {
 	checkpointFlags `embed:""`
-	Table           string `arg:"" help:"Name of the table; sabot state ls lists them."`
+	Table           string `arg:"" optional:"" needed:"" help:"Name of the table; sabot state ls lists them."`
 	Out             string `help:"File to write: .parquet, .arrow, .csv or .jsonl. An existing file is replaced once the new one is complete." required:"" placeholder:"FILE"`
 }
 
 // Run streams a table to a file.
 func (c stateExportCmd) Run(ctx context.Context, w io.Writer) error {
+	if err := c.require("table", &c.Table); err != nil {
+		return err
+	}
 	f, err := file.FormatOf(c.Out)
 	if err != nil {
 		return err

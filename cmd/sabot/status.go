@@ -9,19 +9,35 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/cli/screen"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control"
+	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/control/pb"
 	"github.com/sabot-stream/sabot/internal/control/status"
 )
 
 type statusCmd struct {
-	coordinator `embed:""`
-	target      `embed:""`
-	Watch       bool `help:"Update the status every two seconds until interrupted."`
-	Partitions  bool `help:"Also list splits and partitions." env:"-"`
-	JSON        bool `help:"Print JSON, with all details."`
+	liveTarget `embed:""`
+	Watch      bool `help:"Update the status every two seconds until interrupted."`
+	Details    bool `help:"Also show the last checkpoint, with the position of each split, and the partitions."`
+	Partitions bool `hidden:"" env:"-"` // the earlier spelling of Details, without the checkpoint
+	JSON       bool `help:"Print JSON."`
+}
+
+// Help explains the exit code.
+func (statusCmd) Help() string {
+	return "If no process of the job responds, the status comes from the bucket, and the exit code is 1."
+}
+
+// jobStatus is the output of sabot status.
+type jobStatus struct {
+	*status.Job
+	Checkpoint *inspection `json:"checkpoint,omitempty"` // only with --details
+
+	manifest *pb.Manifest
+	state    health.State
 }
 
 const watchInterval = 2 * time.Second
@@ -30,7 +46,7 @@ const watchInterval = 2 * time.Second
 // can wait for a leader.
 func (c statusCmd) Run(ctx context.Context, w io.Writer) error {
 	on := screen.New(w)
-	var last *status.Job
+	var last *jobStatus
 	for {
 		var text bytes.Buffer
 		now, err := c.fetch(ctx)
@@ -65,34 +81,51 @@ func (c statusCmd) Run(ctx context.Context, w io.Writer) error {
 }
 
 // fetch requests the status from the leader. If no coordinator responds, it reads the bucket.
-func (c statusCmd) fetch(ctx context.Context) (*status.Job, error) {
+func (c statusCmd) fetch(ctx context.Context) (*jobStatus, error) {
+	leader, err := c.locate(ctx)
+	if err != nil {
+		return nil, sabot.WithKind(sabot.Invalid, err)
+	}
 	var reply *controlpb.StatusReply
-	err := c.call(ctx, func(ctx context.Context, client *control.Client) (err error) {
+	err = leader.call(ctx, func(ctx context.Context, client *control.Client) (err error) {
 		reply, err = client.Status(ctx, &controlpb.StatusRequest{})
 		return err
 	})
-	if err == nil && (c.Job == "" || c.Job == reply.Manifest.Job) {
-		return status.Of(reply), nil
+	if err == nil {
+		return &jobStatus{Job: status.Of(reply), manifest: reply.Manifest, state: health.Running}, nil
 	}
 	if _, standby := errors.AsType[*control.StandbyError](err); standby || sabot.KindOf(err) == sabot.Invalid {
 		return nil, err
 	}
-	manifest, report, bucketErr := c.readHealth(ctx)
+	job, bucketErr := c.readHealth(ctx)
 	if bucketErr != nil {
-		return nil, errors.Join(err, errors.New(bucketErr.Error())) // drop the kind, so that --watch continues
+		if len(leader.Coordinator) == 0 { // the errors of the default addresses would bury the cause
+			err = errNoCoordinator
+		}
+		return nil, errors.Join(errors.New(bucketErr.Error()), err) // drop the kind, so that --watch continues
 	}
-	s := status.Committed(manifest, clock.Real().Now())
-	s.Report = report
-	return s, nil
+	s := status.Committed(job.manifest, clock.Real().Now())
+	s.Report = job.report
+	return &jobStatus{Job: s, manifest: job.manifest, state: job.state}, nil
 }
 
-func (c statusCmd) print(w io.Writer, s *status.Job) error {
+func (c statusCmd) print(w io.Writer, s *jobStatus) error {
+	if c.Details && s.Term > 0 {
+		s.Checkpoint = inspect(s.manifest, s.Report)
+	}
 	if c.JSON {
 		return printJSON(w, s)
 	}
-	printStatus(w, s)
-	if c.Partitions {
-		printAssignments(w, s)
+	printStatus(w, s.Job)
+	if s.FromBucket {
+		fmt.Fprintln(w, "state:", s.state)
+	}
+	if s.Checkpoint != nil {
+		fmt.Fprintln(w)
+		s.Checkpoint.print(w)
+	}
+	if c.Partitions || s.Checkpoint != nil {
+		printAssignments(w, s.Job)
 	}
 	return nil
 }

@@ -64,10 +64,10 @@ func reply() *controlpb.StatusReply {
 func TestStatusText(t *testing.T) {
 	var brief, full bytes.Buffer
 	s := status.Of(reply())
-	if err := (statusCmd{}).print(&brief, s); err != nil {
+	if err := (statusCmd{}).print(&brief, &jobStatus{Job: s}); err != nil {
 		t.Fatal(err)
 	}
-	if err := (statusCmd{Partitions: true}).print(&full, s); err != nil {
+	if err := (statusCmd{Partitions: true}).print(&full, &jobStatus{Job: s}); err != nil {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(full.String()) {
@@ -88,7 +88,7 @@ func TestStatusText(t *testing.T) {
 
 func TestStatusJSON(t *testing.T) {
 	var out bytes.Buffer
-	if err := (statusCmd{JSON: true}).print(&out, status.Of(reply())); err != nil {
+	if err := (statusCmd{JSON: true}).print(&out, &jobStatus{Job: status.Of(reply())}); err != nil {
 		t.Fatal(err)
 	}
 	var s struct {

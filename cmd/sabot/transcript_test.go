@@ -123,11 +123,11 @@ func golden(t *testing.T, name, got string) {
 
 func TestHelp(t *testing.T) {
 	var all strings.Builder
-	for _, args := range [][]string{{"--help"}, {"inspect", "--help"}, {"state", "ls", "--help"},
+	for _, args := range [][]string{{"--help"}, {"test", "--help"}, {"state", "ls", "--help"},
 		{"state", "get", "--help"}, {"state", "scan", "--help"},
-		{"state", "export", "--help"}, {"fsck", "--help"}, {"status", "--help"}, {"drain", "--help"},
+		{"state", "export", "--help"}, {"fsck", "--help"}, {"status", "--help"}, {"retire", "--help"},
 		{"stop", "--help"}, {"savepoint", "create", "--help"},
-		{"savepoint", "restore", "--help"}, {"clone", "--help"}, {"unknown"}, {"inspect", "--unknown"}} {
+		{"savepoint", "restore", "--help"}, {"ls", "--help"}, {"unknown"}, {"inspect", "--unknown"}} {
 		all.WriteString(transcript(t, args...))
 	}
 	golden(t, "help", all.String())

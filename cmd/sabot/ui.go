@@ -29,8 +29,9 @@ import (
 
 type uiCmd struct {
 	coordinator `embed:""`
+	Arg         string `arg:"" optional:"" name:"job" help:"Job file or name of the only job to show (default: all jobs in the bucket)."`
 	Bucket      string `help:"Bucket of the jobs: a folder or URL." default:".sabot" placeholder:"URL"`
-	Job         string `help:"Show this job only (default: all jobs of the bucket)." placeholder:"NAME"`
+	Job         string `hidden:""` // as in target
 	Listen      string `help:"Listen address (default ${default}). Port 0 picks a free port." default:"127.0.0.1:8600" placeholder:"HOST:PORT"`
 	HTTPToken   string `name:"http-token-file" help:"File with the token for read access (default: the token itself in $SABOT_HTTP_TOKEN). Without a token, only local clients have access." placeholder:"FILE"`
 	Open        bool   `help:"Open a browser when run from a terminal." default:"true" negatable:""`
@@ -38,6 +39,10 @@ type uiCmd struct {
 
 // Run serves the web UI until it is interrupted.
 func (c uiCmd) Run(ctx context.Context, w io.Writer) error {
+	only, err := target{Arg: c.Arg, Job: c.Job}.name()
+	if err != nil {
+		return err
+	}
 	read, err := secret.ReadOr(c.HTTPToken, "SABOT_HTTP_TOKEN")
 	if err != nil {
 		return err
@@ -55,8 +60,8 @@ func (c uiCmd) Run(ctx context.Context, w io.Writer) error {
 	page := web.New(web.Options{
 		Bucket:       bucket,
 		URL:          c.Bucket,
-		Job:          c.Job,
-		Control:      func(job string) web.Control { return jobControl{c.coordinator, job} },
+		Job:          only,
+		Control:      func(job string) web.Control { return jobControl{coordinator{c.Coordinator, c.Security, job}} },
 		Query:        sql.QueryJob,
 		ReadToken:    read,
 		ControlToken: act,
@@ -98,10 +103,7 @@ func openBrowser(ctx context.Context, address string) {
 }
 
 // jobControl forwards the web UI's requests to one job's coordinator.
-type jobControl struct {
-	coordinator
-	job string
-}
+type jobControl struct{ coordinator }
 
 // Status implements web.Control.
 func (c jobControl) Status(ctx context.Context, in *controlpb.StatusRequest) (*controlpb.StatusReply, error) {
@@ -128,19 +130,11 @@ func (c jobControl) Stop(ctx context.Context, in *controlpb.StopRequest) (*contr
 	return callJob(ctx, c, in, control.Remote.Stop)
 }
 
-// callJob sends a request to the job's leader. It checks the job name first, because the configured
-// addresses may belong to other jobs.
+// callJob sends a request to the job's leader.
 func callJob[In, Out any](ctx context.Context, c jobControl, in In,
 	do func(control.Remote, context.Context, In) (Out, error)) (out Out, err error) {
 	err = c.call(ctx, func(ctx context.Context, client *control.Client) error {
-		r := control.Remote{Client: client}
-		st, err := r.Status(ctx, &controlpb.StatusRequest{})
-		if err == nil && st.Manifest.Job != c.job {
-			err = sabot.WithKind(sabot.Retry, fmt.Errorf("it leads job %q, not %q", st.Manifest.Job, c.job))
-		}
-		if err == nil {
-			out, err = do(r, ctx, in)
-		}
+		out, err = do(control.Remote{Client: client}, ctx, in)
 		return err
 	})
 	return out, err

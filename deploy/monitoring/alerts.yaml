@@ -8,7 +8,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A process of job {{ $labels.job_name }} has failed
-          description: The job's page and sabot inspect show the error and what to do.
+          description: The job's page and sabot status show the error and what to do.
           runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#failed
 
       # A process that keeps exiting exports no metrics. The Helm chart's ServiceMonitor sets job="sabot".
@@ -18,7 +18,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Process {{ $labels.instance }} is down most of the time
-          description: If it has stored a failure, sabot inspect shows it. Otherwise, check its log and events.
+          description: If it has stored a failure, sabot status shows it. Otherwise, check its log and events.
           runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#processes-are-down
 
       # Every process exports the first metric, and only the leader exports the second.
@@ -28,7 +28,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Job {{ $labels.job_name }} has no leading coordinator
-          description: If a coordinator has stored a failure, sabot inspect shows it. Otherwise, check their logs.
+          description: If a coordinator has stored a failure, sabot status shows it. Otherwise, check their logs.
           runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#processes-are-down
 
       - alert: SabotStuck
@@ -125,7 +125,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Job {{ $labels.job_name }} cannot read {{ $value }} of its input files
-          description: sabot inspect lists each file with its error.
+          description: sabot status lists each file with its error.
           runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#files-set-aside
 
       - alert: SabotBucketDamaged

@@ -20,7 +20,7 @@ import (
 
 // Flags select the job.
 type Flags struct {
-	JobFile string            `help:"Job file to run: a path or the URL of an object. docs/jobfile.md and docs/sqljobs.md describe the formats." placeholder:"FILE"`
+	JobFile string            `help:"Job file to run: a path or the URL of an object." placeholder:"FILE"`
 	Example string            `help:"Example to run instead of a job file: flights." placeholder:"NAME"`
 	Param   map[string]string `help:"Parameters of the job file." placeholder:"NAME=VALUE;..."`
 }
@@ -55,7 +55,7 @@ func (f Flags) Build() *sabot.Job {
 	case f.Example != "":
 		return invalidJob(fmt.Errorf("unknown example %q: the only one is flights", f.Example))
 	}
-	return invalidJob(errors.New("there is no job: name a job file (sabot run job.yaml, or --job-file FILE), " +
+	return invalidJob(errors.New("there is no job: name a job file (sabot run job.sql, or --job-file FILE), " +
 		"or use --example flights"))
 }
 

@@ -101,7 +101,7 @@ func (e explanation) consequences() (lines []string) {
 		case e.Pins[p.Id] != nil:
 			lines = append(lines, fmt.Sprintf("The damaged %s is removed.", savepoint.Label(p)))
 		case p.Kind == pb.PinKind_SAVEPOINT && kept.GetAbandoned() && !p.Abandoned:
-			lines = append(lines, fmt.Sprintf("The %s can then only start a new job, with --as.", savepoint.Label(p)))
+			lines = append(lines, fmt.Sprintf("The %s can then only start a new job, with --to.", savepoint.Label(p)))
 		}
 	}
 	if e.Action == savepoint.Keep {

@@ -108,9 +108,6 @@ func jobName(folder string) string {
 // render returns the project's files by name.
 func (p project) render() (map[string][]byte, error) {
 	folders := []string{"all", string(p.Language)}
-	if p.Language != Go {
-		folders = append(folders, "jobfile")
-	}
 	files := map[string][]byte{}
 	for _, folder := range folders {
 		root := "templates/" + folder

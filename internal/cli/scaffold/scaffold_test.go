@@ -21,13 +21,13 @@ func read(t *testing.T, path ...string) string {
 
 func TestAnExistingFileStopsEverything(t *testing.T) {
 	dir := t.TempDir()
-	if err := create(filepath.Join(dir, "test.sh"), []byte("mine")); err != nil {
+	if err := create(filepath.Join(dir, "job.slt"), []byte("mine")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Write(dir, SQL, ""); err == nil || !strings.Contains(err.Error(), "already has test.sh") {
-		t.Errorf("got %v, want an error about test.sh", err)
+	if _, err := Write(dir, SQL, ""); err == nil || !strings.Contains(err.Error(), "already has job.slt") {
+		t.Errorf("got %v, want an error about job.slt", err)
 	}
-	if entries, _ := os.ReadDir(dir); len(entries) != 1 || read(t, dir, "test.sh") != "mine" {
+	if entries, _ := os.ReadDir(dir); len(entries) != 1 || read(t, dir, "job.slt") != "mine" {
 		t.Errorf("the folder has changed: %v", entries)
 	}
 }
