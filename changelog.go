@@ -80,7 +80,7 @@ func (s *Stream) mayRetract() bool {
 		switch n.Kind {
 		case plan.KindSource:
 			return connectors.OfSource(n.Impl).IsChangelog()
-		case plan.KindAggregate, plan.KindTop, plan.KindOver, plan.KindDuring, plan.KindRevise:
+		case plan.KindAggregate, plan.KindTop, plan.KindOver, plan.KindMatch, plan.KindDuring, plan.KindRevise:
 			return true
 		case plan.KindWindow, plan.KindSession, plan.KindProcess, plan.KindChanges, plan.KindFinal, plan.KindDeferred:
 			return false

@@ -181,6 +181,7 @@ type Node struct {
 	Aggregate *AggregateSpec `json:"aggregate,omitempty"`
 	Top       *TopSpec       `json:"top,omitempty"`
 	Over      *OverSpec      `json:"over,omitempty"`
+	Match     *MatchSpec     `json:"match,omitempty"`
 	Changes   *ChangesSpec   `json:"changes,omitempty"`
 	Normalize *NormalizeSpec `json:"normalize,omitempty"`
 	During    *DuringSpec    `json:"during,omitempty"`
@@ -213,7 +214,8 @@ func (n *Node) HasGeneratedName() bool {
 // GroupsByKey reports whether the results of the node depend on which keys are equal. Other nodes use
 // a key only to distribute or identify rows, for which any type will do.
 func (n *Node) GroupsByKey() bool {
-	return n.Aggregate != nil || n.Window != nil || n.Top != nil || n.Over != nil || n.Join != nil || n.Process != nil
+	return n.Aggregate != nil || n.Window != nil || n.Top != nil || n.Over != nil || n.Join != nil ||
+		n.Process != nil || n.Match != nil
 }
 
 // Publishes reports whether the node is a committed sink, whose outputs are published once their

@@ -9,6 +9,7 @@
 //	arrange     joins of SQL that share their state, or store no intermediate results
 //	rank        top-N, deduplication
 //	over        window functions
+//	match       row patterns
 //	changelog   conversions between retraction, upsert and append-only streams
 //	process     keyed process functions
 //

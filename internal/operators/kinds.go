@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/groupagg"
 	"github.com/sabot-stream/sabot/internal/operators/index"
 	"github.com/sabot-stream/sabot/internal/operators/join"
+	"github.com/sabot-stream/sabot/internal/operators/match"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/over"
 	"github.com/sabot-stream/sabot/internal/operators/process"
@@ -46,6 +47,7 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindSinkNow:   changelog.SinkKind{},
 	plan.KindJoin:      join.Kind{},
 	plan.KindOver:      over.Kind{},
+	plan.KindMatch:     match.Kind{},
 	plan.KindTop:       rank.TopKind{},
 	plan.KindAsOf:      join.AsOfKind{},
 	plan.KindLookup:    join.LookupKind{},

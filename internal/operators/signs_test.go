@@ -119,7 +119,8 @@ func signedSamples(t *testing.T, in *arrow.Schema) map[plan.NodeKind][]signedSam
 // The operators of captured tables are compared with PostgreSQL in connectors/postgres, and those
 // of package arrange with ordinary joins in sql/sqljob.
 var modelled = []plan.NodeKind{plan.KindChanges, plan.KindFinal, plan.KindJoin, plan.KindLookup, plan.KindAggregate, plan.KindTop,
-	plan.KindOver, plan.KindDuring, plan.KindNormalize, plan.KindInserts, plan.KindBackfill, plan.KindIndex,
+	plan.KindOver, plan.KindMatch,
+	plan.KindDuring, plan.KindNormalize, plan.KindInserts, plan.KindBackfill, plan.KindIndex,
 	plan.KindCarry, plan.KindArrange, plan.KindSharedJoin, plan.KindReferrers, plan.KindRevise, plan.KindDeltaJoin}
 
 // Operators without state keep the sign of each row, since a retraction that became an insert would

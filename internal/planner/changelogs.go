@@ -30,7 +30,8 @@ func (g *Graph) combinesRows(n *Node) bool {
 			return false
 		}
 		switch in.Spec.Kind {
-		case plan.KindJoin, plan.KindSharedJoin, plan.KindDeltaJoin, plan.KindAggregate, plan.KindTop, plan.KindOver:
+		case plan.KindJoin, plan.KindSharedJoin, plan.KindDeltaJoin, plan.KindAggregate, plan.KindTop, plan.KindOver,
+			plan.KindMatch:
 			return true
 		}
 		return g.combinesRows(in)

@@ -104,6 +104,20 @@ func aggregations(in, table *sabot.Stream, by order) []*sabot.Stream {
 		keyed.Window(sabot.Tumbling(1_000_000*time.Hour).ByClock()).Aggregate("clock", untimed...).Stream,
 		keyed.Over("over", sabot.RowsBefore(2), untimed...),
 		keyed.Over("neighbors", sabot.AllBefore().By(sabot.Asc("id")), sabot.Lag("v", 1), sabot.FirstValue("w")),
+		keyed.Match("pattern", notFalling(by, nil)),
+		table.KeyBy("g").Match("changing_pattern", notFalling(by, []plan.Order{{Column: "id"}})),
+	}
+}
+
+// notFalling matches rows for as long as each has the greatest value so far.
+func notFalling(by order, rows []plan.Order) plan.MatchSpec {
+	greatest := plan.MatchValue{Agg: sabot.Max("x").As("max"), Args: []plan.Expr{sabot.Col(by.v).As("x")}}
+	return plan.MatchSpec{
+		By:       rows,
+		Pattern:  plan.Pattern{Variable: "a", Repeat: &plan.Quantifier{Min: 1}},
+		Define:   []plan.Expr{sabot.Col(by.v).Eq(sabot.Col("max")).As("a")},
+		Operands: []plan.MatchValue{greatest},
+		Measures: []plan.MatchValue{greatest, {Agg: sabot.FirstValue("w").As("before"), Prev: 1}},
 	}
 }
 

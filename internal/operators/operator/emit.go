@@ -139,6 +139,14 @@ func Resized[T any](s []T, n int) []T {
 	return more
 }
 
+// Element returns the address of (*s)[i], growing the slice if necessary.
+func Element[T any](s *[]T, i uint32) *T {
+	if n := int(i) + 1; n > len(*s) {
+		*s = Resized(*s, n+n/4)
+	}
+	return &(*s)[i]
+}
+
 // PassThrough returns its input.
 type PassThrough struct{ Forward }
 

@@ -118,7 +118,7 @@ func (s *streaming) Bytes() int64 { return s.bytes }
 
 // Forget implements objstate.Sidecar.
 func (s *streaming) Forget(slot uint32) {
-	if key := *element(&s.cache, slot); key != nil {
+	if key := *operator.Element(&s.cache, slot); key != nil {
 		s.bytes, s.cache[slot] = s.bytes-key.bytes, nil
 		if key.pages != nil {
 			key.pages.releaseAll()

@@ -82,7 +82,7 @@ func (u *updating) Batch(_ int, b *batch.Batch, out operator.Collector) (err err
 			continue
 		}
 		entry := u.entries[k]
-		key, d := element(&u.state, slot), element(&u.deltas, entry)
+		key, d := operator.Element(&u.state, slot), operator.Element(&u.deltas, entry)
 		d.copies += operator.SignAt(b.Signs, rows[k])
 		if !d.listed {
 			u.sorted.Hold(entry)
@@ -96,14 +96,6 @@ func (u *updating) Batch(_ int, b *batch.Batch, out operator.Collector) (err err
 		_, err = u.pending.FlushSome(u.emitter(out))
 	}
 	return err
-}
-
-// element returns the address of (*s)[i], growing the slice if necessary.
-func element[T any](s *[]T, i uint32) *T {
-	if n := int(i) + 1; n > len(*s) {
-		*s = operator.Resized(*s, n+n/4)
-	}
-	return &(*s)[i]
 }
 
 // emitter returns the function that emits and clears a round.

@@ -145,6 +145,11 @@ func (f *definitions) operator(n *plan.Node) definition {
 	for _, name := range refs.Columns {
 		operands, *name = append(operands, f.operand(n, *name)), ""
 	}
+	if n.Match != nil {
+		for _, name := range n.Match.Reads() {
+			operands = append(operands, f.operand(n, name))
+		}
+	}
 	for _, name := range f.d.readByCode(n) {
 		operands = append(operands, f.operand(n, name))
 	}
@@ -250,7 +255,7 @@ func (f *definitions) deriveColumn(n *plan.Node, name string) definition {
 	return f.operand(n, name)
 }
 
-func aggregates(n *plan.Node) bool { return n.Aggregate != nil || n.Window != nil }
+func aggregates(n *plan.Node) bool { return n.Aggregate != nil || n.Window != nil || n.Match != nil }
 
 // addsColumn reports whether the options of n name a column that it computes.
 func addsColumn(n *plan.Node, name string) bool {

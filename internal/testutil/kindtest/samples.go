@@ -16,6 +16,7 @@ var samples = map[plan.NodeKind][]Sample{
 	plan.KindAsOf:      {asOfSample},
 	plan.KindTop:       {topSample},
 	plan.KindOver:      {overSample, appendOnlyOverSample},
+	plan.KindMatch:     {matchSample, appendOnlyMatchSample},
 	plan.KindFinal:     {finalSample},
 	plan.KindDuring:    {duringSample},
 	plan.KindClock:     {clockSample},
