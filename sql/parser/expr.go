@@ -247,6 +247,7 @@ func (p *parser) exprUnless(key string) Expr {
 
 // primary parses an operand without operators.
 func (p *parser) primary() (e Expr) {
+	p.skipSemantics()
 	t := p.peek(0)
 	switch {
 	case t.kind == number:

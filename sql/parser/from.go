@@ -78,9 +78,11 @@ func (p *parser) fromOperand() (f From) {
 		}
 		table.Alias, f = p.alias(), table
 	}
-	p.refuse("match_recognize", "MATCH_RECOGNIZE")
 	p.refuse("tablesample", "TABLESAMPLE")
 	*f.Pos() = p.spanFrom(first.Start)
+	if p.take("match_recognize") {
+		return p.matchRecognize(f)
+	}
 	return f
 }
 

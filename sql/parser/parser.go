@@ -29,6 +29,9 @@ type parser struct {
 	meter  *meter
 
 	statements bool // the source is a script, so expressions may contain queries
+
+	// matchClause is "measures" or "define" inside these parts of MATCH_RECOGNIZE.
+	matchClause string
 }
 
 // peek also counts the work of the parser, so all lookahead must use it.

@@ -76,7 +76,8 @@ type Values struct {
 	Rows [][]Expr
 }
 
-// From is an item of FROM: a *TableRef, *FileRef, *DerivedTable, *TableFunction, *RowsFrom or *Join.
+// From is an item of FROM: a *TableRef, *FileRef, *DerivedTable, *TableFunction, *RowsFrom, *Join
+// or *MatchRecognize.
 type From interface{ Pos() *Span }
 
 // TableRef names a table, a view or a CTE.

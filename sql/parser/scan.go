@@ -41,7 +41,7 @@ func (t token) String() string {
 // symbols lists longer symbols first, so that the longest match wins.
 var symbols = strings.Fields(`!~~* ->> #>> !~* !~~ ~~* ||/ <<= >>= -|- &< &>
 	== != <> <= >= || -> #> #- ?| ?& @? @@ @> <@ && << >> !~ ~* ~~
-	|/ ^@ :: := => = < > + - * / % ^ & | # ~ @ ? ( ) [ ] { } , . : ;`)
+	|/ ^@ :: := => = < > + - * / % ^ & | # ~ @ ? ( ) [ ] { } , . : ; $`)
 
 var (
 	numeral      = regexp.MustCompile(`^(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?`)

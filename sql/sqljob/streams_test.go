@@ -76,6 +76,15 @@ func TestTimeOperatorsEqualTheirRelationalForms(t *testing.T) {
 		"select window_end, count(*) from tumble((select k, at from a qualify row_number() over " +
 			"(partition by v % 50 order by at) = 1), at, '1 minute') group by 1",
 		"select window_end, sum(v) from tumble((select at, v from a union all select at, -v from b), at, '1 minute') group by 1",
+		"select * from a match_recognize (partition by k order by at measures x.v as v, count(*) as n " +
+			"pattern (x y+) define y as v % 7 > prev(v % 7))",
+		"select window_end, sum(n) from tumble((select * from a match_recognize (partition by k order by at " +
+			"measures y.at as t, count(*) as n pattern (x y+) within interval '1 minute' define y as v > x.v)), " +
+			"t, '20 seconds') group by 1",
+		"select * from " + counts + " match_recognize (partition by k order by s measures y.e as e, sum(n) as n " +
+			"pattern (x y+) within interval '2 minutes' define y as n >= prev(n))",
+		"select v from a match_recognize (order by at measures v as v pattern (x y) within interval '9 seconds') " +
+			"union all select v from b",
 	} {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			out := t.TempDir()

@@ -86,6 +86,8 @@ func (b *builder) node(n *Node) *sabot.Stream {
 		return b.top(in, n)
 	case WindowOp:
 		return b.window(in, n)
+	case MatchOp:
+		return b.match(in, n)
 	}
 	return b.unnest(in, n)
 }

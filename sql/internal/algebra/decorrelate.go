@@ -200,7 +200,7 @@ func (d *decorrelator) grouped(n *Node) unnested {
 	switch n.Op {
 	case ProjectOp:
 		u.node.Exprs = append(u.node.Exprs, Refs(u.columns())...)
-	case AggregateOp, TopOp, WindowOp, TimeWindowOp:
+	case AggregateOp, TopOp, WindowOp, TimeWindowOp, MatchOp:
 		u.node.Keys = slices.Concat(n.Keys, u.columns())
 	}
 	return u

@@ -34,6 +34,8 @@ const (
 	// DeltaJoinOp joins its first input, whose rows the Keys identify, with each of the others. It has their Kinds,
 	// and the equalities of all as Exprs.
 	DeltaJoinOp
+
+	MatchOp // the Keys and the measures of each match of Match, partitioned by Keys
 )
 
 // Node is an operator with its inputs. Jobs store its fields and the numbers of the operators; see Stored.
@@ -66,6 +68,8 @@ type Node struct {
 	Moving string          `json:",omitzero"` // of a join: the name of the input for plan.JoinSpec.DynamicFilter
 	Shared *SharedJoin     `json:",omitzero"` // the join whose result a scan reads
 	Kinds  []plan.JoinKind `json:",omitzero"` // of a delta join, by dimension
+
+	Match *plan.MatchSpec `json:",omitzero"`
 
 	// These caches make derived properties linear in the size of a plan with shared nodes.
 	columns []string
@@ -126,7 +130,7 @@ func (n *Node) Columns() []string {
 	}
 	var all []string
 	switch {
-	case n.Op == AggregateOp:
+	case n.Op == AggregateOp, n.Op == MatchOp:
 		all = n.Keys
 	case n.Op == JoinOp && !n.testsExistence(), n.Op == AsOfOp, n.Op == LookupOp:
 		all = slices.Concat(n.Inputs[0].Columns(), n.Inputs[1].Columns())
@@ -154,6 +158,11 @@ func (n *Node) defines() (names []string) {
 	for _, a := range n.Aggs {
 		names = append(names, a.Name)
 	}
+	if n.Match != nil {
+		for _, m := range n.Match.Measures {
+			names = append(names, m.Name)
+		}
+	}
 	if n.Position != "" {
 		names = append(names, n.Position)
 	}
@@ -174,6 +183,9 @@ func (n *Node) reads() (names []string) {
 	}
 	if n.During != nil {
 		names = append(names, n.During.Columns()...)
+	}
+	if n.Match != nil {
+		names = append(names, n.Match.Reads()...)
 	}
 	if n.Op == TimeWindowOp {
 		names = append(names, n.Window.Time)

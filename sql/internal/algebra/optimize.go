@@ -153,6 +153,8 @@ func (o *optimizer) pushInto(n *Node, conditions []plan.Expr) *Node {
 		if n.Window.Kind == plan.SessionWindow {
 			below, above = partition(conditions, over(n.Keys))
 		}
+	case MatchOp:
+		below, above = partition(conditions, o.selectsPartitions(n))
 	default: // a condition on the keys removes whole groups
 		above = conditions
 		if len(n.Keys) > 0 {

@@ -14,6 +14,7 @@ var opNames = map[algebra.Op]string{
 	algebra.AggregateOp: "aggregate", algebra.UnionOp: "union", algebra.TopOp: "top", algebra.WindowOp: "over",
 	algebra.UnnestOp: "unnest", algebra.TimeWindowOp: "time window", algebra.AsOfOp: "as-of join",
 	algebra.LookupOp: "lookup join", algebra.DuringOp: "during", algebra.DeltaJoinOp: "delta join",
+	algebra.MatchOp: "match",
 }
 
 // printPlan returns a line for each operator, above its inputs. An operator with several parents gets a

@@ -73,7 +73,8 @@ func (s Stored) Load(tables map[string]*Table) (root *Node, c *Columns, err erro
 // UsesEventTime reports whether an operator of the plan may depend on the event times of its rows.
 func (s Stored) UsesEventTime() bool {
 	return slices.ContainsFunc(s.Nodes, func(n StoredNode) bool {
-		return n.Window != nil || n.Within != nil || n.KeepFirst || n.Op == AsOfOp || n.Op == WindowOp
+		return n.Window != nil || n.Within != nil || n.KeepFirst || n.Op == AsOfOp || n.Op == WindowOp ||
+			n.Op == MatchOp
 	})
 }
 

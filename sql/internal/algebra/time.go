@@ -80,6 +80,8 @@ func (p *timePlanner) rewrite(original *Node) *Node {
 		return p.expandWindows(n, n.Inputs[0])
 	case AsOfOp:
 		return p.asOf(n)
+	case MatchOp:
+		return p.match(n)
 	case JoinOp:
 		return p.boundJoin(n)
 	case FilterOp:

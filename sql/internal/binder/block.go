@@ -32,6 +32,9 @@ type block struct {
 	grouping  grouping
 	windows   windows
 	sets      []setCall
+
+	// patternCall binds the special functions of MATCH_RECOGNIZE. It is nil in other blocks.
+	patternCall func(*parser.Call) (e plan.Expr, ok bool)
 }
 
 // clause says what an expression may contain.

@@ -83,6 +83,11 @@ func (k *block) replace(tree parser.Expr) (e plan.Expr, ok bool) {
 		}
 		return k.rowComparison(n)
 	case *parser.Call:
+		if k.patternCall != nil {
+			if e, ok := k.patternCall(n); ok {
+				return e, true
+			}
+		}
 		return k.call(n)
 	}
 	return e, false

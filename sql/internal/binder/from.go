@@ -48,6 +48,8 @@ func (b *Binder) from(f parser.From, outer, lateral *scope) source {
 		return b.tableFunction(f, lateral)
 	case *parser.RowsFrom:
 		return b.rowsFrom(f, lateral)
+	case *parser.MatchRecognize:
+		return b.matchRecognize(f, outer, lateral)
 	}
 	return b.join(f.(*parser.Join), outer, lateral)
 }
