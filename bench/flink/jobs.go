@@ -38,7 +38,7 @@ const (
 
 // names lists the jobs that both systems implement, in output order.
 var names = strings.Fields("flights routes q0 q1 q2 q3 q4 q5 q7 q8 q9 q10 q11 q12 q13 q14 q15 q16 q17 q18 " +
-	"q19 q20 q21 q22 q23")
+	"q19 q20 q21 q22 q23 pattern pattern_relative")
 
 // jobs builds the programs and generates the input of the chosen jobs.
 func (o options) jobs(ctx context.Context) (jobs []job, err error) {
@@ -47,7 +47,6 @@ func (o options) jobs(ctx context.Context) (jobs []job, err error) {
 		chosen = strings.Split(o.queries, ",")
 	}
 	var all, warm, few input // generated on first use
-	var program string
 	for _, name := range chosen {
 		if !slices.Contains(names, name) {
 			return nil, fmt.Errorf("there is no job %q; the jobs are %s", name, strings.Join(names, ", "))
@@ -60,7 +59,7 @@ func (o options) jobs(ctx context.Context) (jobs []job, err error) {
 			jobs = append(jobs, j)
 			continue
 		}
-		if !slices.Contains(queries.Names(), name) {
+		if !isPattern(name) && !slices.Contains(queries.Names(), name) {
 			fmt.Fprintf(os.Stderr, "skipping %s: examples/nexmark does not implement it\n", name)
 			continue
 		}
@@ -74,18 +73,23 @@ func (o options) jobs(ctx context.Context) (jobs []job, err error) {
 			if few, err = o.generate(ctx, fewEvents); err != nil {
 				return nil, err
 			}
-			if program, err = build(ctx, "nexmark"); err != nil {
-				return nil, err
-			}
 		}
-		jobs = append(jobs, job{name, program, []string{"--query", name, "--events-dir", all.path}, all, warm, few})
+		folder, flags := "examples/nexmark", []string{"--query", name, "--events-dir", all.path}
+		if isPattern(name) {
+			folder, flags = "cmd/sabot", nil
+		}
+		program, err := build(ctx, folder)
+		if err != nil {
+			return nil, err
+		}
+		jobs = append(jobs, job{name, program, flags, all, warm, few})
 	}
 	return jobs, nil
 }
 
 // flightsJob returns an example that reads flights.
 func (o options) flightsJob(ctx context.Context, name string) (job, error) {
-	program, err := build(ctx, name)
+	program, err := build(ctx, "examples/"+name)
 	if err != nil {
 		return job{}, err
 	}
@@ -101,10 +105,11 @@ func (o options) flightsJob(ctx context.Context, name string) (job, error) {
 	return job{name, program, []string{"--input", all.path}, all, all, input{few, fewFlights}}, nil
 }
 
-// build compiles an example.
-func build(ctx context.Context, name string) (program string, err error) {
+// build compiles the program in a folder of the repository.
+func build(ctx context.Context, folder string) (program string, err error) {
+	name := filepath.Base(folder)
 	program = filepath.Join("bin", name)
-	cmd := exec.CommandContext(ctx, "go", "build", "-o", program, "./examples/"+name)
+	cmd := exec.CommandContext(ctx, "go", "build", "-o", program, "./"+folder)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s: %w\n%s", name, err, out)
 	}

@@ -34,7 +34,8 @@ type options struct {
 
 func main() {
 	var o options
-	flag.StringVar(&o.queries, "queries", "", "jobs to run: flights, routes, q0 to q23 (default: all)")
+	flag.StringVar(&o.queries, "queries", "",
+		"jobs to run: flights, routes, q0 to q23, pattern, pattern_relative (default: all)")
 	flag.TextVar(&o.events, "events", amount.Count(2e6), "number of Nexmark events, such as 500k or 5M")
 	flag.StringVar(&o.flights, "flights", os.Getenv("SABOT_FLIGHTS_3M"),
 		"Parquet file of flights (default: $SABOT_FLIGHTS_3M)")

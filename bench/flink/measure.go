@@ -88,7 +88,7 @@ func compare(j job, ours, theirs string) (int, error) {
 		j.name == "q12": // the windows follow the clock
 		return 0, nil
 	}
-	if j.name == "flights" || j.name == "routes" {
+	if j.name == "flights" || j.name == "routes" || isPattern(j.name) {
 		return compareLines(ours, theirs)
 	}
 	a, err := nexmark.Published(j.name, ours)

@@ -32,8 +32,15 @@ func (o options) command(ctx context.Context, program string, args ...string) *e
 
 // sabot runs a job in a child process and returns its CPU time in seconds.
 func (o options) sabot(ctx context.Context, j job, work string) (float64, error) {
-	args := append([]string{"--bucket", filepath.Join(work, "bucket"), "--output", filepath.Join(work, "out"),
-		"--checkpoint", "1s"}, j.flags...)
+	args := append([]string{"--output", filepath.Join(work, "out")}, j.flags...)
+	if isPattern(j.name) {
+		script, err := writeScript(j, work)
+		if err != nil {
+			return 0, err
+		}
+		args = []string{"run", script}
+	}
+	args = append(args, "--bucket", filepath.Join(work, "bucket"), "--checkpoint", "1s")
 	cmd := o.command(ctx, j.program, args...)
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
 	if out, err := cmd.CombinedOutput(); err != nil {

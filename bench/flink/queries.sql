@@ -181,3 +181,21 @@ SELECT b.bidder, b.price, b.channel, b.url, b.extra AS bid_extra,
     a.itemName, a.description, a.initialBid, a.reserve, a.`dateTime` AS auction_dateTime, a.expires, a.seller, a.category,
     a.extra AS auction_extra
 FROM bid b JOIN person p ON b.bidder = p.id JOIN auction a ON a.seller = b.bidder;
+
+-- pattern
+SELECT * FROM bid MATCH_RECOGNIZE (
+    PARTITION BY auction ORDER BY `dateTime`, price
+    MEASURES low.price AS opening, count(mid.price) AS steps, high.price AS closing
+    AFTER MATCH SKIP PAST LAST ROW
+    PATTERN (low mid+ high) WITHIN INTERVAL '10' SECOND
+    DEFINE low AS low.price < 10000, mid AS mid.price >= 10000 AND mid.price < 1000000, high AS high.price >= 1000000
+);
+
+-- pattern_relative
+SELECT * FROM bid MATCH_RECOGNIZE (
+    PARTITION BY auction ORDER BY `dateTime`, price
+    MEASURES opened.price AS opening, sum(dip.price) AS dips, rebound.price AS closing
+    AFTER MATCH SKIP TO NEXT ROW
+    PATTERN (opened dip{1,3} rebound) WITHIN INTERVAL '0.020' SECOND
+    DEFINE dip AS dip.price < opened.price, rebound AS rebound.price > opened.price
+);
