@@ -32,6 +32,9 @@ func (k *Keyed) asOf(how plan.JoinKind, name string, other *Keyed, opts []JoinOp
 		j.problem(n.At, "the as-of join %q does not support Where, InWindow or KeepFor: filter its inputs, and limit "+
 			"the age of a match with Within", n.Name)
 	}
+	if s.Current {
+		j.problem(n.At, "the as-of join %q does not support CurrentRows: use Join or LeftJoin", n.Name)
+	}
 	if s.Within != nil {
 		if s.Within.Before < 0 || s.Within.After < 0 {
 			j.problem(n.At, "Between of the as-of join %q has a negative duration: it sets the maximum age of a match",

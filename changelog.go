@@ -85,6 +85,9 @@ func (s *Stream) mayRetract() bool {
 		case plan.KindWindow, plan.KindSession, plan.KindProcess, plan.KindChanges, plan.KindFinal, plan.KindDeferred:
 			return false
 		case plan.KindJoin, plan.KindSharedJoin:
+			if n.Join.Current {
+				return false
+			}
 			if n.Join.How != plan.InnerJoin && n.Join.How != plan.SemiJoin {
 				return true
 			}

@@ -306,6 +306,18 @@ func IdleAfter(d time.Duration) TimeOption {
 	return func(j *Job, n *plan.Node) { n.TimeSpec().Idle = j.nonNegative(n, "IdleAfter", d) }
 }
 
+// ClockAfter is like [IdleAfter], but while all splits are idle, the watermark follows the wall clock,
+// less [MaxDelay]. The last windows then close without further rows. Rows that arrive afterwards with
+// older times are late. The watermark moves in steps of d, but of at least a second and at most a minute.
+func ClockAfter(d time.Duration) TimeOption {
+	return func(j *Job, n *plan.Node) {
+		if d <= 0 {
+			j.problem(n.At, "ClockAfter (clock_after) of %q is %s, but must be positive", n.Name, d)
+		}
+		n.TimeSpec().Idle, n.TimeSpec().FollowsClock = d, true
+	}
+}
+
 // SkipLost lets the job continue if unread rows have been deleted, for example by a topic's
 // retention policy. The loss is counted and logged. By default, the job stops and reports it.
 func SkipLost() SourceOption {

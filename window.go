@@ -144,6 +144,29 @@ func (w Window) Lateness(d time.Duration) Window {
 	return w
 }
 
+// WindowOf returns the windows that a plan describes, without its aggregates. The error says why they
+// are invalid.
+func WindowOf(spec plan.WindowSpec) (Window, error) {
+	w := Window{node: plan.KindWindow, spec: spec}
+	switch spec.Kind {
+	case plan.SessionWindow:
+		w.node, w.spec.Size, w.spec.Slide = plan.KindSession, 0, 0
+	case plan.CountWindow:
+		w.node = plan.KindCount
+	case plan.ClockWindow:
+		w.node = plan.KindClock
+	case plan.TumblingWindow:
+		w.spec.Slide, w.spec.SlideMonths = spec.Size, spec.SizeMonths
+	}
+	if spec.TimeZone != "" {
+		w = w.TimeZone(spec.TimeZone)
+	}
+	if why := w.check(); why != "" {
+		return w, fmt.Errorf("the windows %s", why)
+	}
+	return w, nil
+}
+
 // check returns why the window is invalid, or "".
 func (w Window) check() string {
 	s := w.spec

@@ -42,6 +42,7 @@ func applyAll(manifest *pb.Manifest, all []*applier) {
 		recordWatermark(src)
 	}
 	raiseIdle(manifest)
+	recordCaughtUp(manifest, all)
 	manifest.Ended = manifest.Ended || ended
 	behind := slices.ContainsFunc(all, func(f *applier) bool { return f.r.Behind })
 	settleBuild(manifest, partial, behind)

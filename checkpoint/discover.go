@@ -28,6 +28,7 @@ type Listing struct {
 	More      bool
 	At        time.Time     // time of the listing
 	IdleAfter time.Duration // the source's idle timeout; 0: never
+	ByClock   time.Time     // the watermark of the source if it is idle; zero: it does not follow the clock
 	ListedUs  int64         // the next value of pb.Source.ListedUs
 	Snapshot  bool          // as in connectors.Discovery
 	Unsettled []string      // likewise
@@ -129,6 +130,7 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 	NumberSplits(src)
 	f.Changed = l.applyArchive(manifest, src) || f.Changed
 	f.Changed = l.noteFinished(src) || f.Changed || src.ListedUs != l.ListedUs
+	f.Changed = l.followClock(src) || f.Changed
 	f.Changed = f.Changed || src.TwinsDiffer != l.TwinsDiffer
 	src.ListedUs, src.TwinsDiffer = l.ListedUs, l.TwinsDiffer
 	raiseIdle(manifest)
@@ -190,6 +192,17 @@ func (l Listing) noteFinished(src *pb.Source) bool {
 	changed := since != src.FinishedUs || idle != src.Idle
 	src.FinishedUs, src.Idle = since, idle
 	return changed
+}
+
+// followClock advances the watermark of an idle source without open splits, and reports whether it
+// has. Open splits follow the clock in their lanes, which know whether they are still empty.
+func (l Listing) followClock(src *pb.Source) bool {
+	hasUnlisted := l.More || len(l.Unsettled) > 0
+	if !src.Idle || hasUnlisted || l.ByClock.IsZero() || l.ByClock.UnixMicro() <= int64(WatermarkOf(src)) {
+		return false
+	}
+	src.WatermarkUs, src.HasWatermark = l.ByClock.UnixMicro(), true
+	return true
 }
 
 // Discoveries returns how often splits have been added to the sources of a manifest.

@@ -13,7 +13,29 @@ type TimeSpec struct {
 	MaxDelay  time.Duration `json:"max_delay,omitempty"`
 	MaxFuture time.Duration `json:"max_future,omitempty"`
 	Idle      time.Duration `json:"idle,omitempty"` // idle timeout; 0: never idle
+	// FollowsClock makes the watermark trail the wall clock by MaxDelay while the source is idle.
+	FollowsClock bool `json:"follows_clock,omitzero"`
 }
+
+// RetimeSpec replaces the event time of rows by a time that is at most Delay earlier. Unlike a TimeSpec,
+// it derives its watermark from that of its input, so it may follow stateful operators.
+type RetimeSpec struct {
+	Column string `json:"column,omitzero"` // a timestamp that is never null; empty: the event time stays
+	Key    string `json:"key,omitzero"`    // a column of which Column is an increasing function; may be empty
+	// Delay holds the watermark back. It must be 0 before the first shuffle.
+	Delay time.Duration `json:"delay,omitzero"`
+}
+
+// WatermarkInputs returns the inputs whose lowest watermark is that of the node.
+func (n *Node) WatermarkInputs() []int {
+	if n.JoinsCurrentRows() {
+		return n.Inputs[:1]
+	}
+	return n.Inputs
+}
+
+// JoinsCurrentRows reports whether n is a join with JoinSpec.Current.
+func (n *Node) JoinsCurrentRows() bool { return n.Join != nil && n.Join.Current }
 
 // EventTime returns the expression of the event time; ok is false if the rows have none.
 func (s *TimeSpec) EventTime() (e Expr, ok bool) {
@@ -42,6 +64,21 @@ type Watermarks struct {
 
 // Timed reports whether the source has watermarks.
 func (w Watermarks) Timed() bool { return len(w.Assigners) > 0 }
+
+// ByClock returns the watermark of a source that is idle at the given time, or the zero time unless it
+// follows the clock. It advances in steps, because each step costs a commit.
+func (w Watermarks) ByClock(now time.Time) time.Time {
+	var delay time.Duration
+	follows := w.Timed()
+	for _, n := range w.Assigners {
+		follows = follows && n.TimeSpec().FollowsClock
+		delay = max(delay, n.TimeSpec().MaxDelay)
+	}
+	if !follows {
+		return time.Time{}
+	}
+	return now.Add(-delay).Truncate(min(max(w.Idle, time.Second), time.Minute))
+}
 
 // WatermarksOf returns the watermark strategy of a source.
 func (p *Plan) WatermarksOf(source *Node) (w Watermarks) {

@@ -73,6 +73,9 @@ func (n *Node) Editable() (*Node, References) {
 	if detach(&n.Time) {
 		r.optional(&n.Time.TimeExpr)
 	}
+	if detach(&n.Retime) {
+		r.Columns = append(r.Columns, &n.Retime.Column)
+	}
 	if detach(&n.Unnest) {
 		r.Exprs = append(r.Exprs, detachAll(&n.Unnest.Lists)...)
 	}

@@ -152,6 +152,7 @@ const (
 
 	KindUnnest    NodeKind = "unnest"     // Unnest: one row per element of a list
 	KindEventTime NodeKind = "event-time" // Time: assigns the event time
+	KindRetime    NodeKind = "retime"     // Retime: moves the event time by a bounded distance
 )
 
 // Node is one operator of a plan.
@@ -170,6 +171,7 @@ type Node struct {
 	Window  *WindowSpec  `json:"window,omitempty"`
 	Process *ProcessSpec `json:"process,omitempty"`
 	Unnest  *UnnestSpec  `json:"unnest,omitempty"`
+	Retime  *RetimeSpec  `json:"retime,omitzero"`
 
 	// ExactKey keeps apart the values of Key that are equal but written differently, such as 1 mon and 30 days.
 	ExactKey bool      `json:"exact_key,omitempty"`

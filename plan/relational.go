@@ -72,6 +72,9 @@ type JoinSpec struct {
 	// Where compares with this one, so that an update of this input scans only between its old and its new
 	// value. It has no effect unless the input is a changelog of which Select has no column.
 	DynamicFilter string `json:"dynamic_filter,omitempty"`
+	// Current joins each row of the first input, which is not stored, with the rows that the second has at
+	// the next checkpoint. Later changes of the second input have no effect on the result.
+	Current bool `json:"current,omitzero"`
 	// Smaller is the input that is expected to have fewer rows. A bounded join stores only that one.
 	Smaller int `json:"-"`
 }

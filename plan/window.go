@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"encoding/json"
 	"fmt"
 	"time"
 
@@ -39,4 +40,22 @@ func (w *WindowSpec) LengthNames() (size, slide string) {
 		return d.String()
 	}
 	return name(w.SizeMonths, w.Size), name(w.SlideMonths, w.Slide)
+}
+
+// The internal functions that compute the bounds of windows from a timestamp; see WindowSpec.Call.
+const (
+	WindowEnds    = "$window_ends"     // the list of the ends of the windows that contain it
+	WindowLastEnd = "$window_last_end" // the last of these
+	WindowStart   = "$window_start"    // the start of the window that ends at it
+)
+
+// IsWindowBound reports whether a function is one of these three.
+func IsWindowBound(function string) bool {
+	return function == WindowEnds || function == WindowLastEnd || function == WindowStart
+}
+
+// Call applies WindowEnds, WindowLastEnd or WindowStart to a timestamp. The windows must be valid.
+func (w *WindowSpec) Call(function string, t Expr) Expr {
+	encoded, _ := json.Marshal(w) // it consists of strings and numbers
+	return Call(function, t, Lit(string(encoded)))
 }

@@ -64,6 +64,9 @@ func findFunction(name string, argTypes []arrow.DataType) (function, bool) {
 		f, ok := findBuiltIn("assert", argTypes)
 		return f.partial(1), ok
 	}
+	if plan.IsWindowBound(name) {
+		return takes(2, 2, windowBoundOf(name)), true
+	}
 	if name == lookupFunction {
 		return takes(2, 2, lookupOf), true
 	}

@@ -3222,13 +3222,15 @@ type Source struct {
 	Sequential   bool     `protobuf:"varint,47,opt,name=sequential,proto3" json:"sequential,omitempty"`                         // one lane reads the splits one at a time, in the order listed
 	LastOrdinal  uint64   `protobuf:"varint,48,opt,name=last_ordinal,json=lastOrdinal,proto3" json:"last_ordinal,omitempty"`    // the highest Split.ordinal so far
 	// The latest truncation of each table in a stream of change events, as connectors.ChangeVersion.
-	Truncations   [][]byte     `protobuf:"bytes,49,rep,name=truncations,proto3" json:"truncations,omitempty"`
-	ChangeLog     string       `protobuf:"bytes,61,opt,name=change_log,json=changeLog,proto3" json:"change_log,omitempty"`        // sources with the same change log share a reader, and so a group
-	Twins         string       `protobuf:"bytes,62,opt,name=twins,proto3" json:"twins,omitempty"`                                 // the same in all sources that read one table of a SQL job; empty: it has no twin
-	TwinsDiffer   bool         `protobuf:"varint,63,opt,name=twins_differ,json=twinsDiffer,proto3" json:"twins_differ,omitempty"` // the last discovery may have given its twins other input
-	ListedUs      int64        `protobuf:"varint,60,opt,name=listed_us,json=listedUs,proto3" json:"listed_us,omitempty"`          // last full listing of a source that relies on notifications; 0: one is due
-	Sightings     []*Sighting  `protobuf:"bytes,300,rep,name=sightings,proto3" json:"sightings,omitempty"`
-	Schemas       []*SchemaUse `protobuf:"bytes,301,rep,name=schemas,proto3" json:"schemas,omitempty"` // the registered schemas that its rows have had, by name
+	Truncations [][]byte     `protobuf:"bytes,49,rep,name=truncations,proto3" json:"truncations,omitempty"`
+	ChangeLog   string       `protobuf:"bytes,61,opt,name=change_log,json=changeLog,proto3" json:"change_log,omitempty"`        // sources with the same change log share a reader, and so a group
+	Twins       string       `protobuf:"bytes,62,opt,name=twins,proto3" json:"twins,omitempty"`                                 // the same in all sources that read one table of a SQL job; empty: it has no twin
+	TwinsDiffer bool         `protobuf:"varint,63,opt,name=twins_differ,json=twinsDiffer,proto3" json:"twins_differ,omitempty"` // the last discovery may have given its twins other input
+	ListedUs    int64        `protobuf:"varint,60,opt,name=listed_us,json=listedUs,proto3" json:"listed_us,omitempty"`          // last full listing of a source that relies on notifications; 0: one is due
+	Sightings   []*Sighting  `protobuf:"bytes,300,rep,name=sightings,proto3" json:"sightings,omitempty"`
+	Schemas     []*SchemaUse `protobuf:"bytes,301,rep,name=schemas,proto3" json:"schemas,omitempty"` // the registered schemas that its rows have had, by name
+	// The last term in which the source has caught up. It is recorded only if streams look its rows up.
+	CaughtUpTerm  uint64 `protobuf:"varint,460,opt,name=caught_up_term,json=caughtUpTerm,proto3" json:"caught_up_term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3443,6 +3445,13 @@ func (x *Source) GetSchemas() []*SchemaUse {
 		return x.Schemas
 	}
 	return nil
+}
+
+func (x *Source) GetCaughtUpTerm() uint64 {
+	if x != nil {
+		return x.CaughtUpTerm
+	}
+	return 0
 }
 
 // SchemaUse is a connectors.SchemaUse.
@@ -5108,10 +5117,12 @@ type Report struct {
 	Times              *SnapshotTimes       `protobuf:"bytes,26,opt,name=times,proto3" json:"times,omitempty"`                                                      // informational
 	SectionCompactions []*SectionCompaction `protobuf:"bytes,240,rep,name=section_compactions,json=sectionCompactions,proto3" json:"section_compactions,omitempty"` // at most one for each output
 	Backfills          []*Backfill          `protobuf:"bytes,440,rep,name=backfills,proto3" json:"backfills,omitempty"`
-	Logs               []*ReportLog         `protobuf:"bytes,400,rep,name=logs,proto3" json:"logs,omitempty"`                            // one for each view with a history that the group runs
-	LogMerges          []*LogMerge          `protobuf:"bytes,401,rep,name=log_merges,json=logMerges,proto3" json:"log_merges,omitempty"` // at most one for each view
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// For the sources whose rows streams look up: whether the group's splits have caught up.
+	CaughtUp      map[string]bool `protobuf:"bytes,460,rep,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Logs          []*ReportLog    `protobuf:"bytes,400,rep,name=logs,proto3" json:"logs,omitempty"`                            // one for each view with a history that the group runs
+	LogMerges     []*LogMerge     `protobuf:"bytes,401,rep,name=log_merges,json=logMerges,proto3" json:"log_merges,omitempty"` // at most one for each view
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Report) Reset() {
@@ -5357,6 +5368,13 @@ func (x *Report) GetSectionCompactions() []*SectionCompaction {
 func (x *Report) GetBackfills() []*Backfill {
 	if x != nil {
 		return x.Backfills
+	}
+	return nil
+}
+
+func (x *Report) GetCaughtUp() map[string]bool {
+	if x != nil {
+		return x.CaughtUp
 	}
 	return nil
 }
@@ -8665,7 +8683,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06Object\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x16\n" +
-	"\x06inline\x18\x03 \x01(\fR\x06inline\"\xf8\x06\n" +
+	"\x06inline\x18\x03 \x01(\fR\x06inline\"\x9f\a\n" +
 	"\x06Source\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06schema\x18\x02 \x01(\fR\x06schema\x122\n" +
@@ -8698,7 +8716,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\ftwins_differ\x18? \x01(\bR\vtwinsDiffer\x12\x1b\n" +
 	"\tlisted_us\x18< \x01(\x03R\blistedUs\x12<\n" +
 	"\tsightings\x18\xac\x02 \x03(\v2\x1d.sabot.checkpoint.v1.SightingR\tsightings\x129\n" +
-	"\aschemas\x18\xad\x02 \x03(\v2\x1e.sabot.checkpoint.v1.SchemaUseR\aschemas\"7\n" +
+	"\aschemas\x18\xad\x02 \x03(\v2\x1e.sabot.checkpoint.v1.SchemaUseR\aschemas\x12%\n" +
+	"\x0ecaught_up_term\x18\xcc\x03 \x01(\x04R\fcaughtUpTerm\"7\n" +
 	"\tSchemaUse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\x06R\x06digest\"\x84\x01\n" +
@@ -8856,7 +8875,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\aexample\x18\x04 \x01(\tR\aexample\"<\n" +
 	"\fUnknownField\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
-	"\arecords\x18\x02 \x01(\x03R\arecords\"\xdd\v\n" +
+	"\arecords\x18\x02 \x01(\x03R\arecords\"\xe3\f\n" +
 	"\x06Report\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1e\n" +
@@ -8895,10 +8914,14 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06latest\x18\xb4\x01 \x03(\v2\x1f.sabot.checkpoint.v1.LatestRowsR\x06latest\x128\n" +
 	"\x05times\x18\x1a \x01(\v2\".sabot.checkpoint.v1.SnapshotTimesR\x05times\x12X\n" +
 	"\x13section_compactions\x18\xf0\x01 \x03(\v2&.sabot.checkpoint.v1.SectionCompactionR\x12sectionCompactions\x12<\n" +
-	"\tbackfills\x18\xb8\x03 \x03(\v2\x1d.sabot.checkpoint.v1.BackfillR\tbackfills\x123\n" +
+	"\tbackfills\x18\xb8\x03 \x03(\v2\x1d.sabot.checkpoint.v1.BackfillR\tbackfills\x12G\n" +
+	"\tcaught_up\x18\xcc\x03 \x03(\v2).sabot.checkpoint.v1.Report.CaughtUpEntryR\bcaughtUp\x123\n" +
 	"\x04logs\x18\x90\x03 \x03(\v2\x1e.sabot.checkpoint.v1.ReportLogR\x04logs\x12=\n" +
 	"\n" +
-	"log_merges\x18\x91\x03 \x03(\v2\x1d.sabot.checkpoint.v1.LogMergeR\tlogMerges\"z\n" +
+	"log_merges\x18\x91\x03 \x03(\v2\x1d.sabot.checkpoint.v1.LogMergeR\tlogMerges\x1a;\n" +
+	"\rCaughtUpEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01\"z\n" +
 	"\tReportLog\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x1d\n" +
 	"\n" +
@@ -9171,7 +9194,7 @@ func file_checkpoint_pb_checkpoint_proto_rawDescGZIP() []byte {
 }
 
 var file_checkpoint_pb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 87)
+var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 88)
 var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(Evolution)(0),            // 0: sabot.checkpoint.v1.Evolution
 	(Role)(0),                 // 1: sabot.checkpoint.v1.Role
@@ -9264,6 +9287,7 @@ var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(*OperatorLoad)(nil),      // 88: sabot.checkpoint.v1.OperatorLoad
 	(*Failed)(nil),            // 89: sabot.checkpoint.v1.Failed
 	nil,                       // 90: sabot.checkpoint.v1.Definition.SchemasEntry
+	nil,                       // 91: sabot.checkpoint.v1.Report.CaughtUpEntry
 }
 var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	35,  // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
@@ -9350,52 +9374,53 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	26,  // 81: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
 	59,  // 82: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
 	6,   // 83: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
-	53,  // 84: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
-	54,  // 85: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
-	45,  // 86: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
-	45,  // 87: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
-	42,  // 88: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
-	57,  // 89: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
-	60,  // 90: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
-	45,  // 91: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
-	60,  // 92: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
-	45,  // 93: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
-	42,  // 94: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
-	42,  // 95: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
-	67,  // 96: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
-	68,  // 97: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
-	69,  // 98: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
-	75,  // 99: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
-	76,  // 100: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
-	70,  // 101: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	74,  // 102: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
-	4,   // 103: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	4,   // 104: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	71,  // 105: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
-	72,  // 106: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
-	73,  // 107: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
-	65,  // 108: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
-	34,  // 109: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
-	80,  // 110: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
-	81,  // 111: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
-	52,  // 112: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
-	89,  // 113: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
-	79,  // 114: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
-	78,  // 115: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
-	70,  // 116: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	74,  // 117: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
-	82,  // 118: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
-	86,  // 119: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
-	87,  // 120: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
-	85,  // 121: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
-	83,  // 122: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
-	84,  // 123: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
-	88,  // 124: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
-	125, // [125:125] is the sub-list for method output_type
-	125, // [125:125] is the sub-list for method input_type
-	125, // [125:125] is the sub-list for extension type_name
-	125, // [125:125] is the sub-list for extension extendee
-	0,   // [0:125] is the sub-list for field type_name
+	91,  // 84: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
+	53,  // 85: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
+	54,  // 86: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
+	45,  // 87: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
+	45,  // 88: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
+	42,  // 89: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
+	57,  // 90: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
+	60,  // 91: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
+	45,  // 92: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
+	60,  // 93: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
+	45,  // 94: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
+	42,  // 95: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
+	42,  // 96: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
+	67,  // 97: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
+	68,  // 98: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
+	69,  // 99: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
+	75,  // 100: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
+	76,  // 101: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
+	70,  // 102: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	74,  // 103: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
+	4,   // 104: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	4,   // 105: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	71,  // 106: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
+	72,  // 107: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
+	73,  // 108: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
+	65,  // 109: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
+	34,  // 110: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
+	80,  // 111: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
+	81,  // 112: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
+	52,  // 113: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
+	89,  // 114: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
+	79,  // 115: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
+	78,  // 116: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
+	70,  // 117: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	74,  // 118: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
+	82,  // 119: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
+	86,  // 120: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
+	87,  // 121: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
+	85,  // 122: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
+	83,  // 123: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
+	84,  // 124: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
+	88,  // 125: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
+	126, // [126:126] is the sub-list for method output_type
+	126, // [126:126] is the sub-list for method input_type
+	126, // [126:126] is the sub-list for extension type_name
+	126, // [126:126] is the sub-list for extension extendee
+	0,   // [0:126] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_pb_checkpoint_proto_init() }
@@ -9430,7 +9455,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_checkpoint_pb_checkpoint_proto_rawDesc), len(file_checkpoint_pb_checkpoint_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   87,
+			NumMessages:   88,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

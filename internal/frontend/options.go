@@ -79,7 +79,12 @@ func DecodeEventTime(v option.Value) (t EventTime) {
 		"max_future": t.duration(sabot.MaxFuture),
 		// After this long without rows, a split no longer holds back the watermark.
 		"idle": t.duration(sabot.IdleAfter),
+		// Like `idle`, but while all splits are idle, the watermark follows the clock, so that windows close.
+		"clock_after": t.duration(sabot.ClockAfter),
 	})
+	if v.Has("idle") && v.Has("clock_after") {
+		v.Errorf("clock_after includes idle: set only one of them")
+	}
 	if v.Has("column") == v.Has("expr") {
 		v.Errorf("event_time needs either a column or an expr: {column: at}, {column: ts, unit: ms}, " +
 			"{column: at, format: \"%%Y-%%m-%%d\"} or {expr: \"coalesce(a, b)\"}")

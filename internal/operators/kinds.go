@@ -29,6 +29,7 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindFunc:      stateless.FuncKind{},
 	plan.KindUnnest:    stateless.UnnestKind{},
 	plan.KindEventTime: stateless.EventTimeKind{},
+	plan.KindRetime:    stateless.RetimeKind{},
 	plan.KindUnion:     stateless.UnionKind{},
 	plan.KindKeyBy:     stateless.KeyByKind{},
 	plan.KindWindow:    window.Kind{},

@@ -79,6 +79,7 @@ func signedSamples(t *testing.T, in *arrow.Schema) map[plan.NodeKind][]signedSam
 			func(n int64, s string) [][]any { return [][]any{{n, s, n}, {n, s, int64(0)}} },
 		}},
 		plan.KindEventTime: {{plan.Node{Time: &plan.TimeSpec{TimeExpr: new(sabot.Call("to_timestamp", sabot.Col("n"), "us"))}}, same}},
+		plan.KindRetime:    {{plan.Node{Retime: &plan.RetimeSpec{Delay: time.Hour}}, same}},
 		plan.KindUnion:     {{plan.Node{}, same}},
 		plan.KindLateRows:  {{plan.Node{}, same}},
 		plan.KindView:      {{plan.Node{View: &plan.ViewSpec{Name: "v"}}, same}},

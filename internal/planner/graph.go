@@ -25,7 +25,7 @@ type Graph struct {
 type Node struct {
 	operator.Node
 	Stage int
-	// Inputs lists the stage inputs whose rows reach the node, in ascending order. The node's
+	// Inputs lists the stage inputs whose watermarks reach the node, in ascending order. The node's
 	// watermark is their minimum. It is empty in stage 0.
 	Inputs    []uint32
 	Consumers []*Node // the nodes that read its output, once per input
@@ -100,9 +100,9 @@ type Input struct {
 // WatermarkDelay returns the time by which the watermark at the input of n trails the watermark of
 // its stage.
 func (g *Graph) WatermarkDelay(n *Node) (delay base.Time) {
-	for _, id := range n.Spec.Inputs {
+	for _, id := range n.Spec.WatermarkInputs() {
 		if in := g.Nodes[id]; !in.Shuffles() && !n.Out.Late {
-			delay = max(delay, in.Out.Delay, g.WatermarkDelay(in))
+			delay = max(delay, operator.AddSaturating(in.Out.Delay, g.WatermarkDelay(in)))
 		}
 	}
 	return delay
@@ -110,7 +110,7 @@ func (g *Graph) WatermarkDelay(n *Node) (delay base.Time) {
 
 // BackfillsBefore returns the names of the backfills in the stage of n whose rows reach n.
 func (g *Graph) BackfillsBefore(n *Node) (names []string) {
-	for _, id := range n.Spec.Inputs {
+	for _, id := range n.Spec.WatermarkInputs() {
 		switch in := g.Nodes[id]; {
 		case in.Spec.Kind == plan.KindBackfill:
 			names = append(names, in.Spec.Name)

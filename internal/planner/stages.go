@@ -42,6 +42,9 @@ func (g *Graph) divide() error {
 			bad = append(bad, fmt.Errorf("%s: the event time cannot be assigned to %q, because watermarks are tracked per "+
 				"split: assign it before the first stateful operator, and for a changelog in its source", n.Spec.At, n.In[0].From))
 		}
+		if n.Out.Delay > 0 && s.keyedBy[n.Spec.ID] == unkeyed {
+			bad = append(bad, fmt.Errorf("%s: the watermark can be delayed only after a KeyBy", n.Spec.At))
+		}
 		if err != nil {
 			verb, remedy := "unites", "give each a sink of its own, or unite them before KeyBy"
 			if n.Spec.Join != nil {
@@ -214,9 +217,9 @@ func (s *stager) place(numbers map[int]int) {
 	}
 }
 
-// inputsOf returns the inputs of a stage whose rows reach n. Upstream nodes must have been placed.
+// inputsOf returns the inputs of a stage whose watermarks reach n. Upstream nodes must have been placed.
 func (s *stager) inputsOf(n *Node, st *Stage) (inputs []uint32) {
-	for _, id := range n.Spec.Inputs {
+	for _, id := range n.Spec.WatermarkInputs() {
 		from := s.g.Nodes[id]
 		if i := slices.IndexFunc(st.Inputs, func(in *Input) bool { return in.From == from }); i >= 0 {
 			inputs = append(inputs, uint32(i))

@@ -61,7 +61,9 @@ func (l Lister) listRound(ctx context.Context, manifest *pb.Manifest, sources []
 // listingOf returns an empty listing for src, stamped with the current time.
 func (l Lister) listingOf(manifest *pb.Manifest, src *pb.Source) checkpoint.Listing {
 	listing := checkpoint.ListingOf(manifest, src)
-	listing.At, listing.IdleAfter = l.Env.Clock.Now(), l.Plan.WatermarksOf(l.Plan.Node(src.Name)).Idle
+	watermarks := l.Plan.WatermarksOf(l.Plan.Node(src.Name))
+	listing.At, listing.IdleAfter = l.Env.Clock.Now(), watermarks.Idle
+	listing.ByClock = watermarks.ByClock(listing.At)
 	return listing
 }
 

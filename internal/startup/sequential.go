@@ -57,6 +57,8 @@ func feedsUpserts(p *plan.Plan, from *plan.Node) bool {
 		case plan.KindFilter, plan.KindProject, plan.KindFunc, plan.KindUnion, plan.KindKeyBy, plan.KindLookup,
 			plan.KindChanges, plan.KindUnnest, plan.KindEventTime:
 			return feedsUpserts(p, n)
+		case plan.KindJoin:
+			return n.Join.Current && n.Inputs[0] == from.ID && feedsUpserts(p, n)
 		}
 		return len(connectors.OfSink(n.Impl).Key) > 0
 	})

@@ -29,6 +29,7 @@
 //
 // A comparison with a scalar subquery probes only the rows whose result may change (dynamicfilter.go).
 // In a bounded plan, one input ends before the other begins, and only the first is stored (twophase.go).
+// A stream that looks up the current rows of a table is not stored either (current.go).
 //
 // # State
 //

@@ -147,7 +147,7 @@ func (j *join) applyCondition(pairs []pair, out operator.Collector) ([]pair, err
 
 // reportFailures reports the pairs on which the condition fails. cols has the columns that it reads.
 func (j *join) reportFailures(pairs []pair, cols []arrow.Array, bad *kernel.RowErrors, out operator.Collector) error {
-	if !j.names.in[0].Changelog && !j.names.in[1].Changelog {
+	if j.spec.Current || (!j.names.in[0].Changelog && !j.names.in[1].Changelog) {
 		for i, k := range bad.Rows {
 			if err := out.Dead(j.b, int(pairs[k].row), bad.Reasons[i]); err != nil {
 				return err

@@ -119,7 +119,11 @@ func (j *join) process(in int, b *batch.Batch, out operator.Collector) error {
 	j.in, j.b, j.logged = in, b, j.logged[:0]
 	j.serial++
 	j.prepared.to = 0
+	if j.spec.Current {
+		return j.processCurrent(out)
+	}
 	if j.build == 1-in {
+		j.slots = j.keys.Find(b.Hashes, b.Keys, b.Sel, j.slots)
 		return j.probeOnly(out)
 	}
 	// Logged rows need no key slot, so only look the keys up. That is valid only while all keys are

@@ -27,7 +27,7 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 	}
 	out := operator.RowType{
 		Columns: arrow.NewSchema(j.out.fields, nil),
-		Timed:   in[0].Timed && in[1].Timed,
+		Timed:   in[0].Timed && (in[1].Timed || n.Join.Current),
 		Traits:  j.traits(),
 		Copies:  j.out.copies,
 	}
@@ -43,6 +43,9 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 
 // traits derives the traits of the output from the inputs.
 func (j *joinPlan) traits() operator.Traits {
+	if j.spec.Current {
+		return j.currentTraits()
+	}
 	in := j.names.in
 	// An outer row that is emitted at once is retracted when its first match arrives.
 	changes := in[0].Changelog || in[1].Changelog

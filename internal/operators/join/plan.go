@@ -132,6 +132,10 @@ func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 	for i := range j.sides {
 		j.side(i, outer[i])
 	}
+	if s.Current {
+		j.planCurrent()
+		return j, checkCurrent(s, in[0])
+	}
 	j.matchesByKey = s.Where == nil && !j.bounded
 	for i, side := range j.sides {
 		// If rows are dropped once they have met their partner, only its degree remembers them.
@@ -249,6 +253,9 @@ func (j *joinPlan) expiry(i int) expiry {
 // describeRetention describes the state of side i. Manifests store the text and compare it on
 // restart, so it must not change.
 func (j *joinPlan) describeRetention(i int) string {
+	if j.spec.Current {
+		return [2]string{"no rows", "the current rows"}[i]
+	}
 	s, what := &j.sides[i], "every row"
 	if s.existenceOnly || s.unique {
 		what = "one row for each key"

@@ -415,9 +415,8 @@ func (j *join) hasOne(me *joinState, x *probeRow) bool {
 	return c.Valid() && c.Time() == x.at
 }
 
-// probeOnly joins a batch of the second input, and stores nothing.
+// probeOnly joins a batch whose keys are in j.slots, and stores nothing.
 func (j *join) probeOnly(out operator.Collector) error {
-	j.slots = j.keys.Find(j.b.Hashes, j.b.Keys, j.b.Sel, j.slots)
 	if err := j.prepareProbes(out); err != nil {
 		return err
 	}

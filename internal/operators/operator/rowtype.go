@@ -68,6 +68,9 @@ type Node struct {
 
 // ReadsChangelog reports whether the rows of any input may be retracted.
 func (n *Node) ReadsChangelog() bool {
+	if n.Spec.JoinsCurrentRows() { // the retractions of its table reach no result
+		return false
+	}
 	return slices.ContainsFunc(n.In, func(in RowType) bool { return in.Changelog })
 }
 

@@ -253,7 +253,11 @@ func (d *decider) planEnds() {
 			}
 		}
 		d.ends[was.Name] = !needed[was.ID]
-		for _, in := range was.Inputs {
+		inputs := was.Inputs
+		if d.now.Plan.Node(was.Name) == nil && d.copiesStoredRows(was) { // its successor replays the table
+			inputs = inputs[:1]
+		}
+		for _, in := range inputs {
 			needed[in] = needed[in] || needed[was.ID]
 		}
 	}

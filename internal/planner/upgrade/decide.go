@@ -176,7 +176,7 @@ func (d *decider) release(n *plan.Node) {
 	case d.ends[n.Name]: // checkLoss has reported its result
 	case n.Source != nil:
 		d.sourceRemoved(n)
-	case !d.onlyRebuilt(&d.was, n):
+	case !d.onlyRebuilt(&d.was, n) && !d.copiesStoredRows(n):
 		d.tablesRemoved(n)
 	}
 }

@@ -64,6 +64,9 @@ func (d *decider) planExtensions() {
 		if was == nil || !mirrors(source) || !isExtensible(&d.was, was) || !d.onlyStartsReaders(source) {
 			continue
 		}
+		if d.capturedStreamAwaits(source) {
+			continue
+		}
 		for _, f := range d.now.Nodes[source.Name].Out.Columns.Fields() {
 			if d.position(was, f.Name) < 0 {
 				d.extended[source.Name] = append(d.extended[source.Name], f.Name)
@@ -75,7 +78,7 @@ func (d *decider) planExtensions() {
 // onlyStartsReaders reports whether each result of a source starts over, or reads it as before.
 func (d *decider) onlyStartsReaders(source *plan.Node) bool {
 	return !slices.ContainsFunc(d.now.Plan.Nodes, func(n *plan.Node) bool {
-		if !n.IsResult() || d.starts[n.Name] || !slices.Contains(d.now.Plan.SourcesOf(n), source) {
+		if !n.IsResult() || d.starts[n.Name] || d.replaysAllOf(n, source) {
 			return false
 		}
 		was := d.was.Node(n.Name)

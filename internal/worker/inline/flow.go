@@ -211,6 +211,10 @@ func (n *node) start() (err error) {
 			return err
 		}
 	}
+	if n.Spec.JoinsCurrentRows() { // it relies on the barriers and the gate of the lanes
+		return base.WithKind(base.Invalid, errors.New("a view in memory cannot look up the current rows of a table: "+
+			"join without FOR SYSTEM_TIME AS OF, or run the view as a job"))
+	}
 	kind, _ := operators.KindOf(n.Spec) // binding has checked it
 	n.store = lane.Store
 	n.op, err = kind.Open(&n.Node.Node, lane)

@@ -15,13 +15,14 @@ type backfillNode struct {
 	*node
 	of       string                       // the node whose rows it replays
 	manifest *atomic.Pointer[pb.Manifest] // the latest committed one
+	gate     *gate
 }
 
 func (n backfillNode) unfinished() bool { return n.op.(operator.Backfiller).Unfinished() }
 
-// ready reports whether the node has rows to replay, and need not wait for its source.
+// ready reports whether the node has rows to replay, and need not wait for its source or a table.
 func (n backfillNode) ready() bool {
-	return n.unfinished() && !checkpoint.BackfillOf(n.manifest.Load(), n.name).GetWaits()
+	return n.unfinished() && !checkpoint.BackfillOf(n.manifest.Load(), n.name).GetWaits() && !n.gate.holds(n.name, false)
 }
 
 // backfilling reports whether the lane has stored rows left to replay.

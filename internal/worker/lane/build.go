@@ -60,6 +60,7 @@ func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) 
 			cfg.Stages = append(cfg.Stages, b.planSources(st))
 		}
 	}
+	b.gate = newGate(opt.Graph.Plan, &s.manifest, b.stages[0].n)
 	s.exchange = exchange.New(cfg, manifest)
 	for _, st := range opt.Graph.Stages {
 		for i := range b.stages[st.ID].n {
@@ -82,6 +83,7 @@ type builder struct {
 	stages    []*stageLanes
 	limit     *limiter
 	align     *aligner
+	gate      *gate
 	peers     map[string]*sourcePeers // by source
 }
 
@@ -254,6 +256,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 			snapshots:    b.set.snapshots,
 			backpressure: &b.set.backpressure,
 			congestion:   &b.set.congestion,
+			gate:         b.gate,
 			scheduler:    newSplitScheduler(b.stages[st.ID].n, b.opt.Memory),
 			wake:         make(chan struct{}, 1),
 			found:        checkpoint.Discoveries(b.manifest),

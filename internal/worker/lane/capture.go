@@ -46,6 +46,7 @@ func (l *sourceLane) openLogs() error {
 	}
 	for _, name := range names {
 		c := &changeLog{splits: splits[name]}
+		l.gate.tablesFirst(c.splits)
 		var tables []connectors.CapturedTable
 		for _, s := range c.splits {
 			tables = append(tables, s.capturedTable())

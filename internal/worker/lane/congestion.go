@@ -61,11 +61,11 @@ func sourcesFeeding(g *planner.Graph, sinks []string) map[string]bool {
 
 // pauseSplits sets activeSplit.paused, and reports whether that has changed for any split.
 func (l *sourceLane) pauseSplits() (changed bool) {
-	sources := l.congestion.paused()
-	if len(sources) == 0 && !l.congested {
+	sources, gated := l.congestion.paused(), l.updateGate()
+	if len(sources) == 0 && !gated && !l.congested {
 		return false
 	}
-	l.congested = len(sources) > 0
+	l.congested = len(sources) > 0 || gated
 	// An empty split is polled until it returns rows. If it stayed idle while rows piled up in it,
 	// the watermark would rise without them, and they would be late.
 	for _, s := range l.splits {
@@ -75,7 +75,9 @@ func (l *sourceLane) pauseSplits() (changed bool) {
 		paused := s.mustPause()
 		changed = changed || paused != s.paused
 		s.paused = paused
-		if paused { // an idle table may share its change log with a busy one
+		// An idle table may share its change log with a busy one. A split that has not been polled yet
+		// keeps the idle time of earlier runs.
+		if paused && (len(sources) > 0 || s.silence.Quiet()) {
 			s.silence = timers.IdleDetector{}
 		}
 	}
@@ -86,9 +88,11 @@ func (l *sourceLane) pauseSplits() (changed bool) {
 // to its end, because transactional sinks publish nothing until then.
 func (s *activeSplit) mustPause() bool {
 	if s.log == nil {
-		holdsBack := func(twin *activeSplit) bool { return twin.overflows && twin.isAt(s) } // they must stay together
-		return (s.overflows || slices.ContainsFunc(s.twins, holdsBack)) && s.truncating == nil
+		holdsBack := func(twin *activeSplit) bool { return twin.isBlocked() && twin.isAt(s) } // they must stay together
+		return (s.isBlocked() || slices.ContainsFunc(s.twins, holdsBack)) && s.truncating == nil
 	}
 	// The tables of a change log can only be read together.
-	return !s.log.inTransaction() && slices.ContainsFunc(s.log.splits, func(x *activeSplit) bool { return x.overflows })
+	return !s.log.inTransaction() && slices.ContainsFunc(s.log.splits, (*activeSplit).isBlocked)
 }
+
+func (s *activeSplit) isBlocked() bool { return s.overflows || (s.in.gated && !s.ended) }

@@ -51,6 +51,9 @@ type operatorTime struct {
 func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 	began := l.meter.clock.Now()
 	for _, n := range l.nodes { // in topological order, so that flushes cascade
+		if err := n.held.flush(); err != nil {
+			return nil, err
+		}
 		if f, ok := n.op.(operator.Flusher); ok {
 			if err := n.flush(f); err != nil {
 				return nil, err

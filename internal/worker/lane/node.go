@@ -40,6 +40,7 @@ type node struct {
 	time      atomic.Int64 // see call
 
 	state    nodeState    // nil: the operator has none
+	held     *heldInput   // nil unless it joins the current rows of a table
 	labels   *labelFinder // nil unless the operator is a view with enums
 	throttle func() error // see lane.throttle; may be nil
 }

@@ -115,6 +115,9 @@ func (s *Set) Close() (stats []objstate.Stats, err error) {
 	err = s.clients.Close()
 	for _, l := range s.keyed {
 		l.inbox.Drain()
+		for _, n := range l.nodes {
+			n.held.discard()
+		}
 		for _, state := range l.states {
 			stats = append(stats, state.Stats())
 			state.Close()

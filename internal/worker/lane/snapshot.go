@@ -42,6 +42,7 @@ type part struct {
 	logs         []*pendingLog
 	keep         int64 // output rows up to this size stay in memory until they are published
 	splits       []splitState
+	caughtUp     map[string]bool // as in pb.Report
 	counts       map[string]counts
 	bytes        int64 // taken from the backlog
 	dead         []byte
@@ -267,6 +268,7 @@ func (e *Encoded) AddTo(r *pb.Report, p *pack.Writer) {
 			r.Latest = checkpoint.AddLatest(r.Latest, l)
 		}
 		r.Ended, r.Partial = r.Ended && x.ended, r.Partial || x.partial
+		reportCaughtUp(r, x.caughtUp)
 		r.TwinsDiffer = r.TwinsDiffer || x.twinsDiffer
 		r.Behind, r.FailOnBad = r.Behind || x.behind, r.FailOnBad || x.failOnBad
 	}

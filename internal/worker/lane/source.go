@@ -127,6 +127,9 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 	if n == 0 && (chunk.After == "" || chunk.After == s.position) {
 		if s.drained = s.noteEmpty(now); s.drained {
 			s.shareWatermarks()
+			if s.followClock(now) {
+				l.dirty.Store(true)
+			}
 			l.caught(s)
 		}
 		if chunk.Rows != nil {

@@ -35,6 +35,7 @@ type sourceLane struct {
 	snapshots    *snapshotter
 	backpressure *backpressure
 	congestion   *congestion
+	gate         *gate
 	congested    bool // some sources were paused at the last call of pauseSplits
 	scheduler    splitScheduler
 	front        base.Time     // lowest watermark of the splits that may have rows
@@ -201,7 +202,7 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 func (l *sourceLane) countBehind() {
 	l.behind = 0
 	for _, s := range l.splits {
-		if (!s.ended && !s.caught) || (s.interrupted && !s.settled) {
+		if s.isBehind() {
 			l.behind++
 		}
 	}
@@ -323,6 +324,7 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 		slices.ContainsFunc(l.splits, func(s *activeSplit) bool { return s.truncating != nil })
 	p.behind = l.caughtUp.Load() != l.found+1
 	l.noteTwins(p)
+	l.noteGate(p)
 	if l.replay != nil {
 		p.replayFrom, p.replayTo = l.replay.take()
 	}

@@ -39,7 +39,8 @@ type sourceInput struct {
 	time         *stateless.TimeAssigner   // nil if the source itself assigns no event time
 	assigners    []*stateless.TimeAssigner // as in plan.Watermarks
 	idle         time.Duration             // idle timeout
-	where        *plan.Expr                // pushed-down predicate; may be nil
+	watermarks   plan.Watermarks
+	where        *plan.Expr // pushed-down predicate; may be nil
 	recorder     *recorder
 	flow         *Counter
 	to           []target
@@ -54,6 +55,9 @@ type sourceInput struct {
 	twins       string      // as in pb.Source
 	twinsDiffer bool        // likewise, as of the splits that the lane has adopted
 	shared      *sharedRead // nil unless it can share readers with a twin
+
+	gated  bool // it waits for a table; see gate
+	loaded bool // it is such a table, and has caught up in this lane
 
 	parallel     bool // it has several splits, and is not sequential
 	positioned   bool // its rows need positions
@@ -124,7 +128,7 @@ type activeSplit struct {
 	status   atomic.Pointer[splitStatus] // nil: not read since the group started
 
 	overflows bool // it has rows for a congested sink
-	paused    bool // it is not read, because of a congested sink; see sourceLane.pauseSplits
+	paused    bool // it is not read, because of a congested sink or the gate; see sourceLane.pauseSplits
 
 	twins   []*activeSplit // the same split of all twin sources, including this one
 	drained bool           // the last poll has found that no rows are left
@@ -134,6 +138,22 @@ type activeSplit struct {
 
 // idle reports whether polls have been empty for the source's idle timeout.
 func (s *activeSplit) idle() bool { return s.silence.Idle(s.in.idle) }
+
+// isBehind reports whether the split has yet to catch up with its input since the lane started.
+func (s *activeSplit) isBehind() bool {
+	return (!s.ended && !s.caught) || (s.interrupted && !s.settled)
+}
+
+// followClock advances the watermark of an idle split after an empty poll, and reports whether it has.
+// That has no effect until all other splits of the source are idle too; see timers.Source.Watermark.
+func (s *activeSplit) followClock(now time.Time) bool {
+	at := s.in.watermarks.ByClock(now)
+	if at.IsZero() || !s.idle() || base.TimeOf(at) <= s.watermark {
+		return false
+	}
+	s.watermark = base.TimeOf(at)
+	return true
+}
 
 // readable reports whether the lane may read the split now.
 func (s *activeSplit) readable() bool { return !s.ended && !s.waits && !s.paused }

@@ -36,7 +36,11 @@ func (b *builder) wire(ctx context.Context, st *planner.Stage, l *lane) (map[int
 			continue
 		}
 		ins := []target{t}
-		if k := len(n.Spec.Inputs); k > 1 {
+		if n.Spec.JoinsCurrentRows() {
+			join := t.(*node)
+			join.held = &heldInput{lane: l, join: join}
+			ins = []target{join.held, tableInput{join}}
+		} else if k := len(n.Spec.Inputs); k > 1 {
 			m := &watermarkMerge{node: t.(*node), tracker: timers.NewTracker(k)} // sinks and shuffles have one input
 			ins = ins[:0]
 			for i := range k {
@@ -153,7 +157,8 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		l.tickers = append(l.tickers, node)
 	}
 	if len(unreplayed) > 0 {
-		l.backfills = append(l.backfills, backfillNode{node, b.opt.Graph.Nodes[spec.Inputs[0]].Spec.Name, &b.set.manifest})
+		of := b.opt.Graph.Nodes[spec.Inputs[0]].Spec.Name
+		l.backfills = append(l.backfills, backfillNode{node, of, &b.set.manifest, b.gate})
 	}
 	if n.Out.Late {
 		return lateTarget{node}, nil

@@ -1,0 +1,183 @@
+package lane
+
+import (
+	"cmp"
+	"slices"
+	"sync/atomic"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// gate pauses a stream until the tables whose current rows it joins have caught up. Otherwise its rows
+// would miss the rest of a table's snapshot, or the changes from the time when the job was stopped.
+//
+// It knows the origins of rows, which are sources and backfills, by name. It is safe for concurrent use.
+type gate struct {
+	manifest *atomic.Pointer[pb.Manifest] // the latest committed one
+	waits    map[string][]*plan.Node      // by origin of a stream: the origins of its tables
+	behind   map[string]*atomic.Int64     // by source of a table: the lanes in which it has not caught up
+	isLocal  bool                         // the group has all splits, and so need not wait for a commit
+}
+
+func newGate(p *plan.Plan, manifest *atomic.Pointer[pb.Manifest], sourceLanes int) *gate {
+	g := &gate{manifest: manifest, waits: map[string][]*plan.Node{}, behind: map[string]*atomic.Int64{}}
+	g.isLocal = !checkpoint.Distributed(manifest.Load())
+	readers := waitGraph{}
+	for _, join := range p.Nodes {
+		if !join.JoinsCurrentRows() {
+			continue
+		}
+		for _, table := range originsOf(p, join.Inputs[1]) {
+			if table.Source != nil {
+				g.behind[table.Name] = new(atomic.Int64)
+				g.behind[table.Name].Store(int64(sourceLanes))
+			}
+			for _, stream := range originsOf(p, join.Inputs[0]) {
+				if readers.add(g.readerOf(stream), g.readerOf(table)) {
+					g.waits[stream.Name] = append(g.waits[stream.Name], table)
+				}
+			}
+		}
+	}
+	return g
+}
+
+// originsOf returns the sources and backfills whose rows reach a node.
+func originsOf(p *plan.Plan, id int) (origins []*plan.Node) {
+	reaches := map[int]bool{id: true}
+	for _, n := range slices.Backward(p.Nodes) {
+		if !reaches[n.ID] {
+			continue
+		}
+		for _, in := range n.WatermarkInputs() { // an earlier join waits for its own table
+			reaches[in] = true
+		}
+		if n.Source != nil || n.Kind == plan.KindBackfill {
+			origins = append(origins, n)
+		}
+	}
+	return origins
+}
+
+// readerOf returns the same name for origins that can only be paused together.
+func (g *gate) readerOf(origin *plan.Node) string {
+	if source, ok := connectors.AsCapture(origin.Impl); ok {
+		return source.Capabilities().Capture.Log
+	}
+	return cmp.Or(checkpoint.SourceOf(g.manifest.Load(), origin.Name).GetTwins(), origin.Name)
+}
+
+// waitGraph is an acyclic wait-for graph.
+type waitGraph map[string][]string
+
+// add adds an edge and returns true, unless that would cause a deadlock, as when a stream looks up an
+// aggregate of itself.
+func (w waitGraph) add(from, to string) bool {
+	if w.reaches(to, from) {
+		return false
+	}
+	if !slices.Contains(w[from], to) {
+		w[from] = append(w[from], to)
+	}
+	return true
+}
+
+func (w waitGraph) reaches(from, to string) bool {
+	return from == to || slices.ContainsFunc(w[from], func(next string) bool { return w.reaches(next, to) })
+}
+
+// holds reports whether an origin must wait. sharesLog is set for a source with a change log.
+func (g *gate) holds(origin string, sharesLog bool) bool {
+	manifest := g.manifest.Load()
+	return slices.ContainsFunc(g.waits[origin], func(table *plan.Node) bool {
+		switch {
+		case table.Source == nil:
+			b := checkpoint.BackfillOf(manifest, table.Name)
+			needsLog := b.GetWaits() && sharesLog // it waits for columns that this log may deliver
+			return b != nil && !needsLog
+		case g.isLocal:
+			return g.behind[table.Name].Load() > 0
+		}
+		return !checkpoint.CaughtUp(manifest, table.Name)
+	})
+}
+
+// tablesFirst orders the splits of a change log. Their snapshots are taken in that order, which serves
+// as the gate for a stream in the same database as its table.
+func (g *gate) tablesFirst(splits []*activeSplit) {
+	rank := func(s *activeSplit) int {
+		if g.behind[s.in.name] != nil {
+			return 0
+		}
+		return 1
+	}
+	slices.SortStableFunc(splits, func(a, b *activeSplit) int { return rank(a) - rank(b) })
+}
+
+// updateGate reports the tables that have caught up in the lane, sets sourceInput.gated, and reports
+// whether that is set for any input.
+func (l *sourceLane) updateGate() (holds bool) {
+	if len(l.gate.waits) == 0 {
+		return false
+	}
+	manifest := l.manifest.Load()
+	for _, in := range l.inputs {
+		isBehind := func(s *activeSplit) bool { return s.in == in && s.isBehind() }
+		lanes := l.gate.behind[in.name]
+		if lanes == nil || in.loaded || slices.ContainsFunc(l.splits, isBehind) {
+			continue
+		}
+		in.loaded = true
+		lanes.Add(-1)
+		l.snapshots.wake()
+		if !l.gate.isLocal || manifest.Build != nil { // other groups and backfills resume at a commit
+			l.dirty.Store(true)
+			l.progress.notify()
+		}
+	}
+	for _, in := range l.inputs {
+		_, sharesLog := connectors.AsCapture(in.impl)
+		in.gated = l.gate.holds(in.name, sharesLog)
+		holds = holds || in.gated
+	}
+	if holds && l.onlyGateIsBehind() {
+		l.dirty.Store(true)
+	}
+	return holds
+}
+
+// onlyGateIsBehind reports whether a backfill waits for the sources, of which all have caught up but
+// those that may in turn wait for it.
+func (l *sourceLane) onlyGateIsBehind() bool {
+	isGated := func(s *activeSplit) bool { return s.in.gated && s.log == nil }
+	return l.awaited && len(l.gate.waits) > 0 && checkpoint.BackfillWaits(l.manifest.Load()) &&
+		!slices.ContainsFunc(l.splits, func(s *activeSplit) bool {
+			return s.isBehind() && !isGated(s) && !slices.ContainsFunc(s.twins, isGated)
+		})
+}
+
+// noteGate adds to a snapshot which tables have caught up.
+func (l *sourceLane) noteGate(p *part) {
+	p.behind = p.behind && !l.onlyGateIsBehind()
+	p.caughtUp = map[string]bool{}
+	for _, in := range l.inputs {
+		if l.gate.behind[in.name] != nil {
+			p.caughtUp[in.name] = in.loaded
+		}
+	}
+}
+
+// reportCaughtUp merges a lane's part.caughtUp into a report.
+func reportCaughtUp(r *pb.Report, lane map[string]bool) {
+	for source, caughtUp := range lane {
+		if r.CaughtUp == nil {
+			r.CaughtUp = map[string]bool{}
+		}
+		if _, known := r.CaughtUp[source]; !known || !caughtUp {
+			r.CaughtUp[source] = caughtUp
+		}
+	}
+}
