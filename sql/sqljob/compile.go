@@ -35,6 +35,7 @@ type compiler struct {
 	claimed    map[string]bool          // the keys of the earlier statements that renamed views have taken
 	binding    []*relation              // the views that are being bound
 	results    []*result                // that have been decided, without copies
+	late       []lateOutput             // of the results that have been built
 	inlined    int                      // plain views in the current statement
 
 	demand       demand
@@ -187,7 +188,13 @@ func (c *compiler) build(q *result, outputs []output) (*sabot.Stream, error) {
 		selected = append(selected, plan.Col(o.Column).As(o.Name))
 	}
 	defer c.own(q)()
-	return columns.Build(c.Job, q.Prefix, root).Select(selected...), nil
+	rows := columns.Build(c.Job, q.Prefix, root).Select(selected...)
+	for _, late := range columns.LateRows() {
+		if !q.isCopy { // the view itself publishes them
+			c.late = append(c.late, lateOutput{late, q})
+		}
+	}
+	return rows, nil
 }
 
 // named returns the outputs of a result under the names that its query has now.
@@ -202,21 +209,32 @@ func (q *result) named() []output {
 // connect returns a table with the Source from which a result reads it.
 func (c *compiler) connect(q *result, t *algebra.Table) (_ *algebra.Table, err error) {
 	var rows func() *sabot.Stream // a lookup does not call it
+	// An edited INSERT keeps its generation, but its new lookups need all rows of their tables again.
+	continues := !slices.Contains(c.script.rebuildable, q.relation)
+	replaysAlone := continues && q.Plan.OnlyLooksUp(t.ID) && !q.needsTime(t)
+	backfill := func(stored *sabot.Stream, prefix, label string) *sabot.Stream {
+		if replaysAlone {
+			prefix = fmt.Sprintf("%s.%.6s", q.Prefix, algebra.Hash(prefix))
+		}
+		return c.backfill(stored, prefix, label, q)
+	}
 	switch source, v := c.sources[t], c.viewTables[t]; {
 	case source != nil && c.backfills(q, t):
 		shared := *source
 		shared.name = q.Shares[t.ID]
 		c.gained[shared.name] = append(c.gained[shared.name], source.described.Fields()...)
 		_, err = c.columnsOf(shared.node(), "") // keeps that decision, although no statement may bind to it
-		rows = func() *sabot.Stream { return c.backfill(c.read(&shared), shared.name, shared.name, q) }
+		rows = func() *sabot.Stream { return backfill(c.read(&shared), shared.name, shared.name) }
+	case source != nil && replaysAlone && t.Changing && t.Key != nil:
+		rows = func() *sabot.Stream { return backfill(c.read(source), source.name, source.name) }
 	case source != nil:
 		rows = func() *sabot.Stream { return c.read(source) }
 	case t.Constant != nil:
 		return c.connectConstant(t)
 	case v == nil: // a stream of the Go program
 		return t, nil
-	case c.backfills(q, t):
-		rows = func() *sabot.Stream { return c.backfill(v.stored, v.Prefix, operatorName(v.name), q) }
+	case c.backfills(q, t) || replaysAlone:
+		rows = func() *sabot.Stream { return backfill(v.stored, v.Prefix, operatorName(v.name)) }
 	case v.Generation == q.Generation:
 		rows = func() *sabot.Stream { return v.computed }
 	default:
@@ -232,7 +250,7 @@ func (c *compiler) connect(q *result, t *algebra.Table) (_ *algebra.Table, err e
 			return t.Lookup(name)
 		}
 	}
-	connected.Partitioned = t.Partitioned || c.backfills(q, t)
+	connected.Partitioned = t.Partitioned || c.backfills(q, t) || replaysAlone
 	return &connected, err
 }
 
@@ -367,6 +385,9 @@ func (c *compiler) checkInputs(q *result) (err error) {
 		}
 		inputs = append(inputs, input)
 		wasRead := source == nil || (!t.Changing && c.Earlier[columnsKey+source.name] != "")
+		if c.viewTables[t] != nil && q.Plan.OnlyLooksUp(t.ID) && !q.needsTime(t) { // connect replays its rows
+			wasRead = false
+		}
 		if i := slices.Index(before, input); i >= 0 {
 			before = slices.Delete(before, i, i+1)
 		} else if resumes && wasRead {
@@ -403,7 +424,7 @@ func (c *compiler) insert(r *relation, sink declared.Sink) (*sabot.Stream, error
 	if !as.continues {
 		c.SetGeneration(rows, q.Generation)
 	}
-	if !sink.Upserts() && sink.Modes == nil {
+	if r.mustAppend {
 		if t, err := c.inspect(rows); err != nil {
 			return nil, err
 		} else if t.Changing {

@@ -102,7 +102,7 @@ func (m mover) mayStartOver(q *result) bool {
 	if !q.IsView || m.Earlier[key] != m.Decisions[key] || q.options.History > 0 {
 		return false
 	}
-	if slices.ContainsFunc(q.Plan.Nodes, func(n algebra.StoredNode) bool { return n.Lookup }) {
+	if q.Plan.HasLookups() {
 		return false // it has the rows that the table had at the time
 	}
 	for _, t := range q.tables {

@@ -92,6 +92,8 @@ type relation struct {
 	indexes  []*index             // of a materialized view
 	comments []comment
 	follows  reference // of a table that stands for the view of another job
+
+	mustAppend bool // it is a sink that takes no retractions
 }
 
 func (r *relation) isMaterialized() bool { return r.view != nil && r.view.Materialized }
@@ -133,7 +135,9 @@ func (s *Script) Query(name, query string) *sabot.Stream {
 	if err != nil {
 		r.report(s.job, 0, err)
 	}
-	return s.later(r, (*compiler).query)
+	rows := s.later(r, (*compiler).query)
+	s.publishLateRows(r.source, statements)
+	return rows
 }
 
 // later defers the operators of a statement until the job starts.
@@ -216,6 +220,7 @@ func (s *Script) add(src *source, statements []parser.Statement) (count int) {
 	for _, name := range slices.Sorted(maps.Keys(results)) {
 		s.publish(results[name])
 	}
+	s.publishLateRows(src, statements)
 	return count + len(results)
 }
 
@@ -382,10 +387,15 @@ func (s *Script) publish(r *relation) {
 		r.report(s.job, r.offset, err)
 		return
 	}
+	r.mustAppend = !sink.Upserts() && sink.Modes == nil
 	if isRebuildable(sink) {
 		s.rebuildable = append(s.rebuildable, r)
 	}
 	rows := s.later(r, func(c *compiler, r *relation) (*sabot.Stream, error) { return c.insert(r, sink) })
+	addSink(rows, r, sink)
+}
+
+func addSink(rows *sabot.Stream, r *relation, sink declared.Sink) {
 	if sink.Immediate != nil {
 		rows.Immediate(operatorName(r.name), sink.Immediate)
 	} else {

@@ -309,6 +309,7 @@ func (c *compiler) derive(earlier *statement, q *query) *result {
 // plan gives a result a new statement. earlier is the statement that it continues, or nil.
 func (c *compiler) plan(q *result, earlier *statement) *result {
 	options := c.optionsFor(q.query)
+	options.MustAppend = q.mustAppend
 	if !q.isCopy && slices.Contains(c.script.rebuildable, q.relation) {
 		options.Arrangements, options.HasCheckpoints = provider{c, q.query}, true
 	}
@@ -365,6 +366,14 @@ func (c *compiler) backfills(q *result, t *algebra.Table) bool {
 // findShares returns statement.Shares: the captured tables of which the job stores, or can store, all columns
 // in use.
 func (c *compiler) findShares(q *result, root *algebra.Node) (shares map[string]string) {
+	// A captured stream could not wait for a table that first reads more columns from the same log.
+	isCapturedStream := func(n *algebra.Node) bool {
+		s := c.sources[n.Table]
+		return s != nil && !n.Table.Changing && s.input.Capabilities().Capture != nil
+	}
+	if q.Plan.HasLookups() && slices.ContainsFunc(algebra.Scans(root), isCapturedStream) {
+		return nil
+	}
 	used := map[*algebra.Table][]string{}
 	for _, n := range algebra.Scans(root) {
 		if c.sources[n.Table] != nil && n.Table.Changing && !q.needsTime(n.Table) {
@@ -407,6 +416,11 @@ func isEventTime(n *algebra.Node, column string) bool {
 		return i >= 0 && n.Table.EventTime != "" && n.Exprs[i].Column == n.Table.EventTime
 	case algebra.ProjectOp:
 		return i >= 0 && isEventTime(n.Inputs[0], n.Exprs[i].Column)
+	case algebra.LookupOp:
+		return isEventTime(n.Inputs[0], column)
+	case algebra.AggregateOp:
+		w := n.Window
+		return w != nil && w.Kind == plan.SessionWindow && w.Lateness == 0 && column == w.End
 	case algebra.FilterOp, algebra.UnionOp, algebra.UnnestOp:
 		return !slices.ContainsFunc(n.Inputs, func(in *algebra.Node) bool { return !isEventTime(in, column) })
 	}

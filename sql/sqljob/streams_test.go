@@ -51,8 +51,50 @@ func TestTimeOperatorsEqualTheirRelationalForms(t *testing.T) {
 			with (connector = 'file', url = '%s');`, name, path)
 		tables += fmt.Sprintf("create table %s as select k::int, at::timestamp, v::int from '%s';", name, path)
 	}
+	const totals = "create view totals as select k, count(*) total from b group by k;"
+	sources, tables = sources+totals, tables+totals
 	const counts = "(select k, window_start s, window_end e, count(*) n from hop(a, '30 seconds', '1 minute') group by 1, 2, 3)"
+	const second = " b on b.k = a.k and b.at > a.at and b.at <= a.at + interval '1 minute' "
+	const third = " a c on c.k = a.k and c.at > b.at and c.at <= a.at + interval '1 minute' "
+	const pairs = "(select a.k, a.v, a.at, b.v w, b.at later from a left join" + second + ")"
+	const sessions = "(select k, window_end e, count(*) n from session(a, '30 seconds', partition => k) group by 1, 2)"
 	for i, query := range []string{
+		"select a.v, b.v w, c.v x from a join" + second + "join" + third,
+		"select a.at, count(*) from a join b on b.k = a.k and b.at > a.at join" + third + "group by 1",
+		"select a.k, a.at, count(b.at) n, count(c.at) m from a left join" + second + "left join" + third + "group by 1, 2",
+		"select a.v, b.v w, c.v x from a full join" + second + "full join" + third,
+		"select window_start, count(w) from tumble(" + pairs + ", at, '2 minutes') group by 1",
+		"select window_start, count(*) from hop(" + pairs + ", later, '1 minute', '2 minutes') group by 1",
+		"select window_start, count(*) from session(" + pairs + ", at, '10 seconds') group by 1",
+		"select date_trunc('minute', at), count(w) from " + pairs + " group by 1",
+		"select date_bin('3 minutes', at, '2020-01-01 00:01'), count(*) from a group by 1",
+		"select at::date, k, count(*) from a group by 1, 2",
+		"select distinct on (v, at) v, w from " + pairs + " order by v, at, w",
+		"select v, w from " + pairs + " qualify row_number() over (partition by v, at order by later, w) = 1",
+		"select v, count(w) over (partition by k order by at range interval '1 minute' preceding) from " + pairs,
+		"select v, sum(v) over (partition by window_end) from tumble(a, '1 minute')",
+		"select v from tumble(a, '1 minute') qualify row_number() over (partition by window_start order by v) <= 2",
+		"select p.v, b.v w from " + pairs + " p asof join b on p.k = b.k and p.at >= b.at",
+		"select at, count(*) from a where exists (select from b where k = a.k and at between a.at and " +
+			"a.at + interval '1 minute') group by 1",
+		"select at, count(*) from a where not exists (select from b where k = a.k and at between a.at and " +
+			"a.at + interval '1 minute') group by 1",
+		"select v, (select count(*) from b where k = a.k and at between a.at and a.at + interval '1 minute') n from a",
+		"select window_start, count(*) from tumble(a, '20 seconds') a join tumble(b, '20 seconds') b " +
+			"using (k, window_start) group by 1",
+		"select window_start, sum(n)::int from tumble(" + counts + ", s, '5 minutes') group by 1",
+		"select window_start, count(*) from cumulate(a, '30 seconds', '2 minutes') group by 1",
+		"select window_start, count(*) from hop(a, '1 minute', '2 minutes', offset => '7 seconds') group by 1",
+		"select window_end, total, count(*) from tumble(a, '1 minute') left join totals for system_time as of " +
+			"proctime() using (k) group by 1, 2",
+		"select window_end, max(total + n) from tumble((select * from " + sessions + " s join totals " +
+			"for system_time as of proctime() using (k)), e, '5 minutes') group by 1",
+		"select s.k, window_end, total + 1 t, sum(v * 2) from session(a, '30 seconds', partition => k) s " +
+			"left join totals for system_time as of proctime() u on u.k = s.k where total > s.k group by 1, 2, 3",
+		"select a.v, count(b.v) from a left join b on b.v < a.v and b.at > a.at and b.at < a.at + interval '1 month' " +
+			"group by a.v, a.at",
+		"select a.v, b.v w from a left join b on b.v = a.v and b.at > a.at and b.at - a.at < interval '24 hours'",
+		"select e, v from " + sessions + " s join b on b.at = s.e",
 		"select window_start, k, sum(v), count(distinct v % 5) n from tumble(a, '1 minute') where v > 3 group by 1, 2",
 		"select window_end, avg(v * 2) from hop(a, '20 seconds', '1 minute') group by 1 having count(*) > 6",
 		"select window_start, window_end, max(v) from cumulate(a, '30 seconds', '2 minutes') group by 1, 2",

@@ -76,6 +76,8 @@ func (b *builder) node(n *Node) *sabot.Stream {
 		return b.aggregate(in, n)
 	case AsOfOp:
 		return b.asOf(n)
+	case RetimeOp:
+		return in.Retime(*n.Retime)
 	case LookupOp:
 		return b.lookup(n)
 	case DuringOp:
@@ -293,7 +295,7 @@ func (b *builder) union(n *Node) *sabot.Stream {
 		columns = append(columns, b.constant())
 	}
 	shuffles := slices.ContainsFunc(postorder(n), func(n *Node) bool {
-		return (n.Op == ScanOp && n.Table.Partitioned) ||
+		return (n.Op == ScanOp && n.Table.Partitioned) || n.joinsCurrentRows() ||
 			!slices.Contains([]Op{ScanOp, ProjectOp, FilterOp, UnnestOp, UnionOp, LookupOp}, n.Op)
 	})
 	var streams []*sabot.Stream

@@ -25,18 +25,20 @@ func CheckClock(root *Node) error {
 
 func (b *builder) aggregateWindows(in *sabot.Stream, n *Node) *sabot.Stream {
 	w := n.Window
-	window := map[plan.WindowKind]sabot.Window{
-		plan.TumblingWindow:   sabot.Tumbling(w.Size),
-		plan.ClockWindow:      sabot.Tumbling(w.Size).ByClock(),
-		plan.HoppingWindow:    sabot.Hopping(w.Size, w.Slide),
-		plan.CumulatingWindow: sabot.Cumulating(w.Size, w.Slide),
-		plan.SessionWindow:    sabot.Session(w.Gap),
-	}[w.Kind]
+	window, _ := sabot.WindowOf(w.WindowSpec) // Aggregate reports the error
 	aggs := n.Aggs
 	if aggs == nil {
 		aggs = []plan.Agg{sabot.Count().As(b.Define("count", plan.Lit(0)).Name)}
 	}
 	out := b.keyBy(in, n.Keys).Window(window).Aggregate(b.name("window"), aggs...).Stream
+	if w.Late.Table != "" {
+		windows := out
+		rows := func() *sabot.Stream { return windows.Late().Select(w.Late.Columns...) }
+		b.late = append(b.late, LateRows{w.Late.Table, rows})
+	}
+	if n.Position != "" {
+		out = out.Add(plan.Col("pane").As(n.Position))
+	}
 	if w.Start == "" {
 		return b.project(out, Refs(n.Columns()))
 	}
@@ -56,7 +58,20 @@ func (b *builder) asOf(n *Node) *sabot.Stream {
 	return inputs[0].AsOfJoin(b.name("asof"), inputs[1], options...)
 }
 
+// joinCurrentRows builds a lookup in a table that the job stores itself.
+func (b *builder) joinCurrentRows(n *Node) *sabot.Stream {
+	inputs, options := b.joinInputs(n)
+	options = append(options, sabot.CurrentRows())
+	if n.KeepEmpty {
+		return inputs[0].LeftJoin(b.name("lookup"), inputs[1], options...)
+	}
+	return inputs[0].Join(b.name("lookup"), inputs[1], options...)
+}
+
 func (b *builder) lookup(n *Node) *sabot.Stream {
+	if n.joinsCurrentRows() {
+		return b.joinCurrentRows(n)
+	}
 	in, scan := b.streams[n.Inputs[0]], n.Inputs[1]
 	fields := map[string]plan.Expr{}
 	for _, e := range scan.Exprs {

@@ -35,6 +35,7 @@ type Columns struct {
 	taken   map[string]int // by name in lower case: the last suffix that was tried for it
 
 	smaller   map[string]int // by name of a join that Build has added: its input with fewer rows
+	late      []LateRows     // that Build has added
 	estimates *estimator
 	derived   map[derivation]unnested
 }

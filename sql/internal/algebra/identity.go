@@ -171,6 +171,10 @@ func (c *Columns) canonical(n *Node, in values) *Node {
 	}
 	if n.Window != nil {
 		own.Window = &TimeWindow{WindowSpec: n.Window.WindowSpec, Time: in.id(n.Window.Time)}
+		own.Window.Late.Table = n.Window.Late.Table
+		for _, e := range n.Window.Late.Columns {
+			own.Window.Late.Columns = append(own.Window.Late.Columns, plan.Col(in.id(e.Column)).As(e.Name))
+		}
 	}
 	return own
 }

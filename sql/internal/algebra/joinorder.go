@@ -14,6 +14,7 @@ import (
 func (o *optimizer) orderJoins(n *Node, conditions []plan.Expr) *Node {
 	inputs, inner := o.flatten(n)
 	conditions = append(inner, conditions...)
+	conditions = append(conditions, o.transitiveBounds(inputs, conditions)...)
 	if o.applies(plan.DynamicFilterRule) {
 		conditions = separateBounds(conditions, inputs)
 	}

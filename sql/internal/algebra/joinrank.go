@@ -122,7 +122,7 @@ func hasEventTime(n *Node) bool {
 // comparesTimes reports whether a condition compares two columns that could be event times.
 func (c *Columns) comparesTimes(conditions []plan.Expr) bool {
 	isTime := func(e plan.Expr) bool {
-		base, _ := shifted(e)
+		base, _ := shiftedWithin(e)
 		t := c.Type(base.Column)
 		return t != nil && (t.ID() == arrow.TIMESTAMP || t.ID() == arrow.DATE32)
 	}

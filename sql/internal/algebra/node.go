@@ -35,7 +35,8 @@ const (
 	// and the equalities of all as Exprs.
 	DeltaJoinOp
 
-	MatchOp // the Keys and the measures of each match of Match, partitioned by Keys
+	MatchOp  // the Keys and the measures of each match of Match, partitioned by Keys
+	RetimeOp // moves the event time as Retime says; only the time planner creates it
 )
 
 // Node is an operator with its inputs. Jobs store its fields and the numbers of the operators; see Stored.
@@ -57,11 +58,12 @@ type Node struct {
 	KeepEmpty bool          `json:",omitzero"` // a row without elements is padded with nulls
 	Preferred string        `json:",omitzero"` // a bool that the Aggs read: the rows for which it is true decide how keys are written
 
-	Window    *TimeWindow  `json:",omitzero"` // also of an aggregation that is a window operator
-	Within    *plan.Bounds `json:",omitzero"` // of an interval join
-	KeepFirst bool         `json:",omitzero"` // the top row is the earliest in event time
-	Greatest  bool         `json:",omitzero"` // the top row has the greatest values in the columns in use, as in the as-of operator
-	Lookup    bool         `json:",omitzero"` // the scan is the right input of a LookupOp
+	Window    *TimeWindow      `json:",omitzero"` // also of an aggregation that is a window operator
+	Within    *plan.Bounds     `json:",omitzero"` // of an interval join
+	Retime    *plan.RetimeSpec `json:",omitzero"`
+	KeepFirst bool             `json:",omitzero"` // the top row is the earliest in event time
+	Greatest  bool             `json:",omitzero"` // the top row has the greatest values in the columns in use, as in the as-of operator
+	Lookup    bool             `json:",omitzero"` // the scan is the right input of a LookupOp
 
 	During *plan.DuringSpec `json:",omitzero"`
 
@@ -189,6 +191,12 @@ func (n *Node) reads() (names []string) {
 	}
 	if n.Op == TimeWindowOp {
 		names = append(names, n.Window.Time)
+	}
+	if n.Window != nil {
+		names = append(names, ColumnsOf(n.Window.Late.Columns...)...)
+	}
+	if n.Retime != nil && n.Retime.Column != "" {
+		names = append(names, n.Retime.Column)
 	}
 	for _, o := range n.Order {
 		names = append(names, o.Column)
@@ -330,9 +338,10 @@ func postorder(root *Node) (all []*Node) {
 // TimeWindow assigns rows to tumbling, hopping, cumulating or session windows. A row appears once for each
 // of its windows, and not at all if its time is null.
 type TimeWindow struct {
-	plan.WindowSpec        // Kind, and Size and Slide, or Gap
-	Time            string // the column with the time of a row
-	Start, End      string // the new columns, which have the type of Time
+	plan.WindowSpec            // without Aggs
+	Time            string     // the column with the time of a row
+	Start, End      string     // the new columns, which have the type of Time
+	Late            LateOutput `json:",omitzero"`
 }
 
 // readsOnly reports whether e reads some columns of n, and no others.

@@ -11,7 +11,7 @@ func (c *Columns) Optimize(root *Node, keep []string, options Options) *Node {
 	root = o.transform(root, o.narrower().pushLimit)
 	root = o.stampRows(root, keep)
 	root = o.transform(root, o.hashMultikey)
-	root = o.share(c.planTime(root), keep)
+	root = o.share(withoutLastRetime(c.planTime(root, options.MustAppend)), keep)
 	root = o.joinStars(o.transform(root, o.aggregateEagerly))
 	root = prune(o.transform(root, c.preserveKeys), keep)
 	c.keyStampedRows(root)

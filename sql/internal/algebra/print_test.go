@@ -13,6 +13,7 @@ var opNames = map[algebra.Op]string{
 	algebra.ScanOp: "scan", algebra.ProjectOp: "project", algebra.FilterOp: "filter", algebra.JoinOp: "join",
 	algebra.AggregateOp: "aggregate", algebra.UnionOp: "union", algebra.TopOp: "top", algebra.WindowOp: "over",
 	algebra.UnnestOp: "unnest", algebra.TimeWindowOp: "time window", algebra.AsOfOp: "as-of join",
+	algebra.RetimeOp: "retime",
 	algebra.LookupOp: "lookup join", algebra.DuringOp: "during", algebra.DeltaJoinOp: "delta join",
 	algebra.MatchOp: "match",
 }

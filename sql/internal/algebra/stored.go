@@ -74,8 +74,26 @@ func (s Stored) Load(tables map[string]*Table) (root *Node, c *Columns, err erro
 func (s Stored) UsesEventTime() bool {
 	return slices.ContainsFunc(s.Nodes, func(n StoredNode) bool {
 		return n.Window != nil || n.Within != nil || n.KeepFirst || n.Op == AsOfOp || n.Op == WindowOp ||
-			n.Op == MatchOp
+			n.Op == MatchOp || n.Retime != nil
 	})
+}
+
+// HasLookups reports whether the result depends on the rows that a table had when each row arrived.
+func (s Stored) HasLookups() bool {
+	return slices.ContainsFunc(s.Nodes, func(n StoredNode) bool { return n.Op == LookupOp })
+}
+
+// OnlyLooksUp reports whether all scans of a table lead to the right inputs of lookups.
+func (s Stored) OnlyLooksUp(tableID string) bool {
+	reaches := make([]bool, len(s.Nodes))
+	for i, n := range s.Nodes {
+		from := n.From
+		if n.Op == LookupOp {
+			from = from[:1]
+		}
+		reaches[i] = n.TableID == tableID || slices.ContainsFunc(from, func(in int) bool { return reaches[in] })
+	}
+	return !reaches[len(s.Nodes)-1]
 }
 
 // Arrangements returns the arrangements that the shared joins of the plan need.

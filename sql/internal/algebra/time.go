@@ -15,12 +15,20 @@ type traits struct {
 	// offsets bounds the distance from the event time to each of these columns. It is nil unless the
 	// rows are append-only and have an event time.
 	offsets  map[string]span
-	windowed bool     // the rows are results of windows, so none is behind the watermark
-	clock    []string // the columns that stand for processing time
+	windowed bool              // the rows are results of windows, so none is behind the watermark
+	clock    []string          // the columns that stand for processing time
+	periods  map[string]period // the columns that name a period which contains the event time
+	keyed    bool              // the rows have passed a shuffle, so their watermark can be delayed
 }
 
 // span is a closed range of durations.
-type span struct{ lo, hi time.Duration }
+type span struct {
+	lo, hi time.Duration
+	padded bool // the column may also be null, because of an outer join
+}
+
+// plus returns the range of the sums of two durations.
+func (s span) plus(lo, hi time.Duration) span { return span{s.lo + lo, s.hi + hi, s.padded} }
 
 func (t traits) isEventTime(column string) bool {
 	s, ok := t.offsets[column]
@@ -29,17 +37,18 @@ func (t traits) isEventTime(column string) bool {
 
 func (t traits) determinesTime(column string) bool {
 	s, ok := t.offsets[column]
-	return ok && s.lo == s.hi
+	return ok && s.lo == s.hi && !s.padded
 }
 
 func (t traits) clone() traits {
-	t.offsets = maps.Clone(t.offsets)
+	t.offsets, t.periods = maps.Clone(t.offsets), maps.Collect(maps.All(t.periods))
 	return t
 }
 
 func (t traits) only(columns []string) traits {
 	t = t.clone()
 	maps.DeleteFunc(t.offsets, func(c string, _ span) bool { return !slices.Contains(columns, c) })
+	maps.DeleteFunc(t.periods, func(c string, _ period) bool { return !slices.Contains(columns, c) })
 	return t
 }
 
@@ -51,11 +60,13 @@ type timePlanner struct {
 	*Columns
 	planned map[*Node]*Node
 	traits  map[*Node]traits // of the planned nodes
+
+	mustAppend bool // as in Options
 }
 
 // planTime removes the time windows and as-of joins from an optimized plan.
-func (c *Columns) planTime(root *Node) *Node {
-	return (&timePlanner{c, map[*Node]*Node{}, map[*Node]traits{}}).plan(root)
+func (c *Columns) planTime(root *Node, mustAppend bool) *Node {
+	return (&timePlanner{c, map[*Node]*Node{}, map[*Node]traits{}, mustAppend}).plan(root)
 }
 
 func (p *timePlanner) plan(n *Node) *Node {
@@ -67,6 +78,9 @@ func (p *timePlanner) plan(n *Node) *Node {
 
 func (p *timePlanner) rewrite(original *Node) *Node {
 	if original.Op == AggregateOp {
+		if n := p.lookUpAfterSessions(original); n != nil {
+			return p.plan(n)
+		}
 		if n := p.aggregateWindows(original); n != nil {
 			return n
 		}
@@ -90,6 +104,10 @@ func (p *timePlanner) rewrite(original *Node) *Node {
 		if windows := p.regroup(n); windows != nil {
 			return windows
 		}
+	case TopOp:
+		return p.finalTop(n)
+	case WindowOp:
+		return p.finalWindow(n)
 	}
 	return p.derive(n)
 }
@@ -112,6 +130,9 @@ func (p *timePlanner) derive(n *Node) *Node {
 		t = in.projected(n.Exprs)
 	case FilterOp, UnnestOp:
 		t = in
+	case LookupOp:
+		t = in
+		t.keyed = t.keyed || n.joinsCurrentRows()
 	case UnionOp:
 		t = p.unionTraits(n)
 	case TopOp:
@@ -157,7 +178,10 @@ func (t traits) projected(columns []plan.Expr) traits {
 	for _, e := range columns {
 		base, shift := shifted(e)
 		if s, ok := t.offsets[base.Column]; ok {
-			out.offsets[e.Name] = span{s.lo + shift, s.hi + shift}
+			out.offsets[e.Name] = s.plus(shift, shift)
+		}
+		if of, ok := t.periodOf(e); ok {
+			out.periods[e.Name] = of
 		}
 		if shift == 0 && (base.Column == ProcTime || slices.Contains(t.clock, base.Column)) {
 			out.clock = append(out.clock, e.Name)
@@ -171,7 +195,14 @@ func (p *timePlanner) unionTraits(n *Node) traits {
 	for _, in := range n.Inputs[1:] {
 		other := p.traits[in]
 		t.changes, t.windowed, t.clock = t.changes || other.changes, t.windowed && other.windowed, nil
-		maps.DeleteFunc(t.offsets, func(c string, s span) bool { o, ok := other.offsets[c]; return !ok || o != s })
+		t.keyed, t.periods = t.keyed || other.keyed, nil
+		for c, s := range t.offsets {
+			if o, ok := other.offsets[c]; ok {
+				t.offsets[c] = span{min(s.lo, o.lo), max(s.hi, o.hi), s.padded || o.padded}
+			} else {
+				delete(t.offsets, c)
+			}
+		}
 		if other.offsets == nil {
 			t.offsets = nil
 		}
@@ -220,9 +251,9 @@ func comparisons(conditions ...plan.Expr) (all []plan.Expr) {
 	// a - b < c becomes a < b + c, and c < a - b becomes b + c < a.
 	for i, e := range all {
 		switch x, y := e.Args[0], e.Args[1]; {
-		case x.Op == plan.OpSub && y.Lit.Kind == "duration" && x.Args[1].Lit.Kind != "duration":
+		case x.Op == plan.OpSub && isFixedInterval(y) && !isFixedInterval(x.Args[1]):
 			all[i].Args = []plan.Expr{x.Args[0], x.Args[1].Add(y)}
-		case y.Op == plan.OpSub && x.Lit.Kind == "duration" && y.Args[1].Lit.Kind != "duration":
+		case y.Op == plan.OpSub && isFixedInterval(x) && !isFixedInterval(y.Args[1]):
 			all[i].Args = []plan.Expr{y.Args[1].Add(x), y.Args[0]}
 		}
 	}
@@ -262,13 +293,17 @@ func (p *timePlanner) topN(filter *Node) *Node {
 		if len(bounds) == 1 || (limit == 1 && condition.Op == plan.OpEq) {
 			rest = slices.Delete(slices.Clone(rest), i, i+1)
 		}
+		if in.Op == RetimeOp && p.hasDeadline(in.Inputs[0], w.Keys) && in.Retime.Column != "" {
+			in = in.Inputs[0] // finalWindow has delayed the watermark, which finalTop does not need
+			top.Inputs = []*Node{in}
+		}
 		if limit > 1 {
-			return top.Filter(rest...)
+			return p.finalTop(top).Filter(rest...)
 		}
 		top.Position = ""
 		top.KeepFirst = !top.Ties && len(w.Order) == 1 && !w.Order[0].Descending &&
 			p.traits[in].isEventTime(w.Order[0].Column)
-		return top.Extend(plan.Lit(1).As(rank)).Filter(rest...)
+		return p.finalTop(top).Extend(plan.Lit(1).As(rank)).Filter(rest...)
 	}
 	return filter
 }

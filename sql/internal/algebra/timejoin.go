@@ -1,55 +1,11 @@
 package algebra
 
 import (
-	"maps"
-	"math"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
-
-// boundJoin makes a join an interval join if its condition limits the distance between the event times of
-// its inputs. The condition itself stays.
-func (p *timePlanner) boundJoin(n *Node) *Node {
-	left, right := p.traits[n.Inputs[0]], p.traits[n.Inputs[1]]
-	appends := n.Kind == plan.InnerJoin || n.Kind == plan.SemiJoin
-	p.traits[n] = traits{changes: left.changes || right.changes || !appends,
-		clock: slices.Concat(left.clock, right.clock)}
-	if left.offsets == nil || right.offsets == nil {
-		return n
-	}
-	distance := span{math.MinInt64, math.MaxInt64} // from the left event time to the right one
-	for _, e := range comparisons(n.Exprs...) {
-		a, aShift := shifted(e.Args[0])
-		b, bShift := shifted(e.Args[1])
-		if x, y, ok := offsetsOf(left, a, right, b); ok {
-			distance.lo = max(distance.lo, x.lo+aShift-y.hi-bShift)
-		} else if x, y, ok := offsetsOf(right, a, left, b); ok {
-			distance.hi = min(distance.hi, y.hi+bShift-x.lo-aShift)
-		}
-	}
-	bounded := distance.lo > math.MinInt64 && distance.hi < math.MaxInt64 && distance.lo <= distance.hi
-	if bounded {
-		n.Within = &plan.Bounds{Before: -distance.lo, After: distance.hi}
-	}
-	t := p.traits[n]
-	if t.changes = t.changes && !bounded; !t.changes {
-		t.offsets = map[string]span{}
-	}
-	// A pair has the later of its event times.
-	if n.Kind == plan.InnerJoin {
-		t.windowed = left.windowed && right.windowed
-		if distance.hi <= 0 {
-			maps.Copy(t.offsets, left.offsets)
-		}
-		if distance.lo >= 0 {
-			maps.Copy(t.offsets, right.offsets)
-		}
-	}
-	p.traits[n] = t
-	return n
-}
 
 // needEventTime returns the joins that compare an event time of streams, and so may discard old rows or keep that
 // time in their result, and the streams below them. nodes must be in postorder.
@@ -90,12 +46,6 @@ func needEventTime(nodes []*Node) map[*Node]bool {
 	return needs
 }
 
-func offsetsOf(first traits, a plan.Expr, second traits, b plan.Expr) (x, y span, ok bool) {
-	x, okA := first.offsets[a.Column]
-	y, okB := second.offsets[b.Column]
-	return x, y, okA && okB
-}
-
 // AsOf returns an as-of join, which matches each left row with the nearest right row. keys has the equated
 // columns of both inputs. compare has the form left op right, for two columns and one of < <= > >=.
 func AsOf(left, right *Node, keys [2][]string, compare plan.Expr, keepUnmatched bool) *Node {
@@ -106,21 +56,30 @@ func AsOf(left, right *Node, keys [2][]string, compare plan.Expr, keepUnmatched 
 	return n
 }
 
-// Lookup returns a join with the rows that a table has when each left row arrives. right must be a scan of
-// a table with lookups.
+// Lookup returns a join with the rows that a table has when each left row arrives. Unless right is a scan
+// of a table whose connector has lookups, the job stores its rows.
 func Lookup(left, right *Node, on []plan.Expr, keepUnmatched bool) *Node {
-	right = right.with()
-	right.Lookup = true
+	if right.HasConnectorLookups() {
+		right = right.with()
+		right.Lookup = true
+	}
 	return &Node{Op: LookupOp, Inputs: []*Node{left, right}, Exprs: Conjuncts(on...), KeepEmpty: keepUnmatched}
 }
+
+// HasConnectorLookups reports whether n is a scan of a table whose connector can look rows up.
+func (n *Node) HasConnectorLookups() bool { return n.Op == ScanOp && n.Table.Lookup != nil }
+
+// joinsCurrentRows reports whether n is a lookup in rows that the job stores.
+func (n *Node) joinsCurrentRows() bool { return n.Op == LookupOp && !n.Inputs[1].Lookup }
 
 // asOf keeps an as-of join over event times. For other inputs, it sorts both inputs together to find the
 // time of each match, and joins on that time.
 func (p *timePlanner) asOf(n *Node) *Node {
 	left, right, compare := n.Inputs[0], n.Inputs[1], n.Exprs[0]
 	at, version := compare.Args[0].Column, compare.Args[1].Column
-	if compare.Op == plan.OpGe && p.traits[left].isEventTime(at) && p.traits[right].isEventTime(version) {
-		p.traits[n] = p.traits[left]
+	if compare.Op == plan.OpGe && p.traits[left].canBeEventTime(at) && p.traits[right].canBeEventTime(version) {
+		n.Inputs = []*Node{p.withEventTime(left, at), p.withEventTime(right, version)}
+		p.traits[n] = p.traits[n.Inputs[0]]
 		return n
 	}
 	t := p.Type(at)

@@ -20,11 +20,16 @@ func (p *timePlanner) aggregateWindows(n *Node) *Node {
 		return nil
 	}
 	w, in := at.Window, p.plan(at.Inputs[0])
+	if p.traits[in].offsets[w.Time].padded {
+		in = p.withoutNulls(in, w.Time)
+	}
 	spec, t := w.WindowSpec, p.traits[in]
 	switch {
 	case slices.Contains(t.clock, w.Time) && spec.Kind == plan.TumblingWindow && !t.changes:
 		spec.Kind = plan.ClockWindow
-	case !t.isEventTime(w.Time):
+	case t.canBeEventTime(w.Time):
+		in = p.withEventTime(in, w.Time)
+	default:
 		return nil
 	}
 	bounds, partition := map[string]string{w.Start: w.Start, w.End: w.End}, at.Keys
@@ -32,6 +37,7 @@ func (p *timePlanner) aggregateWindows(n *Node) *Node {
 		if in, bounds = withoutBounds(step, in, bounds, spec.Kind); in == nil {
 			return nil
 		}
+		in = w.Late.carriedBy(in)
 	}
 	named, keys := splitKeys(n.Keys, bounds)
 	hasEnd := slices.ContainsFunc(named, func(c string) bool { return bounds[c] == w.End })
@@ -43,13 +49,49 @@ func (p *timePlanner) aggregateWindows(n *Node) *Node {
 	}
 	out := in.Aggregate(keys, n.Aggs...)
 	out.Window = &TimeWindow{WindowSpec: spec, Start: p.New("start", p.Type(w.Start)), End: p.New("end", p.Type(w.End))}
+	out.Window.Late = w.Late
 	p.traits[out] = windowResults(out.Window)
 	var aliases []plan.Expr
 	for _, c := range named {
 		bound := map[bool]string{false: out.Window.Start, true: out.Window.End}[bounds[c] == w.End]
 		aliases = append(aliases, plan.Col(bound).As(c))
 	}
+	if spec.Lateness > 0 {
+		out = p.latestFirings(out)
+	}
 	return p.derive(out.Extend(aliases...))
+}
+
+// withoutNulls drops the rows that have no time, and so are in no window.
+func (p *timePlanner) withoutNulls(in *Node, column string) *Node {
+	out, t := in.Filter(plan.Col(column).IsNotNull()), p.traits[p.derive(in)].clone()
+	if s, ok := t.offsets[column]; ok {
+		t.offsets[column] = span{lo: s.lo, hi: s.hi}
+	}
+	p.traits[out] = t
+	return out
+}
+
+// variesInLength reports whether windows follow the calendar.
+func variesInLength(w plan.WindowSpec) bool { return w.SizeMonths > 0 || w.TimeZone != "" }
+
+// longest returns an upper bound for the length of a window.
+func longest(w plan.WindowSpec) time.Duration {
+	length := w.Size + time.Duration(w.SizeMonths)*31*dayLength
+	if w.TimeZone != "" {
+		length += maxClockChange
+	}
+	return length
+}
+
+// lastEnd returns the function from the start of a window to the end of the last one with that start.
+func lastEnd(w plan.WindowSpec) func(plan.Expr) plan.Expr {
+	return func(start plan.Expr) plan.Expr {
+		if variesInLength(w) {
+			return w.Call(plan.WindowLastEnd, start)
+		}
+		return start.Add(w.Size)
+	}
 }
 
 func splitKeys(keys []string, bounds map[string]string) (named, others []string) {
@@ -89,7 +131,7 @@ func withoutBounds(step, in *Node, bounds map[string]string, kind plan.WindowKin
 // expandWindows computes the bounds as ordinary columns, which works for any input.
 func (p *timePlanner) expandWindows(n, in *Node) *Node {
 	w, t := n.Window, plan.Col(n.Window.Time)
-	in = p.derive(in.Filter(t.IsNotNull()))
+	in = p.withoutNulls(in, w.Time)
 	bound := func(e plan.Expr, name string) plan.Expr { return p.Convert(e, p.Type(name)).As(name) }
 	unnest := func(in *Node, first, last plan.Expr) (*Node, plan.Expr) {
 		series := plan.Call("generate_series", first, last, w.Slide).As(p.New("bound", p.MustTypeOf(first)))
@@ -98,19 +140,28 @@ func (p *timePlanner) expandWindows(n, in *Node) *Node {
 	out, start := in, plan.TruncateTime(t, w.Size)
 	end := start.Add(w.Size)
 	slice := plan.TruncateTime(t, w.Slide)
-	switch w.Kind {
-	case plan.SessionWindow:
+	switch {
+	case w.Kind == plan.SessionWindow:
 		return p.expandSessions(n, in)
-	case plan.HoppingWindow:
+	case variesInLength(w.WindowSpec) || w.Offset != 0:
+		ends := w.Call(plan.WindowEnds, t).As(p.New("bound", p.Type(w.Time)))
+		out, end = &Node{Op: UnnestOp, Inputs: []*Node{in}, Exprs: []plan.Expr{ends}}, plan.Col(ends.Name)
+		start = w.Call(plan.WindowStart, end)
+	case w.Kind == plan.HoppingWindow:
 		out, start = unnest(in, slice.Sub(w.Size-w.Slide), slice)
 		end = start.Add(w.Size)
-	case plan.CumulatingWindow:
+	case w.Kind == plan.CumulatingWindow:
 		out, end = unnest(in, slice.Add(w.Slide), end)
 	}
 	out = out.Extend(bound(start, w.Start), bound(end, w.End))
 	traits := p.traits[in].clone()
-	if s, ok := traits.offsets[w.Time]; ok {
-		traits.offsets[w.Start], traits.offsets[w.End] = span{s.lo - w.Size, s.hi}, span{s.lo, s.hi + w.Size}
+	// With allowed lateness, the watermark does not make a window final.
+	if s, ok := traits.offsets[w.Time]; ok && w.Lateness == 0 {
+		size := longest(w.WindowSpec)
+		traits.offsets[w.Start], traits.offsets[w.End] = s.plus(-size, 0), s.plus(0, size)
+		traits.periods[w.Start] = s.period(size, lastEnd(w.WindowSpec))
+		// The end is preferred, because cumulating windows share their start.
+		traits.periods[w.End] = s.period(size-time.Microsecond, func(end plan.Expr) plan.Expr { return end })
 	}
 	p.traits[out] = traits
 	return out
@@ -137,28 +188,21 @@ func (p *timePlanner) expandSessions(n, in *Node) *Node {
 	return out
 }
 
-// regroup returns an aggregation of window results by their window as a window operator, or nil for any
-// other aggregation. All rows of such a group have the same event time, and none is late.
-func (p *timePlanner) regroup(n *Node) *Node {
-	t := p.traits[n.Inputs[0]]
-	if !t.windowed || !slices.ContainsFunc(n.Keys, t.determinesTime) {
-		return nil
-	}
-	out := n.with(n.Inputs...)
-	out.Window = &TimeWindow{WindowSpec: plan.WindowSpec{Kind: plan.TumblingWindow, Size: time.Microsecond}}
-	p.traits[out] = t.only(n.Keys)
-	return out
-}
-
 // windowResults returns the traits of the output of a window operator. The event time of a result is the
-// last microsecond of its window.
+// last microsecond of its window, or the end of its session.
 func windowResults(w *TimeWindow) traits {
-	if w.Kind == plan.ClockWindow {
+	if w.Kind == plan.ClockWindow || w.Lateness > 0 {
 		return traits{}
 	}
-	t := traits{windowed: true, offsets: map[string]span{w.End: {time.Microsecond, time.Microsecond}}}
-	if w.Kind == plan.TumblingWindow || w.Kind == plan.HoppingWindow {
-		t.offsets[w.Start] = span{time.Microsecond - w.Size, time.Microsecond - w.Size}
+	t := traits{windowed: true, keyed: true, offsets: map[string]span{w.End: {}}}
+	if w.Kind == plan.SessionWindow {
+		return t
+	}
+	end, size := span{lo: time.Microsecond, hi: time.Microsecond}, longest(w.WindowSpec)
+	t.offsets[w.End], t.offsets[w.Start] = end, end.plus(-size, -size)
+	if w.Kind == plan.CumulatingWindow || variesInLength(w.WindowSpec) {
+		t.offsets[w.Start] = end.plus(-size, 0)
+		t.periods = map[string]period{w.Start: span{}.period(size, lastEnd(w.WindowSpec))}
 	}
 	return t
 }

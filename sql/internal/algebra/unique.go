@@ -45,6 +45,8 @@ func (s *estimator) deriveKeys(n *Node) (keys [][]string) {
 		return append(keys, s.uniqueKeys(n.Inputs[0])...)
 	case WindowOp, DuringOp, AsOfOp:
 		return s.uniqueKeys(n.Inputs[0])
+	case RetimeOp:
+		return s.uniqueKeys(n.Inputs[0])
 	case JoinOp:
 		if n.testsExistence() || (n.Kind != plan.FullJoin && s.joinsOnKeyOf(n, 1)) {
 			keys = s.uniqueKeys(n.Inputs[0])

@@ -338,6 +338,7 @@ func (b *Binder) windowFunction(f *parser.TableFunction, outer *scope) source {
 		args[1] = k.eventTime(f)
 	}
 	w := k.assignWindows(f, f.Name, args[1:], k.exprs(partition))
+	k.applyWindowOptions(f, w, in.names.columns)
 	t := windowedTable(in.names, w)
 	return source{node: k.node, names: b.aliased(t, f.Alias)}
 }

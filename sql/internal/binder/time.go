@@ -3,7 +3,6 @@ package binder
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -58,6 +57,8 @@ func (b *Binder) windowArguments(f *parser.TableFunction) (args, partition []par
 		switch row, isRow := a.Expr.(*parser.Operation); {
 		case i >= 0 && args[i] == nil:
 			args[i] = a.Expr
+		case slices.Contains(windowOptions, a.Alias.Normalized()):
+			// See applyWindowOptions.
 		case a.Alias.Normalized() != "partition" || f.Name != "session":
 			b.fail(&a.Alias, sqlstate.UndefinedFunction, "%s cannot take the argument %q", f.Name, a.Alias.Name)
 		case isRow && row.Op == "row":
@@ -100,22 +101,7 @@ func (k *block) assignWindows(at node, function string, args []parser.Expr, part
 		k.fail(args[0], sqlstate.DatatypeMismatch, "the time of %s must be a timestamp, not %s",
 			function, types.Name(k.MustTypeOf(t)))
 	}
-	var lengths []time.Duration
-	for _, tree := range args[1:] {
-		v, null := k.constant(tree, "a window length", types.Interval)
-		if lengths = append(lengths, k.duration(tree, v)); null || lengths[len(lengths)-1] <= 0 {
-			k.fail(tree, sqlstate.SyntaxError, "the length of a window must be positive")
-		}
-	}
-	w := &algebra.TimeWindow{Time: k.column(at, "time", t)}
-	w.Kind, w.Slide, w.Size = timeWindows[function].kind, lengths[0], lengths[len(lengths)-1]
-	if w.Size%w.Slide != 0 || w.Size/w.Slide > maxOverlap {
-		k.fail(args[2], sqlstate.Unsupported, "the size of %s must be a multiple of its %s, and at most %d times as long",
-			function, timeWindows[function].lengths[0], maxOverlap)
-	}
-	if w.Kind == plan.SessionWindow {
-		w.Gap = w.Size
-	}
+	w := &algebra.TimeWindow{WindowSpec: k.windowLengths(function, args[1:]), Time: k.column(at, "time", t)}
 	w.Start, w.End = k.New("start", k.Type(w.Time)), k.New("end", k.Type(w.Time))
 	n := &algebra.Node{Op: algebra.TimeWindowOp, Window: w}
 	for _, e := range partition {
@@ -182,9 +168,10 @@ func (b *Binder) timeJoin(j *parser.Join, left, right *algebra.Node, on parser.E
 		conditions[len(conditions)-1].Op = plan.OpGe
 	case !j.AsOf:
 		at := k.in(clause{name: "FOR SYSTEM_TIME AS OF"}, ref.AsOf)
-		if at.Column == algebra.ProcTime || b.procTimes[at.Column] {
-			if right.Op != algebra.ScanOp || right.Table.Lookup == nil {
-				return b.currentRows(ref)
+		call, _ := ref.AsOf.(*parser.Call) // in a query that runs once, proctime() is bound to a constant
+		if (call != nil && call.Name == "proctime") || at.Column == algebra.ProcTime || b.procTimes[at.Column] {
+			if runsOnce := !b.env.Now.IsZero(); runsOnce && !right.HasConnectorLookups() {
+				return nil
 			}
 			return algebra.Lookup(left, right, conditions, j.Kind == "left")
 		}
@@ -195,14 +182,6 @@ func (b *Binder) timeJoin(j *parser.Join, left, right *algebra.Node, on parser.E
 		conditions = append(conditions, at.Ge(plan.Col(right.Columns()[i])))
 	}
 	return b.asOf(on, [2]*algebra.Node{left, right}, conditions, j.Kind == "left")
-}
-
-// currentRows checks that an ordinary join may take the place of a lookup, and returns nil.
-func (b *Binder) currentRows(ref *parser.TableRef) *algebra.Node {
-	if b.env.Now.IsZero() {
-		b.unsupported(ref.AsOf, "FOR SYSTEM_TIME AS OF proctime() for a table whose connector has no lookups")
-	}
-	return nil
 }
 
 func correlated(n *algebra.Node) bool {

@@ -1,0 +1,58 @@
+package algebra
+
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// LateOutput says where a window operator sends the rows that have missed all their windows.
+type LateOutput struct {
+	Table   string      // empty: they are only counted
+	Columns []plan.Expr // columns of the operator's input, under their names in the table
+}
+
+// LateRows is a LateOutput in a job.
+type LateRows struct {
+	Table  string
+	Stream func() *sabot.Stream // adds the output to the job
+}
+
+// LateRows returns the late outputs of the plans that Build has added.
+func (c *Columns) LateRows() []LateRows { return c.late }
+
+// carriedBy returns a step before a window operator that also passes on the columns of the output.
+func (l LateOutput) carriedBy(step *Node) *Node {
+	for _, e := range l.Columns {
+		if !step.Has(e.Column) { // only a projection drops columns
+			step = step.Inputs[0].Project(slices.Concat(step.Exprs, Refs([]string{e.Column}))...)
+		}
+	}
+	return step
+}
+
+// latestFirings turns the results of windows with allowed lateness into a changelog, in which each firing
+// replaces the earlier ones.
+func (p *timePlanner) latestFirings(windows *Node) *Node {
+	w, pane := windows.Window, p.New("pane", types.Int64)
+	windows.Position = pane
+	if w.Kind != plan.SessionWindow {
+		return &Node{Op: TopOp, Inputs: []*Node{windows}, Keys: append(slices.Clip(windows.Keys), w.End),
+			Order: []plan.Order{{Column: pane, Descending: true}}, Limit: 1}
+	}
+	// A late row may extend or merge sessions, so a firing replaces all those within its bounds.
+	var copies, on []plan.Expr
+	later := func(column string) plan.Expr {
+		copies = append(copies, p.Define(column, plan.Col(column)))
+		return plan.Col(copies[len(copies)-1].Name)
+	}
+	for _, key := range windows.Keys {
+		on = append(on, NotDistinct(plan.Col(key), later(key)))
+	}
+	on = append(on, later(pane).Gt(plan.Col(pane)), later(w.Start).Le(plan.Col(w.Start)),
+		later(w.End).Ge(plan.Col(w.End)))
+	// The filter keeps all rows. By reading the number, it tells the job's planner that firings are handled.
+	return windows.Join(plan.AntiJoin, windows.Project(copies...), on...).Filter(plan.Col(pane).Ge(0))
+}
