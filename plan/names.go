@@ -76,6 +76,9 @@ func (n *Node) Editable() (*Node, References) {
 	if detach(&n.Retime) {
 		r.Columns = append(r.Columns, &n.Retime.Column)
 	}
+	if detach(&n.Call) {
+		r.Columns = append(r.Columns, &n.Call.Column)
+	}
 	if detach(&n.Unnest) {
 		r.Exprs = append(r.Exprs, detachAll(&n.Unnest.Lists)...)
 	}

@@ -180,6 +180,7 @@ type Node struct {
 
 	Join      *JoinSpec      `json:"join,omitempty"`
 	Lookup    *LookupSpec    `json:"lookup,omitempty"`
+	Call      *CallSpec      `json:"call,omitempty"`
 	Aggregate *AggregateSpec `json:"aggregate,omitempty"`
 	Top       *TopSpec       `json:"top,omitempty"`
 	Over      *OverSpec      `json:"over,omitempty"`

@@ -57,17 +57,19 @@ func findFunction(name string, argTypes []arrow.DataType) (function, bool) {
 	if f, ok := registered.Load(name); ok {
 		return f.(function), true
 	}
-	if name == plan.Reinterpret {
+	switch name {
+	case plan.Reinterpret:
 		return takes(2, 2, reinterpretOf), true
-	}
-	if name == plan.Assert {
+	case plan.Assert:
 		f, ok := findBuiltIn("assert", argTypes)
 		return f.partial(1), ok
-	}
-	if plan.IsWindowBound(name) {
+	case plan.WindowEnds, plan.WindowLastEnd, plan.WindowStart:
 		return takes(2, 2, windowBoundOf(name)), true
-	}
-	if name == lookupFunction {
+	case plan.External:
+		return takes(3, 3, externalOf), true
+	case plan.Fold:
+		return takes(3, 3, foldOf), true
+	case lookupFunction:
 		return takes(2, 2, lookupOf), true
 	}
 	return findBuiltIn(name, argTypes)

@@ -241,6 +241,7 @@ func (c *Checker) MayFail(e plan.Expr) bool {
 	case plan.OpCall:
 		first := TraitsOf(e.Func).firstPartial
 		may = first > 0 && first <= len(e.Args) && slices.ContainsFunc(e.Args[first-1:], varies)
+		may = may || e.Func == plan.External
 	}
 	if !may {
 		return false

@@ -1,62 +1,48 @@
 package kernel
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
 )
 
 // registered holds the functions of Register by name.
 var registered sync.Map
 
-// goParameters lists the types that a registered function may take.
-var goParameters = map[reflect.Type]parameter{
-	reflect.TypeFor[string]():  textParam,
-	reflect.TypeFor[int64]():   intParam,
-	reflect.TypeFor[float64](): floatParam,
-}
-
-// Register makes a Go function callable in all expressions of this process, and replaces an earlier one
-// of the same name. Its parameters are string, int64 or float64. It returns one of these or bool, and
-// perhaps an error, which fails the row. If an argument is null, the result is null without a call.
+// Register makes a Go function callable in all expressions of this process, and replaces an earlier
+// one of the same name. Its parameters and its result map to column types as in package structs. It
+// may also return an error, which fails the row. If an argument is null and its parameter is not a
+// pointer, the result is null without a call.
 func Register(name string, f any) error {
 	name = strings.ToLower(name)
 	if _, builtIn := findBuiltIn(name, nil); builtIn {
 		return fmt.Errorf("there is already a built-in function %q: choose another name", name)
 	}
-	wrong := fmt.Errorf("the function %q is a %T, but must take one or more of string, int64 and float64, and return "+
-		"one of these or bool, and perhaps an error", name, f)
+	wrong := fmt.Errorf("the function %q is a %T, but must take one or more values of column types, and return "+
+		"one, and perhaps an error", name, f)
 	t := reflect.TypeOf(f)
-	if t == nil || t.Kind() != reflect.Func || t.NumIn() == 0 {
+	if t == nil || t.Kind() != reflect.Func || t.NumIn() == 0 || t.IsVariadic() {
 		return wrong
 	}
 	returnsError := t.NumOut() == 2 && t.Out(1) == reflect.TypeFor[error]()
 	if t.NumOut() != 1 && !returnsError {
 		return wrong
 	}
-	params := make([]parameter, t.NumIn())
-	for i := range params {
-		var ok bool
-		if params[i], ok = goParameters[t.In(i)]; !ok {
-			return wrong
-		}
+	in, errIn := structs.NewTuple(slices.Collect(t.Ins())...)
+	out, errOut := structs.NewTuple(t.Out(0))
+	if err := cmp.Or(errIn, errOut); err != nil {
+		return fmt.Errorf("%w: %w", wrong, err)
 	}
-	v := reflect.ValueOf(f)
-	switch t.Out(0) {
-	case reflect.TypeFor[string]():
-		registered.Store(name, rowFunction(types.String, callGo[string](v), params...))
-	case reflect.TypeFor[int64]():
-		registered.Store(name, rowFunction(types.Int64, callGo[int64](v), params...))
-	case reflect.TypeFor[float64]():
-		registered.Store(name, rowFunction(types.Float64, callGo[float64](v), params...))
-	case reflect.TypeFor[bool]():
-		registered.Store(name, rowFunction(types.Boolean, callGo[bool](v), params...))
-	default:
-		return wrong
-	}
+	registered.Store(name, takes(t.NumIn(), t.NumIn(), goFunction{reflect.ValueOf(f), in, out}.bind))
 	return nil
 }
 
@@ -66,23 +52,68 @@ func IsRegistered(name string) bool {
 	return ok
 }
 
-func callGo[T any](f reflect.Value) func(arguments) (T, error) {
-	return func(a arguments) (result T, err error) {
-		in := make([]reflect.Value, len(a.values))
-		for k := range in {
-			switch f.Type().In(k).Kind() {
-			case reflect.String:
-				in[k] = reflect.ValueOf(strings.Clone(a.str(k))) // the function may keep it
-			case reflect.Int64:
-				in[k] = reflect.ValueOf(a.int64(k))
-			default:
-				in[k] = reflect.ValueOf(a.float(k))
+type goFunction struct {
+	code    reflect.Value
+	in, out *structs.Tuple
+}
+
+func (g goFunction) bind(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataType, err error) {
+	for i, p := range g.in.Schema.Fields() {
+		if args[i], argTypes[i], err = adoptType(args[i], argTypes[i], p.Type); err != nil {
+			return nil, nil, err
+		}
+		t := argTypes[i]
+		keepsValue := (isInt(t) && types.IsNumeric(p.Type)) || (types.IsString(t) && types.IsText(p.Type))
+		_, isUntyped := args[i].(*constString)
+		if isNull(t) || isUntyped || keepsValue || (types.IsNumeric(t) && isFloat(p.Type)) {
+			if args[i], err = convert(args[i], t, p.Type); err != nil {
+				return nil, nil, err
+			}
+			argTypes[i] = p.Type
+		}
+	}
+	return &columnar{array: func(f *frame) arrow.Array {
+		columns := make([]arrow.Array, len(args))
+		for i, arg := range args {
+			columns[i] = f.array(arg, argTypes[i])
+		}
+		defer vector.Release(columns)
+		return g.callRows(f, columns)
+	}}, g.out.Schema.Field(0).Type, g.in.Check(argTypes)
+}
+
+func (g goFunction) callRows(f *frame, columns []arrow.Array) arrow.Array {
+	read, err := g.in.Reader(columns)
+	if err != nil {
+		panic(stop{err})
+	}
+	nulls := make([]bool, f.n)
+	for k, c := range columns {
+		if g.code.Type().In(k).Kind() != reflect.Pointer {
+			nulls = f.eitherNull(nulls, vector.Nulls(c))
+		}
+	}
+	add, flush := g.out.Writer()
+	placeholder := reflect.Zero(g.code.Type().Out(0))
+	for i := range f.n {
+		if nulls[i] || !f.needs(i) || f.failed[int32(i)] != nil {
+			nulls[i] = true
+			_ = add(placeholder) // the null hides it
+			continue
+		}
+		value := placeholder
+		in, err := read(i)
+		if err == nil {
+			out := g.code.Call(in)
+			value = out[0]
+			if len(out) == 2 {
+				err, _ = out[1].Interface().(error)
 			}
 		}
-		out := f.Call(in)
-		if len(out) == 2 && !out[1].IsNil() {
-			return result, out[1].Interface().(error)
+		if errEncode := add(value); err != nil || errEncode != nil {
+			nulls[i] = true
+			f.fail(i, cmp.Or(err, errEncode))
 		}
-		return out[0].Interface().(T), nil
 	}
+	return vector.WithNulls(flush()[0], nulls)
 }

@@ -27,7 +27,10 @@ type Decoder[T any] struct {
 // NewDecoder returns a decoder for batches with the schema in. The error lists every field of T, at
 // any depth, that has no column of a compatible type.
 func NewDecoder[T any](in *arrow.Schema) (*Decoder[T], error) {
-	t := reflect.TypeFor[T]()
+	return newDecoder[T](reflect.TypeFor[T](), in)
+}
+
+func newDecoder[T any](t reflect.Type, in *arrow.Schema) (*Decoder[T], error) {
 	fs, err := fieldsOf(t)
 	if err != nil {
 		return nil, err

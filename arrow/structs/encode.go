@@ -37,8 +37,9 @@ type appender struct {
 }
 
 // NewEncoder returns an encoder for rows of type T.
-func NewEncoder[T any]() (*Encoder[T], error) {
-	t := reflect.TypeFor[T]()
+func NewEncoder[T any]() (*Encoder[T], error) { return newEncoder[T](reflect.TypeFor[T]()) }
+
+func newEncoder[T any](t reflect.Type) (*Encoder[T], error) {
 	fs, err := fieldsOf(t)
 	if err != nil {
 		return nil, err

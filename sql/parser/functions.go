@@ -30,7 +30,7 @@ func function(name string, args []plan.Expr) (plan.Expr, error) {
 			return plan.Expr{}, errors.New("coalesce takes one argument or more")
 		}
 		return plan.Coalesce(all...), nil
-	case plan.Reinterpret, plan.Assert, plan.WindowEnds, plan.WindowLastEnd, plan.WindowStart:
+	case plan.Reinterpret, plan.Assert, plan.WindowEnds, plan.WindowLastEnd, plan.WindowStart, plan.External, plan.Fold:
 		return plan.Expr{}, fmt.Errorf("the function %s is internal", name)
 	case "truncate":
 		s, err := literal(args[1])

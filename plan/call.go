@@ -1,0 +1,129 @@
+package plan
+
+import (
+	"reflect"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+)
+
+// The kinds of node that call an external function: one that may block, such as Python code or a service.
+const (
+	KindCall NodeKind = "call" // Call: replaces a column of arguments with the answers
+	KindMemo NodeKind = "memo" // Call: likewise over a changelog, with stored answers
+)
+
+// CallSpec describes the calls of an external function. The node's Impl is the function.
+type CallSpec struct {
+	Function string `json:"function"` // its name and a digest of its definition
+	// Column holds the encoded arguments in the input, and the answer in the output. A null stays
+	// null without a call.
+	Column    string `json:"column"`
+	Type      string `json:"type"`                // of the answer, as in Expr.Type
+	Immutable bool   `json:"immutable,omitempty"` // a retraction may call the function again
+}
+
+// Like Reinterpret, these functions are for generated plans, and the parser rejects them.
+const (
+	// External is the call of an external function; see CallExternal. It has a type, but cannot be
+	// evaluated: a CallLifter must replace it with a column.
+	External = "$external"
+	// Fold takes a list, an initial state, and the JSON of an expression that computes the next
+	// state from the columns FoldState and FoldElement. It returns the last state.
+	Fold = "$fold"
+)
+
+// The columns that the step of a Fold reads.
+const FoldState, FoldElement = "state", "element"
+
+// CallExternal calls the function with the given ID. The arguments are a struct. If that is null,
+// the result is null without a call.
+func CallExternal(id string, result arrow.DataType, arguments Expr) Expr {
+	// As bytes, arguments that are equal but written differently, such as 1.0 and 1.00, stay apart.
+	return Call(External, id, Cast(nil, result), Call(Reinterpret, arguments, Cast(nil, types.Binary)))
+}
+
+// ExternalParts returns the ID of the function, the name of the result type and the encoded
+// arguments of a result of CallExternal.
+func (e Expr) ExternalParts() (id, result string, arguments Expr) {
+	return e.Args[0].Lit.Str, e.Args[1].Type, e.Args[2]
+}
+
+// CallsExternal reports whether any part of e calls an external function.
+func (e Expr) CallsExternal() bool {
+	return e.Func == External || slices.ContainsFunc(e.Args, Expr.CallsExternal)
+}
+
+// CallLifter moves the external calls out of expressions over the same rows. Equal calls share a
+// column. A call in a branch gets null arguments for the rows that do not take the branch, because
+// calls may fail or cost money.
+type CallLifter struct {
+	// Define adds a column for a call, and returns its name. The call contains no other, but may
+	// read the columns of earlier calls.
+	Define func(call Expr) string
+
+	lifted []liftedCall
+}
+
+type liftedCall struct {
+	call   Expr
+	guards []Expr
+	column string
+}
+
+// Lift returns e with columns in place of its external calls.
+func (l *CallLifter) Lift(e Expr) Expr { return l.lift(e, nil) }
+
+// lift rewrites an expression that is needed only where all guards are true.
+func (l *CallLifter) lift(e Expr, guards []Expr) Expr {
+	if !e.CallsExternal() {
+		return e
+	}
+	e.Args = slices.Clone(e.Args)
+	for i, arg := range e.Args {
+		e.Args[i] = l.lift(arg, slices.Concat(guards, e.guardsOf(i)))
+	}
+	if e.Func != External {
+		return e
+	}
+	return Col(l.column(e.As(""), guards)).As(e.Name)
+}
+
+// guardsOf returns the conditions under which e needs operand i.
+func (e Expr) guardsOf(i int) (guards []Expr) {
+	notTrue := func(condition Expr) []Expr { return []Expr{If(condition, false, true)} }
+	switch {
+	case e.Op == OpIf && i == 1:
+		return e.Args[:1]
+	case e.Op == OpIf && i == 2, e.Op == OpOr && i == 1:
+		return notTrue(e.Args[0])
+	case e.Op == OpAnd && i == 1:
+		return notTrue(e.Args[0].Not())
+	case e.Op == OpCoalesce:
+		for _, earlier := range e.Args[:i] {
+			guards = append(guards, earlier.IsNull())
+		}
+	}
+	return guards
+}
+
+func (l *CallLifter) column(call Expr, guards []Expr) string {
+	equal := func(a, b Expr) bool { return reflect.DeepEqual(a, b) }
+	for _, known := range l.lifted {
+		n := len(known.guards)
+		coversRows := n <= len(guards) && slices.EqualFunc(known.guards, guards[:n], equal)
+		if coversRows && equal(known.call, call) {
+			return known.column
+		}
+	}
+	guarded := call
+	guarded.Args = slices.Clone(call.Args)
+	for _, guard := range slices.Backward(guards) {
+		guarded.Args[2] = If(guard, guarded.Args[2], nil)
+	}
+	column := l.Define(guarded)
+	l.lifted = append(l.lifted, liftedCall{call, guards, column})
+	return column
+}
