@@ -7,9 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
-	"runtime/debug"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -18,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/udf"
 )
 
 // Calls configures batching, concurrency and caching for [LookupFunc]. Zero fields use the
@@ -59,8 +57,7 @@ func LookupFunc[K comparable, Row any](find func(ctx context.Context, keys []K, 
 	calls = calls.withDefaults()
 	return &funcTable[K, Row]{
 		find:  find,
-		calls: calls,
-		slots: make(chan struct{}, calls.Concurrent),
+		calls: udf.NewDispatcher(calls.Keys, calls.Concurrent),
 		cache: lookupCache[K, Row]{size: calls.Cache, maxAge: calls.MaxAge},
 	}
 }
@@ -68,8 +65,7 @@ func LookupFunc[K comparable, Row any](find func(ctx context.Context, keys []K, 
 // funcTable is a connectors.KeyedTable.
 type funcTable[K comparable, Row any] struct {
 	find  func(context.Context, []K, func(K, Row)) error
-	calls Calls
-	slots chan struct{} // semaphore for Calls.Concurrent
+	calls *udf.Dispatcher
 	cache lookupCache[K, Row]
 }
 
@@ -235,91 +231,18 @@ func appendAll[Row any](e *structs.Encoder[Row], rows []Row) error {
 // permanently.
 func (t *funcTable[K, Row]) fetch(ctx context.Context, ks []K, missing []int32, results [][]Row) (
 	bad map[int32]string, err error) {
-	var calls sync.WaitGroup
-	var mu sync.Mutex
-	var panicked any
-	var find func(part []int32)
-	find = func(part []int32) {
-		got, p, e := t.call(ctx, ks, part)
-		final := e != nil && !isTemporary(e) && ctx.Err() == nil
-		// Batching depends on load, so one bad key must not fail its whole batch. Bisect to isolate
-		// it.
-		if half := len(part) / 2; p == nil && final && half > 0 {
-			find(part[:half])
-			find(part[half:])
-			return
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		switch {
-		case p != nil:
-			panicked = p
-		case final:
-			if bad == nil {
-				bad = map[int32]string{}
-			}
-			bad[part[0]] = e.Error()
-		case e != nil:
-			err = e
-		default:
-			for _, k := range part {
-				results[k] = got[ks[k]]
-			}
-		}
-	}
-	for part := range slices.Chunk(missing, t.calls.Keys) {
-		calls.Go(func() { find(part) })
-	}
-	calls.Wait()
-	if panicked != nil {
-		panic(panicked) // on the lane's goroutine, which recovers it
-	}
-	return bad, err
-}
-
-// Exponential backoff for transient errors.
-const (
-	minBackoff  = 100 * time.Millisecond
-	maxBackoff  = 5 * time.Second
-	maxAttempts = 12
-)
-
-// call looks up one batch of keys, retrying transient errors.
-func (t *funcTable[K, Row]) call(ctx context.Context, ks []K, part []int32) (got map[K][]Row, panicked any, err error) {
-	select {
-	case t.slots <- struct{}{}:
-	case <-ctx.Done():
-		return nil, nil, context.Cause(ctx)
-	}
-	defer func() { <-t.slots }()
-	defer func() {
-		if p := recover(); p != nil {
-			panicked = fmt.Sprintf("%v\n%s", p, debug.Stack())
-		}
-	}()
-	for n, pause := 1, minBackoff; ; n, pause = n+1, min(2*pause, maxBackoff) {
+	return t.calls.Run(ctx, missing, func(ctx context.Context, part []int32) error {
 		keys := make([]K, len(part))
 		for i, k := range part {
 			keys[i] = ks[k]
 		}
-		got = map[K][]Row{}
-		err = t.find(ctx, keys, func(k K, r Row) { got[k] = append(got[k], r) })
-		if !isTemporary(err) || ctx.Err() != nil {
-			return got, nil, err
+		got := map[K][]Row{}
+		if err := t.find(ctx, keys, func(k K, r Row) { got[k] = append(got[k], r) }); err != nil {
+			return err
 		}
-		if n == maxAttempts {
-			return nil, nil, WithKind(Retry, fmt.Errorf("the function has failed %d times: %w", n, err))
+		for _, k := range part {
+			results[k] = got[ks[k]]
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return nil, nil, context.Cause(ctx)
-		}
-	}
-}
-
-// isTemporary reports whether the same call may succeed later.
-func isTemporary(err error) bool {
-	var timeout interface{ Timeout() bool }
-	return err != nil && (KindOf(err) == Retry || (errors.As(err, &timeout) && timeout.Timeout()))
+		return nil
+	})
 }

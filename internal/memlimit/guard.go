@@ -149,7 +149,8 @@ func measure() (resident, anonymous int64) {
 	text, _ := os.ReadFile("/proc/self/statm")
 	if _, err := fmt.Sscan(string(text), &size, &resident, &shared); err == nil {
 		page := int64(os.Getpagesize())
-		return resident * page, (resident - shared) * page
+		others := childBytes()
+		return resident*page + others, (resident-shared)*page + others
 	}
 	s := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
 	metrics.Read(s)

@@ -1,0 +1,87 @@
+package udf
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+)
+
+// External is a function that may block, so that an operator calls it instead of an expression.
+type External struct {
+	Name string
+	// ID is the name with a digest of all that determines the answers. It holds no secret.
+	ID        string
+	Immutable bool // equal arguments always get the same answer
+	// InFlight is the number of rows that the function can be expected to answer within a few
+	// seconds. Sources read no more at a time, so that barriers are not held up.
+	InFlight int
+	Caller
+}
+
+// Caller runs an external function. It is safe for concurrent use.
+type Caller interface {
+	// Check reports what would keep the function from running, without calling it.
+	Check(context.Context) error
+	// Hold keeps processes and connections open between calls, until the result is closed.
+	Hold() io.Closer
+	// Call returns an answer for each row of arguments, which is the physical value of a struct; see
+	// types.Elements. It retries transient failures itself, because an error restarts the lanes.
+	Call(ctx context.Context, arguments []string) ([]Answer, error)
+}
+
+// Answer is the outcome of a call for one row.
+type Answer struct {
+	Value   string // from types.AppendElement; empty for null
+	Failure string // why the row is a dead letter; empty if it is not
+	// Erratic marks a failure that might not recur even if the function is immutable, such as a crash.
+	Erratic bool
+}
+
+// CloserFunc is a function as an io.Closer.
+type CloserFunc func()
+
+// Close implements io.Closer.
+func (f CloserFunc) Close() error {
+	f()
+	return nil
+}
+
+// CallInBatches implements Caller.Call with a function that returns an Answer for each row of a
+// batch. Equal rows share an answer.
+func (d *Dispatcher) CallInBatches(ctx context.Context, arguments []string,
+	call func(context.Context, []string) ([]Answer, error)) ([]Answer, error) {
+	first := make(map[string]int32, len(arguments))
+	var distinct []int32
+	for i, row := range arguments {
+		if _, ok := first[row]; !ok {
+			first[row] = int32(i)
+			distinct = append(distinct, int32(i))
+		}
+	}
+	answers := make([]Answer, len(arguments))
+	bad, err := d.Run(ctx, distinct, func(ctx context.Context, part []int32) error {
+		rows := make([]string, len(part))
+		for k, i := range part {
+			rows[k] = arguments[i]
+		}
+		got, err := call(ctx, rows)
+		if err != nil {
+			return err
+		}
+		if len(got) != len(rows) {
+			return fmt.Errorf("there are %d results for %d rows", len(got), len(rows))
+		}
+		for k, i := range part {
+			answers[i] = got[k]
+		}
+		return nil
+	})
+	for i, reason := range bad {
+		answers[i].Failure = cmp.Or(reason, "an error without a message")
+	}
+	for i, row := range arguments {
+		answers[i] = answers[first[row]]
+	}
+	return answers, err
+}

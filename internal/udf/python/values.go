@@ -1,0 +1,129 @@
+package python
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/jsontext"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
+)
+
+// shape tells the runner how to convert the values of a type.
+type shape struct {
+	Kind     string   `json:"kind"`
+	Names    []string `json:"names,omitempty"` // of a struct's fields
+	Children []*shape `json:"children,omitempty"`
+
+	of arrow.DataType
+}
+
+func (f *Function) shapeOf(t arrow.DataType) *shape {
+	s := &shape{Kind: kindOf(t), of: t}
+	if f.ParseJSON && types.IsJSONB(t) {
+		s.Kind = "document"
+	}
+	for i, child := range types.Children(t) {
+		s.Children = append(s.Children, f.shapeOf(child))
+		if row, ok := t.(*arrow.StructType); ok {
+			s.Names = append(s.Names, row.Field(i).Name)
+		}
+	}
+	return s
+}
+
+func kindOf(t arrow.DataType) string {
+	switch {
+	case types.IsNested(t):
+		return t.Name()
+	case t.ID() == arrow.STRING:
+		return "text"
+	case t.ID() == arrow.BOOL:
+		return "bool"
+	case t.ID() == arrow.BINARY:
+		return "bytes"
+	case types.IsInteger(t):
+		return "int"
+	case types.IsExact(t):
+		return "decimal"
+	case types.IsNumeric(t):
+		return "float"
+	case types.IsJSON(t):
+		return "json"
+	}
+	return "other"
+}
+
+// IsOnlyText reports whether Python has the values of a type, such as date, only in their text form.
+func IsOnlyText(t arrow.DataType) bool { return kindOf(t) == "other" }
+
+// appendArgument appends a value as JSON.
+func (s *shape) appendArgument(dst []byte, v types.Value, null bool) []byte {
+	switch {
+	case null:
+		return append(dst, "null"...)
+	case s.Kind == "text":
+		return jsontext.AppendJSONString(dst, v.Bytes)
+	case s.Kind == "int", s.Kind == "bool":
+		return types.AppendJSON(dst, s.of, v)
+	case s.Kind == "bytes":
+		return append(hex.AppendEncode(append(dst, '"'), []byte(v.Bytes)), '"')
+	case s.Kind == "float": // as text, because JSON lacks NaN and the infinities
+		return append(strconv.AppendFloat(append(dst, '"'), v.Float, 'g', -1, 64), '"')
+	case s.Children == nil:
+		return jsontext.AppendJSONString(dst, text.UnsafeString(text.AppendPostgres(nil, s.of, v, calendar.UTC)))
+	}
+	dst = append(dst, '[')
+	for i, rest := 0, v.Bytes; rest != ""; i++ {
+		v, null, rest = types.NextElement(rest)
+		dst = append(s.Children[i%len(s.Children)].appendArgument(dst, v, null), ',')
+	}
+	return jsontext.Close(dst, ']')
+}
+
+// appendResult appends a result from the runner as by types.AppendElement.
+func (s *shape) appendResult(dst, result []byte) (_ []byte, err error) {
+	if result[0] == 'n' {
+		return types.AppendNullElement(dst), nil
+	}
+	if s.Children == nil {
+		v, err := s.parse(text.UnsafeString(jsontext.Unquote(result)))
+		return types.AppendElement(dst, s.of, v), err
+	}
+	var elements []byte
+	i := 0
+	for _, child := range jsontext.Children(result) {
+		if s.Kind == "map" && i%2 == 0 && child[0] == 'n' {
+			return nil, errors.New("a key of the result is None")
+		}
+		if elements, err = s.Children[i%len(s.Children)].appendResult(elements, child); err != nil {
+			return nil, err
+		}
+		i++
+	}
+	if s.Kind == "map" {
+		elements = types.SortMap(elements, 0)
+	}
+	return types.AppendElement(dst, s.of, types.Value{Bytes: string(elements)}), nil
+}
+
+func (s *shape) parse(result string) (types.Value, error) {
+	switch s.Kind {
+	case "text":
+		return types.Value{Bytes: result}, nil
+	case "bytes":
+		b, err := hex.DecodeString(result)
+		return types.Value{Bytes: string(b)}, err
+	}
+	v, ok := types.Parse(s.of, strings.TrimSpace(result))
+	if !ok {
+		return v, fmt.Errorf("the result %.60q is not a valid %s", result, types.SQLName(s.of))
+	}
+	return v, nil
+}
