@@ -143,7 +143,7 @@ func (j *Job) expand(start Start, obsolete []string) (p *plan.Plan, found []stri
 	}
 	out := NewJob(j.name)
 	out.at, out.unnamed, out.decisions = j.at, maps.Clone(j.unnamed), map[string]string{}
-	out.statements = j.statements
+	out.statements, out.externals = j.statements, j.externals
 	x := &Expansion{Start: start, Job: out, Decisions: out.decisions, Shared: map[any]any{}, Obsolete: obsolete,
 		generations: map[*Stream]int{}, streams: map[*plan.Node]*Stream{}}
 	for _, n := range j.nodes {

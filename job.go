@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -36,6 +37,7 @@ type Job struct {
 
 	statements []plan.Statement
 	connects   []ConnectFunc
+	externals  map[string]*udf.External // by ID
 }
 
 // NewJob returns an empty job. Its name is the prefix of its objects in the bucket, and may

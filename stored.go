@@ -39,6 +39,8 @@ func (j *Job) Attach(stored *plan.Plan) (*plan.Plan, error) {
 		n.Owner, n.At, p.Nodes[i] = origin.Owner, origin.At, n
 		if own := written[n.Name]; own != nil {
 			attachCode(n, own)
+		} else if n.Call != nil {
+			n.Impl = j.externals[n.Call.Function]
 		} else if n.Source != nil || n.Lookup != nil {
 			if n.Impl, err = j.connectorOf(stored, n); err != nil {
 				return nil, WithKind(Invalid, fmt.Errorf("source %q: %w", n.Label(), err))

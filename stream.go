@@ -23,21 +23,26 @@ func (s *Stream) then(kind plan.NodeKind, name string, impl any) (*Stream, *plan
 
 // Filter keeps the rows for which e is true. Rows for which it is false or null are dropped.
 func (s *Stream) Filter(e Expr) *Stream {
+	s, lifted, answers := s.withoutCalls(e)
 	out, n := s.then(plan.KindFilter, "", nil)
-	n.Filter = &e
-	return out
+	n.Filter = &lifted[0]
+	return out.dropAny(answers)
 }
 
 // Select projects the stream to the given columns. Computed columns must be named with As.
-func (s *Stream) Select(columns ...Expr) *Stream { return s.project("Select", columns) }
+func (s *Stream) Select(columns ...Expr) *Stream {
+	s, columns, _ = s.withoutCalls(columns...)
+	return s.project("Select", columns)
+}
 
 // Add appends computed columns. A column with an existing name replaces that column.
 //
 //	orders.Add(sabot.Col("price").Mul(sabot.Col("items")).As("total"))
 func (s *Stream) Add(columns ...Expr) *Stream {
+	s, columns, answers := s.withoutCalls(columns...)
 	out := s.project("Add", columns)
 	out.node.Others = &plan.OthersSpec{}
-	return out
+	return out.dropAny(answers)
 }
 
 // Drop removes the given columns.

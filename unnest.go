@@ -2,6 +2,7 @@ package sabot
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -16,17 +17,21 @@ type UnnestOption func(*plan.UnnestSpec)
 //
 //	orders.Unnest(sabot.Col("lineItems").As("item"), sabot.Position("line"))
 func (s *Stream) Unnest(list Expr, opts ...UnnestOption) *Stream {
-	out, n := s.then(plan.KindUnnest, "", nil)
-	n.Unnest = &plan.UnnestSpec{}
+	spec := &plan.UnnestSpec{}
 	for _, o := range append([]UnnestOption{Zip(list)}, opts...) {
-		o(n.Unnest)
+		o(spec)
 	}
+	s, lists, answers := s.withoutCalls(spec.Lists...)
+	spec.Lists = lists
+	out, n := s.then(plan.KindUnnest, "", nil)
+	n.Unnest = spec
 	for _, e := range n.Unnest.Lists {
+		answers = slices.DeleteFunc(answers, func(c string) bool { return c == e.Column }) // the operator drops it
 		if e.Name == "" {
 			s.job.problem(n.At, "the elements of Unnest have no name: add .As(name)")
 		}
 	}
-	return out
+	return out.dropAny(answers)
 }
 
 // Position adds an int64 column with the position of the element, starting at 1.

@@ -49,11 +49,6 @@ const (
 	WindowStart   = "$window_start"    // the start of the window that ends at it
 )
 
-// IsWindowBound reports whether a function is one of these three.
-func IsWindowBound(function string) bool {
-	return function == WindowEnds || function == WindowLastEnd || function == WindowStart
-}
-
 // Call applies WindowEnds, WindowLastEnd or WindowStart to a timestamp. The windows must be valid.
 func (w *WindowSpec) Call(function string, t Expr) Expr {
 	encoded, _ := json.Marshal(w) // it consists of strings and numbers

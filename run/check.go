@@ -25,6 +25,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/cli/preflight"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -109,6 +110,9 @@ func executeCheck(ctx context.Context, f jobcmd.Check, o Options, stdout io.Writ
 }
 
 func (c *checker) section(n *plan.Node) *preflight.Section {
+	if f, ok := n.Impl.(*udf.External); ok {
+		return c.report.Section(fmt.Sprintf("function %q", f.Name))
+	}
 	kind := "sink"
 	if n.Sink == nil {
 		kind = string(n.Kind)
@@ -134,7 +138,7 @@ func (c *checker) checkAll(ctx context.Context) {
 	}
 	c.report.Go(ctx, bucket, c.checkBucket)
 	for _, n := range nodes {
-		if n.Source != nil || n.Lookup != nil || n.Sink != nil {
+		if n.Source != nil || n.Lookup != nil || n.Sink != nil || n.Call != nil {
 			c.report.Go(ctx, c.section(n), func(ctx context.Context) error { return c.connect(ctx, n) })
 		}
 	}
@@ -220,8 +224,11 @@ func (c *checker) fork(ctx context.Context) *startup.Env {
 	return c.env.Fork(func(text string) { dryrun.Note(ctx, "%s", text) })
 }
 
-// connect probes a sink, or describes a source or lookup table.
+// connect probes a sink or a function, or describes a source or lookup table.
 func (c *checker) connect(ctx context.Context, n *plan.Node) error {
+	if f, ok := n.Impl.(*udf.External); ok {
+		return f.Check(ctx)
+	}
 	req := connectors.DescribeRequest{Env: c.env.ForConnectors("")}
 	req.Warn = func(text string) { dryrun.Note(ctx, "%s", text) }
 	req.Schemaless, req.JSONMembers = planner.Schemaless(c.plan)

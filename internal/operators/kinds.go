@@ -8,6 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/arrange"
 	"github.com/sabot-stream/sabot/internal/operators/changelog"
 	"github.com/sabot-stream/sabot/internal/operators/during"
+	"github.com/sabot-stream/sabot/internal/operators/external"
 	"github.com/sabot-stream/sabot/internal/operators/groupagg"
 	"github.com/sabot-stream/sabot/internal/operators/index"
 	"github.com/sabot-stream/sabot/internal/operators/join"
@@ -52,6 +53,8 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindTop:       rank.TopKind{},
 	plan.KindAsOf:      join.AsOfKind{},
 	plan.KindLookup:    join.LookupKind{},
+	plan.KindCall:      external.CallKind{},
+	plan.KindMemo:      external.MemoKind{},
 	plan.KindNormalize: changelog.NormalizeKind{},
 	plan.KindBackfill:  changelog.BackfillKind{},
 	plan.KindInserts:   changelog.InsertsKind{},
@@ -77,7 +80,7 @@ func KindOf(n *plan.Node) (operator.Kind, error) {
 // in alphabetical order. Tests run over this list.
 func StatefulKinds() []plan.NodeKind {
 	internal := []plan.NodeKind{plan.KindNormalize, plan.KindView, plan.KindIndex, plan.KindArrange,
-		plan.KindReferrers, plan.KindRevise, plan.KindDeltaJoin}
+		plan.KindReferrers, plan.KindRevise, plan.KindDeltaJoin, plan.KindMemo}
 	return slices.Sorted(func(yield func(plan.NodeKind) bool) {
 		for name, kind := range kinds {
 			_, stateless := kind.(interface{ IsStateless() })

@@ -118,11 +118,11 @@ func signedSamples(t *testing.T, in *arrow.Schema) map[plan.NodeKind][]signedSam
 
 // modelled are the kinds whose own tests compare them with models, also for rows that are taken back.
 // The operators of captured tables are compared with PostgreSQL in connectors/postgres, and those
-// of package arrange with ordinary joins in sql/sqljob.
+// of package arrange with ordinary joins in sql/sqljob. The tests of external calls are there too.
 var modelled = []plan.NodeKind{plan.KindChanges, plan.KindFinal, plan.KindJoin, plan.KindLookup, plan.KindAggregate, plan.KindTop,
-	plan.KindOver, plan.KindMatch,
-	plan.KindDuring, plan.KindNormalize, plan.KindInserts, plan.KindBackfill, plan.KindIndex,
-	plan.KindCarry, plan.KindArrange, plan.KindSharedJoin, plan.KindReferrers, plan.KindRevise, plan.KindDeltaJoin}
+	plan.KindOver, plan.KindDuring, plan.KindNormalize, plan.KindInserts, plan.KindBackfill, plan.KindIndex,
+	plan.KindCarry, plan.KindArrange, plan.KindSharedJoin, plan.KindReferrers, plan.KindRevise, plan.KindDeltaJoin,
+	plan.KindCall, plan.KindMemo, plan.KindMatch}
 
 // Operators without state keep the sign of each row, since a retraction that became an insert would
 // count twice instead of not at all. Operators with state that cannot take a row back say so.

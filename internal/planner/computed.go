@@ -36,6 +36,9 @@ func newResolver(p *plan.Plan) *resolver {
 
 // before resolves the names of a node whose inputs are bound.
 func (r *resolver) before(n *Node) error {
+	if err := checkLifted(n.Spec); err != nil || r.memoize(n) {
+		return err
+	}
 	missing, err := resolveNames(n)
 	spec := n.Spec
 	r.plan.Nodes[spec.ID] = spec

@@ -55,7 +55,7 @@ func feedsUpserts(p *plan.Plan, from *plan.Node) bool {
 		}
 		switch n.Kind {
 		case plan.KindFilter, plan.KindProject, plan.KindFunc, plan.KindUnion, plan.KindKeyBy, plan.KindLookup,
-			plan.KindChanges, plan.KindUnnest, plan.KindEventTime:
+			plan.KindChanges, plan.KindUnnest, plan.KindEventTime, plan.KindCall:
 			return feedsUpserts(p, n)
 		case plan.KindJoin:
 			return n.Join.Current && n.Inputs[0] == from.ID && feedsUpserts(p, n)

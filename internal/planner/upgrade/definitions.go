@@ -259,6 +259,9 @@ func aggregates(n *plan.Node) bool { return n.Aggregate != nil || n.Window != ni
 
 // addsColumn reports whether the options of n name a column that it computes.
 func addsColumn(n *plan.Node, name string) bool {
+	if n.Call != nil {
+		return n.Call.Column == name
+	}
 	if n.Unnest != nil {
 		isElement := func(e plan.Expr) bool { return e.Name == name }
 		return n.Unnest.Position == name || slices.ContainsFunc(n.Unnest.Lists, isElement)

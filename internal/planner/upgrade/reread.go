@@ -84,7 +84,8 @@ func (d *decider) mayRepeat(n *plan.Node, readsStreams bool) bool {
 		return true
 	case !n.IsResult(): // the results of these depend on when they have seen a row
 		dependsOnTime := n.Process != nil || n.Lookup != nil || n.Kind == plan.KindClock
-		return !readsStreams || !dependsOnTime
+		isVolatile := n.Call != nil && !n.Call.Immutable
+		return !readsStreams || !(dependsOnTime || isVolatile)
 	case n.Publishes() && d.moves(n) && d.upserts(n):
 		return true
 	case n.Publishes() && !d.moves(n) && connectors.OfSink(n.Impl).Truncates:

@@ -16,6 +16,7 @@ type backfillNode struct {
 	of       string                       // the node whose rows it replays
 	manifest *atomic.Pointer[pb.Manifest] // the latest committed one
 	gate     *gate
+	pace     *replayPace
 }
 
 func (n backfillNode) unfinished() bool { return n.op.(operator.Backfiller).Unfinished() }
@@ -53,12 +54,15 @@ func (l *keyedLane) backfill(hasInput bool) (stepped bool, err error) {
 	}
 	n := l.backfills[i]
 	leave := l.enter(n.call(nil))
-	err = n.op.(operator.Backfiller).Step(l.operator(n.of).(operator.Replayer), n.node)
+	n.pace.Replayer = l.operator(n.of).(operator.Replayer)
+	emitted := n.counts.out
+	err = n.op.(operator.Backfiller).Step(n.pace, n.node)
 	leave()
 	if err != nil {
 		return false, err
 	}
 	now := l.clock.Now()
+	n.pace.adapt(n.counts.out-emitted, now.Sub(began))
 	l.backfillAt = now.Add(now.Sub(began))
 	l.dirty.Store(true)
 	if !n.unfinished() {

@@ -163,6 +163,9 @@ func (b *builder) exchangeInput(in *planner.Input) exchange.Input {
 // queueBytes sizes the inbox queues so that together they use at most a quarter of the state
 // budget.
 func (b *builder) queueBytes(queuesInStage int) int64 {
+	if rowsInFlight(b.opt.Graph) > 0 {
+		return 1
+	}
 	if b.opt.Memory == nil {
 		return inboxBytes
 	}
@@ -220,6 +223,9 @@ func (b *builder) env() connectors.Env {
 // openRequest returns the fields that all readers of a lane have in common.
 func (b *builder) openRequest() connectors.OpenRequest {
 	req := connectors.OpenRequest{Env: b.env(), MaxRows: chunkRows(b.opt.Rate)}
+	if rows := rowsInFlight(b.opt.Graph); rows > 0 {
+		req.MaxRows = min(req.MaxRows, rows)
+	}
 	if b.opt.Memory != nil {
 		req.BufferBytes = max(1<<20, b.opt.Memory.Limit()*2/5/int64(max(1, len(b.manifest.Sources))))
 		// Each stage that gets the rows has its own buffers for them.

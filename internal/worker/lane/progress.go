@@ -7,7 +7,7 @@ import (
 // progress counts the work of a group's lanes. Any goroutine may read it.
 type progress struct {
 	rows   atomic.Int64  // read since the group started
-	spills atomic.Uint64 // packs uploaded ahead of their snapshots
+	spills atomic.Uint64 // packs uploaded ahead of their snapshots, and completed batches of calls
 	lanes  int64         // source lanes; set before they run
 	done   atomic.Int64  // source lanes that have reached the end of input
 	fresh  atomic.Bool   // the worker has been notified of rows since the last snapshot

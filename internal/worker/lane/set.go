@@ -221,7 +221,8 @@ func (s *Set) WantsSnapshot() bool { return s.backpressure.wantsSnapshot() }
 // Rows returns the number of rows that the lanes have read from sources.
 func (s *Set) Rows() int64 { return s.progress.rows.Load() }
 
-// Spills returns the number of packs that the lanes have uploaded ahead of their snapshots.
+// Spills returns the number of packs that the lanes have uploaded ahead of their snapshots, plus
+// their batches of external calls. While it rises, a snapshot does not time out.
 func (s *Set) Spills() uint64 { return s.progress.spills.Load() }
 
 // Unsent returns the bytes of rows for other groups that have not been sent yet.

@@ -142,6 +142,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		// A preview has no result table in which to keep them.
 		KeepsDuplicates: b.opt.tap == nil && (spec.Publishes() || slices.ContainsFunc(n.Consumers, publishes)),
 		External: func(f func(context.Context, connectors.Env, connectors.SharedClientFunc) error) error {
+			defer b.set.progress.spills.Add(1) // a snapshot that waits for calls is slow, not stuck
 			return f(ctx, b.env(), b.set.clients.Of(spec.Name))
 		},
 	})
@@ -158,7 +159,8 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	}
 	if len(unreplayed) > 0 {
 		of := b.opt.Graph.Nodes[spec.Inputs[0]].Spec.Name
-		l.backfills = append(l.backfills, backfillNode{node, of, &b.set.manifest, b.gate})
+		pace := &replayPace{span: firstSpan, rows: int64(rowsInFlight(b.opt.Graph))}
+		l.backfills = append(l.backfills, backfillNode{node, of, &b.set.manifest, b.gate, pace})
 	}
 	if n.Out.Late {
 		return lateTarget{node}, nil
