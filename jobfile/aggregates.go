@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/parser"
+	"github.com/sabot-stream/sabot/sql/sqljob"
 )
 
 // aggregates parses the {name: expression} mapping of "aggregate".
@@ -20,7 +21,7 @@ func (r *reader) aggregates(n *yaml.Node) (out aggregates) {
 	if n == nil {
 		return out
 	}
-	l := &aggregateLowering{}
+	l := &aggregateLowering{functions: r.functions}
 	entries := r.entries(n, "aggregate")
 	for i, e := range entries {
 		a, err := l.result(r.scalar(e.value, "an aggregate"))
@@ -40,8 +41,9 @@ func (r *reader) aggregates(n *yaml.Node) (out aggregates) {
 
 // aggregateLowering translates the result columns of one operator.
 type aggregateLowering struct {
-	computed []plan.Expr // arguments that are not columns, named by their source text
-	calls    int
+	computed  []plan.Expr // arguments that are not columns, named by their source text
+	calls     int
+	functions *sqljob.Library
 
 	inner, outer parser.Lowering // for the current column, inside and outside of aggregates
 }
@@ -56,6 +58,9 @@ func (l *aggregateLowering) result(source string) (plan.Agg, error) {
 	e, err := l.outer.Lower(tree)
 	if e.Agg != nil {
 		return *e.Agg, err
+	}
+	if err == nil {
+		e, err = l.functions.Expand(e)
 	}
 	return sabot.Compute(e), err
 }
@@ -169,6 +174,9 @@ func (l *aggregateLowering) argument(a *plan.Agg, p aggfunc.Parameter, arg parse
 // column returns the name of the column that holds an argument.
 func (l *aggregateLowering) column(arg parser.Expr) (string, error) {
 	e, err := l.inner.Lower(arg)
+	if err == nil {
+		e, err = l.functions.Expand(e)
+	}
 	if err != nil || e.Op == plan.OpCol {
 		return e.Column, err
 	}

@@ -49,7 +49,7 @@ func (r *reader) read(doc *yaml.Node, params map[string]string) {
 	}
 	r.job = sabot.NewJob(name)
 	top := r.entries(doc, "a job file", "job", "params", "sources", "operators", "views", "sinks",
-		"dead_letters", "max_bad")
+		"dead_letters", "max_bad", "functions")
 	if find(top, "job") == nil {
 		r.problem(doc, "the job has no name: add job: NAME")
 	}
@@ -58,6 +58,12 @@ func (r *reader) read(doc *yaml.Node, params map[string]string) {
 	}
 	// Any value may contain a parameter, so substitute parameters first.
 	r.substitute(doc, top, params)
+	r.functions = sqljob.NewLibrary(r.job)
+	if n := find(top, "functions"); n != nil {
+		if err := r.functions.Define(r.scalar(n, "functions")); err != nil {
+			r.problem(n, "functions: %w", err)
+		}
+	}
 	r.findUses(top)
 	defer r.job.At("")
 	// Sections are compiled in dependency order, regardless of their order in the file.

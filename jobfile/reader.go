@@ -16,10 +16,13 @@ import (
 	"github.com/sabot-stream/sabot/internal/frontend"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/parser"
+	"github.com/sabot-stream/sabot/sql/sqljob"
 )
 
 // reader compiles one job file.
 type reader struct {
+	functions *sqljob.Library
+
 	file    string
 	failed  map[string]bool // invalid sources and operators; references to them are not reported
 	job     *sabot.Job
@@ -191,6 +194,9 @@ func (r *reader) duration(n *yaml.Node) time.Duration     { return r.value(n, "a
 
 func (r *reader) expr(n *yaml.Node) plan.Expr {
 	e, err := parser.Parse(r.scalar(n, "an expression"))
+	if err == nil {
+		e, err = r.functions.Expand(e)
+	}
 	if err != nil {
 		r.problem(n, "expression %q: %w", n.Value, err)
 		return plan.Lit(nil)

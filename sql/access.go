@@ -3,6 +3,7 @@ package sql
 import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/base/secret"
+	"github.com/sabot-stream/sabot/sql/internal/binder"
 	"github.com/sabot-stream/sabot/sql/internal/declared"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
@@ -15,6 +16,8 @@ type access interface {
 	grant(url string) (fileGrant, error)
 	// declare returns a table with a connector. It may modify c.
 	declare(source string, c *parser.CreateTable) (*declared.Table, error)
+	// define permits a function. It may modify c.
+	define(source string, c *parser.CreateFunction) error
 	// sink opens a table for writing.
 	sink(t *declared.Table) (declared.Sink, error)
 
@@ -57,6 +60,13 @@ func (a ownerAccess) declare(source string, c *parser.CreateTable) (*declared.Ta
 	return declared.New(source, c)
 }
 
+func (a ownerAccess) define(source string, c *parser.CreateFunction) error {
+	if c.Language == parser.LanguageSQL { // like a view, it has variables only in the names of files
+		return nil
+	}
+	return declared.Substitute(source, c, a.variable)
+}
+
 func (ownerAccess) sink(t *declared.Table) (declared.Sink, error) { return t.Sink() }
 func (ownerAccess) redact(text string) string                     { return secret.RedactValues(text) }
 func (ownerAccess) isOwner() bool                                 { return true }
@@ -73,6 +83,19 @@ func (clientAccess) grant(string) (fileGrant, error) { return fileGrant{}, errNa
 
 func (clientAccess) declare(string, *parser.CreateTable) (*declared.Table, error) {
 	return nil, errNamesFile()
+}
+
+func (clientAccess) define(_ string, c *parser.CreateFunction) error {
+	if c.Language != parser.LanguageSQL {
+		return problem(sqlstate.InsufficientPrivilege, "permission denied: a client can write functions only in SQL. "+
+			"Declare others in the file that the server runs with -f")
+	}
+	// All sessions share their functions, so an overload would change the results of others.
+	if binder.IsBuiltIn(c.Name.Name) {
+		return problem(sqlstate.InsufficientPrivilege, "permission denied: a client cannot overload the built-in "+
+			"function %q", c.Name.Name)
+	}
+	return nil
 }
 
 func (clientAccess) sink(*declared.Table) (declared.Sink, error) {

@@ -63,7 +63,8 @@ type snapshot struct {
 	ctx context.Context
 
 	uses        []*relation
-	inlinesView bool // one of them is a plain view
+	inlinesView bool     // one of them is a plain view
+	calls       []string // as in relation
 	// scans maps the sources of the job to the relations that they read.
 	scans map[string]*relation
 	// numbered is the reference whose rows get the column rowID; it may be nil.

@@ -16,6 +16,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/sql/internal/algebra"
+	"github.com/sabot-stream/sabot/sql/internal/binder"
+	"github.com/sabot-stream/sabot/sql/internal/declared"
 	"github.com/sabot-stream/sabot/sql/internal/pgcatalog"
 	"github.com/sabot-stream/sabot/sql/internal/published"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -66,6 +68,9 @@ type DB struct {
 	types     parser.UserTypes
 	origins   map[*parser.UserType]typeOrigin
 
+	functions       declared.Functions
+	functionOrigins sync.Map // functionOrigin by *binder.Function
+
 	polls     published.Polls      // has its own lock
 	admission *published.Admission // may be nil
 	exported  sync.Map             // *pinned by its name
@@ -94,6 +99,9 @@ func Open(opt Options) *DB {
 func (db *DB) Close() error {
 	_ = db.lock(context.Background()) // it cannot fail
 	defer db.unlock()
+	for f := range db.functionOrigins.Range {
+		db.dropFunction(f.(*binder.Function))
+	}
 	var errs []error
 	for _, r := range db.relations {
 		errs = append(errs, r.close())

@@ -100,6 +100,8 @@ func (x *execution) checkVariables() error {
 		query = n.Query
 	case *parser.CreateTable:
 		query = n.As
+	case *parser.CreateFunction:
+		query = n.Query
 	}
 	if query == nil || !x.access.isOwner() {
 		return nil
@@ -168,7 +170,9 @@ func (x *execution) runLocked(ctx context.Context, out Output) (string, error) {
 	case *parser.CreateExtension:
 		return "CREATE EXTENSION", nil
 	case *parser.CreateFunction:
-		return "", problem(sqlstate.Unsupported, "CREATE FUNCTION is supported only in the jobs of a Go program")
+		return "CREATE " + strings.ToUpper(n.Kind()), x.createFunction(ctx, n)
+	case *parser.DropFunction:
+		return "DROP " + strings.ToUpper(n.Kind), x.dropFunctions(n)
 	case *parser.Drop:
 		if n.Kind == "type" || n.Kind == "domain" {
 			return "DROP " + strings.ToUpper(n.Kind), x.dropTypes(n)

@@ -62,6 +62,7 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 	}
 	job := sabot.NewJob("query")
 	job.At(x.File)
+	x.db.functions.DeclareIn(job)
 	root := b.Optimize(r.Node, r.Columns(), x.optimizations())
 	described := explanation{NodeType: "Result"}
 	if e.Costs {

@@ -20,6 +20,7 @@ func (x *execution) open(ctx context.Context, b *binder.Binder, r binder.Relatio
 	}
 	job := sabot.NewJob("query")
 	job.At(x.File)
+	x.db.functions.DeclareIn(job)
 	rows := b.Build(job, "query", b.Optimize(r.Node, sink.columns, x.optimizations()))
 	selected := []plan.Expr{b.Define("result", plan.Lit(true))} // there may be no other column
 	for _, c := range slices.Compact(slices.Sorted(slices.Values(sink.columns))) {

@@ -170,7 +170,7 @@ func (x *execution) planLookup(ctx context.Context, p *lookupPlan, shape *lookup
 		r, p.page, errRest = b.QueryPage(shape.rest)
 		return errors.Join(errNames, errRest)
 	})
-	mayChange := b.ReadsClock || b.NamesSourceEnum || catalog.readsSession
+	mayChange := b.ReadsClock || b.NamesSourceEnum || catalog.readsSession || catalog.calls != nil
 	if err != nil || mayChange || b.Recursions != nil {
 		return err
 	}

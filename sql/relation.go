@@ -17,6 +17,7 @@ type relation struct {
 	schema    *arrow.Schema
 	uses      []*relation        // the relations that a view names
 	types     []*parser.UserType // the enums and domains that its definition names
+	calls     []string           // the signatures of the functions that a view calls
 	declared  bool               // by the owner, so clients can only read it
 	files     fileGrants         // for the files that its definition names
 	changed   int64              // the DB.version that followed its creation, or the last write to it

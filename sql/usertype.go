@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/sql/internal/binder"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
@@ -51,7 +52,8 @@ func (x *execution) dropTypes(d *parser.Drop) error {
 	return nil
 }
 
-// userOf returns a relation or a domain that names t and is not being dropped, or empty strings.
+// userOf returns a relation, a domain or a function that names t and is not being dropped, or
+// empty strings.
 func (db *DB) userOf(t *parser.UserType, dropped []*parser.UserType) (kind, name string) {
 	for _, r := range db.relations {
 		if slices.Contains(r.types, t) {
@@ -61,6 +63,11 @@ func (db *DB) userOf(t *parser.UserType, dropped []*parser.UserType) (kind, name
 	for other, origin := range db.origins {
 		if slices.Contains(origin.uses, t) && !slices.Contains(dropped, other) {
 			return "domain", other.Name()
+		}
+	}
+	for key := range db.functionOrigins.Range {
+		if f := key.(*binder.Function); slices.Contains(parser.UserTypesIn(f.CreateFunction), t) {
+			return f.Kind(), f.Name.Name
 		}
 	}
 	return "", ""

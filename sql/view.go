@@ -42,6 +42,7 @@ func (x *execution) createView(ctx context.Context, c *parser.CreateView) (tag s
 	x.pinSchemas(c.Query)
 	r := &relation{uses: catalog.uses, view: &binder.View{Source: x.Source, Query: c.Query, Columns: c.Columns,
 		Zone: cmp.Or(env.Zone, "UTC")}}
+	r.calls = catalog.calls
 	if r.schema, err = schemaOf(b, query); err != nil {
 		return "", err
 	}

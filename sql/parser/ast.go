@@ -70,6 +70,7 @@ type Call struct {
 	Named       []SelectItem // arguments of the form name => value, which follow Args
 	Star        bool         // count(*)
 	Distinct    bool
+	BuiltIn     bool      // it is qualified with pg_catalog
 	Variadic    bool      // the last argument is an array of the remaining ones
 	OrderBy     []SortKey // inside the parentheses
 	WithinGroup []SortKey

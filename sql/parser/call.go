@@ -12,7 +12,8 @@ func ParseSortKey(source string) (SortKey, error) { return parseAll(source, (*pa
 
 // call parses a function call with its clauses.
 func (p *parser) call() Expr {
-	c := &Call{Name: strings.ToLower(p.identifier().Name)}
+	builtIn := p.at >= 2 && p.tokens[p.at-2].key == "pg_catalog" && p.tokens[p.at-1].key == "."
+	c := &Call{Name: strings.ToLower(p.identifier().Name), BuiltIn: builtIn}
 	p.expect("(")
 	switch c.Name {
 	case "cast", "try_cast":

@@ -165,12 +165,11 @@ func wordSet(words string) map[string]bool {
 	return set
 }
 
-// takeFunctionSchema consumes the name of a system schema, if a call follows it.
+// takeFunctionSchema consumes the name of a schema, if a call follows it. All user-defined
+// functions share one namespace.
 func (p *parser) takeFunctionSchema() bool {
-	if p.peek(1).key != "." || p.peek(3).key != "(" {
-		return false
-	}
-	if schema := strings.ToLower(p.peek(0).text); schema != "pg_catalog" && schema != "information_schema" {
+	isName := p.peek(0).kind == word || p.peek(0).kind == quoted
+	if !isName || p.peek(1).key != "." || p.peek(3).key != "(" {
 		return false
 	}
 	p.at += 2

@@ -288,5 +288,17 @@ func EndsStatement(source string) bool {
 	if err != nil {
 		return !strings.HasSuffix(err.(*Error).Message, notClosed)
 	}
+	inBody := false // of BEGIN ATOMIC ...; END
+	for i := 1; i < len(tokens); i++ {
+		switch tokens[i-1].key + " " + tokens[i].key {
+		case "begin atomic":
+			inBody = true
+		case "; end":
+			inBody = false
+		}
+	}
+	if inBody {
+		return false
+	}
 	return len(tokens) == 1 || tokens[len(tokens)-2].key == ";"
 }

@@ -153,12 +153,11 @@ func (p *parser) create() Statement {
 	if p.sees("unique", "index") {
 		p.unsupported("CREATE UNIQUE INDEX is not supported: remove UNIQUE, or declare a PRIMARY KEY in the table")
 	}
-	if p.sees("function") && p.peek(2).key == "as" && p.peek(3).kind == text {
-		p.next()
-		f := &CreateFunction{Name: p.ident()}
-		p.expect("as")
-		p.next()
-		return f
+	if p.take("function") {
+		return p.createFunction(replace)
+	}
+	if p.take("aggregate") {
+		return p.createAggregate(replace)
 	}
 	switch kind := p.takeAny("table", "view", "materialized view", "index", "type", "domain", "extension"); kind {
 	case "type":
@@ -167,8 +166,8 @@ func (p *parser) create() Statement {
 		return p.createDomain()
 	case "extension":
 		p.take("if", "not", "exists")
-		if !p.take("citext") {
-			p.unsupported("CREATE EXTENSION is not supported, except for citext, which is built in")
+		if p.takeAny("citext", "plpython3u", "jsonb_plpython3u") == "" {
+			p.unsupported("CREATE EXTENSION is not supported, except for citext and plpython3u, which are built in")
 		}
 		return &CreateExtension{}
 	case "table":
@@ -289,6 +288,9 @@ func (p *parser) options() (all []Option) {
 }
 
 func (p *parser) drop() Statement {
+	if kind := p.takeAny("function", "aggregate"); kind != "" {
+		return p.dropFunction(kind)
+	}
 	d := &Drop{Kind: p.takeAny("table", "view", "materialized view", "index", "type", "domain")}
 	if d.Kind == "" {
 		p.expected(`"table", "view", "materialized view", "type" or "domain"`)

@@ -62,13 +62,6 @@ type CreateIndex struct {
 // CreateExtension is CREATE EXTENSION for one that is built in. It has no effect.
 type CreateExtension struct{ Span }
 
-// CreateFunction is Flink's CREATE FUNCTION name AS 'class', which declares a function that is
-// implemented elsewhere.
-type CreateFunction struct {
-	Span
-	Name Ident
-}
-
 // Drop is DROP. Kind is "table", "view", "materialized view" or "index".
 type Drop struct {
 	Span

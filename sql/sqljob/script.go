@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/frontend"
@@ -20,7 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-var scriptStart = regexp.MustCompile(`^(?is)(\s|--[^\n]*\n|/\*.*?\*/)*(create|set|insert|comment)\s+[\w'"]`)
+var scriptStart = regexp.MustCompile(`^(?is)(\s|--[^\n]*\n|/\*.*?\*/)*(create|drop|set|insert|comment)\s+[\w'"]`)
 
 // IsScript reports whether the text of a job is SQL, for deployments that pass it without a file name.
 func IsScript(text string) bool { return scriptStart.MatchString(text) }
@@ -50,12 +49,6 @@ func parseJob(src *source, params map[string]string) *sabot.Job {
 	return job
 }
 
-// Function makes a Go function callable from SQL, in all jobs of this process. Its parameters are string,
-// int64 or float64. It returns one of these or bool, and perhaps an error, which makes the row a dead
-// letter. If an argument is null, so is the result. The function must be safe for concurrent use, and must
-// always return the same result for the same arguments, because a retraction calls it again.
-func Function(name string, f any) error { return kernel.Register(name, f) }
-
 // Script is the SQL of one job. Like the job, it does no I/O, and leaves errors to the job's Plan method
 // or to its start.
 type Script struct {
@@ -65,6 +58,7 @@ type Script struct {
 	files     []string        // the URLs that its queries name
 	fakes     declared.Fakes  // nil except in a test
 	types     parser.UserTypes
+	functions declared.Functions
 
 	rebuildable []*relation // the results that may start over, and so may share joins
 }
@@ -253,10 +247,9 @@ func (s *Script) create(src *source, statement parser.Statement, text string,
 	case *parser.CreateExtension:
 		return nil
 	case *parser.CreateFunction:
-		if !kernel.IsRegistered(c.Name.Name) {
-			return fmt.Errorf("a Java class cannot run here: write %q in Go, and register it with sqljob.Function", c.Name.Name)
-		}
-		return nil
+		return s.createFunction(src, c)
+	case *parser.DropFunction:
+		return s.dropFunctions(c)
 	case *parser.Query:
 		return errors.New("the result of this query goes nowhere: put CREATE MATERIALIZED VIEW name AS or " +
 			"INSERT INTO table before it, or run it once with sabot sql")
@@ -264,7 +257,8 @@ func (s *Script) create(src *source, statement parser.Statement, text string,
 		return errors.New("a job cannot have EXPLAIN: use sabot plan, or sabot sql -f")
 	}
 	return fmt.Errorf("a job cannot have %s: it takes CREATE TABLE, CREATE [MATERIALIZED] VIEW, CREATE INDEX, "+
-		"COMMENT ON, INSERT INTO and SET", strings.ToUpper(strings.Fields(statement.Pos().In(src.text))[0]))
+		"CREATE FUNCTION, COMMENT ON, INSERT INTO and SET",
+		strings.ToUpper(strings.Fields(statement.Pos().In(src.text))[0]))
 }
 
 // comment is a COMMENT ON statement. Readers take its text from the stored script, so it has no

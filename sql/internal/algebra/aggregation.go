@@ -73,7 +73,7 @@ func (id Identity) Derive(root *Node, column string, stored Aggregates) (plan.Ex
 		}
 		renamed[name] = plan.Col(names[i])
 	}
-	return substitute(exprs, renamed)[0], true
+	return substitute(exprs, renamed)[0], !exprs[0].CallsExternal() // a replay cannot call functions
 }
 
 // Derived is a column that Stored.Extend adds.

@@ -13,6 +13,10 @@ import (
 func (c *Columns) Apply(kind plan.JoinKind, left, right *Node, on ...plan.Expr) *Node {
 	c.Spend(len(left.Columns()) + len(right.Columns()))
 	outer := setOf(left.Columns())
+	if kind != plan.FullJoin && slices.ContainsFunc(on, func(e plan.Expr) bool { return callsForPairs(e, left, right) }) {
+		// A join cannot call a function, but the filter of a lateral subquery can.
+		right, on = right.Filter(on...), nil
+	}
 	if !dependsOn(right, outer) && !(kind == plan.LeftJoin && c.projectionMayFail(right)) {
 		return left.Join(kind, right, on...)
 	}
@@ -148,6 +152,8 @@ func withZeroCounts(n *Node, aggs []plan.Agg) *Node {
 func pullUp(right *Node, outer map[string]bool, on []plan.Expr) (*Node, []plan.Expr) {
 	for ; dependsOn(right, outer); right = right.Inputs[0] {
 		switch {
+		case callsExternal(right): // a join cannot call it
+			return right, on
 		case right.Op == FilterOp:
 			on = slices.Concat(right.Exprs, on)
 		case right.Op == ProjectOp:

@@ -295,7 +295,7 @@ func (b *builder) union(n *Node) *sabot.Stream {
 		columns = append(columns, b.constant())
 	}
 	shuffles := slices.ContainsFunc(postorder(n), func(n *Node) bool {
-		return (n.Op == ScanOp && n.Table.Partitioned) || n.joinsCurrentRows() ||
+		return (n.Op == ScanOp && n.Table.Partitioned) || n.joinsCurrentRows() || callsExternal(n) ||
 			!slices.Contains([]Op{ScanOp, ProjectOp, FilterOp, UnnestOp, UnionOp, LookupOp}, n.Op)
 	})
 	var streams []*sabot.Stream

@@ -40,7 +40,7 @@ func (o *optimizer) hoist(join *Node) *Node {
 // hoistable returns n as a projection that may follow a join and should, or nil.
 func (o *optimizer) hoistable(n *Node) *Node {
 	switch {
-	case o.parents[n] > 1:
+	case o.parents[n] > 1, callsExternal(n): // after the join, each match would call the function
 		return nil
 	case n.Op == JoinOp:
 		return o.hoist(n)

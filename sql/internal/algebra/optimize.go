@@ -128,7 +128,8 @@ func (o *optimizer) pushInto(n *Node, conditions []plan.Expr) *Node {
 	var below, above []plan.Expr
 	switch n.Op {
 	case ScanOp:
-		return o.narrower().narrow(n, Demand{Conditions: conditions}).Filter(conditions...)
+		_, plain := partition(conditions, plan.Expr.CallsExternal)
+		return o.narrower().narrow(n, Demand{Conditions: plain}).Filter(conditions...)
 	case FilterOp: // the inner conditions come first, because they may guard the others
 		return o.push(n.Inputs[0], append(simplify(n.Exprs), conditions...))
 	case JoinOp:
@@ -160,7 +161,7 @@ func (o *optimizer) pushInto(n *Node, conditions []plan.Expr) *Node {
 		below, above = partition(conditions, o.selectsPartitions(n))
 	default: // a condition on the keys removes whole groups
 		above = conditions
-		if len(n.Keys) > 0 {
+		if len(n.Keys) > 0 && !slices.ContainsFunc(conditions, plan.Expr.CallsExternal) {
 			below, above = partition(conditions, over(n.Keys))
 		}
 	}
@@ -174,6 +175,9 @@ const maxRepeated = 30
 func isCheapToRepeat(e plan.Expr, definitions map[string]plan.Expr) bool {
 	added := 0
 	for _, c := range e.Columns() {
+		if definitions[c].CallsExternal() {
+			return false
+		}
 		added += size(definitions[c]) - 1
 	}
 	return added == 0 || added+size(e) <= maxRepeated

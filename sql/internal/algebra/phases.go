@@ -7,7 +7,7 @@ func (c *Columns) Optimize(root *Node, keep []string, options Options) *Node {
 	c.estimates.sizes = options.Rows
 	root = c.hoistClock(root)
 	o := &optimizer{Columns: c, Options: options, parents: countParents(root), shared: map[*Node]*Node{}}
-	root = o.push(root, nil)
+	root = o.transform(o.push(root, nil), o.liftCalls)
 	root = o.transform(root, o.narrower().pushLimit)
 	root = o.stampRows(root, keep)
 	root = o.transform(root, o.hashMultikey)

@@ -15,7 +15,7 @@ import (
 func (c *Columns) isTotal(exprs ...plan.Expr) bool {
 	c.Spend(len(exprs))
 	return !slices.ContainsFunc(exprs, func(e plan.Expr) bool {
-		return e.Column == Now || c.operationMayFail(e) || !c.isTotal(e.Args...)
+		return e.Column == Now || e.Func == plan.External || c.operationMayFail(e) || !c.isTotal(e.Args...)
 	})
 }
 

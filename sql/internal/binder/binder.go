@@ -128,11 +128,12 @@ type Binder struct {
 	// Recursions must be computed in this order before a plan of the statement is built.
 	Recursions []Recursion
 
-	env    Env
-	source string
-	bare   map[string]bool // the names that stand alone somewhere, and so may denote the row of a table
-	rows   []plan.Expr     // see noteRow
-	guards []*guard        // of the enclosing subqueries
+	env      Env
+	source   string
+	bare     map[string]bool // the names that stand alone somewhere, and so may denote the row of a table
+	rows     []plan.Expr     // see noteRow
+	guards   []*guard        // of the enclosing subqueries
+	inlining []*Function     // whose bodies are being bound
 	// These columns hold the event time of a table with a watermark, and proctime().
 	eventTimes, procTimes map[string]bool
 	work                  int    // the number of query blocks so far
@@ -141,6 +142,8 @@ type Binder struct {
 
 	lowerBounds map[string]lowerBound // by column; see boundOf
 	vectorCasts []arrow.DataType      // the array types to which vectors have been cast
+
+	sawUnknownFunction bool // see IsBuiltIn
 
 	unevaluated bool                    // Postgres would discard the current expression before it computes constants
 	unreadLists map[*parser.Select]bool // the queries of EXISTS

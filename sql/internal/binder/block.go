@@ -28,6 +28,7 @@ type block struct {
 	computed      []plan.Expr          // the expressions that node has as columns
 
 	branches  []branch
+	invoked   []invoked
 	groupedBy groupWindow
 	grouping  grouping
 	windows   windows

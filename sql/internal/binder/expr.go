@@ -62,7 +62,11 @@ func (k *block) replace(tree parser.Expr) (e plan.Expr, ok bool) {
 		}
 		return e, true
 	case *parser.Parameter:
-		if n.Number < 1 || n.Number > len(k.env.Parameters) {
+		v := k.scope.enclosingFunction()
+		if v != nil && n.Number >= 1 && n.Number <= len(v.args) {
+			return v.args[n.Number-1], true
+		}
+		if v != nil || n.Number < 1 || n.Number > len(k.env.Parameters) {
 			k.fail(n, sqlstate.UndefinedParameter, "there is no parameter $%d", n.Number)
 		}
 		return k.parameter(n, k.env.Parameters[n.Number-1]), true
@@ -87,6 +91,9 @@ func (k *block) replace(tree parser.Expr) (e plan.Expr, ok bool) {
 			if e, ok := k.patternCall(n); ok {
 				return e, true
 			}
+		}
+		if e, ok := k.userCall(n); ok {
+			return e, true
 		}
 		return k.call(n)
 	}

@@ -38,7 +38,7 @@ func (b *Binder) sorted(q *parser.Query, outer *scope) (r Relation, page Page) {
 		b.fail(q, sqlstate.SyntaxError, "WITH TIES needs an ORDER BY clause")
 	}
 	k := b.newBlock(q, algebra.Unit(), &scope{outer: outer})
-	if hasColumns(q.Offset) || hasColumns(q.Limit) {
+	if hasColumns(q.Offset, outer) || hasColumns(q.Limit, outer) {
 		return b.limitedByRow(q, r, outer), Page{Limit: -1}
 	}
 	return r, Page{Offset: k.count(q.Offset, "an OFFSET", 0, sqlstate.NegativeOffset),
@@ -121,11 +121,13 @@ func (k *block) count(tree parser.Expr, what string, absent int64, negative sqls
 }
 
 // hasColumns reports whether an expression, which may be nil, has a subquery or a name.
-func hasColumns(tree parser.Expr) (found bool) {
+func hasColumns(tree parser.Expr, s *scope) (found bool) {
 	_ = parser.Walk(tree, func(n parser.Statement, _ int) error { // the visitor never fails
 		switch n.(type) {
 		case *parser.Name, *parser.Subquery:
 			found = true
+		case *parser.Parameter: // the argument of a function may be a column
+			found = found || s.enclosingFunction() != nil
 		}
 		return nil
 	})

@@ -21,6 +21,8 @@ type scope struct {
 	columns []Output // unqualified, in the order of *
 	tables  []table
 	ctes    map[string]Relation
+
+	function *invocation // set in the outermost scope of a function's body
 }
 
 // table is an item of FROM under its alias.
@@ -114,6 +116,9 @@ func (b *Binder) resolve(s *scope, n *parser.Name) (plan.Expr, string) {
 			return b.noteRow(wholeRow(t)), t.name
 		}
 	}
+	if e, name, ok := b.argumentNamed(s, n); ok {
+		return e, name
+	}
 	if e, ok := b.niladic(n); ok {
 		return e, strings.ToLower(n.Parts[0].Name)
 	}
@@ -123,7 +128,7 @@ func (b *Binder) resolve(s *scope, n *parser.Name) (plan.Expr, string) {
 
 // fields selects nested fields. It returns false if e has none.
 func (b *Binder) fields(e plan.Expr, name string, path []plan.Identifier) (plan.Expr, string, bool) {
-	if t := b.Type(e.Column); len(path) > 0 && !types.IsNested(t) && !types.IsJSON(t) {
+	if t := b.typeOrNull(e); len(path) > 0 && !types.IsNested(t) && !types.IsJSON(t) {
 		return e, name, false
 	}
 	for _, id := range path {

@@ -3,6 +3,7 @@ package binder
 import (
 	"fmt"
 	"hash/fnv"
+	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -106,7 +107,8 @@ func (b *Binder) values(v *parser.Values, outer *scope, want []arrow.DataType) (
 			b.fail(row[0], sqlstate.SyntaxError, "the rows of VALUES have %d and %d columns", len(v.Rows[0]), len(row))
 		}
 		rows[i] = k.exprs(row)
-		constant = constant && len(algebra.ColumnsOf(rows[i]...)) == 0
+		constant = constant && len(algebra.ColumnsOf(rows[i]...)) == 0 &&
+			!slices.ContainsFunc(rows[i], plan.Expr.CallsExternal)
 	}
 	for c := range v.Rows[0] {
 		var typed []plan.Expr

@@ -24,7 +24,9 @@ import (
 // typeOf type-checks an expression.
 func (b *Binder) typeOf(at node, e plan.Expr) arrow.DataType {
 	t, err := b.TypeOf(e)
-	if unknown, ok := errors.AsType[*kernel.UnknownFunctionError](err); ok && unknown.Hint == "" {
+	unknown, ok := errors.AsType[*kernel.UnknownFunctionError](err)
+	b.sawUnknownFunction = ok
+	if ok && unknown.Hint == "" {
 		names := slices.Concat(aggfunc.Names(), kernel.Functions(), []string{"coalesce", "now", "unnest"})
 		b.fail(at, sqlstate.UndefinedFunction, "there is no function %q%s", unknown.Name, base.DidYouMean(unknown.Name, names))
 	}

@@ -89,6 +89,8 @@ func checkMarkers(t *testing.T, records []*slt.Record, found map[*slt.Record][]s
 
 // replayer runs one file in Sabot.
 type replayer struct {
+	hasFunctions bool // the session has user-defined functions, which the job files lack
+
 	t       *testing.T
 	session *sql.Session
 	views   []recordedView
@@ -118,6 +120,7 @@ func replay(t *testing.T, path string, records []*slt.Record) map[*slt.Record][]
 		}
 		switch r.Command {
 		case "statement":
+			p.hasFunctions = p.hasFunctions || strings.HasPrefix(r.SQL, "create function")
 			m := compare(recordedOutcome(t, r), p.run(r.SQL), false)
 			switch {
 			case m.aspects == nil: // it agrees
@@ -163,7 +166,7 @@ func (p *replayer) query(r *slt.Record) {
 	if slices.Contains(once.aspects, refused) || slices.Contains(once.aspects, accepted) {
 		return
 	}
-	if got, isScalar := p.runAsJob(r.SQL); isScalar {
+	if got, isScalar := p.runAsJob(r.SQL); isScalar && !p.hasFunctions {
 		got.names = want.names
 		if got.failed() && want.failed() { // a job reports no SQLSTATE
 			got.state = want.state

@@ -33,7 +33,9 @@ func Redact(source string, statements []parser.Statement, outline parser.Outline
 	for _, statement := range statements {
 		switch s := statement.(type) {
 		case *parser.CreateTable:
-			r.options(s.Options)
+			r.options(s.Options, "")
+		case *parser.CreateFunction:
+			r.options(s.Options, string(s.Language))
 		case *parser.Set:
 			settings = append(settings, s)
 		}
@@ -66,14 +68,15 @@ func (r *Redaction) Of(part parser.Span) string {
 	return strings.ToValidUTF8(out.String()+r.source[done:part.End], "\uFFFD")
 }
 
-func (r *Redaction) options(options []parser.Option) {
+// options redacts a WITH clause. The connector applies unless the clause names one.
+func (r *Redaction) options(options []parser.Option, connector string) {
 	textOf := func(e parser.Expr) string {
 		if l, ok := e.(*parser.Literal); ok {
 			return l.Text
 		}
 		return e.Pos().In(r.source)
 	}
-	connectors := map[string]string{}
+	connectors := map[string]string{"": connector}
 	for _, o := range options {
 		if prefix, ok := strings.CutSuffix(o.Name, "connector"); ok && o.Value != nil {
 			connectors[prefix] = textOf(o.Value)

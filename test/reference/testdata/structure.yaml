@@ -31,6 +31,7 @@ properties:
     type: [object, "null"]
     additionalProperties: {$ref: "#/definitions/sink"}
   dead_letters: {$ref: "#/definitions/dead_letters"}
+  functions: {description: CREATE FUNCTION statements for the expressions of the job., type: string}
   max_bad: {description: The share of bad records above which the job stops. Defaults to 10%., type: string}
 
 definitions:
