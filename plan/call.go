@@ -110,11 +110,12 @@ func (e Expr) guardsOf(i int) (guards []Expr) {
 }
 
 func (l *CallLifter) column(call Expr, guards []Expr) string {
-	equal := func(a, b Expr) bool { return reflect.DeepEqual(a, b) }
+	isMissing := func(guard Expr) bool {
+		return !slices.ContainsFunc(guards, func(own Expr) bool { return reflect.DeepEqual(own, guard) })
+	}
 	for _, known := range l.lifted {
-		n := len(known.guards)
-		coversRows := n <= len(guards) && slices.EqualFunc(known.guards, guards[:n], equal)
-		if coversRows && equal(known.call, call) {
+		// With only some of these guards, the earlier call covers all rows that need this one.
+		if reflect.DeepEqual(known.call, call) && !slices.ContainsFunc(known.guards, isMissing) {
 			return known.column
 		}
 	}

@@ -31,6 +31,11 @@ func (o *optimizer) liftCalls(n *Node) *Node {
 				// A branch that depends on both inputs guards the calls inside it.
 				return e, isBranch(e)
 			}
+			// The earlier conditions on that input guard the call, as in ON a.n <> 0 AND inverse(a.n) = b.n.
+			guards, _ := partition(on, func(earlier plan.Expr) bool { return readsOnly(earlier, n.Inputs[side]) })
+			if guards != nil {
+				e = o.Convert(plan.If(combine(plan.OpAnd, guards), e, nil), o.MustTypeOf(e))
+			}
 			in, values := o.withAnswers(n.Inputs[side], e)
 			n.Inputs[side] = in
 			return values[0], true
@@ -106,3 +111,32 @@ func callsForPairs(e plan.Expr, left, right *Node) bool {
 }
 
 func isBranch(e plan.Expr) bool { return e.Op == plan.OpIf || e.Op == plan.OpCoalesce }
+
+// EndsInCalls reports whether the projections at the top of n call an external function.
+func (n *Node) EndsInCalls() bool {
+	return n.Op == ProjectOp && (callsExternal(n) || n.Inputs[0].EndsInCalls())
+}
+
+// postponeCalls moves the calls of a select list after its LIMIT, as Postgres does.
+func (o *optimizer) postponeCalls(top *Node) *Node {
+	if top.Op != TopOp || len(top.Keys) > 0 || !top.Inputs[0].EndsInCalls() || o.parents[top.Inputs[0]] > 1 {
+		return top
+	}
+	project := top.Inputs[0]
+	in, after := project.Inputs[0], slices.Clone(project.Exprs)
+	var sortKeys []plan.Expr
+	for i, e := range after {
+		if e.Column == e.Name || !slices.Contains(top.reads(), e.Name) {
+			continue
+		}
+		if e.CallsExternal() || in.Has(e.Name) {
+			return top
+		}
+		sortKeys, after[i] = append(sortKeys, e), plan.Col(e.Name).As(e.Name)
+	}
+	below := top.with(in.Extend(sortKeys...))
+	if sortKeys == nil {
+		below = o.postponeCalls(below)
+	}
+	return below.Project(append(after, Refs(top.defines())...)...)
+}

@@ -1,13 +1,20 @@
 package algebra
 
-import "github.com/sabot-stream/sabot/plan"
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/plan"
+)
 
 // Optimize returns an equivalent plan with only the columns in keep. The plan must not be correlated.
 func (c *Columns) Optimize(root *Node, keep []string, options Options) *Node {
 	c.estimates.sizes = options.Rows
 	root = c.hoistClock(root)
 	o := &optimizer{Columns: c, Options: options, parents: countParents(root), shared: map[*Node]*Node{}}
-	root = o.transform(o.push(root, nil), o.liftCalls)
+	root = o.push(root, nil)
+	if slices.ContainsFunc(postorder(root), callsExternal) {
+		root = o.transform(o.transform(root, o.postponeCalls), o.liftCalls)
+	}
 	root = o.transform(root, o.narrower().pushLimit)
 	root = o.stampRows(root, keep)
 	root = o.transform(root, o.hashMultikey)

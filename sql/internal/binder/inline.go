@@ -55,6 +55,13 @@ func (k *block) invoke(v invocation) plan.Expr {
 		if v.Strict && len(v.args) > 0 {
 			result = k.sameType(result, plan.If(allPresent(v.args), result, nil))
 		}
+		// A body may read a parameter in several branches, each of which would make its own call. After this
+		// test, which is always true, they share one answer.
+		for _, arg := range v.args {
+			if v.External == nil && arg.CallsExternal() {
+				result = k.sameType(result, plan.If(arg.IsNull().IsNotNull(), result, nil))
+			}
+		}
 	})
 	if isQuery {
 		k.invoked = append(k.invoked, invoked{v, result, inBranch})
@@ -93,8 +100,10 @@ func (k *block) inBody(v invocation, asColumns bool, bind func(*block, *invocati
 			v.args[i] = body.expr(p.Default)
 		}
 		v.args[i] = body.as(v.args[i], p.Type)
-		if arg := v.args[i]; asColumns && (len(arg.Columns()) > 0 || arg.CallsExternal()) {
-			v.args[i] = body.later(v.at, "argument", arg)
+		arg := v.args[i]
+		isConstant := len(arg.Columns()) == 0 && !arg.CallsExternal()
+		if asColumns && arg.Op != plan.OpCol && !isConstant {
+			v.args[i] = body.later(v.at, "argument", k.whereNeeded(arg))
 		}
 	}
 	bind(body, &v)

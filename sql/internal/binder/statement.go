@@ -36,7 +36,10 @@ func (b *Binder) QueryPage(q *parser.Query) (r Relation, page Page, err error) {
 	defer parser.Catch(&err)
 	b.noteBareNames(q)
 	b.noteCollations(q)
-	if r, page = b.sorted(q, nil); !q.WithTies && (r.result().Order == nil || page.Limit < 0) {
+	r, page = b.sorted(q, nil)
+	// The caller stops only after a whole batch, which would be thousands of external calls.
+	canStopEarly := r.result().Order == nil && !r.Node.EndsInCalls()
+	if !q.WithTies && (canStopEarly || page.Limit < 0) {
 		return r.result(), page, nil
 	}
 	return b.limited(q, r, page).result(), Page{Limit: -1}, nil
