@@ -11,5 +11,6 @@
 // and the job resumes from its checkpoint and runs until it is idle. The clock stands still
 // meanwhile, so results do not depend on timing.
 //
-// The package does not test formats or connections, and does not replace the job's functions.
+// The package does not test formats or connections. The job's functions run, unless the test
+// creates others with their names.
 package jobtest

@@ -19,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/internal/declared"
+	"github.com/sabot-stream/sabot/sql/internal/slt"
 	"github.com/sabot-stream/sabot/sql/parser"
 	"github.com/sabot-stream/sabot/sql/sqljob"
 )
@@ -33,6 +34,7 @@ type harness struct {
 	job     *sabot.Job
 	script  []parser.Statement
 	tables  map[string]*declared.Table // of the script, by name
+	stubbed map[string]bool            // the functions that the test has replaced
 	bucket  objstore.Bucket
 	session *sql.Session
 	now     time.Time
@@ -51,12 +53,13 @@ func invalid(format string, args ...any) error {
 	return sabot.WithKind(sabot.Invalid, fmt.Errorf(format, args...))
 }
 
-// newHarness parses the job. The caller must close the harness.
-func newHarness(j Job) *harness {
+// newHarness parses the job for the records of a file. The caller must close the harness.
+func newHarness(j Job, records []*slt.Record) *harness {
 	h := &harness{Job: j, tables: map[string]*declared.Table{}, bucket: mem.New()}
 	h.now = clock.Real().Now().Truncate(time.Second)
 	h.sources, h.sinks = map[string]*source{}, map[string]*sink{}
-	h.job, h.script = sqljob.ParseWithFakes(j.File, j.Text, j.Params, &h.fakes)
+	h.Text, h.stubbed = withStubs(j.Text, records)
+	h.job, h.script = sqljob.ParseWithFakes(j.File, h.Text, j.Params, &h.fakes)
 	h.db = sql.Open(sql.Options{Bucket: h.bucket, Job: h.job.Name(), Now: func() time.Time { return h.now }})
 	h.session = h.db.Session()
 	return h
@@ -200,6 +203,10 @@ func (h *harness) exec(ctx context.Context, st sql.Statement, out *answer) (err 
 		declared.ReplaceSerials(s)
 	case *parser.CreateType, *parser.CreateExtension:
 		// These precede the tables that the job needs for its start.
+	case *parser.CreateFunction:
+		if h.stubbed[s.Name.Normalized()] { // it is part of the job
+			return nil
+		}
 	case *parser.Transaction:
 		return errors.New("the statements of one record are a transaction: omit BEGIN and COMMIT")
 	case *parser.Set:

@@ -56,7 +56,7 @@ func (r *runner) run(ctx context.Context, j Job) (passed bool, err error) {
 	if err != nil {
 		return false, sabot.WithKind(sabot.Invalid, err)
 	}
-	r.harness, r.expected = newHarness(j), map[*slt.Record][]string{}
+	r.harness, r.expected = newHarness(j, all), map[*slt.Record][]string{}
 	defer r.harness.close()
 	if err := r.harness.prepare(ctx); err != nil {
 		return false, err
