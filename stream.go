@@ -79,7 +79,8 @@ func (s *Stream) project(method string, columns []Expr) *Stream {
 }
 
 // Union merges streams with the same columns, like UNION ALL in SQL. Streams downstream of a KeyBy
-// can be merged only if their keys have the same types; otherwise use [Keyed.Union].
+// can be merged only if their keys have the same types; otherwise use [Keyed.Union]. The result has an
+// event time only if all streams have one.
 func (s *Stream) Union(others ...*Stream) *Stream {
 	n := s.job.add(plan.KindUnion, "", nil, append([]*Stream{s}, others...)...)
 	return &Stream{s.job, n}

@@ -132,11 +132,11 @@ func TestBindErrorsAllAtOnce(t *testing.T) {
 	f, l4 := s.Filter(sabot.Col("usr").Eq(sabot.Col("prise"))), here()
 	after := f.Filter(sabot.Col("nothing")) // a consequence: the columns of f are unknown
 	w, l5 := untimed.KeyBy("user").Window(sabot.Tumbling(time.Hour)).Aggregate("w", sabot.Count()), here()
-	u, l6 := s.Union(untimed), here()
+	u, l6 := s.Union(untimed).KeyBy("user").Window(sabot.Tumbling(time.Hour)).Aggregate("u", sabot.Count()), here()
 	p, l7 := sabot.Process(s.KeyBy("user"), "p", none[int64, typo, nested]), here()
 	byUser := s.KeyBy("user").Window(sabot.Tumbling(time.Hour))
 	agg, l8 := byUser.Aggregate("w2", sabot.Sum("user"), sabot.Max("prices")), here()
-	for i, s := range []*sabot.Stream{noTime, clash, unknown, after, w.Stream, u, p, agg.Stream, agg.Late()} {
+	for i, s := range []*sabot.Stream{noTime, clash, unknown, after, w.Stream, u.Stream, p, agg.Stream, agg.Late()} {
 		s.Sink(fmt.Sprintf("end%d", i), destination(""))
 	}
 	want := []string{
@@ -146,7 +146,7 @@ func TestBindErrorsAllAtOnce(t *testing.T) {
 		l4 + `: the filter of "end3": there is no column "usr" among ` + all + ` (did you mean "user"?)`,
 		l4 + `: the filter of "end3": there is no column "prise" among ` + all + ` (did you mean "price"?)`,
 		l5 + `: window "w": windows need an event time: name its column in the source (event_time: COLUMN, or EventTime in Go)`,
-		l6 + `: the union of "end5": some of its streams have an event time, but others do not`,
+		l6 + `: window "u": windows need an event time: name its column in the source (event_time: COLUMN, or EventTime in Go)`,
 		l7 + `: process "p": field Amuont of planner.typo needs column "amuont", but the columns are ` + all + ` (did you mean "amount"?)`,
 		l7 + `: process "p": field In of planner.nested has type []planner.nested, which cannot be a column: ` +
 			`the type is recursive or too deep; use json.RawMessage`,

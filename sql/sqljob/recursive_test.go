@@ -16,6 +16,9 @@ func TestRecursiveViewsFollowChanges(t *testing.T) {
 	w, r := newWarehouse(t), rand.New(rand.NewPCG(1, 2))
 	w.views["reachable"] = "with recursive r (x, y) as (select id, a from d union " +
 		"select x, d.a from r join d on d.id = y) select * from r"
+	// The branches of these unions differ in whether they have an event time.
+	w.views["timed_up"] = "with recursive r (n) as (select a from timed_log union all select n - 2 from r where n > 0) table r"
+	w.views["mixed"] = "select a from timed_log union all select a from log union all select distinct a from timed"
 	for step := range 5 {
 		if step == 2 {
 			w.views["paths"] = "with recursive p as (select id, array[id] path from e where a is null or a < 2 union all " +

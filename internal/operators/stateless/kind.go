@@ -205,6 +205,7 @@ func (UnionKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, er
 	}
 	out.Changelog = slices.ContainsFunc(in, func(t operator.RowType) bool { return t.Changelog })
 	for _, t := range in {
+		out.Timed = out.Timed && t.Timed
 		if t.Firings.Window != "" {
 			out.Firings = t.Firings
 		}
@@ -222,8 +223,6 @@ func (UnionKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, er
 		case !same:
 			return out, fmt.Errorf("the streams have different columns: %q has %s, but %q has %s", in[0].From,
 				in[0].ColumnsWith(types.Name), t.From, t.ColumnsWith(types.Name))
-		case t.Timed != out.Timed:
-			return out, errors.New("some of its streams have an event time, but others do not")
 		case !slices.Equal(t.Key, out.Key):
 			return out, fmt.Errorf("its streams have different keys: %s and %s", strings.Join(out.Key, ", "),
 				strings.Join(t.Key, ", "))
@@ -235,14 +234,14 @@ func (UnionKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, er
 
 // Open implements Kind.
 func (UnionKind) Open(n *operator.Node, _ operator.Lane) (operator.Operator, error) {
-	wider := func(t operator.RowType) bool { return t.String() != n.Out.String() }
+	wider := func(t operator.RowType) bool { return t.String() != n.Out.String() || t.Timed != n.Out.Timed }
 	if slices.ContainsFunc(n.In, wider) {
 		return pruningUnion{node: n}, nil
 	}
 	return operator.PassThrough{}, nil
 }
 
-// pruningUnion is a union whose inputs have more columns or fields than its output.
+// pruningUnion is a union whose inputs have more columns or fields than its output, or event times.
 type pruningUnion struct {
 	operator.Forward
 	node *operator.Node
@@ -258,7 +257,11 @@ func (u pruningUnion) Batch(in int, b *batch.Batch, out operator.Collector) erro
 		}
 		cols = append(cols, c)
 	}
-	return out.Emit(batch.Derive(b, u.node.Out.Columns, cols))
+	b = batch.Derive(b, u.node.Out.Columns, cols)
+	if !u.node.Out.Timed {
+		b.Times = nil
+	}
+	return out.Emit(b)
 }
 
 // LateKind returns the rows that came too late for its input: a window, or a process function in time
