@@ -26,6 +26,9 @@ func TestRecorded(t *testing.T) {
 	for _, path := range recordedFiles(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".slt"), func(t *testing.T) {
 			t.Parallel()
+			if filepath.Base(path) == "python_functions.slt" { // the unit tier needs only Go
+				tier.Integration(t)
+			}
 			own, all := readRecords(t, path)
 			if *record {
 				recordAnswers(t, path, all)
