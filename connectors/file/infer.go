@@ -195,7 +195,8 @@ func (s Source) inferRange(ctx context.Context, p sampleRange) (*infer.Sample, e
 	}
 	in.comma = comma
 	seen := infer.New(p.names...)
-	for n := 0; in.offset < p.to && (n < streamRows || !isStream(p.path)); n++ {
+	isFile := !isStream(p.path)
+	for n := 0; in.offset < p.to && (n < streamRows || isFile); n++ {
 		from := in.offset
 		rec, _, err := in.next()
 		if skipped := in.offset - from - int64(len(rec)); p.forward && skipped > maxRecord/2 {
