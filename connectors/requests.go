@@ -73,6 +73,7 @@ type OpenRequest struct {
 	Split    Split
 	Position Position // the reader returns the rows after it
 	MaxRows  int      // maximum number of rows per Chunk; 0: 8192
+	Pace     Pace     // may lower MaxRows
 	// Columns names all columns of the source, including unread columns. It is nil if unknown.
 	Columns []string
 	// Described is the recorded schema with all of Columns, including unread fields. It is nil if unknown.
@@ -106,7 +107,21 @@ type Bounds func(column string) (lower, upper types.Value, ok bool)
 type LogRequest struct {
 	Env
 	Tables  []CapturedTable
-	MaxRows int // maximum number of rows per call of Read; 0: 8192
+	MaxRows int  // maximum number of rows per call of Read; 0: 8192
+	Pace    Pace // may lower MaxRows
+}
+
+// Pace returns the number of rows, at least 1, that a job wants in its next chunk. It is nil unless
+// the rows may wait for calls of a slow function. A checkpoint cannot split a chunk, so a reader that
+// ignores the pace delays checkpoints. It is cheap, and any goroutine may call it.
+type Pace func() int
+
+// Limit returns maxRows, or the current pace if that is lower. p may be nil.
+func (p Pace) Limit(maxRows int) int {
+	if p == nil {
+		return maxRows
+	}
+	return min(maxRows, p())
 }
 
 // FindRequest is the argument of KeyedTable.Find.

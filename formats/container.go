@@ -32,3 +32,9 @@ type FileWriter interface {
 	// Close finishes the file, but does not close its destination.
 	Close() error
 }
+
+// PacedReader is an optional interface of the reader of a container file.
+type PacedReader interface {
+	// SetPace is called before the first read.
+	SetPace(connectors.Pace)
+}

@@ -67,7 +67,8 @@ type copier struct {
 	stop  func()
 }
 
-func newCopier(ctx context.Context, m *Materialized, columns []string, from Cursor, maxRows int) (*copier, error) {
+func newCopier(ctx context.Context, m *Materialized, columns []string, from Cursor,
+	maxRows func() int) (*copier, error) {
 	partitions, err := m.partitions()
 	if err != nil {
 		return nil, err
@@ -96,7 +97,7 @@ func (c *copier) read(ctx context.Context) (_ copied, ok bool, _ error) {
 	return batch, ok, err
 }
 
-func (c *copier) run(partitions []*pb.Partition, columns []string, from Cursor, maxRows int,
+func (c *copier) run(partitions []*pb.Partition, columns []string, from Cursor, maxRows func() int,
 	yield func(copied, error) bool) error {
 	var last copied
 	r, err := c.view.newRowReader(c.view.table, columns, func(rows arrow.RecordBatch, _ error) bool {
@@ -120,7 +121,7 @@ func (c *copier) run(partitions []*pb.Partition, columns []string, from Cursor, 
 			r.pending++
 			done++
 			last.copies = done % copies
-			if r.pending < maxRows && !operator.BatchFull(r.pending, r.builder.StringBytes()) {
+			if r.pending < maxRows() && !operator.BatchFull(r.pending, r.builder.StringBytes()) {
 				continue
 			}
 			if err := r.flush(); err != nil {

@@ -100,6 +100,9 @@ type track struct {
 	copier  *copier // nil until it is needed
 }
 
+// SetMaxRows changes the limit on the rows of the following steps.
+func (f *Follower) SetMaxRows(rows int) { f.maxRows = rows }
+
 // NewFollower returns a follower that reads up to the checkpoint of v. A step has at most maxRows
 // rows. The caller must close the follower before the view.
 func NewFollower(v *View, views []Followed, maxRows int) *Follower {
@@ -211,7 +214,7 @@ func (f *Follower) step(ctx context.Context) (*Step, error) {
 		return &step, err
 	}
 	if i := slices.IndexFunc(f.tracks, func(t *track) bool { return t.cursor.Copying }); i >= 0 {
-		rows, err := f.tracks[i].copy(ctx, f.maxRows)
+		rows, err := f.tracks[i].copy(ctx, func() int { return f.maxRows })
 		return &Step{View: i, Rows: rows}, err
 	}
 	return nil, nil
@@ -304,7 +307,7 @@ func (t *track) stopCopier() {
 }
 
 // copy returns the next rows of the copy, or nil at its end.
-func (t *track) copy(ctx context.Context, maxRows int) (_ arrow.RecordBatch, err error) {
+func (t *track) copy(ctx context.Context, maxRows func() int) (_ arrow.RecordBatch, err error) {
 	if t.copier == nil {
 		if t.copier, err = newCopier(ctx, t.view, t.names(), t.cursor, maxRows); err != nil {
 			return nil, err

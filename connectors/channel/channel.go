@@ -152,6 +152,7 @@ func (s *Source[T]) Open(_ context.Context, req connectors.OpenRequest) (connect
 			next, s.first, s.first+int64(len(s.rows))))
 	}
 	r := &reader[T]{s: s, schema: req.Schema, encoder: e, next: next, maxRows: cmp.Or(req.MaxRows, 8192)}
+	r.pace = req.Pace
 	for _, f := range req.Schema.Fields() {
 		idx := e.Schema().FieldIndices(f.Name)
 		if len(idx) == 0 {
@@ -196,6 +197,7 @@ type reader[T any] struct {
 	encoder *structs.Encoder[T]
 	next    int64
 	maxRows int
+	pace    connectors.Pace
 }
 
 // Committed implements connectors.CommitListener.
@@ -221,7 +223,7 @@ func (r *reader[T]) Read(ctx context.Context) (connectors.Chunk, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	from := r.next - s.first
-	rows := s.rows[from:min(int64(len(s.rows)), from+int64(r.maxRows))]
+	rows := s.rows[from:min(int64(len(s.rows)), from+int64(r.pace.Limit(r.maxRows)))]
 	if len(rows) == 0 {
 		if s.closed {
 			return connectors.Chunk{}, io.EOF

@@ -26,6 +26,7 @@ type reader struct {
 	split    int64
 	rows     int64 // total rows in the split; 0: unbounded
 	maxRows  int
+	pace     connectors.Pace
 	now      func() time.Time
 	interval time.Duration // 0: no rate
 
@@ -103,7 +104,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	if err := ctx.Err(); err != nil {
 		return connectors.Chunk{}, err
 	}
-	n := int64(r.maxRows)
+	n := int64(r.pace.Limit(r.maxRows))
 	if r.s.Rows > 0 {
 		if n = min(n, r.rows-r.next); n <= 0 {
 			return connectors.Chunk{}, io.EOF

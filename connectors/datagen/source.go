@@ -152,6 +152,7 @@ func (s Source) Open(_ context.Context, req connectors.OpenRequest) (connectors.
 			fmt.Errorf("datagen: there is no split %q: Splits is %d", req.Split.ID, s.Splits))
 	}
 	r := &reader{s: s, schema: req.Schema, split: int64(n), maxRows: req.MaxRows, now: req.Now, interval: s.interval()}
+	r.pace = req.Pace
 	if r.maxRows <= 0 {
 		r.maxRows = defaultMax
 	}

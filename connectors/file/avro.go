@@ -114,6 +114,9 @@ func (s Source) openAvro(path string, in input, schema *arrow.Schema, req connec
 		topic.Described = req.Described
 	}
 	r, err := s.container().NewReader(io.NewSectionReader(in, 0, in.Size()), topic, schema, at, req.MaxRows)
+	if paced, ok := r.(formats.PacedReader); ok && err == nil {
+		paced.SetPace(req.Pace)
+	}
 	return &avroReader{r, path, in}, readError(path, err)
 }
 

@@ -115,6 +115,7 @@ type arrowReader struct {
 	in      *arrowFile
 	schema  *arrow.Schema
 	maxRows int
+	pace    connectors.Pace
 	row     int64
 	skip    int64
 	rec     arrow.RecordBatch // unread rest of the current batch
@@ -123,7 +124,8 @@ type arrowReader struct {
 	length  int64             // rows in the current batch
 }
 
-func openArrow(path string, file input, schema *arrow.Schema, rows int, at connectors.Position) (*arrowReader, error) {
+func openArrow(path string, file input, schema *arrow.Schema, req connectors.OpenRequest,
+	at connectors.Position) (*arrowReader, error) {
 	row, err := rowPosition(path, at)
 	if err != nil {
 		return nil, err
@@ -135,7 +137,8 @@ func openArrow(path string, file input, schema *arrow.Schema, rows int, at conne
 	if err := checkColumns(path, schema, in.schema()); err != nil {
 		return nil, errors.Join(err, in.close())
 	}
-	return &arrowReader{path: path, in: in, schema: schema, maxRows: rows, row: row, skip: row}, nil
+	return &arrowReader{path: path, in: in, schema: schema, maxRows: req.MaxRows, pace: req.Pace,
+		row: row, skip: row}, nil
 }
 
 // Read implements connectors.Reader.
@@ -162,7 +165,7 @@ func (r *arrowReader) Read(ctx context.Context) (c connectors.Chunk, err error) 
 		rec.Release()
 	}
 	// A batch may be arbitrarily large, so return one chunk of it at a time.
-	part := takeRows(&r.rec, r.maxRows, batch.MaxBytes)
+	part := takeRows(&r.rec, r.pace.Limit(r.maxRows), batch.MaxBytes)
 	n := part.NumRows()
 	r.row += n
 	c = connectors.Chunk{After: connectors.Position(fmt.Sprintf("row %d", r.row)), Done: r.ended}

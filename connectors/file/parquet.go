@@ -22,6 +22,7 @@ type parquetReader struct {
 	scanner    *parquet.Scanner // nil after Close
 	schema     *arrow.Schema
 	opts       parquet.ScanOptions
+	pace       connectors.Pace
 	row, total int64
 	rec        arrow.RecordBatch // unread rest of the current batch
 	selection  []int32           // rows of rec that passed the filter; nil without a filter
@@ -51,7 +52,8 @@ func openParquet(
 		pushDownFilter(&o, req.Predicate, schema)
 	}
 	s, err := f.Scan(o)
-	return &parquetReader{path: path, in: in, scanner: s, schema: schema, opts: o, row: row, total: f.NumRows()}, err
+	return &parquetReader{path: path, in: in, scanner: s, schema: schema, opts: o, pace: req.Pace,
+		row: row, total: f.NumRows()}, err
 }
 
 // pushDownFilter adds the job's filter to a scan, unless it reads a column that is not stored in
@@ -98,7 +100,7 @@ func (r *parquetReader) Read(ctx context.Context) (c connectors.Chunk, err error
 	if err != nil {
 		return c, err
 	}
-	part := takeRows(&r.rec, r.opts.MaxRows, 2*batch.MaxBytes)
+	part := takeRows(&r.rec, r.pace.Limit(r.opts.MaxRows), 2*batch.MaxBytes)
 	r.row += part.NumRows()
 	c.After, c.Done = connectors.Position(fmt.Sprintf("row %d", r.row)), float64(r.row)/float64(max(1, r.total))
 	c.Selection, r.selection = batch.SplitSelection(r.selection, int(part.NumRows()))

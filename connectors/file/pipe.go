@@ -328,9 +328,8 @@ func (s Source) streamFormat(ctx context.Context, in *stream) (Format, error) {
 	return f, nil
 }
 
-func (s Source) openStream(
-	schema *arrow.Schema, rows int, split connectors.Split, at connectors.Position,
-) (connectors.Reader, error) {
+func (s Source) openStream(req connectors.OpenRequest) (connectors.Reader, error) {
+	split := req.Split
 	streams.Lock()
 	in := streams.byPath[string(split.ID)]
 	streams.Unlock()
@@ -345,7 +344,7 @@ func (s Source) openStream(
 		err := fmt.Errorf("open %s: %q is not the version of a stream", in, split.Version)
 		return nil, sabot.WithKind(sabot.Invalid, err)
 	}
-	r, err := s.newTextReader(in.String(), t, f, schema, rows, at, &in.columns)
+	r, err := s.newTextReader(in.String(), t, f, req.Schema, req, req.Position, &in.columns)
 	if err != nil {
 		return nil, err
 	}

@@ -273,7 +273,7 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 		s.described = req.Described
 	}
 	if strings.HasPrefix(req.Split.Version, streamVersion) {
-		return s.openStream(req.Schema, req.MaxRows, req.Split, req.Position)
+		return s.openStream(req)
 	}
 	r, err := s.openSplit(ctx, req)
 	switch {
@@ -341,7 +341,7 @@ func (s Source) openFile(
 	case Avro:
 		return s.openAvro(path, in, schema, req, at)
 	case Arrow:
-		return openArrow(path, in, formats.Marked(schema, s.Schema), req.MaxRows, at)
+		return openArrow(path, in, formats.Marked(schema, s.Schema), req, at)
 	}
 	return s.openTextFile(ctx, req, path, in, schema, was, at, changed != nil)
 }
@@ -369,7 +369,7 @@ func (s Source) openTextFile(ctx context.Context, req connectors.OpenRequest, pa
 				"and the rest is read as it is now", "file", path)
 		}
 	}
-	r, err := s.newTextReader(path, t, f, schema, req.MaxRows, at, &header{})
+	r, err := s.newTextReader(path, t, f, schema, req, at, &header{})
 	if err == nil {
 		r.in.growing = was.role == roleGrowing && s.Watch > 0
 		err = r.begin(ctx)

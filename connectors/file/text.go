@@ -28,6 +28,7 @@ type textReader struct {
 	schema       *arrow.Schema
 	build        *vector.Builder
 	maxRows      int
+	pace         connectors.Pace
 	columns      *header         // CSV only; read once
 	from         *cursor         // resume position; nil at the first row or once reading has begun
 	blank        bool            // an empty line is a row, as in single-column CSV
@@ -47,14 +48,15 @@ type header struct {
 	rows  cursor   // start of the first row
 }
 
-func (s Source) newTextReader(path string, t textStream, f Format, schema *arrow.Schema, rows int,
+func (s Source) newTextReader(path string, t textStream, f Format, schema *arrow.Schema, req connectors.OpenRequest,
 	at connectors.Position, columns *header) (*textReader, error) {
 	r := &textReader{
 		source:  s,
 		in:      s.newScanner(path, t, f),
 		schema:  schema,
 		build:   vector.NewBuilder(schema),
-		maxRows: rows,
+		maxRows: req.MaxRows,
+		pace:    req.Pace,
 		columns: columns,
 	}
 	if at == "" {
@@ -130,7 +132,7 @@ func (r *textReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	// Bad records count toward the chunk size, because they use memory too.
 	from := r.in.position().offset
 	read, raw := 0, 0 // number of records; bytes of bad records
-	for ; read < r.maxRows && r.build.StringBytes()+raw < batch.MaxBytes; read++ {
+	for ; read < r.pace.Limit(r.maxRows) && r.build.StringBytes()+raw < batch.MaxBytes; read++ {
 		if r.in.documents != nil && r.speculate(ctx) {
 			continue
 		}

@@ -27,6 +27,7 @@ var wall = clock.Real()
 type inbox struct {
 	schema   *arrow.Schema
 	maxRows  int // per chunk, and so per request unless it is a batch
+	pace     connectors.Pace
 	metadata []formats.Column
 	batches  bool // every payload is a batch
 	log      *slog.Logger
@@ -282,7 +283,7 @@ func (b *inbox) flush() {
 		if r.id != (digest{}) {
 			c.ids = append(c.ids, r.id)
 		}
-		if i+1 == len(b.buffered) || to+b.buffered[i+1].rows-from > b.maxRows {
+		if i+1 == len(b.buffered) || to+b.buffered[i+1].rows-from > b.pace.Limit(b.maxRows) {
 			if to > from {
 				c.rows = all.NewSlice(int64(from), int64(to))
 			}

@@ -153,9 +153,13 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 func (s Source) newInbox(req connectors.OpenRequest, schema *arrow.Schema) *inbox {
 	framing := s.framing()
 	framing.Limit = int(cmp.Or(s.MaxBody, defaultBody))
+	if req.Pace != nil {
+		req.MaxRows = 0 // a slow function must not lower the size of the requests that are accepted
+	}
 	return &inbox{
 		schema:  schema,
 		maxRows: cmp.Or(req.MaxRows, 8192),
+		pace:    req.Pace,
 		unpack:  framing.NewUnpacker(),
 		schemas: messaging.NewSchemas(s.format(), ""),
 		batches: s.Records != "",

@@ -24,6 +24,7 @@ type follower struct {
 	source  Source
 	req     connectors.CapturedTable
 	maxRows int
+	pace    connectors.Pace
 	log     *slog.Logger
 
 	table  *lake.Table // nil after a failure
@@ -59,6 +60,7 @@ func newFollower(req connectors.LogRequest, t connectors.CapturedTable, at logPo
 		source:  t.Source.(interface{ settings() Source }).settings(),
 		req:     t,
 		maxRows: req.MaxRows,
+		pace:    req.Pace,
 		log:     cmp.Or(req.Log, slog.New(slog.DiscardHandler)).With("source", t.Name),
 		at:      at,
 		events:  make(chan logEvent, queuedChunks),

@@ -133,7 +133,7 @@ func (s Source) openChanges(req connectors.OpenRequest) (connectors.Reader, erro
 		t.Key, _ = connectors.ChangeKey(req.Described)
 	}
 	r, err := s.newLogReader(connectors.LogRequest{Env: req.Env, Tables: []connectors.CapturedTable{t},
-		MaxRows: req.MaxRows})
+		MaxRows: req.MaxRows, Pace: req.Pace})
 	if err != nil {
 		return nil, err
 	}

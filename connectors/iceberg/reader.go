@@ -94,7 +94,7 @@ func (r *reader) prepare(ctx context.Context, shared *sharedTable) error {
 	}
 	fields, err := newResolver(t, r.req.Described).fields(r.req.Schema.Fields())
 	r.scanner = scan.New(t, &shared.cache)
-	r.options = scan.Options{Fields: fields, Schema: r.req.Schema, MaxRows: r.req.MaxRows,
+	r.options = scan.Options{Fields: fields, Schema: r.req.Schema, MaxRows: r.req.MaxRows, Pace: r.req.Pace,
 		Dictionaries: r.req.Dictionaries, Predicate: r.req.Predicate}
 	return err
 }

@@ -57,7 +57,7 @@ func (f *follower) emitStep(ctx context.Context, diff lake.Diff) error {
 
 func (f *follower) scanOptions(columns []arrow.Field) (scan.Options, error) {
 	fields, err := newResolver(f.table, f.req.Described).fields(columns)
-	return scan.Options{Fields: fields, Schema: arrow.NewSchema(columns, nil), MaxRows: f.maxRows}, err
+	return scan.Options{Fields: fields, Schema: arrow.NewSchema(columns, nil), MaxRows: f.maxRows, Pace: f.pace}, err
 }
 
 // warnOfScans tells the user once that equality deletes make each step read old files.

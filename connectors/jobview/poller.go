@@ -27,6 +27,7 @@ type poller struct {
 	env      connectors.Env
 	tables   []*table
 	maxRows  int
+	pace     connectors.Pace
 	interval time.Duration
 
 	producer *producer // nil until the first successful poll
@@ -41,7 +42,7 @@ type table struct {
 }
 
 func newPoller(req connectors.LogRequest, out *logReader) (*poller, error) {
-	p := &poller{out: out, env: req.Env, maxRows: cmp.Or(req.MaxRows, defaultMaxRows)}
+	p := &poller{out: out, env: req.Env, maxRows: cmp.Or(req.MaxRows, defaultMaxRows), pace: req.Pace}
 	p.env.Log = cmp.Or(p.env.Log, slog.New(slog.DiscardHandler))
 	if p.env.Now == nil {
 		p.env.Now = clock.Real().Now
@@ -104,6 +105,7 @@ func (p *poller) poll(ctx context.Context) error {
 		return err
 	}
 	for {
+		p.follower.SetMaxRows(p.pace.Limit(p.maxRows))
 		step, err := p.follower.Next(ctx)
 		if err != nil {
 			return err

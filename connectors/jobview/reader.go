@@ -130,7 +130,7 @@ func (s Source) Open(_ context.Context, req connectors.OpenRequest) (connectors.
 		Position:  req.Position,
 	}
 	tables := []connectors.CapturedTable{t}
-	r, err := newLogReader(connectors.LogRequest{Env: req.Env, Tables: tables, MaxRows: req.MaxRows})
+	r, err := newLogReader(connectors.LogRequest{Env: req.Env, Tables: tables, MaxRows: req.MaxRows, Pace: req.Pace})
 	if err != nil {
 		return nil, err
 	}

@@ -27,6 +27,7 @@ type reader struct {
 	decode     *decoder
 	decompress *decompressor
 	maxRows    int
+	pace       connectors.Pace
 	skipNull   bool // skip tombstones
 
 	valueSchemas, keySchemas messaging.Schemas
@@ -65,7 +66,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 		r.keySchemas.Note(r.current.key)
 		return err
 	}
-	for rows+len(chunk.Bad) < r.maxRows && r.build.StringBytes()+raw < batch.MaxBytes {
+	for rows+len(chunk.Bad) < r.pace.Limit(r.maxRows) && r.build.StringBytes()+raw < batch.MaxBytes {
 		ok, err := r.next()
 		if err != nil && rows+len(chunk.Bad) > 0 {
 			break // the next call returns the error again

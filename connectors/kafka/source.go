@@ -366,6 +366,7 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 		build:      batch.NewBuilder(req.Schema),
 		decompress: newDecompressor(),
 		maxRows:    cmp.Or(req.MaxRows, defaultRows),
+		pace:       req.Pace,
 		skipNull:   s.SkipTombstones,
 		epoch:      at.epoch,
 		taken:      at.taken,

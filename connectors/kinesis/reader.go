@@ -39,6 +39,7 @@ type reader struct {
 	decoder  formats.Decoder
 	metadata []formats.Column // columns that the reader fills itself
 	maxRows  int
+	pace     connectors.Pace
 
 	at       position
 	reported time.Time     // when the position was last returned
@@ -70,7 +71,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	var c connectors.Chunk
 	rows, raw, moved := 0, 0, false // raw counts the bytes of bad records
 	// Once the position has moved, errors are deferred to the next call so that no rows are lost.
-	for rows+len(c.Bad) < r.maxRows && r.build.StringBytes()+raw < maxChunkBytes {
+	for rows+len(c.Bad) < r.pace.Limit(r.maxRows) && r.build.StringBytes()+raw < maxChunkBytes {
 		if r.record == nil {
 			record, err := r.fetcher.next()
 			if err != nil && !moved {

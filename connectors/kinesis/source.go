@@ -287,6 +287,7 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 		schema:   req.Schema,
 		build:    batch.NewBuilder(req.Schema),
 		maxRows:  cmp.Or(req.MaxRows, 8192),
+		pace:     req.Pace,
 		at:       from,
 		reported: wall.Now(),
 	}

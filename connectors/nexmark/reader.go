@@ -25,6 +25,7 @@ type reader struct {
 	columns  []column
 	assigned assignment
 	maxRows  int
+	pace     connectors.Pace
 	next     int64 // row
 
 	events []int64 // scratch: the event numbers of a chunk
@@ -35,7 +36,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	if err := ctx.Err(); err != nil {
 		return connectors.Chunk{}, err
 	}
-	n := min(int64(r.maxRows), r.assigned.rows-r.next)
+	n := min(int64(r.pace.Limit(r.maxRows)), r.assigned.rows-r.next)
 	if n <= 0 {
 		return connectors.Chunk{}, io.EOF
 	}

@@ -122,7 +122,7 @@ func (s Source) Open(_ context.Context, req connectors.OpenRequest) (connectors.
 		return nil, sabot.WithKind(sabot.Invalid,
 			fmt.Errorf("nexmark: there is no split %q: Splits is %d", req.Split.ID, s.Splits))
 	}
-	r := &reader{gen: newGenerator(s), assigned: newAssignment(s, number), maxRows: req.MaxRows}
+	r := &reader{gen: newGenerator(s), assigned: newAssignment(s, number), maxRows: req.MaxRows, pace: req.Pace}
 	if r.maxRows <= 0 {
 		r.maxRows = defaultRows
 	}

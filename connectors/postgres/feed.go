@@ -40,6 +40,7 @@ type feed struct {
 	slot    string
 	process string
 	maxRows int
+	pace    connectors.Pace
 	log     *slog.Logger
 	tables  []*capture
 
@@ -71,6 +72,7 @@ func newFeed(req connectors.LogRequest) *feed {
 	f := &feed{
 		job:     req.Job,
 		maxRows: cmp.Or(req.MaxRows, defaultRows),
+		pace:    req.Pace,
 		log:     cmp.Or(req.Log, slog.New(slog.DiscardHandler)),
 		out:     make(chan delivery, queueDepth),
 		wake:    func() {},
@@ -188,7 +190,7 @@ func (f *feed) publications(following bool) (names []string) {
 	return names
 }
 
-func (f *feed) full() bool { return f.rows >= f.maxRows || f.bytes >= maxChunkBytes }
+func (f *feed) full() bool { return f.rows >= f.pace.Limit(f.maxRows) || f.bytes >= maxChunkBytes }
 
 // flush delivers the decoded rows with the positions after them.
 func (f *feed) flush(ctx context.Context) error {

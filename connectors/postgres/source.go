@@ -185,7 +185,8 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 
 // logRequest returns the request for a reader of one table.
 func logRequest(req connectors.OpenRequest, table connectors.CapturedTable) connectors.LogRequest {
-	return connectors.LogRequest{Env: req.Env, Tables: []connectors.CapturedTable{table}, MaxRows: req.MaxRows}
+	return connectors.LogRequest{Env: req.Env, Tables: []connectors.CapturedTable{table}, MaxRows: req.MaxRows,
+		Pace: req.Pace}
 }
 
 // OpenLog implements connectors.CaptureSource. The first table provides the connection settings.

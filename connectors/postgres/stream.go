@@ -282,7 +282,7 @@ func (s *logStream) advance(ctx context.Context, at lsn) error {
 	}
 	// Chunks end between transactions where they can, because only there can a checkpoint follow.
 	completesTransaction := s.partial && !s.inTransaction()
-	halfFull := 2*s.rows >= s.maxRows
+	halfFull := 2*s.rows >= s.pace.Limit(s.maxRows)
 	if completesTransaction || (s.due && s.rows > 0) || halfFull {
 		s.due = false
 		return s.flush(ctx)

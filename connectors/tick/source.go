@@ -79,7 +79,7 @@ func (s Source) Open(_ context.Context, req connectors.OpenRequest) (connectors.
 		return nil, sabot.WithKind(sabot.Corrupt, fmt.Errorf("tick: invalid position %q", req.Position))
 	}
 	r := &reader{schema: req.Schema, next: next, now: clockOf(req.Env), maxRows: cmp.Or(req.MaxRows, defaultMax),
-		at: req.Position}
+		at: req.Position, pace: req.Pace}
 	r.due.Store(next(after))
 	return r, nil
 }
@@ -90,6 +90,7 @@ type reader struct {
 	next    schedule
 	now     func() time.Time
 	maxRows int
+	pace    connectors.Pace
 	at      connectors.Position
 	due     atomic.Int64 // the first unread tick; Lag reads it concurrently
 }
@@ -101,7 +102,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	}
 	var ticks []int64
 	due, now := r.due.Load(), r.now().UnixMicro()
-	for ; due <= now && len(ticks) < r.maxRows; due = r.next(due) {
+	for ; due <= now && len(ticks) < r.pace.Limit(r.maxRows); due = r.next(due) {
 		ticks = append(ticks, due)
 	}
 	if len(ticks) == 0 {

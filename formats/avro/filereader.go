@@ -126,6 +126,7 @@ type fileReader struct {
 	changes *debezium.Decoder // replaces plan if it is not nil
 	columns *arrow.Schema
 	maxRows int
+	pace    connectors.Pace
 	build   *batch.Builder
 	cursor  input
 	err     error // sticky, and returned after the rows that precede it
@@ -140,13 +141,16 @@ type fileReader struct {
 	badBytes int
 }
 
+// SetPace implements formats.PacedReader.
+func (r *fileReader) SetPace(pace connectors.Pace) { r.pace = pace }
+
 // Read implements connectors.Reader.
 func (r *fileReader) Read(ctx context.Context) (c connectors.Chunk, err error) {
 	if err := ctx.Err(); err != nil {
 		return c, err
 	}
 	r.rows, r.bad, r.badBytes = 0, nil, 0
-	for r.err == nil && r.rows+len(r.bad) < r.maxRows && r.build.StringBytes()+r.badBytes < batch.MaxBytes {
+	for r.err == nil && r.rows+len(r.bad) < r.pace.Limit(r.maxRows) && r.build.StringBytes()+r.badBytes < batch.MaxBytes {
 		if r.index < r.size && r.changes != nil {
 			r.readChange(ctx)
 		} else if r.index < r.size {

@@ -112,6 +112,9 @@ func (g *rowGroup) close() {
 func (g *rowGroup) next() (arrow.RecordBatch, error) {
 	for g.at < g.rows {
 		n := min(g.step, g.rows-g.at)
+		if g.opts.Pace != nil {
+			n = min(n, int64(g.opts.Pace()))
+		}
 		rec, err := g.decode(n)
 		if errors.Is(err, errMemory) {
 			if n == 1 {

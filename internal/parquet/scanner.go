@@ -17,11 +17,12 @@ const defaultRows = 8192
 
 // ScanOptions configure a scan.
 type ScanOptions struct {
-	Columns      []int // indices in File.Schema, in output order; at least one
-	StartRow     int64 // number of rows to skip
-	MaxRows      int   // per batch; defaults to 8192
-	Dictionaries bool  // string columns may be returned dictionary-encoded
-	Remote       bool  // reads are network requests, so prefer few large reads
+	Columns      []int      // indices in File.Schema, in output order; at least one
+	StartRow     int64      // number of rows to skip
+	MaxRows      int        // per batch; defaults to 8192
+	Pace         func() int // if not nil, a further limit on the rows of the next batch
+	Dictionaries bool       // string columns may be returned dictionary-encoded
+	Remote       bool       // reads are network requests, so prefer few large reads
 
 	// Types, if set, has the type that the caller needs for each of the Columns. Struct fields that
 	// it lacks are not read. The scan converts nothing, and adds no missing fields.

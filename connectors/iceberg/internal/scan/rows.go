@@ -46,8 +46,9 @@ type Options struct {
 	Start int64             // the position of the first row
 	Only  *roaring64.Bitmap // if set, the positions of the rows to return
 
-	MaxRows      int  // per batch; defaults to 8192
-	Dictionaries bool // string columns may be dictionary-encoded
+	MaxRows      int             // per batch; defaults to 8192
+	Pace         connectors.Pace // may lower MaxRows
+	Dictionaries bool            // string columns may be dictionary-encoded
 	// Predicate, if set, decides Batch.Selection.
 	Predicate *connectors.Predicate
 }
@@ -162,6 +163,7 @@ func SchemaOf(fields []ice.NestedField) (*arrow.Schema, error) {
 
 func (r *Rows) scanOptions() parquet.ScanOptions {
 	o := parquet.ScanOptions{StartRow: r.at, MaxRows: r.options.MaxRows, Remote: strings.Contains(r.path, "://")}
+	o.Pace = r.options.Pace
 	for _, b := range r.bindings {
 		if b.index >= 0 {
 			o.Columns, o.Types = append(o.Columns, b.index), append(o.Types, b.needed)
@@ -266,7 +268,7 @@ func (r *Rows) Ended() bool { return r.at >= r.end }
 func (r *Rows) decode() (b Batch, err error) {
 	var stored arrow.RecordBatch
 	var selection []int32
-	n := min(int64(r.options.MaxRows), r.end-r.at)
+	n := min(int64(r.options.Pace.Limit(r.options.MaxRows)), r.end-r.at)
 	if r.scanner != nil {
 		if stored, selection, err = r.scanner.Next(); err != nil {
 			return b, r.explain(err)
