@@ -249,6 +249,10 @@ func (m *Machine) Step(from WorkerID, in *pb.FromWorker, now time.Time) {
 func (m *Machine) updateProgress(w *member, p *pb.Progress, now time.Time) {
 	// A snapshot that keeps spilling is slow, not stuck. A restart would only repeat the same work.
 	if m.open != nil && p.Spills > w.progress.GetSpills() {
+		// Unlike a requested stop, the stop of an idle run can wait.
+		if later := now.Add(m.set.UntilIdle); m.idleStop && later.After(m.stopBy) {
+			m.stopBy = later
+		}
 		m.open.active = now
 	}
 	w.progress = p
