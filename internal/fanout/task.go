@@ -29,7 +29,8 @@ type Task struct {
 	Store  *checkpoint.Store
 	Memory int64 // of the process, in bytes; 0: unlimited
 	// NewWorker returns a worker for the graph of a manifest. It may modify the manifest.
-	NewWorker func(*pb.Manifest) (*worker.Worker, error)
+	// rowQuota is the value for worker.Config.RowQuota.
+	NewWorker func(manifest *pb.Manifest, rowQuota int64) (*worker.Worker, error)
 }
 
 // Serve runs the task that payload describes, and returns the reply for the Invoker. The reply
@@ -63,7 +64,7 @@ func serve(ctx context.Context, t Task, payload []byte) (r reply, err error) {
 		return r, errors.New("the task has no assignment or no checkpoint")
 	}
 	manifest := script[0].GetAssignment().Manifest
-	w, err := t.NewWorker(manifest)
+	w, err := t.NewWorker(manifest, e.Task.Rows)
 	if err != nil {
 		return r, err
 	}

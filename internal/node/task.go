@@ -26,14 +26,14 @@ func (t Task) Run(ctx context.Context, payload []byte) (reply []byte, err error)
 	executor := newExecutor(h, t.Execution)
 	defer executor.close()
 
-	newWorker := func(manifest *pb.Manifest) (*worker.Worker, error) {
+	newWorker := func(manifest *pb.Manifest, rowQuota int64) (*worker.Worker, error) {
 		const name = "task"
 		graph, err := executor.openGraph(name, manifest)
 		if err != nil {
 			return nil, err
 		}
 		startup.RestoreIdleness(manifest, graph.Plan, true, t.Clock.Now())
-		return executor.newWorker(worker.Config{Name: name, RestartFor: MaxOutage}, graph), nil
+		return executor.newWorker(worker.Config{Name: name, RestartFor: MaxOutage, RowQuota: rowQuota}, graph), nil
 	}
 	reply, err = fanout.Serve(ctx, fanout.Task{Store: h.store, Memory: t.Memory, NewWorker: newWorker}, payload)
 	if err != nil {

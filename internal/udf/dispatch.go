@@ -14,18 +14,24 @@ import (
 
 // Dispatcher runs blocking calls in concurrent batches, with retries. It is safe for concurrent use.
 type Dispatcher struct {
+	// Spread makes batches smaller if that keeps more calls in progress. Set it before the first use.
+	Spread bool
+
 	size  int
 	slots chan struct{} // a semaphore
 }
 
 // NewDispatcher limits the items of a batch, and the batches in progress.
 func NewDispatcher(size, concurrency int) *Dispatcher {
-	return &Dispatcher{size, make(chan struct{}, concurrency)}
+	return &Dispatcher{size: size, slots: make(chan struct{}, concurrency)}
 }
 
 // InFlight returns a value for External.InFlight. With several rounds of calls, a slow one leaves
 // few slots idle.
 func (d *Dispatcher) InFlight() int { return 4 * d.size * cap(d.slots) }
+
+// Concurrency returns a value for External.Concurrency.
+func (d *Dispatcher) Concurrency() int { return cap(d.slots) }
 
 // FatalError is the failure of a call that no item is to blame for, and that a retry will not fix.
 type FatalError struct{ Err error }
@@ -45,6 +51,7 @@ func (d *Dispatcher) Run(ctx context.Context, items []int32, call func(context.C
 	var run func(part []int32)
 	run = func(part []int32) {
 		err := retry(ctx, func() error { return call(ctx, part) })
+		ReportProgress(ctx)
 		fatal, isFatal := errors.AsType[FatalError](err)
 		switch half := len(part) / 2; {
 		case err == nil: // call has stored the results
@@ -61,8 +68,12 @@ func (d *Dispatcher) Run(ctx context.Context, items []int32, call func(context.C
 			bad[part[0]] = err.Error()
 		}
 	}
+	size := d.size
+	if d.Spread {
+		size = min(size, max(1, (len(items)+cap(d.slots)-1)/cap(d.slots)))
+	}
 	var calls sync.WaitGroup
-	for part := range slices.Chunk(items, d.size) {
+	for part := range slices.Chunk(items, size) {
 		select {
 		case d.slots <- struct{}{}:
 		case <-ctx.Done():

@@ -13,9 +13,10 @@ type External struct {
 	// ID is the name with a digest of all that determines the answers. It holds no secret.
 	ID        string
 	Immutable bool // equal arguments always get the same answer
-	// InFlight is the number of rows that the function can be expected to answer within a few
-	// seconds. Sources read no more at a time, so that barriers are not held up.
+	// InFlight is the most rows that sources read at a time, however fast the function is.
 	InFlight int
+	// Concurrency is the number of rows that take no longer than a single row. Zero means 1.
+	Concurrency int
 	Caller
 }
 
@@ -28,6 +29,21 @@ type Caller interface {
 	// Call returns an answer for each row of arguments, which is the physical value of a struct; see
 	// types.Elements. It retries transient failures itself, because an error restarts the lanes.
 	Call(ctx context.Context, arguments []string) ([]Answer, error)
+}
+
+type progressKey struct{}
+
+// WithProgress returns a context under which Caller.Call calls report, from any goroutine, whenever
+// some of its rows have been answered.
+func WithProgress(ctx context.Context, report func()) context.Context {
+	return context.WithValue(ctx, progressKey{}, report)
+}
+
+// ReportProgress calls the function from WithProgress, if any.
+func ReportProgress(ctx context.Context) {
+	if report, ok := ctx.Value(progressKey{}).(func()); ok {
+		report()
+	}
 }
 
 // Answer is the outcome of a call for one row.

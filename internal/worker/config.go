@@ -43,6 +43,9 @@ type Config struct {
 	OnState func(StateStats)
 	// Hold makes the sources wait until a snapshot releases them.
 	Hold bool
+	// RowQuota, unless it is 0, pauses the sources of a job with external calls for good after that many
+	// rows. A task has no backpressure from later waves, and reads hours of calls between two heartbeats.
+	RowQuota int64
 	// Overdue is set when the run has only the time for its last checkpoint left. May be nil.
 	Overdue *atomic.Bool
 	// Observe receives the duration of each snapshot phase, on any goroutine. May be nil.
@@ -141,6 +144,7 @@ func (r *resources) lanes(manifest *pb.Manifest) lane.Options {
 		Rate:      r.cfg.Rate,
 		FailOnBad: r.cfg.FailOnBad,
 		Hold:      r.cfg.Hold,
+		RowQuota:  r.cfg.RowQuota,
 		Overdue:   r.cfg.Overdue,
 		Memory:    r.memory,
 		Transport: transport{r, manifest.Term, manifest.Generation},

@@ -62,7 +62,8 @@ func BatchFunction[In, Out any](s *Script, name string, f func(context.Context, 
 	function := &binder.Function{CreateFunction: c, Arguments: types.StructOf(in.Fields()...), Result: out.Field(0).Type}
 	declared.Externalize(function, opt.Version)
 	calls := udf.NewDispatcher(max(1, cmp.Or(opt.Rows, 100)), max(1, cmp.Or(opt.Concurrency, 8)))
-	function.External.InFlight = calls.InFlight()
+	calls.Spread = true
+	function.External.InFlight, function.External.Concurrency = calls.InFlight(), calls.Concurrency()
 	function.External.Caller = batchCaller[In, Out]{f, arrow.NewSchema(function.Arguments.Fields(), nil), calls}
 	if err := s.addFunction(function); err != nil {
 		s.job.Problem("function "+name, errors.New("the script already has this function"))

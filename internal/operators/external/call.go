@@ -103,7 +103,7 @@ func (c *caller) call(rows []int32) (answers []udf.Answer, err error) {
 	for k, i := range rows {
 		arguments[k] = c.arguments.String(int(i))
 	}
-	// The lane takes each part that completes as a sign of progress.
+	// Parts bound the size of the requests to an interpreter, and the memory for their responses.
 	for part := range slices.Chunk(arguments, c.function.InFlight) {
 		err := c.lane.External(func(ctx context.Context, _ connectors.Env, shared connectors.SharedClientFunc) error {
 			if _, err := shared("function", func() (io.Closer, error) { return c.function.Hold(), nil }); err != nil {

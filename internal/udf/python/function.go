@@ -79,6 +79,7 @@ func (f *Function) Call(ctx context.Context, arguments []string) ([]udf.Answer, 
 			}
 			return err
 		})
+		udf.ReportProgress(ctx)
 		switch {
 		case err != nil:
 			return nil, err

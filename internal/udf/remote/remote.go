@@ -48,8 +48,9 @@ type Function struct {
 	client *http.Client
 	calls  *udf.Dispatcher
 
-	mu   sync.Mutex
-	next time.Time // when the next request may start
+	mu     sync.Mutex
+	next   time.Time // when the next request may start
+	resume time.Time // when the last Retry-After ends
 }
 
 // New checks the options. It does no I/O.
@@ -64,11 +65,13 @@ func New(opt Options) (*Function, error) {
 		MaxIdleConnsPerHost: opt.Concurrency,
 		IdleConnTimeout:     time.Minute,
 	}
+	calls := udf.NewDispatcher(max(1, opt.Rows), opt.Concurrency)
+	calls.Spread = opt.Spacing == 0 // under a rate limit, more requests take longer
 	return &Function{
 		opt:    opt,
 		server: u.Scheme + "://" + u.Host,
 		client: &http.Client{Transport: transport, CheckRedirect: redirect.Check, Timeout: cmp.Or(opt.Timeout, 30*time.Second)},
-		calls:  udf.NewDispatcher(max(1, opt.Rows), opt.Concurrency),
+		calls:  calls,
 	}, nil
 }
 
@@ -79,6 +82,9 @@ func (f *Function) InFlight() int {
 	}
 	return min(f.calls.InFlight(), max(1, int(time.Second/f.opt.Spacing))*max(1, f.opt.Rows))
 }
+
+// Concurrency returns the value for udf.External.Concurrency.
+func (f *Function) Concurrency() int { return f.calls.Concurrency() }
 
 // Check implements udf.Caller. It sends nothing, because a request may cost money.
 func (f *Function) Check(context.Context) error {
@@ -196,15 +202,29 @@ func (f *Function) unreachable(err error) error {
 
 // awaitTurn applies the rate limit and any Retry-After.
 func (f *Function) awaitTurn(ctx context.Context) error {
-	f.mu.Lock()
-	now := clock.Real().Now()
-	wait := max(0, f.next.Sub(now))
-	f.next = now.Add(wait + f.opt.Spacing)
-	f.mu.Unlock()
-	if wait == 0 {
-		return nil
+	for wait := f.reserveTurn(); wait > 0; wait = f.reserveTurn() {
+		// A Retry-After that arrives during the wait cancels the turn.
+		if err := clock.Real().Sleep(ctx, wait); err != nil || !f.isPostponed() {
+			return err
+		}
 	}
-	return clock.Real().Sleep(ctx, wait)
+	return nil
+}
+
+// reserveTurn returns the time until the caller may send a request.
+func (f *Function) reserveTurn() time.Duration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	now := clock.Real().Now()
+	wait := max(0, f.next.Sub(now), f.resume.Sub(now))
+	f.next = now.Add(wait + f.opt.Spacing)
+	return wait
+}
+
+func (f *Function) isPostponed() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return clock.Real().Now().Before(f.resume)
 }
 
 // postpone delays all further requests by a Retry-After header, which has seconds or a date.
@@ -216,7 +236,7 @@ func (f *Function) postpone(retryAfter string) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if until := now.Add(min(wait, maxRetryAfter)); until.After(f.next) {
-		f.next = until
+	if until := now.Add(min(wait, maxRetryAfter)); until.After(f.resume) {
+		f.resume = until
 	}
 }

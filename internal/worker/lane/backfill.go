@@ -62,7 +62,7 @@ func (l *keyedLane) backfill(hasInput bool) (stepped bool, err error) {
 		return false, err
 	}
 	now := l.clock.Now()
-	n.pace.adapt(n.counts.out-emitted, now.Sub(began))
+	n.pace.adapt(n.counts.out - emitted)
 	l.backfillAt = now.Add(now.Sub(began))
 	l.dirty.Store(true)
 	if !n.unfinished() {

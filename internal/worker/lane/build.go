@@ -60,6 +60,14 @@ func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) 
 			cfg.Stages = append(cfg.Stages, b.planSources(st))
 		}
 	}
+	lanes := 1
+	for _, st := range b.stages {
+		lanes = max(lanes, st.n)
+	}
+	b.pacer = newCallPacer(opt.Graph, lanes, opt.RowQuota, opt.Clock)
+	if b.pacer != nil {
+		s.progress.quota = opt.RowQuota
+	}
 	b.gate = newGate(opt.Graph.Plan, &s.manifest, b.stages[0].n)
 	s.exchange = exchange.New(cfg, manifest)
 	for _, st := range opt.Graph.Stages {
@@ -84,6 +92,7 @@ type builder struct {
 	limit     *limiter
 	align     *aligner
 	gate      *gate
+	pacer     *callPacer              // nil if the job calls no external function
 	peers     map[string]*sourcePeers // by source
 }
 
@@ -163,7 +172,7 @@ func (b *builder) exchangeInput(in *planner.Input) exchange.Input {
 // queueBytes sizes the inbox queues so that together they use at most a quarter of the state
 // budget.
 func (b *builder) queueBytes(queuesInStage int) int64 {
-	if rowsInFlight(b.opt.Graph) > 0 {
+	if b.pacer != nil { // a barrier waits for all queued rows
 		return 1
 	}
 	if b.opt.Memory == nil {
@@ -223,9 +232,6 @@ func (b *builder) env() connectors.Env {
 // openRequest returns the fields that all readers of a lane have in common.
 func (b *builder) openRequest() connectors.OpenRequest {
 	req := connectors.OpenRequest{Env: b.env(), MaxRows: chunkRows(b.opt.Rate)}
-	if rows := rowsInFlight(b.opt.Graph); rows > 0 {
-		req.MaxRows = min(req.MaxRows, rows)
-	}
 	if b.opt.Memory != nil {
 		req.BufferBytes = max(1<<20, b.opt.Memory.Limit()*2/5/int64(max(1, len(b.manifest.Sources))))
 		// Each stage that gets the rows has its own buffers for them.
@@ -271,7 +277,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 		}
 		l.summary = l.summaryAtBarrier
 		if i == 0 && b.opt.Bucket != nil {
-			l.replay = newReplayer(b.opt.Bucket, &b.set.manifest, b.set.group, l)
+			l.replay = newReplayer(b.opt.Bucket, &b.set.manifest, b.set.group, l, b.pacer)
 		}
 		b.set.sources = append(b.set.sources, l)
 		heads, err := b.wire(ctx, st, &l.lane)
@@ -334,6 +340,7 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 			spec:         src.Spec.Source,
 			impl:         impl,
 			recorder:     newRecorder(src),
+			pacer:        b.pacer.of(src),
 			sharedClient: b.set.clients.Of(src.Spec.Name),
 			schema:       src.Out.Columns,
 			where:        src.Where,

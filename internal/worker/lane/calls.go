@@ -1,51 +1,193 @@
 package lane
 
 import (
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/udf"
+	"github.com/sabot-stream/sabot/plan"
 )
-
-// rowsInFlight returns the least udf.External.InFlight of a job, or 0 if it calls no such function.
-// A barrier waits for all rows ahead of it, so sources then read that few rows at a time, and queues
-// hold one batch.
-func rowsInFlight(g *planner.Graph) (rows int) {
-	for _, n := range g.Nodes {
-		if f, _ := n.Spec.Impl.(*udf.External); f != nil && (rows == 0 || f.InFlight < rows) {
-			rows = f.InFlight
-		}
-	}
-	return rows
-}
-
-// replayPace keeps the steps of a backfill short if its rows may wait for slow calls. As in TCP's slow
-// start, the range of hashes doubles for as long as steps are fast.
-type replayPace struct {
-	operator.Replayer
-	span uint64 // of the next step
-	rows int64  // see rowsInFlight; 0: steps are not limited
-}
 
 const (
-	firstSpan = 1 << 10 // of 2^32
-	fastStep  = 200 * time.Millisecond
+	// chunkTime is the target for the calls that one chunk causes. About roundChunks chunks fit between a
+	// reader and a call, so a barrier waits for their product.
+	chunkTime   = 800 * time.Millisecond
+	roundChunks = 8
+	// quietRound ends a round whose rows cause few calls or none, as behind a selective filter.
+	quietRound  = 250 * time.Millisecond
+	maxGrowth   = 2.0 // per round
+	quotaChunks = 256 // in Options.RowQuota, at first
 )
+
+// callPacer sizes the chunks of sources by the measured duration of external calls, because a barrier
+// waits for all rows ahead of it. It is safe for concurrent use.
+//
+// This is delay-based congestion control, as in TCP Vegas. The size starts small and shrinks after any
+// slow call. It grows only after a round of full chunks, when the calls reflect the current size.
+type callPacer struct {
+	clock       clock.Clock
+	feeds       map[int]bool  // by node id: its rows lead directly to calls
+	least, most int           // bounds of rows
+	target      time.Duration // for one call
+	rows        atomic.Int64  // in a chunk
+
+	mu      sync.Mutex
+	latency map[int]time.Duration // by node id: the duration of a call with few rows
+	active  int                   // calls in progress
+	round   paceRound
+}
+
+// paceRound holds the measurements for one size of chunks.
+type paceRound struct {
+	began    time.Time
+	size     int64
+	read     int64 // rows in full chunks
+	calls    int
+	headroom float64 // the factor by which the slowest call could have been longer
+}
+
+// newCallPacer returns nil if the job calls no external function. No stage has more than the given lanes.
+func newCallPacer(g *planner.Graph, lanes int, quota int64, c clock.Clock) *callPacer {
+	p := &callPacer{clock: c, feeds: map[int]bool{}, least: math.MaxInt, most: math.MaxInt}
+	for _, n := range slices.Backward(g.Nodes) { // consumers first
+		f, isCall := n.Spec.Impl.(*udf.External)
+		if isCall {
+			busy := max(1, f.Concurrency)
+			if n.Stage > 1 && busy > 1 { // a second shuffle splits each lane's share of a chunk again
+				busy *= lanes
+			}
+			p.least, p.most = min(p.least, busy, f.InFlight), min(p.most, f.InFlight)
+		}
+		// The output of these does not depend on the size of the chunks.
+		buffers := n.Spec.Kind == plan.KindAggregate || n.Spec.Kind == plan.KindFinal
+		if isCall || (p.feeds[n.Spec.ID] && !buffers) {
+			for _, in := range n.Spec.Inputs {
+				p.feeds[in] = true
+			}
+		}
+	}
+	if len(p.feeds) == 0 {
+		return nil
+	}
+	p.target = chunkTime / time.Duration(lanes) // a lane gets a part of a chunk from each of its producers
+	p.latency = map[int]time.Duration{}
+	// A task may see no calls, but its quota follows the rate that the invocation has measured.
+	p.rows.Store(min(max(int64(p.least), quota/quotaChunks), int64(p.most)))
+	p.beginRound()
+	return p
+}
+
+// of returns p if it applies to the rows of n, and otherwise nil. p may be nil.
+func (p *callPacer) of(n *planner.Node) *callPacer {
+	if p == nil || !p.feeds[n.Spec.ID] {
+		return nil
+	}
+	return p
+}
+
+// pacerOf returns the pacer for splits that share a reader, or nil.
+func pacerOf(splits []*activeSplit) *callPacer {
+	for _, s := range splits {
+		if s.in.pacer != nil {
+			return s.in.pacer
+		}
+	}
+	return nil
+}
+
+// limits returns the fixed and the changing limit for a reader. p may be nil.
+func (p *callPacer) limits(maxRows int) (int, connectors.Pace) {
+	if p == nil {
+		return maxRows, nil
+	}
+	return min(maxRows, p.most), func() int { return int(p.rows.Load()) }
+}
+
+// read records a chunk. p may be nil.
+func (p *callPacer) read(rows int64) {
+	if p == nil || 2*rows < p.rows.Load() { // a trickle does not show how long a full chunk takes
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r, size := &p.round, p.rows.Load()
+	r.read += min(rows, size)
+	if r.read < roundChunks*size {
+		return
+	}
+	isQuiet := p.active == 0 && p.clock.Now().Sub(r.began) >= quietRound
+	if r.calls >= roundChunks || isQuiet {
+		p.resize()
+		p.beginRound()
+	}
+}
+
+// startCall measures a call of a node, until end is called.
+func (p *callPacer) startCall(node int) (end func()) {
+	began := p.clock.Now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.active++
+	return func() {
+		took := p.clock.Now().Sub(began)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.active--
+		if took < p.latency[node] || p.rows.Load() == int64(p.least) {
+			p.latency[node] = took
+		}
+		// If a service is slow regardless of the rows, smaller chunks would only lose throughput.
+		allowed := max(p.target, p.latency[node]*3/2)
+		p.round.calls++
+		p.round.headroom = min(p.round.headroom, float64(allowed)/float64(max(1, took)))
+		if p.round.headroom < 1 {
+			p.resize()
+		}
+	}
+}
+
+func (p *callPacer) resize() {
+	rows := int(float64(p.round.size)*p.round.headroom + 0.5)
+	p.rows.Store(int64(min(max(rows, p.least), p.most)))
+}
+
+func (p *callPacer) beginRound() {
+	p.round = paceRound{began: p.clock.Now(), size: p.rows.Load(), headroom: maxGrowth}
+}
+
+// replayPace sizes the steps of a backfill like the chunks of a source, by their range of hashes.
+type replayPace struct {
+	operator.Replayer
+	span  uint64     // of the next step
+	pacer *callPacer // nil: steps are not limited
+}
+
+const firstSpan = 1 << 10 // of 2^32
 
 // Replay implements operator.Replayer.
 func (p *replayPace) Replay(lo, hi uint64, out operator.Collector) (uint64, error) {
-	if p.rows > 0 {
+	if p.pacer != nil {
 		hi = min(hi, lo+p.span)
 	}
 	return p.Replayer.Replay(lo, hi, out)
 }
 
-// adapt takes the outcome of a step.
-func (p *replayPace) adapt(rows int64, took time.Duration) {
-	if took < fastStep || 2*rows < p.rows {
+// adapt takes the number of rows that a step has emitted.
+func (p *replayPace) adapt(rows int64) {
+	if p.pacer == nil {
+		return
+	}
+	p.pacer.read(rows)
+	if want := p.pacer.rows.Load(); 2*rows < want {
 		p.span = min(2*p.span, 1<<32)
-	} else if rows > p.rows {
+	} else if rows > want {
 		p.span = max(p.span/2, 1)
 	}
 }

@@ -51,9 +51,10 @@ func (l *sourceLane) openLogs() error {
 		for _, s := range c.splits {
 			tables = append(tables, s.capturedTable())
 		}
+		req := connectors.LogRequest{Env: l.request.Env, Tables: tables}
+		req.MaxRows, req.Pace = pacerOf(c.splits).limits(l.request.MaxRows)
 		var err error
-		if c.reader, err = tables[0].Source.OpenLog(connectors.LogRequest{Env: l.request.Env, Tables: tables,
-			MaxRows: l.request.MaxRows}); err != nil {
+		if c.reader, err = tables[0].Source.OpenLog(req); err != nil {
 			return fmt.Errorf("open the change log of source %q: %w", tables[0].Name, err)
 		}
 		// Reading any of the splits reads all, so it suffices that the reader wakes the last one.
@@ -141,6 +142,7 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 		if c.pending, err = c.reader.Read(ctx); err != nil {
 			return c.advise(err)
 		}
+		pacerOf(c.splits).read(recordsIn(c.pending...))
 		for i, s := range c.splits {
 			if err := s.in.attachChanges(&c.pending[i]); err != nil {
 				return err
@@ -256,7 +258,7 @@ func (l *sourceLane) finishTransactions(ctx context.Context) error {
 	if l.snapshots.hold.Load() {
 		timeout = stoppingTimeout
 	}
-	for ctx.Err() == nil && !l.backpressure.blocked() && l.clock.Now().Sub(began) < timeout &&
+	for ctx.Err() == nil && !l.blocked() && l.clock.Now().Sub(began) < timeout &&
 		(l.overdue == nil || !l.overdue.Load()) {
 		c := l.openTransaction()
 		if c == nil {

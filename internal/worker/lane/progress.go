@@ -8,6 +8,7 @@ import (
 type progress struct {
 	rows   atomic.Int64  // read since the group started
 	spills atomic.Uint64 // packs uploaded ahead of their snapshots, and completed batches of calls
+	quota  int64         // of rows; 0: none
 	lanes  int64         // source lanes; set before they run
 	done   atomic.Int64  // source lanes that have reached the end of input
 	fresh  atomic.Bool   // the worker has been notified of rows since the last snapshot
@@ -19,10 +20,12 @@ func newProgress(notify func()) *progress { return &progress{notify: notify} }
 // read counts rows. The first rows after a snapshot trigger a heartbeat to schedule the next one.
 func (p *progress) read(n int64) {
 	p.rows.Add(n)
-	if !p.fresh.Swap(true) {
+	if !p.fresh.Swap(true) || p.quotaReached() {
 		p.notify()
 	}
 }
+
+func (p *progress) quotaReached() bool { return p.quota > 0 && p.rows.Load() >= p.quota }
 
 func (p *progress) laneEnded() {
 	p.done.Add(1)

@@ -36,6 +36,7 @@ type replayer struct {
 	bucket   objstore.Bucket
 	manifest *atomic.Pointer[pb.Manifest]
 	group    uint32
+	pacer    *callPacer // may be nil
 	arrived  atomic.Pointer[polledRequest]
 
 	request  *deadletter.Request // nil: none is in progress
@@ -50,8 +51,9 @@ type polledRequest struct {
 	at *pb.Replay
 }
 
-func newReplayer(b objstore.Bucket, manifest *atomic.Pointer[pb.Manifest], group uint32, l *sourceLane) *replayer {
-	return &replayer{lane: l, bucket: b, manifest: manifest, group: group}
+func newReplayer(b objstore.Bucket, manifest *atomic.Pointer[pb.Manifest], group uint32, l *sourceLane,
+	pacer *callPacer) *replayer {
+	return &replayer{lane: l, bucket: b, manifest: manifest, group: group, pacer: pacer}
 }
 
 func (r *replayer) store() deadletter.Store {
@@ -139,7 +141,10 @@ func (r *replayer) step(ctx context.Context) (err error) {
 			return nil
 		}
 	}
-	letters, lines := nextLetters(r.lines[min(int(at.Line), len(r.lines)):])
+	rest := r.lines[min(int(at.Line), len(r.lines)):]
+	most, pace := r.pacer.limits(len(rest))
+	letters, lines := nextLetters(rest[:pace.Limit(most)])
+	r.pacer.read(int64(len(letters)))
 	kept := l.dead.kept
 	if err := r.replay(ctx, letters); err != nil {
 		return err

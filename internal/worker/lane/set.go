@@ -34,6 +34,7 @@ type Options struct {
 	Rate      int                 // rows per second, for all sources together; 0: unlimited
 	FailOnBad bool                // stop at the first bad record
 	Hold      bool                // the sources wait until a snapshot releases them
+	RowQuota  int64               // as in worker.Config
 	Overdue   *atomic.Bool        // set when the run must end soon; may be nil
 	Memory    *objstate.Memory    // bounds the keyed state in memory; nil: unbounded
 	Transport exchange.Transport  // connects the group with others; may be nil if there are none

@@ -70,6 +70,7 @@ func (l *sourceLane) nextChunk(ctx context.Context, s *activeSplit) (connectors.
 		return connectors.Chunk{}, fmt.Errorf("read split %q of source %q after position %q: %w",
 			s.id, s.in.name, s.position, err)
 	}
+	s.pacer().read(recordsIn(chunk))
 	return chunk, nil
 }
 
@@ -108,6 +109,17 @@ func (l *sourceLane) receive(s *activeSplit, chunk connectors.Chunk, err error) 
 	return l.consume(s, chunk)
 }
 
+// recordsIn counts the rows and the bad records of chunks.
+func recordsIn(chunks ...connectors.Chunk) (n int64) {
+	for _, c := range chunks {
+		n += int64(len(c.Bad))
+		if c.Rows != nil {
+			n += c.Rows.NumRows()
+		}
+	}
+	return n
+}
+
 // consume processes and releases a chunk, and advances the split's position and watermark.
 func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 	for _, bad := range chunk.Bad {
@@ -118,10 +130,7 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 	s.in.counts.dead += int64(len(chunk.Bad))
 	l.unknown(s.in, chunk.Unknown)
 	l.removed(s.in, chunk.Removed)
-	n := int64(len(chunk.Bad))
-	if chunk.Rows != nil {
-		n += chunk.Rows.NumRows()
-	}
+	n := recordsIn(chunk)
 	// No rows and no new position: the split is empty for now.
 	now := l.clock.Now()
 	if n == 0 && (chunk.After == "" || chunk.After == s.position) {

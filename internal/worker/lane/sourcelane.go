@@ -61,6 +61,9 @@ type replayHook interface {
 
 func (l *sourceLane) replaying() bool { return l.replay != nil && !l.ended && l.replay.active() }
 
+// blocked reports whether the lane must read no more before a snapshot.
+func (l *sourceLane) blocked() bool { return l.backpressure.blocked() || l.progress.quotaReached() }
+
 // run reads until the context ends, which the failure of any lane causes.
 func (l *sourceLane) run(ctx context.Context) (err error) {
 	defer func() {
@@ -124,7 +127,7 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 		// Pause at the end of input, under backpressure, and during a hold.
 		now := l.clock.Now()
 		s, watermark := l.next(now)
-		full, over := l.backpressure.blocked(), s == nil && l.over() && !l.replaying()
+		full, over := l.blocked(), s == nil && l.over() && !l.replaying()
 		if over || full || l.snapshots.hold.Load() {
 			if over {
 				if err := l.finish(); err != nil {

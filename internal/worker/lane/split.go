@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -42,6 +43,7 @@ type sourceInput struct {
 	watermarks   plan.Watermarks
 	where        *plan.Expr // pushed-down predicate; may be nil
 	recorder     *recorder
+	pacer        *callPacer // nil if its rows wait for no calls
 	flow         *Counter
 	to           []target
 	sent         base.Time // watermark sent last
@@ -220,6 +222,9 @@ func (s *activeSplit) noteEmpty(now time.Time) (nothing bool) {
 	return nothing
 }
 
+// pacer returns the pacer of the split's reader, which its twins may share, or nil.
+func (s *activeSplit) pacer() *callPacer { return cmp.Or(s.in.pacer, pacerOf(s.twins)) }
+
 // open opens the split at its position.
 func (s *activeSplit) open(ctx context.Context, req connectors.OpenRequest, wake chan struct{}) error {
 	req = s.in.request(req, s.split)
@@ -232,6 +237,7 @@ func (s *activeSplit) open(ctx context.Context, req connectors.OpenRequest, wake
 	if s.in.shared != nil { // a twin may share this reader later
 		req = s.in.shared.widen(req)
 	}
+	req.MaxRows, req.Pace = s.pacer().limits(req.MaxRows)
 	r, err := s.in.impl.Open(ctx, req)
 	if err != nil {
 		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.name, err)

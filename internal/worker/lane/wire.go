@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/timers"
@@ -129,6 +130,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		instant, _ := node.now(b.set.snapshots, l.passed)
 		return instant
 	}
+	progressed := func() { b.set.progress.spills.Add(1) } // a snapshot that waits for calls is slow, not stuck
 	op, err := kind.Open(&n.Node, operator.Lane{
 		Log:         log,
 		Input:       func(in int) operator.Operator { return l.operator(b.opt.Graph.Nodes[spec.Inputs[in]].Spec.Name) },
@@ -142,8 +144,11 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		// A preview has no result table in which to keep them.
 		KeepsDuplicates: b.opt.tap == nil && (spec.Publishes() || slices.ContainsFunc(n.Consumers, publishes)),
 		External: func(f func(context.Context, connectors.Env, connectors.SharedClientFunc) error) error {
-			defer b.set.progress.spills.Add(1) // a snapshot that waits for calls is slow, not stuck
-			return f(ctx, b.env(), b.set.clients.Of(spec.Name))
+			defer progressed()
+			if spec.Call != nil {
+				defer b.pacer.startCall(spec.ID)()
+			}
+			return f(udf.WithProgress(ctx, progressed), b.env(), b.set.clients.Of(spec.Name))
 		},
 	})
 	if err != nil {
@@ -159,7 +164,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	}
 	if len(unreplayed) > 0 {
 		of := b.opt.Graph.Nodes[spec.Inputs[0]].Spec.Name
-		pace := &replayPace{span: firstSpan, rows: int64(rowsInFlight(b.opt.Graph))}
+		pace := &replayPace{span: firstSpan, pacer: b.pacer.of(n)}
 		l.backfills = append(l.backfills, backfillNode{node, of, &b.set.manifest, b.gate, pace})
 	}
 	if n.Out.Late {

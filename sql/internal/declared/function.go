@@ -180,7 +180,8 @@ func overHTTP(f *binder.Function, o *Options) {
 		return
 	}
 	Externalize(f, version)
-	f.External.Caller, f.External.InFlight = service, service.InFlight()
+	f.External.Caller = service
+	f.External.InFlight, f.External.Concurrency = service.InFlight(), service.Concurrency()
 }
 
 // spacingOf converts a rate such as 50/s to the time between two requests.
