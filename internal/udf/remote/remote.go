@@ -44,7 +44,7 @@ const (
 // Function is a udf.Caller. Its limits apply to all lanes of a process together.
 type Function struct {
 	opt    Options
-	server string // the URL without its secrets
+	server string // the URL without its secrets; empty if it depends on an unset variable
 	client *http.Client
 	calls  *udf.Dispatcher
 
@@ -56,7 +56,10 @@ type Function struct {
 // New checks the options. It does no I/O.
 func New(opt Options) (*Function, error) {
 	u, err := url.Parse(opt.URL)
-	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
+	server := ""
+	if err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https") {
+		server = u.Scheme + "://" + u.Host
+	} else if !strings.Contains(opt.URL, "${") { // a test need not set the variables of an unused function
 		return nil, errors.New("an HTTP function needs a URL, as in WITH (url = 'https://example.com/classify')")
 	}
 	opt.Concurrency = cmp.Or(opt.Concurrency, 8)
@@ -69,7 +72,7 @@ func New(opt Options) (*Function, error) {
 	calls.Spread = opt.Spacing == 0 // under a rate limit, more requests take longer
 	return &Function{
 		opt:    opt,
-		server: u.Scheme + "://" + u.Host,
+		server: server,
 		client: &http.Client{Transport: transport, CheckRedirect: redirect.Check, Timeout: cmp.Or(opt.Timeout, 30*time.Second)},
 		calls:  calls,
 	}, nil
@@ -88,6 +91,10 @@ func (f *Function) Concurrency() int { return f.calls.Concurrency() }
 
 // Check implements udf.Caller. It sends nothing, because a request may cost money.
 func (f *Function) Check(context.Context) error {
+	if f.server == "" {
+		return base.WithKind(base.Invalid, errors.New("its URL has a variable without a value: set it, or replace "+
+			"the function in the test"))
+	}
 	_, err := f.header()
 	return err
 }
