@@ -264,3 +264,31 @@ func BenchmarkSlowService(b *testing.B) {
 	}
 	b.ReportMetric(float64(b.N*rows)/b.Elapsed().Seconds(), "rows/s")
 }
+
+func TestFunctionsInOtherConstructs(t *testing.T) {
+	db := sql.Open(sql.Options{})
+	defer db.Close()
+	session := db.Session()
+	runOnce(t, session, service(t, "", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, 2) })+`
+		create table t as select 1 a;
+		create function ask(x int) returns int return model(to_jsonb(x))::int;
+		create function length(x int) returns int return 7;
+		create function array_sort(x anyarray) returns int language sql as 'select 7';
+		create function thrice(x int) returns bigint language sql as 'select sum(x) from generate_series(1, 3)'`)
+	const match = "select * from t match_recognize (order by a measures %s as m pattern (x) define x as %s > 0)"
+	const count = "c(i) as (select 1 union all select i + 1 from c%s) select max(i) from c"
+	for _, c := range []struct{ query, want string }{
+		{"select length('12'), length(12), array_sort(array[1])", "\n2,7,7\n"},
+		{"select thrice(a + 2), thrice(ask(a)) from t", "\n9,6\n"},
+		{fmt.Sprintf(match, "ask(x.a)", "a"), "m\n2\n"},
+		{fmt.Sprintf(match, "a", "ask(a)"), "a column of the input"},
+		{fmt.Sprintf(match, "sum(ask(a))", "a"), "a column of the input"},
+		{fmt.Sprintf("with recursive "+count, " where i < ask(i)"), "max\n2\n"},
+		{fmt.Sprintf("with recursive q(n) as (select ask(1)), "+count, ", q where i < n"), "IMMUTABLE"},
+		{fmt.Sprintf("select (with recursive "+count+") from (select ask(1) n) q", " where i < n"), "IMMUTABLE"},
+	} {
+		if got := runOnce(t, session, c.query); !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q", c.query, got, c.want)
+		}
+	}
+}

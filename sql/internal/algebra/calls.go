@@ -11,6 +11,20 @@ import (
 
 func callsExternal(n *Node) bool { return slices.ContainsFunc(n.Exprs, plan.Expr.CallsExternal) }
 
+// Calls reports whether n or a node below it calls the external function with the given ID.
+func (n *Node) Calls(id string) bool {
+	var calls func(plan.Expr) bool
+	calls = func(e plan.Expr) bool {
+		if e.Func == plan.External {
+			if called, _, _ := e.ExternalParts(); called == id {
+				return true
+			}
+		}
+		return slices.ContainsFunc(e.Args, calls)
+	}
+	return slices.ContainsFunc(postorder(n), func(n *Node) bool { return slices.ContainsFunc(n.Exprs, calls) })
+}
+
 // liftCalls moves the external calls of a node into projections below it.
 func (o *optimizer) liftCalls(n *Node) *Node {
 	switch {

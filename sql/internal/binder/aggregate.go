@@ -79,7 +79,8 @@ func (k *block) aggregateCall(tree *parser.Call) plan.Expr {
 func (k *block) ownerOf(tree *parser.Call, c call) *block {
 	owner := k
 	columns, subqueries := k.inputsOf(algebra.ColumnsOf(c.exprs()...))
-	for s := k.scope; s != nil; s = s.outer {
+	// In the body of a function, a parameter counts as a constant.
+	for s := k.scope; s != nil && s.function == nil; s = s.outer {
 		if o := s.block; o != nil && slices.ContainsFunc(columns, func(c string) bool {
 			return o.input.Has(c) || o.deferred[c] != nil
 		}) {

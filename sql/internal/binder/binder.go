@@ -134,6 +134,9 @@ type Binder struct {
 	rows     []plan.Expr     // see noteRow
 	guards   []*guard        // of the enclosing subqueries
 	inlining []*Function     // whose bodies are being bound
+	volatile []*Function     // the external functions in use that are not IMMUTABLE
+	// aroundRecursion is the scope that encloses the current recursion of a query that runs once.
+	aroundRecursion *scope
 	// These columns hold the event time of a table with a watermark, and proctime().
 	eventTimes, procTimes map[string]bool
 	work                  int    // the number of query blocks so far

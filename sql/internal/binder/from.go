@@ -100,8 +100,13 @@ func (b *Binder) derived(r Relation, name string, alias parser.Alias) source {
 
 func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
 	name := f.Name[len(f.Name)-1].Normalized()
+	outsideRecursion := false
 	for s := outer; s != nil && len(f.Name) == 1; s = s.outer {
+		outsideRecursion = outsideRecursion || s == b.aroundRecursion
 		if r, ok := s.ctes[name]; ok {
+			if outsideRecursion {
+				b.checkRepeatable(f, r.Node)
+			}
 			if b.readsPast(f) {
 				b.unsupported(f.AsOf, "FOR SYSTEM_TIME AS OF for a query of WITH")
 			}

@@ -61,6 +61,7 @@ func (b *Binder) matchRecognize(tree *parser.MatchRecognize, outer, lateral *sco
 			b.fail(&d.Alias, sqlstate.SyntaxError, "DEFINE has two conditions for %q: join them with AND", m.defining)
 		}
 		condition := m.collect(d.Expr, m.condition(clause{name: "DEFINE"}, d.Expr), &m.spec.Operands)
+		m.refuseExternalCalls(d.Expr, condition)
 		m.spec.Define = append(m.spec.Define, condition.As(m.defining))
 	}
 	m.defining = ""
@@ -75,6 +76,15 @@ func (b *Binder) matchRecognize(tree *parser.MatchRecognize, outer, lateral *sco
 	input := m.node.Project(algebra.Refs(m.node.Columns())...)
 	n := &algebra.Node{Op: algebra.MatchOp, Inputs: []*algebra.Node{input}, Keys: keys, Match: &m.spec}
 	return b.derived(Relation{Node: n.Project(columns...), Outputs: outputs}, "", tree.Alias)
+}
+
+// refuseExternalCalls checks an expression that the operator evaluates during its search, where it
+// cannot wait for an answer.
+func (m *matchBlock) refuseExternalCalls(at node, e plan.Expr) {
+	if e.CallsExternal() {
+		m.fail(at, sqlstate.Unsupported, "DEFINE and the aggregates of MEASURES cannot call a Python, HTTP or batched "+
+			"function: compute it as a column of the input, as in FROM (SELECT *, f(x) AS y FROM t) MATCH_RECOGNIZE")
+	}
 }
 
 func (m *matchBlock) variable(id parser.Ident) string {
@@ -308,6 +318,7 @@ func (m *matchBlock) aggregateOfRows(tree *parser.Call) plan.Expr {
 			if c.filter != nil {
 				e = m.sameType(e, plan.If(*c.filter, e, nil))
 			}
+			m.refuseExternalCalls(tree, e)
 			e = m.Define("argument", e)
 			v.Args = append(v.Args, m.replaceColumns(tree, e, func(p placeholder) plan.Expr { return plan.Col(p.Column) }))
 			return e.Name

@@ -62,6 +62,9 @@ func (b *Binder) recursive(cte parser.CTE, outer *scope, bind func(parser.QueryB
 	guards := b.guards
 	b.guards = nil // their conditions are not known before the enclosing query runs
 	defer func() { b.guards = guards }()
+	around := b.aroundRecursion
+	b.aroundRecursion = outer
+	defer func() { b.aroundRecursion = around }()
 
 	initial := bind(union.Left, outer)
 	initial.Outputs = b.renamed(initial.Outputs, cte.Columns)
@@ -142,6 +145,17 @@ func (b *Binder) scanRecords(rows *algebra.Records, like Relation, correlated []
 	return r
 }
 
+// checkRepeatable checks rows that a recursion takes from the rest of its statement. Each iteration
+// is a query of its own that computes them again, so they must be the same each time.
+func (b *Binder) checkRepeatable(at node, rows *algebra.Node) {
+	for _, f := range b.volatile {
+		if rows.Calls(f.External.ID) {
+			b.fail(at, sqlstate.Unsupported, "the recursive query would call %q again for the same rows: declare the "+
+				"function IMMUTABLE, or store its results with CREATE TABLE AS", f.Name.Name)
+		}
+	}
+}
+
 // domainOf returns the distinct values of columns of an enclosing query, or nil without columns.
 func (b *Binder) domainOf(at node, correlated []string, s *scope) *algebra.Node {
 	if correlated == nil {
@@ -149,7 +163,12 @@ func (b *Binder) domainOf(at node, correlated []string, s *scope) *algebra.Node 
 	}
 	for ; s != nil; s = s.outer {
 		if s.block != nil && s.block.node.Has(correlated...) && len(s.block.node.Free()) == 0 {
+			b.checkRepeatable(at, s.block.node)
 			return s.block.node.Aggregate(correlated)
+		}
+		if s.function != nil {
+			b.fail(at, sqlstate.Unsupported, "the function %q has a recursive query, so its arguments must be "+
+				"constants: write the query in place of the call, or use Python", s.function.Name.Name)
 		}
 	}
 	b.unsupported(at, "a recursive query that is lateral, or that depends on several enclosing queries,")

@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/pgcatalog"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
@@ -103,7 +104,7 @@ func (k *block) resolveCall(c *parser.Call) (best *invocation) {
 		}
 		k.fail(c, sqlstate.UndefinedFunction, "there is no function %s(%s): did you mean %s?", c.Name,
 			strings.Join(given, ", "), overloads[0].Signature())
-	case err == nil && (least >= wideningCost || slices.Contains(k.inlining, best.Function)):
+	case err == nil && (prefersBuiltIn(c.Name, args, least) || slices.Contains(k.inlining, best.Function)):
 		// For example, round(float8, int) is often defined in terms of the built-in round(numeric, int).
 		return nil
 	case isTied:
@@ -111,6 +112,15 @@ func (k *block) resolveCall(c *parser.Call) (best *invocation) {
 	}
 	k.check(c, sqlstate.InsufficientPrivilege, k.env.Catalog.(FunctionCatalog).UseFunction(best.Function))
 	return best
+}
+
+// prefersBuiltIn decides between a built-in function and a user's that both accept the arguments.
+// The cost is that of the user's.
+func prefersBuiltIn(name string, args []plan.Expr, cost int) bool {
+	hasTypedArgument := slices.ContainsFunc(args, func(e plan.Expr) bool { return !isUntyped(e) })
+	isExact := cost == 0 || (cost < wideningCost && hasTypedArgument)
+	// A schema that was written for Postgres may use the name of one of Sabot's own functions.
+	return !isExact && pgcatalog.InPostgres(name)
 }
 
 // Signature returns the name with the types of the parameters, which identify an overload.
@@ -267,6 +277,9 @@ func (k *block) as(e plan.Expr, name *parser.TypeName) plan.Expr {
 
 // callExternal binds the call of a function that is not written in SQL.
 func (k *block) callExternal(v *invocation) plan.Expr {
+	if !v.Immutable && !slices.Contains(k.volatile, v.Function) {
+		k.volatile = append(k.volatile, v.Function)
+	}
 	row := plan.Call("row")
 	for i, field := range v.Arguments.Fields() {
 		arg := plan.Lit(true) // a function without parameters has a placeholder

@@ -101,6 +101,9 @@ var signatures = sync.OnceValue(func() map[string][]row {
 	return all
 })
 
+// InPostgres reports whether Postgres has a built-in function with a name in lower case.
+func InPostgres(function string) bool { return signatures()[function] != nil }
+
 // classOf returns the OID of a system table.
 func classOf(table string) int64 { return definitions()[table].oid }
 
