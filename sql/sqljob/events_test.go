@@ -130,6 +130,25 @@ func TestALookupFollowsAnEditOfItsView(t *testing.T) {
 	expectOut(t, "concat(id, ':', n)", "0:3 1:4")
 }
 
+func TestAnEditedFilterKeepsOpenSessions(t *testing.T) {
+	_, script := withOrders(t, "3")
+	script += eventsTable + outTable + `insert into out select id, n from (
+			select id, count(*) n from session(events, '1 hour', partition => id) where id > 0 group by id, window_end
+		) s join orders for system_time as of proctime() using (id) where `
+	edited := script + "n > 1 and units = 2"
+	writeEvents(t, 1, "10:00,2", "10:00,3")
+	play(t, edited)
+	play(t, script+"n > 5 and units = 1")
+	writeEvents(t, 2, "10:10,2", "12:00,1")
+	play(t, edited)
+	expectOut(t, "concat(id, ':', n)", "2:2")
+
+	err := start(t, sqljob.Parse("shop.sql", strings.Replace(edited, "id > 0", "id > 1", 1), nil), false)
+	if err == nil || !strings.Contains(err.Error(), "dropped") {
+		t.Errorf("an edit before the sessions: got the error %v, want a loss of state", err)
+	}
+}
+
 func TestAStreamWaitsForItsTable(t *testing.T) {
 	tier.Integration(t)
 	const script = eventsTable + outTable + `create table u (id int) with (connector = 'file', url = 'u*.csv', watch = '1s');
@@ -250,12 +269,14 @@ func TestRefusedEventQueries(t *testing.T) {
 	writeEvents(t, 1, "10:00,1")
 	const views = "create view c as select id, count(*) from events group by 1; create materialized view v as select 1 from "
 	for from, want := range map[string]string{
-		"c join c for system_time as of proctime() d using (id)": "only append-only rows can look up",
-		"tumble(events, '1 hour', late => out)":                  "have no late rows",
-		"tumble(events, '1 hour', late => c)":                    "cannot take late rows",
-		"tumble(events, '1 day', time_zone => 'Mars')":           "Mars",
-		"session(events, '1 day', offset => '1 hour')":           "do not apply to sessions",
-		"hop(events, '1 day', '1 month')":                        "months vary in length",
+		"c join c for system_time as of proctime() d using (id)":       "only append-only rows can look up",
+		"events join c for system_time as of proctime() on at > now()": "cannot follow the clock",
+
+		"tumble(events, '1 hour', late => out)":        "have no late rows",
+		"tumble(events, '1 hour', late => c)":          "cannot take late rows",
+		"tumble(events, '1 day', time_zone => 'Mars')": "Mars",
+		"session(events, '1 day', offset => '1 hour')": "do not apply to sessions",
+		"hop(events, '1 day', '1 month')":              "months vary in length",
 	} {
 		err := start(t, sqljob.Parse("shop.sql", eventsTable+outTable+views+from, nil), false)
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -324,6 +324,9 @@ func (c *compiler) plan(q *result, earlier *statement) *result {
 	}
 	if earlier != nil {
 		q.Shares = earlier.Shares
+		if q.mustAppend { // another threshold for an alert must not cost the open windows
+			q.Plan.InheritState(earlier.Plan, earlier.Prefix, q.tables)
+		}
 	} else {
 		q.Shares = c.findShares(q, root)
 	}

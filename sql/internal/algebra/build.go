@@ -1,6 +1,7 @@
 package algebra
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -23,6 +24,7 @@ func (c *Columns) Build(job *sabot.Job, prefix string, root *Node) *sabot.Stream
 	}
 	for _, n := range postorder(root) {
 		b.Spend(len(n.Columns()))
+		b.prefix = cmp.Or(n.Prefix, prefix)
 		b.streams[n] = b.node(n)
 	}
 	return b.streams[root]

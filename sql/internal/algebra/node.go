@@ -73,6 +73,8 @@ type Node struct {
 
 	Match *plan.MatchSpec `json:",omitzero"`
 
+	Prefix string `json:",omitzero"` // replaces the prefix of Build; see Stored.InheritState
+
 	// These caches make derived properties linear in the size of a plan with shared nodes.
 	columns []string
 	free    map[string]bool

@@ -150,7 +150,11 @@ func (o *optimizer) pushInto(n *Node, conditions []plan.Expr) *Node {
 	case UnnestOp:
 		below, above = partition(conditions, over(n.Inputs[0].Columns()))
 	case AsOfOp, LookupOp:
-		below, above = partition(conditions, over(n.Inputs[0].Columns()))
+		readsLeft := over(n.Inputs[0].Columns())
+		below, above = partition(conditions, func(e plan.Expr) bool {
+			// A temporal filter retracts rows, and a lookup must happen once, when its row arrives.
+			return readsLeft(e) && !(n.Op == LookupOp && readsClock(e))
+		})
 		return n.with(o.push(n.Inputs[0], below), o.push(n.Inputs[1], nil)).Filter(above...)
 	case TimeWindowOp:
 		below, above = partition(conditions, over(n.Inputs[0].Columns()))

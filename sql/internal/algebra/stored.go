@@ -78,6 +78,45 @@ func (s Stored) UsesEventTime() bool {
 	})
 }
 
+// InheritState gives the operators before the last filters, projections and lookups the names that they
+// have in an earlier plan, and so their state, if they are all the same. prefix is that of the earlier plan.
+// The result must be append-only, because a retraction would not match the row that the earlier plan wrote.
+func (s Stored) InheritState(earlier Stored, prefix string, tables map[string]*Table) {
+	now, before := s.withoutLastSteps(), earlier.withoutLastSteps()
+	// An edit replays the tables of lookups, and a captured table insists on rebuilding its readers.
+	readsChanges := func(n StoredNode) bool { return tables[n.TableID] != nil && tables[n.TableID].Changing }
+	if !now.UsesEventTime() || now.HasLookups() || slices.ContainsFunc(now.Nodes, readsChanges) {
+		return
+	}
+	if now.digest() == before.digest() {
+		for i, n := range before.Nodes {
+			s.Nodes[i].Prefix = cmp.Or(n.Prefix, prefix)
+		}
+	}
+}
+
+// withoutLastSteps returns the plan of the stream that the last filters, projections and lookups read.
+func (s Stored) withoutLastSteps() Stored {
+	last := len(s.Nodes) - 1
+	for slices.Contains([]Op{FilterOp, ProjectOp, LookupOp}, s.Nodes[last].Op) {
+		last = s.Nodes[last].From[0]
+	}
+	s.Nodes = s.Nodes[:last+1] // postorder begins with the first inputs
+	return s
+}
+
+// digest identifies the operators of a plan and their types, but not their names.
+func (s Stored) digest() (sum string) {
+	for _, n := range s.Nodes {
+		n.Prefix = ""
+		sum = Hash(sum, n)
+		for _, e := range n.Exprs {
+			sum = Hash(sum, s.Types[e.Name])
+		}
+	}
+	return sum
+}
+
 // HasLookups reports whether the result depends on the rows that a table had when each row arrived.
 func (s Stored) HasLookups() bool {
 	return slices.ContainsFunc(s.Nodes, func(n StoredNode) bool { return n.Op == LookupOp })

@@ -62,16 +62,24 @@ type timePlanner struct {
 	traits  map[*Node]traits // of the planned nodes
 
 	mustAppend bool // as in Options
+	// awaitsLateRows is set below a window with allowed lateness. A DISTINCT or a group that became final
+	// at the watermark would drop the rows that this window still accepts.
+	awaitsLateRows map[*Node]bool // has both the original and the planned nodes
 }
 
 // planTime removes the time windows and as-of joins from an optimized plan.
 func (c *Columns) planTime(root *Node, mustAppend bool) *Node {
-	return (&timePlanner{c, map[*Node]*Node{}, map[*Node]traits{}, mustAppend}).plan(root)
+	p := &timePlanner{Columns: c, planned: map[*Node]*Node{}, traits: map[*Node]traits{}, mustAppend: mustAppend,
+		awaitsLateRows: belowLateness(root)}
+	return p.plan(root)
 }
 
 func (p *timePlanner) plan(n *Node) *Node {
 	if p.planned[n] == nil {
 		p.planned[n] = p.rewrite(n)
+		if p.awaitsLateRows[n] {
+			p.awaitsLateRows[p.planned[n]] = true
+		}
 	}
 	return p.planned[n]
 }

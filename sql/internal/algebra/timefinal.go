@@ -144,6 +144,9 @@ func (t traits) moved(lo, hi time.Duration) traits {
 // deadlineOf returns the earliest deadline among some columns, or false if none has any.
 func (p *timePlanner) deadlineOf(in *Node, keys []string) (best deadline, ok bool) {
 	t := p.traits[in]
+	if p.awaitsLateRows[in] && !t.windowed {
+		return deadline{}, false
+	}
 	for _, key := range keys {
 		d := t.offsets[key].deadline(key)
 		if of, has := t.periods[key]; has && (p.mustAppend || !of.isRounded) {

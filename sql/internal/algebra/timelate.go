@@ -33,6 +33,19 @@ func (l LateOutput) carriedBy(step *Node) *Node {
 	return step
 }
 
+// belowLateness returns the nodes from which the inputs of windows with allowed lateness are computed.
+func belowLateness(root *Node) map[*Node]bool {
+	below := map[*Node]bool{}
+	for _, n := range slices.Backward(postorder(root)) {
+		if below[n] || (n.Op == TimeWindowOp && n.Window.Lateness > 0) {
+			for _, in := range n.Inputs {
+				below[in] = true
+			}
+		}
+	}
+	return below
+}
+
 // latestFirings turns the results of windows with allowed lateness into a changelog, in which each firing
 // replaces the earlier ones.
 func (p *timePlanner) latestFirings(windows *Node) *Node {

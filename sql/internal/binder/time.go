@@ -173,6 +173,10 @@ func (b *Binder) timeJoin(j *parser.Join, left, right *algebra.Node, on parser.E
 			if runsOnce := !b.env.Now.IsZero(); runsOnce && !right.HasConnectorLookups() {
 				return nil
 			}
+			if slices.Contains(algebra.ColumnsOf(conditions...), algebra.Now) {
+				b.fail(on, sqlstate.Unsupported, "a lookup joins each row once, so its condition cannot follow "+
+					"the clock: compare with the time of the event, or use the clock in WHERE")
+			}
 			return algebra.Lookup(left, right, conditions, j.Kind == "left")
 		}
 		i := slices.IndexFunc(right.Columns(), func(c string) bool { return b.eventTimes[c] })
