@@ -75,6 +75,8 @@ type Node struct {
 
 	Prefix string `json:",omitzero"` // replaces the prefix of Build; see Stored.InheritState
 
+	decorrelated bool // it groups by the outer values of a subquery
+
 	// These caches make derived properties linear in the size of a plan with shared nodes.
 	columns []string
 	free    map[string]bool

@@ -70,7 +70,7 @@ type timePlanner struct {
 // planTime removes the time windows and as-of joins from an optimized plan.
 func (c *Columns) planTime(root *Node, mustAppend bool) *Node {
 	p := &timePlanner{Columns: c, planned: map[*Node]*Node{}, traits: map[*Node]traits{}, mustAppend: mustAppend,
-		awaitsLateRows: belowLateness(root)}
+		awaitsLateRows: belowLateness(root, mustAppend)}
 	return p.plan(root)
 }
 

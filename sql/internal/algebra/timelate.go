@@ -34,10 +34,13 @@ func (l LateOutput) carriedBy(step *Node) *Node {
 }
 
 // belowLateness returns the nodes from which the inputs of windows with allowed lateness are computed.
-func belowLateness(root *Node) map[*Node]bool {
+// Unless the result must be append-only, it includes the inputs of correlated subqueries: the outer query
+// keeps its late rows, so their subqueries must too.
+func belowLateness(root *Node, mustAppend bool) map[*Node]bool {
 	below := map[*Node]bool{}
 	for _, n := range slices.Backward(postorder(root)) {
-		if below[n] || (n.Op == TimeWindowOp && n.Window.Lateness > 0) {
+		hasLateness := n.Op == TimeWindowOp && n.Window.Lateness > 0
+		if below[n] || hasLateness || (n.decorrelated && !mustAppend) {
 			for _, in := range n.Inputs {
 				below[in] = true
 			}

@@ -14,3 +14,7 @@ GROUP BY window_start;
 CREATE MATERIALIZED VIEW recent AS
 SELECT hour(at) AS h, plan FROM events JOIN users FOR SYSTEM_TIME AS OF proctime() USING (id)
 WHERE at > now() - INTERVAL '6 hours';
+
+CREATE MATERIALIZED VIEW preceding_rows AS
+SELECT at::time, (SELECT count(*) FROM events x WHERE x.at <= e.at) AS n, (SELECT count(*) FROM events x WHERE x.at = e.at) AS ties
+FROM events e;
