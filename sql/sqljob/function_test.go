@@ -272,6 +272,7 @@ func TestFunctionsInOtherConstructs(t *testing.T) {
 	runOnce(t, session, service(t, "", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, 2) })+`
 		create table t as select 1 a;
 		create function ask(x int) returns int return model(to_jsonb(x))::int;
+		create function upper(x text) returns text return x;
 		create function length(x int) returns int return 7;
 		create function array_sort(x anyarray) returns int language sql as 'select 7';
 		create function thrice(x int) returns bigint language sql as 'select sum(x) from generate_series(1, 3)'`)
@@ -279,6 +280,8 @@ func TestFunctionsInOtherConstructs(t *testing.T) {
 	const count = "c(i) as (select 1 union all select i + 1 from c%s) select max(i) from c"
 	for _, c := range []struct{ query, want string }{
 		{"select length('12'), length(12), array_sort(array[1])", "\n2,7,7\n"},
+		{"select upper(a::text) from t", "rename yours"},
+		{"select pg_catalog.upper('a')", "\nA\n"},
 		{"select thrice(a + 2), thrice(ask(a)) from t", "\n9,6\n"},
 		{fmt.Sprintf(match, "ask(x.a)", "a"), "m\n2\n"},
 		{fmt.Sprintf(match, "a", "ask(a)"), "a column of the input"},

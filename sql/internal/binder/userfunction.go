@@ -107,11 +107,26 @@ func (k *block) resolveCall(c *parser.Call) (best *invocation) {
 	case err == nil && (prefersBuiltIn(c.Name, args, least) || slices.Contains(k.inlining, best.Function)):
 		// For example, round(float8, int) is often defined in terms of the built-in round(numeric, int).
 		return nil
+	case err == nil && best.repeatsBuiltIn(): // Postgres would decide by the schemas, which Sabot ignores
+		k.fail(c, sqlstate.AmbiguousFunction, "%s is also a built-in function: rename yours, or write pg_catalog.%s",
+			best.Signature(), c.Name)
 	case isTied:
 		k.fail(c, sqlstate.AmbiguousFunction, "several functions %q take these arguments: cast them", c.Name)
 	}
 	k.check(c, sqlstate.InsufficientPrivilege, k.env.Catalog.(FunctionCatalog).UseFunction(best.Function))
 	return best
+}
+
+func (f *Function) repeatsBuiltIn() bool {
+	var parameters []arrow.DataType
+	for _, p := range f.Parameters {
+		t, err := p.Type.Type()
+		if err != nil { // it is polymorphic
+			return false
+		}
+		parameters = append(parameters, t)
+	}
+	return pgcatalog.HasSignature(f.Name.Normalized(), parameters)
 }
 
 // prefersBuiltIn decides between a built-in function and a user's that both accept the arguments.

@@ -2,6 +2,8 @@ package pgcatalog
 
 import (
 	"embed"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -103,6 +105,17 @@ var signatures = sync.OnceValue(func() map[string][]row {
 
 // InPostgres reports whether Postgres has a built-in function with a name in lower case.
 func InPostgres(function string) bool { return signatures()[function] != nil }
+
+// HasSignature reports whether Postgres has a built-in function with exactly these parameter types.
+func HasSignature(function string, parameters []arrow.DataType) bool {
+	var oids []string
+	for _, t := range parameters {
+		oid, _, _ := pgtypes.Describe(t)
+		oids = append(oids, strconv.FormatUint(uint64(oid), 10))
+	}
+	wanted := strings.Join(oids, " ")
+	return slices.ContainsFunc(signatures()[function], func(f row) bool { return f.text("proargtypes") == wanted })
+}
 
 // classOf returns the OID of a system table.
 func classOf(table string) int64 { return definitions()[table].oid }
