@@ -44,7 +44,7 @@ func kindOf(t arrow.DataType) string {
 		return t.Name()
 	case t.ID() == arrow.STRING:
 		return "text"
-	case t.ID() == arrow.BOOL:
+	case types.LayoutOf(t) == types.Bool:
 		return "bool"
 	case t.ID() == arrow.BINARY:
 		return "bytes"

@@ -12,7 +12,7 @@ type Fakes interface {
 	// Source returns the replacement of a source. key is the declared key of its rows, or nil.
 	Source(t *Table, original connectors.Source, key []string) connectors.Source
 	// Undeclared is like Source for a file or a view of another job that a query names. The name is
-	// its URL, or JOB.VIEW.
+	// its URL, or the qualified name of a view.
 	Undeclared(name string, original connectors.Source) connectors.Source
 	// Bound receives the columns of a table from Source, including the computed ones.
 	Bound(*Rows)
