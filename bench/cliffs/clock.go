@@ -25,30 +25,36 @@ func (b *benchmark) clock(ctx context.Context) error {
 			return err
 		}
 		return j.whileRunningWith(ctx, nil, func(r runningJob) error {
-			// The rows expire after their own commit, and early enough for another one within the minute.
-			insert := "CREATE TABLE old AS " + rows(100, "30 * 86400e6 - 20e6 - range * 3e5") + "; INSERT INTO orders FROM old"
-			if err := r.stage(ctx, "orders", "parquet", insert, "FROM old"); err != nil {
-				return err
+			// The first changes also trigger the compactions that the build has left.
+			for _, minute := range []string{"first", "second", "third"} {
+				// The rows expire after their own commit, and early enough for another one within the minute.
+				used, err := r.minuteAfter(ctx, rows(100, "30 * 86400e6 - 20e6 - range * 3e5"))
+				if err == nil {
+					err = b.printRatio(minute+" minute over building", "s", used, built.CPU)
+				}
+				if err != nil {
+					return err
+				}
 			}
-			if _, err := r.commit(ctx); err != nil {
-				return err
-			}
-			used, err := r.cpuDuring(time.Minute)
-			if err != nil {
-				return err
-			}
-			return b.printRatio("a minute over building", "s", used, built.CPU)
+			return nil
 		})
 	})
 }
 
-// cpuDuring waits, and returns the CPU time in seconds that the process has used meanwhile.
-func (r runningJob) cpuDuring(d time.Duration) (float64, error) {
+// minuteAfter commits new orders, and returns the CPU time in seconds that the process uses in the next minute.
+func (r runningJob) minuteAfter(ctx context.Context, orders string) (float64, error) {
+	insert := "CREATE OR REPLACE TABLE added AS " + orders + "; INSERT INTO orders FROM added"
+	if err := r.stage(ctx, "orders", "parquet", insert, "FROM added"); err != nil {
+		return 0, err
+	}
+	if _, err := r.commit(ctx); err != nil {
+		return 0, err
+	}
 	before, err := process.CPUTime(r.pid)
 	if err != nil {
 		return 0, err
 	}
-	if err := r.await(d, func() bool { return true }); err != nil {
+	if err := r.await(time.Minute, func() bool { return true }); err != nil {
 		return 0, err
 	}
 	after, err := process.CPUTime(r.pid)
