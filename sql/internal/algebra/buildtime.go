@@ -15,7 +15,7 @@ func CheckClock(root *Node) error {
 	case free[Now]:
 		return errors.New("now() may change the result of this query all the time: compare it with a column, " +
 			"round it as in date_trunc('hour', now()), or advance the clock in steps with " +
-			"CREATE MATERIALIZED VIEW name WITH (clock = '1m') AS ...")
+			"CREATE MATERIALIZED VIEW name WITH (clock = '1m')")
 	case free[ProcTime]:
 		return errors.New("proctime() can only be the time of tumbling windows that are aggregated, or follow " +
 			"FOR SYSTEM_TIME AS OF")
