@@ -73,5 +73,16 @@ CREATE MATERIALIZED VIEW leaders AS
   SELECT at, rank() OVER (PARTITION BY window_start, window_end ORDER BY store) AS place
   FROM TUMBLE(visits, at, INTERVAL '7 minutes') QUALIFY place <= 2;
 
+CREATE MATERIALIZED VIEW due AS
+  SELECT id, ARRAY[cents * -0::float8] AS zero, now() > timestamptz '2000-01-01' + cents % 2 * INTERVAL '200 years' AS due FROM orders;
+CREATE MATERIALIZED VIEW ancestors WITH (max_depth = 4) AS
+  WITH RECURSIVE r AS (SELECT id, size FROM stores UNION SELECT s.id, r.size FROM r JOIN stores s ON s.id = r.id / 4) TABLE r;
+CREATE MATERIALIZED VIEW rises AS
+  SELECT * FROM orders MATCH_RECOGNIZE (PARTITION BY store ORDER BY id MEASURES a.id AS id, count(*) AS n
+    PATTERN (a b+) DEFINE b AS cents > prev(cents));
+CREATE MATERIALIZED VIEW tours AS
+  SELECT * FROM visits MATCH_RECOGNIZE (PARTITION BY who ORDER BY at MEASURES a.at AS at, count(*) AS n
+    PATTERN (a b+) WITHIN INTERVAL '1 hour' DEFINE a AS store = 0, b AS store > 0);
+
 CREATE INDEX ON listing (region, cents DESC);
 -- check: select id from shop.listing where region = 'region 1' and cents < 500 order by 1
