@@ -16,7 +16,7 @@ func (s *Sink) Publish(ctx context.Context, out connectors.Output) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var err error
-	if r.publisher != nil && r.publisher.disconnected.Load() {
+	if r.publisher != nil && !r.publisher.reusable(ctx) {
 		r.close()
 	}
 	// A long timeout blocks consumers after a crash, so it is used for one retry only.

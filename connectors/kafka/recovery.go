@@ -61,10 +61,34 @@ func (p *publisher) recoverTransaction(ctx context.Context, partitions []int32) 
 	return p.end(ctx, producer, epoch, open, last)
 }
 
-// lastOutcome returns the last transaction's outcome. An open transaction counts as aborted.
-func (p *publisher) lastOutcome(ctx context.Context) (outcome, error) {
+// reusable reports whether the publisher may begin another transaction. A commit returns before its markers
+// are written, so the broker may still die and leave it hanging. Aborting the next transaction would then
+// lose its rows. After an error, a new publisher recovers the transaction, or reports that error.
+func (p *publisher) reusable(ctx context.Context) bool {
+	if p.disconnected.Load() {
+		return false
+	}
 	var last kadm.DescribedTransaction
-	err := retry(ctx, func() error {
+	err := retry(ctx, func() (err error) {
+		if last, err = p.describeTransaction(ctx); last.State == "PrepareCommit" {
+			return kerr.ConcurrentTransactions
+		}
+		return err
+	}, kerr.ConcurrentTransactions)
+	if err != nil || last.State != "CompleteCommit" { // a fenced publisher must fail, and not fence its successor
+		return err == nil
+	}
+	t, err := lookUp(ctx, p.client, p.topic)
+	if err != nil {
+		return false
+	}
+	_, found, err := p.hanging(ctx, last.ProducerID, t.Partitions.Numbers())
+	return err == nil && !found
+}
+
+// describeTransaction returns the zero value before the first transaction, and for brokers before version 3.0.
+func (p *publisher) describeTransaction(ctx context.Context) (last kadm.DescribedTransaction, err error) {
+	err = retry(ctx, func() error {
 		all, err := kadm.NewClient(p.client).DescribeTransactions(ctx, p.txn)
 		last = all[p.txn]
 		if err == nil {
@@ -72,11 +96,17 @@ func (p *publisher) lastOutcome(ctx context.Context) (outcome, error) {
 		}
 		return err
 	})
-	switch {
-	case ctx.Err() != nil || unreachable(err) || isStarting(err):
+	if err == nil || ctx.Err() != nil || unreachable(err) || isStarting(err) {
+		return last, err
+	}
+	return kadm.DescribedTransaction{}, nil
+}
+
+// lastOutcome returns the last transaction's outcome. An open transaction counts as aborted.
+func (p *publisher) lastOutcome(ctx context.Context) (outcome, error) {
+	last, err := p.describeTransaction(ctx)
+	if err != nil {
 		return none, err
-	case err != nil: // the first transaction, or brokers before version 3.0
-		return none, nil
 	}
 	for _, o := range []outcome{aborted, committed} {
 		if int64(last.TimeoutMillis) != o.timeout().Milliseconds() {

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
@@ -49,7 +50,8 @@ func TestHangingTransaction(t *testing.T) {
 	}
 }
 
-// A publisher that survives the death of its broker does not abort rows that it committed before.
+// A publisher that survives the death of its broker does not abort rows that it committed before. It may
+// notice that death only during its next transaction.
 func TestHangingTransactionOfLivePublisher(t *testing.T) {
 	f := newHanging(t)
 	crash := false
@@ -70,7 +72,6 @@ func TestHangingTransactionOfLivePublisher(t *testing.T) {
 	}
 	f.id.Number = 2
 	f.forget()
-	f.sink.rangeOf(f.id).publisher.OnBrokerDisconnect(kgo.BrokerMetadata{}, nil)
 
 	f.id.Number = 3
 	crash = true
@@ -118,8 +119,9 @@ type hangingTransaction struct {
 
 func newHanging(t *testing.T) *hangingTransaction {
 	t.Helper()
-	f := &hangingTransaction{t: t, sink: &Sink{Brokers: []string{Broker.Get(t).Addr}, Topic: t.Name()}}
-	f.id = connectors.OutputID{Job: t.Name(), Run: "run", Sink: "sink", Range: "r", Number: 1}
+	name := t.Name() + rand.Text() // the broker outlives a repeated test
+	f := &hangingTransaction{t: t, sink: &Sink{Brokers: []string{Broker.Get(t).Addr}, Topic: name}}
+	f.id = connectors.OutputID{Job: name, Run: "run", Sink: "sink", Range: "r", Number: 1}
 	client, err := kgo.NewClient(kgo.SeedBrokers(f.sink.Brokers...), kgo.MaxVersions(kversion.V3_7_0()))
 	if err != nil {
 		t.Fatal(err)

@@ -89,6 +89,10 @@ func publishUntil(ctx context.Context, stop <-chan struct{}, brokers []string, t
 		}
 	}()
 	for ctx.Err() == nil {
+		if p != nil && !p.reusable(ctx) { // as in Sink.Publish
+			p.client.Close()
+			p = nil
+		}
 		var err error
 		if p == nil {
 			opening, stop := ctx, context.CancelFunc(func() {})
