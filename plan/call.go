@@ -15,16 +15,6 @@ const (
 	KindMemo NodeKind = "memo" // Call: likewise over a changelog, with stored answers
 )
 
-// CallSpec describes the calls of an external function. The node's Impl is the function.
-type CallSpec struct {
-	Function string `json:"function"` // its name and a digest of its definition
-	// Column holds the encoded arguments in the input, and the answer in the output. A null stays
-	// null without a call.
-	Column    string `json:"column"`
-	Type      string `json:"type"`                // of the answer, as in Expr.Type
-	Immutable bool   `json:"immutable,omitempty"` // a retraction may call the function again
-}
-
 // Like Reinterpret, these functions are for generated plans, and the parser rejects them.
 const (
 	// External is the call of an external function; see CallExternal. It has a type, but cannot be

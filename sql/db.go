@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"slices"
 	"sync"
@@ -239,4 +240,26 @@ func (x *execution) warn(message string) {
 
 func (db *DB) jobs() *published.Jobs {
 	return &published.Jobs{Bucket: db.opt.Bucket, Only: db.opt.Job, Cache: db.cache}
+}
+
+// dropFunction removes a function, which may be nil.
+func (db *DB) dropFunction(f *binder.Function) {
+	db.functions.Swap(f, nil)
+	if hold := db.originOf(f).hold; hold != nil {
+		hold.Close()
+	}
+	db.functionOrigins.Delete(f)
+}
+
+func (db *DB) originOf(f *binder.Function) functionOrigin {
+	stored, _ := db.functionOrigins.Load(f)
+	origin, _ := stored.(functionOrigin)
+	return origin
+}
+
+// functionOrigin is what a DB knows about a function besides its definition.
+type functionOrigin struct {
+	declared bool // by the owner
+	files    fileGrants
+	hold     io.Closer // keeps its interpreters between statements; nil for SQL
 }

@@ -3,7 +3,6 @@ package sql
 import (
 	"context"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -12,13 +11,6 @@ import (
 	"github.com/sabot-stream/sabot/sql/internal/binder"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
-
-// functionOrigin is what a DB knows about a function besides its definition.
-type functionOrigin struct {
-	declared bool // by the owner
-	files    fileGrants
-	hold     io.Closer // keeps its interpreters between statements; nil for SQL
-}
 
 // Functions implements binder.FunctionCatalog.
 func (s *snapshot) Functions(name string) []*binder.Function {
@@ -37,12 +29,6 @@ func (s *snapshot) UseFunction(f *binder.Function) error {
 		s.watch(always)
 	}
 	return nil
-}
-
-func (db *DB) originOf(f *binder.Function) functionOrigin {
-	stored, _ := db.functionOrigins.Load(f)
-	origin, _ := stored.(functionOrigin)
-	return origin
 }
 
 func (x *execution) createFunction(ctx context.Context, c *parser.CreateFunction) error {
@@ -162,13 +148,4 @@ func (x *execution) dropFunctions(d *parser.DropFunction) error {
 		x.db.dropFunction(f)
 	}
 	return nil
-}
-
-// dropFunction removes a function, which may be nil.
-func (db *DB) dropFunction(f *binder.Function) {
-	db.functions.Swap(f, nil)
-	if hold := db.originOf(f).hold; hold != nil {
-		hold.Close()
-	}
-	db.functionOrigins.Delete(f)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"reflect"
 	"strings"
@@ -131,44 +130,6 @@ func answersOf[Out any](results []Out) []udf.Answer {
 		answers[i].Value = string(values.AppendElement(nil, i))
 	}
 	return answers
-}
-
-func (s *Script) createFunction(src *source, c *parser.CreateFunction) error {
-	if c.Language == parser.LanguageJava {
-		if !kernel.IsRegistered(c.Name.Name) {
-			return fmt.Errorf("a Java class cannot run here: write %q in SQL or Python, or register a Go function "+
-				"with sqljob.Function", c.Name.Name)
-		}
-		return nil
-	}
-	f, err := s.functions.New(src.text, c)
-	if err != nil {
-		return err
-	}
-	return s.addFunction(f)
-}
-
-func (s *Script) addFunction(f *binder.Function) error {
-	old, err := s.functions.Replaced(f.CreateFunction)
-	if err == nil {
-		s.functions.Swap(old, f)
-		s.functions.DeclareIn(s.job)
-	}
-	return err
-}
-
-// dropFunctions serves scripts that were written as migrations. All views see the functions that are left at
-// the end.
-func (s *Script) dropFunctions(d *parser.DropFunction) error {
-	for _, c := range d.Functions {
-		switch found := s.functions.Find(c); {
-		case len(found) == 1:
-			s.functions.Swap(found[0], nil)
-		case len(found) > 1 || !d.IfExists:
-			return fmt.Errorf("the script has %d such functions %q, not one", len(found), c.Name.Name)
-		}
-	}
-	return nil
 }
 
 // Functions implements binder.FunctionCatalog.

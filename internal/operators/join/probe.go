@@ -455,3 +455,28 @@ func (j *join) prefetchRanges() {
 	}
 	j.state[1-j.in].ordered.Prefetch(slots, func(i int) []byte { return []byte(starts[i]) })
 }
+
+// processCurrent takes the place of process.
+func (j *join) processCurrent(out operator.Collector) error {
+	if j.in == 0 && j.keys.Complete() { // a key that the table lacks needs no slot
+		j.slots = j.keys.Find(j.b.Hashes, j.b.Keys, j.b.Sel, j.slots)
+		return j.probeOnly(out)
+	}
+	j.slots = j.keys.Slots(j.b.Hashes, j.b.Keys, j.b.Sel, j.slots)
+	if j.in == 0 {
+		j.prefetch()
+		return j.probeOnly(out)
+	}
+	if err := j.prepareProbes(out); err != nil {
+		return err
+	}
+	table := j.state[1]
+	table.bind(j.b)
+	for v := range j.probes {
+		if !j.probes[v].null {
+			j.store(table, v)
+		}
+	}
+	table.writeValues()
+	return nil
+}

@@ -137,3 +137,6 @@ func release(cols []arrow.Array) {
 
 // groupKeys returns the number of keys that an operator searches together.
 func groupKeys(store *objstate.Store) int { return int(min(512, 1+store.RowBudget()/markSpacing)) }
+
+// markSpacing is the number of rows between two marks of the updating operator.
+const markSpacing = 64

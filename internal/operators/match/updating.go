@@ -18,8 +18,7 @@ import (
 // A mark is a point between two rows of a key, at which a search can resume. Its suffix is that of the
 // row before it, followed by a zero byte. It depends only on earlier rows.
 const (
-	markSpacing = 64 // rows
-	markPending = 1  // the column with the result of updating.pending at the mark
+	markPending = 1 // the column with the result of updating.pending at the mark
 )
 
 func markFields() []arrow.Field {

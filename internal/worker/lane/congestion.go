@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/timers"
 )
@@ -96,3 +97,56 @@ func (s *activeSplit) mustPause() bool {
 }
 
 func (s *activeSplit) isBlocked() bool { return s.overflows || (s.in.gated && !s.ended) }
+
+// updateGate reports the tables that have caught up in the lane, sets sourceInput.gated, and reports
+// whether that is set for any input.
+func (l *sourceLane) updateGate() (holds bool) {
+	if len(l.gate.waits) == 0 {
+		return false
+	}
+	manifest := l.manifest.Load()
+	for _, in := range l.inputs {
+		isBehind := func(s *activeSplit) bool { return s.in == in && s.isBehind() }
+		lanes := l.gate.behind[in.name]
+		if lanes == nil || in.loaded || slices.ContainsFunc(l.splits, isBehind) {
+			continue
+		}
+		in.loaded = true
+		lanes.Add(-1)
+		l.snapshots.wake()
+		if !l.gate.isLocal || manifest.Build != nil { // other groups and backfills resume at a commit
+			l.dirty.Store(true)
+			l.progress.notify()
+		}
+	}
+	for _, in := range l.inputs {
+		_, sharesLog := connectors.AsCapture(in.impl)
+		in.gated = l.gate.holds(in.name, sharesLog)
+		holds = holds || in.gated
+	}
+	if holds && l.onlyGateIsBehind() {
+		l.dirty.Store(true)
+	}
+	return holds
+}
+
+// onlyGateIsBehind reports whether a backfill waits for the sources, of which all have caught up but
+// those that may in turn wait for it.
+func (l *sourceLane) onlyGateIsBehind() bool {
+	isGated := func(s *activeSplit) bool { return s.in.gated && s.log == nil }
+	return l.awaited && len(l.gate.waits) > 0 && checkpoint.BackfillWaits(l.manifest.Load()) &&
+		!slices.ContainsFunc(l.splits, func(s *activeSplit) bool {
+			return s.isBehind() && !isGated(s) && !slices.ContainsFunc(s.twins, isGated)
+		})
+}
+
+// noteGate adds to a snapshot which tables have caught up.
+func (l *sourceLane) noteGate(p *part) {
+	p.behind = p.behind && !l.onlyGateIsBehind()
+	p.caughtUp = map[string]bool{}
+	for _, in := range l.inputs {
+		if l.gate.behind[in.name] != nil {
+			p.caughtUp[in.name] = in.loaded
+		}
+	}
+}

@@ -31,6 +31,8 @@ type lane struct {
 	ended     bool             // whether all input has been processed
 	dirty     *atomic.Bool     // there is more to commit than rows, such as a watermark
 
+	heldInputs map[*node]*heldInput // of the joins with the current rows of a table
+
 	summary    func(source string) timers.Source // source lanes only; see exchange.Producer
 	watermarks []base.Time                       // keyed stages only, by input; watermark is their minimum
 
@@ -51,7 +53,7 @@ type operatorTime struct {
 func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 	began := l.meter.clock.Now()
 	for _, n := range l.nodes { // in topological order, so that flushes cascade
-		if err := n.held.flush(); err != nil {
+		if err := l.heldInputs[n].flush(); err != nil {
 			return nil, err
 		}
 		if f, ok := n.op.(operator.Flusher); ok {

@@ -39,8 +39,8 @@ type node struct {
 	delay     base.Time    // see operator.RowType.Delay
 	time      atomic.Int64 // see call
 
-	state    nodeState    // nil: the operator has none
-	held     *heldInput   // nil unless it joins the current rows of a table
+	state nodeState // nil: the operator has none
+
 	labels   *labelFinder // nil unless the operator is a view with enums
 	throttle func() error // see lane.throttle; may be nil
 }

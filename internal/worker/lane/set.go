@@ -117,7 +117,7 @@ func (s *Set) Close() (stats []objstate.Stats, err error) {
 	for _, l := range s.keyed {
 		l.inbox.Drain()
 		for _, n := range l.nodes {
-			n.held.discard()
+			l.heldInputs[n].discard()
 		}
 		for _, state := range l.states {
 			stats = append(stats, state.Stats())

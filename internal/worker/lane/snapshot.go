@@ -382,3 +382,15 @@ type spilledLetters struct {
 	rows    int64
 	changes bool // as in pb.DeadSection
 }
+
+// reportCaughtUp merges a lane's part.caughtUp into a report.
+func reportCaughtUp(r *pb.Report, lane map[string]bool) {
+	for source, caughtUp := range lane {
+		if r.CaughtUp == nil {
+			r.CaughtUp = map[string]bool{}
+		}
+		if _, known := r.CaughtUp[source]; !known || !caughtUp {
+			r.CaughtUp[source] = caughtUp
+		}
+	}
+}

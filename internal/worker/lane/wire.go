@@ -39,8 +39,11 @@ func (b *builder) wire(ctx context.Context, st *planner.Stage, l *lane) (map[int
 		ins := []target{t}
 		if n.Spec.JoinsCurrentRows() {
 			join := t.(*node)
-			join.held = &heldInput{lane: l, join: join}
-			ins = []target{join.held, tableInput{join}}
+			if l.heldInputs == nil {
+				l.heldInputs = map[*node]*heldInput{}
+			}
+			l.heldInputs[join] = &heldInput{lane: l, join: join}
+			ins = []target{l.heldInputs[join], tableInput{join}}
 		} else if k := len(n.Spec.Inputs); k > 1 {
 			m := &watermarkMerge{node: t.(*node), tracker: timers.NewTracker(k)} // sinks and shuffles have one input
 			ins = ins[:0]

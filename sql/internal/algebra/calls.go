@@ -9,8 +9,6 @@ import (
 // An external call may be slow, and may answer differently each time. Until predicates have been pushed down,
 // it is part of an expression that no rewrite copies. It then gets a projection of its own.
 
-func callsExternal(n *Node) bool { return slices.ContainsFunc(n.Exprs, plan.Expr.CallsExternal) }
-
 // Calls reports whether n or a node below it calls the external function with the given ID.
 func (n *Node) Calls(id string) bool {
 	var calls func(plan.Expr) bool
@@ -114,17 +112,6 @@ func (o *optimizer) exposeAnswer(n *Node, call plan.Expr) (_ *Node, column strin
 	}
 	return n.with(in), column
 }
-
-// callsForPairs reports whether an external call in e needs both inputs of a join.
-func callsForPairs(e plan.Expr, left, right *Node) bool {
-	if !e.CallsExternal() || left.Has(e.Columns()...) || right.Has(e.Columns()...) {
-		return false
-	}
-	inOperand := func(arg plan.Expr) bool { return callsForPairs(arg, left, right) }
-	return e.Func == plan.External || isBranch(e) || slices.ContainsFunc(e.Args, inOperand)
-}
-
-func isBranch(e plan.Expr) bool { return e.Op == plan.OpIf || e.Op == plan.OpCoalesce }
 
 // EndsInCalls reports whether the projections at the top of n call an external function.
 func (n *Node) EndsInCalls() bool {

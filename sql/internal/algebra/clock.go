@@ -17,8 +17,6 @@ import (
 //
 // Any other use of the clock remains, and Build reports it.
 
-func readsClock(e plan.Expr) bool { return slices.Contains(e.Columns(), Now) }
-
 func (o *optimizer) stampRows(root *Node, keep []string) *Node {
 	if !root.Free()[Now] {
 		return root

@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/kernel"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
@@ -309,3 +310,11 @@ type derivation struct {
 	columns string // the outer columns
 	pushed  *Node  // nil for the domain itself
 }
+
+// LateRows is a LateOutput in a job.
+type LateRows struct {
+	Table  string
+	Stream func() *sabot.Stream // adds the output to the job
+}
+
+func readsClock(e plan.Expr) bool { return slices.Contains(e.Columns(), Now) }

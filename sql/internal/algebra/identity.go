@@ -217,3 +217,32 @@ func (in values) ofAggregate(operation string, a plan.Agg) Value {
 	}
 	return Value{Hash(operation, a), mayFail}
 }
+
+// identifyMatch returns the identity of a MatchOp. Its rows depend on its measures, because these may
+// fail, and their columns break ties.
+func identifyMatch(n *Node, in identified) identified {
+	spec, known := n.Match, maps.Clone(in.values)
+	parts := []any{in.rows, known.ofOrder(spec.By), spec.Pattern, spec.Within, spec.Skip, spec.SkipVariable}
+	for _, c := range slices.Concat(n.Keys, []string{""}, matchInputs(n)) {
+		parts = append(parts, known.id(c))
+	}
+	for _, v := range slices.Concat(spec.Operands, spec.Measures) {
+		for _, arg := range v.Args {
+			known[arg.Name] = known.of(arg)
+		}
+		known[v.Name] = known.ofAggregate(Hash(v.Variable, v.Prev), v.Agg)
+	}
+	var unordered []string
+	for _, e := range spec.Define {
+		unordered = append(unordered, Hash(e.Name, known.of(e).ID))
+	}
+	for _, m := range spec.Measures {
+		unordered = append(unordered, known.id(m.Name))
+	}
+	slices.Sort(unordered)
+	out := identified{Hash(parts, unordered), values{}}
+	for _, c := range n.Columns() {
+		out.values[c] = Value{ID: Hash(out.rows, known.id(c))}
+	}
+	return out
+}

@@ -360,3 +360,27 @@ func parentsOf(root *Node) map[*Node][]*Node {
 	}
 	return parents
 }
+
+func callsExternal(n *Node) bool { return slices.ContainsFunc(n.Exprs, plan.Expr.CallsExternal) }
+
+// callsForPairs reports whether an external call in e needs both inputs of a join.
+func callsForPairs(e plan.Expr, left, right *Node) bool {
+	if !e.CallsExternal() || left.Has(e.Columns()...) || right.Has(e.Columns()...) {
+		return false
+	}
+	inOperand := func(arg plan.Expr) bool { return callsForPairs(arg, left, right) }
+	return e.Func == plan.External || isBranch(e) || slices.ContainsFunc(e.Args, inOperand)
+}
+
+// LateOutput says where a window operator sends the rows that have missed all their windows.
+type LateOutput struct {
+	Table   string      // empty: they are only counted
+	Columns []plan.Expr // columns of the operator's input, under their names in the table
+}
+
+func isBranch(e plan.Expr) bool { return e.Op == plan.OpIf || e.Op == plan.OpCoalesce }
+
+// Scans returns the scans of a plan.
+func Scans(root *Node) []*Node {
+	return slices.DeleteFunc(postorder(root), func(n *Node) bool { return n.Op != ScanOp })
+}

@@ -144,8 +144,3 @@ func (s Stored) Arrangements() (all []*Arrangement) {
 	}
 	return all
 }
-
-// Scans returns the scans of a plan.
-func Scans(root *Node) []*Node {
-	return slices.DeleteFunc(postorder(root), func(n *Node) bool { return n.Op != ScanOp })
-}

@@ -246,3 +246,20 @@ func joinedOffsets(kind plan.JoinKind, left, right traits, distance span, bounds
 	}
 	return offsets
 }
+
+// hasEventTime reports whether n reads an append-only table with an event time.
+func hasEventTime(n *Node) bool {
+	return slices.ContainsFunc(Scans(n), func(scan *Node) bool { return scanTraits(scan).offsets != nil })
+}
+
+// comparesTimes reports whether a condition compares two columns that could be event times.
+func (c *Columns) comparesTimes(conditions []plan.Expr) bool {
+	isTime := func(e plan.Expr) bool {
+		base, _ := shiftedWithin(e)
+		t := c.Type(base.Column)
+		return t != nil && (t.ID() == arrow.TIMESTAMP || t.ID() == arrow.DATE32)
+	}
+	return slices.ContainsFunc(comparisons(conditions...), func(e plan.Expr) bool {
+		return isTime(e.Args[0]) && isTime(e.Args[1])
+	})
+}

@@ -257,3 +257,24 @@ func (p *timePlanner) finalWindow(n *Node) *Node {
 	p.traits[n] = p.traits[in]
 	return n
 }
+
+// match lets a MatchOp emit each match once, if its rows are in order of event time.
+func (p *timePlanner) match(n *Node) *Node {
+	in, first := p.traits[p.derive(n.Inputs[0])], n.Match.By[0]
+	if first.Descending || !in.determinesTime(first.Column) {
+		return p.derive(n)
+	}
+	n.Match = new(*n.Match)
+	n.Match.FollowsTime = true
+	var out traits
+	if n.Match.Within > 0 { // otherwise a match may be decided any time after its last row
+		out.offsets = map[string]span{}
+		for _, m := range n.Match.Measures {
+			if offset, ok := in.offsets[m.Column]; ok && m.IsOfLastRow() {
+				out.offsets[m.Name] = offset
+			}
+		}
+	}
+	p.traits[n] = out
+	return n
+}

@@ -3,22 +3,9 @@ package algebra
 import (
 	"slices"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/plan"
 )
-
-// LateOutput says where a window operator sends the rows that have missed all their windows.
-type LateOutput struct {
-	Table   string      // empty: they are only counted
-	Columns []plan.Expr // columns of the operator's input, under their names in the table
-}
-
-// LateRows is a LateOutput in a job.
-type LateRows struct {
-	Table  string
-	Stream func() *sabot.Stream // adds the output to the job
-}
 
 // LateRows returns the late outputs of the plans that Build has added.
 func (c *Columns) LateRows() []LateRows { return c.late }

@@ -158,6 +158,8 @@ type Binder struct {
 	// construct contains expressions. The constructs recurse through this field, so that they do not depend
 	// on each other.
 	bindExpr func(*block, parser.Expr) plan.Expr
+	// bindUserTable is Binder.userTable, likewise: the body of a function in FROM is a query.
+	bindUserTable func(*Binder, *parser.TableFunction, *scope) (source, bool)
 }
 
 // maxBlocks bounds the expansion of nested views, which may be exponential.
@@ -210,4 +212,11 @@ func (b *Binder) unevaluatedIf(condition bool) (restore func()) {
 	was := b.unevaluated
 	b.unevaluated = was || condition
 	return func() { b.unevaluated = was }
+}
+
+func (b *Binder) functionsNamed(name string) []*Function {
+	if catalog, ok := b.env.Catalog.(FunctionCatalog); ok {
+		return catalog.Functions(name)
+	}
+	return nil
 }

@@ -45,6 +45,9 @@ func (b *Binder) from(f parser.From, outer, lateral *scope) source {
 		if timeWindows[f.Name].kind != "" {
 			return b.windowFunction(f, outer)
 		}
+		if rows, ok := b.bindUserTable(b, f, lateral); ok {
+			return rows
+		}
 		return b.tableFunction(f, lateral)
 	case *parser.RowsFrom:
 		return b.rowsFrom(f, lateral)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -18,14 +17,6 @@ import (
 
 // A function in SQL is inlined. A body without FROM becomes an expression over the arguments, and any
 // other becomes a correlated subquery.
-
-// invoked is the result of an earlier call in a block. GROUP BY recognizes its keys by their columns, so
-// an equal call must not get new ones.
-type invoked struct {
-	invocation
-	result   plan.Expr
-	inBranch bool // the result is valid only for the rows that take that branch
-}
 
 // invoke returns the value of a call. The rows of a set are a list.
 func (k *block) invoke(v invocation) plan.Expr {
@@ -248,34 +239,6 @@ func (b *Binder) userTable(f *parser.TableFunction, lateral *scope) (_ source, o
 		r.Node = k.node
 	}
 	return source{r.Node, b.aliased(table{name: f.Name, columns: r.Outputs, scalar: scalar}, f.Alias), r.Order, true}, true
-}
-
-// enclosingFunction returns the call whose body s belongs to, or nil.
-func (s *scope) enclosingFunction() *invocation {
-	for s != nil && s.function == nil {
-		s = s.outer
-	}
-	if s == nil {
-		return nil
-	}
-	return s.function
-}
-
-// argumentNamed resolves [function.]parameter[.field ...] in the body of a function.
-func (b *Binder) argumentNamed(s *scope, n *parser.Name) (_ plan.Expr, name string, ok bool) {
-	v, parts := s.enclosingFunction(), n.Parts
-	if v == nil {
-		return plan.Expr{}, "", false
-	}
-	if len(parts) > 1 && strings.EqualFold(parts[0].Name, v.Name.Name) {
-		parts = parts[1:]
-	}
-	name = parser.Ident{Identifier: parts[0]}.Normalized()
-	i := v.parameterNamed(name)
-	if i < 0 {
-		return plan.Expr{}, "", false
-	}
-	return b.fields(v.args[i], name, parts[1:])
 }
 
 // CheckFunction reports the mistakes in the body of a function that do not depend on its arguments.

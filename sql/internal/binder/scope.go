@@ -282,3 +282,31 @@ func (s source) hiding(n int) source {
 	s.names = &scope{columns: t.columns, tables: []table{t}}
 	return s
 }
+
+// enclosingFunction returns the call whose body s belongs to, or nil.
+func (s *scope) enclosingFunction() *invocation {
+	for s != nil && s.function == nil {
+		s = s.outer
+	}
+	if s == nil {
+		return nil
+	}
+	return s.function
+}
+
+// argumentNamed resolves [function.]parameter[.field ...] in the body of a function.
+func (b *Binder) argumentNamed(s *scope, n *parser.Name) (_ plan.Expr, name string, ok bool) {
+	v, parts := s.enclosingFunction(), n.Parts
+	if v == nil {
+		return plan.Expr{}, "", false
+	}
+	if len(parts) > 1 && strings.EqualFold(parts[0].Name, v.Name.Name) {
+		parts = parts[1:]
+	}
+	name = parser.Ident{Identifier: parts[0]}.Normalized()
+	i := v.parameterNamed(name)
+	if i < 0 {
+		return plan.Expr{}, "", false
+	}
+	return b.fields(v.args[i], name, parts[1:])
+}

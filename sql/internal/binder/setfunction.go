@@ -241,9 +241,6 @@ func (b *Binder) timeSeries(in *algebra.Node, series plan.Expr, position string)
 
 // tableFunction binds a function in FROM, which may read the items to its left.
 func (b *Binder) tableFunction(f *parser.TableFunction, lateral *scope) source {
-	if rows, ok := b.userTable(f, lateral); ok {
-		return rows
-	}
 	if f.Named != nil && b.functionsNamed(f.Name) == nil {
 		positional := *f
 		positional.Args, positional.Named = b.positional(f, f.Name, f.Args, f.Named), nil

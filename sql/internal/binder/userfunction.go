@@ -14,45 +14,10 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
-	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/plan"
 	"github.com/sabot-stream/sabot/sql/internal/pgcatalog"
 	"github.com/sabot-stream/sabot/sql/parser"
 )
-
-// Function is a user-defined function or aggregate. It is immutable.
-type Function struct {
-	*parser.CreateFunction
-	Source string // the text that its positions refer to
-
-	// External is nil for SQL. Otherwise, it takes the fields of Arguments and returns a Result. These
-	// are cast from and to the declared types.
-	External  *udf.External
-	Arguments *arrow.StructType
-	Result    arrow.DataType
-}
-
-// FunctionCatalog is a Catalog that has user-defined functions.
-type FunctionCatalog interface {
-	// Functions returns the overloads with a name in lower case.
-	Functions(name string) []*Function
-	// UseFunction precedes each use of a function, and may forbid it.
-	UseFunction(*Function) error
-}
-
-// invocation is a function with an argument for each of its parameters.
-type invocation struct {
-	*Function
-	at   node
-	args []plan.Expr // zero where the default applies
-}
-
-func (b *Binder) functionsNamed(name string) []*Function {
-	if catalog, ok := b.env.Catalog.(FunctionCatalog); ok {
-		return catalog.Functions(name)
-	}
-	return nil
-}
 
 // userCall binds a call unless it means a built-in function.
 func (k *block) userCall(c *parser.Call) (e plan.Expr, ok bool) {
@@ -170,10 +135,6 @@ func (k *block) arrange(f *Function, c *parser.Call, positional []plan.Expr) []p
 		args[i] = k.expr(arg.Expr)
 	}
 	return args
-}
-
-func (f *Function) parameterNamed(name string) int {
-	return slices.IndexFunc(f.Parameters, func(p parser.FunctionParameter) bool { return p.Name == name })
 }
 
 // The costs of passing an argument. As in Postgres, the number of exact matches counts most, and then

@@ -14,8 +14,6 @@ import (
 // The catalog of Postgres has three types that act as arrays whose first subscript is 0:
 // int2vector, oidvector and name. Lists start at 1, so this file shifts the subscripts.
 
-func (b *Binder) isVector(e plan.Expr) bool { return types.VectorElement(b.typeOrNull(e)) != nil }
-
 // vectorAsList converts an int2vector or an oidvector to a list, and leaves any other value.
 func (b *Binder) vectorAsList(e plan.Expr) plan.Expr {
 	element := types.VectorElement(b.typeOrNull(e))
@@ -23,56 +21,6 @@ func (b *Binder) vectorAsList(e plan.Expr) plan.Expr {
 		return e
 	}
 	return plan.Cast(plan.Call("string_to_array", plan.Cast(e, types.String), " "), types.ListOf(element))
-}
-
-// lowerBound is what the binder knows about the first subscript of an array.
-type lowerBound int
-
-const (
-	fromOne lowerBound = iota
-	fromZero
-	fromEither // it may differ between rows
-)
-
-func (b *Binder) mayStartAtZero(e plan.Expr) bool { return b.boundOf(e) != fromOne }
-
-// boundOf returns fromZero for a vector, and for a cast of one to an array, which keeps its bounds.
-func (b *Binder) boundOf(e plan.Expr) lowerBound {
-	t := b.typeOrNull(e)
-	switch {
-	case types.VectorElement(t) != nil:
-		return fromZero
-	case b.vectorCasts == nil, t.ID() != arrow.LIST, e.Func == "slice":
-		return fromOne
-	case e.Op == plan.OpCast && b.isVectorAsList(e.Args[0]):
-		return fromZero
-	case e.Op == plan.OpCast:
-		return b.boundOf(e.Args[0])
-	case e.Op == plan.OpCol:
-		bound, traced := b.lowerBounds[e.Column]
-		// Unions and aggregates do not record where their columns come from, so the type decides.
-		if !traced && slices.ContainsFunc(b.vectorCasts, func(c arrow.DataType) bool { return mayBecome(c, t) }) {
-			return fromEither
-		}
-		return bound
-	case slices.ContainsFunc(e.Args, b.mayStartAtZero):
-		return fromEither
-	}
-	return fromOne
-}
-
-// mayBecome reports whether a union may convert an array of one type to the other.
-func mayBecome(from, to arrow.DataType) bool {
-	return types.Contains(from, types.IsText) == types.Contains(to, types.IsText)
-}
-
-// isVectorAsList reports whether e is the result of vectorAsList for a vector.
-func (b *Binder) isVectorAsList(e plan.Expr) bool {
-	if e.Op != plan.OpCast || e.Args[0].Func != "string_to_array" {
-		return false
-	}
-	text := e.Args[0].Args[0]
-	return text.Op == plan.OpCast && b.isVector(text.Args[0])
 }
 
 // subscriptShift returns what must be added to a subscript of an array to get that of its list.
