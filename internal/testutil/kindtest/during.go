@@ -9,7 +9,7 @@ import (
 // duringSample keeps the top rows with even values for centuries. The periods of the others are over.
 var duringSample = withResults(Sample{
 	Add: func(rows *sabot.Stream) *sabot.Stream {
-		until := sabot.If(sabot.Col("value").Mod(2).Eq(0), time.Unix(1<<35, 0), time.Unix(1, 0))
+		until := sabot.If(sabot.Col("value").Mod(2).Eq(0), time.Unix(1<<33, 0), time.Unix(1, 0))
 		return best(rows, "best").Add(sabot.Lit(time.Unix(0, 0)).As("from"), until.As("until")).KeyBy("key").
 			During(Operator, "from", "until").Drop("from", "until").Changes()
 	},
