@@ -17,6 +17,7 @@ import (
 var record = flag.Bool("record", false, "write the folder recorded from a server")
 
 // From 10,000 on, OIDs differ between minor versions. The recording renumbers or omits them.
+// It also omits the functions of pg_upgrade, to which a minor version may add.
 var recordedQueries = map[string]string{
 	"relations": `select case when oid < 10000 then oid::int8
 			else 12000 + row_number() over (order by relnamespace, relname) end as oid,
@@ -32,7 +33,7 @@ var recordedQueries = map[string]string{
 			else 14000 + row_number() over (partition by oid < 10000 order by proname, proargtypes) end as oid,
 			proname, least(pronamespace, 13000) as pronamespace, prokind, proisstrict, proretset, provolatile,
 			proparallel, pronargs, pronargdefaults, prorettype, proargtypes, proallargtypes, proargmodes, proargnames
-		from pg_proc order by 1`,
+		from pg_proc where proname !~ '^binary_upgrade_' order by 1`,
 }
 
 // recordedTables has the condition for the rows of each table that is recorded with all its
