@@ -295,3 +295,20 @@ func TestFunctionsInOtherConstructs(t *testing.T) {
 		}
 	}
 }
+
+func TestPythonMustReturnValidText(t *testing.T) {
+	tier.Integration(t)
+	db := sql.Open(sql.Options{})
+	defer db.Close()
+	session := db.Session()
+	runOnce(t, session, `create function one(n int) returns text language python as 'return chr(n)';
+		create function list(n int) returns text[] language python as 'return [chr(n)]';
+		create function document(n int) returns jsonb language python as 'return [chr(n)]'`)
+	for _, function := range []string{"one", "list", "document"} {
+		for code, want := range map[int]string{0xe9: "é", 0xd800: "surrogates not allowed"} {
+			if got := runOnce(t, session, fmt.Sprintf("select %s(%d)", function, code)); !strings.Contains(got, want) {
+				t.Errorf("%s(%#x): got %q, want %q", function, code, got, want)
+			}
+		}
+	}
+}

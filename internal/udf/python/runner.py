@@ -56,10 +56,10 @@ def to_json(v):
     if isinstance(v, Decimal):
         return str(v)
     if isinstance(v, dict):
-        return "{" + ", ".join(json.dumps(str(k)) + ": " + to_json(e) for k, e in v.items()) + "}"
+        return "{" + ", ".join(json.dumps(to_text(k)) + ": " + to_json(e) for k, e in v.items()) + "}"
     if isinstance(v, (list, tuple)):
         return "[" + ", ".join(map(to_json, v)) + "]"
-    return json.dumps(v, allow_nan=False)
+    return json.dumps(to_text(v) if isinstance(v, str) else v, allow_nan=False)
 
 
 def fields_of(v, names):
@@ -68,6 +68,14 @@ def fields_of(v, names):
             raise ValueError(f"the result has {len(v)} fields, not {len(names)}")
         return v
     return [v[n] if hasattr(v, "keys") else getattr(v, n) for n in names]
+
+
+def to_text(v):
+    """Like str, but fails for a lone surrogate, which would arrive as U+FFFD."""
+    text = str(v)
+    if not text.isascii():
+        text.encode()
+    return text
 
 
 def encoder(shape):
@@ -79,9 +87,9 @@ def encoder(shape):
         "map": lambda v: [c(e) for pair in v.items() for c, e in zip(children, pair)],
         "bool": lambda v: "true" if v else "false",
         "bytes": lambda v: memoryview(v).hex(),
-        "json": lambda v: v if isinstance(v, str) else to_json(v),
+        "json": lambda v: to_text(v) if isinstance(v, str) else to_json(v),
         "document": to_json,
-    }.get(kind, str)
+    }.get(kind, to_text)
 
 
 def compile_body(name, parameters, body):
