@@ -178,7 +178,7 @@ func (c *compiler) build(q *result, outputs []output) (*sabot.Stream, error) {
 	}
 	root, columns, err := q.Plan.Load(tables)
 	if err == nil {
-		err = algebra.CheckClock(root)
+		err = cmp.Or(algebra.CheckClock(root), q.binder.CheckLateness())
 	}
 	if err != nil {
 		return nil, err

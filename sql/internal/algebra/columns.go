@@ -39,6 +39,8 @@ type Columns struct {
 	late      []LateRows     // that Build has added
 	estimates *estimator
 	derived   map[derivation]unnested
+
+	ignoresLateness bool // see CheckLateness
 }
 
 // NewColumns returns a set without columns.

@@ -1,6 +1,7 @@
 package algebra
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/types"
@@ -9,6 +10,17 @@ import (
 
 // LateRows returns the late outputs of the plans that Build has added.
 func (c *Columns) LateRows() []LateRows { return c.late }
+
+// CheckLateness returns an error if Optimize has planned windows over a stream that would accept rows beyond their
+// allowed lateness. Only a window operator enforces that limit.
+func (c *Columns) CheckLateness() error {
+	if !c.ignoresLateness {
+		return nil
+	}
+	return errors.New("lateness needs an aggregation directly over the windows of an append-only stream: aggregate " +
+		"before any join, top-N or use of now(), and write count(DISTINCT ...) instead of an earlier DISTINCT. " +
+		"To accept all late rows instead, remove the table's WATERMARK")
+}
 
 // carriedBy returns a step before a window operator that also passes on the columns of the output.
 func (l LateOutput) carriedBy(step *Node) *Node {

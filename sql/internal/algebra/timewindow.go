@@ -131,6 +131,9 @@ func withoutBounds(step, in *Node, bounds map[string]string, kind plan.WindowKin
 // expandWindows computes the bounds as ordinary columns, which works for any input.
 func (p *timePlanner) expandWindows(n, in *Node) *Node {
 	w, t := n.Window, plan.Col(n.Window.Time)
+	if w.Lateness > 0 && hasEventTime(in) {
+		p.ignoresLateness = true
+	}
 	in = p.withoutNulls(in, w.Time)
 	bound := func(e plan.Expr, name string) plan.Expr { return p.Convert(e, p.Type(name)).As(name) }
 	unnest := func(in *Node, first, last plan.Expr) (*Node, plan.Expr) {

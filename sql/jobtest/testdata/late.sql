@@ -2,8 +2,8 @@ CREATE TABLE events (id int, at timestamptz, WATERMARK FOR at AS at) WITH (conne
 CREATE TABLE users (id int PRIMARY KEY, plan text) WITH (connector = 'postgres', url = '${URL}', table = 'users');
 
 CREATE MATERIALIZED VIEW distinct_rows AS
-SELECT hour(window_start) AS h, count(*) AS n
-FROM tumble((SELECT DISTINCT * FROM events), '1 hour', lateness => '5 hours') GROUP BY window_start;
+SELECT hour(window_start) AS h, count(DISTINCT at) AS n
+FROM tumble(events, '1 hour', lateness => '5 hours') GROUP BY window_start;
 
 CREATE MATERIALIZED VIEW first_rows AS
 SELECT hour(window_start) AS h, count(*) AS n
