@@ -15,7 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/sql"
 )
 
-// stoppedClock always tells the same time. Its timers are real, so that retries still happen.
+// stoppedClock always returns the same time. Its timers are real, so that retries still happen.
 type stoppedClock struct {
 	clock.Clock
 	now time.Time

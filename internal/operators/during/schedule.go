@@ -22,7 +22,7 @@ type period struct {
 	outcome outcome
 }
 
-// outcome is that of plan.DuringSpec.Where. Its values are stored.
+// outcome is the result of plan.DuringSpec.Where. Its values are stored.
 type outcome int64
 
 const (

@@ -79,7 +79,7 @@ func (s Stored) UsesEventTime() bool {
 }
 
 // InheritState gives the operators before the last filters, projections and lookups the names that they
-// have in an earlier plan, and so their state, if they are all the same. prefix is that of the earlier plan.
+// have in an earlier plan, and so their state, if they are all the same. prefix belongs to the earlier plan.
 // The result must be append-only, because a retraction would not match the row that the earlier plan wrote.
 func (s Stored) InheritState(earlier Stored, prefix string, tables map[string]*Table) {
 	now, before := s.withoutLastSteps(), earlier.withoutLastSteps()
