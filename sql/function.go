@@ -101,7 +101,7 @@ func (x *execution) checkReplaceable(old *binder.Function, c *parser.CreateFunct
 	return nil
 }
 
-// resultOf returns a text that is equal for two functions of the same name only if they return the same.
+// resultOf returns a string that is equal for two functions of the same name only if they return the same.
 func resultOf(c *parser.CreateFunction) string {
 	columns := &parser.CreateFunction{Parameters: c.Columns}
 	if c.Returns != nil {

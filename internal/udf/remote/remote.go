@@ -237,7 +237,7 @@ func (f *Function) isPostponed() bool {
 // postpone delays all further requests by a Retry-After header, which has seconds or a date.
 func (f *Function) postpone(retryAfter string) {
 	now := clock.Real().Now()
-	wait, _ := time.ParseDuration(retryAfter + "s") // zero if it is no number
+	wait, _ := time.ParseDuration(retryAfter + "s") // zero if it is not a number
 	if at, err := http.ParseTime(retryAfter); err == nil {
 		wait = at.Sub(now)
 	}

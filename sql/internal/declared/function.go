@@ -187,7 +187,7 @@ func overHTTP(f *binder.Function, o *Options) {
 // spacingOf converts a rate such as 50/s to the time between two requests.
 func spacingOf(rate option.Value) time.Duration {
 	count, unit, _ := strings.Cut(rate.Text(), "/")
-	n, _ := strconv.Atoi(count) // zero if it is no number
+	n, _ := strconv.Atoi(count) // zero if it is not a number
 	period := map[string]time.Duration{"s": time.Second, "m": time.Minute, "min": time.Minute, "h": time.Hour}[unit]
 	if n <= 0 || period == 0 {
 		rate.Errorf("a rate is a number of requests per second, minute or hour, such as '50/s', '600/m' or '1000/h'")

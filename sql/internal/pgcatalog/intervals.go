@@ -28,7 +28,7 @@ var intervalFields = map[int32]string{
 	minuteBit | secondBit:                    "minute to second",
 }
 
-// intervalType returns a text such as DAY TO SECOND(3), or "" if a modifier names no fields.
+// intervalType returns a string such as DAY TO SECOND(3), or "" if a modifier names no fields.
 func intervalType(modifier int32) string {
 	fields := strings.ToUpper(intervalFields[modifier>>16])
 	if precision := modifier & anyPrecision; fields != "" && precision != anyPrecision {

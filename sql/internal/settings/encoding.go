@@ -110,7 +110,7 @@ func (e *Encoding) Encode(text []byte, start int) (_ []byte, err error) {
 	return out, err
 }
 
-// Decode converts a text to UTF-8. It fails for a byte that stands for no character.
+// Decode converts a string to UTF-8. It fails if a byte is undefined in the encoding.
 func (e *Encoding) Decode(text string) (string, error) {
 	if e == nil {
 		return text, nil

@@ -130,7 +130,7 @@ func appendField(dst []byte, field int, n int64) []byte {
 	return bytes.TrimSuffix(bytes.TrimRight(dst, "0"), []byte("."))
 }
 
-// isoInterval returns a text such as P1Y2M-3DT4H5.5S.
+// isoInterval returns a string such as P1Y2M-3DT4H5.5S.
 func isoInterval(v calendar.Interval) string {
 	if v == (calendar.Interval{}) {
 		return "PT0S"
@@ -147,7 +147,7 @@ func isoInterval(v calendar.Interval) string {
 	return string(out)
 }
 
-// verboseInterval returns a text such as "@ 1 year -3 days ago", whose first number is positive.
+// verboseInterval returns a string such as "@ 1 year -3 days ago", whose first number is positive.
 func verboseInterval(v calendar.Interval) string {
 	if v == (calendar.Interval{}) {
 		return "@ 0"
