@@ -56,7 +56,7 @@ func (c counter) Open(_ context.Context, req connectors.OpenRequest) (connectors
 	if req.Split.Version != "1" {
 		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("version %s", req.Split.Version))
 	}
-	r := &count{schema: req.Schema, max: req.MaxRows, bounded: c.bounded}
+	r := &count{schema: req.Schema, max: req.MaxRows, pace: req.Pace, bounded: c.bounded}
 	fmt.Sscanf(string(req.Split.ID), "%d-%d", &r.from, &r.to)
 	r.next = r.from
 	if req.Position != "" {
@@ -69,6 +69,7 @@ type count struct {
 	schema         *arrow.Schema
 	from, next, to int
 	max            int
+	pace           connectors.Pace
 	bounded        bool
 }
 
@@ -82,7 +83,7 @@ func (r *count) Read(ctx context.Context) (connectors.Chunk, error) {
 	if r.next == r.to {
 		return connectors.Chunk{}, nil
 	}
-	n := min(r.next+r.max, r.to)
+	n := min(r.next+r.pace.Limit(r.max), r.to)
 	c := connectors.Chunk{
 		Rows:  record(r.next, n, r.schema),
 		After: connectors.Position(strconv.Itoa(n)),

@@ -67,6 +67,7 @@ func Source(t *testing.T, open func() connectors.Source, want ...arrow.RecordBat
 			t.Run(fmt.Sprintf("%s/%d rows", name, n), func(t *testing.T) { s.resume(t, p, n) })
 		}
 	}
+	t.Run("Pace", s.pace)
 	t.Run("canceled context", s.canceledContext)
 	t.Run("Close", s.closes)
 	t.Run("changed version", s.changedVersion)
@@ -112,12 +113,13 @@ type suite struct {
 	contents []content // contents of each split, with all columns
 	total    *int      // number of rows of all splits; nil: unknown
 	shared   connectors.SharedClients
+	paced    bool // the limit on rows is passed as Pace instead of MaxRows
 }
 
 // request returns the request with which the suite opens a reader.
 func (s *suite) request(schema *arrow.Schema, split connectors.Split, at connectors.Position,
 	maxRows int) connectors.OpenRequest {
-	return connectors.OpenRequest{
+	req := connectors.OpenRequest{
 		Env:          env(),
 		Schema:       schema,
 		Split:        split,
@@ -126,6 +128,10 @@ func (s *suite) request(schema *arrow.Schema, split connectors.Split, at connect
 		Described:    s.schema,
 		SharedClient: s.shared.Of("source"),
 	}
+	if s.paced {
+		req.MaxRows, req.Pace = 8192, func() int { return maxRows }
+	}
+	return req
 }
 
 // close closes the readers' shared clients.
@@ -252,6 +258,15 @@ func (s *suite) resume(t *testing.T, schema *arrow.Schema, n int) {
 	}
 }
 
+// pace checks that readers honor OpenRequest.Pace, without which slow functions delay checkpoints.
+func (s *suite) pace(t *testing.T) {
+	s.paced = true
+	defer func() { s.paced = false }()
+	for i, sp := range s.splits {
+		compare(t, fmt.Sprintf("split %q", sp.ID), s.contents[i], s.read(t, s.schema, i, "", 2, &s.contents[i]))
+	}
+}
+
 func compare(t *testing.T, what string, want, got content) {
 	t.Helper()
 	if d := cmp.Diff(want.rows, got.rows, cmpopts.EquateEmpty()); d != "" {
@@ -361,7 +376,7 @@ func (r *readerRun) step(t *testing.T, ctx context.Context) bool {
 	if c.Rows != nil {
 		defer c.Rows.Release()
 		if n := int(c.Rows.NumRows()); n > r.maxRows {
-			t.Errorf("Read of split %q returned %d rows, more than OpenRequest.MaxRows, %d", r.split.ID, n, r.maxRows)
+			t.Errorf("Read of split %q returned %d rows, more than Pace.Limit(MaxRows), %d", r.split.ID, n, r.maxRows)
 		}
 		r.content.rows = append(r.content.rows, rowsOf(t, r.schema, c.Rows)...)
 	}

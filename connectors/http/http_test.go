@@ -39,6 +39,7 @@ type inbox struct {
 	source  sabothttp.Source
 	reader  connectors.Reader
 	schema  *arrow.Schema
+	pace    connectors.Pace
 	at      connectors.Position
 	unknown map[string]int64       // of the last chunk
 	bad     []connectors.BadRecord // likewise
@@ -61,7 +62,7 @@ func (i *inbox) start() {
 	i.t.Helper()
 	var err error
 	req := connectors.OpenRequest{Schema: i.schema, Split: connectors.Split{ID: "inbox"}, Position: i.at,
-		MaxRows: 10, BufferBytes: bufferBytes, Columns: []string{"shop", "cents"}}
+		MaxRows: 10, Pace: i.pace, BufferBytes: bufferBytes, Columns: []string{"shop", "cents"}}
 	if i.reader, err = i.source.Open(i.t.Context(), req); err != nil {
 		i.t.Fatal(err)
 	}
@@ -131,6 +132,28 @@ func (i *inbox) want(answer <-chan string, status string) {
 		}
 	case <-time.After(tier.Timeout):
 		i.t.Errorf("no answer, want %s", status)
+	}
+}
+
+// A request is committed as a whole, so the pace neither splits nor refuses it.
+func TestPaceEndsChunksBetweenRequests(t *testing.T) {
+	i := open(t, sabothttp.Source{Like: order{}})
+	i.close()
+	i.pace = func() int { return 2 }
+	i.start()
+	var answers []<-chan string
+	for range 3 {
+		answers = append(answers, i.post(strings.Repeat(`{"shop":"a","cents":1}`+"\n", 3)))
+	}
+	tier.Wait(t, "all requests", func() bool { return i.reader.(connectors.Lagger).Lag().Rows == 9 })
+	for range answers {
+		if got := i.read(1); len(got) != 3 {
+			t.Fatalf("a chunk has %d rows, want the 3 of one request", len(got))
+		}
+	}
+	i.commit()
+	for _, answer := range answers {
+		i.want(answer, "20")
 	}
 }
 
