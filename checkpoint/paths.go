@@ -68,6 +68,9 @@ func (p Paths) Failures() string { return p.job + "/FAILURES" }
 // Pulse returns the key of the object that says how fresh the job's views are.
 func (p Paths) Pulse() string { return p.job + "/PULSE" }
 
+// Answers returns the key of the uncommitted answers of external functions. It may be deleted at any time.
+func (p Paths) Answers() string { return p.job + "/ANSWERS" }
+
 // Packs returns the common prefix of the keys of all packs.
 func (p Paths) Packs() string { return p.job + "/packs/" }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/node/autoscale"
+	"github.com/sabot-stream/sabot/internal/udf"
 )
 
 const (
@@ -27,10 +28,11 @@ type deadline struct {
 	snapshot     atomic.Int64 // elapsed time of the current snapshot
 	overdue      atomic.Bool  // the last checkpoint can wait no longer
 	lag, lagRows atomic.Int64 // when the invocation stopped reading
+	journal      *udf.Journal
 }
 
-func deadlineOf(ctx context.Context) *deadline {
-	d := &deadline{began: time.Now()}
+func deadlineOf(ctx context.Context, journal *udf.Journal) *deadline {
+	d := &deadline{began: time.Now(), journal: journal}
 	d.at, _ = ctx.Deadline()
 	return d
 }
@@ -47,7 +49,17 @@ func (d *deadline) observeSnapshot(phase string, took time.Duration) {
 // far, within fixed bounds, and at most a third of the invocation.
 func (d *deadline) margin() time.Duration {
 	m := min(max(minMargin, 3*time.Duration(d.slowest.Load())), maxMargin)
-	return min(m, d.at.Sub(d.began)/3)
+	return min(m+d.saveTime(), d.at.Sub(d.began)/3)
+}
+
+// saveTime returns the time reserved for saving the journal if the final checkpoint does not complete.
+func (d *deadline) saveTime() time.Duration {
+	const latency, bytesPerSecond = 500 * time.Millisecond, 16 << 20
+	status := d.journal.Status()
+	if status.Run == "" { // the job calls no external function
+		return 0
+	}
+	return latency + time.Duration(status.Bytes)*time.Second/bytesPerSecond
 }
 
 // watch stops the run when only the margin is left.
@@ -92,7 +104,8 @@ func (d *deadline) grace() time.Duration {
 	if d.at.IsZero() {
 		return drainTimeout
 	}
-	return max(0, time.Until(d.at)-callerMargin)
+	left := max(0, time.Until(d.at)-callerMargin)
+	return max(left/2, left-d.saveTime())
 }
 
 // lastTask returns when the tasks must have ended, or zero. The last term needs time to start and

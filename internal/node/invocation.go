@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/fanout"
+	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/internal/worker"
 )
 
@@ -37,7 +38,8 @@ type InvocationOutcome struct {
 func (i Invocation) Run(ctx context.Context) (InvocationOutcome, error) {
 	flags := i.Flags
 	flags.Invocation = true
-	a, deadline := &activity{clock: i.Clock}, deadlineOf(ctx)
+	journal := new(udf.Journal)
+	a, deadline := &activity{clock: i.Clock}, deadlineOf(ctx, journal)
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	go deadline.watch(ctx, a, stop)
@@ -66,14 +68,20 @@ func (i Invocation) Run(ctx context.Context) (InvocationOutcome, error) {
 		localPair: localPair{
 			leader:   &leader{Coordination: i.Coordination, host: h, starter: starter, grace: deadline.grace},
 			executor: executor,
-			worker:   worker.Config{Overdue: &deadline.overdue},
+			worker:   worker.Config{Overdue: &deadline.overdue, Journal: journal},
 		},
 		invoke: i.InvokeTask,
 		policy: func() fanout.Policy {
 			return fanout.Policy{MaxWorkers: i.MaxTasks, CatchUp: i.CatchUp, Until: deadline.lastTask()}
 		},
 	}
-	outcome, err := recorder.record(ctx, func() (Outcome, error) { return phases.run(ctx, flags) })
+	answers := newAnswerStore(h, journal)
+	outcome, err := recorder.record(ctx, func() (Outcome, error) {
+		outcome, err := phases.run(ctx, flags)
+		after, cancel := recorder.afterRun(ctx)
+		defer cancel()
+		return outcome, answers.finish(after, outcome, err)
+	})
 	return InvocationOutcome{
 		Outcome:   outcome,
 		Lag:       time.Duration(deadline.lag.Load()),

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 )
 
 // External is a function that may block, so that an operator calls it instead of an expression.
@@ -28,6 +29,7 @@ type Caller interface {
 	Hold() io.Closer
 	// Call returns an answer for each row of arguments, which is the physical value of a struct; see
 	// types.Elements. It retries transient failures itself, because an error restarts the lanes.
+	// With an error, it may return answers for the first rows, some of which may be Missing.
 	Call(ctx context.Context, arguments []string) ([]Answer, error)
 }
 
@@ -52,6 +54,7 @@ type Answer struct {
 	Failure string // why the row is a dead letter; empty if it is not
 	// Erratic marks a failure that might not recur even if the function is immutable, such as a crash.
 	Erratic bool
+	Missing bool // the call has failed before this row got an answer
 }
 
 // CloserFunc is a function as an io.Closer.
@@ -75,7 +78,7 @@ func (d *Dispatcher) CallInBatches(ctx context.Context, arguments []string,
 			distinct = append(distinct, int32(i))
 		}
 	}
-	answers := make([]Answer, len(arguments))
+	answers := slices.Repeat([]Answer{{Missing: true}}, len(arguments))
 	bad, err := d.Run(ctx, distinct, func(ctx context.Context, part []int32) error {
 		rows := make([]string, len(part))
 		for k, i := range part {
@@ -94,7 +97,7 @@ func (d *Dispatcher) CallInBatches(ctx context.Context, arguments []string,
 		return nil
 	})
 	for i, reason := range bad {
-		answers[i].Failure = cmp.Or(reason, "an error without a message")
+		answers[i] = Answer{Failure: cmp.Or(reason, "an error without a message")}
 	}
 	for i, row := range arguments {
 		answers[i] = answers[first[row]]

@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/exchange"
 	"github.com/sabot-stream/sabot/internal/memlimit"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstore"
@@ -48,6 +49,8 @@ type Config struct {
 	RowQuota int64
 	// Overdue is set when the run has only the time for its last checkpoint left. May be nil.
 	Overdue *atomic.Bool
+	// Journal keeps the uncommitted answers of external functions. May be nil.
+	Journal *udf.Journal
 	// Observe receives the duration of each snapshot phase, on any goroutine. May be nil.
 	Observe func(SnapshotPhase, time.Duration)
 	// Outage returns the current problem with the bucket and its duration, or "". May be nil.
@@ -146,6 +149,7 @@ func (r *resources) lanes(manifest *pb.Manifest) lane.Options {
 		Hold:      r.cfg.Hold,
 		RowQuota:  r.cfg.RowQuota,
 		Overdue:   r.cfg.Overdue,
+		Journal:   r.cfg.Journal,
 		Memory:    r.memory,
 		Transport: transport{r, manifest.Term, manifest.Generation},
 		Flows:     r.in,

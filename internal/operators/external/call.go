@@ -109,7 +109,7 @@ func (c *caller) call(rows []int32) (answers []udf.Answer, err error) {
 			if _, err := shared("function", func() (io.Closer, error) { return c.function.Hold(), nil }); err != nil {
 				return err
 			}
-			more, err := c.function.Call(ctx, part)
+			more, err := c.function.Answers(ctx, part)
 			answers = append(answers, more...)
 			return err
 		})

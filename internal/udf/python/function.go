@@ -82,7 +82,7 @@ func (f *Function) Call(ctx context.Context, arguments []string) ([]udf.Answer, 
 		udf.ReportProgress(ctx)
 		switch {
 		case err != nil:
-			return nil, err
+			return answers, err
 		case lost == nil:
 			answers = f.appendAnswers(answers, response)
 		case searching:

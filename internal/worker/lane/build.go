@@ -67,6 +67,13 @@ func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) 
 	b.pacer = newCallPacer(opt.Graph, lanes, opt.RowQuota, opt.Clock)
 	if b.pacer != nil {
 		s.progress.quota = opt.RowQuota
+		s.journal = opt.Journal
+	}
+	if s.journal != nil {
+		if err := s.journal.Resume(ctx, manifest.Run, manifest.Epoch); err != nil {
+			return nil, err
+		}
+		s.progress.journal.Store(s.journal)
 	}
 	b.gate = newGate(opt.Graph.Plan, &s.manifest, b.stages[0].n)
 	s.exchange = exchange.New(cfg, manifest)

@@ -2,6 +2,8 @@ package lane
 
 import (
 	"sync/atomic"
+
+	"github.com/sabot-stream/sabot/internal/udf"
 )
 
 // progress counts the work of a group's lanes. Any goroutine may read it.
@@ -13,6 +15,8 @@ type progress struct {
 	done   atomic.Int64  // source lanes that have reached the end of input
 	fresh  atomic.Bool   // the worker has been notified of rows since the last snapshot
 	notify func()        // makes the worker report progress soon
+
+	journal atomic.Pointer[udf.Journal] // nil after the first snapshot has begun
 }
 
 func newProgress(notify func()) *progress { return &progress{notify: notify} }
@@ -26,6 +30,13 @@ func (p *progress) read(n int64) {
 }
 
 func (p *progress) quotaReached() bool { return p.quota > 0 && p.rows.Load() >= p.quota }
+
+// reusesAnswers reports whether the sources must wait for the first barrier. Saved answers cause no
+// backpressure, so each replay would otherwise add more calls to the checkpoint that did not fit.
+func (p *progress) reusesAnswers() bool {
+	j := p.journal.Load()
+	return j != nil && p.fresh.Load() && j.Status().Reused > 0
+}
 
 func (p *progress) laneEnded() {
 	p.done.Add(1)

@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/memlimit"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -36,6 +37,7 @@ type Options struct {
 	Hold      bool                // the sources wait until a snapshot releases them
 	RowQuota  int64               // as in worker.Config
 	Overdue   *atomic.Bool        // set when the run must end soon; may be nil
+	Journal   *udf.Journal        // as in worker.Config
 	Memory    *objstate.Memory    // bounds the keyed state in memory; nil: unbounded
 	Transport exchange.Transport  // connects the group with others; may be nil if there are none
 	Flows     map[string]*Counter // by source
@@ -70,6 +72,7 @@ type Set struct {
 	backpressure  backpressure
 	congestion    congestion
 	progress      *progress
+	journal       *udf.Journal // nil unless an invocation calls external functions
 
 	fail       func(error)
 	goroutines sync.WaitGroup
@@ -131,6 +134,7 @@ func (s *Set) Close() (stats []objstate.Stats, err error) {
 // the barrier until the next Trigger.
 func (s *Set) Trigger(snapshot exchange.Snapshot, hold bool) {
 	s.progress.fresh.Store(false)
+	s.progress.journal.Store(nil)
 	s.snapshots.trigger(snapshot, hold)
 }
 
@@ -180,6 +184,7 @@ func (s *Set) Released(key string) {
 // Adopt announces a committed manifest without blocking. Only one goroutine may call it.
 func (s *Set) Adopt(manifest *pb.Manifest) {
 	s.manifest.Store(manifest)
+	s.journal.Commit(manifest.Epoch)
 	if s.splitAssigner != nil {
 		s.splitAssigner.committed(manifest)
 	}

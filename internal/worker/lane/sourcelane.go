@@ -62,7 +62,9 @@ type replayHook interface {
 func (l *sourceLane) replaying() bool { return l.replay != nil && !l.ended && l.replay.active() }
 
 // blocked reports whether the lane must read no more before a snapshot.
-func (l *sourceLane) blocked() bool { return l.backpressure.blocked() || l.progress.quotaReached() }
+func (l *sourceLane) blocked() bool {
+	return l.backpressure.blocked() || l.progress.quotaReached() || l.progress.reusesAnswers()
+}
 
 // run reads until the context ends, which the failure of any lane causes.
 func (l *sourceLane) run(ctx context.Context) (err error) {

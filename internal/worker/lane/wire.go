@@ -151,6 +151,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 			if spec.Call != nil {
 				defer b.pacer.startCall(spec.ID)()
 			}
+			ctx := udf.WithJournal(ctx, b.set.journal, max(b.manifest.Epoch, uint64(l.passed)))
 			return f(udf.WithProgress(ctx, progressed), b.env(), b.set.clients.Of(spec.Name))
 		},
 	})
