@@ -37,6 +37,8 @@ type callPacer struct {
 	least, most int           // bounds of rows
 	target      time.Duration // for one call
 	rows        atomic.Int64  // in a chunk
+	shuffled    bool          // a call follows a shuffle
+	window      *readWindow   // may be nil
 
 	mu      sync.Mutex
 	latency map[int]time.Duration // by node id: the duration of a call with few rows
@@ -59,6 +61,7 @@ func newCallPacer(g *planner.Graph, lanes int, quota int64, c clock.Clock) *call
 	for _, n := range slices.Backward(g.Nodes) { // consumers first
 		f, isCall := n.Spec.Impl.(*udf.External)
 		if isCall {
+			p.shuffled = p.shuffled || n.Stage > 0
 			busy := max(1, f.Concurrency)
 			if n.Stage > 1 && busy > 1 { // a second shuffle splits each lane's share of a chunk again
 				busy *= lanes
@@ -110,9 +113,17 @@ func (p *callPacer) limits(maxRows int) (int, connectors.Pace) {
 	return min(maxRows, p.most), func() int { return int(p.rows.Load()) }
 }
 
-// read records a chunk. p may be nil.
+// read records a chunk of a source. p may be nil.
 func (p *callPacer) read(rows int64) {
-	if p == nil || 2*rows < p.rows.Load() { // a trickle does not show how long a full chunk takes
+	if p != nil {
+		p.window.add(rows)
+		p.measure(rows)
+	}
+}
+
+// measure records a chunk or a step of a backfill.
+func (p *callPacer) measure(rows int64) {
+	if 2*rows < p.rows.Load() { // a trickle does not show how long a full chunk takes
 		return
 	}
 	p.mu.Lock()
@@ -184,7 +195,7 @@ func (p *replayPace) adapt(rows int64) {
 	if p.pacer == nil {
 		return
 	}
-	p.pacer.read(rows)
+	p.pacer.measure(rows)
 	if want := p.pacer.rows.Load(); 2*rows < want {
 		p.span = min(2*p.span, 1<<32)
 	} else if rows > want {

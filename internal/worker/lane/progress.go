@@ -17,6 +17,7 @@ type progress struct {
 	notify func()        // makes the worker report progress soon
 
 	journal atomic.Pointer[udf.Journal] // nil after the first snapshot has begun
+	window  *readWindow                 // may be nil
 }
 
 func newProgress(notify func()) *progress { return &progress{notify: notify} }

@@ -135,6 +135,7 @@ func (s *Set) Close() (stats []objstate.Stats, err error) {
 func (s *Set) Trigger(snapshot exchange.Snapshot, hold bool) {
 	s.progress.fresh.Store(false)
 	s.progress.journal.Store(nil)
+	s.progress.window.trigger(uint64(snapshot))
 	s.snapshots.trigger(snapshot, hold)
 }
 
@@ -188,7 +189,8 @@ func (s *Set) Adopt(manifest *pb.Manifest) {
 	if s.splitAssigner != nil {
 		s.splitAssigner.committed(manifest)
 	}
-	if s.congestion.update(manifest) {
+	widened := s.progress.window.committed(manifest.Epoch)
+	if s.congestion.update(manifest) || widened {
 		s.snapshots.wake()
 	}
 	// Committed state can now be evicted, and backfills can continue, so wake idle lanes.
@@ -221,8 +223,8 @@ func (s *Set) Dirty() bool {
 	return slices.ContainsFunc(s.lanes, func(l *lane) bool { return l.dirty.Load() })
 }
 
-// WantsSnapshot reports whether memory pressure calls for an early snapshot.
-func (s *Set) WantsSnapshot() bool { return s.backpressure.wantsSnapshot() }
+// WantsSnapshot reports whether memory pressure or a full readWindow calls for an early snapshot.
+func (s *Set) WantsSnapshot() bool { return s.backpressure.wantsSnapshot() || s.progress.window.full() }
 
 // Rows returns the number of rows that the lanes have read from sources.
 func (s *Set) Rows() int64 { return s.progress.rows.Load() }

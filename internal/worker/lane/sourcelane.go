@@ -129,7 +129,8 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 		// Pause at the end of input, under backpressure, and during a hold.
 		now := l.clock.Now()
 		s, watermark := l.next(now)
-		full, over := l.blocked(), s == nil && l.over() && !l.replaying()
+		full := l.blocked() || l.progress.window.full() // the window does not cut a transaction short
+		over := s == nil && l.over() && !l.replaying()
 		if over || full || l.snapshots.hold.Load() {
 			if over {
 				if err := l.finish(); err != nil {
