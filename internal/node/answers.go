@@ -90,7 +90,8 @@ func (s *answerStore) finish(ctx context.Context, outcome Outcome, runErr error)
 		s.host.Log.Warn("could not save the answers of functions", "error", err)
 	}
 	// After a final checkpoint, the error is not wrapped, and only calls behind its barrier were canceled.
-	if !timedOut || runErr == ErrDeadline || status.Interrupted == "" {
+	stoppedCleanly := runErr == ErrDeadline && status.Committed
+	if !timedOut || stoppedCleanly || status.Interrupted == "" {
 		return runErr
 	}
 	if why := whyStuck(status, err); why != "" {

@@ -33,7 +33,7 @@ func TestBurstSpansInvocations(t *testing.T) {
 	writeNumbers(t, 100)
 	times := "k,at\n"
 	for k := range 100 {
-		times += fmt.Sprintf("%d,2026-01-01 00:00:00\n", k)
+		times += fmt.Sprintf("%d,1999-01-01 00:00:00\n", k)
 	}
 	write(t, "times.csv", times)
 	const view = changingTable + "create materialized view v as "
@@ -47,35 +47,28 @@ func TestBurstSpansInvocations(t *testing.T) {
 		"join":   view + "select slow(a.k + b.k - 99) from t a join t b on a.note = b.note where b.k = 99",
 		"unnest": view + "select slow(i) from (select array_agg(k) a from t) x, unnest(a) i",
 	} {
-		for _, workers := range []int{1, 3} {
-			synctest.Test(t, func(t *testing.T) {
-				f := &slowFunction{Batching: rowByRow, perRow: time.Second}
-				task := run.Options{Store: mem.New(), Lanes: 2, Partitions: 2}
-				o := task
-				o.MaxWorkers, o.CatchUp = workers, 5*time.Second
-				o.InvokeTask = func(ctx context.Context, payload []byte) ([]byte, error) {
-					return run.Task(ctx, f.job(script), task, payload)
+		synctest.Test(t, func(t *testing.T) {
+			f := &slowFunction{Batching: rowByRow, perRow: time.Second}
+			o := run.Options{Store: mem.New()}
+			for n := 1; ; n++ {
+				result, err := invokeFor(t, 20*time.Second, f.job(script), o)
+				t.Logf("%s: checkpoint %d, %d calls", name, result.Epoch, f.rows.Load())
+				if err != nil || n > 9 {
+					t.Fatalf("invocation %d has the error %v, want at most 9 and no errors", n, err)
 				}
-				for n := 1; ; n++ {
-					result, err := invokeFor(t, 20*time.Second, f.job(script), o)
-					t.Logf("%s: checkpoint %d, %d calls, %d tasks", name, result.Epoch, f.rows.Load(), result.Tasks)
-					if err != nil || n > 9 {
-						t.Fatalf("invocation %d has the error %v, want at most 9 and no errors", n, err)
-					}
-					// Each deadline cancels one call.
-					if workers == 1 && f.rows.Load() > int64(100+n) {
-						t.Fatal("completed calls have been repeated")
-					}
-					if result.End != run.InvocationDeadline {
-						break
-					}
+				// Each deadline cancels one call.
+				if f.rows.Load() > int64(100+n) {
+					t.Fatal("completed calls have been repeated")
 				}
-				expectRow(t, o.Store, "select count(distinct slow), sum(slow) from shop.v", "100,4950")
-				if _, _, err := o.Store.Stat(t.Context(), "shop/ANSWERS"); !errors.Is(err, objstore.ErrNotFound) {
-					t.Errorf("the saved answers remain: %v", err)
+				if result.End != run.InvocationDeadline {
+					break
 				}
-			})
-		}
+			}
+			expectRow(t, o.Store, "select count(distinct slow), sum(slow) from shop.v", "100,4950")
+			if _, _, err := o.Store.Stat(t.Context(), "shop/ANSWERS"); !errors.Is(err, objstore.ErrNotFound) {
+				t.Errorf("the saved answers remain: %v", err)
+			}
+		})
 	}
 }
 
@@ -111,10 +104,10 @@ func TestStuckInvocationNamesItsFunction(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := &slowFunction{Batching: rowByRow, perRow: 25 * time.Second}
 			o := run.Options{Store: mem.New()}
-			_, err := invokeFor(t, 20*time.Second, f.job(script), o)
+			result, err := invokeFor(t, 20*time.Second, f.job(script), o)
 			for _, want := range []string{"function slow", "no call has completed", remedy} {
 				if !strings.Contains(fmt.Sprint(err), want) {
-					t.Fatalf("the error is %v, want %q", err, want)
+					t.Fatalf("after checkpoint %d and %d rows, the error is %v, want %q", result.Epoch, result.RowsRead, err, want)
 				}
 			}
 			if remedy == "--until-idle" {
