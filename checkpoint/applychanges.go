@@ -251,6 +251,7 @@ func (f *applier) applyDead() {
 }
 
 func (f *applier) applyCounts() {
+	f.manifest.ClockUs = max(f.manifest.ClockUs, f.r.ClockUs)
 	f.manifest.Late += f.r.Late
 	f.manifest.Dead += f.r.Dead
 	f.manifest.Lost += f.r.Lost

@@ -255,6 +255,7 @@ type Manifest struct {
 	Nonce       string `protobuf:"bytes,7,opt,name=nonce,proto3" json:"nonce,omitempty"`                                 // makes every body unique, so that a commit can be recognised
 	StartedUs   int64  `protobuf:"varint,8,opt,name=started_us,json=startedUs,proto3" json:"started_us,omitempty"`       // when the run's first manifest was committed
 	CommittedUs int64  `protobuf:"varint,9,opt,name=committed_us,json=committedUs,proto3" json:"committed_us,omitempty"` // when this manifest was committed
+	ClockUs     int64  `protobuf:"varint,330,opt,name=clock_us,json=clockUs,proto3" json:"clock_us,omitempty"`           // the highest Report.clock_us so far
 	FinishedUs  int64  `protobuf:"varint,10,opt,name=finished_us,json=finishedUs,proto3" json:"finished_us,omitempty"`   // when all output was published; 0: the job is not finished
 	Plan        []byte `protobuf:"bytes,11,opt,name=plan,proto3" json:"plan,omitempty"`                                  // the job's plan as JSON
 	// Hash of the parts of the plan that must be unchanged to resume.
@@ -407,6 +408,13 @@ func (x *Manifest) GetStartedUs() int64 {
 func (x *Manifest) GetCommittedUs() int64 {
 	if x != nil {
 		return x.CommittedUs
+	}
+	return 0
+}
+
+func (x *Manifest) GetClockUs() int64 {
+	if x != nil {
+		return x.ClockUs
 	}
 	return 0
 }
@@ -5088,8 +5096,9 @@ type Report struct {
 	Term         uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
 	Generation   uint64                 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
 	Run          string                 `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`
-	Snapshot     uint64                 `protobuf:"varint,5,opt,name=snapshot,proto3" json:"snapshot,omitempty"` // number of the checkpoint
-	Objects      []*Object              `protobuf:"bytes,9,rep,name=objects,proto3" json:"objects,omitempty"`    // the objects that this report refers to by index
+	Snapshot     uint64                 `protobuf:"varint,5,opt,name=snapshot,proto3" json:"snapshot,omitempty"`                // number of the checkpoint
+	ClockUs      int64                  `protobuf:"varint,330,opt,name=clock_us,json=clockUs,proto3" json:"clock_us,omitempty"` // the value of now() in the snapshot; 0: no operator of the group follows it
+	Objects      []*Object              `protobuf:"bytes,9,rep,name=objects,proto3" json:"objects,omitempty"`                   // the objects that this report refers to by index
 	Splits       []*ReportSplit         `protobuf:"bytes,10,rep,name=splits,proto3" json:"splits,omitempty"`
 	Partitions   []*ReportPartition     `protobuf:"bytes,11,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	Compactions  []*Compaction          `protobuf:"bytes,12,rep,name=compactions,proto3" json:"compactions,omitempty"`
@@ -5186,6 +5195,13 @@ func (x *Report) GetRun() string {
 func (x *Report) GetSnapshot() uint64 {
 	if x != nil {
 		return x.Snapshot
+	}
+	return 0
+}
+
+func (x *Report) GetClockUs() int64 {
+	if x != nil {
+		return x.ClockUs
 	}
 	return 0
 }
@@ -6591,6 +6607,7 @@ type Assignment struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Manifest      *Manifest              `protobuf:"bytes,1,opt,name=manifest,proto3" json:"manifest,omitempty"`
 	Group         uint32                 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
+	ClockUs       int64                  `protobuf:"varint,330,opt,name=clock_us,json=clockUs,proto3" json:"clock_us,omitempty"` // as in Snapshot, until the first one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6639,6 +6656,13 @@ func (x *Assignment) GetGroup() uint32 {
 	return 0
 }
 
+func (x *Assignment) GetClockUs() int64 {
+	if x != nil {
+		return x.ClockUs
+	}
+	return 0
+}
+
 // Snapshot triggers the barrier of a checkpoint. With hold, the sources pause after the barrier. With close, the
 // snapshot closes all outputs so that they are published.
 type Snapshot struct {
@@ -6649,8 +6673,10 @@ type Snapshot struct {
 	Hold       bool                   `protobuf:"varint,5,opt,name=hold,proto3" json:"hold,omitempty"`
 	Close      bool                   `protobuf:"varint,8,opt,name=close,proto3" json:"close,omitempty"`
 	// If not 0, close spares the outputs that an explicit rolling policy keeps open beyond this time.
-	CloseUntilUs  int64 `protobuf:"varint,90,opt,name=close_until_us,json=closeUntilUs,proto3" json:"close_until_us,omitempty"`
-	InlineBytes   int64 `protobuf:"varint,91,opt,name=inline_bytes,json=inlineBytes,proto3" json:"inline_bytes,omitempty"` // the total size of the inline objects that the report may have
+	CloseUntilUs int64 `protobuf:"varint,90,opt,name=close_until_us,json=closeUntilUs,proto3" json:"close_until_us,omitempty"`
+	InlineBytes  int64 `protobuf:"varint,91,opt,name=inline_bytes,json=inlineBytes,proto3" json:"inline_bytes,omitempty"` // the total size of the inline objects that the report may have
+	// The value of now() in this checkpoint, if the job has several groups. It never falls.
+	ClockUs       int64 `protobuf:"varint,330,opt,name=clock_us,json=clockUs,proto3" json:"clock_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6730,6 +6756,13 @@ func (x *Snapshot) GetCloseUntilUs() int64 {
 func (x *Snapshot) GetInlineBytes() int64 {
 	if x != nil {
 		return x.InlineBytes
+	}
+	return 0
+}
+
+func (x *Snapshot) GetClockUs() int64 {
+	if x != nil {
+		return x.ClockUs
 	}
 	return 0
 }
@@ -8390,7 +8423,7 @@ var File_checkpoint_pb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\xd0\x11\n" +
+	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\xec\x11\n" +
 	"\bManifest\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x10\n" +
@@ -8401,7 +8434,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05nonce\x18\a \x01(\tR\x05nonce\x12\x1d\n" +
 	"\n" +
 	"started_us\x18\b \x01(\x03R\tstartedUs\x12!\n" +
-	"\fcommitted_us\x18\t \x01(\x03R\vcommittedUs\x12\x1f\n" +
+	"\fcommitted_us\x18\t \x01(\x03R\vcommittedUs\x12\x1a\n" +
+	"\bclock_us\x18\xca\x02 \x01(\x03R\aclockUs\x12\x1f\n" +
 	"\vfinished_us\x18\n" +
 	" \x01(\x03R\n" +
 	"finishedUs\x12\x12\n" +
@@ -8875,7 +8909,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\aexample\x18\x04 \x01(\tR\aexample\"<\n" +
 	"\fUnknownField\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
-	"\arecords\x18\x02 \x01(\x03R\arecords\"\xe3\f\n" +
+	"\arecords\x18\x02 \x01(\x03R\arecords\"\xff\f\n" +
 	"\x06Report\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1e\n" +
@@ -8883,7 +8917,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"generation\x18\x03 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
 	"\x03run\x18\x04 \x01(\tR\x03run\x12\x1a\n" +
-	"\bsnapshot\x18\x05 \x01(\x04R\bsnapshot\x125\n" +
+	"\bsnapshot\x18\x05 \x01(\x04R\bsnapshot\x12\x1a\n" +
+	"\bclock_us\x18\xca\x02 \x01(\x03R\aclockUs\x125\n" +
 	"\aobjects\x18\t \x03(\v2\x1b.sabot.checkpoint.v1.ObjectR\aobjects\x128\n" +
 	"\x06splits\x18\n" +
 	" \x03(\v2 .sabot.checkpoint.v1.ReportSplitR\x06splits\x12D\n" +
@@ -9018,11 +9053,12 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x04stop\x18\x06 \x01(\v2\x19.sabot.checkpoint.v1.StopH\x00R\x04stop\x125\n" +
 	"\x06notice\x18\a \x01(\v2\x1b.sabot.checkpoint.v1.NoticeH\x00R\x06notice\x12;\n" +
 	"\breleased\x18\b \x01(\v2\x1d.sabot.checkpoint.v1.ConsumedH\x00R\breleasedB\t\n" +
-	"\amessage\"]\n" +
+	"\amessage\"y\n" +
 	"\n" +
 	"Assignment\x129\n" +
 	"\bmanifest\x18\x01 \x01(\v2\x1d.sabot.checkpoint.v1.ManifestR\bmanifest\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\rR\x05group\"\xcd\x01\n" +
+	"\x05group\x18\x02 \x01(\rR\x05group\x12\x1a\n" +
+	"\bclock_us\x18\xca\x02 \x01(\x03R\aclockUs\"\xe9\x01\n" +
 	"\bSnapshot\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x1e\n" +
 	"\n" +
@@ -9032,7 +9068,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x04hold\x18\x05 \x01(\bR\x04hold\x12\x14\n" +
 	"\x05close\x18\b \x01(\bR\x05close\x12$\n" +
 	"\x0eclose_until_us\x18Z \x01(\x03R\fcloseUntilUs\x12!\n" +
-	"\finline_bytes\x18[ \x01(\x03R\vinlineBytes\"F\n" +
+	"\finline_bytes\x18[ \x01(\x03R\vinlineBytes\x12\x1a\n" +
+	"\bclock_us\x18\xca\x02 \x01(\x03R\aclockUs\"F\n" +
 	"\tCommitted\x129\n" +
 	"\bmanifest\x18\x01 \x01(\v2\x1d.sabot.checkpoint.v1.ManifestR\bmanifest\"\xb3\x02\n" +
 	"\x06Notice\x12\x12\n" +

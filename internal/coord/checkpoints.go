@@ -153,6 +153,13 @@ func (m *Machine) blocksIdleStop() bool {
 	return m.watermarksNeedCommit() || running <= 0
 }
 
+// advanceClock returns the value of now() for the workers. Rows cannot go back in time, so it stands
+// still if the clock has been set back, or is behind that of the previous coordinator.
+func (m *Machine) advanceClock(now time.Time) int64 {
+	m.clockUs = max(m.clockUs, m.manifest.ClockUs, now.UnixMicro())
+	return m.clockUs
+}
+
 // requestCheckpoint triggers a barrier in every group.
 func (m *Machine) requestCheckpoint(now time.Time) {
 	request := &pb.ToWorker{Message: &pb.ToWorker_Snapshot{Snapshot: &pb.Snapshot{
@@ -163,6 +170,7 @@ func (m *Machine) requestCheckpoint(now time.Time) {
 		Close:        m.draining,
 		CloseUntilUs: m.closeUntil,
 		InlineBytes:  m.inlineAllowance(),
+		ClockUs:      m.advanceClock(now),
 	}}}
 	if m.sourcesEnded() {
 		m.finals++

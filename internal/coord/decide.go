@@ -264,7 +264,7 @@ func (m *Machine) CommitDone(now time.Time) {
 	}
 	// Groups restart only now, because their new generation must be durable before they use it.
 	if c.restart {
-		m.start()
+		m.start(now)
 	} else {
 		for _, w := range m.members {
 			if w.assigned {

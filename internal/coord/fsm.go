@@ -61,6 +61,7 @@ type Machine struct {
 	next         uint64          // number of the next checkpoint
 	open         *openCheckpoint // nil: none
 	requestedAt  time.Time       // of the last checkpoint
+	clockUs      int64           // the last result of advanceClock
 	finals       int             // checkpoints of this generation since the sources ended
 	refusals     int             // consecutive checkpoints that could not be applied
 	shuffles     shuffles

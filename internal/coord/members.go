@@ -196,7 +196,7 @@ func (m *Machine) restartDue() bool {
 
 // start sends each worker the committed manifest, from which its group starts. It does nothing if
 // another restart has become necessary in the meantime.
-func (m *Machine) start() {
+func (m *Machine) start(now time.Time) {
 	if m.restarting {
 		return
 	}
@@ -210,6 +210,7 @@ func (m *Machine) start() {
 		m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Assignment{Assignment: &pb.Assignment{
 			Manifest: m.manifestFor(w),
 			Group:    w.group,
+			ClockUs:  m.advanceClock(now),
 		}}})
 	}
 }

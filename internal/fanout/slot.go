@@ -79,7 +79,7 @@ func (s *slot) take(plan []byte, flow checkpoint.Flow) call {
 	manifest := proto.CloneOf(s.manifest)
 	manifest.Plan = plan
 	assignment := &pb.ToWorker{Message: &pb.ToWorker_Assignment{
-		Assignment: &pb.Assignment{Manifest: manifest, Group: s.group},
+		Assignment: &pb.Assignment{Manifest: manifest, Group: s.group, ClockUs: s.snapshot.GetSnapshot().GetClockUs()},
 	}}
 	c := call{
 		slot:     s,

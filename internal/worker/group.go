@@ -40,7 +40,8 @@ type group struct {
 }
 
 // startGroup builds a group from a manifest and starts its goroutines. They run until stop.
-func startGroup(ctx context.Context, res *resources, manifest *pb.Manifest, id uint32) (*group, error) {
+func startGroup(ctx context.Context, res *resources, a *pb.Assignment) (*group, error) {
+	manifest, id := a.Manifest, a.Group
 	if checkpoint.GroupOf(manifest, id) == nil {
 		return nil, base.WithKind(base.Internal, fmt.Errorf("the manifest has no group %d", id))
 	}
@@ -65,6 +66,7 @@ func startGroup(ctx context.Context, res *resources, manifest *pb.Manifest, id u
 	}
 	g.manifest.Store(manifest)
 	g.initReporting(manifest)
+	lanes.SetClock(a.ClockUs)
 	lanes.Start(ctx, g.fail)
 	// Uploads and connector calls can block, so they stay off the goroutine that sends heartbeats.
 	// Compactions have two queues, so that a long merge does not delay the quick tasks.
@@ -195,6 +197,7 @@ func (g *group) serveSnapshots(ctx context.Context) {
 func (g *group) snapshot(c *pb.Snapshot) {
 	g.phases.next(Align)
 	g.request.Store(c)
+	g.lanes.SetClock(c.ClockUs)
 	g.lanes.Trigger(exchange.Snapshot(c.Snapshot), c.Hold)
 }
 

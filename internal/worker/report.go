@@ -40,6 +40,7 @@ func (x *reporter) write(ctx context.Context, c *lane.Snapshot, manifest *pb.Man
 		p.Inline(request.InlineBytes)
 	}
 	r := &pb.Report{Group: x.group, Term: request.Term, Generation: request.Generation, Run: manifest.Run, Snapshot: n}
+	r.ClockUs = c.ClockUs
 	e.AddTo(r, p)
 	if x.finished { // no lane runs any more, but the report must cover all that the group owns
 		reportFinished(r, manifest)

@@ -230,7 +230,7 @@ func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err err
 	g := w.group.Load()
 	switch m := m.Message.(type) {
 	case *pb.ToWorker_Assignment:
-		return false, w.restart(ctx, m.Assignment.Manifest, m.Assignment.Group)
+		return false, w.restart(ctx, m.Assignment)
 	case *pb.ToWorker_Notice:
 		if g != nil {
 			g.lanes.Notice(m.Notice)
@@ -268,10 +268,10 @@ func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err err
 	return false, nil
 }
 
-// restart replaces the worker's group by a new one that starts from manifest.
-func (w *Worker) restart(ctx context.Context, manifest *pb.Manifest, id uint32) error {
+// restart replaces the worker's group by a new one that starts from the assigned manifest.
+func (w *Worker) restart(ctx context.Context, a *pb.Assignment) error {
 	w.stopGroup()
-	g, err := startGroup(ctx, w.resources, manifest, id)
+	g, err := startGroup(ctx, w.resources, a)
 	if err != nil {
 		return err
 	}

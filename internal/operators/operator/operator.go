@@ -29,8 +29,9 @@ type Ticker interface {
 	Tick(now base.Time, out Collector) error
 }
 
-// SnapshotTicker is a Ticker whose processing time stands still from when a worker starts a snapshot until the
-// barrier has passed. All such operators of the worker are thus at the same instant in each checkpoint.
+// SnapshotTicker is a Ticker whose processing time stands still from the start of a snapshot until
+// the barrier has passed. In a job with several groups, it is the coordinator's time, and advances
+// only at snapshots. All such operators are thus at the same instant in each checkpoint.
 type SnapshotTicker interface {
 	Ticker
 	StopsForSnapshots()

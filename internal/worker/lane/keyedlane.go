@@ -211,9 +211,14 @@ func (l *keyedLane) copySome() bool {
 // noteEnd records whether all rows have been processed and all windows have fired.
 func (l *keyedLane) noteEnd() { l.ended = l.watermark == base.EndOfTime && !l.backfilling() }
 
+func (n *node) stopsForSnapshots() bool {
+	_, ok := n.op.(operator.SnapshotTicker)
+	return ok
+}
+
 // now returns the processing time of an operator, and reports whether that stands still.
 func (n *node) now(snapshots *snapshotter, passed exchange.Snapshot) (now time.Time, stopped bool) {
-	if _, ok := n.op.(operator.SnapshotTicker); ok {
+	if n.stopsForSnapshots() {
 		return snapshots.timeAfter(passed)
 	}
 	return snapshots.clock.Now(), false
@@ -237,18 +242,39 @@ func (l *keyedLane) tick() error {
 	return nil
 }
 
+// scheduleTick returns the time until an operator's next timer, or false if the lane need not wake up
+// for it. If the timer is due but only a snapshot can advance the time, it asks for one.
+func (l *keyedLane) scheduleTick(n *node) (time.Duration, bool) {
+	at, ok := n.op.(operator.Ticker).NextTick()
+	if !ok {
+		return 0, false
+	}
+	if now, stopped := n.now(l.snapshots, l.passed); !stopped {
+		return at.UTC().Sub(now), true
+	}
+	now, ok := l.snapshots.coordinatorTime(l.passed)
+	if !ok { // the barrier ends the wait
+		return 0, false
+	}
+	if at > base.TimeOf(now) {
+		return at.UTC().Sub(now), true
+	}
+	l.dirty.Store(true)
+	return 0, false
+}
+
 // wait waits for input, a commit, the next processing-time timer, or the end of the context.
 func (l *keyedLane) wait(ctx context.Context) {
-	next, some := base.EndOfTime, false
+	var next time.Duration
+	some := false
 	for _, n := range l.tickers {
-		_, stopped := n.now(l.snapshots, l.passed) // the barrier then ends the wait
-		if at, ok := n.op.(operator.Ticker).NextTick(); ok && !stopped {
-			next, some = min(next, at), true
+		if d, ok := l.scheduleTick(n); ok && (!some || d < next) {
+			next, some = d, true
 		}
 	}
 	var due <-chan time.Time
 	if some {
-		t := l.clock.NewTimer(max(0, next.UTC().Sub(l.clock.Now())))
+		t := l.clock.NewTimer(max(0, next))
 		defer t.Stop()
 		due = t.C
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -85,6 +86,9 @@ func (s *Set) Start(ctx context.Context, fail func(error)) {
 		s.snapshots.wakes = append(s.snapshots.wakes, l.wake)
 	}
 	for _, l := range s.keyed {
+		if slices.ContainsFunc(l.tickers, (*node).stopsForSnapshots) {
+			s.snapshots.timed = true
+		}
 		if l.buffersChanges() {
 			s.snapshots.buffering = append(s.snapshots.buffering, l.wake)
 		}
@@ -128,6 +132,15 @@ func (s *Set) Close() (stats []objstate.Stats, err error) {
 		}
 	}
 	return stats, err
+}
+
+// SetClock passes on the coordinator's time, in microseconds since 1970, before Start or Trigger. A
+// job's only group needs no agreement, and keeps its own clock. So does a group whose coordinator
+// is too old to send a time.
+func (s *Set) SetClock(us int64) {
+	if us != 0 && checkpoint.Distributed(s.manifest.Load()) {
+		s.snapshots.follow(time.UnixMicro(us))
+	}
 }
 
 // Trigger starts a snapshot; the previous one must be complete. With hold, the sources pause after

@@ -25,8 +25,9 @@ import (
 
 // Snapshot is one group's part of a checkpoint: its changes since the previous barrier.
 type Snapshot struct {
-	Number exchange.Snapshot
-	parts  []*part
+	Number  exchange.Snapshot
+	ClockUs int64 // as in pb.Report
+	parts   []*part
 }
 
 // part is the contribution of one lane to a snapshot.

@@ -15,6 +15,7 @@ import (
 type snapshotter struct {
 	clock      clock.Clock
 	lanes      int
+	timed      bool            // some operator is an operator.SnapshotTicker
 	buffering  []chan struct{} // wakes the lanes that buffer changes
 	triggered  atomic.Uint64   // number of the barrier for which they prepare
 	unprepared atomic.Int64    // how many of them are not prepared yet
@@ -25,7 +26,8 @@ type snapshotter struct {
 
 	mu    sync.Mutex
 	held  bool          // value of hold for the triggered barrier
-	at    time.Time     // when it was triggered
+	at    time.Time     // when it was triggered, or the time that the coordinator sent last
+	heard time.Time     // when the coordinator sent it, by clock; zero: the group keeps its own time
 	next  chan struct{} // closed when triggered changes
 	parts []*part
 }
@@ -41,7 +43,9 @@ func newSnapshotter(hold bool, clock clock.Clock) *snapshotter {
 func (c *snapshotter) trigger(n exchange.Snapshot, hold bool) {
 	c.mu.Lock()
 	c.held = hold
-	c.at = c.clock.Now()
+	if c.heard.IsZero() {
+		c.at = c.clock.Now()
+	}
 	c.unprepared.Store(int64(len(c.buffering)))
 	c.triggered.Store(uint64(n))
 	close(c.next)
@@ -56,12 +60,31 @@ func (c *snapshotter) trigger(n exchange.Snapshot, hold bool) {
 	base.Signal(c.buffering...)
 }
 
+// follow sets the time of each operator.SnapshotTicker until the next call. If that time ran in between,
+// it could overtake the next snapshot's, even without clock skew, while the request is in transit.
+func (c *snapshotter) follow(at time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.at, c.heard = at, c.clock.Now()
+}
+
+// coordinatorTime estimates the time that a snapshot would get now, to a lane that has passed a barrier.
+// It returns false if the group keeps its own time, or the next snapshot has been triggered.
+func (c *snapshotter) coordinatorTime(passed exchange.Snapshot) (time.Time, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.heard.IsZero() || exchange.Snapshot(c.triggered.Load()) > passed {
+		return time.Time{}, false
+	}
+	return c.at.Add(c.clock.Now().Sub(c.heard)), true
+}
+
 // timeAfter returns the time of an operator.SnapshotTicker whose lane has passed a barrier, and reports
 // whether it stands still. The lock ensures that no lane has seen a later time than a snapshot gets.
 func (c *snapshotter) timeAfter(passed exchange.Snapshot) (now time.Time, stopped bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if exchange.Snapshot(c.triggered.Load()) > passed {
+	if !c.heard.IsZero() || exchange.Snapshot(c.triggered.Load()) > passed {
 		return c.at, true
 	}
 	return c.clock.Now(), false
@@ -101,7 +124,11 @@ func (c *snapshotter) add(n exchange.Snapshot, p *part) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.parts = append(c.parts, p); len(c.parts) == c.lanes {
-		c.complete <- &Snapshot{n, c.parts}
+		s := &Snapshot{Number: n, parts: c.parts}
+		if c.timed {
+			s.ClockUs = c.at.UnixMicro()
+		}
+		c.complete <- s
 		c.parts = nil
 	}
 }
