@@ -3,6 +3,7 @@ package memlimit
 import (
 	"context"
 	"fmt"
+	"math"
 	"os"
 	"runtime/debug"
 	"runtime/metrics"
@@ -27,6 +28,10 @@ const (
 	sampleEvery  = 2 * time.Millisecond
 	watchEvery   = 20 * time.Millisecond
 	maxInterval  = 200 * time.Millisecond
+
+	// Watch sleeps for as long as the headroom lasts at maxGrowth, so an idle process rarely wakes up.
+	maxGrowth     = 4 << 20 // bytes per millisecond
+	maxWatchPause = time.Second
 )
 
 // Guard measures the resident memory of the process. Above a threshold it pauses its callers and
@@ -41,6 +46,7 @@ type Guard struct {
 
 	mu       sync.Mutex   // held during a measurement
 	next     atomic.Int64 // time since start at which the next measurement is due
+	headroom atomic.Int64 // bytes below the nearest threshold, at the last measurement
 	exceeded atomic.Pointer[ExceededError]
 }
 
@@ -115,9 +121,15 @@ func (g *Guard) above(fraction float64, reserve int64) *ExceededError {
 	resident, anonymous = resident+reserve, anonymous+reserve
 	// The kernel decides how much of the binary is resident, so cap its contribution.
 	charged := min(resident, anonymous+g.limit/2)
-	exceedsLimit := g.limit >= MinEnforced && float64(charged) > fraction*overLimit*float64(g.limit)
-	exceedsAvailable := g.available > 0 && float64(anonymous) > fraction*ofAvailable*float64(g.available)
-	if exceedsLimit || exceedsAvailable {
+	headroom := math.Inf(1)
+	if g.limit >= MinEnforced {
+		headroom = fraction*overLimit*float64(g.limit) - float64(charged)
+	}
+	if g.available > 0 {
+		headroom = min(headroom, fraction*ofAvailable*float64(g.available)-float64(anonymous))
+	}
+	g.headroom.Store(int64(min(headroom, 1<<60)))
+	if headroom < 0 {
 		return &ExceededError{resident, g.limit, g.available}
 	}
 	return nil
@@ -134,12 +146,17 @@ func (g *Guard) Exceeded() *ExceededError {
 // Watch covers code that never calls Check, such as connectors. It returns when the context ends,
 // or after it has passed an error to fail.
 func (g *Guard) Watch(ctx context.Context, fail func(error)) {
-	for g != nil && g.clock.Sleep(ctx, max(watchEvery, g.interval())) == nil {
+	for g != nil && g.clock.Sleep(ctx, g.watchPause()) == nil {
 		if err := g.Check(); err != nil {
 			fail(err)
 			return
 		}
 	}
+}
+
+func (g *Guard) watchPause() time.Duration {
+	lasts := time.Duration(g.headroom.Load()/maxGrowth) * time.Millisecond
+	return max(watchEvery, g.interval(), min(lasts, maxWatchPause))
 }
 
 // measure returns the resident bytes of the process, and how many of them no file backs. Without

@@ -143,6 +143,11 @@ func (w *Worker) serve(ctx context.Context, conn Coordinator) error {
 	}
 	tick := w.cfg.Clock.NewTimer(progressEvery)
 	defer func() { tick.Stop() }()
+	pause := progressEvery
+	pollAfter := func(d time.Duration) {
+		tick.Stop()
+		tick, pause = w.cfg.Clock.NewTimer(d), d
+	}
 	var failures backoff
 	drain := w.cfg.Drain
 	for {
@@ -176,8 +181,8 @@ func (w *Worker) serve(ctx context.Context, conn Coordinator) error {
 		case <-w.notifications:
 			w.progress(ctx)
 		case <-tick.C:
-			tick = w.cfg.Clock.NewTimer(progressEvery)
-			w.progress(ctx)
+			pollAfter(w.poll(ctx))
+			continue
 		case <-drain:
 			drain = nil
 			if err := w.send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Leave{Leave: &pb.Leave{}}}); err != nil {
@@ -186,12 +191,37 @@ func (w *Worker) serve(ctx context.Context, conn Coordinator) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
+		if pause > progressEvery { // more changes may follow an event
+			pollAfter(progressEvery)
+		}
 	}
+}
+
+// poll sends any progress, and returns the pause before the next call. That is long if nothing has
+// changed, because the lanes then give notice of their next work.
+func (w *Worker) poll(ctx context.Context) time.Duration {
+	longest := heartbeatInterval
+	g := w.group.Load()
+	if g != nil {
+		g.lanes.NotifyOnWork(true) // first, so that no work goes unnoticed
+		if len(g.manifest.Load().Outputs) > 0 {
+			longest = outputsEvery
+		}
+	}
+	if w.progress(ctx) {
+		if g != nil {
+			g.lanes.NotifyOnWork(false)
+		}
+		return progressEvery
+	}
+	untilHeartbeat := heartbeatInterval - w.cfg.Clock.Now().Sub(w.lastSent)
+	return max(progressEvery, min(longest, untilHeartbeat))
 }
 
 // The worker polls its progress, and sends it if it has changed or a heartbeat is due.
 const (
 	progressEvery     = 10 * time.Millisecond
+	outputsEvery      = 100 * time.Millisecond // outputs become due without notice
 	heartbeatInterval = time.Second
 )
 
@@ -341,14 +371,15 @@ func (w *Worker) failure(ctx context.Context, b *backoff, manifest *pb.Manifest,
 }
 
 // progress sends a heartbeat if one is due or the progress has changed.
-func (w *Worker) progress(ctx context.Context) {
+func (w *Worker) progress(ctx context.Context) (changed bool) {
 	now, p := w.cfg.Clock.Now(), &pb.Progress{}
 	g := w.group.Load()
 	if g != nil {
 		p = g.progress(now)
 	}
-	if !w.reported.Swap(false) && proto.Equal(p, w.lastProgress) && now.Sub(w.lastSent) < heartbeatInterval {
-		return
+	changed = w.reported.Swap(false) || !proto.Equal(p, w.lastProgress)
+	if !changed && now.Sub(w.lastSent) < heartbeatInterval {
+		return false
 	}
 	w.lastProgress, w.lastSent = p, now
 	if g == nil {
@@ -360,4 +391,5 @@ func (w *Worker) progress(ctx context.Context) {
 	}
 	// If the connection is lost, Recv returns the error.
 	_ = w.send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Progress{Progress: p}})
+	return changed
 }

@@ -269,6 +269,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 	base.dead = &deadLetters{fail: b.opt.FailOnBad, held: base.held}
 	if !st.Keyed() {
 		l := &sourceLane{
+			peerMoved:    make(chan struct{}, 1),
 			lane:         base,
 			clock:        b.opt.Clock,
 			manifest:     &b.set.manifest,

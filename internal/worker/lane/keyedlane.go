@@ -68,6 +68,7 @@ func (l *keyedLane) run(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
+		l.progress.worked()
 		if !l.copySome() && !holds && !ok && !stepped {
 			l.wait(ctx)
 		}
@@ -260,6 +261,7 @@ func (l *keyedLane) scheduleTick(n *node) (time.Duration, bool) {
 		return at.UTC().Sub(now), true
 	}
 	l.dirty.Store(true)
+	l.progress.worked()
 	return 0, false
 }
 

@@ -109,6 +109,7 @@ func (d *splitAssigner) committed(manifest *pb.Manifest) {
 	// adopted.
 	for i, l := range d.lanes {
 		l.update.Store(update[i])
+		base.Signal(l.wake)
 	}
 }
 
@@ -201,6 +202,10 @@ func (l *sourceLane) shownSplits() []*activeSplit {
 
 // over reports whether the lane has read its input, and none can follow.
 func (l *sourceLane) over() bool {
-	return !slices.ContainsFunc(l.inputs, func(in *sourceInput) bool { return in.live }) &&
-		!slices.ContainsFunc(l.splits, func(s *activeSplit) bool { return !s.ended })
+	return !slices.ContainsFunc(l.inputs, func(in *sourceInput) bool { return in.live }) && l.hasReadAll()
+}
+
+// hasReadAll reports whether all of the lane's current splits have ended.
+func (l *sourceLane) hasReadAll() bool {
+	return !slices.ContainsFunc(l.splits, func(s *activeSplit) bool { return !s.ended })
 }

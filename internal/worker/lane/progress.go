@@ -8,13 +8,14 @@ import (
 
 // progress counts the work of a group's lanes. Any goroutine may read it.
 type progress struct {
-	rows   atomic.Int64  // read since the group started
-	spills atomic.Uint64 // packs uploaded ahead of their snapshots, and completed batches of calls
-	quota  int64         // of rows; 0: none
-	lanes  int64         // source lanes; set before they run
-	done   atomic.Int64  // source lanes that have reached the end of input
-	fresh  atomic.Bool   // the worker has been notified of rows since the last snapshot
-	notify func()        // makes the worker report progress soon
+	rows    atomic.Int64  // read since the group started
+	spills  atomic.Uint64 // packs uploaded ahead of their snapshots, and completed batches of calls
+	quota   int64         // of rows; 0: none
+	lanes   int64         // source lanes; set before they run
+	done    atomic.Int64  // source lanes that have reached the end of input
+	fresh   atomic.Bool   // the worker has been notified of rows since the last snapshot
+	awaited atomic.Bool   // see Set.NotifyOnWork
+	notify  func()        // makes the worker report progress soon
 
 	journal atomic.Pointer[udf.Journal] // nil after the first snapshot has begun
 	window  *readWindow                 // may be nil
@@ -26,6 +27,14 @@ func newProgress(notify func()) *progress { return &progress{notify: notify} }
 func (p *progress) read(n int64) {
 	p.rows.Add(n)
 	if !p.fresh.Swap(true) || p.quotaReached() {
+		p.notify()
+	}
+	p.worked()
+}
+
+// worked notifies a worker that has stopped polling frequently.
+func (p *progress) worked() {
+	if p.awaited.Load() && p.awaited.Swap(false) {
 		p.notify()
 	}
 }

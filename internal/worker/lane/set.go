@@ -231,6 +231,9 @@ func (s *Set) NotifyReaders(manifest *pb.Manifest) {
 	}
 }
 
+// NotifyOnWork sets whether the next work of any lane calls Options.Notify, once.
+func (s *Set) NotifyOnWork(on bool) { s.progress.awaited.Store(on) }
+
 // Dirty reports whether a snapshot would commit anything besides rows.
 func (s *Set) Dirty() bool {
 	return slices.ContainsFunc(s.lanes, func(l *lane) bool { return l.dirty.Load() })

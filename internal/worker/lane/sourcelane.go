@@ -40,6 +40,8 @@ type sourceLane struct {
 	scheduler    splitScheduler
 	front        base.Time     // lowest watermark of the splits that may have rows
 	wake         chan struct{} // signaled for a snapshot, for new rows, and when sources may resume
+	peerMoved    chan struct{} // signaled when a lane's summary of a source changes
+	parkedAt     time.Time     // when the lane last began to wait for peerMoved
 	reads        uint64        // logical clock for LRU order
 	found        uint64        // discovery count that splits reflects
 	behind       int           // splits that have not caught up with their input since the lane started
@@ -160,7 +162,11 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 			if slices.ContainsFunc(l.splits, func(s *activeSplit) bool { return s.paused }) {
 				waits = forBackpressure
 			}
-			l.pause(ctx, waits, d, nil)
+			if s == nil && l.hasReadAll() && !l.congested {
+				l.awaitSplits(ctx)
+			} else {
+				l.pause(ctx, waits, d, nil)
+			}
 			// A lane of idle splits follows the watermarks of other lanes, which may have risen.
 			if err := l.advance(); err != nil {
 				return err
@@ -238,6 +244,9 @@ func (l *sourceLane) noteCaughtUp() {
 // pause waits for d, or without limit if d is 0. It returns early if changed closes, a split may
 // have rows, a snapshot is requested, or the context ends.
 func (l *sourceLane) pause(ctx context.Context, why waitReason, d time.Duration, changed <-chan struct{}) {
+	if why == forBackpressure || l.dirty.Load() { // an empty poll alone is no work
+		l.progress.worked()
+	}
 	var due <-chan time.Time
 	if d > 0 {
 		t := l.clock.NewTimer(d)
@@ -252,6 +261,17 @@ func (l *sourceLane) pause(ctx context.Context, why waitReason, d time.Duration,
 	case <-l.wake:
 	case <-ctx.Done():
 	}
+}
+
+// awaitSplits pauses a lane that has nothing to poll, until it is woken or its watermark may have risen.
+func (l *sourceLane) awaitSplits(ctx context.Context) {
+	now := l.clock.Now()
+	if left := pollInterval - now.Sub(l.parkedAt); left > 0 { // or each batch of a busy lane would wake it
+		l.pause(ctx, forInput, min(left, pollInterval), nil)
+		return
+	}
+	l.parkedAt = now
+	l.pause(ctx, forInput, 0, l.peerMoved)
 }
 
 // nextRetry returns the time until the next poll of an empty split, or 0 if there is none.

@@ -366,6 +366,7 @@ const (
 type sourcePeers struct {
 	mu    sync.Mutex
 	lanes []timers.Source // Version is 0 until the lane has started
+	moved []chan struct{} // by lane: sourceLane.peerMoved; nil until it has started
 }
 
 // dropped credits rows that the reader filtered out to the input counts of the filters.

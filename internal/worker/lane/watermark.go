@@ -18,7 +18,10 @@ type Punctuated interface {
 }
 
 func newSourcePeers(lanes int) *sourcePeers {
-	return &sourcePeers{lanes: slices.Repeat([]timers.Source{timers.NewSource(true, base.NoTime)}, lanes)}
+	return &sourcePeers{
+		moved: make([]chan struct{}, lanes),
+		lanes: slices.Repeat([]timers.Source{timers.NewSource(true, base.NoTime)}, lanes),
+	}
 }
 
 // highest returns the highest watermark that any lane has reached.
@@ -50,7 +53,10 @@ func (l *sourceLane) watermarkOf(in *sourceInput) base.Time {
 	}
 	in.peers.mu.Lock()
 	defer in.peers.mu.Unlock()
-	in.peers.lanes[l.index] = own
+	if in.peers.lanes[l.index] != own {
+		in.peers.lanes[l.index], in.peers.moved[l.index] = own, l.peerMoved
+		base.Signal(in.peers.moved...)
+	}
 	return own.Watermark(in.peers.lanes...)
 }
 
