@@ -108,6 +108,10 @@ func (z *Zone) spanAt(t int64) span {
 // Checksum identifies the zone's rules, which may differ between versions of the database.
 func (z *Zone) Checksum() uint32 { return z.checksum }
 
+// Convertible reports whether Local and Instant accept t. Unlike other functions, they need only a margin for
+// the offset, so t may be out of the range of InRange.
+func Convertible(t int64) bool { return t > math.MinInt64+2*maxShift && t < math.MaxInt64-2*maxShift }
+
 // Local returns the local time at the instant t.
 func (z *Zone) Local(t int64) int64 { return t + z.spanAt(t).offset }
 

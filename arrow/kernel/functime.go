@@ -40,7 +40,11 @@ func timezoneOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, e
 	}
 	return firstOverload(
 		overload{"zone timestamp", result, func(r *timeRow) {
-			r.mapTime(1, func(t int64) int64 { return convert(r.zone(0), t) })
+			if t := r.int(1); calendar.Convertible(t) {
+				r.setInt(convert(r.zone(0), t), true)
+			} else {
+				r.setInt(t, calendar.Infinite(t))
+			}
 		}},
 		overload{"interval timestamp", result, func(r *timeRow) {
 			v := r.interval(0)
