@@ -1,6 +1,8 @@
 package checkpoint
 
 import (
+	"slices"
+
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/timers"
@@ -122,11 +124,26 @@ func StageWatermark(st *pb.Stage, inputs ...uint32) base.Time {
 	return watermark
 }
 
-// Watermark returns the minimum watermark of a job's keyed stages or, without any, of its sources.
+// isUntimedLookup reports whether streams look up a source that has no watermark. It holds no window back.
+func isUntimedLookup(src *pb.Source) bool {
+	return src.CaughtUpTerm != 0 && summarize(src).Watermark() == base.NoTime
+}
+
+// StreamWatermark returns the minimum watermark of a job's sources, apart from lookup tables without one.
+func StreamWatermark(manifest *pb.Manifest) base.Time {
+	streams := slices.DeleteFunc(slices.Clone(manifest.Sources), isUntimedLookup)
+	watermark, _ := SourceWatermark(streams...)
+	if watermark == base.EndOfTime && len(streams) < len(manifest.Sources) { // the tables have not ended
+		return base.NoTime
+	}
+	return watermark
+}
+
+// Watermark returns the minimum watermark of a job's keyed stages. If it has none, or a lookup table leaves
+// some without a watermark, it returns StreamWatermark.
 func Watermark(manifest *pb.Manifest) base.Time {
-	if len(manifest.Stages) == 0 {
-		watermark, _ := SourceWatermark(manifest.Sources...)
-		return watermark
+	if len(manifest.Stages) == 0 || slices.ContainsFunc(manifest.Sources, isUntimedLookup) {
+		return StreamWatermark(manifest)
 	}
 	watermark := base.EndOfTime
 	for _, st := range manifest.Stages {

@@ -242,8 +242,7 @@ func (g scrape) manifest(manifest *pb.Manifest) {
 	g.emit(gauge, "state_bytes", "Bytes in the bucket that the last checkpoint uses.", float64(sum.Bytes))
 	g.emit(gauge, "references", "References of the last checkpoint to segments of state.", float64(sum.References))
 	g.emit(gauge, "outputs_waiting", "Committed outputs that are not published yet.", float64(sum.OutputsWaiting))
-	if watermark, _ := checkpoint.SourceWatermark(manifest.Sources...); watermark != base.NoTime &&
-		watermark != base.EndOfTime {
+	if watermark := checkpoint.StreamWatermark(manifest); watermark != base.NoTime && watermark != base.EndOfTime {
 		g.emit(gauge, "watermark_delay_seconds", "Delay of the committed watermark behind the clock.",
 			g.now.Sub(watermark.UTC()).Seconds())
 	}

@@ -276,7 +276,7 @@ func (g *group) stats() Stats {
 		ResumedAt: g.startRows,
 		Done:      checkpoint.InputRead(manifest),
 	}
-	st.Watermark, _ = checkpoint.SourceWatermark(manifest.Sources...)
+	st.Watermark = checkpoint.StreamWatermark(manifest)
 	for _, o := range manifest.Operators {
 		if g.res.sinks[o.Name] != nil {
 			st.RowsOut += o.RowsIn

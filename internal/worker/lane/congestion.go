@@ -101,7 +101,7 @@ func (s *activeSplit) isBlocked() bool { return s.overflows || (s.in.gated && !s
 // updateGate reports the tables that have caught up in the lane, sets sourceInput.gated, and reports
 // whether that is set for any input.
 func (l *sourceLane) updateGate() (holds bool) {
-	if len(l.gate.waits) == 0 {
+	if len(l.gate.behind) == 0 {
 		return false
 	}
 	manifest := l.manifest.Load()
