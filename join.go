@@ -156,8 +156,9 @@ func KeepFor(d time.Duration) JoinOption {
 
 // CurrentRows makes an inner or left join enrich a stream from a table that changes, like FOR
 // SYSTEM_TIME AS OF proctime() in SQL. Each row of the first input, which must be append-only, joins the
-// rows that the second has at the next checkpoint. It keeps its event time, and is neither stored nor
-// retracted. After each start of the job, the stream waits until the table has caught up.
+// rows that the second has at the next checkpoint between two source transactions. It keeps its event
+// time, and is never retracted. After each start of the job, the stream waits until the table has
+// caught up.
 func CurrentRows() JoinOption {
 	return func(_ *Job, n *plan.Node) { n.Join.Current = true }
 }

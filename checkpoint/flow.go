@@ -53,8 +53,12 @@ func (f Flow) Waves() [][]uint32 {
 	return waves
 }
 
-// Settled reports whether every input of every stage has reached the watermark of its feed.
+// Settled reports whether every input of every stage has reached the watermark of its feed. Inside
+// a source transaction, lookups hold watermarks back, and no checkpoint can change that without input.
 func (f Flow) Settled(manifest *pb.Manifest) bool {
+	if manifest.Held != nil {
+		return true
+	}
 	for _, st := range manifest.Stages {
 		for i, in := range f[st.Id] {
 			if w, ok := in.Watermark(manifest); ok && StageWatermark(st, uint32(i)) < w {

@@ -25,8 +25,8 @@ type Sender interface {
 	Send(b *batch.Batch) error
 	// Watermark announces the lane's watermark after the rows sent so far.
 	Watermark(base.Time) error
-	// Barrier marks the end of the rows that belong to a checkpoint.
-	Barrier(Snapshot) error
+	// Barrier marks the end of the rows that belong to a checkpoint. For partial, see Message.
+	Barrier(n Snapshot, partial bool) error
 	// Truncate asks every downstream lane to retract its stored rows. If it returns true, some may
 	// remain, and the caller must repeat the call before it sends more rows.
 	Truncate(at []byte) (more bool, err error)

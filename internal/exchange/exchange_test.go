@@ -172,7 +172,7 @@ func TestGroupsAlignBarriers(t *testing.T) {
 						if err == nil && (from+100)%rows == 0 {
 							barrier := (from + 100) / rows
 							aligned[barrier-1].Wait()
-							err = s.Barrier(Snapshot(barrier))
+							err = s.Barrier(Snapshot(barrier), false)
 						}
 						if err != nil {
 							t.Error(err)
@@ -233,7 +233,7 @@ func TestGroupsAlignBarriers(t *testing.T) {
 func sendAll(t *testing.T, senders [][]Sender, rows *batch.Batch) {
 	err := senders[0][0].Send(rows)
 	for _, s := range slices.Concat(senders...) {
-		err = errors.Join(err, s.Barrier(1))
+		err = errors.Join(err, s.Barrier(1, false))
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -21,6 +21,8 @@ type Message struct {
 	Batch     *batch.Batch // may be nil; the receiver takes ownership of one reference
 	Watermark base.Time    // the producer's watermark after the rows; never falls
 	Barrier   Snapshot     // if not 0, the snapshot that ends here; Batch is then nil
+	// Partial marks a barrier inside a transaction of a table that a stream looks up.
+	Partial bool
 	// Progress replaces watermarks between groups. It accompanies a barrier, and has one summary for
 	// each source of the input.
 	Progress []timers.Source
@@ -42,6 +44,7 @@ type Event struct {
 	Watermark base.Time    // minimum over the input's producers; valid if Advanced
 	Advanced  bool
 	Barrier   Snapshot // if not 0, the barriers of all producers have arrived
+	Partial   bool     // any of these barriers is partial
 	Truncate  *Truncation
 }
 
@@ -60,6 +63,7 @@ type Inbox struct {
 	ready   chan struct{}
 
 	progress [][]timers.Source // by input: merged from the barriers that have arrived
+	partial  bool              // any of these barriers is partial
 	aligned  []Event           // the watermarks of an aligned barrier, and then the barrier
 }
 
@@ -224,6 +228,7 @@ func (in *Inbox) Coalesce(ev Event) (*batch.Batch, error) {
 func (in *Inbox) event(q *queue, m Message) (Event, bool) {
 	if m.Barrier != 0 {
 		q.aligning = true
+		in.partial = in.partial || m.Partial
 		in.progress[q.input] = merge(in.progress[q.input], m.Progress)
 		if in.blocked++; in.blocked == len(in.queues) {
 			in.unblock(m.Barrier)
@@ -259,7 +264,8 @@ func (in *Inbox) unblock(n Snapshot) {
 		}
 		in.aligned = append(in.aligned, Event{Input: input, Watermark: watermark, Advanced: true})
 	}
-	in.aligned = append(in.aligned, Event{Barrier: n})
+	in.aligned = append(in.aligned, Event{Barrier: n, Partial: in.partial})
+	in.partial = false
 	clear(in.progress)
 	in.blocked = 0
 	for i := range in.queues {

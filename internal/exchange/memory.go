@@ -36,8 +36,8 @@ func (s *memorySender) Watermark(w base.Time) error {
 	return s.broadcast(Message{Watermark: w})
 }
 
-func (s *memorySender) Barrier(n Snapshot) error {
-	return s.broadcast(Message{Watermark: s.watermark, Barrier: n})
+func (s *memorySender) Barrier(n Snapshot, partial bool) error {
+	return s.broadcast(Message{Watermark: s.watermark, Barrier: n, Partial: partial})
 }
 
 func (s *memorySender) Truncate(at []byte) (more bool, err error) {

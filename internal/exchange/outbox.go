@@ -50,6 +50,7 @@ type outbox struct {
 	passed   map[*splitSender]bool
 	blocks   []map[uint32]*block
 	progress map[edge][]timers.Source
+	partial  bool
 }
 
 // shuffleObject is an object on its way to the bucket.
@@ -100,19 +101,22 @@ func (o *outbox) offer(s *splitSender, blocks map[uint32]*block) <-chan struct{}
 
 // barrier takes the last blocks that a sender has before barrier n. When all senders have passed the
 // barrier, their blocks form one object.
-func (o *outbox) barrier(s *splitSender, n Snapshot, blocks map[uint32]*block, progress []timers.Source) {
+func (o *outbox) barrier(s *splitSender, n Snapshot, partial bool, blocks map[uint32]*block, progress []timers.Source) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.passed[s], o.blocks, o.progress[s.to] = true, append(o.blocks, blocks), merge(o.progress[s.to], progress)
+	o.partial = o.partial || partial
 	if len(o.passed) < o.senders {
 		return
 	}
 	notice := &pb.Notice{Barrier: uint64(n)}
 	for to, sources := range o.progress {
-		notice.Progress = append(notice.Progress, encodeProgress(to, sources))
+		input := encodeProgress(to, sources)
+		input.Partial = o.partial
+		notice.Progress = append(notice.Progress, input)
 	}
 	o.seal(notice, o.blocks...)
-	o.blocks = nil
+	o.blocks, o.partial = nil, false
 	clear(o.passed)
 	clear(o.progress)
 	o.wake()

@@ -196,6 +196,7 @@ func (r *reader) deliver(ctx context.Context) error {
 			}
 			for _, progress := range next.notice.Progress {
 				m := Message{Watermark: base.NoTime, Barrier: Snapshot(next.notice.Barrier), Progress: decodeProgress(progress)}
+				m.Partial = progress.Partial
 				if s := senders[edge{int(progress.Stage), int(progress.Input)}]; s != nil {
 					if err := s.broadcast(m); err != nil {
 						return err

@@ -149,7 +149,7 @@ func (s *splitSender) Watermark(w base.Time) error {
 	return nil
 }
 
-func (s *splitSender) Barrier(n Snapshot) error {
+func (s *splitSender) Barrier(n Snapshot, partial bool) error {
 	if err := s.flushCombiner(); err != nil {
 		return err
 	}
@@ -162,10 +162,10 @@ func (s *splitSender) Barrier(n Snapshot) error {
 	}
 	// The other groups come first, because the local queue may be full.
 	if s.out != nil {
-		s.out.barrier(s, n, s.blocks, progress)
+		s.out.barrier(s, n, partial, s.blocks, progress)
 		s.blocks, s.buffered = map[uint32]*block{}, 0
 	}
-	return s.local.broadcast(Message{Watermark: base.NoTime, Barrier: n, Progress: progress})
+	return s.local.broadcast(Message{Watermark: base.NoTime, Barrier: n, Partial: partial, Progress: progress})
 }
 
 // Truncate does not wait for the lanes. Each completes the truncation before it takes another message.

@@ -29,7 +29,7 @@
 //
 // A comparison with a scalar subquery probes only the rows whose result may change (dynamicfilter.go).
 // In a bounded plan, one input ends before the other begins, and only the first is stored (twophase.go).
-// A stream that looks up the current rows of a table is not stored either (current.go).
+// A stream that looks up the current rows of a table is stored only inside a transaction (current.go).
 //
 // # State
 //
@@ -38,6 +38,7 @@
 //	  append-only input     key | sequence number               -> the same
 //	  changelog             key | fingerprint                   -> the same
 //	  dynamic filter        key | sort key | fingerprint        -> the same
+//	  deferred lookups      key | barrier | index | event time  -> the same
 //	NAME.latest (as-of)     key | [expiry time]                 -> :time, columns in use
 //
 // The tables with :count are of type objstate.Ordered, so a key may be larger than memory. The column

@@ -111,6 +111,8 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 	switch {
 	case err != nil:
 		return nil, err
+	case j.spec.Current:
+		return newCurrentJoin(j, lane.Store), nil
 	case j.build >= 0:
 		return twoPhaseJoin{j}, nil
 	case j.dynamic != nil:

@@ -155,7 +155,7 @@ func (s *joinState) withoutMarkers(pairs []pair) []pair {
 	return pairs
 }
 
-// unmatchedRows buffers outer rows that have expired without a match.
+// unmatchedRows buffers rows that leave the state without a match: expired outer rows, or deferred lookups.
 type unmatchedRows struct {
 	rows    *rowstore.Rows
 	columns *batch.Builder

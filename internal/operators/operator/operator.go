@@ -47,6 +47,17 @@ type Flusher interface {
 	FlushSome(out Collector) (more bool, err error)
 }
 
+// Deferrer is implemented by operators that can keep rows of their first input in state, to process them
+// after a later checkpoint. The lane passes no watermark while rows are deferred.
+type Deferrer interface {
+	// Defer makes Batch store the rows of the first input, until Resume is called. The lane calls it at
+	// most once for each barrier, whose number it passes.
+	Defer(barrier uint64)
+	// Resume processes and deletes the stored rows, including those of earlier runs. The rows of each key
+	// keep their order.
+	Resume(out Collector) error
+}
+
 // EarlyFlusher is a Flusher whose state may spill between two barriers.
 type EarlyFlusher interface {
 	// FlushEarly emits the changes that refer to slots of the state, which may be evicted afterwards.

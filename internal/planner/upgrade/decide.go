@@ -178,6 +178,8 @@ func (d *decider) release(n *plan.Node) {
 		d.sourceRemoved(n)
 	case !d.onlyRebuilt(&d.was, n) && !d.copiesStoredRows(n):
 		d.tablesRemoved(n)
+	case n.JoinsCurrentRows() && !d.onlyRebuilt(&d.was, n):
+		d.deferredRowsRemoved(n)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/operators/join"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -25,6 +26,16 @@ func (d *decider) copiesStoredRows(was *plan.Node) bool {
 	isAny := func(*plan.Node) bool { return true }
 	isBackfill := func(n *plan.Node) bool { return n.Kind == plan.KindBackfill }
 	return was.JoinsCurrentRows() && !reachesDirectly(&d.was, d.was.Nodes[was.Inputs[1]], isAny, isBackfill)
+}
+
+// deferredRowsRemoved reports the rows of a stream that a removed join has not looked up yet. Between two
+// transactions, their table has only deleted rows.
+func (d *decider) deferredRowsRemoved(was *plan.Node) {
+	name := join.DeferredTable(was.Name)
+	if d.manifest.Held != nil && d.stored[name] > 0 {
+		d.lost(tableOf(d.manifest.Tables, name), "its rows wait for the end of a source transaction: "+
+			"run the previous version until it has read that transaction", false)
+	}
 }
 
 // replaysAllOf reports whether n reads a source only through new backfills.

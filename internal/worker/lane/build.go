@@ -315,6 +315,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 	// earlier watermark would accept late rows and fire windows again.
 	l.watermarks = checkpoint.InputWatermarks(partitionsIn(b.manifest, st.ID, l.ranges)[0], len(st.Inputs))
 	l.watermark = slices.Min(l.watermarks)
+	l.delayed = b.delayedInputs(st, l.watermarks)
 	l.copyState = l.copySome
 	l.meter.watermark.Store(int64(l.watermark))
 	dec, err := rowkey.NewDecoder(st.KeyFields)
@@ -331,6 +332,19 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 		l.entry = append(l.entry, heads[e.From.Spec.ID])
 	}
 	return nil
+}
+
+// delayedInputs returns the initial value of keyedLane.delayed.
+func (b *builder) delayedInputs(st *planner.Stage, committed []base.Time) map[int]base.Time {
+	delayed := map[int]base.Time{}
+	for _, n := range st.Nodes {
+		if n.Spec.JoinsCurrentRows() && b.gate.hasTransactions {
+			for _, input := range n.Inputs {
+				delayed[int(input)] = committed[input]
+			}
+		}
+	}
+	return delayed
 }
 
 // splits creates a lane's source inputs and assigns the group's splits round-robin. Ended splits

@@ -29,8 +29,6 @@ const (
 	stoppingTimeout    = time.Second
 )
 
-func (c *changeLog) inTransaction() bool { return c.pending != nil || c.reader.InTransaction() }
-
 // openLogs opens a reader for each change log. It runs before the first barrier, because the
 // committed positions may be inside a transaction.
 func (l *sourceLane) openLogs() error {

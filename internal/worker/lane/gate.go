@@ -20,6 +20,8 @@ type gate struct {
 	waits    map[string][]*plan.Node      // by origin of a stream: the origins of its tables
 	behind   map[string]*atomic.Int64     // by source of a table: the lanes in which it has not caught up
 	isLocal  bool                         // the group has all splits, and so need not wait for a commit
+
+	hasTransactions bool // some table has them, so barriers may be partial
 }
 
 func newGate(p *plan.Plan, manifest *atomic.Pointer[pb.Manifest], sourceLanes int) *gate {
@@ -34,6 +36,8 @@ func newGate(p *plan.Plan, manifest *atomic.Pointer[pb.Manifest], sourceLanes in
 			if table.Source != nil {
 				g.behind[table.Name] = new(atomic.Int64)
 				g.behind[table.Name].Store(int64(sourceLanes))
+				_, hasLog := connectors.AsCapture(table.Impl)
+				g.hasTransactions = g.hasTransactions || hasLog || table.Source.Capture != nil
 			}
 			for _, stream := range originsOf(p, join.Inputs[0]) {
 				if readers.add(g.readerOf(stream), g.readerOf(table)) {
@@ -115,4 +119,10 @@ func (g *gate) tablesFirst(splits []*activeSplit) {
 		return 1
 	}
 	slices.SortStableFunc(splits, func(a, b *activeSplit) int { return rank(a) - rank(b) })
+}
+
+// isPartial reports whether a split belongs to a table that streams look up, and is inside a transaction.
+func (g *gate) isPartial(s *activeSplit) bool {
+	inTransaction := s.truncating != nil || (s.log != nil && s.log.inTransaction())
+	return inTransaction && g.behind[s.in.name] != nil
 }

@@ -3,6 +3,7 @@ package lane
 import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
 // heldInput is the stream input of a join with plan.JoinSpec.Current. It holds rows and watermarks
@@ -10,10 +11,14 @@ import (
 // retraction and the insert of an update, or overtake an earlier change in another shuffle.
 //
 // The rows count towards the backlog, so a fast stream causes early checkpoints and backpressure.
+// At a barrier inside a transaction, they move to the state of the join.
 type heldInput struct {
 	lane  *lane
 	join  *node
 	queue []heldBatch
+
+	deferred  bool      // the state may have rows, which precede the queue
+	watermark base.Time // that followed these rows; NoTime: none
 }
 
 type heldBatch struct {
@@ -32,15 +37,35 @@ func (h *heldInput) batch(b *batch.Batch) error {
 
 func (h *heldInput) advance(w base.Time) error {
 	if len(h.queue) == 0 {
-		return h.join.advance(w)
+		return h.forward(w)
 	}
 	h.queue[len(h.queue)-1].watermark = w
 	return nil
 }
 
-// flush passes everything on. It does nothing if h is nil.
-func (h *heldInput) flush() error {
-	for h != nil && len(h.queue) > 0 {
+// forward passes a watermark on, unless it would overtake deferred rows.
+func (h *heldInput) forward(w base.Time) error {
+	if h.deferred || w == base.NoTime {
+		h.watermark = max(h.watermark, w)
+		return nil
+	}
+	return h.join.advance(w)
+}
+
+// flush empties the queue at a barrier. It does nothing if h is nil.
+func (h *heldInput) flush(barrier uint64, partial bool) error {
+	switch {
+	case h == nil:
+		return nil
+	case partial && len(h.queue) > 0:
+		h.join.op.(operator.Deferrer).Defer(barrier)
+		h.deferred = true
+	case !partial && h.deferred:
+		if err := h.resume(); err != nil {
+			return err
+		}
+	}
+	for len(h.queue) > 0 {
 		next := h.queue[0]
 		h.queue[0], h.queue = heldBatch{}, h.queue[1:]
 		h.lane.held.snapshot(next.bytes)
@@ -50,14 +75,24 @@ func (h *heldInput) flush() error {
 		if err := h.join.from(0, next.rows); err != nil {
 			return err
 		}
-		if next.watermark == base.NoTime {
-			continue
-		}
-		if err := h.join.advance(next.watermark); err != nil {
+		if err := h.forward(next.watermark); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// resume joins the deferred rows, and passes on the watermark that has waited for them.
+func (h *heldInput) resume() error {
+	leave := h.lane.enter(h.join.call(nil))
+	err := h.join.op.(operator.Deferrer).Resume(h.join)
+	leave()
+	if err != nil {
+		return err
+	}
+	w := h.watermark
+	h.deferred, h.watermark = false, base.NoTime
+	return h.forward(w)
 }
 
 // discard releases the rows of a lane that has stopped. It does nothing if h is nil.

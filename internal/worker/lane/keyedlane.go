@@ -27,6 +27,11 @@ type keyedLane struct {
 	behind       atomic.Bool   // backfilling, for other goroutines
 	backfillAt   time.Time     // before this time, input takes precedence over backfills
 
+	// delayed has, for each input of a stream that looks up a table with transactions, the watermark that takes
+	// effect at the next barrier between two transactions. Operators resume at the committed watermarks of
+	// their inputs, so these must not pass the rows that a heldInput defers.
+	delayed map[int]base.Time
+
 	copying  *part // the lane's part of the last snapshot, until all its state is copied
 	prepares int   // early flush steps taken for the next barrier
 }
@@ -95,7 +100,14 @@ func (l *keyedLane) take(ev exchange.Event) error {
 				return err
 			}
 		}
-		p, err := l.freeze(ev.Barrier)
+		for input := range l.watermarks {
+			if w, ok := l.delayed[input]; ok && !ev.Partial {
+				if err := l.advanceInput(input, w); err != nil {
+					return err
+				}
+			}
+		}
+		p, err := l.freeze(ev.Barrier, ev.Partial)
 		if err != nil {
 			return err
 		}
@@ -115,14 +127,30 @@ func (l *keyedLane) take(ev exchange.Event) error {
 			return err
 		}
 	}
-	// After a restart, producers replay watermarks that the lane has already passed.
-	if !ev.Advanced || ev.Watermark <= l.watermarks[ev.Input] {
+	if !ev.Advanced {
 		return nil
 	}
-	l.watermarks[ev.Input] = ev.Watermark
+	w, isDelayed := l.delayed[ev.Input]
+	if !isDelayed {
+		return l.advanceInput(ev.Input, ev.Watermark)
+	}
+	if ev.Watermark > w {
+		l.delayed[ev.Input] = ev.Watermark
+		l.dirty.Store(true)
+	}
+	return nil
+}
+
+// advanceInput raises the watermark of an input.
+func (l *keyedLane) advanceInput(input int, w base.Time) error {
+	// After a restart, producers replay watermarks that the lane has already passed.
+	if w <= l.watermarks[input] {
+		return nil
+	}
+	l.watermarks[input] = w
 	l.watermark = slices.Min(l.watermarks)
 	l.dirty.Store(true)
-	if err := advanceAll(l.entry[ev.Input], ev.Watermark); err != nil {
+	if err := advanceAll(l.entry[input], w); err != nil {
 		return err
 	}
 	l.meter.watermark.Store(int64(l.watermark))

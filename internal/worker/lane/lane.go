@@ -50,10 +50,12 @@ type operatorTime struct {
 
 // freeze is the synchronous phase of snapshot n. It detaches the lane's changes and forwards the
 // barrier. The lane is stalled meanwhile, so sorting, encoding and uploading happen elsewhere.
-func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
+// For partial, see exchange.Message.
+func (l *lane) freeze(n exchange.Snapshot, partial bool) (*part, error) {
 	began := l.meter.clock.Now()
+	barrier := uint64(n)
 	for _, n := range l.nodes { // in topological order, so that flushes cascade
-		if err := l.heldInputs[n].flush(); err != nil {
+		if err := l.heldInputs[n].flush(barrier, partial); err != nil {
 			return nil, err
 		}
 		if f, ok := n.op.(operator.Flusher); ok {
@@ -98,7 +100,7 @@ func (l *lane) freeze(n exchange.Snapshot) (*part, error) {
 	p.spilled, l.spilled, l.passed = l.spilled, spilled{}, n
 	p.stall = l.meter.clock.Now().Sub(began)
 	for _, e := range l.senders {
-		if err := e.Barrier(n); err != nil {
+		if err := e.Barrier(n, partial); err != nil {
 			return nil, err
 		}
 	}

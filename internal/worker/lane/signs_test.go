@@ -276,7 +276,7 @@ func throughExchange(lanes int, remote bool) func(*testing.T, []*batch.Batch) []
 			}
 			check(sender.Send(b))
 		}
-		check(sender.Barrier(1))
+		check(sender.Barrier(1, false))
 		consumers.Wait()
 		out = slices.Concat(received...)
 		return out

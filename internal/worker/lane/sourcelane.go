@@ -333,7 +333,7 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 	if err := l.advance(); err != nil { // other lanes may have raised the watermark
 		return err
 	}
-	p, err := l.freeze(n)
+	p, err := l.freeze(n, slices.ContainsFunc(l.splits, l.gate.isPartial))
 	if err != nil {
 		return err
 	}

@@ -350,6 +350,8 @@ type changeLog struct {
 	pending []connectors.Chunk // read, but waiting for the end of their truncation
 }
 
+func (c *changeLog) inTransaction() bool { return c.pending != nil || c.reader.InTransaction() }
+
 // splitKey identifies a split. A later split with the same id differs in added.
 type splitKey struct {
 	source, id string

@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/exchange"
 	"github.com/sabot-stream/sabot/internal/operators"
+	"github.com/sabot-stream/sabot/internal/operators/join"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/udf"
@@ -38,12 +39,13 @@ func (b *builder) wire(ctx context.Context, st *planner.Stage, l *lane) (map[int
 		}
 		ins := []target{t}
 		if n.Spec.JoinsCurrentRows() {
-			join := t.(*node)
+			stored := version(b.manifest, l.stage, l.ranges).Of(join.DeferredTable(n.Spec.Name))
+			held := &heldInput{lane: l, join: t.(*node), deferred: len(stored) > 0, watermark: base.NoTime}
 			if l.heldInputs == nil {
 				l.heldInputs = map[*node]*heldInput{}
 			}
-			l.heldInputs[join] = &heldInput{lane: l, join: join}
-			ins = []target{l.heldInputs[join], tableInput{join}}
+			l.heldInputs[held.join] = held
+			ins = []target{held, tableInput{held.join}}
 		} else if k := len(n.Spec.Inputs); k > 1 {
 			m := &watermarkMerge{node: t.(*node), tracker: timers.NewTracker(k)} // sinks and shuffles have one input
 			ins = ins[:0]
