@@ -284,3 +284,26 @@ func TestRefusedEventQueries(t *testing.T) {
 		}
 	}
 }
+
+func TestEditsOfWindowsAfterALookup(t *testing.T) {
+	const script = eventsTable + outTable + `create table u (id int) with (connector = 'file', url = 'u*.csv', watch = '1s');
+		create materialized view v as select id, count(*) n from u group by id;
+		insert into out select sum(n)::int n from tumble(events, '1 hour')
+			join v for system_time as of proctime() using (id) where id > 0 group by window_end having sum(n) > 0`
+	for from, to := range map[string]string{"sum(n) > 0": "sum(n) > 1", "id > 0": "id > -1"} {
+		t.Chdir(t.TempDir())
+		write(t, "u.csv", "id\n1\n1\n")
+		writeEvents(t, 1, "10:00,1")
+		play(t, script)
+		writeEvents(t, 2, "10:10,1", "11:00,1", "11:00,1", "11:00,1", "12:00,1")
+		edited := strings.Replace(script, from, to, 1)
+		err := start(t, sqljob.Parse("shop.sql", edited, nil), false)
+		if err == nil || !strings.Contains(err.Error(), "the operator was replaced") {
+			t.Fatalf("%s: got the error %v, want a loss of state", to, err)
+		}
+		if err := start(t, sqljob.Parse("shop.sql", edited, nil), true); err != nil {
+			t.Fatal(err)
+		}
+		expectOut(t, "n", "2 6") // the open window has lost an event, and the table nothing
+	}
+}

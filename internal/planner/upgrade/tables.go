@@ -54,9 +54,16 @@ func moreLateness(was, n *plan.Node) string {
 }
 
 func (d *decider) tablesRemoved(n *plan.Node) {
+	label := d.labelOf(n.Name)
+	why := "the operator was removed"
+	// The operators of an edited SQL statement get new names, but keep their labels.
+	isSuccessor := func(x *plan.Node) bool { return x.Kind == n.Kind && x.Label() == label && d.isNew(x) }
+	if slices.ContainsFunc(d.now.Plan.Nodes, isSuccessor) {
+		why = "the operator was replaced, because its definition has changed"
+	}
 	for _, t := range d.manifest.Tables {
 		if t.Operator == n.Name && t.Kind != over.MarksTable && tableOf(d.now.Tables, t.Name) == nil {
-			d.lost(t, "the operator was removed", false)
+			d.lost(t, why, false)
 		}
 	}
 }
