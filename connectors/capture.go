@@ -35,6 +35,9 @@ type Capture struct {
 	// transaction. Its lag is not empty until it has returned them all. If Refresh is nil, the job takes a
 	// new snapshot.
 	Refresh func(at Position) Position
+	// Copying reports whether a snapshot is incomplete at a position, so that the rows up to there are not a
+	// state of the table. The sources of a Database set it, and report their progress in Chunk.Done.
+	Copying func(at Position) bool
 }
 
 // CapturedTable is one of the tables that a LogReader reads.
@@ -54,6 +57,9 @@ type CapturedTable struct {
 	// has results that the table never had, so it is set unless the job merely copies the table, or hides
 	// all of its results until they have caught up.
 	AtomicSnapshot bool
+	// Isolated means that the engine holds back this table's results while Capture.Copying is true. No
+	// snapshot of the table then counts as a transaction, and the reader keeps the other tables advancing.
+	Isolated bool
 	// KeepsInvalid is set if the job stores the rows. A row with a value outside its key that cannot be
 	// read is then a change with Gaps.Invalid. Otherwise it is a bad record, and deletes its key.
 	KeepsInvalid bool

@@ -29,6 +29,8 @@ type Plan struct {
 	Script Script `json:"script,omitempty"`
 	// Relations describes the tables, views and sinks of Script, and is not part of the fingerprint.
 	Relations []*Relation `json:"relations,omitempty"`
+	// Mirrors lists the tables of each mirror, and is not part of the fingerprint.
+	Mirrors []Mirror `json:"mirrors,omitempty"`
 	// Program identifies the program that has built the plan. Only the same program has the connectors and
 	// functions of its nodes.
 	Program string `json:"program,omitempty"`

@@ -1,0 +1,76 @@
+package connectors
+
+import (
+	"context"
+	"errors"
+
+	"github.com/apache/arrow-go/v18/arrow"
+)
+
+// Database is a source that a mirror can read. It is configured like a CaptureSource, but without a table.
+type Database interface {
+	// Tables lists the matching base tables in the order of their names. A partitioned table is one table.
+	// It uses one connection and a bounded number of queries, and has no side effects. A problem of a
+	// single table is not an error.
+	Tables(context.Context, TablesRequest) ([]ListedTable, error)
+	// Mirrored returns the source of one table, without I/O. All of them have the same Capture.Log.
+	//
+	// Its reader never stops the job because of a change to the table. If the table no longer has the
+	// columns, types, key and identity of CapturedTable.Described, or cannot be read, the reader returns
+	// ErrReplan. If it has them, but the log does not explain its rows, the reader copies it again.
+	Mirrored(MirroredTable) CaptureSource
+}
+
+// TableName names a table of a Database, without quotes. In MySQL, the schema is the database.
+type TableName struct{ Schema, Table string }
+
+func (n TableName) String() string { return n.Schema + "." + n.Table }
+
+// TablesRequest is the argument of Database.Tables.
+type TablesRequest struct {
+	Env
+	// Matches selects tables. It is never asked about those of the server or of Sabot itself.
+	Matches func(TableName) bool
+}
+
+// ListedTable describes a table of a Database.
+type ListedTable struct {
+	Name TableName
+	// Schema and Splits are what Describe would return for the table, with no column excluded. The schema's
+	// Identity has an id for each column, if the server has ids that survive a rename.
+	Schema *arrow.Schema
+	Splits []Split
+	// Unreadable maps the columns that Schema omits to the reason. A mirror must exclude them.
+	Unreadable map[string]string
+	// Problem says why the table cannot be mirrored, and what to do. If it is set, Schema may be nil.
+	Problem string
+
+	Rows, Bytes int64 // the server's estimates; 0 if unknown
+}
+
+// MirroredTable is the argument of Database.Mirrored.
+type MirroredTable struct {
+	Mirror string // the name of the mirror, for objects that its tables share
+	Name   TableName
+	// Excluded has the current names of the columns that the source must neither describe nor read. Their
+	// values must not appear in bad records, errors or logs.
+	Excluded []string
+}
+
+// ErrReplan is wrapped by the error with which a LogReader ends when a mirrored table has changed. The
+// chunks that it has returned are valid, and end before the first change that the plan cannot represent.
+// The job takes a checkpoint, lists the tables again, and continues with a new plan.
+var ErrReplan = errors.New("the job must be planned again")
+
+// MirrorSink is a sink that a mirror can write to.
+type MirrorSink interface {
+	// Mirroring returns the sink for a table with the given key, without I/O. That sink has the capabilities
+	// Key, Truncates and Transactional, and creates its destination.
+	//
+	// It makes the destination follow the schema and key of its outputs, in the same commit as their rows.
+	// It adds and widens columns, and keeps those that the rows lack. With an output that truncates, it also
+	// replaces the columns that it cannot convert, and takes a new key. Outputs with an earlier schema may
+	// still be waiting, so Check does not alter an existing destination. Publish does not depend on a Check
+	// in the same process.
+	Mirroring(key []string) Sink
+}
