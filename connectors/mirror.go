@@ -3,21 +3,27 @@ package connectors
 import (
 	"context"
 	"errors"
+	"strings"
+	"unicode"
 
 	"github.com/apache/arrow-go/v18/arrow"
 )
 
 // Database is a source that a mirror can read. It is configured like a CaptureSource, but without a table.
 type Database interface {
+	// Location is as in SourceCapabilities.
+	Location() string
 	// Tables lists the matching base tables in the order of their names. A partitioned table is one table.
 	// It uses one connection and a bounded number of queries, and has no side effects. A problem of a
 	// single table is not an error.
 	Tables(context.Context, TablesRequest) ([]ListedTable, error)
-	// Mirrored returns the source of one table, without I/O. All of them have the same Capture.Log.
+	// Mirrored returns the source of one table, without I/O. All of them have the same Capture.Log, as does
+	// an ordinary source with the same options.
 	//
 	// Its reader never stops the job because of a change to the table. If the table no longer has the
 	// columns, types, key and identity of CapturedTable.Described, or cannot be read, the reader returns
-	// ErrReplan. If it has them, but the log does not explain its rows, the reader copies it again.
+	// ErrReplan. If it has them, but the log does not explain its rows, the reader copies it again. The
+	// position may predate that schema: a new nullable column is then null in older changes.
 	Mirrored(MirroredTable) CaptureSource
 }
 
@@ -29,8 +35,12 @@ func (n TableName) String() string { return n.Schema + "." + n.Table }
 // TablesRequest is the argument of Database.Tables.
 type TablesRequest struct {
 	Env
+	Mirror string // as in MirroredTable
 	// Matches selects tables. It is never asked about those of the server or of Sabot itself.
 	Matches func(TableName) bool
+	// First means that the run has read nothing yet. Tables then also checks the setup of the server, as
+	// Describe does without DescribeRequest.Known.
+	First bool
 }
 
 // ListedTable describes a table of a Database.
@@ -55,6 +65,10 @@ type MirroredTable struct {
 	// Excluded has the current names of the columns that the source must neither describe nor read. Their
 	// values must not appear in bad records, errors or logs.
 	Excluded []string
+	// Queried means that the source serves a query instead of a destination. Its reader considers only the
+	// key and the columns of CapturedTable.Schema. If the table is gone, or one of these is dropped, renamed or
+	// retyped, it fails like an ordinary source. After any other change, it continues or copies again.
+	Queried bool
 }
 
 // ErrReplan is wrapped by the error with which a LogReader ends when a mirrored table has changed. The
@@ -62,15 +76,37 @@ type MirroredTable struct {
 // The job takes a checkpoint, lists the tables again, and continues with a new plan.
 var ErrReplan = errors.New("the job must be planned again")
 
-// MirrorSink is a sink that a mirror can write to.
+// MirrorSink is a sink that a mirror can write to. Its options may have the placeholders of MirrorTarget.Expand.
 type MirrorSink interface {
-	// Mirroring returns the sink for a table with the given key, without I/O. That sink has the capabilities
-	// Key, Truncates and Transactional, and creates its destination.
+	// Mirroring returns the sink for a table, without I/O. That sink has the capabilities Key, Truncates and
+	// Transactional, is a Checker and an Inspector, and creates its destination. Its Location is the same for
+	// two tables only if they would share a destination. The sinks of one MirrorSink share their connections,
+	// which they open at first use.
 	//
 	// It makes the destination follow the schema and key of its outputs, in the same commit as their rows.
 	// It adds and widens columns, and keeps those that the rows lack. With an output that truncates, it also
 	// replaces the columns that it cannot convert, and takes a new key. Outputs with an earlier schema may
 	// still be waiting, so Check does not alter an existing destination. Publish does not depend on a Check
-	// in the same process.
-	Mirroring(key []string) Sink
+	// in the same process. If the destination has been dropped or replaced, an output that truncates creates
+	// or adopts it, and any other fails as Changed does.
+	Mirroring(MirrorTarget) Sink
+}
+
+// MirrorTarget is the argument of MirrorSink.Mirroring.
+type MirrorTarget struct {
+	Name TableName
+	Key  []string
+}
+
+// Expand replaces {schema} and {table} in the value of an option. In these names, any character other than a
+// letter or a digit becomes an underscore, so that they are safe in paths and need no escaping.
+func (t MirrorTarget) Expand(option string) string {
+	safe := func(r rune) rune {
+		if unicode.IsLetter(r) || unicode.IsDigit(r) {
+			return r
+		}
+		return '_'
+	}
+	schema, table := strings.Map(safe, t.Name.Schema), strings.Map(safe, t.Name.Table)
+	return strings.NewReplacer("{schema}", schema, "{table}", table).Replace(option)
 }

@@ -19,6 +19,8 @@ type Connector struct {
 	Name   string
 	Source func(Value) connectors.Source // nil if the connector cannot read
 	Sink   func(Value) Sink              // nil if the connector cannot write
+
+	Database func(Value) connectors.Database // nil if a mirror cannot read from the connector
 }
 
 // Sink is a decoded sink. Streams use Immediate if it is set. Dead letters need Committed.
