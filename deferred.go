@@ -6,6 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/internal/mirror"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -21,7 +22,7 @@ func (j *Job) Defer(build func(*Expansion) *Stream, inputs ...*Stream) *Stream {
 
 // Deferred reports whether the job needs Resolve.
 func (j *Job) Deferred() bool {
-	return slices.ContainsFunc(j.nodes, func(n *plan.Node) bool { return n.Kind == plan.KindDeferred })
+	return slices.ContainsFunc(j.nodes, func(n *plan.Node) bool { return n.Kind == plan.KindDeferred || n.IsMirrorCatalog() })
 }
 
 // DescribeFunc returns the columns of a source or a lookup table, whose connector is n.Impl.
@@ -43,6 +44,8 @@ type Start struct {
 	// Joinable names the stored results of Expansion.Arrange that may get new joins.
 	Joinable      []string
 	DisabledRules []string // optimizations that must not be applied to new parts
+	// Mirrors has the tables of the job's mirrors. Resolve does not add the operators that copy them.
+	Mirrors []plan.Mirror
 	// CanReread reports whether a new reader of a source's input would get all rows that the job has read from
 	// it. If it is nil, Expansion.Review has no effect.
 	CanReread func(source *plan.Node) bool
@@ -58,6 +61,7 @@ type Expansion struct {
 	Obsolete  []string         // see Review
 
 	reviews     []func() []string
+	mirrors     map[string]*mirror.Mirror
 	generations map[*Stream]int        // see SetGeneration
 	streams     map[*plan.Node]*Stream // by node of the outline
 }
@@ -132,7 +136,7 @@ func (j *Job) Resolve(start Start) (*plan.Plan, error) {
 		return p, err
 	}
 	// The next start begins with the new decisions, and must arrive at the same plan.
-	p, _, err = j.expand(Start{Earlier: p.Decisions, Describe: start.Describe}, nil)
+	p, _, err = j.expand(Start{Earlier: p.Decisions, Describe: start.Describe, Mirrors: start.Mirrors}, nil)
 	return p, err
 }
 
@@ -145,7 +149,7 @@ func (j *Job) expand(start Start, obsolete []string) (p *plan.Plan, found []stri
 	out.at, out.unnamed, out.decisions = j.at, maps.Clone(j.unnamed), map[string]string{}
 	out.statements, out.externals = j.statements, j.externals
 	x := &Expansion{Start: start, Job: out, Decisions: out.decisions, Shared: map[any]any{}, Obsolete: obsolete,
-		generations: map[*Stream]int{}, streams: map[*plan.Node]*Stream{}}
+		generations: map[*Stream]int{}, streams: map[*plan.Node]*Stream{}, mirrors: j.mirrors()}
 	for _, n := range j.nodes {
 		var inputs []*Stream
 		for _, in := range n.Inputs {

@@ -31,6 +31,10 @@ func (j *Job) Attach(stored *plan.Plan) (*plan.Plan, error) {
 	for _, n := range outline.Nodes {
 		written[n.Name] = n
 	}
+	inMirror := map[string]func(*plan.Node) (any, error){}
+	for name, m := range j.mirrors() {
+		inMirror[name] = m.Connectors(stored)
+	}
 	p := *stored
 	p.Nodes = make([]*plan.Node, len(stored.Nodes))
 	for i, original := range stored.Nodes {
@@ -39,6 +43,10 @@ func (j *Job) Attach(stored *plan.Plan) (*plan.Plan, error) {
 		n.Owner, n.At, p.Nodes[i] = origin.Owner, origin.At, n
 		if own := written[n.Name]; own != nil {
 			attachCode(n, own)
+		} else if n.Mirror != nil {
+			if n.Impl, err = inMirror[n.Mirror.Name](n); err != nil {
+				return nil, WithKind(Invalid, fmt.Errorf("%s %q: %w", n.Kind, n.Name, err))
+			}
 		} else if n.Call != nil {
 			n.Impl = j.externals[n.Call.Function]
 		} else if n.Source != nil || n.Lookup != nil {

@@ -1,21 +1,131 @@
 package plan
 
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+)
+
 // Mirror describes the copy of a database, as of the last listing of its tables.
 type Mirror struct {
 	Name   string        `json:"name"`
 	Tables []MirrorTable `json:"tables,omitempty"` // by schema and name
 }
 
+// Warnings describes the tables that are set aside or dropped, and the dropped columns.
+func (m Mirror) Warnings() (all []string) {
+	for _, t := range m.Tables {
+		switch {
+		case t.Problem != "":
+			all = append(all, fmt.Sprintf("table %s is set aside: %s", t.Name(), t.Problem))
+		case t.Dropped && t.Destination != "":
+			all = append(all, fmt.Sprintf("table %s has been dropped or excluded, and its destination keeps its last rows", t.Name()))
+		case len(t.DroppedColumns) > 0:
+			all = append(all, fmt.Sprintf("table %s no longer has some columns, which its destination keeps: %s", t.Name(),
+				strings.Join(t.DroppedColumns, ", ")))
+		}
+	}
+	return all
+}
+
 // MirrorTable is a table that a mirror copies, has set aside, or has copied until it was dropped.
 type MirrorTable struct {
 	Schema string `json:"schema"`
 	Table  string `json:"table"`
-	// Source and Sink name its nodes. The plan has them only while the table is being mirrored.
+	// Source and Sink name its nodes. The plan has them only while the table is active.
 	Source string `json:"source"`
 	Sink   string `json:"sink"`
 	// Problem says why the table is set aside, and what to do. It is empty for any other table.
 	Problem string `json:"problem,omitempty"`
-	// The destination keeps the tables and columns that the source has dropped.
+	// The destination keeps the tables and columns that the source has dropped. A table that the mirror's
+	// patterns no longer match counts as dropped.
 	Dropped        bool     `json:"dropped,omitempty"`
 	DroppedColumns []string `json:"dropped_columns,omitempty"`
+
+	// Destination is the location of a sink whose rows the mirror may replace. It is empty until the mirror
+	// has found the destination empty, or the user has agreed to that.
+	Destination string           `json:"destination,omitempty"`
+	Key         []string         `json:"key,omitempty"`
+	Columns     []string         `json:"columns,omitempty"` // without the excluded ones
+	Excluded    []ExcludedColumn `json:"excluded,omitempty"`
+	// Object is a digest of the ids that the server has for the table. It is empty if there are none.
+	Object string `json:"object,omitempty"`
+	// Definition and Copies are as in MirrorSpec.
+	Definition string `json:"definition,omitempty"`
+	Copies     int    `json:"copies,omitempty"`
+	// Rejections counts the recent times that the destination has rejected the table's rows. The table is
+	// set aside until RetryAt.
+	Rejections int       `json:"rejections,omitempty"`
+	RetryAt    time.Time `json:"retry_at,omitzero"`
 }
+
+// Name returns the table's name with its schema.
+func (t MirrorTable) Name() string { return t.Schema + "." + t.Table }
+
+// Active reports whether the table is being mirrored.
+func (t MirrorTable) Active() bool { return t.Problem == "" && !t.Dropped }
+
+// ExcludedColumn is a column that a mirror must not read.
+type ExcludedColumn struct {
+	Name    string `json:"name"`
+	ID      string `json:"id,omitempty"` // as in connectors.Field; empty if the server has none
+	Pattern string `json:"pattern"`      // that has matched it, perhaps under an earlier name
+}
+
+// MirrorRole is the purpose of a node that belongs to a mirror.
+type MirrorRole string
+
+// The roles.
+const (
+	MirrorCatalog MirrorRole = "catalog" // a source without rows, which stands for the whole mirror
+	MirrorCopy    MirrorRole = "copy"    // the source or the sink of a table
+	MirrorQuery   MirrorRole = "query"   // a source from which other operators read a table
+)
+
+// MirrorSpec marks a node of a mirror.
+type MirrorSpec struct {
+	Name   string     `json:"name"`
+	Role   MirrorRole `json:"role"`
+	Schema string     `json:"schema,omitempty"`
+	Table  string     `json:"table,omitempty"`
+	// Definition is a digest of all that the server has said about the table's columns, so that any change
+	// gives the plan another fingerprint.
+	Definition string `json:"definition,omitempty"`
+	// Copies counts the copies that plans have asked for. A reader may make further ones on its own.
+	Copies int `json:"copies,omitempty"`
+
+	// Listing is what the start has seen of the table. It is nil in a stored plan, and if the database did
+	// not respond.
+	Listing *MirrorListing `json:"-"`
+}
+
+// MirrorListing takes the place of a description of a mirrored table by its source.
+type MirrorListing struct {
+	Columns *arrow.Schema
+	Split   string // the id of its only split
+	Copy    bool   // this start begins a copy
+	// If the mirror has not written to the destination yet, these say whether it is empty, or has rows whose
+	// deletion the user must confirm.
+	IntoEmpty, IntoForeign bool
+}
+
+// IsMirrored reports whether the node is the source or the sink of a table that a mirror copies.
+func (n *Node) IsMirrored() bool { return n.Mirror != nil && n.Mirror.Role == MirrorCopy }
+
+// IsMirrorCatalog reports whether the node stands for a whole mirror.
+func (n *Node) IsMirrorCatalog() bool { return n.Mirror != nil && n.Mirror.Role == MirrorCatalog }
+
+// MirrorOf returns the tables of a mirror, which has none if the plan lacks it.
+func (p *Plan) MirrorOf(name string) Mirror {
+	for _, m := range p.Mirrors {
+		if m.Name == name {
+			return m
+		}
+	}
+	return Mirror{Name: name}
+}
+
+// MirrorSinkOf returns the name of the sink of a mirrored table, given that of its source.
+func MirrorSinkOf(source string) string { return source + ".sink" }

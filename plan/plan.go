@@ -180,6 +180,8 @@ type Node struct {
 	Time     *TimeSpec `json:"event_time,omitempty"`
 	Sink     *SinkSpec `json:"sink,omitempty"`
 
+	Mirror *MirrorSpec `json:"mirror,omitempty"` // of a source or a sink that belongs to a mirror
+
 	Join      *JoinSpec      `json:"join,omitempty"`
 	Lookup    *LookupSpec    `json:"lookup,omitempty"`
 	Call      *CallSpec      `json:"call,omitempty"`
@@ -230,8 +232,8 @@ func (n *Node) Publishes() bool { return n.Kind == KindSink }
 // IsResult reports whether the node is a sink or a view.
 func (n *Node) IsResult() bool { return n.Sink != nil || n.View != nil }
 
-// IsTerminal reports whether the node needs no consumer: it is a result, or an index of one.
-func (n *Node) IsTerminal() bool { return n.IsResult() || n.Index != nil }
+// IsTerminal reports whether the node needs no consumer: it is a result, an index of one, or a mirror's catalog.
+func (n *Node) IsTerminal() bool { return n.IsResult() || n.Index != nil || n.IsMirrorCatalog() }
 
 // SourceSpec describes a source.
 type SourceSpec struct {

@@ -23,7 +23,7 @@ var layers = []struct {
 	packages []string
 }{
 	{"base", []string{"internal/base", "internal/clock", "internal/memlimit", "internal/redirect", "docs"}},
-	{"data", []string{"arrow", "plan", "connectors", "internal/changecodec"}},
+	{"data", []string{"arrow", "plan", "connectors", "internal/changecodec", "internal/mirror"}},
 	{"storage", []string{"checkpoint", "objstate", "objstore", "timers", "formats", "internal/parquet"}},
 	{"operators", []string{"internal/planner", "internal/operators", "internal/udf"}},
 	{"runtime", []string{"internal/worker", "internal/coord", "internal/sim", "internal/control", "internal/telemetry",
@@ -40,7 +40,7 @@ var restricted = map[string][]string{
 	// An oracle that shared code with the engine would also share its bugs.
 	"internal/testutil/oracle": {"internal/testutil/oracle"},
 	// The job builder does not link the engine.
-	"": {"arrow", "plan", "connectors", "internal/base", "internal/udf"},
+	"": {"arrow", "plan", "connectors", "internal/base", "internal/udf", "internal/mirror"},
 }
 
 // operatorLibraries are the only packages in internal/operators that their siblings may import.

@@ -1,0 +1,225 @@
+package mirror
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// Facts are what Decide knows.
+type Facts struct {
+	Listed  []connectors.ListedTable
+	Earlier plan.Mirror // of the committed plan; it has no tables in a new job
+	// Committed returns the committed schema of a source, or nil.
+	Committed func(source string) *arrow.Schema
+	// CopyAll asks for another copy of all tables. Named does so for some, by the names of their sources,
+	// and also overrides the doubts that have set them aside.
+	CopyAll bool
+	Named   map[string]bool
+	// Rejections has the permanent errors of sinks in the last term, by name.
+	Rejections map[string]Rejection
+	// Taken has the names of the job's other sinks, by their locations in lower case. Decide adds its own.
+	Taken map[string]string
+	Now   time.Time
+}
+
+// Rejection is a permanent error with which a destination has refused an output.
+type Rejection struct {
+	Error   string
+	Changed bool // the destination has been dropped, replaced or restored
+}
+
+// Table is the decision on one table.
+type Table struct {
+	plan.MirrorTable
+	// The other fields are set only if the table is active.
+	Listing *plan.MirrorListing
+	To      connectors.Sink
+	// Unclaimed means that the mirror has not written to the destination yet. The caller must find out
+	// whether it may, and call SetAside if not.
+	Unclaimed bool
+}
+
+// SetAside withdraws a table whose destination is unclaimed.
+func (t *Table) SetAside(problem string) {
+	t.Problem, t.Destination, t.DroppedColumns = problem, "", nil
+	t.Copies--
+	t.Listing, t.To, t.Unclaimed = nil, nil, false
+}
+
+// Decide returns the tables of the next plan, ordered by name.
+func (m *Mirror) Decide(f Facts) []Table {
+	earlier, vanished := byName(f.Earlier.Tables), byName(f.Earlier.Tables)
+	for _, listed := range f.Listed {
+		delete(vanished, listed.Name)
+	}
+	tables := make([]Table, 0, len(f.Listed)+len(vanished))
+	for _, listed := range f.Listed {
+		was, known := earlier[listed.Name]
+		if !known {
+			was = plan.MirrorTable{Schema: listed.Name.Schema, Table: listed.Name.Table}
+			was.Source = sourceName(m.Name, listed.Name)
+			was.Sink = plan.MirrorSinkOf(was.Source)
+		}
+		tables = append(tables, m.decideTable(f, was, listed, predecessors(f.Earlier, was, listed, vanished)))
+	}
+	for _, t := range vanished {
+		if t.Destination != "" || len(t.Excluded) > 0 { // otherwise there is nothing to report or remember
+			t.Dropped, t.Problem = true, ""
+			tables = append(tables, Table{MirrorTable: t})
+		}
+	}
+	slices.SortFunc(tables, func(a, b Table) int {
+		return cmp.Or(strings.Compare(a.Schema, b.Schema), strings.Compare(a.Table, b.Table))
+	})
+	m.resolveCollisions(tables, f.Taken)
+	return tables
+}
+
+// decideTable compares a listed table with its entry in the committed plan.
+func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.ListedTable,
+	predecessors []plan.MirrorTable) Table {
+	t := Table{MirrorTable: was}
+	t.Dropped, t.Problem = false, listed.Problem
+	if t.Problem != "" {
+		return t
+	}
+	isNamed := f.Named[was.Source]
+	excluded, doubt := m.excludedColumns(listed, predecessors)
+	if doubt != "" && !isNamed {
+		t.Problem = doubt
+		return t
+	}
+	t.Excluded, t.Object = excluded, objectOf(listed.Schema)
+	schema, problem := readableColumns(listed, excluded)
+	if problem != "" {
+		t.Problem = problem
+		return t
+	}
+	t.Key, _ = connectors.ChangeKey(schema)
+	t.Columns, t.Definition = columnNames(schema), definitionOf(schema, excluded)
+	t.DroppedColumns = droppedColumns(was, t.MirrorTable)
+
+	rejection, isRejected := f.Rejections[was.Sink]
+	switch {
+	case isRejected && rejection.Changed: // what is there now may be someone else's
+		t.Destination = ""
+	case isRejected:
+		t.reject(rejection.Error, f.Now)
+		return t
+	case f.Now.Before(was.RetryAt) && !isNamed && t.Definition == was.Definition:
+		t.Problem = cmp.Or(was.Problem, "its destination has rejected its rows, and is tried again later")
+		return t
+	}
+	t.RetryAt = earliest(t.RetryAt, f.Now)
+
+	t.To = m.sinkOf(t.MirrorTable)
+	if location := t.To.Capabilities().Location; location != t.Destination {
+		t.Unclaimed, t.Destination, t.DroppedColumns = true, location, nil
+	}
+	continues := was.Active() && !t.Unclaimed && !isNamed && !f.CopyAll &&
+		(t.Definition == was.Definition || follows(f.Committed(was.Source), schema, was, t.MirrorTable))
+	if !continues {
+		t.Copies++
+	}
+	t.Listing = &plan.MirrorListing{Columns: schema, Split: string(listed.Splits[0].ID), Copy: !continues}
+	return t
+}
+
+func earliest(a, b time.Time) time.Time {
+	if a.After(b) {
+		return b
+	}
+	return a
+}
+
+// Each attempt after a rejection copies the table again, so the wait between them grows.
+const (
+	firstRetry = time.Minute
+	lastRetry  = 6 * time.Hour
+	// forgetRejections is the time without a rejection after which the wait is short again.
+	forgetRejections = 24 * time.Hour
+)
+
+func (t *Table) reject(reason string, now time.Time) {
+	if now.Sub(t.RetryAt) > forgetRejections {
+		t.Rejections = 0
+	}
+	t.RetryAt = now.Add(min(firstRetry<<min(t.Rejections, 16), lastRetry)).UTC().Truncate(time.Second)
+	t.Rejections++
+	t.Problem = fmt.Sprintf("its destination has rejected its rows: %s. Fix the cause; the table is copied again at %s, "+
+		"or at once with --resnapshot %s", reason, t.RetryAt.Format(time.RFC3339), t.Source)
+}
+
+// resolveCollisions sets aside the tables whose destination another has. One that is there already stays.
+func (m *Mirror) resolveCollisions(tables []Table, taken map[string]string) {
+	for _, unclaimed := range []bool{false, true} {
+		for i := range tables {
+			t := &tables[i]
+			if t.Dropped || t.Destination == "" || t.Unclaimed != unclaimed {
+				continue
+			}
+			// Some destinations ignore case, and so do many of their readers.
+			place := strings.ToLower(t.Destination)
+			other, isTaken := taken[place]
+			switch {
+			case !isTaken:
+				taken[place] = t.Source
+			case t.Active():
+				t.SetAside(fmt.Sprintf("its destination, %s, is that of %q: rename or exclude one of them, or put {schema} "+
+					"into the destination", t.Destination, other))
+			}
+		}
+	}
+}
+
+// Keep returns the earlier tables as they are, for a start at which the database does not respond. It returns
+// false if their destinations have changed.
+func (m *Mirror) Keep(earlier plan.Mirror) (tables []Table, ok bool) {
+	for _, was := range earlier.Tables {
+		t := Table{MirrorTable: was}
+		if t.Active() {
+			t.To = m.sinkOf(was)
+			if t.To.Capabilities().Location != t.Destination {
+				return nil, false
+			}
+		}
+		tables = append(tables, t)
+	}
+	return tables, true
+}
+
+// Describe returns the record of the tables for plan.Plan.Mirrors.
+func Describe(name string, tables []Table) plan.Mirror {
+	described := plan.Mirror{Name: name}
+	for _, t := range tables {
+		described.Tables = append(described.Tables, t.MirrorTable)
+	}
+	return described
+}
+
+// Expand appends a source and a sink for each active table to nodes. They are already in the form that the
+// planner gives a plain copy. At is the location of the mirror in its program.
+func (m *Mirror) Expand(nodes []*plan.Node, tables []Table, at string) []*plan.Node {
+	for _, t := range tables {
+		if !t.Active() {
+			continue
+		}
+		spec := &plan.MirrorSpec{Name: m.Name, Role: plan.MirrorCopy, Schema: t.Schema, Table: t.Table,
+			Definition: t.Definition, Copies: t.Copies, Listing: t.Listing}
+		from, id := m.SourceOf(t.MirrorTable, plan.MirrorCopy), len(nodes)
+		source := &plan.SourceSpec{Identity: from.Capabilities().Location, Capture: &plan.CaptureSpec{Key: t.Key}}
+		nodes = append(nodes,
+			&plan.Node{ID: id, Name: t.Source, Kind: plan.KindSource, Source: source, Mirror: spec, At: at, Impl: from},
+			&plan.Node{ID: id + 1, Name: t.Sink, Kind: plan.KindSink, Inputs: []int{id},
+				Sink: &plan.SinkSpec{Identity: t.Destination}, Mirror: spec, At: at, Impl: t.To})
+	}
+	return nodes
+}

@@ -1,0 +1,124 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// DefaultDiscoverEvery is the interval between listings, unless Options has another.
+const DefaultDiscoverEvery = 30 * time.Second
+
+// Options select the tables and columns of a mirror.
+type Options struct {
+	Tables        []string // patterns of the form schema.table; empty: all tables
+	Exclude       []string // patterns of the form schema.table or schema.table.column
+	DiscoverEvery time.Duration
+}
+
+// Mirror is the connector of a catalog node. As a source, it never has a split and never ends, which keeps
+// a job running while its database has no tables.
+type Mirror struct {
+	Name string
+	From connectors.Database
+
+	to              connectors.MirrorSink
+	tables, exclude []pattern
+	every           time.Duration
+}
+
+// New validates the options of a mirror.
+func New(name string, from connectors.Database, to connectors.MirrorSink, o Options) (*Mirror, error) {
+	if from == nil || to == nil {
+		return nil, errors.New("it needs a database and a destination")
+	}
+	m := &Mirror{Name: name, From: from, to: to, every: o.DiscoverEvery}
+	if m.every <= 0 {
+		m.every = DefaultDiscoverEvery
+	}
+	var tablesErr, excludeErr, targetErr error
+	m.tables, tablesErr = parsePatterns("tables", o.Tables, 2, "schema.table, such as public.orders or public.*")
+	m.exclude, excludeErr = parsePatterns("exclude", o.Exclude, 3, "schema.table or schema.table.column")
+	locationOf := func(table string) string {
+		return m.sinkOf(plan.MirrorTable{Schema: "s", Table: table, Key: []string{"k"}}).Capabilities().Location
+	}
+	if locationOf("a") == locationOf("b") {
+		targetErr = errors.New("all tables would have the same destination: put {table} into its URL, table or topic")
+	}
+	return m, errors.Join(tablesErr, excludeErr, targetErr)
+}
+
+// Matches reports whether the mirror's patterns select a table.
+func (m *Mirror) Matches(name connectors.TableName) bool {
+	matches := func(p pattern) bool { return p.matches(name.Schema, name.Table) }
+	return (len(m.tables) == 0 || slices.ContainsFunc(m.tables, matches)) && !slices.ContainsFunc(m.exclude, matches)
+}
+
+// Capabilities implements connectors.Source.
+func (m *Mirror) Capabilities() connectors.SourceCapabilities {
+	return connectors.SourceCapabilities{Location: m.From.Location(), DiscoverEvery: m.every}
+}
+
+// Describe implements connectors.Source. The column exists only because a source must have one.
+func (*Mirror) Describe(context.Context, connectors.DescribeRequest) (*arrow.Schema, []connectors.Split, error) {
+	return arrow.NewSchema([]arrow.Field{{Name: "table", Type: arrow.BinaryTypes.String}}, nil), nil, nil
+}
+
+// Discover implements connectors.Discoverer. New tables become sources of their own, not splits.
+func (*Mirror) Discover(context.Context, connectors.DiscoverRequest) (connectors.Discovery, error) {
+	return connectors.Discovery{}, nil
+}
+
+// Open implements connectors.Source.
+func (m *Mirror) Open(_ context.Context, req connectors.OpenRequest) (connectors.Reader, error) {
+	return nil, fmt.Errorf("mirror %q has no split %q", m.Name, req.Split.ID)
+}
+
+func nameOf(t plan.MirrorTable) connectors.TableName {
+	return connectors.TableName{Schema: t.Schema, Table: t.Table}
+}
+
+// SourceOf returns the source of a table, for a node with the given role.
+func (m *Mirror) SourceOf(t plan.MirrorTable, role plan.MirrorRole) connectors.CaptureSource {
+	table := connectors.MirroredTable{Mirror: m.Name, Name: nameOf(t), Queried: role == plan.MirrorQuery}
+	for _, c := range t.Excluded {
+		table.Excluded = append(table.Excluded, c.Name)
+	}
+	return m.From.Mirrored(table)
+}
+
+func (m *Mirror) sinkOf(t plan.MirrorTable) connectors.Sink {
+	return m.to.Mirroring(connectors.MirrorTarget{Name: nameOf(t), Key: t.Key})
+}
+
+// Connectors returns a function that finds the connector of a node of the mirror in a stored plan. That
+// fails if the mirror's options give the node another location.
+func (m *Mirror) Connectors(stored *plan.Plan) func(*plan.Node) (any, error) {
+	tables := byName(stored.MirrorOf(m.Name).Tables)
+	return func(n *plan.Node) (any, error) {
+		t := tables[connectors.TableName{Schema: n.Mirror.Schema, Table: n.Mirror.Table}]
+		if n.Sink != nil {
+			if sink := m.sinkOf(t); sink.Capabilities().Location == n.Sink.Identity {
+				return sink, nil
+			}
+		} else if source := m.SourceOf(t, n.Mirror.Role); source.Capabilities().Location == n.Source.Identity {
+			return source, nil
+		}
+		return nil, errors.New("it does not have the location of the stored plan")
+	}
+}
+
+func byName(tables []plan.MirrorTable) map[connectors.TableName]plan.MirrorTable {
+	index := make(map[connectors.TableName]plan.MirrorTable, len(tables))
+	for _, t := range tables {
+		index[nameOf(t)] = t
+	}
+	return index
+}

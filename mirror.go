@@ -1,0 +1,62 @@
+package sabot
+
+import (
+	"time"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/mirror"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// MirrorOptions select what [Job.Mirror] copies. The zero value selects all tables.
+//
+// In a pattern, * matches any text and case is ignored, except in a part in double quotes.
+type MirrorOptions struct {
+	Tables  []string // patterns of the form schema.table, such as "public.*"
+	Exclude []string // patterns of the form schema.table or schema.table.column
+	// DiscoverEvery is the interval at which a running job looks for new tables. The default is 30 seconds.
+	DiscoverEvery time.Duration
+}
+
+// Mirror keeps a copy of each table of a database, and follows new tables and changes of their columns.
+// {schema} and {table} in the options of the sink stand for the name of a table.
+//
+//	job.Mirror("shop", postgres.Database{URL: url, Create: true},
+//		&iceberg.Sink{URL: "s3://lake/shop/{schema}/{table}"}, sabot.MirrorOptions{})
+//
+// A table that cannot be mirrored is set aside and reported, while the others continue. The name follows the
+// rules of [Job.Source], and is a prefix of the names of the tables' operators.
+func (j *Job) Mirror(name string, from connectors.Database, to connectors.MirrorSink, options MirrorOptions) {
+	m, err := mirror.New(name, from, to, mirror.Options(options))
+	if err != nil {
+		j.partial = true
+		j.problem(j.here(), "mirror %q: %v", name, err)
+		return
+	}
+	j.Source(name, m).node.Mirror = &plan.MirrorSpec{Name: name, Role: plan.MirrorCatalog}
+}
+
+// mirrors returns the job's mirrors by name.
+func (j *Job) mirrors() map[string]*mirror.Mirror {
+	all := map[string]*mirror.Mirror{}
+	for _, n := range j.nodes {
+		if n.IsMirrorCatalog() {
+			all[n.Name] = n.Impl.(*mirror.Mirror)
+		}
+	}
+	return all
+}
+
+// MirroredTable returns a source from which a deferred part can read a table of a mirror, and the spec that
+// its node needs; see SetMirror. The schema may be empty if the name of the table suffices.
+func (x *Expansion) MirroredTable(name, schema, table string) (connectors.Source, *plan.MirrorSpec, error) {
+	t, err := mirror.Find((&plan.Plan{Mirrors: x.Mirrors}).MirrorOf(name), schema, table)
+	if err != nil {
+		return nil, nil, err
+	}
+	spec := &plan.MirrorSpec{Name: name, Role: plan.MirrorQuery, Schema: t.Schema, Table: t.Table}
+	return x.mirrors[name].SourceOf(t, plan.MirrorQuery), spec, nil
+}
+
+// SetMirror sets plan.Node.Mirror for a stream from Job.Source.
+func (x *Expansion) SetMirror(source *Stream, spec *plan.MirrorSpec) { source.node.Mirror = spec }
