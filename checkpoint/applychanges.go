@@ -110,6 +110,7 @@ func (f *applier) applySplits() {
 		sp.Position, sp.Rows, sp.Ended, sp.Done, sp.Dead = s.Position, s.Rows, s.Ended, s.Done, s.Dead
 		sp.Idle, sp.Joined, sp.ReadUs = s.Idle, sp.Added != 0, s.ReadUs
 		sp.Problem, sp.Interrupted = s.Problem, s.Interrupted
+		sp.Copy = copyAfter(sp.Copy, s.Copying)
 		for _, t := range s.Truncations {
 			src := SourceOf(f.manifest, s.Source)
 			src.Truncations, _ = connectors.Truncations(src.Truncations).With(t)
@@ -199,7 +200,9 @@ func closeOutputs(manifest *pb.Manifest, all []*applier, partial bool) {
 			requests[id] = append(requests[id], ro)
 		}
 	}
+	copies := copiesBySink(manifest)
 	for _, o := range manifest.Outputs { // oldest first, so that each sees whether its predecessor has closed
+		o.Copying = !o.Closed && awaitsCopy(o, copies[o.Sink])
 		if o.JobWide && manifest.Ended {
 			o.Closed = true
 		}
@@ -207,7 +210,7 @@ func closeOutputs(manifest *pb.Manifest, all []*applier, partial bool) {
 		for _, ro := range requests[outputID{o.Sink, o.Range, o.Number}] {
 			splitsTransaction := incomplete && o.JobWide && !ro.Divisible
 			switch {
-			case o.Closed || splitsTransaction:
+			case o.Closed || o.Copying || splitsTransaction:
 				// A later checkpoint completes the transaction, and repeats the request.
 			case ro.Close:
 				o.Closed = true

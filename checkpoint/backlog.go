@@ -75,7 +75,7 @@ func Behind(manifest *pb.Manifest, sink string) bool {
 }
 
 // isDue reports whether an output waits for its sink, rather than for more rows.
-func isDue(o *pb.Output) bool { return o.Closed || o.Merged }
+func isDue(o *pb.Output) bool { return o.Closed || (o.Merged && !o.Copying) }
 
 // MarkDue records in the next manifest when its outputs began to wait for their sinks.
 func MarkDue(manifest *pb.Manifest, now time.Time) {

@@ -180,6 +180,56 @@ func (PinKind) EnumDescriptor() ([]byte, []int) {
 	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{2}
 }
 
+// TableCopy says whether the table of a mirror is being copied.
+type TableCopy int32
+
+const (
+	TableCopy_COPIED     TableCopy = 0
+	TableCopy_FIRST_COPY TableCopy = 1 // its destination has had no rows, and may grow visibly
+	TableCopy_NEXT_COPY  TableCopy = 2 // the sink's output stays open, so that one commit replaces the earlier rows
+)
+
+// Enum value maps for TableCopy.
+var (
+	TableCopy_name = map[int32]string{
+		0: "COPIED",
+		1: "FIRST_COPY",
+		2: "NEXT_COPY",
+	}
+	TableCopy_value = map[string]int32{
+		"COPIED":     0,
+		"FIRST_COPY": 1,
+		"NEXT_COPY":  2,
+	}
+)
+
+func (x TableCopy) Enum() *TableCopy {
+	p := new(TableCopy)
+	*p = x
+	return p
+}
+
+func (x TableCopy) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (TableCopy) Descriptor() protoreflect.EnumDescriptor {
+	return file_checkpoint_pb_checkpoint_proto_enumTypes[3].Descriptor()
+}
+
+func (TableCopy) Type() protoreflect.EnumType {
+	return &file_checkpoint_pb_checkpoint_proto_enumTypes[3]
+}
+
+func (x TableCopy) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use TableCopy.Descriptor instead.
+func (TableCopy) EnumDescriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{3}
+}
+
 type Incident_Kind int32
 
 const (
@@ -225,11 +275,11 @@ func (x Incident_Kind) String() string {
 }
 
 func (Incident_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_checkpoint_pb_checkpoint_proto_enumTypes[3].Descriptor()
+	return file_checkpoint_pb_checkpoint_proto_enumTypes[4].Descriptor()
 }
 
 func (Incident_Kind) Type() protoreflect.EnumType {
-	return &file_checkpoint_pb_checkpoint_proto_enumTypes[3]
+	return &file_checkpoint_pb_checkpoint_proto_enumTypes[4]
 }
 
 func (x Incident_Kind) Number() protoreflect.EnumNumber {
@@ -3678,9 +3728,10 @@ type Split struct {
 	Problem     string `protobuf:"bytes,45,opt,name=problem,proto3" json:"problem,omitempty"`          // why it was set aside before its end; it then counts as ended
 	Interrupted bool   `protobuf:"varint,46,opt,name=interrupted,proto3" json:"interrupted,omitempty"` // it was set aside because it moved or changed, so a successor is likely
 	// Set in listings only, never stored. See connectors.Split.
-	Replaces      string `protobuf:"bytes,47,opt,name=replaces,proto3" json:"replaces,omitempty"`
-	Warning       string `protobuf:"bytes,48,opt,name=warning,proto3" json:"warning,omitempty"`
-	Ordinal       uint64 `protobuf:"varint,49,opt,name=ordinal,proto3" json:"ordinal,omitempty"` // numbers the splits of a source from 1, in the order of their discovery
+	Replaces      string    `protobuf:"bytes,47,opt,name=replaces,proto3" json:"replaces,omitempty"`
+	Warning       string    `protobuf:"bytes,48,opt,name=warning,proto3" json:"warning,omitempty"`
+	Ordinal       uint64    `protobuf:"varint,49,opt,name=ordinal,proto3" json:"ordinal,omitempty"` // numbers the splits of a source from 1, in the order of their discovery
+	Copy          TableCopy `protobuf:"varint,480,opt,name=copy,proto3,enum=sabot.checkpoint.v1.TableCopy" json:"copy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3881,6 +3932,13 @@ func (x *Split) GetOrdinal() uint64 {
 		return x.Ordinal
 	}
 	return 0
+}
+
+func (x *Split) GetCopy() TableCopy {
+	if x != nil {
+		return x.Copy
+	}
+	return TableCopy_COPIED
 }
 
 // Stage holds the partitions of a keyed stage.
@@ -4289,6 +4347,7 @@ type Output struct {
 	// It was open at a checkpoint within a source transaction, so it may have rows of a state that the
 	// source never committed. As for merged, a sink with a key gets only the last change of each key.
 	Provisional   bool `protobuf:"varint,243,opt,name=provisional,proto3" json:"provisional,omitempty"`
+	Copying       bool `protobuf:"varint,480,opt,name=copying,proto3" json:"copying,omitempty"` // it stays open because it holds a part of the copy of a mirrored table
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4445,6 +4504,13 @@ func (x *Output) GetSuperseded() int64 {
 func (x *Output) GetProvisional() bool {
 	if x != nil {
 		return x.Provisional
+	}
+	return false
+}
+
+func (x *Output) GetCopying() bool {
+	if x != nil {
+		return x.Copying
 	}
 	return false
 }
@@ -5557,6 +5623,7 @@ type ReportSplit struct {
 	Problem       string                 `protobuf:"bytes,45,opt,name=problem,proto3" json:"problem,omitempty"`              // as in Split
 	Interrupted   bool                   `protobuf:"varint,46,opt,name=interrupted,proto3" json:"interrupted,omitempty"`     // as in Split
 	Truncations   [][]byte               `protobuf:"bytes,47,rep,name=truncations,proto3" json:"truncations,omitempty"`      // completed by this split; as in Source
+	Copying       bool                   `protobuf:"varint,480,opt,name=copying,proto3" json:"copying,omitempty"`            // the split is the table of a mirror, and its copy is incomplete
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5694,6 +5761,13 @@ func (x *ReportSplit) GetTruncations() [][]byte {
 		return x.Truncations
 	}
 	return nil
+}
+
+func (x *ReportSplit) GetCopying() bool {
+	if x != nil {
+		return x.Copying
+	}
+	return false
 }
 
 // ReportPartition is the progress of a partition as of the snapshot, and the state that changed since
@@ -7683,9 +7757,11 @@ type Progress struct {
 	Urgent     bool                   `protobuf:"varint,7,opt,name=urgent,proto3" json:"urgent,omitempty"` // its memory is full of uncommitted changes: take a snapshot at once
 	// Set once every split of the group has caught up with its input, to 1 plus the number of
 	// discoveries in the manifest that listed the splits. 0: not caught up yet.
-	CaughtUp      uint64 `protobuf:"varint,8,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
-	Compacted     uint32 `protobuf:"varint,9,opt,name=compacted,proto3" json:"compacted,omitempty"` // finished compactions that the next report brings
-	Spills        uint64 `protobuf:"varint,55,opt,name=spills,proto3" json:"spills,omitempty"`      // packs that the group has uploaded ahead of their snapshots
+	CaughtUp      uint64       `protobuf:"varint,8,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
+	Compacted     uint32       `protobuf:"varint,9,opt,name=compacted,proto3" json:"compacted,omitempty"` // finished compactions that the next report brings
+	Spills        uint64       `protobuf:"varint,55,opt,name=spills,proto3" json:"spills,omitempty"`      // packs that the group has uploaded ahead of their snapshots
+	Replan        bool         `protobuf:"varint,480,opt,name=replan,proto3" json:"replan,omitempty"`     // a reader has stopped, because a mirrored table has changed
+	Rejections    []*Rejection `protobuf:"bytes,481,rep,name=rejections,proto3" json:"rejections,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7790,6 +7866,81 @@ func (x *Progress) GetSpills() uint64 {
 	return 0
 }
 
+func (x *Progress) GetReplan() bool {
+	if x != nil {
+		return x.Replan
+	}
+	return false
+}
+
+func (x *Progress) GetRejections() []*Rejection {
+	if x != nil {
+		return x.Rejections
+	}
+	return nil
+}
+
+// Rejection is a permanent error of the sink of a mirrored table. The job must be planned again.
+type Rejection struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Sink          string                 `protobuf:"bytes,1,opt,name=sink,proto3" json:"sink,omitempty"`
+	Error         string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	Changed       bool                   `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"` // the destination has been dropped, replaced or restored
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rejection) Reset() {
+	*x = Rejection{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rejection) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rejection) ProtoMessage() {}
+
+func (x *Rejection) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
+func (*Rejection) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{78}
+}
+
+func (x *Rejection) GetSink() string {
+	if x != nil {
+		return x.Sink
+	}
+	return ""
+}
+
+func (x *Rejection) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *Rejection) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
 // Load describes the throughput of a worker's group. Workers send it about once a second. It serves
 // status and the division of work, and does not affect correctness.
 type Load struct {
@@ -7809,7 +7960,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7821,7 +7972,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7834,7 +7985,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{78}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Load) GetSplits() []*SplitLoad {
@@ -7898,7 +8049,7 @@ type KeySample struct {
 
 func (x *KeySample) Reset() {
 	*x = KeySample{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7910,7 +8061,7 @@ func (x *KeySample) String() string {
 func (*KeySample) ProtoMessage() {}
 
 func (x *KeySample) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7923,7 +8074,7 @@ func (x *KeySample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeySample.ProtoReflect.Descriptor instead.
 func (*KeySample) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{79}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *KeySample) GetStage() uint32 {
@@ -7959,7 +8110,7 @@ type KeyShare struct {
 
 func (x *KeyShare) Reset() {
 	*x = KeyShare{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7971,7 +8122,7 @@ func (x *KeyShare) String() string {
 func (*KeyShare) ProtoMessage() {}
 
 func (x *KeyShare) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7984,7 +8135,7 @@ func (x *KeyShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyShare.ProtoReflect.Descriptor instead.
 func (*KeyShare) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{80}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *KeyShare) GetHash() uint64 {
@@ -8021,7 +8172,7 @@ type Outage struct {
 
 func (x *Outage) Reset() {
 	*x = Outage{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8033,7 +8184,7 @@ func (x *Outage) String() string {
 func (*Outage) ProtoMessage() {}
 
 func (x *Outage) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8046,7 +8197,7 @@ func (x *Outage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outage.ProtoReflect.Descriptor instead.
 func (*Outage) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{81}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Outage) GetName() string {
@@ -8095,7 +8246,7 @@ type SplitLoad struct {
 
 func (x *SplitLoad) Reset() {
 	*x = SplitLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8107,7 +8258,7 @@ func (x *SplitLoad) String() string {
 func (*SplitLoad) ProtoMessage() {}
 
 func (x *SplitLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8120,7 +8271,7 @@ func (x *SplitLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitLoad.ProtoReflect.Descriptor instead.
 func (*SplitLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{82}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *SplitLoad) GetSource() string {
@@ -8208,7 +8359,7 @@ type LaneLoad struct {
 
 func (x *LaneLoad) Reset() {
 	*x = LaneLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8220,7 +8371,7 @@ func (x *LaneLoad) String() string {
 func (*LaneLoad) ProtoMessage() {}
 
 func (x *LaneLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8233,7 +8384,7 @@ func (x *LaneLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneLoad.ProtoReflect.Descriptor instead.
 func (*LaneLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{83}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *LaneLoad) GetStage() uint32 {
@@ -8332,7 +8483,7 @@ type OperatorLoad struct {
 
 func (x *OperatorLoad) Reset() {
 	*x = OperatorLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8344,7 +8495,7 @@ func (x *OperatorLoad) String() string {
 func (*OperatorLoad) ProtoMessage() {}
 
 func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8357,7 +8508,7 @@ func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperatorLoad.ProtoReflect.Descriptor instead.
 func (*OperatorLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{84}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *OperatorLoad) GetName() string {
@@ -8385,7 +8536,7 @@ type Failed struct {
 
 func (x *Failed) Reset() {
 	*x = Failed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8397,7 +8548,7 @@ func (x *Failed) String() string {
 func (*Failed) ProtoMessage() {}
 
 func (x *Failed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8410,7 +8561,7 @@ func (x *Failed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failed.ProtoReflect.Descriptor instead.
 func (*Failed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{85}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Failed) GetError() string {
@@ -8772,7 +8923,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x03ids\x18\x01 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\x03ids\x12\x12\n" +
 	"\x04gone\x18\x02 \x03(\tR\x04gone\x12\x1f\n" +
 	"\vindex_bytes\x18< \x01(\rR\n" +
-	"indexBytes\"\xe1\x04\n" +
+	"indexBytes\"\x96\x05\n" +
 	"\x05Split\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -8798,7 +8949,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\vinterrupted\x18. \x01(\bR\vinterrupted\x12\x1a\n" +
 	"\breplaces\x18/ \x01(\tR\breplaces\x12\x18\n" +
 	"\awarning\x180 \x01(\tR\awarning\x12\x18\n" +
-	"\aordinal\x181 \x01(\x04R\aordinal\"m\n" +
+	"\aordinal\x181 \x01(\x04R\aordinal\x123\n" +
+	"\x04copy\x18\xe0\x03 \x01(\x0e2\x1e.sabot.checkpoint.v1.TableCopyR\x04copy\"m\n" +
 	"\x05Stage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12>\n" +
 	"\n" +
@@ -8834,7 +8986,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06worker\x18\b \x01(\tR\x06worker\x12\x1b\n" +
 	"\tpast_rows\x18\t \x01(\x03R\bpastRows\x12\x16\n" +
 	"\x06stages\x18\n" +
-	" \x03(\rR\x06stages\"\x9f\x04\n" +
+	" \x03(\rR\x06stages\"\xba\x04\n" +
 	"\x06Output\x12\x12\n" +
 	"\x04sink\x18\x01 \x01(\tR\x04sink\x12\x14\n" +
 	"\x05range\x18\x02 \x01(\tR\x05range\x12\x16\n" +
@@ -8856,7 +9008,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
 	"superseded\x18\xf2\x01 \x01(\x03R\n" +
 	"superseded\x12!\n" +
-	"\vprovisional\x18\xf3\x01 \x01(\bR\vprovisional\"\xae\x01\n" +
+	"\vprovisional\x18\xf3\x01 \x01(\bR\vprovisional\x12\x19\n" +
+	"\acopying\x18\xe0\x03 \x01(\bR\acopying\"\xae\x01\n" +
 	"\aSection\x12\x16\n" +
 	"\x06object\x18\x01 \x01(\rR\x06object\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
@@ -8974,7 +9127,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\rR\x05first\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x124\n" +
-	"\x06result\x18\x04 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\x06result\"\x8c\x03\n" +
+	"\x06result\x18\x04 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\x06result\"\xa7\x03\n" +
 	"\vReportSplit\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1a\n" +
@@ -8991,7 +9144,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\aread_us\x18\f \x01(\x03R\x06readUs\x12\x18\n" +
 	"\aproblem\x18- \x01(\tR\aproblem\x12 \n" +
 	"\vinterrupted\x18. \x01(\bR\vinterrupted\x12 \n" +
-	"\vtruncations\x18/ \x03(\fR\vtruncations\"\xaa\x02\n" +
+	"\vtruncations\x18/ \x03(\fR\vtruncations\x12\x19\n" +
+	"\acopying\x18\xe0\x03 \x01(\bR\acopying\"\xaa\x02\n" +
 	"\x0fReportPartition\x12\x14\n" +
 	"\x05stage\x18\x01 \x01(\rR\x05stage\x12\x0e\n" +
 	"\x02lo\x18\x02 \x01(\x04R\x02lo\x12\x0e\n" +
@@ -9145,7 +9299,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x06 \x01(\x04R\n" +
 	"generation\x12\x16\n" +
-	"\x06stages\x18\a \x03(\rR\x06stages\"\x9e\x02\n" +
+	"\x06stages\x18\a \x03(\rR\x06stages\"\xf8\x02\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -9158,7 +9312,15 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06urgent\x18\a \x01(\bR\x06urgent\x12\x1b\n" +
 	"\tcaught_up\x18\b \x01(\x04R\bcaughtUp\x12\x1c\n" +
 	"\tcompacted\x18\t \x01(\rR\tcompacted\x12\x16\n" +
-	"\x06spills\x187 \x01(\x04R\x06spills\"\xc7\x02\n" +
+	"\x06spills\x187 \x01(\x04R\x06spills\x12\x17\n" +
+	"\x06replan\x18\xe0\x03 \x01(\bR\x06replan\x12?\n" +
+	"\n" +
+	"rejections\x18\xe1\x03 \x03(\v2\x1e.sabot.checkpoint.v1.RejectionR\n" +
+	"rejections\"O\n" +
+	"\tRejection\x12\x12\n" +
+	"\x04sink\x18\x01 \x01(\tR\x04sink\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12\x18\n" +
+	"\achanged\x18\x03 \x01(\bR\achanged\"\xc7\x02\n" +
 	"\x04Load\x126\n" +
 	"\x06splits\x18\x01 \x03(\v2\x1e.sabot.checkpoint.v1.SplitLoadR\x06splits\x123\n" +
 	"\x05lanes\x18\x02 \x03(\v2\x1d.sabot.checkpoint.v1.LaneLoadR\x05lanes\x12%\n" +
@@ -9225,7 +9387,13 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\aPinKind\x12\r\n" +
 	"\tSAVEPOINT\x10\x00\x12\f\n" +
 	"\bRETAINED\x10\x01\x12\t\n" +
-	"\x05CLONE\x10\x02B-Z+github.com/sabot-stream/sabot/checkpoint/pbb\x06proto3"
+	"\x05CLONE\x10\x02*6\n" +
+	"\tTableCopy\x12\n" +
+	"\n" +
+	"\x06COPIED\x10\x00\x12\x0e\n" +
+	"\n" +
+	"FIRST_COPY\x10\x01\x12\r\n" +
+	"\tNEXT_COPY\x10\x02B-Z+github.com/sabot-stream/sabot/checkpoint/pbb\x06proto3"
 
 var (
 	file_checkpoint_pb_checkpoint_proto_rawDescOnce sync.Once
@@ -9239,234 +9407,238 @@ func file_checkpoint_pb_checkpoint_proto_rawDescGZIP() []byte {
 	return file_checkpoint_pb_checkpoint_proto_rawDescData
 }
 
-var file_checkpoint_pb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 88)
+var file_checkpoint_pb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 89)
 var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(Evolution)(0),            // 0: sabot.checkpoint.v1.Evolution
 	(Role)(0),                 // 1: sabot.checkpoint.v1.Role
 	(PinKind)(0),              // 2: sabot.checkpoint.v1.PinKind
-	(Incident_Kind)(0),        // 3: sabot.checkpoint.v1.Incident.Kind
-	(*Manifest)(nil),          // 4: sabot.checkpoint.v1.Manifest
-	(*Build)(nil),             // 5: sabot.checkpoint.v1.Build
-	(*Backfill)(nil),          // 6: sabot.checkpoint.v1.Backfill
-	(*HashRange)(nil),         // 7: sabot.checkpoint.v1.HashRange
-	(*ReplacedView)(nil),      // 8: sabot.checkpoint.v1.ReplacedView
-	(*Definition)(nil),        // 9: sabot.checkpoint.v1.Definition
-	(*DefinitionRef)(nil),     // 10: sabot.checkpoint.v1.DefinitionRef
-	(*ObsoleteManifest)(nil),  // 11: sabot.checkpoint.v1.ObsoleteManifest
-	(*SinkRecord)(nil),        // 12: sabot.checkpoint.v1.SinkRecord
-	(*Recovery)(nil),          // 13: sabot.checkpoint.v1.Recovery
-	(*Damage)(nil),            // 14: sabot.checkpoint.v1.Damage
-	(*HeldViews)(nil),         // 15: sabot.checkpoint.v1.HeldViews
-	(*ViewLog)(nil),           // 16: sabot.checkpoint.v1.ViewLog
-	(*LogPiece)(nil),          // 17: sabot.checkpoint.v1.LogPiece
-	(*Suspended)(nil),         // 18: sabot.checkpoint.v1.Suspended
-	(*Incident)(nil),          // 19: sabot.checkpoint.v1.Incident
-	(*Failures)(nil),          // 20: sabot.checkpoint.v1.Failures
-	(*LatestRows)(nil),        // 21: sabot.checkpoint.v1.LatestRows
-	(*DisplayRow)(nil),        // 22: sabot.checkpoint.v1.DisplayRow
-	(*Described)(nil),         // 23: sabot.checkpoint.v1.Described
-	(*History)(nil),           // 24: sabot.checkpoint.v1.History
-	(*Sample)(nil),            // 25: sabot.checkpoint.v1.Sample
-	(*SnapshotTimes)(nil),     // 26: sabot.checkpoint.v1.SnapshotTimes
-	(*Table)(nil),             // 27: sabot.checkpoint.v1.Table
-	(*Flaw)(nil),              // 28: sabot.checkpoint.v1.Flaw
-	(*Term)(nil),              // 29: sabot.checkpoint.v1.Term
-	(*Timer)(nil),             // 30: sabot.checkpoint.v1.Timer
-	(*Column)(nil),            // 31: sabot.checkpoint.v1.Column
-	(*Aggregate)(nil),         // 32: sabot.checkpoint.v1.Aggregate
-	(*Pin)(nil),               // 33: sabot.checkpoint.v1.Pin
-	(*Object)(nil),            // 34: sabot.checkpoint.v1.Object
-	(*Source)(nil),            // 35: sabot.checkpoint.v1.Source
-	(*SchemaUse)(nil),         // 36: sabot.checkpoint.v1.SchemaUse
-	(*Sighting)(nil),          // 37: sabot.checkpoint.v1.Sighting
-	(*Archive)(nil),           // 38: sabot.checkpoint.v1.Archive
-	(*Split)(nil),             // 39: sabot.checkpoint.v1.Split
-	(*Stage)(nil),             // 40: sabot.checkpoint.v1.Stage
-	(*Partition)(nil),         // 41: sabot.checkpoint.v1.Partition
-	(*Reference)(nil),         // 42: sabot.checkpoint.v1.Reference
-	(*Group)(nil),             // 43: sabot.checkpoint.v1.Group
-	(*Output)(nil),            // 44: sabot.checkpoint.v1.Output
-	(*Section)(nil),           // 45: sabot.checkpoint.v1.Section
-	(*DeadSection)(nil),       // 46: sabot.checkpoint.v1.DeadSection
-	(*OperatorCounts)(nil),    // 47: sabot.checkpoint.v1.OperatorCounts
-	(*EnumLabel)(nil),         // 48: sabot.checkpoint.v1.EnumLabel
-	(*FailingRows)(nil),       // 49: sabot.checkpoint.v1.FailingRows
-	(*FailureCause)(nil),      // 50: sabot.checkpoint.v1.FailureCause
-	(*UnknownField)(nil),      // 51: sabot.checkpoint.v1.UnknownField
-	(*Report)(nil),            // 52: sabot.checkpoint.v1.Report
-	(*ReportLog)(nil),         // 53: sabot.checkpoint.v1.ReportLog
-	(*LogMerge)(nil),          // 54: sabot.checkpoint.v1.LogMerge
-	(*ReportSplit)(nil),       // 55: sabot.checkpoint.v1.ReportSplit
-	(*ReportPartition)(nil),   // 56: sabot.checkpoint.v1.ReportPartition
-	(*Expiry)(nil),            // 57: sabot.checkpoint.v1.Expiry
-	(*ReportOutput)(nil),      // 58: sabot.checkpoint.v1.ReportOutput
-	(*SectionCompaction)(nil), // 59: sabot.checkpoint.v1.SectionCompaction
-	(*OutputKey)(nil),         // 60: sabot.checkpoint.v1.OutputKey
-	(*Replay)(nil),            // 61: sabot.checkpoint.v1.Replay
-	(*SnapshotRange)(nil),     // 62: sabot.checkpoint.v1.SnapshotRange
-	(*VoidOutputs)(nil),       // 63: sabot.checkpoint.v1.VoidOutputs
-	(*DeadKey)(nil),           // 64: sabot.checkpoint.v1.DeadKey
-	(*Compaction)(nil),        // 65: sabot.checkpoint.v1.Compaction
-	(*ToWorker)(nil),          // 66: sabot.checkpoint.v1.ToWorker
-	(*Assignment)(nil),        // 67: sabot.checkpoint.v1.Assignment
-	(*Snapshot)(nil),          // 68: sabot.checkpoint.v1.Snapshot
-	(*Committed)(nil),         // 69: sabot.checkpoint.v1.Committed
-	(*Notice)(nil),            // 70: sabot.checkpoint.v1.Notice
-	(*ShuffleBlock)(nil),      // 71: sabot.checkpoint.v1.ShuffleBlock
-	(*InputProgress)(nil),     // 72: sabot.checkpoint.v1.InputProgress
-	(*TimeSummary)(nil),       // 73: sabot.checkpoint.v1.TimeSummary
-	(*Consumed)(nil),          // 74: sabot.checkpoint.v1.Consumed
-	(*CompactionTask)(nil),    // 75: sabot.checkpoint.v1.CompactionTask
-	(*Stop)(nil),              // 76: sabot.checkpoint.v1.Stop
-	(*FromWorker)(nil),        // 77: sabot.checkpoint.v1.FromWorker
-	(*Part)(nil),              // 78: sabot.checkpoint.v1.Part
-	(*Leave)(nil),             // 79: sabot.checkpoint.v1.Leave
-	(*Register)(nil),          // 80: sabot.checkpoint.v1.Register
-	(*Progress)(nil),          // 81: sabot.checkpoint.v1.Progress
-	(*Load)(nil),              // 82: sabot.checkpoint.v1.Load
-	(*KeySample)(nil),         // 83: sabot.checkpoint.v1.KeySample
-	(*KeyShare)(nil),          // 84: sabot.checkpoint.v1.KeyShare
-	(*Outage)(nil),            // 85: sabot.checkpoint.v1.Outage
-	(*SplitLoad)(nil),         // 86: sabot.checkpoint.v1.SplitLoad
-	(*LaneLoad)(nil),          // 87: sabot.checkpoint.v1.LaneLoad
-	(*OperatorLoad)(nil),      // 88: sabot.checkpoint.v1.OperatorLoad
-	(*Failed)(nil),            // 89: sabot.checkpoint.v1.Failed
-	nil,                       // 90: sabot.checkpoint.v1.Definition.SchemasEntry
-	nil,                       // 91: sabot.checkpoint.v1.Report.CaughtUpEntry
+	(TableCopy)(0),            // 3: sabot.checkpoint.v1.TableCopy
+	(Incident_Kind)(0),        // 4: sabot.checkpoint.v1.Incident.Kind
+	(*Manifest)(nil),          // 5: sabot.checkpoint.v1.Manifest
+	(*Build)(nil),             // 6: sabot.checkpoint.v1.Build
+	(*Backfill)(nil),          // 7: sabot.checkpoint.v1.Backfill
+	(*HashRange)(nil),         // 8: sabot.checkpoint.v1.HashRange
+	(*ReplacedView)(nil),      // 9: sabot.checkpoint.v1.ReplacedView
+	(*Definition)(nil),        // 10: sabot.checkpoint.v1.Definition
+	(*DefinitionRef)(nil),     // 11: sabot.checkpoint.v1.DefinitionRef
+	(*ObsoleteManifest)(nil),  // 12: sabot.checkpoint.v1.ObsoleteManifest
+	(*SinkRecord)(nil),        // 13: sabot.checkpoint.v1.SinkRecord
+	(*Recovery)(nil),          // 14: sabot.checkpoint.v1.Recovery
+	(*Damage)(nil),            // 15: sabot.checkpoint.v1.Damage
+	(*HeldViews)(nil),         // 16: sabot.checkpoint.v1.HeldViews
+	(*ViewLog)(nil),           // 17: sabot.checkpoint.v1.ViewLog
+	(*LogPiece)(nil),          // 18: sabot.checkpoint.v1.LogPiece
+	(*Suspended)(nil),         // 19: sabot.checkpoint.v1.Suspended
+	(*Incident)(nil),          // 20: sabot.checkpoint.v1.Incident
+	(*Failures)(nil),          // 21: sabot.checkpoint.v1.Failures
+	(*LatestRows)(nil),        // 22: sabot.checkpoint.v1.LatestRows
+	(*DisplayRow)(nil),        // 23: sabot.checkpoint.v1.DisplayRow
+	(*Described)(nil),         // 24: sabot.checkpoint.v1.Described
+	(*History)(nil),           // 25: sabot.checkpoint.v1.History
+	(*Sample)(nil),            // 26: sabot.checkpoint.v1.Sample
+	(*SnapshotTimes)(nil),     // 27: sabot.checkpoint.v1.SnapshotTimes
+	(*Table)(nil),             // 28: sabot.checkpoint.v1.Table
+	(*Flaw)(nil),              // 29: sabot.checkpoint.v1.Flaw
+	(*Term)(nil),              // 30: sabot.checkpoint.v1.Term
+	(*Timer)(nil),             // 31: sabot.checkpoint.v1.Timer
+	(*Column)(nil),            // 32: sabot.checkpoint.v1.Column
+	(*Aggregate)(nil),         // 33: sabot.checkpoint.v1.Aggregate
+	(*Pin)(nil),               // 34: sabot.checkpoint.v1.Pin
+	(*Object)(nil),            // 35: sabot.checkpoint.v1.Object
+	(*Source)(nil),            // 36: sabot.checkpoint.v1.Source
+	(*SchemaUse)(nil),         // 37: sabot.checkpoint.v1.SchemaUse
+	(*Sighting)(nil),          // 38: sabot.checkpoint.v1.Sighting
+	(*Archive)(nil),           // 39: sabot.checkpoint.v1.Archive
+	(*Split)(nil),             // 40: sabot.checkpoint.v1.Split
+	(*Stage)(nil),             // 41: sabot.checkpoint.v1.Stage
+	(*Partition)(nil),         // 42: sabot.checkpoint.v1.Partition
+	(*Reference)(nil),         // 43: sabot.checkpoint.v1.Reference
+	(*Group)(nil),             // 44: sabot.checkpoint.v1.Group
+	(*Output)(nil),            // 45: sabot.checkpoint.v1.Output
+	(*Section)(nil),           // 46: sabot.checkpoint.v1.Section
+	(*DeadSection)(nil),       // 47: sabot.checkpoint.v1.DeadSection
+	(*OperatorCounts)(nil),    // 48: sabot.checkpoint.v1.OperatorCounts
+	(*EnumLabel)(nil),         // 49: sabot.checkpoint.v1.EnumLabel
+	(*FailingRows)(nil),       // 50: sabot.checkpoint.v1.FailingRows
+	(*FailureCause)(nil),      // 51: sabot.checkpoint.v1.FailureCause
+	(*UnknownField)(nil),      // 52: sabot.checkpoint.v1.UnknownField
+	(*Report)(nil),            // 53: sabot.checkpoint.v1.Report
+	(*ReportLog)(nil),         // 54: sabot.checkpoint.v1.ReportLog
+	(*LogMerge)(nil),          // 55: sabot.checkpoint.v1.LogMerge
+	(*ReportSplit)(nil),       // 56: sabot.checkpoint.v1.ReportSplit
+	(*ReportPartition)(nil),   // 57: sabot.checkpoint.v1.ReportPartition
+	(*Expiry)(nil),            // 58: sabot.checkpoint.v1.Expiry
+	(*ReportOutput)(nil),      // 59: sabot.checkpoint.v1.ReportOutput
+	(*SectionCompaction)(nil), // 60: sabot.checkpoint.v1.SectionCompaction
+	(*OutputKey)(nil),         // 61: sabot.checkpoint.v1.OutputKey
+	(*Replay)(nil),            // 62: sabot.checkpoint.v1.Replay
+	(*SnapshotRange)(nil),     // 63: sabot.checkpoint.v1.SnapshotRange
+	(*VoidOutputs)(nil),       // 64: sabot.checkpoint.v1.VoidOutputs
+	(*DeadKey)(nil),           // 65: sabot.checkpoint.v1.DeadKey
+	(*Compaction)(nil),        // 66: sabot.checkpoint.v1.Compaction
+	(*ToWorker)(nil),          // 67: sabot.checkpoint.v1.ToWorker
+	(*Assignment)(nil),        // 68: sabot.checkpoint.v1.Assignment
+	(*Snapshot)(nil),          // 69: sabot.checkpoint.v1.Snapshot
+	(*Committed)(nil),         // 70: sabot.checkpoint.v1.Committed
+	(*Notice)(nil),            // 71: sabot.checkpoint.v1.Notice
+	(*ShuffleBlock)(nil),      // 72: sabot.checkpoint.v1.ShuffleBlock
+	(*InputProgress)(nil),     // 73: sabot.checkpoint.v1.InputProgress
+	(*TimeSummary)(nil),       // 74: sabot.checkpoint.v1.TimeSummary
+	(*Consumed)(nil),          // 75: sabot.checkpoint.v1.Consumed
+	(*CompactionTask)(nil),    // 76: sabot.checkpoint.v1.CompactionTask
+	(*Stop)(nil),              // 77: sabot.checkpoint.v1.Stop
+	(*FromWorker)(nil),        // 78: sabot.checkpoint.v1.FromWorker
+	(*Part)(nil),              // 79: sabot.checkpoint.v1.Part
+	(*Leave)(nil),             // 80: sabot.checkpoint.v1.Leave
+	(*Register)(nil),          // 81: sabot.checkpoint.v1.Register
+	(*Progress)(nil),          // 82: sabot.checkpoint.v1.Progress
+	(*Rejection)(nil),         // 83: sabot.checkpoint.v1.Rejection
+	(*Load)(nil),              // 84: sabot.checkpoint.v1.Load
+	(*KeySample)(nil),         // 85: sabot.checkpoint.v1.KeySample
+	(*KeyShare)(nil),          // 86: sabot.checkpoint.v1.KeyShare
+	(*Outage)(nil),            // 87: sabot.checkpoint.v1.Outage
+	(*SplitLoad)(nil),         // 88: sabot.checkpoint.v1.SplitLoad
+	(*LaneLoad)(nil),          // 89: sabot.checkpoint.v1.LaneLoad
+	(*OperatorLoad)(nil),      // 90: sabot.checkpoint.v1.OperatorLoad
+	(*Failed)(nil),            // 91: sabot.checkpoint.v1.Failed
+	nil,                       // 92: sabot.checkpoint.v1.Definition.SchemasEntry
+	nil,                       // 93: sabot.checkpoint.v1.Report.CaughtUpEntry
 }
 var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
-	35,  // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
-	40,  // 1: sabot.checkpoint.v1.Manifest.stages:type_name -> sabot.checkpoint.v1.Stage
-	43,  // 2: sabot.checkpoint.v1.Manifest.groups:type_name -> sabot.checkpoint.v1.Group
-	44,  // 3: sabot.checkpoint.v1.Manifest.outputs:type_name -> sabot.checkpoint.v1.Output
-	34,  // 4: sabot.checkpoint.v1.Manifest.objects:type_name -> sabot.checkpoint.v1.Object
-	47,  // 5: sabot.checkpoint.v1.Manifest.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	46,  // 6: sabot.checkpoint.v1.Manifest.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	33,  // 7: sabot.checkpoint.v1.Manifest.pins:type_name -> sabot.checkpoint.v1.Pin
-	27,  // 8: sabot.checkpoint.v1.Manifest.tables:type_name -> sabot.checkpoint.v1.Table
-	23,  // 9: sabot.checkpoint.v1.Manifest.described:type_name -> sabot.checkpoint.v1.Described
-	24,  // 10: sabot.checkpoint.v1.Manifest.history:type_name -> sabot.checkpoint.v1.History
-	63,  // 11: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
-	18,  // 12: sabot.checkpoint.v1.Manifest.suspended:type_name -> sabot.checkpoint.v1.Suspended
-	19,  // 13: sabot.checkpoint.v1.Manifest.incidents:type_name -> sabot.checkpoint.v1.Incident
-	21,  // 14: sabot.checkpoint.v1.Manifest.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	61,  // 15: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
-	62,  // 16: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
-	15,  // 17: sabot.checkpoint.v1.Manifest.held:type_name -> sabot.checkpoint.v1.HeldViews
-	13,  // 18: sabot.checkpoint.v1.Manifest.recovery:type_name -> sabot.checkpoint.v1.Recovery
-	14,  // 19: sabot.checkpoint.v1.Manifest.damage:type_name -> sabot.checkpoint.v1.Damage
-	12,  // 20: sabot.checkpoint.v1.Manifest.sink_records:type_name -> sabot.checkpoint.v1.SinkRecord
-	16,  // 21: sabot.checkpoint.v1.Manifest.view_logs:type_name -> sabot.checkpoint.v1.ViewLog
-	10,  // 22: sabot.checkpoint.v1.Manifest.definition:type_name -> sabot.checkpoint.v1.DefinitionRef
-	5,   // 23: sabot.checkpoint.v1.Manifest.build:type_name -> sabot.checkpoint.v1.Build
-	6,   // 24: sabot.checkpoint.v1.Build.backfills:type_name -> sabot.checkpoint.v1.Backfill
-	8,   // 25: sabot.checkpoint.v1.Build.replaced:type_name -> sabot.checkpoint.v1.ReplacedView
-	7,   // 26: sabot.checkpoint.v1.Backfill.ranges:type_name -> sabot.checkpoint.v1.HashRange
-	27,  // 27: sabot.checkpoint.v1.ReplacedView.table:type_name -> sabot.checkpoint.v1.Table
-	40,  // 28: sabot.checkpoint.v1.ReplacedView.stage:type_name -> sabot.checkpoint.v1.Stage
-	27,  // 29: sabot.checkpoint.v1.Definition.tables:type_name -> sabot.checkpoint.v1.Table
-	23,  // 30: sabot.checkpoint.v1.Definition.described:type_name -> sabot.checkpoint.v1.Described
-	90,  // 31: sabot.checkpoint.v1.Definition.schemas:type_name -> sabot.checkpoint.v1.Definition.SchemasEntry
-	40,  // 32: sabot.checkpoint.v1.HeldViews.stages:type_name -> sabot.checkpoint.v1.Stage
-	17,  // 33: sabot.checkpoint.v1.ViewLog.pieces:type_name -> sabot.checkpoint.v1.LogPiece
-	45,  // 34: sabot.checkpoint.v1.LogPiece.section:type_name -> sabot.checkpoint.v1.Section
-	35,  // 35: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
-	44,  // 36: sabot.checkpoint.v1.Suspended.outputs:type_name -> sabot.checkpoint.v1.Output
-	3,   // 37: sabot.checkpoint.v1.Incident.kind:type_name -> sabot.checkpoint.v1.Incident.Kind
-	19,  // 38: sabot.checkpoint.v1.Failures.incidents:type_name -> sabot.checkpoint.v1.Incident
-	22,  // 39: sabot.checkpoint.v1.LatestRows.rows:type_name -> sabot.checkpoint.v1.DisplayRow
-	25,  // 40: sabot.checkpoint.v1.History.samples:type_name -> sabot.checkpoint.v1.Sample
-	26,  // 41: sabot.checkpoint.v1.Sample.slowest:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	31,  // 42: sabot.checkpoint.v1.Table.key:type_name -> sabot.checkpoint.v1.Column
-	31,  // 43: sabot.checkpoint.v1.Table.columns:type_name -> sabot.checkpoint.v1.Column
-	29,  // 44: sabot.checkpoint.v1.Table.terms:type_name -> sabot.checkpoint.v1.Term
-	30,  // 45: sabot.checkpoint.v1.Table.timers:type_name -> sabot.checkpoint.v1.Timer
+	36,  // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
+	41,  // 1: sabot.checkpoint.v1.Manifest.stages:type_name -> sabot.checkpoint.v1.Stage
+	44,  // 2: sabot.checkpoint.v1.Manifest.groups:type_name -> sabot.checkpoint.v1.Group
+	45,  // 3: sabot.checkpoint.v1.Manifest.outputs:type_name -> sabot.checkpoint.v1.Output
+	35,  // 4: sabot.checkpoint.v1.Manifest.objects:type_name -> sabot.checkpoint.v1.Object
+	48,  // 5: sabot.checkpoint.v1.Manifest.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	47,  // 6: sabot.checkpoint.v1.Manifest.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	34,  // 7: sabot.checkpoint.v1.Manifest.pins:type_name -> sabot.checkpoint.v1.Pin
+	28,  // 8: sabot.checkpoint.v1.Manifest.tables:type_name -> sabot.checkpoint.v1.Table
+	24,  // 9: sabot.checkpoint.v1.Manifest.described:type_name -> sabot.checkpoint.v1.Described
+	25,  // 10: sabot.checkpoint.v1.Manifest.history:type_name -> sabot.checkpoint.v1.History
+	64,  // 11: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
+	19,  // 12: sabot.checkpoint.v1.Manifest.suspended:type_name -> sabot.checkpoint.v1.Suspended
+	20,  // 13: sabot.checkpoint.v1.Manifest.incidents:type_name -> sabot.checkpoint.v1.Incident
+	22,  // 14: sabot.checkpoint.v1.Manifest.latest:type_name -> sabot.checkpoint.v1.LatestRows
+	62,  // 15: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
+	63,  // 16: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
+	16,  // 17: sabot.checkpoint.v1.Manifest.held:type_name -> sabot.checkpoint.v1.HeldViews
+	14,  // 18: sabot.checkpoint.v1.Manifest.recovery:type_name -> sabot.checkpoint.v1.Recovery
+	15,  // 19: sabot.checkpoint.v1.Manifest.damage:type_name -> sabot.checkpoint.v1.Damage
+	13,  // 20: sabot.checkpoint.v1.Manifest.sink_records:type_name -> sabot.checkpoint.v1.SinkRecord
+	17,  // 21: sabot.checkpoint.v1.Manifest.view_logs:type_name -> sabot.checkpoint.v1.ViewLog
+	11,  // 22: sabot.checkpoint.v1.Manifest.definition:type_name -> sabot.checkpoint.v1.DefinitionRef
+	6,   // 23: sabot.checkpoint.v1.Manifest.build:type_name -> sabot.checkpoint.v1.Build
+	7,   // 24: sabot.checkpoint.v1.Build.backfills:type_name -> sabot.checkpoint.v1.Backfill
+	9,   // 25: sabot.checkpoint.v1.Build.replaced:type_name -> sabot.checkpoint.v1.ReplacedView
+	8,   // 26: sabot.checkpoint.v1.Backfill.ranges:type_name -> sabot.checkpoint.v1.HashRange
+	28,  // 27: sabot.checkpoint.v1.ReplacedView.table:type_name -> sabot.checkpoint.v1.Table
+	41,  // 28: sabot.checkpoint.v1.ReplacedView.stage:type_name -> sabot.checkpoint.v1.Stage
+	28,  // 29: sabot.checkpoint.v1.Definition.tables:type_name -> sabot.checkpoint.v1.Table
+	24,  // 30: sabot.checkpoint.v1.Definition.described:type_name -> sabot.checkpoint.v1.Described
+	92,  // 31: sabot.checkpoint.v1.Definition.schemas:type_name -> sabot.checkpoint.v1.Definition.SchemasEntry
+	41,  // 32: sabot.checkpoint.v1.HeldViews.stages:type_name -> sabot.checkpoint.v1.Stage
+	18,  // 33: sabot.checkpoint.v1.ViewLog.pieces:type_name -> sabot.checkpoint.v1.LogPiece
+	46,  // 34: sabot.checkpoint.v1.LogPiece.section:type_name -> sabot.checkpoint.v1.Section
+	36,  // 35: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
+	45,  // 36: sabot.checkpoint.v1.Suspended.outputs:type_name -> sabot.checkpoint.v1.Output
+	4,   // 37: sabot.checkpoint.v1.Incident.kind:type_name -> sabot.checkpoint.v1.Incident.Kind
+	20,  // 38: sabot.checkpoint.v1.Failures.incidents:type_name -> sabot.checkpoint.v1.Incident
+	23,  // 39: sabot.checkpoint.v1.LatestRows.rows:type_name -> sabot.checkpoint.v1.DisplayRow
+	26,  // 40: sabot.checkpoint.v1.History.samples:type_name -> sabot.checkpoint.v1.Sample
+	27,  // 41: sabot.checkpoint.v1.Sample.slowest:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	32,  // 42: sabot.checkpoint.v1.Table.key:type_name -> sabot.checkpoint.v1.Column
+	32,  // 43: sabot.checkpoint.v1.Table.columns:type_name -> sabot.checkpoint.v1.Column
+	30,  // 44: sabot.checkpoint.v1.Table.terms:type_name -> sabot.checkpoint.v1.Term
+	31,  // 45: sabot.checkpoint.v1.Table.timers:type_name -> sabot.checkpoint.v1.Timer
 	0,   // 46: sabot.checkpoint.v1.Table.evolution:type_name -> sabot.checkpoint.v1.Evolution
-	28,  // 47: sabot.checkpoint.v1.Table.flaws:type_name -> sabot.checkpoint.v1.Flaw
+	29,  // 47: sabot.checkpoint.v1.Table.flaws:type_name -> sabot.checkpoint.v1.Flaw
 	1,   // 48: sabot.checkpoint.v1.Column.role:type_name -> sabot.checkpoint.v1.Role
-	32,  // 49: sabot.checkpoint.v1.Column.aggregate:type_name -> sabot.checkpoint.v1.Aggregate
+	33,  // 49: sabot.checkpoint.v1.Column.aggregate:type_name -> sabot.checkpoint.v1.Aggregate
 	2,   // 50: sabot.checkpoint.v1.Pin.kind:type_name -> sabot.checkpoint.v1.PinKind
-	39,  // 51: sabot.checkpoint.v1.Source.splits:type_name -> sabot.checkpoint.v1.Split
-	38,  // 52: sabot.checkpoint.v1.Source.archive:type_name -> sabot.checkpoint.v1.Archive
-	37,  // 53: sabot.checkpoint.v1.Source.sightings:type_name -> sabot.checkpoint.v1.Sighting
-	36,  // 54: sabot.checkpoint.v1.Source.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
-	45,  // 55: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
-	41,  // 56: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
-	42,  // 57: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
-	45,  // 58: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
-	42,  // 59: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
-	45,  // 60: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
-	51,  // 61: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
-	49,  // 62: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
-	37,  // 63: sabot.checkpoint.v1.OperatorCounts.sightings:type_name -> sabot.checkpoint.v1.Sighting
-	36,  // 64: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
-	51,  // 65: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
-	48,  // 66: sabot.checkpoint.v1.OperatorCounts.labels:type_name -> sabot.checkpoint.v1.EnumLabel
-	50,  // 67: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
-	50,  // 68: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
-	34,  // 69: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
-	55,  // 70: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
-	56,  // 71: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
-	65,  // 72: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
-	58,  // 73: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
-	60,  // 74: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
-	47,  // 75: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	46,  // 76: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	64,  // 77: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
-	61,  // 78: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
-	61,  // 79: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
-	21,  // 80: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	26,  // 81: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	59,  // 82: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
-	6,   // 83: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
-	91,  // 84: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
-	53,  // 85: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
-	54,  // 86: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
-	45,  // 87: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
-	45,  // 88: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
-	42,  // 89: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
-	57,  // 90: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
-	60,  // 91: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
-	45,  // 92: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
-	60,  // 93: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
-	45,  // 94: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
-	42,  // 95: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
-	42,  // 96: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
-	67,  // 97: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
-	68,  // 98: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
-	69,  // 99: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
-	75,  // 100: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
-	76,  // 101: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
-	70,  // 102: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	74,  // 103: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
-	4,   // 104: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	4,   // 105: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	71,  // 106: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
-	72,  // 107: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
-	73,  // 108: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
-	65,  // 109: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
-	34,  // 110: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
-	80,  // 111: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
-	81,  // 112: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
-	52,  // 113: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
-	89,  // 114: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
-	79,  // 115: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
-	78,  // 116: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
-	70,  // 117: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	74,  // 118: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
-	82,  // 119: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
-	86,  // 120: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
-	87,  // 121: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
-	85,  // 122: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
-	83,  // 123: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
-	84,  // 124: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
-	88,  // 125: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
-	126, // [126:126] is the sub-list for method output_type
-	126, // [126:126] is the sub-list for method input_type
-	126, // [126:126] is the sub-list for extension type_name
-	126, // [126:126] is the sub-list for extension extendee
-	0,   // [0:126] is the sub-list for field type_name
+	40,  // 51: sabot.checkpoint.v1.Source.splits:type_name -> sabot.checkpoint.v1.Split
+	39,  // 52: sabot.checkpoint.v1.Source.archive:type_name -> sabot.checkpoint.v1.Archive
+	38,  // 53: sabot.checkpoint.v1.Source.sightings:type_name -> sabot.checkpoint.v1.Sighting
+	37,  // 54: sabot.checkpoint.v1.Source.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
+	46,  // 55: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
+	3,   // 56: sabot.checkpoint.v1.Split.copy:type_name -> sabot.checkpoint.v1.TableCopy
+	42,  // 57: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
+	43,  // 58: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
+	46,  // 59: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
+	43,  // 60: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
+	46,  // 61: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
+	52,  // 62: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
+	50,  // 63: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
+	38,  // 64: sabot.checkpoint.v1.OperatorCounts.sightings:type_name -> sabot.checkpoint.v1.Sighting
+	37,  // 65: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
+	52,  // 66: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
+	49,  // 67: sabot.checkpoint.v1.OperatorCounts.labels:type_name -> sabot.checkpoint.v1.EnumLabel
+	51,  // 68: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
+	51,  // 69: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
+	35,  // 70: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
+	56,  // 71: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
+	57,  // 72: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
+	66,  // 73: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
+	59,  // 74: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
+	61,  // 75: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
+	48,  // 76: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	47,  // 77: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	65,  // 78: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
+	62,  // 79: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
+	62,  // 80: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
+	22,  // 81: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
+	27,  // 82: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	60,  // 83: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
+	7,   // 84: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
+	93,  // 85: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
+	54,  // 86: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
+	55,  // 87: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
+	46,  // 88: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
+	46,  // 89: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
+	43,  // 90: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
+	58,  // 91: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
+	61,  // 92: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
+	46,  // 93: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
+	61,  // 94: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
+	46,  // 95: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
+	43,  // 96: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
+	43,  // 97: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
+	68,  // 98: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
+	69,  // 99: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
+	70,  // 100: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
+	76,  // 101: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
+	77,  // 102: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
+	71,  // 103: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	75,  // 104: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
+	5,   // 105: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	5,   // 106: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	72,  // 107: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
+	73,  // 108: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
+	74,  // 109: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
+	66,  // 110: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
+	35,  // 111: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
+	81,  // 112: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
+	82,  // 113: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
+	53,  // 114: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
+	91,  // 115: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
+	80,  // 116: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
+	79,  // 117: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
+	71,  // 118: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	75,  // 119: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
+	84,  // 120: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
+	83,  // 121: sabot.checkpoint.v1.Progress.rejections:type_name -> sabot.checkpoint.v1.Rejection
+	88,  // 122: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
+	89,  // 123: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
+	87,  // 124: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
+	85,  // 125: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
+	86,  // 126: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
+	90,  // 127: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
+	128, // [128:128] is the sub-list for method output_type
+	128, // [128:128] is the sub-list for method input_type
+	128, // [128:128] is the sub-list for extension type_name
+	128, // [128:128] is the sub-list for extension extendee
+	0,   // [0:128] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_pb_checkpoint_proto_init() }
@@ -9500,8 +9672,8 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_checkpoint_pb_checkpoint_proto_rawDesc), len(file_checkpoint_pb_checkpoint_proto_rawDesc)),
-			NumEnums:      4,
-			NumMessages:   88,
+			NumEnums:      5,
+			NumMessages:   89,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -103,7 +103,7 @@ func (m *Machine) awaits(o *pb.Output) bool {
 	if o.JobWide && !o.Closed && m.manifest.Held != nil && m.manifest.FailuresAwaitSources {
 		return false // see awaitsRepair: it cannot close before the sources have read on
 	}
-	if o.JobWide && !o.Closed && checkpoint.Building(m.manifest, o.Sink) {
+	if o.JobWide && !o.Closed && (o.Copying || checkpoint.Building(m.manifest, o.Sink)) {
 		return false // likewise
 	}
 	policy, bytes := m.set.Rolls[o.Sink], int64(0)
@@ -261,5 +261,5 @@ func (m *Machine) stop(now time.Time) {
 		m.begin(body, commitInFlight{pack: m.moveInline(body)}, now)
 		return
 	}
-	m.finish(&End{}, "stop")
+	m.finish(&End{Replan: m.replan}, "stop")
 }

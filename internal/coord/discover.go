@@ -20,7 +20,8 @@ type Discovery struct {
 	Every   time.Duration
 	// SkipLost abandons splits that no longer exist, even if they have not been read to their end.
 	SkipLost bool
-	// List enumerates the existing splits of each source. It must not modify the committed manifest.
+	// List enumerates the existing splits of each source. It must not modify the committed manifest. For a
+	// mirror, it returns no listing, and connectors.ErrReplan if the tables have changed.
 	List func(ctx context.Context, manifest *pb.Manifest) ([]checkpoint.Listing, error)
 }
 
@@ -51,6 +52,10 @@ func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- []check
 			return
 		}
 		listings, err := x.List(ctx, manifest)
+		if errors.Is(err, connectors.ErrReplan) {
+			_ = d.Do(ctx, func(m *Machine, now time.Time) { m.RequestReplan(now) }) // fails only if the machine has ended
+			return
+		}
 		if d.giveUp(ctx, x.Sources[0], err, &fatalSince) {
 			return
 		}
@@ -66,6 +71,9 @@ func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- []check
 			continue
 		}
 		wait, failing = x.Every, 0
+		if len(listings) == 0 {
+			continue
+		}
 		clear(more)
 		for i := range listings {
 			l := &listings[i]

@@ -96,6 +96,8 @@ type Machine struct {
 	extended   bool   // stopBy includes publishTime
 	stopFrom   uint64 // number of the first checkpoint of the generation after the request to stop
 
+	replan *Replan // nil unless the job stops only for a new plan
+
 	ready Ready
 	end   *End
 }
@@ -170,6 +172,8 @@ type Log struct {
 type End struct {
 	Finished bool  // the job is finished and all its output is published
 	Err      error // the job cannot continue; nil after a requested stop
+
+	Replan *Replan // nil unless the job must start again
 }
 
 // NewMachine returns a machine that continues from a committed manifest.
@@ -263,6 +267,9 @@ func (m *Machine) updateProgress(w *member, p *pb.Progress, now time.Time) {
 		w.observed = w.observed.next(p.Load, m.manifest, w.group, now)
 		m.checkSpeed(w, now)
 	}
+	if p.Replan || len(p.Rejections) > 0 {
+		m.RequestReplan(now, p.Rejections...)
+	}
 }
 
 // Tick enforces the heartbeat, checkpoint and compaction timeouts, and starts any work that is due.
@@ -297,13 +304,17 @@ func (m *Machine) Tick(now time.Time) {
 // RequestDrain is like RequestStop, but first closes and publishes all outputs, so that a job with
 // a changed plan can continue.
 func (m *Machine) RequestDrain(now, deadline time.Time) {
-	m.draining = m.draining || (m.end == nil && !m.stopping)
+	m.draining = m.draining || (m.end == nil && (!m.stopping || m.replan != nil))
 	m.RequestStop(now, deadline)
 }
 
 // RequestStop stops the job gracefully. The sources pause after one last checkpoint.
 func (m *Machine) RequestStop(now, deadline time.Time) {
-	m.idleStop = false
+	m.idleStop, m.replan = false, nil
+	m.beginStop(now, deadline)
+}
+
+func (m *Machine) beginStop(now, deadline time.Time) {
 	if m.end != nil || m.stopping {
 		return
 	}
@@ -365,7 +376,7 @@ func (m *Machine) Next(now time.Time) time.Time {
 func (m *Machine) finish(e *End, why string) {
 	m.end = e
 	kind := base.KindOf(e.Err)
-	reconnect := e.Err != nil && (kind == base.Fenced || kind == base.Retry)
+	reconnect := e.Replan != nil || (e.Err != nil && (kind == base.Fenced || kind == base.Retry))
 	failed := e.Err != nil && !reconnect
 	if failed {
 		why += ": " + secret.Redact(e.Err.Error())

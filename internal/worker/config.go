@@ -69,6 +69,7 @@ type resources struct {
 	storage *storage
 	sinks   map[string]connectors.Sink // committed sinks, by node name
 	logs    map[string]string          // by committed sink: see planner.Graph.NetColumn
+	mirrors map[string]string          // by the sink of a mirrored table: the name of its mirror
 	in, out map[string]*lane.Counter   // by source and by committed sink
 	retries retryTracker
 	// notify triggers an early heartbeat, because there is something new to commit.
@@ -88,8 +89,10 @@ func newResources(cfg Config) *resources {
 		cfg:   cfg,
 		sinks: map[string]connectors.Sink{},
 		logs:  map[string]string{},
-		in:    map[string]*lane.Counter{},
-		out:   map[string]*lane.Counter{},
+
+		mirrors: map[string]string{},
+		in:      map[string]*lane.Counter{},
+		out:     map[string]*lane.Counter{},
 	}
 	r.storage = &storage{
 		bucket:  cfg.Bucket,
@@ -111,6 +114,9 @@ func newResources(cfg Config) *resources {
 		case n.Spec.Publishes():
 			r.out[name], r.sinks[name] = &lane.Counter{}, n.Spec.Impl.(connectors.Sink)
 			r.logs[name] = cfg.Graph.NetColumn(n)
+			if n.Spec.IsMirrored() {
+				r.mirrors[name] = n.Spec.Mirror.Name
+			}
 		}
 	}
 	return r

@@ -87,7 +87,7 @@ func (g *group) initReporting(manifest *pb.Manifest) {
 	kept, largest := int64(sectionBudget), int64(0)
 	if memory != nil {
 		kept = min(kept, memory.Limit()/4)
-		largest = memory.Limit() / 2 / max(1, buffering(g.res.sinks)) // they may all publish at once
+		largest = memory.Limit() / 2 / max(1, buffering(g.res.sinks, g.res.mirrors)) // they may all publish at once
 	}
 	// outputs fills the cache and the publisher reads it, which saves downloading the rows that
 	// this worker has just uploaded.
@@ -99,6 +99,7 @@ func (g *group) initReporting(manifest *pb.Manifest) {
 		group:    g.id,
 		sinks:    g.res.sinks,
 		logs:     g.res.logs,
+		mirrors:  g.res.mirrors,
 		dead:     cfg.DeadLetters,
 		flows:    g.res.out,
 		storage:  storage,
@@ -237,6 +238,8 @@ func (g *group) progress(now time.Time) *pb.Progress {
 		Urgent:     urgent,
 		CaughtUp:   caughtUp,
 		Compacted:  uint32(g.compactor.finished()),
+		Replan:     g.lanes.NeedsReplan(),
+		Rejections: g.publisher.rejections(),
 	}
 }
 

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -16,6 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
 	"github.com/sabot-stream/sabot/internal/worker/merge"
@@ -31,6 +33,7 @@ type publisher struct {
 	group    uint32
 	sinks    map[string]connectors.Sink
 	logs     map[string]string // by sink: see planner.Graph.NetColumn
+	mirrors  map[string]string // by the sink of a mirrored table: the name of its mirror
 	dead     connectors.Sink   // for dead letters; nil: files in the bucket
 	flows    map[string]*lane.Counter
 	storage  *storage
@@ -53,6 +56,7 @@ type publisher struct {
 	letters   map[deadKey]bool         // likewise for dead letters
 	done      []*pb.OutputKey
 	refused   map[string]refusals // by sink: rows of the outputs in done
+	rejected  []*pb.Rejection
 	written   []*pb.DeadKey
 	swept     bool // the outputs of earlier runs have been removed
 	last      bool // they have been removed after the end of input
@@ -85,14 +89,22 @@ func publications(lanes, sinks int, memory *objstate.Memory) int {
 }
 
 // buffering returns the number of sinks that hold a whole output in memory while they publish it.
-func buffering(sinks map[string]connectors.Sink) (n int64) {
-	for _, s := range sinks {
-		if !s.Capabilities().Streams {
-			n++
+func buffering(sinks map[string]connectors.Sink, mirrors map[string]string) (n int64) {
+	ofMirror := map[string]int{}
+	for name, s := range sinks {
+		mirror, isMirrored := mirrors[name]
+		if s.Capabilities().Streams || (isMirrored && ofMirror[mirror] == mirrorPublications) {
+			continue
 		}
+		ofMirror[mirror]++
+		n++
 	}
 	return n
 }
+
+// mirrorPublications is the number of tables of a mirror that are published at once. Together, they may have
+// far more outputs than the memory or the destination could take.
+const mirrorPublications = 4
 
 // start launches the manifest's new publishing work in the background.
 func (p *publisher) start(ctx context.Context, manifest *pb.Manifest) {
@@ -158,10 +170,14 @@ const sweepQueue = ""
 // work retries do in the background, in one of a sink's slots, and then calls note under the lock.
 // Permanent errors end the job. The caller holds the lock.
 func (p *publisher) work(ctx context.Context, sink string, yield bool, do func() error, note func()) {
-	if p.slots[sink] == nil {
-		p.slots[sink] = make(chan struct{}, p.parallel)
+	queue, size := sink, p.parallel
+	if mirror, ok := p.mirrors[sink]; ok {
+		queue, size = mirror, mirrorPublications
 	}
-	slots := p.slots[sink]
+	if p.slots[queue] == nil {
+		p.slots[queue] = make(chan struct{}, size)
+	}
+	slots := p.slots[queue]
 	p.wg.Go(func() {
 		select {
 		case slots <- struct{}{}:
@@ -170,7 +186,7 @@ func (p *publisher) work(ctx context.Context, sink string, yield bool, do func()
 		}
 		defer func() { <-slots }()
 		if err := p.retry(ctx, slots, yield, do); err != nil {
-			if ctx.Err() == nil {
+			if ctx.Err() == nil && !p.reject(err) {
 				p.fail(err)
 			}
 			return
@@ -180,6 +196,30 @@ func (p *publisher) work(ctx context.Context, sink string, yield bool, do func()
 		p.mu.Unlock()
 		p.notify()
 	})
+}
+
+// reject records a permanent error if it stems from the sink of a mirrored table, and reports whether it has.
+// Such an error must not stop the other tables.
+func (p *publisher) reject(err error) bool {
+	of, ok := errors.AsType[*sinkError](err)
+	if !ok || p.mirrors[of.sink] == "" {
+		return false
+	}
+	change, changed := errors.AsType[*connectors.ChangeError](err)
+	text := strings.ToValidUTF8(secret.Redact(errors.Unwrap(of.err).Error()), "\uFFFD")
+	p.mu.Lock()
+	p.rejected = append(p.rejected, &pb.Rejection{Sink: of.sink, Error: fmt.Sprintf("%.1000s", text),
+		Changed: changed && !change.Kind.ConcernsColumn()})
+	p.mu.Unlock()
+	p.notify()
+	return true
+}
+
+// rejections returns the errors that reject has recorded.
+func (p *publisher) rejections() []*pb.Rejection {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clip(p.rejected)
 }
 
 // retry calls do with exponential backoff. With yield, it frees its slot between attempts, because
@@ -402,7 +442,12 @@ func (p *publisher) sweepSink(ctx context.Context, manifest *pb.Manifest, name s
 // removeStrays repeats the sweep of folders until ctx ends, with exponential backoff. A zombie of
 // an earlier run may write a file at any time, and die before it can withdraw the file.
 func (p *publisher) removeStrays(ctx context.Context, job string, runs []string) {
-	sinks := append(slices.Collect(maps.Values(p.sinks)), p.dead)
+	sinks := []connectors.Sink{p.dead}
+	for name, sink := range p.sinks {
+		if p.mirrors[name] == "" { // the tables of a mirror are many, and have no files of their own to remove
+			sinks = append(sinks, sink)
+		}
+	}
 	for wait := 10 * time.Second; ; wait = min(2*wait, time.Hour) {
 		for _, sink := range sinks {
 			s, ok := sink.(connectors.OwnedSink)

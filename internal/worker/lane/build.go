@@ -375,7 +375,12 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 			to:           heads[src.Spec.ID],
 			sent:         base.NoTime,
 			peers:        b.peers[src.Spec.Name],
-			hidden:       onlyBuilds(b.manifest, b.opt.Graph.Plan, b.opt.Graph.Plan.Node(src.Spec.Name)),
+			mirror:       src.Spec.Mirror,
+		}
+		if src.Spec.IsMirrored() {
+			in.copying = impl.Capabilities().Capture.Copying
+		} else {
+			in.hidden = onlyBuilds(b.manifest, b.opt.Graph.Plan, b.opt.Graph.Plan.Node(src.Spec.Name))
 		}
 		var err error
 		if in.time, err = stateless.NewTimeAssigner(src.Spec.TimeSpec(), src.Out.Columns); err != nil {

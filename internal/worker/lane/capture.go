@@ -2,6 +2,7 @@ package lane
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -76,6 +77,7 @@ func (s *activeSplit) capturedTable() connectors.CapturedTable {
 		Described:      s.in.described,
 		AtomicSnapshot: s.in.normalized() && !s.in.hidden,
 		KeepsInvalid:   s.in.normalized(),
+		Isolated:       s.in.copying != nil,
 	}
 	if s.in.spec.Capture != nil {
 		t.Key = s.in.spec.Capture.Key
@@ -129,15 +131,29 @@ func markInvalid(b *batch.Batch, reasons map[int]string) {
 func (c *changeLog) advise(err error) error {
 	var names []string
 	for _, s := range c.splits {
-		names = append(names, s.in.name)
+		name := s.in.name
+		if s.in.mirror != nil { // --resnapshot takes it for all of its tables
+			name = s.in.mirror.Name
+		}
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
 	}
 	return c.splits[0].in.impl.Capabilities().Advise(err, names...)
 }
 
 // readLog reads one chunk of each table and passes the rows to the operators.
 func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
+	if c.stalled {
+		l.stall(c)
+		return nil
+	}
 	if c.pending == nil {
-		if c.pending, err = c.reader.Read(ctx); err != nil {
+		if c.pending, err = c.reader.Read(ctx); errors.Is(err, connectors.ErrReplan) {
+			l.request.Log.Info("a mirrored table has changed", "reason", err)
+			l.stall(c)
+			return nil
+		} else if err != nil {
 			return c.advise(err)
 		}
 		pacerOf(c.splits).read(recordsIn(c.pending...))
@@ -170,6 +186,17 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 		s.publishStatus()
 	}
 	return nil
+}
+
+// stall stops reading a change log, and asks for a new plan. The other sources continue until the job stops.
+func (l *sourceLane) stall(c *changeLog) {
+	c.stalled = true
+	for _, s := range c.splits {
+		s.retry = l.clock.Now().Add(notifyInterval)
+	}
+	if !l.progress.replan.Swap(true) {
+		l.progress.notify()
+	}
 }
 
 // truncationsOf returns the committed truncations that concern a node.
@@ -259,7 +286,7 @@ func (l *sourceLane) finishTransactions(ctx context.Context) error {
 	for ctx.Err() == nil && !l.blocked() && l.clock.Now().Sub(began) < timeout &&
 		(l.overdue == nil || !l.overdue.Load()) {
 		c := l.openTransaction()
-		if c == nil {
+		if c == nil || c.stalled {
 			break
 		}
 		if d := l.limit.left(); d > 0 {

@@ -15,6 +15,7 @@ type progress struct {
 	done    atomic.Int64  // source lanes that have reached the end of input
 	fresh   atomic.Bool   // the worker has been notified of rows since the last snapshot
 	awaited atomic.Bool   // see Set.NotifyOnWork
+	replan  atomic.Bool   // as in pb.Progress
 	notify  func()        // makes the worker report progress soon
 
 	journal atomic.Pointer[udf.Journal] // nil after the first snapshot has begun

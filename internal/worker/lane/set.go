@@ -294,3 +294,6 @@ func (s *Set) Largest() (op string, bytes int64) {
 	}
 	return op, bytes
 }
+
+// NeedsReplan reports whether a reader has stopped because a mirrored table has changed.
+func (s *Set) NeedsReplan() bool { return s.progress.replan.Load() }

@@ -91,6 +91,7 @@ type splitState struct {
 
 	problem     string // why it was set aside
 	interrupted bool   // as in pb.Split
+	copying     bool   // as in pb.ReportSplit
 
 	truncations connectors.Truncations // as in pb.ReportSplit
 }
@@ -298,6 +299,7 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer) {
 			Problem:      s.problem,
 			Interrupted:  s.interrupted,
 			Truncations:  s.truncations,
+			Copying:      s.copying,
 		})
 	}
 	// A lane's partitions share its segments. Each gets a reference bounded by its hash range.

@@ -343,7 +343,7 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 		in.counts = counts{}
 	}
 	for _, s := range l.splits {
-		s.idling = s.idle()
+		s.idling, s.copying = s.idle(), s.in.copying != nil && s.in.copying(s.position)
 		p.splits = append(p.splits, s.splitState)
 	}
 	p.partial = l.openTransaction() != nil ||

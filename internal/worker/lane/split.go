@@ -54,6 +54,9 @@ type sourceInput struct {
 	removed      []*pb.UnknownField     // since the lane started
 	truncations  connectors.Truncations // committed, or completed by this lane
 
+	mirror  *plan.MirrorSpec               // may be nil
+	copying func(connectors.Position) bool // nil unless a mirror copies the table; see connectors.Capture
+
 	twins       string      // as in pb.Source
 	twinsDiffer bool        // likewise, as of the splits that the lane has adopted
 	shared      *sharedRead // nil unless it can share readers with a twin
@@ -348,6 +351,7 @@ type changeLog struct {
 	splits  []*activeSplit // one for each table
 	reader  connectors.LogReader
 	pending []connectors.Chunk // read, but waiting for the end of their truncation
+	stalled bool               // the reader has ended with connectors.ErrReplan
 }
 
 func (c *changeLog) inTransaction() bool { return c.pending != nil || c.reader.InTransaction() }

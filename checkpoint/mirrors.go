@@ -1,0 +1,41 @@
+package checkpoint
+
+import (
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// The copy of a mirrored table is no source transaction, because that would hold back all other tables.
+// Only the output of its own sink stays open until the copy is complete.
+
+// firstCopyPart is the size at which the first copy of a table is published although it is incomplete. A short
+// run could never publish a very large output, and there are no earlier rows to keep visible.
+const firstCopyPart = 128 << 20
+
+// copyAfter returns the state of a split that a report has described as copying or not.
+func copyAfter(was pb.TableCopy, copying bool) pb.TableCopy {
+	switch {
+	case !copying:
+		return pb.TableCopy_COPIED
+	case was == pb.TableCopy_COPIED: // the reader has begun another copy
+		return pb.TableCopy_NEXT_COPY
+	}
+	return was
+}
+
+// copiesBySink returns the copies that are in progress.
+func copiesBySink(manifest *pb.Manifest) map[string]pb.TableCopy {
+	copies := map[string]pb.TableCopy{}
+	for src, s := range Splits(manifest) {
+		if s.Copy != pb.TableCopy_COPIED {
+			copies[plan.MirrorSinkOf(src.Name)] = s.Copy
+		}
+	}
+	return copies
+}
+
+// awaitsCopy reports whether an open output must stay open, given the state of its table.
+func awaitsCopy(o *pb.Output, state pb.TableCopy) bool {
+	_, bytes := SizeOf(o)
+	return state == pb.TableCopy_NEXT_COPY || (state == pb.TableCopy_FIRST_COPY && bytes < firstCopyPart)
+}
