@@ -30,7 +30,7 @@ func startupJob(job *sabot.Job, as string) (startup.Job, error) {
 // resolve returns the plan of a job with deferred parts, such as SQL.
 func resolve(job *sabot.Job, req startup.ResolveRequest) (*plan.Plan, error) {
 	start := sabot.Start{Earlier: req.Was.Decisions, Describe: req.Describe, Resnapshot: req.Resnapshot,
-		SourceBytes: req.SourceBytes, DisabledRules: req.DisabledRules}
+		SourceBytes: req.SourceBytes, DisabledRules: req.DisabledRules, Mirrors: req.Mirrors}
 	if req.Last != nil {
 		start.Stored = upgrade.StoredTables(req.Last, req.Was)
 		start.Joinable = upgrade.JoinableArrangements(req.Last)

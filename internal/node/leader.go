@@ -42,7 +42,7 @@ func (l *leader) newTerm(flags startup.Flags, start startup.Start, tune func(*co
 	h := l.host
 	opt := coord.Options{
 		Committed:   h.observer.committed,
-		Discoveries: discoveries(l.starter.env, start.Plan, start.Manifest),
+		Discoveries: discoveries(l.starter.env, flags, start.Plan, start.Manifest),
 		UntilIdle:   flags.UntilIdle,
 		Flow:        lane.FlowOf(start.Graph),
 		Rolls:       rollPolicies(start.Plan),
@@ -96,6 +96,7 @@ func (l *leader) run(ctx context.Context, t term, companions ...func(context.Con
 	case err != nil:
 		return outcome, cmp.Or(cause, err)
 	case !outcome.finished():
+		outcome.replan = t.driver.Replan()
 		return outcome, context.Cause(ctx) // nil if the job has stopped on request or is idle
 	}
 	// An interrupted compaction may have left objects behind.
@@ -149,7 +150,7 @@ func (l *leader) supervise(ctx, work context.Context, driver *coord.Driver, stop
 }
 
 // discoveries returns the periodic split discoveries that the coordinator must run.
-func discoveries(env *startup.Env, p *plan.Plan, first *pb.Manifest) (all []coord.Discovery) {
+func discoveries(env *startup.Env, flags startup.Flags, p *plan.Plan, first *pb.Manifest) (all []coord.Discovery) {
 	lister := startup.Lister{Env: env, Plan: p}
 	for _, sources := range checkpoint.Twins(first) {
 		n := p.Node(sources[0])
@@ -162,6 +163,9 @@ func discoveries(env *startup.Env, p *plan.Plan, first *pb.Manifest) (all []coor
 			Every:    d.Capabilities().DiscoverEvery,
 			SkipLost: n.Source.SkipLost,
 			List: func(ctx context.Context, manifest *pb.Manifest) ([]checkpoint.Listing, error) {
+				if n.IsMirrorCatalog() {
+					return nil, startup.CheckMirror(ctx, env, flags.ForReplan(nil), p, manifest, n.Name)
+				}
 				return lister.List(ctx, manifest, sources)
 			},
 		})

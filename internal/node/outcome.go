@@ -6,6 +6,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -26,6 +27,8 @@ type Outcome struct {
 	// lists the outputs that --fresh would delete.
 	AlreadyFinished bool
 	FreshDeletes    string
+
+	replan *coord.Replan // nil unless the last term has ended for a new plan
 }
 
 // finished reports whether the input has ended and all output is published.

@@ -69,8 +69,13 @@ type localPair struct {
 	socket   *socket                                                      // may be nil
 }
 
-// runToEnd runs a term, and another one if more input arrived while the job was finishing.
+// runToEnd runs terms until the job finishes, fails or is stopped.
 func (p localPair) runToEnd(ctx context.Context, flags startup.Flags) (Outcome, error) {
+	return p.leader.replanning(ctx, flags, func(flags startup.Flags) (Outcome, error) { return p.runPlan(ctx, flags) })
+}
+
+// runPlan runs a term, and another one if more input arrived while the job was finishing.
+func (p localPair) runPlan(ctx context.Context, flags startup.Flags) (Outcome, error) {
 	for {
 		start, before, err := p.leader.starter.start(ctx, p.leader.tenure, flags)
 		if err != nil || start.Manifest == nil {

@@ -144,7 +144,8 @@ type member struct {
 	began    time.Time
 
 	worker *worker.Worker // nil if it holds no state
-	run    string         // the run that worker belongs to
+	// The run and the plan that worker belongs to. A mirror changes the plan without a new program.
+	run, fingerprint string
 }
 
 func (m *member) close(ctx context.Context) {
@@ -200,9 +201,9 @@ func (m *member) serve(ctx context.Context) (end bool, err error) {
 	return false, err
 }
 
-// ensureWorker creates the worker unless it already exists for manifest's run.
+// ensureWorker creates the worker unless it already exists for manifest's run and plan.
 func (m *member) ensureWorker(ctx context.Context, manifest *pb.Manifest) error {
-	if m.worker != nil && m.run == manifest.Run {
+	if m.worker != nil && m.run == manifest.Run && m.fingerprint == manifest.Fingerprint {
 		return nil
 	}
 	m.close(ctx)
@@ -210,6 +211,7 @@ func (m *member) ensureWorker(ctx context.Context, manifest *pb.Manifest) error 
 	if err != nil {
 		return err
 	}
-	m.worker, m.run = m.executor.newWorker(m.config, graph), manifest.Run
+	m.worker = m.executor.newWorker(m.config, graph)
+	m.run, m.fingerprint = manifest.Run, manifest.Fingerprint
 	return nil
 }

@@ -60,7 +60,10 @@ func planCaptures(p *plan.Plan, schemas map[string]*arrow.Schema) (
 		if schema := schemas[n.Name]; isCaptured(n) && schema != nil {
 			schema, err := changecodec.AddColumns(schema, connectors.OfSource(n.Impl).Changes)
 			if err == nil {
-				schemas[n.Name], err = schema, c.source(n, schema)
+				schemas[n.Name] = schema
+			}
+			if err == nil && !n.IsMirrored() { // a mirror has made it a plain copy
+				err = c.source(n, schema)
 			}
 			if err != nil {
 				bad = append(bad, fmt.Errorf("%s: source %q: %w", n.At, n.Name, err))
@@ -73,10 +76,12 @@ func planCaptures(p *plan.Plan, schemas map[string]*arrow.Schema) (
 	out := *p
 	out.Nodes = c.rebuild()
 	// State is identified by operator name, so a generated name must not collide with a user's.
+	taken := map[string]bool{}
 	for _, n := range out.Nodes {
-		if out.Node(n.Name) != n {
+		if taken[n.Name] {
 			bad = append(bad, fmt.Errorf("%s: the name %q is reserved for a captured table: choose another", n.At, n.Name))
 		}
+		taken[n.Name] = true
 	}
 	return &out, schemas, errors.Join(bad...)
 }

@@ -105,9 +105,7 @@ func (a *applier) prepareJob(ctx context.Context, action Action) (err error) {
 // claimOutputs records what the checks of the sinks have found, makes their destinations consistent
 // with the state, and takes ownership of them.
 func (a *applier) claimOutputs(ctx context.Context) error {
-	if a.sinks.record() {
-		a.start.MustCommit = true
-	}
+	a.recordSinks()
 	deletions, err := a.reconcile(ctx)
 	if err != nil {
 		return err
@@ -115,7 +113,19 @@ func (a *applier) claimOutputs(ctx context.Context) error {
 	if a.d.Flags.AllowStateLoss && acceptForeignRows(ctx, a.env, a.d.Plan, a.d.Manifest) {
 		a.start.MustCommit = true
 	}
-	return claim(ctx, a.env, a.d.Flags, a.d.Plan, a.d.last.Manifest, a.d.Manifest, deletions)
+	deletions = append(deletions, a.replacedTables()...)
+	if err := claim(ctx, a.env, a.d.Flags, a.d.Plan, a.d.last.Manifest, a.d.Manifest, deletions); err != nil {
+		return err
+	}
+	err = a.claimTables(ctx)
+	a.recordSinks()
+	return err
+}
+
+func (a *applier) recordSinks() {
+	if a.sinks.record() {
+		a.start.MustCommit = true
+	}
 }
 
 func (a *applier) reconcile(ctx context.Context) ([]removal, error) {

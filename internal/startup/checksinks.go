@@ -75,7 +75,7 @@ func (c *sinkChecker) checks(names map[string]bool) (all []func(context.Context)
 	env.Notice = c.env.noticeOnce
 	for _, n := range c.graph.Nodes {
 		_, ok := n.Spec.Impl.(connectors.Checker)
-		if !ok || n.Spec.Sink == nil || (names != nil && !names[n.Spec.Name]) {
+		if !ok || n.Spec.Sink == nil || n.Spec.IsMirrored() || (names != nil && !names[n.Spec.Name]) {
 			continue
 		}
 		all = append(all, func(ctx context.Context) error {
@@ -173,7 +173,7 @@ func (c *sinkChecker) try(ctx context.Context, changed map[string]bool) (*SinkTr
 func (c *sinkChecker) findUndrained(ctx context.Context) (*upgrade.Item, error) {
 	for _, n := range c.graph.Nodes {
 		sink, ok := n.Spec.Impl.(connectors.Checker)
-		if !ok || !n.Spec.Publishes() {
+		if !ok || !n.Spec.Publishes() || n.Spec.IsMirrored() {
 			continue
 		}
 		checked := pack.EncodeSchema(n.In[0].Columns)

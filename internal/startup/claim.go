@@ -129,7 +129,7 @@ func claim(ctx context.Context, env *Env, flags Flags, p *plan.Plan, old, manife
 		case len(v.refused) > 0:
 			refused = append(refused, fmt.Errorf("sink %q: %w", d.sink, c.conflictError(d.Place(), v.refused)))
 		case len(v.remove) > 0:
-			deletions = append(deletions, removal{d.Place(), v.remove})
+			deletions = append(deletions, removal{place: d.Place(), outputs: v.remove})
 		}
 	}
 	if err := errors.Join(refused...); err != nil {

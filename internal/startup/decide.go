@@ -63,6 +63,9 @@ func decideFlags(facts *Facts, flags Flags) (d Decision, err error) {
 	d = Decision{Plan: facts.Outline, last: facts.Last}
 	d.Flags, d.Notices = flags.afterStandby(last)
 	if facts.Deferred {
+		if d.Flags.Resnapshot, err = resolveResnapshots(d.Flags.Resnapshot, facts.Outline, last); err != nil {
+			return d, err
+		}
 		d.Flags.Resnapshot = sourcesOfTables(d.Flags.Resnapshot, last)
 		if facts.Resolved == nil {
 			return d, need{resolvePlan{d.Flags}}

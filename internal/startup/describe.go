@@ -45,7 +45,15 @@ func describe(ctx context.Context, env *Env, r describeInput, inferred func(stri
 		if n.Source == nil {
 			continue
 		}
+		if n.IsMirrored() && n.Mirror.Listing != nil {
+			in.Sources[n.Name] = listedSource(n)
+			continue
+		}
 		known := d.committed(ctx, n)
+		if n.IsMirrored() && known != nil { // its database does not respond
+			in.Sources[n.Name] = Source{Schema: known.Schema, Splits: known.Splits}
+			continue
+		}
 		source, err := d.source(ctx, n, known)
 		if err == nil {
 			in.Sources[n.Name] = source

@@ -36,6 +36,7 @@ type ResolveRequest struct {
 	SourceBytes   map[string]int64 // Describe adds the total size of a source's splits, under its name
 	Resnapshot    []string
 	DisabledRules []string
+	Mirrors       []plan.Mirror
 	// CanReread reports whether a result over the input of a source could be built again without any loss. It needs Last.
 	CanReread func(source *plan.Node) bool
 }

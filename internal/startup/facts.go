@@ -79,12 +79,16 @@ func (in *Input) entries(flags Flags) (out []*pb.Source) {
 		if n.Source == nil {
 			continue
 		}
-		out = append(out, &pb.Source{
+		source := &pb.Source{
 			Name:   n.Name,
 			Schema: pack.EncodeSchema(in.Sources[n.Name].Schema),
 			Splits: storedSplits(in.Sources[n.Name].Splits),
 			Live:   flags.live(n),
-		})
+		}
+		if n.IsMirrored() {
+			source.Splits[0].Copy = firstCopyOf(n)
+		}
+		out = append(out, source)
 	}
 	return out
 }

@@ -39,11 +39,21 @@ type Flags struct {
 	// StandbyOf is the fingerprint of the committed graph when the process became a standby. It is
 	// empty if the process has not been one.
 	StandbyOf string
+	// Rejections has the errors with which sinks of mirrored tables have ended the previous term.
+	Rejections []*pb.Rejection
 }
 
 // Applied returns the flags for a later start in the same process, without the one-time actions.
 func (f Flags) Applied() Flags {
-	f.Fresh, f.Resnapshot = false, nil
+	f.Fresh, f.Resnapshot, f.Rejections = false, nil, nil
+	return f
+}
+
+// ForReplan returns the flags for a start that a change of a mirror has caused. Nobody is there to agree to
+// a loss, so it may drop only the state of mirrored tables.
+func (f Flags) ForReplan(rejections []*pb.Rejection) Flags {
+	f = f.Applied()
+	f.AllowStateLoss, f.Existing, f.Rejections = false, "", rejections
 	return f
 }
 
@@ -119,11 +129,15 @@ func sourcesOfTables(names []string, last *pb.Manifest) (sources []string) {
 // edited SQL query reads its table again under a new name.
 func (f Flags) sourcesToResnapshot(p *plan.Plan, last *pb.Manifest) ([]string, error) {
 	asked := slices.DeleteFunc(slices.Clone(f.Resnapshot), func(name string) bool {
-		return p.Node(name) == nil && checkpoint.SourceOf(last, name) != nil
+		m, _ := mirrorOf(p, name) // its plan has taken care of that
+		return m != "" || (p.Node(name) == nil && checkpoint.SourceOf(last, name) != nil)
 	})
 	var names []string
 	for _, n := range p.Nodes {
-		if _, ok := connectors.AsCapture(n.Impl); (ok || connectors.OfSource(n.Impl).Changes) && n.Source != nil {
+		if n.Source == nil || n.IsMirrored() {
+			continue
+		}
+		if _, ok := connectors.AsCapture(n.Impl); ok || connectors.OfSource(n.Impl).Changes || n.IsMirrorCatalog() {
 			names = append(names, n.Name)
 		}
 	}
@@ -146,6 +160,9 @@ func resnapshotsOf(p *plan.Plan, old *pb.Manifest, asked []string) []string {
 	names := slices.Clone(asked)
 	// SQL may read a table once more under a name like orders.2, which needs the snapshot for the same reason.
 	for _, n := range p.Nodes {
+		if n.IsMirrored() {
+			continue
+		}
 		isOriginal := func(name string) bool {
 			original := p.Node(name)
 			return strings.HasPrefix(n.Name, name+".") && original != nil && original.Source != nil &&
@@ -161,7 +178,7 @@ func resnapshotsOf(p *plan.Plan, old *pb.Manifest, asked []string) []string {
 	}
 	for _, n := range p.Nodes {
 		_, captures := connectors.AsCapture(n.Impl)
-		if captures && checkpoint.SourceOf(old, n.Name) != nil && !slices.Contains(names, n.Name) {
+		if captures && !n.IsMirrored() && checkpoint.SourceOf(old, n.Name) != nil && !slices.Contains(names, n.Name) {
 			names = append(names, n.Name)
 		}
 	}

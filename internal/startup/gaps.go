@@ -23,7 +23,7 @@ func (r findGaps) find(ctx context.Context, env *Env) (map[string]string, error)
 	}
 	gaps := map[string]string{}
 	for _, source := range was.Nodes {
-		if source.Source == nil {
+		if source.Source == nil || source.IsMirrored() {
 			continue
 		}
 		progress := progressOf(ctx, env, old, source)

@@ -31,6 +31,9 @@ func (a *attempt) compareSources() error {
 	}
 	var errs []error
 	for _, n := range a.Graph.Stages[0].Sources {
+		if n.Spec.Mirror != nil { // its reader copies a table again that has been replaced
+			continue
+		}
 		name, caps := n.Spec.Name, connectors.OfSource(n.Spec.Impl)
 		info := a.input.Sources[name]
 		next := connectors.IdentityOf(info.Schema)

@@ -32,6 +32,9 @@ func (c *reconciler) reconcile(ctx context.Context) ([]removal, error) {
 	graph, old, manifest := c.graph, c.old, c.manifest
 	var refused []error
 	for _, n := range graph.Nodes {
+		if n.Spec.IsMirrored() { // a copy replaces the rows of its destination
+			continue
+		}
 		switch result := checkpoint.ResultOf(manifest, n.Spec.Name); {
 		case !isUpsertSink(n.Spec):
 			refused = append(refused, c.rewind(ctx, n.Spec))

@@ -25,7 +25,7 @@ type destination struct {
 // DeadLetters is the sink name used for dead letters.
 const DeadLetters = "dead-letters"
 
-// destinations returns the distinct destinations of the job's committed sinks.
+// destinations returns the distinct destinations of the job's committed sinks, except for those of mirrors.
 func destinations(p *plan.Plan, deadLetterSink connectors.Sink) (out []destination) {
 	add := func(name string, sink any) {
 		s, ok := sink.(connectors.OwnedSink)
@@ -34,7 +34,7 @@ func destinations(p *plan.Plan, deadLetterSink connectors.Sink) (out []destinati
 		}
 	}
 	for _, n := range p.Nodes {
-		if n.Publishes() {
+		if n.Publishes() && !n.IsMirrored() {
 			add(n.Name, n.Impl)
 		}
 	}
@@ -50,6 +50,8 @@ func placeOf(sink *plan.Node) string {
 type removal struct {
 	place   string
 	outputs []connectors.Published // nil: all rows of a table or topic
+	// isMirrored means that the rows cannot be kept, because the destination must equal a table.
+	isMirrored bool
 }
 
 // shownNames limits the file names in a message.
@@ -57,6 +59,9 @@ const shownNames = 3
 
 // String summarizes the removal in one line.
 func (r removal) String() string {
+	if r.isMirrored {
+		return r.place + ": all rows, whoever wrote them"
+	}
 	if r.outputs == nil {
 		return r.place + ": all rows, whoever wrote them (--existing-output=adopt keeps them)"
 	}
@@ -101,7 +106,7 @@ func published(ctx context.Context, env *Env, p *plan.Plan, manifest *pb.Manifes
 			return nil, fmt.Errorf("sink %q: list the outputs that --fresh would delete: %w", d.sink, err)
 		}
 		if len(outputs) > 0 {
-			out = append(out, removal{d.Place(), outputs})
+			out = append(out, removal{place: d.Place(), outputs: outputs})
 		}
 	}
 	return out, nil

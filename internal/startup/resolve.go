@@ -26,6 +26,10 @@ func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*pl
 	if job.Resolve == nil {
 		return job.Outline, nil
 	}
+	mirrors, err := planMirrors(ctx, env, flags, last)
+	if err != nil {
+		return job.Outline, err
+	}
 	d := &describer{ctx: ctx, was: &plan.Plan{}, bytes: map[string]int64{}}
 	if hasProgress(last) && !flags.Fresh {
 		was, err := CommittedPlan(last)
@@ -36,7 +40,7 @@ func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*pl
 	}
 	d.req = connectors.DescribeRequest{Env: env.ForConnectors(d.old.GetRun()), Starting: true, ColumnsOnly: true}
 	req := ResolveRequest{Last: d.old, Was: d.was, Describe: d.describe, Resnapshot: flags.Resnapshot,
-		SourceBytes: d.bytes, DisabledRules: flags.DisableRules}
+		SourceBytes: d.bytes, DisabledRules: flags.DisableRules, Mirrors: describeMirrors(mirrors)}
 	rereadable := map[string]bool{} // by source; many results may read the same one
 	req.CanReread = func(n *plan.Node) bool {
 		if _, known := rereadable[n.Name]; !known {
@@ -53,7 +57,7 @@ func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*pl
 	switch {
 	case err == nil:
 		p.Job, p.Program = job.Outline.Job, job.Outline.Program
-		return p, nil
+		return withMirrors(p, mirrors), nil
 	case ctx.Err() != nil:
 		return job.Outline, context.Cause(ctx)
 	case errors.Is(d.failure, connectors.ErrNoInput) && d.old == nil:
@@ -61,7 +65,7 @@ func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*pl
 		p = &plan.Plan{Job: job.Outline.Job, Nodes: slices.Concat(missing, job.Outline.Nodes)}
 		return p, &NoInputError{Sources: missing, Request: d.req, err: d.failure}
 	case d.failure == nil && d.old != nil:
-		return job.Outline, explainRenames(job, *d, err)
+		return job.Outline, explainRenames(job, *d, req.Mirrors, err)
 	}
 	return job.Outline, cmp.Or(d.failure, err) // the failure has kept its kind, and may be retried
 }
@@ -71,13 +75,13 @@ const renameSearchTimeout = 10 * time.Second
 
 // explainRenames adds the renamed columns of the sources to the error of an edited job, which may have used a
 // new name. Deferred parts keep the columns of their first start.
-func explainRenames(job Job, d describer, err error) error {
+func explainRenames(job Job, d describer, mirrors []plan.Mirror, err error) error {
 	ctx, cancel := context.WithTimeout(d.ctx, renameSearchTimeout)
 	defer cancel()
 	d.ctx = ctx
 	d.req.ColumnsOnly = false // renames show in the identity
 	// Without its earlier decisions, the job asks for all sources again. Only their columns matter here.
-	_, _ = job.Resolve(ResolveRequest{Was: &plan.Plan{}, Describe: func(n *plan.Node) (*arrow.Schema, error) {
+	_, _ = job.Resolve(ResolveRequest{Was: &plan.Plan{}, Mirrors: mirrors, Describe: func(n *plan.Node) (*arrow.Schema, error) {
 		now, failure := d.describe(n)
 		known := knownOf(d.old, n.Name)
 		if failure != nil || known == nil || known.Schema == nil {

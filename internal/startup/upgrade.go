@@ -91,6 +91,9 @@ func (a *attempt) checkStaleStandby(old *pb.Manifest) error {
 	if err != nil {
 		return err
 	}
+	if len(a.Plan.Mirrors) > 0 && was.Program == a.Plan.Program { // only their tables have changed
+		return nil
+	}
 	why := plan.Diff(was, a.Plan)
 	if len(why) == 0 {
 		why = []string{"the columns or types of an operator differ"}

@@ -218,6 +218,9 @@ func (d *decider) keepVisibleRows(name string) {
 
 // abandons reports whether an output holds a part of a build that the new plan does not continue.
 func (d *decider) abandons(o *pb.Output) bool {
+	if d.abandonsMirrored(o) {
+		return true
+	}
 	n := d.now.Plan.Node(o.Sink)
 	return !o.Closed && o.JobWide && checkpoint.Building(d.manifest, o.Sink) && (n == nil || d.restarts[n.Name])
 }

@@ -155,7 +155,7 @@ func (d *decider) sourceRemoved(n *plan.Node) {
 		rows += sp.Rows
 	}
 	renamed := slices.ContainsFunc(d.now.Plan.Nodes, func(o *plan.Node) bool {
-		return o.Source != nil && d.was.Node(o.Name) == nil
+		return o.Source != nil && !o.IsMirrored() && d.was.Node(o.Name) == nil
 	})
 	switch {
 	case rows == 0:

@@ -54,6 +54,7 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 		inexact:      map[string]bool{},
 		flaws:        map[storedColumn]flaw{},
 		build:        &pb.Build{},
+		recopied:     map[string]bool{},
 	}
 	if err := json.Unmarshal(manifest.Plan, &d.was); err != nil {
 		return Decision{}, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of the last checkpoint: %w", err))
@@ -135,6 +136,9 @@ func (d *decider) node(n *plan.Node) {
 	}
 	hasState := func(t *pb.Table) bool { return t.Operator == n.Name }
 	switch {
+	case n.IsMirrored() && n.Source != nil:
+		d.mirroredSource(was, n)
+	case n.IsMirrored(): // its source has reported it
 	case n.Index != nil:
 		d.index(was, n)
 	case feedsIndex(d.now.Plan, n): // the index decides on its replay
@@ -161,6 +165,12 @@ func (d *decider) node(n *plan.Node) {
 
 // removed decides on an operator that the new plan does not have.
 func (d *decider) removed(n *plan.Node) {
+	if n.IsMirrored() {
+		if n.Source != nil {
+			d.report(n.Name, "", Removed, "it is no longer mirrored, and its destination keeps its rows")
+		}
+		return
+	}
 	before := len(d.items)
 	d.release(n)
 	if len(d.items) == before {

@@ -161,6 +161,7 @@ type decider struct {
 	restarts map[string]bool // the keyed sinks among them, and their own steps
 	ends     map[string]bool // nodes of the old plan that serve only queries which start over or were removed
 	build    *pb.Build
+	recopied map[string]bool     // the sinks of the mirrored tables that this plan begins to copy
 	extended map[string][]string // the columns that captured tables gain, by source; see extend.go
 
 	avoidRebuild bool                       // operators over captured tables may gain and lose columns

@@ -1,0 +1,59 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/startup"
+)
+
+const (
+	// Migrations come in bursts, so a new plan waits for the next statements. The wait doubles while new plans
+	// equal the old one, which happens if a change is undone at once.
+	firstReplanWait = 2 * time.Second
+	lastReplanWait  = 30 * time.Second
+	// maxFutileReplans ends a run that should stop when it is idle, but cannot get there.
+	maxFutileReplans = 5
+)
+
+// replanning calls runTerm, and again for as long as it ends for a new plan.
+func (l *leader) replanning(ctx context.Context, flags startup.Flags,
+	runTerm func(startup.Flags) (Outcome, error)) (Outcome, error) {
+	fingerprint, futile := "", 0
+	for {
+		outcome, err := runTerm(flags)
+		if err != nil || outcome.replan == nil {
+			return outcome, err
+		}
+		futile++
+		if outcome.Manifest.Fingerprint != fingerprint {
+			fingerprint, futile = outcome.Manifest.Fingerprint, 0
+		}
+		if flags.UntilIdle && futile >= maxFutileReplans {
+			return outcome, base.WithKind(base.Retry, errors.New("the tables of a mirror keep changing, so the job cannot "+
+				"catch up; nothing is lost, and the next run continues from the last checkpoint"))
+		}
+		if err := l.pause(ctx, min(firstReplanWait<<min(futile, 4), lastReplanWait)); err != nil {
+			return outcome, err
+		}
+		flags = flags.ForReplan(outcome.replan.Rejections)
+	}
+}
+
+// pause waits between two terms. It fails if the process must not begin another.
+func (l *leader) pause(ctx context.Context, d time.Duration) error {
+	timer := l.host.Clock.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-l.host.Abort:
+		return ErrAborted
+	case <-l.tenure.lost():
+		return takenOver(l.host.Job.Name)
+	}
+}

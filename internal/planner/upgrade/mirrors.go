@@ -1,0 +1,59 @@
+package upgrade
+
+import (
+	"bytes"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// The table of a mirror has no state but its position and its waiting rows. Another copy replaces both, so no
+// change of it is ever a loss. Package mirror has decided which tables need one.
+
+// mirroredSource decides on the source of a mirrored table, and so on its sink.
+func (d *decider) mirroredSource(was, n *plan.Node) {
+	source, sink := proto.CloneOf(sourceOf(d.now.Sources, n.Name)), plan.MirrorSinkOf(n.Name)
+	old := sourceOf(d.manifest.Sources, n.Name)
+	if was == nil || !was.IsMirrored() || old == nil || was.Source.Identity != n.Source.Identity {
+		source.Splits[0].Group = checkpoint.FirstGroup(d.manifest)
+		d.edit.Sources, d.recopied[sink] = append(d.edit.Sources, source), true
+		d.report(n.Name, "", New, "it is copied to %s", d.now.Plan.Node(sink).Sink.Identity)
+		return
+	}
+	kept := proto.CloneOf(old)
+	kept.Schema = source.Schema
+	d.edit.Sources = append(d.edit.Sources, kept)
+
+	// An output has one schema. Closing this one would publish a part of a copy or of a transaction.
+	hasPartialOutput := slices.ContainsFunc(d.manifest.Outputs, func(o *pb.Output) bool {
+		return o.Sink == sink && !o.Closed && (o.Copying || o.Provisional) && !bytes.Equal(o.Schema, d.now.Sinks[sink])
+	})
+	switch split := kept.Splits[0]; {
+	case was.Mirror.Copies != n.Mirror.Copies || hasPartialOutput:
+		split.Position = string(n.Impl.(connectors.CaptureSource).Resnapshot(connectors.Position(split.Position)))
+		split.Done = 0
+		if split.Copy != pb.TableCopy_FIRST_COPY || d.moves(d.now.Plan.Node(sink)) {
+			split.Copy = source.Splits[0].Copy
+		}
+		d.recopied[sink] = true
+		d.report(n.Name, "", Changed, "it is copied again")
+	case was.Mirror.Definition != n.Mirror.Definition:
+		d.report(n.Name, "", Changed, "its columns have changed")
+	default:
+		d.report(n.Name, "", Kept, "")
+	}
+}
+
+// abandonsMirrored reports whether an output belongs to a table that is copied again, or no longer mirrored.
+func (d *decider) abandonsMirrored(o *pb.Output) bool {
+	if d.recopied[o.Sink] {
+		return true
+	}
+	was := d.was.Node(o.Sink)
+	return was != nil && was.IsMirrored() && d.now.Sinks[o.Sink] == nil
+}

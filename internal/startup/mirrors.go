@@ -1,0 +1,249 @@
+package startup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/mirror"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// mirrorPlanner lists the tables of a job's mirrors, and decides on them; see package mirror.
+type mirrorPlanner struct {
+	env   *Env
+	flags Flags
+	last  *pb.Manifest // may be nil
+	was   *plan.Plan   // the plan to continue from; empty if there is none
+	taken map[string]string
+}
+
+// plannedMirror is a catalog node with the tables of the next plan.
+type plannedMirror struct {
+	*mirror.Mirror
+	at     string
+	tables []mirror.Table
+}
+
+func catalogsOf(p *plan.Plan) []*plan.Node {
+	return slices.DeleteFunc(slices.Clone(p.Nodes), func(n *plan.Node) bool { return !n.IsMirrorCatalog() })
+}
+
+func newMirrorPlanner(env *Env, flags Flags, last *pb.Manifest, was *plan.Plan) *mirrorPlanner {
+	p := &mirrorPlanner{env: env, flags: flags, last: last, was: was, taken: map[string]string{}}
+	for _, n := range env.Job.Outline.Nodes {
+		if n.Sink != nil && n.Sink.Identity != "" {
+			p.taken[strings.ToLower(n.Sink.Identity)] = n.Name
+		}
+	}
+	return p
+}
+
+// planMirrors returns the mirrors of the job for a start from last, which may be nil.
+func planMirrors(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (all []plannedMirror, err error) {
+	catalogs, was := catalogsOf(env.Job.Outline), &plan.Plan{}
+	// Unlike SQL, a mirror remembers its tables even if the run has read nothing: it has claimed their destinations.
+	if len(catalogs) > 0 && last != nil && !flags.Fresh {
+		if was, err = CommittedPlan(last); err != nil {
+			return nil, err
+		}
+	}
+	p := newMirrorPlanner(env, flags, last, was)
+	for _, n := range catalogs {
+		m := plannedMirror{Mirror: n.Impl.(*mirror.Mirror), at: n.At}
+		if m.tables, err = p.plan(ctx, m.Mirror); err != nil {
+			return nil, fmt.Errorf("mirror %q (%s): %w", n.Name, n.At, err)
+		}
+		all = append(all, m)
+	}
+	return all, nil
+}
+
+// plan decides on the tables of a mirror, and reports those that need attention.
+func (p *mirrorPlanner) plan(ctx context.Context, m *mirror.Mirror) ([]mirror.Table, error) {
+	listed, err := p.list(ctx, m)
+	if err != nil {
+		// A resumed run can start during an outage. Its discovery catches up with the tables later.
+		mayWait := base.KindOf(err) == base.Retry && hasProgress(p.last) && p.was.Node(m.Name) != nil
+		wantsChange := len(p.flags.Resnapshot)+len(p.flags.Rejections) > 0 || p.last.GetRecovery() != nil
+		if tables, ok := m.Keep(p.was.MirrorOf(m.Name)); ok && mayWait && !wantsChange && !p.flags.UntilIdle {
+			p.env.noticeOnce(fmt.Sprintf("The database of mirror %q cannot be reached yet: %v", m.Name, err))
+			return tables, nil
+		}
+		return nil, err
+	}
+	tables, err := p.decide(ctx, m, listed)
+	if err != nil {
+		return nil, err
+	}
+	warnings, err := m.CheckExcluded(listed, tables)
+	if err != nil {
+		return nil, base.WithKind(base.Invalid, err)
+	}
+	if len(listed) == 0 {
+		warnings = append(warnings, "no table matches yet")
+	}
+	for _, text := range append(warnings, mirror.Describe(m.Name, tables).Warnings()...) {
+		p.env.noticeOnce(fmt.Sprintf("Warning: mirror %q: %s.", m.Name, text))
+	}
+	return tables, nil
+}
+
+func (p *mirrorPlanner) list(ctx context.Context, m *mirror.Mirror) ([]connectors.ListedTable, error) {
+	req := connectors.TablesRequest{Env: p.env.ForConnectors(p.last.GetRun()), Mirror: m.Name, Matches: m.Matches}
+	req.First = p.flags.Fresh || !hasProgress(p.last) || p.was.Node(m.Name) == nil
+	req.Notice = p.env.noticeOnce
+	req.Warn = func(text string) { p.env.noticeOnce(fmt.Sprintf("Warning: mirror %q: %s.", m.Name, text)) }
+	return m.From.Tables(ctx, req)
+}
+
+// decide compares a listing with the committed plan, and tests the destinations that are new or in doubt.
+func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
+	listed []connectors.ListedTable) ([]mirror.Table, error) {
+	facts := mirror.Facts{
+		Listed:  listed,
+		Earlier: p.was.MirrorOf(m.Name),
+		Committed: func(source string) *arrow.Schema {
+			if known := knownOf(p.last, source); known != nil {
+				return known.Schema
+			}
+			return nil
+		},
+		// After a recovery, the log no longer reaches back to the restored checkpoint.
+		CopyAll:    slices.Contains(p.flags.Resnapshot, m.Name) || p.last.GetRecovery() != nil,
+		Named:      map[string]bool{},
+		Rejections: map[string]mirror.Rejection{},
+		Taken:      p.taken,
+		Now:        p.env.Clock.Now(),
+	}
+	for _, name := range p.flags.Resnapshot {
+		if table, ok := strings.CutPrefix(name, m.Name+"."); ok && len(facts.Earlier.Tables) > 0 {
+			if t, err := mirror.FindDotted(facts.Earlier, table); err == nil { // resolveResnapshots reports the error
+				facts.Named[t.Source] = true
+			}
+		}
+	}
+	for _, r := range p.flags.Rejections {
+		facts.Rejections[r.Sink] = mirror.Rejection{Error: r.Error, Changed: r.Changed}
+	}
+	tables := m.Decide(facts)
+	if err := p.checkRejections(ctx, facts, tables); err != nil {
+		return nil, err
+	}
+	return tables, p.admit(ctx, facts, tables)
+}
+
+// CheckMirror lists the tables of a mirror of the running plan p. It returns connectors.ErrReplan if a start from
+// manifest would plan them differently.
+func CheckMirror(ctx context.Context, env *Env, flags Flags, p *plan.Plan, manifest *pb.Manifest, name string) error {
+	planner, m := newMirrorPlanner(env, flags, manifest, p), p.Node(name).Impl.(*mirror.Mirror)
+	for _, other := range p.Mirrors {
+		for _, t := range other.Tables {
+			if other.Name != name && !t.Dropped && t.Destination != "" {
+				planner.taken[strings.ToLower(t.Destination)] = t.Source
+			}
+		}
+	}
+	listed, err := planner.list(ctx, m)
+	if err != nil {
+		return err
+	}
+	tables, err := planner.decide(ctx, m, listed)
+	if err != nil {
+		return err
+	}
+	// The text of a problem may differ at each attempt, for example by the id of a request.
+	isSame := func(now mirror.Table, was plan.MirrorTable) bool {
+		isSameTable := now.Source == was.Source && now.Dropped == was.Dropped && now.Active() == was.Active()
+		return isSameTable && (!now.Active() || (now.Definition == was.Definition && now.Copies == was.Copies)) &&
+			reflect.DeepEqual(now.Excluded, was.Excluded)
+	}
+	if !slices.EqualFunc(tables, p.MirrorOf(name).Tables, isSame) {
+		return connectors.ErrReplan
+	}
+	return nil
+}
+
+// withMirrors returns a plan with the nodes of the mirrored tables.
+func withMirrors(p *plan.Plan, mirrors []plannedMirror) *plan.Plan {
+	for _, m := range mirrors {
+		p.Nodes = m.Expand(p.Nodes, m.tables, m.at)
+	}
+	p.Mirrors = describeMirrors(mirrors)
+	return p
+}
+
+func describeMirrors(mirrors []plannedMirror) (described []plan.Mirror) {
+	for _, m := range mirrors {
+		described = append(described, mirror.Describe(m.Name, m.tables))
+	}
+	return described
+}
+
+// resolveResnapshots adds the sources through which queries read the mirrors and mirrored tables among names.
+// It returns an error if a name begins with that of a mirror, but means none of its tables.
+func resolveResnapshots(names []string, outline *plan.Plan, last *pb.Manifest) ([]string, error) {
+	if len(names) == 0 || last == nil || len(catalogsOf(outline)) == 0 {
+		return names, nil
+	}
+	was, err := CommittedPlan(last)
+	if err != nil {
+		return nil, err
+	}
+	all := slices.Clone(names)
+	for _, name := range names {
+		m, table := mirrorOf(outline, name)
+		if m == "" {
+			continue
+		}
+		var t plan.MirrorTable
+		if table != "" {
+			if t, err = mirror.FindDotted(was.MirrorOf(m), table); err != nil {
+				return nil, base.WithKind(base.Invalid, fmt.Errorf("--resnapshot %s: %w", name, err))
+			}
+		}
+		for _, n := range was.Nodes {
+			isQuery := n.Mirror != nil && n.Mirror.Name == m && n.Mirror.Role == plan.MirrorQuery
+			if isQuery && (table == "" || (n.Mirror.Schema == t.Schema && n.Mirror.Table == t.Table)) {
+				all = append(all, n.Name)
+			}
+		}
+	}
+	return all, nil
+}
+
+// mirrorOf splits an argument of --resnapshot into the name of a mirror and that of a table, which may be empty.
+// It returns no mirror for the name of any other source.
+func mirrorOf(p *plan.Plan, name string) (mirror, table string) {
+	for _, n := range catalogsOf(p) {
+		if rest, ok := strings.CutPrefix(name+".", n.Name+"."); ok {
+			return n.Name, strings.TrimSuffix(rest, ".")
+		}
+	}
+	return "", ""
+}
+
+// listedSource returns the description of a mirrored table that the start has listed.
+func listedSource(n *plan.Node) Source {
+	listing := n.Mirror.Listing
+	// Even a first copy begins with a truncation. That creates the destination of an empty table, and makes
+	// it harmless if another process has begun the same copy.
+	start := n.Impl.(connectors.CaptureSource).Resnapshot("")
+	return Source{Schema: listing.Columns, Splits: []connectors.Split{{ID: connectors.SplitID(listing.Split), Start: start}}}
+}
+
+// firstCopyOf returns the state in which a new source of a mirrored table begins.
+func firstCopyOf(n *plan.Node) pb.TableCopy {
+	if cmp.Or(n.Mirror.Listing, &plan.MirrorListing{}).IntoEmpty {
+		return pb.TableCopy_FIRST_COPY
+	}
+	return pb.TableCopy_NEXT_COPY
+}

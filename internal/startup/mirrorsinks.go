@@ -1,0 +1,188 @@
+package startup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/base/secret"
+	"github.com/sabot-stream/sabot/internal/mirror"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// A mirror may have thousands of destinations, so a start touches only those to which it begins a copy. The
+// others are compared with their records when they next get rows.
+
+// parallelChecks is the number of destinations that are examined at once.
+const parallelChecks = 16
+
+// forEach calls do for the indexes below n, a few at a time, and returns the first error.
+func forEach(n int, do func(i int) error) error {
+	var calls errgroup.Group
+	calls.SetLimit(parallelChecks)
+	for i := range n {
+		calls.Go(func() error { return do(i) })
+	}
+	return calls.Wait()
+}
+
+// checkTable calls Check for the sink of a mirrored table, without any record of its destination.
+func checkTable(ctx context.Context, env *Env, run, name string, sink any, columns *arrow.Schema) (connectors.Identity, error) {
+	checker, ok := sink.(connectors.Checker)
+	if !ok {
+		return connectors.Identity{}, nil
+	}
+	op := arrow.Field{Name: connectors.OpColumn, Type: arrow.BinaryTypes.String}
+	rows := arrow.NewSchema(append(columns.Fields(), op), nil)
+	return checker.Check(ctx, connectors.CheckRequest{Env: env.ForConnectors(run), Sink: name, Schema: rows})
+}
+
+// try checks the destination of an active table without changing it.
+func (p *mirrorPlanner) try(ctx context.Context, t *mirror.Table) error {
+	_, err := checkTable(dryrun.With(ctx, nil), p.env, p.last.GetRun(), t.Sink, t.To, t.Listing.Columns)
+	return err
+}
+
+// checkRejections fails unless the destination of some other table works. If all are affected, as by an expired
+// password, setting them aside would only cause needless copies.
+func (p *mirrorPlanner) checkRejections(ctx context.Context, facts mirror.Facts, tables []mirror.Table) error {
+	rejected := slices.IndexFunc(tables, func(t mirror.Table) bool {
+		r, ok := facts.Rejections[t.Sink]
+		return ok && !r.Changed
+	})
+	if rejected < 0 {
+		return nil
+	}
+	other := slices.IndexFunc(tables, func(t mirror.Table) bool { return t.Active() && !t.Unclaimed })
+	if other >= 0 && p.try(ctx, &tables[other]) == nil {
+		return nil
+	}
+	t := tables[rejected]
+	return base.WithKind(base.Invalid, fmt.Errorf("the destination of table %s has rejected its rows: %s", t.Name(),
+		facts.Rejections[t.Sink].Error))
+}
+
+// admit sets aside the tables that cannot have their unclaimed destinations. It fails if that leaves a new mirror
+// without any table, because its options are then probably wrong.
+func (p *mirrorPlanner) admit(ctx context.Context, facts mirror.Facts, tables []mirror.Table) error {
+	refusals := make([]error, len(tables))
+	_ = forEach(len(tables), func(i int) error { // refusals has the errors
+		if t := &tables[i]; t.Unclaimed {
+			refusals[i] = p.examine(ctx, t, facts.Named[t.Source])
+		}
+		return nil
+	})
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	var first error
+	for i, err := range refusals {
+		if err == nil {
+			continue
+		}
+		if first == nil {
+			first = fmt.Errorf("table %s: %w", tables[i].Name(), err)
+		}
+		tables[i].SetAside(fmt.Sprintf("%.1000s", strings.ToValidUTF8(secret.Redact(err.Error()), "\uFFFD")))
+	}
+	if p.was.Node(facts.Earlier.Name) == nil && !slices.ContainsFunc(tables, mirror.Table.Active) {
+		return first
+	}
+	return nil
+}
+
+// examine returns why the mirror must not write to the destination of a table. isNamed means that the user has
+// asked for a copy of this very table.
+func (p *mirrorPlanner) examine(ctx context.Context, t *mirror.Table, isNamed bool) error {
+	if err := p.try(ctx, t); err != nil {
+		return fmt.Errorf("its destination cannot take it: %w", err)
+	}
+	if owned, ok := t.To.(connectors.OwnedSink); ok {
+		c := newClaimant(p.env, p.flags, p.last, &pb.Manifest{Job: p.env.Job.Outline.Job})
+		c.existing, c.isNew = p.flags.Existing, true
+		v, _, err := c.examine(ctx, destination{t.Sink, owned})
+		if err != nil {
+			return fmt.Errorf("read the owners of its destination: %w", err)
+		}
+		if len(v.refused) > 0 {
+			return base.WithKind(base.Invalid, fmt.Errorf("its destination, %s, belongs to run %s of job %q: give the mirror "+
+				"another destination, or start the job with --existing-output=replace", t.Destination, v.refused[0].Run,
+				v.refused[0].Job))
+		}
+	}
+	empty, err := isEmpty(ctx, &plan.Node{Name: t.Sink, Impl: t.To})
+	mayReplace := isNamed || p.flags.Fresh || p.flags.Existing == ReplaceExisting
+	if err == nil && !empty && !mayReplace {
+		remedy := "--resnapshot " + t.Source
+		if p.last == nil {
+			remedy = "--existing-output=replace"
+		}
+		err = base.WithKind(base.Invalid, fmt.Errorf("its destination, %s, has rows that the mirror did not write: drop it, "+
+			"or start the job with %s, which replaces them", t.Destination, remedy))
+	}
+	t.Listing.IntoEmpty, t.Listing.IntoForeign = empty, !empty && !isNamed
+	return err
+}
+
+// copiedTables returns the sinks of the mirrored tables to which this start begins a copy.
+func (a *applier) copiedTables() (sinks []*plan.Node) {
+	last := a.d.last.Manifest
+	isNewRun := last.GetRun() != a.d.Manifest.Run || last.Cloned
+	for _, n := range a.d.Plan.Nodes {
+		if n.IsMirrored() && n.Sink != nil && n.Mirror.Listing != nil && (n.Mirror.Listing.Copy || isNewRun) {
+			sinks = append(sinks, n)
+		}
+	}
+	return sinks
+}
+
+// replacedTables returns the rows that the copies of this start delete, although the user has not named their tables.
+func (a *applier) replacedTables() (deletions []removal) {
+	for _, n := range a.copiedTables() {
+		if n.Mirror.Listing.IntoForeign {
+			deletions = append(deletions, removal{place: placeOf(n), isMirrored: true})
+		}
+	}
+	return deletions
+}
+
+// claimTables creates, records and claims the destinations to which this start begins a copy. If one fails, so
+// does the publication of its first output, which then sets the table aside.
+func (a *applier) claimTables(ctx context.Context) error {
+	sinks := a.copiedTables()
+	records := make([]connectors.Identity, len(sinks))
+	c := newClaimant(a.env, a.d.Flags, a.d.last.Manifest, a.d.Manifest)
+	c.isNew = true
+	err := forEach(len(sinks), func(i int) error {
+		n := sinks[i]
+		found, err := checkTable(ctx, a.env, a.d.Manifest.Run, n.Name, n.Impl, n.Mirror.Listing.Columns)
+		if owned, ok := n.Impl.(connectors.OwnedSink); ok && err == nil {
+			err = c.acquire(ctx, a.env, destination{n.Name, owned})
+		}
+		// A start must not commit a copy to a destination whose claim a retry might have made.
+		if base.KindOf(err) == base.Retry || errors.Is(err, context.Canceled) {
+			return fmt.Errorf("sink %q: %w", n.Name, err)
+		}
+		if err != nil {
+			a.env.Log.Warn("cannot prepare the destination of a mirrored table", "sink", n.Name, "error", err)
+		}
+		records[i].Objects = found.Objects // its columns come and go
+		if found.LastOutput != nil {
+			records[i].LastOutput = new(uint64(0))
+		}
+		return nil
+	})
+	for i, n := range sinks {
+		a.sinks.inspected[n.Name] = inspection{record: records[i], accepted: true}
+	}
+	return err
+}
