@@ -192,6 +192,8 @@ func (x *execution) runLocked(ctx context.Context, out Output) (string, error) {
 		return "EXPLAIN", x.explain(ctx, n, out)
 	case *parser.Comment:
 		return "COMMENT", x.comment(n)
+	case *parser.CreateMirror:
+		return "", problem(sqlstate.Unsupported, "a mirror needs a job: put CREATE MIRROR into a file, and start it with sabot run")
 	case *parser.Flush:
 		return "FLUSH", x.db.flush(ctx)
 	}

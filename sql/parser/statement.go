@@ -159,6 +159,9 @@ func (p *parser) create() Statement {
 	if p.take("aggregate") {
 		return p.createAggregate(replace)
 	}
+	if p.take("mirror") {
+		return p.createMirror()
+	}
 	switch kind := p.takeAny("table", "view", "materialized view", "index", "type", "domain", "extension"); kind {
 	case "type":
 		return p.createEnum()
@@ -206,6 +209,18 @@ func (p *parser) createTable() Statement {
 		t.As = p.query()
 	}
 	return t
+}
+
+func (p *parser) createMirror() Statement {
+	m := &CreateMirror{Name: p.ident()}
+	p.expect("from")
+	m.From = p.options()
+	p.expect("to")
+	m.To = p.options()
+	if p.take("with") {
+		m.Options = p.options()
+	}
+	return m
 }
 
 func (p *parser) tableElement(t *CreateTable) {

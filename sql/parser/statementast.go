@@ -48,6 +48,13 @@ type CreateView struct {
 	Query                              *Query
 }
 
+// CreateMirror is CREATE MIRROR.
+type CreateMirror struct {
+	Span
+	Name              Ident
+	From, To, Options []Option
+}
+
 // CreateIndex is CREATE INDEX without UNIQUE.
 type CreateIndex struct {
 	Span

@@ -52,7 +52,7 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 		c.generation = 1
 	}
 	key, ref := instance{r.name, c.generation}, r.follows
-	if ref.View == "" {
+	if ref.View == "" && ref.Mirrored.Name == "" {
 		ref.Table = r.name
 	}
 	switch {
@@ -67,9 +67,12 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 	return binder.Entry{Table: c.tables[key]}, err
 }
 
-// lookup finds a relation of the script. Any schema other than public is a job in the same bucket,
-// whose views are tables with the connector view.
+// lookup finds a relation of the script. Any schema other than public is a mirror, or else a job in the
+// same bucket, whose views are tables with the connector view.
 func (c catalog) lookup(name []parser.Ident) (*relation, error) {
+	if c.script.isMirrored(name) {
+		return c.mirroredTable(name)
+	}
 	if len(name) != 2 || name[0].Normalized() == "public" {
 		return c.script.lookup(name)
 	}
@@ -395,6 +398,8 @@ func (c *compiler) tableRelation(ref reference) *plan.Relation {
 		r := c.planRelation(plan.TableRelation, ref.File)
 		r.Name = "" // its URL may hold secrets
 		return r
+	case ref.Mirrored.Name != "":
+		return c.planRelation(plan.TableRelation, ref.Mirrored.Name+"."+ref.Mirrored.Schema+"."+ref.Mirrored.Table)
 	case ref.View != "":
 		return c.planRelation(plan.TableRelation, ref.Job+"."+ref.View)
 	}

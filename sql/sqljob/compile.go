@@ -260,6 +260,9 @@ func (c *compiler) read(s *tableSource) *sabot.Stream {
 		defer c.Own(s.name, s.name, s.at)()
 		rows := c.Job.Source(s.name, s.input, s.rows.Options...)
 		c.SetTable(rows, algebra.Hash(s.reference))
+		if s.reference.Mirrored.Name != "" {
+			c.SetMirror(rows, &s.reference.Mirrored)
+		}
 		c.streams[s.name] = s.rows.Convert(rows)
 		c.Decisions[sourceKey+s.name] = s.rows.ID
 		c.refer(s.name, s.reference)

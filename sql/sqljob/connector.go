@@ -25,6 +25,9 @@ type reference struct {
 	Job   string `json:",omitzero"` // and View: a view of another job
 	View  string `json:",omitzero"`
 	Rows  []byte `json:",omitzero"` // of a constant, as package pack encodes them
+
+	// Mirrored is set for a table of a mirror. Its node has the same, from which the job finds its connector.
+	Mirrored plan.MirrorSpec `json:",omitzero"`
 }
 
 // refer records the connector of a node.

@@ -45,7 +45,7 @@ func parseJob(src *source, params map[string]string) *sabot.Job {
 	if err != nil {
 		src.report(job, 0, err)
 	} else if New(job).add(src, statements) == 0 {
-		src.report(job, 0, errors.New("the job has no result: add CREATE MATERIALIZED VIEW or INSERT INTO"))
+		src.report(job, 0, errors.New("the job has no result: add CREATE MATERIALIZED VIEW, INSERT INTO or CREATE MIRROR"))
 	}
 	return job
 }
@@ -56,6 +56,7 @@ type Script struct {
 	job       *sabot.Job
 	relations []*relation
 	streams   []*sabot.Stream // of Table
+	mirrors   []string        // their names
 	files     []string        // the URLs that its queries name
 	fakes     declared.Fakes  // nil except in a test
 	types     parser.UserTypes
@@ -86,7 +87,7 @@ type relation struct {
 	options  declared.ViewOptions // of a materialized view
 	indexes  []*index             // of a materialized view
 	comments []comment
-	follows  reference // of a table that stands for the view of another job
+	follows  reference // of a table that stands for the view of another job, or belongs to a mirror
 
 	mustAppend bool // it is a sink that takes no retractions
 }
@@ -216,7 +217,7 @@ func (s *Script) add(src *source, statements []parser.Statement) (count int) {
 		s.publish(results[name])
 	}
 	s.publishLateRows(src, statements)
-	return count + len(results)
+	return count + len(results) + len(s.mirrors)
 }
 
 func (s *Script) create(src *source, statement parser.Statement, text string,
@@ -243,6 +244,8 @@ func (s *Script) create(src *source, statement parser.Statement, text string,
 			results[r.name] = r
 		}
 		return nil
+	case *parser.CreateMirror:
+		return s.createMirror(src, c)
 	case *parser.CreateType:
 		return s.types.Define(src.text, c)
 	case *parser.CreateExtension:
@@ -258,7 +261,7 @@ func (s *Script) create(src *source, statement parser.Statement, text string,
 		return errors.New("a job cannot have EXPLAIN: use sabot plan, or sabot sql -f")
 	}
 	return fmt.Errorf("a job cannot have %s: it takes CREATE TABLE, CREATE [MATERIALIZED] VIEW, CREATE INDEX, "+
-		"CREATE FUNCTION, COMMENT ON, INSERT INTO and SET",
+		"CREATE FUNCTION, CREATE MIRROR, COMMENT ON, INSERT INTO and SET",
 		strings.ToUpper(strings.Fields(statement.Pos().In(src.text))[0]))
 }
 

@@ -34,6 +34,9 @@ func Redact(source string, statements []parser.Statement, outline parser.Outline
 		switch s := statement.(type) {
 		case *parser.CreateTable:
 			r.options(s.Options, "")
+		case *parser.CreateMirror:
+			r.options(s.From, "")
+			r.options(s.To, "")
 		case *parser.CreateFunction:
 			r.options(s.Options, string(s.Language))
 		case *parser.Set:

@@ -34,6 +34,7 @@ type Table struct {
 
 	options *option.Node
 	key     []string
+	input   connectors.Source         // replaces the options; nil unless the table belongs to a mirror
 	stored  []parser.ColumnDefinition // parallel to Columns
 }
 
@@ -216,7 +217,9 @@ func (t *Table) Source() (*Source, error) {
 		columns.Schema = arrow.NewSchema(fields, nil)
 	}
 	o.tolerates = t.lacksVariable
-	s.Input = o.input(n, columns)
+	if s.Input = t.input; s.Input == nil {
+		s.Input = o.input(n, columns)
+	}
 	if o.Err == nil && t.Fakes != nil {
 		s.Input = t.fakeSource(o, s.Input)
 	}

@@ -1,0 +1,40 @@
+package frontend
+
+import (
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/option"
+)
+
+// MirrorFields returns the options of a mirror, apart from its database and its destination.
+func MirrorFields(o *sabot.MirrorOptions) option.Fields {
+	return option.Fields{
+		// Patterns of the form schema.table. Defaults to all tables.
+		"tables": &o.Tables,
+		// Patterns of the form schema.table or schema.table.column.
+		"exclude": &o.Exclude,
+		// How often a running job looks for new tables. Defaults to 30s.
+		"discover_every": &o.DiscoverEvery,
+	}
+}
+
+// DecodeDatabase decodes the source of a mirror. It returns nil after an error.
+func DecodeDatabase(c option.Connector, v option.Value) connectors.Database {
+	if c.Database == nil {
+		v.Errorf("a mirror cannot read from %s: use postgres or mysql", c.Name)
+		return nil
+	}
+	return c.Database(v)
+}
+
+// DecodeMirrorSink decodes the destination of a mirror. It returns nil after an error.
+func DecodeMirrorSink(c option.Connector, v option.Value) connectors.MirrorSink {
+	if v.Has("key") {
+		v.Errorf("a mirror takes the key of each table from its source: remove key")
+	}
+	sink, ok := c.Sink(v).Committed.(connectors.MirrorSink)
+	if !ok {
+		v.Errorf("a mirror cannot write to %s: use iceberg, postgres or kafka", c.Name)
+	}
+	return sink
+}

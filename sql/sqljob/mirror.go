@@ -1,0 +1,51 @@
+package sqljob
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/sabot-stream/sabot/sql/internal/declared"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// createMirror adds a mirror to the job. Its name then serves as a schema.
+func (s *Script) createMirror(src *source, c *parser.CreateMirror) error {
+	m, err := declared.NewMirror(src.text, c)
+	if err != nil {
+		return err
+	}
+	if m.Name == "public" || operatorName(m.Name) != m.Name {
+		return fmt.Errorf("a mirror cannot be named %q: use up to 40 letters, digits and underscores, but not public", m.Name)
+	}
+	if slices.Contains(s.mirrors, m.Name) {
+		return fmt.Errorf("there is already a mirror %q", m.Name)
+	}
+	s.mirrors = append(s.mirrors, m.Name)
+	s.job.At(src.place(c.Start))
+	defer s.job.At("")
+	s.job.Mirror(m.Name, m.From, m.To, m.Options)
+	return nil
+}
+
+// isMirrored reports whether a qualified name begins with that of a mirror.
+func (s *Script) isMirrored(name []parser.Ident) bool {
+	return (len(name) == 2 || len(name) == 3) && slices.Contains(s.mirrors, name[0].Normalized())
+}
+
+// mirroredTable returns the relation for mirror.table or mirror.schema.table. It has a source of its own, on the
+// same change log, because a query needs the previous version of each row, and a copy does not.
+func (c catalog) mirroredTable(name []parser.Ident) (*relation, error) {
+	mirror, schema := name[0].Normalized(), ""
+	if len(name) == 3 {
+		schema = name[1].Normalized()
+	}
+	input, spec, err := c.MirroredTable(mirror, schema, name[len(name)-1].Normalized())
+	if err != nil {
+		return nil, err
+	}
+	reader := c.binding[len(c.binding)-1]
+	r := &relation{name: mirror + "-" + spec.Schema + "-" + spec.Table, source: reader.source, offset: reader.offset}
+	r.follows = reference{Mirrored: *spec}
+	r.table, err = declared.MirroredTable(r.text, parser.Span{Start: r.offset}, spec.Table, input)
+	return r, err
+}
