@@ -133,7 +133,7 @@ func (e *Encoder) appendRow(dst []byte, i int) []byte {
 				dst = AppendFloat64(dst, v.Floats[i])
 			}
 		case types.Decimal:
-			dst = appendDecimal(dst, v.Decimals[i])
+			dst = AppendDecimal(dst, v.Decimals[i])
 		case types.Bytes:
 			dst = AppendString(dst, v.Bytes(i))
 		}
@@ -141,7 +141,8 @@ func (e *Encoder) appendRow(dst []byte, i int) []byte {
 	return dst
 }
 
-func appendDecimal(dst []byte, v decimal128.Num) []byte {
+// AppendDecimal appends the unscaled value of a decimal.
+func AppendDecimal(dst []byte, v decimal128.Num) []byte {
 	dst = binary.BigEndian.AppendUint64(append(dst, value), uint64(v.HighBits())^sign)
 	return binary.BigEndian.AppendUint64(dst, v.LowBits())
 }

@@ -2,9 +2,11 @@ package iceberg
 
 import (
 	"bytes"
+	"encoding/binary"
 	"math/bits"
 	"sort"
 
+	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	ice "github.com/apache/iceberg-go"
 
 	"github.com/sabot-stream/sabot/arrow/rowkey"
@@ -69,8 +71,15 @@ func encodeBound(t ice.Type, bound []byte) []byte {
 		return nil
 	}
 	switch t.(type) {
-	case ice.StringType, ice.BinaryType:
+	case ice.StringType, ice.BinaryType, ice.UUIDType:
 		return rowkey.AppendString(nil, bound)
+	case ice.DecimalType: // it is big-endian, in two's complement
+		if len(bound) == 0 || len(bound) > 16 {
+			return nil
+		}
+		full := append(bytes.Repeat([]byte{byte(int8(bound[0]) >> 7)}, 16-len(bound)), bound...)
+		high, low := binary.BigEndian.Uint64(full), binary.BigEndian.Uint64(full[8:])
+		return rowkey.AppendDecimal(nil, decimal128.New(int64(high), low))
 	case ice.Int32Type, ice.Int64Type, ice.DateType, ice.TimestampType, ice.TimestampTzType:
 		// It is little-endian, and shorter if the column has been widened since.
 		var v int64
