@@ -7,7 +7,8 @@
 // transaction boundaries of change data capture.
 //
 // [Sink] checks idempotence by publishing outputs repeatedly and concurrently. [Upserts] and
-// [Refusals] cover sinks with a key and values that a destination cannot hold.
+// [Refusals] cover sinks with a key and values that a destination cannot hold. [Mirror] takes the
+// sinks of a mirror through migrations.
 //
 // [ChangingSource] and [ChangingSink] run a job while others rename, drop, retype, replace and restore
 // its table. The job must follow correctly, or stop with a remedy that works.
