@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	ice "github.com/apache/iceberg-go"
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
@@ -58,8 +59,13 @@ func (s *Sink) create(ctx context.Context, t *lake.Table, req connectors.CheckRe
 	if err != nil || connectors.IsDryRun(ctx) {
 		return err
 	}
+	return s.createTable(ctx, t, schema, spec)
+}
+
+func (s *Sink) createTable(ctx context.Context, t *lake.Table, schema *ice.Schema, spec *ice.PartitionSpec) error {
 	maintained := !s.isManaged() && (s.Maintain == nil || *s.Maintain)
-	if err = t.Create(ctx, schema, spec, maintained); err != nil && s.Catalog != nil && s.URL == "" {
+	err := t.Create(ctx, schema, spec, maintained)
+	if err != nil && s.Catalog != nil && s.URL == "" {
 		return fmt.Errorf("create the table, for which the catalog may need a url: %w", err)
 	}
 	return err

@@ -190,17 +190,13 @@ func evolve(ctx context.Context, t *lake.Table, rows []arrow.Field, allowed, dry
 			problems = append(problems, invalidf("the rows lack the required column %q", f.Name))
 		}
 	}
-	id := 0
-	for _, s := range t.Schemas() {
-		id = max(id, s.ID+1)
-	}
-	next := ice.NewSchemaWithIdentifiers(id, old.IdentifierFieldIDs, fields...)
-	if problems != nil || dryRun || next.Equals(old) {
+	if problems != nil || dryRun {
 		return errors.Join(problems...)
 	}
-	return t.Update(ctx,
-		[]table.Requirement{table.AssertCurrentSchemaID(old.ID), table.AssertLastAssignedFieldID(t.LastColumnID())},
-		[]table.Update{table.NewAddSchemaUpdate(next), table.NewSetCurrentSchemaUpdate(-1)})
+	if err := t.Propose(fields, old.IdentifierFieldIDs); err != nil {
+		return err
+	}
+	return t.CommitProposal(ctx)
 }
 
 // converter turns the batches of a job into the columns of data files.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"runtime/debug"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
+	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
@@ -51,6 +51,10 @@ type Sink struct {
 	KeepSnapshots time.Duration
 
 	memory int64 // replaces the memory limit of the process in tests
+	pooled bool  // the sink is one of those that serve a mirror, and shares the memory with them
+
+	mirrorOnce sync.Once
+	mirror     *mirroring.Pool[*Sink]
 
 	mu     sync.Mutex
 	handle *lake.Table
@@ -247,10 +251,11 @@ func (s *Sink) Publish(ctx context.Context, out connectors.Output) error {
 				return err
 			}
 			if staged == nil {
-				if staged, err = s.newStaging(ctx, t, out, w.tag()); err != nil {
+				c, err := s.prepare(ctx, t, out.Rows.Schema(), out.Identity)
+				if err != nil {
 					return err
 				}
-				if err := staged.write(ctx, out.Rows, out.Reject); err != nil {
+				if staged, err = s.stage(ctx, t, c, out, w.tag()); err != nil {
 					return err
 				}
 			}
@@ -258,37 +263,39 @@ func (s *Sink) Publish(ctx context.Context, out connectors.Output) error {
 			if err != nil {
 				return err
 			}
-			change.Summary = ice.Properties{
-				writerProperty:   w.tag(),
-				outputProperty:   strconv.FormatUint(out.ID.Number, 10),
-				previousProperty: strconv.FormatUint(w.Outputs[out.ID.Range], 10),
-			}
-			w.Key, w.KeyIDs = s.Key, staged.idsOf(s.Key)
-			w.Outputs[out.ID.Range], w.Sequence = out.ID.Number, t.NextSequence()
 			switch {
 			case len(s.Key) == 0:
 				w.Rows += rowsIn(change.Added)
 			case staged.upsert.truncated:
-				w.Audit = audit{Sequence: w.Sequence}
+				w.Audit = audit{Sequence: t.NextSequence()}
 			default:
-				w.Audit = audit{Sequence: w.Sequence, Rows: foreign.Rows, Uncertain: foreign.Uncertain}
+				w.Audit = audit{Sequence: t.NextSequence(), Rows: foreign.Rows, Uncertain: foreign.Uncertain}
 			}
-			err = st.commit(ctx, t, change)
+			w.Key, w.KeyIDs = s.Key, staged.idsOf(s.Key)
+			err = st.commitOutput(ctx, t, out.ID, change)
 			committed = err == nil
 			return err
 		})
 		if errors.Is(err, lake.ErrNoTable) && len(out.Identity.Objects) > 0 {
 			return errTableGone
 		}
-		if !committed || !s.maintains(t) {
+		if !committed {
 			return err
 		}
-		// The engine shows the error and repeats the call, which then finds the output committed.
-		if err := s.maintain(ctx, t); err != nil && ctx.Err() == nil {
-			return base.WithKind(base.Retry, fmt.Errorf("the rows are committed, but maintenance has failed: %v", err))
-		}
-		return nil
+		return s.afterCommit(ctx, t)
 	})
+}
+
+// afterCommit maintains the table, if that is the sink's task.
+func (s *Sink) afterCommit(ctx context.Context, t *lake.Table) error {
+	if !s.maintains(t) {
+		return nil
+	}
+	// The engine shows the error and repeats Publish, which then finds the output committed.
+	if err := s.maintain(ctx, t); err != nil && ctx.Err() == nil {
+		return base.WithKind(base.Retry, fmt.Errorf("the rows are committed, but maintenance has failed: %v", err))
+	}
+	return nil
 }
 
 func rowsIn[F ice.DataFile](files []F) (rows int64) {
@@ -300,11 +307,15 @@ func rowsIn[F ice.DataFile](files []F) (rows int64) {
 
 func (s *Sink) budgets() budgets {
 	memory := cmp.Or(s.memory, debug.SetMemoryLimit(-1)) // the engine derives that limit from --memory
+	cached := min(memory/16, 128<<20)
+	if s.pooled { // an idle sink keeps only its cache
+		memory, cached = memory/busyTables, 2*cached/openTables
+	}
 	return budgets{
 		file:        min(memory/8, cmp.Or(s.RollBytes, 128<<20)),
 		chunk:       min(memory/20, 48<<20),
 		pendingKeys: min(memory/12, 128<<20),
-		cachedKeys:  min(memory/16, 128<<20),
+		cachedKeys:  cached,
 	}
 }
 

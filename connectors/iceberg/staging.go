@@ -51,13 +51,18 @@ const (
 	skipRow
 )
 
-func (s *Sink) newStaging(ctx context.Context, t *lake.Table, out connectors.Output, tag string) (*staging, error) {
-	rows := out.Rows.Schema()
-	_, op, err := s.columns(rows)
+// stage uploads the rows of an output, for which c has been bound.
+func (s *Sink) stage(ctx context.Context, t *lake.Table, c *converter, out connectors.Output, tag string) (
+	*staging, error) {
+	st, err := s.newStaging(t, c, out.Rows.Schema(), tag)
 	if err != nil {
 		return nil, err
 	}
-	c, err := s.prepare(ctx, t, rows, out.Identity)
+	return st, st.write(ctx, out.Rows, out.Reject)
+}
+
+func (s *Sink) newStaging(t *lake.Table, c *converter, rows *arrow.Schema, tag string) (*staging, error) {
+	_, op, err := s.columns(rows)
 	if err != nil {
 		return nil, err
 	}

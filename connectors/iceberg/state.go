@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 
 	ice "github.com/apache/iceberg-go"
 
@@ -139,6 +140,18 @@ func (w *writer) hasLostRows(ctx context.Context, t *lake.Table) (bool, error) {
 		return false, nil
 	}
 	return t.HasAbandoned(ctx, w.Sequence)
+}
+
+// commitOutput commits the change that an output makes, and records its number.
+func (s *state) commitOutput(ctx context.Context, t *lake.Table, id connectors.OutputID, c lake.Change) error {
+	w := s.writer(id)
+	c.Summary = ice.Properties{
+		writerProperty:   w.tag(),
+		outputProperty:   strconv.FormatUint(id.Number, 10),
+		previousProperty: strconv.FormatUint(w.Outputs[id.Range], 10),
+	}
+	w.Outputs[id.Range], w.Sequence = id.Number, t.NextSequence()
+	return s.commit(ctx, t, c)
 }
 
 // commit commits a change together with the state.

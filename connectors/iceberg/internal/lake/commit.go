@@ -138,11 +138,50 @@ func (t *Table) Update(ctx context.Context, needs []table.Requirement, updates [
 		head = &s.SnapshotID
 	}
 	needs = append(needs, table.AssertTableUUID(t.TableUUID()), table.AssertRefSnapshotID(table.MainBranch, head))
-	next, err := t.pointer.commit(ctx, t.Metadata, needs, updates)
+	stored := t.Metadata
+	if p := t.proposal; p != nil {
+		stored, updates = p.stored, slices.Concat(p.updates, updates)
+		needs = append(needs, table.AssertCurrentSchemaID(stored.CurrentSchema().ID),
+			table.AssertLastAssignedFieldID(stored.LastColumnID()))
+	}
+	next, err := t.pointer.commit(ctx, stored, needs, updates)
 	if err == nil {
-		t.Metadata = next
+		t.Metadata, t.proposal = next, nil
 	}
 	return err
+}
+
+// proposal is a change of the schema that waits for a commit.
+type proposal struct {
+	stored  table.Metadata // the version without it
+	updates []table.Update
+}
+
+// Propose makes a schema the current one of this handle, until the next Load. The next commit stores it. It
+// may be called once for each Load.
+func (t *Table) Propose(fields []iceberg.NestedField, identifiers []int) error {
+	id := 0
+	for _, s := range t.Schemas() {
+		id = max(id, s.ID+1)
+	}
+	next := iceberg.NewSchemaWithIdentifiers(id, identifiers, fields...)
+	if next.Equals(t.CurrentSchema()) {
+		return nil
+	}
+	updates := []table.Update{table.NewAddSchemaUpdate(next), table.NewSetCurrentSchemaUpdate(-1)}
+	proposed, err := table.UpdateTableMetadata(t.Metadata, updates, "")
+	if err == nil {
+		t.Metadata, t.proposal = proposed, &proposal{t.Metadata, updates}
+	}
+	return err
+}
+
+// CommitProposal stores the schema from Propose without a snapshot.
+func (t *Table) CommitProposal(ctx context.Context) error {
+	if t.proposal == nil {
+		return nil
+	}
+	return t.Update(ctx, nil, nil)
 }
 
 func (t *Table) newManifestLocation(kind string) string {

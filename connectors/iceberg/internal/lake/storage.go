@@ -140,6 +140,21 @@ func (s *Storage) adopt(properties map[string]string) {
 	}
 }
 
+// passOn gives an unused Storage the buckets that it may need, and closes the others.
+func (s *Storage) passOn(next *Storage) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next.vended = s.vended
+	for id, b := range s.buckets {
+		// A local bucket is the folder of one table.
+		if strings.Contains(id.url, "://") && s.query == next.query {
+			next.buckets[id] = b
+			delete(s.buckets, id)
+		}
+	}
+	_ = s.closeBuckets() // nothing is in flight
+}
+
 func (s *Storage) closeBuckets() (err error) {
 	for id, b := range s.buckets {
 		err = errors.Join(err, b.Close())

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"path"
 	"path/filepath"
@@ -40,7 +39,8 @@ type Table struct {
 	Storage *Storage
 
 	pointer   pointer
-	client    io.Closer         // of the catalog; may be nil
+	catalog   *Catalog          // may be nil
+	proposal  *proposal         // may be nil
 	lists     [2]manifestList   // the last two that were used, the latest first; a Diff needs both
 	manifests map[string][]File // the live files of some manifests in lists
 }
@@ -64,16 +64,26 @@ func Open(url string, c *Catalog, name []string) (*Table, error) {
 	if hasQuery {
 		s.query = "?" + query
 	}
-	t := &Table{Storage: s, manifests: map[string][]File{}}
+	t := &Table{Storage: s, catalog: c, manifests: map[string][]File{}}
 	switch {
 	case c != nil:
-		t.pointer, t.client = c.open(name, location, s), c.client
+		t.pointer = c.open(name, location, s)
 	case IsMetadataFile(location):
 		t.pointer = pinned{location, s}
 	default:
 		s.root, t.pointer = location, &folder{location: location, storage: s}
 	}
 	return t, nil
+}
+
+// Switch is like Open for another table of the same catalog, and passes the connections on to it. Unless it
+// fails, t must no longer be used or closed.
+func (t *Table) Switch(url string, name []string) (*Table, error) {
+	next, err := Open(url, t.catalog, name)
+	if err == nil {
+		t.Storage.passOn(next.Storage)
+	}
+	return next, err
 }
 
 // IsMetadataFile reports whether a location names one version of a table.
@@ -83,8 +93,8 @@ func IsMetadataFile(location string) bool {
 
 // Close releases the connections.
 func (t *Table) Close() (err error) {
-	if t.client != nil {
-		err = t.client.Close()
+	if t.catalog != nil && t.catalog.client != nil {
+		err = t.catalog.client.Close()
 	}
 	t.Storage.mu.Lock()
 	defer t.Storage.mu.Unlock()
@@ -97,7 +107,7 @@ func (t *Table) Load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t.Metadata = metadata
+	t.Metadata, t.proposal = metadata, nil
 	t.Storage.mu.Lock()
 	defer t.Storage.mu.Unlock()
 	t.Storage.root = cmp.Or(t.Storage.root, t.folder())

@@ -1,0 +1,8 @@
+// Package mirroring has what the implementations of connectors.MirrorSink share.
+//
+// A mirror has a sink for each of its tables, most of which are idle at any time. They borrow their
+// connections and caches from one [Pool], so that these do not grow with the number of tables.
+//
+// A sink may replace columns and keys only with an output that truncates, and must know that before it writes
+// a row. [Rows] looks ahead for it.
+package mirroring
