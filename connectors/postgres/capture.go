@@ -25,13 +25,19 @@ type capture struct {
 	columns []string         // of the table that the job reads
 	types   []arrow.DataType // by column
 
-	at      position // after the rows decoded so far
-	step    int64    // changes of the table in the current transaction, including skipped changes
-	catalog *catalog
-	order   keyOrder
+	identity  connectors.Identity // of Described, for the table of a mirror
+	due       bool                // this session copies the table
+	postponed postponement
+
+	encoder   positionEncoder
+	delivered position // Position, decoded
+	at        position // after the rows decoded so far
+	step      int64    // changes of the table in the current transaction, including skipped changes
+	catalog   *catalog
+	order     keyOrder
 
 	layout    []string      // the columns of incoming tuples
-	columnAt  []int         // by column: its index in a tuple; those in generator follow the layout
+	columnAt  []int         // by column: its index in a tuple, or -1; those in generator follow the layout
 	keyAt     []int         // by key column
 	parsers   []valueParser // by column
 	enumAt    []int         // the indices in a tuple of the enums in use
@@ -43,13 +49,16 @@ type capture struct {
 	bad     []connectors.BadRecord
 }
 
-func newCapture(table connectors.CapturedTable) *capture {
-	source := table.Source.(interface{ options() Source }).options()
+func newCapture(table connectors.CapturedTable, job string) *capture {
+	source := table.Source.(interface{ options() Source }).options().inJob(job)
 	t := &capture{
 		CapturedTable: table,
 		source:        source,
 		anyKey:        source.InsertsOnly,
 		build:         batch.NewBuilder(table.Schema),
+	}
+	if source.mirror != nil {
+		t.identity = connectors.IdentityOf(table.Described)
 	}
 	for _, f := range table.Schema.Fields() {
 		t.columns, t.types = append(t.columns, f.Name), append(t.types, f.Type)
@@ -59,6 +68,7 @@ func newCapture(table connectors.CapturedTable) *capture {
 
 // define adopts a definition of the table.
 func (t *capture) define(d *definition, c *catalog) {
+	c.keepExpressions(t.catalog)
 	t.at.Table, t.catalog, t.order, t.parsers = d, c, orderOf(d), nil
 	for i, name := range t.columns {
 		t.parsers = append(t.parsers, d.column(name).parser(t.types[i]))
@@ -105,6 +115,10 @@ func (f *feed) appendRow(t *capture, op string, row *tuple) {
 	rows := t.changes.Len()
 	var gaps connectors.Gaps
 	for c, at := range t.columnAt {
+		if at < 0 { // the change is older than the column
+			t.build.AppendNull(c)
+			continue
+		}
 		value := row.values[at]
 		f.bytes += len(value)
 		switch {
@@ -161,7 +175,16 @@ func (t *capture) explain(c int, row *tuple) (reason, remedy string) {
 
 // reject records a row as a bad record.
 func (f *feed) reject(t *capture, row *tuple, column, reason, remedy string) {
-	raw := bytes.Join(row.values, []byte{'\t'})
+	values := row.values
+	if t.source.mirror != nil { // the row may have excluded columns
+		values = nil
+		for _, at := range t.columnAt {
+			if at >= 0 {
+				values = append(values, row.values[at])
+			}
+		}
+	}
+	raw := bytes.Join(values, []byte{'\t'})
 	t.bad = append(t.bad, connectors.BadRecord{
 		Raw:      raw[:min(len(raw), 64<<10)],
 		Position: "LSN " + f.lsn.String(),
@@ -224,9 +247,28 @@ func (Source) Redecode(_ context.Context, req connectors.OpenRequest) (
 	}, nil
 }
 
-// chunk removes the decoded rows and returns them with the position.
-func (t *capture) chunk() connectors.Chunk {
-	c := connectors.Chunk{Bad: t.bad, After: t.at.encode(), Unordered: t.at.Copying}
+// discard drops the decoded rows.
+func (t *capture) discard() {
+	t.build.Truncate(0)
+	t.changes, t.bad, t.generator.waiting = connectors.Changes{}, nil, nil
+}
+
+// done returns connectors.Chunk.Done.
+func (t *capture) done() float64 {
+	switch {
+	case t.source.mirror == nil:
+		return 0
+	case !t.at.Copying:
+		return 1
+	case t.catalog == nil || t.catalog.Rows == 0:
+		return 0
+	}
+	return min(0.99, float64(t.at.Copied)/float64(t.catalog.Rows))
+}
+
+// chunk removes the decoded rows and returns them with the position, of which shared is the encoded part.
+func (t *capture) chunk(shared string) connectors.Chunk {
+	c := connectors.Chunk{Bad: t.bad, After: t.encoder.encode(&t.at, shared), Unordered: t.at.Copying, Done: t.done()}
 	t.bad = nil
 	if rows := t.changes.Len(); rows > 0 {
 		if !t.source.InsertsOnly {

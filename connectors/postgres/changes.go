@@ -33,7 +33,7 @@ func (s *logStream) message(ctx context.Context, m []byte) error {
 		// counts its changes so that a restart inside the transaction can skip the delivered
 		// prefix.
 		s.open, s.xid, s.since, s.until = true, xid, time, max(s.until, at+1)
-		for _, t := range s.tables {
+		for _, t := range s.stepped {
 			t.step = 0
 		}
 	case commitMessage:
@@ -55,11 +55,11 @@ func (s *logStream) message(ctx context.Context, m []byte) error {
 		}
 		return s.rowChanged(ctx, m[0])
 	case truncateMessage:
-		s.relation, s.leaf = 0, 0
+		s.relation = 0
 		for w.bytes(5); len(w.b) > 0; { // the number of relations, and options
 			oid := w.uint32()
-			for _, t := range s.tables {
-				if s.skipping || !t.takes(oid) || t.source.InsertsOnly {
+			for _, t := range s.following[oid] {
+				if s.skipping || !s.takes(t) || t.source.InsertsOnly {
 					continue
 				}
 				if err := s.truncate(ctx, t, func() { t.at.Step = t.step }); err != nil {
@@ -71,14 +71,10 @@ func (s *logStream) message(ctx context.Context, m []byte) error {
 	return w.err()
 }
 
-// is reports whether the table follows the log and has the given id.
-func (t *capture) is(oid uint32) bool { return t.at.follows() && t.at.Table.OID == oid }
-
-// takes counts a change of a relation. It reports whether the change belongs to this table and was
-// not returned before the position.
-func (t *capture) takes(oid uint32) bool {
-	if !t.is(oid) {
-		return false
+// takes counts a change of a table. It reports whether the change was not returned before the position.
+func (s *logStream) takes(t *capture) bool {
+	if t.step == 0 {
+		s.stepped = append(s.stepped, t)
 	}
 	t.step++
 	return t.step > t.at.Step
@@ -87,47 +83,58 @@ func (t *capture) takes(oid uint32) bool {
 // describe handles a relation message, which precedes a table's first change and its first change
 // after any DDL. For a partitioned table, a second message names the partition.
 func (s *logStream) describe(ctx context.Context, r relation) error {
-	for _, t := range s.tables {
-		if t.is(s.relation) && t.catalog.Partitioned && r.id != s.relation {
-			s.leaf = r.id
-		}
-		if !t.is(r.id) {
-			continue
-		}
-		if s.lsn >= s.verified && !s.skipping {
-			if err := s.verifyVisible(ctx); err != nil {
-				return err
-			}
-		}
+	s.relation = r.id
+	tables := s.following[r.id]
+	for _, t := range tables {
 		if err := s.generate(ctx, t); err != nil {
 			return err
 		}
+	}
+	// A commit is logged before it is visible, so a difference may be news even to a later verification.
+	surprised := func(t *capture) bool { return t.source.mirror != nil && t.differs(r) != "" }
+	if len(tables) > 0 && !s.skipping && (s.lsn >= s.verified || slices.ContainsFunc(tables, surprised)) {
+		if err := s.verifyRelation(ctx, r.id); err != nil {
+			return err
+		}
+	}
+	for _, t := range tables {
 		t.setLayout(r.columns)
 		t.generator.wholeOldRows = r.full || len(t.keyAt) == 0
 		t.mismatch = t.differs(r)
 	}
-	s.relation = r.id
 	return nil
 }
 
-// verifyVisible verifies the tables against a catalog that includes the current transaction.
-func (s *logStream) verifyVisible(ctx context.Context) error {
+// verifyRelation verifies a table against a catalog that includes the current transaction. If the last
+// table that it has verified was in the same backlog, more are likely to follow, so it verifies all.
+func (s *logStream) verifyRelation(ctx context.Context, oid uint32) (err error) {
 	if err := s.awaitVisible(ctx); err != nil {
 		return err
 	}
-	return s.verifyAll(ctx)
+	if len(s.following) == 1 || (s.lsn >= s.verified && s.lsn < s.spotChecked) {
+		return s.verifyAll(ctx)
+	}
+	if s.spotChecked, err = s.endOfLog(ctx); err != nil {
+		return err
+	}
+	return s.verify(ctx, s.queries, s.following[oid])
 }
 
 // differs describes how the table as of a change differs from its definition, or returns "". The
 // catalog cannot show this if the DDL has been undone since.
 func (t *capture) differs(r relation) string {
+	lineage := t.at.Table.Lineage
+	if lineage != nil && !lineage.explains(t.at.Table.allColumns(), r.columns) {
+		return fmt.Sprintf("the log has other columns for table %s", t.source.Table)
+	}
 	for _, c := range t.at.Table.Columns {
 		i := slices.Index(r.columns, c.Name)
 		switch {
 		case i < 0 && c.Generated != 0: // the generator supplies it
+		case i < 0 && lineage != nil: // it was added later
 		case i < 0:
 			return fmt.Sprintf("the log lacks column %s of table %s", c.Name, t.source.Table)
-		case !t.at.Resync && !c.decodes(r.types[i]):
+		case (!t.at.Resync || lineage != nil) && !c.decodes(r.types[i]):
 			return fmt.Sprintf("the log has a different type for column %s of table %s", c.Name, t.source.Table)
 		}
 	}
@@ -141,17 +148,25 @@ func (t *capture) differs(r relation) string {
 
 // rowChanged passes an insert, update or delete to the sources that capture its table.
 func (s *logStream) rowChanged(ctx context.Context, kind byte) error {
-	leaf := s.leaf
-	s.relation, s.leaf = 0, 0
+	var leaf uint32
+	if s.relation != s.change.relation {
+		leaf = s.relation
+	}
+	s.relation = 0
 	if s.skipping {
 		return nil
 	}
-	for _, t := range s.tables {
-		if !t.takes(s.change.relation) || (t.source.InsertsOnly && kind != insertMessage) {
+	for _, t := range s.following[leaf] {
+		if t.source.mirror != nil {
+			return s.resnapshot(ctx, t, "it was a partition for a while")
+		}
+	}
+	for _, t := range s.following[s.change.relation] {
+		if !s.takes(t) || (t.source.InsertsOnly && kind != insertMessage) {
 			continue
 		}
 		if leaf != 0 && !t.source.InsertsOnly && t.catalog.Partitioned && t.at.Table.partition(leaf) == nil {
-			if err := s.verifyVisible(ctx); err != nil {
+			if err := s.verifyRelation(ctx, s.change.relation); err != nil {
 				return err
 			}
 			if t.at.Table.partition(leaf) == nil && (t.source.mirrors() || !t.at.Resync) {
@@ -176,7 +191,8 @@ func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) err
 	switch {
 	case (c.hasOld && len(c.old.kinds) != len(t.layout)) || (c.hasNew && len(c.new.kinds) != len(t.layout)):
 		return errMessage
-	case t.mismatch != "" && t.at.Refresh: // the change may be older than one of the added columns
+	case t.mismatch != "" && (t.at.Refresh || t.source.mirror != nil):
+		// In a refresh, the change may be older than one of the added columns.
 		return s.resnapshot(ctx, t, t.mismatch)
 	case t.mismatch != "" && (t.source.mirrors() || !t.at.Resync):
 		return t.altered("%s", t.mismatch)
@@ -222,16 +238,21 @@ func (s *logStream) checkLabels(ctx context.Context, t *capture, row *tuple) err
 			return column == nil || column.hasLabels(row.values[at])
 		}
 		// A resnapshot has accepted the labels that were renamed before it. Their rows become dead letters.
-		accepted := t.at.Resync && s.lsn < s.verified
+		accepted := t.at.Resync && s.lsn < s.verified && t.source.mirror == nil
 		if row.kinds[at] != textValue || accepted || known() {
 			continue
 		}
-		if err := s.verifyVisible(ctx); err != nil {
+		if err := s.verifyRelation(ctx, s.change.relation); err != nil {
 			return err
 		}
-		if !known() {
-			return t.altered("a label of the enum in column %s was renamed", t.layout[at])
+		if known() {
+			continue
 		}
+		why := fmt.Sprintf("a label of the enum in column %s was renamed", t.layout[at])
+		if t.source.mirror != nil {
+			return s.resnapshot(ctx, t, why)
+		}
+		return t.altered("%s", why)
 	}
 	return nil
 }

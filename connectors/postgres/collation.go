@@ -10,6 +10,8 @@ import (
 
 // serverCollation is an entry of pg_collation, or the default of a database.
 type serverCollation struct {
+	OID           uint32
+	Default       bool
 	SQL           string // its name in a COLLATE clause
 	Deterministic bool
 	Provider      string // "c" for the C library, "i" for ICU, or "b" for the server's own
@@ -20,26 +22,22 @@ type serverCollation struct {
 	Encoding      string // of the database
 }
 
-// collationsQuery returns catalog.Collations for the table $1. Later versions have renamed and added
-// columns, so it reads them through JSON.
+// collationsQuery returns catalogRows.Collations. Later versions have renamed and added columns, so it
+// reads them through JSON.
 const collationsQuery = `
-select json_object_agg(a.attname, json_build_object(
-	'sql', k.oid::regcollation::text, 'deterministic', k.collisdeterministic, 'provider', p.provider,
-	'locale', coalesce(j ->> 'datlocale', j ->> 'daticulocale', j ->> 'datcollate',
-		j ->> 'colllocale', j ->> 'colliculocale', j ->> 'collcollate'),
-	'rules', coalesce(j ->> 'daticurules', j ->> 'collicurules', '') <> '',
-	'version', case when p.provider <> 'c' then null
+select k.oid::bigint, k.collprovider = 'd' as default, k.oid::regcollation::text as sql,
+	k.collisdeterministic as deterministic, p.provider,
+	coalesce(j ->> 'datlocale', j ->> 'daticulocale', j ->> 'datcollate',
+		j ->> 'colllocale', j ->> 'colliculocale', j ->> 'collcollate') as locale,
+	coalesce(j ->> 'daticurules', j ->> 'collicurules', '') <> '' as rules,
+	case when p.provider <> 'c' then null
 		when k.collprovider = 'd' then pg_database_collation_actual_version(d.oid)
-		else pg_collation_actual_version(k.oid) end,
-	'musl', version() like '%-musl%', 'encoding', current_setting('server_encoding')))
-from (
-	select attname::text, attcollation from pg_attribute
-		where attrelid = $1::bigint::oid and attnum > 0 and not attisdropped
-	union all
-	select '', oid from pg_collation where collprovider = 'd'
-) a join pg_collation k on k.oid = a.attcollation join pg_database d on d.datname = current_database(),
+		else pg_collation_actual_version(k.oid) end as version,
+	version() like '%-musl%' as musl, current_setting('server_encoding') as encoding
+from pg_collation k join pg_database d on d.datname = current_database(),
 	lateral (select case k.collprovider when 'd' then to_jsonb(d) else to_jsonb(k) end) x(j),
-	lateral (select coalesce(j ->> 'datlocprovider', j ->> 'collprovider')) p(provider)`
+	lateral (select coalesce(j ->> 'datlocprovider', j ->> 'collprovider')) p(provider)
+where k.oid = any (array(select distinct attcollation from used) || 'pg_catalog.default'::regcollation::oid)`
 
 // Both collations sort by bytes, but only the second knows the letters outside ASCII.
 const (

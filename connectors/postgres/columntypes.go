@@ -17,6 +17,9 @@ import (
 // fields returns the table's columns with the types that the run reads them as.
 func (s Source) fields(ctx context.Context, db *pgx.Conn, req connectors.DescribeRequest, c *catalog) ([]arrow.Field,
 	error) {
+	if s.mirror != nil {
+		return s.mirroredFields(c), nil
+	}
 	declared, err := s.declared(c)
 	if err != nil {
 		return nil, err
@@ -45,14 +48,15 @@ func (s Source) fields(ctx context.Context, db *pgx.Conn, req connectors.Describ
 	return fields, nil
 }
 
-// typeModifiers returns the modifiers that are not part of the types in schema, which has all
-// columns of the table. It omits columns that are read as another type.
-func (c *catalog) typeModifiers(schema *arrow.Schema) map[string]int32 {
+// typeModifiers returns the modifiers that are not part of the types of some columns. It omits
+// columns that are read as another type.
+func (c *catalog) typeModifiers(fields []arrow.Field) map[string]int32 {
 	modifiers := map[string]int32{}
-	for i, column := range c.Columns {
+	for _, f := range fields {
+		column := c.column(f.Name)
 		switch e := column.element(); e.Base {
 		case pgtype.VarcharOID, pgtype.TimeOID, pgtype.TimestampOID, pgtype.TimestamptzOID, pgtype.IntervalOID:
-			if e.Modifier >= 0 && arrow.TypeEqual(schema.Field(i).Type, column.defaultType()) {
+			if e.Modifier >= 0 && arrow.TypeEqual(f.Type, column.defaultType()) {
 				modifiers[column.Name] = e.Modifier
 			}
 		}

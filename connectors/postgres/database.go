@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/jackc/pgx/v5"
 
@@ -84,23 +85,39 @@ func (d database) rdsToken(ctx context.Context, c *pgx.ConnConfig) (string, erro
 
 // String returns the server and the database, without user and password.
 func (d database) String() string {
-	c, err := pgx.ParseConfig(d.url)
-	if err != nil || d.url == "" {
-		return "postgres"
-	}
-	if strings.HasPrefix(c.Host, "/") { // a folder with a Unix socket
-		return fmt.Sprintf("postgres:%s/%s", c.Host, c.Database)
-	}
-	return fmt.Sprintf("postgres://%s:%d/%s", c.Host, c.Port, c.Database)
+	_, address := d.names()
+	return address
 }
 
 // name returns the name of the database. It stays the same when the server moves to another host.
 func (d database) name() string {
+	name, _ := d.names()
+	return name
+}
+
+// lastNames remembers the last result of database.names. Parsing a URL reads files, and the engine asks
+// for the capabilities of each table of a mirror many times.
+var lastNames atomic.Pointer[struct{ url, name, address string }]
+
+// names returns the results of name and String.
+func (d database) names() (name, address string) {
+	if last := lastNames.Load(); last != nil && last.url == d.url {
+		return last.name, last.address
+	}
+	name, address = d.parseNames()
+	lastNames.Store(&struct{ url, name, address string }{d.url, name, address})
+	return name, address
+}
+
+func (d database) parseNames() (name, address string) {
 	c, err := pgx.ParseConfig(d.url)
 	if err != nil || d.url == "" {
-		return ""
+		return "", "postgres"
 	}
-	return c.Database
+	if strings.HasPrefix(c.Host, "/") { // a folder with a Unix socket
+		return c.Database, fmt.Sprintf("postgres:%s/%s", c.Host, c.Database)
+	}
+	return c.Database, fmt.Sprintf("postgres://%s:%d/%s", c.Host, c.Port, c.Database)
 }
 
 func (d database) connect(ctx context.Context) (*pgx.Conn, error) {

@@ -37,10 +37,11 @@ func (s Source) diagnose(ctx context.Context, db *pgx.Conn, req connectors.Descr
 	}
 	f := newFeed(connectors.LogRequest{Env: req.Env, Tables: []connectors.CapturedTable{table}})
 	f.queries = db
-	dryrun.Problem(ctx, s.Capabilities().Advise(f.rewind(), unnamed))
+	dryrun.Problem(ctx, s.Capabilities().Advise(f.load(), unnamed))
 	t, setup := f.tables[0], s.checkSetup(ctx, db, c, f.slot)
 	dryrun.Problem(ctx, setup)
 	unreachable := f.identifyServer(ctx)
+	f.closeIdle(ctx)
 	if unreachable != nil && setup == nil {
 		dryrun.Problem(ctx, fmt.Errorf("%w; check max_wal_senders and pg_hba.conf", unreachable))
 	}
@@ -55,7 +56,7 @@ func (s Source) diagnose(ctx context.Context, db *pgx.Conn, req connectors.Descr
 	var active bool
 	err := db.QueryRow(ctx, "select exists (select from pg_replication_slots where slot_name = $1 and active)",
 		f.slot).Scan(&active)
-	if err == nil && t.at.Table != nil {
+	if err == nil && t.at.Table != nil && s.mirror == nil {
 		err = t.compare(t.at.Table, c)
 	}
 	if err == nil && !active && unreachable == nil {
@@ -119,8 +120,8 @@ func openSample(ctx context.Context, req connectors.OpenRequest, table connector
 		return nil, err
 	}
 	t := f.tables[0]
-	c, err := t.source.readCatalog(ctx, db, nil)
-	if err == nil && committed.follows() && committed.Table != nil {
+	c, err := t.source.readCatalog(ctx, db)
+	if err == nil && committed.follows() && committed.Table != nil && t.source.mirror == nil {
 		err = t.compare(committed.Table, c)
 	}
 	for _, name := range t.columns {
@@ -160,7 +161,7 @@ func (r *sampleReader) Read(context.Context) (connectors.Chunk, error) {
 		}
 		f.appendRow(t, connectors.OpInsert, &row)
 	}
-	return t.chunk(), nil
+	return t.chunk(t.at.encodeShared()), nil
 }
 
 // Close implements connectors.Reader.

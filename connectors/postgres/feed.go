@@ -52,11 +52,13 @@ type feed struct {
 	outage    atomic.Pointer[connectors.Outage]
 	waiting   atomic.Pointer[connectors.Outage] // set while a snapshot has waited long for open transactions
 
-	patience time.Duration // see awaitSnapshot
-	retries  connectors.Retries
-	server   serverState    // as of the beginning of the session
-	queries  *pgx.Conn      // for queries
-	stream   *pgconn.PgConn // for the log; nil while it is not being read
+	patience    time.Duration // see awaitSnapshot
+	retries     connectors.Retries
+	server      serverState                   // as of the beginning of the session
+	incarnation string                        // likewise; only for mirrors
+	idle        atomic.Pointer[pgconn.PgConn] // a replication connection for the next use
+	queries     *pgx.Conn                     // for queries
+	stream      *pgconn.PgConn                // for the log; nil while it is not being read
 
 	lsn, until  lsn       // as in position
 	history     history   // likewise
@@ -81,7 +83,7 @@ func newFeed(req connectors.LogRequest) *feed {
 		patience: minPatience,
 	}
 	for _, t := range tables {
-		f.tables = append(f.tables, newCapture(t))
+		f.tables = append(f.tables, newCapture(t, req.Job))
 	}
 	first := f.tables[0].source
 	f.db, f.slot, f.process = first.database(), first.slot(req.Job), cmp.Or(first.process, process)
@@ -99,6 +101,10 @@ func (f *feed) run(ctx context.Context) {
 		f.end.Store(0)
 		if errors.Is(err, errRestart) && ctx.Err() == nil {
 			continue
+		}
+		if errors.Is(err, connectors.ErrReplan) {
+			f.err = err
+			return
 		}
 		if permanent(err) || errors.Is(err, errMessage) {
 			err = sabot.WithKind(sabot.Invalid, err)
@@ -123,6 +129,7 @@ func (f *feed) session(ctx context.Context) (err error) {
 	if err := f.rewind(); err != nil {
 		return err
 	}
+	defer f.closeIdle(ctx)
 	if err := f.identifyServer(ctx); err != nil {
 		return err
 	}
@@ -130,33 +137,60 @@ func (f *feed) session(ctx context.Context) (err error) {
 		return err
 	}
 	defer closeNow(f.queries)
+	if slices.ContainsFunc(f.tables, func(t *capture) bool { return t.source.mirror != nil }) {
+		if f.incarnation, err = incarnationOf(ctx, f.queries); err != nil {
+			return err
+		}
+	}
+	err = f.read(ctx)
+	if errors.Is(err, connectors.ErrReplan) { // if a table has lost its key, the application's updates are failing
+		return cmp.Or(f.prune(ctx), err)
+	}
+	return err
+}
+
+// read copies the tables that need it, and follows the log.
+func (f *feed) read(ctx context.Context) error {
 	if err := f.checkSlot(ctx); err != nil {
 		return err
 	}
-	if f.copying() {
+	if f.markDue() {
 		if err := f.snapshot(ctx); err != nil {
 			return err
 		}
 	}
-	return f.follow(ctx, 0, nil)
+	return f.followUntilDue(ctx)
+}
+
+// load decodes the initial positions.
+func (f *feed) load() (err error) {
+	for _, t := range f.tables {
+		if t.delivered, err = decodePosition(t.Position); err != nil {
+			return err
+		}
+	}
+	return f.rewind()
 }
 
 // rewind discards everything that was decoded since the last delivery.
-func (f *feed) rewind() (err error) {
+func (f *feed) rewind() error {
 	f.lsn, f.until, f.rows, f.bytes = 0, 0, 0, 0
 	f.history, f.replay = history{}, nil
 	for _, t := range f.tables {
-		t.build.Truncate(0)
-		t.changes, t.bad, t.generator.waiting = connectors.Changes{}, nil, nil
-		if t.at, err = decodePosition(t.Position); err != nil {
-			return err
-		}
-		switch {
-		case !t.at.follows():
-		case f.lsn != 0 && f.lsn != t.at.LSN:
-			return t.incomplete("it was read through another replication slot before")
-		default:
+		t.discard()
+		t.at = t.delivered
+		if t.at.follows() && t.at.LSN >= f.lsn {
 			f.lsn, f.until, f.history = t.at.LSN, t.at.Until, t.at.History
+		}
+	}
+	for _, t := range f.tables {
+		switch {
+		case !t.at.follows() || t.at.LSN == f.lsn:
+			// It continues with the others.
+		case t.source.mirror != nil: // it was set aside while they advanced
+			t.at = recopy()
+		default:
+			return t.incomplete("it was read through another replication slot before")
 		}
 	}
 	f.partial = f.inTransaction()
@@ -175,7 +209,7 @@ func (f *feed) inTransaction() bool {
 // copiesAtomically reports whether a resnapshot or an atomic initial snapshot is in progress. Each counts as
 // a transaction, so that readers never see results over a partial table.
 func (t *capture) copiesAtomically() bool {
-	return !t.at.hasAllRows() && (t.at.Resync || t.AtomicSnapshot)
+	return !t.Isolated && !t.at.hasAllRows() && (t.at.Resync || t.AtomicSnapshot)
 }
 
 // publications returns the publications of all tables, or only of the tables that follow the log.
@@ -208,16 +242,17 @@ func (f *feed) flush(ctx context.Context) error {
 	}
 	f.history.mark(f.lsn)
 	chunks := make([]connectors.Chunk, len(f.tables))
+	shared := position{LSN: f.lsn, Until: f.until, History: f.history}.encodeShared()
 	for i, t := range f.tables {
 		t.at.LSN, t.at.Until, t.at.History = f.lsn, f.until, f.history
-		chunks[i] = t.chunk()
+		chunks[i] = t.chunk(shared)
 	}
 	f.rows, f.bytes, f.partial, f.flushed = 0, 0, f.inTransaction(), wall.Now()
 	if err := f.deliver(ctx, chunks); err != nil {
 		return err
 	}
 	for i, t := range f.tables {
-		t.Position = chunks[i].After
+		t.Position, t.delivered = chunks[i].After, t.at
 	}
 	return nil
 }

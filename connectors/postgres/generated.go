@@ -17,26 +17,55 @@ import (
 
 // expression defines a generated column.
 type expression struct {
-	SQL    string
-	Varies bool // a partition has another one
+	OID     uint32
+	Column  string
+	Virtual bool
+	Inputs  []string
+	SQL     string // empty while DDL locks the table
+	Varies  bool   // a partition has another one
 }
 
-// expressionsQuery returns catalog.Expressions. It is a part of catalogQuery.
+// expressionsQuery returns the expressions of the table c. It is a part of relationsQuery. Printing an
+// expression needs a lock on its table, so it leaves out the SQL if it would have to wait.
 const expressionsQuery = `
-select json_object_agg(a.attname, json_build_object('sql', pg_get_expr(g.adbin, g.adrelid), 'varies', exists (
-	select from children k join pg_attribute b on b.attrelid = k.oid and b.attname = a.attname
-	left join pg_attrdef h on h.adrelid = b.attrelid and h.adnum = b.attnum
-	where pg_get_expr(h.adbin, h.adrelid) is distinct from pg_get_expr(g.adbin, g.adrelid))))
+select g.oid::bigint, a.attname as column, a.attgenerated = 'v' as virtual,
+	case when c.oid not in (select relation from pg_locks where mode = 'AccessExclusiveLock' and relation is not null
+		and database = (select oid from pg_database where datname = current_database()))
+		then pg_get_expr(g.adbin, g.adrelid) end as sql,
+	array(select distinct i.attname from pg_depend d
+		join pg_attribute i on i.attrelid = d.refobjid and i.attnum = d.refobjsubid
+		where d.classid = 'pg_attrdef'::regclass and d.objid = g.oid and d.refclassid = 'pg_class'::regclass
+			and i.attrelid = c.oid and i.attnum <> a.attnum order by 1) as inputs
 from pg_attribute a join pg_attrdef g on g.adrelid = a.attrelid and g.adnum = a.attnum
-where a.attrelid = $1::bigint::oid and a.attgenerated <> ''`
+where a.attrelid = c.oid and a.attgenerated <> ''`
 
-// checkGenerated adds a finding if the logged columns of a row do not determine a generated column.
-func (s Source) checkGenerated(f *findings, c *catalog, column *sourceColumn) {
-	const problem = "the generated column %s of table %s cannot be captured, because %s: select only the other columns"
-	if slices.Contains(column.Inputs, "tableoid") { // the only system column that is allowed
-		f.add("", problem, column.Name, s.Table, "it reads tableoid")
-	} else if c.Expressions[column.Name].Varies {
-		f.add("", problem, column.Name, s.Table, "a partition has another expression for it")
+// differsIn reports whether a partition with the given expressions is known to compute the column otherwise.
+func (e expression) differsIn(partition []expression) bool {
+	i := slices.IndexFunc(partition, func(p expression) bool { return p.Column == e.Column })
+	return i < 0 || (e.SQL != "" && partition[i].SQL != "" && partition[i].SQL != e.SQL)
+}
+
+// whyNotGenerated returns the reason why the logged columns of a row do not determine a generated column, or "".
+func (c *catalog) whyNotGenerated(column *sourceColumn) string {
+	switch {
+	case slices.Contains(column.Inputs, "tableoid"): // the only system column that is allowed
+		return "it reads tableoid"
+	case c.Expressions[column.Name].Varies:
+		return "a partition has another expression for it"
+	}
+	return ""
+}
+
+// keepExpressions takes the SQL that c lacks from an earlier catalog, which may be nil.
+func (c *catalog) keepExpressions(earlier *catalog) {
+	for name, e := range c.Expressions {
+		if e.SQL != "" || earlier == nil {
+			continue
+		}
+		if old := earlier.Expressions[name]; old.OID == e.OID && slices.Equal(old.Inputs, e.Inputs) {
+			e.SQL = old.SQL
+			c.Expressions[name] = e
+		}
 	}
 }
 
@@ -84,6 +113,9 @@ func (f *feed) generate(ctx context.Context, t *capture) error {
 	g := &t.generator
 	if len(g.waiting) == 0 {
 		return nil
+	}
+	if slices.ContainsFunc(g.columns, func(name string) bool { return t.catalog.Expressions[name].SQL == "" }) {
+		return retry("table %s is locked, so the expressions of its generated columns cannot be read", t.source.Table)
 	}
 	var rows []*tuple
 	for i := range g.waiting {
@@ -139,7 +171,11 @@ func (f *feed) evaluate(ctx context.Context, t *capture, columns []string, rows 
 		}
 		return f.evaluate(ctx, t, columns[1:], rows)
 	}
-	rows[0].add(failedValue, []byte(result.Err.Error()))
+	message := result.Err.Error()
+	if t.source.mirror != nil && len(t.source.mirror.Excluded) > 0 { // the message may quote an excluded value
+		message = "SQLSTATE " + sqlState(result.Err)
+	}
+	rows[0].add(failedValue, []byte(message))
 	return nil
 }
 

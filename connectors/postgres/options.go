@@ -7,7 +7,7 @@ import (
 
 // Connector declares the options of the postgres connector for job files.
 func Connector() option.Connector {
-	return option.Connector{Name: "postgres", Source: decodeSource, Sink: decodeSink}
+	return option.Connector{Name: "postgres", Source: decodeSource, Sink: decodeSink, Database: decodeDatabase}
 }
 
 func decodeSource(v option.Value) connectors.Source {
@@ -32,6 +32,27 @@ func decodeSource(v option.Value) connectors.Source {
 	})
 	requireURLAndTable(v)
 	return s
+}
+
+func decodeDatabase(v option.Value) connectors.Database {
+	var d Database
+	v.Decode(option.Fields{
+		// The connection string, as for the sink. The user needs the REPLICATION attribute.
+		"url": &d.URL,
+		// A file whose content overrides the password in `url`.
+		"password_file": &d.PasswordFile,
+		// Replaces the password with an Amazon RDS IAM token.
+		"rds_iam": &d.RDSIAM,
+		// The publication that includes the tables. Defaults to "sabot_JOB_MIRROR".
+		"publication": &d.Publication,
+		// The replication slot. Defaults to "sabot_JOB_DATABASE".
+		"slot":   &d.Slot,
+		"create": &d.Create,
+	})
+	if !v.Has("url") {
+		v.Errorf(`postgres needs a url: {url: "${PGURL}"}`)
+	}
+	return d
 }
 
 func decodeSink(v option.Value) option.Sink {

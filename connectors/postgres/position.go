@@ -3,6 +3,7 @@ package postgres
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -34,14 +35,15 @@ func (l *lsn) UnmarshalText(text []byte) error {
 // table as of LSN or, while it is being copied, the part of it up to the key After.
 type position struct {
 	// LSN and Until are the same for all tables of a reader.
-	LSN   lsn   `json:"lsn,omitempty"`   // all transactions that commit before it have been read
-	Until lsn   `json:"until,omitempty"` // while LSN is lower, the rows are not a state that the database had
-	Step  int64 `json:"step,omitempty"`  // changes of the table read from the transaction that commits at LSN
+	LSN   lsn `json:"lsn,omitempty"`   // all transactions that commit before it have been read
+	Until lsn `json:"until,omitempty"` // while LSN is lower, the rows are not a state that the database had
 
 	History history `json:"history,omitzero"` // the same for all tables
 
-	Copying  bool     `json:"copying,omitempty"`  // the snapshot is incomplete
+	Copying  bool     `json:"copying,omitempty"`  // the snapshot is incomplete; isCopying needs it to come first
+	Step     int64    `json:"step,omitempty"`     // changes of the table read from the transaction that commits at LSN
 	After    []string `json:"after,omitempty"`    // the last key that was copied; nil: none
+	Copied   int64    `json:"copied,omitempty"`   // the number of rows up to that key, to estimate progress
 	Truncate bool     `json:"truncate,omitempty"` // rows returned earlier must be removed before the copy
 	Resync   bool     `json:"resync,omitempty"`   // a resnapshot is in progress
 	// Refresh means that the job has all rows during the copy, which adds the values of further columns.
@@ -50,20 +52,86 @@ type position struct {
 	Table *definition `json:"table,omitempty"` // as last verified; nil before the snapshot
 }
 
+// A position is encoded as a JSON array of two objects: the fields that all tables share, and the table's
+// own. A reader of many tables thus encodes only the parts that have changed. Earlier versions wrote one
+// object with all fields.
+
 func decodePosition(at connectors.Position) (p position, err error) {
 	if at == "" {
 		return position{Copying: true}, nil
 	}
-	if err := json.Unmarshal([]byte(at), &p); err != nil {
+	var into any = &p
+	if at[0] == '[' {
+		into = &[2]*position{&p, &p}
+	}
+	if err := json.Unmarshal([]byte(at), into); err != nil {
 		return p, sabot.WithKind(sabot.Corrupt, fmt.Errorf("decode position %q: %w", at, err))
 	}
 	return p, nil
 }
 
-func (p position) encode() connectors.Position {
-	b, _ := json.Marshal(p) // it has only strings and numbers
-	return connectors.Position(b)
+func (p position) encode() connectors.Position { return joinPosition(p.encodeShared(), p.encodeOwn()) }
+
+func (p position) encodeShared() string {
+	b, _ := json.Marshal(position{LSN: p.LSN, Until: p.Until, History: p.History}) // it has only strings and numbers
+	return string(b)
 }
+
+func (p position) encodeOwn() string {
+	p.LSN, p.Until, p.History = 0, 0, history{}
+	b, _ := json.Marshal(p) // it has only strings and numbers
+	return string(b)
+}
+
+// sameOwn reports whether encodeOwn returns the same for two positions. Definitions are immutable.
+func (p *position) sameOwn(q *position) bool {
+	sameCopy := p.Copying == q.Copying && p.Copied == q.Copied && slices.Equal(p.After, q.After)
+	sameFlags := p.Truncate == q.Truncate && p.Resync == q.Resync && p.Refresh == q.Refresh
+	return sameCopy && sameFlags && p.Step == q.Step && p.Table == q.Table
+}
+
+func joinPosition(shared, own string) connectors.Position {
+	return connectors.Position("[" + shared + "," + own + "]")
+}
+
+// cutPosition splits a position inside the braces between its parts. The shared part has neither
+// arrays of objects nor arbitrary strings.
+func cutPosition(at connectors.Position) (shared, own string, ok bool) {
+	if !strings.HasPrefix(string(at), "[") {
+		return "", "", false
+	}
+	return strings.Cut(string(at), "},{")
+}
+
+// isCopying implements connectors.Capture.Copying. It avoids decoding the table's definition.
+func isCopying(at connectors.Position) bool {
+	if _, own, ok := cutPosition(at); ok {
+		return strings.HasPrefix(own, `"copying":true`)
+	}
+	p, err := decodePosition(at)
+	return err != nil || p.Copying
+}
+
+// positionEncoder encodes the successive positions of a table.
+type positionEncoder struct {
+	last        position
+	shared, own string
+	encoded     connectors.Position
+}
+
+// encode returns the same as p.encode, given the result of p.encodeShared.
+func (e *positionEncoder) encode(p *position, shared string) connectors.Position {
+	if e.own == "" || !p.sameOwn(&e.last) {
+		e.last, e.own, e.shared = *p, p.encodeOwn(), ""
+	}
+	if e.shared != shared {
+		e.shared, e.encoded = shared, joinPosition(shared, e.own)
+	}
+	return e.encoded
+}
+
+// recopy is the position at which a table is truncated and copied again.
+func recopy() position { return position{Copying: true, Truncate: true, Resync: true} }
 
 // follows reports whether some of the table's rows depend on the log from LSN on.
 func (p position) follows() bool { return p.hasAllRows() || p.After != nil }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 )
@@ -18,15 +19,28 @@ func (s Source) publishTable(c *catalog) string {
 	name := c.table.display()
 	switch {
 	case c.Publication.Version == "":
-		options := "publish_via_partition_root = true"
-		if c.Server >= version18 { // also for generated columns that the table gets later
-			options += ", publish_generated_columns = stored"
-		}
-		return fmt.Sprintf("create publication %s for table %s with (%s)", quoteIfNeeded(s.publication()), name, options)
+		return s.createPublication(c.Server, name)
 	case c.Published == nil && c.Logged && (!c.Partitioned || c.ViaRoot):
 		return fmt.Sprintf("alter publication %s add table %s", quoteIfNeeded(s.publication()), name)
 	}
 	return ""
+}
+
+// createPublication returns the statement that creates the publication with some tables, or with none.
+func (s Source) createPublication(version int, tables ...string) string {
+	sql := "create publication " + quoteIfNeeded(s.publication())
+	if len(tables) > 0 {
+		sql += " for table " + strings.Join(tables, ", ")
+	}
+	options := "publish_via_partition_root = true"
+	if version >= version18 { // also for generated columns that a table gets later
+		options += ", publish_generated_columns = stored"
+	}
+	return sql + " with (" + options + ")"
+}
+
+func (s Source) unpublishTable(table tableName) string {
+	return fmt.Sprintf("alter publication %s drop table only %s", identifier(s.publication()), table.sql())
 }
 
 // unpublishable returns the reason why a replica identity must not have one of the columns, or "".
@@ -107,7 +121,7 @@ func (s Source) checkPublication(f *findings, c *catalog) {
 		suggest("publish_via_partition_root = true",
 			"reports the changes of table "+s.Table+" by partition, because it lacks publish_via_partition_root")
 	}
-	if c.Published != nil && c.Published.Rowfilter != "" {
+	if c.Published != nil && c.Published.Filtered {
 		f.add("", "publication %s has a row filter for table %s: use a publication without one, and filter in the job",
 			s.publication(), s.Table)
 	}

@@ -18,6 +18,8 @@ type reader struct {
 
 	read  atomic.Uint64 // the LSN up to which Read has returned everything; 0 in a snapshot or transaction
 	since atomic.Int64  // commit time of the last transaction returned, in microseconds
+
+	committed atomic.Pointer[string] // the shared part of the last committed position
 }
 
 // delivery is the result of one Read.
@@ -38,7 +40,7 @@ func (d delivery) release() {
 
 func newReader(req connectors.LogRequest) (*reader, error) {
 	f := newFeed(req)
-	if err := f.rewind(); err != nil {
+	if err := f.load(); err != nil {
 		return nil, err
 	}
 	// Before the first rows, results would claim that the tables are empty.
@@ -105,8 +107,14 @@ func (r *reader) unread() connectors.Lag {
 // Committed implements connectors.CommitListener. The server may remove its log up to this
 // position.
 func (r *reader) Committed(at connectors.Position) {
+	// The engine passes the position of each table, and one of them is enough.
+	shared, _, ok := cutPosition(at)
+	if last := r.committed.Load(); ok && last != nil && *last == shared {
+		return
+	}
 	if p, err := decodePosition(at); err == nil && p.follows() {
 		r.feed.committed.Store(&p)
+		r.committed.Store(&shared)
 	}
 }
 

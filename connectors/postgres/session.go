@@ -67,6 +67,9 @@ func (f *feed) dialReplication(ctx context.Context) (*pgconn.PgConn, error) {
 
 // replication opens a connection for replication commands.
 func (f *feed) replication(ctx context.Context) (*pgconn.PgConn, error) {
+	if conn := f.idle.Swap(nil); conn != nil {
+		return conn, nil
+	}
 	conn, err := f.dialReplication(ctx)
 	if err != nil {
 		return nil, f.explainRefusal(ctx, err)
@@ -76,6 +79,13 @@ func (f *feed) replication(ctx context.Context) (*pgconn.PgConn, error) {
 		return nil, err
 	}
 	return conn, nil
+}
+
+// closeIdle closes the connection that identifyServer has left, unless it has found a use.
+func (f *feed) closeIdle(ctx context.Context) {
+	if conn := f.idle.Swap(nil); conn != nil {
+		_ = conn.Close(ctx) // nothing is pending
+	}
 }
 
 // prepareConnection completes the settings of a new connection, and checks that it has reached the same
@@ -131,14 +141,15 @@ func queryText(ctx context.Context, conn *pgconn.PgConn, sql string, columns int
 	return row, nil
 }
 
-// identifyServer begins a session: it finds out which server the URL leads to now.
+// identifyServer begins a session: it finds out which server the URL leads to now. The caller must
+// call closeIdle.
 func (f *feed) identifyServer(ctx context.Context) error {
 	f.server = serverState{}
 	conn, err := f.replication(ctx)
 	if err != nil {
 		return err
 	}
-	defer conn.Close(ctx)
+	defer f.idle.Store(conn)
 	// The role comes first. If a standby is promoted in between, its timeline still counts as provisional.
 	facts, err := queryText(ctx, conn, `select pg_is_in_recovery(), current_setting('server_version_num'), oid
 		from pg_database where datname = current_database()`, 3)

@@ -18,36 +18,19 @@ func (s Source) checkSetup(ctx context.Context, db *pgx.Conn, c *catalog, slot s
 			return err
 		}
 	}
-	var level string
-	var replicates, exists, usable bool
-	err := db.QueryRow(ctx, `select current_setting('wal_level'),
-		(select rolreplication or rolsuper from pg_roles where rolname = current_user)
-			or exists (select from pg_roles where rolname = 'rds_replication' and pg_has_role(oid, 'member')),
-		exists (select from pg_replication_slots where slot_name = $1),
-		exists (select from pg_replication_slots
-			where slot_name = $1 and plugin = 'pgoutput' and database = current_database())`,
-		slot).Scan(&level, &replicates, &exists, &usable)
+	server, err := s.checkServer(ctx, db, &f, slot)
 	if err != nil {
-		return fmt.Errorf("read the settings for replication: %w", err)
-	}
-	user := db.Config().User
-	if level != "logical" {
-		f.add("alter system set wal_level = logical",
-			"the server's wal_level is %s, not logical: restart it after the change", level)
-	}
-	if !replicates {
-		f.add("alter role "+quoteIfNeeded(user)+" replication", "user %s lacks the REPLICATION attribute", user)
+		return err
 	}
 	if c == nil {
 		return f.err("")
 	}
-	if c.Standby && c.Server < version16 {
-		return invalid("%s is a standby, which cannot decode its log before PostgreSQL 16: connect to the primary",
-			s.database())
+	if err := s.checkStandby(server); err != nil {
+		return err
 	}
 	// The order of the findings is the order of the suggested SQL. The publication must precede the
 	// slot, or the server cannot decode the log between the two.
-	s.checkTable(&f, c, user)
+	s.checkTable(&f, c, db.Config().User)
 	// While a problem has no SQL that solves it, publishing the table may break the application.
 	if len(f.sql) < len(f.problems) {
 		return f.err("")
@@ -55,16 +38,62 @@ func (s Source) checkSetup(ctx context.Context, db *pgx.Conn, c *catalog, slot s
 	if sql := s.publishTable(c); sql != "" && (!s.Create || c.Standby) {
 		f.add(sql, "publication %s does not exist, or does not include table %s", s.publication(), s.Table)
 	}
+	return s.checkSlotSetup(&f, server, slot)
+}
+
+// serverSetup has the facts about a server that do not depend on a table.
+type serverSetup struct {
+	version             int
+	standby             bool
+	hasSlot, usableSlot bool
+}
+
+// checkServer adds the settings and privileges that replication lacks.
+func (s Source) checkServer(ctx context.Context, db *pgx.Conn, f *findings, slot string) (serverSetup, error) {
+	var server serverSetup
+	var level string
+	var replicates bool
+	err := db.QueryRow(ctx, `select current_setting('wal_level'), current_setting('server_version_num')::int,
+		pg_is_in_recovery(), (select rolreplication or rolsuper from pg_roles where rolname = current_user)
+			or exists (select from pg_roles where rolname = 'rds_replication' and pg_has_role(oid, 'member')),
+		exists (select from pg_replication_slots where slot_name = $1),
+		exists (select from pg_replication_slots
+			where slot_name = $1 and plugin = 'pgoutput' and database = current_database())`,
+		slot).Scan(&level, &server.version, &server.standby, &replicates, &server.hasSlot, &server.usableSlot)
+	if err != nil {
+		return server, fmt.Errorf("read the settings for replication: %w", err)
+	}
+	if level != "logical" {
+		f.add("alter system set wal_level = logical",
+			"the server's wal_level is %s, not logical: restart it after the change", level)
+	}
+	if user := db.Config().User; !replicates {
+		f.add("alter role "+quoteIfNeeded(user)+" replication", "user %s lacks the REPLICATION attribute", user)
+	}
+	return server, nil
+}
+
+func (s Source) checkStandby(server serverSetup) error {
+	if server.standby && server.version < version16 {
+		return invalid("%s is a standby, which cannot decode its log before PostgreSQL 16: connect to the primary",
+			s.database())
+	}
+	return nil
+}
+
+// checkSlotSetup adds the problems of the slot, and returns the error for all findings.
+func (s Source) checkSlotSetup(f *findings, server serverSetup, slot string) error {
 	// A standby is read-only, except for its slots.
-	if c.Standby && len(f.problems) > 0 {
+	if server.standby && len(f.problems) > 0 {
 		return f.err(" on the primary")
 	}
 	hint := ""
 	switch {
-	case exists && !usable:
+	case server.hasSlot && !server.usableSlot:
 		f.add("", "replication slot %s belongs to another database or plugin: choose another name for the slot", slot)
-	case !exists && !s.Create:
-		f.add(createSlot(slot, hasFailoverSlots(c.Server, c.Standby)), "replication slot %s does not exist", slot)
+	case !server.hasSlot && !s.Create:
+		f.add(createSlot(slot, hasFailoverSlots(server.version, server.standby)),
+			"replication slot %s does not exist", slot)
 		hint = ", or set create: true (Create in Go) to have the publication and the slot created"
 	}
 	return f.err(hint)

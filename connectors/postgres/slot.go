@@ -141,7 +141,7 @@ func (f *feed) resolveDoubt(ctx context.Context, why string) error {
 		case !t.at.follows():
 		case t.source.mirrors():
 			f.log.Warn("taking a new snapshot", "table", t.source.Table, "reason", why)
-			t.at = position{Copying: true, Truncate: true, Resync: true}
+			t.at = recopy()
 		case !t.SkipLost && !t.at.Resync:
 			return t.logChanged(connectors.Diverged, why)
 		}

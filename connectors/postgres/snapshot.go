@@ -33,6 +33,10 @@ func (f *feed) snapshot(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	tables := f.dueTables()
+	if len(tables) == 0 { // all have been postponed
+		return nil
+	}
 	begin := f.beginSnapshot
 	var turn *copyTurn
 	if f.delaysTables() {
@@ -57,11 +61,14 @@ func (f *feed) snapshot(ctx context.Context) error {
 		}
 	}
 	f.lsn, f.history = at, historyAt(f.server.origin, at)
-	for _, t := range f.tables {
-		if t.at.Copying {
-			if err := f.copyTable(ctx, db, t, turn); err != nil {
-				return err
-			}
+	// The tables that follow the log have just been verified.
+	fresh := slices.DeleteFunc(slices.Clone(tables), func(t *capture) bool { return t.at.follows() })
+	if err := f.verify(ctx, db, fresh); err != nil {
+		return err
+	}
+	for _, t := range tables {
+		if err := f.copyTable(ctx, db, t, turn); err != nil {
+			return err
 		}
 	}
 	return f.flush(ctx)
@@ -139,11 +146,17 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 		}
 	}
 	// Publish the tables before the snapshot, so that the log covers every change after it.
-	for _, t := range f.tables {
+	var mirrored []*capture
+	for _, t := range f.dueTables() {
 		if t.at.follows() {
 			continue
 		}
-		c, err := t.source.readCatalog(ctx, f.queries, nil)
+		t.at.Table = nil
+		if t.source.mirror != nil {
+			mirrored = append(mirrored, t)
+			continue
+		}
+		c, err := t.source.readCatalog(ctx, f.queries)
 		if err == nil {
 			err = t.source.checkSetup(ctx, f.queries, c, f.slot)
 		}
@@ -160,7 +173,7 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 			slot.confirmed = 0 // the log before this point cannot be decoded with the publication
 		}
 	}
-	return slot, nil
+	return slot, f.publishMirrored(ctx, mirrored)
 }
 
 // beginSnapshot opens a transaction on db that sees exactly the transactions that commit before the
@@ -216,17 +229,11 @@ func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary bool) 
 
 // copyTable copies the rest of a table in the order of its key, as the transaction of db sees it.
 func (f *feed) copyTable(ctx context.Context, db *pgx.Conn, t *capture, turn *copyTurn) error {
-	if !t.at.follows() {
-		t.at.Table = nil
-	}
 	wanted := t.source.mirrors() || (!t.source.ChangesOnly && (!t.at.Resync || t.at.follows()))
 	if wanted {
-		if err := lockTable(ctx, db, t.source.Table); err != nil {
+		if err := lockTable(ctx, db, t); err != nil {
 			return err
 		}
-	}
-	if err := f.verify(ctx, db, t); err != nil {
-		return err
 	}
 	if t.at.Truncate {
 		if err := f.truncate(ctx, t, func() { t.at.Truncate = false }); err != nil {
@@ -234,21 +241,26 @@ func (f *feed) copyTable(ctx context.Context, db *pgx.Conn, t *capture, turn *co
 		}
 	}
 	if wanted {
-		if err := f.copyRows(ctx, db, t, turn); err != nil {
+		if err := f.copyRows(ctx, db, t, turn); isRedefined(err) {
+			return retry("copy table %s: %v", t.source.Table, err)
+		} else if err != nil {
 			return fmt.Errorf("copy table %s: %w", t.source.Table, err)
 		}
+		if _, err := db.Exec(ctx, "rollback to copy; release copy"); err != nil { // which releases the lock
+			return err
+		}
 	}
-	t.at = position{Table: t.at.Table}
+	t.at, t.postponed = position{Table: t.at.Table}, postponement{}
 	return nil
 }
 
 // lockTable blocks DDL on a table until the transaction ends. DDL is not MVCC-safe: a table that
 // was rewritten or replaced between the snapshot and the lock looks empty, and the copy must start
 // over.
-func lockTable(ctx context.Context, db *pgx.Conn, table string) error {
-	sql := quoteTable(table)
+func lockTable(ctx context.Context, db *pgx.Conn, t *capture) error {
+	sql, table := t.catalog.table.sql(), t.source.Table
 	var stale bool
-	_, err := db.Exec(ctx, "lock table "+sql+" in access share mode")
+	_, err := db.Exec(ctx, "savepoint copy; lock table "+sql+" in access share mode")
 	if err == nil {
 		err = db.QueryRow(ctx, `
 			select bool_or(c.relfilenode is distinct from coalesce(pg_relation_filenode(t.relid), 0))
@@ -258,7 +270,9 @@ func lockTable(ctx context.Context, db *pgx.Conn, table string) error {
 	if err == nil && stale {
 		err = retry("it was rewritten after the snapshot began")
 	}
-	if err != nil {
+	if isRedefined(err) {
+		return retry("lock table %s: %v", table, err)
+	} else if err != nil {
 		return fmt.Errorf("lock table %s: %w", table, err)
 	}
 	return nil
@@ -285,6 +299,9 @@ func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, t *capture, turn *cop
 	if t.at.Refresh {
 		op = connectors.OpUpdate
 	}
+	if err := t.at.Table.checkFields(rows.FieldDescriptions()); err != nil {
+		return err
+	}
 	var row tuple
 	for rows.NextRow() {
 		row.reset()
@@ -292,6 +309,7 @@ func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, t *capture, turn *cop
 			row.addNullable(v)
 		}
 		f.appendRow(t, op, &row)
+		t.at.Copied++
 		if !f.full() {
 			continue
 		}

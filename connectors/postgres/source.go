@@ -42,7 +42,8 @@ type Source struct {
 	// Create creates the publication and the slot if they do not exist.
 	Create bool
 
-	process string // replaces the name of this process in tests
+	mirror  *mirroring // nil unless the source is from Database.Mirrored
+	process string     // replaces the name of this process in tests
 }
 
 func (s Source) database() database {
@@ -51,16 +52,15 @@ func (s Source) database() database {
 
 // Capabilities implements connectors.Source.
 func (s Source) Capabilities() connectors.SourceCapabilities {
-	return connectors.SourceCapabilities{
-		// It leaves out the server, whose address may change.
-		Location: "postgres " + s.database().name() + " " + s.Table,
-		Capture: &connectors.Capture{
-			Log:         s.database().String() + " " + s.Slot,
-			ChangesOnly: s.ChangesOnly,
-			InsertsOnly: s.InsertsOnly,
-			Refresh:     s.refresh,
-		},
+	name, address := s.database().names()
+	capture := &connectors.Capture{Log: address + " " + s.Slot, ChangesOnly: s.ChangesOnly, InsertsOnly: s.InsertsOnly}
+	if s.mirror != nil {
+		capture.Copying = isCopying
+	} else {
+		capture.Refresh = s.refresh
 	}
+	// The location leaves out the server, whose address may change.
+	return connectors.SourceCapabilities{Location: "postgres " + name + " " + s.Table, Capture: capture}
 }
 
 // String returns the identity, which has no password.
@@ -78,7 +78,7 @@ func (s Source) mirrors() bool { return !s.ChangesOnly && !s.InsertsOnly }
 // Describe implements connectors.Source. The table is one split.
 func (s Source) Describe(ctx context.Context, req connectors.DescribeRequest) (
 	*arrow.Schema, []connectors.Split, error) {
-	schema, splits, err := s.describe(ctx, req)
+	schema, splits, err := s.inJob(req.Job).describe(ctx, req)
 	return schema, splits, markTransient(err)
 }
 
@@ -92,7 +92,7 @@ func (s Source) describe(ctx context.Context, req connectors.DescribeRequest) (
 		return nil, nil, err
 	}
 	defer db.Close(ctx)
-	c, err := s.readCatalog(ctx, db, nil)
+	c, err := s.readCatalog(ctx, db)
 	if dryrun.Checking(ctx) {
 		s.diagnose(ctx, db, req, c)
 	}
@@ -110,6 +110,15 @@ func (s Source) describe(ctx context.Context, req connectors.DescribeRequest) (
 	if err != nil {
 		return nil, nil, err
 	}
+	incarnation, err := incarnationOf(ctx, db)
+	if err != nil {
+		return nil, nil, err
+	}
+	return s.schema(c, fields, incarnation, req.Known), c.splits(), nil
+}
+
+// schema returns the schema with the given columns of a table. Known may be nil.
+func (s Source) schema(c *catalog, fields []arrow.Field, incarnation string, known *connectors.Known) *arrow.Schema {
 	schema := arrow.NewSchema(fields, nil)
 	if !s.InsertsOnly {
 		schema = connectors.ChangeSchema(fields, c.Key)
@@ -117,26 +126,25 @@ func (s Source) describe(ctx context.Context, req connectors.DescribeRequest) (
 	if name := c.defaultCollation(); name != "" {
 		schema = connectors.WithDefaultCollation(schema, name)
 	}
-	if modifiers := c.typeModifiers(schema); len(modifiers) > 0 {
+	if modifiers := c.typeModifiers(fields); len(modifiers) > 0 {
 		schema = connectors.WithTypeModifiers(schema, modifiers)
 	}
-	incarnation, err := incarnationOf(ctx, db)
-	if err != nil {
-		return nil, nil, err
-	}
 	var recorded connectors.Identity
-	if req.Known != nil {
-		recorded = connectors.IdentityOf(req.Known.Schema)
+	if known != nil && s.mirror == nil {
+		recorded = connectors.IdentityOf(known.Schema)
 	}
-	schema = connectors.WithIdentity(schema, c.objectIDs(incarnation, s.Table).identity(recorded))
-	return schema, []connectors.Split{{ID: connectors.SplitID(c.table.schema + "." + c.table.name)}}, nil
+	return connectors.WithIdentity(schema, c.objectIDs(incarnation, s.Table).identity(recorded))
+}
+
+func (c *catalog) splits() []connectors.Split {
+	return []connectors.Split{{ID: connectors.SplitID(c.table.schema + "." + c.table.name)}}
 }
 
 // connectToDescribe opens a connection that gives up on a locked table.
 func (s Source) connectToDescribe(ctx context.Context) (*pgx.Conn, error) {
 	impatient := s.database()
 	// Behind a connection pooler, a SET would stay in effect for the next client.
-	impatient.settings = map[string]string{"lock_timeout": captureSettings["lock_timeout"]}
+	impatient.settings = map[string]string{"lock_timeout": captureSettings["lock_timeout"], "jit": "off"}
 	db, err := impatient.connect(ctx)
 	if _, refused := errors.AsType[loginRefusal](err); refused { // by a pooler, which the reader explains
 		return s.database().connect(ctx)
@@ -172,6 +180,7 @@ func (s Source) refresh(at connectors.Position) connectors.Position {
 // Open implements connectors.Source. It reads a single table.
 func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connectors.Reader, error) {
 	table := connectors.CapturedTable{Name: string(req.Split.ID), Source: s, Schema: req.Schema, Position: req.Position}
+	table.Described = req.Described
 	if dryrun.Active(ctx) {
 		return openSample(ctx, req, table)
 	}

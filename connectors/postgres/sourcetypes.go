@@ -14,8 +14,8 @@ import (
 type baseType struct {
 	Base     uint32 `json:"base"`
 	Modifier int32  `json:"mod"`
-	TypeName string `json:"typename"` // in SQL, with its schema unless it is built in
-	Kind     string `json:"kind"`
+	TypeName string `json:"typename,omitempty"` // in SQL, with its schema unless it is built in
+	Kind     string `json:"kind,omitempty"`
 }
 
 // These kinds of types have no fixed OID. Except for citext, a kind is pg_type.typtype.

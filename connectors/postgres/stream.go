@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -15,10 +16,12 @@ import (
 )
 
 const (
-	linger         = 10 * time.Millisecond // how long committed rows wait for others to fill their chunk
-	statusInterval = time.Second           // between confirmations of the committed position
-	verifyInterval = 3 * time.Second       // between comparisons of the catalog with the positions
-	serverTimeout  = time.Minute           // of silence, after which the connection counts as broken
+	linger            = 10 * time.Millisecond // how long committed rows wait for others to fill their chunk
+	lingerPerTable    = 200 * time.Microsecond
+	statusInterval    = time.Second     // between confirmations of the committed position
+	verifyInterval    = 3 * time.Second // between comparisons of the catalog with the positions
+	maxVerifyInterval = 15 * time.Second
+	serverTimeout     = time.Minute // of silence, after which the connection counts as broken
 	// quietInterval is how often the position advances while no captured table changes. This
 	// heartbeat lets the server discard the log of other tables.
 	quietInterval = 10 * time.Second
@@ -33,15 +36,20 @@ type logStream struct {
 	stopAt    lsn // 0: never
 	interrupt <-chan struct{}
 
+	// A message must not cost time for each table, so these select the tables that it concerns.
+	following map[uint32][]*capture // by OID
+	stepped   []*capture            // those that have counted a change of the current transaction
+	resyncing []*capture            // those whose resnapshot ends at verified
+
 	open     bool   // between the begin and the commit of a transaction, which commits at feed.lsn
 	xid      uint32 // of that transaction
 	skipping bool   // within a transaction before the position, which is sent only for the replay
 	streamed uint32 // the checksum of the publications
 	change   change
 	relation uint32 // of the previous message, if it described one
-	leaf     uint32 // the partition that was described for the next change
 
 	verified           lsn  // the catalog was read after all transactions before this LSN
+	spotChecked        lsn  // likewise for a single table; see verifyRelation
 	announced          lsn  // the last LSN that was delivered to the reader
 	visible            lsn  // the commit that awaitVisible has seen last
 	due                bool // the decoded rows have lingered long enough
@@ -55,6 +63,7 @@ func (f *feed) follow(ctx context.Context, stopAt lsn, interrupt <-chan struct{}
 	if err := s.verifyAll(ctx); err != nil {
 		return err
 	}
+	s.indexTables()
 	conn, err := f.acquireSlot(ctx)
 	if err != nil {
 		return err
@@ -73,6 +82,9 @@ func (f *feed) follow(ctx context.Context, stopAt lsn, interrupt <-chan struct{}
 	if err := f.checkSlot(ctx); err != nil { // again, now that this connection holds the slot
 		return err
 	}
+	if err := f.prune(ctx); err != nil {
+		return err
+	}
 	var refusal *pgconn.PgError
 	switch err = s.receive(ctx); {
 	case errors.Is(err, errCaughtUp):
@@ -85,6 +97,19 @@ func (f *feed) follow(ctx context.Context, stopAt lsn, interrupt <-chan struct{}
 			err, f.slot)
 	}
 	return err
+}
+
+func (s *logStream) indexTables() {
+	s.following = map[uint32][]*capture{}
+	for _, t := range s.tables {
+		if t.at.follows() {
+			s.following[t.at.Table.OID] = append(s.following[t.at.Table.OID], t)
+		}
+		if t.at.Resync && !t.at.Copying {
+			s.resyncing = append(s.resyncing, t)
+		}
+	}
+	s.stepped = slices.Clone(s.tables)
 }
 
 // receive decodes messages until an error. A read deadline interrupts it for periodic work: soon
@@ -100,7 +125,7 @@ func (s *logStream) receive(ctx context.Context) error {
 			// Only the first message moves the deadline. If every message did, a steady stream
 			// would starve tick, which confirms positions and verifies the tables.
 			if n < 2 {
-				timeout := []time.Duration{statusInterval, linger}[n]
+				timeout := []time.Duration{statusInterval, s.linger()}[n]
 				if err := s.stream.Conn().SetReadDeadline(wall.Now().Add(timeout)); err != nil {
 					return err
 				}
@@ -128,11 +153,19 @@ func (s *logStream) receive(ctx context.Context) error {
 	return retry("the server has sent nothing for %s", serverTimeout)
 }
 
+// linger grows with the number of tables, because each delivery has a position for every table.
+func (s *logStream) linger() time.Duration {
+	return min(max(linger, time.Duration(len(s.tables))*lingerPerTable), statusInterval)
+}
+
 // tick does the periodic work.
 func (s *logStream) tick(ctx context.Context) error {
 	now := wall.Now()
 	if !now.Before(s.verifyAt) {
 		if err := s.verifyAll(ctx); err != nil {
+			return err
+		}
+		if err := s.prune(ctx); err != nil {
 			return err
 		}
 	}
@@ -169,14 +202,14 @@ func (s *logStream) verifyAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, t := range s.tables {
-		if t.at.follows() {
-			if err := s.verify(ctx, s.queries, t); err != nil {
-				return err
-			}
-		}
+	began := wall.Now()
+	following := slices.DeleteFunc(slices.Clone(s.tables), func(t *capture) bool { return !t.at.follows() })
+	if err := s.verify(ctx, s.queries, following); err != nil {
+		return err
 	}
-	s.verified, s.verifyAt, s.statusAt = end, wall.Now().Add(verifyInterval), time.Time{}
+	// With thousands of tables, the verifications must not keep the server busy.
+	pause := min(max(verifyInterval, 20*wall.Now().Sub(began)), maxVerifyInterval)
+	s.verified, s.verifyAt, s.statusAt = end, wall.Now().Add(pause), time.Time{}
 	s.end.Store(uint64(end))
 	return nil
 }
@@ -264,13 +297,17 @@ func (s *logStream) advance(ctx context.Context, at lsn) error {
 	if s.stopAt != 0 {
 		at = min(at, s.stopAt)
 	}
-	for _, t := range s.tables {
-		if at > s.lsn {
-			t.at.Step = 0
+	if at > s.lsn {
+		for _, t := range s.stepped {
+			t.step, t.at.Step = 0, 0
 		}
-		if at >= s.verified && !t.at.Copying {
+		s.stepped = s.stepped[:0]
+	}
+	if at >= s.verified {
+		for _, t := range s.resyncing {
 			t.at.Resync = false
 		}
+		s.resyncing = nil
 	}
 	if s.lsn = max(s.lsn, at); s.stopAt != 0 && s.lsn >= s.stopAt {
 		return errCaughtUp

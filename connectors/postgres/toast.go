@@ -2,11 +2,14 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/sabot-stream/sabot/connectors"
 )
@@ -32,9 +35,12 @@ func (s *logStream) detoast(ctx context.Context, t *capture, op string) (*tuple,
 		return logged, nil
 	}
 	current, err := s.readCurrent(ctx, t, missing)
-	if sqlState(err) == undefinedTable || sqlState(err) == undefinedColumn {
+	switch {
+	case isRedefined(err):
 		return nil, errRestart // the verification of the catalog names the change
-	} else if err != nil {
+	case t.Isolated && sqlState(err) == lockNotAvailable: // the other tables must not wait any longer
+		return nil, s.resnapshot(ctx, t, "it is locked, and the log omits a large value")
+	case err != nil:
 		return nil, fmt.Errorf("read a large value of table %s: %w", t.source.Table, err)
 	}
 	// If a later transaction has changed the row, the values are ahead of the log. Extend the
@@ -84,7 +90,28 @@ func (s *logStream) readCurrent(ctx context.Context, t *capture, columns []int) 
 	if result.Err != nil || len(result.Rows) == 0 {
 		return nil, result.Err
 	}
+	if err := t.at.Table.checkFields(result.FieldDescriptions[1:]); err != nil {
+		return nil, err
+	}
 	return result.Rows[0], nil
+}
+
+var errRedefined = errors.New("the table was altered or replaced")
+
+// isRedefined reports whether a query has failed because of DDL that is newer than the table's definition.
+func isRedefined(err error) bool {
+	return errors.Is(err, errRedefined) || sqlState(err) == undefinedTable || sqlState(err) == undefinedColumn
+}
+
+// checkFields returns errRedefined unless a result has the columns of the definition. The server resolves
+// the names in a query with its latest catalog, in which they may belong to other columns.
+func (d *definition) checkFields(fields []pgconn.FieldDescription) error {
+	for _, f := range fields {
+		if f.TableOID != d.OID || int(f.TableAttributeNumber) != d.column(f.Name).Number {
+			return errRedefined
+		}
+	}
+	return nil
 }
 
 // awaitVisible waits until queries see the current transaction. The server streams a commit as soon

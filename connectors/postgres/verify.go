@@ -38,52 +38,125 @@ func (t *capture) altered(format string, args ...any) error {
 	return t.changed(connectors.Altered, "table "+t.source.Table, format, args...)
 }
 
-// verify compares the catalog with the definition in the table's position, and adopts harmless
-// changes. If the position has no definition yet, it records one.
-func (f *feed) verify(ctx context.Context, db *pgx.Conn, t *capture) error {
-	c, err := t.source.readCatalog(ctx, db, f.publications(false))
-	if err != nil {
-		return fmt.Errorf("source %q: %w", t.Name, err)
+// checkPlans returns the catalogs of tables, or an error if one is missing, or no longer fits the plan of
+// a mirror. A new plan comes first, because it may be the remedy for the other errors.
+func (f *feed) checkPlans(ctx context.Context, db *pgx.Conn, tables []*capture) ([]*catalog, error) {
+	sources := make([]Source, len(tables))
+	for i, t := range tables {
+		sources[i] = t.source
 	}
-	was := t.at.Table
-	if was != nil {
+	catalogs, err := readCatalogs(ctx, db, sources, f.publications(false))
+	if err != nil {
+		return nil, err
+	}
+	user := db.Config().User
+	for i, t := range tables {
+		if t.source.mirror != nil && !t.source.mirror.Queried {
+			if err := t.checkListing(catalogs[i], f.incarnation, user); err != nil {
+				return nil, err
+			}
+		}
+	}
+	for i, t := range tables {
+		switch {
+		case catalogs[i] == nil && db != f.queries: // the name is resolved outside the snapshot
+			return nil, retry("table %s was replaced after the snapshot began", t.source.Table)
+		case catalogs[i] == nil:
+			return nil, fmt.Errorf("source %q: %w", t.Name, t.source.errNoTable(user))
+		case t.source.mirror != nil && t.source.mirror.Queried:
+			if err := t.checkQueried(catalogs[i], f.incarnation, user); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return catalogs, nil
+}
+
+// verify compares the catalog with the definitions in the positions of tables, and adopts harmless
+// changes. If a position has no definition yet, it records one.
+func (f *feed) verify(ctx context.Context, db *pgx.Conn, tables []*capture) error {
+	catalogs, err := f.checkPlans(ctx, db, tables)
+	if err != nil {
+		return err
+	}
+	user, copies := db.Config().User, false
+	for i, t := range tables {
+		c, was, why := catalogs[i], t.at.Table, ""
+		switch {
+		case t.source.mirror == nil:
+			if err := t.checkUnchanged(c, user, f.slot); err != nil {
+				return err
+			}
+		case was != nil:
+			why = t.unloggedChange(was, c)
+		case c.Published == nil: // it has lost its key for a moment
+			why = "it has left publication " + t.source.publication()
+		}
+		if why == "" && was != nil {
+			if why, err = t.repartitioned(ctx, db, was, c); err != nil {
+				return err
+			}
+			why = cmp.Or(why, c.unpublishedSince(was))
+		}
+		if why == "" {
+			t.define(t.record(c), c)
+			continue
+		}
+		if err := f.scheduleCopy(t, why); err != nil {
+			return err
+		}
+		copies = true
+	}
+	if copies {
+		return f.restart(ctx)
+	}
+	return nil
+}
+
+// record returns the definition for the table's position. It has only the columns in use, so that DDL on
+// other columns does not stop the job.
+func (t *capture) record(c *catalog) *definition {
+	d, used := c.definition, c.withInputs(t.columns, c.Key)
+	d.Columns = make([]sourceColumn, 0, len(used))
+	for _, column := range c.Columns {
+		if builtinTypes[column.Base] != nil && !column.Nondeterministic { // its OID says it all
+			column.TypeName, column.Kind = "", ""
+		}
+		if slices.Contains(used, column.Name) {
+			d.Columns = append(d.Columns, column)
+		}
+	}
+	if t.source.mirror != nil {
+		d.Lineage = c.lineageAfter(t.at.Table, used)
+	}
+	return &d
+}
+
+// checkUnchanged returns an error if a source outside a mirror cannot continue with a catalog.
+func (t *capture) checkUnchanged(c *catalog, user, slot string) error {
+	if was := t.at.Table; was != nil {
 		if err := t.compare(was, c); err != nil {
 			return err
 		}
 	}
-	if err := t.checkPlan(c, db.Config().User); err != nil {
+	if err := t.checkPlan(c, user); err != nil {
 		return err
 	}
 	// A source that cannot take a new snapshot continues with the log, which needs the table
 	// published.
 	switch {
 	case c.Published != nil:
+		return nil
 	case !t.at.follows():
 		return fmt.Errorf("publication %s no longer includes table %s", t.source.publication(), t.source.Table)
 	case c.Publication.Version == "":
 		return invalid("source %q: publication %s was dropped, so the server cannot decode the log. To continue "+
 			"without the unread changes, run this SQL and start the job again:\n\n%s;\n", t.Name,
-			t.source.publication(), dropSlot(f.slot))
-	default:
-		return invalid("source %q: publication %s does not include table %s. "+
-			"Run this SQL and start the job again:\n\n%s;\n",
-			t.Name, t.source.publication(), t.source.Table, t.source.publishTable(c))
+			t.source.publication(), dropSlot(slot))
 	}
-	if was != nil {
-		why, err := t.repartitioned(ctx, db, was, c)
-		if err != nil {
-			return err
-		}
-		if why = cmp.Or(why, c.unpublishedSince(was)); why != "" {
-			return f.resnapshot(ctx, t, why)
-		}
-	}
-	// Record only the columns in use, so that DDL on other columns does not stop the job.
-	now := c.definition
-	used := now.withInputs(t.columns, now.Key)
-	now.Columns = slices.DeleteFunc(now.Columns, func(c sourceColumn) bool { return !slices.Contains(used, c.Name) })
-	t.define(&now, c)
-	return nil
+	return invalid("source %q: publication %s does not include table %s. "+
+		"Run this SQL and start the job again:\n\n%s;\n",
+		t.Name, t.source.publication(), t.source.Table, t.source.publishTable(c))
 }
 
 // compare returns an error if DDL has changed rows without the log, or has kept changes out of it.
@@ -99,33 +172,58 @@ func (t *capture) compare(was *definition, c *catalog) error {
 	if err := compareIdentities(recorded, found, arrow.NewSchema(used, nil)); err != nil {
 		return t.blame(err)
 	}
-	if c.Published == nil || c.Publication.Version != was.Publication.Version ||
-		noneLeft(was.Publication.Members, c.Publication.Members) {
+	if c.leftPublication(was) {
 		return t.incomplete("publication %s was altered or dropped", t.source.publication())
 	}
-	rewritten := c.File != was.File
 	for _, old := range was.Columns {
+		if !slices.Contains(names, old.Name) {
+			continue
+		}
 		now := c.column(old.Name)
-		switch {
-		case !slices.Contains(names, old.Name):
+		switch why := c.changedValues(was, &old, now); {
 		case now.Collation != old.Collation && now.Base == old.Base:
 			return t.changed(connectors.Retyped, t.columnName(old.Name), "its collation is %q now",
 				cmp.Or(now.Collation, "default"))
-		case now.Base == old.Base && !containsAll(now.Labels, old.Labels): // also if an enum was renumbered
-			return t.altered("the enum or composite type of column %s has changed", old.Name)
-		case !now.readableAs(old.defaultType()), !now.decodes(old.Base):
+		case !now.readableAs(old.defaultType()) && !relabeled(&old, now), !now.decodes(old.Base):
 			return t.changed(connectors.Retyped, t.columnName(old.Name), "it is %s now", c.table.column(old.Name).sqlType)
-		case rewritten && now.Version != old.Version: // as in ALTER COLUMN ... TYPE ... USING
-			return t.altered("column %s was altered and the table rewritten, which may have changed its values", old.Name)
-		case now.Generated != old.Generated:
-			return t.altered("the expression of the generated column %s has changed", old.Name)
+		case why != "":
+			return t.altered("%s", why)
 		}
 	}
-	// Under the replica identity full, the log does not show that a table had no key for a while.
-	if !slices.Equal(c.Key, was.Key) || (c.Constraints != nil && noneLeft(was.Constraints, c.Constraints)) {
+	if c.keyChanged(was) {
 		return t.altered("its key or replica identity has changed")
 	}
 	return nil
+}
+
+// leftPublication reports whether the publication may have omitted changes since a definition.
+func (c *catalog) leftPublication(was *definition) bool {
+	return c.Published == nil || c.Publication.Version != was.Publication.Version ||
+		noneLeft(was.Publication.Members, c.Publication.Members)
+}
+
+// keyChanged reports whether the key differs from that of a definition. Under the replica identity full,
+// the log does not show that a table had no key for a while, so its constraint must be the same too.
+func (c *catalog) keyChanged(was *definition) bool {
+	return !slices.Equal(c.Key, was.Key) || (c.Constraints != nil && noneLeft(was.Constraints, c.Constraints))
+}
+
+// changedValues describes DDL that may have changed the values of a column since a definition, or returns "".
+func (c *catalog) changedValues(was *definition, old, now *sourceColumn) string {
+	switch {
+	case relabeled(old, now):
+		return fmt.Sprintf("the enum or composite type of column %s has changed", old.Name)
+	case c.File != was.File && now.Version != old.Version: // as in ALTER COLUMN ... TYPE ... USING
+		return fmt.Sprintf("column %s was altered and the table rewritten, which may have changed its values", old.Name)
+	case now.Generated != old.Generated:
+		return fmt.Sprintf("the expression of the generated column %s has changed", old.Name)
+	}
+	return ""
+}
+
+// relabeled reports whether an enum has renamed or renumbered a label, or a composite type has other fields.
+func relabeled(old, now *sourceColumn) bool {
+	return now.Base == old.Base && !slices.Equal(now.Labels, old.Labels) && !containsAll(now.Labels, old.Labels)
 }
 
 func (t *capture) columnName(name string) string {
@@ -166,11 +264,14 @@ func (t *capture) checkPlan(c *catalog, user string) error {
 		}
 	}
 	for _, name := range c.withInputs(t.columns, c.Key) {
-		switch column, p := c.column(name), c.Published; {
-		case column == nil: // a system column, which checkGenerated reports
+		switch column := c.column(name); {
+		case column == nil: // a system column, which whyNotGenerated reports
 		case column.Generated != 0:
-			t.source.checkGenerated(&f, c, column)
-		case p != nil && p.Attnames != nil && !slices.Contains(p.Attnames, name):
+			if why := c.whyNotGenerated(column); why != "" {
+				f.add("", "the generated column %s of table %s cannot be captured, because %s: select only the other "+
+					"columns", name, t.source.Table, why)
+			}
+		case c.Published.omits(name):
 			f.add("", "publication %s omits column %s of table %s: publish the column, or select only published "+
 				"columns in the job", t.source.publication(), name, t.source.Table)
 		}
@@ -218,6 +319,9 @@ func (t *capture) repartitioned(ctx context.Context, db *pgx.Conn, was *definiti
 	var filled bool
 	err := db.QueryRow(ctx, `select coalesce(bool_or(pg_relation_size(p::oid) > 0), false)
 		from unnest($1::bigint[]) p`, added).Scan(&filled)
+	if sqlState(err) == lockNotAvailable && t.source.mirror != nil { // it must not hold up the other tables
+		return fmt.Sprintf("partition %s was attached, and is locked", attached), nil
+	}
 	if err != nil || !filled {
 		return "", err
 	}
@@ -227,10 +331,19 @@ func (t *capture) repartitioned(ctx context.Context, db *pgx.Conn, was *definiti
 // resnapshot schedules a new snapshot after maintenance that is too routine to stop a job for. It
 // always returns an error, which is errRestart on success.
 func (f *feed) resnapshot(ctx context.Context, t *capture, why string) error {
+	if err := f.scheduleCopy(t, why); err != nil {
+		return err
+	}
+	return f.restart(ctx)
+}
+
+// scheduleCopy is resnapshot without the restart.
+func (f *feed) scheduleCopy(t *capture, why string) error {
 	if !t.source.mirrors() {
 		return t.incomplete("%s", why)
 	}
 	f.log.Warn("taking a new snapshot", "table", t.source.Table, "reason", why)
-	t.at = position{Copying: true, Truncate: true, Resync: true}
-	return f.restart(ctx)
+	t.discard()
+	t.at = recopy()
+	return nil
 }

@@ -1,0 +1,222 @@
+package postgres
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/connectors"
+)
+
+// The table of a mirror follows migrations. Its reader makes three comparisons:
+//
+//	the catalog with the plan      if they differ, the job needs a new plan     checkListing
+//	the catalog with the position  if DDL may have changed rows, it copies      unloggedChange
+//	the log with the position      if a column is in doubt, it copies           lineage.explains
+
+// lineage lists the columns that a table has had since it was copied. The log names its columns, but does
+// not number them, and may be older than the catalog.
+type lineage struct {
+	Copied     int           `json:"copied"`           // the highest column number at the time of the copy
+	Attributes int           `json:"attributes"`       // the highest one now
+	Others     []otherColumn `json:"others,omitempty"` // those that definition.Columns lacks
+}
+
+// otherColumn is a column that is excluded, unused or dropped.
+type otherColumn struct {
+	Name     string `json:"name"`
+	Number   int    `json:"n"`
+	Dropped  bool   `json:"dropped,omitempty"`
+	Optional bool   `json:"optional,omitempty"` // the log may lack it
+}
+
+// allColumns returns the columns of a definition with a lineage, in the order of the log.
+func (d *definition) allColumns() []otherColumn {
+	all := slices.Clone(d.Lineage.Others)
+	for _, c := range d.Columns {
+		all = append(all, otherColumn{Name: c.Name, Number: c.Number, Optional: c.Generated != 0})
+	}
+	slices.SortFunc(all, func(a, b otherColumn) int { return a.Number - b.Number })
+	return all
+}
+
+// lineageAfter returns the lineage that follows a definition, which is nil at the start of a copy.
+func (c *catalog) lineageAfter(was *definition, used []string) *lineage {
+	l := &lineage{Copied: c.Attributes, Attributes: c.Attributes}
+	for _, column := range c.Columns {
+		if !slices.Contains(used, column.Name) {
+			l.Others = append(l.Others, otherColumn{Name: column.Name, Number: column.Number,
+				Optional: column.Generated != 0 || c.Published.omits(column.Name)})
+		}
+	}
+	if was == nil {
+		return l
+	}
+	l.Copied = was.Lineage.Copied
+	for _, old := range was.allColumns() {
+		if c.columnNumbered(old.Number) == nil {
+			l.Others = append(l.Others, otherColumn{Name: old.Name, Number: old.Number, Dropped: true, Optional: true})
+		}
+	}
+	return l
+}
+
+func (d *definition) columnNumbered(number int) *sourceColumn {
+	i, ok := slices.BinarySearchFunc(d.Columns, number, func(c sourceColumn, n int) int { return c.Number - n })
+	if !ok {
+		return nil
+	}
+	return &d.Columns[i]
+}
+
+// explains reports whether the table has had exactly the logged columns at some time since its copy.
+// Otherwise one was renamed for a while, and a name may stand for another column, even an excluded one.
+func (l *lineage) explains(all []otherColumn, logged []string) bool {
+	for _, c := range all {
+		switch {
+		case len(logged) > 0 && logged[0] == c.Name:
+			logged = logged[1:]
+		case c.Optional, len(logged) == 0 && c.Number > l.Copied:
+			// It had been dropped, is not logged, or had yet to be added.
+		default:
+			return false
+		}
+	}
+	return len(logged) == 0
+}
+
+// replan returns the error that asks the engine for a new plan.
+func (t *capture) replan(format string, args ...any) error {
+	return fmt.Errorf("table %s %s: %w", t.source.Table, fmt.Sprintf(format, args...), connectors.ErrReplan)
+}
+
+// checkListing returns connectors.ErrReplan if Database.Tables would not describe the table as it was planned.
+// If the table does not exist, c is nil.
+func (t *capture) checkListing(c *catalog, incarnation, user string) error {
+	if c == nil {
+		return t.replan("no longer exists")
+	}
+	if problem := t.source.problem(c, user); problem != "" {
+		return t.replan("cannot be read (%s)", problem)
+	}
+	if !t.anyKey && !slices.Equal(c.Key, t.Key) {
+		return t.replan("has a new key")
+	}
+	planned, fields := cmp.Or(t.Described, t.Schema), t.source.mirroredFields(c)
+	if planned.NumFields() != len(fields) {
+		return t.replan("has gained or lost a column")
+	}
+	for _, f := range fields {
+		if at := planned.FieldIndices(f.Name); at == nil || !arrow.TypeEqual(planned.Field(at[0]).Type, f.Type) {
+			return t.replan("has a new column or type for %q", f.Name)
+		}
+	}
+	if t.Described == nil {
+		return nil
+	}
+	now := c.objectIDs(incarnation, t.source.Table).identity(connectors.Identity{})
+	if !containsAll(t.identity.Objects, now.Objects) {
+		return t.replan("has been replaced")
+	}
+	for _, f := range fields {
+		was, _ := t.identity.IDOf(f.Name)
+		if is, _ := now.IDOf(f.Name); is != was {
+			return t.replan("has another column by the name %q", f.Name)
+		}
+	}
+	return nil
+}
+
+// checkQueried returns an error if the table no longer has what a query over a mirror reads.
+func (t *capture) checkQueried(c *catalog, incarnation, user string) error {
+	// A table that has replaced another is copied, and its columns are matched by name.
+	now := c.objectIDs(incarnation, t.source.Table).identity(connectors.Identity{})
+	if containsAll(t.identity.Objects, now.Objects) {
+		if err := compareIdentities(t.identity, now, t.Schema); err != nil {
+			return t.blame(err)
+		}
+	}
+	if was := t.at.Table; was != nil {
+		err := t.compare(was, c)
+		if change, ok := errors.AsType[*connectors.ChangeError](err); ok && change.Kind.ConcernsColumn() {
+			return err
+		}
+	}
+	if problem := t.source.problem(c, user); problem != "" {
+		return invalid("source %q: %s", t.Name, problem)
+	}
+	return t.checkPlan(c, user)
+}
+
+// unloggedChange describes how DDL may have changed the rows of a mirrored table without the log, or
+// returns "".
+func (t *capture) unloggedChange(was *definition, c *catalog) string {
+	switch {
+	case was.Lineage == nil:
+		return "it was not part of a mirror before"
+	case c.OID != was.OID:
+		return "it has been replaced"
+	case c.leftPublication(was):
+		return "it was outside publication " + t.source.publication() + " for a while"
+	case c.keyChanged(was):
+		return "its key or replica identity has changed"
+	}
+	used := c.withInputs(t.columns, c.Key)
+	for _, old := range was.Columns {
+		now := c.columnNumbered(old.Number)
+		if now != nil && !slices.Contains(used, now.Name) && !t.source.mirror.Queried {
+			return fmt.Sprintf("column %s has been excluded", now.Name)
+		}
+	}
+	for _, name := range used {
+		now := c.column(name)
+		var why string
+		if old := was.columnNumbered(now.Number); old != nil {
+			why = cmp.Or(redefinition(old, now), c.changedValues(was, old, now))
+		} else {
+			why = c.whyNotNull(was, now)
+		}
+		if why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
+// redefinition describes a new name or type of a column, unless the type has only been widened.
+func redefinition(old, now *sourceColumn) string {
+	sameValues := now.Base == old.Base || (isText(now.Base) && isText(old.Base))
+	switch {
+	case now.Name != old.Name:
+		return fmt.Sprintf("column %s has been renamed to %s", old.Name, now.Name)
+	case !sameValues, now.Collation != old.Collation:
+		return fmt.Sprintf("column %s has changed its type", now.Name)
+	}
+	return ""
+}
+
+// whyNotNull describes why a column that a definition lacks may have values in the rows that were read with
+// it, or at their destination. It returns "" if the column is null in all of them.
+func (c *catalog) whyNotNull(was *definition, column *sourceColumn) string {
+	// The log may have the values of a column that came and went, under the same name.
+	for n := was.Lineage.Attributes + 1; n < column.Number; n++ {
+		if c.columnNumbered(n) == nil {
+			return "a column was added and dropped again"
+		}
+	}
+	hasName := func(old otherColumn) bool { return old.Name == column.Name }
+	switch {
+	case column.Number <= was.Lineage.Attributes:
+		return fmt.Sprintf("column %s was not read before", column.Name)
+	case slices.ContainsFunc(was.allColumns(), hasName):
+		return fmt.Sprintf("column %s has been replaced", column.Name)
+	case column.Generated != 0, slices.Contains(c.Filled, column.Name):
+		return fmt.Sprintf("column %s has been added with values", column.Name)
+	case c.File != was.File: // a rewrite also erases the evidence of a default
+		return fmt.Sprintf("column %s has been added, and the table rewritten", column.Name)
+	}
+	return ""
+}

@@ -1,0 +1,235 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
+)
+
+// Database is the source of a mirror. Its tables share one publication, and the job's replication slot.
+type Database struct {
+	// URL and PasswordFile are as in Sink. The user needs the attribute REPLICATION.
+	URL, PasswordFile string
+	RDSIAM            bool // as in Sink
+	// Publication defaults to "sabot_JOB_MIRROR", or to "SLOT_MIRROR" if Slot is set. Slot is as in Source.
+	Publication, Slot string
+	// Create creates the publication and the slot, and publishes each table. If the publication has its
+	// default name, the job also removes the tables that it no longer mirrors, or that lose their key.
+	Create bool
+}
+
+// mirroring holds the settings of a Source that belongs to a Database.
+type mirroring struct {
+	connectors.MirroredTable
+	managed bool // the publication belongs to this mirror alone
+}
+
+// Location implements connectors.Database.
+func (d Database) Location() string { return "postgres " + database{url: d.URL}.name() }
+
+// String returns the location, which has no password.
+func (d Database) String() string { return d.Location() }
+
+// GoString keeps the password out of %#v.
+func (d Database) GoString() string { return d.Location() }
+
+// Mirrored implements connectors.Database.
+func (d Database) Mirrored(table connectors.MirroredTable) connectors.CaptureSource {
+	return d.source(table)
+}
+
+func (d Database) source(table connectors.MirroredTable) Source {
+	return Source{
+		URL: d.URL, PasswordFile: d.PasswordFile, RDSIAM: d.RDSIAM,
+		Table: table.Name.String(), Publication: d.Publication, Slot: d.Slot, Create: d.Create,
+		mirror: &mirroring{MirroredTable: table, managed: d.Create && d.Publication == ""},
+	}
+}
+
+// inJob returns the source with the defaults that depend on the name of the job.
+func (s Source) inJob(job string) Source {
+	if s.mirror != nil && s.Publication == "" {
+		s.Publication = slotName(cmp.Or(s.Slot, "sabot_"+job) + "_" + s.mirror.Mirror)
+	}
+	return s
+}
+
+// Tables implements connectors.Database.
+func (d Database) Tables(ctx context.Context, req connectors.TablesRequest) ([]connectors.ListedTable, error) {
+	tables, err := d.tables(ctx, req)
+	return tables, markTransient(err)
+}
+
+func (d Database) tables(ctx context.Context, req connectors.TablesRequest) ([]connectors.ListedTable, error) {
+	common := d.source(connectors.MirroredTable{Mirror: req.Mirror}).inJob(req.Job)
+	db, err := common.connectToDescribe(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer db.Close(ctx)
+	names, err := listTables(ctx, db)
+	if err != nil {
+		return nil, err
+	}
+	var sources []Source
+	for _, name := range names {
+		if req.Matches == nil || req.Matches(name) {
+			sources = append(sources, d.source(connectors.MirroredTable{Mirror: req.Mirror, Name: name}).inJob(req.Job))
+		}
+	}
+	catalogs, err := readCatalogs(ctx, db, sources, nil)
+	if err != nil {
+		return nil, err
+	}
+	incarnation, err := incarnationOf(ctx, db)
+	if err != nil {
+		return nil, err
+	}
+	var tables []connectors.ListedTable
+	var capturable []*catalog
+	user := db.Config().User
+	for i, c := range catalogs {
+		if c == nil { // it was dropped after it was listed
+			continue
+		}
+		s := sources[i]
+		tables = append(tables, connectors.ListedTable{
+			Name: s.mirror.Name, Schema: s.schema(c, s.mirroredFields(c), incarnation, nil), Splits: c.splits(),
+			Unreadable: s.unreadable(c), Problem: s.problem(c, user), Rows: c.Rows, Bytes: c.Bytes,
+		})
+		if len(s.obstacles(c, user).problems) == 0 {
+			capturable = append(capturable, c)
+		}
+	}
+	if req.First {
+		err = common.checkMirrorSetup(ctx, db, common.slot(req.Job), capturable)
+	}
+	if dryrun.Active(ctx) {
+		dryrun.Problem(ctx, err)
+		err = nil
+	}
+	if err == nil && (req.First || dryrun.Checking(ctx)) {
+		err = common.reportUnguarded(ctx, db, req.Env)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return tables, nil
+}
+
+// listTables returns the names of the application's tables, without their partitions.
+func listTables(ctx context.Context, db *pgx.Conn) ([]connectors.TableName, error) {
+	rows, _ := db.Query(ctx, `select n.nspname, c.relname from pg_class c join pg_namespace n on n.oid = c.relnamespace
+		where c.relkind in ('r', 'p') and not c.relispartition and c.relname <> $1
+			and n.nspname !~ '^pg_' and n.nspname <> 'information_schema'`, outputsTable) // rows carries the error
+	names, err := pgx.CollectRows(rows, pgx.RowToStructByPos[connectors.TableName])
+	if err != nil {
+		return nil, fmt.Errorf("list the tables: %w", err)
+	}
+	slices.SortFunc(names, func(a, b connectors.TableName) int {
+		return cmp.Or(strings.Compare(a.Schema, b.Schema), strings.Compare(a.Table, b.Table))
+	})
+	return names, nil
+}
+
+// checkMirrorSetup is checkSetup for the objects that the tables of a mirror share.
+func (s Source) checkMirrorSetup(ctx context.Context, db *pgx.Conn, slot string, tables []*catalog) error {
+	var f findings
+	server, err := s.checkServer(ctx, db, &f, slot)
+	if err != nil {
+		return err
+	}
+	if err := s.checkStandby(server); err != nil {
+		return err
+	}
+	if len(tables) > 0 && tables[0].Publication.Version == "" && (!s.Create || server.standby) {
+		var names []string
+		for _, c := range tables {
+			names = append(names, c.table.display())
+		}
+		f.add(s.createPublication(server.version, names...), "publication %s does not exist", s.publication())
+	}
+	return s.checkSlotSetup(&f, server, slot)
+}
+
+// obstacles returns the reasons for which a table cannot be mirrored, even if it is published.
+func (s Source) obstacles(c *catalog, user string) (f findings) {
+	if !c.Readable {
+		f.add(fmt.Sprintf("grant usage on schema %s to %s;\ngrant select on %s to %[2]s", quoteIfNeeded(c.table.schema),
+			quoteIfNeeded(user), c.table.display()), "user %s lacks permission to select on table %s", user, s.Table)
+	}
+	if index, _ := c.table.uniqueRows(); c.Logged && len(c.Key) == 0 && len(c.table.primary) == 0 && index == "" {
+		f.add("", "table %s has no usable key: add a primary key that is not deferrable", s.Table)
+	} else {
+		s.checkTable(&f, c, user)
+	}
+	return f
+}
+
+// problem returns connectors.ListedTable.Problem. The reader asks for a new plan if it is not empty, so
+// the two always agree.
+func (s Source) problem(c *catalog, user string) string {
+	f := s.obstacles(c, user)
+	hint := ""
+	switch {
+	case c.Entry != 0 && len(c.Key) == 0 && c.table.replica != fullIdentity:
+		f.add(s.unpublishTable(c.table.tableName), "its updates and deletes fail while it is in publication %s",
+			s.publication())
+	case len(f.problems) > 0, c.Published != nil, s.Create && c.MayPublish && !c.Standby:
+		// The table must not be published, or it is, or the reader will publish it.
+	case c.Standby:
+		hint = " on the primary"
+		fallthrough
+	default:
+		f.add(s.publishTable(c), "table %s is not in publication %s", s.Table, s.publication())
+		if s.Create {
+			hint = cmp.Or(hint, " as the owner of both")
+		}
+	}
+	if err := f.err(hint); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// unreadable returns connectors.ListedTable.Unreadable.
+func (s Source) unreadable(c *catalog) (reasons map[string]string) {
+	for i := range c.Columns {
+		column := &c.Columns[i]
+		reason, logged := "", []string{column.Name}
+		if column.Generated != 0 {
+			reason, logged = c.whyNotGenerated(column), column.Inputs
+		}
+		if k := slices.IndexFunc(logged, c.Published.omits); k >= 0 {
+			reason = fmt.Sprintf("publication %s omits column %s", s.publication(), logged[k])
+		}
+		if reason == "" {
+			continue
+		}
+		if reasons == nil {
+			reasons = map[string]string{}
+		}
+		reasons[column.Name] = reason
+	}
+	return reasons
+}
+
+// mirroredFields returns the columns that a mirror reads. Their types depend only on the catalog, so that
+// every listing and the reader arrive at the same ones.
+func (s Source) mirroredFields(c *catalog) (fields []arrow.Field) {
+	unreadable := s.unreadable(c)
+	for i := range c.Columns {
+		if column := &c.Columns[i]; unreadable[column.Name] == "" && !slices.Contains(s.mirror.Excluded, column.Name) {
+			fields = append(fields, arrow.Field{Name: column.Name, Type: column.defaultType(), Nullable: true})
+		}
+	}
+	return fields
+}

@@ -1,0 +1,87 @@
+package postgres
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/sabot-stream/sabot/connectors"
+)
+
+// The copy of a mirrored table that has failed, as while a migration locks it, is tried again later. The
+// other tables continue meanwhile.
+const (
+	minPostponement = 250 * time.Millisecond
+	maxPostponement = 30 * time.Second
+)
+
+// postponement describes the failed attempts to copy a table. The zero value means that there are none.
+type postponement struct {
+	connectors.Outage
+	until time.Time
+}
+
+// postpone handles an error in publishing or copying the table of a mirror. It returns nil if the feed can
+// continue without the table, and otherwise an error that the feed retries.
+func (f *feed) postpone(t *capture, err error) error {
+	if t.copiesAtomically() || f.queries.IsClosed() {
+		return retry("%v", err)
+	}
+	now := wall.Now()
+	if t.postponed.Err == nil {
+		t.postponed.Since = now
+	}
+	wait := min(max(now.Sub(t.postponed.Since), minPostponement), maxPostponement)
+	t.postponed.Err, t.postponed.until, t.due = retry("%v", err), now.Add(wait), false
+	f.log.Warn("copying a table failed; retrying", "table", t.source.Table, "wait", wait, "error", err)
+	return nil
+}
+
+// markDue selects the tables that a session copies, and reports whether there are any.
+func (f *feed) markDue() (any bool) {
+	now := wall.Now()
+	for _, t := range f.tables {
+		t.due = t.at.Copying && !now.Before(t.postponed.until)
+		any = any || t.due
+	}
+	return any
+}
+
+func (f *feed) dueTables() []*capture {
+	return slices.DeleteFunc(slices.Clone(f.tables), func(t *capture) bool { return !t.due })
+}
+
+// followUntilDue follows the log until a postponed copy is due, and then returns errRestart.
+func (f *feed) followUntilDue(ctx context.Context) error {
+	var next *postponement
+	var outage *connectors.Outage
+	for _, t := range f.tables {
+		if !t.at.Copying {
+			continue
+		}
+		if next == nil || t.postponed.until.Before(next.until) {
+			next = &t.postponed
+		}
+		// A long wait counts as an outage, so that a run with --until-idle ends.
+		if t.postponed.Err != nil && wall.Now().Sub(t.postponed.Since) >= lockTimeout {
+			outage = new(t.postponed.Outage)
+		}
+	}
+	f.waiting.Store(outage)
+	if next == nil {
+		return f.follow(ctx, 0, nil)
+	}
+	wait := next.until.Sub(wall.Now())
+	var err error
+	if len(f.publications(true)) == 0 { // no table depends on the log
+		err = wall.Sleep(ctx, wait)
+	} else {
+		due := make(chan struct{})
+		defer time.AfterFunc(wait, func() { close(due) }).Stop()
+		err = f.follow(ctx, 0, due)
+	}
+	if err != nil {
+		return err
+	}
+	return f.restart(ctx)
+}
