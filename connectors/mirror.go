@@ -92,6 +92,12 @@ type MirrorSink interface {
 	Mirroring(MirrorTarget) Sink
 }
 
+// MirrorInput describes what a mirror reads.
+type MirrorInput struct {
+	Database Database
+	Matches  func(TableName) bool // as in TablesRequest
+}
+
 // MirrorTarget is the argument of MirrorSink.Mirroring.
 type MirrorTarget struct {
 	Name TableName

@@ -143,4 +143,6 @@ type CheckRequest struct {
 	ChangedColumns []string // the columns that this start adds to the sink or retypes
 	// Identity is the engine's record. It is zero at the first start, and if the user has accepted a change.
 	Identity Identity
+	// Mirror is set for the sink of a mirrored table. Check must fail if the mirror would read its destination.
+	Mirror *MirrorInput
 }
