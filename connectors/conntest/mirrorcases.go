@@ -70,10 +70,8 @@ var migrations = []migration{
 	}},
 	{"new key", []migrationStep{
 		{columns: "id int32; a string", key: "id", changes: "insert 1 x, insert 2 x, insert 3", want: "1 x, 2 x, 3 ~"},
-		// This output has been waiting since before the key changed.
-		{key: "a b", changes: "update 2 y, delete 3", want: "1 x, 2 y"},
 		{
-			columns: "id int32; a string; b uint64",
+			columns: "id int32; a string; b uint64", key: "a b",
 			changes: "truncate, insert 1 x 1, insert 1 x 18446744073709551615, insert ~ y 1",
 			want:    "1 x 1, 1 x 18446744073709551615, ~ y 1",
 		},
@@ -94,9 +92,11 @@ func migrate(t *testing.T, d MirrorDestination, history migration) {
 		columns := parseColumns(step.columns)
 		rows := changesOf(t, columns, parseRows(step.changes))
 		m.target.Key = strings.Fields(step.key)
-		isWaiting := slices.ContainsFunc(m.target.Key, func(name string) bool { return !rows.Schema().HasField(name) })
-		if !isWaiting && (step.columns != last.columns || step.key != last.key) {
+		if step.columns != last.columns {
 			m.mustCheck(rows.Schema())
+			if i > 0 && step.key != last.key { // without the truncation, the stored rows would have the wrong key
+				m.mustFail(changesOf(t, columns, parseRows(step.changes)[1:]))
+			}
 			m.expect(parseColumns(cmp.Or(last.read, step.read)), parseRows(last.want))
 		}
 		if empty, err := m.sink().(connectors.Inspector).Empty(t.Context()); empty != (i == 0) || err != nil {

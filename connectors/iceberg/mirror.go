@@ -159,7 +159,7 @@ func (m *mirrored) Fence(ctx context.Context, job string, runs []string) error {
 // Publish implements connectors.Sink. One commit has the rows and the schema that they need.
 func (m *mirrored) Publish(ctx context.Context, out connectors.Output) error {
 	return m.with(ctx, func(s *Sink, t *lake.Table) error {
-		p := &mirrorOutput{sink: s, table: t, key: m.target.Key, rows: mirroring.Peek(out.Rows), out: out}
+		p := &mirrorOutput{sink: s, table: t, rows: mirroring.Peek(out.Rows), out: out}
 		p.out.Rows = p.rows
 		attempt := func(st *state) error { return p.attempt(ctx, st) }
 		err := withState(ctx, t, attempt)
@@ -182,7 +182,6 @@ func (m *mirrored) Publish(ctx context.Context, out connectors.Output) error {
 type mirrorOutput struct {
 	sink  *Sink
 	table *lake.Table
-	key   []string // of the source
 	rows  *mirroring.Rows
 	out   connectors.Output
 
@@ -242,7 +241,7 @@ func (p *mirrorOutput) attempt(ctx context.Context, st *state) (err error) {
 	return err
 }
 
-// plan sets the sink's key, proposes the schema for the output, and returns the converter of its rows.
+// plan proposes the schema for the output, and returns the converter of its rows.
 func (p *mirrorOutput) plan(ctx context.Context, w *writer, truncates bool) (_ *converter, err error) {
 	t, replaces := p.table, truncates
 	if !truncates {
@@ -255,8 +254,8 @@ func (p *mirrorOutput) plan(ctx context.Context, w *writer, truncates bool) (_ *
 			return nil, err
 		}
 	}
-	if p.sink.Key, err = mirroring.KeyOf(p.rows.Schema(), replaces, w.Key, p.key); err != nil {
-		return nil, err
+	if !replaces && w.Key != nil && !slices.Equal(w.Key, p.sink.Key) {
+		return nil, mirroring.ErrNewKey
 	}
 	return p.sink.followSource(t, p.rows.Schema(), replaces)
 }

@@ -2,7 +2,6 @@ package mirroring
 
 import (
 	"errors"
-	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -75,17 +74,5 @@ func hasTruncation(rows arrow.RecordBatch) bool {
 	return false
 }
 
-// KeyOf returns the key by which an output is applied. The destination keeps its stored key, if it has one,
-// until an output truncates: those before it may have waited since before the key of the source changed.
-func KeyOf(rows *arrow.Schema, truncates bool, stored, current []string) ([]string, error) {
-	hasAll := func(key []string) bool {
-		return len(key) > 0 && !slices.ContainsFunc(key, func(name string) bool { return !rows.HasField(name) })
-	}
-	switch mayChange := truncates || len(stored) == 0; {
-	case mayChange && hasAll(current):
-		return current, nil
-	case hasAll(stored):
-		return stored, nil
-	}
-	return nil, connectors.Changed(connectors.Altered, "the key", "the rows lack one of its columns")
-}
+// ErrNewKey is for an output that does not truncate, although the stored rows have another key.
+var ErrNewKey = connectors.Changed(connectors.Retyped, "the key", "the stored rows could not be replaced by it")
