@@ -18,7 +18,8 @@ import (
 // A row with an empty range is a fence: it rejects lower numbers in all ranges of its sink, even in
 // ranges that have no row yet. If the sink is empty too, the fence rejects the whole run. An
 // advisory lock guards each row. Publishers lock their range exclusively, and both fences in shared
-// mode. The other rows with an empty sink are tallies; see tally.go.
+// mode. The other rows with an empty sink are tallies; see tally.go. Those with an empty job are the
+// marks of mirrored tables; see mirrormarks.go.
 const outputsTable = "sabot_outputs"
 
 func createOutputs(schema string) string {
@@ -123,7 +124,12 @@ func (s *Sink) Fence(ctx context.Context, job string, runs []string) error {
 	if err != nil {
 		return err
 	}
-	return s.finish(w, pgx.BeginTxFunc(ctx, w, writeOptions, func(tx pgx.Tx) error {
+	return s.finish(w, w.retire(ctx, job, runs))
+}
+
+// retire adds the fence of each run.
+func (w *writer) retire(ctx context.Context, job string, runs []string) error {
+	return pgx.BeginTxFunc(ctx, w, writeOptions, func(tx pgx.Tx) error {
 		for _, run := range runs {
 			fence := connectors.OutputID{Job: job, Run: run, Number: retired}
 			if _, err := w.advance(ctx, tx, fence, fenceTimeout); err != nil {
@@ -131,7 +137,7 @@ func (s *Sink) Fence(ctx context.Context, job string, runs []string) error {
 			}
 		}
 		return nil
-	}))
+	})
 }
 
 // fenceEarlierOutputs supersedes a sink's outputs before id, in every run that has published.

@@ -147,13 +147,21 @@ func (s *Sink) identify(ctx context.Context, db *pgx.Conn, database string, id c
 	ids.incarnation = fmt.Sprintf("%s/%d", database, outputs)
 	var last uint64
 	if outputs != 0 {
-		err := db.QueryRow(ctx, "select coalesce(max(number), 0) from "+identifier(schema, outputsTable)+
-			" where job = $1 and run = $2 and sink = $3", id.Job, id.Run, id.Sink).Scan(&last)
-		if err != nil {
-			return now, fmt.Errorf("read %s: %w", outputsTable, err)
+		if last, err = lastOutput(ctx, db, schema, id); err != nil {
+			return now, err
 		}
 	}
 	now = ids.identity(recorded)
 	now.LastOutput = &last
 	return now, nil
+}
+
+// lastOutput returns the highest number that the outputsTable of a schema has for the sink of id.
+func lastOutput(ctx context.Context, db *pgx.Conn, schema string, id connectors.OutputID) (last uint64, err error) {
+	err = db.QueryRow(ctx, "select coalesce(max(number), 0) from "+identifier(schema, outputsTable)+
+		" where job = $1 and run = $2 and sink = $3", id.Job, id.Run, id.Sink).Scan(&last)
+	if err != nil {
+		return 0, fmt.Errorf("read %s: %w", outputsTable, err)
+	}
+	return last, nil
 }

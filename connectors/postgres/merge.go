@@ -24,9 +24,10 @@ type merge struct {
 	table   *destination
 	columns []boundColumn
 	key     []string
-	rows    int64 // number of rows in the output
-	deletes bool  // some staged rows are deletes
-	from    int64 // number of the first row after the last truncate; 0: there was no truncate
+	staging string // the temporary table, unless stage creates it
+	rows    int64  // number of rows in the output
+	deletes bool   // some staged rows are deletes
+	from    int64  // number of the first row after the last truncate; 0: there was no truncate
 }
 
 // sqlList formats each name, quoted, and joins the results.
@@ -40,7 +41,12 @@ func sqlList(format, separator string, names []string) string {
 
 func quoteList(names []string) string { return sqlList("%s", ", ", names) }
 
-func (m merge) staged() string { return tempTable("rows", m.table.sql(), m.columns) }
+func (m merge) staged() string {
+	if m.staging != "" {
+		return m.staging
+	}
+	return tempTable("rows", m.table.sql(), m.columns)
+}
 
 // stage returns the statement that creates the temporary table unless it exists.
 func (m merge) stage() string {

@@ -42,14 +42,21 @@ type Sink struct {
 
 	mu   sync.Mutex
 	idle []*writer // connections without a transaction
+
+	mirrorOnce sync.Once
+	mirror     *sinkPool
 }
 
 // Capabilities implements connectors.Sink.
 func (s *Sink) Capabilities() connectors.SinkCapabilities {
+	return sinkCapabilities(s.database().name(), s.Table, s.Key)
+}
+
+func sinkCapabilities(database, table string, key []string) connectors.SinkCapabilities {
 	return connectors.SinkCapabilities{
-		Location:      s.String(), // without the server, whose address may change
-		Key:           s.Key,
-		Truncates:     len(s.Key) > 0,
+		Location:      "postgres " + database + " " + table, // without the server, whose address may change
+		Key:           key,
+		Truncates:     len(key) > 0,
 		Ordered:       true, // the sink remembers only the number of the last output
 		Transactional: true,
 		Streams:       true,
@@ -62,7 +69,7 @@ func (s *Sink) database() database {
 }
 
 // String returns the identity, which has no password.
-func (s *Sink) String() string { return "postgres " + s.database().name() + " " + s.Table }
+func (s *Sink) String() string { return s.Capabilities().Location }
 
 // GoString keeps the password out of %#v.
 func (s *Sink) GoString() string { return s.String() }

@@ -1,0 +1,179 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/connectors"
+)
+
+// Check implements connectors.Checker. It creates a missing table, unless that has had rows of the run. The
+// identity has only the last output.
+func (m *mirrorSink) Check(ctx context.Context, req connectors.CheckRequest) (found connectors.Identity, err error) {
+	if err := m.checkNames(req.Schema); err != nil {
+		return found, err
+	}
+	var last uint64
+	err = m.with(ctx, m.pool.others, func(w *mirrorWriter) (err error) {
+		last, err = m.check(ctx, w, req)
+		return err
+	})
+	return connectors.Identity{LastOutput: &last}, err
+}
+
+var systemColumns = []string{"tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"}
+
+// checkNames refuses the names that a table of MySQL may have, but one of the sink cannot.
+func (m *mirrorSink) checkNames(rows *arrow.Schema) error {
+	if _, name := splitName(m.sink.Table); name == outputsTable {
+		return invalid("the table name %s is reserved: rename or exclude the table", name)
+	}
+	for _, f := range rows.Fields() {
+		switch {
+		case len(f.Name) > longestName:
+			return invalid("the name of column %q has over %d bytes: rename or exclude the column", f.Name, longestName)
+		case f.Name == numberColumn, slices.Contains(systemColumns, f.Name):
+			return invalid("the column name %s is reserved: rename or exclude the column", f.Name)
+		}
+	}
+	if wrong := m.sink.validate(rows); len(wrong) > 0 {
+		return invalid("%s", wrong[0])
+	}
+	return nil
+}
+
+func (m *mirrorSink) check(ctx context.Context, w *mirrorWriter, req connectors.CheckRequest) (last uint64, err error) {
+	if err := m.sink.checkWritable(ctx, w.Conn); err != nil {
+		return 0, err
+	}
+	if err := m.checkFeedback(ctx, w, req.Mirror); err != nil {
+		return 0, err
+	}
+	t, err := describe(ctx, w.Conn, w.table.schema+"."+w.table.name)
+	if err != nil {
+		return 0, err
+	}
+	if err := w.checkPrivileges(ctx, t); err != nil {
+		return 0, err
+	}
+	dryRun := connectors.IsDryRun(ctx)
+	if !dryRun {
+		if err := w.createPrerequisites(ctx, hasCaselessKey(req.Schema, m.sink.Key)); err != nil {
+			return 0, err
+		}
+	}
+	if err := w.layOut(ctx, req.Schema, m.sink.Key); err != nil {
+		return 0, err
+	}
+	if t == nil {
+		if isLost := req.Published && !req.Moved; !dryRun && !isLost {
+			_, err = w.createTable(ctx, m.sink.Key)
+		}
+		return 0, err
+	}
+	for _, wanted := range w.table.columns {
+		if stored := t.column(wanted.name); stored != nil && !stored.generated && stored.sqlType != wanted.sqlType {
+			if err := checkViews(ctx, w.Conn, t, wanted.name, wanted.sqlType); err != nil {
+				return 0, err
+			}
+		}
+	}
+	if outputs, err := w.oidOf(ctx, outputsTable); outputs == 0 || err != nil {
+		return 0, err
+	}
+	return lastOutput(ctx, w.Conn, w.table.schema, connectors.OutputID{Job: req.Job, Run: req.Run, Sink: req.Sink})
+}
+
+// checkPrivileges tests that the user may create the table, or alter it if t is not nil.
+func (w *mirrorWriter) checkPrivileges(ctx context.Context, t *table) error {
+	var mayCreateSchema, isTable, owns, mayRecord bool
+	var mayCreate *bool // nil if the schema is missing
+	err := w.QueryRow(ctx, `select has_database_privilege(current_database(), 'create'),
+			(select has_schema_privilege(oid, 'create') from pg_namespace where nspname = $1),
+			exists (select from pg_class where oid = to_regclass($2) and relkind in ('r', 'p')),
+			exists (select from pg_class where oid = to_regclass($2) and pg_has_role(relowner, 'usage')),
+			(select coalesce(bool_and(has_table_privilege(to_regclass($3), p)), true)
+				from unnest(array['select', 'insert', 'update']) p)`, w.table.schema, w.table.sql(), w.outputs()).
+		Scan(&mayCreateSchema, &mayCreate, &isTable, &owns, &mayRecord)
+	if err != nil {
+		return fmt.Errorf("read the privileges on table %s: %w", w.table.display(), err)
+	}
+	var f findings
+	user, schema := quoteIfNeeded(w.Config().User), quoteIfNeeded(w.table.schema)
+	switch {
+	case mayCreate == nil && !mayCreateSchema:
+		f.add("create schema "+schema+" authorization "+user, "schema %s does not exist", schema)
+	case mayCreate != nil && !*mayCreate:
+		f.add("grant create on schema "+schema+" to "+user, "user %s lacks permission to create tables in %s", user, schema)
+	}
+	switch {
+	case t != nil && !isTable:
+		f.add("", "%s is not a table: rename it, or exclude the table of the source", t.display())
+	case t != nil && !owns:
+		f.add("alter table "+t.display()+" owner to "+user, "user %s must own table %s to alter it", user, t.display())
+	}
+	if !mayRecord {
+		outputs := quoteIfNeeded(w.table.schema, outputsTable)
+		f.add("grant select, insert, update on "+outputs+" to "+user, "user %s lacks permission to write %s", user, outputs)
+	}
+	if !w.temporary {
+		f.add("grant temporary on database "+quoteIfNeeded(w.Config().Database)+" to "+user,
+			"user %s lacks permission to create temporary tables", user)
+	}
+	return f.err("")
+}
+
+// checkFeedback fails if the mirror would read the table, which could even be its own source. input may be nil.
+func (m *mirrorSink) checkFeedback(ctx context.Context, w *mirrorWriter, input *connectors.MirrorInput) error {
+	name := connectors.TableName{Schema: w.table.schema, Table: w.table.name}
+	if input == nil || !input.Matches(name) {
+		return nil
+	}
+	source, ok := input.Database.(interface{ database() database })
+	if !ok {
+		return nil
+	}
+	same, isKnown := m.pool.isSource.Load(m.sink.URL)
+	if !isKnown {
+		var err error
+		if same, err = hasLogOf(ctx, source.database(), w.Conn); err != nil {
+			return err
+		}
+		m.pool.isSource.Store(m.sink.URL, same)
+	}
+	if same.(bool) {
+		return invalid("the mirror would read its own destination, table %s: write to a schema or a database of its "+
+			"own, and keep that out of the mirror with tables or exclude", w.table.display())
+	}
+	return nil
+}
+
+// hasLogOf reports whether the changes of a destination reach a source. A copy of a server has the same
+// identifiers, and gets the changes only if it is a standby.
+func hasLogOf(ctx context.Context, source database, destination *pgx.Conn) (bool, error) {
+	origin, err := source.connect(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer origin.Close(ctx)
+	var servers [2]struct {
+		incarnation string
+		started     int64
+		isStandby   bool
+	}
+	for i, db := range []*pgx.Conn{origin, destination} {
+		s := &servers[i]
+		if s.incarnation, err = incarnationOf(ctx, db); err != nil {
+			return false, err
+		}
+		if err := db.QueryRow(ctx, "select "+startedAt+", pg_is_in_recovery()").Scan(&s.started, &s.isStandby); err != nil {
+			return false, fmt.Errorf("identify the server: %w", err)
+		}
+	}
+	from, to := servers[0], servers[1]
+	return from.incarnation == to.incarnation && (from.started == to.started || from.isStandby), nil
+}

@@ -1,0 +1,73 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"hash/fnv"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/connectors"
+)
+
+// marks record which run has filled a mirrored table, and which of its columns. The engine's record cannot
+// do that, because the sink creates tables and columns while it publishes.
+//
+// They are rows of outputsTable without a job and a run. The column sink has the name of the table, and
+// range has that of a column, or is empty for the table itself. The lower half of the number is a hash of the
+// run and of the table's OID. The upper half is the OID of outputsTable: a restore from a dump changes all
+// OIDs, and the marks then start over.
+type marks struct {
+	stored map[string]int64
+	own    int64 // the number for this run and table
+}
+
+func (w *mirrorWriter) readMarks(ctx context.Context, t *table, id connectors.OutputID) (marks, error) {
+	outputs, err := w.oidOf(ctx, outputsTable)
+	if err != nil {
+		return marks{}, err
+	}
+	h := fnv.New32a()
+	fmt.Fprintf(h, "%q %q %d", id.Job, id.Run, t.oid) // never fails
+	m := marks{stored: map[string]int64{}, own: int64(outputs)<<32 | int64(h.Sum32())}
+	rows, _ := w.Query(ctx, "select range, number from "+w.outputs()+" where job = '' and run = '' and sink = $1", t.name)
+	var column string
+	var number int64
+	_, err = pgx.ForEachRow(rows, []any{&column, &number}, func() error { // also returns the error of Query
+		m.stored[column] = number
+		return nil
+	})
+	return m, err
+}
+
+// check returns an error from connectors.Changed unless the table has the run's values in the wanted columns.
+func (m marks) check(t *table, wanted []targetColumn) error {
+	mark, isMarked := m.stored[""]
+	isRestored := isMarked && mark>>32 != m.own>>32
+	if mark != m.own && !isRestored {
+		return connectors.Changed(connectors.Replaced, "table "+t.display(), "it does not have the rows of this run")
+	}
+	for _, c := range wanted {
+		if m.stored[c.name] == mark && t.column(c.name) == nil {
+			return connectors.Changed(connectors.Dropped, fmt.Sprintf("column %q", c.name), "")
+		}
+	}
+	return nil
+}
+
+// writeMarks marks the table and the columns from layOut.
+func (w *mirrorWriter) writeMarks(ctx context.Context, m marks) error {
+	var unmarked []string
+	for _, c := range append([]targetColumn{{}}, w.table.columns...) {
+		if m.stored[c.name] != m.own {
+			unmarked = append(unmarked, c.name)
+		}
+	}
+	if unmarked == nil {
+		return nil
+	}
+	_, err := w.Exec(ctx, "insert into "+w.outputs()+` (job, run, sink, range, number)
+		select '', '', $1::text, unnest($2::text[]), $3::bigint
+		on conflict (job, run, sink, range) do update set number = excluded.number`, w.table.name, unmarked, m.own)
+	return err
+}

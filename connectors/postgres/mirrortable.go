@@ -1,0 +1,255 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
+)
+
+// layOut sets the definition in w.table to the one that a new table would have for the rows.
+func (w *mirrorWriter) layOut(ctx context.Context, rows *arrow.Schema, key []string) error {
+	d := &destination{tableName: w.table.tableName, indexes: [][]string{key}, utf8: w.utf8}
+	for _, f := range rows.Fields() {
+		if f.Name == connectors.OpColumn {
+			continue
+		}
+		c, err := w.columnFor(ctx, f.Type)
+		if err != nil {
+			return err
+		}
+		c.name, c.notNull = f.Name, slices.Contains(key, f.Name)
+		d.columns = append(d.columns, c)
+	}
+	w.table = d
+	return nil
+}
+
+// columnFor returns a column that holds all values of a type, whatever DDL the source runs. Enums and
+// composite types therefore become text, even if the destination has a type of that name.
+func (w *mirrorWriter) columnFor(ctx context.Context, t arrow.DataType) (targetColumn, error) {
+	element, brackets := t, ""
+	if list, ok := t.(*arrow.ListType); ok {
+		element, brackets = list.Elem(), "[]"
+	}
+	if name := userTypeName(element); name != "" && !types.IsEnum(element) {
+		if c, err := w.lookUpType(ctx, name+brackets); c.sqlType != "" || err != nil {
+			return c, err
+		}
+	}
+	name := typeFor(t)
+	c, err := w.lookUpType(ctx, name)
+	if strings.Contains(name, "(") {
+		c.sqlType = strings.ReplaceAll(name, ", ", ",")
+		c.baseType = c.sqlType
+	}
+	return c, err
+}
+
+// findPortableType describes a type of the server or of an extension. It leaves out those whose text has
+// another meaning in another database.
+const findPortableType = `
+select format_type(t.oid, -1), (select proname::text from pg_proc where oid = t.typoutput),
+	coalesce((select proname::text from pg_proc where oid = e.typoutput), ''), t.typdelim::text
+from pg_type t left join pg_type e on e.typarray = t.oid join pg_type b on b.oid = coalesce(e.oid, t.oid)
+where t.oid = to_regtype($1) and b.typtype in ('b', 'r', 'm') and b.typname !~ '^(reg|pg_|money$|aclitem$)'
+	and (b.typnamespace = 'pg_catalog'::regnamespace
+		or exists (select from pg_depend where classid = 'pg_type'::regclass and objid = b.oid and deptype = 'e'))`
+
+// lookUpType returns a column with the named type, without its modifier. If there is no such type, its sqlType
+// is empty. It must not be called in a transaction.
+func (w *mirrorWriter) lookUpType(ctx context.Context, name string) (c targetColumn, err error) {
+	if c, ok := w.types[name]; ok {
+		return c, nil
+	}
+	err = w.QueryRow(ctx, findPortableType, name).Scan(&c.sqlType, &c.output, &c.elementOutput, &c.delimiter)
+	switch {
+	// Before version 16, to_regtype fails for a name that is not valid SQL.
+	case errors.Is(err, pgx.ErrNoRows), permanent(err):
+		return targetColumn{}, nil
+	case err != nil:
+		return c, fmt.Errorf("look up the type %s: %w", name, err)
+	}
+	c.baseType = c.sqlType
+	w.types[name] = c
+	return c, nil
+}
+
+// hasCaselessKey reports whether the table needs citext. In a column of text, an update from ann to ANN would
+// leave both rows.
+func hasCaselessKey(rows *arrow.Schema, key []string) bool {
+	return slices.ContainsFunc(rows.Fields(), func(f arrow.Field) bool {
+		return slices.Contains(key, f.Name) && types.Is(leafType(f.Type), types.CIText)
+	})
+}
+
+func columnDefinitions(columns []targetColumn) string {
+	definitions := make([]string, len(columns))
+	for i, c := range columns {
+		definitions[i] = identifier(c.name) + " " + c.sqlType
+	}
+	return strings.Join(definitions, ", ")
+}
+
+// missingPrerequisites returns the statements that create the table's schema, its outputsTable and, if asked
+// for, the type citext.
+func (w *mirrorWriter) missingPrerequisites(ctx context.Context, citext bool) (sql []string, err error) {
+	var hasSchema, hasOutputs, hasCIText bool
+	// Unlike to_regclass, a query sees what another session has created while this one waited for a lock.
+	err = w.QueryRow(ctx, `select n.oid is not null,
+			exists (select from pg_class where relnamespace = n.oid and relname = $2), to_regtype('citext') is not null
+		from (select (select oid from pg_namespace where nspname = $1)) n(oid)`, w.table.schema, outputsTable).
+		Scan(&hasSchema, &hasOutputs, &hasCIText)
+	if !hasSchema {
+		sql = append(sql, "create schema "+quoteIfNeeded(w.table.schema))
+	}
+	if !hasOutputs {
+		sql = append(sql, createOutputs(w.table.schema))
+	}
+	if citext && !hasCIText {
+		sql = append(sql, "create extension if not exists citext")
+	}
+	return sql, err
+}
+
+// createPrerequisites runs the statements of missingPrerequisites.
+func (w *mirrorWriter) createPrerequisites(ctx context.Context, citext bool) error {
+	if missing, err := w.missingPrerequisites(ctx, citext); missing == nil || err != nil {
+		return err
+	}
+	return pgx.BeginTxFunc(ctx, w, writeOptions, func(tx pgx.Tx) error {
+		// Of two sessions that create the same object, one would fail.
+		if err := seizeLock(ctx, tx, lockName("", "", "", ""), lockTimeout); err != nil {
+			return err
+		}
+		missing, err := w.missingPrerequisites(ctx, citext)
+		if err != nil {
+			return err
+		}
+		return w.define(ctx, missing...)
+	})
+}
+
+// define runs DDL statements.
+func (w *mirrorWriter) define(ctx context.Context, statements ...string) error {
+	for _, sql := range statements {
+		_, err := w.Exec(ctx, sql)
+		switch code := sqlState(err); {
+		case err == nil:
+		case code == "", code == readOnlyTransaction, transient(err):
+			return fmt.Errorf("%s: %w", sql, err)
+		default:
+			return invalid("%w. Remove the cause, so that user %s can run this SQL:\n\n%s;\n", withDetail(err),
+				w.Config().User, sql)
+		}
+	}
+	return nil
+}
+
+// createTable creates the table with the columns from layOut, and returns its definition.
+func (w *mirrorWriter) createTable(ctx context.Context, key []string) (*table, error) {
+	err := w.define(ctx, fmt.Sprintf("create table if not exists %s (%s, primary key (%s))", w.table.display(),
+		columnDefinitions(w.table.columns), nameList(key)))
+	if err != nil {
+		return nil, err
+	}
+	t, err := describe(ctx, w.Conn, w.table.schema+"."+w.table.name)
+	if t == nil && err == nil {
+		err = invalid("the name %s is taken by something other than a table: rename that, or exclude the table",
+			w.table.display())
+	}
+	return t, err
+}
+
+// alter gives a table the columns from layOut, and a key. If replaces is set, the table has no rows, so its
+// columns get exactly those types. If it is not set and must be, the error is from connectors.Changed.
+func (w *mirrorWriter) alter(ctx context.Context, t *table, key []string, replaces bool) error {
+	var actions []string
+	hasKey := hasIndexOn([][]string{t.primary}, key)
+	switch {
+	case !replaces && !hasIndexOn(t.unique, key):
+		return mirroring.ErrNewKey
+	case replaces && !hasKey:
+		var names []string
+		err := w.QueryRow(ctx, `select array(select conname::text from pg_constraint
+			where conrelid = $1::bigint::oid and contype = 'p')`, int64(t.oid)).Scan(&names)
+		if err != nil {
+			return err
+		}
+		for _, name := range names {
+			actions = append(actions, "drop constraint "+quoteIfNeeded(name))
+		}
+	}
+	for _, c := range t.columns {
+		isInKey := slices.Contains(key, c.name) || (!replaces && slices.Contains(t.primary, c.name))
+		if c.notNull && !c.hasDefault && !isInKey {
+			actions = append(actions, "alter column "+quoteIfNeeded(c.name)+" drop not null")
+		}
+	}
+	for _, wanted := range w.table.columns {
+		action, err := columnAction(t.column(wanted.name), wanted, replaces)
+		if err != nil {
+			return err
+		}
+		if action != "" {
+			actions = append(actions, action)
+		}
+	}
+	if replaces && !hasKey {
+		actions = append(actions, "add primary key ("+nameList(key)+")")
+	}
+	if actions == nil {
+		return nil
+	}
+	return w.define(ctx, "alter table "+t.display()+" "+strings.Join(actions, ", "))
+}
+
+// columnAction returns the action of ALTER TABLE after which a stored column, which may be nil, holds the values
+// of the wanted one. It returns "" if there is nothing to do.
+func columnAction(stored *column, wanted targetColumn, replaces bool) (string, error) {
+	name := quoteIfNeeded(wanted.name)
+	switch {
+	case stored == nil:
+		return "add column " + name + " " + wanted.sqlType, nil
+	case stored.sqlType == wanted.sqlType, stored.generated:
+		return "", nil
+	case replaces:
+		return "alter column " + name + " type " + wanted.sqlType + " using null", nil
+	case holdsType(wanted.sqlType, stored.sqlType):
+		return "alter column " + name + " type " + wanted.sqlType, nil
+	case holdsType(stored.sqlType, wanted.sqlType):
+		return "", nil
+	}
+	return "", connectors.Changed(connectors.Retyped, fmt.Sprintf("column %q", wanted.name),
+		fmt.Sprintf("%s cannot be converted to %s without a new copy", stored.sqlType, wanted.sqlType))
+}
+
+// holdsType reports whether all values of one SQL type stay the same in another.
+func holdsType(wide, narrow string) bool {
+	wideElement, isWideArray := strings.CutSuffix(wide, "[]")
+	narrowElement, isNarrowArray := strings.CutSuffix(narrow, "[]")
+	if isWideArray && isNarrowArray {
+		return holdsType(wideElement, narrowElement)
+	}
+	digits, scale := digitsOf(narrow)
+	wideDigits, wideScale := digitsOf(wide)
+	switch wide {
+	case "text", "citext":
+		return narrow == "text" || narrow == "citext" || (strings.HasPrefix(narrow, "character varying") && !isNarrowArray)
+	case "double precision":
+		return narrow == "real"
+	case "numeric":
+		return digits+scale > 0
+	case "smallint", "integer", "bigint": // a numeric with as many digits has larger values
+		return digits > 0 && scale == 0 && digits < wideDigits
+	}
+	return digits+scale > 0 && scale == wideScale && digits <= wideDigits
+}
