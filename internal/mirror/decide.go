@@ -45,6 +45,15 @@ type Table struct {
 	// Unclaimed means that the mirror has not written to the destination yet. The caller must find out
 	// whether it may, and call SetAside if not.
 	Unclaimed bool
+
+	mirror string
+}
+
+// SinkNode returns the sink of an active table, without a place in a plan.
+func (t *Table) SinkNode() *plan.Node {
+	spec := &plan.MirrorSpec{Name: t.mirror, Role: plan.MirrorCopy, Schema: t.Schema, Table: t.Table,
+		Definition: t.Definition, Copies: t.Copies, Listing: t.Listing}
+	return &plan.Node{Name: t.Sink, Kind: plan.KindSink, Sink: &plan.SinkSpec{Identity: t.Destination}, Mirror: spec, Impl: t.To}
 }
 
 // SetAside withdraws a table whose destination is unclaimed.
@@ -86,7 +95,7 @@ func (m *Mirror) Decide(f Facts) []Table {
 // decideTable compares a listed table with its entry in the committed plan.
 func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.ListedTable,
 	predecessors []plan.MirrorTable) Table {
-	t := Table{MirrorTable: was}
+	t := Table{MirrorTable: was, mirror: m.Name}
 	t.Dropped, t.Problem = false, listed.Problem
 	if t.Problem != "" {
 		return t
@@ -184,7 +193,7 @@ func (m *Mirror) resolveCollisions(tables []Table, taken map[string]string) {
 // false if their destinations have changed.
 func (m *Mirror) Keep(earlier plan.Mirror) (tables []Table, ok bool) {
 	for _, was := range earlier.Tables {
-		t := Table{MirrorTable: was}
+		t := Table{MirrorTable: was, mirror: m.Name}
 		if t.Active() {
 			t.To = m.sinkOf(was)
 			if t.To.Capabilities().Location != t.Destination {
@@ -212,14 +221,11 @@ func (m *Mirror) Expand(nodes []*plan.Node, tables []Table, at string) []*plan.N
 		if !t.Active() {
 			continue
 		}
-		spec := &plan.MirrorSpec{Name: m.Name, Role: plan.MirrorCopy, Schema: t.Schema, Table: t.Table,
-			Definition: t.Definition, Copies: t.Copies, Listing: t.Listing}
-		from, id := m.SourceOf(t.MirrorTable, plan.MirrorCopy), len(nodes)
-		source := &plan.SourceSpec{Identity: from.Capabilities().Location, Capture: &plan.CaptureSpec{Key: t.Key}}
-		nodes = append(nodes,
-			&plan.Node{ID: id, Name: t.Source, Kind: plan.KindSource, Source: source, Mirror: spec, At: at, Impl: from},
-			&plan.Node{ID: id + 1, Name: t.Sink, Kind: plan.KindSink, Inputs: []int{id},
-				Sink: &plan.SinkSpec{Identity: t.Destination}, Mirror: spec, At: at, Impl: t.To})
+		from, sink := m.SourceOf(t.MirrorTable, plan.MirrorCopy), t.SinkNode()
+		source := &plan.Node{ID: len(nodes), Name: t.Source, Kind: plan.KindSource, Mirror: sink.Mirror, At: at, Impl: from}
+		source.Source = &plan.SourceSpec{Identity: from.Capabilities().Location, Capture: &plan.CaptureSpec{Key: t.Key}}
+		sink.ID, sink.Inputs, sink.At = source.ID+1, []int{source.ID}, at
+		nodes = append(nodes, source, sink)
 	}
 	return nodes
 }

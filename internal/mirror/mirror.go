@@ -61,6 +61,11 @@ func (m *Mirror) Matches(name connectors.TableName) bool {
 	return (len(m.tables) == 0 || slices.ContainsFunc(m.tables, matches)) && !slices.ContainsFunc(m.exclude, matches)
 }
 
+// Input describes what the mirror reads, for the checks of its sinks.
+func (m *Mirror) Input() *connectors.MirrorInput {
+	return &connectors.MirrorInput{Database: m.From, Matches: m.Matches}
+}
+
 // Capabilities implements connectors.Source.
 func (m *Mirror) Capabilities() connectors.SourceCapabilities {
 	return connectors.SourceCapabilities{Location: m.From.Location(), DiscoverEvery: m.every}

@@ -36,19 +36,23 @@ func forEach(n int, do func(i int) error) error {
 }
 
 // checkTable calls Check for the sink of a mirrored table, without any record of its destination.
-func checkTable(ctx context.Context, env *Env, run, name string, sink any, columns *arrow.Schema) (connectors.Identity, error) {
-	checker, ok := sink.(connectors.Checker)
+func checkTable(ctx context.Context, env *Env, run string, sink *plan.Node) (connectors.Identity, error) {
+	checker, ok := sink.Impl.(connectors.Checker)
 	if !ok {
 		return connectors.Identity{}, nil
 	}
 	op := arrow.Field{Name: connectors.OpColumn, Type: arrow.BinaryTypes.String}
-	rows := arrow.NewSchema(append(columns.Fields(), op), nil)
-	return checker.Check(ctx, connectors.CheckRequest{Env: env.ForConnectors(run), Sink: name, Schema: rows})
+	return checker.Check(ctx, connectors.CheckRequest{
+		Env:    env.ForConnectors(run),
+		Sink:   sink.Name,
+		Schema: arrow.NewSchema(append(sink.Mirror.Listing.Columns.Fields(), op), nil),
+		Mirror: env.Job.Outline.Node(sink.Mirror.Name).Impl.(*mirror.Mirror).Input(),
+	})
 }
 
 // try checks the destination of an active table without changing it.
 func (p *mirrorPlanner) try(ctx context.Context, t *mirror.Table) error {
-	_, err := checkTable(dryrun.With(ctx, nil), p.env, p.last.GetRun(), t.Sink, t.To, t.Listing.Columns)
+	_, err := checkTable(dryrun.With(ctx, nil), p.env, p.last.GetRun(), t.SinkNode())
 	return err
 }
 
@@ -119,7 +123,7 @@ func (p *mirrorPlanner) examine(ctx context.Context, t *mirror.Table, isNamed bo
 				v.refused[0].Job))
 		}
 	}
-	empty, err := isEmpty(ctx, &plan.Node{Name: t.Sink, Impl: t.To})
+	empty, err := isEmpty(ctx, t.SinkNode())
 	mayReplace := isNamed || p.flags.Fresh || p.flags.Existing == ReplaceExisting
 	if err == nil && !empty && !mayReplace {
 		remedy := "--resnapshot " + t.Source
@@ -164,7 +168,7 @@ func (a *applier) claimTables(ctx context.Context) error {
 	c.isNew = true
 	err := forEach(len(sinks), func(i int) error {
 		n := sinks[i]
-		found, err := checkTable(ctx, a.env, a.d.Manifest.Run, n.Name, n.Impl, n.Mirror.Listing.Columns)
+		found, err := checkTable(ctx, a.env, a.d.Manifest.Run, n)
 		if owned, ok := n.Impl.(connectors.OwnedSink); ok && err == nil {
 			err = c.acquire(ctx, a.env, destination{n.Name, owned})
 		}

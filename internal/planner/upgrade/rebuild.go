@@ -29,7 +29,7 @@ func (d *decider) planRebuild() {
 	for before := -1; len(d.rebuilt) > before; {
 		before = len(d.rebuilt)
 		for _, n := range d.now.Plan.Nodes {
-			if !n.IsResult() || (!d.rebuilds(n) && d.continues(n)) {
+			if !n.IsResult() || n.IsMirrored() || (!d.rebuilds(n) && d.continues(n)) {
 				continue
 			}
 			for _, source := range d.inputsToRebuild(n) {
