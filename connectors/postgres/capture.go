@@ -47,7 +47,18 @@ type capture struct {
 	build   *batch.Builder
 	changes connectors.Changes // of the rows in build
 	bad     []connectors.BadRecord
+	block   block // rows of the copy, which take the place of those in build
 }
+
+// decoder measures the rows that it appends to captures.
+type decoder struct {
+	lsn         lsn // as in position
+	rows, bytes int // decoded and not yet delivered
+	maxRows     int
+	pace        connectors.Pace
+}
+
+func (d *decoder) full() bool { return d.rows >= d.pace.Limit(d.maxRows) || d.bytes >= maxChunkBytes }
 
 func newCapture(table connectors.CapturedTable, job string) *capture {
 	source := table.Source.(interface{ options() Source }).options().inJob(job)
@@ -66,10 +77,26 @@ func newCapture(table connectors.CapturedTable, job string) *capture {
 	return t
 }
 
+// fork returns a capture that decodes the rows of a copy independently of t.
+func (t *capture) fork() *capture {
+	f := &capture{CapturedTable: t.CapturedTable, source: t.source, columns: t.columns, types: t.types,
+		build: batch.NewBuilder(t.Schema)}
+	f.define(t.at.Table, t.catalog)
+	// The server computes the generated columns, so their inputs, which may be excluded, are not needed.
+	layout := slices.Clone(t.columns)
+	for _, name := range t.at.Table.Key {
+		if !slices.Contains(layout, name) {
+			layout = append(layout, name)
+		}
+	}
+	f.setLayout(layout)
+	return f
+}
+
 // define adopts a definition of the table.
 func (t *capture) define(d *definition, c *catalog) {
 	c.keepExpressions(t.catalog)
-	t.at.Table, t.catalog, t.order, t.parsers = d, c, orderOf(d), nil
+	t.at.Table, t.catalog, t.order, t.parsers = d, c, orderOf(d, t.source.takesUpserts()), nil
 	for i, name := range t.columns {
 		t.parsers = append(t.parsers, d.column(name).parser(t.types[i]))
 	}
@@ -103,15 +130,15 @@ func (t *capture) keyOf(row *tuple) (key []string) {
 	return key
 }
 
-// copied reports whether the snapshot has passed a row's key.
+// copied reports whether the snapshot may have passed a row's key.
 func (t *capture) copied(row *tuple) bool {
-	return t.at.hasAllRows() || t.order.compare(t.keyOf(row), t.at.After) <= 0
+	return t.at.hasAllRows() || !t.order.comparable() || t.order.compare(t.keyOf(row), t.at.After) <= 0
 }
 
 // appendRow decodes and appends a row. A value may not fit its Arrow type, such as NaN in a decimal.
 // Unless the job keeps such rows, the row then becomes a dead letter. It must be absent from the
 // results, so an update turns into a delete.
-func (f *feed) appendRow(t *capture, op string, row *tuple) {
+func (d *decoder) appendRow(t *capture, op string, row *tuple) {
 	rows := t.changes.Len()
 	var gaps connectors.Gaps
 	for c, at := range t.columnAt {
@@ -120,7 +147,7 @@ func (f *feed) appendRow(t *capture, op string, row *tuple) {
 			continue
 		}
 		value := row.values[at]
-		f.bytes += len(value)
+		d.bytes += len(value)
 		switch {
 		case row.kinds[at] == textValue && t.parsers[c].append(t.build, c, t.types[c], value):
 		case row.kinds[at] == unchangedValue && op == connectors.OpUpdate:
@@ -140,16 +167,16 @@ func (f *feed) appendRow(t *capture, op string, row *tuple) {
 			t.build.Truncate(rows)
 			if op != connectors.OpDelete {
 				reason, remedy := t.explain(c, row)
-				f.reject(t, row, t.columns[c], reason, remedy)
+				d.reject(t, row, t.columns[c], reason, remedy)
 			}
 			if op == connectors.OpUpdate {
-				f.appendRow(t, connectors.OpDelete, row)
+				d.appendRow(t, connectors.OpDelete, row)
 			}
 			return
 		}
 	}
 	t.changes.Add(op, gaps)
-	f.rows++
+	d.rows++
 }
 
 // correctRow is the remedy for any bad row.
@@ -174,7 +201,7 @@ func (t *capture) explain(c int, row *tuple) (reason, remedy string) {
 }
 
 // reject records a row as a bad record.
-func (f *feed) reject(t *capture, row *tuple, column, reason, remedy string) {
+func (d *decoder) reject(t *capture, row *tuple, column, reason, remedy string) {
 	values := row.values
 	if t.source.mirror != nil { // the row may have excluded columns
 		values = nil
@@ -187,13 +214,13 @@ func (f *feed) reject(t *capture, row *tuple, column, reason, remedy string) {
 	raw := bytes.Join(values, []byte{'\t'})
 	t.bad = append(t.bad, connectors.BadRecord{
 		Raw:      raw[:min(len(raw), 64<<10)],
-		Position: "LSN " + f.lsn.String(),
+		Position: "LSN " + d.lsn.String(),
 		Reason:   reason,
 		Column:   column,
 		Remedy:   remedy,
 		Context:  t.save(row),
 	})
-	f.rows, f.bytes = f.rows+1, f.bytes+len(raw)
+	d.rows, d.bytes = d.rows+1, d.bytes+len(raw)
 }
 
 // savedValue is a value of a rejected insert, as its dead letter stores it.
@@ -250,7 +277,8 @@ func (Source) Redecode(_ context.Context, req connectors.OpenRequest) (
 // discard drops the decoded rows.
 func (t *capture) discard() {
 	t.build.Truncate(0)
-	t.changes, t.bad, t.generator.waiting = connectors.Changes{}, nil, nil
+	t.block.release()
+	t.changes, t.bad, t.generator.waiting, t.block = connectors.Changes{}, nil, nil, block{}
 }
 
 // done returns connectors.Chunk.Done.
@@ -268,7 +296,18 @@ func (t *capture) done() float64 {
 
 // chunk removes the decoded rows and returns them with the position, of which shared is the encoded part.
 func (t *capture) chunk(shared string) connectors.Chunk {
-	c := connectors.Chunk{Bad: t.bad, After: t.encoder.encode(&t.at, shared), Unordered: t.at.Copying, Done: t.done()}
+	c := t.block.Chunk
+	if t.block.rows == 0 {
+		c = t.takeRows()
+	}
+	t.block = block{}
+	c.After, c.Unordered, c.Done = t.encoder.encode(&t.at, shared), t.at.Copying, t.done()
+	return c
+}
+
+// takeRows removes the decoded rows and returns them.
+func (t *capture) takeRows() connectors.Chunk {
+	c := connectors.Chunk{Bad: t.bad}
 	t.bad = nil
 	if rows := t.changes.Len(); rows > 0 {
 		if !t.source.InsertsOnly {

@@ -155,10 +155,7 @@ func (r *sampleReader) Read(context.Context) (connectors.Chunk, error) {
 			r.rows = nil
 			break
 		}
-		row.reset()
-		for _, v := range r.rows.Values() {
-			row.addNullable(v)
-		}
+		row.setNullable(r.rows.Values())
 		f.appendRow(t, connectors.OpInsert, &row)
 	}
 	return t.chunk(t.at.encodeShared()), nil

@@ -39,8 +39,6 @@ type feed struct {
 	job     string
 	slot    string
 	process string
-	maxRows int
-	pace    connectors.Pace
 	log     *slog.Logger
 	tables  []*capture
 
@@ -60,21 +58,20 @@ type feed struct {
 	queries     *pgx.Conn                     // for queries
 	stream      *pgconn.PgConn                // for the log; nil while it is not being read
 
-	lsn, until  lsn       // as in position
-	history     history   // likewise
-	replay      *replay   // nil once the stream has reached lsn
-	since       time.Time // commit time of the last transaction
-	rows, bytes int       // decoded and not yet delivered
-	partial     bool      // the last delivery ended inside a transaction
-	flushed     time.Time // when positions were last delivered
+	decoder
+	until   lsn       // as in position
+	history history   // likewise
+	replay  *replay   // nil once the stream has reached lsn
+	since   time.Time // commit time of the last transaction
+	partial bool      // the last delivery ended inside a transaction
+	flushed time.Time // when positions were last delivered
 }
 
 func newFeed(req connectors.LogRequest) *feed {
 	tables := req.Tables
 	f := &feed{
 		job:     req.Job,
-		maxRows: cmp.Or(req.MaxRows, defaultRows),
-		pace:    req.Pace,
+		decoder: decoder{maxRows: cmp.Or(req.MaxRows, defaultRows), pace: req.Pace},
 		log:     cmp.Or(req.Log, slog.New(slog.DiscardHandler)),
 		out:     make(chan delivery, queueDepth),
 		wake:    func() {},
@@ -96,6 +93,11 @@ func newFeed(req connectors.LogRequest) *feed {
 func (f *feed) run(ctx context.Context) {
 	defer f.wake()
 	defer close(f.out)
+	defer func() {
+		for _, t := range f.tables {
+			t.discard()
+		}
+	}()
 	for backoff := time.Duration(0); f.err == nil; {
 		err := markTransient(f.session(ctx))
 		f.end.Store(0)
@@ -223,8 +225,6 @@ func (f *feed) publications(following bool) (names []string) {
 	}
 	return names
 }
-
-func (f *feed) full() bool { return f.rows >= f.pace.Limit(f.maxRows) || f.bytes >= maxChunkBytes }
 
 // flush delivers the decoded rows with the positions after them.
 func (f *feed) flush(ctx context.Context) error {

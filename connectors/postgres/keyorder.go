@@ -3,20 +3,33 @@ package postgres
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// keyOrder is the order in which a table is copied. The server and this package must agree on it in
-// any collation and encoding. Integers and UUIDs have their natural order, so that the copy can use
-// the index. Other values are ordered by the UTF-8 bytes of their text.
-type keyOrder []*sourceColumn
+// keyOrder is the order in which a table is copied.
+//
+// During a copy, the log must skip the rows that it has not reached. The server and this package must then
+// agree on the order, in any collation and encoding. Integers and UUIDs have their natural order, so that the
+// copy can use the index. Other values are ordered by the UTF-8 bytes of their text, which takes a sort.
+//
+// A destination that takes upserts can get all changes instead, so its copy has the order of the index.
+type keyOrder []keyColumn
 
-func orderOf(d *definition) (order keyOrder) {
+type keyColumn struct {
+	*sourceColumn
+	natural bool // it has the order of its type
+}
+
+func orderOf(d *definition, upserts bool) (order keyOrder) {
 	for _, name := range d.Key {
-		order = append(order, d.column(name))
+		c := d.column(name)
+		// The operators of other types may be missing from the search path, or need a cast.
+		hasOperators := (builtinTypes[c.Base] != nil && !c.Nondeterministic) || (c.Kind == enumKind && c.Type == c.Base)
+		order = append(order, keyColumn{c, c.hasKnownOrder() || (upserts && hasOperators)})
 	}
 	return order
 }
@@ -25,9 +38,24 @@ func (c *sourceColumn) isInteger() bool {
 	return c.Base == pgtype.Int2OID || c.Base == pgtype.Int4OID || c.Base == pgtype.Int8OID
 }
 
+func (c *sourceColumn) hasKnownOrder() bool { return c.isInteger() || c.Base == pgtype.UUIDOID }
+
+// comparable reports whether compare agrees with the server.
+func (o keyOrder) comparable() bool {
+	return !slices.ContainsFunc(o, func(c keyColumn) bool { return c.natural && !c.hasKnownOrder() })
+}
+
+// indexed returns the leading columns that have the order of the key's index.
+func (o keyOrder) indexed() keyOrder {
+	if i := slices.IndexFunc(o, func(c keyColumn) bool { return !c.natural }); i >= 0 {
+		return o[:i]
+	}
+	return o
+}
+
 // sortKey returns the expression by which the server orders a value of the column.
-func (c *sourceColumn) sortKey(value string) string {
-	if c.isInteger() || c.Base == pgtype.UUIDOID {
+func (c keyColumn) sortKey(value string) string {
+	if c.natural {
 		return value
 	}
 	return "convert_to(concat(" + value + "), 'UTF8')" // unlike a cast to text, concat formats as the log does
@@ -42,13 +70,13 @@ func (o keyOrder) columns() string {
 	return strings.Join(out, ", ")
 }
 
-// after returns a predicate for the rows that follow a key.
-func (o keyOrder) after(key []string) string {
+// predicate returns a condition that compares the rows with a key, which may have further columns.
+func (o keyOrder) predicate(operator string, key []string) string {
 	out := make([]string, len(o))
 	for i, c := range o {
 		out[i] = c.sortKey(literal(key[i]))
 	}
-	return fmt.Sprintf("(%s) > (%s)", o.columns(), strings.Join(out, ", "))
+	return fmt.Sprintf("(%s) %s (%s)", o.columns(), operator, strings.Join(out, ", "))
 }
 
 func literal(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }

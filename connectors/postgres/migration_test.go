@@ -59,7 +59,7 @@ var migrations = map[string]struct {
 	"dropped and added":   {users, "alter table users drop name\nalter table users add name varchar(10)", copied},
 	"added twice": {users, "alter table users add a int; update users set a = 1; alter table users drop a; " +
 		"alter table users add a int", copied},
-	"swapped with excluded": {users, swap + "update users set n = 0", copied},
+	"swapped with excluded": {users, swap + "update users set n = 0; alter table users rename password to title", copied},
 	"swapped and back":      {users, swap + "update users set n = 0; " + swap, copied},
 	"excluded renamed":      {users, "alter table users rename password to hash", copiedIfSeen},
 	"label renamed":         {users, "alter type mood rename value 'fine' to 'good'", copied},

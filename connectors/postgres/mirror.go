@@ -62,6 +62,10 @@ func (s Source) inJob(job string) Source {
 	return s
 }
 
+// takesUpserts reports whether the source merely feeds a destination, which accepts changes of rows that
+// it does not have yet.
+func (s Source) takesUpserts() bool { return s.mirror != nil && !s.mirror.Queried }
+
 // Tables implements connectors.Database.
 func (d Database) Tables(ctx context.Context, req connectors.TablesRequest) ([]connectors.ListedTable, error) {
 	tables, err := d.tables(ctx, req)

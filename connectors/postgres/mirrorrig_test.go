@@ -24,16 +24,15 @@ import (
 const secret = "hunter2"
 
 // mirrorRig lists and reads the tables of a Database as the engine does, and applies their changes to maps.
-// It never requests a snapshot by itself.
+// It requests a snapshot only for a table that it has set aside. A column named password is excluded, and
+// stays so under any name.
 type mirrorRig struct {
 	*servertest.Database
 	t       testing.TB
 	source  Database
 	maxRows int
-	// exclude has the names of the columns that are excluded from a table when it is first listed. They stay
-	// excluded under any name.
-	exclude []string
 
+	others  []*replica // further sources of the reader, whose plan never changes
 	listed  bool
 	tables  []*replica // those of the plan
 	known   map[connectors.TableName]*replica
@@ -57,7 +56,7 @@ func newMirrorRig(t testing.TB, server *servertest.Postgres, setup ...string) *m
 	db := server.Database(t)
 	db.Exec(setup...)
 	m := &mirrorRig{Database: db, t: t, source: Database{URL: db.URL, Create: true}, maxRows: 100,
-		exclude: []string{"password"}, known: map[connectors.TableName]*replica{}}
+		known: map[connectors.TableName]*replica{}}
 	t.Cleanup(func() {
 		m.stop()
 		db.DropSlots()
@@ -95,7 +94,7 @@ func (m *mirrorRig) plan() {
 		var fields []arrow.Field
 		for _, f := range l.Schema.Fields() {
 			id, _ := identity.IDOf(f.Name)
-			if r.excluded[id] || (slices.Contains(m.exclude, f.Name) && r.Source == nil) {
+			if r.excluded[id] || f.Name == "password" {
 				r.excluded[id], table.Excluded = true, append(table.Excluded, f.Name)
 			} else {
 				fields = append(fields, f)
@@ -114,6 +113,7 @@ func (m *mirrorRig) plan() {
 			Schema: schema, Described: connectors.KeepAnnotations(schema, l.Schema), Position: r.Position, Isolated: true}
 		m.tables = append(m.tables, r)
 	}
+	m.tables = append(m.tables, m.others...)
 }
 
 // start opens a reader with a new plan, unless there are no tables.
@@ -230,7 +230,7 @@ func (m *mirrorRig) apply(r *replica, c connectors.Chunk) {
 	}
 }
 
-func (r *replica) copying() bool { return r.Source.Capabilities().Capture.Copying(r.Position) }
+func (r *replica) copying() bool { return isCopying(r.Position) }
 
 func cells(row map[string]string, columns []string) string {
 	var out []string
@@ -278,7 +278,7 @@ func (m *mirrorRig) expect() {
 		if d := m.diff(r); d != "" {
 			m.t.Fatalf("table %s (-want +got):\n%.3000s", r.Name, d)
 		}
-		if r.copying() || r.done != 1 {
+		if r.copying() || (r.Isolated && r.done != 1) {
 			m.t.Fatalf("table %s is complete, but its progress is %v at %s", r.Name, r.done, r.Position)
 		}
 	}

@@ -150,6 +150,18 @@ func (t *tuple) addNullable(value []byte) {
 	}
 }
 
+// setNullable makes the tuple a row of a query result. It aliases the values.
+func (t *tuple) setNullable(values [][]byte) {
+	t.kinds, t.values = t.kinds[:0], values
+	for _, v := range values {
+		kind := byte(textValue)
+		if v == nil {
+			kind = nullValue
+		}
+		t.kinds = append(t.kinds, kind)
+	}
+}
+
 // change is an insert, an update or a delete.
 type change struct {
 	relation uint32

@@ -97,10 +97,11 @@ func (f *feed) prepareConnection(ctx context.Context, conn *pgconn.PgConn) error
 		return fmt.Errorf("set up a connection to %s: %w", f.db, err)
 	case row[1] != "t":
 		return f.poolerError("it ignores the session's settings")
-	case f.server.Started != "" && row[0] != f.server.Started:
+	case f.server.Started == "":
+		f.server.Started = row[0]
+	case row[0] != f.server.Started:
 		return fmt.Errorf("the connections to %s reach different servers: use the address of one server", f.db)
 	}
-	f.server.Started = row[0]
 	return nil
 }
 

@@ -13,13 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// A copy that delays complete tables takes turns with the log. Each turn needs a new snapshot, and perhaps
-// a sort of the table, so it lasts several times as long as it took to get the first row.
-const (
-	minTurn     = 2 * time.Second
-	turnFactor  = 4
-	minPatience = time.Second
-)
+// minPatience is how long the log first waits for a snapshot; see awaitSnapshot.
+const minPatience = time.Second
 
 // snapshot copies the rows that are still to be copied, and leaves all tables at the snapshot's
 // LSN.
@@ -40,7 +35,7 @@ func (f *feed) snapshot(ctx context.Context) error {
 	begin := f.beginSnapshot
 	var turn *copyTurn
 	if f.delaysTables() {
-		begin, turn = f.awaitSnapshot, &copyTurn{began: wall.Now()}
+		begin, turn = f.awaitSnapshot, &copyTurn{began: wall.Now(), least: minTurn}
 	}
 	db, err := f.connect(ctx)
 	if err != nil {
@@ -66,33 +61,10 @@ func (f *feed) snapshot(ctx context.Context) error {
 	if err := f.verify(ctx, db, fresh); err != nil {
 		return err
 	}
-	for _, t := range tables {
-		if err := f.copyTable(ctx, db, t, turn); err != nil {
-			return err
-		}
+	if err := f.copyTables(ctx, db, tables, turn); err != nil {
+		return err
 	}
 	return f.flush(ctx)
-}
-
-// delaysTables reports whether the copy holds up changes that the job could show.
-func (f *feed) delaysTables() bool {
-	hasAllRows := func(t *capture) bool { return t.at.hasAllRows() }
-	return slices.ContainsFunc(f.tables, hasAllRows) && !slices.ContainsFunc(f.tables, (*capture).copiesAtomically)
-}
-
-// copyTurn limits the time for which a copy keeps the log waiting. A nil turn never ends.
-type copyTurn struct{ began, ends time.Time }
-
-// isOver is called after each chunk of the copy.
-func (t *copyTurn) isOver() bool {
-	if t == nil {
-		return false
-	}
-	now := wall.Now()
-	if t.ends.IsZero() {
-		t.ends = now.Add(max(minTurn, turnFactor*now.Sub(t.began)))
-	}
-	return now.After(t.ends)
 }
 
 // awaitSnapshot is beginSnapshot for a copy that delays other tables. If open transactions keep the snapshot
@@ -151,7 +123,7 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 		if t.at.follows() {
 			continue
 		}
-		t.at.Table = nil
+		t.at.Table, t.at.Copied = nil, 0
 		if t.source.mirror != nil {
 			mirrored = append(mirrored, t)
 			continue
@@ -222,106 +194,5 @@ func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary bool) 
 	if err := at.UnmarshalText([]byte(row[1])); err != nil {
 		return 0, errMessage
 	}
-	_, err = db.PgConn().Exec(ctx, "begin isolation level repeatable read read only; set transaction snapshot "+
-		literal(row[2])).ReadAll()
-	return at, err
-}
-
-// copyTable copies the rest of a table in the order of its key, as the transaction of db sees it.
-func (f *feed) copyTable(ctx context.Context, db *pgx.Conn, t *capture, turn *copyTurn) error {
-	wanted := t.source.mirrors() || (!t.source.ChangesOnly && (!t.at.Resync || t.at.follows()))
-	if wanted {
-		if err := lockTable(ctx, db, t); err != nil {
-			return err
-		}
-	}
-	if t.at.Truncate {
-		if err := f.truncate(ctx, t, func() { t.at.Truncate = false }); err != nil {
-			return err
-		}
-	}
-	if wanted {
-		if err := f.copyRows(ctx, db, t, turn); isRedefined(err) {
-			return retry("copy table %s: %v", t.source.Table, err)
-		} else if err != nil {
-			return fmt.Errorf("copy table %s: %w", t.source.Table, err)
-		}
-		if _, err := db.Exec(ctx, "rollback to copy; release copy"); err != nil { // which releases the lock
-			return err
-		}
-	}
-	t.at, t.postponed = position{Table: t.at.Table}, postponement{}
-	return nil
-}
-
-// lockTable blocks DDL on a table until the transaction ends. DDL is not MVCC-safe: a table that
-// was rewritten or replaced between the snapshot and the lock looks empty, and the copy must start
-// over.
-func lockTable(ctx context.Context, db *pgx.Conn, t *capture) error {
-	sql, table := t.catalog.table.sql(), t.source.Table
-	var stale bool
-	_, err := db.Exec(ctx, "savepoint copy; lock table "+sql+" in access share mode")
-	if err == nil {
-		err = db.QueryRow(ctx, `
-			select bool_or(c.relfilenode is distinct from coalesce(pg_relation_filenode(t.relid), 0))
-			from (select relid from pg_partition_tree($1::regclass) union select $1::regclass) t
-			left join pg_class c on c.oid = t.relid`, sql).Scan(&stale)
-	}
-	if err == nil && stale {
-		err = retry("it was rewritten after the snapshot began")
-	}
-	if isRedefined(err) {
-		return retry("lock table %s: %v", table, err)
-	} else if err != nil {
-		return fmt.Errorf("lock table %s: %w", table, err)
-	}
-	return nil
-}
-
-// copyRows returns errRestart if the turn ends before the table.
-func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, t *capture, turn *copyTurn) error {
-	var columns []string
-	for _, c := range t.at.Table.Columns {
-		columns = append(columns, c.Name)
-	}
-	t.setLayout(columns)
-	query := fmt.Sprintf("select %s from %s", quoteList(columns), t.catalog.table.sql())
-	if t.at.After != nil {
-		query += " where " + t.order.after(t.at.After)
-	}
-	if len(t.order) > 0 {
-		query += " order by " + t.order.columns()
-	}
-	// On an error, closing the connection ends the query. Closing the result would read all its
-	// rows.
-	rows := db.PgConn().ExecParams(ctx, query, nil, nil, nil, nil)
-	op := connectors.OpInsert
-	if t.at.Refresh {
-		op = connectors.OpUpdate
-	}
-	if err := t.at.Table.checkFields(rows.FieldDescriptions()); err != nil {
-		return err
-	}
-	var row tuple
-	for rows.NextRow() {
-		row.reset()
-		for _, v := range rows.Values() {
-			row.addNullable(v)
-		}
-		f.appendRow(t, op, &row)
-		t.at.Copied++
-		if !f.full() {
-			continue
-		}
-		// Without a key there is no way to resume, so an interrupted copy starts over.
-		t.at.After, t.at.Truncate = t.keyOf(&row), len(t.order) == 0
-		if err := f.flush(ctx); err != nil {
-			return err
-		}
-		if !t.at.Truncate && turn.isOver() {
-			return errRestart
-		}
-	}
-	_, err := rows.Close()
-	return err
+	return at, importSnapshot(ctx, db, row[2])
 }

@@ -26,7 +26,8 @@ func (s *logStream) detoast(ctx context.Context, t *capture, op string) (*tuple,
 		if kind != unchangedValue {
 			continue
 		}
-		isStored := op == connectors.OpUpdate && slices.Contains(t.Stored, t.layout[at])
+		isStored := op == connectors.OpUpdate && slices.Contains(t.Stored, t.layout[at]) &&
+			(t.at.hasAllRows() || t.order.comparable())
 		if (slices.Contains(t.columnAt, at) && !isStored) || slices.Contains(t.generator.inputAt, at) {
 			missing = append(missing, at)
 		}

@@ -51,7 +51,7 @@ func (f *feed) checkPlans(ctx context.Context, db *pgx.Conn, tables []*capture) 
 	}
 	user := db.Config().User
 	for i, t := range tables {
-		if t.source.mirror != nil && !t.source.mirror.Queried {
+		if t.source.takesUpserts() {
 			if err := t.checkListing(catalogs[i], f.incarnation, user); err != nil {
 				return nil, err
 			}

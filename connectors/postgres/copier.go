@@ -1,0 +1,343 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/sabot-stream/sabot/connectors"
+)
+
+// A copier holds at most (rangesAhead + 2) * (blocksPerRange + 2) blocks, each of about maxChunkBytes.
+const (
+	copyConnections = 4
+	rangesAhead     = 4
+	blocksPerRange  = 4
+	minRangeRows    = 256
+	// connectDelay separates the starts of the connections, so that a short copy needs only one.
+	connectDelay = 100 * time.Millisecond
+	// maxBlocking is how long DDL may wait for a mirror's copy before the copy gives way.
+	maxBlocking = 250 * time.Millisecond
+)
+
+// errBlocking ends a copy whose lock holds up another session.
+var errBlocking = errors.New("the copy is blocking another session")
+
+// copier reads tables on several connections that share a snapshot. Each connection claims the next
+// range of keys, and decodes it into blocks, which the feed takes in order.
+type copier struct {
+	ranges chan *keyRange // in the order of the tables and their keys
+	limits decoder
+
+	claiming sync.Mutex
+	tables   []*tableCopy // those with unclaimed ranges
+
+	mu   sync.Mutex
+	pids []int32 // of its connections
+
+	cancel   context.CancelCauseFunc
+	canceled <-chan struct{}
+	cause    func() error // of the cancellation
+	running  sync.WaitGroup
+}
+
+// tableCopy is the rest of a table to copy.
+type tableCopy struct {
+	model     *capture // is never changed; each connection decodes with a fork of it
+	op        string
+	rangeRows int
+	lockWait  time.Duration
+	unclaimed string   // the predicate for the rows outside the claimed ranges
+	bound     []string // the last key of these ranges; nil if there is none
+}
+
+// keyRange is a part of a table.
+type keyRange struct {
+	table  *tableCopy
+	where  string
+	last   bool // of the table
+	blocks chan block
+	err    error // valid once blocks is closed
+}
+
+// block has consecutive rows of a range, up to the size of a chunk.
+type block struct {
+	connectors.Chunk
+	rows, bytes int
+	key         []string // of the last row
+	last        bool     // of the table; it may be empty
+}
+
+func (b block) release() {
+	if b.Rows != nil {
+		b.Rows.Release()
+	}
+}
+
+func (f *feed) newTableCopy(t *capture) *tableCopy {
+	c := &tableCopy{model: t.fork(), op: connectors.OpInsert, lockWait: lockTimeout, unclaimed: "true", bound: t.at.After}
+	if t.at.After != nil {
+		c.unclaimed = t.order.predicate(">", t.at.After)
+	}
+	if t.at.Refresh || (t.at.After != nil && !t.order.comparable()) { // the log may have brought the row
+		c.op = connectors.OpUpdate
+	}
+	if t.source.mirror != nil && !t.copiesAtomically() { // it can be postponed
+		c.lockWait = maxBlocking
+	}
+	blockRows := int64(f.maxRows)
+	if t.catalog.Rows > 0 && t.catalog.Bytes > 0 {
+		blockRows = min(blockRows, maxChunkBytes*t.catalog.Rows/t.catalog.Bytes)
+	}
+	c.rangeRows = max(minRangeRows, blocksPerRange*int(blockRows))
+	return c
+}
+
+// startCopier begins to read tables as the transaction of db sees them. It takes over db, and the caller
+// must not use f.queries until it has called stop. With yields, the copier fails rather than block DDL.
+func (f *feed) startCopier(ctx context.Context, db *pgx.Conn, tables []*tableCopy, yields bool) (*copier, error) {
+	var snapshot string
+	if err := db.QueryRow(ctx, "select pg_export_snapshot()").Scan(&snapshot); err != nil {
+		return nil, fmt.Errorf("export the snapshot: %w", err)
+	}
+	c := &copier{ranges: make(chan *keyRange, rangesAhead), tables: tables,
+		limits: decoder{lsn: f.lsn, maxRows: f.maxRows, pace: f.pace}}
+	var copying context.Context
+	copying, c.cancel = context.WithCancelCause(ctx)
+	c.canceled, c.cause = copying.Done(), func() error { return context.Cause(copying) }
+	c.running.Go(func() {
+		defer closeNow(db)
+		c.work(copying, db)
+	})
+	for i := 1; i < copyConnections; i++ {
+		c.running.Go(func() {
+			if wall.Sleep(copying, time.Duration(i)*connectDelay) != nil || !c.hasUnclaimed() {
+				return
+			}
+			// The copy can do without this connection, as when the server has none to spare.
+			db, err := f.connect(copying)
+			if err != nil {
+				return
+			}
+			defer closeNow(db)
+			if importSnapshot(copying, db, snapshot) == nil {
+				c.work(copying, db)
+			}
+		})
+	}
+	if yields {
+		c.running.Go(func() {
+			for wall.Sleep(copying, maxBlocking) == nil {
+				// Canceling this query would close the feed's connection, so it has the outer context.
+				if err := c.checkBlocking(ctx, f.queries); err != nil {
+					c.cancel(err)
+				}
+			}
+		})
+	}
+	return c, nil
+}
+
+func importSnapshot(ctx context.Context, db *pgx.Conn, name string) error {
+	_, err := db.PgConn().Exec(ctx, "begin isolation level repeatable read read only; set transaction snapshot "+
+		literal(name)).ReadAll()
+	return err
+}
+
+// checkBlocking returns errBlocking if a session has waited long for a lock of the copier. All other
+// statements on its table are then waiting too.
+func (c *copier) checkBlocking(ctx context.Context, db *pgx.Conn) error {
+	c.mu.Lock()
+	pids := c.pids
+	c.mu.Unlock()
+	var blocking bool
+	err := db.QueryRow(ctx, `select exists (select from pg_locks where case when not granted
+		and waitstart < clock_timestamp() - $2::text::interval then pg_blocking_pids(pid) && $1::int[] end)`,
+		pids, maxBlocking.String()).Scan(&blocking)
+	if blocking {
+		return errBlocking
+	}
+	return err
+}
+
+// stop closes the connections, and releases the blocks that were not taken. Current may be nil.
+func (c *copier) stop(current *keyRange) {
+	c.cancel(context.Canceled)
+	c.running.Wait()
+	close(c.ranges)
+	current.release()
+	for r := range c.ranges {
+		r.release()
+	}
+}
+
+func (r *keyRange) release() {
+	if r != nil {
+		for b := range r.blocks {
+			b.release()
+		}
+	}
+}
+
+func (c *copier) hasUnclaimed() bool {
+	c.claiming.Lock()
+	defer c.claiming.Unlock()
+	return len(c.tables) > 0
+}
+
+// work reads ranges until there are no more, or one fails.
+func (c *copier) work(ctx context.Context, db *pgx.Conn) {
+	c.mu.Lock()
+	c.pids = append(c.pids, int32(db.PgConn().PID()))
+	c.mu.Unlock()
+	var table *tableCopy
+	var t *capture
+	for {
+		r := c.claim(ctx, db.PgConn())
+		if r == nil {
+			return
+		}
+		if r.table != table {
+			table, t = r.table, r.table.model.fork()
+		}
+		if r.err == nil {
+			r.err = c.read(ctx, db.PgConn(), r, t)
+		}
+		failed := r.err != nil
+		if failed && ctx.Err() != nil {
+			r.err = context.Cause(ctx)
+		}
+		close(r.blocks)
+		if failed {
+			return
+		}
+	}
+}
+
+// claim queues and returns the next range, with its table locked on db. It returns nil if there is none.
+func (c *copier) claim(ctx context.Context, db *pgconn.PgConn) *keyRange {
+	c.claiming.Lock()
+	defer c.claiming.Unlock()
+	if len(c.tables) == 0 {
+		return nil
+	}
+	// The range is queued first, so that no lock is held while the queue is full. The feed reads its
+	// other fields only after a block.
+	t := c.tables[0]
+	r := &keyRange{table: t, blocks: make(chan block, blocksPerRange+1)}
+	select {
+	case c.ranges <- r:
+	case <-ctx.Done():
+		return nil
+	}
+	var end []string
+	end, r.err = t.lockRange(ctx, db)
+	r.where, r.last = t.unclaimed, end == nil
+	switch prefix := t.model.order.indexed(); {
+	case r.err != nil:
+		c.tables = nil
+	case r.last:
+		c.tables = c.tables[1:]
+	default:
+		r.where += " and " + prefix.predicate("<=", end)
+		t.unclaimed, t.bound = prefix.predicate(">", end), end
+	}
+	return r
+}
+
+// lockRange blocks DDL on the table until the range has been read. It returns the key at which the next
+// range ends, or nil if it has the rest of the table.
+//
+// DDL is not MVCC-safe: a table that was rewritten or replaced between the snapshot and the lock looks
+// empty, and the copy needs a newer snapshot.
+func (t *tableCopy) lockRange(ctx context.Context, db *pgconn.PgConn) (end []string, err error) {
+	table := t.model.catalog.table
+	sql := fmt.Sprintf(`savepoint copy; %s; lock table %s in access share mode;
+		select %[3]s::regclass::oid <> %d or bool_or(coalesce(pg_relation_filenode(relid), 0)
+			is distinct from (select relfilenode from pg_class where oid = relid))
+		from (select relid from pg_partition_tree(%[3]s::regclass) union select %[3]s::regclass) t`,
+		setLockTimeout(t.lockWait), table.sql(), literal(table.sql()), table.oid)
+	const staleAt, endAt = 3, 4 // the indices of the results
+	// Without an index on the order, each range would scan the whole table.
+	if prefix := t.model.order.indexed(); len(prefix) > 0 {
+		where := "true"
+		if t.bound != nil {
+			where = prefix.predicate(">", t.bound)
+		}
+		sql += fmt.Sprintf("; select %s from %s where %s order by %[1]s offset %[4]d limit 1", prefix.columns(),
+			table.sql(), where, t.rangeRows-1)
+	}
+	results, err := db.Exec(ctx, sql).ReadAll()
+	switch {
+	case len(results) > staleAt && results[staleAt].Err == nil && string(results[staleAt].Rows[0][0]) == "t":
+		return nil, errRedefined
+	case err != nil:
+		return nil, err
+	case len(results) > endAt && len(results[endAt].Rows) > 0:
+		for _, value := range results[endAt].Rows[0] {
+			end = append(end, string(value))
+		}
+		return end, t.model.at.Table.checkFields(results[endAt].FieldDescriptions)
+	}
+	return nil, nil
+}
+
+// read decodes a range with t, and unlocks its table.
+func (c *copier) read(ctx context.Context, db *pgconn.PgConn, r *keyRange, t *capture) error {
+	query := fmt.Sprintf("select %s from %s where %s", quoteList(t.layout), t.catalog.table.sql(), r.where)
+	if len(t.order) > 0 {
+		query += " order by " + t.order.columns()
+	}
+	// On an error, closing the connection ends the query. Closing the result would read all its rows.
+	rows := db.ExecParams(ctx, query, nil, nil, nil, nil)
+	if err := t.at.Table.checkFields(rows.FieldDescriptions()); err != nil {
+		return err
+	}
+	d := c.limits
+	key := make([][]byte, len(t.keyAt)) // of the last row, whose buffer the next message overwrites
+	send := func(last bool) error {
+		b := block{Chunk: t.takeRows(), rows: d.rows, bytes: d.bytes, last: last}
+		for _, value := range key {
+			b.key = append(b.key, string(value))
+		}
+		d.rows, d.bytes = 0, 0
+		select {
+		case r.blocks <- b:
+			return nil
+		case <-ctx.Done():
+			b.release()
+			return ctx.Err()
+		}
+	}
+	var row tuple
+	for rows.NextRow() {
+		if d.rows == 0 {
+			t.build.Reserve()
+		}
+		row.setNullable(rows.Values())
+		d.appendRow(t, r.table.op, &row)
+		for i, at := range t.keyAt {
+			key[i] = append(key[i][:0], row.values[at]...)
+		}
+		if d.full() {
+			if err := send(false); err != nil {
+				return err
+			}
+		}
+	}
+	if _, err := rows.Close(); err != nil {
+		return err
+	}
+	if _, err := db.Exec(ctx, "rollback to copy; release copy").ReadAll(); err != nil {
+		return err
+	}
+	if d.rows > 0 || r.last {
+		return send(r.last)
+	}
+	return nil
+}

@@ -1,0 +1,170 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// A copy that delays complete tables takes turns with the log. Each turn needs a new snapshot, and perhaps
+// a sort of the table, so it lasts several times as long as it took to get the first row. The turns of a
+// mirror are longer, because each verifies all of its tables.
+const (
+	minTurn       = 2 * time.Second
+	minMirrorTurn = 10 * time.Second
+	turnFactor    = 4
+)
+
+// copyTurn limits the time for which a copy keeps the log waiting. A nil turn never ends.
+type copyTurn struct {
+	began, ends time.Time
+	least       time.Duration
+}
+
+// isOver is called after each block of the copy.
+func (t *copyTurn) isOver() bool {
+	if t == nil {
+		return false
+	}
+	now := wall.Now()
+	if t.ends.IsZero() {
+		t.ends = now.Add(max(t.least, turnFactor*now.Sub(t.began)))
+	}
+	return now.After(t.ends)
+}
+
+// delaysTables reports whether the copy holds up changes that the job could show.
+func (f *feed) delaysTables() bool {
+	hasAllRows := func(t *capture) bool { return t.at.hasAllRows() }
+	return slices.ContainsFunc(f.tables, hasAllRows) && !slices.ContainsFunc(f.tables, (*capture).copiesAtomically)
+}
+
+// wantsRows reports whether the snapshot of a table has its rows, and not only its definition.
+func (t *capture) wantsRows() bool {
+	return t.source.mirrors() || (!t.source.ChangesOnly && (!t.at.Resync || t.at.follows()))
+}
+
+// copyOrder puts isolated tables last, because they delay no others. Among them, a table waits neither
+// for a larger one, nor for one that keeps failing.
+func copyOrder(a, b *capture) int {
+	rank := func(t *capture) (class int, bytes int64) {
+		switch {
+		case !t.Isolated:
+			return 0, 0
+		case t.postponed.Err == nil:
+			return 1, t.catalog.Bytes
+		}
+		return 2, t.catalog.Bytes
+	}
+	classA, bytesA := rank(a)
+	classB, bytesB := rank(b)
+	return cmp.Or(cmp.Compare(classA, classB), cmp.Compare(bytesA, bytesB))
+}
+
+// copyTables copies the rest of some tables in the order of their keys, as the transaction of db sees them.
+// It returns errRestart if it ends early, with the rows so far delivered.
+func (f *feed) copyTables(ctx context.Context, db *pgx.Conn, tables []*capture, turn *copyTurn) error {
+	if f.rows > 0 { // a chunk has rows of either the log or the copy
+		if err := f.flush(ctx); err != nil {
+			return err
+		}
+	}
+	var copies []*tableCopy
+	var wanted []*capture
+	for _, t := range slices.SortedStableFunc(slices.Values(tables), copyOrder) {
+		if t.wantsRows() {
+			copies, wanted = append(copies, f.newTableCopy(t)), append(wanted, t)
+		} else {
+			t.finishCopy()
+		}
+	}
+	if len(wanted) == 0 {
+		return nil
+	}
+	if slices.ContainsFunc(wanted, func(t *capture) bool { return t.Isolated }) {
+		turn = &copyTurn{began: wall.Now(), least: minMirrorTurn}
+	}
+	// The copy of a table without a key would start over each time.
+	yields := slices.ContainsFunc(wanted, func(t *capture) bool { return t.source.mirror != nil }) &&
+		!slices.ContainsFunc(wanted, func(t *capture) bool { return len(t.order) == 0 })
+	c, err := f.startCopier(ctx, db, copies, yields)
+	if err != nil {
+		return err
+	}
+	t, err := f.takeRanges(ctx, c, wanted, turn)
+	switch {
+	case err == nil, errors.Is(err, errRestart), ctx.Err() != nil:
+		return err
+	case errors.Is(err, errBlocking):
+		return f.restart(ctx)
+	}
+	err = fmt.Errorf("copy table %s: %w", t.source.Table, err)
+	switch {
+	case t.source.mirror != nil:
+		if err := f.postpone(t, err); err != nil {
+			return err
+		}
+		return f.restart(ctx)
+	case isRedefined(err): // the next verification names the change
+		return retry("%v", err)
+	}
+	return err
+}
+
+// takeRanges delivers the blocks of a copier, and stops it. With an error, it returns the table at fault.
+func (f *feed) takeRanges(ctx context.Context, c *copier, tables []*capture, turn *copyTurn) (*capture, error) {
+	var r *keyRange
+	defer func() { c.stop(r) }()
+	for _, t := range tables {
+		for t.at.Copying {
+			select {
+			case r = <-c.ranges:
+			case <-c.canceled:
+				return t, c.cause()
+			}
+			for b := range r.blocks {
+				if err := f.takeBlock(ctx, t, b); err != nil {
+					return t, err
+				}
+				if !t.at.Truncate && turn.isOver() && f.delaysTables() {
+					return t, f.restart(ctx)
+				}
+			}
+			if r.err != nil {
+				return t, r.err
+			}
+		}
+	}
+	return nil, nil
+}
+
+// takeBlock adds a block to the rows of a table. Only the last block waits for the rows of other tables.
+func (f *feed) takeBlock(ctx context.Context, t *capture, b block) (err error) {
+	switch {
+	case t.at.Truncate && t.at.Copied == 0:
+		err = f.truncate(ctx, t, func() { t.at.Truncate = false })
+	case f.rows > 0 && f.rows+b.rows > f.pace.Limit(f.maxRows), f.bytes >= maxChunkBytes:
+		err = f.flush(ctx)
+	}
+	if err != nil {
+		b.release()
+		return err
+	}
+	t.block, t.postponed = b, postponement{}
+	f.rows, f.bytes = f.rows+b.rows, f.bytes+b.bytes
+	if b.last {
+		t.finishCopy()
+		return nil
+	}
+	// Without a key there is no way to resume, so an interrupted copy starts over.
+	t.at.After, t.at.Truncate = b.key, len(t.order) == 0
+	t.at.Copied += int64(b.rows)
+	return f.flush(ctx)
+}
+
+func (t *capture) finishCopy() { t.at = position{Table: t.at.Table} }

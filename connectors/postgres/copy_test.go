@@ -1,0 +1,134 @@
+package postgres
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+)
+
+// A copy in many ranges resumes after any chunk, with any key, while rows change on both sides of it.
+func TestMirrorCopyResumes(t *testing.T) {
+	for name, key := range map[string]string{
+		"integer":   "a int, b int default 0, primary key (a)",
+		"composite": "a bigint, b int default 0, primary key (b, a)",
+		"text":      `a text collate "en-x-icu", b int default 0, primary key (a)`,
+		"numeric":   "a numeric, b int default 0, primary key (a, b)",
+		"opaque":    "a oid, b int default 0, primary key (b, a)",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := newMirrorRig(t, server.Get(t), "create table t (v int, "+key+")",
+				"insert into t (v, a, b) select i, i, i / 1000 from generate_series(1, 3000) i; analyze t")
+			var done float64
+			for round := 1; round <= 5; round++ {
+				before := len(m.tables)
+				if before > 0 {
+					before = len(m.tables[0].rows)
+				}
+				for m.reader == nil || (len(m.tables[0].rows) < before+250) {
+					if _, err := m.step(); err != nil {
+						t.Fatal(err)
+					}
+				}
+				m.stop()
+				if r := m.tables[0]; !r.copying() || r.done < done || r.done == 0 || r.done >= 1 {
+					t.Fatalf("the progress went from %v to %v at %s", done, r.done, r.Position)
+				}
+				done = m.tables[0].done
+				m.Exec(fmt.Sprintf(`update t set v = v + 1 where v %% 97 = %d; delete from t where v %% 101 = %[1]d;
+					update t set a = v + 10000 * %[1]d where v %% 499 = %[1]d`, round))
+			}
+			m.expect()
+			if copies := m.tables[0].copies; copies > 0 {
+				t.Errorf("the copy started over %d times", copies)
+			}
+		})
+	}
+}
+
+// stall reads until the copy of a table is under way, and leaves the reader waiting for the job.
+func (m *mirrorRig) stall(table string) {
+	m.t.Helper()
+	for m.table(table) == nil || len(m.table(table).rows) == 0 {
+		if _, err := m.step(); err != nil {
+			m.t.Fatal(err)
+		}
+	}
+}
+
+// DDL does not wait for a copy, even if that holds its lock for a long query. The copy notices the DDL.
+func TestMigrationDuringCopy(t *testing.T) {
+	for name, c := range map[string]struct{ key, sql string }{
+		"rewrite":    {"int", "alter table users alter n type int using -n"},
+		"truncation": {"int", "truncate users; insert into users values (1)"},
+		"swap":       {"int", swap + "alter table users rename password to title"},
+		"long query": {"oid", "alter table users add a int default 1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := newMirrorRig(t, server.Get(t), "create table users (id "+c.key+" primary key, name text, password text, n int)",
+				"insert into users select i, 'u', 'hunter2', i from generate_series(1, 8000) i")
+			m.stall("users")
+			m.Exec("set lock_timeout = '1min'", c.sql)
+			m.expect()
+		})
+	}
+}
+
+// A table that cannot be published or read for the moment holds up no other.
+func TestLockedTableIsPostponed(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), users)
+	vacuum := m.For(t)
+	vacuum.Exec("begin; lock table users in share update exclusive mode")
+	m.until("the other table", func() bool { return m.listed && len(m.table("other").rows) == 1 })
+	m.Exec("insert into other values (2)")
+	m.until("a change of the other table", func() bool { return len(m.table("other").rows) == 2 })
+	if !m.table("users").copying() {
+		t.Error("the locked table counts as copied")
+	}
+	vacuum.Exec("commit")
+	m.expect()
+}
+
+// While a slow job copies one table, the others keep up.
+func TestCopyTakesTurns(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), users, "create table big as select generate_series(1, 200000) id",
+		"alter table big add primary key (id)")
+	m.stall("big")
+	m.Exec("insert into other values (2)")
+	for len(m.table("other").rows) < 2 {
+		time.Sleep(minMirrorTurn / 500) // a quarter of the copy fits into a turn
+		if _, err := m.step(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !m.table("big").copying() {
+		t.Error("the change has waited for the end of the copy")
+	}
+	m.expect()
+}
+
+// A large table is read on several connections, of which none stays open.
+func TestCopyIsParallel(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), "create table big as select generate_series(1, 3000) id",
+		"alter table big add primary key (id)")
+	m.maxRows = 10 // so that a connection cannot finish its range while the job waits
+	copying := func() int64 {
+		return m.Int(`select count(*) from pg_stat_activity where datname = current_database()
+			and application_name = 'sabot' and state like '% in transaction'`)
+	}
+	m.stall("big")
+	tier.Wait(t, "all connections of the copy", func() bool { return copying() == copyConnections })
+	m.expect()
+	tier.Wait(t, "the connections of the copy to close", func() bool { return copying() == 0 })
+	if at := string(m.table("big").Position); strings.Contains(at, "after") {
+		t.Errorf("the position still has a key: %s", at)
+	}
+}
