@@ -1,0 +1,234 @@
+package postgres
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+)
+
+// remedy returns the statements that a message asks the user to run.
+func remedy(t *testing.T, message string) []string {
+	t.Helper()
+	_, sql, ok := strings.Cut(message, ":\n\n")
+	if !ok {
+		t.Fatalf("there is no SQL in %q", message)
+	}
+	return strings.Split(strings.TrimSuffix(sql, ";\n"), ";\n")
+}
+
+// asOwner makes the rig connect as a user who is no superuser, and may create a publication.
+func (m *mirrorRig) asOwner(tables ...string) {
+	m.Exec(fmt.Sprintf("create role %s login replication; grant create on database %[1]s to %[1]s", m.Name))
+	for _, name := range tables {
+		m.Exec("alter table " + name + " owner to " + m.Name)
+	}
+	m.source.URL = strings.Replace(m.URL, "postgres@", m.Name+"@", 1)
+}
+
+// A listing has what Describe returns, or the reason why a table cannot be mirrored.
+func TestTables(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), partitionedUsers, `analyze;
+		create table "a.B" (id uuid primary key, t varchar(3), a int[], o oid generated always as (tableoid) stored);
+		create table keyless (a int); create table whole (a int); alter table whole replica identity full;
+		create unlogged table scratch (a int primary key); create table sabot_outputs (); create view v as select 1;
+		create table parent (a int primary key); create table child (primary key (a)) inherits (parent);
+		create table hidden (a int primary key); alter table hidden enable row level security; grant select on hidden to public;
+		create table private (a int primary key); create table lent (a int primary key); grant select on lent to public`)
+	m.asOwner("users", "low", "high", "other", `"a.B"`, "keyless", "whole", "scratch", "parent", "child")
+	listed, err := m.list()
+	if err != nil {
+		t.Fatal(err)
+	}
+	problems := map[string]string{"keyless": "no usable key", "whole": "no usable key", "scratch": "unlogged",
+		"parent": "inheritance", "hidden": "row-level security", "private": "grant select", "lent": "as the owner"}
+	var names []string
+	for _, l := range listed {
+		names = append(names, l.Name.Table)
+		if want := problems[l.Name.Table]; !strings.Contains(l.Problem, want) || (want == "") != (l.Problem == "") {
+			t.Errorf("the problem of %s is %q, want %q", l.Name, l.Problem, want)
+		}
+		if l.Problem != "" {
+			continue
+		}
+		schema, splits, err := m.source.Mirrored(connectors.MirroredTable{Mirror: "shop", Name: l.Name}).
+			Describe(t.Context(), connectors.DescribeRequest{Env: m.env()})
+		if err != nil || schema.String() != l.Schema.String() || !cmp.Equal(splits, l.Splits) {
+			t.Errorf("%s is listed as %v, and described as %v, error %v", l.Name, l.Schema, schema, err)
+		}
+	}
+	want := "a.B child hidden keyless lent other parent private scratch users whole"
+	if got := strings.Join(names, " "); got != want {
+		t.Fatalf("the tables are %s, want %s", got, want)
+	}
+	if users := listed[9]; users.Rows != 5 || users.Bytes == 0 {
+		t.Errorf("the partitioned table has %d rows and %d bytes", users.Rows, users.Bytes)
+	}
+	if got := listed[0].Unreadable["o"]; !strings.Contains(got, "tableoid") {
+		t.Errorf("the column is unreadable because %q", got)
+	}
+	m.expect()
+	if got := m.published(); got != "a.B child other users" {
+		t.Errorf("the publication has %s", got)
+	}
+	m.Exec("update keyless set a = 1; delete from parent")
+}
+
+// A table that can no longer be read is set aside, and the others continue.
+func TestTableIsSetAside(t *testing.T) {
+	for problem, c := range map[string]struct{ sql, undo string }{
+		"permission":         {"revoke select on users from ROLE", "grant select on users to ROLE"},
+		"row-level security": {"alter table users enable row level security, force row level security", "alter table users disable row level security"},
+		"inheritance":        {"create table child () inherits (users)", "drop table child"},
+		// Without event triggers, the reader unpublishes the table.
+		"no usable key": {"alter table users drop constraint users_pkey", "alter table users add primary key (id)"},
+	} {
+		t.Run(problem, func(t *testing.T) {
+			t.Parallel()
+			m := newMirrorRig(t, server.Get(t), users)
+			m.asOwner("users", "other")
+			m.expect()
+			m.Exec(strings.ReplaceAll(c.sql, "ROLE", m.Name), "insert into users values (6); update other set v = 2")
+			m.expect()
+			if got := m.aside["users"]; !strings.Contains(got, problem) || m.published() != "other" {
+				t.Fatalf("the problem is %q, and the publication has %s", got, m.published())
+			}
+			m.Exec("update users set n = 0", strings.ReplaceAll(c.undo, "ROLE", m.Name))
+			m.stop()
+			m.expect()
+			if len(m.aside) > 0 {
+				t.Errorf("problems remain: %v", m.aside)
+			}
+		})
+	}
+}
+
+// Without Create, nothing is created, and running the SQL of the messages is enough.
+func TestMirrorWithoutCreate(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), users, "create table keyless (a int)")
+	m.source.Create = false
+	_, err := m.list()
+	if err == nil {
+		t.Fatal("there is no error without a publication and a slot")
+	}
+	m.Exec(remedy(t, err.Error())...)
+	m.Exec("create table later (id int primary key); insert into later values (1); update keyless set a = 1")
+	m.expect()
+	m.stop()
+	m.Exec(remedy(t, m.aside["later"])...)
+	m.expect()
+	if len(m.table("later").rows) != 1 || m.Int("select count(*) from pg_event_trigger") > 0 {
+		t.Errorf("the new table has %d rows, or the job has created a trigger", len(m.table("later").rows))
+	}
+}
+
+// Whatever a migration does to a key while the job is down, the application can still write.
+func TestGuard(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, latest.Get(t), "create domain d as int")
+	migrations := []string{
+		"alter table T drop constraint T_pkey", "alter table T drop id", "alter table T replica identity nothing",
+		"alter table T replica identity using index T_u; drop index T_u", "drop domain d cascade",
+		"alter table T replica identity full, add v int generated always as (n) virtual", `ALTER TABLE public."T"  SET UNLOGGED`,
+	}
+	on := func(i int, sql string) string {
+		return strings.NewReplacer("T_", fmt.Sprint("t", i, "_"), " T ", fmt.Sprint(" t", i, " "), `"T"`, fmt.Sprint(`"t`, i, `"`)).Replace(sql)
+	}
+	for i, sql := range migrations {
+		key := "int"
+		if strings.Contains(sql, "domain") {
+			key = "d"
+		}
+		m.Exec(on(i, "create table T (id "+key+" primary key, n int not null); create unique index T_u on T (n); insert into T values (1, 1)"))
+	}
+	m.Exec("create table kept (id int primary key)")
+	m.expect()
+	m.stop()
+	for i, sql := range migrations {
+		m.Exec(on(i, sql+"; update T set n = 2; delete from T where n = 3"))
+	}
+	m.Exec("alter table kept add a int", "create index kept_a on kept (a)", "drop index concurrently kept_a")
+	if got := m.published(); got != "kept" {
+		t.Errorf("the publication has %s, want only the table with a key", got)
+	}
+	// The triggers survive their publication.
+	m.Exec("drop publication sabot_test_shop", "alter table kept add b int", "insert into kept values (1)")
+	m.expect()
+}
+
+// Updates that omit a large value, and rows that cannot be read, reveal no excluded column.
+func TestMirrorLargeAndBadValues(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), `create table users (id int primary key, name text, password text, price numeric(5));
+		alter table users alter name set storage external;
+		insert into users values (1, repeat('x', 10000), 'hunter2', 1), (2, 'b', 'hunter2', 2)`)
+	m.expect()
+	m.Exec("update users set price = 'NaN' where id = 2", "update users set price = 3")
+	m.expect()
+	m.Exec("update users set price = 4; " + swap + "alter table users rename password to title")
+	m.expect()
+}
+
+// A query over a mirror shares the reader with the mirror and with ordinary sources.
+func TestQueriedTable(t *testing.T) {
+	for sql, stop := range map[string]string{
+		"alter table users add a int default 1, drop name":                                                                     "",
+		"alter table users alter n type int using -n":                                                                          "",
+		"create table x (like users including all); insert into x values (1); drop table users; alter table x rename to users": "",
+
+		"alter table users rename n to m":       "renamed",
+		"alter table users alter n type bigint": "changed its type",
+		"drop table users":                      "does not exist",
+	} {
+		t.Run(sql[:min(len(sql), 40)], func(t *testing.T) {
+			t.Parallel()
+			m := newMirrorRig(t, server.Get(t), users)
+			m.plan()
+			mirrored := m.table("users")
+			queried := &replica{CapturedTable: mirrored.CapturedTable, name: mirrored.name, rows: map[string]map[string]string{}}
+			queried.Source = m.source.Mirrored(connectors.MirroredTable{Mirror: "shop", Name: mirrored.name, Queried: true})
+			queried.Schema = arrow.NewSchema([]arrow.Field{mirrored.Schema.Field(0), mirrored.Schema.Field(2)}, nil)
+			queried.Isolated, queried.AtomicSnapshot = false, true
+			ordinary := &replica{CapturedTable: m.table("other").CapturedTable, name: m.table("other").name,
+				rows: map[string]map[string]string{}}
+			ordinary.Source, ordinary.Isolated = Source{URL: m.URL, Table: "other", Create: true}, false
+			m.others = []*replica{queried, ordinary}
+			m.expect()
+			m.stop()
+			m.Exec("update users set n = 7", sql, "update other set v = 2")
+			if stop == "" {
+				m.expect()
+				return
+			}
+			var err error
+			tier.Wait(t, "the reader to fail", func() bool {
+				_, err = m.step()
+				return err != nil
+			})
+			if errors.Is(err, connectors.ErrReplan) || !strings.Contains(err.Error(), stop) {
+				t.Errorf("the error is %v, want one with %q", err, stop)
+			}
+		})
+	}
+}
+
+// A position of an earlier version, which is one object, still resumes.
+func TestEarlierPosition(t *testing.T) {
+	db, s := customers(t)
+	f := follow(t, s)
+	f.rows(5)
+	f.close()
+	shared, own, _ := cutPosition(f.at)
+	own = strings.ReplaceAll(strings.TrimSuffix(own, "]"), `"base":20,`, `"base":20,"typename":"bigint","kind":"b",`)
+	f.at = connectors.Position(shared[1:] + "," + own)
+	db.Exec("insert into customers values (6, 'c6')")
+	f.want("6|c6|insert")
+}
