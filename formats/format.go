@@ -41,6 +41,10 @@ type Topic struct {
 	Table bool
 	// Whole means that the only column receives the whole message, even if that has fields.
 	Whole bool
+	// Lossless means that consumers must get every value. JSON then writes NaN and the infinities as strings
+	// instead of null. A generated Avro schema has only valid names, and a decimal for a uint64 instead of
+	// the long that running jobs have registered.
+	Lossless bool
 }
 
 // TypeColumn is a string column that receives the full name of a message's Avro record or Protobuf

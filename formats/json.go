@@ -63,14 +63,19 @@ func (f JSON) NewEncoder(ctx context.Context, t Topic, rows *arrow.Schema) (Enco
 	if f.Schema != nil {
 		return f.Schema.NewEncoder(ctx, t, rows)
 	}
-	return jsonEncoder{}, nil
+	if t.Lossless {
+		return jsonEncoder{text.NewLosslessJSONRows}, nil
+	}
+	return jsonEncoder{text.NewJSONRows}, nil
 }
 
-type jsonEncoder struct{}
+type jsonEncoder struct {
+	rowsOf func(arrow.RecordBatch) (*text.JSONRows, error)
+}
 
 // Encode implements Encoder.
-func (jsonEncoder) Encode(_ context.Context, to *Messages, rows arrow.RecordBatch) error {
-	row, err := text.NewJSONRows(rows)
+func (e jsonEncoder) Encode(_ context.Context, to *Messages, rows arrow.RecordBatch) error {
+	row, err := e.rowsOf(rows)
 	if err != nil {
 		return err
 	}

@@ -40,6 +40,9 @@ func NewJSONRows(rec arrow.RecordBatch) (*JSONRows, error) { return strictJSON.r
 // Sabot's decoder accepts these numbers, although they are not standard JSON.
 func NewExtendedJSONRows(rec arrow.RecordBatch) (*JSONRows, error) { return extendedJSON.rows(rec) }
 
+// NewLosslessJSONRows is like NewExtendedJSONRows, but quotes these numbers, so that any reader accepts them.
+func NewLosslessJSONRows(rec arrow.RecordBatch) (*JSONRows, error) { return losslessJSON.rows(rec) }
+
 func (x dialect) rows(rec arrow.RecordBatch) (*JSONRows, error) {
 	r := &JSONRows{}
 	for i, c := range rec.Columns() {

@@ -20,11 +20,12 @@ type Formatter func(dst []byte, i int) ([]byte, error)
 func JSONFormatter(c arrow.Array) Formatter { return strictJSON.formatter(c) }
 
 // dialect selects how NaN and the infinities are written.
-type dialect bool
+type dialect uint8
 
 const (
-	strictJSON   dialect = false // as null
-	extendedJSON dialect = true  // as NaN, Infinity and -Infinity
+	strictJSON   dialect = iota // as null
+	extendedJSON                // as NaN, Infinity and -Infinity
+	losslessJSON                // likewise, but as strings
 )
 
 func (x dialect) formatter(c arrow.Array) Formatter {
@@ -57,8 +58,11 @@ func (x dialect) nonNull(c arrow.Array) Formatter {
 	d := types.Describe(c.DataType())
 	if d.Layout == types.Float {
 		floats := vector.Of(c).Floats
-		if x == extendedJSON {
+		switch x {
+		case extendedJSON:
 			return func(dst []byte, i int) ([]byte, error) { return appendAnyFloat(dst, d, floats[i]), nil }
+		case losslessJSON:
+			return func(dst []byte, i int) ([]byte, error) { return appendFloatOrString(dst, d, floats[i]), nil }
 		}
 		return func(dst []byte, i int) ([]byte, error) { return appendFloat(dst, d, floats[i]), nil }
 	}
@@ -187,6 +191,13 @@ func appendFloat(dst []byte, d *types.Descriptor, v float64) []byte {
 		return append(dst, "null"...)
 	}
 	return d.Format(dst, d.Type, types.Value{Float: v})
+}
+
+func appendFloatOrString(dst []byte, d *types.Descriptor, v float64) []byte {
+	if math.IsNaN(v) || math.IsInf(v, 0) {
+		return append(appendAnyFloat(append(dst, '"'), d, v), '"')
+	}
+	return appendAnyFloat(dst, d, v)
 }
 
 func appendAnyFloat(dst []byte, d *types.Descriptor, v float64) []byte {

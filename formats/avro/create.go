@@ -2,6 +2,7 @@ package avro
 
 import (
 	"encoding/json"
+	"regexp"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -12,8 +13,7 @@ import (
 
 // generator derives a schema from columns.
 type generator struct {
-	// wide makes top-level uint64 columns decimals, as they are at depth. Messages use long instead,
-	// because running jobs have registered that type.
+	// wide makes top-level uint64 columns decimals, as they are at depth; see formats.Topic.Lossless.
 	wide  bool
 	names map[string]bool // of the records defined so far
 }
@@ -23,7 +23,7 @@ func (g *generator) schemaText(t formats.Topic, rows *arrow.Schema) string {
 	g.names = map[string]bool{}
 	s := g.record(nameOf(t), rows.Fields(), g.wide)
 	if t.Key && rows.NumFields() == 1 && !types.IsNested(rows.Field(0).Type) {
-		s = typeOf(rows.Field(0).Type)
+		s = typeOf(widened(rows.Field(0).Type, g.wide))
 	}
 	text, _ := json.Marshal(s) // maps and strings always have a JSON form
 	return string(text)
@@ -64,11 +64,17 @@ func (g *generator) typeOf(path string, t arrow.DataType, wide bool) any {
 	if types.IsJSON(t) {
 		return map[string]any{"type": str, "sqlType": "JSON"}
 	}
-	if wide && t.ID() == arrow.UINT64 {
-		t = &arrow.Decimal128Type{Precision: 20}
-	}
-	return typeOf(t)
+	return typeOf(widened(t, wide))
 }
+
+func widened(t arrow.DataType, wide bool) arrow.DataType {
+	if wide && t.ID() == arrow.UINT64 {
+		return &arrow.Decimal128Type{Precision: 20}
+	}
+	return t
+}
+
+var validName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 
 // nameOf converts a topic name to a valid Avro name.
 func nameOf(t formats.Topic) string {

@@ -215,7 +215,13 @@ func (f Format) NewEncoder(ctx context.Context, t formats.Topic, rows *arrow.Sch
 // so if the registry rejects a value schema, all its fields are made optional.
 func (f Format) register(ctx context.Context, t formats.Topic, rows *arrow.Schema) (
 	s *schema, id formats.SchemaID, err error) {
-	text := (&generator{}).schemaText(t, rows)
+	for _, column := range rows.Fields() {
+		if t.Lossless && !validName.MatchString(column.Name) {
+			return nil, id, base.WithKind(base.Invalid, fmt.Errorf("an Avro name has only ASCII letters, digits and "+
+				"underscores, and no digit first: rename column %q, or use another format", column.Name))
+		}
+	}
+	text := (&generator{wide: t.Lossless}).schemaText(t, rows)
 	if s, err = parse(text); err != nil {
 		return nil, id, err
 	}

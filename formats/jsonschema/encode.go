@@ -34,32 +34,35 @@ func kindOf(t arrow.DataType) string {
 
 // generate returns a schema for rows, in which everything may be null. Its objects are closed, because
 // only then is a new property backward compatible.
-func generate(rows *arrow.Schema) string {
+func generate(rows *arrow.Schema, lossless bool) string {
 	head := []byte(`{"$schema":"http://json-schema.org/draft-07/schema#","type":"object"`)
-	return string(appendProperties(head, rows.Fields())) + "}"
+	return string(appendProperties(head, rows.Fields(), lossless)) + "}"
 }
 
-func appendProperties(dst []byte, fields []arrow.Field) []byte {
+func appendProperties(dst []byte, fields []arrow.Field, lossless bool) []byte {
 	dst = append(dst, `,"additionalProperties":false,"properties":{`...)
 	for _, f := range fields {
 		dst = append(jsontext.AppendJSONString(dst, f.Name), ':')
-		dst = append(appendSchema(dst, f.Type), ',')
+		dst = append(appendSchema(dst, f.Type, lossless), ',')
 	}
 	return jsontext.Close(dst, '}')
 }
 
-func appendSchema(dst []byte, t arrow.DataType) []byte {
+func appendSchema(dst []byte, t arrow.DataType, lossless bool) []byte {
+	if hasNaN := types.LayoutOf(t) == types.Float || types.IsBigNumeric(t); hasNaN && lossless {
+		return append(dst, `{"type":["number","string","null"]}`...)
+	}
 	if kindOf(t) == "" {
 		return append(dst, "{}"...)
 	}
 	dst = fmt.Appendf(dst, `{"type":[%q,"null"]`, kindOf(t))
 	switch t := t.(type) {
 	case *arrow.StructType:
-		dst = appendProperties(dst, t.Fields())
+		dst = appendProperties(dst, t.Fields(), lossless)
 	case *arrow.MapType:
-		dst = appendSchema(append(dst, `,"additionalProperties":`...), t.ItemType())
+		dst = appendSchema(append(dst, `,"additionalProperties":`...), t.ItemType(), lossless)
 	case *arrow.ListType:
-		dst = appendSchema(append(dst, `,"items":`...), t.Elem())
+		dst = appendSchema(append(dst, `,"items":`...), t.Elem(), lossless)
 	case *arrow.Date32Type:
 		dst = append(dst, `,"format":"date"`...)
 	case *arrow.TimestampType:

@@ -73,7 +73,8 @@ func (r Registered) NewEncoder(ctx context.Context, t formats.Topic, rows *arrow
 	var err error
 	e := &encoder{root: &node{}} // a generated schema accepts all rows
 	if r.Create {
-		e.id, err = r.Registry.Register(ctx, r.subject(t), registry.Schema{Type: registry.JSON, Text: generate(rows)})
+		schema := registry.Schema{Type: registry.JSON, Text: generate(rows, t.Lossless)}
+		e.id, err = r.Registry.Register(ctx, r.subject(t), schema)
 	} else {
 		e.root, e.id, err = r.latest(ctx, t)
 	}
