@@ -253,7 +253,7 @@ func mirrorDropped(t *testing.T, d MirrorDestination) {
 	m.restart()
 	d.Drop(t, m.location())
 	other := newMirroredTable(t, d, "dropped", "id")
-	other.id.Job = "other"
+	other.id.Job, other.id.Run = "other", "r2x"
 	other.mustCheck(changes("").Schema())
 	other.mustPublish(changes("insert 9"))
 	m.mustFail(changes("insert 4"))

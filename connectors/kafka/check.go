@@ -74,23 +74,38 @@ func (s *Sink) Probe(ctx context.Context, env connectors.Env) error {
 
 // checkBroker checks the settings on which transactions depend, if the user may read them.
 func checkBroker(ctx context.Context, admin *kadm.Client) (problems error) {
-	brokers, _ := admin.ListBrokers(ctx)
-	configs, err := admin.DescribeBrokerConfigs(ctx, brokers.NodeIDs()[:min(1, len(brokers))]...)
-	if err != nil || len(configs) == 0 || configs[0].Err != nil {
+	brokers, configs := brokerConfigs(ctx, admin)
+	if configs == nil {
 		dryrun.Note(ctx, "not tested without the DescribeConfigs permission: the brokers' settings for transactions")
 		return nil
 	}
-	for _, c := range configs[0].Configs {
-		switch n, err := strconv.ParseInt(c.MaybeValue(), 10, 64); {
-		case err != nil:
-		case c.Key == "transaction.max.timeout.ms" && n < transactionTimeout.Milliseconds():
-			problems = errors.Join(problems, explain(kerr.InvalidTransactionTimeout, permTransaction, ""))
-		case c.Key == "transaction.state.log.min.isr" && n > int64(len(brokers)):
-			problems = errors.Join(problems,
-				fmt.Errorf("%s is %d, but the number of brokers is %d: lower it, or add brokers", c.Key, n, len(brokers)))
-		}
+	if ms, ok := configs[maxTimeoutConfig]; ok && ms < transactionTimeout.Milliseconds() {
+		problems = explain(kerr.InvalidTransactionTimeout, permTransaction, "")
+	}
+	const replicas = "transaction.state.log.min.isr"
+	if n := configs[replicas]; n > int64(brokers) {
+		problems = errors.Join(problems,
+			fmt.Errorf("%s is %d, but the number of brokers is %d: lower it, or add brokers", replicas, n, brokers))
 	}
 	return problems
+}
+
+const maxTimeoutConfig = "transaction.max.timeout.ms"
+
+// brokerConfigs returns the number of brokers, and the numeric settings of one. These are nil if they cannot be read.
+func brokerConfigs(ctx context.Context, admin *kadm.Client) (count int, settings map[string]int64) {
+	brokers, _ := admin.ListBrokers(ctx)
+	configs, err := admin.DescribeBrokerConfigs(ctx, brokers.NodeIDs()[:min(1, len(brokers))]...)
+	if err != nil || len(configs) == 0 || configs[0].Err != nil {
+		return len(brokers), nil
+	}
+	settings = map[string]int64{}
+	for _, c := range configs[0].Configs {
+		if n, err := strconv.ParseInt(c.MaybeValue(), 10, 64); err == nil {
+			settings[c.Key] = n
+		}
+	}
+	return len(brokers), settings
 }
 
 // ensureTopic checks the topic and its permissions. It creates a missing topic if Create is set.

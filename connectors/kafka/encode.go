@@ -76,16 +76,17 @@ func newEncoder(ctx context.Context, s *Sink, rows *arrow.Schema) (*encoder, err
 		keys = append(keys, rows.FieldIndices(k)...)
 	}
 	e.values = project(rows, values)
+	topic := formats.Topic{Name: s.Topic, Lossless: s.isMirrored}
 	var err error
-	if e.value, err = s.format().NewEncoder(ctx, formats.Topic{Name: s.Topic}, e.values.schema); err != nil {
+	if e.value, err = s.format().NewEncoder(ctx, topic, e.values.schema); err != nil {
 		return nil, fmt.Errorf("encode the values of topic %q: %w", s.Topic, err)
 	}
 	if len(keys) == 0 {
 		return e, nil
 	}
 	e.keys = project(rows, keys)
-	e.keys.isKey = true
-	if e.key, err = s.keyFormat().NewEncoder(ctx, formats.Topic{Name: s.Topic, Key: true}, e.keys.schema); err != nil {
+	e.keys.isKey, topic.Key = true, true
+	if e.key, err = s.keyFormat().NewEncoder(ctx, topic, e.keys.schema); err != nil {
 		return nil, fmt.Errorf("encode the keys of topic %q: %w", s.Topic, err)
 	}
 	return e, nil

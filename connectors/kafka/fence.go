@@ -42,7 +42,9 @@ func (s *Sink) fenceRun(ctx context.Context, job, run string) error {
 	mark.AddOffset(s.Topic, 0, 0, -1)
 	var groups kadm.ListedGroups
 	err = retry(ctx, func() (err error) {
-		if err = admin.CommitAllOffsets(ctx, fence, mark); err == nil {
+		// A mirror has a group for each table, and this is called for each table. It need not look for pending
+		// numbers: the new run ends that transaction when it opens the same transactional id, and then truncates.
+		if err = admin.CommitAllOffsets(ctx, fence, mark); err == nil && !s.isMirrored {
 			groups, err = admin.ListGroups(ctx)
 		}
 		return err

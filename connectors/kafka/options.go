@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
@@ -86,7 +87,7 @@ func decodeSink(v option.Value) option.Sink {
 		// Writes rows without waiting for a checkpoint: at least once instead of exactly once.
 		"immediate": &immediate,
 	})
-	if create {
+	if isMirror := strings.Contains(s.Topic, "{table}"); create || isMirror {
 		s.Create = &topic
 	} else if topic != (NewTopic{}) {
 		v.Errorf("partitions and replication apply to new topics only: add create: true, or remove them")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/sabot-stream/sabot/connectors"
@@ -12,6 +13,11 @@ import (
 
 // Publish implements connectors.Sink.
 func (s *Sink) Publish(ctx context.Context, out connectors.Output) error {
+	return s.publish(ctx, out, func(*publisher) error { return nil })
+}
+
+// publish calls admit before it reads the rows of an output that the topic does not have yet.
+func (s *Sink) publish(ctx context.Context, out connectors.Output, admit func(*publisher) error) error {
 	r := s.rangeOf(out.ID)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -20,9 +26,9 @@ func (s *Sink) Publish(ctx context.Context, out connectors.Output) error {
 		r.close()
 	}
 	// A long timeout blocks consumers after a crash, so it is used for one retry only.
-	timeout := transactionTimeout
-	if r.slow {
-		timeout, r.slow = longTransactionTimeout, false
+	timeout, isLong := transactionTimeout, r.slow
+	if isLong {
+		timeout, r.slow = s.longestTimeout(ctx), false
 	}
 	if r.publisher == nil {
 		if r.publisher, err = s.openPublisher(ctx, out, timeout); err != nil {
@@ -35,6 +41,9 @@ func (s *Sink) Publish(ctx context.Context, out connectors.Output) error {
 	}
 	began := time.Now()
 	err = r.publisher.publish(ctx, out, func(send func(*kgo.Record)) error {
+		if err := admit(r.publisher); err != nil {
+			return err
+		}
 		if out.Guarded {
 			if err := s.Audit(ctx, out.ID.Job, out.ID.Run); err != nil {
 				return err
@@ -56,10 +65,29 @@ func (s *Sink) Publish(ctx context.Context, out connectors.Output) error {
 		r.publisher.abandon()
 		r.publisher = nil
 		r.slow = time.Since(began) > transactionTimeout
+		if isLong && time.Since(began) > timeout && ctx.Err() == nil {
+			err = fmt.Errorf("%w; the brokers end a transaction after %s: if the output needs longer, raise their "+
+				"transaction.max.timeout.ms", err, timeout)
+		}
 		return fmt.Errorf("publish to topic %q: %w", s.Topic, classify(err))
 	}
-	if timeout != transactionTimeout {
+	if isLong {
 		r.close()
 	}
 	return nil
+}
+
+// longestTimeout returns the brokers' limit for transactions. Without the permission to read it, it assumes
+// their default.
+func (s *Sink) longestTimeout(ctx context.Context) time.Duration {
+	client, err := s.connection().dial(s.log.Load())
+	if err != nil {
+		return longTransactionTimeout
+	}
+	defer client.Close()
+	_, configs := brokerConfigs(ctx, kadm.NewClient(client))
+	if ms, ok := configs[maxTimeoutConfig]; ok {
+		return time.Duration(ms) * time.Millisecond
+	}
+	return longTransactionTimeout
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -29,6 +30,8 @@ type publisher struct {
 	topic   string
 	topicID [16]byte
 	last    int64 // number of the last published output; -1 if there is none
+	// keyDigest is stored with the number. The sink of a mirror sets it; see mirrored.admit.
+	keyDigest string
 	// lastMayBeStale means that outputs after last must be searched for in the topic.
 	lastMayBeStale bool
 	// disconnected forces a new publisher: after a broker crash, a transaction may need recovery.
@@ -136,7 +139,10 @@ func (p *publisher) open(ctx context.Context, out connectors.Output) error {
 // readLast reads the number of the last published output.
 func (p *publisher) readLast(ctx context.Context) error {
 	err := retry(ctx, func() (err error) {
-		p.last, err = p.readOffset(ctx, p.group)
+		var metadata *string
+		if p.last, metadata, err = p.readOffset(ctx, p.group); metadata != nil {
+			_, p.keyDigest, _ = strings.Cut(*metadata, keyDigestPrefix)
+		}
 		return err
 	}, kerr.UnstableOffsetCommit)
 	if err != nil {
@@ -145,8 +151,11 @@ func (p *publisher) readLast(ctx context.Context) error {
 	return nil
 }
 
-// readOffset returns the committed offset of a group, or -1.
-func (p *publisher) readOffset(ctx context.Context, group string) (int64, error) {
+// keyDigestPrefix precedes publisher.keyDigest in the metadata of an offset.
+const keyDigestPrefix = ", key "
+
+// readOffset returns the committed offset of a group, or -1, and its metadata.
+func (p *publisher) readOffset(ctx context.Context, group string) (offset int64, metadata *string, err error) {
 	req := kmsg.NewPtrOffsetFetchRequest()
 	req.RequireStable = true // fail while a transaction on the offset is pending
 
@@ -164,26 +173,26 @@ func (p *publisher) readOffset(ctx context.Context, group string) (int64, error)
 
 	resp, err := req.RequestWith(ctx, p.client)
 	if err != nil {
-		return 0, err
+		return 0, nil, err
 	}
 	offset, code := int64(-1), resp.ErrorCode
 	for _, t := range resp.Topics {
 		for _, part := range t.Partitions {
-			offset, code = part.Offset, part.ErrorCode
+			offset, metadata, code = part.Offset, part.Metadata, part.ErrorCode
 		}
 	}
 	for _, g := range resp.Groups {
 		code = g.ErrorCode
 		for _, t := range g.Topics {
 			for _, part := range t.Partitions {
-				offset, code = part.Offset, part.ErrorCode
+				offset, metadata, code = part.Offset, part.Metadata, part.ErrorCode
 			}
 		}
 	}
 	if err := kerr.ErrorForCode(code); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-		return 0, err
+		return 0, nil, err
 	}
-	return offset, nil
+	return offset, metadata, nil
 }
 
 // publish writes an output unless it was already published. The produce function yields the
@@ -309,6 +318,9 @@ func (p *publisher) writeNumber(ctx context.Context, number int64) error {
 	part := kmsg.NewTxnOffsetCommitRequestTopicPartition()
 	part.Partition, part.Offset, part.LeaderEpoch = 0, number, -1
 	part.Metadata = kmsg.StringPtr("output " + strconv.FormatInt(number, 10))
+	if p.keyDigest != "" {
+		*part.Metadata += keyDigestPrefix + p.keyDigest
+	}
 	topic := kmsg.NewTxnOffsetCommitRequestTopic()
 	topic.Topic, topic.TopicID, topic.Partitions = p.topic, p.topicID, append(topic.Partitions, part)
 	commit := kmsg.NewPtrTxnOffsetCommitRequest()
@@ -349,7 +361,7 @@ func fenceGroup(job, run string) string { return "sabot." + job + "/" + run }
 func (p *publisher) checkFence(ctx context.Context, out connectors.Output) error {
 	fence := fenceGroup(out.ID.Job, out.ID.Run)
 	return retry(ctx, func() error {
-		mark, err := p.readOffset(ctx, fence)
+		mark, _, err := p.readOffset(ctx, fence)
 		// The mark expires like any offset, but it is younger than every output of the fenced run.
 		// For an old output, only the bucket can prove that there never was a mark.
 		replaced := mark >= 0

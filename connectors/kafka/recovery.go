@@ -79,7 +79,7 @@ func (p *publisher) reusable(ctx context.Context) bool {
 		return err == nil
 	}
 	t, err := lookUp(ctx, p.client, p.topic)
-	if err != nil {
+	if err != nil || t.ID != p.topicID {
 		return false
 	}
 	_, found, err := p.hanging(ctx, last.ProducerID, t.Partitions.Numbers())
@@ -172,7 +172,7 @@ func (p *publisher) hanging(ctx context.Context, producer int64, partitions []in
 // pending reports whether an open transaction holds the output number.
 func (p *publisher) pending(ctx context.Context) (bool, error) {
 	err := retry(ctx, func() error {
-		_, err := p.readOffset(ctx, p.group)
+		_, _, err := p.readOffset(ctx, p.group)
 		return err
 	})
 	if errors.Is(err, kerr.UnstableOffsetCommit) {

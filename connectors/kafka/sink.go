@@ -3,6 +3,7 @@ package kafka
 import (
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -46,6 +47,10 @@ type Sink struct {
 
 	log  atomic.Pointer[slog.Logger]
 	test *hooks // nil outside of tests
+
+	mirrorOnce sync.Once
+	mirror     *sinkPool
+	isMirrored bool // the sink is part of a mirrored
 
 	mu      sync.Mutex
 	ranges  map[string]*rangePublisher // by numberGroup
@@ -178,8 +183,7 @@ func (s *Sink) rangeOf(id connectors.OutputID) *rangePublisher {
 // Close closes the connections. The sink reconnects if it is used again.
 func (s *Sink) Close() error {
 	s.mu.Lock()
-	ranges := s.ranges
-	s.ranges = nil
+	ranges := maps.Clone(s.ranges) // the entries remember which outputs need a longer timeout
 	s.mu.Unlock()
 	for _, r := range ranges {
 		r.mu.Lock()

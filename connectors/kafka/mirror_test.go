@@ -1,0 +1,174 @@
+package kafka_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/conntest"
+	"github.com/sabot-stream/sabot/connectors/kafka"
+	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/formats/avro"
+	"github.com/sabot-stream/sabot/formats/protobuf"
+	"github.com/sabot-stream/sabot/formats/registry/registrytest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+)
+
+func TestMirrorConforms(t *testing.T) {
+	t.Parallel()
+	mirrorTo(t, cluster(t, 1).ListenAddrs(), "copy")
+}
+
+func TestMirrorConformsOnApacheKafka(t *testing.T) {
+	tier.Full(t)
+	mirrorTo(t, []string{apacheKafka(t).Addr}, "mirror")
+}
+
+func mirrorTo(t *testing.T, brokers []string, prefix string) {
+	admin, err := kadm.NewOptClient(kgo.SeedBrokers(brokers...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer admin.Close()
+	topicAt := func(location string) string { return strings.TrimPrefix(location, "kafka ") }
+	defer func() {
+		all, _ := admin.ListTopics(t.Context()) // the next test would report a failure
+		for _, topic := range all.Names() {
+			if strings.HasPrefix(topic, prefix) {
+				deleteTopics(t, brokers, topic)
+			}
+		}
+	}()
+	conntest.Mirror(t, conntest.MirrorDestination{
+		Open: func() connectors.MirrorSink {
+			return &kafka.Sink{Brokers: brokers, Topic: prefix + "-{schema}-{table}", Create: &kafka.NewTopic{Partitions: 2}}
+		},
+		Read: func(t *testing.T, location string, columns []arrow.Field) []map[string]string {
+			return compactedRows(t, records(t, brokers, topicAt(location)), columns)
+		},
+		Drop: func(t *testing.T, location string) { deleteTopics(t, brokers, topicAt(location)) },
+	})
+}
+
+// compactedRows returns the last JSON value of each key.
+func compactedRows(t *testing.T, all []*kgo.Record, columns []arrow.Field) (rows []map[string]string) {
+	latest := map[string][]byte{}
+	for _, r := range all {
+		latest[fmt.Sprint(r.Partition, r.Key)] = r.Value
+	}
+	for _, value := range latest {
+		if value == nil {
+			continue
+		}
+		var members map[string]json.RawMessage
+		if err := json.Unmarshal(value, &members); err != nil {
+			t.Fatal(err)
+		}
+		row := map[string]string{}
+		for _, f := range columns {
+			text := string(members[f.Name])
+			if !types.IsJSON(f.Type) {
+				_ = json.Unmarshal(members[f.Name], &text) // it stays as it is unless it is a string
+			}
+			if raw := string(members[f.Name]); raw != "" && raw != "null" {
+				row[f.Name] = text
+			}
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// oneRow returns an insert or a truncation with one value in the column k.
+func oneRow(t *testing.T, op string, typ arrow.DataType, value string) arrow.RecordBatch {
+	schema := arrow.NewSchema([]arrow.Field{{Name: kafka.OpColumn, Type: types.String, Nullable: true},
+		{Name: "k", Type: typ, Nullable: true}}, nil)
+	b := vector.NewBuilder(schema)
+	b.Append(0, types.Value{Bytes: op})
+	if v, ok := types.Parse(typ, value); ok {
+		b.Append(1, v)
+	} else {
+		b.AppendNull(1)
+	}
+	columns := b.Build()
+	defer vector.Release(columns)
+	rows := array.NewRecordBatch(schema, columns, 1)
+	t.Cleanup(rows.Release)
+	return rows
+}
+
+func mirrorOf(t *testing.T, options *kafka.Sink, table string) connectors.Sink {
+	s := options.Mirroring(connectors.MirrorTarget{Name: connectors.TableName{Table: table}, Key: []string{"k"}})
+	t.Cleanup(func() { s.(interface{ Close() error }).Close() })
+	return s
+}
+
+func TestMirrorWithRegistry(t *testing.T) {
+	t.Parallel()
+	brokers, server := cluster(t, 1).ListenAddrs(), registrytest.New(t)
+	format := avro.Format{Registry: server.Client(), Create: true}
+	open := func() connectors.Sink {
+		return mirrorOf(t, &kafka.Sink{Brokers: brokers, Topic: "copy.{table}", Format: format, KeyFormat: format}, "t")
+	}
+	publish := func(number uint64, rows ...arrow.RecordBatch) error {
+		id := connectors.OutputID{Job: "job", Run: "run", Sink: "t", Range: "j", Number: number}
+		return open().Publish(t.Context(), connectors.NewOutput(id, rows...))
+	}
+	narrow, wide := oneRow(t, "insert", types.Int32, "1"), oneRow(t, "insert", types.Int64, "1")
+	checker := open().(connectors.Checker)
+	if _, err := checker.Check(t.Context(), connectors.CheckRequest{Schema: narrow.Schema()}); err != nil {
+		t.Fatal(err)
+	}
+	if versions, _ := format.Registry.Versions(t.Context(), "copy.t-value"); len(versions) > 0 {
+		t.Errorf("Check has registered the versions %v", versions)
+	}
+	odd := arrow.NewSchema(append(narrow.Schema().Fields(), arrow.Field{Name: "two words", Type: types.String}), nil)
+	_, err := checker.Check(t.Context(), connectors.CheckRequest{Schema: odd})
+	if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), "exclude") {
+		t.Errorf("Check of a name that Avro forbids returns %v", err)
+	}
+
+	// The record key has the id of its schema, so the same value in a wider type is another key.
+	if err := publish(1, narrow); err != nil {
+		t.Fatal(err)
+	}
+	if err := publish(2, wide); !errors.As(err, new(*connectors.ChangeError)) {
+		t.Fatalf("Publish with a wider key returns %v", err)
+	}
+	if err := publish(2, oneRow(t, "truncate", types.Int64, ""), wide); err != nil {
+		t.Fatal(err)
+	}
+	got := records(t, brokers, "copy.t")
+	if len(got) != 3 || got[1].Value != nil || string(got[1].Key) != string(got[0].Key) {
+		t.Errorf("the topic has %d records, want a row, its tombstone and the new row", len(got))
+	}
+}
+
+func TestGeneratedSchemasHoldAllMirroredValues(t *testing.T) {
+	t.Parallel()
+	brokers, registry := cluster(t, 1).ListenAddrs(), registrytest.New(t).Client()
+	for k, format := range []formats.Format{
+		avro.Format{Registry: registry, Create: true}, protobuf.Format{Registry: registry, Create: true},
+	} {
+		options := &kafka.Sink{Brokers: brokers, Topic: "{table}", Format: format, KeyFormat: format}
+		for i, entry := range types.All() {
+			s := mirrorOf(t, options, fmt.Sprint("t", k, "_", i)).(connectors.Refuser)
+			for _, sample := range entry.Samples {
+				if refused, err := s.Refused(t.Context(), oneRow(t, "insert", entry.Type, sample)); refused != nil || err != nil {
+					t.Errorf("%T refuses the %s %s: %v, error %v", format, entry.Name, sample, refused, err)
+				}
+			}
+		}
+	}
+}
