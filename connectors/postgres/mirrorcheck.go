@@ -133,8 +133,9 @@ func (m *mirrorSink) checkFeedback(ctx context.Context, w *mirrorWriter, input *
 	if input == nil || !input.Matches(name) {
 		return nil
 	}
-	source, ok := input.Database.(interface{ database() database })
-	if !ok {
+	table := connectors.MirroredTable{Name: name}
+	source, ok := input.Database.Mirrored(table).(Source)
+	if !ok { // it is another kind of server
 		return nil
 	}
 	same, isKnown := m.pool.isSource.Load(m.sink.URL)

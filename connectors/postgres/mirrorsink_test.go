@@ -130,18 +130,10 @@ func TestMirrorSinkInExistingTable(t *testing.T) {
 	expectRefusal(t, publishMirrored(t, m, 2, rec), `column "cents" has been dropped`)
 }
 
-// sourceAt stands for the Database of a mirror.
-type sourceAt struct {
-	connectors.Database
-	url string
-}
-
-func (s sourceAt) database() database { return database{url: s.url} }
-
 func TestMirrorDoesNotReadItsDestination(t *testing.T) {
 	db, other := server.Get(t).Database(t), server.Get(t).Database(t)
 	check := func(from, table string) error {
-		input := &connectors.MirrorInput{Database: sourceAt{url: from},
+		input := &connectors.MirrorInput{Database: Database{URL: from},
 			Matches: func(name connectors.TableName) bool { return name.Schema == "public" }}
 		_, err := mirrorOf(t, &Sink{URL: db.URL, Table: table}, "totals", "shop").Check(t.Context(),
 			connectors.CheckRequest{Schema: arrow.NewSchema([]arrow.Field{opField, shopField}, nil), Mirror: input})
