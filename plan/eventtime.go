@@ -82,6 +82,9 @@ func (w Watermarks) ByClock(now time.Time) time.Time {
 
 // WatermarksOf returns the watermark strategy of a source.
 func (p *Plan) WatermarksOf(source *Node) (w Watermarks) {
+	if source.IsMirrored() { // a plain copy has no event time, and a plan may have thousands of them
+		return w
+	}
 	// An event time does not count if every path to a sink replaces it.
 	survives := make([]bool, len(p.Nodes))
 	for _, n := range slices.Backward(p.Nodes) {
@@ -92,10 +95,10 @@ func (p *Plan) WatermarksOf(source *Node) (w Watermarks) {
 	}
 	for _, n := range p.Nodes {
 		spec := n.TimeSpec()
-		if spec == nil || !survives[n.ID] || !slices.Contains(p.SourcesOf(n), p.Node(source.Name)) {
+		if spec == nil || !survives[n.ID] {
 			continue
 		}
-		if _, timed := spec.EventTime(); timed {
+		if _, timed := spec.EventTime(); timed && slices.Contains(p.SourcesOf(n), p.Node(source.Name)) {
 			if !w.Timed() || spec.MaxDelay < w.MaxDelay {
 				w.MaxDelay = spec.MaxDelay
 			}

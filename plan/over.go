@@ -117,7 +117,10 @@ func (p *Plan) KeepChangelogs(committed *Plan) *Plan {
 	out := *p
 	out.Nodes = slices.Clone(p.Nodes)
 	for i, n := range p.Nodes {
-		if was := committed.Node(n.Name); n.Over != nil && was != nil && was.Over != nil && !was.Over.AppendOnly {
+		if n.Over == nil {
+			continue
+		}
+		if was := committed.Node(n.Name); was != nil && was.Over != nil && !was.Over.AppendOnly {
 			node, spec := *n, *n.Over
 			node.Over, spec.Changelog, spec.AppendOnly = &spec, true, false
 			out.Nodes[i] = &node

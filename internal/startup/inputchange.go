@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -22,12 +23,14 @@ func changedColumnTypes(manifest *pb.Manifest, now map[string]*arrow.Schema) (di
 	if err != nil {
 		return nil, err
 	}
+	// Decoding the plan is slow, and most jobs have no captured table.
+	committed := sync.OnceValues(func() (*plan.Plan, error) { return CommittedPlan(manifest) })
 	for _, source := range slices.Sorted(maps.Keys(now)) {
 		if was[source] == nil {
 			continue // a new source is reported as a change of the job
 		}
 		_, captured := connectors.ChangeKey(now[source])
-		if captured && checkpoint.Begun(manifest) && !readsEvents(manifest, source) {
+		if captured && checkpoint.Begun(manifest) && !readsEvents(committed, source) {
 			continue // a CDC reader detects type changes itself
 		}
 		for _, f := range was[source].Fields() {
@@ -42,8 +45,8 @@ func changedColumnTypes(manifest *pb.Manifest, now map[string]*arrow.Schema) (di
 }
 
 // readsEvents reports whether a committed source reads change events, rather than a database's log.
-func readsEvents(manifest *pb.Manifest, source string) bool {
-	was, err := CommittedPlan(manifest)
+func readsEvents(committed func() (*plan.Plan, error), source string) bool {
+	was, err := committed()
 	if err != nil { // the start reports it
 		return false
 	}
@@ -67,6 +70,9 @@ func (a *attempt) noticeKeptTypes(manifest *pb.Manifest) {
 // noticeAddedColumns shows the source columns that a new run would read but the committed schema
 // lacks. A CDC source gets a notice of its own, because the remedy differs.
 func (a *attempt) noticeAddedColumns(manifest *pb.Manifest) {
+	if !slices.ContainsFunc(a.Plan.Nodes, func(n *plan.Node) bool { return n.Source != nil && n.Mirror == nil }) {
+		return // a mirror follows its columns, and binding all of its tables again would be slow
+	}
 	was, err := CommittedSchemas(manifest)
 	if err != nil {
 		return // resume has already reported this error
