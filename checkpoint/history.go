@@ -17,6 +17,8 @@ const (
 	maxSamples = 120
 	firstStep  = time.Second
 	lastStep   = 32 * time.Second
+	// maxSeries is the number of operators that have a history. A mirror may have thousands.
+	maxSeries = 256
 )
 
 // Observed holds the coordinator's measurements for a history sample. -1 means unknown.
@@ -89,7 +91,9 @@ func sampleOf(next, before *pb.Manifest, o Observed, since, now time.Time) *pb.S
 	}
 	for _, c := range next.Operators {
 		in, out := c.RowsIn-was[c.Name].GetRowsIn(), c.RowsOut-was[c.Name].GetRowsOut()
-		s.OperatorsIn, s.OperatorsOut = append(s.OperatorsIn, in), append(s.OperatorsOut, out)
+		if len(s.OperatorsIn) < maxSeries {
+			s.OperatorsIn, s.OperatorsOut = append(s.OperatorsIn, in), append(s.OperatorsOut, out)
+		}
 		if publishes[c.Name] {
 			s.RowsOut += in
 		}

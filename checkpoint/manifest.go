@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
+	"sync"
 
 	"github.com/klauspost/compress/s2"
+	"github.com/klauspost/compress/zstd"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -16,7 +18,7 @@ import (
 // Format is the format of the manifests that this package writes. It stands for everything that a
 // manifest contains or refers to, such as plans, positions and state. Raise it for any change that
 // the previous release would misread.
-const Format = 12
+const Format = 13
 
 // oldestFormat is the lowest format that this package reads. Builds before 0.1 wrote the lower ones.
 const oldestFormat = 12
@@ -24,13 +26,29 @@ const oldestFormat = 12
 const (
 	magic      = "SabotRt\n"
 	headerSize = 24
-	// compressed is the first byte of a compressed body. No protobuf message begins with it.
-	compressed = 0
+	// These are the first bytes of compressed bodies. No protobuf message begins with them.
+	compressed     = 0 // S2
+	compressedWell = 1 // Zstandard
+	// minCompressedWell is the size of a body that is worth the slower compression. It is then mostly the
+	// positions of many splits or tables, which are text.
+	minCompressedWell = 256 << 10
 	// maxCompressed bounds the size of a body that is compressed, and so what a reader allocates.
 	maxCompressed = 64 << 20
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// These are safe for concurrent use. Their options are valid, so creating them cannot fail.
+var (
+	manifestEncoder = sync.OnceValue(func() *zstd.Encoder {
+		e, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20), zstd.WithEncoderCRC(false))
+		return e
+	})
+	manifestDecoder = sync.OnceValue(func() *zstd.Decoder {
+		d, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxCompressed))
+		return d
+	})
+)
 
 // EncodeManifest validates a manifest, sets its format and encodes it deterministically.
 func EncodeManifest(manifest *pb.Manifest) ([]byte, error) {
@@ -45,8 +63,12 @@ func EncodeManifest(manifest *pb.Manifest) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode manifest: %w", err)
 	}
-	// A segment with a few rows is mostly its schema, which recurs at every checkpoint.
-	if body := b[headerSize:]; slices.ContainsFunc(manifest.Objects, IsInline) && len(body) <= maxCompressed {
+	switch body := b[headerSize:]; {
+	case len(body) > maxCompressed: // a reader would refuse it
+	case len(body) >= minCompressedWell:
+		b = manifestEncoder().EncodeAll(body, append(b[:headerSize:headerSize], compressedWell))
+	case slices.ContainsFunc(manifest.Objects, IsInline):
+		// A segment with a few rows is mostly its schema, which recurs at every checkpoint.
 		b = slices.Concat(b[:headerSize], []byte{compressed}, s2.EncodeBetter(nil, body))
 	}
 	copy(b, magic)
@@ -105,6 +127,9 @@ func DecodeManifest(b []byte) (*pb.Manifest, error) {
 
 // decompress returns the protobuf message in the body of a manifest.
 func decompress(body []byte) ([]byte, error) {
+	if len(body) > 0 && body[0] == compressedWell {
+		return manifestDecoder().DecodeAll(body[1:], nil)
+	}
 	if len(body) == 0 || body[0] != compressed {
 		return body, nil
 	}

@@ -111,7 +111,9 @@ func (l *lane) freeze(n exchange.Snapshot, partial bool) (*part, error) {
 func (l *lane) takeRows(p *part) {
 	for _, s := range l.sinks {
 		if r := s.take(); r != nil {
-			l.keepLatest(s.slot.Sink, r.batches...)
+			if s.shown {
+				l.keepLatest(s.slot.Sink, r.batches...)
+			}
 			p.rows = append(p.rows, r)
 			p.bytes += r.bytes
 		}

@@ -21,6 +21,7 @@ type sinkNode struct {
 	slot   OutputSlot
 	schema *arrow.Schema
 	netOp  string // see planner.Graph.NetColumn
+	shown  bool   // the manifest keeps its latest rows, for which a mirror has too many tables
 	rows   []*batch.Batch
 	n      int64
 	bytes  int64
