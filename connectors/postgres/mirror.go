@@ -26,8 +26,8 @@ type Database struct {
 	Create bool
 }
 
-// mirroring holds the settings of a Source that belongs to a Database.
-type mirroring struct {
+// mirrorMember holds the settings of a Source that belongs to a Database.
+type mirrorMember struct {
 	connectors.MirroredTable
 	managed bool // the publication belongs to this mirror alone
 }
@@ -50,7 +50,7 @@ func (d Database) source(table connectors.MirroredTable) Source {
 	return Source{
 		URL: d.URL, PasswordFile: d.PasswordFile, RDSIAM: d.RDSIAM,
 		Table: table.Name.String(), Publication: d.Publication, Slot: d.Slot, Create: d.Create,
-		mirror: &mirroring{MirroredTable: table, managed: d.Create && d.Publication == ""},
+		mirror: &mirrorMember{MirroredTable: table, managed: d.Create && d.Publication == ""},
 	}
 }
 

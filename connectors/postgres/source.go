@@ -42,8 +42,8 @@ type Source struct {
 	// Create creates the publication and the slot if they do not exist.
 	Create bool
 
-	mirror  *mirroring // nil unless the source is from Database.Mirrored
-	process string     // replaces the name of this process in tests
+	mirror  *mirrorMember // nil unless the source is from Database.Mirrored
+	process string        // replaces the name of this process in tests
 }
 
 func (s Source) database() database {
