@@ -56,6 +56,7 @@ type sourceColumn struct {
 	Labels           []string      `json:"labels,omitempty"`    // versions of an enum's labels, or a composite type's fields
 	Collation        string        `json:"collation,omitempty"` // for types.WithCollation
 	Nondeterministic bool          `json:"nondeterministic,omitempty"`
+	namers           []uint32      // by label in Enum: the transaction that gave it its name
 
 	Generated uint32   `json:"generated,omitempty"` // the OID of a generated column's expression
 	Inputs    []string `json:"inputs,omitempty"`    // the columns in that expression
@@ -112,7 +113,8 @@ type catalog struct {
 	Collations  map[string]*serverCollation // by column; the empty name has the database's default
 	Expressions map[string]expression       // by generated column
 
-	Server      int // the server's version, such as 180001
+	Server      int    // the server's version, such as 180001
+	NextXID     uint32 // no transaction from this one on had ended
 	Standby     bool
 	Partitioned bool
 	Logged      bool // an ordinary or partitioned table that is neither unlogged nor temporary

@@ -67,6 +67,7 @@ func (x *catalogIndex) catalog(oid uint32, publication string) *catalog {
 		table:       &table{oid: oid, tableName: tableName{r.Schema, r.Name}, replica: r.Replica},
 		Collations:  map[string]*serverCollation{"": x.defaultCollation},
 		Server:      x.Server,
+		NextXID:     x.NextXID,
 		Standby:     x.Standby,
 		Partitioned: r.Kind == "p",
 		Logged:      r.Logged && (r.Kind == "r" || r.Kind == "p"),
@@ -100,7 +101,7 @@ func (x *catalogIndex) addColumns(c *catalog, r *relationRow) {
 			own.Element = &arrayElement{baseType: element.baseType, Delimiter: element.Delimiter, Dimensions: a.Dims}
 			t = element
 		}
-		own.Enum, own.Labels = t.Enum, t.Labels
+		own.Enum, own.Labels, own.namers = t.Enum, t.Labels, t.Namers
 		c.Columns[i] = own
 		if k := x.collations[a.Coll]; k != nil {
 			c.Collations[a.Name] = k

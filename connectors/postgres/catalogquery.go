@@ -26,6 +26,7 @@ with recursive wanted as materialized (
 ), ` + typesClause + `
 select json_build_object(
 	'server', current_setting('server_version_num')::int, 'standby', pg_is_in_recovery(),
+	'nextxid', pg_snapshot_xmax(pg_current_snapshot())::text::numeric % 4294967296,
 	'creates', has_database_privilege(current_database(), 'create'),
 	'wanted', array(select coalesce(oid::bigint, 0) from wanted order by n),
 	'relations', (select json_agg(r) from (` + relationsQuery + `) r),
@@ -37,6 +38,7 @@ select json_build_object(
 type catalogRows struct {
 	Server       int
 	Standby      bool
+	NextXID      uint32
 	Creates      bool          // the user may create publications
 	Wanted       []uint32      // by requested table; 0 if it does not exist
 	Relations    []relationRow // these tables, and their ancestors and descendants
@@ -159,6 +161,7 @@ select type::bigint, declared, element, format_type(type, declared) as sql, t.oi
 		else format('%I.%I', s.nspname, t.typname) end as typename,
 	(select json_agg(json_build_object('text', enumlabel, 'order', enumsortorder::float8) order by enumsortorder)
 		from pg_enum where enumtypid = t.oid) as enum,
+	array(select xmin::text::bigint from pg_enum where enumtypid = t.oid order by enumsortorder) as namers,
 	array(select l.oid || '.' || l.xmin::text from pg_enum l where l.enumtypid = t.oid
 		union all
 		select string_agg(f.attnum::text, ',' order by f.attnum) from pg_attribute f
@@ -179,6 +182,7 @@ type typeRow struct {
 	SQL       string
 	Delimiter string
 	Enum      []types.Label
+	Namers    []uint32
 	Labels    []string
 }
 

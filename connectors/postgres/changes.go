@@ -229,30 +229,34 @@ func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) err
 }
 
 // checkLabels looks up the enum values of a row that the definition lacks, as after ALTER TYPE ... ADD
-// VALUE. They must still exist: a label that was added and renamed between two verifications leaves no
-// other trace.
+// VALUE. They must still exist, and be older than the row: a label that was added and renamed between two
+// verifications leaves no other trace, and another may have taken its name.
 func (s *logStream) checkLabels(ctx context.Context, t *capture, row *tuple) error {
 	for _, at := range t.enumAt {
-		known := func() bool {
+		hadLabels := func() bool {
 			column := t.at.Table.column(t.layout[at])
+			if column != nil && t.source.mirrors() { // a doubt costs such a source only a snapshot
+				column = column.asOf(s.xid, t.catalog.NextXID)
+			}
 			return column == nil || column.hasLabels(row.values[at])
 		}
 		// A resnapshot has accepted the labels that were renamed before it. Their rows become dead letters.
 		accepted := t.at.Resync && s.lsn < s.verified && t.source.mirror == nil
-		if row.kinds[at] != textValue || accepted || known() {
+		if row.kinds[at] != textValue || accepted || hadLabels() {
 			continue
 		}
 		if err := s.verifyRelation(ctx, s.change.relation); err != nil {
 			return err
 		}
-		if known() {
-			continue
-		}
 		why := fmt.Sprintf("a label of the enum in column %s was renamed", t.layout[at])
-		if t.source.mirror != nil {
+		switch column := t.at.Table.column(t.layout[at]); {
+		case hadLabels():
+			// The verification has found them.
+		case t.source.mirror != nil, t.source.mirrors() && column.hasLabels(row.values[at]):
 			return s.resnapshot(ctx, t, why)
+		default:
+			return t.altered("%s", why)
 		}
-		return t.altered("%s", why)
 	}
 	return nil
 }

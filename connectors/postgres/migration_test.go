@@ -65,6 +65,8 @@ var migrations = map[string]struct {
 	"label renamed":         {users, "alter type mood rename value 'fine' to 'good'", copied},
 	"label added and renamed": {users, "alter type mood add value 'x'\nupdate users set mood = 'x'\n" +
 		"alter type mood rename value 'x' to 'y'", copied},
+	"label reused": {users, "alter type mood add value 'x'\nupdate users set mood = 'x'\n" +
+		"alter type mood rename value 'x' to 'y'; alter type mood add value 'x'", copied},
 	"new key": {users, "alter table users drop constraint users_pkey, add primary key (id, n)", copied},
 	"without a key for a while": {users, "alter table users drop constraint users_pkey\n" +
 		"update users set n = 0; delete from users where id = 2\nalter table users add primary key (id)", copied},

@@ -187,6 +187,23 @@ func (c *sourceColumn) parser(t arrow.DataType) (p valueParser) {
 	return p
 }
 
+// asOf returns the column without the labels that were added or renamed after the transaction xid began,
+// and before the transaction next. The upper bound rules out old ids that have wrapped around.
+func (c *sourceColumn) asOf(xid, next uint32) *sourceColumn {
+	isLater := func(namer uint32) bool { return int32(namer-xid) > 0 && int32(next-namer) > 0 }
+	if !slices.ContainsFunc(c.namers, isLater) {
+		return c
+	}
+	earlier := *c
+	earlier.Enum = nil
+	for i, label := range c.Enum {
+		if !isLater(c.namers[i]) {
+			earlier.Enum = append(earlier.Enum, label)
+		}
+	}
+	return &earlier
+}
+
 // hasLabels reports whether a value of an enum column, or each element of an array, is a current
 // label.
 func (c *sourceColumn) hasLabels(value []byte) bool {
