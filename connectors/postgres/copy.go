@@ -155,7 +155,11 @@ func (f *feed) takeBlock(ctx context.Context, t *capture, b block) (err error) {
 		b.release()
 		return err
 	}
-	t.block, t.postponed = b, postponement{}
+	if t.postponed.Err != nil {
+		t.postponed = postponement{}
+		f.waiting.Store(nil)
+	}
+	t.block = b
 	f.rows, f.bytes = f.rows+b.rows, f.bytes+b.bytes
 	if b.last {
 		t.finishCopy()

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -91,6 +93,22 @@ func TestLockedTableIsPostponed(t *testing.T) {
 		t.Error("the locked table counts as copied")
 	}
 	vacuum.Exec("commit")
+	m.expect()
+}
+
+// A later copy waits for a free replication slot, and the job continues meanwhile.
+func TestCopyWaitsForSlot(t *testing.T) {
+	tier.Full(t)
+	m := newMirrorRig(t, servertest.StartPostgres(t), users)
+	m.expect()
+	m.Exec(`select pg_create_physical_replication_slot('filler' || i) from generate_series(
+		(select count(*) + 1 from pg_replication_slots), current_setting('max_replication_slots')::int) i`,
+		"alter table users alter n type int using -n; insert into users values (6)", "insert into other values (2)")
+	m.until("an outage", func() bool { return m.reader.(connectors.Lagger).Lag().Outage != nil })
+	if len(m.table("other").rows) != 2 {
+		t.Error("the other table has not advanced")
+	}
+	m.Exec("select pg_drop_replication_slot('filler9')")
 	m.expect()
 }
 

@@ -84,7 +84,7 @@ func (s Source) checkFirstStart(ctx context.Context, db *pgx.Conn, c *catalog, s
 	}
 	var f findings
 	if free < 1 && !lost && !(exists && s.ChangesOnly) {
-		f.add("", "a snapshot needs a free replication slot: drop an unused one, or raise max_replication_slots")
+		f.add("", "%v", errNoFreeSlot)
 	}
 	if lost && !s.Create {
 		f.add(dropSlot(slot)+";\n"+createSlot(slot, hasFailoverSlots(c.Server, c.Standby)),

@@ -37,14 +37,28 @@ func (f *feed) postpone(t *capture, err error) error {
 	return nil
 }
 
+// postponeAll is postpone for an error that concerns several tables. It returns the error itself if one of
+// them is not part of a mirror.
+func (f *feed) postponeAll(tables []*capture, err error) error {
+	if slices.ContainsFunc(tables, func(t *capture) bool { return t.source.mirror == nil }) {
+		return err
+	}
+	for _, t := range tables {
+		if err := f.postpone(t, err); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // markDue selects the tables that a session copies, and reports whether there are any.
-func (f *feed) markDue() (any bool) {
+func (f *feed) markDue() (found bool) {
 	now := wall.Now()
 	for _, t := range f.tables {
 		t.due = t.at.Copying && !now.Before(t.postponed.until)
-		any = any || t.due
+		found = found || t.due
 	}
-	return any
+	return found
 }
 
 func (f *feed) dueTables() []*capture {

@@ -16,6 +16,9 @@ import (
 // minPatience is how long the log first waits for a snapshot; see awaitSnapshot.
 const minPatience = time.Second
 
+var errNoFreeSlot = invalid("a snapshot needs a free replication slot: drop an unused one, or raise " +
+	"max_replication_slots")
+
 // snapshot copies the rows that are still to be copied, and leaves all tables at the snapshot's
 // LSN.
 //
@@ -45,7 +48,10 @@ func (f *feed) snapshot(ctx context.Context) error {
 	at := slot.confirmed // without a copy, a slot created by the user marks the start
 	needsSnapshot := func(t *capture) bool { return t.Position != "" || !t.source.ChangesOnly }
 	if at == 0 || slices.ContainsFunc(f.tables, needsSnapshot) {
-		if at, err = begin(ctx, db, slot.exists); err != nil {
+		at, err = begin(ctx, db, slot.exists)
+		if errors.Is(err, errNoFreeSlot) && f.lsn != 0 {
+			return f.postponeAll(tables, err)
+		} else if err != nil {
 			return err
 		}
 	}
@@ -182,8 +188,7 @@ func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary bool) 
 	}
 	switch {
 	case sqlState(err) == limitExceeded:
-		return 0, invalid("a snapshot needs a free replication slot: drop an unused one, or raise " +
-			"max_replication_slots")
+		return 0, errNoFreeSlot
 	case sqlState(err) == duplicateObject:
 		return 0, errRestart
 	case err != nil:
