@@ -17,6 +17,11 @@
 // job, because a compaction moves rows. Each of its commits also records how many rows others have added, so
 // that an edit of the job does not truncate them unasked; see audit.go.
 //
+// # Mirrors
+//
+// The sink of a mirrored table proposes the schema that an output needs to the loaded table, stages the rows
+// with it, and commits both at once; see mirror.go and mirrorschema.go.
+//
 // # Reading
 //
 // A source of appends lists the files between two snapshots as splits. A source that follows changes has one

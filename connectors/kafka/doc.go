@@ -27,4 +27,6 @@
 //
 // The rows and the number commit atomically, so a successor knows whether to skip the output, and
 // the brokers fence zombies. An [Immediate] sink uses no transactions and delivers at least once.
+//
+// The sink of a mirrored table wraps a compacted Sink; see mirror.go.
 package kafka

@@ -40,4 +40,6 @@
 // If the outcome of a commit is unknown, the engine retries the output. The retry either finds its
 // number and does nothing, or the first attempt had no effect. If a frozen process holds a lock,
 // the next publisher terminates its connection.
+//
+// The sink of a mirrored table also creates and alters the table in that transaction; see mirrorsink.go.
 package postgres
