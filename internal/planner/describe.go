@@ -110,6 +110,7 @@ func visible(t operator.RowType) string {
 // Described describes the nodes for the manifest, so that tools can show the graph without the
 // program.
 func (g *Graph) Described() (out []*pb.Described) {
+	redact := secret.Redactor()
 	for _, st := range g.Stages {
 		for _, n := range st.Nodes {
 			d := &pb.Described{
@@ -129,9 +130,9 @@ func (g *Graph) Described() (out []*pb.Described) {
 				d.Columns = n.Out.String()
 			}
 			if n.Spec.Source != nil {
-				d.Location = secret.Redact(n.Spec.Source.Identity)
+				d.Location = redact(n.Spec.Source.Identity)
 			} else if n.Spec.Sink != nil {
-				d.Location = secret.Redact(n.Spec.Sink.Identity)
+				d.Location = redact(n.Spec.Sink.Identity)
 			}
 			out = append(out, d)
 		}

@@ -35,8 +35,15 @@ var (
 //
 // Do not redact a text for the untrusted party that has written it: the result would confirm each
 // right guess of a secret.
-func Redact(text string) string {
-	text = RedactValues(text)
+func Redact(text string) string { return Redactor()(text) }
+
+// Redactor returns a function like Redact that reads the environment only once, for many texts.
+func Redactor() func(string) string {
+	secrets := spellings()
+	return func(text string) string { return redactPatterns(redactSpellings(text, secrets)) }
+}
+
+func redactPatterns(text string) string {
 	text = urlPassword.ReplaceAllString(text, "${1}"+redacted+"@")
 	for _, pattern := range []*regexp.Regexp{authorization, setting, jsonSetting} {
 		text = pattern.ReplaceAllString(text, "${1}"+redacted)
@@ -46,14 +53,16 @@ func Redact(text string) string {
 
 // RedactValues is like Redact, but removes only the values that are known to be secret. It suits
 // plans and reports, in which token='a' is a comparison, and "password=..." is advice.
-func RedactValues(text string) string {
+func RedactValues(text string) string { return redactSpellings(text, spellings()) }
+
+func redactSpellings(text string, secrets []spelling) string {
 	type match struct {
 		from, to int
 		shownAs  string
 	}
 	var matches []match
 	lower := lowerASCII(text) // hosts and SQL names lose their case
-	for _, s := range spellings() {
+	for _, s := range secrets {
 		wanted := lowerASCII(s.after + s.text)
 		for at := 0; s.text != ""; at++ {
 			i := strings.Index(lower[at:], wanted)
