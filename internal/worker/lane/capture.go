@@ -130,10 +130,17 @@ func markInvalid(b *batch.Batch, reasons map[int]string) {
 // advise adds the remedy to a change that the job cannot follow.
 func (c *changeLog) advise(err error) error {
 	var names []string
+	change, _ := errors.AsType[*connectors.ChangeError](err)
 	for _, s := range c.splits {
-		name := s.in.name
-		if s.in.mirror != nil { // --resnapshot takes it for all of its tables
-			name = s.in.mirror.Name
+		name, m := s.in.name, s.in.mirror
+		if m != nil { // --resnapshot takes it for all of its tables
+			name = m.Name
+		}
+		if m != nil && change != nil && change.Source == s.in.name {
+			change.Source = m.Name + "." + m.Schema + "." + m.Table
+			if change.Kind == connectors.Incomplete || change.Kind == connectors.Diverged { // as is the log of the others
+				change.Source = m.Name
+			}
 		}
 		if !slices.Contains(names, name) {
 			names = append(names, name)
