@@ -98,16 +98,30 @@ func parseTime(s string, date bool) (int64, bool) {
 	if old {
 		y = 1 - y
 	}
-	layout := "2006-01-02 15:04:05.999999"
+	layout := "00-00 00:00:00.000000"
 	if date {
-		layout = time.DateOnly
+		layout = "00-00"
 	}
-	// Package time reads years of four digits only. Year 2000 has the same days as any leap year.
-	t, err := time.Parse(layout, "2000-"+rest)
-	if err != nil {
+	// The server omits the trailing zeros of a fraction.
+	if len(rest) > len(layout) || len(rest) < min(len(layout), len("00-00 00:00:00")) {
 		return 0, false
 	}
-	t = time.Date(y, t.Month(), t.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), time.UTC)
+	var fields [6]int // month, day, hour, minute, second and microsecond
+	for i, field := 0, 0; i < len(layout); i++ {
+		c := layout[i]
+		if i < len(rest) {
+			c = rest[i]
+		}
+		switch {
+		case layout[i] == '0' && c >= '0' && c <= '9':
+			fields[field] = 10*fields[field] + int(c-'0')
+		case c == layout[i]:
+			field++
+		default:
+			return 0, false
+		}
+	}
+	t := time.Date(y, time.Month(fields[0]), fields[1], fields[2], fields[3], fields[4], 1000*fields[5], time.UTC)
 	if date {
 		return t.Unix() / 86400, true
 	}
