@@ -18,7 +18,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
-// CPUTimes runs a function, and returns the CPU time of this process and of the sessions that it has opened.
+// CPUTimes runs a function, and returns the CPU time of this process and of the sessions that it
+// has opened.
 func CPUTimes(b *testing.B, db *servertest.Database, run func()) (ours, servers time.Duration) {
 	self := func() time.Duration {
 		var u syscall.Rusage
@@ -48,7 +49,7 @@ func CPUTimes(b *testing.B, db *servertest.Database, run func()) (ours, servers 
 }
 
 // CopiedRows is the size of the tables in CopiedTables.
-const CopiedRows = 2_000_000
+const CopiedRows = 1_000_000
 
 // CopiedTables has the columns of the tables that the benchmarks copy, given the number i of a row.
 var CopiedTables = map[string]string{
@@ -65,7 +66,8 @@ func NewCopiedTable(b *testing.B, name string) *servertest.Database {
 	return db
 }
 
-// The reader's CPU time for copying a table, beside the server's for that copy, and for a plain COPY TO.
+// The reader's CPU time for copying a table, beside the server's for that copy, and for a plain
+// COPY TO.
 func BenchmarkCopyTable(b *testing.B) {
 	for name := range CopiedTables {
 		b.Run(name, func(b *testing.B) {
@@ -99,7 +101,8 @@ func BenchmarkCopyTable(b *testing.B) {
 
 // A run that lists 1,000 tables, and reads one changed row.
 func BenchmarkManyTables(b *testing.B) {
-	m := newMirrorRig(b, servertest.StartPostgres(b), `do $$ begin for i in 1..1000 loop
+	p := servertest.StartPostgres(b)
+	m := newMirrorRig(b, p, "alter system set log_connections = on", "select pg_reload_conf()", `do $$ begin for i in 1..1000 loop
 		execute format('create table t%s (id bigint primary key, name text, n int, price numeric(9, 2), at timestamptz,
 			ok bool, u uuid, note varchar(20)); insert into t%1$s (id) select generate_series(1, 100)', i);
 		commit; end loop; end $$`)
@@ -108,7 +111,7 @@ func BenchmarkManyTables(b *testing.B) {
 		m.catchUp()
 		m.stop()
 	}
-	sessions := func() int64 { return m.Int("select sessions from pg_stat_database where datname = current_database()") }
+	sessions := func() int { return strings.Count(p.Log(), "application_name=sabot") }
 	first, firstServer := CPUTimes(b, m.Database, run)
 	var ours, servers time.Duration
 	before := sessions()

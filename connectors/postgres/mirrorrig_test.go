@@ -23,14 +23,15 @@ import (
 // secret is in every value that a test excludes.
 const secret = "hunter2"
 
-// mirrorRig lists and reads the tables of a Database as the engine does, and applies their changes to maps.
-// It requests a snapshot only for a table that it has set aside. A column named password is excluded, and
-// stays so under any name.
+// mirrorRig lists and reads the tables of a Database as the engine does, and applies their changes
+// to maps. It requests a snapshot only for a table that it has set aside. A column named password
+// is excluded, and stays so under any name.
 type mirrorRig struct {
 	*servertest.Database
-	t       testing.TB
-	source  Database
-	maxRows int
+	t        testing.TB
+	source   Database
+	maxRows  int
+	discards bool // the rows, in a benchmark
 
 	others  []*replica // further sources of the reader, whose plan never changes
 	listed  bool
@@ -55,6 +56,10 @@ type replica struct {
 func newMirrorRig(t testing.TB, server *servertest.Postgres, setup ...string) *mirrorRig {
 	db := server.Database(t)
 	db.Exec(setup...)
+	return newMirrorRigOn(t, db)
+}
+
+func newMirrorRigOn(t testing.TB, db *servertest.Database) *mirrorRig {
 	m := &mirrorRig{Database: db, t: t, source: Database{URL: db.URL, Create: true}, maxRows: 100,
 		known: map[connectors.TableName]*replica{}}
 	t.Cleanup(func() {
@@ -155,7 +160,8 @@ func (m *mirrorRig) stop() {
 	}
 }
 
-// step applies one delivery, and reports whether there was one. Otherwise it waits briefly for the next.
+// step applies one delivery, and reports whether there was one. Otherwise it waits briefly for the
+// next.
 func (m *mirrorRig) step() (bool, error) {
 	m.t.Helper()
 	if m.reader == nil {
@@ -201,6 +207,9 @@ func (m *mirrorRig) apply(r *replica, c connectors.Chunk) {
 		return
 	}
 	defer c.Rows.Release()
+	if m.discards {
+		return
+	}
 	for i, op := range c.Changes.Ops {
 		row := map[string]string{}
 		for j, col := range c.Rows.Columns() {
