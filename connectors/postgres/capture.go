@@ -82,7 +82,8 @@ func (t *capture) fork() *capture {
 	f := &capture{CapturedTable: t.CapturedTable, source: t.source, columns: t.columns, types: t.types,
 		build: batch.NewBuilder(t.Schema)}
 	f.define(t.at.Table, t.catalog)
-	// The server computes the generated columns, so their inputs, which may be excluded, are not needed.
+	// The server computes the generated columns, so their inputs, which may be excluded, are not
+	// needed.
 	layout := slices.Clone(t.columns)
 	for _, name := range t.at.Table.Key {
 		if !slices.Contains(layout, name) {
@@ -294,7 +295,8 @@ func (t *capture) done() float64 {
 	return min(0.99, float64(t.at.Copied)/float64(t.catalog.Rows))
 }
 
-// chunk removes the decoded rows and returns them with the position, of which shared is the encoded part.
+// chunk removes the decoded rows and returns them with the position, of which shared is the encoded
+// part.
 func (t *capture) chunk(shared string) connectors.Chunk {
 	c := t.block.Chunk
 	if t.block.rows == 0 {

@@ -97,7 +97,8 @@ func (d *definition) withInputs(names ...[]string) []string {
 }
 
 func (d *definition) partition(oid uint32) *partition {
-	i, ok := slices.BinarySearchFunc(d.Partitions, oid, func(p partition, oid uint32) int { return cmp.Compare(p.OID, oid) })
+	byOID := func(p partition, oid uint32) int { return cmp.Compare(p.OID, oid) }
+	i, ok := slices.BinarySearchFunc(d.Partitions, oid, byOID)
 	if !ok {
 		return nil
 	}
@@ -172,8 +173,8 @@ func (s Source) errNoTable(user string) error {
 		"rename it back, or change the job and start it with --resnapshot SOURCE", s.Table, s.database(), user)
 }
 
-// readCatalogs returns the catalog of each source's table, or nil if that does not exist. Publications
-// lists the further publications of their reader.
+// readCatalogs returns the catalog of each source's table, or nil if that does not exist.
+// Publications lists the further publications of their reader.
 func readCatalogs(ctx context.Context, db *pgx.Conn, sources []Source, publications []string) ([]*catalog, error) {
 	if len(sources) == 0 {
 		return nil, nil

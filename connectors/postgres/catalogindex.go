@@ -56,7 +56,8 @@ func newCatalogIndex(rows catalogRows) *catalogIndex {
 	return x
 }
 
-// catalog returns the catalog of a table that is read through a publication, or nil if there is no such table.
+// catalog returns the catalog of a table that is read through a publication, or nil if there is no
+// such table.
 func (x *catalogIndex) catalog(oid uint32, publication string) *catalog {
 	r := x.relations[oid]
 	if r == nil {
@@ -129,7 +130,7 @@ func (c *catalog) addKey(r *relationRow) {
 	}
 }
 
-// addRows adds what depends on the relations that hold the table's rows: r and its descendants.
+// addRows adds the sizes, defaults and partitions of r and its descendants.
 func (x *catalogIndex) addRows(c *catalog, r *relationRow) {
 	if r.Kind != "p" {
 		c.Rows, c.Bytes = c.Rows+r.Rows, c.Bytes+r.Bytes
@@ -181,7 +182,8 @@ func (x *catalogIndex) ancestors(r *relationRow) (all []*relationRow) {
 	return all
 }
 
-// addPublication adds how the publications include the table, by the rules of pg_publication_tables.
+// addPublication adds how the publications include the table, by the rules of
+// pg_publication_tables.
 func (x *catalogIndex) addPublication(c *catalog, r *relationRow, name string) {
 	ancestors := x.ancestors(r)
 	for _, a := range ancestors {

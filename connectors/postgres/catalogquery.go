@@ -2,11 +2,12 @@ package postgres
 
 import "github.com/sabot-stream/sabot/arrow/types"
 
-// catalogQuery returns catalogRows as JSON. The tables are given either by a name for the search path
-// ($1), or by their schema and name ($2, $3). $4 has the publications of the reader.
+// catalogQuery returns catalogRows as JSON. The tables are given either by a name for the search
+// path ($1), or by their schema and name ($2, $3). $4 has the publications of the reader.
 //
-// It is one statement, so it sees one state of the catalog. Its cost is linear in the number of tables,
-// and it does not wait for their locks. Both rule out pg_publication_tables and pg_partition_tree.
+// It is one statement, so it sees one state of the catalog. Its cost is linear in the number of
+// tables, and it does not wait for their locks. Both rule out pg_publication_tables and
+// pg_partition_tree.
 const catalogQuery = `
 with recursive wanted as materialized (
 	select n, case when quoted <> '' then to_regclass(quoted)::oid else (
@@ -192,8 +193,10 @@ select p.oid::bigint, p.pubname as name, p.oid || '.' || p.xmin::text as version
 	p.pubname = any ($4::text[]) as read, pg_has_role(p.pubowner, 'usage') as owned,
 	p.pubinsert and p.pubupdate and p.pubdelete and p.pubtruncate as operations, p.pubinsert as inserts,
 	p.pubupdate or p.pubdelete as needsidentity, p.pubviaroot as viaroot, p.puballtables as alltables,
-	to_jsonb(p) ->> 'pubgencols' = 's' as stored, coalesce(r.entries, 0) as entries, r.listed or r.filtered as restricted,
-	(select json_object_agg(pnnspid::bigint, oid::bigint) from pg_publication_namespace where pnpubid = p.oid) as schemas
+	to_jsonb(p) ->> 'pubgencols' = 's' as stored, coalesce(r.entries, 0) as entries,
+	r.listed or r.filtered as restricted,
+	(select json_object_agg(pnnspid::bigint, oid::bigint) from pg_publication_namespace where pnpubid = p.oid)
+		as schemas
 from pg_publication p left join (
 	select prpubid, count(*) as entries, bool_or(prattrs is not null) as listed, bool_or(prqual is not null) as filtered
 	from pg_publication_rel group by 1) r on r.prpubid = p.oid

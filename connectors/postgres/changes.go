@@ -71,7 +71,8 @@ func (s *logStream) message(ctx context.Context, m []byte) error {
 	return w.err()
 }
 
-// takes counts a change of a table. It reports whether the change was not returned before the position.
+// takes counts a change of a table. It reports whether the change was not returned before the
+// position.
 func (s *logStream) takes(t *capture) bool {
 	if t.step == 0 {
 		s.stepped = append(s.stepped, t)
@@ -90,7 +91,8 @@ func (s *logStream) describe(ctx context.Context, r relation) error {
 			return err
 		}
 	}
-	// A commit is logged before it is visible, so a difference may be news even to a later verification.
+	// A commit is logged before it is visible, so a difference may be news even to a later
+	// verification.
 	surprised := func(t *capture) bool { return t.source.mirror != nil && t.differs(r) != "" }
 	if len(tables) > 0 && !s.skipping && (s.lsn >= s.verified || slices.ContainsFunc(tables, surprised)) {
 		if err := s.verifyRelation(ctx, r.id); err != nil {
@@ -105,8 +107,9 @@ func (s *logStream) describe(ctx context.Context, r relation) error {
 	return nil
 }
 
-// verifyRelation verifies a table against a catalog that includes the current transaction. If the last
-// table that it has verified was in the same backlog, more are likely to follow, so it verifies all.
+// verifyRelation verifies a table against a catalog that includes the current transaction. If the
+// last table that it has verified was in the same backlog, more are likely to follow, so it
+// verifies all.
 func (s *logStream) verifyRelation(ctx context.Context, oid uint32) (err error) {
 	if err := s.awaitVisible(ctx); err != nil {
 		return err
@@ -228,9 +231,9 @@ func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) err
 	return nil
 }
 
-// checkLabels looks up the enum values of a row that the definition lacks, as after ALTER TYPE ... ADD
-// VALUE. They must still exist, and be older than the row: a label that was added and renamed between two
-// verifications leaves no other trace, and another may have taken its name.
+// checkLabels looks up the enum values of a row that the definition lacks, as after ALTER TYPE ...
+// ADD VALUE. They must still exist, and be older than the row: a label that was added and renamed
+// between two verifications leaves no other trace, and another may have taken its name.
 func (s *logStream) checkLabels(ctx context.Context, t *capture, row *tuple) error {
 	for _, at := range t.enumAt {
 		hadLabels := func() bool {

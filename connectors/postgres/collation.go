@@ -22,8 +22,8 @@ type serverCollation struct {
 	Encoding      string // of the database
 }
 
-// collationsQuery returns catalogRows.Collations. Later versions have renamed and added columns, so it
-// reads them through JSON.
+// collationsQuery returns catalogRows.Collations. Later versions have renamed and added columns, so
+// it reads them through JSON.
 const collationsQuery = `
 select k.oid::bigint, k.collprovider = 'd' as default, k.oid::regcollation::text as sql,
 	k.collisdeterministic as deterministic, p.provider,

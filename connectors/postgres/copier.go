@@ -13,7 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// A copier holds at most (rangesAhead + 2) * (blocksPerRange + 2) blocks, each of about maxChunkBytes.
+// A copier holds at most (rangesAhead + 2) * (blocksPerRange + 2) blocks, each of about
+// maxChunkBytes.
 const (
 	copyConnections = 4
 	rangesAhead     = 4
@@ -80,7 +81,8 @@ func (b block) release() {
 }
 
 func (f *feed) newTableCopy(t *capture) *tableCopy {
-	c := &tableCopy{model: t.fork(), op: connectors.OpInsert, lockWait: lockTimeout, unclaimed: "true", bound: t.at.After}
+	c := &tableCopy{model: t.fork(), op: connectors.OpInsert, lockWait: lockTimeout,
+		unclaimed: "true", bound: t.at.After}
 	if t.at.After != nil {
 		c.unclaimed = t.order.predicate(">", t.at.After)
 	}
@@ -98,8 +100,9 @@ func (f *feed) newTableCopy(t *capture) *tableCopy {
 	return c
 }
 
-// startCopier begins to read tables as the transaction of db sees them. It takes over db, and the caller
-// must not use f.queries until it has called stop. With yields, the copier fails rather than block DDL.
+// startCopier begins to read tables as the transaction of db sees them. It takes over db, and the
+// caller must not use f.queries until it has called stop. With yields, the copier fails rather than
+// block DDL.
 func (f *feed) startCopier(ctx context.Context, db *pgx.Conn, tables []*tableCopy, yields bool) (*copier, error) {
 	var snapshot string
 	if err := db.QueryRow(ctx, "select pg_export_snapshot()").Scan(&snapshot); err != nil {
@@ -133,7 +136,8 @@ func (f *feed) startCopier(ctx context.Context, db *pgx.Conn, tables []*tableCop
 	if yields {
 		c.running.Go(func() {
 			for wall.Sleep(copying, maxBlocking) == nil {
-				// Canceling this query would close the feed's connection, so it has the outer context.
+				// Canceling this query would close the feed's connection, so it has the outer
+				// context.
 				if err := c.checkBlocking(ctx, f.queries); err != nil {
 					c.cancel(err)
 				}
@@ -149,8 +153,8 @@ func importSnapshot(ctx context.Context, db *pgx.Conn, name string) error {
 	return err
 }
 
-// checkBlocking returns errBlocking if a session has waited long for a lock of the copier. All other
-// statements on its table are then waiting too.
+// checkBlocking returns errBlocking if a session has waited long for a lock of the copier. All
+// other statements on its table are then waiting too.
 func (c *copier) checkBlocking(ctx context.Context, db *pgx.Conn) error {
 	c.mu.Lock()
 	pids := c.pids
@@ -219,15 +223,16 @@ func (c *copier) work(ctx context.Context, db *pgx.Conn) {
 	}
 }
 
-// claim queues and returns the next range, with its table locked on db. It returns nil if there is none.
+// claim queues and returns the next range, with its table locked on db. It returns nil if there is
+// none.
 func (c *copier) claim(ctx context.Context, db *pgconn.PgConn) *keyRange {
 	c.claiming.Lock()
 	defer c.claiming.Unlock()
 	if len(c.tables) == 0 {
 		return nil
 	}
-	// The range is queued first, so that no lock is held while the queue is full. The feed reads its
-	// other fields only after a block.
+	// The range is queued first, so that no lock is held while the queue is full. The feed reads
+	// its other fields only after a block.
 	t := c.tables[0]
 	r := &keyRange{table: t, blocks: make(chan block, blocksPerRange+1)}
 	select {
@@ -238,7 +243,8 @@ func (c *copier) claim(ctx context.Context, db *pgconn.PgConn) *keyRange {
 	var end []string
 	end, r.err = t.lockRange(ctx, db)
 	r.where, r.last = t.unclaimed, end == nil
-	switch prefix := t.model.order.indexed(); {
+	prefix := t.model.order.indexed()
+	switch {
 	case r.err != nil:
 		c.tables = nil
 	case r.last:
@@ -250,11 +256,11 @@ func (c *copier) claim(ctx context.Context, db *pgconn.PgConn) *keyRange {
 	return r
 }
 
-// lockRange blocks DDL on the table until the range has been read. It returns the key at which the next
-// range ends, or nil if it has the rest of the table.
+// lockRange blocks DDL on the table until the range has been read. It returns the key at which the
+// next range ends, or nil if it has the rest of the table.
 //
-// DDL is not MVCC-safe: a table that was rewritten or replaced between the snapshot and the lock looks
-// empty, and the copy needs a newer snapshot.
+// DDL is not MVCC-safe: a table that was rewritten or replaced between the snapshot and the lock
+// looks empty, and the copy needs a newer snapshot.
 func (t *tableCopy) lockRange(ctx context.Context, db *pgconn.PgConn) (end []string, err error) {
 	table := t.model.catalog.table
 	sql := fmt.Sprintf(`savepoint copy; %s; lock table %s in access share mode;
@@ -293,7 +299,8 @@ func (c *copier) read(ctx context.Context, db *pgconn.PgConn, r *keyRange, t *ca
 	if len(t.order) > 0 {
 		query += " order by " + t.order.columns()
 	}
-	// On an error, closing the connection ends the query. Closing the result would read all its rows.
+	// On an error, closing the connection ends the query. Closing the result would read all its
+	// rows.
 	rows := db.ExecParams(ctx, query, nil, nil, nil, nil)
 	if err := t.at.Table.checkFields(rows.FieldDescriptions()); err != nil {
 		return err

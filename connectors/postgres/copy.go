@@ -11,9 +11,9 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A copy that delays complete tables takes turns with the log. Each turn needs a new snapshot, and perhaps
-// a sort of the table, so it lasts several times as long as it took to get the first row. The turns of a
-// mirror are longer, because each verifies all of its tables.
+// A copy that delays complete tables takes turns with the log. Each turn needs a new snapshot, and
+// perhaps a sort of the table, so it lasts several times as long as it took to get the first row.
+// The turns of a mirror are longer, because each verifies all of its tables.
 const (
 	minTurn       = 2 * time.Second
 	minMirrorTurn = 10 * time.Second
@@ -49,8 +49,8 @@ func (t *capture) wantsRows() bool {
 	return t.source.mirrors() || (!t.source.ChangesOnly && (!t.at.Resync || t.at.follows()))
 }
 
-// copyOrder puts isolated tables last, because they delay no others. Among them, a table waits neither
-// for a larger one, nor for one that keeps failing.
+// copyOrder puts isolated tables last, because they delay no others. Among them, a table waits
+// neither for a larger one, nor for one that keeps failing.
 func copyOrder(a, b *capture) int {
 	rank := func(t *capture) (class int, bytes int64) {
 		switch {
@@ -66,8 +66,8 @@ func copyOrder(a, b *capture) int {
 	return cmp.Or(cmp.Compare(classA, classB), cmp.Compare(bytesA, bytesB))
 }
 
-// copyTables copies the rest of some tables in the order of their keys, as the transaction of db sees them.
-// It returns errRestart if it ends early, with the rows so far delivered.
+// copyTables copies the rest of some tables in the order of their keys, as the transaction of db
+// sees them. It returns errRestart if it ends early, with the rows so far delivered.
 func (f *feed) copyTables(ctx context.Context, db *pgx.Conn, tables []*capture, turn *copyTurn) error {
 	if f.rows > 0 { // a chunk has rows of either the log or the copy
 		if err := f.flush(ctx); err != nil {
@@ -103,7 +103,7 @@ func (f *feed) copyTables(ctx context.Context, db *pgx.Conn, tables []*capture, 
 	case errors.Is(err, errBlocking):
 		return f.restart(ctx)
 	}
-	err = fmt.Errorf("copy table %s: %w", t.source.Table, err)
+	err = fmt.Errorf("copy table %s: %w", t.source.Table, t.source.redact(err))
 	switch {
 	case t.source.mirror != nil:
 		if err := f.postpone(t, err); err != nil {
@@ -116,7 +116,8 @@ func (f *feed) copyTables(ctx context.Context, db *pgx.Conn, tables []*capture, 
 	return err
 }
 
-// takeRanges delivers the blocks of a copier, and stops it. With an error, it returns the table at fault.
+// takeRanges delivers the blocks of a copier, and stops it. With an error, it returns the table at
+// fault.
 func (f *feed) takeRanges(ctx context.Context, c *copier, tables []*capture, turn *copyTurn) (*capture, error) {
 	var r *keyRange
 	defer func() { c.stop(r) }()
@@ -143,7 +144,8 @@ func (f *feed) takeRanges(ctx context.Context, c *copier, tables []*capture, tur
 	return nil, nil
 }
 
-// takeBlock adds a block to the rows of a table. Only the last block waits for the rows of other tables.
+// takeBlock adds a block to the rows of a table. Only the last block waits for the rows of other
+// tables.
 func (f *feed) takeBlock(ctx context.Context, t *capture, b block) (err error) {
 	switch {
 	case t.at.Truncate && t.at.Copied == 0:

@@ -11,7 +11,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
-// A copy in many ranges resumes after any chunk, with any key, while rows change on both sides of it.
+// A copy in many ranges resumes after any chunk, with any key, while rows change on both sides of
+// it.
 func TestMirrorCopyResumes(t *testing.T) {
 	for name, key := range map[string]string{
 		"integer":   "a int, b int default 0, primary key (a)",
@@ -61,7 +62,8 @@ func (m *mirrorRig) stall(table string) {
 	}
 }
 
-// DDL does not wait for a copy, even if that holds its lock for a long query. The copy notices the DDL.
+// DDL does not wait for a copy, even if that holds its lock for a long query. The copy notices the
+// DDL.
 func TestMigrationDuringCopy(t *testing.T) {
 	for name, c := range map[string]struct{ key, sql string }{
 		"rewrite":    {"int", "alter table users alter n type int using -n"},

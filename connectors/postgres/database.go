@@ -95,8 +95,8 @@ func (d database) name() string {
 	return name
 }
 
-// lastNames remembers the last result of database.names. Parsing a URL reads files, and the engine asks
-// for the capabilities of each table of a mirror many times.
+// lastNames remembers the last result of database.names. Parsing a URL reads files, and the engine
+// asks for the capabilities of each table of a mirror many times.
 var lastNames atomic.Pointer[struct{ url, name, address string }]
 
 // names returns the results of name and String.

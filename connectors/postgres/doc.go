@@ -15,7 +15,7 @@
 //	check that the slot still has the log after the position          slot.go
 //	check that this log continues the position's history              history.go
 //	if rows are left to copy: take a snapshot, replay the log up to
-//	its LSN for the rows copied before, and copy the rest             snapshot.go
+//	its LSN for the rows copied before, and copy the rest             snapshot.go, copy.go, copier.go
 //	stream the log, and deliver chunks that end between transactions  stream.go, changes.go
 //	compare the catalog with the position, because the log has no DDL verify.go
 //
@@ -23,8 +23,19 @@
 //
 // The server computes the generated columns that the log lacks, for each chunk; see generated.go.
 //
-// The only state is each table's position, a JSON object with the LSN, evidence of its history,
-// the last copied key and the table's definition.
+// The only state is each table's position, which has the LSN, evidence of its history, the last copied
+// key and the table's definition.
+//
+// # Database
+//
+// The tables of a Database are Sources in the same feed. Where another Source stops the job, they ask for
+// a new plan, or are copied again:
+//
+//	list the tables, and say why one cannot be read                   mirror.go
+//	decide what a change of the catalog means                         migration.go
+//	add tables to the publication, and remove them                    members.go
+//	remove a table in the very migration that drops its key           guard.go
+//	retry a failed copy while the other tables continue               postpone.go
 //
 // # Sink
 //

@@ -25,8 +25,8 @@ type expression struct {
 	Varies  bool   // a partition has another one
 }
 
-// expressionsQuery returns the expressions of the table c. It is a part of relationsQuery. Printing an
-// expression needs a lock on its table, so it leaves out the SQL if it would have to wait.
+// expressionsQuery returns the expressions of the table c. It is a part of relationsQuery. Printing
+// an expression needs a lock on its table, so it leaves out the SQL if it would have to wait.
 const expressionsQuery = `
 select g.oid::bigint, a.attname as column, a.attgenerated = 'v' as virtual,
 	case when c.oid not in (select relation from pg_locks where mode = 'AccessExclusiveLock' and relation is not null
@@ -39,13 +39,15 @@ select g.oid::bigint, a.attname as column, a.attgenerated = 'v' as virtual,
 from pg_attribute a join pg_attrdef g on g.adrelid = a.attrelid and g.adnum = a.attnum
 where a.attrelid = c.oid and a.attgenerated <> ''`
 
-// differsIn reports whether a partition with the given expressions is known to compute the column otherwise.
+// differsIn reports whether a partition with the given expressions is known to compute the column
+// otherwise.
 func (e expression) differsIn(partition []expression) bool {
 	i := slices.IndexFunc(partition, func(p expression) bool { return p.Column == e.Column })
 	return i < 0 || (e.SQL != "" && partition[i].SQL != "" && partition[i].SQL != e.SQL)
 }
 
-// whyNotGenerated returns the reason why the logged columns of a row do not determine a generated column, or "".
+// whyNotGenerated returns the reason why the logged columns of a row do not determine a generated
+// column, or "".
 func (c *catalog) whyNotGenerated(column *sourceColumn) string {
 	switch {
 	case slices.Contains(column.Inputs, "tableoid"): // the only system column that is allowed
@@ -171,11 +173,7 @@ func (f *feed) evaluate(ctx context.Context, t *capture, columns []string, rows 
 		}
 		return f.evaluate(ctx, t, columns[1:], rows)
 	}
-	message := result.Err.Error()
-	if t.source.mirror != nil && len(t.source.mirror.Excluded) > 0 { // the message may quote an excluded value
-		message = "SQLSTATE " + sqlState(result.Err)
-	}
-	rows[0].add(failedValue, []byte(message))
+	rows[0].add(failedValue, []byte(t.source.redact(result.Err).Error()))
 	return nil
 }
 

@@ -11,16 +11,17 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 )
 
-// A migration may drop the key of a published table and then update it, or make the table unlogged. The
-// server refuses both. The guard of a publication is a pair of event triggers that remove such a table in
-// the migration's own transaction, also while the job is down. The reader then finds that the table's
-// entry is gone, publishes it when it has a key again, and copies it.
+// A migration may drop the key of a published table and then update it, or make the table unlogged.
+// The server refuses both. The guard of a publication is a pair of event triggers that remove such
+// a table in the migration's own transaction, also while the job is down. The reader then finds
+// that the table's entry is gone, publishes it when it has a key again, and copies it.
 
-// guardSchema has the functions of the guards. A schema that is named like a user would be on its search path.
+// guardSchema has the functions of the guards. A schema that is named like a user would be on its
+// search path.
 const guardSchema = "sabot_mirror"
 
-// membersQuery returns the tables that a publication names, and whether their updates would fail. It
-// takes no locks on them.
+// membersQuery returns the tables that a publication names, and whether their updates would fail.
+// It takes no locks on them.
 func membersQuery(publication string) string {
 	return `with recursive members as (
 			select prrelid as root, prrelid as oid from pg_publication_rel
@@ -37,8 +38,9 @@ func membersQuery(publication string) string {
 		join pg_class t on t.oid = root join pg_namespace n on n.oid = t.relnamespace group by 1, 2, 3`
 }
 
-// guardTemplate creates a guard. Its function swallows all errors, so that it never fails a statement. A
-// trigger that runs before a statement can see only its text, so it recognizes just the plain SET UNLOGGED.
+// guardTemplate creates a guard. Its function swallows all errors, so that it never fails a
+// statement. A trigger that runs before a statement can see only its text, so it recognizes just
+// the plain SET UNLOGGED.
 const guardTemplate = `create schema if not exists {schema};
 drop function if exists {function}() cascade;
 create function {function}() returns event_trigger language plpgsql security definer
@@ -114,7 +116,8 @@ func (s Source) reportUnguarded(ctx context.Context, db *pgx.Conn, env connector
 	return nil
 }
 
-// guard creates the guard of a publication if it is missing and the user may. The job works without it.
+// guard creates the guard of a publication if it is missing and the user may. The job works without
+// it.
 func (f *feed) guard(ctx context.Context, publication string) error {
 	exists, allowed, err := findGuard(ctx, f.queries, publication)
 	if err != nil || exists || !allowed {

@@ -12,11 +12,13 @@ import (
 
 // keyOrder is the order in which a table is copied.
 //
-// During a copy, the log must skip the rows that it has not reached. The server and this package must then
-// agree on the order, in any collation and encoding. Integers and UUIDs have their natural order, so that the
-// copy can use the index. Other values are ordered by the UTF-8 bytes of their text, which takes a sort.
+// During a copy, the log must skip the rows that it has not reached. The server and this package
+// must then agree on the order, in any collation and encoding. Integers and UUIDs have their
+// natural order, so that the copy can use the index. Other values are ordered by the UTF-8 bytes of
+// their text, which takes a sort.
 //
-// A destination that takes upserts can get all changes instead, so its copy has the order of the index.
+// A destination that takes upserts can get all changes instead, so its copy has the order of the
+// index.
 type keyOrder []keyColumn
 
 type keyColumn struct {

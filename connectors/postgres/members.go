@@ -8,10 +8,12 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Adding a table to a publication, or removing it, takes a lock that conflicts with DDL and VACUUM, but not
-// with reads and writes. Each table has its own transaction, so that the job cannot deadlock with a migration.
+// Adding a table to a publication, or removing it, takes a lock that conflicts with DDL and VACUUM,
+// but not with reads and writes. Each table has its own transaction, so that the job cannot
+// deadlock with a migration.
 const (
-	// vacuumWait exceeds the default deadlock_timeout, after which the server cancels an autovacuum.
+	// vacuumWait exceeds the default deadlock_timeout, after which the server cancels an
+	// autovacuum.
 	vacuumWait = 1500 * time.Millisecond
 	briefWait  = 20 * time.Millisecond
 )
@@ -20,7 +22,8 @@ func setLockTimeout(d time.Duration) string {
 	return fmt.Sprintf("set local lock_timeout = %d", d.Milliseconds())
 }
 
-// publishMirrored adds the tables of mirrors to their publications. It postpones those that are locked.
+// publishMirrored adds the tables of mirrors to their publications. It postpones those that are
+// locked.
 func (f *feed) publishMirrored(ctx context.Context, tables []*capture) error {
 	catalogs, err := f.checkPlans(ctx, f.queries, tables)
 	if err != nil {
@@ -54,7 +57,8 @@ func (f *feed) publishMirrored(ctx context.Context, tables []*capture) error {
 			continue
 		}
 		wait = briefWait // a migration may hold many locks
-		if err := f.postpone(t, fmt.Errorf("add table %s to publication %s: %w", s.Table, m.publication, err)); err != nil {
+		err = fmt.Errorf("add table %s to publication %s: %w", s.Table, m.publication, err)
+		if err := f.postpone(t, err); err != nil {
 			return err
 		}
 	}
@@ -80,8 +84,9 @@ func (f *feed) preparePublication(ctx context.Context, s Source, c *catalog) err
 	return nil
 }
 
-// prune removes the tables that have lost their key from the publications that the job manages. If the
-// feed holds the slot, and so has the current plan, it also removes those that are not mirrored.
+// prune removes the tables that have lost their key from the publications that the job manages. If
+// the feed holds the slot, and so has the current plan, it also removes those that are not
+// mirrored.
 func (f *feed) prune(ctx context.Context) error {
 	mirrored, sources := map[string]map[tableName]bool{}, []Source{}
 	for _, t := range f.tables {

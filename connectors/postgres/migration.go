@@ -17,8 +17,8 @@ import (
 //	the catalog with the position  if DDL may have changed rows, it copies      unloggedChange
 //	the log with the position      if a column is in doubt, it copies           lineage.explains
 
-// lineage lists the columns that a table has had since it was copied. The log names its columns, but does
-// not number them, and may be older than the catalog.
+// lineage lists the columns that a table has had since it was copied. The log names its columns,
+// but does not number them, and may be older than the catalog.
 type lineage struct {
 	Copied     int           `json:"copied"`           // the highest column number at the time of the copy
 	Attributes int           `json:"attributes"`       // the highest one now
@@ -72,8 +72,9 @@ func (d *definition) columnNumbered(number int) *sourceColumn {
 	return &d.Columns[i]
 }
 
-// explains reports whether the table has had exactly the logged columns at some time since its copy.
-// Otherwise one was renamed for a while, and a name may stand for another column, even an excluded one.
+// explains reports whether the table has had exactly the logged columns at some time since its
+// copy. Otherwise one was renamed for a while, and a name may stand for another column, even an
+// excluded one.
 func (l *lineage) explains(all []otherColumn, logged []string) bool {
 	for _, c := range all {
 		switch {
@@ -93,8 +94,8 @@ func (t *capture) replan(format string, args ...any) error {
 	return fmt.Errorf("table %s %s: %w", t.source.Table, fmt.Sprintf(format, args...), connectors.ErrReplan)
 }
 
-// checkListing returns connectors.ErrReplan if Database.Tables would not describe the table as it was planned.
-// If the table does not exist, c is nil.
+// checkListing returns connectors.ErrReplan if Database.Tables would not describe the table as it
+// was planned. If the table does not exist, c is nil.
 func (t *capture) checkListing(c *catalog, incarnation, user string) error {
 	if c == nil {
 		return t.replan("no longer exists")
@@ -130,7 +131,7 @@ func (t *capture) checkListing(c *catalog, incarnation, user string) error {
 	return nil
 }
 
-// checkQueried returns an error if the table no longer has what a query over a mirror reads.
+// checkQueried returns an error if a table or column that a query reads is gone or has changed.
 func (t *capture) checkQueried(c *catalog, incarnation, user string) error {
 	// A table that has replaced another is copied, and its columns are matched by name.
 	now := c.objectIDs(incarnation, t.source.Table).identity(connectors.Identity{})
@@ -151,8 +152,8 @@ func (t *capture) checkQueried(c *catalog, incarnation, user string) error {
 	return t.checkPlan(c, user)
 }
 
-// unloggedChange describes how DDL may have changed the rows of a mirrored table without the log, or
-// returns "".
+// unloggedChange describes how DDL may have changed the rows of a mirrored table without the log,
+// or returns "".
 func (t *capture) unloggedChange(was *definition, c *catalog) string {
 	switch {
 	case was.Lineage == nil:
@@ -198,8 +199,8 @@ func redefinition(old, now *sourceColumn) string {
 	return ""
 }
 
-// whyNotNull describes why a column that a definition lacks may have values in the rows that were read with
-// it, or at their destination. It returns "" if the column is null in all of them.
+// whyNotNull describes why a column that a definition lacks may have values in the rows that were
+// read with it, or at their destination. It returns "" if the column is null in all of them.
 func (c *catalog) whyNotNull(was *definition, column *sourceColumn) string {
 	// The log may have the values of a column that came and went, under the same name.
 	for n := was.Lineage.Attributes + 1; n < column.Number; n++ {

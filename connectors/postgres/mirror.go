@@ -14,15 +14,18 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 )
 
-// Database is the source of a mirror. Its tables share one publication, and the job's replication slot.
+// Database is the source of a mirror. Its tables share one publication, and the job's replication
+// slot.
 type Database struct {
 	// URL and PasswordFile are as in Sink. The user needs the attribute REPLICATION.
 	URL, PasswordFile string
 	RDSIAM            bool // as in Sink
-	// Publication defaults to "sabot_JOB_MIRROR", or to "SLOT_MIRROR" if Slot is set. Slot is as in Source.
+	// Publication defaults to "sabot_JOB_MIRROR", or to "SLOT_MIRROR" if Slot is set. Slot is as in
+	// Source.
 	Publication, Slot string
-	// Create creates the publication and the slot, and publishes each table. If the publication has its
-	// default name, the job also removes the tables that it no longer mirrors, or that lose their key.
+	// Create creates the publication and the slot, and publishes each table. If the publication has
+	// its default name, the job also removes the tables that it no longer mirrors, or that lose
+	// their key.
 	Create bool
 }
 
@@ -62,9 +65,18 @@ func (s Source) inJob(job string) Source {
 	return s
 }
 
-// takesUpserts reports whether the source merely feeds a destination, which accepts changes of rows that
-// it does not have yet.
+// takesUpserts reports whether the source merely feeds a destination, which accepts changes of rows
+// that it does not have yet.
 func (s Source) takesUpserts() bool { return s.mirror != nil && !s.mirror.Queried }
+
+// redact removes the message from an error that may quote an excluded value, as that of a generated
+// column does.
+func (s Source) redact(err error) error {
+	if s.mirror == nil || len(s.mirror.Excluded) == 0 || !isValueError(err) {
+		return err
+	}
+	return fmt.Errorf("the server has rejected a value (SQLSTATE %s)", sqlState(err))
+}
 
 // Tables implements connectors.Database.
 func (d Database) Tables(ctx context.Context, req connectors.TablesRequest) ([]connectors.ListedTable, error) {
@@ -161,6 +173,9 @@ func (s Source) checkMirrorSetup(ctx context.Context, db *pgx.Conn, slot string,
 		}
 		f.add(s.createPublication(server.version, names...), "publication %s does not exist", s.publication())
 	}
+	if server.freeSlots < 1 && dryrun.Checking(ctx) { // a run finds out when it takes the snapshot
+		f.add("", "%v", errNoFreeSlot)
+	}
 	return s.checkSlotSetup(&f, server, slot)
 }
 
@@ -178,8 +193,8 @@ func (s Source) obstacles(c *catalog, user string) (f findings) {
 	return f
 }
 
-// problem returns connectors.ListedTable.Problem. The reader asks for a new plan if it is not empty, so
-// the two always agree.
+// problem returns connectors.ListedTable.Problem. The reader asks for a new plan if it is not
+// empty, so the two always agree.
 func (s Source) problem(c *catalog, user string) string {
 	f := s.obstacles(c, user)
 	hint := ""
@@ -226,8 +241,8 @@ func (s Source) unreadable(c *catalog) (reasons map[string]string) {
 	return reasons
 }
 
-// mirroredFields returns the columns that a mirror reads. Their types depend only on the catalog, so that
-// every listing and the reader arrive at the same ones.
+// mirroredFields returns the columns that a mirror reads. Their types depend only on the catalog,
+// so that every listing and the reader arrive at the same ones.
 func (s Source) mirroredFields(c *catalog) (fields []arrow.Field) {
 	unreadable := s.unreadable(c)
 	for i := range c.Columns {

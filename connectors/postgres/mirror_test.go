@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -162,6 +163,32 @@ func TestGuard(t *testing.T) {
 	// The triggers survive their publication.
 	m.Exec("drop publication sabot_test_shop", "alter table kept add b int", "insert into kept values (1)")
 	m.expect()
+}
+
+// findingsOf collects what a dry run reports.
+type findingsOf struct{ notes, problems []string }
+
+func (f *findingsOf) Note(text string)  { f.notes = append(f.notes, text) }
+func (f *findingsOf) Problem(err error) { f.problems = append(f.problems, err.Error()) }
+
+// If the job's user cannot create the event triggers, a check has their SQL. They also work for
+// that user.
+func TestCheckSuggestsGuard(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), users)
+	m.asOwner("users", "other")
+	var found findingsOf
+	_, err := m.source.Tables(dryrun.With(t.Context(), &found), connectors.TablesRequest{Env: m.env(), Mirror: "shop", First: true})
+	if err != nil || len(found.problems) > 0 || len(found.notes) != 1 {
+		t.Fatalf("the check has found %q, error %v", found, err)
+	}
+	m.Exec(strings.Join(remedy(t, found.notes[0]), ";\n"))
+	m.expect()
+	m.stop()
+	m.Exec("set role "+m.Name, "alter table users drop constraint users_pkey; update users set n = 0", "reset role")
+	if got := m.published(); got != "other" {
+		t.Errorf("the publication has %s", got)
+	}
 }
 
 // Updates that omit a large value, and rows that cannot be read, reveal no excluded column.

@@ -11,8 +11,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
-// Statements for TestRandomMigrations. T and U stand for tables, A and B for columns, and N for a number.
-// They are chosen blindly, so many are refused.
+// Statements for TestRandomMigrations. T and U stand for tables, A and B for columns, and N for a
+// number. They are chosen blindly, so many are refused.
 var (
 	randomWrites = []string{
 		"insert into T (id) select i from generate_series(N * 7, N * 7 + 30) i on conflict do nothing",
@@ -46,8 +46,8 @@ const (
 		"insert into T (id, a, mood) select i, i, 'ok' from generate_series(1, 10 * N) i"
 )
 
-// Under random DDL and writes, with a reader that stops at any point, each table ends up equal to its source.
-// No write is refused because of the publication.
+// Under random DDL and writes, with a reader that stops at any point, each table ends up equal to
+// its source. No write is refused because of the publication.
 func TestRandomMigrations(t *testing.T) {
 	seeds := 3
 	if tier.IsFull() {

@@ -52,9 +52,9 @@ type position struct {
 	Table *definition `json:"table,omitempty"` // as last verified; nil before the snapshot
 }
 
-// A position is encoded as a JSON array of two objects: the fields that all tables share, and the table's
-// own. A reader of many tables thus encodes only the parts that have changed. Earlier versions wrote one
-// object with all fields.
+// A position is encoded as a JSON array of two objects: the fields that all tables share, and the
+// table's own. A reader of many tables thus encodes only the parts that have changed. Earlier
+// versions wrote one object with all fields.
 
 func decodePosition(at connectors.Position) (p position, err error) {
 	if at == "" {

@@ -8,21 +8,22 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// The copy of a mirrored table that has failed, as while a migration locks it, is tried again later. The
-// other tables continue meanwhile.
+// The copy of a mirrored table that has failed, as while a migration locks it, is tried again
+// later. The other tables continue meanwhile.
 const (
 	minPostponement = 250 * time.Millisecond
 	maxPostponement = 30 * time.Second
 )
 
-// postponement describes the failed attempts to copy a table. The zero value means that there are none.
+// postponement describes the failed attempts to copy a table. The zero value means that there are
+// none.
 type postponement struct {
 	connectors.Outage
 	until time.Time
 }
 
-// postpone handles an error in publishing or copying the table of a mirror. It returns nil if the feed can
-// continue without the table, and otherwise an error that the feed retries.
+// postpone handles an error in publishing or copying the table of a mirror. It returns nil if the
+// feed can continue without the table, and otherwise an error that the feed retries.
 func (f *feed) postpone(t *capture, err error) error {
 	if t.copiesAtomically() || f.queries.IsClosed() {
 		return retry("%v", err)
@@ -32,13 +33,14 @@ func (f *feed) postpone(t *capture, err error) error {
 		t.postponed.Since = now
 	}
 	wait := min(max(now.Sub(t.postponed.Since), minPostponement), maxPostponement)
-	t.postponed.Err, t.postponed.until, t.due = retry("%v", err), now.Add(wait), false
+	t.postponed.Err, t.postponed.until = retry("%v", err), now.Add(wait)
+	t.due = false
 	f.log.Warn("copying a table failed; retrying", "table", t.source.Table, "wait", wait, "error", err)
 	return nil
 }
 
-// postponeAll is postpone for an error that concerns several tables. It returns the error itself if one of
-// them is not part of a mirror.
+// postponeAll is postpone for an error that concerns several tables. It returns the error itself if
+// one of them is not part of a mirror.
 func (f *feed) postponeAll(tables []*capture, err error) error {
 	if slices.ContainsFunc(tables, func(t *capture) bool { return t.source.mirror == nil }) {
 		return err

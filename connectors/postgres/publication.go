@@ -26,7 +26,8 @@ func (s Source) publishTable(c *catalog) string {
 	return ""
 }
 
-// createPublication returns the statement that creates the publication with some tables, or with none.
+// createPublication returns the statement that creates the publication with some tables, or with
+// none.
 func (s Source) createPublication(version int, tables ...string) string {
 	sql := "create publication " + quoteIfNeeded(s.publication())
 	if len(tables) > 0 {

@@ -44,6 +44,7 @@ func (s Source) checkSetup(ctx context.Context, db *pgx.Conn, c *catalog, slot s
 // serverSetup has the facts about a server that do not depend on a table.
 type serverSetup struct {
 	version             int
+	freeSlots           int
 	standby             bool
 	hasSlot, usableSlot bool
 }
@@ -58,8 +59,10 @@ func (s Source) checkServer(ctx context.Context, db *pgx.Conn, f *findings, slot
 			or exists (select from pg_roles where rolname = 'rds_replication' and pg_has_role(oid, 'member')),
 		exists (select from pg_replication_slots where slot_name = $1),
 		exists (select from pg_replication_slots
-			where slot_name = $1 and plugin = 'pgoutput' and database = current_database())`,
-		slot).Scan(&level, &server.version, &server.standby, &replicates, &server.hasSlot, &server.usableSlot)
+			where slot_name = $1 and plugin = 'pgoutput' and database = current_database()),
+		current_setting('max_replication_slots')::int - (select count(*) from pg_replication_slots)`,
+		slot).Scan(&level, &server.version, &server.standby, &replicates, &server.hasSlot, &server.usableSlot,
+		&server.freeSlots)
 	if err != nil {
 		return server, fmt.Errorf("read the settings for replication: %w", err)
 	}
@@ -67,7 +70,8 @@ func (s Source) checkServer(ctx context.Context, db *pgx.Conn, f *findings, slot
 		f.add("alter system set wal_level = logical",
 			"the server's wal_level is %s, not logical: restart it after the change", level)
 	}
-	if user := db.Config().User; !replicates {
+	if !replicates {
+		user := db.Config().User
 		f.add("alter role "+quoteIfNeeded(user)+" replication", "user %s lacks the REPLICATION attribute", user)
 	}
 	return server, nil

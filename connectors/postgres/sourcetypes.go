@@ -187,8 +187,9 @@ func (c *sourceColumn) parser(t arrow.DataType) (p valueParser) {
 	return p
 }
 
-// asOf returns the column without the labels that were added or renamed after the transaction xid began,
-// and before the transaction next. The upper bound rules out old ids that have wrapped around.
+// asOf returns the column without the labels that were added or renamed after the transaction xid
+// began, and before the transaction next. The upper bound rules out old ids that have wrapped
+// around.
 func (c *sourceColumn) asOf(xid, next uint32) *sourceColumn {
 	isLater := func(namer uint32) bool { return int32(namer-xid) > 0 && int32(next-namer) > 0 }
 	if !slices.ContainsFunc(c.namers, isLater) {

@@ -99,13 +99,14 @@ func (s *logStream) readCurrent(ctx context.Context, t *capture, columns []int) 
 
 var errRedefined = errors.New("the table was altered or replaced")
 
-// isRedefined reports whether a query has failed because of DDL that is newer than the table's definition.
+// isRedefined reports whether a query has failed because of DDL that is newer than the table's
+// definition.
 func isRedefined(err error) bool {
 	return errors.Is(err, errRedefined) || sqlState(err) == undefinedTable || sqlState(err) == undefinedColumn
 }
 
-// checkFields returns errRedefined unless a result has the columns of the definition. The server resolves
-// the names in a query with its latest catalog, in which they may belong to other columns.
+// checkFields returns errRedefined unless a result has the columns of the definition. The server
+// resolves the names in a query with its latest catalog, in which they may belong to other columns.
 func (d *definition) checkFields(fields []pgconn.FieldDescription) error {
 	for _, f := range fields {
 		if f.TableOID != d.OID || int(f.TableAttributeNumber) != d.column(f.Name).Number {

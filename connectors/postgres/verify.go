@@ -38,8 +38,8 @@ func (t *capture) altered(format string, args ...any) error {
 	return t.changed(connectors.Altered, "table "+t.source.Table, format, args...)
 }
 
-// checkPlans returns the catalogs of tables, or an error if one is missing, or no longer fits the plan of
-// a mirror. A new plan comes first, because it may be the remedy for the other errors.
+// checkPlans returns the catalogs of tables, or an error if one is missing, or no longer fits the
+// plan of a mirror. A new plan comes first, because it may be the remedy for the other errors.
 func (f *feed) checkPlans(ctx context.Context, db *pgx.Conn, tables []*capture) ([]*catalog, error) {
 	sources := make([]Source, len(tables))
 	for i, t := range tables {
@@ -113,8 +113,8 @@ func (f *feed) verify(ctx context.Context, db *pgx.Conn, tables []*capture) erro
 	return nil
 }
 
-// record returns the definition for the table's position. It has only the columns in use, so that DDL on
-// other columns does not stop the job.
+// record returns the definition for the table's position. It has only the columns in use, so that
+// DDL on other columns does not stop the job.
 func (t *capture) record(c *catalog) *definition {
 	d, used := c.definition, c.withInputs(t.columns, c.Key)
 	d.Columns = make([]sourceColumn, 0, len(used))
@@ -202,13 +202,15 @@ func (c *catalog) leftPublication(was *definition) bool {
 		noneLeft(was.Publication.Members, c.Publication.Members)
 }
 
-// keyChanged reports whether the key differs from that of a definition. Under the replica identity full,
-// the log does not show that a table had no key for a while, so its constraint must be the same too.
+// keyChanged reports whether the key differs from that of a definition. Under the replica identity
+// full, the log does not show that a table had no key for a while, so its constraint must be the
+// same too.
 func (c *catalog) keyChanged(was *definition) bool {
 	return !slices.Equal(c.Key, was.Key) || (c.Constraints != nil && noneLeft(was.Constraints, c.Constraints))
 }
 
-// changedValues describes DDL that may have changed the values of a column since a definition, or returns "".
+// changedValues describes DDL that may have changed the values of a column since a definition, or
+// returns "".
 func (c *catalog) changedValues(was *definition, old, now *sourceColumn) string {
 	switch {
 	case relabeled(old, now):
@@ -221,7 +223,8 @@ func (c *catalog) changedValues(was *definition, old, now *sourceColumn) string 
 	return ""
 }
 
-// relabeled reports whether an enum has renamed or renumbered a label, or a composite type has other fields.
+// relabeled reports whether an enum has renamed or renumbered a label, or a composite type has
+// other fields.
 func relabeled(old, now *sourceColumn) bool {
 	return now.Base == old.Base && !slices.Equal(now.Labels, old.Labels) && !containsAll(now.Labels, old.Labels)
 }
