@@ -124,6 +124,16 @@ func InputWarnings(manifest *pb.Manifest) (all []string) {
 				all = append(all, fmt.Sprintf("source %q: %s is set aside: %s", src.Name, s.Id, s.Problem))
 			}
 		}
+		all = append(all, OmissionWarnings(src)...)
+	}
+	return all
+}
+
+// OmissionWarnings returns a message for each of a source's omitted columns.
+func OmissionWarnings(src *pb.Source) (all []string) {
+	for _, column := range src.OmittedColumns {
+		all = append(all, fmt.Sprintf("source %q: its table has a new column %q, which SELECT * omits until you start "+
+			"the job with --resnapshot %[1]s", src.Name, column))
 	}
 	return all
 }

@@ -3272,13 +3272,14 @@ type Source struct {
 	Archive     *Archive `protobuf:"bytes,12,opt,name=archive,proto3" json:"archive,omitempty"`          // unset: the source lists all splits that it has read and that still exist
 	// Identifies the source's connected component of the plan; empty if it has no other source. An
 	// idle source follows the watermarks of the other sources in its component.
-	Component    string   `protobuf:"bytes,13,opt,name=component,proto3" json:"component,omitempty"`
-	FinishedUs   int64    `protobuf:"varint,14,opt,name=finished_us,json=finishedUs,proto3" json:"finished_us,omitempty"`       // when the last open split ended; 0: one is open, or no idle timeout
-	Idle         bool     `protobuf:"varint,15,opt,name=idle,proto3" json:"idle,omitempty"`                                     // no split has been open for the idle timeout
-	Warnings     []string `protobuf:"bytes,45,rep,name=warnings,proto3" json:"warnings,omitempty"`                              // the most recent warnings about its splits, oldest first
-	WarningCount int64    `protobuf:"varint,46,opt,name=warning_count,json=warningCount,proto3" json:"warning_count,omitempty"` // total for the run, including warnings that are no longer listed
-	Sequential   bool     `protobuf:"varint,47,opt,name=sequential,proto3" json:"sequential,omitempty"`                         // one lane reads the splits one at a time, in the order listed
-	LastOrdinal  uint64   `protobuf:"varint,48,opt,name=last_ordinal,json=lastOrdinal,proto3" json:"last_ordinal,omitempty"`    // the highest Split.ordinal so far
+	Component      string   `protobuf:"bytes,13,opt,name=component,proto3" json:"component,omitempty"`
+	FinishedUs     int64    `protobuf:"varint,14,opt,name=finished_us,json=finishedUs,proto3" json:"finished_us,omitempty"`            // when the last open split ended; 0: one is open, or no idle timeout
+	Idle           bool     `protobuf:"varint,15,opt,name=idle,proto3" json:"idle,omitempty"`                                          // no split has been open for the idle timeout
+	Warnings       []string `protobuf:"bytes,45,rep,name=warnings,proto3" json:"warnings,omitempty"`                                   // the most recent warnings about its splits, oldest first
+	WarningCount   int64    `protobuf:"varint,46,opt,name=warning_count,json=warningCount,proto3" json:"warning_count,omitempty"`      // total for the run, including warnings that are no longer listed
+	OmittedColumns []string `protobuf:"bytes,70,rep,name=omitted_columns,json=omittedColumns,proto3" json:"omitted_columns,omitempty"` // that its table had gained at the last start, and a SELECT * lacks
+	Sequential     bool     `protobuf:"varint,47,opt,name=sequential,proto3" json:"sequential,omitempty"`                              // one lane reads the splits one at a time, in the order listed
+	LastOrdinal    uint64   `protobuf:"varint,48,opt,name=last_ordinal,json=lastOrdinal,proto3" json:"last_ordinal,omitempty"`         // the highest Split.ordinal so far
 	// The latest truncation of each table in a stream of change events, as connectors.ChangeVersion.
 	Truncations [][]byte     `protobuf:"bytes,49,rep,name=truncations,proto3" json:"truncations,omitempty"`
 	ChangeLog   string       `protobuf:"bytes,61,opt,name=change_log,json=changeLog,proto3" json:"change_log,omitempty"`        // sources with the same change log share a reader, and so a group
@@ -3440,6 +3441,13 @@ func (x *Source) GetWarningCount() int64 {
 		return x.WarningCount
 	}
 	return 0
+}
+
+func (x *Source) GetOmittedColumns() []string {
+	if x != nil {
+		return x.OmittedColumns
+	}
+	return nil
 }
 
 func (x *Source) GetSequential() bool {
@@ -8876,7 +8884,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06Object\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x16\n" +
-	"\x06inline\x18\x03 \x01(\fR\x06inline\"\x9f\a\n" +
+	"\x06inline\x18\x03 \x01(\fR\x06inline\"\xc8\a\n" +
 	"\x06Source\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06schema\x18\x02 \x01(\fR\x06schema\x122\n" +
@@ -8897,7 +8905,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"finishedUs\x12\x12\n" +
 	"\x04idle\x18\x0f \x01(\bR\x04idle\x12\x1a\n" +
 	"\bwarnings\x18- \x03(\tR\bwarnings\x12#\n" +
-	"\rwarning_count\x18. \x01(\x03R\fwarningCount\x12\x1e\n" +
+	"\rwarning_count\x18. \x01(\x03R\fwarningCount\x12'\n" +
+	"\x0fomitted_columns\x18F \x03(\tR\x0eomittedColumns\x12\x1e\n" +
 	"\n" +
 	"sequential\x18/ \x01(\bR\n" +
 	"sequential\x12!\n" +

@@ -132,6 +132,7 @@ func (f Flags) sourcesToResnapshot(p *plan.Plan, last *pb.Manifest) ([]string, e
 		m, _ := mirrorOf(p, name) // its plan has taken care of that
 		return m != "" || (p.Node(name) == nil && checkpoint.SourceOf(last, name) != nil)
 	})
+	asked = withGenerations(p, last, asked)
 	var names []string
 	for _, n := range p.Nodes {
 		if n.Source == nil || n.IsMirrored() {
@@ -151,6 +152,27 @@ func (f Flags) sourcesToResnapshot(p *plan.Plan, last *pb.Manifest) ([]string, e
 		return asked, nil
 	}
 	return resnapshotsOf(p, last, asked), nil
+}
+
+// withGenerations replaces the name of a table of SQL that has no source of that name any more with those of its
+// running sources, such as orders.2.
+func withGenerations(p *plan.Plan, last *pb.Manifest, asked []string) (names []string) {
+	for _, name := range asked {
+		isReplaced := false
+		for _, n := range p.Nodes {
+			if n.Source == nil || p.Node(name) != nil || plan.WithoutGeneration(n.Name) != name {
+				continue
+			}
+			isReplaced = true
+			if checkpoint.SourceOf(last, n.Name) != nil {
+				names = append(names, n.Name)
+			}
+		}
+		if !isReplaced {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // resnapshotsOf returns the sources that a start from old must read again: those that the user has

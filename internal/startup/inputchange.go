@@ -105,6 +105,28 @@ func (a *attempt) noticeAddedColumns(manifest *pb.Manifest) {
 	}
 }
 
+// recordOmittedColumns shows and records the new columns of the captured tables that SQL selects with *.
+func (a *attempt) recordOmittedColumns() {
+	for _, src := range a.Manifest.Sources {
+		src.OmittedColumns = nil
+		now := a.input.Sources[src.Name].Schema
+		for _, r := range a.Plan.Relations {
+			known := r.Stars[src.Name]
+			if known == nil || now == nil {
+				continue
+			}
+			for _, f := range now.Fields() {
+				if !slices.Contains(known, f.Name) && !slices.Contains(src.OmittedColumns, f.Name) {
+					src.OmittedColumns = append(src.OmittedColumns, f.Name)
+				}
+			}
+		}
+		for _, text := range checkpoint.OmissionWarnings(src) {
+			a.notice("Warning: %s.", text)
+		}
+	}
+}
+
 // splitsChanged reports whether a source with fixed splits differs from the manifest.
 func (a *attempt) splitsChanged(manifest *pb.Manifest) bool {
 	for _, src := range a.input.entries(a.flags) {

@@ -69,6 +69,7 @@ func (a *attempt) continueInput() error {
 	if !a.flags.wasStandby() { // at a failover, the sinks were just in use
 		a.then(RecheckSinks)
 	}
+	a.recordOmittedColumns()
 	setComponents(a.Manifest, a.Plan)
 	orderSplits(a.Manifest, a.Plan)
 	a.resnapshot()

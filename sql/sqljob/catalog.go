@@ -117,6 +117,7 @@ type tableSource struct {
 	reference reference
 	described *arrow.Schema
 	rows      *declared.Rows
+	isOpen    bool // its declaration lists no columns
 }
 
 func (s *tableSource) node() *plan.Node {
@@ -161,7 +162,8 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref re
 	if err != nil {
 		return nil, err
 	}
-	s := &tableSource{name: name, at: src.place(t.Tree.Start), input: declaration.Input, reference: ref}
+	s := &tableSource{name: name, at: src.place(t.Tree.Start), input: declaration.Input, reference: ref,
+		isOpen: t.Columns == nil}
 	if s.described, err = c.columnsOf(s.node(), algebra.Hash(fmt.Sprint(t.Columns))); err != nil {
 		return nil, err
 	}
@@ -176,7 +178,8 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref re
 }
 
 // columnsOf returns the columns of a source or a lookup table. They stay as they were first described,
-// until the input or its declaration changes. An empty declaration matches any other.
+// until the input or its declaration changes, or a captured table is read again. An empty declaration
+// matches any other.
 func (c *compiler) columnsOf(n *plan.Node, declaration string) (*arrow.Schema, error) {
 	key := columnsKey + n.Name
 	identity := algebra.Hash(cmp.Or(n.Source, &plan.SourceSpec{}).Identity, cmp.Or(n.Lookup, &plan.LookupSpec{}).Identity)
@@ -211,9 +214,11 @@ func (c *compiler) columnsOf(n *plan.Node, declaration string) (*arrow.Schema, e
 	if err != nil {
 		return nil, err
 	}
-	schema = withCurrentOrders(schema, now)
-	record(was[1], schema)
-	return schema, nil
+	if !isRereadWhole(n.Impl) {
+		now = withCurrentOrders(schema, now)
+	}
+	record(was[1], now)
+	return now, nil
 }
 
 // withCurrentOrders returns a recorded schema with the enums and collations that its columns have now. A
@@ -410,6 +415,9 @@ func (c *compiler) tableRelation(ref reference) *plan.Relation {
 func (c *compiler) describeQuery(kind plan.RelationKind, q *query, nodes ...string) {
 	r := c.planRelation(kind, q.name)
 	r.SQL, r.Columns, r.Nodes = q.definition, planColumns(q.schema), nodes
+	if kind != plan.PlainViewRelation { // the statements that read it decide which columns they need
+		r.Stars = c.starsOf(q)
+	}
 	for _, m := range q.mentions {
 		id := c.describeMention(m, q.generation)
 		if len(c.script.streams) == 0 && !slices.Contains(r.Reads, id) {

@@ -123,6 +123,7 @@ type Recursion struct {
 type Binder struct {
 	*algebra.Columns
 	ReadsClock bool // a query depends on Env.Now
+	HasStar    bool // a select list has * or table.*
 	// NamesSourceEnum is set if the statement names an enum whose labels may change.
 	NamesSourceEnum bool
 	// Recursions must be computed in this order before a plan of the statement is built.

@@ -42,6 +42,7 @@ func (k *block) expand(star *parser.Star) (items []item) {
 		columns = t.columns
 	}
 	k.Spend(2 * len(columns))
+	k.HasStar = true
 	for _, c := range columns {
 		k.mention(c.Column, star)
 		items = append(items, item{c.Name, plan.Col(c.Column), star})
