@@ -184,11 +184,13 @@ func (e *explanation) connectors() {
 
 // sinks finds the sinks that are behind.
 func (e *explanation) sinks() {
+	var found []string
 	for _, b := range e.Backlogs {
 		if b.Slow() {
-			e.why.Slow = append(e.why.Slow, b.String())
+			found = append(found, b.String())
 		}
 	}
+	addFindings(&e.why.Slow, found)
 }
 
 // snapshotWaits explains each phase of a snapshot, as named by package worker.
@@ -228,10 +230,10 @@ func (s SplitStatus) reading() bool { return !s.Ended && !s.Idle }
 func (e *explanation) splits() {
 	var unstarted []SplitStatus
 	var lowest *SplitStatus
-	started := false
+	started, mayBeEmpty := false, e.tablesThatMayBeEmpty()
 	for i, s := range e.Splits {
 		switch {
-		case !s.reading() || e.fails[s.Source]:
+		case !s.reading() || e.fails[s.Source] || mayBeEmpty[s.Source]:
 		case !s.Started && s.Rows == 0 && s.Still >= stuckAfter:
 			unstarted = append(unstarted, s)
 		case s.Started:
@@ -273,6 +275,25 @@ func (e *explanation) splits() {
 		text += fmt.Sprintf(": %d of its rows have not been read", lowest.LagRows)
 	}
 	e.why.Stuck = append(e.why.Stuck, text)
+}
+
+// tablesThatMayBeEmpty returns the captured tables for which no watermark waits. Most mirrors have empty tables.
+func (e *explanation) tablesThatMayBeEmpty() map[string]bool {
+	hasWatermark := map[string]bool{}
+	for _, s := range e.Splits {
+		hasWatermark[s.Source] = hasWatermark[s.Source] || s.Started
+	}
+	timed := map[string]bool{} // by component
+	for _, src := range e.Manifest.Sources {
+		if src.Component != "" && hasWatermark[src.Name] {
+			timed[src.Component] = true
+		}
+	}
+	tables := map[string]bool{}
+	for _, src := range e.Manifest.Sources {
+		tables[src.Name] = src.ChangeLog != "" && !hasWatermark[src.Name] && !timed[src.Component]
+	}
+	return tables
 }
 
 // at returns the worker of a group as part of a sentence.

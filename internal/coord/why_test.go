@@ -209,3 +209,16 @@ func TestWhyIsShort(t *testing.T) {
 		t.Errorf("%d lines, want three and the number of the others:\n%s", len(got), strings.Join(got, "\n"))
 	}
 }
+
+// An empty table is no problem, unless a watermark waits for it.
+func TestWhyOfAnEmptyTable(t *testing.T) {
+	for component, stuck := range map[string]int{"": 0, "joined": 1} {
+		s := healthyStatus()
+		s.Manifest.Sources[0].Component = component
+		s.Manifest.Sources = append(s.Manifest.Sources, &pb.Source{Name: "table", ChangeLog: "log", Component: component})
+		s.Splits = append(s.Splits, SplitStatus{Source: "table", Still: time.Hour})
+		if why := s.Why(); len(why.Stuck) != stuck {
+			t.Errorf("in the component %q, got %q, want %d reasons", component, why.Stuck, stuck)
+		}
+	}
+}
