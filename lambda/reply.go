@@ -25,6 +25,9 @@ type Reply struct {
 	NewDeadLetters int64 `json:"new_dead_letters"` // in this invocation
 	FilesSetAside  int   `json:"files_set_aside"`  // currently skipped as unreadable
 	FailingRows    int64 `json:"failing_rows"`     // current rows of changelogs on which an operator fails
+	// TablesSetAside counts the tables that mirrors cannot keep up to date. Warnings has the first reasons.
+	TablesSetAside int                `json:"tables_set_aside,omitempty"`
+	Mirrors        []run.MirrorResult `json:"mirrors,omitempty"`
 	// DamagedObjects counts the objects that were missing or truncated when they were last verified.
 	DamagedObjects int64 `json:"damaged_objects,omitempty"`
 	// StalledSeconds is how long invocations have been missing their final checkpoint.
@@ -72,6 +75,8 @@ func replyOf(res run.Result) Reply {
 		NewLateRows:    res.NewLate,
 		NewDeadLetters: res.NewDead,
 		FilesSetAside:  res.FilesSetAside,
+		TablesSetAside: res.TablesSetAside,
+		Mirrors:        res.Mirrors,
 		FailingRows:    res.Failing,
 		DamagedObjects: res.DamagedObjects,
 		StalledSeconds: res.Stalled.Seconds(),
@@ -98,6 +103,7 @@ func (r Reply) record(to io.Writer, job string, slowSinks map[string]time.Durati
 			DeadLetters:    r.NewDeadLetters,
 			LateRows:       r.NewLateRows,
 			FilesSetAside:  r.FilesSetAside,
+			TablesSetAside: r.TablesSetAside,
 			FailingRows:    r.FailingRows,
 			Failed:         failure != nil,
 			SlowSinks:      slowSinks,

@@ -50,3 +50,15 @@ func TestReplyNamesSlowSinks(t *testing.T) {
 		}
 	}
 }
+
+func TestReplyCountsTablesSetAside(t *testing.T) {
+	for tables, isReported := range map[int]bool{0: false, 2: true} {
+		var log strings.Builder
+		if err := replyOf(run.Result{TablesSetAside: tables}).record(&log, "job", nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(log.String(), `"TablesSetAside":`) != isReported {
+			t.Errorf("with %d tables set aside, the log has %s", tables, &log)
+		}
+	}
+}

@@ -271,6 +271,9 @@ func printResult(stdout, stderr io.Writer, res Result, err error, onSignal, onSt
 		fmt.Fprint(stdout, res.String())
 		return exitDone
 	}
+	for _, m := range res.Mirrors {
+		fmt.Fprintln(stdout, m)
+	}
 	fmt.Fprint(stdout, res.Warnings())
 	if signaled {
 		fmt.Fprintln(stdout, onSignal)

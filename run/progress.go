@@ -78,17 +78,26 @@ type progressLine struct {
 	worker.Stats
 	in, out float64 // rows per second; negative if unknown
 	age     time.Duration
+	tables  string // empty unless the job has a mirror
 }
 
 func (l progressLine) String() string {
+	rows := fmt.Sprintf("in %s%s  out %s%s", count(float64(l.RowsIn)), rateOf(l.in), count(float64(l.RowsOut)),
+		rateOf(l.out))
+	committed := fmt.Sprintf("checkpoint %d, %.1fs ago", l.Epoch, l.age.Seconds())
+	if l.tables != "" { // first, because a terminal cuts the line off
+		rows = l.tables + "  " + rows
+	}
+	if l.tables != "" && l.Watermark == base.NoTime {
+		return rows + "  " + committed
+	}
 	mark := "none yet"
 	if l.Watermark != base.NoTime && l.Watermark != base.EndOfTime {
 		mark = l.Watermark.UTC().Format("2006-01-02 15:04:05")
 	} else if l.Watermark == base.EndOfTime {
 		mark = "end of input"
 	}
-	return fmt.Sprintf("in %s%s  out %s%s  watermark %s  checkpoint %d, %.1fs ago",
-		count(float64(l.RowsIn)), rateOf(l.in), count(float64(l.RowsOut)), rateOf(l.out), mark, l.Epoch, l.age.Seconds())
+	return rows + "  watermark " + mark + "  " + committed
 }
 
 // rateOf formats a rate in rows per second, or returns "" if it is unknown.
@@ -112,6 +121,9 @@ func rates(stats func() (worker.Stats, bool), show func(progressLine)) func(time
 		l := progressLine{Stats: st, in: -1, out: -1, age: now.Sub(st.Committed)}
 		if d := now.Sub(at).Seconds(); !at.IsZero() && d > 0 {
 			l.in, l.out = float64(st.RowsIn-last.RowsIn)/d, float64(st.RowsOut-last.RowsOut)/d
+		}
+		if st.Mirrors != nil {
+			l.tables, l.Done = tableProgress(st)
 		}
 		last, at = st, now
 		show(l)

@@ -7,7 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/worker"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // On a terminal, progress takes a single line that never wraps and is erased at the end.
@@ -30,5 +33,20 @@ func TestProgressOnTerminal(t *testing.T) {
 		if n := len([]rune(strings.TrimSuffix(l, eraseRest))); n >= width {
 			t.Errorf("a line takes %d columns on a terminal of %d: %q", n, width, l)
 		}
+	}
+}
+
+func TestProgressOfAMirror(t *testing.T) {
+	st := worker.Stats{Watermark: base.NoTime, Manifest: &pb.Manifest{}, Mirrors: []plan.Mirror{{Name: "shop"}}}
+	for name, split := range map[string]*pb.Split{"a": {}, "b": {Copy: pb.TableCopy_FIRST_COPY, Done: 0.5}} {
+		st.Mirrors[0].Tables = append(st.Mirrors[0].Tables, plan.MirrorTable{Schema: "app", Table: name, Source: name})
+		st.Manifest.Sources = append(st.Manifest.Sources, &pb.Source{Name: name, Splits: []*pb.Split{split}})
+	}
+	st.Mirrors[0].Tables = append(st.Mirrors[0].Tables, plan.MirrorTable{Problem: "no key"})
+	var line progressLine
+	rates(func() (worker.Stats, bool) { return st, true }, func(l progressLine) { line = l })(time.Now())
+	const want = "1/2 tables copied, 1 set aside, app.b copying 50 %  in 0  out 0  checkpoint"
+	if !strings.HasPrefix(line.String(), want) || line.Done != 0.75 {
+		t.Errorf("got %q at %v, want %q at 0.75", line, line.Done, want)
 	}
 }

@@ -15,7 +15,9 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	"github.com/sabot-stream/sabot/internal/node"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // Result describes the committed progress of a run.
@@ -50,20 +52,24 @@ type Result struct {
 	Tasks, Workers int
 	TaskError      error
 
-	Sources []SourceResult
+	Sources []SourceResult // without the tables that mirrors copy
+	Mirrors []MirrorResult
 	// Late and Dead are totals since the job's first start. NewLate and NewDead count only this
 	// call.
 	NewLate, NewDead int64
-	// InputWarnings describes files that were skipped or whose rows may be missing or duplicated.
-	InputWarnings []string
-	FilesSetAside int // input files that are currently skipped as unreadable
+	// InputWarnings describes files that were skipped or whose rows may be missing or duplicated, and the
+	// first few tables that are set aside.
+	InputWarnings  []string
+	FilesSetAside  int // input files that are currently skipped as unreadable
+	TablesSetAside int // tables that mirrors currently cannot keep up to date
 	// DamagedObjects counts the objects of the job and its savepoints that were missing or truncated
 	// when they were last verified.
 	DamagedObjects int64
 	// Stalled is how long runs have been failing or missing their final checkpoint. It is 0 after a
 	// clean end.
 	Stalled time.Duration
-	// Waiting lists the sinks with committed rows that are not known to be published.
+	// Waiting lists the sinks with committed rows that are not known to be published. Here and in
+	// SlowSinks, a mirror is one sink.
 	Waiting []WaitingRows
 	// SlowSinks has the delay of each sink whose rows have waited for ten seconds or more, or whose
 	// sources are paused.
@@ -88,10 +94,12 @@ type SourceResult struct {
 
 // resultOf returns the Result of a process that has run a job in the bucket with the given URL.
 func resultOf(job *sabot.Job, bucket string, o node.Outcome) Result {
+	planned := mirrors.Planned(o.Manifest)
 	res := summarize(o.Manifest)
+	res.addMirrors(planned, o.Manifest)
 	res.Before, res.freshDeletes = o.AlreadyFinished, o.FreshDeletes
-	res.Waiting = waitingRows(o.Manifest, o.Rolls)
-	res.SlowSinks = o.SlowSinks
+	res.Waiting = waitingRows(o.Manifest, o.Rolls, mirrors.OwnersOf(planned))
+	res.SlowSinks = mirrors.Slowest(planned, o.SlowSinks)
 	res.NewLate, res.NewDead = o.NewLate, o.NewDead
 	res.Stalled = o.Stalled
 	res.stopRequested = o.StopRequested
@@ -99,6 +107,17 @@ func resultOf(job *sabot.Job, bucket string, o node.Outcome) Result {
 		res.DeadAt = deadLettersAt(job, bucket, o.Manifest)
 	}
 	return res
+}
+
+// addMirrors replaces the sources of each mirror with its summary.
+func (r *Result) addMirrors(planned []plan.Mirror, manifest *pb.Manifest) {
+	described, owners := mirrors.Describe(planned, manifest, nil), mirrors.OwnersOf(planned)
+	for _, m := range described {
+		r.Mirrors = append(r.Mirrors, mirrorResultOf(m))
+		r.Sources = slices.DeleteFunc(r.Sources, func(s SourceResult) bool { return owners.Of(s.Name) == m.Name })
+	}
+	r.TablesSetAside = mirrors.CountSetAside(planned)
+	r.InputWarnings = append(r.InputWarnings, mirrors.Warnings(described)...)
 }
 
 // deadLettersAt returns the location of a run's dead letters for messages.

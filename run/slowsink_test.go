@@ -189,7 +189,7 @@ func TestLockedSink(t *testing.T) {
 					t.Errorf("the status blames the other sink: %s", text)
 				}
 				c.wait(leader, "a manifest that shows the slow sink", func(m *pb.Manifest) bool {
-					return len(status.Committed(m, time.Now()).Slow) == 1
+					return len(status.Committed(m, time.Now(), -1).Slow) == 1
 				})
 				time.Sleep(checkpoint.SlowSinkDelay) // each worker notices the delay of its own outputs
 				m := c.manifest()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/control/mirrors"
 )
 
 // WaitingRows describes the rows of one sink that are durable in the bucket, but not yet published.
@@ -28,15 +29,17 @@ func (w WaitingRows) String() string {
 	return fmt.Sprintf("Sink %q has %s in the bucket, waiting for %s.", w.Sink, plural(w.Rows, "row"), when)
 }
 
-func waitingRows(manifest *pb.Manifest, policies map[string]connectors.RollPolicy) (all []WaitingRows) {
+func waitingRows(manifest *pb.Manifest, policies map[string]connectors.RollPolicy,
+	owners mirrors.Owners) (all []WaitingRows) {
 	add := func(o *pb.Output, removed bool) {
 		var due time.Time
 		if p := policies[o.Sink]; p.Explicit && !o.Closed && !o.Merged {
 			due = time.UnixMicro(o.OpenedUs).Add(p.Age)
 		}
-		i := slices.IndexFunc(all, func(w WaitingRows) bool { return w.Sink == o.Sink && w.Removed == removed })
+		sink := owners.Of(o.Sink)
+		i := slices.IndexFunc(all, func(w WaitingRows) bool { return w.Sink == sink && w.Removed == removed })
 		if i < 0 {
-			i, all = len(all), append(all, WaitingRows{Sink: o.Sink, Due: due, Removed: removed})
+			i, all = len(all), append(all, WaitingRows{Sink: sink, Due: due, Removed: removed})
 		}
 		if due.Before(all[i].Due) {
 			all[i].Due = due

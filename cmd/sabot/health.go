@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -21,6 +22,7 @@ type storedJob struct {
 	manifest *pb.Manifest
 	report   health.Report
 	state    health.State
+	lag      time.Duration // as in health.Freshness
 }
 
 // readHealth reads the job's last checkpoint and its health from the bucket.
@@ -42,7 +44,7 @@ func readJob(ctx context.Context, bucket objstore.Bucket, name string) (job stor
 		return job, err
 	}
 	freshness, err := log.Freshness(ctx, job.manifest)
-	job.state = freshness.State
+	job.state, job.lag = freshness.State, freshness.Lag
 	return job, err
 }
 

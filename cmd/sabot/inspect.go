@@ -10,13 +10,15 @@ import (
 	"github.com/jedib0t/go-pretty/v6/text"
 
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/health"
+	"github.com/sabot-stream/sabot/internal/control/mirrors"
+	"github.com/sabot-stream/sabot/internal/control/status"
 )
 
 type inspectCmd struct {
 	target `embed:""`
+	Tables bool `help:"List all tables of the job's mirrors, not only the first ten." env:"-"`
 	JSON   bool `help:"Print JSON."`
 }
 
@@ -27,7 +29,7 @@ func (c inspectCmd) Run(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	s := inspect(job.manifest, job.report)
+	s := inspect(job)
 	if c.JSON {
 		return printJSON(w, s)
 	}
@@ -37,6 +39,7 @@ func (c inspectCmd) Run(ctx context.Context, w io.Writer) error {
 		return nil
 	}
 	s.print(w)
+	printMirrors(w, s.Mirrors, c.Tables)
 	return nil
 }
 
@@ -44,11 +47,16 @@ func (c inspectCmd) Run(ctx context.Context, w io.Writer) error {
 type inspection struct {
 	*checkpoint.Summary
 	health.Report
-	SlowSinks []string `json:"slow_sinks,omitempty"`
+	SlowSinks []string         `json:"slow_sinks,omitempty"`
+	Mirrors   []mirrors.Mirror `json:"mirrors,omitempty"`
+
+	isMirrored map[string]bool // by source
 }
 
-func inspect(manifest *pb.Manifest, report health.Report) *inspection {
-	return &inspection{checkpoint.Summarize(manifest), report, checkpoint.SlowSinks(manifest, clock.Real().Now())}
+func inspect(job storedJob) *inspection {
+	s, summary := status.Committed(job.manifest, clock.Real().Now(), job.lag), checkpoint.Summarize(job.manifest)
+	summary.Warnings = s.Warnings
+	return &inspection{summary, job.report, s.Slow, s.Mirrors, sourcesOf(s.Mirrors)}
 }
 
 func (s *inspection) print(w io.Writer) {
@@ -89,10 +97,15 @@ func (s *inspection) print(w io.Writer) {
 	t = newTable(w)
 	t.AppendHeader(table.Row{"source", "split", "rows", "dead", "done", "watermark", "position"})
 	for _, sp := range s.Splits {
+		if s.isMirrored[sp.Source] {
+			continue
+		}
 		t.AppendRow(table.Row{sp.Source, sp.ID, sp.Rows, sp.Dead, fmt.Sprintf("%.0f %%", 100*sp.Done),
 			orDash(sp.Watermark), text.Snip(sp.Position, 200, "...")})
 	}
-	t.Render()
+	if t.Length() > 0 {
+		t.Render()
+	}
 	if s.Building != nil {
 		fmt.Fprintln(w, "build:", s.Building)
 	}

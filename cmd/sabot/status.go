@@ -22,6 +22,7 @@ type statusCmd struct {
 	liveTarget `embed:""`
 	Watch      bool `help:"Update the status every two seconds until interrupted."`
 	Details    bool `help:"Also show the last checkpoint, with the position of each split, and the partitions."`
+	Tables     bool `help:"List all tables of the job's mirrors, not only the first ten." env:"-"`
 	Partitions bool `hidden:"" env:"-"` // the earlier spelling of Details, without the checkpoint
 	JSON       bool `help:"Print JSON."`
 }
@@ -104,19 +105,20 @@ func (c statusCmd) fetch(ctx context.Context) (*jobStatus, error) {
 		}
 		return nil, errors.Join(errors.New(bucketErr.Error()), err) // drop the kind, so that --watch continues
 	}
-	s := status.Committed(job.manifest, clock.Real().Now())
+	s := status.Committed(job.manifest, clock.Real().Now(), job.lag)
 	s.Report = job.report
 	return &jobStatus{Job: s, manifest: job.manifest, state: job.state}, nil
 }
 
 func (c statusCmd) print(w io.Writer, s *jobStatus) error {
 	if c.Details && s.Term > 0 {
-		s.Checkpoint = inspect(s.manifest, s.Report)
+		s.Checkpoint = inspect(storedJob{manifest: s.manifest, report: s.Report})
+		s.Checkpoint.Mirrors = nil // the status has them
 	}
 	if c.JSON {
 		return printJSON(w, s)
 	}
-	printStatus(w, s.Job)
+	printStatus(w, s.Job, c.Tables)
 	if s.FromBucket {
 		fmt.Fprintln(w, "state:", s.state)
 	}

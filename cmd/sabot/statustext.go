@@ -17,8 +17,8 @@ import (
 // statusWidth is the maximum width of the status in columns.
 const statusWidth = 100
 
-// printStatus prints a summary with one line per worker.
-func printStatus(w io.Writer, s *status.Job) {
+// printStatus prints a summary with one line per worker. allTables is as for printMirrors.
+func printStatus(w io.Writer, s *status.Job, allTables bool) {
 	defer printHealth(w, s.Report)
 	if s.FromBucket && s.Term == 0 {
 		fmt.Fprintf(w, "Job %s has never started.\n", s.Job)
@@ -52,6 +52,7 @@ func printStatus(w io.Writer, s *status.Job) {
 	if s.ExchangeBytes > 0 {
 		fmt.Fprintf(w, "%s in transit between workers\n", size(s.ExchangeBytes))
 	}
+	printMirrors(w, s.Mirrors, allTables)
 	if s.Building != nil {
 		printWrapped(w, "build: ", s.Building.String())
 	}
@@ -69,12 +70,16 @@ func printStatus(w io.Writer, s *status.Job) {
 	}
 }
 
-// printAssignments lists every split and partition with its worker.
+// printAssignments lists every split and partition with its worker, except for the tables of mirrors.
 func printAssignments(w io.Writer, s *status.Job) {
+	isMirrored := sourcesOf(s.Mirrors)
 	fmt.Fprintln(w)
 	t := narrowTable(w)
 	t.AppendHeader(table.Row{"source", "split", "worker", "rows", "unread", "lag", "watermark"})
 	for _, x := range s.Splits {
+		if isMirrored[x.Source] {
+			continue
+		}
 		mark := wholeSeconds(x.Watermark)
 		switch {
 		case x.Ended:

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	"github.com/sabot-stream/sabot/internal/control/pb"
 	"github.com/sabot-stream/sabot/internal/coord"
 )
@@ -41,11 +42,11 @@ func (s *Server) Status(ctx context.Context, _ *controlpb.StatusRequest) (*contr
 	return reply, nil
 }
 
-// withoutSchemas returns a copy of a manifest without its plan and schemas, which are large and of
-// no use to tools.
+// withoutSchemas returns a copy of a manifest without its schemas and most of its plan, which are large
+// and of no use to tools.
 func withoutSchemas(manifest *pb.Manifest) *pb.Manifest {
 	manifest = proto.Clone(manifest).(*pb.Manifest)
-	manifest.Plan = nil
+	manifest.Plan = mirrors.Excerpt(manifest)
 	manifest.Latest = nil // like state, output rows require access to the bucket or the page
 	for _, src := range manifest.Sources {
 		src.Schema = nil

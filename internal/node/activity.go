@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/control/health"
+	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/node/autoscale"
 	"github.com/sabot-stream/sabot/internal/telemetry"
@@ -64,6 +65,7 @@ func (a *activity) state() telemetry.State {
 	_, s.Outage = a.watch.Outage(a.clock.Now())
 	if d := a.driver.Load(); d != nil {
 		s.Manifest = d.Manifest()
+		s.Mirrors = mirrors.Planned(s.Manifest)
 		if st, err := statusOf(d); err == nil { // fails unless the driver is running
 			s.Coordinator = a.coordinatorState(st)
 			_, s.Outage = st.Outage()
@@ -77,7 +79,7 @@ func (a *activity) state() telemetry.State {
 		s.Worker = &telemetry.Worker{Rows: st.RowsHere, Restarts: st.Restarts, Unsent: st.Unsent,
 			Retries: w.Retries(), In: flows(in), Out: flows(out), Load: w.Load()}
 		if s.Manifest == nil {
-			s.Manifest = st.Manifest
+			s.Manifest, s.Mirrors = st.Manifest, st.Mirrors
 		}
 	}
 	return s

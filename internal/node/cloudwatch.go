@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/node/autoscale"
 	"github.com/sabot-stream/sabot/internal/telemetry/cloudwatch"
@@ -24,6 +25,8 @@ func reportMetrics(ctx context.Context, h *host, to io.Writer, d *coord.Driver, 
 		running = h.Clock.Sleep(ctx, reportInterval) == nil
 		now := h.Clock.Now()
 		report := cloudwatch.Health{Failed: h.activity.monitor.Failing(), Stalled: h.activity.monitor.Stalled()}
+		planned := mirrors.Planned(d.Manifest())
+		report.TablesSetAside = mirrors.CountSetAside(planned)
 		if manifest := d.Manifest(); manifest != nil {
 			report.DeadLetters, report.LateRows = manifest.Dead-last.dead, manifest.Late-last.late
 			report.FilesSetAside = checkpoint.FilesSetAside(manifest)
@@ -32,7 +35,7 @@ func reportMetrics(ctx context.Context, h *host, to io.Writer, d *coord.Driver, 
 			last = countsOf(manifest)
 		}
 		if st, err := statusOf(d); err == nil { // fails once the driver has returned
-			report.SlowSinks = slowSinks(st.Backlogs)
+			report.SlowSinks = mirrors.Slowest(planned, slowSinks(st.Backlogs))
 		}
 		metrics := report.Metrics()
 		if s, ok := h.activity.advisor.Decision(); ok {

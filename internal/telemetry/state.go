@@ -9,11 +9,14 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/control/mirrors"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // State is a process's view of its job.
 type State struct {
 	Manifest    *pb.Manifest  // newest committed manifest that the process knows; nil: none
+	Mirrors     []plan.Mirror // of its plan. The sources and sinks of each are reported as one.
 	Coordinator *Coordinator  // nil: this process does not lead the job
 	Worker      *Worker       // nil: the process runs no worker
 	Outage      time.Duration // duration of the current bucket outage, or 0
@@ -62,10 +65,11 @@ func (collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (c collector) Collect(out chan<- prometheus.Metric) {
-	c.collect(scrape{c.process.labels, c.process.clock.Now(), out})
+	c.collect(scrape{labels: c.process.labels, now: c.process.clock.Now(), out: out})
 }
 
 func (g scrape) state(s State) {
+	g.owners = mirrors.OwnersOf(s.Mirrors)
 	g.emit(gauge, "storage_trouble_seconds",
 		"Seconds for which calls to the bucket have been failing; 0 if they succeed.", s.Outage.Seconds())
 	if s.Coordinator != nil {
@@ -76,7 +80,30 @@ func (g scrape) state(s State) {
 	}
 	if s.Manifest != nil {
 		g.manifest(s.Manifest)
+		for _, m := range mirrors.Describe(s.Mirrors, s.Manifest, nil) {
+			g.mirror(m)
+		}
 	}
+}
+
+func (g scrape) mirror(m mirrors.Mirror) {
+	g.emitFor("mirror", m.Name, gauge, "tables_following", "Mirrored tables whose copy is complete.",
+		float64(m.Counts[mirrors.Following]))
+	g.emitFor("mirror", m.Name, gauge, "tables_copying", "Mirrored tables that are being copied.",
+		float64(m.Counts[mirrors.Copying]+m.Counts[mirrors.CopyingAgain]))
+	g.emitFor("mirror", m.Name, gauge, "tables_set_aside", "Tables that a mirror cannot keep up to date.",
+		float64(m.Counts[mirrors.SetAside]))
+}
+
+// mergeLags combines the lags of two tables. They share a change log, so a sum would count it twice.
+func mergeLags(a, b Lag) Lag {
+	return Lag{max(a.Rows, b.Rows), max(a.Bytes, b.Bytes), max(a.Since, b.Since)}
+}
+
+func mergeFlows(a, b Flow) Flow { return Flow{a.Rows + b.Rows, a.Bytes + b.Bytes} }
+
+func mergeBacklogs(a, b checkpoint.Backlog) checkpoint.Backlog {
+	return checkpoint.Backlog{Rows: a.Rows + b.Rows, Delay: max(a.Delay, b.Delay), Congested: a.Congested || b.Congested}
 }
 
 // scrape writes the metrics of one scrape.
@@ -84,6 +111,7 @@ type scrape struct {
 	labels prometheus.Labels
 	now    time.Time
 	out    chan<- prometheus.Metric
+	owners mirrors.Owners
 }
 
 const (
@@ -116,10 +144,10 @@ func (g scrape) coordinator(s *Coordinator) {
 	if s.Wanted > 0 {
 		g.emit(gauge, "workers_wanted", "Workers that the job needs, as in /v1/scaling.", float64(s.Wanted))
 	}
-	for source, l := range s.Lag {
+	for source, l := range mirrors.Fold(g.owners, s.Lag, mergeLags) {
 		g.lag("lag", source, l)
 	}
-	for sink, b := range s.Sinks {
+	for sink, b := range mirrors.Fold(g.owners, s.Sinks, mergeBacklogs) {
 		congested := 0.0
 		if b.Congested {
 			congested = 1
@@ -150,13 +178,13 @@ func (g scrape) worker(s *Worker) {
 	g.emit(counter, "worker_retries_total", "Retries of this worker's writes and publications.", float64(s.Retries))
 	g.emit(gauge, "worker_unsent_bytes", "Bytes of rows that will be sent to other workers with the next checkpoint.",
 		float64(s.Unsent))
-	for source, f := range s.In {
+	for source, f := range mirrors.Fold(g.owners, s.In, mergeFlows) {
 		g.emitFor("source", source, counter, "worker_source_rows_total",
 			"Rows that this worker has read from a source, including repeated reads.", float64(f.Rows))
 		g.emitFor("source", source, counter, "worker_source_bytes_total",
 			"Bytes of the rows read from a source, including repeated reads.", float64(f.Bytes))
 	}
-	for sink, f := range s.Out {
+	for sink, f := range mirrors.Fold(g.owners, s.Out, mergeFlows) {
 		g.emitFor("sink", sink, counter, "worker_sink_rows_total",
 			"Rows that this worker has passed to a committed sink, including replayed rows.", float64(f.Rows))
 		g.emitFor("sink", sink, counter, "worker_sink_bytes_total",
@@ -216,7 +244,7 @@ func (g scrape) load(l *pb.Load) {
 		}
 		lags[x.Source] = s
 	}
-	for source, s := range lags {
+	for source, s := range mirrors.Fold(g.owners, lags, mergeLags) {
 		g.lag("worker_lag", source, s)
 	}
 }

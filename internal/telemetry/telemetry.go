@@ -11,8 +11,8 @@
 // storage calls, are counted as they happen.
 //
 // Names and labels of metrics never change, because alerts and dashboards depend on them; a test
-// compares them. No label has a value for each split, partition or lane, so the number of time
-// series does not grow with the job.
+// compares them. No label has a value for each split, partition, lane or mirrored table, so the
+// number of time series does not grow with the job.
 package telemetry
 
 import (

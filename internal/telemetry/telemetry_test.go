@@ -2,6 +2,7 @@ package telemetry
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -18,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/objstore/metered"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 func get(t *testing.T, p *Process, path string, withPprof bool) (status int, body string) {
@@ -189,6 +191,42 @@ func TestTokenOfHTTP(t *testing.T) {
 			if ok := w.Code == 200; ok != (open || right) {
 				t.Errorf("%s with %q: status %d", path, header, w.Code)
 			}
+		}
+	}
+}
+
+// The tables of a mirror count as one source and one sink.
+func TestSeriesOfAMirror(t *testing.T) {
+	scrape := func(tables int) string {
+		m, manifest := plan.Mirror{Name: "shop", Tables: []plan.MirrorTable{{Problem: "no key"}}}, &pb.Manifest{}
+		c := &Coordinator{Lag: map[string]Lag{}, Sinks: map[string]checkpoint.Backlog{}}
+		w := &Worker{In: map[string]Flow{}, Out: map[string]Flow{}, Load: &pb.Load{}}
+		for i := range tables {
+			source, sink := fmt.Sprint("source", i), fmt.Sprint("sink", i)
+			m.Tables = append(m.Tables, plan.MirrorTable{Source: source, Sink: sink})
+			manifest.Sources = append(manifest.Sources, &pb.Source{Name: source, Splits: []*pb.Split{{}}})
+			c.Lag[source], c.Sinks[sink] = Lag{-1, 70, 0}, checkpoint.Backlog{Rows: 2}
+			w.In[source], w.Out[sink] = Flow{Rows: 3}, Flow{Rows: 3}
+			w.Load.Splits = append(w.Load.Splits, &pb.SplitLoad{Source: source, LagRows: -1})
+		}
+		state := State{Manifest: manifest, Mirrors: []plan.Mirror{m}, Coordinator: c, Worker: w}
+		_, body := get(t, New("job", clock.Real(), func() State { return state }, nil), "/metrics", false)
+		return body
+	}
+	one, many := scrape(1), scrape(1000)
+	if a, b := strings.Count(one, "\nsabot_"), strings.Count(many, "\nsabot_"); a != b {
+		t.Errorf("one table has %d series, but 1,000 have %d", a, b)
+	}
+	for _, want := range []string{
+		`sabot_tables_set_aside{job_name="job",mirror="shop"} 1`,
+		`sabot_tables_copying{job_name="job",mirror="shop"} 0`,
+		`sabot_tables_following{job_name="job",mirror="shop"} 1000`,
+		`sabot_lag_bytes{job_name="job",source="shop"} 70`,
+		`sabot_sink_backlog_rows{job_name="job",sink="shop"} 2000`,
+		`sabot_worker_source_rows_total{job_name="job",source="shop"} 3000`,
+	} {
+		if !strings.Contains(many, want+"\n") {
+			t.Errorf("the metrics lack %s", want)
 		}
 	}
 }

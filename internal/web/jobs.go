@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/control/health"
+	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	controlpb "github.com/sabot-stream/sabot/internal/control/pb"
 	"github.com/sabot-stream/sabot/internal/control/status"
 	"github.com/sabot-stream/sabot/objstore"
@@ -113,7 +114,13 @@ func (s *Server) readStored(ctx context.Context, job, at string) (*jobSnapshot, 
 	if err != nil {
 		return nil, err
 	}
-	return &jobSnapshot{name: job, manifest: manifest, status: status.Committed(manifest, s.opt.Clock.Now()),
+	lag := time.Duration(-1)
+	if at == "" && mirrors.Any(manifest) {
+		if f, err := (health.Log{Store: s.store(job)}).Freshness(ctx, manifest); err == nil { // or else it is unknown
+			lag = f.Lag
+		}
+	}
+	return &jobSnapshot{name: job, manifest: manifest, status: status.Committed(manifest, s.opt.Clock.Now(), lag),
 		past: at != ""}, nil
 }
 

@@ -11,6 +11,7 @@ func (w *Worker) Stats() (st Stats, ok bool) {
 	if g != nil {
 		st = g.stats()
 	}
+	st.Mirrors = w.cfg.Graph.Plan.Mirrors
 	st.Restarts = int(w.restarts.Load())
 	return st, g != nil
 }

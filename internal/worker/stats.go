@@ -6,6 +6,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/plan"
 )
 
 // StateStats counts the state that a lane has read from the bucket and evicted from memory.
@@ -22,8 +23,9 @@ type Stats struct {
 	Ended           bool      // all input has been read
 	Waiting         int       // closed outputs that are not published yet
 	Restarts        int
-	ResumedAt       int64        // rows that had been read when this process started its group
-	RowsHere        int64        // rows from sources and exchanges since this group started
-	Unsent          int64        // bytes of rows for other workers that wait for a checkpoint
-	Manifest        *pb.Manifest // latest committed manifest that the worker knows; must not be changed
+	ResumedAt       int64         // rows that had been read when this process started its group
+	RowsHere        int64         // rows from sources and exchanges since this group started
+	Unsent          int64         // bytes of rows for other workers that wait for a checkpoint
+	Manifest        *pb.Manifest  // latest committed manifest that the worker knows; must not be changed
+	Mirrors         []plan.Mirror // of the worker's plan; must not be changed
 }

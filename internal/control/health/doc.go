@@ -10,7 +10,7 @@
 // cleanly, or with a commit after coord.RecoveryTime.
 //
 // An idle job commits nothing, so its manifest cannot tell a job that has caught up from one that is
-// stuck or gone. The leader of a job with materialized views therefore writes the JSON object PULSE,
+// stuck or gone. The leader of a job with views or mirrors therefore writes the JSON object PULSE,
 // which says up to which time the views reflect the input: once a minute, whenever the job falls
 // behind or catches up, and at the end of the process.
 //

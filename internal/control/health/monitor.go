@@ -59,7 +59,7 @@ func (m *Monitor) Run(ctx context.Context, log Log, status func() coord.Status) 
 // process's last manifest, or nil. caughtUp says that the process has ended because it had read all
 // available input.
 func (m *Monitor) End(ctx context.Context, log Log, last *pb.Manifest, caughtUp bool) error {
-	if !checkpoint.HasViews(last) || last.FinishedUs != 0 {
+	if !hasPulse(last) || last.FinishedUs != 0 {
 		return nil
 	}
 	p := &m.pulser.progress

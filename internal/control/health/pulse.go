@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -45,9 +46,14 @@ func basisOf(manifest *pb.Manifest) string {
 	return fmt.Sprint(manifest.Run, " ", manifest.Fingerprint, " ", len(manifest.Undone))
 }
 
+// hasPulse reports whether a job has results whose freshness the bucket should show.
+func hasPulse(manifest *pb.Manifest) bool {
+	return checkpoint.HasViews(manifest) || mirrors.Any(manifest)
+}
+
 // readPulse returns the last pulse. It is zero if there is none that applies to the manifest.
 func (l Log) readPulse(ctx context.Context, manifest *pb.Manifest) (pulse, error) {
-	if !checkpoint.HasViews(manifest) {
+	if !hasPulse(manifest) {
 		return pulse{}, nil
 	}
 	body, _, err := l.Store.Bucket.Get(ctx, l.Store.Paths.Pulse())
@@ -70,7 +76,7 @@ type pulser struct {
 
 // observe measures the job, and writes a pulse if one is due.
 func (p *pulser) observe(ctx context.Context, log Log, s coord.Status, invocation bool, now time.Time) {
-	if !checkpoint.HasViews(s.Manifest) {
+	if !hasPulse(s.Manifest) {
 		return
 	}
 	p.progress.observe(s, now)

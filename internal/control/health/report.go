@@ -14,6 +14,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/lease"
 )
@@ -76,7 +77,18 @@ func (l Log) Leader(ctx context.Context) (objstore.Leader, error) {
 // Report combines the job's current manifest with its stored failures and its lease.
 func (l Log) Report(ctx context.Context, manifest *pb.Manifest) (Report, error) {
 	leader, _ := l.Leader(ctx) // an unreadable lease must not hide the failures
-	return l.report(ctx, manifest, leader)
+	r, err := l.report(ctx, manifest, leader)
+	return r.withMirrors(manifest), err
+}
+
+// withMirrors adds the tables that are set aside. It decodes the plan, which would slow down Freshness.
+func (r Report) withMirrors(manifest *pb.Manifest) Report {
+	for _, m := range mirrors.Describe(mirrors.Planned(manifest), manifest, nil) {
+		if problem := m.Problem(); problem != "" {
+			r.Problems = append(r.Problems, problem)
+		}
+	}
+	return r
 }
 
 func (l Log) report(ctx context.Context, manifest *pb.Manifest, leader objstore.Leader) (Report, error) {
@@ -100,7 +112,7 @@ func (l Log) report(ctx context.Context, manifest *pb.Manifest, leader objstore.
 // Assess returns the health that follows from a manifest, without I/O. It does not set
 // Report.Failure.
 func Assess(manifest *pb.Manifest, now time.Time) Report {
-	return assess(manifest, slices.Clone(manifest.Incidents), nil, now)
+	return assess(manifest, slices.Clone(manifest.Incidents), nil, now).withMirrors(manifest)
 }
 
 // assess sorts the incidents, and derives a report from them. Failure is why the job is down, or nil.

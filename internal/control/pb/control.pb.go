@@ -64,7 +64,7 @@ func (*StatusRequest) Descriptor() ([]byte, []int) {
 
 type StatusReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Manifest      *pb.Manifest           `protobuf:"bytes,1,opt,name=manifest,proto3" json:"manifest,omitempty"` // the committed manifest, without schemas and plan
+	Manifest      *pb.Manifest           `protobuf:"bytes,1,opt,name=manifest,proto3" json:"manifest,omitempty"` // the committed manifest, without schemas; its plan has only the mirrors
 	Workers       []*WorkerStatus        `protobuf:"bytes,2,rep,name=workers,proto3" json:"workers,omitempty"`
 	NowUs         int64                  `protobuf:"varint,3,opt,name=now_us,json=nowUs,proto3" json:"now_us,omitempty"` // the coordinator's clock
 	Stuck         []string               `protobuf:"bytes,4,rep,name=stuck,proto3" json:"stuck,omitempty"`               // why part of the job makes no progress

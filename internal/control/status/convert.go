@@ -1,11 +1,13 @@
 package status
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/control/health"
+	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	controlpb "github.com/sabot-stream/sabot/internal/control/pb"
 )
 
@@ -35,10 +37,14 @@ func greater[N int64 | float64](known *N, x N) *N {
 	return &x
 }
 
-// Committed derives a status from a manifest, for use when no coordinator is reachable.
-func Committed(manifest *pb.Manifest, now time.Time) *Job {
+// Committed derives a status from a manifest, for use when no coordinator is reachable. Mirrored tables
+// get the given lag, which is that of health.Freshness, or negative.
+func Committed(manifest *pb.Manifest, now time.Time, lag time.Duration) *Job {
 	r := &controlpb.StatusReply{Manifest: manifest, NowUs: now.UnixMicro()}
 	r.Slow = checkpoint.SlowSinks(manifest, now)
+	if more := len(r.Slow) - maxSlowSinks; more > 0 {
+		r.Slow = append(r.Slow[:maxSlowSinks], fmt.Sprintf("... and %d more like that", more))
+	}
 	for src, s := range checkpoint.Splits(manifest) {
 		x := &controlpb.SplitStatus{
 			Source:       src.Name,
@@ -58,14 +64,35 @@ func Committed(manifest *pb.Manifest, now time.Time) *Job {
 		}
 		r.Splits = append(r.Splits, x)
 	}
-	s := Of(r)
+	lags := map[string]float64{}
+	if lag >= 0 {
+		for _, src := range manifest.Sources {
+			lags[src.Name] = lag.Seconds()
+		}
+	}
+	s := convert(r, lags)
 	s.FromBucket = true
 	return s
 }
 
+// maxSlowSinks is the number of slow sinks that a status lists. A mirror may have thousands.
+const maxSlowSinks = 3
+
 // Of converts a coordinator's reply to a status.
 func Of(r *controlpb.StatusReply) *Job {
+	lags := map[string]float64{}
+	for _, x := range r.Splits {
+		if x.LagUs >= 0 {
+			lags[x.Source] = inSeconds(x.LagUs)
+		}
+	}
+	return convert(r, lags)
+}
+
+// convert is Of with the lags of mirrored tables, by source.
+func convert(r *controlpb.StatusReply, lags map[string]float64) *Job {
 	sum := checkpoint.Summarize(r.Manifest)
+	mirrored := mirrors.Describe(mirrors.Planned(r.Manifest), r.Manifest, lags)
 	// The lists start empty rather than nil, so that JSON clients see [] instead of null.
 	s := &Job{
 		Job:            r.Manifest.Job,
@@ -85,7 +112,8 @@ func Of(r *controlpb.StatusReply) *Job {
 		Stuck:          append([]string{}, r.Stuck...),
 		Slow:           append([]string{}, r.Slow...),
 		HotKeys:        r.HotKeys,
-		Warnings:       sum.Warnings,
+		Warnings:       append(sum.Warnings, mirrors.Warnings(mirrored)...),
+		Mirrors:        mirrored,
 		Building:       sum.Building,
 		Workers:        []Worker{},
 		Splits:         []Split{},

@@ -4,6 +4,7 @@ package status
 import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/control/health"
+	"github.com/sabot-stream/sabot/internal/control/mirrors"
 )
 
 // Job is the status of a job. Durations are in seconds, and unknown numbers are null.
@@ -26,7 +27,8 @@ type Job struct {
 	Stuck          []string                 `json:"stuck"`
 	Slow           []string                 `json:"slow"`
 	HotKeys        []string                 `json:"hot_keys,omitempty"`
-	Warnings       []string                 `json:"warnings,omitempty"` // about input files
+	Warnings       []string                 `json:"warnings,omitempty"` // about input files and mirrored tables
+	Mirrors        []mirrors.Mirror         `json:"mirrors,omitempty"`
 	Building       *checkpoint.BuildSummary `json:"building,omitempty"`
 	Workers        []Worker                 `json:"workers"`
 	Splits         []Split                  `json:"splits"`

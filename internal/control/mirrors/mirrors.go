@@ -1,0 +1,233 @@
+// Package mirrors describes the mirrors of a job for people: in its status, its metrics and its summary.
+//
+// The stored plan says which tables exist and which are set aside, and the manifest how far each has been
+// read. A mirror may have thousands of tables, so all text here has a bounded length, and [Owners] lets
+// other displays count the nodes of all tables as one.
+package mirrors
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base/secret"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// State says what a mirror does with a table.
+type State string
+
+// The states of a table.
+const (
+	SetAside     State = "set aside"
+	CopyingAgain State = "copying again" // its destination keeps the earlier rows until the copy is complete
+	Copying      State = "copying"
+	Dropped      State = "dropped" // or excluded; its destination keeps its last rows
+	Following    State = "following"
+)
+
+// states has those first that need the most attention.
+var states = []State{SetAside, CopyingAgain, Copying, Dropped, Following}
+
+// Mirror is the status of a mirror.
+type Mirror struct {
+	Name   string        `json:"name"`
+	Counts map[State]int `json:"counts"` // of its tables
+	Rows   int64         `json:"rows_read"`
+	Lag    *float64      `json:"lag_seconds"`      // the highest of its tables; null: unknown
+	Tables []Table       `json:"tables,omitempty"` // those that need attention first, and then by name
+}
+
+// Table is the status of a table as of a checkpoint.
+type Table struct {
+	Name    string   `json:"name"` // with its schema
+	State   State    `json:"state"`
+	Done    *float64 `json:"done,omitempty"` // of a copy, from 0 to 1
+	Rows    int64    `json:"rows_read"`      // copied rows and changes
+	Waiting int64    `json:"rows_waiting"`   // committed, but not published yet
+	// Lag is the age of the oldest change that may be unread. It is null if that is unknown, and
+	// unless the state is Following.
+	Lag            *float64 `json:"lag_seconds"`
+	Problem        string   `json:"problem,omitempty"` // why it is set aside, and what to do
+	DroppedColumns []string `json:"dropped_columns,omitempty"`
+	Destination    string   `json:"destination,omitempty"` // without secrets; empty unless the table is mirrored
+
+	Source string `json:"-"` // the name of its node
+}
+
+// storedPlan is the part of plan.Plan that this package reads.
+type storedPlan struct {
+	Mirrors []plan.Mirror `json:"mirrors"`
+}
+
+// Any reports whether the plan of a manifest, which may be nil, has a mirror. It is much faster than decoding
+// the plan. In a string of JSON, the quotes would be escaped.
+func Any(manifest *pb.Manifest) bool {
+	return bytes.Contains(manifest.GetPlan(), []byte(`"mirrors":[`))
+}
+
+// Planned returns the mirrors in the plan of a manifest, which may be nil. A damaged plan has none.
+func Planned(manifest *pb.Manifest) []plan.Mirror {
+	var p storedPlan
+	if !Any(manifest) || json.Unmarshal(manifest.Plan, &p) != nil {
+		return nil
+	}
+	return p.Mirrors
+}
+
+// Excerpt returns a plan that has only what Describe needs, without secrets. It is nil without mirrors.
+func Excerpt(manifest *pb.Manifest) []byte {
+	planned := Planned(manifest)
+	if planned == nil {
+		return nil
+	}
+	for _, m := range planned {
+		for i, t := range m.Tables {
+			m.Tables[i] = plan.MirrorTable{Schema: t.Schema, Table: t.Table, Source: t.Source, Sink: t.Sink,
+				Problem: problemOf(t), Dropped: t.Dropped, DroppedColumns: t.DroppedColumns}
+			if t.Dropped {
+				m.Tables[i].Destination = secret.Redact(t.Destination)
+			}
+		}
+	}
+	encoded, _ := json.Marshal(storedPlan{planned}) // it has just been decoded
+	return encoded
+}
+
+func problemOf(t plan.MirrorTable) string {
+	if t.Problem == "" {
+		return ""
+	}
+	return secret.Redact(t.Problem)
+}
+
+// Describe returns the status of the mirrors of a plan. lags has the known lags in seconds by source, and may be nil.
+func Describe(planned []plan.Mirror, manifest *pb.Manifest, lags map[string]float64) (all []Mirror) {
+	if planned == nil {
+		return nil
+	}
+	p := progressOf(manifest)
+	for _, m := range planned {
+		described := Mirror{Name: m.Name, Counts: map[State]int{}}
+		for _, t := range m.Tables {
+			if t.Dropped && t.Destination == "" { // the plan has it only to remember its excluded columns
+				continue
+			}
+			table := p.describe(t)
+			if lag, known := lags[t.Source]; known && table.State == Following {
+				table.Lag = &lag
+			}
+			described.add(table)
+		}
+		slices.SortStableFunc(described.Tables, func(a, b Table) int {
+			return cmp.Or(slices.Index(states, a.State)-slices.Index(states, b.State),
+				min(len(b.DroppedColumns), 1)-min(len(a.DroppedColumns), 1))
+		})
+		all = append(all, described)
+	}
+	return all
+}
+
+func (m *Mirror) add(t Table) {
+	m.Tables = append(m.Tables, t)
+	m.Counts[t.State]++
+	m.Rows += t.Rows
+	if t.Lag != nil && (m.Lag == nil || *t.Lag > *m.Lag) {
+		m.Lag = t.Lag
+	}
+}
+
+// progress indexes a manifest by the names of nodes.
+type progress struct {
+	splits    map[string]*pb.Split
+	waiting   map[string]int64
+	locations map[string]string
+}
+
+func progressOf(manifest *pb.Manifest) progress {
+	p := progress{splits: map[string]*pb.Split{}, waiting: map[string]int64{}, locations: map[string]string{}}
+	for src, s := range checkpoint.Splits(manifest) {
+		p.splits[src.Name] = s
+	}
+	for _, o := range manifest.Outputs {
+		rows, _ := checkpoint.SizeOf(o)
+		p.waiting[o.Sink] += rows
+	}
+	for _, d := range manifest.Described {
+		p.locations[d.Name] = d.Location
+	}
+	return p
+}
+
+func (p progress) describe(t plan.MirrorTable) Table {
+	split := p.splits[t.Source]
+	rows := max(0, split.GetRows()-1) // the first one is the truncation with which a copy begins
+	out := Table{Name: t.Name(), Source: t.Source, Rows: rows, Waiting: min(rows, p.waiting[t.Sink]),
+		Problem: problemOf(t), DroppedColumns: t.DroppedColumns, Destination: p.locations[t.Sink]}
+	switch {
+	case t.Problem != "":
+		out.State = SetAside
+	case t.Dropped:
+		out.State, out.DroppedColumns = Dropped, nil
+	case split != nil && split.Copy == pb.TableCopy_COPIED:
+		out.State = Following
+	case split.GetCopy() == pb.TableCopy_NEXT_COPY:
+		out.State, out.Done = CopyingAgain, new(split.Done)
+	default: // a recovery may have removed the split
+		out.State, out.Done = Copying, new(split.GetDone())
+	}
+	return out
+}
+
+// CountSetAside returns the number of tables that the mirrors have set aside.
+func CountSetAside(planned []plan.Mirror) (n int) {
+	for _, m := range planned {
+		for _, t := range m.Tables {
+			if t.Problem != "" {
+				n++
+			}
+		}
+	}
+	return n
+}
+
+// Owners has the name of the mirror for the source and the sink of each table.
+type Owners map[string]string
+
+// OwnersOf returns the owners of the nodes that copy tables.
+func OwnersOf(planned []plan.Mirror) Owners {
+	owners := Owners{}
+	for _, m := range planned {
+		for _, t := range m.Tables {
+			owners[t.Source], owners[t.Sink] = m.Name, m.Name
+		}
+	}
+	return owners
+}
+
+// Of returns the name under which to report a node: that of its mirror, or else its own.
+func (o Owners) Of(node string) string { return cmp.Or(o[node], node) }
+
+// Fold merges the values of the nodes of each mirror under its name. It does not modify byNode.
+func Fold[V any](o Owners, byNode map[string]V, merge func(a, b V) V) map[string]V {
+	if len(o) == 0 || len(byNode) == 0 {
+		return byNode
+	}
+	folded := map[string]V{}
+	for node, value := range byNode {
+		if other, ok := folded[o.Of(node)]; ok {
+			value = merge(other, value)
+		}
+		folded[o.Of(node)] = value
+	}
+	return folded
+}
+
+// Slowest replaces the delays of the sinks of each mirror with the longest of them.
+func Slowest(planned []plan.Mirror, delays map[string]time.Duration) map[string]time.Duration {
+	return Fold(OwnersOf(planned), delays, func(a, b time.Duration) time.Duration { return max(a, b) })
+}

@@ -1,0 +1,105 @@
+package mirrors
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// job builds the manifest of a job with the mirror shop.
+type job struct {
+	pb.Manifest
+	tables []plan.MirrorTable
+}
+
+// add adds a table. split is nil unless the table is active.
+func (j *job) add(name string, t plan.MirrorTable, split *pb.Split) {
+	t.Schema, t.Table, t.Source = "app", name, "shop.app."+name
+	t.Sink = plan.MirrorSinkOf(t.Source)
+	j.tables = append(j.tables, t)
+	if split != nil {
+		j.Sources = append(j.Sources, &pb.Source{Name: t.Source, Splits: []*pb.Split{split}})
+	}
+}
+
+func (j *job) manifest(t *testing.T) *pb.Manifest {
+	var err error
+	if j.Plan, err = json.Marshal(plan.Plan{Mirrors: []plan.Mirror{{Name: "shop", Tables: j.tables}}}); err != nil {
+		t.Fatal(err)
+	}
+	return &j.Manifest
+}
+
+func TestDescribe(t *testing.T) {
+	const destination = "postgres://ann:swordfish@host/db"
+	var j job
+	j.add("a", plan.MirrorTable{Destination: destination}, &pb.Split{Rows: 6})
+	j.add("b", plan.MirrorTable{DroppedColumns: []string{"old"}}, &pb.Split{Rows: 2})
+	j.add("c", plan.MirrorTable{Dropped: true, Destination: destination}, nil)
+	j.add("d", plan.MirrorTable{Dropped: true}, nil)
+	j.add("e", plan.MirrorTable{}, &pb.Split{Copy: pb.TableCopy_FIRST_COPY, Done: 0.427, Rows: 41})
+	j.add("f", plan.MirrorTable{}, &pb.Split{Copy: pb.TableCopy_NEXT_COPY, Done: 1})
+	j.add("g", plan.MirrorTable{Problem: destination + " has rows"}, nil)
+	j.Outputs = []*pb.Output{{Sink: "shop.app.a.sink", Sections: []*pb.Section{{Rows: 3}}}}
+	manifest, lags := j.manifest(t), map[string]float64{"shop.app.a": 2, "shop.app.b": 1, "shop.app.e": 900}
+
+	all := Describe(Planned(manifest), manifest, lags)
+	var got []string
+	for _, x := range all[0].Tables {
+		got = append(got, fmt.Sprint(x.Name, " ", x.Activity(), " ", x.Rows, " ", x.Waiting))
+	}
+	want := []string{"app.g set aside 0 0", "app.f copying again 99 % 0 0", "app.e copying 42 % 40 0", "app.c dropped 0 0",
+		"app.b following 1 0", "app.a following 5 3"}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("the tables differ (-want +got):\n%s", diff)
+	}
+	const census = "6 tables: 1 set aside, 1 copying again, 1 copying, 1 dropped, 2 following"
+	if m := all[0]; m.Census() != census || m.Rows != 46 || *m.Lag != 2 {
+		t.Errorf("got %s, %d rows and a lag of %v", m.Census(), m.Rows, *m.Lag)
+	}
+
+	manifest.Plan = Excerpt(manifest)
+	if diff := cmp.Diff(all, Describe(Planned(manifest), manifest, lags)); diff != "" {
+		t.Errorf("the excerpt has another status (-plan +excerpt):\n%s", diff)
+	}
+	if text := string(manifest.Plan) + fmt.Sprint(Warnings(all)); strings.Contains(text, "swordfish") {
+		t.Errorf("the password shows in %s", text)
+	}
+}
+
+func TestTextsStayShort(t *testing.T) {
+	var j job
+	for i := range 1000 {
+		j.add(fmt.Sprint("t", i), plan.MirrorTable{Problem: "it has no key"}, nil)
+	}
+	planned := Planned(j.manifest(t))
+	all := Describe(planned, &j.Manifest, nil)
+	const want = `Mirror "shop" has set aside 1,000 tables, and does not keep them up to date: app.t0, app.t1, app.t2, ` +
+		"app.t3 and 996 more."
+	if got := all[0].Problem(); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if lines := Warnings(all); len(lines) != maxNamed+1 || CountSetAside(planned) != 1000 {
+		t.Errorf("%d tables have the warnings %q", CountSetAside(planned), lines)
+	}
+	got := Slowest(planned, map[string]time.Duration{"shop.app.t1.sink": 3, "shop.app.t2.sink": 7, "other": 1})
+	if diff := cmp.Diff(map[string]time.Duration{"shop": 7, "other": 1}, got); diff != "" {
+		t.Errorf("the delays differ (-want +got):\n%s", diff)
+	}
+}
+
+func TestJobsWithoutMirrors(t *testing.T) {
+	for _, manifest := range []*pb.Manifest{nil, {Plan: []byte(`{"job":"mirrors"}`)}, {Plan: []byte(`{"mirrors":[`)}} {
+		if Describe(Planned(manifest), manifest, nil) != nil || Excerpt(manifest) != nil {
+			t.Errorf("the plan %s has mirrors", manifest.GetPlan())
+		}
+	}
+}
