@@ -8,6 +8,7 @@
 //	GET  /v1/jobs/NAME/views                Views: the names that a query can use
 //	GET  /v1/jobs/NAME/views/VIEW/changes   Changes since the previous request
 //	GET  /v1/jobs/NAME/query?sql=           Answer
+//	GET  /v1/jobs/NAME/mirrors              Mirrors: the state of each mirrored table
 //	GET  /v1/jobs/NAME/shares               Assignments: splits and partitions
 //	GET  /v1/jobs/NAME/dead-letters         DeadLetters
 //	GET  /v1/jobs/NAME/output               Output: the latest rows of each sink

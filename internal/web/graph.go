@@ -10,12 +10,13 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/secret"
+	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	"github.com/sabot-stream/sabot/internal/control/status"
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// lineageOf returns a job's plan with its relations. Status replies omit the plan, so it is read
-// from the bucket and cached.
+// lineageOf returns a job's plan with its relations. Status replies omit most of the plan, so it is
+// read from the bucket and cached.
 func (s *Server) lineageOf(ctx context.Context, j *jobSnapshot) (*lineage, error) {
 	// Any start may change the SQL, which is not part of the fingerprint.
 	of := fmt.Sprint(j.manifest.Run, " ", j.manifest.Term, " ", j.manifest.Fingerprint)
@@ -26,7 +27,7 @@ func (s *Server) lineageOf(ctx context.Context, j *jobSnapshot) (*lineage, error
 		return known.lineage, nil
 	}
 	text := j.manifest.Plan
-	if len(text) == 0 {
+	if j.live || len(text) == 0 {
 		manifest, _, err := s.store(j.name).Read(ctx)
 		if err != nil {
 			return nil, err
@@ -102,6 +103,9 @@ func graphOf(j *jobSnapshot, p *plan.Plan, operators []*userOperator) []Node {
 			}
 		}
 		switch {
+		case n.IsMirrorCatalog():
+			x.Location, x.Columns = locationOf(j.manifest, n.Name, n.Source.Identity), ""
+			x.LagSeconds = mirrorOf(j.status, n.Name).Lag
 		case n.Source != nil:
 			x.Location = locationOf(j.manifest, n.Name, n.Source.Identity)
 			x.LagRows, x.LagSeconds = lagOf(j.status, n.Name)
@@ -128,7 +132,7 @@ func locationOf(manifest *pb.Manifest, node, identity string) string {
 // operator names to input and output row counts.
 func addPassThrough(p *plan.Plan, flows map[string][]int64) {
 	for _, n := range p.Nodes {
-		if flows[n.Name] != nil {
+		if flows[n.Name] != nil || n.IsMirrored() { // these may be thousands, and have no consumers
 			continue
 		}
 		sum := int64(0)
@@ -192,6 +196,16 @@ func loadsOf(s *status.Job) map[int]load {
 		}
 	}
 	return out
+}
+
+// mirrorOf returns the status of a mirror, which is empty if the job has just removed it.
+func mirrorOf(s *status.Job, name string) mirrors.Mirror {
+	for _, m := range s.Mirrors {
+		if m.Name == name {
+			return m
+		}
+	}
+	return mirrors.Mirror{}
 }
 
 // lagOf combines the known lags of a source's splits. A result is nil if no split reports it.

@@ -87,9 +87,10 @@ func (s *Server) job(r *http.Request) (any, error) {
 		History:  historyOf(j.manifest, l.plan, operators),
 		Pins:     pinsOf(j.manifest),
 	}
-	// There may be thousands of splits and partitions, so they have their own endpoint.
+	// There may be thousands of splits, partitions and mirrored tables, so they have their own endpoints.
 	short := *j.status
 	short.Splits, short.Partitions = nil, nil
+	short.Mirrors = withoutTables(short.Mirrors)
 	out.Status = &short
 	return out, nil
 }

@@ -16,6 +16,10 @@ type lineage struct {
 	owners [][]*relation
 }
 
+// mirrorRelation is the kind of a mirror. It owns the nodes that copy its tables, and the tables that queries name
+// read from it.
+const mirrorRelation plan.RelationKind = "mirror"
+
 // relation is a plan.Relation, whether SQL has declared it or it is derived from a node.
 type relation struct {
 	plan.Relation
@@ -31,6 +35,11 @@ func lineageOf(p *plan.Plan) *lineage {
 	for _, r := range l.relations {
 		if r.Reads == nil && r.Kind != plan.TableRelation {
 			r.Reads = l.inputsOf(r, anchored)
+		}
+		for _, n := range r.anchors {
+			if n.Mirror != nil && n.Mirror.Role == plan.MirrorQuery {
+				r.Reads = []string{mirrorRelation.ID(n.Mirror.Name)}
+			}
 		}
 		for _, id := range r.Reads {
 			isRead[id] = true
@@ -50,7 +59,12 @@ func (l *lineage) find(id string) *relation {
 }
 
 // label returns the name by which the user knows a node.
-func (l *lineage) label(n *plan.Node) string { return cmp.Or(l.plan.Origins[n.Name].Owner, n.Name) }
+func (l *lineage) label(n *plan.Node) string {
+	if n.IsMirrored() {
+		return n.Mirror.Name
+	}
+	return cmp.Or(l.plan.Origins[n.Name].Owner, n.Name)
+}
 
 // findRelations fills in l.relations, and returns them by the names of their anchors.
 func (l *lineage) findRelations() map[string]*relation {
@@ -77,6 +91,10 @@ func (l *lineage) findRelations() map[string]*relation {
 func (l *lineage) derive(n *plan.Node) *relation {
 	r := &relation{}
 	switch {
+	case n.IsMirrored(): // a step of its mirror
+		return nil
+	case n.IsMirrorCatalog():
+		r.Kind, r.Name = mirrorRelation, n.Name
 	case n.View != nil:
 		r.Kind, r.Name = plan.MaterializedRelation, n.View.Name
 		r.SQL = l.plan.Script.QueryOf(r.Name)

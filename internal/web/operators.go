@@ -27,6 +27,13 @@ func groupNodes(p *plan.Plan, nodes []*plan.Node, label func(*plan.Node) string)
 			o = &userOperator{name: name, main: n, result: n}
 			byName[name], all = o, append(all, o)
 		}
+		if n.IsMirrored() { // its catalog has come first, and stays the main step
+			o.steps = append(o.steps, n)
+			continue
+		}
+		if n.Mirror != nil && n.Mirror.Role == plan.MirrorQuery && byName[n.Mirror.Name] != nil {
+			o.reads = union(o.reads, n.Mirror.Name)
+		}
 		for _, in := range n.Inputs {
 			if !slices.Contains(o.steps, p.Nodes[in]) {
 				o.inputs = append(o.inputs, p.Nodes[in])
@@ -47,6 +54,15 @@ func groupNodes(p *plan.Plan, nodes []*plan.Node, label func(*plan.Node) string)
 
 // flow returns the operator's input and output row counts, given those of all nodes.
 func (o *userOperator) flow(nodes map[string][]int64) []int64 {
+	if o.main.IsMirrorCatalog() {
+		var copied int64
+		for _, n := range o.steps {
+			if flow := nodes[n.Name]; flow != nil && n.Source != nil {
+				copied += flow[1]
+			}
+		}
+		return []int64{copied, copied}
+	}
 	in := nodes[o.main.Name][0]
 	if len(o.steps) > 1 && o.main.Source == nil && o.main.Sink == nil {
 		in = 0
@@ -60,6 +76,8 @@ func (o *userOperator) flow(nodes map[string][]int64) []int64 {
 // kind describes the operator in the words of a job file.
 func (o *userOperator) kind() string {
 	switch {
+	case o.main.IsMirrorCatalog():
+		return "mirror"
 	case o.main.View != nil: // in SQL, it is the last of many steps
 		return string(plan.KindView)
 	case o.main.Name != o.name && slices.ContainsFunc(o.steps, func(n *plan.Node) bool { return n.Kind != o.main.Kind }):

@@ -57,7 +57,7 @@ func (s *Server) details(r *http.Request) (any, error) {
 	for _, c := range found.Columns {
 		out.Columns = append(out.Columns, sqlColumn(c.Name, c.Type))
 	}
-	if found.anchors == nil {
+	if found.anchors == nil || found.Kind == mirrorRelation {
 		return out, nil
 	}
 	// The rest comes from the bucket, because status replies omit schemas and rows.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	"github.com/sabot-stream/sabot/internal/control/status"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -17,8 +18,8 @@ type Relations struct {
 	Relations []Relation `json:"relations"`
 }
 
-// Relation is a table, view or sink. The state and the time of an operator that several relations
-// share are divided equally among them.
+// Relation is a table, view, sink or mirror. The state and the time of an operator that several
+// relations share are divided equally among them.
 type Relation struct {
 	ID       string            `json:"id"` // unique in the job
 	Name     string            `json:"name"`
@@ -37,6 +38,8 @@ type Relation struct {
 	LagRows    *int64   `json:"lag_rows"`             // tables only
 	LagSeconds *float64 `json:"lag_seconds"`
 	Build      *Build   `json:"build,omitempty"`
+
+	Tables map[mirrors.State]int `json:"tables,omitzero"` // counts those of a mirror
 }
 
 // Followed identifies a relation of another job.
@@ -88,6 +91,10 @@ func bucketOf(url string) string {
 func (x *Relation) addAnchor(j *jobSnapshot, n *plan.Node, u usage) {
 	counts := u.counts[n.Name]
 	switch {
+	case n.IsMirrorCatalog():
+		m := mirrorOf(j.status, n.Name)
+		x.Location = locationOf(j.manifest, n.Name, n.Source.Identity)
+		x.Rows, x.LagSeconds, x.Tables = &m.Rows, m.Lag, m.Counts
 	case n.Source != nil:
 		x.Location = locationOf(j.manifest, n.Name, n.Source.Identity)
 		// After an edit, several sources may read the same rows. The one that is ahead counts.

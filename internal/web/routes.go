@@ -15,6 +15,7 @@ func New(o Options) *Server {
 		"GET /v1/jobs/{job}/relations/{id}":       s.details,
 		"GET /v1/jobs/{job}/views":                s.viewColumns,
 		"GET /v1/jobs/{job}/views/{view}/changes": s.changes,
+		"GET /v1/jobs/{job}/mirrors":              s.mirroredTables,
 		"GET /v1/jobs/{job}/shares":               s.assignments,
 		"GET /v1/jobs/{job}/dead-letters":         s.deadLetters,
 		"GET /v1/jobs/{job}/output":               s.output,

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	"github.com/sabot-stream/sabot/internal/web"
 	"github.com/sabot-stream/sabot/plan"
 )
@@ -28,6 +29,7 @@ type job struct {
 	past        func(now time.Time) web.Job // the same at its savepoint
 	assignments web.Assignments
 	dead        web.DeadLetters
+	mirrors     []mirrors.Mirror
 	tables      []web.Table
 	rows        web.Rows // of every table
 }
@@ -60,6 +62,7 @@ func (b bucket) replies() http.Handler {
 		return j.state(time.Now())
 	})
 	about("/shares", func(j *job, _ url.Values) any { return j.assignments })
+	about("/mirrors", func(j *job, _ url.Values) any { return web.Mirrors{Mirrors: j.mirrors} })
 	about("/dead-letters", func(j *job, _ url.Values) any { return j.dead })
 	about("/state", func(j *job, _ url.Values) any {
 		tables := append([]web.Table{}, j.tables...)
@@ -108,6 +111,8 @@ func (j *job) relations() (all web.Relations) {
 		case "source":
 			r.Kind, r.Rows = plan.TableRelation, &n.RowsOut
 			sources = append(sources, r.ID)
+		case "mirror":
+			r.Kind, r.Rows, r.Tables = "mirror", &n.RowsOut, j.mirrors[0].Counts
 		case "sink":
 			r.Kind, r.Rows, r.Inputs = plan.SinkRelation, &n.RowsIn, sources
 		default:

@@ -30,7 +30,7 @@ var states = []struct {
 	name, path string
 	wanted     []string
 }{
-	{"jobs", "", []string{"7 jobs", "Stuck", "invoices"}},
+	{"jobs", "", []string{"8 jobs", "Stuck", "invoices"}},
 	{"flights", "flights", []string{"Running", "hourly", "rows/s"}},
 	{"orders", "orders", []string{"Running", "It keeps up with its input.", "paid-orders"}},
 	{"operator", "orders?operator=paid-orders", []string{"Retained state", "orders without a payment, for 24 hours"}},
@@ -39,6 +39,9 @@ var states = []struct {
 	{"stopped", "returns", []string{"Stopped", "No process runs it."}},
 	{"finished", "flights-2001", []string{"Finished", "It read all its input"}},
 	{"large", "sessions", []string{"Slow", "falls further behind", "Bottleneck", "queue 97 %"}},
+	{"mirror", "lake?show=lineage", []string{"has set aside 1 table", "1,000 tables", "1 set aside"}},
+	{"tables", "lake/tables", []string{"996 following", "copying 42 %", "Dropped columns: fax", "grant select"}},
+	{"tables-found", "lake/tables?find=tenant_777&table=tenant_777.items", []string{"1 of 1,000", "s3://acme-lake/tenant_777"}},
 	{"partitions", "sessions/partitions", []string{"4,096 partitions", "24 worker-24", "Largest: "}},
 	{"partitions-few", "clicks/partitions", []string{"without a worker"}},
 	{"partitions-size", "sessions/partitions?by=bytes", []string{"4,096 partitions"}},

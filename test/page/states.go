@@ -6,13 +6,14 @@ import (
 	"math"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	"github.com/sabot-stream/sabot/internal/control/status"
 	"github.com/sabot-stream/sabot/internal/web"
 )
 
 // everyState returns a job in each state that the UI must distinguish.
 func everyState() []*job {
-	return []*job{flights(), orders(), lostWorkers(), brokenStore(), stopped(), finished(), large()}
+	return []*job{flights(), orders(), lostWorkers(), brokenStore(), stopped(), finished(), large(), lake()}
 }
 
 func (s scenario) job() *job {
@@ -251,4 +252,36 @@ func large() *job {
 		}))
 	}
 	return s.job()
+}
+
+// lake mirrors 1,000 tables, of which a few need attention.
+func lake() *job {
+	m := mirrors.Mirror{Name: "shop", Counts: map[mirrors.State]int{}, Tables: []mirrors.Table{
+		{Name: "public.audit_log", State: mirrors.SetAside, Problem: "user sabot lacks permission to select on table " +
+			"public.audit_log. Run:\n  grant select on public.audit_log to sabot;"},
+		{Name: "public.users", State: mirrors.CopyingAgain, Done: new(0.8), Rows: 91_000, Waiting: 40_000},
+		{Name: "public.events", State: mirrors.Copying, Done: new(0.42), Rows: 38_000_000, Waiting: 610_000},
+		{Name: "public.carts", State: mirrors.Dropped},
+		{Name: "public.orders", State: mirrors.Following, Lag: new(0.4), DroppedColumns: []string{"fax"}},
+	}}
+	for i := len(m.Tables); i < 1000; i++ {
+		m.Tables = append(m.Tables, mirrors.Table{Name: fmt.Sprint("tenant_", i, ".items"), State: mirrors.Following,
+			Rows: int64(i * i), Lag: new(0.4), Destination: fmt.Sprint("s3://acme-lake/tenant_", i, "/items")})
+	}
+	for _, t := range m.Tables {
+		m.Counts[t.State]++
+	}
+	s := scenario{
+		name: "lake", state: web.Running, rate: 900, pace: steady, age: 0.4, ran: 3 * time.Hour,
+		nodes: load(0, 0.1, 0, 0, node("mirror", "shop", 1, 1)), workers: []status.Worker{worker(1, nil)}, splits: 1, parts: 1,
+	}
+	j := s.job()
+	j.mirrors = []mirrors.Mirror{m}
+	j.state = func(now time.Time) web.Job {
+		x := s.at(now)
+		x.State, x.Status.Problems, x.Status.Warnings = web.Degraded, []string{m.Problem()}, mirrors.Warnings(j.mirrors)
+		x.Status.Mirrors = []mirrors.Mirror{{Name: m.Name, Counts: m.Counts}}
+		return x
+	}
+	return j
 }

@@ -30,9 +30,9 @@ func TestToken(t *testing.T) {
 	b.wait("does not accept this token")
 	b.picture("wrong-token")
 	b.do(chromedp.SetValue(chromedp.CSS("input"), ""), chromedp.SendKeys(chromedp.CSS("input"), "open sesame"+kb.Enter))
-	b.wait("7 jobs")
+	b.wait("8 jobs")
 	b.do(chromedp.Reload())
-	b.wait("7 jobs")
+	b.wait("8 jobs")
 }
 
 // While the process restarts, the page says so and keeps the last state. Then it reconnects

@@ -117,6 +117,7 @@ function content(page) {
       )
     );
   }
+  const offered = Object.entries(views).filter(([, v]) => v.appliesTo?.(job) ?? true);
   return [
     error && h("div", { key: "error", class: "notice warn", role: "alert" }, `▲ ${error.message}`),
     address.query.at && past(page),
@@ -124,7 +125,7 @@ function content(page) {
     h(
       "nav",
       { key: "views", "aria-label": "Views" },
-      Object.entries(views).map(([name, v]) =>
+      offered.map(([name, v]) =>
         h(
           "a",
           {

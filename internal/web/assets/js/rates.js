@@ -50,7 +50,7 @@ export class Rates {
       const rate = this.of(job, n.name);
       if (!rate) return null;
       if (n.inputs.length === 0) sum.in += rate.out;
-      if (isSink(n)) sum.out += rate.in;
+      if (isSink(n) || n.kind === "mirror") sum.out += rate.in;
     }
     return sum;
   }

@@ -119,7 +119,7 @@ function graph(page, jobs, all, selected, chooser) {
 /** census counts relations by kind: "2 tables, 20 views". */
 function census(relations) {
   const kinds = Map.groupBy(relations, (r) => (r.kind === "materialized" ? "view" : r.kind));
-  const present = ["table", "view", "sink"].filter((kind) => kinds.has(kind));
+  const present = ["mirror", "table", "view", "sink"].filter((kind) => kinds.has(kind));
   return present.map((kind) => plural(kinds.get(kind).length, kind)).join(", ");
 }
 
@@ -132,6 +132,7 @@ function jobToggle(query, job, open) {
 }
 
 const sum = (relations, field) => relations.reduce((total, r) => total + (r[field] ?? 0), 0);
+const sumOfTables = (relations, state) => relations.reduce((total, r) => total + (r.tables?.[state] ?? 0), 0);
 const line = (name, ...parts) => h("span", { class: name }, parts);
 const clipped = (text) => h("span", { class: "clipped" }, text);
 
@@ -143,6 +144,10 @@ function trouble(page, relations) {
   const lag = Math.max(...relations.map((r) => r.lag_seconds ?? 0));
   if (states[state]?.tone === "bad") return h("span", { class: "bad" }, `${states[state].mark} job ${state}`);
   if (failing > 0) return h("span", { class: "bad" }, `✕ ${count(failing)} failing`);
+  const setAside = sumOfTables(relations, "set aside");
+  const copying = sumOfTables(relations, "copying") + sumOfTables(relations, "copying again");
+  if (setAside > 0) return h("span", { class: "warn" }, `▲ ${count(setAside)} set aside`);
+  if (copying > 0) return h("span", { class: "warn" }, `copying ${count(copying)}`);
   if (build)
     return h(
       "span",
@@ -171,6 +176,13 @@ function nameLabel(tag, name) {
   return h(tag, { class: "operator-name long-name" }, clipped(letters.join("")), line("name-end", end));
 }
 
+/** contentsOf counts the tables of a mirror, and the rows of any other relation. */
+function contentsOf({ tables, rows }) {
+  if (!tables) return plural(rows, "row");
+  const total = Object.values(tables).reduce((a, b) => a + b, 0);
+  return plural(total, "table");
+}
+
 function relationBox({ page, places, matches, isMarked }, r, compact = false) {
   const selected = page.address.query.relation === r.key;
   const name = nameLabel(matches.includes(r.key) ? "mark" : "span", compact ? r.name : r.title);
@@ -192,7 +204,7 @@ function relationBox({ page, places, matches, isMarked }, r, compact = false) {
       : [
           line("operator-kind", clipped(kindOf(r)), cpuOf([r])),
           line("operator-line", name),
-          line("operator-rows", r.rows !== null && clipped(plural(r.rows, "row")), note || size),
+          line("operator-rows", r.rows !== null && clipped(contentsOf(r)), note || size),
         ],
   );
 }

@@ -20,7 +20,8 @@ export function draw({ job, address, feed }) {
       "section",
       { class: "panel empty" },
       h("h1", null, "No sinks"),
-      h("p", null, "The results of this job are its views. Select one in the lineage to see its changes, or query it."),
+      job.status.mirrors && h("p", null, "The rows of mirrored tables are not shown. Tables has their progress."),
+      job.summary.views > 0 && h("p", null, "Select a view in the lineage to see its changes, or query it."),
     );
   }
   return [

@@ -11,6 +11,7 @@ import { withoutKeys } from "../stages.js";
 import { changes } from "./changes.js";
 import { graph } from "./graph.js";
 import { operator } from "./operator.js";
+import { tableCensus } from "./tables.js";
 
 const maxLinks = 12; // to the inputs or the readers
 
@@ -74,6 +75,7 @@ function links(address, r, hasOperators, inOperators) {
   const producer = r.follows && { show: "lineage", relation: keyOf(r.follows.job, r.follows.id) };
   return [
     hasOperators && to(inOperators ? "Definition" : "Operators", r.job, "overview", other),
+    r.kind === "mirror" && to("Tables", r.job, "tables", { at: address.query.at }),
     r.kind === "materialized" && to("Query", r.job, "query", { sql: selectAll(r.name) }),
     producer && to(`Open in ${r.follows.job}`, r.follows.job, "overview", producer),
   ];
@@ -100,12 +102,13 @@ function facts(r, data) {
   const fact = (name, value) => h("div", null, h("dt", null, name), h("dd", null, value));
   const isView = r.kind === "materialized";
   const changed = r.changed_at ?? data?.latest?.at;
-  const rows = { table: "Rows read", sink: "Rows written" }[r.kind] ?? (r.build ? "Rows so far" : "Rows");
+  const rows = { mirror: "Rows read", table: "Rows read", sink: "Rows written" }[r.kind] ?? (r.build ? "Rows so far" : "Rows");
   const failing = r.rows_failing > 0 ? h("a", { href: link(r.job, "dead-letters") }, exact(r.rows_failing)) : "0";
   return [
+    r.tables && fact("Tables", tableCensus(r.tables)),
     fact(rows, exact(r.rows)),
     isView && fact("Size", bytes(r.bytes)),
-    fact("All its state", bytes(r.state_bytes)),
+    !r.tables && fact("All its state", bytes(r.state_bytes)),
     r.kind !== "sink" &&
       fact("Freshness", isView ? freshness(data?.lag_seconds) : freshness(r.lag_seconds, r.lag_rows)),
     changed && fact("Last change", instant(changed)),

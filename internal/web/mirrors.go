@@ -1,0 +1,31 @@
+package web
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/sabot-stream/sabot/internal/control/mirrors"
+)
+
+// Mirrors is the reply of GET /v1/jobs/NAME/mirrors. It has no rows of the tables: the latest rows of a sink may
+// predate the exclusion of a column.
+type Mirrors struct {
+	Mirrors []mirrors.Mirror `json:"mirrors"`
+}
+
+func (s *Server) mirroredTables(r *http.Request) (any, error) {
+	j, err := s.read(r.Context(), r.PathValue("job"), r.FormValue("at"))
+	if err != nil {
+		return nil, err
+	}
+	return Mirrors{append([]mirrors.Mirror{}, j.status.Mirrors...)}, nil
+}
+
+// withoutTables returns only the totals of the mirrors.
+func withoutTables(all []mirrors.Mirror) []mirrors.Mirror {
+	all = slices.Clone(all)
+	for i := range all {
+		all[i].Tables = nil
+	}
+	return all
+}
