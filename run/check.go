@@ -69,12 +69,13 @@ func executePreview(ctx context.Context, f preflight.PreviewFlags, o Options, st
 	if err != nil {
 		return err
 	}
-	inputs := map[string]preflight.Input{}
-	for name, s := range described.Sources {
-		source := described.Plan.Node(name).Impl.(connectors.Source)
-		inputs[name] = preflight.Input{Source: source, Schema: s.Schema, Splits: s.Splits}
+	p, inputs := withoutCopies(described.Plan), map[string]preflight.Input{}
+	for _, n := range p.Nodes {
+		if s, ok := described.Sources[n.Name]; ok {
+			inputs[n.Name] = preflight.Input{Source: n.Impl.(connectors.Source), Schema: s.Schema, Splits: s.Splits}
+		}
 	}
-	return preflight.Preview(ctx, stdout, f, env.ForConnectors(""), described.Plan, inputs)
+	return preflight.Preview(ctx, stdout, f, env.ForConnectors(""), p, inputs)
 }
 
 // checker is the state of the check subcommand.
@@ -114,7 +115,9 @@ func (c *checker) section(n *plan.Node) *preflight.Section {
 		return c.report.Section(fmt.Sprintf("function %q", f.Name))
 	}
 	kind := "sink"
-	if n.Sink == nil {
+	if n.IsMirrorCatalog() {
+		kind = "mirror"
+	} else if n.Sink == nil {
 		kind = string(n.Kind)
 	}
 	return c.report.Section(fmt.Sprintf("%s %q", kind, n.Label()))
@@ -128,10 +131,14 @@ func (c *checker) checkAll(ctx context.Context) {
 	c.report.Go(ctx, bucket, c.readBucket)
 	c.report.Wait()
 	unread, _ := bucket.State()
-	c.report.Section("job").Problem(preflight.Within(ctx, c.report.Timeout, func(ctx context.Context) (err error) {
-		c.plan, err = startup.Resolve(dryrun.With(ctx, nil), c.env, c.flags, c.old)
-		return err
-	}))
+	listed := c.checkMirrors(ctx)
+	if listed {
+		c.report.Section("job").Problem(preflight.Within(ctx, c.report.Timeout, func(ctx context.Context) error {
+			p, err := startup.Resolve(dryrun.With(ctx, nil), c.env, c.flags, c.old)
+			c.plan = withoutCopies(p)
+			return err
+		}))
+	}
 	nodes := slices.Clone(c.plan.Nodes)
 	if sink := c.env.Job.DeadLetters; sink != nil {
 		nodes = append(nodes, &plan.Node{Name: startup.DeadLetters, Sink: &plan.SinkSpec{}, Impl: sink})
@@ -156,7 +163,7 @@ func (c *checker) checkAll(ctx context.Context) {
 			c.report.Go(ctx, c.section(n), func(ctx context.Context) error { return c.checkSink(ctx, n, columns[n.Name]) })
 		}
 	}
-	if bound && !unread {
+	if bound && listed && !unread {
 		c.report.Go(ctx, c.report.Section("start"), c.checkStart)
 	} else {
 		c.report.Section("job").Note("not tested, since it depends on the other checks: whether the job can start or resume")
@@ -165,6 +172,31 @@ func (c *checker) checkAll(ctx context.Context) {
 	if c.env.Store != nil {
 		c.env.Store.Bucket.Close()
 	}
+}
+
+// checkMirrors lists the tables of each mirror, and reports whether that has worked for all. They take turns,
+// because a mirror must not use the destinations of an earlier one.
+func (c *checker) checkMirrors(ctx context.Context) bool {
+	listed := true
+	for _, n := range c.plan.Nodes {
+		if !n.IsMirrorCatalog() {
+			continue
+		}
+		section := c.section(n)
+		err := preflight.Within(dryrun.With(ctx, section), c.report.Timeout, func(ctx context.Context) error {
+			return startup.RehearseMirror(ctx, c.env, c.flags, c.old, n)
+		})
+		section.Problem(err)
+		listed = listed && err == nil
+	}
+	return listed
+}
+
+// withoutCopies returns a resolved plan without the sources and sinks of mirrored tables, which are its last nodes.
+func withoutCopies(p *plan.Plan) *plan.Plan {
+	rest := *p
+	rest.Nodes = slices.DeleteFunc(slices.Clone(p.Nodes), (*plan.Node).IsMirrored)
+	return &rest
 }
 
 // readBucket opens the bucket if it exists, and reads any manifest.

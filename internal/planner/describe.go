@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
@@ -46,6 +47,12 @@ func (g *Graph) Describe() string {
 		}
 		b.WriteByte('\n')
 		for _, n := range st.Nodes {
+			if n.Spec.IsMirrorCatalog() {
+				fmt.Fprintf(&b, "  %-9s %s: %s\n", "mirror", n.Spec.Name, g.DescribeMirror(n.Spec.Name))
+			}
+			if n.Spec.IsMirrorCatalog() || n.Spec.IsMirrored() {
+				continue
+			}
 			fmt.Fprintf(&b, "  %-9s %s", n.Spec.Kind, n.Spec.Label())
 			if shown := visible(n.Out); shown != "" {
 				fmt.Fprintf(&b, " -> %s", shown)
@@ -63,6 +70,23 @@ func (g *Graph) Describe() string {
 		}
 	}
 	return b.String()
+}
+
+// DescribeMirror counts the tables of a mirror.
+func (g *Graph) DescribeMirror(name string) string {
+	active, setAside := 0, 0
+	for _, t := range g.Plan.MirrorOf(name).Tables {
+		if t.Problem != "" {
+			setAside++
+		} else if t.Active() {
+			active++
+		}
+	}
+	text := english.Plural(active, "table", "") + " of " + secret.Redact(g.Plan.Node(name).Source.Identity)
+	if setAside > 0 {
+		text += fmt.Sprintf(", and %d set aside", setAside)
+	}
+	return text
 }
 
 // resultsOf returns the labels of the views and sinks that depend on n.

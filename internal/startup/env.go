@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/mirror"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -56,14 +57,15 @@ type Env struct {
 	// DryRun is set by the check command, which writes nothing, and tests each sink on its own.
 	DryRun bool
 
-	shown   sync.Map                 // the texts that noticeOnce has shown
-	clients connectors.SharedClients // for split discovery
+	shown     sync.Map                  // the texts that noticeOnce has shown
+	clients   connectors.SharedClients  // for split discovery
+	rehearsed map[string][]mirror.Table // by mirror; see RehearseMirror
 }
 
 // Fork returns an Env with the same settings, whose notices go to another function.
 func (e *Env) Fork(notice func(text string)) *Env {
 	return &Env{Job: e.Job, Bucket: e.Bucket, Store: e.Store, Relist: e.Relist, Clock: e.Clock, Log: e.Log,
-		Notice: notice, Confirm: e.Confirm, DryRun: e.DryRun}
+		Notice: notice, Confirm: e.Confirm, DryRun: e.DryRun, rehearsed: e.rehearsed}
 }
 
 // Close closes the clients that split discovery has opened.

@@ -49,12 +49,13 @@ func newMirrorPlanner(env *Env, flags Flags, last *pb.Manifest, was *plan.Plan) 
 
 // planMirrors returns the mirrors of the job for a start from last, which may be nil.
 func planMirrors(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (all []plannedMirror, err error) {
-	catalogs, was := catalogsOf(env.Job.Outline), &plan.Plan{}
-	// Unlike SQL, a mirror remembers its tables even if the run has read nothing: it has claimed their destinations.
-	if len(catalogs) > 0 && last != nil && !flags.Fresh {
-		if was, err = CommittedPlan(last); err != nil {
-			return nil, err
-		}
+	catalogs := catalogsOf(env.Job.Outline)
+	if len(catalogs) == 0 {
+		return nil, nil
+	}
+	was, err := mirroredPlan(flags, last)
+	if err != nil {
+		return nil, err
 	}
 	p := newMirrorPlanner(env, flags, last, was)
 	for _, n := range catalogs {
@@ -67,8 +68,31 @@ func planMirrors(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) 
 	return all, nil
 }
 
+// mirroredPlan returns the plan from which mirrors continue. Unlike SQL, a mirror remembers its tables even if the
+// run has read nothing, because it has claimed their destinations.
+func mirroredPlan(flags Flags, last *pb.Manifest) (*plan.Plan, error) {
+	if last == nil || flags.Fresh {
+		return &plan.Plan{}, nil
+	}
+	return CommittedPlan(last)
+}
+
+// maxWarnings is the number of tables of a mirror about which a start warns.
+const maxWarnings = 10
+
+// abridge keeps the first warnings about tables, and counts the others.
+func abridge(warnings []string, limit int) []string {
+	if len(warnings) <= limit {
+		return warnings
+	}
+	return append(warnings[:limit], fmt.Sprintf("there are warnings about %d more of its tables", len(warnings)-limit))
+}
+
 // plan decides on the tables of a mirror, and reports those that need attention.
 func (p *mirrorPlanner) plan(ctx context.Context, m *mirror.Mirror) ([]mirror.Table, error) {
+	if tables, ok := p.env.rehearsed[m.Name]; ok {
+		return tables, nil
+	}
 	listed, err := p.list(ctx, m)
 	if err != nil {
 		// A resumed run can start during an outage. Its discovery catches up with the tables later.
@@ -91,7 +115,7 @@ func (p *mirrorPlanner) plan(ctx context.Context, m *mirror.Mirror) ([]mirror.Ta
 	if len(listed) == 0 {
 		warnings = append(warnings, "no table matches yet")
 	}
-	for _, text := range append(warnings, mirror.Describe(m.Name, tables).Warnings()...) {
+	for _, text := range append(warnings, abridge(mirror.Describe(m.Name, tables).Warnings(), maxWarnings)...) {
 		p.env.noticeOnce(fmt.Sprintf("Warning: mirror %q: %s.", m.Name, text))
 	}
 	return tables, nil
@@ -135,6 +159,9 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 		facts.Rejections[r.Sink] = mirror.Rejection{Error: r.Error, Changed: r.Changed}
 	}
 	tables := m.Decide(facts)
+	if p.env.Store == nil { // without a bucket, the job's own destinations would seem to belong to another run
+		return tables, nil
+	}
 	if err := p.checkRejections(ctx, facts, tables); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,6 +48,8 @@ type Item struct {
 	summary     bool // it says all that matters about the steps with its label
 	flawed      bool // a view would differ from its query, although no state is dropped
 	foreignRows bool // it stems from Decision.DropForeignRows
+
+	table *plan.MirrorSpec // set if the operator copies a table of a mirror
 }
 
 func (i Item) String() string {
@@ -227,6 +230,9 @@ func (d *decider) since() string {
 func (d *decider) report(operator, part string, o Outcome, format string, args ...any) {
 	d.items = append(d.items, Item{Operator: operator, Part: part, Outcome: o, Reason: fmt.Sprintf(format, args...),
 		Label: d.labelOf(operator)})
+	if n := cmp.Or(d.now.Plan.Node(operator), d.was.Node(operator)); n != nil && n.IsMirrored() {
+		d.items[len(d.items)-1].table = n.Mirror
+	}
 }
 
 // summarize reports a result that starts over, in place of its steps.

@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -34,7 +35,8 @@ func (i Item) label() string { return cmp.Or(i.Label, i.Operator) }
 
 // ByOperator merges the items of each operator's steps, for display.
 func ByOperator(items []Item) []Item {
-	merged := []Item{}
+	merged, mirrored := []Item{}, byMirror(items)
+	items = slices.DeleteFunc(slices.Clone(items), func(i Item) bool { return i.table != nil })
 	for _, i := range items {
 		isSummarized := slices.ContainsFunc(items, func(other Item) bool { return other.summary && other.label() == i.label() })
 		if i.summary || (isSummarized && i.Outcome >= Dropped) {
@@ -61,5 +63,34 @@ func ByOperator(items []Item) []Item {
 			merged = append(merged, i)
 		}
 	}
-	return merged
+	return append(merged, mirrored...)
+}
+
+// maxTablesNamed is the number of a mirror's tables with the same outcome that get an item each.
+const maxTablesNamed = 5
+
+// byMirror returns the items about the tables that change, as parts of their mirrors.
+func byMirror(items []Item) (parts []Item) {
+	type group struct {
+		mirror  string
+		outcome Outcome
+	}
+	counts, shown := map[group]int{}, map[group]bool{}
+	items = slices.DeleteFunc(slices.Clone(items), func(i Item) bool { return i.table == nil || i.Outcome == Kept })
+	for _, i := range items {
+		counts[group{i.table.Name, i.Outcome}]++
+	}
+	for _, i := range items {
+		g, table := group{i.table.Name, i.Outcome}, i.table.Schema+"."+i.table.Table
+		part := Item{Operator: g.mirror, Part: "table " + table, Outcome: i.Outcome, Reason: i.Reason}
+		if counts[g] > maxTablesNamed {
+			if shown[g] {
+				continue
+			}
+			shown[g] = true
+			part.Part, part.Reason = fmt.Sprintf("%d tables", counts[g]), "such as "+table+": "+i.Reason
+		}
+		parts = append(parts, part)
+	}
+	return parts
 }

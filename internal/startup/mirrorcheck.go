@@ -1,0 +1,91 @@
+package startup
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize/english"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/mirror"
+	"github.com/sabot-stream/sabot/plan"
+)
+
+// maxReportedTables is the number of tables whose problems or notes a check prints for one mirror.
+const maxReportedTables = 20
+
+// RehearseMirror plans a mirror as a start from last would, which may be nil. It passes the tables that would be
+// set aside to the reporter of ctx. Unless it fails, later plans with env or its forks use the same tables instead
+// of listing them again, so env must be a dry run that is not in use.
+func RehearseMirror(ctx context.Context, env *Env, flags Flags, last *pb.Manifest, catalog *plan.Node) error {
+	was, err := mirroredPlan(flags, last)
+	if err != nil {
+		return err
+	}
+	noting := env.Fork(func(text string) { dryrun.Note(ctx, "%s", text) })
+	defer noting.Close()
+	p, m := newMirrorPlanner(noting, flags, last, was), catalog.Impl.(*mirror.Mirror)
+	for _, t := range slices.Concat(slices.Collect(maps.Values(env.rehearsed))...) {
+		if !t.Dropped && t.Destination != "" {
+			p.taken[strings.ToLower(t.Destination)] = t.Source
+		}
+	}
+	listed, err := p.list(ctx, m)
+	if err != nil {
+		return err
+	}
+	tables, err := p.decide(ctx, m, listed)
+	if err != nil {
+		return err
+	}
+	warnings, err := m.CheckExcluded(listed, tables)
+	if err != nil {
+		return err
+	}
+	reportTables(ctx, mirror.Describe(m.Name, tables))
+	for _, text := range warnings {
+		dryrun.Note(ctx, "%s", text)
+	}
+
+	// The new destinations have been tested. One of the others shows whether the credentials still work.
+	if i := slices.IndexFunc(tables, func(t mirror.Table) bool { return t.Active() && !t.Unclaimed }); i >= 0 {
+		if err := p.try(ctx, &tables[i]); err != nil {
+			dryrun.Problem(ctx, fmt.Errorf("the destination of table %s: %w", tables[i].Name(), err))
+		}
+	}
+	if ctx.Err() != nil { // the caller may have stopped waiting
+		return context.Cause(ctx)
+	}
+	if env.rehearsed == nil {
+		env.rehearsed = map[string][]mirror.Table{}
+	}
+	env.rehearsed[m.Name] = tables
+	return nil
+}
+
+func reportTables(ctx context.Context, m plan.Mirror) {
+	var setAside []plan.MirrorTable
+	active := 0
+	for _, t := range m.Tables {
+		if t.Problem != "" {
+			setAside = append(setAside, t)
+		} else if t.Active() {
+			active++
+		}
+	}
+	for _, t := range setAside[:min(len(setAside), maxReportedTables)] {
+		dryrun.Problem(ctx, fmt.Errorf("table %s would be set aside, unless you exclude it: %s", t.Name(), t.Problem))
+	}
+	if more := len(setAside) - maxReportedTables; more > 0 {
+		dryrun.Problem(ctx, fmt.Errorf("%s would be set aside too", english.Plural(more, "more table", "")))
+	}
+	dryrun.Note(ctx, "it would mirror %s", english.Plural(active, "table", ""))
+	m.Tables = slices.DeleteFunc(m.Tables, func(t plan.MirrorTable) bool { return t.Problem != "" })
+	for _, text := range abridge(m.Warnings(), maxReportedTables) {
+		dryrun.Note(ctx, "%s", text)
+	}
+}
