@@ -16,6 +16,8 @@ type access interface {
 	grant(url string) (fileGrant, error)
 	// declare returns a table with a connector. It may modify c.
 	declare(source string, c *parser.CreateTable) (*declared.Table, error)
+	// declareMirror is like declare for a mirror.
+	declareMirror(source string, c *parser.CreateMirror) (*declared.Mirror, error)
 	// define permits a function. It may modify c.
 	define(source string, c *parser.CreateFunction) error
 	// sink opens a table for writing.
@@ -60,6 +62,13 @@ func (a ownerAccess) declare(source string, c *parser.CreateTable) (*declared.Ta
 	return declared.New(source, c)
 }
 
+func (a ownerAccess) declareMirror(source string, c *parser.CreateMirror) (*declared.Mirror, error) {
+	if err := declared.Substitute(source, c, a.variable); err != nil {
+		return nil, err
+	}
+	return declared.NewMirror(source, c, nil)
+}
+
 func (a ownerAccess) define(source string, c *parser.CreateFunction) error {
 	if c.Language == parser.LanguageSQL { // like a view, it has variables only in the names of files
 		return nil
@@ -82,6 +91,10 @@ func errNamesFile() error {
 func (clientAccess) grant(string) (fileGrant, error) { return fileGrant{}, errNamesFile() }
 
 func (clientAccess) declare(string, *parser.CreateTable) (*declared.Table, error) {
+	return nil, errNamesFile()
+}
+
+func (clientAccess) declareMirror(string, *parser.CreateMirror) (*declared.Mirror, error) {
 	return nil, errNamesFile()
 }
 

@@ -101,6 +101,9 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 	if entry, found, err := s.systemTable(name); found {
 		return entry, err
 	}
+	if t, err := s.mirroredTable(name); t != nil || err != nil {
+		return binder.Entry{Table: t}, err
+	}
 	if t, err := s.jobView(s.ctx, name); t != nil || err != nil {
 		s.check(0)
 		if t != nil {

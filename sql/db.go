@@ -66,6 +66,7 @@ type DB struct {
 	mu        chan struct{}
 	version   int64       // increases whenever relations or their rows may have changed
 	relations []*relation // in order of creation, so a view follows the relations that it reads
+	mirrors   map[string]*declared.Mirror
 	types     parser.UserTypes
 	origins   map[*parser.UserType]typeOrigin
 
@@ -85,7 +86,7 @@ func Open(opt Options) *DB {
 	if opt.Log == nil {
 		opt.Log = slog.New(slog.DiscardHandler)
 	}
-	db := &DB{opt: opt, opened: opt.Now(), mu: make(chan struct{}, 1)}
+	db := &DB{opt: opt, opened: opt.Now(), mu: make(chan struct{}, 1), mirrors: map[string]*declared.Mirror{}}
 	cacheBytes := cmp.Or(max(0, opt.Memory)/2, 256<<20)
 	if opt.Shared > 0 {
 		cacheBytes, db.admission = min(cacheBytes, opt.Shared/2), published.NewAdmission(opt.Shared/2)

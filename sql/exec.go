@@ -193,7 +193,7 @@ func (x *execution) runLocked(ctx context.Context, out Output) (string, error) {
 	case *parser.Comment:
 		return "COMMENT", x.comment(n)
 	case *parser.CreateMirror:
-		return "", problem(sqlstate.Unsupported, "a mirror needs a job: put CREATE MIRROR into a file, and start it with sabot run")
+		return "CREATE MIRROR", x.createMirror(n)
 	case *parser.Flush:
 		return "FLUSH", x.db.flush(ctx)
 	}

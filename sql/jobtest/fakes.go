@@ -8,6 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/internal/declared"
+	"github.com/sabot-stream/sabot/sql/parser"
 )
 
 // fakes implements declared.Fakes. It has one source or sink for each table, through all runs of the job.
@@ -17,6 +18,7 @@ type fakes struct {
 	mu      sync.Mutex // needed only while the job runs
 	sources map[string]*source
 	sinks   map[string]*sink
+	mirrors map[string]*database
 }
 
 // Source implements declared.Fakes.
@@ -61,6 +63,19 @@ func (f *fakes) Sink(t *declared.Table, original connectors.SinkCapabilities) co
 		f.sinks[t.Name] = newSink(t.Name, original)
 	}
 	return f.sinks[t.Name]
+}
+
+// Mirror implements declared.Fakes.
+func (f *fakes) Mirror(m *declared.Mirror) (connectors.Database, connectors.MirrorSink) {
+	f.mirrors[m.Name] = newDatabase(m)
+	return f.mirrors[m.Name], discard{mirror: m.Name}
+}
+
+// useMirrored prepares a statement for the session, and starts to log the changes of its mirrored tables.
+func (f *fakes) useMirrored(statement parser.Statement) {
+	for _, s := range renameMirrored(statement, f.mirrors) {
+		s.db, f.sources[s.name] = f.db, s
+	}
 }
 
 // capture logs the changes of all sources, and reports whether there are any.

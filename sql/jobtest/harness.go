@@ -58,6 +58,7 @@ func newHarness(j Job, records []*slt.Record) *harness {
 	h := &harness{Job: j, tables: map[string]*declared.Table{}, bucket: mem.New()}
 	h.now = clock.Real().Now().Truncate(time.Second)
 	h.sources, h.sinks = map[string]*source{}, map[string]*sink{}
+	h.mirrors = map[string]*database{}
 	h.Text, h.stubbed = withStubs(j.Text, records)
 	h.job, h.script = sqljob.ParseWithFakes(j.File, h.Text, j.Params, &h.fakes)
 	h.db = sql.Open(sql.Options{Bucket: h.bucket, Job: h.job.Name(), Now: func() time.Time { return h.now }})
@@ -72,6 +73,7 @@ func (h *harness) close() {
 
 // define runs a statement of the job in the session.
 func (h *harness) define(ctx context.Context, tree parser.Statement) error {
+	h.useMirrored(tree)
 	return h.session.Exec(ctx, sql.Statement{File: h.File, Source: h.Text, Tree: tree}, &answer{})
 }
 
@@ -195,6 +197,7 @@ func (h *harness) runUntilIdle(ctx context.Context) (err error) {
 
 // exec runs a statement of the test. The caller must call settle after the last one of a record.
 func (h *harness) exec(ctx context.Context, st sql.Statement, out *answer) (err error) {
+	h.useMirrored(st.Tree)
 	switch s := st.Tree.(type) {
 	case *parser.CreateTable:
 		if s.Options != nil {

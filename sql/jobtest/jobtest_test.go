@@ -60,6 +60,8 @@ func TestGuide(t *testing.T) {
 const (
 	copyJob = `CREATE TABLE t (n int) WITH (connector = 'postgres', url = '${UNSET}', table = 't');
 		CREATE MATERIALIZED VIEW v AS SELECT n FROM t`
+	mirrorJob = `CREATE MIRROR m FROM (connector = 'postgres', url = '${UNSET}') TO (connector = 'iceberg', url = '{table}')
+		WITH (tables = 'app.*', exclude = 'app.t.n'); CREATE MATERIALIZED VIEW v AS SELECT n FROM m.t`
 	insert = "# Two rows.\nstatement ok\nINSERT INTO t VALUES (1), (2)\n\n"
 )
 
@@ -77,6 +79,9 @@ func TestFailures(t *testing.T) {
 		"time":      {copyJob, "statement ok\nSET clock = 'soon'", "is not a time"},
 		"source":    {copyJob, "statement ok\nSET watermark.u = 'infinity'", `reads no table "u"`},
 		"columns":   {strings.Replace(copyJob, "(n int)", "", 1), "statement error\nTABLE v", `CREATE TABLE "t"`},
+		"mirrored":  {mirrorJob, "query\nTABLE v", "begin the test with CREATE TABLE m.t ("},
+		"no key":    {mirrorJob, "statement ok\nCREATE TABLE m.t (n int)", "needs the key of m.app.t"},
+		"excluded":  {mirrorJob, "statement ok\nCREATE TABLE m.t (k int PRIMARY KEY, n int)", `no column "n"`},
 		"option":    {strings.Replace(copyJob, "url", "ulr", 1), "", "ulr"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -110,12 +110,17 @@ func (s *source) Open(_ context.Context, req connectors.OpenRequest) (connectors
 func (*source) OpenLog(req connectors.LogRequest) (connectors.LogReader, error) {
 	var readers logReader
 	for _, t := range req.Tables {
-		readers = append(readers, &reader{source: t.Source.(*source), schema: t.Schema, next: indexOf(t.Position)})
+		s := t.Source.(interface{ fake() *source }).fake()
+		readers = append(readers, &reader{source: s, schema: t.Schema, next: indexOf(t.Position)})
 	}
 	return readers, nil
 }
 
-// Resnapshot implements connectors.CaptureSource. A test never edits its job, so nothing calls it.
+// fake returns s, also for the types that embed it.
+func (s *source) fake() *source { return s }
+
+// Resnapshot implements connectors.CaptureSource. A test never edits its job, and the first copy of a
+// mirrored table begins at the start of its log.
 func (*source) Resnapshot(at connectors.Position) connectors.Position { return at }
 
 // WatermarkAt implements lane.Punctuated.

@@ -112,7 +112,7 @@ func (s *Script) noteFiles(statement parser.Statement) {
 // sourceOf decodes the source of the table to which a reference leads.
 func (s *Script) sourceOf(t *declared.Table, r reference) (*declared.Source, error) {
 	source, err := t.Source()
-	if err != nil || s.fakes == nil || t.Fakes != nil {
+	if err != nil || s.fakes == nil || t.Fakes != nil || r.Mirrored.Name != "" {
 		return source, err
 	}
 	name := r.Job + "." + r.View

@@ -3,6 +3,7 @@ package sqljob
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/sabot-stream/sabot/sql/internal/declared"
 	"github.com/sabot-stream/sabot/sql/parser"
@@ -10,7 +11,7 @@ import (
 
 // createMirror adds a mirror to the job. Its name then serves as a schema.
 func (s *Script) createMirror(src *source, c *parser.CreateMirror) error {
-	m, err := declared.NewMirror(src.text, c)
+	m, err := declared.NewMirror(src.text, c, src.fakes)
 	if err != nil {
 		return err
 	}
@@ -29,17 +30,19 @@ func (s *Script) createMirror(src *source, c *parser.CreateMirror) error {
 
 // isMirrored reports whether a qualified name begins with that of a mirror.
 func (s *Script) isMirrored(name []parser.Ident) bool {
-	return (len(name) == 2 || len(name) == 3) && slices.Contains(s.mirrors, name[0].Normalized())
+	mirror, _, ok := declared.SplitMirrored(name)
+	return ok && slices.Contains(s.mirrors, mirror)
 }
 
 // mirroredTable returns the relation for mirror.table or mirror.schema.table. It has a source of its own, on the
 // same change log, because a query needs the previous version of each row, and a copy does not.
 func (c catalog) mirroredTable(name []parser.Ident) (*relation, error) {
-	mirror, schema := name[0].Normalized(), ""
-	if len(name) == 3 {
-		schema = name[1].Normalized()
+	mirror, table, _ := declared.SplitMirrored(name)
+	input, spec, err := c.MirroredTable(mirror, table.Schema, table.Table)
+	if err != nil && c.script.fakes != nil {
+		return nil, fmt.Errorf("%w: begin the test with CREATE TABLE %s.%s (..., PRIMARY KEY (...))", err, mirror,
+			strings.TrimPrefix(table.String(), "."))
 	}
-	input, spec, err := c.MirroredTable(mirror, schema, name[len(name)-1].Normalized())
 	if err != nil {
 		return nil, err
 	}

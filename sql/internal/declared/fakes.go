@@ -18,6 +18,8 @@ type Fakes interface {
 	Bound(*Rows)
 	// Sink returns the replacement of a sink with the given capabilities.
 	Sink(t *Table, original connectors.SinkCapabilities) connectors.Sink
+	// Mirror returns the replacements of the database and the destination of a mirror.
+	Mirror(*Mirror) (connectors.Database, connectors.MirrorSink)
 }
 
 func (t *Table) fakeSource(o *Options, original connectors.Source) connectors.Source {
@@ -28,14 +30,15 @@ func (t *Table) fakeSource(o *Options, original connectors.Source) connectors.So
 	return t.Fakes.Source(t, original, key)
 }
 
+func (t *Table) lacksVariable(offset int) bool {
+	return t.Fakes != nil && lacksVariable(t.Tree.Options, offset)
+}
+
 // lacksVariable reports whether an error at an offset may be due to a variable that a test has left
 // unset. An error outside of the options concerns all of them.
-func (t *Table) lacksVariable(offset int) bool {
-	if t.Fakes == nil {
-		return false
-	}
+func lacksVariable(options []parser.Option, offset int) bool {
 	someUnset := false
-	for _, o := range t.Tree.Options {
+	for _, o := range options {
 		if o.Value == nil {
 			continue
 		}

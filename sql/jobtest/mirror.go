@@ -1,0 +1,142 @@
+package jobtest
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/plan"
+	"github.com/sabot-stream/sabot/sql/internal/declared"
+	"github.com/sabot-stream/sabot/sql/parser"
+)
+
+// database is a fake that lists the tables that the test has created in the schema of a mirror. The real mirror
+// runs over it, so its patterns apply. A session has only one schema, and so knows shop.orders by the single
+// name "shop.public.orders".
+type database struct {
+	name   string
+	schema string                           // of the tables that the test names without one
+	tables map[connectors.TableName]*source // changes only between the runs of the job
+}
+
+func newDatabase(m *declared.Mirror) *database {
+	d := &database{name: m.Name, schema: "public", tables: map[connectors.TableName]*source{}}
+	// A mirror of MySQL selects the tables of some database, and none in public.
+	for _, pattern := range slices.Backward(m.Options.Tables) {
+		schema, _, _ := strings.Cut(pattern, ".")
+		d.schema = strings.Trim(schema, `"`)
+		if strings.Contains(schema, "*") || d.schema == "public" {
+			d.schema = "public"
+			break
+		}
+	}
+	return d
+}
+
+// tableOf returns the source of a table, which it adds if necessary. The test may not have created it yet.
+func (d *database) tableOf(name connectors.TableName) *source {
+	if name.Schema == "" {
+		name.Schema = d.schema
+	}
+	if d.tables[name] == nil {
+		capture := &connectors.Capture{Log: d.Location(), Copying: func(connectors.Position) bool { return false }}
+		d.tables[name] = &source{name: d.name + "." + name.String()}
+		d.tables[name].original.Capture = capture
+	}
+	return d.tables[name]
+}
+
+// Location implements connectors.Database.
+func (d *database) Location() string { return "test " + d.name }
+
+// Tables implements connectors.Database.
+func (d *database) Tables(_ context.Context, req connectors.TablesRequest) (all []connectors.ListedTable, _ error) {
+	for name, s := range d.tables {
+		if t, exists := s.table(); exists && req.Matches(name) {
+			schema := connectors.ChangeSchema(t.Schema.Fields(), t.Key)
+			all = append(all, connectors.ListedTable{Name: name, Schema: schema, Splits: []connectors.Split{{ID: "test"}}})
+		}
+	}
+	slices.SortFunc(all, func(a, b connectors.ListedTable) int { return strings.Compare(a.Name.String(), b.Name.String()) })
+	return all, nil
+}
+
+// Mirrored implements connectors.Database.
+func (d *database) Mirrored(t connectors.MirroredTable) connectors.CaptureSource {
+	return mirroredSource{d.tables[t.Name], t.Excluded}
+}
+
+// mirroredSource is a source without some of its columns.
+type mirroredSource struct {
+	*source
+	excluded []string
+}
+
+// Describe implements connectors.Source.
+func (s mirroredSource) Describe(ctx context.Context, req connectors.DescribeRequest) (*arrow.Schema,
+	[]connectors.Split, error) {
+	if t, _ := s.table(); t.Key == nil {
+		return nil, nil, invalid("a mirror needs the key of %s: add PRIMARY KEY to its CREATE TABLE", s.name)
+	}
+	schema, splits, err := s.source.Describe(ctx, req)
+	if err != nil {
+		return nil, nil, err
+	}
+	fields := slices.DeleteFunc(schema.Fields(), func(f arrow.Field) bool { return slices.Contains(s.excluded, f.Name) })
+	return arrow.NewSchema(fields, new(schema.Metadata())), splits, nil
+}
+
+// discard is the destination of a mirror, and the sink of each of its tables.
+type discard struct {
+	mirror string
+	target connectors.MirrorTarget
+}
+
+// Mirroring implements connectors.MirrorSink.
+func (d discard) Mirroring(target connectors.MirrorTarget) connectors.Sink {
+	return discard{d.mirror, target}
+}
+
+// Capabilities implements connectors.Sink.
+func (d discard) Capabilities() connectors.SinkCapabilities {
+	location := "test " + d.mirror + "." + d.target.Name.String()
+	return connectors.SinkCapabilities{Location: location, Key: d.target.Key, Truncates: true, Transactional: true}
+}
+
+// Empty implements connectors.Inspector.
+func (discard) Empty(context.Context) (bool, error) { return true, nil }
+
+// Publish implements connectors.Sink.
+func (discard) Publish(context.Context, connectors.Output) error { return nil }
+
+// renameMirrored replaces the names of mirrored tables in a statement with those that they have in the session.
+// It returns their sources.
+func renameMirrored(statement parser.Statement, mirrors map[string]*database) (named []*source) {
+	rename := func(name *[]parser.Ident) bool {
+		mirror, table, ok := declared.SplitMirrored(*name)
+		if !ok || mirrors[mirror] == nil {
+			return false
+		}
+		s := mirrors[mirror].tableOf(table)
+		*name = []parser.Ident{{Span: (*name)[0].Span, Identifier: plan.Identifier{Name: s.name, Quoted: true}}}
+		named = append(named, s)
+		return true
+	}
+	_ = parser.Walk(statement, func(node parser.Statement, _ int) error { // the visitor never fails
+		switch n := node.(type) {
+		case *parser.CreateTable:
+			rename(&n.Name)
+		case *parser.Insert:
+			rename(&n.Table)
+		case *parser.TableRef:
+			if last := n.Name[len(n.Name)-1]; rename(&n.Name) && n.Alias.Name.Name == "" {
+				n.Alias.Name = last
+			}
+		}
+		return nil
+	})
+	return named
+}
