@@ -49,11 +49,12 @@ func (r *reader) read(doc *yaml.Node, params map[string]string) {
 	}
 	r.job = sabot.NewJob(name)
 	top := r.entries(doc, "a job file", "job", "params", "sources", "operators", "views", "sinks",
-		"dead_letters", "max_bad", "functions")
+		"mirrors", "dead_letters", "max_bad", "functions")
 	if find(top, "job") == nil {
 		r.problem(doc, "the job has no name: add job: NAME")
 	}
-	if len(top) == len(mapped(doc)) && len(mapped(find(top, "sources"))) == 0 { // unless a key is misspelled
+	inputs := len(mapped(find(top, "sources"))) + len(mapped(find(top, "mirrors")))
+	if len(top) == len(mapped(doc)) && inputs == 0 { // unless a key is misspelled
 		r.problem(doc, "the job has no source: add sources: {NAME: {file: ...}}")
 	}
 	// Any value may contain a parameter, so substitute parameters first.
@@ -84,6 +85,12 @@ func (r *reader) read(doc *yaml.Node, params map[string]string) {
 			if use := r.used[e.key]; r.streams[e.key] == nil && (use == nil || use.input == nil) {
 				r.failed[e.key] = true
 			}
+		}
+	}
+	if n := find(top, "mirrors"); n != nil {
+		for _, e := range r.entries(n, "mirrors") {
+			r.job.At(r.place(e.at))
+			r.mirror(e)
 		}
 	}
 	if n := find(top, "dead_letters"); n != nil {

@@ -50,6 +50,9 @@ func TestOptionsMatchDocs(t *testing.T) {
 		if c.Source != nil {
 			pages[page] = append(pages[page], declaredOptions(func(v option.Value) { c.Source(v) })...)
 		}
+		if c.Database != nil {
+			pages[page] = append(pages[page], declaredOptions(func(v option.Value) { c.Database(v) })...)
+		}
 		if c.Sink != nil {
 			pages[page] = append(pages[page], declaredOptions(func(v option.Value) { c.Sink(v) })...)
 		}

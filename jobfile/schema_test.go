@@ -56,7 +56,7 @@ func asJSON(n *yaml.Node) (value any) {
 
 var (
 	anyYAMLBlock = regexp.MustCompile("(?s)```yaml[^\n]*\n(.*?)```")
-	jobSection   = regexp.MustCompile(`(?m)^(sources|operators|views|sinks|dead_letters):`)
+	jobSection   = regexp.MustCompile(`(?m)^(sources|operators|views|sinks|mirrors|dead_letters):`)
 )
 
 func TestSchemaAcceptsTheJobsOfDocsAndExamples(t *testing.T) {
@@ -97,14 +97,17 @@ func TestSchemaAcceptsTheJobsOfDocsAndExamples(t *testing.T) {
 func TestSchemaRejectsMistakes(t *testing.T) {
 	schema := jsonschema.NewCompiler().MustCompile(schemaPath)
 	for job, want := range map[string]string{
-		"sources: {a: {file: {url: in, wacth: 1s}}}":                  "'wacth' not allowed",
-		"sources: {a: {kafka: {sasl: {pasword: x}}}}":                 "'pasword' not allowed",
-		"sources: {a: {kafka: {format: {csv: {coma: x}}}}}":           "'coma' not allowed",
-		"sources: {a: {kafka: {tombstones: drop}}}":                   "must be one of 'rows', 'skip'",
-		"sinks: {a: {from: b, postgres: {create: maybe}}}":            "want boolean",
-		"operators: {a: {from: b, window: {tumbeling: 1h}}}":          "'tumbeling' not allowed",
-		"operators: {a: {join: [b, c], on: id, filter: b.x > c.x}}":   "'filter' not allowed",
-		"sources: {a: {file: in, event_time: {column: t, delay: 1}}}": "'delay' not allowed",
+		"sources: {a: {file: {url: in, wacth: 1s}}}":                    "'wacth' not allowed",
+		"mirrors: {a: {from: {postgres: {table: t}}, to: {kafka: {}}}}": "'table' not allowed",
+		"mirrors: {a: {from: {postgres: {}}, to: {kafka: {key: k}}}}":   "'key' not allowed",
+		"mirrors: {a: {from: {postgres: {}}, to: {file: out}}}":         "'file' not allowed",
+		"sources: {a: {kafka: {sasl: {pasword: x}}}}":                   "'pasword' not allowed",
+		"sources: {a: {kafka: {format: {csv: {coma: x}}}}}":             "'coma' not allowed",
+		"sources: {a: {kafka: {tombstones: drop}}}":                     "must be one of 'rows', 'skip'",
+		"sinks: {a: {from: b, postgres: {create: maybe}}}":              "want boolean",
+		"operators: {a: {from: b, window: {tumbeling: 1h}}}":            "'tumbeling' not allowed",
+		"operators: {a: {join: [b, c], on: id, filter: b.x > c.x}}":     "'filter' not allowed",
+		"sources: {a: {file: in, event_time: {column: t, delay: 1}}}":   "'delay' not allowed",
 	} {
 		if err := validate(t, schema, job); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want an error with %q", job, err, want)
@@ -133,6 +136,7 @@ func TestSchemaHasTheKeysOfTheParser(t *testing.T) {
 		"then":         "sources: {a: {file: a.csv, then: {zzz: 1}}}",
 		"event_time":   "sources: {a: {file: a.csv, event_time: {zzz: 1}}}",
 		"sink":         input + "sinks: {b: {zzz: 1}}",
+		"mirror":       "mirrors: {a: {zzz: 1}}",
 		"view":         input + "views: {b: {zzz: 1}}",
 		"dead_letters": input + "dead_letters: {zzz: 1}",
 		"operator":     input + "operators: {b: {zzz: 1}}",
@@ -145,6 +149,11 @@ func TestSchemaHasTheKeysOfTheParser(t *testing.T) {
 	}
 	for _, name := range frontend.SourceNames {
 		jobs[name+"_source"] = "sources: {a: {" + name + ": {zzz: 1}}}"
+	}
+	for _, c := range frontend.Connectors {
+		if c.Database != nil {
+			jobs[c.Name+"_database"] = "mirrors: {a: {from: {" + c.Name + ": {zzz: 1}}}}"
+		}
 	}
 	for _, name := range frontend.SinkNames {
 		if name != "stdout" { // has no options

@@ -32,6 +32,9 @@ func (c catalog) page() string {
 		"So does [`then`](../input.md#backfill-from-files-then-go-live), which names the input that follows.",
 		option{options: c.everySource})
 	section(&b, "## Every sink", "These options go inside the connector, with its own.", option{options: c.everySink})
+	section(&b, "## Every mirror", "These options go beside `from` and `to`, or into the `WITH` clause of "+
+		"[`CREATE MIRROR`](../mirrors.md). `from` is a database, and `to` is one of these sinks, without `key`: "+
+		strings.Join(c.mirroring, ", ")+".", option{options: c.everyMirror})
 
 	type titled struct {
 		title, note string
@@ -43,6 +46,9 @@ func (c catalog) page() string {
 	}
 	for _, o := range c.sqlSources {
 		all = append(all, titled{o.name + " source", "Only SQL has this connector.", o})
+	}
+	for _, o := range c.databases {
+		all = append(all, titled{o.name + " database", "The source of a mirror.", o})
 	}
 	for _, o := range c.sinks {
 		all = append(all, titled{o.name + " sink", "", o})

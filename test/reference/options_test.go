@@ -56,15 +56,36 @@ type catalog struct {
 	sources, sinks, formats []option
 	everySource, everySink  []option
 	sqlSources              []option
+	databases, everyMirror  []option
+	mirroring               []string // the names of the connectors whose Sink is a connectors.MirrorSink
+}
+
+// mirrorSinks returns the sinks that a mirror accepts, without their keys.
+func (c catalog) mirrorSinks() (sinks []option) {
+	for _, o := range c.sinks {
+		if slices.Contains(c.mirroring, o.name) {
+			o.options = slices.DeleteFunc(slices.Clone(o.options), func(o option) bool { return o.name == "key" })
+			sinks = append(sinks, o)
+		}
+	}
+	return sinks
 }
 
 func (s *source) catalog() (c catalog) {
 	const frontend = "internal/frontend"
 	for _, call := range s.table(frontend, "Connectors") {
-		sources, sinks := s.connector(s.function(call.(*ast.CallExpr).Fun))
-		c.sources, c.sinks = append(c.sources, sources...), append(c.sinks, sinks...)
+		roles := s.connector(s.function(call.(*ast.CallExpr).Fun))
+		c.sources = append(c.sources, roles["Source"]...)
+		c.sinks = append(c.sinks, roles["Sink"]...)
+		c.databases = append(c.databases, roles["Database"]...)
 	}
-	c.sqlSources, _ = s.connector(s.declaration("connectors/nexmark", "Connector"))
+	c.sqlSources = s.connector(s.declaration("connectors/nexmark", "Connector"))["Source"]
+	c.everyMirror = s.describe("mirror", s.declaration(frontend, "MirrorFields").Body).options
+	for _, o := range c.sinks {
+		if s.hasMethod("connectors/"+o.name, "Sink", "Mirroring") {
+			c.mirroring = append(c.mirroring, o.name)
+		}
+	}
 	for _, e := range s.table(frontend, "Formats") {
 		e := e.(*ast.KeyValueExpr)
 		c.formats = append(c.formats, s.describe(s.text(e.Key), e.Value))
@@ -99,8 +120,15 @@ func (s *source) typeOf(e ast.Expr) string {
 	return types.TypeString(s.values[e].Type, (*types.Package).Name)
 }
 
-// connector describes the option.Connector that a function returns.
-func (s *source) connector(f *ast.FuncDecl) (sources, sinks []option) {
+func (s *source) hasMethod(pkg, typeName, method string) bool {
+	in := s.packages[pkg].Types
+	found, _, _ := types.LookupFieldOrMethod(in.Scope().Lookup(typeName).Type(), true, in, method)
+	return found != nil
+}
+
+// connector describes the option.Connector that a function returns. The result has one option for each of the
+// fields Source, Sink and Database that is set.
+func (s *source) connector(f *ast.FuncDecl) map[string][]option {
 	for n := range ast.Preorder(f) {
 		literal, ok := n.(*ast.CompositeLit)
 		if !ok || s.typeOf(literal) != "option.Connector" {
@@ -110,16 +138,16 @@ func (s *source) connector(f *ast.FuncDecl) (sources, sinks []option) {
 		for _, e := range literal.Elts {
 			fields[e.(*ast.KeyValueExpr).Key.(*ast.Ident).Name] = e.(*ast.KeyValueExpr).Value
 		}
-		if decode := fields["Source"]; decode != nil {
-			sources = append(sources, s.describe(s.text(fields["Name"]), decode))
+		roles := map[string][]option{}
+		for _, role := range []string{"Source", "Sink", "Database"} {
+			if decode := fields[role]; decode != nil {
+				roles[role] = []option{s.describe(s.text(fields["Name"]), decode)}
+			}
 		}
-		if decode := fields["Sink"]; decode != nil {
-			sinks = append(sinks, s.describe(s.text(fields["Name"]), decode))
-		}
-		return sources, sinks
+		return roles
 	}
 	s.t.Fatalf("%s: the function has no option.Connector literal", s.fset.Position(f.Pos()))
-	return nil, nil
+	return nil
 }
 
 // describe finds out which values the code at n accepts.

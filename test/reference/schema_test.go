@@ -33,6 +33,9 @@ func (c catalog) schema(t *testing.T) string {
 	add("then", "_source", c.sources)
 	add("source", "", c.everySource)
 	add("dead_letters", "_dead_letters", c.sinks)
+	add("mirror", "", c.everyMirror)
+	add("mirror_from", "_database", c.databases)
+	add("mirror_to", "_mirror", c.mirrorSinks())
 	for _, o := range c.sinks {
 		o.options = slices.Concat(o.options, c.everySink)
 		add("sink", "_sink", []option{o})

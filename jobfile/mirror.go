@@ -1,0 +1,59 @@
+package jobfile
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/option"
+	"github.com/sabot-stream/sabot/internal/frontend"
+)
+
+func (r *reader) mirror(e entry) {
+	var (
+		from    connectors.Database
+		to      connectors.MirrorSink
+		options sabot.MirrorOptions
+	)
+	fields := frontend.MirrorFields(&options)
+	maps.Copy(fields, option.Fields{
+		"from": func(v option.Value) {
+			if c, options, ok := connectorIn(v, frontend.SourceNames); ok {
+				from = frontend.DecodeDatabase(c, options)
+			}
+		},
+		"to": func(v option.Value) {
+			if c, options, ok := connectorIn(v, frontend.SinkNames); ok {
+				to = frontend.DecodeMirrorSink(c, options)
+			}
+		},
+	})
+	v := r.value(e.value, "mirror "+e.key)
+	v.Decode(fields)
+	if !v.Has("from") || !v.Has("to") {
+		r.problem(e.at, `mirror %q needs both from and to, as in {from: {postgres: {url: "${PGURL}"}}, `+
+			`to: {iceberg: "lake/{schema}/{table}"}}`, e.key)
+	}
+	if from != nil && to != nil {
+		r.job.Mirror(e.key, from, to, options)
+	}
+}
+
+// connectorIn returns the connector that is the only key of a mapping, with its options. It must be among names.
+func connectorIn(v option.Value, names []string) (c option.Connector, options option.Value, ok bool) {
+	keys := 0
+	for key, value := range v.Entries() {
+		keys++
+		i := slices.IndexFunc(frontend.Connectors, func(c option.Connector) bool { return c.Name == key.Text() })
+		if ok = slices.Contains(names, key.Text()); ok {
+			c, options = frontend.Connectors[i], value
+		}
+	}
+	if keys != 1 || !ok {
+		v.Errorf("%s must have exactly one key, the name of a connector: %s", v.Name, strings.Join(names, ", "))
+		return c, options, false
+	}
+	return c, options, true
+}
