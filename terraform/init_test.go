@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/cli/scaffold"
+	"github.com/sabot-stream/sabot/internal/cli/survey"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -17,7 +18,13 @@ func TestNewProjects(t *testing.T) {
 		if _, err := scaffold.Write(filepath.Join(w.dir, string(language)), language, ".."); err != nil {
 			t.Fatal(err)
 		}
-		folder := string(language) + "/terraform"
+	}
+	database := &survey.Survey{Server: survey.Server{Connector: "postgres", Variable: "PGURL"}}
+	if _, err := scaffold.WriteMirror(filepath.Join(w.dir, "mirror"), "..", database); err != nil {
+		t.Fatal(err)
+	}
+	for _, project := range []string{"sql", "yaml", "go", "mirror"} {
+		folder := project + "/terraform"
 		w.write(folder+"/function.zip", "a package")
 		w.must(folder, "fmt", "-check", "-diff")
 		w.must(folder, "get")

@@ -1,25 +1,33 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
+	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/cli/scaffold"
+	"github.com/sabot-stream/sabot/internal/cli/survey"
 )
 
 type initCmd struct {
 	Dir      string `arg:"" optional:"" default:"." help:"Folder of the project, which also names the job (default: the current folder)."`
+	From     string `help:"Mirror the database at this postgres:// or mysql:// URL to Iceberg, instead of reading sample data. The URL is not stored." env:"-" placeholder:"URL"`
 	Language string `help:"Language of the job: sql, yaml or go (default ${default})." enum:"sql,yaml,go" default:"sql" placeholder:"NAME"`
 	Checkout string `help:"Clone of Sabot's repository, for the Go module and the Terraform modules (default: the one that contains this program or the project, or is next to the project)." placeholder:"DIR"`
 }
 
 // Run writes the project, and prints the next commands.
-func (c initCmd) Run(w io.Writer) error {
+func (c initCmd) Run(ctx context.Context, w io.Writer) error {
 	if c.Checkout == "" {
 		c.Checkout = scaffold.FindCheckout(c.Dir)
 	}
-	files, err := scaffold.Write(c.Dir, scaffold.Language(c.Language), c.Checkout)
+	files, database, err := c.write(ctx)
 	if err != nil {
 		return err
 	}
@@ -30,9 +38,15 @@ func (c initCmd) Run(w io.Writer) error {
 		fmt.Fprintln(w, "\nFound no clone of Sabot, so the project refers to the published repository. "+
 			"To use a clone, pass --checkout.")
 	}
+	if database != nil {
+		printSurvey(secret.Writer(w), database)
+	}
 	fmt.Fprint(w, "\nRun the job:\n\n")
 	if c.Dir != "." {
 		fmt.Fprintln(w, "    cd", scaffold.ShellWord(c.Dir))
+	}
+	if database != nil {
+		fmt.Fprintf(w, "    export %s=URL    # as in --from\n", database.Variable)
 	}
 	if c.Language == string(scaffold.Go) {
 		fmt.Fprintln(w, "    go mod tidy\n    go run . --until-idle")
@@ -44,4 +58,61 @@ func (c initCmd) Run(w io.Writer) error {
 	}
 	_, err = fmt.Fprintln(w, "\nREADME.md says how to read the results, test the job and deploy it.")
 	return err
+}
+
+// write returns the names of the new files, and the survey of the database if there is one.
+func (c initCmd) write(ctx context.Context) (files []string, database *survey.Survey, err error) {
+	if c.From == "" {
+		files, err = scaffold.Write(c.Dir, scaffold.Language(c.Language), c.Checkout)
+		return files, nil, err
+	}
+	if c.Language != string(scaffold.SQL) {
+		return nil, nil, usageError("--from writes a job in SQL: omit --language")
+	}
+	job, mirror, err := scaffold.Names(c.Dir)
+	if err != nil {
+		return nil, nil, err
+	}
+	if database, err = surveyDatabase(ctx, c.From, job, mirror); err != nil {
+		return nil, nil, err
+	}
+	files, err = scaffold.WriteMirror(c.Dir, c.Checkout, database)
+	return files, database, err
+}
+
+// surveyDatabase is survey.Database with errors that lack the password.
+func surveyDatabase(ctx context.Context, url, job, mirror string) (*survey.Survey, error) {
+	s, err := survey.Database(ctx, url, job, mirror)
+	if err != nil {
+		return nil, errors.New(secret.Redact(err.Error()))
+	}
+	return s, nil
+}
+
+func printSurvey(w io.Writer, s *survey.Survey) {
+	fmt.Fprintf(w, "\nThe job mirrors %s of about %s.\n", english.Plural(len(s.Tables), "table", ""), size(s.Size()))
+	var excluded, setAside []string
+	for _, x := range s.Exclude {
+		excluded = append(excluded, x.Pattern+": "+x.Reason)
+	}
+	for _, x := range s.SetAside {
+		setAside = append(setAside, x.Table+": "+x.Problem)
+	}
+	printList(w, "It excludes these. To mirror one after all, remove it from exclude in job.sql:", excluded)
+	printList(w, "It sets these tables aside, until you repair them or add them to exclude:", setAside)
+	printList(w, "The server is not ready for it:", s.Setup)
+}
+
+// printList prints the first items under a heading, or nothing if there are none.
+func printList(w io.Writer, heading string, items []string) {
+	const shown = 20
+	if len(items) > 0 {
+		fmt.Fprintf(w, "\n%s\n\n", heading)
+	}
+	for _, item := range items[:min(len(items), shown)] {
+		fmt.Fprintln(w, "    "+strings.ReplaceAll(strings.TrimSpace(item), "\n", "\n      "))
+	}
+	if len(items) > shown {
+		fmt.Fprintf(w, "    ... and %d more\n", len(items)-shown)
+	}
 }

@@ -20,7 +20,7 @@ import (
 )
 
 type cli struct {
-	Init initCmd `cmd:"" group:"Get started" help:"Create a project with a job, sample data and a test."`
+	Init initCmd `cmd:"" group:"Get started" help:"Create a project with a job and a test, for sample data or a database."`
 	Run  runCmd  `cmd:"" group:"Get started" help:"Run a job in this process: sabot run job.sql."`
 	SQL  sqlCmd  `cmd:"" name:"sql" group:"Get started" help:"Run SQL, open a SQL shell, or serve Postgres clients."`
 

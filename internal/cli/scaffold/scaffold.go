@@ -1,8 +1,10 @@
 // Package scaffold writes the projects of sabot init: a job with sample data, a test, a Terraform
-// configuration and a README. It never replaces a file.
+// configuration and a README. Given the survey of a database, the job is a mirror instead. The package never
+// replaces a file.
 //
-// A project consists of the folders in templates that its language selects. Every file there is a
-// text/template whose name ends in .tmpl, which hides it from the Go and Terraform tools.
+// A project consists of the folders in templates that its language selects, or of the folder mirror. Every
+// file there is a text/template whose name ends in .tmpl, which hides it from the Go and
+// Terraform tools.
 package scaffold
 
 import (
@@ -20,7 +22,9 @@ import (
 	"strings"
 	"text/template"
 
+	"github.com/sabot-stream/sabot/arrow/strfunc"
 	"github.com/sabot-stream/sabot/docs/reference"
+	"github.com/sabot-stream/sabot/internal/cli/survey"
 )
 
 //go:embed all:templates
@@ -43,6 +47,16 @@ type project struct {
 	Checkout string // relative to the project, with slashes; empty if there is none
 	Modules  string // the source of the Terraform modules, as seen from the folder terraform
 	Schema   string
+	Database *mirrored // nil unless the job is a mirror
+}
+
+// mirrored is the data of the templates for a project with a mirror.
+type mirrored struct {
+	*survey.Survey
+	Mirror  string // its name in SQL
+	View    *view  // may be nil
+	Example string // the folder of some table in the lake; empty if there is none
+	Size    string // of the tables, for sabot cost
 }
 
 // Write creates a project in dir, and returns the names of its files. If one of them exists, it
@@ -52,7 +66,12 @@ func Write(dir string, language Language, checkout string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	files, err := p.render()
+	return p.write(dir, "all", string(language))
+}
+
+// write creates the files from some folders of templates.
+func (p project) write(dir string, folders ...string) ([]string, error) {
+	files, err := p.render(folders)
 	if err != nil {
 		return nil, err
 	}
@@ -106,8 +125,8 @@ func jobName(folder string) string {
 }
 
 // render returns the project's files by name.
-func (p project) render() (map[string][]byte, error) {
-	folders := []string{"all", string(p.Language)}
+func (p project) render(folders []string) (map[string][]byte, error) {
+	functions := template.FuncMap{"shell": ShellWord, "literal": literal, "identifier": strfunc.QuoteIdentifier}
 	files := map[string][]byte{}
 	for _, folder := range folders {
 		root := "templates/" + folder
@@ -115,7 +134,7 @@ func (p project) render() (map[string][]byte, error) {
 			if err != nil || d.IsDir() {
 				return err
 			}
-			t, err := template.New(d.Name()).Funcs(template.FuncMap{"shell": ShellWord}).ParseFS(templates, path)
+			t, err := template.New(d.Name()).Funcs(functions).ParseFS(templates, path)
 			if err != nil {
 				return err
 			}
@@ -130,6 +149,9 @@ func (p project) render() (map[string][]byte, error) {
 	}
 	return files, nil
 }
+
+// literal quotes a string for SQL.
+func literal(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }
 
 // ShellWord quotes a path for the shell, if it needs quotes.
 func ShellWord(path string) string {

@@ -1,0 +1,213 @@
+// Package survey inspects a database for sabot init and sabot cost. It changes nothing, and reads only the
+// catalog, never a row.
+package survey
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/iceberg"
+	"github.com/sabot-stream/sabot/connectors/option"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/frontend"
+	"github.com/sabot-stream/sabot/internal/mirror"
+)
+
+// Server describes a kind of database.
+type Server struct {
+	Connector string
+	Variable  string // the usual name of the environment variable with its URL
+	HasSlot   bool   // a mirror needs a publication and a replication slot, which the option create makes
+}
+
+// servers has the kinds of database by the schemes of their URLs.
+var servers = map[string]Server{
+	"postgres":   {"postgres", "PGURL", true},
+	"postgresql": {"postgres", "PGURL", true},
+	"mysql":      {"mysql", "MYSQL_URL", false},
+}
+
+// Survey proposes a mirror of a database.
+type Survey struct {
+	Server
+	Patterns []string    // for the option tables
+	Exclude  []Exclusion // for the option exclude
+	Tables   []Table     // those that the mirror would copy, by name
+	SetAside []Finding   // the tables that it would set aside
+	Setup    []string    // what the server lacks, with the remedies
+}
+
+// Table is a table that a mirror would copy.
+type Table struct {
+	Name        connectors.TableName
+	Columns     *arrow.Schema // without the excluded ones
+	Key         []string
+	Rows, Bytes int64 // the server's estimates; 0 if unknown
+}
+
+// Exclusion is a pattern for a column or table that a mirror should not read.
+type Exclusion struct{ Pattern, Reason string }
+
+// Finding says why a table would be set aside, and what to do.
+type Finding struct{ Table, Problem string }
+
+// Size returns the estimated size of the tables in bytes.
+func (s *Survey) Size() (bytes int64) {
+	for _, t := range s.Tables {
+		bytes += t.Bytes
+	}
+	return bytes
+}
+
+// Database lists the tables at a URL, for a mirror with the given name in a job.
+func Database(ctx context.Context, url, job, name string) (*Survey, error) {
+	server, db, err := open(url)
+	if err != nil {
+		return nil, err
+	}
+	var setup findings
+	req := connectors.TablesRequest{Mirror: name, Matches: func(connectors.TableName) bool { return true }, First: true}
+	req.Env = connectors.Env{Job: job, Log: slog.New(slog.DiscardHandler), Now: time.Now}
+	listed, err := db.Tables(dryrun.With(ctx, &setup), req)
+	if err != nil {
+		return nil, err
+	}
+	s, err := Listing(server, db, listed)
+	if err == nil {
+		s.Setup = setup.problems
+	}
+	return s, err
+}
+
+func open(url string) (server Server, db connectors.Database, err error) {
+	scheme, _, _ := strings.Cut(url, "://")
+	server = servers[scheme]
+	i := slices.IndexFunc(frontend.Connectors, func(c option.Connector) bool { return c.Name == server.Connector })
+	if i < 0 {
+		return server, nil, errors.New("--from needs a URL such as postgres://USER:PASSWORD@HOST/DATABASE or " +
+			"mysql://USER:PASSWORD@HOST/DATABASE")
+	}
+	options := &option.Node{Kind: option.Mapping}
+	set := func(name, value string) {
+		key := &option.Node{Kind: option.Scalar, Text: name}
+		options.Entries = append(options.Entries, option.Entry{Key: key, Value: &option.Node{Kind: option.Scalar, Text: value}})
+	}
+	set("url", url)
+	if server.HasSlot {
+		set("create", "true")
+	}
+	d := option.Decoder{Report: func(_ string, problem error) { err = errors.Join(err, problem) }}
+	db = frontend.DecodeDatabase(frontend.Connectors[i], d.Value(server.Connector, options))
+	return server, db, err
+}
+
+// findings is a dryrun.Reporter that keeps only problems.
+type findings struct {
+	mu       sync.Mutex
+	problems []string
+}
+
+func (f *findings) Problem(err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.problems = append(f.problems, err.Error())
+}
+
+func (*findings) Note(string) {}
+
+// Listing proposes a mirror for the tables that a database has listed. It does no I/O.
+func Listing(server Server, db connectors.Database, listed []connectors.ListedTable) (*Survey, error) {
+	s, byName := &Survey{Server: server}, map[string]connectors.ListedTable{}
+	var options mirror.Options
+	for _, t := range listed {
+		byName[t.Name.String()] = t
+		if all := patternOf(t.Name.Schema) + ".*"; !slices.Contains(s.Patterns, all) {
+			s.Patterns = append(s.Patterns, all)
+		}
+		for _, x := range exclusionsOf(t) {
+			s.Exclude, options.Exclude = append(s.Exclude, x), append(options.Exclude, x.Pattern)
+		}
+	}
+
+	// The mirror itself decides, so that the survey agrees with the job's first start.
+	m, err := mirror.New("survey", db, &iceberg.Sink{Table: iceberg.Table{URL: "lake/{schema}/{table}"}}, options)
+	if err != nil {
+		return nil, err
+	}
+	listed = slices.DeleteFunc(slices.Clone(listed), func(t connectors.ListedTable) bool { return !m.Matches(t.Name) })
+	for _, t := range m.Decide(mirror.Facts{Listed: listed, Taken: map[string]string{}}) {
+		if !t.Active() {
+			s.SetAside = append(s.SetAside, Finding{t.Name(), t.Problem})
+			continue
+		}
+		found := byName[t.Name()]
+		s.Tables = append(s.Tables, Table{found.Name, t.Listing.Columns, t.Key, found.Rows, found.Bytes})
+	}
+	return s, nil
+}
+
+// secretName matches the names of columns that probably hold credentials or card numbers, after toSnakeCase.
+var secretName = regexp.MustCompile(`(^|_)(password|passwd|pwd|passphrase|secret|token|salt|credentials?|otp|totp|` +
+	`(api|access|private|secret|signing|session|encryption)_?key|(recovery|backup)_codes?|ssn|cvv|cvc|card_number)` +
+	`(_(hash|digest|salt|key|enc|encrypted|ciphertext))?$`)
+
+var wordStart = regexp.MustCompile(`([a-z0-9])([A-Z])`)
+
+func toSnakeCase(name string) string {
+	return strings.ToLower(wordStart.ReplaceAllString(name, "${1}_$2"))
+}
+
+// looksSecret ignores flags and times such as has_password, which say nothing about the secret itself.
+func looksSecret(f arrow.Field) bool {
+	isFlagOrTime := f.Type.ID() == arrow.BOOL || f.Type.ID() == arrow.TIMESTAMP || types.IsEnum(f.Type)
+	return !isFlagOrTime && secretName.MatchString(toSnakeCase(f.Name))
+}
+
+func exclusionsOf(t connectors.ListedTable) (all []Exclusion) {
+	if t.Schema == nil {
+		return nil
+	}
+	table := patternOf(t.Name.Schema) + "." + patternOf(t.Name.Table)
+	key, _ := connectors.ChangeKey(t.Schema)
+	for _, f := range t.Schema.Fields() {
+		switch {
+		case !looksSecret(f): // it is mirrored
+		case slices.Contains(key, f.Name):
+			return []Exclusion{{table, "its key looks like a secret"}}
+		default:
+			all = append(all, Exclusion{table + "." + patternOf(f.Name), "looks like a secret"})
+		}
+	}
+	for _, column := range slices.Sorted(maps.Keys(t.Unreadable)) {
+		reason := "cannot be read: " + strings.Join(strings.Fields(t.Unreadable[column]), " ")
+		all = append(all, Exclusion{table + "." + patternOf(column), reason})
+	}
+	return all
+}
+
+var (
+	plainName = regexp.MustCompile(`^[a-z0-9_]+$`)
+	notInWord = regexp.MustCompile(`\W+`)
+)
+
+// patternOf returns the part of a pattern that matches a name.
+func patternOf(name string) string {
+	switch {
+	case plainName.MatchString(name):
+		return name
+	case strings.Contains(name, "${"): // a job would take it for a variable
+		return notInWord.ReplaceAllString(name, "*")
+	}
+	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
+}
