@@ -191,7 +191,9 @@ func checkAlarms(p *process, all map[string]resource, job string) {
 		if !strings.Contains(runbook, "#-"+anchor+"\n") {
 			p.t.Errorf("the runbook has no heading for %s", address)
 		}
-		if alarm["namespace"] == "Sabot" {
+		// These have no data while the job is healthy.
+		isSilent := slices.Contains([]any{"SinkDelaySeconds", "FailingRows", "TablesSetAside"}, alarm["metric_name"])
+		if alarm["namespace"] == "Sabot" && !isSilent {
 			p.wait("a 0 for "+address, func() bool {
 				value, ok := p.metrics(job)[alarm.text(p.t, "metric_name")]
 				return ok && value == 0

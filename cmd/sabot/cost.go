@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"text/tabwriter"
 	"time"
+
+	"github.com/dustin/go-humanize"
 
 	"github.com/sabot-stream/sabot/internal/cli/amount"
 	"github.com/sabot-stream/sabot/internal/cli/cost"
@@ -27,6 +30,10 @@ type costCmd struct {
 	PublicIP      bool          `name:"public-ip" help:"ECS tasks have public IP addresses."`
 	KMS           bool          `name:"kms" help:"The job has its own KMS key."`
 	Secrets       amount.Count  `help:"Number of the job's own secrets in Secrets Manager." env:"-" placeholder:"N"`
+	From          string        `group:"Mirror" help:"The job mirrors the database at this URL to Iceberg. Its catalog gives --tables and --size." env:"-" xor:"tables,size" placeholder:"URL"`
+	Tables        amount.Count  `group:"Mirror" help:"The job mirrors this many tables to Iceberg. Its events are changed rows." env:"-" xor:"tables" placeholder:"N"`
+	Size          string        `group:"Mirror" help:"Size of these tables in the database, such as 20GB." env:"-" xor:"size" placeholder:"SIZE"`
+	BusyTables    amount.Count  `group:"Mirror" help:"Number of tables that change all the time (default: a tenth, but at least three)." env:"-" placeholder:"N"`
 	JSON          bool          `name:"json" help:"Print JSON."`
 }
 
@@ -36,6 +43,8 @@ type estimate struct {
 	Dollars float64     `json:"dollars"`
 	Items   []cost.Item `json:"items"`
 	Cannot  string      `json:"cannot,omitempty"` // why the job cannot run on this platform
+	// FirstCopy is the one-time cost of a mirror's first copy on Lambda. Dollars does not include it.
+	FirstCopy float64 `json:"first_copy_dollars,omitempty"`
 }
 
 func (c costCmd) job() cost.Job {
@@ -56,18 +65,52 @@ func (c costCmd) job() cost.Job {
 	}
 }
 
+// mirror returns the mirror that the flags describe, or nil.
+func (c costCmd) mirror(ctx context.Context) (*cost.Mirror, error) {
+	m := &cost.Mirror{Tables: float64(c.Tables), Busy: float64(c.BusyTables)}
+	switch {
+	case c.From != "":
+		s, err := surveyDatabase(ctx, c.From, "cost", "cost")
+		if err != nil {
+			return nil, err
+		}
+		m.Tables, m.Bytes = float64(len(s.Tables)), float64(s.Size())
+	case c.Size != "":
+		bytes, err := humanize.ParseBytes(c.Size)
+		if err != nil || (c.Tables == 0 && bytes > 0) {
+			return nil, usageError("--size needs --tables, and a size such as 20GB")
+		}
+		m.Bytes = float64(bytes)
+	case c.Tables == 0 && c.BusyTables > 0:
+		return nil, usageError("--busy-tables needs --tables or --from")
+	case c.Tables == 0:
+		return nil, nil
+	}
+	return m, nil
+}
+
 // Run prints a job's estimated monthly cost.
-func (c costCmd) Run(w io.Writer) error {
+func (c costCmd) Run(ctx context.Context, w io.Writer) error {
 	if c.PerCPU <= 0 || c.Every < time.Minute || c.Checkpoint < 0 || min(c.Watch, c.Relist) <= 0 {
 		return errors.New("--per-cpu, --checkpoint, --list-every and --relist must be positive, " +
 			"and --invoke-every must be at least 1m")
 	}
 	job := c.job()
-	all := []estimate{{On: "lambda"}, {On: "ecs", Items: job.ECS()}, {On: "kubernetes", Items: job.Kubernetes()}}
 	var err error
+	if job.Mirror, err = c.mirror(ctx); err != nil {
+		return err
+	}
+	if job.Mirror != nil { // it reads no folder, and the URL of its database is a secret
+		job.Files, job.Notifications, job.Secrets = 0, false, max(1, job.Secrets)
+	}
+	all := []estimate{{On: "lambda"}, {On: "ecs", Items: job.ECS()}, {On: "kubernetes", Items: job.Kubernetes()}}
 	// A job that does not fit Lambda is not an error, because the other estimates still apply.
 	if all[0].Items, err = job.Lambda(); err != nil {
 		all[0].Cannot = err.Error()
+	}
+	var copyTime time.Duration
+	if job.Mirror != nil {
+		all[0].FirstCopy, copyTime = job.Mirror.FirstCopy()
 	}
 	var chosen []estimate
 	for _, e := range all {
@@ -89,10 +132,18 @@ func (c costCmd) Run(w io.Writer) error {
 		for _, i := range e.Items {
 			fmt.Fprintf(t, "  %s\t$%.2f\t\n", i.Name, i.Dollars)
 		}
+		if e.FirstCopy > 0 {
+			fmt.Fprintf(t, "  and once: the first copy\t$%.2f\tin about %s\n", e.FirstCopy, formatSeconds(copyTime.Seconds()))
+		}
 	}
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintln(w, "Excludes sources, sinks, storage, NAT, data transfer and free tiers. See docs/cost.md.")
+	excluded := "sources, sinks, storage"
+	if job.Mirror != nil {
+		printWrapped(w, "", job.Mirror.Assumptions())
+		excluded = "the database, the state of views"
+	}
+	_, err = fmt.Fprintf(w, "Excludes %s, NAT, data transfer and free tiers. See docs/cost.md.\n", excluded)
 	return err
 }

@@ -34,11 +34,11 @@ func (j Job) clusterRequests(workers float64) []Item {
 	if workers*segmentBytes+j.Rate*interval.Seconds()*rowBytes <= float64(coord.DefaultInlineLimits().Checkpoint) {
 		packs *= smallPacks
 	}
-	return []Item{
+	return append([]Item{
 		{"S3: requests for state", checkpoints*(packs+1)*writeRequest + leaseReads*month.Hours()*readRequest},
 		{"S3: shuffle objects", checkpoints * workers * shuffleObjects(sent, workers) * shuffleObjectPrice(workers)},
 		{"S3: listing the input", perMonth(j.Watch) * j.pages() * writeRequest},
-	}
+	}, j.Mirror.items(j.Mirror.commits(j.Rate, rollAge))...)
 }
 
 // shuffleObjects returns the number of objects in which a worker sends some bytes during one

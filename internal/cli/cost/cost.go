@@ -60,6 +60,8 @@ type Job struct {
 	Notifications bool          // whether S3 notifies the function
 	Relist        time.Duration // time between the function's listings, with Notifications
 
+	Mirror *Mirror // may be nil. Rate is then that of its changes.
+
 	PublicIP bool    // whether ECS tasks have public addresses
 	KMS      bool    // whether the job has its own KMS key
 	Secrets  float64 // the job's own secrets in Secrets Manager
@@ -107,6 +109,12 @@ func (j Job) Lambda() ([]Item, error) {
 	}
 	pages, work := listings*j.pages(), j.events()/j.PerCPU
 	seconds := work + invocations*invocationStart.Seconds() + pages*listingTime.Seconds()
+	commits := j.Mirror.commits(j.Rate, j.Interval)
+	seconds += j.Mirror.seconds(invocations, commits)
+	folderChecks := invocations
+	if j.Mirror != nil { // it touches only the tables that have changed
+		folderChecks = 0
+	}
 	requests := busy*(InvocationReads*readRequest+InvocationWrites*writeRequest) +
 		(invocations-busy)*IdleReads*readRequest
 	// Long invocations also write a pack and a manifest at each checkpoint before their last.
@@ -120,9 +128,9 @@ func (j Job) Lambda() ([]Item, error) {
 		{"Lambda: invocations and schedule", invocations*lambdaCall + scheduled*bridgeEvent},
 		{"S3: requests for state", requests},
 		{"S3: listing the input", pages * writeRequest},
-		{"S3: checking the output folder", invocations * (writeRequest + readRequest)},
+		{"S3: checking the output folder", folderChecks * (writeRequest + readRequest)},
 		{"EventBridge and SQS: notifications", notifications},
-	}, taskItems, cloudWatch(healthMetrics, healthMetrics+invocationAlarmMetrics, invocations)), nil
+	}, j.Mirror.items(commits), taskItems, cloudWatch(healthMetrics, healthMetrics+invocationAlarmMetrics, invocations)), nil
 }
 
 // tasks returns the cost of two waves of n tasks in each checkpoint. A source task writes a shuffle

@@ -5,6 +5,7 @@ import (
 	"math"
 	"strings"
 	"testing"
+	"time"
 
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
@@ -18,8 +19,8 @@ func job(rate float64) Job {
 // The terms were computed by hand from the prices, in the order of the line items.
 func TestTotals(t *testing.T) {
 	for _, c := range []struct{ rate, lambda, ecs, kubernetes float64 }{
-		{0, 0.35 + 0.05 + 0.02 + 0.22 + 0.24 + 2.82, 14.42 + 8.94 + 0.5 + 0.23 + 1.31 + 3.14 + 0.8, 73 + 58.3 + 0.23 + 1.31},
-		{1000, 0.66 + 0.05 + 1.15 + 0.22 + 0.24 + 2.82, 14.42 + 8.94 + 0.5 + 16.00 + 1.31 + 3.14 + 0.8, 73 + 58.3 + 18.63 + 1.31},
+		{0, 0.35 + 0.05 + 0.02 + 0.22 + 0.24 + 2.92, 14.42 + 8.94 + 0.5 + 0.23 + 1.31 + 3.24 + 0.8, 73 + 58.3 + 0.23 + 1.31},
+		{1000, 0.66 + 0.05 + 1.15 + 0.22 + 0.24 + 2.92, 14.42 + 8.94 + 0.5 + 16.00 + 1.31 + 3.24 + 0.8, 73 + 58.3 + 18.63 + 1.31},
 	} {
 		lambda, err := job(c.rate).Lambda()
 		if err != nil {
@@ -47,7 +48,7 @@ func TestTooMuchForLambda(t *testing.T) {
 func TestFanOut(t *testing.T) {
 	j := job(1_000_000)
 	items, err := j.Lambda()
-	if want := 60.53 + 0.05 + 0.02 + 0.22 + 0.24 + 627.25 + 30.09 + 2.82; err != nil || math.Abs(Total(items)-want) > 0.05 {
+	if want := 60.53 + 0.05 + 0.02 + 0.22 + 0.24 + 627.25 + 30.09 + 2.92; err != nil || math.Abs(Total(items)-want) > 0.05 {
 		t.Errorf("with tasks, the job costs %v, %v, want %.2f", items, err, want)
 	}
 	j.MaxWorkers = 1
@@ -76,5 +77,34 @@ func TestDocumentedTotals(t *testing.T) {
 		if !strings.Contains(doc, row) {
 			t.Errorf("docs/cost.md lacks the row\n%s", row)
 		}
+	}
+}
+
+// The terms were computed by hand. A month has 43,800 minutes, and a commit costs $0.000048.
+func TestMirror(t *testing.T) {
+	for _, c := range []struct{ rate, tables, commits float64 }{
+		{0, 30, 0},
+		{1.0 / 3600, 30, 730 * 0.000048}, // each change has a commit of its own
+		{100, 30, 3 * 43_800 * 0.000048},
+		{100, 1000, 100 * 43_800 * 0.000048},
+	} {
+		j := job(c.rate)
+		j.Mirror = &Mirror{Tables: c.tables, Bytes: 100 << 30}
+		lambda, _ := j.Lambda() // an error would show as $0
+		for _, items := range [][]Item{lambda, j.ECS(), j.Kubernetes()} {
+			got := map[string]float64{}
+			for _, i := range items {
+				got[i.Name] = i.Dollars
+			}
+			commits, storage := got["S3: commits of Iceberg tables"], got["S3: storage of the lake"]
+			if math.Abs(commits-c.commits) > 0.01*c.commits || math.Abs(storage-0.92) > 0.001 {
+				t.Errorf("%+v: commits cost %.3f and storage %.3f", c, commits, storage)
+			}
+		}
+	}
+	// 1,000 s of copying and 160 commits.
+	dollars, takes := (&Mirror{Tables: 50, Bytes: 20e9}).FirstCopy()
+	if math.Abs(dollars-(0.024+0.0077)) > 0.001 || takes.Round(time.Minute) != 17*time.Minute {
+		t.Errorf("the first copy costs %.4f, and takes %s", dollars, takes)
 	}
 }

@@ -19,6 +19,7 @@ const (
 	clusterHour  = 0.10   // EKS control plane
 	addressHour  = 0.005  // public IPv4 address
 	zoneMonth    = 0.50
+	storageGB    = 0.023 // S3 Standard, per month
 	metricMonth  = 0.30
 	alarmMonth   = 0.10 // per metric that an alarm reads
 	logGB        = 0.50 // ingestion; two weeks of storage add less than 3%

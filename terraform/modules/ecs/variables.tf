@@ -157,16 +157,17 @@ variable "permissions_boundary" {
 variable "alarms" {
   description = "Threshold of each alarm (0: no alarm), and ARNs to notify. lag, stalled and slow_sink are seconds; the others are counts. Each of sinks gets a slow_sink alarm of its own."
   type = object({
-    lag             = optional(number, 600)
-    stalled         = optional(number, 300)
-    slow_sink       = optional(number, 300)
-    sinks           = optional(set(string), [])
-    failed          = optional(number, 1)
-    dead_letters    = optional(number, 1)
-    failing_rows    = optional(number, 1)
-    late_rows       = optional(number, 1)
-    files_set_aside = optional(number, 1)
-    actions         = optional(list(string), [])
+    lag              = optional(number, 600)
+    stalled          = optional(number, 300)
+    slow_sink        = optional(number, 300)
+    sinks            = optional(set(string), [])
+    failed           = optional(number, 1)
+    dead_letters     = optional(number, 1)
+    failing_rows     = optional(number, 1)
+    late_rows        = optional(number, 1)
+    files_set_aside  = optional(number, 1)
+    tables_set_aside = optional(number, 1)
+    actions          = optional(list(string), [])
   })
   default = {}
 }
