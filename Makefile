@@ -11,7 +11,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 .PHONY: help install run ui routes live lakehouse test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
 	iceberg-catalog kinesis terraform providers moto duckdb tpch proto clean image release lambda lambda-local rie
 .PHONY: goflags flakes test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes sql-clients jdbc
-.PHONY: iceberg-readers iceberg-writers postgres18
+.PHONY: iceberg-readers iceberg-writers postgres18 mysql mariadb
 .PHONY: bench-dbsp bench-report bench-programs bench-page page-libraries
 .PHONY: docs reference cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
 
@@ -64,8 +64,8 @@ test: ## run the unit tier, which needs only Go
 	cd deploy && $(TEST) ./monitoring
 	@packages=$$($(SELECT) unit) && SABOT_TIER=unit $(TEST) $(OVERLAP) $(SLOWEST) $$packages
 	@echo "Left out: lint, long random histories, repeated kills, old buckets, benchmarks' own tests, cloud stores, MinIO,"
-	@echo "Kafka, Postgres and DuckDB (make test-integration); other emulators, browser, Terraform, images, time and"
-	@echo "memory bounds, races and fuzzing (make test-full)."
+	@echo "Kafka, Postgres, MySQL and DuckDB (make test-integration); other emulators, browser, Terraform, images, time"
+	@echo "and memory bounds, races and fuzzing (make test-full)."
 
 LOAD = $(CORES)
 
@@ -99,6 +99,7 @@ fuzz: ## run each fuzz target: make fuzz FUZZTIME=1m
 integration-tools: postgres $(if $(SABOT_MINIO),,minio) $(if $(SABOT_KAFKA),,kafka)
 integration-tools: $(if $(SABOT_DUCKDB)$(shell command -v duckdb),,duckdb) $(if $(SABOT_TPCH),,tpch)
 integration-tools: $(if $(SABOT_ICEBERG_READERS),,iceberg-readers) $(if $(SABOT_POSTGRES18),,postgres18)
+integration-tools: $(if $(SABOT_MYSQL),,mysql) $(if $(SABOT_MARIADB),,mariadb)
 
 full-tools: integration-tools helm $(if $(SABOT_VERSITYGW),,versitygw) $(if $(SABOT_AZURITE),,azurite)
 full-tools: $(if $(SABOT_KINESIS),,kinesis) $(if $(SABOT_MOTO),,moto) $(if $(SABOT_RIE),,rie)
@@ -126,6 +127,14 @@ postgres18: .tools/conda/postgres18/bin/initdb ## install PostgreSQL 18 for test
 
 .tools/conda/postgres18/bin/initdb:
 	micromamba create -y -q -p .tools/conda/postgres18 -c conda-forge postgresql=18
+
+mysql: .tools/conda/mysql/bin/mysqld ## install MySQL 8.4 for tests; needs micromamba
+
+.tools/conda/mysql/bin/mysqld:
+	micromamba create -y -q -p .tools/conda/mysql -c conda-forge mysql-server=8.4
+
+mariadb: ## install MariaDB for tests; needs root on Debian
+	@.ci/need mariadb-server mariadbd /usr/sbin/mariadbd
 
 helm:
 	@command -v helm >/dev/null || test -x .tools/conda/helm/bin/helm || \

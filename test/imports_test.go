@@ -138,6 +138,7 @@ func TestHeavyImports(t *testing.T) {
 			"internal/worker/compaction", "internal/worker", "internal/control", "internal/control/savepoint", "internal/sim",
 			"internal/fanout", "cmd/sabot", "connectors/kinesis"},
 		"github.com/jackc/pgx":          {"connectors/postgres", "internal/testutil/servertest", "sql/server", "bench/lookups"},
+		"github.com/go-mysql-org":       {"connectors/mysql", "internal/testutil/servertest"},
 		"github.com/jeroenrinzema":      {"sql/server"},
 		"github.com/apache/iceberg-go":  {"connectors/iceberg"},
 		"github.com/jotaen":             {"cmd/sabot"},

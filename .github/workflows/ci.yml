@@ -30,10 +30,10 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       # It cannot install these itself, because it does not run as root. Tests compare answers with
       # those of Postgres 15, and Ubuntu has a later version.
-      - name: install Postgres and Maven
+      - name: install Postgres, MariaDB and Maven
         run: |
           sudo apt-get update -qq
-          sudo apt-get install -qq -y --no-install-recommends postgresql-common maven
+          sudo apt-get install -qq -y --no-install-recommends postgresql-common mariadb-server maven
           sudo /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
           sudo apt-get install -qq -y --no-install-recommends postgresql-15 pgbouncer
       - run: .ci/run
