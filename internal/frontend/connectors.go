@@ -8,6 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/jobview"
 	"github.com/sabot-stream/sabot/connectors/kafka"
 	"github.com/sabot-stream/sabot/connectors/kinesis"
+	"github.com/sabot-stream/sabot/connectors/mysql"
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/connectors/stdout"
@@ -25,6 +26,7 @@ var Connectors = []option.Connector{
 	file.Connector(avro.Files{}),
 	kafka.Connector(),
 	postgres.Connector(),
+	mysql.Connector(),
 	iceberg.Connector(glue.Catalog{}),
 	http.Connector(),
 	kinesis.Connector(),

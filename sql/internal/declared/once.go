@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/iceberg"
 	"github.com/sabot-stream/sabot/connectors/kafka"
+	"github.com/sabot-stream/sabot/connectors/mysql"
 	"github.com/sabot-stream/sabot/connectors/nexmark"
 	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
@@ -28,6 +29,11 @@ func (s *Source) Once() error {
 		in.InsertsOnly, in.ChangesOnly = false, false
 		s.changelog = in
 		in.InsertsOnly = true // the rows of a snapshot need no operation
+		s.Input = currentRows{in}
+	case mysql.Source:
+		in.InsertsOnly, in.ChangesOnly = false, false
+		s.changelog = in
+		in.InsertsOnly = true
 		s.Input = currentRows{in}
 	case file.Source:
 		in.Watch, in.Settle, in.Order = 0, 0, ""

@@ -1,0 +1,130 @@
+package mysql
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
+	"github.com/sabot-stream/sabot/formats"
+)
+
+// role says what a job does with a table, and thus what happens if the table changes.
+type role uint8
+
+const (
+	ordinary role = iota // the job stops
+	queried              // as in connectors.MirroredTable
+	mirrored             // the job is planned again, or the table is copied again
+)
+
+// config has the options of one table, which come from a Source or a Database.
+type config struct {
+	address  server.Address
+	name     connectors.TableName
+	role     role
+	declared *arrow.Schema // may be nil
+	excluded []string
+
+	changesOnly, insertsOnly        bool
+	ignoreCascades, zeroDatesAsNull bool
+}
+
+// configured is implemented by the sources of this package.
+type configured interface{ configuration() config }
+
+// keepsTable reports whether the job tracks the whole table, so that a new copy can replace it.
+func (c *config) keepsTable() bool { return !c.changesOnly && !c.insertsOnly }
+
+// problem says why a table cannot be captured, and what to do. It returns "" if it can.
+func (c *config) problem(t *server.Table) string {
+	if t.Problem != "" {
+		return t.Problem
+	}
+	if c.insertsOnly { // which needs a key only for the copy, and ignores what foreign keys change
+		if !c.changesOnly && (len(t.Key) != 1 || !t.Column(t.Key[0]).IsInteger()) {
+			return "with inserts_only, its existing rows can be read only by a primary key of one integer: " +
+				"set changes_only to skip them"
+		}
+		return ""
+	}
+	if len(t.Key) == 0 {
+		return fmt.Sprintf("it has no primary key: add one, such as with alter table %s add column row_id bigint "+
+			"auto_increment invisible primary key", t.SQL())
+	}
+	for _, name := range t.Key {
+		if why := t.Column(name).Unreadable(); why != "" {
+			return fmt.Sprintf("its key has the column %s, and %s", name, why)
+		}
+	}
+	if !c.ignoreCascades {
+		return t.Cascade
+	}
+	return ""
+}
+
+// schema returns the result of Describe, and the reasons for which it omits columns that are not excluded.
+func (c *config) schema(t *server.Table) (_ *arrow.Schema, unreadable map[string]string, err error) {
+	declared, err := c.declaredTypes(t)
+	if err != nil {
+		return nil, nil, err
+	}
+	var fields []arrow.Field
+	for _, column := range t.Columns {
+		switch as := cmp.Or(declared[column.Name], column.DefaultType()); {
+		case slices.Contains(c.excluded, column.Name):
+			if slices.Contains(t.Key, column.Name) {
+				return nil, nil, server.Invalid("column %q is part of the key of table %s, so it cannot be excluded",
+					column.Name, t.Name)
+			}
+		case as != nil:
+			fields = append(fields, arrow.Field{Name: column.Name, Type: as, Nullable: true})
+		case unreadable == nil:
+			unreadable = map[string]string{column.Name: column.Unreadable()}
+		default:
+			unreadable[column.Name] = column.Unreadable()
+		}
+	}
+	if c.insertsOnly {
+		return arrow.NewSchema(fields, nil), unreadable, nil
+	}
+	return connectors.ChangeSchema(fields, t.Key), unreadable, nil
+}
+
+// declaredTypes returns the types that the user has chosen, by the names in the table. It omits a column of SQL
+// that cannot be read as its type, because SQL casts it.
+func (c *config) declaredTypes(t *server.Table) (map[string]arrow.DataType, error) {
+	declared := map[string]arrow.DataType{}
+	for _, f := range cmp.Or(c.declared, arrow.NewSchema(nil, nil)).Fields() {
+		at, err := formats.Match(f.Name, formats.IgnoresCase(f), len(t.Columns),
+			func(i int) string { return t.Columns[i].Name })
+		if err != nil {
+			return nil, server.Invalid("table %s: %v", t.Name, err)
+		} else if at < 0 {
+			return nil, server.Invalid("table %s has no column %q: remove it from the columns", t.Name, f.Name)
+		}
+		switch column := t.Columns[at]; {
+		case column.ReadableAs(f.Type, slices.Contains(t.Key, column.Name)):
+			declared[column.Name] = f.Type
+		case column.Unreadable() != "":
+			return nil, server.Invalid("column %q of table %s cannot be read, because %s", column.Name, t.Name,
+				column.Unreadable())
+		case !formats.IsSQL(f):
+			return nil, server.Invalid("column %q of table %s is %s, which cannot be read as %s: convert it in a select",
+				column.Name, t.Name, column.Type, types.Name(f.Type))
+		}
+	}
+	return declared, nil
+}
+
+func splitsOf(t *server.Table) []connectors.Split {
+	return []connectors.Split{{ID: connectors.SplitID(t.Name.String())}}
+}
+
+// sameColumn compares the names of columns as the server does.
+func sameColumn(a, b string) bool { return strings.EqualFold(a, b) }

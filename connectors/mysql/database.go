@@ -1,0 +1,83 @@
+package mysql
+
+import (
+	"context"
+	"strings"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
+)
+
+// Database is the source of a mirror. If its URL names a database, it has the tables of that one, and otherwise
+// those of all databases on the server. Its fields are as in Source.
+type Database struct {
+	URL, PasswordFile string
+	RDSIAM            bool
+	IgnoreCascades    bool
+	ZeroDatesAsNull   bool
+}
+
+// table returns the options of one of the tables.
+func (d Database) table(name connectors.TableName) config {
+	return config{
+		address: server.Address{URL: d.URL, PasswordFile: d.PasswordFile, RDSIAM: d.RDSIAM},
+		name:    name, role: mirrored,
+		ignoreCascades: d.IgnoreCascades, zeroDatesAsNull: d.ZeroDatesAsNull,
+	}
+}
+
+// Location implements connectors.Database.
+func (d Database) Location() string {
+	return strings.TrimSpace("mysql " + server.Address{URL: d.URL}.Database())
+}
+
+// String returns the location, which has no password.
+func (d Database) String() string { return d.Location() }
+
+// GoString keeps the password out of %#v.
+func (d Database) GoString() string { return d.Location() }
+
+// Tables implements connectors.Database. The server has no ids of columns that survive a rename.
+func (d Database) Tables(ctx context.Context, req connectors.TablesRequest) ([]connectors.ListedTable, error) {
+	c := d.table(connectors.TableName{})
+	conn, err := c.address.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	settings, err := conn.Settings()
+	if err != nil {
+		return nil, err
+	}
+	noteRetention(ctx, settings)
+	if dryrun.Active(ctx) {
+		dryrun.Problem(ctx, settings.Err())
+	} else if req.First && settings.Err() != nil {
+		return nil, settings.Err()
+	}
+	catalog, err := conn.List(settings, c.address.Database(), req.Matches)
+	if err != nil {
+		return nil, err
+	}
+	var tables []connectors.ListedTable
+	for _, t := range catalog.Sorted() {
+		listed := connectors.ListedTable{Name: t.Name, Splits: splitsOf(t), Problem: c.problem(t), Rows: t.Rows,
+			Bytes: t.Bytes}
+		if listed.Schema, listed.Unreadable, err = c.schema(t); err != nil {
+			return nil, err
+		}
+		tables = append(tables, listed)
+	}
+	return tables, nil
+}
+
+// Mirrored implements connectors.Database.
+func (d Database) Mirrored(t connectors.MirroredTable) connectors.CaptureSource {
+	c := d.table(t.Name)
+	c.excluded = t.Excluded
+	if t.Queried {
+		c.role = queried
+	}
+	return tableSource{c}
+}

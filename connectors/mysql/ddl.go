@@ -1,0 +1,139 @@
+package mysql
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
+	"github.com/sabot-stream/sabot/connectors/mysql/internal/statement"
+)
+
+// applyDDL follows the changes that a statement has made to captured tables.
+func (f *feed) applyDDL(ctx context.Context, changes []statement.Change, mode server.Mode) error {
+	var redefined []*table
+	for _, c := range changes {
+		if !c.Truncates {
+			redefined = append(redefined, f.tablesNamed(c.Table)...)
+		}
+	}
+	// If the plan is outdated, the job must have everything up to the statement, and see it again under the new plan.
+	if len(redefined) > 0 {
+		if err := f.flush(ctx); err != nil {
+			return err
+		}
+		current, err := f.conn.ParseGTIDs(f.last.GTID.String())
+		if err == nil {
+			err = f.conn.AwaitVisible(ctx, current)
+		}
+		if err == nil {
+			err = f.verify(redefined...)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for _, c := range changes {
+		for _, t := range f.tablesNamed(c.Table) {
+			if err := f.applyChange(ctx, t, c, mode); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// tablesNamed returns the tables that a statement may mean.
+func (f *feed) tablesNamed(name connectors.TableName) []*table {
+	switch {
+	case !utf8.ValidString(name.String()): // the session had another character set
+		return f.filter(func(t *table) bool { return utf8.RuneCountInString(t.name.String()) < len(t.name.String()) })
+	case name.Table == "":
+		return f.filter(func(t *table) bool { return f.settings.Fold(t.name.Schema) == f.settings.Fold(name.Schema) })
+	}
+	return f.byName[f.settings.FoldTable(name)]
+}
+
+func (f *feed) applyChange(ctx context.Context, t *table, c statement.Change, mode server.Mode) error {
+	altered := func(why string) error {
+		return f.abandon(t, connectors.Altered, why+", in transaction "+f.transaction())
+	}
+	switch {
+	case !t.follows():
+		return nil
+	case !utf8.ValidString(c.Table.String()):
+		return altered("a statement that is not in UTF-8 may have changed it")
+	case c.Effect == statement.Replaces:
+		return f.abandon(t, connectors.Replaced, "it was dropped, created or renamed in transaction "+f.transaction())
+	case c.Effect == statement.Rewrites:
+		return altered("DDL may have changed its rows or its key")
+	case t.insertsOnly: // the other effects remove or update rows
+	case c.Effect == statement.RemovesRows:
+		return altered("a partition was dropped or truncated")
+	case c.Cascades && !t.ignoreCascades:
+		return altered("it got a foreign key that cascades")
+	case c.Truncates && t.step < t.at.Step: // it has been returned
+		f.takes(t)
+	case c.Truncates:
+		return f.truncate(ctx, t, func() { f.takes(t) })
+	}
+	for _, column := range c.Columns {
+		if why := t.alterColumn(column, mode); why != "" {
+			return altered(why)
+		}
+	}
+	return nil
+}
+
+// alterColumn records a change that keeps the values which the job has read. It describes any other.
+func (t *table) alterColumn(c statement.ColumnChange, mode server.Mode) (why string) {
+	at := t.writer(c.Name)
+	if at < 0 {
+		return ""
+	}
+	column := t.writers[at].Column
+	was, known := t.definition(c.Name)
+	// Strict mode refuses to replace nulls, except in a timestamp.
+	replacesNulls := c.NotNull && !was.NotNull && (!mode.Strict || c.Type.Name == "timestamp")
+	switch {
+	case c.Action == statement.Overwrite, c.Action == statement.Add && known:
+		return fmt.Sprintf("column %s was dropped, renamed or replaced", column.Name)
+	case c.Action == statement.Add:
+		if c.Fills && !t.insertsOnly {
+			return fmt.Sprintf("column %s was added with a value for the existing rows", column.Name)
+		}
+	case !known, c.Computes, replacesNulls, !statement.ParseType(was.Type).FitsIn(c.Type):
+		return fmt.Sprintf("column %s was redefined, which may have changed its values", column.Name)
+	}
+	t.record(definition{Name: column.Name, Type: c.Type.String(), Collation: column.Collation, NotNull: c.NotNull})
+	return ""
+}
+
+// endXA forgets a prepared transaction. We have skipped its rows, because it might have been rolled back.
+func (f *feed) endXA(xid string, committed bool) error {
+	isThis := func(other string) bool { return other == xid }
+	why := "XA transactions are not supported, and transaction " + f.transaction() + " commits one"
+	if committed && !slices.Contains(f.log.Prepared, xid) { // it was prepared before the low mark
+		return f.abandonAll(why)
+	}
+	f.log.Prepared = slices.DeleteFunc(f.log.Prepared, isThis)
+	for _, t := range f.tables {
+		if committed && slices.Contains(t.at.Prepared, xid) {
+			if err := f.abandon(t, connectors.Incomplete, why); err != nil {
+				return err
+			}
+		}
+		t.at.Prepared = slices.DeleteFunc(t.at.Prepared, isThis)
+	}
+	return nil
+}
+
+// prepareXA records which tables the current transaction will change if it commits.
+func (f *feed) prepareXA() {
+	f.log.Prepared = append(f.log.Prepared, f.xid)
+	for _, t := range f.touched {
+		t.at.Prepared = append(t.at.Prepared, f.xid)
+	}
+}

@@ -1,0 +1,182 @@
+package mysql
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/go-mysql-org/go-mysql/replication"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
+	"github.com/sabot-stream/sabot/connectors/mysql/internal/statement"
+)
+
+// While events keep arriving, rows wait this long for further ones, and a position without rows longer.
+const (
+	maxRowDelay      = 50 * time.Millisecond
+	maxPositionDelay = time.Second
+)
+
+// passiveEvents change no rows.
+var passiveEvents = []replication.EventType{
+	replication.FORMAT_DESCRIPTION_EVENT, replication.ROTATE_EVENT, replication.STOP_EVENT,
+	replication.PREVIOUS_GTIDS_EVENT, replication.HEARTBEAT_EVENT, replication.HEARTBEAT_LOG_EVENT_V2,
+	replication.IGNORABLE_EVENT, replication.ROWS_QUERY_EVENT,
+	replication.TRANSACTION_CONTEXT_EVENT, replication.VIEW_CHANGE_EVENT,
+	// These accompany a statement, which counts instead.
+	replication.INTVAR_EVENT, replication.RAND_EVENT, replication.USER_VAR_EVENT,
+	replication.MARIADB_ANNOTATE_ROWS_EVENT, replication.MARIADB_BINLOG_CHECKPOINT_EVENT,
+	replication.MARIADB_GTID_LIST_EVENT, replication.MARIADB_START_ENCRYPTION_EVENT,
+}
+
+// follow reads the log until a condition holds between two transactions.
+func (f *feed) follow(ctx context.Context, done func() bool) error {
+	for f.inside || !done() {
+		e, err := f.binlog.Next()
+		if err == nil {
+			err = f.apply(ctx, e)
+		}
+		if err == nil && !f.inside && f.isDue() {
+			err = f.flush(ctx)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isDue reports whether to deliver between two transactions.
+func (f *feed) isDue() bool {
+	waited := wall.Now().Sub(f.flushed)
+	if f.rows == 0 {
+		return f.moved && waited >= maxPositionDelay
+	}
+	// A chunk that is half full ends here rather than inside the next transaction.
+	return f.room() <= f.rows || waited >= maxRowDelay || f.binlog.Idle()
+}
+
+func (f *feed) apply(ctx context.Context, e *replication.BinlogEvent) error {
+	switch event := e.Event.(type) {
+	case *replication.TableMapEvent:
+		f.mapTable(event, e.RawData)
+		return nil
+	case *replication.RowsEvent:
+		return f.applyRows(ctx, event)
+	case *replication.XIDEvent:
+		return f.commit(ctx)
+	case *replication.QueryEvent:
+		return f.applyStatement(ctx, event)
+	}
+	kind := e.Header.EventType
+	if kind == replication.ANONYMOUS_GTID_EVENT {
+		return connectors.Changed(connectors.Incomplete, "the binlog", "it has a transaction without a GTID")
+	}
+	if next, ok := server.Begins(e); ok {
+		return f.begin(next, e.Header)
+	}
+	switch {
+	case slices.Contains(passiveEvents, kind), e.Header.Flags&replication.LOG_EVENT_IGNORABLE_F != 0:
+		return nil
+	case kind == replication.XA_PREPARE_LOG_EVENT:
+		f.prepareXA()
+		if isOnePhase := e.RawData[replication.EventHeaderSize] != 0; isOnePhase {
+			if err := f.endXA(f.xid, true); err != nil {
+				return err
+			}
+		}
+		return f.commit(ctx)
+	case kind == replication.INCIDENT_EVENT:
+		if err := f.abandonAll("the server has logged an incident, which means that it has lost changes"); err != nil {
+			return err
+		}
+		return f.commit(ctx)
+	}
+	return f.abandonAll(fmt.Sprintf("transaction %s has an event of type %d (%s), which is not supported",
+		f.transaction(), kind, kind))
+}
+
+func (f *feed) begin(next server.Transaction, header *replication.EventHeader) error {
+	if f.inside {
+		return fmt.Errorf("transaction %s has no end in the binlog", f.transaction())
+	}
+	f.last, f.inside = next, true
+	f.lastAt = server.Offset{File: f.binlog.Offset.File, Byte: uint64(header.LogPos - header.EventSize)}
+	if header.LogPos == 0 {
+		f.log.Last, f.lastAt = "", server.Offset{}
+	}
+	if len(f.mappings) > maxMappings {
+		clear(f.mappings)
+	}
+	// A replica that applies transactions in parallel may log them in another order.
+	if f.log.Open != "" && f.log.Open != f.transaction() {
+		for _, t := range f.filter(func(t *table) bool { return t.at.Step > 0 }) {
+			t.at.Step = 0
+			if err := f.abandon(t, connectors.Incomplete, "the job has stopped inside transaction "+f.log.Open+
+				", and this server has logged another one before it"); err != nil {
+				return err
+			}
+		}
+		f.log.Open = ""
+	}
+	return nil
+}
+
+func (f *feed) commit(ctx context.Context) error {
+	if !f.inside { // an incident may have no transaction
+		return nil
+	}
+	f.gtids.Add(f.last.GTID)
+	for _, t := range f.touched {
+		t.step, t.at.Step = 0, 0
+	}
+	f.touched = f.touched[:0]
+	f.inside, f.moved = false, true
+	if f.log.Open == "" {
+		return nil
+	}
+	// The engine is waiting for the end of this transaction.
+	f.log.Open = ""
+	return f.flush(ctx)
+}
+
+func (f *feed) applyStatement(ctx context.Context, e *replication.QueryEvent) (err error) {
+	mode := server.ModeOf(e)
+	switch s := statement.Parse(string(e.Query), string(e.Schema), mode.BackslashEscapes); s.Kind {
+	case statement.Begin:
+		f.last.Standalone = false
+	case statement.XAStart:
+		f.last.Standalone, f.last.XA = false, true
+	case statement.XAEnd:
+		f.xid = s.XID
+	case statement.Commit:
+		f.last.Standalone = true
+	case statement.Rollback, statement.RollbackToSavepoint:
+		f.last.Standalone = s.Kind == statement.Rollback
+		err = f.undo()
+	case statement.XACommit, statement.XARollback:
+		err = f.endXA(s.XID, s.Kind == statement.XACommit)
+	case statement.DDL:
+		err = f.applyDDL(ctx, s.Changes, mode)
+	case statement.DML:
+		err = f.abandonAll("transaction " + f.transaction() + " has a statement instead of its rows, because a " +
+			"session has set binlog_format")
+	}
+	if err != nil || !f.last.Standalone {
+		return err
+	}
+	return f.commit(ctx)
+}
+
+// undo handles the tables whose rows in the current transaction may have been rolled back.
+func (f *feed) undo() error {
+	for _, t := range f.touched {
+		if err := f.abandon(t, connectors.Incomplete, "transaction "+f.transaction()+" has logged rows and rolled "+
+			"them back, which happens if it also changes a table of another engine"); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,225 @@
+package server
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/mysql/internal/column"
+	"github.com/sabot-stream/sabot/connectors/mysql/internal/statement"
+)
+
+// maxNames is the number of tables up to which queries of the catalog list their names.
+const maxNames = 50
+
+// Table is a table or a view as the catalog describes it.
+type Table struct {
+	Name        connectors.TableName
+	IsView      bool
+	Columns     []*column.Column
+	Key         []string        // the primary key
+	Descending  map[string]bool // the columns of Key that its index sorts in reverse
+	Rows, Bytes int64           // estimates
+
+	// Problem says why the log and a copy cannot cover the table's rows, and what to do. It may be empty.
+	Problem string
+	// Cascade is like Problem, for a foreign key whose changes of rows the log may lack.
+	Cascade string
+}
+
+// SQL returns the quoted name of the table.
+func (t *Table) SQL() string { return column.Quote(t.Name.Schema) + "." + column.Quote(t.Name.Table) }
+
+// Column returns a column by its name, or nil.
+func (t *Table) Column(name string) *column.Column {
+	if i := slices.IndexFunc(t.Columns, func(c *column.Column) bool { return c.Name == name }); i >= 0 {
+		return t.Columns[i]
+	}
+	return nil
+}
+
+func (t *Table) refuse(format string, args ...any) {
+	t.Problem = cmp.Or(t.Problem, fmt.Sprintf(format, args...))
+}
+
+// Catalog has tables by their folded names.
+type Catalog struct {
+	settings *Settings
+	tables   map[connectors.TableName]*Table
+}
+
+// FoldTable is Fold for a qualified name.
+func (s *Settings) FoldTable(name connectors.TableName) connectors.TableName {
+	return connectors.TableName{Schema: s.Fold(name.Schema), Table: s.Fold(name.Table)}
+}
+
+// Table returns nil if a table does not exist, or is hidden from the user.
+func (c Catalog) Table(name connectors.TableName) *Table { return c.tables[c.settings.FoldTable(name)] }
+
+// Sorted returns the tables in the order of their names.
+func (c Catalog) Sorted() []*Table {
+	return slices.SortedFunc(maps.Values(c.tables), func(a, b *Table) int {
+		return cmp.Or(cmp.Compare(a.Name.Schema, b.Name.Schema), cmp.Compare(a.Name.Table, b.Name.Table))
+	})
+}
+
+// Describe reads the definitions of some tables.
+func (c *Conn) Describe(s *Settings, names ...connectors.TableName) (Catalog, error) {
+	wanted := map[connectors.TableName]bool{}
+	for _, name := range names {
+		wanted[s.FoldTable(name)] = true
+	}
+	where := condition("table_schema", slices.Collect(maps.Keys(wanted)))
+	return c.readCatalog(s, where, func(name connectors.TableName) bool { return wanted[s.FoldTable(name)] })
+}
+
+// List reads the definitions of the matching base tables in a database, or in all if its name is empty.
+func (c *Conn) List(s *Settings, database string, matches func(connectors.TableName) bool) (Catalog, error) {
+	where := "table_schema not in ('mysql', 'sys', 'information_schema', 'performance_schema')"
+	if database != "" {
+		where += " and table_schema = " + literal(s.Fold(database))
+	}
+	return c.readCatalog(s, where+" and table_type in ('BASE TABLE', 'SYSTEM VERSIONED')", matches)
+}
+
+// condition selects at least the given tables from a view of information_schema.
+func condition(schemaColumn string, names []connectors.TableName) string {
+	var schemas, tables []string
+	for _, name := range names {
+		schemas, tables = append(schemas, literal(name.Schema)), append(tables, literal(name.Table))
+	}
+	in := func(column string, values []string) string {
+		slices.Sort(values)
+		if values = slices.Compact(values); len(values) == 1 { // otherwise MariaDB opens all tables
+			return column + " = " + values[0]
+		}
+		return column + " in (" + strings.Join(values, ", ") + ")"
+	}
+	if len(names) > maxNames {
+		return in(schemaColumn, schemas)
+	}
+	return in(schemaColumn, schemas) + " and " + in("table_name", tables)
+}
+
+func (c *Conn) readCatalog(s *Settings, where string, matches func(connectors.TableName) bool) (Catalog, error) {
+	catalog := Catalog{s, map[connectors.TableName]*Table{}}
+	rows, err := c.rows(`select table_schema, table_name, table_type, engine, table_rows, data_length
+		from information_schema.tables where ` + where)
+	var names []connectors.TableName
+	for _, row := range rows {
+		if name := (connectors.TableName{Schema: row[0], Table: row[1]}); matches(name) {
+			names = append(names, name)
+			catalog.tables[s.FoldTable(name)] = newTable(s, name, row[2:])
+		}
+	}
+	// Each query begins with the name of a table. They are not joined, because MariaDB would repeat one of
+	// them for each row of the other.
+	each := func(query string, add func(*Table, []string)) {
+		if err != nil || len(names) == 0 {
+			return
+		}
+		rows, err = c.rows(query)
+		for _, row := range rows {
+			if t := catalog.Table(connectors.TableName{Schema: row[0], Table: row[1]}); t != nil {
+				add(t, row[2:])
+			}
+		}
+	}
+	where = condition("table_schema", names)
+	each(`select table_schema, table_name, column_name, column_type, character_set_name, collation_name,
+		is_nullable, privileges from information_schema.columns where `+where+` order by ordinal_position`,
+		func(t *Table, row []string) { t.addColumn(s, row) })
+	each(`select table_schema, table_name, column_name, collation from information_schema.statistics
+		where index_name = 'PRIMARY' and `+where+` order by seq_in_index`, (*Table).addKeyColumn)
+
+	// MariaDB shows the actions of a foreign key only to users with a privilege other than SELECT.
+	known := map[*Table][]string{}
+	each(`select constraint_schema, table_name, constraint_name, delete_rule, update_rule
+		from information_schema.referential_constraints where `+condition("constraint_schema", names)+
+		` order by constraint_name`,
+		func(t *Table, row []string) {
+			known[t] = append(known[t], row[0])
+			t.addForeignKey(row)
+		})
+	if c.MariaDB {
+		each(`select table_schema, table_name, constraint_name from information_schema.key_column_usage
+			where referenced_table_name is not null and `+where+` order by constraint_name`,
+			func(t *Table, row []string) {
+				if !slices.Contains(known[t], row[0]) {
+					t.Cascade = cmp.Or(t.Cascade, fmt.Sprintf("the user cannot see whether its foreign key %s "+
+						"cascades: run grant references on %s.* to %s", row[0], column.Quote(t.Name.Schema), s.Account))
+				}
+			})
+	}
+	if err != nil {
+		return Catalog{}, fmt.Errorf("read the catalog: %w", err)
+	}
+	return catalog, nil
+}
+
+func newTable(s *Settings, name connectors.TableName, row []string) *Table {
+	kind, engine := row[0], row[1]
+	t := &Table{Name: name, IsView: kind == "VIEW", Descending: map[string]bool{}}
+	t.Rows, _ = strconv.ParseInt(row[2], 10, 64) // a view has nulls
+	t.Bytes, _ = strconv.ParseInt(row[3], 10, 64)
+	switch {
+	case t.IsView:
+		t.refuse("it is a view, so the binlog does not have its changes: capture its tables")
+	case kind != "BASE TABLE":
+		t.refuse("it is of the type %s, which is not supported: capture an ordinary table", kind)
+	case engine != "InnoDB":
+		t.refuse("its engine %s is not supported: run alter table %s engine = InnoDB", engine, t.SQL())
+	case !s.logs(name.Schema):
+		t.refuse("the binlog omits its database: change binlog_do_db or binlog_ignore_db, and restart the server")
+	}
+	return t
+}
+
+func (t *Table) addColumn(s *Settings, row []string) {
+	name, sqlType, privileges := row[0], row[1], row[5]
+	c := &column.Column{Table: t.Name.Table, Name: name, Type: statement.ParseType(sqlType), NotNull: row[4] == "NO"}
+	if row[2] != "binary" {
+		c.Charset, c.Collation = row[2], row[3]
+	}
+	t.Columns = append(t.Columns, c)
+	// Without the length of these values, the log's other columns cannot be read either.
+	switch {
+	case strings.HasSuffix(sqlType, "COMPRESSED*/"):
+		t.refuse("its column %s is compressed, which is not supported: compress the table instead", name)
+	case strings.HasSuffix(sqlType, "/* mariadb-5.3 */"):
+		t.refuse("its column %s has the format of MariaDB 5.3: set mysql56_temporal_format, and run alter table %s "+
+			"force", name, t.SQL())
+	case !strings.Contains(privileges, "select"):
+		t.refuse("the user may not read it: run grant select on %s to %s", t.SQL(), s.Account)
+	}
+}
+
+func (t *Table) addKeyColumn(row []string) {
+	t.Key = append(t.Key, row[0])
+	t.Descending[row[0]] = row[1] == "D"
+}
+
+func (t *Table) addForeignKey(row []string) {
+	for i, event := range []string{"DELETE", "UPDATE"} {
+		if action := row[1+i]; action != "RESTRICT" && action != "NO ACTION" {
+			t.Cascade = cmp.Or(t.Cascade, fmt.Sprintf("its foreign key %s has ON %s %s, and the binlog lacks the "+
+				"changes that this makes: remove the action, or set cascades = 'ignore' if it never takes effect",
+				row[0], event, action))
+		}
+	}
+}
+
+// Charsets returns the character set of each collation, by its id.
+func (c *Conn) Charsets() (map[uint64]string, error) {
+	rows, err := c.rows("select id, character_set_name from information_schema.collations where id is not null")
+	charsets := map[uint64]string{}
+	for _, row := range rows {
+		id, _ := strconv.ParseUint(row[0], 10, 64) // the server has sent a number
+		charsets[id] = row[1]
+	}
+	return charsets, err
+}

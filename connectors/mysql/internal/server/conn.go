@@ -1,0 +1,217 @@
+package server
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-mysql-org/go-mysql/client"
+	"github.com/go-mysql-org/go-mysql/mysql"
+
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/clock"
+)
+
+// wall is the clock for network deadlines.
+var wall = clock.Real()
+
+const (
+	connectTimeout = 10 * time.Second
+	queryTimeout   = 5 * time.Minute
+)
+
+// sessionSettings makes queries return values as the binlog has them: in the character set of their column,
+// and in UTC. The server's defaults could also limit results, or pad char(n). Under backpressure, the
+// server must wait for us.
+const sessionSettings = `set names utf8mb4, character_set_results = null, time_zone = '+00:00',
+	sql_mode = 'ALLOW_INVALID_DATES', autocommit = 1, sql_select_limit = 18446744073709551615, sql_big_selects = 1,
+	max_sort_length = 16384, lock_wait_timeout = 10, net_write_timeout = 86400, wait_timeout = 86400`
+
+// Conn is a connection. It is closed when the context of Connect ends.
+type Conn struct {
+	MariaDB bool
+	client  *client.Conn
+	socket  net.Conn
+	unwatch func() bool
+}
+
+// Connect opens a connection without a default database.
+func (a Address) Connect(ctx context.Context) (*Conn, error) {
+	c := &Conn{}
+	if err := c.connect(ctx, a); err != nil {
+		c.Close()
+		return nil, fmt.Errorf("connect to %s: %w", a, classify(err))
+	}
+	return c, nil
+}
+
+func (c *Conn) connect(ctx context.Context, a Address) error {
+	u, err := a.parse()
+	if err != nil {
+		return err
+	}
+	mode := a.sslMode(u)
+	config, err := tlsConfig(u, mode)
+	if err != nil {
+		return err
+	}
+	password, err := a.password(ctx, u)
+	if err != nil {
+		return err
+	}
+	network, address := endpoint(u)
+	if c.socket, err = (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, network, address); err != nil {
+		return err
+	}
+	c.unwatch = context.AfterFunc(ctx, func() { c.socket.Close() })
+	c.allow(connectTimeout)
+
+	// The library cannot fall back to plain text, and the server blocks hosts that abort many handshakes.
+	socket := &peekedConn{c.socket, bufio.NewReader(c.socket)}
+	if mode == sslPreferred && !socket.offersTLS() {
+		config = nil
+	}
+	dial := func(context.Context, string, string) (net.Conn, error) { return socket, nil }
+	c.client, err = client.ConnectWithDialer(ctx, network, address, u.User.Username(), password, "", dial,
+		func(c *client.Conn) error {
+			c.SetTLSConfig(config)
+			c.SetAttributes(map[string]string{"program_name": "sabot"})
+			return c.SetCollation("utf8mb4_general_ci") // MariaDB lacks the library's default
+		})
+	if err != nil {
+		return err
+	}
+	c.MariaDB = strings.Contains(c.client.GetServerVersion(), "MariaDB")
+	return c.exec(sessionSettings, "set session transaction isolation level repeatable read")
+}
+
+// peekedConn lets us look at the server's greeting before the library reads it.
+type peekedConn struct {
+	net.Conn
+	buffered *bufio.Reader
+}
+
+func (c *peekedConn) Read(b []byte) (int, error) { return c.buffered.Read(b) }
+
+// offersTLS reads the capabilities in the greeting. If that fails, so does the handshake.
+func (c *peekedConn) offersTLS() bool {
+	header, err := c.buffered.Peek(4)
+	if err != nil {
+		return false
+	}
+	greeting, _ := c.buffered.Peek(4 + int(binary.LittleEndian.Uint16(header)))
+	// The version is followed by the connection's id, 8 bytes of salt and a filler.
+	_, rest, _ := bytes.Cut(greeting[4:], []byte{0})
+	return len(rest) >= 15 && uint32(binary.LittleEndian.Uint16(rest[13:]))&mysql.CLIENT_SSL != 0
+}
+
+// allow sets the time that the next reads and writes may take.
+func (c *Conn) allow(d time.Duration) {
+	_ = c.socket.SetDeadline(wall.Now().Add(d)) // if the socket is closed, they fail anyway
+}
+
+// Close ends the connection.
+func (c *Conn) Close() {
+	if c.socket == nil {
+		return
+	}
+	c.unwatch()
+	if c.client != nil {
+		c.allow(time.Second)
+		_ = c.client.Quit() // it only keeps a warning out of the server's log
+	}
+	c.socket.Close()
+}
+
+func (c *Conn) exec(statements ...string) error {
+	for _, s := range statements {
+		if _, err := c.rows(s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rows returns the result of a query as text. A null is the empty string.
+func (c *Conn) rows(query string) (rows [][]string, err error) {
+	err = c.Select(query, nil, func(values []mysql.FieldValue) error {
+		row := make([]string, len(values))
+		for i, v := range values {
+			if v.Type == mysql.FieldValueTypeString {
+				row[i] = string(v.AsString())
+			} else if v.Type != mysql.FieldValueTypeNull {
+				row[i] = v.String()
+			}
+		}
+		rows = append(rows, row)
+		return nil
+	})
+	return rows, err
+}
+
+// value returns the first value of a result.
+func (c *Conn) value(query string) (string, error) {
+	rows, err := c.rows(query)
+	if err != nil || len(rows) == 0 {
+		return "", err
+	}
+	return rows[0][0], nil
+}
+
+// Select passes the fields and then each row of a result to callbacks, of which the first may be nil. If one
+// of them fails, the connection can only be closed.
+func (c *Conn) Select(query string, fields func([]*mysql.Field) error, row func([]mysql.FieldValue) error) error {
+	c.Prolong()
+	return classify(c.client.ExecuteSelectStreaming(query, &mysql.Result{}, row, func(r *mysql.Result) error {
+		if fields == nil {
+			return nil
+		}
+		return fields(r.Fields)
+	}))
+}
+
+// Prolong restarts the timeout of Select, for a callback that has waited.
+func (c *Conn) Prolong() { c.allow(queryTimeout) }
+
+// literal returns a string in SQL.
+func literal(s string) string { return "'" + mysql.Escape(s) + "'" }
+
+// errConnectionKilled is MariaDB's ER_CONNECTION_KILLED.
+const errConnectionKilled = 1927
+
+var (
+	transientCodes = []uint16{
+		mysql.ER_CON_COUNT_ERROR, mysql.ER_TOO_MANY_USER_CONNECTIONS, mysql.ER_SERVER_SHUTDOWN,
+		mysql.ER_LOCK_WAIT_TIMEOUT, mysql.ER_LOCK_DEADLOCK, mysql.ER_QUERY_INTERRUPTED, mysql.ER_TABLE_DEF_CHANGED,
+		errConnectionKilled,
+	}
+	refusalCodes = []uint16{
+		mysql.ER_ACCESS_DENIED_ERROR, mysql.ER_SPECIFIC_ACCESS_DENIED_ERROR, mysql.ER_HOST_NOT_PRIVILEGED,
+	}
+)
+
+// code returns the server's number for an error, or 0.
+func code(err error) uint16 {
+	if e, ok := errors.AsType[*mysql.MyError](err); ok {
+		return e.Code
+	}
+	return 0
+}
+
+// classify adds the kind to an error of the library.
+func classify(err error) error {
+	switch {
+	case errors.Is(err, mysql.ErrBadConn), slices.Contains(transientCodes, code(err)):
+		return base.WithKind(base.Retry, err)
+	case slices.Contains(refusalCodes, code(err)):
+		return base.WithKind(base.Invalid, err)
+	}
+	return err
+}

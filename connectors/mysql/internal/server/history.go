@@ -1,0 +1,168 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-mysql-org/go-mysql/mysql"
+
+	"github.com/sabot-stream/sabot/internal/base"
+)
+
+// visibilityTimeout bounds the wait for transactions that are in the binlog, but not yet committed. With
+// semisynchronous replication, they wait for a replica.
+const visibilityTimeout = 5 * time.Second
+
+var errInvisible = base.WithKind(base.Retry, errors.New("a transaction in the binlog has not finished its commit"))
+
+// Executed returns the transactions that the server has logged. They may not be visible yet.
+func (c *Conn) Executed() (GTIDs, error) {
+	if c.MariaDB {
+		return c.gtids("select @@global.gtid_binlog_pos")
+	}
+	return c.gtids("select @@global.gtid_executed")
+}
+
+// Purged returns the transactions that the binlog no longer has.
+func (c *Conn) Purged() (GTIDs, error) {
+	if !c.MariaDB {
+		return c.gtids("select @@global.gtid_purged")
+	}
+	oldest, err := c.value("show binary logs")
+	if err != nil {
+		return GTIDs{}, err
+	}
+	return c.gtids("select binlog_gtid_pos(" + literal(oldest) + ", 4)")
+}
+
+func (c *Conn) gtids(query string) (GTIDs, error) {
+	text, err := c.value(query)
+	if err != nil {
+		return GTIDs{}, err
+	}
+	return c.ParseGTIDs(text)
+}
+
+// status returns the file, the offset and the two filters of the binlog.
+func (c *Conn) status() ([]string, error) {
+	query := "show master status"
+	if order, err := c.client.CompareServerVersion("8.2.0"); !c.MariaDB && err == nil && order >= 0 {
+		query = "show binary log status"
+	}
+	rows, err := c.rows(query)
+	if err != nil {
+		return nil, err
+	} else if len(rows) == 0 {
+		return nil, Invalid("the server has no binlog")
+	}
+	return rows[0], nil
+}
+
+// End returns the end of the binlog. Every transaction that a query has seen precedes it, whereas the newest
+// of them may still be missing from Executed.
+func (c *Conn) End() (Offset, error) {
+	status, err := c.status()
+	if err != nil {
+		return Offset{}, err
+	}
+	return parseOffset(status[0], status[1]), nil
+}
+
+// AwaitVisible waits until queries see the effects of transactions that the server has logged.
+func (c *Conn) AwaitVisible(ctx context.Context, logged GTIDs) error {
+	if !c.MariaDB {
+		done, err := c.awaitExecuted(logged)
+		if err == nil && !done {
+			return errInvisible
+		}
+		return err
+	}
+	// MariaDB cannot wait for its own transactions, but it knows the offset of a snapshot.
+	end, err := c.End()
+	for deadline := wall.Now().Add(visibilityTimeout); err == nil; err = wall.Sleep(ctx, time.Millisecond) {
+		visible, err := c.snapshotOffset()
+		if err != nil || !visible.Before(end) {
+			return err
+		} else if wall.Now().After(deadline) {
+			return errInvisible
+		}
+	}
+	return err
+}
+
+func (c *Conn) awaitExecuted(set GTIDs) (bool, error) {
+	timedOut, err := c.value(fmt.Sprintf("select wait_for_executed_gtid_set(%s, %d)", literal(set.String()),
+		visibilityTimeout/time.Second))
+	return timedOut == "0", err
+}
+
+func (c *Conn) snapshotOffset() (Offset, error) {
+	if err := c.exec("start transaction with consistent snapshot"); err != nil {
+		return Offset{}, err
+	}
+	status, err := c.variables("show status like 'binlog_snapshot_%'")
+	if err != nil {
+		return Offset{}, err
+	}
+	return parseOffset(status["binlog_snapshot_file"], status["binlog_snapshot_position"]), c.exec("commit")
+}
+
+// variables returns the result of a SHOW statement by the lowercase name in its first column.
+func (c *Conn) variables(query string) (map[string]string, error) {
+	rows, err := c.rows(query)
+	values := map[string]string{}
+	for _, row := range rows {
+		values[strings.ToLower(row[0])] = row[1]
+	}
+	return values, err
+}
+
+// Has reports whether the server has executed all transactions of a set.
+func (c *Conn) Has(set GTIDs) (bool, error) {
+	domains, ok := set.set.(*mysql.MariadbGTIDSet)
+	if !ok {
+		return c.awaitExecuted(set)
+	}
+	// After a failover, another server's transactions may have the same numbers. The state has the last
+	// transaction of each server in each domain.
+	state, err := c.value("select @@global.gtid_binlog_state")
+	for _, last := range domains.Sets {
+		covers := func(text string) bool {
+			g, err := mysql.ParseMariadbGTID(text)
+			return err == nil && g.ServerID == last.ServerID && g.Contain(last)
+		}
+		if !slices.ContainsFunc(strings.Split(state, ","), covers) {
+			return false, err
+		}
+	}
+	return true, err
+}
+
+// Contradicts reports whether the binlog shows that a transaction did not begin at an offset, as it did when it
+// was read from this server. A server that is restored from a backup assigns the same GTIDs again.
+func (c *Conn) Contradicts(gtid string, at Offset) (bool, error) {
+	files, err := c.rows("show binary logs")
+	if err != nil || len(files) == 0 {
+		return false, err
+	}
+	i := slices.IndexFunc(files, func(file []string) bool { return file[0] == at.File })
+	if i < 0 { // it has been purged, unless the numbers have started over
+		return !at.Before(Offset{File: files[0][0]}), nil
+	}
+	if !at.Before(parseOffset(files[i][0], files[i][1])) {
+		return true, nil
+	}
+	events, err := c.rows(fmt.Sprintf("show binlog events in %s from %d limit 1", literal(at.File), at.Byte))
+	if code(err) == mysql.ER_ERROR_WHEN_EXECUTING_COMMAND { // no event begins there
+		return true, nil
+	} else if err != nil {
+		return false, err
+	}
+	const info = 5 // such as "BEGIN GTID 0-1-7"
+	isSeparator := func(r rune) bool { return r == ' ' || r == '\'' }
+	return len(events) == 0 || !slices.Contains(strings.FieldsFunc(events[0][info], isSeparator), gtid), nil
+}

@@ -1,0 +1,171 @@
+package statement
+
+import "slices"
+
+// ColumnAction is what ALTER TABLE does to a column.
+type ColumnAction uint8
+
+// The actions. A column that is renamed counts as two that are overwritten.
+const (
+	Add       ColumnAction = iota
+	Modify                 // gives it a new definition
+	Overwrite              // drops or renames it, or renames another column to its name
+)
+
+// ColumnChange is a clause of ALTER TABLE that concerns a column.
+type ColumnChange struct {
+	Name       string
+	Action     ColumnAction
+	Definition // for Add and Modify
+}
+
+// constraintWords follow ADD or DROP in place of a column. All are reserved.
+var constraintWords = []string{"index", "key", "unique", "fulltext", "spatial", "constraint", "foreign", "check"}
+
+// harmlessOptions begin the table options that keep all values. The options may follow one another
+// without a comma.
+var harmlessOptions = []string{
+	"algorithm", "lock", "force", "comment", "auto_increment", "row_format", "key_block_size", "compression",
+	"encryption", "stats_persistent", "stats_auto_recalc", "stats_sample_pages", "charset", "collate",
+}
+
+func (p *parser) alter() {
+	p.accept("online")
+	ignore := p.accept("ignore") // MariaDB then deletes the rows that violate a new index
+	p.accept("online")
+	if !p.accept("table") {
+		return
+	}
+	p.accept("if", "exists")
+	c := Change{Table: p.name()}
+	if ignore {
+		c.Effect = Rewrites
+	}
+	p.skipLockTimeout()
+	for _, clause := range p.split() {
+		p.tokens = clause
+		effect := p.alterClause(&c)
+		c.Effect = max(c.Effect, effect)
+		if effect == RemovesRows { // the other parts are names of partitions
+			break
+		}
+	}
+	p.changes = append(p.changes, c)
+}
+
+// alterClause records the columns that a clause changes, and returns its effect on the other values.
+func (p *parser) alterClause(c *Change) Effect {
+	switch {
+	case p.accept("drop", "partition"), p.accept("truncate", "partition"):
+		return RemovesRows
+	case p.accept("add"):
+		return p.add(c)
+	case p.accept("drop"):
+		return p.dropFromTable(c)
+	case p.accept("modify"):
+		c.modify(p.column(), p.tokens)
+	case p.accept("change"):
+		if from, to := p.column(), p.next().text; from == to {
+			c.modify(from, p.tokens)
+		} else {
+			c.overwrite(from, to)
+		}
+	case p.accept("rename", "column"):
+		from := p.column()
+		p.accept("to")
+		c.overwrite(from, p.next().text)
+	case p.accept("rename", "index"), p.accept("rename", "key"), p.accept("disable", "keys"),
+		p.accept("enable", "keys"), p.accept("alter"): // the last sets a default, or the visibility
+	case p.accept("rename"):
+		p.acceptAny("to", "as")
+		p.changes = append(p.changes, Change{Table: p.name(), Effect: Replaces})
+		return Replaces
+	case p.acceptAny("exchange", "convert"):
+		if p.skipPast("table") { // rows move between a partition and that table
+			p.changes = append(p.changes, Change{Table: p.name(), Effect: Replaces})
+		}
+		return Rewrites
+	default:
+		return p.tableOptions()
+	}
+	return KeepsRows
+}
+
+func (p *parser) add(c *Change) Effect {
+	c.Cascades = c.Cascades || cascades(p.tokens)
+	switch {
+	case slices.ContainsFunc(p.tokens, func(t token) bool { return t.is("primary") }),
+		p.accept("system", "versioning"), p.accept("period", "for"):
+		return Rewrites
+	case p.acceptAny(constraintWords...), p.accept("partition"):
+		return KeepsRows
+	}
+	p.accept("column")
+	p.accept("if", "not", "exists")
+	columns := []tokens{p.tokens}
+	if list := p.group(); list != nil {
+		columns = list.split()
+	}
+	for _, column := range columns {
+		name := column.next().text
+		c.Columns = append(c.Columns, ColumnChange{Name: name, Action: Add, Definition: parseDefinition(column)})
+	}
+	return KeepsRows
+}
+
+func (p *parser) dropFromTable(c *Change) Effect {
+	switch {
+	case p.accept("primary"), p.accept("system", "versioning"), p.accept("period", "for"):
+		return Rewrites
+	case p.acceptAny(constraintWords...):
+		p.accept("if", "exists")
+		if (token{text: p.next().text}).is("primary") {
+			return Rewrites
+		}
+	default:
+		c.overwrite(p.column())
+	}
+	return KeepsRows
+}
+
+func (p *parser) tableOptions() Effect {
+	for len(p.tokens) > 0 {
+		p.accept("default")
+		isEngine := p.accept("engine")
+		if !isEngine && !p.accept("character", "set") && !p.acceptAny(harmlessOptions...) {
+			return Rewrites
+		}
+		p.accept("=")
+		if value := (token{text: p.next().text}); isEngine && !value.is("innodb") {
+			return Rewrites
+		}
+	}
+	return KeepsRows
+}
+
+// column reads the name of a column, with the optional words before it.
+func (p *parser) column() string {
+	p.accept("column")
+	p.accept("if", "exists")
+	return p.next().text
+}
+
+// cascades reports whether a clause has a referential action that changes rows.
+func cascades(clause tokens) bool {
+	for clause.skipPast("on") {
+		if clause.acceptAny("delete", "update") && clause.peek().is("cascade", "set") {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *Change) modify(name string, definition tokens) {
+	c.Columns = append(c.Columns, ColumnChange{Name: name, Action: Modify, Definition: parseDefinition(definition)})
+}
+
+func (c *Change) overwrite(names ...string) {
+	for _, name := range names {
+		c.Columns = append(c.Columns, ColumnChange{Name: name, Action: Overwrite})
+	}
+}

@@ -1,0 +1,200 @@
+// Package statement classifies the SQL text in a binlog by its effect on tables.
+//
+// It is a tokenizer with a list of harmless forms, not a parser: the server has accepted the text, and
+// table map events carry the columns. Whatever is not on the list counts as a change of unknown effect.
+package statement
+
+import (
+	"strings"
+
+	"github.com/sabot-stream/sabot/connectors"
+)
+
+// Kind is the class of a statement.
+type Kind uint8
+
+// The kinds of statements.
+const (
+	// DML may have changed the rows of any table, through triggers, views or functions.
+	DML Kind = iota
+	// DDL changes only the tables in Statement.Changes, if any.
+	DDL
+	Begin
+	Commit
+	// Rollback undoes rows that precede it in the log. The server logs them if the transaction has also
+	// changed a table that cannot roll back.
+	Rollback
+	RollbackToSavepoint
+	XAStart
+	XAEnd
+	XACommit
+	XARollback
+)
+
+// Statement is the result of Parse.
+type Statement struct {
+	Kind    Kind
+	XID     string // of an XA transaction, in a form that is the same in all of its statements
+	Changes []Change
+}
+
+// Effect says what DDL does to the rows of a table.
+type Effect uint8
+
+// The effects. Each includes those before it.
+const (
+	KeepsRows   Effect = iota // except for Change.Columns
+	RemovesRows               // such as those of a partition
+	Rewrites                  // may change rows in any way
+	Replaces                  // creates, drops or renames the table
+)
+
+// Change is the effect of DDL on one table.
+type Change struct {
+	Table     connectors.TableName // without a table, it means all those of the database
+	Effect    Effect
+	Truncates bool
+	Cascades  bool // it adds a foreign key that changes rows
+	Columns   []ColumnChange
+}
+
+// Parse classifies a statement. Database is the session's default, and backslashEscapes is false under the
+// SQL mode NO_BACKSLASH_ESCAPES.
+func Parse(text, database string, backslashEscapes bool) Statement {
+	if text == "BEGIN" { // nearly all statements
+		return Statement{Kind: Begin}
+	}
+	p := parser{tokens: tokenize(text, backslashEscapes), database: database}
+	if p.accept("set", "statement") { // MariaDB's settings for one statement
+		p.skipPast("for")
+	}
+	return p.statement()
+}
+
+// ParseName parses the name of a table that has backticks. It may lack the database.
+func ParseName(text, database string) connectors.TableName {
+	return (&parser{tokens: tokenize(text, true), database: database}).name()
+}
+
+type parser struct {
+	tokens
+	database string
+	changes  []Change
+}
+
+func (p *parser) statement() Statement {
+	switch {
+	case p.accept("begin"):
+		return Statement{Kind: Begin}
+	case p.accept("commit"):
+		return Statement{Kind: Commit}
+	case p.accept("rollback", "to"):
+		return Statement{Kind: RollbackToSavepoint}
+	case p.accept("rollback"):
+		return Statement{Kind: Rollback}
+	case p.accept("xa"):
+		return p.xa()
+	case p.accept("truncate"):
+		p.accept("table")
+		p.changes = []Change{{Table: p.name(), Truncates: true}}
+	case p.accept("alter"):
+		p.alter()
+	case p.accept("create"):
+		p.create()
+	case p.accept("drop"):
+		p.drop()
+	case p.accept("rename"):
+		if p.acceptAny("table", "tables") {
+			p.replaceAll()
+		}
+	case p.acceptAny("savepoint", "release", "grant", "revoke", "set", "flush", "analyze", "optimize", "repair",
+		"install", "uninstall"), len(p.tokens) == 0:
+		// These change no rows of an InnoDB table. MariaDB logs a mere comment in place of some events.
+	case p.acceptAny("insert", "replace", "update", "delete"):
+		if !p.writesSystemTable() {
+			return Statement{Kind: DML}
+		}
+	default:
+		return Statement{Kind: DML}
+	}
+	return Statement{Kind: DDL, Changes: p.changes}
+}
+
+// writesSystemTable reports whether DML has a single target in the schema mysql. Amazon RDS writes its
+// heartbeats there as statements.
+func (p *parser) writesSystemTable() bool {
+	for p.acceptAny("low_priority", "high_priority", "delayed", "quick", "ignore", "into", "from") {
+	}
+	isSystem := p.name().Schema == "mysql"
+	return isSystem && (len(p.tokens) == 0 || p.peek().is("(", "set", "values", "value", "select", "where"))
+}
+
+func (p *parser) xa() Statement {
+	kinds := map[string]Kind{"start": XAStart, "end": XAEnd, "commit": XACommit, "rollback": XARollback}
+	s := Statement{Kind: kinds[strings.ToLower(p.next().text)]}
+	for _, t := range p.tokens {
+		s.XID += strings.ToLower(t.text)
+	}
+	return s
+}
+
+func (p *parser) create() {
+	orReplace := p.accept("or", "replace")
+	switch {
+	case p.acceptAny("database", "schema"):
+		if orReplace {
+			p.replaceDatabase()
+		}
+	case p.accept("table", "if", "not", "exists"):
+		// MySQL logs it even if the table exists. Otherwise, the statement that removed the table has counted.
+		p.changes = []Change{{Table: p.name()}}
+	case p.accept("table"):
+		p.changes = []Change{{Table: p.name(), Effect: Replaces}}
+	}
+}
+
+func (p *parser) drop() {
+	switch {
+	case p.acceptAny("database", "schema"):
+		p.replaceDatabase()
+	case p.acceptAny("table", "tables"):
+		p.replaceAll()
+	case p.accept("index"):
+		p.accept("if", "exists")
+		if strings.EqualFold(p.next().text, "primary") && p.skipPast("on") {
+			p.changes = []Change{{Table: p.name(), Effect: Rewrites}}
+		}
+	}
+}
+
+func (p *parser) replaceDatabase() {
+	p.accept("if", "exists")
+	p.changes = []Change{{Table: connectors.TableName{Schema: p.next().text}, Effect: Replaces}}
+}
+
+// replaceAll reads the tables of DROP TABLE or RENAME TABLE.
+func (p *parser) replaceAll() {
+	p.accept("if", "exists")
+	for more := true; more; more = p.acceptAny(",", "to") {
+		p.changes = append(p.changes, Change{Table: p.name(), Effect: Replaces})
+		p.skipLockTimeout()
+	}
+}
+
+// skipLockTimeout skips the clause that MariaDB allows after the name of a table.
+func (p *parser) skipLockTimeout() {
+	if p.accept("wait") {
+		p.next()
+	}
+	p.accept("nowait")
+}
+
+// name reads the name of a table.
+func (p *parser) name() connectors.TableName {
+	p.accept(".") // ODBC's spelling of the default database
+	first := p.next().text
+	if p.accept(".") {
+		return connectors.TableName{Schema: first, Table: p.next().text}
+	}
+	return connectors.TableName{Schema: p.database, Table: first}
+}

@@ -1,0 +1,141 @@
+package mysql
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
+)
+
+// locate finds the feed's place in the log. Logs has the place of each table, or nil.
+func (f *feed) locate(logs []*logPosition) error {
+	if err := f.chooseLog(logs); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(f.tables, (*table).follows) {
+		if err := f.checkHistory(); err != nil {
+			return err
+		}
+	}
+	// A copy may have seen transactions that another server lacks, and that are not yet part of the position.
+	if f.log.Server != f.settings.ID {
+		for _, t := range f.tables {
+			if t.keepsTable() && (t.at.Phase == copying || t.at.Phase == copied) {
+				f.copyAgain(t, "another server has taken over during its copy")
+			}
+		}
+		f.log.Server, f.log.Last, f.log.LastAt = f.settings.ID, "", server.Offset{}
+	}
+	if !slices.ContainsFunc(f.tables, (*table).follows) {
+		return f.skipToEnd()
+	}
+	// We have not seen which tables the transactions change that were prepared before a table joined.
+	for i, t := range f.tables {
+		if logs[i] == nil {
+			t.at.Prepared = slices.Clone(f.log.Prepared)
+		}
+	}
+	return nil
+}
+
+// chooseLog takes the latest position among the tables that follow the log. They differ if a table has been out
+// of the job for a while, or has been read from another server.
+func (f *feed) chooseLog(logs []*logPosition) error {
+	var chosen *logPosition
+	for i, t := range f.tables {
+		if !t.follows() || (chosen != nil && logs[i].GTIDs == chosen.GTIDs) {
+			continue
+		}
+		gtids, err := f.conn.ParseGTIDs(logs[i].GTIDs)
+		if err != nil { // MySQL has become MariaDB, or the reverse
+			return f.loseHistory(err.Error())
+		}
+		if chosen == nil || gtids.Contains(f.gtids) {
+			chosen, f.gtids = logs[i], gtids
+		}
+	}
+	if chosen == nil {
+		return nil
+	}
+	f.log = *chosen
+	for i, t := range f.tables {
+		if t.follows() && (logs[i].GTIDs != chosen.GTIDs || logs[i].Open != chosen.Open) {
+			t.at.Step = 0
+			if err := f.abandon(t, connectors.Incomplete, "the job has read on without this table"); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// checkHistory checks that the server has executed what the job has read, and still has the rest in its log.
+func (f *feed) checkHistory() error {
+	open, err := f.conn.ParseGTIDs(f.log.Open)
+	if err != nil {
+		return err
+	}
+	read := f.gtids.Union(open)
+	if has, err := f.conn.Has(read); err != nil {
+		return err
+	} else if !has {
+		executed, err := f.conn.Executed()
+		if err != nil {
+			return err
+		}
+		return f.loseHistory(fmt.Sprintf("the job has read the transactions %s, but the server has %s", read, executed))
+	}
+	if f.log.Server == f.settings.ID && f.log.Last != "" {
+		if differs, err := f.conn.Contradicts(f.log.Last, f.log.LastAt); err != nil {
+			return err
+		} else if differs {
+			return f.loseHistory(fmt.Sprintf("transaction %s is no longer in its place in %s", f.log.Last, f.log.LastAt.File))
+		}
+	}
+	purged, err := f.conn.Purged()
+	if err != nil || f.gtids.Contains(purged) {
+		return err
+	}
+	detail := fmt.Sprintf("the server has purged the transactions %s, but the job has read only %s; raise "+
+		"binlog_expire_logs_seconds to allow for longer pauses", purged, f.gtids)
+	if err := f.lose(connectors.Incomplete, "the binlog", detail); err != nil {
+		return err
+	}
+	f.gtids = f.gtids.Union(purged)
+	return nil
+}
+
+// loseHistory handles a server that lacks transactions which the job has read.
+func (f *feed) loseHistory(detail string) error {
+	if err := f.lose(connectors.Diverged, "the server", detail); err != nil {
+		return err
+	}
+	return f.skipToEnd()
+}
+
+// lose returns an error unless all tables can do without the log after their position.
+func (f *feed) lose(kind connectors.ChangeKind, subject, detail string) error {
+	for _, t := range f.filter((*table).follows) {
+		switch {
+		case t.acceptsLosses():
+			t.at.Step = 0
+		case t.keepsTable() && (t.SkipLost || t.at.Phase != complete):
+			f.copyAgain(t, detail)
+		default:
+			return connectors.Changed(kind, subject, detail)
+		}
+	}
+	f.log.Open, f.moved = "", true
+	return nil
+}
+
+// skipToEnd takes the low mark.
+func (f *feed) skipToEnd() (err error) {
+	f.log, f.moved = logPosition{Server: f.settings.ID}, true
+	for _, t := range f.tables {
+		t.at.Prepared = nil
+	}
+	f.gtids, err = f.conn.Executed()
+	return err
+}

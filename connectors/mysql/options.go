@@ -1,0 +1,56 @@
+package mysql
+
+import (
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/option"
+)
+
+// Connector declares the options of the mysql connector for job files.
+func Connector() option.Connector {
+	return option.Connector{Name: "mysql", Source: decodeSource, Database: decodeDatabase}
+}
+
+func decodeSource(v option.Value) connectors.Source {
+	var s Source
+	v.Decode(option.Fields{
+		// The server, as in `mysql://user:password@host:3306/database?ssl-mode=verify_identity`.
+		"url": &s.URL,
+		// A file whose content overrides the password in `url`.
+		"password_file": &s.PasswordFile,
+		// Replaces the password with an Amazon RDS IAM token.
+		"rds_iam":      &s.RDSIAM,
+		"table":        &s.Table,
+		"columns":      &s.Columns,
+		"changes_only": &s.ChangesOnly,
+		"inserts_only": &s.InsertsOnly,
+		// What to do about foreign keys with actions such as ON DELETE CASCADE, whose changes the binlog
+		// lacks. By default, their tables are refused.
+		"cascades": func(v option.Value) { s.IgnoreCascades = v.OneOf("refuse", "ignore") == "ignore" },
+		// How to read dates such as 0000-00-00. By default, they are invalid values.
+		"zero_dates": func(v option.Value) { s.ZeroDatesAsNull = v.OneOf("invalid", "null") == "null" },
+	})
+	if !v.Has("url") || !v.Has("table") {
+		v.Errorf(`mysql needs a url and a table: {url: "${MYSQL_URL}", table: orders}`)
+	}
+	return s
+}
+
+func decodeDatabase(v option.Value) connectors.Database {
+	var d Database
+	v.Decode(option.Fields{
+		// The server. If it names a database, only the tables of that one are mirrored.
+		"url": &d.URL,
+		// A file whose content overrides the password in `url`.
+		"password_file": &d.PasswordFile,
+		// Replaces the password with an Amazon RDS IAM token.
+		"rds_iam": &d.RDSIAM,
+		// As for the source.
+		"cascades": func(v option.Value) { d.IgnoreCascades = v.OneOf("refuse", "ignore") == "ignore" },
+		// As for the source.
+		"zero_dates": func(v option.Value) { d.ZeroDatesAsNull = v.OneOf("invalid", "null") == "null" },
+	})
+	if !v.Has("url") {
+		v.Errorf(`mysql needs a url: {url: "${MYSQL_URL}"}`)
+	}
+	return d
+}

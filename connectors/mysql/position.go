@@ -1,0 +1,100 @@
+package mysql
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/mysql/internal/column"
+	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
+	"github.com/sabot-stream/sabot/internal/base"
+)
+
+// position is the decoded connectors.Position of one table.
+type position struct {
+	Log     *logPosition `json:"log"` // the same for all tables of a reader; nil before the first delivery
+	Columns []definition `json:"columns"`
+	Table   progress     `json:"table"`
+}
+
+// logPosition says how far the binlog has been read. It remains valid after a failover.
+type logPosition struct {
+	GTIDs string `json:"gtids"`          // the transactions that have been read
+	Open  string `json:"open,omitempty"` // the transaction that has been read in part
+	// Prepared has the XA transactions that have been prepared, but neither committed nor rolled back.
+	Prepared []string `json:"prepared,omitempty"`
+
+	// The last transaction began at LastAt in the binlog of Server. That is evidence of its history.
+	Server string        `json:"server"`
+	Last   string        `json:"last,omitempty"`
+	LastAt server.Offset `json:"last_at,omitzero"`
+}
+
+// phase is the state of a table's copy.
+type phase string
+
+const (
+	waiting  phase = "waiting" // the table ignores the log, and its copy begins at the log's end
+	copying  phase = "copying"
+	copied   phase = "copied" // the rows are consistent once the log has been read to its end
+	complete phase = ""
+)
+
+// progress is the state of one table.
+type progress struct {
+	Phase phase `json:"phase,omitempty"`
+	Step  int64 `json:"step,omitempty"` // changes of the table that have been read from logPosition.Open
+	// Prepared lists those of logPosition.Prepared that may change the table.
+	Prepared []string `json:"prepared,omitempty"`
+
+	Truncate bool `json:"truncate,omitempty"` // the rows returned earlier must be removed before the copy
+	// Resync means that the copy replaces an earlier one. For a table that cannot be copied again, it means
+	// that the user accepts all losses up to the end of the log.
+	Resync bool     `json:"resync,omitempty"`
+	After  []string `json:"after,omitempty"` // the last key that was copied, in SQL
+	Rows   int64    `json:"rows,omitempty"`  // that were copied
+	Mixed  bool     `json:"mixed,omitempty"` // the log has returned rows that the copy may repeat
+}
+
+// definition is the definition under which the job has read a column.
+type definition struct {
+	Name      string `json:"name"`
+	Type      string `json:"type"`
+	Collation string `json:"collation,omitempty"`
+	NotNull   bool   `json:"not_null,omitempty"`
+}
+
+func definitionOf(c *column.Column) definition {
+	return definition{Name: c.Name, Type: c.Type.String(), Collation: c.Collation, NotNull: c.NotNull}
+}
+
+func decodePosition(at connectors.Position) (p position, err error) {
+	if at == "" {
+		return position{Table: progress{Phase: waiting}}, nil
+	}
+	if err := json.Unmarshal([]byte(at), &p); err != nil {
+		return p, base.WithKind(base.Corrupt, fmt.Errorf("decode position %q: %w", at, err))
+	}
+	return p, nil
+}
+
+func (p position) encode() connectors.Position {
+	return joinPosition(toJSON(p.Log), toJSON(p.Columns), p.Table)
+}
+
+// joinPosition encodes a position, two of whose parts are JSON already. They are large, and either common to all
+// tables or nearly constant.
+func joinPosition(log, columns string, table progress) connectors.Position {
+	return connectors.Position(`{"log":` + log + `,"columns":` + columns + `,"table":` + toJSON(table) + "}")
+}
+
+func toJSON(v any) string {
+	b, _ := json.Marshal(v) // positions have only strings, integers and booleans
+	return string(b)
+}
+
+// isCopying implements connectors.Capture.Copying.
+func isCopying(at connectors.Position) bool {
+	var p struct{ Table progress }
+	return json.Unmarshal([]byte(at), &p) != nil || p.Table.Phase != complete
+}

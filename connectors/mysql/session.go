@@ -1,0 +1,124 @@
+package mysql
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/logfeed"
+)
+
+// pollInterval is the time between two lookups of the log's end, by which a reader knows that it has caught up.
+const pollInterval = time.Second
+
+// newReader returns the reader for tables of one server. The first table provides the connection settings.
+func newReader(req connectors.LogRequest) (*logfeed.Reader, error) {
+	req.Tables = slices.Clone(req.Tables) // each session updates their positions
+	f, logs, err := newFeed(req)
+	if err != nil {
+		return nil, err
+	}
+	inTransaction := false
+	for i, t := range f.tables {
+		// Before the first rows, results would claim that the table is empty.
+		isNew := logs[i] == nil && !t.Isolated
+		inTransaction = inTransaction || isNew || t.holdsResults() || (logs[i] != nil && logs[i].Open != "")
+	}
+	return logfeed.NewReader(req, inTransaction, func(ctx context.Context, deliver logfeed.DeliverFunc) error {
+		f, logs, err := newFeed(req)
+		if err != nil {
+			return err
+		}
+		f.deliver = deliver
+		return f.run(ctx, logs)
+	}), nil
+}
+
+// run is a logfeed.Session.
+func (f *feed) run(ctx context.Context, logs []*logPosition) (err error) {
+	if err := f.connect(ctx); err != nil {
+		return err
+	}
+	defer f.conn.Close()
+	// The low mark precedes the catalog, so that the log has all DDL that the catalog lacks.
+	if err := f.locate(logs); err != nil {
+		return err
+	}
+	if err := f.verify(f.tables...); err != nil {
+		return err
+	}
+	for _, t := range f.tables {
+		if t.changesOnly && !t.follows() {
+			t.at.Phase = complete
+			t.recordCatalog()
+			f.moved = true
+		}
+	}
+	if f.charsets, err = f.conn.Charsets(); err != nil {
+		return err
+	}
+	if f.binlog, err = f.tables[0].address.OpenBinlog(ctx, f.gtids); err != nil {
+		return err
+	}
+	defer f.binlog.Close()
+	f.mappings = map[uint64]*mapping{}
+	for err == nil {
+		err = f.round(ctx)
+	}
+	return err
+}
+
+// round reads the log up to its current end, and then either copies or waits for further changes.
+func (f *feed) round(ctx context.Context) error {
+	// A table may have been abandoned because of a setting, which would spoil the next copy too.
+	if stale := f.filter(func(t *table) bool { return t.stale }); len(stale) > 0 {
+		if err := f.checkSettings(); err != nil {
+			return err
+		}
+		if err := f.verify(stale...); err != nil {
+			return err
+		}
+	}
+	end, err := f.conn.End()
+	if err != nil {
+		return err
+	}
+	f.caughtUp = false
+	if err := f.follow(ctx, func() bool { return !f.binlog.Offset.Before(end) }); err != nil {
+		return err
+	}
+	if err := f.passHighMark(ctx); err != nil {
+		return err
+	}
+	f.caughtUp = !f.isCopying()
+	if err := f.flush(ctx); err != nil {
+		return err
+	}
+	if !f.caughtUp {
+		return f.copySome(ctx)
+	}
+	next := wall.Now().Add(pollInterval)
+	return f.follow(ctx, func() bool { return !f.caughtUp || wall.Now().After(next) })
+}
+
+// passHighMark is called when the log has caught up with the catalog, and with all chunks.
+func (f *feed) passHighMark(ctx context.Context) error {
+	for _, t := range f.tables {
+		if t.staged != nil {
+			if err := f.releaseStaged(ctx, t); err != nil {
+				return err
+			}
+		}
+		f.accountForColumns(t, func(int) bool { return true })
+		if t.acceptsLosses() && t.follows() {
+			t.recordCatalog()
+			t.at.Resync, f.moved = false, true
+		}
+		if t.at.Phase == copied {
+			t.at = progress{Prepared: t.at.Prepared}
+			f.moved = true
+		}
+	}
+	return nil
+}

@@ -1,0 +1,162 @@
+package mysql
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
+	"github.com/sabot-stream/sabot/connectors/mysql/internal/statement"
+)
+
+// verify compares the current catalog with the plan, and with the definitions in the tables' positions.
+func (f *feed) verify(tables ...*table) error {
+	var names []connectors.TableName
+	for _, t := range tables {
+		names = append(names, t.name)
+	}
+	catalog, err := f.conn.Describe(f.settings, names...)
+	if err != nil {
+		return err
+	}
+	for _, t := range tables {
+		check := t.checkPlan
+		if t.role == mirrored {
+			check = t.checkListing
+		}
+		if err := check(catalog.Table(t.name)); err != nil {
+			return err
+		}
+	}
+	for _, t := range tables {
+		t.adopt(catalog.Table(t.name))
+		t.setColumns(slices.DeleteFunc(t.columns, func(d definition) bool { return t.writer(d.Name) < 0 }))
+		if why := t.redefinedColumn(); why != "" {
+			if err := f.abandon(t, connectors.Altered, why); err != nil {
+				return err
+			}
+			t.stale = false
+		}
+	}
+	return nil
+}
+
+// checkListing returns connectors.ErrReplan if Database.Tables would describe the table differently now.
+func (t *table) checkListing(c *server.Table) error {
+	replan := func(why string) error {
+		return server.Invalid("table %s %s, so %w", t.name, why, connectors.ErrReplan)
+	}
+	if c == nil || t.problem(c) != "" {
+		return replan("can no longer be mirrored")
+	}
+	now, _, err := t.schema(c)
+	if err != nil {
+		return err
+	}
+	planned := t.Described
+	if planned == nil {
+		planned = t.Schema
+	}
+	differs := func(f arrow.Field) bool {
+		was, ok := planned.FieldsByName(f.Name)
+		return !ok || !arrow.TypeEqual(was[0].Type, f.Type)
+	}
+	if now.NumFields() != planned.NumFields() || slices.ContainsFunc(now.Fields(), differs) {
+		return replan("has other columns")
+	}
+	if t.Key != nil && !slices.Equal(c.Key, t.Key) {
+		return replan("has another key")
+	}
+	return nil
+}
+
+// checkPlan returns an error if the table cannot provide the columns and the key that the job reads.
+func (t *table) checkPlan(c *server.Table) error {
+	if c == nil {
+		return t.changed(connectors.Replaced, "table "+t.name.String(),
+			"it has been dropped or renamed, or the user may no longer read it")
+	}
+	if err := t.checkColumns(c); err != nil {
+		return err
+	}
+	if why := t.problem(c); why != "" {
+		return server.Invalid("source %q: table %s cannot be captured, because %s", t.Name, t.name, why)
+	}
+	if t.Key != nil && !t.insertsOnly && !slices.Equal(c.Key, t.Key) {
+		return t.changed(connectors.Altered, "table "+t.name.String(),
+			fmt.Sprintf("its key is no longer (%s)", strings.Join(t.Key, ", ")))
+	}
+	return nil
+}
+
+func (t *table) checkColumns(c *server.Table) error {
+	for _, f := range t.Schema.Fields() {
+		subject := fmt.Sprintf("column %q of table %s", f.Name, t.name)
+		switch column := c.Column(f.Name); {
+		case column == nil:
+			return t.changed(connectors.Dropped, subject, "or renamed")
+		case !column.ReadableAs(f.Type, slices.Contains(c.Key, f.Name)):
+			return t.changed(connectors.Retyped, subject, fmt.Sprintf("it is %s now, which cannot be read as %s",
+				strings.TrimSpace(column.Type.String()+" "+column.Collation), types.Name(f.Type)))
+		}
+	}
+	return nil
+}
+
+// redefinedColumn describes a column whose values may differ from those that the job has read, or returns "".
+func (t *table) redefinedColumn() string {
+	for _, w := range t.writers {
+		switch was, ok := t.definition(w.Name); {
+		case !ok: // the log must still add it
+		case was.Collation != w.Collation:
+			return fmt.Sprintf("the collation of column %s has changed", w.Name)
+		case !statement.ParseType(was.Type).FitsIn(w.Type):
+			return fmt.Sprintf("column %s has changed from %s to %s", w.Name, was.Type, w.Type)
+		}
+	}
+	return ""
+}
+
+// abandon handles a table whose rows the log no longer explains. It schedules a new copy, or returns the error that
+// stops the job.
+func (f *feed) abandon(t *table, kind connectors.ChangeKind, why string) error {
+	switch {
+	case !t.follows(), t.acceptsLosses():
+		return nil
+	case t.role != ordinary, t.keepsTable() && t.at.Phase != complete: // no result has claimed to be whole yet
+		f.copyAgain(t, why)
+		return nil
+	case kind == connectors.Incomplete:
+		return t.changed(kind, "the log of table "+t.name.String(), why)
+	}
+	return t.changed(kind, "table "+t.name.String(), why)
+}
+
+// abandonAll is abandon for a change in the log that may concern any table.
+func (f *feed) abandonAll(why string) error {
+	for _, t := range f.tables {
+		if f.abandon(t, connectors.Incomplete, why) != nil {
+			return connectors.Changed(connectors.Incomplete, "the binlog", why)
+		}
+	}
+	return nil
+}
+
+// accountForColumns handles the columns that the job reads, but that the log has not added before it had to. An
+// edit of the job may have selected them, or DDL may have bypassed the log.
+func (f *feed) accountForColumns(t *table, isDue func(writer int) bool) {
+	for i, w := range t.writers {
+		switch _, ok := t.definition(w.Name); {
+		case ok, !t.follows(), !isDue(i): // nothing is missing yet
+		case t.role == mirrored:
+			f.copyAgain(t, fmt.Sprintf("the log does not show how column %s was added", w.Name))
+		default:
+			t.record(definitionOf(w.Column))
+			f.moved = true
+		}
+	}
+}
