@@ -118,7 +118,7 @@ type totalsFile string
 
 func (f totalsFile) Capabilities() connectors.SinkCapabilities {
 	return connectors.SinkCapabilities{Location: string(f), Key: []string{"bank"}, Ordered: true, Transactional: true,
-		Truncates: true}
+		Truncates: true, RollBytes: 1}
 }
 
 func (f totalsFile) Publish(_ context.Context, out connectors.Output) error {

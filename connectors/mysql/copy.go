@@ -29,7 +29,10 @@ func (f *feed) copySome(ctx context.Context) error {
 		return err
 	}
 	ends := wall.Now().Add(copyTurn)
-	for _, t := range f.tables {
+	for range f.tables {
+		// Each turn begins with another table, so that a large one does not keep the others waiting.
+		t := f.tables[f.nextCopy]
+		f.nextCopy = (f.nextCopy + 1) % len(f.tables)
 		if t.at.Phase == waiting && !t.stale {
 			if err := f.beginCopy(ctx, t); err != nil {
 				return err

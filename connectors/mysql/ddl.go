@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/mysql/internal/column"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/statement"
 )
@@ -90,7 +92,9 @@ func (f *feed) applyChange(ctx context.Context, t *table, c statement.Change, mo
 // alterColumn records a change that keeps the values which the job has read. It describes any other.
 func (t *table) alterColumn(c statement.ColumnChange, mode server.Mode) (why string) {
 	at := t.writer(c.Name)
-	if at < 0 {
+	if at < 0 && t.feedsGenerated(c.Name) {
+		return fmt.Sprintf("column %s was changed, and a generated column may depend on it", c.Name)
+	} else if at < 0 {
 		return ""
 	}
 	column := t.writers[at].Column
@@ -109,6 +113,15 @@ func (t *table) alterColumn(c statement.ColumnChange, mode server.Mode) (why str
 	}
 	t.record(definition{Name: column.Name, Type: c.Type.String(), Collation: column.Collation, NotNull: c.NotNull})
 	return ""
+}
+
+// feedsGenerated reports whether the job may read values that are computed from a column, perhaps indirectly.
+func (t *table) feedsGenerated(name string) bool {
+	isGenerated := func(w *column.Writer) bool { return w.Expression != "" }
+	uses := func(c *column.Column) bool {
+		return strings.Contains(strings.ToLower(c.Expression), strings.ToLower(column.Quote(name)))
+	}
+	return slices.ContainsFunc(t.writers, isGenerated) && slices.ContainsFunc(t.catalog.Columns, uses)
 }
 
 // endXA forgets a prepared transaction. We have skipped its rows, because it might have been rolled back.

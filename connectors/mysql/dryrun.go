@@ -29,14 +29,15 @@ func noteRetention(ctx context.Context, settings *server.Settings) {
 }
 
 // checkPosition returns the error with which a reader would refuse to continue from a position.
-func checkPosition(conn *server.Conn, settings *server.Settings, table connectors.CapturedTable) error {
+func checkPosition(ctx context.Context, conn *server.Conn, settings *server.Settings,
+	table connectors.CapturedTable) error {
 	table.Name, table.Schema = unnamed, arrow.NewSchema(nil, nil)
 	f, logs, err := newFeed(connectors.LogRequest{Tables: []connectors.CapturedTable{table}})
 	if err != nil {
 		return err
 	}
 	f.conn, f.settings = conn, settings
-	return table.Source.Capabilities().Advise(f.locate(logs), unnamed)
+	return table.Source.Capabilities().Advise(f.locate(ctx, logs), unnamed)
 }
 
 // sampleReader reads a table with a single query, which needs no access to the binlog.
@@ -53,7 +54,7 @@ func openSample(ctx context.Context, req connectors.LogRequest) (connectors.Read
 		return nil, err
 	}
 	t := f.tables[0]
-	if f.conn, err = t.address.Connect(context.WithoutCancel(ctx)); err != nil {
+	if f.conn, err = t.address.Connect(ctx); err != nil {
 		return nil, err
 	}
 	_, c, err := lookUp(f.conn, t.name)

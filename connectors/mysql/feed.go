@@ -36,14 +36,14 @@ type feed struct {
 	charsets map[uint64]string
 	mappings map[uint64]*mapping // by the id of a table in the log
 
-	log      logPosition        // except for its GTIDs and Last
+	log      logPosition        // except for its GTIDs and Witness
 	gtids    server.GTIDs       // the transactions that have been read
 	last     server.Transaction // that has begun
-	lastAt   server.Offset
-	inside   bool     // of the last transaction
-	xid      string   // of the last transaction, if it is an XA transaction
-	touched  []*table // by the last transaction
+	inside   bool               // of the last transaction
+	xid      string             // of the last transaction, if it is an XA transaction
+	touched  []*table           // by the last transaction
 	caughtUp bool
+	nextCopy int // the index of the table whose turn it is
 
 	rows, bytes int  // collected and not yet delivered
 	moved       bool // the positions have changed since the last delivery
@@ -149,9 +149,7 @@ func (f *feed) flush(ctx context.Context) error {
 
 func (f *feed) chunks() []connectors.Chunk {
 	f.log.GTIDs = f.gtids.String()
-	if f.lastAt.File != "" {
-		f.log.Last, f.log.LastAt = f.last.GTID.String(), f.lastAt
-	}
+	f.log.Witness = cmp.Or(f.binlog.Witness(), f.log.Witness)
 	log := toJSON(f.log)
 	chunks := make([]connectors.Chunk, len(f.tables))
 	for i, t := range f.tables {

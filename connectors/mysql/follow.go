@@ -19,16 +19,12 @@ const (
 	maxPositionDelay = time.Second
 )
 
-// passiveEvents change no rows.
+// passiveEvents are part of transactions, but change no rows.
 var passiveEvents = []replication.EventType{
-	replication.FORMAT_DESCRIPTION_EVENT, replication.ROTATE_EVENT, replication.STOP_EVENT,
-	replication.PREVIOUS_GTIDS_EVENT, replication.HEARTBEAT_EVENT, replication.HEARTBEAT_LOG_EVENT_V2,
-	replication.IGNORABLE_EVENT, replication.ROWS_QUERY_EVENT,
+	replication.IGNORABLE_EVENT, replication.ROWS_QUERY_EVENT, replication.MARIADB_ANNOTATE_ROWS_EVENT,
 	replication.TRANSACTION_CONTEXT_EVENT, replication.VIEW_CHANGE_EVENT,
 	// These accompany a statement, which counts instead.
 	replication.INTVAR_EVENT, replication.RAND_EVENT, replication.USER_VAR_EVENT,
-	replication.MARIADB_ANNOTATE_ROWS_EVENT, replication.MARIADB_BINLOG_CHECKPOINT_EVENT,
-	replication.MARIADB_GTID_LIST_EVENT, replication.MARIADB_START_ENCRYPTION_EVENT,
 }
 
 // follow reads the log until a condition holds between two transactions.
@@ -75,10 +71,11 @@ func (f *feed) apply(ctx context.Context, e *replication.BinlogEvent) error {
 		return connectors.Changed(connectors.Incomplete, "the binlog", "it has a transaction without a GTID")
 	}
 	if next, ok := server.Begins(e); ok {
-		return f.begin(next, e.Header)
+		return f.begin(next)
 	}
 	switch {
-	case slices.Contains(passiveEvents, kind), e.Header.Flags&replication.LOG_EVENT_IGNORABLE_F != 0:
+	case server.IsFraming(kind), slices.Contains(passiveEvents, kind),
+		e.Header.Flags&replication.LOG_EVENT_IGNORABLE_F != 0:
 		return nil
 	case kind == replication.XA_PREPARE_LOG_EVENT:
 		f.prepareXA()
@@ -98,15 +95,11 @@ func (f *feed) apply(ctx context.Context, e *replication.BinlogEvent) error {
 		f.transaction(), kind, kind))
 }
 
-func (f *feed) begin(next server.Transaction, header *replication.EventHeader) error {
+func (f *feed) begin(next server.Transaction) error {
 	if f.inside {
 		return fmt.Errorf("transaction %s has no end in the binlog", f.transaction())
 	}
 	f.last, f.inside = next, true
-	f.lastAt = server.Offset{File: f.binlog.Offset.File, Byte: uint64(header.LogPos - header.EventSize)}
-	if header.LogPos == 0 {
-		f.log.Last, f.lastAt = "", server.Offset{}
-	}
 	if len(f.mappings) > maxMappings {
 		clear(f.mappings)
 	}

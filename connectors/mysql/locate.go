@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -9,12 +10,12 @@ import (
 )
 
 // locate finds the feed's place in the log. Logs has the place of each table, or nil.
-func (f *feed) locate(logs []*logPosition) error {
+func (f *feed) locate(ctx context.Context, logs []*logPosition) error {
 	if err := f.chooseLog(logs); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(f.tables, (*table).follows) {
-		if err := f.checkHistory(); err != nil {
+		if err := f.checkHistory(ctx); err != nil {
 			return err
 		}
 	}
@@ -25,7 +26,7 @@ func (f *feed) locate(logs []*logPosition) error {
 				f.copyAgain(t, "another server has taken over during its copy")
 			}
 		}
-		f.log.Server, f.log.Last, f.log.LastAt = f.settings.ID, "", server.Offset{}
+		f.log.Server, f.log.Witness = f.settings.ID, server.Witness{}
 	}
 	if !slices.ContainsFunc(f.tables, (*table).follows) {
 		return f.skipToEnd()
@@ -71,7 +72,7 @@ func (f *feed) chooseLog(logs []*logPosition) error {
 }
 
 // checkHistory checks that the server has executed what the job has read, and still has the rest in its log.
-func (f *feed) checkHistory() error {
+func (f *feed) checkHistory(ctx context.Context) error {
 	open, err := f.conn.ParseGTIDs(f.log.Open)
 	if err != nil {
 		return err
@@ -86,11 +87,12 @@ func (f *feed) checkHistory() error {
 		}
 		return f.loseHistory(fmt.Sprintf("the job has read the transactions %s, but the server has %s", read, executed))
 	}
-	if f.log.Server == f.settings.ID && f.log.Last != "" {
-		if differs, err := f.conn.Contradicts(f.log.Last, f.log.LastAt); err != nil {
+	if witness := f.log.Witness; f.log.Server == f.settings.ID && witness.Events > 0 {
+		if differs, err := f.tables[0].address.Contradicts(ctx, f.conn, f.settings.ID, witness); err != nil {
 			return err
 		} else if differs {
-			return f.loseHistory(fmt.Sprintf("transaction %s is no longer in its place in %s", f.log.Last, f.log.LastAt.File))
+			return f.loseHistory(fmt.Sprintf("%s no longer has the transaction that the job has read at byte %d",
+				witness.File, witness.Byte))
 		}
 	}
 	purged, err := f.conn.Purged()

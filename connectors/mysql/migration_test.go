@@ -129,6 +129,17 @@ func TestXAPreparedBeforeTheStart(t *testing.T) {
 	})
 }
 
+// A generated column changes with its input, even if the job does not read that.
+func TestInputOfGeneratedColumn(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table t (id int primary key, a int, g int as (a + 1) stored)", "insert into t (id, a) values (1, 999)")
+		f := followMirror(t, db, "a")
+		f.expect()
+		db.Exec("set sql_mode = ''", "alter table t modify a tinyint")
+		f.expect()
+	})
+}
+
 // A running reader delivers what precedes the DDL, and asks for a plan only if the listing has changed.
 func TestReplan(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {

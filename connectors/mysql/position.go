@@ -24,10 +24,8 @@ type logPosition struct {
 	// Prepared has the XA transactions that have been prepared, but neither committed nor rolled back.
 	Prepared []string `json:"prepared,omitempty"`
 
-	// The last transaction began at LastAt in the binlog of Server. That is evidence of its history.
-	Server string        `json:"server"`
-	Last   string        `json:"last,omitempty"`
-	LastAt server.Offset `json:"last_at,omitzero"`
+	Server  string         `json:"server"`           // that was read last
+	Witness server.Witness `json:"witness,omitzero"` // of its last transaction
 }
 
 // phase is the state of a table's copy.

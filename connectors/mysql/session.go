@@ -42,7 +42,7 @@ func (f *feed) run(ctx context.Context, logs []*logPosition) (err error) {
 	}
 	defer f.conn.Close()
 	// The low mark precedes the catalog, so that the log has all DDL that the catalog lacks.
-	if err := f.locate(logs); err != nil {
+	if err := f.locate(ctx, logs); err != nil {
 		return err
 	}
 	if err := f.verify(f.tables...); err != nil {
@@ -58,7 +58,7 @@ func (f *feed) run(ctx context.Context, logs []*logPosition) (err error) {
 	if f.charsets, err = f.conn.Charsets(); err != nil {
 		return err
 	}
-	if f.binlog, err = f.tables[0].address.OpenBinlog(ctx, f.gtids); err != nil {
+	if f.binlog, err = f.tables[0].address.OpenBinlog(ctx, f.settings.ID, f.gtids); err != nil {
 		return err
 	}
 	defer f.binlog.Close()

@@ -176,7 +176,7 @@ func (s tableSource) diagnose(ctx context.Context, conn *server.Conn, settings *
 	}
 	if settings.Err() == nil && req.Known != nil && len(req.Known.Splits) > 0 {
 		table := connectors.CapturedTable{Source: s, Position: req.Known.Splits[0].Position, SkipLost: req.SkipLost}
-		dryrun.Problem(ctx, checkPosition(conn, settings, table))
+		dryrun.Problem(ctx, checkPosition(ctx, conn, settings, table))
 	}
 }
 

@@ -148,11 +148,12 @@ func (m *MySQL) flags() []string {
 func (m *MySQL) Resume(flags ...string) error {
 	own := []string{"--bind-address=127.0.0.1", "--port=" + freeport.Port(m.Addr),
 		"--socket=" + filepath.Join(m.dir, "socket"), fmt.Sprint("--server-id=", m.id), "--log-bin=binlog",
-		"--relay-log=relay", "--sync-binlog=0", "--binlog-row-metadata=FULL", "--max-allowed-packet=64M"}
+		"--relay-log=relay", "--sync-binlog=0", "--binlog-row-metadata=FULL", "--max-allowed-packet=64M",
+		"--character-set-server=utf8mb4"}
 	if m.MariaDB {
-		own = append(own, "--binlog-format=ROW", "--log-slave-updates", "--character-set-server=utf8mb4")
+		own = append(own, "--binlog-format=ROW", "--log-slave-updates")
 	} else {
-		own = append(own, "--gtid-mode=ON", "--enforce-gtid-consistency")
+		own = append(own, "--gtid-mode=ON", "--enforce-gtid-consistency", "--collation-server=utf8mb4_0900_ai_ci")
 	}
 	log, err := os.OpenFile(filepath.Join(m.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {

@@ -94,6 +94,7 @@ type Column struct {
 	Type               statement.Type
 	Charset, Collation string // empty unless it has characters
 	NotNull            bool
+	Expression         string // of a generated column
 }
 
 func (c *Column) kind() kind { return entries[c.Type.Name].kind }

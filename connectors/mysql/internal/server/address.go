@@ -45,7 +45,8 @@ func Invalid(format string, args ...any) error {
 
 func (a Address) parse() (*url.URL, error) {
 	u, err := url.Parse(a.URL) // its error would show the password
-	if err != nil || (u.Scheme != "mysql" && u.Scheme != "mariadb") {
+	// A slash in a password moves its rest to the path, which messages show.
+	if err != nil || (u.Scheme != "mysql" && u.Scheme != "mariadb") || strings.Contains(u.EscapedPath(), "@") {
 		return nil, Invalid("the url must look like mysql://user:password@host:3306/database, with special " +
 			"characters in percent-encoding")
 	}
@@ -148,8 +149,10 @@ func tlsConfig(u *url.URL, mode string) (*tls.Config, error) {
 			for _, c := range s.PeerCertificates[1:] {
 				options.Intermediates.AddCert(c)
 			}
-			_, err := s.PeerCertificates[0].Verify(options)
-			return err
+			if _, err := s.PeerCertificates[0].Verify(options); err != nil {
+				return &tls.CertificateVerificationError{Err: err}
+			}
+			return nil
 		}
 		return config, nil
 	}

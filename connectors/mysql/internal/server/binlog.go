@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -38,6 +39,9 @@ type Binlog struct {
 	pending []*replication.BinlogEvent // the rest of a compressed transaction
 	bodies  []rowsBody                 // of the parsed row events that Next has yet to return
 	body    rowsBody                   // of the last one that it has returned
+
+	began Offset   // of the last transaction
+	first [][]byte // its first events, for a Witness
 }
 
 // rowsBody is the part of a row event whose decoding is deferred, because most tables are not captured.
@@ -46,13 +50,63 @@ type rowsBody struct {
 	start int
 }
 
-// OpenBinlog requests all transactions that a set lacks.
-func (a Address) OpenBinlog(ctx context.Context, after GTIDs) (*Binlog, error) {
+// OpenBinlog requests all transactions that a set lacks, from the server with the given Settings.ID.
+func (a Address) OpenBinlog(ctx context.Context, id string, after GTIDs) (*Binlog, error) {
+	return a.openBinlog(ctx, id, func(c *Conn) error {
+		if c.MariaDB {
+			if err := c.exec("set @slave_connect_state = " + literal(after.String())); err != nil {
+				return err
+			}
+			return c.dumpFrom(Offset{Byte: 4}, 0)
+		}
+		le, set := binary.LittleEndian, after.set.Encode()
+		packet := le.AppendUint32(dumpCommand(mysql.COM_BINLOG_DUMP_GTID, 0, 0), readerID()) // no flags
+		packet = le.AppendUint64(le.AppendUint32(packet, 0), 4)                              // no file, and its start
+		return c.send(append(le.AppendUint32(packet, uint32(len(set))), set...))
+	})
+}
+
+func (c *Conn) dumpFrom(at Offset, flags uint16) error {
+	le := binary.LittleEndian
+	packet := le.AppendUint32(dumpCommand(mysql.COM_BINLOG_DUMP), uint32(at.Byte))
+	packet = le.AppendUint32(le.AppendUint16(packet, flags), readerID())
+	return c.send(append(packet, at.File...))
+}
+
+// dumpCommand returns the start of a packet, with room for its header.
+func dumpCommand(start ...byte) []byte { return append(make([]byte, 4), start...) }
+
+// readerID returns a random server id. The server disconnects an earlier reader with the same one, and real servers
+// tend to have low ones.
+func readerID() uint32 { return crc32.ChecksumIEEE([]byte(wall.Random(16))) | 1<<31 }
+
+func (c *Conn) send(packet []byte) error {
+	c.client.ResetSequence()
+	return c.client.WritePacket(packet)
+}
+
+// prepareDump checks the server's id, and sets the variables that a replica would.
+func (c *Conn) prepareDump(id string) error {
+	if found, err := c.value("select @@" + c.idVariable()); err != nil {
+		return err
+	} else if found != id {
+		return errors.New("two connections have reached different servers, so the url must not lead to a load balancer")
+	}
+	// The first event precedes the one that says whether there are checksums, so it must have none.
+	return c.exec(fmt.Sprintf(`set @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE',
+		@master_heartbeat_period = %d, @source_heartbeat_period = %[1]d, @mariadb_slave_capability = 4`,
+		heartbeatPeriod.Nanoseconds()))
+}
+
+func (a Address) openBinlog(ctx context.Context, id string, dump func(*Conn) error) (*Binlog, error) {
 	c, err := a.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := c.requestBinlog(after); err != nil {
+	if err = c.prepareDump(id); err == nil {
+		err = dump(c)
+	}
+	if err != nil {
 		c.Close()
 		return nil, fmt.Errorf("request the binlog: %w", classify(err))
 	}
@@ -73,33 +127,6 @@ func (a Address) OpenBinlog(ctx context.Context, after GTIDs) (*Binlog, error) {
 		return err
 	})
 	return b, nil
-}
-
-// requestBinlog sends COM_BINLOG_DUMP_GTID, or MariaDB's equivalent.
-func (c *Conn) requestBinlog(after GTIDs) error {
-	// The first event precedes the one that says whether there are checksums, so it must have none.
-	settings := fmt.Sprintf(`set @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE',
-		@master_heartbeat_period = %d, @source_heartbeat_period = %[1]d`, heartbeatPeriod.Nanoseconds())
-	// The server disconnects an earlier reader with the same id. Real servers tend to have low ones.
-	id := crc32.ChecksumIEEE([]byte(wall.Random(16))) | 1<<31
-	le := binary.LittleEndian
-	packet := make([]byte, 4) // for its header
-	if c.MariaDB {
-		settings += ", @mariadb_slave_capability = 4, @slave_connect_state = " + literal(after.String())
-		packet = append(packet, mysql.COM_BINLOG_DUMP, 4, 0, 0, 0, 0, 0) // an offset and flags
-		packet = le.AppendUint32(packet, id)
-	} else {
-		set := after.set.Encode()
-		packet = append(packet, mysql.COM_BINLOG_DUMP_GTID, 0, 0) // flags
-		packet = le.AppendUint32(packet, id)
-		packet = le.AppendUint64(le.AppendUint32(packet, 0), 4) // an empty file name and an offset
-		packet = append(le.AppendUint32(packet, uint32(len(set))), set...)
-	}
-	if err := c.exec(settings); err != nil {
-		return err
-	}
-	c.client.ResetSequence()
-	return c.client.WritePacket(packet)
 }
 
 // timedReader fails if the server is silent for too long.
@@ -134,6 +161,7 @@ func (b *Binlog) Next() (e *replication.BinlogEvent, err error) {
 		if e, err = b.receive(); err != nil {
 			return nil, err
 		}
+		b.remember(e)
 		payload, ok := e.Event.(*replication.TransactionPayloadEvent)
 		if !ok {
 			break
@@ -161,15 +189,26 @@ func (b *Binlog) DecodeRows(e *replication.RowsEvent) bool {
 	return e.DecodeData(b.body.start, b.body.data) == nil
 }
 
-func (b *Binlog) receive() (e *replication.BinlogEvent, err error) {
+// readEvent returns the bytes of the next event.
+func (b *Binlog) readEvent() ([]byte, error) {
 	packet, err := b.readPacket()
 	switch {
 	case err != nil:
 		return nil, base.WithKind(base.Retry, fmt.Errorf("read the binlog: %w", err))
 	case len(packet) > 0 && packet[0] == mysql.ERR_HEADER:
 		return nil, fmt.Errorf("read the binlog: %w", classify(b.conn.client.HandleErrorPacket(packet)))
-	case len(packet) == 0 || packet[0] != mysql.OK_HEADER: // as when it shuts down
-		return nil, base.WithKind(base.Retry, fmt.Errorf("read the binlog: %w", io.EOF))
+	case len(packet) <= replication.EventHeaderSize || packet[0] != mysql.OK_HEADER: // as when it shuts down
+		return nil, base.WithKind(base.Retry, errEnded)
+	}
+	return packet[1:], nil
+}
+
+var errEnded = errors.New("the server has stopped sending its binlog")
+
+func (b *Binlog) receive() (e *replication.BinlogEvent, err error) {
+	raw, err := b.readEvent()
+	if err != nil {
+		return nil, err
 	}
 	// The library may panic at a malformed event, and its errors quote the values of all columns.
 	defer func() {
@@ -177,7 +216,7 @@ func (b *Binlog) receive() (e *replication.BinlogEvent, err error) {
 			e, err = nil, fmt.Errorf("the event after byte %d of %s cannot be decoded", b.Offset.Byte, b.Offset.File)
 		}
 	}()
-	return b.parser.Parse(packet[1:])
+	return b.parser.Parse(raw)
 }
 
 // readPacket reads a message, which continues for as long as its packets have the maximum length.

@@ -131,7 +131,8 @@ func (c *Conn) readCatalog(s *Settings, where string, matches func(connectors.Ta
 	}
 	where = condition("table_schema", names)
 	each(`select table_schema, table_name, column_name, column_type, character_set_name, collation_name,
-		is_nullable, privileges from information_schema.columns where `+where+` order by ordinal_position`,
+		is_nullable, privileges, generation_expression from information_schema.columns
+		where `+where+` order by ordinal_position`,
 		func(t *Table, row []string) { t.addColumn(s, row) })
 	each(`select table_schema, table_name, column_name, collation from information_schema.statistics
 		where index_name = 'PRIMARY' and `+where+` order by seq_in_index`, (*Table).addKeyColumn)
@@ -181,7 +182,8 @@ func newTable(s *Settings, name connectors.TableName, row []string) *Table {
 
 func (t *Table) addColumn(s *Settings, row []string) {
 	name, sqlType, privileges := row[0], row[1], row[5]
-	c := &column.Column{Table: t.Name.Table, Name: name, Type: statement.ParseType(sqlType), NotNull: row[4] == "NO"}
+	c := &column.Column{Table: t.Name.Table, Name: name, Type: statement.ParseType(sqlType), NotNull: row[4] == "NO",
+		Expression: row[6]}
 	if row[2] != "binary" {
 		c.Charset, c.Collation = row[2], row[3]
 	}
@@ -199,6 +201,10 @@ func (t *Table) addColumn(s *Settings, row []string) {
 }
 
 func (t *Table) addKeyColumn(row []string) {
+	if t.Column(row[0]) == nil {
+		t.refuse("the user may not read its key column %s: grant select on the whole table", row[0])
+		return
+	}
 	t.Key = append(t.Key, row[0])
 	t.Descending[row[0]] = row[1] == "D"
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -75,8 +76,12 @@ func (c *Conn) connect(ctx context.Context, a Address) error {
 
 	// The library cannot fall back to plain text, and the server blocks hosts that abort many handshakes.
 	socket := &peekedConn{c.socket, bufio.NewReader(c.socket)}
-	if mode == sslPreferred && !socket.offersTLS() {
+	switch {
+	case !socket.lacksTLS(), mode == sslDisabled: // the server can do as the URL asks
+	case mode == sslPreferred:
 		config = nil
+	default:
+		return Invalid("the server does not offer TLS, which ssl-mode %s needs", mode)
 	}
 	dial := func(context.Context, string, string) (net.Conn, error) { return socket, nil }
 	c.client, err = client.ConnectWithDialer(ctx, network, address, u.User.Username(), password, "", dial,
@@ -85,7 +90,12 @@ func (c *Conn) connect(ctx context.Context, a Address) error {
 			c.SetAttributes(map[string]string{"program_name": "sabot"})
 			return c.SetCollation("utf8mb4_general_ci") // MariaDB lacks the library's default
 		})
-	if err != nil {
+	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return Invalid("%w; check ssl-ca and ssl-mode", err)
+	} else if a.RDSIAM && code(err) == mysql.ER_ACCESS_DENIED_ERROR {
+		return Invalid("%w; rds_iam needs the IAM permission rds-db:connect, and a user who is identified with "+
+			"AWSAuthenticationPlugin as 'RDS'", err)
+	} else if err != nil {
 		return err
 	}
 	c.MariaDB = strings.Contains(c.client.GetServerVersion(), "MariaDB")
@@ -100,8 +110,8 @@ type peekedConn struct {
 
 func (c *peekedConn) Read(b []byte) (int, error) { return c.buffered.Read(b) }
 
-// offersTLS reads the capabilities in the greeting. If that fails, so does the handshake.
-func (c *peekedConn) offersTLS() bool {
+// lacksTLS reads the capabilities in the greeting. If that fails, so does the handshake.
+func (c *peekedConn) lacksTLS() bool {
 	header, err := c.buffered.Peek(4)
 	if err != nil {
 		return false
@@ -109,7 +119,7 @@ func (c *peekedConn) offersTLS() bool {
 	greeting, _ := c.buffered.Peek(4 + int(binary.LittleEndian.Uint16(header)))
 	// The version is followed by the connection's id, 8 bytes of salt and a filler.
 	_, rest, _ := bytes.Cut(greeting[4:], []byte{0})
-	return len(rest) >= 15 && uint32(binary.LittleEndian.Uint16(rest[13:]))&mysql.CLIENT_SSL != 0
+	return len(rest) >= 15 && uint32(binary.LittleEndian.Uint16(rest[13:]))&mysql.CLIENT_SSL == 0
 }
 
 // allow sets the time that the next reads and writes may take.

@@ -141,28 +141,3 @@ func (c *Conn) Has(set GTIDs) (bool, error) {
 	}
 	return true, err
 }
-
-// Contradicts reports whether the binlog shows that a transaction did not begin at an offset, as it did when it
-// was read from this server. A server that is restored from a backup assigns the same GTIDs again.
-func (c *Conn) Contradicts(gtid string, at Offset) (bool, error) {
-	files, err := c.rows("show binary logs")
-	if err != nil || len(files) == 0 {
-		return false, err
-	}
-	i := slices.IndexFunc(files, func(file []string) bool { return file[0] == at.File })
-	if i < 0 { // it has been purged, unless the numbers have started over
-		return !at.Before(Offset{File: files[0][0]}), nil
-	}
-	if !at.Before(parseOffset(files[i][0], files[i][1])) {
-		return true, nil
-	}
-	events, err := c.rows(fmt.Sprintf("show binlog events in %s from %d limit 1", literal(at.File), at.Byte))
-	if code(err) == mysql.ER_ERROR_WHEN_EXECUTING_COMMAND { // no event begins there
-		return true, nil
-	} else if err != nil {
-		return false, err
-	}
-	const info = 5 // such as "BEGIN GTID 0-1-7"
-	isSeparator := func(r rune) bool { return r == ' ' || r == '\'' }
-	return len(events) == 0 || !slices.Contains(strings.FieldsFunc(events[0][info], isSeparator), gtid), nil
-}

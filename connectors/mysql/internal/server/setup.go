@@ -35,10 +35,7 @@ func (c *Conn) Settings() (*Settings, error) {
 		return nil, Invalid("the server has version %s, whose binlog lacks the names of columns: upgrade to "+
 			"MySQL 8.0 or MariaDB 10.5", c.client.GetServerVersion())
 	}
-	s := &Settings{variables: variables, ID: variables["server_uuid"]}
-	if c.MariaDB {
-		s.ID = variables["server_id"]
-	}
+	s := &Settings{variables: variables, ID: variables[c.idVariable()]}
 	s.FoldsNames = variables["lower_case_table_names"] != "0"
 	s.checkVariables(c.MariaDB)
 	if err := c.checkGrants(s); err != nil {
@@ -54,6 +51,14 @@ func (c *Conn) Settings() (*Settings, error) {
 	isComma := func(r rune) bool { return r == ',' }
 	s.logged, s.ignored = strings.FieldsFunc(status[2], isComma), strings.FieldsFunc(status[3], isComma)
 	return s, nil
+}
+
+// idVariable names the variable with Settings.ID.
+func (c *Conn) idVariable() string {
+	if c.MariaDB {
+		return "server_id"
+	}
+	return "server_uuid"
 }
 
 func (s *Settings) checkVariables(mariaDB bool) {

@@ -1,0 +1,187 @@
+package mysql_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/mysql"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/testutil/awstest"
+)
+
+// findings collects what the check command would print.
+type findings struct{ problems, notes string }
+
+func (f *findings) Problem(err error) { f.problems += err.Error() + "\n" }
+func (f *findings) Note(note string)  { f.notes += note + "\n" }
+
+func check(t *testing.T, source mysql.Source, known *connectors.Known) *findings {
+	f := &findings{}
+	if _, _, err := source.Describe(dryrun.With(t.Context(), f), connectors.DescribeRequest{Known: known}); err != nil {
+		f.Problem(err)
+	}
+	return f
+}
+
+// asUser creates a user without privileges, and returns its URL for the database.
+func asUser(db *session) (account, url string) {
+	account = "'" + db.Name + "'@'127.0.0.1'"
+	db.Exec("create user " + account + " identified by 'p@ss/word'")
+	return account, "mysql://" + db.Name + ":p%40ss%2Fword@" + db.Server.Addr + "/" + db.Name
+}
+
+// The statements that the check prints are all that a job needs.
+func TestCheckPrintsWhatIsMissing(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table t (id int primary key)", "insert into t values (1)", "set global binlog_row_metadata = minimal",
+			"set global binlog_row_image = minimal", "set global binlog_format = mixed", "set global binlog_expire_logs_seconds = 7200")
+		if !db.Server.MariaDB {
+			db.Exec("set global gtid_mode = on_permissive", "set global gtid_mode = off_permissive", "set global gtid_mode = off",
+				"set global binlog_row_value_options = partial_json")
+			defer db.Exec("reset persist")
+		}
+		_, db.URL = asUser(db)
+		source := mysql.Source{URL: db.URL, Table: "t"}
+		all := func(connectors.TableName) bool { return true }
+		_, err := mysql.Database{URL: db.URL}.Tables(t.Context(), connectors.TablesRequest{Matches: all, First: true})
+		if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), "binlog_row_metadata") {
+			t.Errorf("the first listing returns %v", err)
+		}
+		found := check(t, source, nil)
+		db.Exec(regexp.MustCompile(`(?m)(grant|^set) .*$`).FindAllString(found.problems, -1)...)
+		if again := check(t, source, nil); again.problems != "" || !strings.Contains(again.notes, "2 hours") {
+			t.Fatalf("the check has found %v, and then %v", found, again)
+		}
+		f := follow(t, db, source, "t")
+		f.expect()
+		db.Close()
+		db.Exec("insert into t values (2)")
+		f.expect()
+
+		db.Exec("insert into t values (3)")
+		purge(t, db)
+		known := &connectors.Known{Splits: []connectors.Split{{Position: f.tables[0].Position}}}
+		if found := check(t, source, known); !strings.Contains(found.problems, "--resnapshot") {
+			t.Errorf("after a purge, the check finds %v", found)
+		}
+	})
+}
+
+func TestRefusedTables(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		account, url := asUser(db)
+		problems := map[string]string{
+			"cascade_update": "ON UPDATE SET NULL", "cascade_delete": "cascades = 'ignore'", "keyless": "no primary key",
+			"myisam": "engine = InnoDB", "legacy_key": "character set gbk", "hidden": "grant select",
+		}
+		db.Exec("create table parent (id int primary key, legacy text character set gbk)", "create view v as select 1",
+			"create table child (id int primary key, foreign key (id) references parent (id))",
+			"create table cascade_delete (id int primary key, foreign key (id) references parent (id) on delete cascade)",
+			"create table cascade_update (id int primary key, p int, foreign key (p) references parent (id) on update set null)",
+			"create table keyless (id int not null unique)", "create table myisam (id int primary key) engine = MyISAM",
+			"create table legacy_key (id char(1) character set gbk primary key)", "create table hidden (id int primary key)")
+		if db.Server.MariaDB {
+			db.Exec("create table versioned (id int primary key) with system versioning",
+				"create table packed (id int primary key, v text compressed)", "set global mysql56_temporal_format = 0",
+				"create table old_time (id int primary key, v time(3))", "set global mysql56_temporal_format = 1")
+			problems["versioned"], problems["packed"], problems["old_time"] = "SYSTEM VERSIONED", "compressed", "5.3"
+		}
+		for _, table := range db.Rows("show tables") {
+			privilege := "select"
+			if table == "hidden" {
+				privilege = "insert"
+			}
+			db.Exec(fmt.Sprintf("grant %s on %s to %s", privilege, table, account))
+		}
+		list := func(d mysql.Database) map[string]connectors.ListedTable {
+			tables := map[string]connectors.ListedTable{}
+			listed, err := d.Tables(t.Context(), connectors.TablesRequest{Matches: func(connectors.TableName) bool { return true }})
+			must(t, err)
+			for _, l := range listed {
+				tables[l.Name.Table] = l
+			}
+			return tables
+		}
+		// A user who cannot see the actions of foreign keys is told how to.
+		if _, grant, ok := strings.Cut(list(mysql.Database{URL: url})["child"].Problem, "run "); ok {
+			db.Exec(grant)
+		}
+		tables := list(mysql.Database{URL: url})
+		for name, l := range tables {
+			if want := problems[name]; !strings.Contains(l.Problem, want) || (want == "" && l.Problem != "") {
+				t.Errorf("table %s has the problem %q, want %q", name, l.Problem, want)
+			}
+		}
+		if len(tables) != len(problems)+2 || tables["parent"].Unreadable["legacy"] == "" {
+			t.Errorf("the tables are %v", tables)
+		}
+		if p := list(mysql.Database{URL: url, IgnoreCascades: true})["cascade_delete"].Problem; p != "" {
+			t.Errorf("with cascades ignored, the problem is %q", p)
+		}
+		problems["v"], problems["missing"] = "is a view", "does not exist"
+		delete(problems, "hidden") // root can read it
+		for name, want := range problems {
+			_, _, err := mysql.Source{URL: db.URL, Table: name}.Describe(t.Context(), connectors.DescribeRequest{})
+			if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), want) {
+				t.Errorf("table %s has the error %v, want %q", name, err, want)
+			}
+		}
+	})
+}
+
+func TestConnections(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table `a.b` (id int primary key)")
+		account, url := asUser(db)
+		db.Exec("grant all on *.* to " + account)
+		file := filepath.Join(t.TempDir(), "password")
+		must(t, os.WriteFile(file, []byte("p@ss/word\n"), 0o600))
+		wrong := strings.Replace(url, "word@", "wrong@", 1)
+		type outcome struct {
+			source mysql.Source
+			err    string
+			kind   sabot.Kind
+		}
+		cases := []outcome{
+			{source: mysql.Source{URL: url + "?ssl-mode=DISABLED"}},
+			{source: mysql.Source{URL: wrong, PasswordFile: file}},
+			{source: mysql.Source{URL: "mysql://root@/" + db.Name + "?socket=" + db.Rows("select @@socket")[0]}},
+			{mysql.Source{URL: wrong}, "Access denied", sabot.Invalid},
+			{mysql.Source{URL: url + "?sslmode=require"}, "ssl-mode", sabot.Invalid},
+			{mysql.Source{URL: "mysql://u:p@ss/word@host/db"}, "percent-encoding", sabot.Invalid},
+			{mysql.Source{URL: url, RDSIAM: true, PasswordFile: file}, "password_file", sabot.Invalid},
+		}
+		if db.Server.MariaDB { // which has no certificate
+			cases = append(cases, outcome{mysql.Source{URL: url + "?ssl-mode=required"}, "TLS", sabot.Invalid})
+		} else {
+			awstest.Configure(t, "[default]\n"+awstest.Keys, "AWS_REGION=us-east-1")
+			ca := "&ssl-ca=" + filepath.Join(db.Rows("select @@datadir")[0], "ca.pem")
+			cases = append(cases, outcome{source: mysql.Source{URL: url + "?ssl-mode=verify_ca" + ca}},
+				outcome{mysql.Source{URL: url + "?ssl-mode=verify_ca"}, "certificate", sabot.Invalid},
+				outcome{mysql.Source{URL: url + "?ssl-mode=verify_identity" + ca}, "certificate", sabot.Invalid},
+				outcome{mysql.Source{URL: url, RDSIAM: true}, "rds-db:connect", sabot.Invalid})
+		}
+		for _, c := range cases {
+			c.source.Table = "`a.b`"
+			_, _, err := c.source.Describe(t.Context(), connectors.DescribeRequest{})
+			text := fmt.Sprintf("%v %v %#[2]v", err, c.source)
+			isRight := err == nil
+			if c.err != "" {
+				isRight = sabot.KindOf(err) == c.kind && strings.Contains(text, c.err)
+			}
+			if !isRight || strings.Contains(text, "ss/w") || strings.Contains(text, "%2F") {
+				t.Errorf("%s: %s; want %q and no password", c.source.URL, text, c.err)
+			}
+		}
+		_, _, err := mysql.Source{URL: "mysql://u@127.0.0.1:1/db", Table: "t"}.Describe(t.Context(), connectors.DescribeRequest{})
+		if !connectors.IsTransient(err) {
+			t.Errorf("the error of an unreachable server is not transient: %v", err)
+		}
+	})
+}

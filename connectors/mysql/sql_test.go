@@ -1,0 +1,93 @@
+package mysql_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/objstore/mem"
+	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/sqljob"
+)
+
+func query(t *testing.T, script string) (csv string, err error) {
+	var out strings.Builder
+	err = sql.Open(sql.Options{}).Session().Run(t.Context(), "test.sql", script, sql.CSV(&out))
+	return out.String(), err
+}
+
+// A query that runs once needs neither a key nor access to the binlog. Text compares as its collation says, or is refused.
+func TestQueries(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		account, url := asUser(db)
+		db.Exec("create table t (Name varchar(9), size enum('s', 'm', 'l'), n int)", "grant select on t to "+account,
+			"insert into t select elt(1 + i % 3, 'ann', 'ANN', 'Bob'), 1 + i % 3, i from "+series(9000))
+		with := fmt.Sprintf(" with (connector = 'mysql', url = '%s', table = 't');", url)
+		for script, want := range map[string]string{
+			with + "select count(*) from t":                                    "count\n9000\n",
+			with + "select count(distinct name), max(size) from t":             "count,max\n2,l\n",
+			with + "select count(*) from t where name = 'BOB' and size > 's'":  "count\n3000\n",
+			with + "select n from t limit 1":                                   "n\n",
+			"(name text, n bigint)" + with + "select min(name), max(n) from t": "min,max\nANN,9000\n",
+			with + "select name from t order by 1":                             `the collation "utf8mb4_`,
+		} {
+			if got, err := query(t, "create table t "+script); !strings.Contains(got+fmt.Sprint(err), want) {
+				t.Errorf("%s returns %q and %v, want %q", script, got, err, want)
+			}
+		}
+	})
+}
+
+// A mirror takes all types to Iceberg and PostgreSQL, through migrations, and serves a query.
+func TestMirrorJob(t *testing.T) {
+	db := mySQL.Get(t).Database(t)
+	warehouse := servertest.StartPostgres(t).Database(t)
+	var columns, values string
+	for i, c := range typeCases {
+		if c.only != "mariadb" {
+			literal, _, _ := strings.Cut(c.values[0], " => ")
+			columns += fmt.Sprintf(", c%d %s", i, strings.TrimSuffix(c.sql, " invisible"))
+			values += ", " + literal
+		}
+	}
+	db.Exec("set sql_mode = ''", "create table kinds (id bigint unsigned primary key"+columns+")",
+		"insert into kinds values (1"+values+")", "create table users (name varchar(9) primary key, password text, n int)",
+		"insert into users values ('ann', 'secret', 1), ('Bob', 'secret', 2)", "create table keyless (n int)")
+	warehouse.Exec("create extension citext")
+	lake, store := t.TempDir(), mem.New()
+	script := fmt.Sprintf(`
+		create mirror lake from (connector = 'mysql', url = '%s') to (connector = 'iceberg', url = '%s/{table}')
+			with (exclude = array['*.users.password']);
+		create mirror replica from (connector = 'mysql', url = '%[1]s') to (connector = 'postgres', url = '%[3]s', table = '{table}');
+		create table total (one int primary key, n bigint) with (connector = 'postgres', url = '%[3]s', table = 'total', create = true);
+		insert into total select 1, sum(n) from lake.users;`, db.URL, lake, warehouse.URL)
+	expect := func(columns string, want ...string) {
+		t.Helper()
+		_, err := run.Run(t.Context(), sqljob.Parse("shop.sql", script, nil), run.Options{Store: store, UntilIdle: true})
+		must(t, err)
+		got, err := query(t, fmt.Sprintf("select * from '%s/users' order by n", lake))
+		if err != nil || got != columns+"\n"+strings.Join(want, "\n")+"\n" {
+			t.Errorf("the lake has %q, with the error %v; want %q", got, err, want)
+		}
+		if got := warehouse.Rows("select " + columns + " from users order by n"); !slices.Equal(got, want) {
+			t.Errorf("the replica has %q, want %q", got, want)
+		}
+		if got, want := warehouse.Rows("select n from total"), db.Rows("select sum(n) from users"); !slices.Equal(got, want) {
+			t.Errorf("the total is %q, want %q", got, want)
+		}
+	}
+	expect("name,n", "ann,1", "Bob,2")
+	db.Exec("update users set name = 'ANN' where n = 1", "alter table users add a int", "update users set a = 3 where n = 2",
+		"insert into kinds values (2"+values+")")
+	expect("name,n,a", "ANN,1,", "Bob,2,3")
+	db.Exec("create table ghost like users", "insert into ghost select name, password, n + 5, 0 from users",
+		"rename table users to old, ghost to users", "drop table old")
+	expect("name,n,a", "ANN,6,0", "Bob,7,0")
+	got, err := query(t, fmt.Sprintf("select count(*) n from '%s/kinds'", lake))
+	if n := warehouse.Int("select count(*) from kinds"); err != nil || got != "n\n2\n" || n != 2 {
+		t.Errorf("the table with all types has %q rows in the lake, with the error %v, and %d in the replica", got, err, n)
+	}
+}
