@@ -53,6 +53,7 @@ func declaredTables(t *testing.T, script string) (tables []*declared.Table) {
 // Most examples of connectors need a server to run. This checks their syntax and their options.
 func TestTablesInDocs(t *testing.T) {
 	t.Setenv("PGURL", "postgres://sabot@localhost/shop")
+	t.Setenv("MYSQL_URL", "mysql://sabot@localhost/shop")
 	pages, _ := filepath.Glob("../../docs/connectors/*.md")
 	for _, guide := range []string{"input", "chaining", "joins", "lambda", "sqljobs"} {
 		pages = append(pages, "../../docs/"+guide+".md")
