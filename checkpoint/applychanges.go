@@ -19,6 +19,7 @@ func applyAll(manifest *pb.Manifest, all []*applier) {
 		return f.r.Partial || (f.r.TwinsDiffer && manifest.Build == nil)
 	})
 	holdViews(manifest, partial)
+	copies := copiesBySink(manifest)
 	ended := !slices.ContainsFunc(manifest.Sources, (*pb.Source).GetLive)
 	for _, f := range all {
 		f.index = index
@@ -46,6 +47,7 @@ func applyAll(manifest *pb.Manifest, all []*applier) {
 	manifest.Ended = manifest.Ended || ended
 	behind := slices.ContainsFunc(all, func(f *applier) bool { return f.r.Behind })
 	settleBuild(manifest, partial, behind)
+	holdCopies(manifest, copies, partial)
 	closeOutputs(manifest, all, partial)
 	for _, f := range all {
 		f.applySweep()
@@ -200,9 +202,7 @@ func closeOutputs(manifest *pb.Manifest, all []*applier, partial bool) {
 			requests[id] = append(requests[id], ro)
 		}
 	}
-	copies := copiesBySink(manifest)
 	for _, o := range manifest.Outputs { // oldest first, so that each sees whether its predecessor has closed
-		o.Copying = !o.Closed && awaitsCopy(o, copies[o.Sink])
 		if o.JobWide && manifest.Ended {
 			o.Closed = true
 		}

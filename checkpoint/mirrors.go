@@ -34,8 +34,22 @@ func copiesBySink(manifest *pb.Manifest) map[string]pb.TableCopy {
 	return copies
 }
 
-// awaitsCopy reports whether an open output must stay open, given the state of its table.
-func awaitsCopy(o *pb.Output, state pb.TableCopy) bool {
-	_, bytes := SizeOf(o)
-	return state == pb.TableCopy_NEXT_COPY || (state == pb.TableCopy_FIRST_COPY && bytes < firstCopyPart)
+// holdCopies marks the outputs that must stay open for a copy, and closes those whose copy this checkpoint has
+// completed, whatever their age. before is the result of copiesBySink for the previous checkpoint.
+func holdCopies(manifest *pb.Manifest, before map[string]pb.TableCopy, partial bool) {
+	copies := copiesBySink(manifest)
+	for _, o := range manifest.Outputs {
+		if o.Closed {
+			continue
+		}
+		switch _, bytes := SizeOf(o); copies[o.Sink] {
+		case pb.TableCopy_NEXT_COPY:
+			o.Copying = true
+		case pb.TableCopy_FIRST_COPY:
+			o.Copying = bytes < firstCopyPart
+		default:
+			// Inside a source transaction, the output closes like any other once that has ended.
+			o.Copying, o.Closed = false, before[o.Sink] != pb.TableCopy_COPIED && !partial
+		}
+	}
 }
