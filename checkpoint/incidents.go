@@ -80,6 +80,9 @@ func InputIncidents(next, before *pb.Manifest, now time.Time) (found []*pb.Incid
 		}
 	}
 	for _, o := range next.Operators {
+		if o.Dead == 0 && o.Late == 0 { // which saves looking the operator up
+			continue
+		}
 		was := OperatorOf(before, o.Name)
 		add(pb.Incident_DEAD_LETTERS, o.Name, "", o.Dead-was.GetDead())
 		add(pb.Incident_LATE_ROWS, o.Name, "", o.Late-was.GetLate())

@@ -25,6 +25,9 @@ func (m *Machine) tooManyFailing(manifest *pb.Manifest, reports []*pb.Report) er
 	failOnBad := slices.ContainsFunc(reports, (*pb.Report).GetFailOnBad)
 	for _, o := range manifest.Operators {
 		failing, cause := checkpoint.Failing(o)
+		if failing == 0 { // which saves looking the operator up
+			continue
+		}
 		if before, _ := checkpoint.Failing(checkpoint.OperatorOf(m.manifest, o.Name)); failing <= before {
 			continue
 		}

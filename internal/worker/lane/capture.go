@@ -77,7 +77,7 @@ func (s *activeSplit) capturedTable() connectors.CapturedTable {
 		Described:      s.in.described,
 		AtomicSnapshot: s.in.normalized() && !s.in.hidden,
 		KeepsInvalid:   s.in.normalized(),
-		Isolated:       s.in.copying != nil,
+		Isolated:       s.in.isMirrored(),
 	}
 	if s.in.spec.Capture != nil {
 		t.Key = s.in.spec.Capture.Key

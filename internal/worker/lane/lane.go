@@ -85,7 +85,9 @@ func (l *lane) freeze(n exchange.Snapshot, partial bool) (*part, error) {
 	l.takeRows(p) // first, because it counts the changes and failures that have not canceled out
 	for _, s := range l.sinks {
 		p.slots = append(p.slots, s.slot)
-		p.counts[s.slot.Sink] = s.counts
+		if !s.mirrored || s.counts.in > 0 { // most tables of a mirror are idle
+			p.counts[s.slot.Sink] = s.counts
+		}
 		s.counts = counts{}
 	}
 	for _, n := range l.nodes {
@@ -111,7 +113,7 @@ func (l *lane) freeze(n exchange.Snapshot, partial bool) (*part, error) {
 func (l *lane) takeRows(p *part) {
 	for _, s := range l.sinks {
 		if r := s.take(); r != nil {
-			if s.shown {
+			if !s.mirrored { // the manifest has no room for the rows of each table
 				l.keepLatest(s.slot.Sink, r.batches...)
 			}
 			p.rows = append(p.rows, r)

@@ -146,6 +146,12 @@ func (l *sourceLane) adopt() bool {
 		}
 		return false
 	})
+	added := map[string][]*pb.Split{} // by source
+	for k, s := range update.splits {
+		if !known[k] {
+			added[k.source] = append(added[k.source], s)
+		}
+	}
 	// Append the new splits in manifest order.
 	for _, in := range l.inputs {
 		if high, ok := update.high[in.name]; ok {
@@ -153,10 +159,8 @@ func (l *sourceLane) adopt() bool {
 		}
 		in.twinsDiffer = update.differ[in.name]
 		var joined []*activeSplit
-		for k, s := range update.splits {
-			if k.source == in.name && !known[k] {
-				joined = append(joined, resumed(in, s))
-			}
+		for _, s := range added[in.name] {
+			joined = append(joined, resumed(in, s))
 		}
 		slices.SortFunc(joined, func(a, b *activeSplit) int {
 			return cmp.Compare(update.order[a.key()], update.order[b.key()])

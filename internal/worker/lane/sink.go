@@ -21,12 +21,13 @@ type sinkNode struct {
 	slot   OutputSlot
 	schema *arrow.Schema
 	netOp  string // see planner.Graph.NetColumn
-	shown  bool   // the manifest keeps its latest rows, for which a mirror has too many tables
 	rows   []*batch.Batch
 	n      int64
 	bytes  int64
 	held   *backlog
 	counts counts
+
+	mirrored bool // see plan.Node.IsMirrored
 }
 
 // pendingRows holds one lane's rows for one sink and snapshot. Its owner releases the batches.

@@ -291,6 +291,9 @@ func (l *sourceLane) advance() error {
 	}
 	l.watermark = base.EndOfTime
 	for _, in := range l.inputs {
+		if in.isMirrored() { // it has no event time, and the lane may have thousands of them
+			continue
+		}
 		w := l.watermarkOf(in)
 		if w > in.sent {
 			in.sent = w
@@ -338,12 +341,15 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 		return err
 	}
 	for _, in := range l.inputs {
+		if in.isMirrored() && in.counts.in+in.counts.dead == 0 {
+			continue
+		}
 		c := p.counts[in.name]
 		p.counts[in.name] = c.plus(in.counts)
 		in.counts = counts{}
 	}
 	for _, s := range l.splits {
-		s.idling, s.copying = s.idle(), s.in.copying != nil && s.in.copying(s.position)
+		s.idling, s.copying = s.idle(), s.in.isMirrored() && s.in.copying(s.position)
 		p.splits = append(p.splits, s.splitState)
 	}
 	p.partial = l.openTransaction() != nil ||

@@ -392,5 +392,8 @@ func (in *sourceInput) requested() *arrow.Schema {
 	return changecodec.WithoutColumns(in.schema)
 }
 
+// isMirrored is as for plan.Node.
+func (in *sourceInput) isMirrored() bool { return in.copying != nil }
+
 // normalized reports whether the source's only target is the shuffle to a normalize operator.
 func (in *sourceInput) normalized() bool { return in.spec.Capture != nil && in.spec.Capture.Normalized }

@@ -82,11 +82,11 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		return b.opt.tap(n), nil
 	case spec.Publishes():
 		s := &sinkNode{
-			slot:   OutputSlot{Sink: spec.Name, Range: l.rangeName(b.set.group)},
-			schema: n.In[0].Columns,
-			netOp:  b.opt.Graph.NetColumn(n),
-			shown:  !spec.IsMirrored(),
-			held:   l.held,
+			slot:     OutputSlot{Sink: spec.Name, Range: l.rangeName(b.set.group)},
+			schema:   n.In[0].Columns,
+			netOp:    b.opt.Graph.NetColumn(n),
+			mirrored: spec.IsMirrored(),
+			held:     l.held,
 		}
 		if s.slot.JobWide = connectors.OfSink(spec.Impl).Transactional; s.slot.JobWide {
 			s.slot.Range = checkpoint.JobRange
