@@ -149,6 +149,9 @@ func TestMigrations(t *testing.T) {
 			"create table x partition of accounts default; insert into accounts values (30, 'c', 1); drop table x", ""},
 	} {
 		for job, query := range map[string]string{"copy": "table accounts", "sum": totalsQuery} {
+			if job == "sum" && strings.Contains(c.setup, "[][]") { // the column is opaque, so it cannot be grouped
+				continue
+			}
 			t.Run(name+"/"+job, func(t *testing.T) {
 				if job == "copy" || !slices.Contains(common, name) {
 					tier.Full(t)
