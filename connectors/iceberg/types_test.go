@@ -82,3 +82,21 @@ func TestAppendsOfUUIDs(t *testing.T) {
 	publish(t, s, 1, schema, firstID+"|a", "~|~")
 	expect(t, s.Table, firstID+"|a ", "~|~")
 }
+
+// The bounds of a file decide whether it is searched, so they must sort as its keys do.
+func TestKeysAreFoundWithinTheirBounds(t *testing.T) {
+	signed := []string{"-70000.00", "-1.29", "-0.01", "0.00", "1.28", "70000.00"}
+	for typ, keys := range map[string][]string{
+		"decimal(9, 2)": signed, "decimal(18, 2)": signed, "decimal(38, 2)": signed,
+		"uint64": {"0", "128", "9223372036854775807", "9223372036854775808", "18446744073709551615"},
+		"uuid":   {firstID, "7fffffff-0000-0000-0000-000000000000", secondID, "ffffffff-ffff-ffff-ffff-ffffffffffff"},
+	} {
+		schema := schemaOf(t, "k "+typ)
+		s := ready(t, &Sink{Key: []string{"k"}, Maintain: new(false)}, schema)
+		publish(t, s, 1, schema, keys...)
+		for i, key := range slices.Concat(keys, keys) { // the second round replaces files with one row
+			publish(t, s, uint64(i+2), schema, key)
+		}
+		expect(t, s.Table, keys...)
+	}
+}
