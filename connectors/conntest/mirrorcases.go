@@ -30,6 +30,8 @@ type migrationStep struct {
 	want         string
 }
 
+const someUUID = "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"
+
 var migrations = []migration{
 	{"added and widened", []migrationStep{
 		{
@@ -44,10 +46,19 @@ var migrations = []migration{
 		{changes: "delete 6000000000, delete 2", want: "1 7 1.25 a new ~"},
 	}},
 	{"dropped and added again", []migrationStep{
-		{columns: "id int32; a string; b int32", key: "id", changes: "insert 1 x 1, insert 2 y 2", want: "1 x 1, 2 y 2"},
-		{columns: "id int32; b int32", changes: "insert 3 3", read: "id int32; a string; b int32", want: "1 x 1, 2 y 2, 3 ~ 3"},
+		{
+			columns: "id int32; a string; b int32", key: "id",
+			changes: "insert 1 x 1, insert 2 y 2", want: "1 x 1, 2 y 2",
+		},
+		{
+			columns: "id int32; b int32", changes: "insert 3 3",
+			read: "id int32; a string; b int32", want: "1 x 1, 2 y 2, 3 ~ 3",
+		},
 		{changes: "truncate, insert 1 1, insert 2 2", read: "id int32; a string; b int32", want: "1 ~ 1, 2 ~ 2"},
-		{columns: "id int32; b int32; a date", changes: "truncate, insert 1 1, insert 3 3 2024-02-29", want: "1 1 ~, 3 3 2024-02-29"},
+		{
+			columns: "id int32; b int32; a date",
+			changes: "truncate, insert 1 1, insert 3 3 2024-02-29", want: "1 1 ~, 3 3 2024-02-29",
+		},
 		{columns: "id int32; B string", changes: "insert 4 z", want: "1 ~, 3 ~, 4 z"},
 	}},
 	{"retyped", []migrationStep{
@@ -63,10 +74,10 @@ var migrations = []migration{
 		{changes: "update one 3, insert two", want: "one 3 ~ ~ ~ ~, two ~ ~ ~ ~ ~"},
 		{
 			columns: "id uuid; a bool",
-			changes: "insert 00000000-0000-0000-0000-000000000001, truncate, insert a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11 true",
-			want:    "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11 true",
+			changes: "insert 00000000-0000-0000-0000-000000000001, truncate, insert " + someUUID + " true",
+			want:    someUUID + " true",
 		},
-		{changes: "update a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11 false", want: "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11 false"},
+		{changes: "update " + someUUID + " false", want: someUUID + " false"},
 	}},
 	{"new key", []migrationStep{
 		{columns: "id int32; a string", key: "id", changes: "insert 1 x, insert 2 x, insert 3", want: "1 x, 2 x, 3 ~"},
@@ -76,7 +87,10 @@ var migrations = []migration{
 			want:    "1 x 1, 1 x 18446744073709551615, ~ y 1",
 		},
 		{changes: "delete ~ x 1, update 5 x 18446744073709551615", want: "5 x 18446744073709551615, ~ y 1"},
-		{columns: "c citext; id int32", key: "c", changes: "truncate, insert ann 1, insert bob 2", want: "ann 1, bob 2"},
+		{
+			columns: "c citext; id int32", key: "c",
+			changes: "truncate, insert ann 1, insert bob 2", want: "ann 1, bob 2",
+		},
 		{changes: "update ANN 3", read: "c citext; id int32; a string", want: "ANN 3 ~, bob 2 ~"},
 	}},
 }
@@ -121,7 +135,7 @@ func migrate(t *testing.T, d MirrorDestination, history migration) {
 	m.confirm(parseColumns(last.read), parseRows(last.want))
 }
 
-// mirrorTypes writes the samples of all types that a database can have, and of lists of the scalar ones.
+// mirrorTypes writes the samples of all types that a database can have, and some arrays.
 func mirrorTypes(t *testing.T, d MirrorDestination) {
 	columns, samples := parseColumns("id int32"), [][]string{nil}
 	add := func(typ arrow.DataType, values ...string) {
@@ -140,7 +154,7 @@ func mirrorTypes(t *testing.T, d MirrorDestination) {
 	}
 	add(types.Named("numeric(50, 2)"), strings.Repeat("9", 48)+".99")
 	add(types.ListOf(types.String), `["a,b","",null,"NULL"]`)
-	add(types.ListOf(types.UUID), `["a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11",null]`)
+	add(types.ListOf(types.UUID), `["`+someUUID+`",null]`)
 	add(types.ListOf(types.Numeric), `[1.5,0.001]`)
 	add(types.Named(`enum("e": "a", "b")[]`), `["b","a"]`)
 
@@ -178,7 +192,8 @@ func textColumns(names ...string) (columns []arrow.Field) {
 }
 
 func mirrorColumnNames(t *testing.T, d MirrorDestination) {
-	names := []string{"select", "1st", "CamelCase", "größe", "two words", "a.b", `it's "so"`, "100%s", strings.Repeat("x", 63)}
+	names := []string{"select", "1st", "CamelCase", "größe", "two words", "a.b", `it's "so"`, "100%s",
+		strings.Repeat("x", 63)}
 	columns := textColumns(names...)
 	m := newMirroredTable(t, d, "names", "select", "1st")
 	m.mustCheck(changesOf(t, columns[:2], nil).Schema())

@@ -57,7 +57,7 @@ func TestOthersReadMirrors(t *testing.T) {
 	conntest.Mirror(t, d)
 }
 
-// readWithOthers returns what DuckDB reads, and requires pyiceberg to agree.
+// readWithOthers returns the rows that DuckDB reads, and requires pyiceberg to agree.
 func readWithOthers(t *testing.T, location string, columns []arrow.Field) (rows []map[string]string) {
 	var terms []string
 	for _, f := range columns {
@@ -105,7 +105,8 @@ func TestMirrorInCatalog(t *testing.T) {
 				must(t, s.Publish(t.Context(), connectors.NewOutput(output(1), batchOf(t, first, "insert|1|x"))))
 			}
 			s := mirrorOf(t, options, "t0", "a")
-			must(t, s.Publish(t.Context(), connectors.NewOutput(output(2), batchOf(t, second, "truncate|~|~", "insert|7|y"))))
+			copied := batchOf(t, second, "truncate|~|~", "insert|7|y")
+			must(t, s.Publish(t.Context(), connectors.NewOutput(output(2), copied)))
 			must(t, s.Publish(t.Context(), connectors.NewOutput(output(3), batchOf(t, second, "update|7|z"))))
 			expect(t, Table{Catalog: c.Catalog, Name: fmt.Sprint("shop.t", openTables)}, "1|x")
 			expect(t, Table{Catalog: c.Catalog, Name: "shop.t0"}, "~|7|z")
@@ -131,7 +132,7 @@ func TestMirrorChangesTheSchemaWithTheRows(t *testing.T) {
 		return s.Publish(t.Context(), connectors.NewOutput(output(number), batchOf(t, schemaOf(t, columns), rows...)))
 	}
 	must(t, send(1, "_op string; id int32; a string", "truncate|~|~", "insert|1|x"))
-	expectInvalid(t, send(2, "_op string; id int32; a int32; b string", "insert|2|2|y"), `column "a" has changed its type`)
+	expectInvalid(t, send(2, "_op string; id int32; a int32; b string", "insert|2|2|y"), `"a" has changed its type`)
 	expect(t, options.Table, "1|x")
 
 	versions := func() int { return len(slices.Collect(load(t, options.Table).PreviousFiles())) }

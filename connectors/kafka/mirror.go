@@ -30,7 +30,7 @@ const (
 	openTopics = 16
 )
 
-// sinkPool is what the sinks of a mirror share.
+// sinkPool bounds the clients of a mirror's sinks.
 type sinkPool struct {
 	open *mirroring.Pool[*Sink] // the sinks that may have a publisher
 

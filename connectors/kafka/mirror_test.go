@@ -52,7 +52,8 @@ func mirrorTo(t *testing.T, brokers []string, prefix string) {
 	}()
 	conntest.Mirror(t, conntest.MirrorDestination{
 		Open: func() connectors.MirrorSink {
-			return &kafka.Sink{Brokers: brokers, Topic: prefix + "-{schema}-{table}", Create: &kafka.NewTopic{Partitions: 2}}
+			return &kafka.Sink{Brokers: brokers, Topic: prefix + "-{schema}-{table}",
+				Create: &kafka.NewTopic{Partitions: 2}}
 		},
 		Read: func(t *testing.T, location string, columns []arrow.Field) []map[string]string {
 			return compactedRows(t, records(t, brokers, topicAt(location)), columns)
@@ -165,7 +166,8 @@ func TestGeneratedSchemasHoldAllMirroredValues(t *testing.T) {
 		for i, entry := range types.All() {
 			s := mirrorOf(t, options, fmt.Sprint("t", k, "_", i)).(connectors.Refuser)
 			for _, sample := range entry.Samples {
-				if refused, err := s.Refused(t.Context(), oneRow(t, "insert", entry.Type, sample)); refused != nil || err != nil {
+				refused, err := s.Refused(t.Context(), oneRow(t, "insert", entry.Type, sample))
+				if refused != nil || err != nil {
 					t.Errorf("%T refuses the %s %s: %v, error %v", format, entry.Name, sample, refused, err)
 				}
 			}

@@ -108,7 +108,8 @@ func (w *mirrorWriter) checkPrivileges(ctx context.Context, t *table) error {
 	case mayCreate == nil && !mayCreateSchema:
 		f.add("create schema "+schema+" authorization "+user, "schema %s does not exist", schema)
 	case mayCreate != nil && !*mayCreate:
-		f.add("grant create on schema "+schema+" to "+user, "user %s lacks permission to create tables in %s", user, schema)
+		f.add("grant create on schema "+schema+" to "+user,
+			"user %s lacks permission to create tables in %s", user, schema)
 	}
 	switch {
 	case t != nil && !isTable:
@@ -118,7 +119,8 @@ func (w *mirrorWriter) checkPrivileges(ctx context.Context, t *table) error {
 	}
 	if !mayRecord {
 		outputs := quoteIfNeeded(w.table.schema, outputsTable)
-		f.add("grant select, insert, update on "+outputs+" to "+user, "user %s lacks permission to write %s", user, outputs)
+		f.add("grant select, insert, update on "+outputs+" to "+user,
+			"user %s lacks permission to write %s", user, outputs)
 	}
 	if !w.temporary {
 		f.add("grant temporary on database "+quoteIfNeeded(w.Config().Database)+" to "+user,
@@ -171,7 +173,8 @@ func hasLogOf(ctx context.Context, source database, destination *pgx.Conn) (bool
 		if s.incarnation, err = incarnationOf(ctx, db); err != nil {
 			return false, err
 		}
-		if err := db.QueryRow(ctx, "select "+startedAt+", pg_is_in_recovery()").Scan(&s.started, &s.isStandby); err != nil {
+		err = db.QueryRow(ctx, "select "+startedAt+", pg_is_in_recovery()").Scan(&s.started, &s.isStandby)
+		if err != nil {
 			return false, fmt.Errorf("identify the server: %w", err)
 		}
 	}

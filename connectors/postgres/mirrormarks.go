@@ -30,7 +30,8 @@ func (w *mirrorWriter) readMarks(ctx context.Context, t *table, id connectors.Ou
 	h := fnv.New32a()
 	fmt.Fprintf(h, "%q %q %d", id.Job, id.Run, t.oid) // never fails
 	m := marks{stored: map[string]int64{}, own: int64(outputs)<<32 | int64(h.Sum32())}
-	rows, _ := w.Query(ctx, "select range, number from "+w.outputs()+" where job = '' and run = '' and sink = $1", t.name)
+	rows, _ := w.Query(ctx, "select range, number from "+w.outputs()+" where job = '' and run = '' and sink = $1",
+		t.name)
 	var column string
 	var number int64
 	_, err = pgx.ForEachRow(rows, []any{&column, &number}, func() error { // also returns the error of Query

@@ -17,7 +17,7 @@ import (
 )
 
 // sinkPool has the connections of a mirror's sinks. The engine calls Refused while Publish holds a
-// connection, so the two must not wait for the same ones.
+// connection, so the two must not wait for the same connections.
 type sinkPool struct {
 	publishers, others *mirroring.Pool[*mirrorWriter]
 
@@ -114,7 +114,8 @@ func (m *mirrorSink) connect(ctx context.Context) (*mirrorWriter, error) {
 }
 
 // with calls use with a connection from a pool, whose table has only its name.
-func (m *mirrorSink) with(ctx context.Context, pool *mirroring.Pool[*mirrorWriter], use func(*mirrorWriter) error) error {
+func (m *mirrorSink) with(ctx context.Context, pool *mirroring.Pool[*mirrorWriter],
+	use func(*mirrorWriter) error) error {
 	return pool.With(ctx, m.sink.URL, func(lent **mirrorWriter, isOwn bool) (err error) {
 		if !isOwn {
 			if *lent != nil {
@@ -163,7 +164,8 @@ func (w *mirrorWriter) isEmpty(ctx context.Context) (empty bool, err error) {
 
 // oidOf returns the OID of a relation in the table's schema, or 0.
 func (w *mirrorWriter) oidOf(ctx context.Context, name string) (oid uint32, err error) {
-	err = w.QueryRow(ctx, "select coalesce(to_regclass($1)::oid::bigint, 0)", identifier(w.table.schema, name)).Scan(&oid)
+	err = w.QueryRow(ctx, "select coalesce(to_regclass($1)::oid::bigint, 0)", identifier(w.table.schema, name)).
+		Scan(&oid)
 	return oid, err
 }
 
@@ -264,12 +266,14 @@ func (m *mirrorSink) stage(ctx context.Context, w *mirrorWriter, tx pgx.Tx, out 
 		return nil, err
 	}
 	columns, op := m.sink.bind(w.table, out.Rows.Schema())
-	return staged, copyRows(ctx, tx, staged.staging, &copyEncoder{rows: out.Rows, columns: columns, op: op, merge: staged})
+	text := &copyEncoder{rows: out.Rows, columns: columns, op: op, merge: staged}
+	return staged, copyRows(ctx, tx, staged.staging, text)
 }
 
 // follow gives the table the columns from layOut, and then reads its definition into w.table. If the output
 // truncates, it also deletes all rows. Last is the number of the sink's previous output.
-func (m *mirrorSink) follow(ctx context.Context, w *mirrorWriter, out connectors.Output, last uint64, truncates bool) error {
+func (m *mirrorSink) follow(ctx context.Context, w *mirrorWriter, out connectors.Output, last uint64,
+	truncates bool) error {
 	t, err := describe(ctx, w.Conn, w.table.schema+"."+w.table.name)
 	switch {
 	case err != nil:

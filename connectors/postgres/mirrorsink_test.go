@@ -102,7 +102,8 @@ func TestMirrorSinksShareConnections(t *testing.T) {
 		})
 	}
 	all.Wait()
-	const sessions = "select count(*) from pg_stat_activity where datname = current_database() and application_name = 'sabot'"
+	const sessions = `select count(*) from pg_stat_activity
+		where datname = current_database() and application_name = 'sabot'`
 	if n := db.Int(sessions); n > publisherConnections+otherConnections {
 		t.Errorf("the sinks have %d connections", n)
 	}
@@ -124,7 +125,8 @@ func TestMirrorSinkInExistingTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	expectRows(t, db, "select id is null, shop, cents, copied::text from totals", "t,north,1,true")
-	retyped := rows(t, `[{"_op":"insert","shop":"south","cents":"x"}]`, opField, shopField, field("cents", types.String))
+	retyped := rows(t, `[{"_op":"insert","shop":"south","cents":"x"}]`, opField, shopField,
+		field("cents", types.String))
 	expectRefusal(t, publishMirrored(t, m, 2, retyped), `column "cents" has changed its type`)
 	db.Exec("alter table totals drop column cents")
 	expectRefusal(t, publishMirrored(t, m, 2, rec), `column "cents" has been dropped`)

@@ -243,7 +243,8 @@ func holdsType(wide, narrow string) bool {
 	wideDigits, wideScale := digitsOf(wide)
 	switch wide {
 	case "text", "citext":
-		return narrow == "text" || narrow == "citext" || (strings.HasPrefix(narrow, "character varying") && !isNarrowArray)
+		isVarchar := strings.HasPrefix(narrow, "character varying") && !isNarrowArray
+		return narrow == "text" || narrow == "citext" || isVarchar
 	case "double precision":
 		return narrow == "real"
 	case "numeric":

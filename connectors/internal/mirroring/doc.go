@@ -1,4 +1,4 @@
-// Package mirroring has what the implementations of connectors.MirrorSink share.
+// Package mirroring has the parts that all implementations of connectors.MirrorSink need.
 //
 // A mirror has a sink for each of its tables, most of which are idle at any time. They borrow their
 // connections and caches from one [Pool], so that these do not grow with the number of tables.
