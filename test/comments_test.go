@@ -23,6 +23,7 @@ var proper = strings.Fields(`
 	ChangelogNormalize CloudWatch DescribeConfigs DuckDB ETag ETags EventBridge FoundationDB GiB GitHub
 	gRPC HyperLogLog JavaScript KeyedProcessFunction KiB LevelDB LeVeque LocalStack LogAppendTime
 	macOS MapReduce McSherry MiB MillWheel MinIO mTLS NaN NaNs OpenAPI OpenTelemetry OpenTofu PgBouncer MySQL PostgreSQL
+	DBLog InnoDB MariaDB
 	BigQuery CloudTrail FlatBuffers RisingWave RocksDB SinkUpsertMaterializer TopN vCPU VersityGW`)
 
 // declared holds the identifiers of the repository.

@@ -28,7 +28,8 @@ const (
 )
 
 func openBank(db *session) {
-	db.Exec("create table checking (id int primary key, cents bigint, transfers int)", "create table savings like checking",
+	db.Exec("create table checking (id int primary key, cents bigint, transfers int)",
+		"create table savings like checking",
 		"insert into checking select i, 100, 0 from "+series(accounts), "insert into savings select * from checking")
 }
 
@@ -42,7 +43,8 @@ func transfer(t *testing.T, db *session) (stop func()) {
 			for !stopped.Load() {
 				cents := random.IntN(100) - 50
 				for _, statement := range []string{"begin",
-					fmt.Sprintf("update checking set cents = cents - %d, transfers = transfers + 1 where id = %d", cents, 1+random.IntN(accounts)),
+					fmt.Sprintf("update checking set cents = cents - %d, transfers = transfers + 1 where id = %d",
+						cents, 1+random.IntN(accounts)),
 					fmt.Sprintf("update savings set cents = cents + %d where id = %d", cents, 1+random.IntN(accounts)),
 					"commit"} {
 					if _, err := s.Try(statement); err != nil {
@@ -62,7 +64,8 @@ func transfer(t *testing.T, db *session) (stop func()) {
 	return stop
 }
 
-// Under concurrent writers, no copy loses a change, and none ends in a state that the database never had.
+// Under concurrent writers, no copy loses a change, and none ends in a state that the database
+// never had.
 func TestCopiesAreConsistent(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		openBank(db)
@@ -162,8 +165,9 @@ func endpoint(t *testing.T, primary *atomic.Pointer[servertest.MySQL]) string {
 	return l.Addr().String()
 }
 
-// A job never publishes a wrong total, although it is killed and a replica takes over under it. A reader that has seen
-// transactions which the replica lacks stops, and one that was copying starts over.
+// A job never publishes a wrong total, although it is killed and a replica takes over under it. A
+// reader that has seen transactions which the replica lacks stops, and one that was copying starts
+// over.
 func TestTransfersThroughKillsAndFailover(t *testing.T) {
 	onBothKinds(t, func(t *testing.T, kind *servertest.SharedMySQL) {
 		first, second := kind.Start(t), kind.Start(t)
@@ -186,11 +190,15 @@ func TestTransfersThroughKillsAndFailover(t *testing.T) {
 			tier.Wait(t, "another total", func() bool { return len(published()) > before })
 		}
 		state := func(s *session) string {
-			rows, _ := s.Try(fmt.Sprintf("select %d, sum(transfers) from checking", total)) // a replica may lack the table
+			rows, _ := s.Try(fmt.Sprintf("select %d, sum(transfers) from checking",
+				total)) // a replica may lack the table
 			return strings.Join(rows, "")
 		}
 		awaitAll := func(s *session) {
-			tier.Wait(t, "the last total", func() bool { return strings.HasSuffix(strings.Join(published(), " "), state(s)) })
+			tier.Wait(t, "the last total", func() bool {
+				return strings.HasSuffix(strings.Join(published(), " "),
+					state(s))
+			})
 		}
 		job := conntest.NewChaosJob(t, "bank", "--url", db.URL, "--totals", totals)
 		stop := transfer(t, db)
@@ -206,7 +214,8 @@ func TestTransfersThroughKillsAndFailover(t *testing.T) {
 		awaitAll(db)
 		tier.Wait(t, "the replica", func() bool { return state(promoted) == state(db) })
 
-		// Only these two readers see the primary's last transaction: one in the log, and one in a chunk.
+		// Only these two readers see the primary's last transaction: one in the log, and one in a
+		// chunk.
 		job.Kill(process)
 		promoted.Exec("stop replica")
 		ahead, copier := follow(t, db, mysql.Source{}, "checking"), follow(t, db, mysql.Source{}, "savings")
@@ -214,7 +223,8 @@ func TestTransfersThroughKillsAndFailover(t *testing.T) {
 		must(t, copier.readUntil("a chunk", func() bool { return copier.count() > 0 }))
 		copier.stop()
 		db.Exec("update savings set transfers = -1")
-		must(t, copier.readUntil("a lost row", func() bool { return strings.Contains(strings.Join(copier.tables[0].lines(), " "), ",-1") }))
+		must(t, copier.readUntil("a lost "+
+			"row", func() bool { return strings.Contains(strings.Join(copier.tables[0].lines(), " "), ",-1") }))
 		copier.stop()
 		ahead.expect()
 

@@ -55,26 +55,30 @@ func (s countingSink) Publish(_ context.Context, out connectors.Output) error {
 	return out.Rows.Err()
 }
 
-// Two whole jobs, a plain copy and a grouped sum, apply updates of a table with five columns. Beside them, go-mysql
-// decodes the same changes and discards them. The ratios are those of a job's rate to that of the library.
+// Two whole jobs, a plain copy and a grouped sum, apply updates of a table with five columns.
+// Beside them, go-mysql decodes the same changes and discards them. The ratios are those of a job's
+// rate to that of the library.
 func BenchmarkChanges(b *testing.B) {
 	const rows, changes = 100_000, 500_000
 	for _, size := range []int{5, 1000} {
 		b.Run(fmt.Sprint("transaction=", size), func(b *testing.B) {
 			db := mySQL.Get(b).Database(b)
-			db.Exec("create table accounts (id int primary key, bank int, name varchar(40), cents bigint, at datetime(6))",
+			db.Exec("create table accounts (id int primary key, bank int, name varchar(40), cents bigint, at "+
+				"datetime(6))",
 				"insert into accounts select i - 1, i % 1000, concat('customer ', i), 0, now(6) from "+series(rows),
 				fmt.Sprintf(`create procedure pay() begin declare i int default 0; while i < %d do
-					update accounts set cents = cents + 1 where id >= i %% %d and id < i %% %[2]d + %d; set i = i + %[3]d;
-					end while; end`, changes, rows, size), "flush binary logs")
+					update accounts set cents = cents + 1 where id >= i %% %d and id < i %% %[2]d + %d;
+					set i = i + %[3]d; end while; end`, changes, rows, size), "flush binary logs")
 			source, published := mysql.Source{URL: db.URL + "?ssl-mode=disabled", Table: "accounts"}, &atomic.Int64{}
 			buckets := map[string]string{"copy": b.TempDir(), "sum": b.TempDir()}
 			catchUp := func(name string) {
 				job := sabot.NewJob(name)
-				if accounts := job.Source("accounts", source); name == "copy" {
+				accounts := job.Source("accounts", source)
+				if name == "copy" {
 					accounts.Sink("out", countingSink{"id", published})
 				} else {
-					accounts.KeyBy("bank").Aggregate("sums", sabot.Sum("cents").As("cents")).Sink("out", countingSink{"bank", published})
+					accounts.KeyBy("bank").Aggregate("sums", sabot.Sum("cents").As("cents")).Sink("out",
+						countingSink{"bank", published})
 				}
 				before := published.Load()
 				_, err := run.Run(b.Context(), job, run.Options{Bucket: buckets[name], UntilIdle: true})
@@ -120,7 +124,8 @@ func decode(b *testing.B, server *servertest.MySQL, after string, updates int) {
 	}
 }
 
-// The cost of a mirror's run does not grow with the number of its tables, and their positions stay small.
+// The cost of a mirror's run does not grow with the number of its tables, and their positions stay
+// small.
 func TestManyTables(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		tables := 60
@@ -130,10 +135,12 @@ func TestManyTables(t *testing.T) {
 		for i := range tables {
 			columns := ""
 			for c := range 11 {
-				columns += fmt.Sprintf(", %s_%d %s", []string{"name", "status", "amount", "created"}[(i+c)%4], (i*7+c*c)%50*11+c,
+				columns += fmt.Sprintf(", %s_%d %s", []string{"name", "status", "amount", "created"}[(i+c)%4],
+					(i*7+c*c)%50*11+c,
 					[]string{"varchar(255)", "int not null default 0", "decimal(12, 2)", "datetime(6)"}[(i+c)%4])
 			}
-			db.Exec(fmt.Sprintf("create table t%d (id int primary key%s)", i, columns), fmt.Sprintf("insert into t%d (id) values (1)", i))
+			db.Exec(fmt.Sprintf("create table t%d (id int primary key%s)", i, columns),
+				fmt.Sprintf("insert into t%d (id) values (1)", i))
 		}
 		f := followMirror(t, db)
 		var first, next stopwatch
@@ -153,7 +160,8 @@ func TestManyTables(t *testing.T) {
 		encoder, err := zstd.NewWriter(nil)
 		must(t, err)
 		size := len(encoder.EncodeAll(positions, nil))
-		t.Logf("the copy took %v of CPU time, and one change %v, %d connections and %d queries; the positions have %d bytes",
+		t.Logf("the copy took %v of CPU time, and one change %v, %d connections and %d queries; "+
+			"the positions have %d bytes",
 			first.cpu, next.cpu, connections, queries, size)
 		if f.count() != tables-1 || connections > 4 || queries > 60 || size > 100*tables {
 			t.Errorf("the tables have %d rows, or a figure is too high", f.count())

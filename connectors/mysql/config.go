@@ -68,7 +68,8 @@ func (c *config) problem(t *server.Table) string {
 	return ""
 }
 
-// schema returns the result of Describe, and the reasons for which it omits columns that are not excluded.
+// schema returns the result of Describe, and the reasons for which it omits columns that are not
+// excluded.
 func (c *config) schema(t *server.Table) (_ *arrow.Schema, unreadable map[string]string, err error) {
 	declared, err := c.declaredTypes(t)
 	if err != nil {
@@ -96,8 +97,8 @@ func (c *config) schema(t *server.Table) (_ *arrow.Schema, unreadable map[string
 	return connectors.ChangeSchema(fields, t.Key), unreadable, nil
 }
 
-// declaredTypes returns the types that the user has chosen, by the names in the table. It omits a column of SQL
-// that cannot be read as its type, because SQL casts it.
+// declaredTypes returns the types that the user has chosen, by the names in the table. It omits a
+// column of SQL that cannot be read as its type, because SQL casts it.
 func (c *config) declaredTypes(t *server.Table) (map[string]arrow.DataType, error) {
 	declared := map[string]arrow.DataType{}
 	for _, f := range cmp.Or(c.declared, arrow.NewSchema(nil, nil)).Fields() {
@@ -115,8 +116,8 @@ func (c *config) declaredTypes(t *server.Table) (map[string]arrow.DataType, erro
 			return nil, server.Invalid("column %q of table %s cannot be read, because %s", column.Name, t.Name,
 				column.Unreadable())
 		case !formats.IsSQL(f):
-			return nil, server.Invalid("column %q of table %s is %s, which cannot be read as %s: convert it in a select",
-				column.Name, t.Name, column.Type, types.Name(f.Type))
+			return nil, server.Invalid("column %q of table %s is %s, which cannot be read as %s: "+
+				"convert it in a select", column.Name, t.Name, column.Type, types.Name(f.Type))
 		}
 	}
 	return declared, nil

@@ -30,7 +30,8 @@ func (f *feed) copySome(ctx context.Context) error {
 	}
 	ends := wall.Now().Add(copyTurn)
 	for range f.tables {
-		// Each turn begins with another table, so that a large one does not keep the others waiting.
+		// Each turn begins with another table, so that a large one does not keep the others
+		// waiting.
 		t := f.tables[f.nextCopy]
 		f.nextCopy = (f.nextCopy + 1) % len(f.tables)
 		if t.at.Phase == waiting && !t.stale {
@@ -68,8 +69,8 @@ func (f *feed) beginCopy(ctx context.Context, t *table) error {
 	return nil
 }
 
-// copyChunk collects the next rows of a table. It never waits for the engine, because its query keeps DDL
-// waiting, and the application's statements behind that.
+// copyChunk collects the next rows of a table. It never waits for the engine, because its query
+// keeps DDL waiting, and the application's statements behind that.
 func (f *feed) copyChunk(t *table) error {
 	limit := firstChunkRows
 	if t.rowBytes > 0 {
@@ -137,9 +138,9 @@ func (f *feed) releaseStaged(ctx context.Context, t *table) error {
 	return nil
 }
 
-// selectChunk returns the query for the rows after progress.After. Only the server compares keys, because
-// their order depends on its collations. It uses no index for a comparison of rows, so the condition is
-// a > 1 or (a = 1 and (b > 2)).
+// selectChunk returns the query for the rows after progress.After. Only the server compares keys,
+// because their order depends on its collations. It uses no index for a comparison of rows, so the
+// condition is a > 1 or (a = 1 and (b > 2)).
 func (t *table) selectChunk(limit int) string {
 	var order []string
 	var where string
@@ -170,7 +171,8 @@ func (t *table) keyOf(row []column.Cell) (key []string) {
 	return key
 }
 
-// checkFields fails if DDL has changed a column since the catalog was read. The next session then reads it again.
+// checkFields fails if DDL has changed a column since the catalog was read. The next session then
+// reads it again.
 func (t *table) checkFields(fields []*protocol.Field) error {
 	for c, w := range t.writers {
 		if !w.Returns(fields[c]) {

@@ -21,7 +21,8 @@ func (f *feed) applyDDL(ctx context.Context, changes []statement.Change, mode se
 			redefined = append(redefined, f.tablesNamed(c.Table)...)
 		}
 	}
-	// If the plan is outdated, the job must have everything up to the statement, and see it again under the new plan.
+	// If the plan is outdated, the job must have everything up to the statement, and see it again
+	// under the new plan.
 	if len(redefined) > 0 {
 		if err := f.flush(ctx); err != nil {
 			return err
@@ -89,7 +90,8 @@ func (f *feed) applyChange(ctx context.Context, t *table, c statement.Change, mo
 	return nil
 }
 
-// alterColumn records a change that keeps the values which the job has read. It describes any other.
+// alterColumn records a change that keeps the values which the job has read. It describes any
+// other.
 func (t *table) alterColumn(c statement.ColumnChange, mode server.Mode) (why string) {
 	at := t.writer(c.Name)
 	if at < 0 && t.feedsGenerated(c.Name) {
@@ -115,7 +117,8 @@ func (t *table) alterColumn(c statement.ColumnChange, mode server.Mode) (why str
 	return ""
 }
 
-// feedsGenerated reports whether the job may read values that are computed from a column, perhaps indirectly.
+// feedsGenerated reports whether the job may read values that are computed from a column, perhaps
+// indirectly.
 func (t *table) feedsGenerated(name string) bool {
 	isGenerated := func(w *column.Writer) bool { return w.Expression != "" }
 	uses := func(c *column.Column) bool {
@@ -124,7 +127,8 @@ func (t *table) feedsGenerated(name string) bool {
 	return slices.ContainsFunc(t.writers, isGenerated) && slices.ContainsFunc(t.catalog.Columns, uses)
 }
 
-// endXA forgets a prepared transaction. We have skipped its rows, because it might have been rolled back.
+// endXA forgets a prepared transaction. We have skipped its rows, because it might have been rolled
+// back.
 func (f *feed) endXA(xid string, committed bool) error {
 	isThis := func(other string) bool { return other == xid }
 	why := "XA transactions are not supported, and transaction " + f.transaction() + " commits one"

@@ -85,8 +85,8 @@ func lookUp(conn *server.Conn, name connectors.TableName) (*server.Settings, *se
 	if t := catalog.Table(name); t != nil {
 		return settings, t, nil
 	}
-	return settings, nil, server.Invalid("table %s does not exist, or the user may not read it: grant select on %s to %s",
-		name, (&server.Table{Name: name}).SQL(), settings.Account)
+	return settings, nil, server.Invalid("table %s does not exist, or the user may not read it: "+
+		"grant select on %s to %s", name, (&server.Table{Name: name}).SQL(), settings.Account)
 }
 
 // sample yields the chunks of the feed's only table.

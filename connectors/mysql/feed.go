@@ -21,8 +21,8 @@ const (
 	maxChunkBytes = 1 << 20
 )
 
-// feed is the state of one session: its connections, its place in the log, and the rows that it has yet to
-// deliver. After an error, a new feed continues from the delivered positions.
+// feed is the state of one session: its connections, its place in the log, and the rows that it has
+// yet to deliver. After an error, a new feed continues from the delivered positions.
 type feed struct {
 	req     connectors.LogRequest // whose tables have the delivered positions
 	logger  *slog.Logger
@@ -60,7 +60,8 @@ type mapping struct {
 	key    []string
 }
 
-// newFeed returns a feed without connections, and the place in the log of each table, which may be nil.
+// newFeed returns a feed without connections, and the place in the log of each table, which may be
+// nil.
 func newFeed(req connectors.LogRequest) (*feed, []*logPosition, error) {
 	f := &feed{req: req, logger: cmp.Or(req.Log, slog.New(slog.DiscardHandler)), flushed: wall.Now()}
 	f.last.Time = f.flushed
@@ -124,8 +125,8 @@ func (f *feed) appendRow(t *table, op string, row []column.Cell) {
 	f.rows++
 }
 
-// flush delivers the collected rows with the positions after them. If there is nothing new, it only reports
-// the lag.
+// flush delivers the collected rows with the positions after them. If there is nothing new, it only
+// reports the lag.
 func (f *feed) flush(ctx context.Context) error {
 	for _, t := range f.touched {
 		if t.follows() && t.step > t.at.Step && !f.last.XA {
@@ -161,8 +162,9 @@ func (f *feed) chunks() []connectors.Chunk {
 	return chunks
 }
 
-// truncate delivers the truncation of a table as a separate chunk. The engine may take checkpoints while it
-// retracts the rows, so the position before it is delivered first. Advance moves the position past it.
+// truncate delivers the truncation of a table as a separate chunk. The engine may take checkpoints
+// while it retracts the rows, so the position before it is delivered first. Advance moves the
+// position past it.
 func (f *feed) truncate(ctx context.Context, t *table, advance func()) error {
 	if err := f.flush(ctx); err != nil {
 		return err
@@ -173,7 +175,8 @@ func (f *feed) truncate(ctx context.Context, t *table, advance func()) error {
 	return f.flush(ctx)
 }
 
-// takes counts a change of a table in the current transaction, and reports whether it has yet to be returned.
+// takes counts a change of a table in the current transaction, and reports whether it has yet to be
+// returned.
 func (f *feed) takes(t *table) bool {
 	if t.step == 0 {
 		f.touched = append(f.touched, t)

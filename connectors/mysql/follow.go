@@ -13,7 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/statement"
 )
 
-// While events keep arriving, rows wait this long for further ones, and a position without rows longer.
+// While events keep arriving, rows wait this long for further ones, and a position without rows
+// longer.
 const (
 	maxRowDelay      = 50 * time.Millisecond
 	maxPositionDelay = time.Second

@@ -75,10 +75,12 @@ func followMirror(t *testing.T, db *session, exclude ...string) *follower {
 	return f
 }
 
-// plan lists the tables of a mirror. It keeps their positions wherever the reader must be able to cope.
+func all(connectors.TableName) bool { return true }
+
+// plan lists the tables of a mirror. It keeps their positions wherever the reader must be able to
+// cope.
 func (f *follower) plan() {
 	f.t.Helper()
-	all := func(connectors.TableName) bool { return true }
 	listed, err := f.mirror.Tables(f.t.Context(), connectors.TablesRequest{Matches: all})
 	if err != nil {
 		f.t.Fatal(err)
@@ -193,7 +195,8 @@ func (f *follower) catchUp() error {
 	return f.readUntil("the end of the log", f.isIdle)
 }
 
-// expect catches up, and compares all tables with the server's. Their values must have the same text there.
+// expect catches up, and compares all tables with the server's. Their values must have the same
+// text there.
 func (f *follower) expect() {
 	f.t.Helper()
 	if err := f.catchUp(); err != nil {
@@ -244,7 +247,8 @@ func (r *replica) apply(chunk connectors.Chunk) {
 	for i := range int(chunk.Rows.NumRows()) {
 		row := map[string]string{}
 		for c, column := range chunk.Rows.Columns() {
-			if field := r.Schema.Field(c); column.IsValid(i) {
+			if column.IsValid(i) {
+				field := r.Schema.Field(c)
 				row[field.Name] = strings.Clone(types.Format(field.Type, vector.ValueAt(column, i)))
 			}
 		}

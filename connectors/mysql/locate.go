@@ -19,7 +19,8 @@ func (f *feed) locate(ctx context.Context, logs []*logPosition) error {
 			return err
 		}
 	}
-	// A copy may have seen transactions that another server lacks, and that are not yet part of the position.
+	// A copy may have seen transactions that another server lacks, and that are not yet part of the
+	// position.
 	if f.log.Server != f.settings.ID {
 		for _, t := range f.tables {
 			if t.keepsTable() && (t.at.Phase == copying || t.at.Phase == copied) {
@@ -31,7 +32,8 @@ func (f *feed) locate(ctx context.Context, logs []*logPosition) error {
 	if !slices.ContainsFunc(f.tables, (*table).follows) {
 		return f.skipToEnd()
 	}
-	// We have not seen which tables the transactions change that were prepared before a table joined.
+	// We have not seen which tables the transactions change that were prepared before a table
+	// joined.
 	for i, t := range f.tables {
 		if logs[i] == nil {
 			t.at.Prepared = slices.Clone(f.log.Prepared)
@@ -40,8 +42,8 @@ func (f *feed) locate(ctx context.Context, logs []*logPosition) error {
 	return nil
 }
 
-// chooseLog takes the latest position among the tables that follow the log. They differ if a table has been out
-// of the job for a while, or has been read from another server.
+// chooseLog takes the latest position among the tables that follow the log. They differ if a table
+// has been out of the job for a while, or has been read from another server.
 func (f *feed) chooseLog(logs []*logPosition) error {
 	var chosen *logPosition
 	for i, t := range f.tables {
@@ -71,7 +73,8 @@ func (f *feed) chooseLog(logs []*logPosition) error {
 	return nil
 }
 
-// checkHistory checks that the server has executed what the job has read, and still has the rest in its log.
+// checkHistory checks that the server has executed what the job has read, and still has the rest in
+// its log.
 func (f *feed) checkHistory(ctx context.Context) error {
 	open, err := f.conn.ParseGTIDs(f.log.Open)
 	if err != nil {

@@ -10,7 +10,8 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
-// The tests share these servers. They must not run in parallel, because all readers see the whole binlog.
+// The tests share these servers. They must not run in parallel, because all readers see the whole
+// binlog.
 var (
 	mySQL   = &servertest.SharedMySQL{}
 	mariaDB = &servertest.SharedMySQL{MariaDB: true}

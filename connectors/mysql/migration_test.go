@@ -25,65 +25,96 @@ type migration struct {
 	name       string
 	statements string
 	stop       string // a part of the error of an ordinary source; empty if it continues
-	copies     bool   // a mirror must copy the table again
+	copies     bool   // a mirror truncates its destination
 	only       string // "mysql" or "mariadb"
 }
 
 var migrations = []migration{
-	{name: "truncate", statements: "truncate t; insert into t values (4, 'd', 4)", copies: true}, // which counts alike
-	{name: "indexes", statements: "create index i on t (n); alter table t add unique (v), drop index i, comment 'x'; optimize table t"},
+	{name: "truncate", statements: "truncate t; insert into t values (4, 'd', 4)", copies: true},
+	{name: "indexes", statements: "create index i on t (n); " +
+		"alter table t add unique (v), drop index i, comment 'x'; optimize table t"},
 	{name: "default", statements: "alter table t alter n set default 5; insert into t (id) values (4)"},
-	{name: "other tables", statements: "create table tt like t; alter table tt drop n; rename table tt to t2; drop table t2"},
-	{name: "nullable column", statements: "update t set n = 9; alter table t add x int first; update t set x = 1 where id = 1"},
-	{name: "longer text", statements: "alter table t modify v varchar(300); update t set v = repeat('x', 300) where id = 1"},
+	{name: "other tables", statements: "create table tt like t; alter table tt drop n; rename table tt to t2; " +
+		"drop table t2"},
+	{name: "nullable column", statements: "update t set n = 9; alter table t add x int first; " +
+		"update t set x = 1 where id = 1"},
+	{name: "longer text", statements: "alter table t modify v varchar(300); " +
+		"update t set v = repeat('x', 300) where id = 1"},
 	{name: "not null", statements: "alter table t modify n int not null comment 'a, b'"},
-	{name: "compiled comment", statements: "/*!40000 alter table t disable keys */; /*!99999 drop table t */ create table if not exists t (x int)"},
+	{name: "compiled comment", statements: "/*!40000 alter table t disable keys */; " +
+		"/*!99999 drop table t */ create table if not exists t (x int)"},
 
 	{name: "column with default", statements: "alter table t add x int default 7", copies: true},
 	{name: "column not null", statements: "alter table t add (y text, x int not null)", copies: true},
-	{name: "generated column", statements: "alter table t add x int as (n * 2) virtual; update t set n = 8 where id = 1", copies: true},
-	{name: "default removed", statements: "alter table t add x int default 7; alter table t alter x drop default", copies: true},
-	{name: "column dropped", statements: "update t set n = 0; alter table t drop n; delete from t where id = 1", stop: `column "n"`},
-	{name: "column replaced", statements: "alter table t drop n; alter table t add n int", stop: "column n", copies: true},
+	{name: "generated column", statements: "alter table t add x int as (n * 2) virtual; " +
+		"update t set n = 8 where id = 1", copies: true},
+	{name: "default removed", statements: "alter table t add x int default 7; alter table t alter x drop default",
+		copies: true},
+	{name: "column dropped", statements: "update t set n = 0; alter table t drop n; delete from t where id = 1",
+		stop: `column "n"`},
+	{name: "column replaced", statements: "alter table t drop n; alter table t add n int", stop: "column n",
+		copies: true},
 	{name: "column renamed", statements: "alter table t change n m int", stop: `column "n"`, copies: true},
-	{name: "columns swapped", statements: "alter table t add x int; alter table t change n x int, change x n int", stop: "column n", copies: true},
-	{name: "wider integer", statements: "update t set n = -1; alter table t modify n bigint; update t set n = 1e10 where id = 1", stop: "changed its type"},
-	{name: "narrowed and widened", statements: "set sql_mode = ''; alter table t modify v varchar(1); alter table t modify v varchar(20)", stop: "column v", copies: true},
-	{name: "nulls replaced", statements: "update t set n = null; set sql_mode = ''; alter table t modify n int not null", stop: "column n", copies: true},
-	{name: "character set", statements: "alter table t convert to character set latin1", stop: `column "v"`, copies: true},
-	{name: "key", statements: "update t set n = id; alter table t drop primary key, add primary key (n)", stop: "key", copies: true},
+	{name: "columns swapped", statements: "alter table t add x int; alter table t change n x int, change x n int",
+		stop: "column n", copies: true},
+	{name: "wider integer", statements: "update t set n = -1; alter table t modify n bigint; " +
+		"update t set n = 1e10 where id = 1", stop: "changed its type"},
+	{name: "narrowed and widened", statements: "set sql_mode = ''; alter table t modify v varchar(1); " +
+		"alter table t modify v varchar(20)", stop: "column v", copies: true},
+	{name: "nulls replaced", statements: "update t set n = null; set sql_mode = ''; " +
+		"alter table t modify n int not null", stop: "column n", copies: true},
+	{name: "character set", statements: "alter table t convert to character set latin1", stop: `column "v"`,
+		copies: true},
+	{name: "key", statements: "update t set n = id; alter table t drop primary key, add primary key (n)", stop: "key",
+		copies: true},
 	{name: "gh-ost", statements: "create table _t_gho like t; insert into _t_gho select id, v, n + 1 from t; " +
-		"rename /* gh-ost */ table t to _t_del, _t_gho to t; drop table _t_del", stop: "has been replaced", copies: true},
-	{name: "recreated", statements: "create table u like t; drop table t; alter table u rename to t", stop: "has been replaced", copies: true},
-	{name: "partition dropped", statements: "alter table t partition by range (id) (partition a values less than (2), " +
-		"partition b values less than maxvalue); alter table t drop partition a", stop: "has been altered", copies: true},
-	{name: "partition exchanged", statements: "create table p like t; alter table p partition by hash (id) partitions 1; " +
+		"rename /* gh-ost */ table t to _t_del, _t_gho to t; drop table _t_del", stop: "has been replaced",
+		copies: true},
+	{name: "recreated", statements: "create table u like t; drop table t; alter table u rename to t",
+		stop: "has been replaced", copies: true},
+	{name: "partition dropped", statements: "alter table t partition by range (id) (partition a values less than " +
+		"(2), " +
+		"partition b values less than maxvalue); alter table t drop partition a", stop: "has been altered",
+		copies: true},
+	{name: "partition exchanged", statements: "create table p like t; " +
+		"alter table p partition by hash (id) partitions 1; " +
 		"alter table p exchange partition p0 with table t; drop table p", stop: "has been replaced", copies: true},
-	{name: "duplicates ignored", statements: "update t set n = 1; alter ignore table t add unique (n)", stop: "has been altered", copies: true, only: "mariadb"},
+	{name: "duplicates ignored", statements: "update t set n = 1; alter ignore table t add unique (n)",
+		stop: "has been altered", copies: true, only: "mariadb"},
 	{name: "cascade for a while", statements: "create table p (n int primary key); insert into p select n from t; " +
 		"alter table t add constraint c foreign key (n) references p (n) on delete cascade; delete from p limit 1; " +
 		"alter table t drop foreign key c; drop table p", stop: "cascades", copies: true},
 	{name: "DDL outside the log", statements: "set sql_log_bin = 0; alter table t add x int default 7", copies: true},
 
 	{name: "XA rolled back", statements: "xa start 'a'; delete from t; xa end 'a'; xa prepare 'a'; xa rollback 'a'"},
-	{name: "XA elsewhere", statements: "create table u (n int); xa start 'a'; insert into u values (1); xa end 'a'; xa prepare 'a'; xa commit 'a'"},
-	{name: "XA", statements: "xa start 'a', 'b', 3; delete from t where id = 1; xa end 'a', 'b', 3; xa prepare 'a', 'b', 3; xa commit 'a', 'b', 3", stop: "XA", copies: true},
-	{name: "XA in one phase", statements: "xa start 'a'; delete from t where id = 1; xa end 'a'; xa commit 'a' one phase", stop: "XA", copies: true, only: "mysql"},
-	{name: "statement", statements: "set binlog_format = statement; update t set n = 7", stop: "binlog_format", copies: true},
-	{name: "statement of the system", statements: "set binlog_format = statement; delete from mysql.time_zone_name where name = 'none'"},
-	{name: "minimal image", statements: "set binlog_row_image = minimal; update t set n = 7", stop: "binlog_row_image", copies: true},
+	{name: "XA elsewhere", statements: "create table u (n int); xa start 'a'; insert into u values (1); xa end 'a'; " +
+		"xa prepare 'a'; xa commit 'a'"},
+	{name: "XA", statements: "xa start 'a', 'b', 3; delete from t where id = 1; xa end 'a', 'b', 3; " +
+		"xa prepare 'a', 'b', 3; xa commit 'a', 'b', 3", stop: "XA", copies: true},
+	{name: "XA in one phase", statements: "xa start 'a'; delete from t where id = 1; xa end 'a'; " +
+		"xa commit 'a' one phase", stop: "XA", copies: true, only: "mysql"},
+	{name: "statement", statements: "set binlog_format = statement; update t set n = 7", stop: "binlog_format",
+		copies: true},
+	{name: "statement of the system", statements: "set binlog_format = statement; " +
+		"delete from mysql.time_zone_name where name = 'none'"},
+	{name: "minimal image", statements: "set binlog_row_image = minimal; update t set n = 7", stop: "binlog_row_image",
+		copies: true},
 	{name: "minimal delete", statements: "set binlog_row_image = minimal; delete from t where id = 1"},
-	{name: "minimal metadata", statements: "set global binlog_row_metadata = minimal; update t set n = 7; set global binlog_row_metadata = full", stop: "binlog_row_metadata", copies: true},
-	{name: "partial JSON", statements: "alter table t add j json; update t set j = json_object('a', repeat('x', 99), 'b', 1); " +
-		"set binlog_row_value_options = partial_json; update t set j = json_set(j, '$.b', 2), n = 7; update t set j = null",
+	{name: "minimal metadata", statements: "set global binlog_row_metadata = minimal; update t set n = 7; " +
+		"set global binlog_row_metadata = full", stop: "binlog_row_metadata", copies: true},
+	{name: "partial JSON", statements: "alter table t add j json; " +
+		"update t set j = json_object('a', repeat('x', 99), 'b', 1); " +
+		"set binlog_row_value_options = partial_json; update t set j = json_set(j, '$.b', 2), n = 7; " +
+		"update t set j = null",
 		stop: "binlog_row_value_options", copies: true, only: "mysql"},
 	{name: "savepoint", statements: "begin; update t set n = 7; savepoint s; delete from t; rollback to s; commit"},
-	{name: "logged rollback", statements: "create table u (n int) engine = MyISAM; begin; update t set n = 7; savepoint s; delete from t; " +
+	{name: "logged rollback", statements: "create table u (n int) engine = MyISAM; begin; update t set n = 7; " +
+		"savepoint s; delete from t; " +
 		"insert into u values (1); rollback to s; commit", stop: "rolled them back", copies: true, only: "mariadb"},
 }
 
-// An ordinary source follows a migration, or stops with its cause. A mirror ends up equal to its table, and copies it
-// only if it must.
+// An ordinary source follows a migration, or stops with its cause. A mirror ends up equal to its
+// table, and copies it only if it must.
 func TestMigrations(t *testing.T) {
 	onBothKinds(t, func(t *testing.T, kind *servertest.SharedMySQL) {
 		for _, m := range migrations {
@@ -114,7 +145,8 @@ func TestMigrations(t *testing.T) {
 	})
 }
 
-// The rows of a transaction that was prepared before the job started are neither in the copy nor in its part of the log.
+// The rows of a transaction that was prepared before the job started are neither in the copy nor in
+// its part of the log.
 func TestXAPreparedBeforeTheStart(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		db.Exec("create table t (id int primary key)")
@@ -132,7 +164,8 @@ func TestXAPreparedBeforeTheStart(t *testing.T) {
 // A generated column changes with its input, even if the job does not read that.
 func TestInputOfGeneratedColumn(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
-		db.Exec("create table t (id int primary key, a int, g int as (a + 1) stored)", "insert into t (id, a) values (1, 999)")
+		db.Exec("create table t (id int primary key, a int, g int as (a + 1) stored)",
+			"insert into t (id, a) values (1, 999)")
 		f := followMirror(t, db, "a")
 		f.expect()
 		db.Exec("set sql_mode = ''", "alter table t modify a tinyint")
@@ -140,7 +173,8 @@ func TestInputOfGeneratedColumn(t *testing.T) {
 	})
 }
 
-// A running reader delivers what precedes the DDL, and asks for a plan only if the listing has changed.
+// A running reader delivers what precedes the DDL, and asks for a plan only if the listing has
+// changed.
 func TestReplan(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		db.Exec("create table t (id int primary key, secret text)", "create table keyless (id int)")
@@ -155,7 +189,8 @@ func TestReplan(t *testing.T) {
 		must(t, f.readUntil("the new column", func() bool { return f.count() == 3 }))
 		f.expect()
 		if r := f.tables[0]; f.replans != 1 || r.truncations > 0 || strings.Contains(string(r.Position), "secret") {
-			t.Errorf("there were %d plans and %d truncations, and the position is %s", f.replans, r.truncations, r.Position)
+			t.Errorf("there were %d plans and %d truncations, and the position is %s", f.replans, r.truncations,
+				r.Position)
 		}
 	})
 }
@@ -188,7 +223,8 @@ func TestRandomMigrations(t *testing.T) {
 		for seed := *firstSeed; seed < *firstSeed+uint64(*seeds); seed++ {
 			t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 				db, random := kind.Get(t).Database(t), rand.New(rand.NewPCG(seed, 0))
-				db.Exec("create table steady (id int primary key)", "create table t0 (id int primary key, a int, b varchar(9))",
+				db.Exec("create table steady (id int primary key)",
+					"create table t0 (id int primary key, a int, b varchar(9))",
 					"create table t1 like t0", "set sql_mode = ''")
 				f := followMirror(t, db)
 				f.maxRows = 1 + random.IntN(20)
@@ -210,7 +246,8 @@ func TestRandomMigrations(t *testing.T) {
 						}))
 					}
 				}
-				if r := f.table("steady"); r.truncations > 0 || slices.ContainsFunc(f.tables, func(r *replica) bool { return r.bad != nil }) {
+				if r := f.table("steady"); r.truncations > 0 || slices.ContainsFunc(f.tables,
+					func(r *replica) bool { return r.bad != nil }) {
 					t.Errorf("an unchanged table was copied %d more times, or there are bad records", r.truncations)
 				}
 			})
@@ -226,7 +263,8 @@ func randomStatements(random *rand.Rand) []string {
 	id, value := random.IntN(60), random.IntN(1000)
 	if random.IntN(4) > 0 {
 		return []string{"begin", pick(
-			fmt.Sprintf("replace into %s (id, %s) select i + %d, i + %d from %s", table, column(), id, value, series(10)),
+			fmt.Sprintf("replace into %s (id, %s) select i + %d, i + %d from %s", table, column(), id, value,
+				series(10)),
 			fmt.Sprintf("replace into %s (id) values (%d)", table, id),
 			fmt.Sprintf("update %s set %s = %d where id %% 3 = %d", table, column(), value, id%3),
 			fmt.Sprintf("update %s set id = %d where id > %d order by id limit 1", table, value%60, id),

@@ -23,8 +23,8 @@ func decodeSource(v option.Value) connectors.Source {
 		"columns":      &s.Columns,
 		"changes_only": &s.ChangesOnly,
 		"inserts_only": &s.InsertsOnly,
-		// What to do about foreign keys with actions such as ON DELETE CASCADE, whose changes the binlog
-		// lacks. By default, their tables are refused.
+		// What to do about foreign keys with actions such as ON DELETE CASCADE, whose changes the
+		// binlog lacks. By default, their tables are refused.
 		"cascades": func(v option.Value) { s.IgnoreCascades = v.OneOf("refuse", "ignore") == "ignore" },
 		// How to read dates such as 0000-00-00. By default, they are invalid values.
 		"zero_dates": func(v option.Value) { s.ZeroDatesAsNull = v.OneOf("invalid", "null") == "null" },

@@ -21,7 +21,8 @@ type position struct {
 type logPosition struct {
 	GTIDs string `json:"gtids"`          // the transactions that have been read
 	Open  string `json:"open,omitempty"` // the transaction that has been read in part
-	// Prepared has the XA transactions that have been prepared, but neither committed nor rolled back.
+	// Prepared has the XA transactions that have been prepared, but neither committed nor rolled
+	// back.
 	Prepared []string `json:"prepared,omitempty"`
 
 	Server  string         `json:"server"`           // that was read last
@@ -46,8 +47,8 @@ type progress struct {
 	Prepared []string `json:"prepared,omitempty"`
 
 	Truncate bool `json:"truncate,omitempty"` // the rows returned earlier must be removed before the copy
-	// Resync means that the copy replaces an earlier one. For a table that cannot be copied again, it means
-	// that the user accepts all losses up to the end of the log.
+	// Resync means that the copy replaces an earlier one. For a table that cannot be copied again,
+	// it means that the user accepts all losses up to the end of the log.
 	Resync bool     `json:"resync,omitempty"`
 	After  []string `json:"after,omitempty"` // the last key that was copied, in SQL
 	Rows   int64    `json:"rows,omitempty"`  // that were copied
@@ -80,8 +81,8 @@ func (p position) encode() connectors.Position {
 	return joinPosition(toJSON(p.Log), toJSON(p.Columns), p.Table)
 }
 
-// joinPosition encodes a position, two of whose parts are JSON already. They are large, and either common to all
-// tables or nearly constant.
+// joinPosition encodes a position, two of whose parts are JSON already. They are large, and either
+// common to all tables or nearly constant.
 func joinPosition(log, columns string, table progress) connectors.Position {
 	return connectors.Position(`{"log":` + log + `,"columns":` + columns + `,"table":` + toJSON(table) + "}")
 }

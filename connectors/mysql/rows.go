@@ -82,10 +82,12 @@ func (f *feed) decode(t *table, m *mapping, e *replication.RowsEvent) (why strin
 	}
 	// All rows of an event have the same columns. We need only the key of an old row.
 	for i, skipped := range e.SkippedColumns[:min(2, len(e.SkippedColumns))] {
-		isOld := e.Type() == replication.EnumRowsEventTypeDelete || (e.Type() == replication.EnumRowsEventTypeUpdate && i == 0)
+		isNew := e.Type() == replication.EnumRowsEventTypeInsert ||
+			(e.Type() == replication.EnumRowsEventTypeUpdate && i == 1)
 		for c, logged := range t.logged {
-			if slices.Contains(skipped, logged.At) && (!isOld || slices.Contains(t.keyAt, c)) {
-				return fmt.Sprintf("the log lacks column %s, because a session has set binlog_row_image", t.writers[c].Name)
+			if slices.Contains(skipped, logged.At) && (isNew || slices.Contains(t.keyAt, c)) {
+				return fmt.Sprintf("the log lacks column %s, because a session has set binlog_row_image",
+					t.writers[c].Name)
 			}
 		}
 	}
@@ -167,7 +169,8 @@ func (t *table) cells(to []column.Cell, row []any) []column.Cell {
 	return to
 }
 
-// insertion returns the operation for an insert in the log. A copy may have returned the row already.
+// insertion returns the operation for an insert in the log. A copy may have returned the row
+// already.
 func (t *table) insertion() string {
 	if t.at.Phase != complete {
 		return connectors.OpUpdate

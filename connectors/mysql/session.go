@@ -9,10 +9,12 @@ import (
 	"github.com/sabot-stream/sabot/connectors/internal/logfeed"
 )
 
-// pollInterval is the time between two lookups of the log's end, by which a reader knows that it has caught up.
+// pollInterval is the time between two lookups of the log's end, by which a reader knows that it
+// has caught up.
 const pollInterval = time.Second
 
-// newReader returns the reader for tables of one server. The first table provides the connection settings.
+// newReader returns the reader for tables of one server. The first table provides the connection
+// settings.
 func newReader(req connectors.LogRequest) (*logfeed.Reader, error) {
 	req.Tables = slices.Clone(req.Tables) // each session updates their positions
 	f, logs, err := newFeed(req)

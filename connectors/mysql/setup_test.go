@@ -39,16 +39,18 @@ func asUser(db *session) (account, url string) {
 // The statements that the check prints are all that a job needs.
 func TestCheckPrintsWhatIsMissing(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
-		db.Exec("create table t (id int primary key)", "insert into t values (1)", "set global binlog_row_metadata = minimal",
-			"set global binlog_row_image = minimal", "set global binlog_format = mixed", "set global binlog_expire_logs_seconds = 7200")
+		db.Exec("create table t (id int primary key)", "insert into t values (1)",
+			"set global binlog_row_metadata = minimal",
+			"set global binlog_row_image = minimal", "set global binlog_format = mixed",
+			"set global binlog_expire_logs_seconds = 7200")
 		if !db.Server.MariaDB {
-			db.Exec("set global gtid_mode = on_permissive", "set global gtid_mode = off_permissive", "set global gtid_mode = off",
+			db.Exec("set global gtid_mode = on_permissive", "set global gtid_mode = off_permissive",
+				"set global gtid_mode = off",
 				"set global binlog_row_value_options = partial_json")
 			defer db.Exec("reset persist")
 		}
 		_, db.URL = asUser(db)
 		source := mysql.Source{URL: db.URL, Table: "t"}
-		all := func(connectors.TableName) bool { return true }
 		_, err := mysql.Database{URL: db.URL}.Tables(t.Context(), connectors.TablesRequest{Matches: all, First: true})
 		if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), "binlog_row_metadata") {
 			t.Errorf("the first listing returns %v", err)
@@ -77,15 +79,19 @@ func TestRefusedTables(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		account, url := asUser(db)
 		problems := map[string]string{
-			"cascade_update": "ON UPDATE SET NULL", "cascade_delete": "cascades = 'ignore'", "keyless": "no primary key",
-			"myisam": "engine = InnoDB", "legacy_key": "character set gbk", "hidden": "grant select",
+			"cascade_update": "ON UPDATE SET NULL", "cascade_delete": "cascades = 'ignore'",
+			"keyless": "no primary key",
+			"myisam":  "engine = InnoDB", "legacy_key": "character set gbk", "hidden": "grant select",
 		}
 		db.Exec("create table parent (id int primary key, legacy text character set gbk)", "create view v as select 1",
 			"create table child (id int primary key, foreign key (id) references parent (id))",
-			"create table cascade_delete (id int primary key, foreign key (id) references parent (id) on delete cascade)",
-			"create table cascade_update (id int primary key, p int, foreign key (p) references parent (id) on update set null)",
+			"create table cascade_delete (id int primary key, foreign key (id) references parent (id) on delete "+
+				"cascade)",
+			"create table cascade_update (id int primary key, p int, foreign key (p) references parent (id) on "+
+				"update set null)",
 			"create table keyless (id int not null unique)", "create table myisam (id int primary key) engine = MyISAM",
-			"create table legacy_key (id char(1) character set gbk primary key)", "create table hidden (id int primary key)")
+			"create table legacy_key (id char(1) character set gbk primary key)",
+			"create table hidden (id int primary key)")
 		if db.Server.MariaDB {
 			db.Exec("create table versioned (id int primary key) with system versioning",
 				"create table packed (id int primary key, v text compressed)", "set global mysql56_temporal_format = 0",
@@ -101,7 +107,7 @@ func TestRefusedTables(t *testing.T) {
 		}
 		list := func(d mysql.Database) map[string]connectors.ListedTable {
 			tables := map[string]connectors.ListedTable{}
-			listed, err := d.Tables(t.Context(), connectors.TablesRequest{Matches: func(connectors.TableName) bool { return true }})
+			listed, err := d.Tables(t.Context(), connectors.TablesRequest{Matches: all})
 			must(t, err)
 			for _, l := range listed {
 				tables[l.Name.Table] = l
@@ -179,7 +185,8 @@ func TestConnections(t *testing.T) {
 				t.Errorf("%s: %s; want %q and no password", c.source.URL, text, c.err)
 			}
 		}
-		_, _, err := mysql.Source{URL: "mysql://u@127.0.0.1:1/db", Table: "t"}.Describe(t.Context(), connectors.DescribeRequest{})
+		_, _, err := mysql.Source{URL: "mysql://u@127.0.0.1:1/db", Table: "t"}.Describe(t.Context(),
+			connectors.DescribeRequest{})
 		if !connectors.IsTransient(err) {
 			t.Errorf("the error of an unreachable server is not transient: %v", err)
 		}

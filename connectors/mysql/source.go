@@ -16,25 +16,26 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 )
 
-// Source captures a table: it copies the rows, and then reads each committed change. To the job, the
-// table is a changelog of its rows. Updates, deletes and TRUNCATE retract rows, so every result equals the
-// same query over the table's current rows.
+// Source captures a table: it copies the rows, and then reads each committed change. To the job,
+// the table is a changelog of its rows. Updates, deletes and TRUNCATE retract rows, so every result
+// equals the same query over the table's current rows.
 //
-// The sources of a job that have the same server and user share one binlog connection, and checkpoints fall
-// between the server's transactions. The server does not wait for the job before it purges its binlog.
+// The sources of a job that have the same server and user share one binlog connection, and
+// checkpoints fall between the server's transactions. The server does not wait for the job before
+// it purges its binlog.
 type Source struct {
-	// URL has the form mysql://user:password@host:3306/database. Its parameters are ssl-mode, ssl-ca, ssl-cert,
-	// ssl-key and socket, as for MySQL's own clients.
+	// URL has the form mysql://user:password@host:3306/database. Its parameters are ssl-mode,
+	// ssl-ca, ssl-cert, ssl-key and socket, as for MySQL's own clients.
 	URL string
 	// PasswordFile names a file whose content overrides the password in the URL.
 	PasswordFile string
 	// RDSIAM replaces the password with an Amazon RDS IAM token.
 	RDSIAM bool
-	// Table is the name of the table, with its database unless the URL has it. It needs the engine InnoDB
-	// and a primary key.
+	// Table is the name of the table, with its database unless the URL has it. It needs the engine
+	// InnoDB and a primary key.
 	Table string
-	// Columns overrides the types of some columns. Text that is declared as a string compares and sorts by its
-	// bytes, whatever its collation.
+	// Columns overrides the types of some columns. Text that is declared as a string compares and
+	// sorts by its bytes, whatever its collation.
 	Columns *arrow.Schema
 	// ChangesOnly skips the snapshot. Unless InsertsOnly is set too, the job can then only copy the
 	// changes or write them as a log.
@@ -42,8 +43,8 @@ type Source struct {
 	// InsertsOnly reads the table as an append-only stream of events, and ignores updates, deletes
 	// and TRUNCATE. Windows and process functions need such a stream.
 	InsertsOnly bool
-	// IgnoreCascades accepts a table whose foreign keys have actions such as ON DELETE CASCADE. The job misses
-	// the changes that they make.
+	// IgnoreCascades accepts a table whose foreign keys have actions such as ON DELETE CASCADE. The
+	// job misses the changes that they make.
 	IgnoreCascades bool
 	// ZeroDatesAsNull reads dates such as 0000-00-00 as null. By default, they are invalid values.
 	ZeroDatesAsNull bool
@@ -131,7 +132,8 @@ func (s tableSource) Describe(ctx context.Context, req connectors.DescribeReques
 	}
 	defer conn.Close()
 	if s.name.Schema == "" {
-		return nil, nil, server.Invalid("table %s has no database: add one to the url, or write DATABASE.%[1]s", s.name.Table)
+		return nil, nil, server.Invalid("table %s has no database: add one to the url, or write DATABASE.%[1]s",
+			s.name.Table)
 	}
 	settings, t, err := lookUp(conn, s.name)
 	if settings != nil && dryrun.Checking(ctx) {

@@ -17,7 +17,8 @@ import (
 func TestCapture(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		db.Exec("create table t0 (id varchar(9) primary key, v text)", "create table t1 like t0")
-		sources := [2]connectors.CaptureSource{mysql.Source{URL: db.URL, Table: "t0"}, mysql.Source{URL: db.URL, Table: "t1"}}
+		sources := [2]connectors.CaptureSource{mysql.Source{URL: db.URL, Table: "t0"}, mysql.Source{URL: db.URL,
+			Table: "t1"}}
 		conntest.Capture(t, sources, func(changes []conntest.TableChange) {
 			db.Exec("begin")
 			for _, c := range changes {
@@ -78,8 +79,10 @@ func TestChangingSource(t *testing.T) {
 // Each kind of key is copied in chunks of two rows, by readers that are replaced after each chunk.
 func TestCopyResumesAtAnyKey(t *testing.T) {
 	keys := map[string][]string{
-		"bigint unsigned":                      {"0", "9223372036854775807", "9223372036854775808", "18446744073709551614", "18446744073709551615"},
-		"decimal(40, 20)":                      {"-1", "1.00000000000000000001", "1.00000000000000000002", "1.00000000000000000003", "2"},
+		"bigint unsigned": {"0", "9223372036854775807", "9223372036854775808",
+			"18446744073709551614", "18446744073709551615"},
+		"decimal(40, 20)": {"-1", "1.00000000000000000001", "1.00000000000000000002",
+			"1.00000000000000000003", "2"},
 		"float":                                {"-1e30", "0.1", "0.2", "0.3", "1234567.875"},
 		"varchar(9)":                           {"''", "'a'", "'B'", "'c'''", `'C\\'`, "'é'", "'Z'", "'_'"},
 		"varchar(9) character set latin1":      {"'a'", "'Å'", "'ä'", "'€'", "'Z'", "'ö'"},
@@ -87,14 +90,18 @@ func TestCopyResumesAtAnyKey(t *testing.T) {
 		"binary(3)":                            {"x''", "x'0001'", "x'01'", "x'20'", "x'ff'"},
 		"enum('z', 'y', '10', '1', 'a')":       {"'z'", "'y'", "'10'", "'1'", "'a'"},
 		"set('z', 'y', 'x')":                   {"''", "'z'", "'y'", "'z,y'", "'x'"},
-		"bit(64)":                              {"0", "1", "b'100000000'", "18446744073709551614", "18446744073709551615"},
-		"year":                                 {"0", "1901", "2000", "2001", "2155"},
-		"time(3)":                              {"'-838:00:00'", "'-00:00:00.5'", "'00:00:00'", "'25:00:00'", "'100:00:00'"},
-		"timestamp(6) not null default '2000-1-1'": {"'1971-01-01'", "'2000-01-01'", "'2000-01-01 00:00:00.000001'", "'2030-01-01'"},
+		"bit(64)": {"0", "1", "b'100000000'", "18446744073709551614",
+			"18446744073709551615"},
+		"year": {"0", "1901", "2000", "2001", "2155"},
+		"time(3)": {"'-838:00:00'", "'-00:00:00.5'", "'00:00:00'", "'25:00:00'",
+			"'100:00:00'"},
+		"timestamp(6) not null default '2000-1-1'": {"'1971-01-01'", "'2000-01-01'", "'2000-01-01 00:00:00.000001'",
+			"'2030-01-01'"},
 	}
 	onBoth(t, func(t *testing.T, db *session) {
 		if db.Server.MariaDB {
-			keys["uuid"] = []string{"uuid()", "uuid()", "'00000001-0000-1000-8000-000000000002'", "'00000002-0000-1000-8000-000000000001'", "'ffffffff-0000-7000-8000-000000000000'"}
+			keys["uuid"] = []string{"uuid()", "uuid()", "'00000001-0000-1000-8000-000000000002'",
+				"'00000002-0000-1000-8000-000000000001'", "'ffffffff-0000-7000-8000-000000000000'"}
 			keys["inet6"] = []string{"'::'", "'::1'", "'::ffff:1.2.3.4'", "'a::'", "'10::'"}
 		}
 		f := follow(t, db, mysql.Source{})
@@ -156,13 +163,15 @@ func series(n int) string {
 // Rows that are inserted during the copy, in any order of their keys, are read exactly once.
 func TestInsertsOnly(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
-		db.Exec("create table t (id int primary key, v text)", "insert into t select 100 * i - 5000, 'old' from "+series(100))
+		db.Exec("create table t (id int primary key, v text)",
+			"insert into t select 100 * i - 5000, 'old' from "+series(100))
 		f := follow(t, db, mysql.Source{InsertsOnly: true}, "t")
 		f.maxRows = 7
 		random := rand.New(rand.NewPCG(1, 2))
 		for i := range 60 {
 			before := f.count()
-			db.Exec(fmt.Sprintf("insert into t values (%d, 'new'), (%d, 'new')", 100*random.IntN(120)-6000+i+1, 10000+i))
+			db.Exec(fmt.Sprintf("insert into t values (%d, 'new'), (%d, 'new')", 100*random.IntN(120)-6000+i+1,
+				10000+i))
 			must(t, f.readUntil("a row", func() bool { return f.count() > before }))
 			if i%4 == 0 {
 				f.stop()
@@ -172,13 +181,15 @@ func TestInsertsOnly(t *testing.T) {
 		want := append(f.tables[0].lines(), "1,last")
 		db.Exec("update t set v = 'x'", "delete from t where id < 0", "truncate t", "insert into t values (1, 'last')")
 		must(t, f.catchUp())
-		if slices.Sort(want); !slices.Equal(f.tables[0].lines(), want) {
+		slices.Sort(want)
+		if !slices.Equal(f.tables[0].lines(), want) {
 			t.Errorf("the events are %q, want %q", f.tables[0].lines(), want)
 		}
 	})
 }
 
-// Without a snapshot, a table needs no key. A resnapshot accepts what the log lacks, and keeps the rest.
+// Without a snapshot, a table needs no key. A resnapshot accepts what the log lacks, and keeps the
+// rest.
 func TestChangesOnly(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		db.Exec("create table t (v int)", "insert into t values (1)")
@@ -239,10 +250,12 @@ func TestPurgedLog(t *testing.T) {
 	})
 }
 
-// A table that joins later is copied while the others advance. One that has missed changes is not continued.
+// A table that joins later is copied while the others advance. One that has missed changes is not
+// continued.
 func TestTablesJoinAndLeave(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
-		db.Exec("create table a (id int primary key)", "create table b like a", "insert into b select i from "+series(3000))
+		db.Exec("create table a (id int primary key)", "create table b like a",
+			"insert into b select i from "+series(3000))
 		f := follow(t, db, mysql.Source{}, "a")
 		f.expect()
 		f.add(mysql.Source{}, "b")
@@ -250,8 +263,10 @@ func TestTablesJoinAndLeave(t *testing.T) {
 		b.Isolated, f.maxRows = true, 100
 		db.Exec("insert into a values (1)", "delete from b where id % 7 = 0")
 		must(t, f.readUntil("a part of b", func() bool { return len(b.rows) > 0 }))
-		if f.reader.InTransaction() || len(f.tables[0].rows) != 1 || !b.Source.Capabilities().Capture.Copying(b.Position) {
-			t.Errorf("during the copy of b, a has %q, and InTransaction is %v", f.tables[0].lines(), f.reader.InTransaction())
+		isCopying := b.Source.Capabilities().Capture.Copying(b.Position)
+		if f.reader.InTransaction() || len(f.tables[0].rows) != 1 || !isCopying {
+			t.Errorf("during the copy of b, a has %q, and InTransaction is %v", f.tables[0].lines(),
+				f.reader.InTransaction())
 		}
 		f.expect()
 
@@ -278,7 +293,8 @@ func TestLargeAndCompressedEvents(t *testing.T) {
 		} else {
 			db.Exec("set binlog_transaction_compression = 1", "set gtid_next = 'automatic:tagged'")
 		}
-		db.Exec("begin", "insert into t select i, repeat('y', 500) from "+series(100), "insert into other select * from t",
+		db.Exec("begin", "insert into t select i, repeat('y', 500) from "+series(100),
+			"insert into other select * from t",
 			"update t set id = -id where id < 50", "commit", "truncate /*"+strings.Repeat(" ", 300)+"*/ other")
 		f.maxRows = 10
 		must(t, f.readUntil("a part of the transaction", func() bool { return f.count() > 20 }))

@@ -19,7 +19,8 @@ func query(t *testing.T, script string) (csv string, err error) {
 	return out.String(), err
 }
 
-// A query that runs once needs neither a key nor access to the binlog. Text compares as its collation says, or is refused.
+// A query that runs once needs neither a key nor access to the binlog. Text compares as its
+// collation says, or is refused.
 func TestQueries(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		account, url := asUser(db)
@@ -54,19 +55,23 @@ func TestMirrorJob(t *testing.T) {
 		}
 	}
 	db.Exec("set sql_mode = ''", "create table kinds (id bigint unsigned primary key"+columns+")",
-		"insert into kinds values (1"+values+")", "create table users (name varchar(9) primary key, password text, n int)",
+		"insert into kinds values (1"+values+")", "create table users (name varchar(9) primary key, password text, "+
+			"n int)",
 		"insert into users values ('ann', 'secret', 1), ('Bob', 'secret', 2)", "create table keyless (n int)")
 	warehouse.Exec("create extension citext")
 	lake, store := t.TempDir(), mem.New()
 	script := fmt.Sprintf(`
 		create mirror lake from (connector = 'mysql', url = '%s') to (connector = 'iceberg', url = '%s/{table}')
 			with (exclude = array['*.users.password']);
-		create mirror replica from (connector = 'mysql', url = '%[1]s') to (connector = 'postgres', url = '%[3]s', table = '{table}');
-		create table total (one int primary key, n bigint) with (connector = 'postgres', url = '%[3]s', table = 'total', create = true);
+		create mirror replica from (connector = 'mysql', url = '%[1]s')
+			to (connector = 'postgres', url = '%[3]s', table = '{table}');
+		create table total (one int primary key, n bigint)
+			with (connector = 'postgres', url = '%[3]s', table = 'total', create = true);
 		insert into total select 1, sum(n) from lake.users;`, db.URL, lake, warehouse.URL)
 	expect := func(columns string, want ...string) {
 		t.Helper()
-		_, err := run.Run(t.Context(), sqljob.Parse("shop.sql", script, nil), run.Options{Store: store, UntilIdle: true})
+		_, err := run.Run(t.Context(), sqljob.Parse("shop.sql", script, nil), run.Options{Store: store,
+			UntilIdle: true})
 		must(t, err)
 		got, err := query(t, fmt.Sprintf("select * from '%s/users' order by n", lake))
 		if err != nil || got != columns+"\n"+strings.Join(want, "\n")+"\n" {
@@ -75,12 +80,14 @@ func TestMirrorJob(t *testing.T) {
 		if got := warehouse.Rows("select " + columns + " from users order by n"); !slices.Equal(got, want) {
 			t.Errorf("the replica has %q, want %q", got, want)
 		}
-		if got, want := warehouse.Rows("select n from total"), db.Rows("select sum(n) from users"); !slices.Equal(got, want) {
+		if got, want := warehouse.Rows("select n from total"), db.Rows("select sum(n) from users"); !slices.Equal(got,
+			want) {
 			t.Errorf("the total is %q, want %q", got, want)
 		}
 	}
 	expect("name,n", "ann,1", "Bob,2")
-	db.Exec("update users set name = 'ANN' where n = 1", "alter table users add a int", "update users set a = 3 where n = 2",
+	db.Exec("update users set name = 'ANN' where n = 1", "alter table users add a int",
+		"update users set a = 3 where n = 2",
 		"insert into kinds values (2"+values+")")
 	expect("name,n,a", "ANN,1,", "Bob,2,3")
 	db.Exec("create table ghost like users", "insert into ghost select name, password, n + 5, 0 from users",
@@ -88,6 +95,7 @@ func TestMirrorJob(t *testing.T) {
 	expect("name,n,a", "ANN,6,0", "Bob,7,0")
 	got, err := query(t, fmt.Sprintf("select count(*) n from '%s/kinds'", lake))
 	if n := warehouse.Int("select count(*) from kinds"); err != nil || got != "n\n2\n" || n != 2 {
-		t.Errorf("the table with all types has %q rows in the lake, with the error %v, and %d in the replica", got, err, n)
+		t.Errorf("the table with all types has %q rows in the lake, with the error %v, and %d in the replica", got,
+			err, n)
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/column"
 )
 
-// stagedRows is a chunk of a table with InsertsOnly. Its rows are events, which the log must not repeat. The
-// chunk therefore waits until the log has passed it, and takes up the inserts in its range. Those with lower
-// keys are returned, and those with higher keys are left to later chunks.
+// stagedRows is a chunk of a table with InsertsOnly. Its rows are events, which the log must not
+// repeat. The chunk therefore waits until the log has passed it, and takes up the inserts in its
+// range. Those with lower keys are returned, and those with higher keys are left to later chunks.
 //
 // Only here do we compare keys, which is why the key must be an integer.
 type stagedRows struct {

@@ -15,7 +15,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
 )
 
-// table collects the rows of one table of a reader. The embedded Position is the last delivered one.
+// table collects the rows of one table of a reader. The embedded Position is the last delivered
+// one.
 type table struct {
 	connectors.CapturedTable
 	config
@@ -83,8 +84,8 @@ func (t *table) writer(name string) int {
 	return slices.IndexFunc(t.writers, func(w *column.Writer) bool { return sameColumn(w.Name, name) })
 }
 
-// definition returns the recorded definition of a column. A column that the job reads has none if the log
-// has yet to add it.
+// definition returns the recorded definition of a column. A column that the job reads has none if
+// the log has yet to add it.
 func (t *table) definition(name string) (definition, bool) {
 	i := slices.IndexFunc(t.columns, func(d definition) bool { return sameColumn(d.Name, name) })
 	if i < 0 {
@@ -119,9 +120,9 @@ func (t *table) builder() *batch.Builder {
 	return t.build
 }
 
-// appendRow converts and appends a row, and returns its approximate size. A value may not fit its type,
-// such as a zero date. Unless the job keeps such rows, the row then becomes a dead letter. It must be absent from
-// the results, so an update turns into a delete.
+// appendRow converts and appends a row, and returns its approximate size. A value may not fit its
+// type, such as a zero date. Unless the job keeps such rows, the row then becomes a dead letter. It
+// must be absent from the results, so an update turns into a delete.
 func (t *table) appendRow(op string, row []column.Cell) (bytes int) {
 	var gaps connectors.Gaps
 	build := t.builder()
@@ -162,7 +163,8 @@ func (t *table) appendRow(op string, row []column.Cell) (bytes int) {
 // explain describes an error of the writer of column c.
 func (t *table) explain(c int, row []column.Cell, err error) (reason, remedy string) {
 	w := t.writers[c]
-	reason = fmt.Sprintf("column %q of type %s: %.60q %v", w.Name, types.Name(t.Schema.Field(c).Type), w.Format(row[c]), err)
+	reason = fmt.Sprintf("column %q of type %s: %.60q %v", w.Name, types.Name(t.Schema.Field(c).Type),
+		w.Format(row[c]), err)
 	remedy = "correct the row in the table"
 	switch {
 	case errors.Is(err, column.ErrAmbiguousKey):

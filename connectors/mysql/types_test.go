@@ -40,9 +40,11 @@ var typeCases = []typeCase{
 	{sql: "bigint unsigned", name: "decimal(20, 0)", values: []string{"0", "18446744073709551615"}},
 	{sql: "bit(9)", name: "int64", values: []string{"0", "511", "256"}},
 	{sql: "bit(64)", name: "decimal(20, 0)", values: []string{"18446744073709551615"}},
-	{sql: "float", name: "float32", values: []string{"1234567.875 => 1234567.9", "-3.4028234e+38 => -3.4028235e+38", "1e-45", "0.1"}},
+	{sql: "float", name: "float32", values: []string{"1234567.875 => 1234567.9", "-3.4028234e+38 => -3.4028235e+38",
+		"1e-45", "0.1"}},
 	{sql: "float(7, 2)", name: "float32", values: []string{"0.1", "-99999.99"}},
-	{sql: "double", name: "float64", values: []string{"-1.7976931348623157e+308", "5e-324", "0.30000000000000004", "-1.2345678901234568e-100"}},
+	{sql: "double", name: "float64", values: []string{"-1.7976931348623157e+308", "5e-324", "0.30000000000000004",
+		"-1.2345678901234567e-100"}},
 	{sql: "double(20, 2) unsigned", name: "float64", values: []string{"0.1"}},
 	{sql: "decimal(10, 2)", name: "decimal(10, 2)", values: []string{"-99999999.99", "0.00", "-0.01", "10000000.10"}},
 	{sql: "decimal(9, 9) zerofill", name: "decimal(9, 9)", values: []string{"0.000000001"}},
@@ -53,12 +55,15 @@ var typeCases = []typeCase{
 	{sql: "varchar(9) character set latin1", name: "citext", values: []string{"'é€ÿŠ'", "x'81' => \u0081"}},
 	{sql: "tinytext character set ascii collate ascii_bin", name: "string", values: []string{"'a'"}},
 	{sql: "longtext character set utf8mb3", name: "citext", values: []string{"'ż'"}},
-	{sql: "text collate utf8mb4_turkish_ci", name: `opaque("text collate utf8mb4_turkish_ci")`, values: []string{"'İ'"}},
-	{sql: "binary(4)", name: "binary", values: []string{"x'' => AAAAAA==", "x'ff00' => /wAAAA==", "x'20202020' => ICAgIA=="}},
+	{sql: "text collate utf8mb4_turkish_ci", name: `opaque("text collate utf8mb4_turkish_ci")`,
+		values: []string{"'İ'"}},
+	{sql: "binary(4)", name: "binary", values: []string{"x'' => AAAAAA==", "x'ff00' => /wAAAA==",
+		"x'20202020' => ICAgIA=="}},
 	{sql: "varbinary(4)", name: "binary", values: []string{"x'' => ", "x'ff00' => /wA="}},
 	{sql: "mediumblob", name: "binary", values: []string{"x'00' => AA=="}},
 	{sql: "point", name: "binary", values: []string{"point(0, 0) => AAAAAAEBAAAAAAAAAAAAAAAAAAAAAAAAAA=="}},
-	{sql: `enum('b', 'a,''c', '😀', '😁', '2', 'x\\y') collate utf8mb4_bin`, name: "enum", values: []string{"'b'", "'a,''c' => a,'c", "'😁'", "'2'", `6 => x\y`, "'none' => "}},
+	{sql: `enum('b', 'a,''c', '😀', '😁', '2', 'x\\y') collate utf8mb4_bin`, name: "enum", values: []string{"'b'",
+		"'a,''c' => a,'c", "'😁'", "'2'", `6 => x\y`, "'none' => "}},
 	{sql: "enum('é', '€') character set latin1", name: "enum", values: []string{"'€'"}},
 	{sql: "set('b', 'a', 'é') character set latin1", name: "citext", values: []string{"''", "'a,b' => b,a", "'é'"}},
 	{sql: "date", name: "date", values: []string{"'0001-01-01'", "'1969-12-31'", "'9999-12-31'", "'2024-02-29'"}},
@@ -66,7 +71,8 @@ var typeCases = []typeCase{
 	{sql: "datetime(3)", name: "timestamp", values: []string{"'1969-12-31T23:59:59.001'"}},
 	{sql: "datetime(6)", name: "timestamp", values: []string{"'9999-12-31T23:59:59.999999'"}},
 	{sql: "timestamp(6) null", name: "timestamptz", values: []string{
-		"'1970-01-01 02:00:01' => 1970-01-01T00:00:01Z", "'2038-01-19 05:14:07.999999' => 2038-01-19T03:14:07.999999Z"}},
+		"'1970-01-01 02:00:01' => 1970-01-01T00:00:01Z", "'2038-01-19 05:14:07.999999' => " +
+			"2038-01-19T03:14:07.999999Z"}},
 	{sql: "time", name: "interval", values: []string{"'-838:59:59'", "'838:59:59'", "'00:00:00'"}},
 	{sql: "time(1)", name: "interval", values: []string{"'-00:00:00.1'", "'-00:00:01.9'"}},
 	{sql: "time(4)", name: "interval", values: []string{"'-00:00:00.0001'", "'24:00:00.5'"}},
@@ -182,7 +188,8 @@ func TestZeroDates(t *testing.T) {
 func TestDeclaredAndUnreadableColumns(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		db.Exec("create table t (id bigint unsigned primary key, flag boolean, name text, e enum('x'), "+
-			"legacy text character set gbk)", "insert into t values (1, 2, 'A', 'x', 'b'), (18446744073709551615, 0, '', 'x', '')")
+			"legacy text character set gbk)", "insert into t values (1, 2, 'A', 'x', 'b'), (18446744073709551615, "+
+			"0, '', 'x', '')")
 		var warning string
 		source := mysql.Source{URL: db.URL, Table: "t"}
 		req := connectors.DescribeRequest{Env: connectors.Env{Warn: func(w string) { warning = w }}}
@@ -190,22 +197,25 @@ func TestDeclaredAndUnreadableColumns(t *testing.T) {
 		if err != nil || schema.HasField("legacy") || !strings.Contains(warning, "character set gbk") {
 			t.Errorf("Describe returns %v and %v, and warns %q", schema, err, warning)
 		}
-		source.Columns = arrow.NewSchema([]arrow.Field{{Name: "id", Type: types.Int64}, {Name: "flag", Type: types.Boolean},
-			{Name: "name", Type: types.String}, {Name: "e", Type: types.String}, {Name: "legacy", Type: types.Binary}}, nil)
+		source.Columns = arrow.NewSchema([]arrow.Field{{Name: "id", Type: types.Int64}, {Name: "flag",
+			Type: types.Boolean},
+			{Name: "name", Type: types.String}, {Name: "e", Type: types.String}, {Name: "legacy", Type: types.Binary}},
+			nil)
 		f := follow(t, db, source, "t")
 		must(t, f.catchUp())
 		if r := f.tables[0]; !slices.Equal(r.lines(), []string{"1,true,A,x,Yg=="}) || len(r.bad) != 1 {
 			t.Errorf("the rows are %q, and the bad records %v", r.lines(), r.bad)
 		}
 		source.Columns = arrow.NewSchema([]arrow.Field{{Name: "name", Type: types.Date}}, nil)
-		if _, _, err := source.Describe(t.Context(), req); err == nil || !strings.Contains(err.Error(), "cannot be read as date") {
+		if _, _, err := source.Describe(t.Context(), req); err == nil || !strings.Contains(err.Error(),
+			"cannot be read as date") {
 			t.Errorf("the error is %v", err)
 		}
 	})
 }
 
-// The engine identifies a citext by its lower case, so no two keys that are read may have the same one. Each table has
-// all letters that its collation tells apart.
+// The engine identifies a citext by its lower case, so no two keys that are read may have the same
+// one. Each table has all letters that its collation tells apart.
 func TestCaselessKeysStayDistinct(t *testing.T) {
 	var letters []string
 	for r := range rune(0x1F000) {
@@ -215,7 +225,8 @@ func TestCaselessKeysStayDistinct(t *testing.T) {
 	}
 	onBoth(t, func(t *testing.T, db *session) {
 		f := follow(t, db, mysql.Source{})
-		collations := []string{"utf8mb4_general_ci", "utf8mb4_unicode_ci", "utf8mb4_unicode_520_ci", "latin1_general_ci",
+		collations := []string{"utf8mb4_general_ci", "utf8mb4_unicode_ci", "utf8mb4_unicode_520_ci",
+			"latin1_general_ci",
 			"latin1_swedish_ci", "utf8mb4_0900_ai_ci", "utf8mb4_0900_as_ci"}
 		if db.Server.MariaDB {
 			collations = append(collations[:5], "utf8mb4_uca1400_ai_ci", "utf8mb4_uca1400_as_ci")

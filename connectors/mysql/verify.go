@@ -13,7 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/statement"
 )
 
-// verify compares the current catalog with the plan, and with the definitions in the tables' positions.
+// verify compares the current catalog with the plan, and with the definitions in the tables'
+// positions.
 func (f *feed) verify(tables ...*table) error {
 	var names []connectors.TableName
 	for _, t := range tables {
@@ -45,13 +46,17 @@ func (f *feed) verify(tables ...*table) error {
 	return nil
 }
 
-// checkListing returns connectors.ErrReplan if Database.Tables would describe the table differently now.
+// checkListing returns connectors.ErrReplan if Database.Tables would describe the table differently
+// now.
 func (t *table) checkListing(c *server.Table) error {
 	replan := func(why string) error {
 		return server.Invalid("table %s %s, so %w", t.name, why, connectors.ErrReplan)
 	}
 	if c == nil || t.problem(c) != "" {
 		return replan("can no longer be mirrored")
+	}
+	if t.Key != nil && !slices.Equal(c.Key, t.Key) {
+		return replan("has another key")
 	}
 	now, _, err := t.schema(c)
 	if err != nil {
@@ -68,13 +73,11 @@ func (t *table) checkListing(c *server.Table) error {
 	if now.NumFields() != planned.NumFields() || slices.ContainsFunc(now.Fields(), differs) {
 		return replan("has other columns")
 	}
-	if t.Key != nil && !slices.Equal(c.Key, t.Key) {
-		return replan("has another key")
-	}
 	return nil
 }
 
-// checkPlan returns an error if the table cannot provide the columns and the key that the job reads.
+// checkPlan returns an error if the table cannot provide the columns and the key that the job
+// reads.
 func (t *table) checkPlan(c *server.Table) error {
 	if c == nil {
 		return t.changed(connectors.Replaced, "table "+t.name.String(),
@@ -107,7 +110,8 @@ func (t *table) checkColumns(c *server.Table) error {
 	return nil
 }
 
-// redefinedColumn describes a column whose values may differ from those that the job has read, or returns "".
+// redefinedColumn describes a column whose values may differ from those that the job has read, or
+// returns "".
 func (t *table) redefinedColumn() string {
 	for _, w := range t.writers {
 		switch was, ok := t.definition(w.Name); {
@@ -121,8 +125,8 @@ func (t *table) redefinedColumn() string {
 	return ""
 }
 
-// abandon handles a table whose rows the log no longer explains. It schedules a new copy, or returns the error that
-// stops the job.
+// abandon handles a table whose rows the log no longer explains. It schedules a new copy, or
+// returns the error that stops the job.
 func (f *feed) abandon(t *table, kind connectors.ChangeKind, why string) error {
 	switch {
 	case !t.follows(), t.acceptsLosses():
@@ -146,8 +150,8 @@ func (f *feed) abandonAll(why string) error {
 	return nil
 }
 
-// accountForColumns handles the columns that the job reads, but that the log has not added before it had to. An
-// edit of the job may have selected them, or DDL may have bypassed the log.
+// accountForColumns handles the columns that the job reads, but that the log has not added before
+// it had to. An edit of the job may have selected them, or DDL may have bypassed the log.
 func (f *feed) accountForColumns(t *table, isDue func(writer int) bool) {
 	for i, w := range t.writers {
 		switch _, ok := t.definition(w.Name); {

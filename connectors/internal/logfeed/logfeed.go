@@ -1,7 +1,7 @@
 // Package logfeed turns blocking reads of a database's change log into a connectors.LogReader.
 //
-// A lane must not wait for a server, so a Session runs on another goroutine and queues its chunks. If it
-// fails, the reader starts another one, which continues from the last delivered positions.
+// A lane must not wait for a server, so a Session runs on another goroutine and queues its chunks.
+// If it fails, the reader starts another one, which continues from the last delivered positions.
 package logfeed
 
 import (
@@ -62,8 +62,8 @@ type Reader struct {
 	outage  atomic.Pointer[connectors.Outage]
 }
 
-// NewReader returns a reader whose first session starts at the first Read. InTransaction describes the
-// initial positions.
+// NewReader returns a reader whose first session starts at the first Read. InTransaction describes
+// the initial positions.
 func NewReader(req connectors.LogRequest, inTransaction bool, session Session) *Reader {
 	return &Reader{
 		session:       session,

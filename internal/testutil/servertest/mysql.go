@@ -21,7 +21,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
-// MySQL is a server of MySQL or MariaDB whose binlog can be captured. Its user root needs no password.
+// MySQL is a server of MySQL or MariaDB whose binlog can be captured. Its user root needs no
+// password.
 type MySQL struct {
 	MariaDB bool
 	Addr    string
@@ -32,7 +33,8 @@ type MySQL struct {
 	databases atomic.Int64
 }
 
-// SharedMySQL starts the servers of a package's tests, whose slow initialization it shares. TestMain must stop it.
+// SharedMySQL starts the servers of a package's tests, whose slow initialization it shares.
+// TestMain must stop it.
 type SharedMySQL struct {
 	MariaDB bool
 
@@ -144,7 +146,8 @@ func (m *MySQL) flags() []string {
 		"--innodb-log-writer-threads=0")
 }
 
-// Resume restarts the server with its existing data, and waits until it is ready. The flags override the defaults.
+// Resume restarts the server with its existing data, and waits until it is ready. The flags
+// override the defaults.
 func (m *MySQL) Resume(flags ...string) error {
 	own := []string{"--bind-address=127.0.0.1", "--port=" + freeport.Port(m.Addr),
 		"--socket=" + filepath.Join(m.dir, "socket"), fmt.Sprint("--server-id=", m.id), "--log-bin=binlog",
@@ -192,7 +195,8 @@ func (m *MySQL) Stop() {
 	}
 }
 
-// Backup copies the server's files. Restore puts them back, so that the server assigns the same GTIDs again.
+// Backup copies the server's files. Restore puts them back, so that the server assigns the same
+// GTIDs again.
 func (m *MySQL) Backup(t testing.TB) (restore func()) {
 	t.Helper()
 	backup := filepath.Join(t.TempDir(), "data")

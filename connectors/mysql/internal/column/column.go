@@ -1,8 +1,8 @@
 // Package column maps the types of MySQL to those of Sabot, and converts values.
 //
-// A query and the binlog spell many values differently. Column.Copied and Logged.Cell bring both into one
-// form, a Cell, and only a Writer turns that into a column's value. Text arrives in the character set
-// of its column in either case.
+// A query and the binlog spell many values differently. Column.Copied and Logged.Cell bring both
+// into one form, a Cell, and only a Writer turns that into a column's value. Text arrives in the
+// character set of its column in either case.
 package column
 
 import (
@@ -126,7 +126,8 @@ func (c *Column) DefaultType() arrow.DataType {
 		for i, label := range c.Type.Arguments {
 			labels[i] = types.Label{Text: label, Order: float32(i + 1)}
 		}
-		// The catalog shows characters outside the Basic Multilingual Plane as "?", so labels may repeat.
+		// The catalog shows characters outside the Basic Multilingual Plane as "?", so labels may
+		// repeat.
 		return types.WithLabels(types.Enum(c.Table+"_"+c.Name), labels...)
 	case e.kind == decimal:
 		return types.DeclaredNumeric(int32(c.Type.Number(0)), int32(c.Type.Number(1)))
@@ -143,8 +144,8 @@ func (c *Column) DefaultType() arrow.DataType {
 	}
 }
 
-// ReadableAs reports whether a Writer can convert the column's values to t. Distinct values of a key must
-// remain distinct.
+// ReadableAs reports whether a Writer can convert the column's values to t. Distinct values of a
+// key must remain distinct.
 func (c *Column) ReadableAs(t arrow.DataType, isKey bool) bool {
 	own, k := c.DefaultType(), c.kind()
 	switch {

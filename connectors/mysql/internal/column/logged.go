@@ -12,8 +12,8 @@ import (
 	"github.com/go-mysql-org/go-mysql/replication"
 )
 
-// loggedTypes has the types that a table map event has for each kind. It excludes the temporal formats
-// from before MySQL 5.6, whose length it does not state.
+// loggedTypes has the types that a table map event has for each kind. It excludes the temporal
+// formats from before MySQL 5.6, whose length it does not state.
 var loggedTypes = map[kind][]byte{
 	integer: integerTypes, bits: {mysql.MYSQL_TYPE_BIT}, year: {mysql.MYSQL_TYPE_YEAR},
 	float: {mysql.MYSQL_TYPE_FLOAT}, double: {mysql.MYSQL_TYPE_DOUBLE}, decimal: {mysql.MYSQL_TYPE_NEWDECIMAL},
@@ -31,7 +31,8 @@ type Layout struct {
 	enums, sets map[int][]string
 }
 
-// NewLayout returns the layout of an event. Charsets has the character set of each collation, by its id.
+// NewLayout returns the layout of an event. Charsets has the character set of each collation, by
+// its id.
 func NewLayout(e *replication.TableMapEvent, charsets map[uint64]string) *Layout {
 	l := &Layout{event: e, unsigned: e.UnsignedMap(), charsets: map[int]string{}}
 	l.enums, l.sets = e.EnumStrValueMap(), e.SetStrValueMap()
@@ -162,7 +163,8 @@ func (l *Logged) text(s string) Cell {
 // binaryInJSON matches the string that stands for a binary value in a JSON document.
 var binaryInJSON = regexp.MustCompile(`"base64:type\d+:[A-Za-z0-9+/=]{77,}"`)
 
-// wrapBase64 breaks the lines of a match of binaryInJSON, as the server does and the library does not.
+// wrapBase64 breaks the lines of a match of binaryInJSON, as the server does and the library does
+// not.
 func wrapBase64(match string) string {
 	start := strings.LastIndexByte(match, ':') + 1
 	var lines []string

@@ -45,13 +45,15 @@ func (e encoding) decode(s string) (string, bool) {
 	return string(decoded), true
 }
 
-// caselessCollations ignore case in the same way for all languages. The names lack their character set.
+// caselessCollations ignore case in the same way for all languages. The names lack their character
+// set.
 var caselessCollations = []string{
 	"general_ci", "unicode_ci", "unicode_520_ci", "0900_ai_ci", "0900_as_ci", "uca1400_ai_ci", "uca1400_as_ci",
 }
 
-// textType maps a collation to a type. Sabot has none of the server's orders other than that of bytes. A type
-// with an unknown collation has no order, so a query that needs one is refused with the collation's name.
+// textType maps a collation to a type. Sabot has none of the server's orders other than that of
+// bytes. A type with an unknown collation has no order, so a query that needs one is refused with
+// the collation's name.
 func (c *Column) textType() arrow.DataType {
 	_, rules, _ := strings.Cut(c.Collation, "_")
 	switch {
@@ -65,8 +67,8 @@ func (c *Column) textType() arrow.DataType {
 	return types.WithCollation(types.String, c.Collation)
 }
 
-// foldedCapitals has capital letters that all caselessCollations take for their small letters. The server may
-// tell others apart, because its tables are older than they are.
+// foldedCapitals has capital letters that all caselessCollations consider equal to their small
+// letters. The server may tell others apart, because its tables are older than they are.
 var foldedCapitals = &unicode.RangeTable{R16: []unicode.Range16{
 	{Lo: 'A', Hi: 'Z', Stride: 1},
 	{Lo: 0x00C0, Hi: 0x021F, Stride: 1}, // Latin
@@ -80,8 +82,8 @@ var foldedCapitals = &unicode.RangeTable{R16: []unicode.Range16{
 	{Lo: 0xFF21, Hi: 0xFF3A, Stride: 1}, // full width
 }}
 
-// foldsLikeServer reports whether the server, too, takes a text for its lower case. Otherwise, two keys of
-// a table could be the same citext.
+// foldsLikeServer reports whether the server, too, considers a string equal to its lower case.
+// Otherwise, two keys of a table could be the same citext.
 func (c *Column) foldsLikeServer(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool {
 		if r < utf8.RuneSelf || unicode.ToLower(r) == r {

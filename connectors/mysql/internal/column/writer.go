@@ -50,7 +50,8 @@ func (c *Column) Writer(as arrow.DataType, isKey bool) *Writer {
 	return w
 }
 
-// Append appends a cell to column col of a builder. If it returns an error, it has appended nothing.
+// Append appends a cell to column col of a builder. If it returns an error, it has appended
+// nothing.
 func (w *Writer) Append(to *batch.Builder, col int, v Cell) error {
 	if v.Null {
 		to.AppendNull(col)
@@ -138,7 +139,8 @@ func (w *Writer) Format(v Cell) string {
 	return v.Text
 }
 
-// Literal returns a cell in SQL, such that the server compares it with the column in the order of an index.
+// Literal returns a cell in SQL, such that the server compares it with the column in the order of
+// an index.
 func (w *Writer) Literal(v Cell) string {
 	switch w.kind {
 	case enum, set: // a label would compare as text
@@ -153,8 +155,9 @@ func (w *Writer) Literal(v Cell) string {
 	return strings.Clone(w.Format(v))
 }
 
-// parseDateTime returns the microseconds since 1970 of "2006-01-02" or "2006-01-02 15:04:05.999999". Depending
-// on its SQL mode, the server also stores months and days that are zero, and February 30.
+// parseDateTime returns the microseconds since 1970 of "2006-01-02" or "2006-01-02
+// 15:04:05.999999". Depending on its SQL mode, the server also stores months and days that are
+// zero, and February 30.
 func parseDateTime(s string) (micros int64, ok bool) {
 	if len(s) < len(time.DateOnly) {
 		return 0, false

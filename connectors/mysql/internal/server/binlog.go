@@ -27,10 +27,11 @@ const (
 
 // Binlog is a connection on which the server sends its binlog.
 //
-// It uses the library's parser, but not its replication.BinlogSyncer. That one reads ahead on its own
-// goroutine, and cannot tell whether another event is waiting.
+// It uses the library's parser, but not its replication.BinlogSyncer. That one reads ahead on its
+// own goroutine, and cannot tell whether another event is waiting.
 type Binlog struct {
-	// Offset follows the last event that Next has returned, and any transactions that the server has skipped.
+	// Offset follows the last event that Next has returned, and any transactions that the server
+	// has skipped.
 	Offset Offset
 
 	conn    timedReader
@@ -44,13 +45,15 @@ type Binlog struct {
 	first [][]byte // its first events, for a Witness
 }
 
-// rowsBody is the part of a row event whose decoding is deferred, because most tables are not captured.
+// rowsBody is the part of a row event whose decoding is deferred, because most tables are not
+// captured.
 type rowsBody struct {
 	data  []byte
 	start int
 }
 
-// OpenBinlog requests all transactions that a set lacks, from the server with the given Settings.ID.
+// OpenBinlog requests all transactions that a set lacks, from the server with the given
+// Settings.ID.
 func (a Address) OpenBinlog(ctx context.Context, id string, after GTIDs) (*Binlog, error) {
 	return a.openBinlog(ctx, id, func(c *Conn) error {
 		if c.MariaDB {
@@ -76,8 +79,8 @@ func (c *Conn) dumpFrom(at Offset, flags uint16) error {
 // dumpCommand returns the start of a packet, with room for its header.
 func dumpCommand(start ...byte) []byte { return append(make([]byte, 4), start...) }
 
-// readerID returns a random server id. The server disconnects an earlier reader with the same one, and real servers
-// tend to have low ones.
+// readerID returns a random server id. The server disconnects an earlier reader with the same one,
+// and real servers tend to have low ones.
 func readerID() uint32 { return crc32.ChecksumIEEE([]byte(wall.Random(16))) | 1<<31 }
 
 func (c *Conn) send(packet []byte) error {
@@ -154,8 +157,8 @@ func (b *Binlog) Idle() bool {
 	return err != nil
 }
 
-// Next returns the next event or heartbeat. It unpacks compressed transactions. A row event has no rows
-// until DecodeRows is called.
+// Next returns the next event or heartbeat. It unpacks compressed transactions. A row event has no
+// rows until DecodeRows is called.
 func (b *Binlog) Next() (e *replication.BinlogEvent, err error) {
 	for len(b.pending) == 0 {
 		if e, err = b.receive(); err != nil {
@@ -183,8 +186,8 @@ func (b *Binlog) Next() (e *replication.BinlogEvent, err error) {
 	return e, nil
 }
 
-// DecodeRows decodes the event that Next has just returned. It reports false if that fails, and drops the
-// library's error, which quotes the rows.
+// DecodeRows decodes the event that Next has just returned. It reports false if that fails, and
+// drops the library's error, which quotes the rows.
 func (b *Binlog) DecodeRows(e *replication.RowsEvent) bool {
 	return e.DecodeData(b.body.start, b.body.data) == nil
 }
@@ -236,8 +239,8 @@ func (b *Binlog) readPacket() (message []byte, err error) {
 	return message, nil
 }
 
-// Begins returns the transaction that an event begins, if any. A standalone one has a single statement, and
-// no COMMIT. In MySQL, only the statement that follows shows that it is not.
+// Begins returns the transaction that an event begins, if any. A standalone one has a single
+// statement, and no COMMIT. In MySQL, only the statement that follows shows that it is not.
 func Begins(e *replication.BinlogEvent) (t Transaction, ok bool) {
 	t = Transaction{Time: time.Unix(int64(e.Header.Timestamp), 0), Standalone: true}
 	switch event := e.Event.(type) {

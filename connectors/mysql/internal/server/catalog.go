@@ -25,7 +25,8 @@ type Table struct {
 	Descending  map[string]bool // the columns of Key that its index sorts in reverse
 	Rows, Bytes int64           // estimates
 
-	// Problem says why the log and a copy cannot cover the table's rows, and what to do. It may be empty.
+	// Problem says why the log and a copy cannot cover the table's rows, and what to do. It may be
+	// empty.
 	Problem string
 	// Cascade is like Problem, for a foreign key whose changes of rows the log may lack.
 	Cascade string
@@ -77,7 +78,8 @@ func (c *Conn) Describe(s *Settings, names ...connectors.TableName) (Catalog, er
 	return c.readCatalog(s, where, func(name connectors.TableName) bool { return wanted[s.FoldTable(name)] })
 }
 
-// List reads the definitions of the matching base tables in a database, or in all if its name is empty.
+// List reads the definitions of the matching base tables in a database, or in all if its name is
+// empty.
 func (c *Conn) List(s *Settings, database string, matches func(connectors.TableName) bool) (Catalog, error) {
 	where := "table_schema not in ('mysql', 'sys', 'information_schema', 'performance_schema')"
 	if database != "" {
@@ -116,8 +118,8 @@ func (c *Conn) readCatalog(s *Settings, where string, matches func(connectors.Ta
 			catalog.tables[s.FoldTable(name)] = newTable(s, name, row[2:])
 		}
 	}
-	// Each query begins with the name of a table. They are not joined, because MariaDB would repeat one of
-	// them for each row of the other.
+	// Each query begins with the name of a table. They are not joined, because MariaDB would repeat
+	// one of them for each row of the other.
 	each := func(query string, add func(*Table, []string)) {
 		if err != nil || len(names) == 0 {
 			return

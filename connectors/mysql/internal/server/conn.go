@@ -28,9 +28,9 @@ const (
 	queryTimeout   = 5 * time.Minute
 )
 
-// sessionSettings makes queries return values as the binlog has them: in the character set of their column,
-// and in UTC. The server's defaults could also limit results, or pad char(n). Under backpressure, the
-// server must wait for us.
+// sessionSettings makes queries return values as the binlog has them: in the character set of their
+// column, and in UTC. The server's defaults could also limit results, or pad char(n). Under
+// backpressure, the server must wait for us.
 const sessionSettings = `set names utf8mb4, character_set_results = null, time_zone = '+00:00',
 	sql_mode = 'ALLOW_INVALID_DATES', autocommit = 1, sql_select_limit = 18446744073709551615, sql_big_selects = 1,
 	max_sort_length = 16384, lock_wait_timeout = 10, net_write_timeout = 86400, wait_timeout = 86400`
@@ -74,7 +74,8 @@ func (c *Conn) connect(ctx context.Context, a Address) error {
 	c.unwatch = context.AfterFunc(ctx, func() { c.socket.Close() })
 	c.allow(connectTimeout)
 
-	// The library cannot fall back to plain text, and the server blocks hosts that abort many handshakes.
+	// The library cannot fall back to plain text, and the server blocks hosts that abort many
+	// handshakes.
 	socket := &peekedConn{c.socket, bufio.NewReader(c.socket)}
 	switch {
 	case !socket.lacksTLS(), mode == sslDisabled: // the server can do as the URL asks
@@ -175,8 +176,8 @@ func (c *Conn) value(query string) (string, error) {
 	return rows[0][0], nil
 }
 
-// Select passes the fields and then each row of a result to callbacks, of which the first may be nil. If one
-// of them fails, the connection can only be closed.
+// Select passes the fields and then each row of a result to callbacks, of which the first may be
+// nil. If one of them fails, the connection can only be closed.
 func (c *Conn) Select(query string, fields func([]*mysql.Field) error, row func([]mysql.FieldValue) error) error {
 	c.Prolong()
 	return classify(c.client.ExecuteSelectStreaming(query, &mysql.Result{}, row, func(r *mysql.Result) error {

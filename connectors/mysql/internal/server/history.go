@@ -13,8 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// visibilityTimeout bounds the wait for transactions that are in the binlog, but not yet committed. With
-// semisynchronous replication, they wait for a replica.
+// visibilityTimeout bounds the wait for transactions that are in the binlog, but not yet committed.
+// With semisynchronous replication, they wait for a replica.
 const visibilityTimeout = 5 * time.Second
 
 var errInvisible = base.WithKind(base.Retry, errors.New("a transaction in the binlog has not finished its commit"))
@@ -62,8 +62,8 @@ func (c *Conn) status() ([]string, error) {
 	return rows[0], nil
 }
 
-// End returns the end of the binlog. Every transaction that a query has seen precedes it, whereas the newest
-// of them may still be missing from Executed.
+// End returns the end of the binlog. Every transaction that a query has seen precedes it, whereas
+// the newest of them may still be missing from Executed.
 func (c *Conn) End() (Offset, error) {
 	status, err := c.status()
 	if err != nil {
@@ -127,8 +127,8 @@ func (c *Conn) Has(set GTIDs) (bool, error) {
 	if !ok {
 		return c.awaitExecuted(set)
 	}
-	// After a failover, another server's transactions may have the same numbers. The state has the last
-	// transaction of each server in each domain.
+	// After a failover, another server's transactions may have the same numbers. The state has the
+	// last transaction of each server in each domain.
 	state, err := c.value("select @@global.gtid_binlog_state")
 	for _, last := range domains.Sets {
 		covers := func(text string) bool {

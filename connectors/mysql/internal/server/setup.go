@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// Settings describes a server and the user's rights on it.
+// Settings describes a server and the user's privileges on it.
 type Settings struct {
-	// ID tells the servers of a replication topology apart.
+	// ID is unique among the servers of a replication topology.
 	ID string
 	// FoldsNames means that the names of databases and tables ignore case.
 	FoldsNames bool
@@ -79,9 +79,9 @@ func (s *Settings) checkVariables(mariaDB bool) {
 	}
 	// The mode can change by only one step at a time.
 	modes := []string{"OFF", "OFF_PERMISSIVE", "ON_PERMISSIVE", "ON"}
-	if at := slices.Index(modes, v["gtid_mode"]); !mariaDB && v["gtid_mode"] != "ON" {
+	if !mariaDB && v["gtid_mode"] != "ON" {
 		steps := []string{set + "enforce_gtid_consistency = ON"}
-		for _, mode := range modes[at+1:] {
+		for _, mode := range modes[slices.Index(modes, v["gtid_mode"])+1:] {
 			steps = append(steps, set+"gtid_mode = "+mode)
 		}
 		s.add(fmt.Sprintf("gtid_mode is '%s', not 'ON'", v["gtid_mode"]), steps...)

@@ -14,8 +14,9 @@ import (
 // witnessEvents is enough to include the first rows of a transaction.
 const witnessEvents = 4
 
-// Witness is evidence of a server's history: a digest of the first events of a transaction in its binlog. GTIDs are
-// not enough, because a server that is restored from a backup assigns the same ones again.
+// Witness is evidence of a server's history: a digest of the first events of a transaction in its
+// binlog. GTIDs are not enough, because a server that is restored from a backup assigns the same
+// ones again.
 type Witness struct {
 	Offset
 	Events int    `json:"events"`
@@ -26,7 +27,7 @@ var gtidEvents = []replication.EventType{
 	replication.GTID_EVENT, replication.GTID_TAGGED_LOG_EVENT, replication.MARIADB_GTID_EVENT,
 }
 
-// framingEvents are no part of any transaction. Most are made up for each connection.
+// framingEvents are not part of any transaction. Most are made up for each connection.
 var framingEvents = []replication.EventType{
 	replication.FORMAT_DESCRIPTION_EVENT, replication.ROTATE_EVENT, replication.STOP_EVENT,
 	replication.PREVIOUS_GTIDS_EVENT, replication.HEARTBEAT_EVENT, replication.HEARTBEAT_LOG_EVENT_V2,
@@ -34,7 +35,8 @@ var framingEvents = []replication.EventType{
 	replication.MARIADB_START_ENCRYPTION_EVENT,
 }
 
-// IsFraming reports whether a type of event belongs to the binlog or the connection, instead of a transaction.
+// IsFraming reports whether a type of event belongs to the binlog or the connection, instead of a
+// transaction.
 func IsFraming(t replication.EventType) bool { return slices.Contains(framingEvents, t) }
 
 func (b *Binlog) remember(e *replication.BinlogEvent) {
@@ -61,8 +63,8 @@ func (b *Binlog) Witness() Witness {
 	return w
 }
 
-// Contradicts reports whether the binlog of the server with the given Settings.ID differs from a witness that it has
-// provided. Conn leads to that server.
+// Contradicts reports whether the binlog of the server with the given Settings.ID differs from a
+// witness that it has provided. Conn leads to that server.
 func (a Address) Contradicts(ctx context.Context, conn *Conn, id string, w Witness) (bool, error) {
 	files, err := conn.rows("show binary logs")
 	if err != nil || len(files) == 0 {
@@ -70,14 +72,17 @@ func (a Address) Contradicts(ctx context.Context, conn *Conn, id string, w Witne
 	}
 	hasWitness := func(file []string) bool { return file[0] == w.File }
 	i := slices.IndexFunc(files, hasWitness)
-	if oldest := (Offset{File: files[0][0]}); i < 0 { // it has been purged, unless the numbers have started over
+	if i < 0 { // it has been purged, unless the numbers have started over
+		oldest := Offset{File: files[0][0]}
 		isRenamed := strings.TrimRight(w.File, "0123456789") != strings.TrimRight(oldest.File, "0123456789")
 		return !isRenamed && !w.Before(oldest), nil
 	}
 	if !w.Before(parseOffset(files[i][0], files[i][1])) {
 		return true, nil
 	}
-	b, err := a.openBinlog(ctx, id, func(c *Conn) error { return c.dumpFrom(w.Offset, replication.BINLOG_DUMP_NON_BLOCK) })
+	b, err := a.openBinlog(ctx, id, func(c *Conn) error {
+		return c.dumpFrom(w.Offset, replication.BINLOG_DUMP_NON_BLOCK)
+	})
 	if err != nil {
 		return false, err
 	}
@@ -86,7 +91,8 @@ func (a Address) Contradicts(ctx context.Context, conn *Conn, id string, w Witne
 		const typeAt = 4
 		switch event, err := b.readEvent(); {
 		case errors.Is(err, errEnded), code(err) == mysql.ER_MASTER_FATAL_ERROR_READING_BINLOG:
-			// No transaction begins there, unless the server is going down or has just purged the file.
+			// No transaction begins there, unless the server is going down or has just purged the
+			// file.
 			files, err = conn.rows("show binary logs")
 			return slices.ContainsFunc(files, hasWitness), err
 		case err != nil:

@@ -53,7 +53,8 @@ func (p *parser) alter() {
 	p.changes = append(p.changes, c)
 }
 
-// alterClause records the columns that a clause changes, and returns its effect on the other values.
+// alterClause records the columns that a clause changes, and returns its effect on the other
+// values.
 func (p *parser) alterClause(c *Change) Effect {
 	switch {
 	case p.accept("drop", "partition"), p.accept("truncate", "partition"):

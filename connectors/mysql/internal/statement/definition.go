@@ -19,7 +19,8 @@ type Definition struct {
 	NotNull bool
 	// Fills means that a new column has a value other than null in the existing rows.
 	Fills bool
-	// Computes means that the column has an attribute that may assign values, such as an expression.
+	// Computes means that the column has an attribute that may assign values, such as an
+	// expression.
 	Computes bool
 }
 

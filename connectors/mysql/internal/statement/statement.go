@@ -1,7 +1,8 @@
 // Package statement classifies the SQL text in a binlog by its effect on tables.
 //
-// It is a tokenizer with a list of harmless forms, not a parser: the server has accepted the text, and
-// table map events carry the columns. Whatever is not on the list counts as a change of unknown effect.
+// It is a tokenizer with a list of harmless forms, not a parser: the server has accepted the text,
+// and table map events carry the columns. Whatever is not on the list counts as a change of unknown
+// effect.
 package statement
 
 import (
@@ -21,8 +22,8 @@ const (
 	DDL
 	Begin
 	Commit
-	// Rollback undoes rows that precede it in the log. The server logs them if the transaction has also
-	// changed a table that cannot roll back.
+	// Rollback undoes rows that precede it in the log. The server logs them if the transaction has
+	// also changed a table that cannot roll back.
 	Rollback
 	RollbackToSavepoint
 	XAStart
@@ -58,8 +59,8 @@ type Change struct {
 	Columns   []ColumnChange
 }
 
-// Parse classifies a statement. Database is the session's default, and backslashEscapes is false under the
-// SQL mode NO_BACKSLASH_ESCAPES.
+// Parse classifies a statement. Database is the session's default, and backslashEscapes is false
+// under the SQL mode NO_BACKSLASH_ESCAPES.
 func Parse(text, database string, backslashEscapes bool) Statement {
 	if text == "BEGIN" { // nearly all statements
 		return Statement{Kind: Begin}
@@ -109,7 +110,8 @@ func (p *parser) statement() Statement {
 		}
 	case p.acceptAny("savepoint", "release", "grant", "revoke", "set", "flush", "analyze", "optimize", "repair",
 		"install", "uninstall"), len(p.tokens) == 0:
-		// These change no rows of an InnoDB table. MariaDB logs a mere comment in place of some events.
+		// These change no rows of an InnoDB table. MariaDB logs a mere comment in place of some
+		// events.
 	case p.acceptAny("insert", "replace", "update", "delete"):
 		if !p.writesSystemTable() {
 			return Statement{Kind: DML}
@@ -120,8 +122,8 @@ func (p *parser) statement() Statement {
 	return Statement{Kind: DDL, Changes: p.changes}
 }
 
-// writesSystemTable reports whether DML has a single target in the schema mysql. Amazon RDS writes its
-// heartbeats there as statements.
+// writesSystemTable reports whether DML has a single target in the schema mysql. Amazon RDS writes
+// its heartbeats there as statements.
 func (p *parser) writesSystemTable() bool {
 	for p.acceptAny("low_priority", "high_priority", "delayed", "quick", "ignore", "into", "from") {
 	}
@@ -146,7 +148,8 @@ func (p *parser) create() {
 			p.replaceDatabase()
 		}
 	case p.accept("table", "if", "not", "exists"):
-		// MySQL logs it even if the table exists. Otherwise, the statement that removed the table has counted.
+		// MySQL logs it even if the table exists. Otherwise, the statement that removed the table
+		// has counted.
 		p.changes = []Change{{Table: p.name()}}
 	case p.accept("table"):
 		p.changes = []Change{{Table: p.name(), Effect: Replaces}}

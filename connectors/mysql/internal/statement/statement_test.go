@@ -12,7 +12,8 @@ import (
 )
 
 func describe(s Statement) string {
-	words := []string{[]string{"DML", "DDL", "begin", "commit", "rollback", "rollback to savepoint", "XA start", "XA end",
+	words := []string{[]string{"DML", "DDL", "begin", "commit", "rollback", "rollback to savepoint", "XA start",
+		"XA end",
 		"XA commit", "XA rollback"}[s.Kind], s.XID}
 	add := func(applies bool, word string) {
 		if applies {
@@ -37,7 +38,8 @@ func describe(s Statement) string {
 func TestStatements(t *testing.T) {
 	datadriven.RunTest(t, "testdata/statements", func(_ *testing.T, d *datadriven.TestData) (out string) {
 		for line := range strings.SplitSeq(d.Input, "\n") {
-			if from, to, _ := strings.Cut(line, " -> "); d.Cmd == "fits" {
+			if d.Cmd == "fits" {
+				from, to, _ := strings.Cut(line, " -> ")
 				out += fmt.Sprintln(ParseType(from).FitsIn(ParseType(to)))
 			} else {
 				out += describe(Parse(line, "db", !d.HasArg("no_backslash_escapes"))) + "\n"
@@ -53,7 +55,8 @@ func FuzzParse(f *testing.F) {
 		for _, c := range Parse(text, "db", backslashEscapes).Changes {
 			for _, column := range c.Columns {
 				// Positions store types as text.
-				if own := column.Type; own.hasLabels() && !slices.Equal(ParseType(own.String()).Arguments, own.Arguments) {
+				if own := column.Type; own.hasLabels() && !slices.Equal(ParseType(own.String()).Arguments,
+					own.Arguments) {
 					t.Errorf("%s does not have the labels %q", own, own.Arguments)
 				}
 			}

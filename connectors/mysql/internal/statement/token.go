@@ -14,8 +14,8 @@ type token struct {
 // tokens is the unread rest of a statement.
 type tokens []token
 
-// tokenize splits a statement, and drops its comments. The content of a versioned comment counts: if the
-// server has skipped one, it logs it as an ordinary comment.
+// tokenize splits a statement, and drops its comments. The content of a versioned comment counts:
+// if the server has skipped one, it logs it as an ordinary comment.
 func tokenize(s string, backslashEscapes bool) (all tokens) {
 	for s != "" {
 		switch c := s[0]; {
