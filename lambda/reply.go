@@ -25,9 +25,11 @@ type Reply struct {
 	NewDeadLetters int64 `json:"new_dead_letters"` // in this invocation
 	FilesSetAside  int   `json:"files_set_aside"`  // currently skipped as unreadable
 	FailingRows    int64 `json:"failing_rows"`     // current rows of changelogs on which an operator fails
-	// TablesSetAside counts the tables that mirrors cannot keep up to date. Warnings has the first reasons.
-	TablesSetAside int                `json:"tables_set_aside,omitempty"`
-	Mirrors        []run.MirrorResult `json:"mirrors,omitempty"`
+	// TablesSetAside counts the tables that mirrors cannot keep up to date. Warnings has the first
+	// reasons.
+	TablesSetAside  int `json:"tables_set_aside,omitempty"`
+	TablesFollowing int `json:"tables_following,omitempty"` // mirrored tables whose copy is complete
+	TablesCopying   int `json:"tables_copying,omitempty"`
 	// DamagedObjects counts the objects that were missing or truncated when they were last verified.
 	DamagedObjects int64 `json:"damaged_objects,omitempty"`
 	// StalledSeconds is how long invocations have been missing their final checkpoint.
@@ -61,6 +63,11 @@ func replyOf(res run.Result) Reply {
 			slowest = sink
 		}
 	}
+	following, copying := 0, 0
+	for _, m := range res.Mirrors {
+		following += m.Following
+		copying += m.Copying
+	}
 	return Reply{
 		WaitingRows: waiting,
 		Rows:        res.RowsRead,
@@ -76,11 +83,13 @@ func replyOf(res run.Result) Reply {
 		NewDeadLetters: res.NewDead,
 		FilesSetAside:  res.FilesSetAside,
 		TablesSetAside: res.TablesSetAside,
-		Mirrors:        res.Mirrors,
 		FailingRows:    res.Failing,
 		DamagedObjects: res.DamagedObjects,
 		StalledSeconds: res.Stalled.Seconds(),
 		Warnings:       res.Warnings(),
+
+		TablesFollowing: following,
+		TablesCopying:   copying,
 
 		SlowSink:         slowest,
 		SinkDelaySeconds: res.SlowSinks[slowest].Seconds(),

@@ -10,12 +10,12 @@ import (
 
 // MirrorResult counts the tables of a mirror by their states.
 type MirrorResult struct {
-	Name      string `json:"name"`
-	Following int    `json:"following"`
-	Copying   int    `json:"copying"` // for the first time, or again
-	SetAside  int    `json:"set_aside"`
-	Dropped   int    `json:"dropped"`
-	Rows      int64  `json:"rows"` // copied rows and changes, since the job's first start
+	Name      string
+	Following int
+	Copying   int // for the first time, or again
+	SetAside  int
+	Dropped   int
+	Rows      int64 // copied rows and changes, since the job's first start
 
 	census string
 }
@@ -35,8 +35,8 @@ func mirrorResultOf(m mirrors.Mirror) MirrorResult {
 // String returns a sentence for the summary of a run.
 func (m MirrorResult) String() string { return fmt.Sprintf("Mirror %q has %s.", m.Name, m.census) }
 
-// tableProgress returns the part of the progress line for the tables of all mirrors, and the fraction of them
-// that has been copied.
+// tableProgress returns the part of the progress line for the tables of all mirrors, and the
+// fraction of them that has been copied.
 func tableProgress(st worker.Stats) (text string, done float64) {
 	following, active, setAside := 0, 0, 0
 	var furthest *mirrors.Table
