@@ -57,6 +57,7 @@ func historyOf(manifest *pb.Manifest, p *plan.Plan, operators []*userOperator) [
 		for i := range min(len(x.OperatorsIn), len(x.OperatorsOut), len(manifest.Operators)) {
 			nodes[manifest.Operators[i].Name] = []int64{x.OperatorsIn[i], x.OperatorsOut[i]}
 		}
+		rest := unrecordedRows(x, p, nodes)
 		addPassThrough(p, nodes)
 		for _, n := range p.Nodes {
 			if n.View != nil {
@@ -64,9 +65,33 @@ func historyOf(manifest *pb.Manifest, p *plan.Plan, operators []*userOperator) [
 			}
 		}
 		for _, o := range operators {
-			s.Operators[o.name] = o.flow(nodes)
+			flow := o.flow(nodes)
+			if o.main.IsMirrorCatalog() {
+				flow = []int64{flow[0] + rest, flow[1] + rest}
+			}
+			s.Operators[o.name] = flow
 		}
 		out = append(out, s)
 	}
 	return out
+}
+
+// unrecordedRows returns the rows that the only mirror of a job has read from the tables that a
+// sample omits, because it has room for few operators. It returns 0 if other sources may have read
+// some of them.
+func unrecordedRows(x *pb.Sample, p *plan.Plan, recorded map[string][]int64) int64 {
+	if len(p.Mirrors) != 1 {
+		return 0
+	}
+	rest := x.RowsIn
+	for _, n := range p.Nodes {
+		switch flow := recorded[n.Name]; {
+		case n.Source == nil, n.IsMirrorCatalog(): // it reads no rows
+		case flow != nil:
+			rest -= flow[1]
+		case !n.IsMirrored():
+			return 0
+		}
+	}
+	return max(0, rest)
 }

@@ -87,7 +87,8 @@ func (s *Server) job(r *http.Request) (any, error) {
 		History:  historyOf(j.manifest, l.plan, operators),
 		Pins:     pinsOf(j.manifest),
 	}
-	// There may be thousands of splits, partitions and mirrored tables, so they have their own endpoints.
+	// There may be thousands of splits, partitions and mirrored tables, so they have their own
+	// endpoints.
 	short := *j.status
 	short.Splits, short.Partitions = nil, nil
 	short.Mirrors = withoutTables(short.Mirrors)

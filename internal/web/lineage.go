@@ -16,8 +16,8 @@ type lineage struct {
 	owners [][]*relation
 }
 
-// mirrorRelation is the kind of a mirror. It owns the nodes that copy its tables, and the tables that queries name
-// read from it.
+// mirrorRelation is the kind of a mirror. It owns the nodes that copy its tables, and the tables
+// that queries name read from it.
 const mirrorRelation plan.RelationKind = "mirror"
 
 // relation is a plan.Relation, whether SQL has declared it or it is derived from a node.

@@ -7,8 +7,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/mirrors"
 )
 
-// Mirrors is the reply of GET /v1/jobs/NAME/mirrors. It has no rows of the tables: the latest rows of a sink may
-// predate the exclusion of a column.
+// Mirrors is the reply of GET /v1/jobs/NAME/mirrors. Like all replies, it has no rows of the
+// tables.
 type Mirrors struct {
 	Mirrors []mirrors.Mirror `json:"mirrors"`
 }

@@ -39,7 +39,7 @@ type Relation struct {
 	LagSeconds *float64 `json:"lag_seconds"`
 	Build      *Build   `json:"build,omitempty"`
 
-	Tables map[mirrors.State]int `json:"tables,omitzero"` // counts those of a mirror
+	Tables map[mirrors.State]int `json:"tables,omitzero"` // of a mirror, by state
 }
 
 // Followed identifies a relation of another job.
