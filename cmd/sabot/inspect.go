@@ -103,7 +103,7 @@ func (s *inspection) print(w io.Writer) {
 		t.AppendRow(table.Row{sp.Source, sp.ID, sp.Rows, sp.Dead, fmt.Sprintf("%.0f %%", 100*sp.Done),
 			orDash(sp.Watermark), text.Snip(sp.Position, 200, "...")})
 	}
-	if t.Length() > 0 {
+	if t.Length() > 0 || len(s.isMirrored) == 0 {
 		t.Render()
 	}
 	if s.Building != nil {
