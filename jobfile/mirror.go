@@ -41,7 +41,8 @@ func (r *reader) mirror(e entry) {
 	}
 }
 
-// connectorIn returns the connector that is the only key of a mapping, with its options. It must be among names.
+// connectorIn returns the connector that is the only key of a mapping, with its options. It must be
+// among names.
 func connectorIn(v option.Value, names []string) (c option.Connector, options option.Value, ok bool) {
 	keys := 0
 	for key, value := range v.Entries() {

@@ -30,7 +30,7 @@ func TestMirror(t *testing.T) {
 			t.Errorf("the mirror matches %s: %t, want %t", name, !want, want)
 		}
 	}
-	if c := m.Capabilities(); c.DiscoverEvery.Minutes() != 5 || !strings.Contains(c.Location, "host") {
+	if c := m.Capabilities(); c.DiscoverEvery.Minutes() != 5 || c.Location != "postgres shop" {
 		t.Errorf("the mirror has the capabilities %+v", c)
 	}
 }
