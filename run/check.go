@@ -174,8 +174,8 @@ func (c *checker) checkAll(ctx context.Context) {
 	}
 }
 
-// checkMirrors lists the tables of each mirror, and reports whether that has worked for all. They take turns,
-// because a mirror must not use the destinations of an earlier one.
+// checkMirrors lists the tables of each mirror, and reports whether that has worked for all. They
+// take turns, because a mirror must not use the destinations of an earlier one.
 func (c *checker) checkMirrors(ctx context.Context) bool {
 	listed := true
 	for _, n := range c.plan.Nodes {
@@ -192,7 +192,8 @@ func (c *checker) checkMirrors(ctx context.Context) bool {
 	return listed
 }
 
-// withoutCopies returns a resolved plan without the sources and sinks of mirrored tables, which are its last nodes.
+// withoutCopies returns a resolved plan without the sources and sinks of mirrored tables, which are
+// its last nodes.
 func withoutCopies(p *plan.Plan) *plan.Plan {
 	rest := *p
 	rest.Nodes = slices.DeleteFunc(slices.Clone(p.Nodes), (*plan.Node).IsMirrored)

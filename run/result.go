@@ -57,8 +57,8 @@ type Result struct {
 	// Late and Dead are totals since the job's first start. NewLate and NewDead count only this
 	// call.
 	NewLate, NewDead int64
-	// InputWarnings describes files that were skipped or whose rows may be missing or duplicated, and the
-	// first few tables that are set aside.
+	// InputWarnings describes files that were skipped or whose rows may be missing or duplicated,
+	// and the first few tables that are set aside.
 	InputWarnings  []string
 	FilesSetAside  int // input files that are currently skipped as unreadable
 	TablesSetAside int // tables that mirrors currently cannot keep up to date

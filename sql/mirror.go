@@ -9,7 +9,8 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// createMirror lets a session run the script of a job. The mirror copies nothing, but queries can read its tables.
+// createMirror lets a session run the script of a job. The mirror copies nothing, but queries can
+// read its tables.
 func (x *execution) createMirror(c *parser.CreateMirror) error {
 	m, err := x.access.declareMirror(x.Source, c)
 	if err != nil {
@@ -23,8 +24,8 @@ func (x *execution) createMirror(c *parser.CreateMirror) error {
 	return nil
 }
 
-// mirroredTable returns the current rows of a table in the database of a mirror, or nil if the name means something
-// else. Clients see no mirrors, because these would open a whole database to them.
+// mirroredTable returns the current rows of a table in the database of a mirror, or nil if the name
+// means something else. Clients see no mirrors, because these would open a whole database to them.
 func (s *snapshot) mirroredTable(name []parser.Ident) (*algebra.Table, error) {
 	mirror, table, ok := declared.SplitMirrored(name)
 	m := s.db.mirrors[mirror]

@@ -43,7 +43,8 @@ type estimate struct {
 	Dollars float64     `json:"dollars"`
 	Items   []cost.Item `json:"items"`
 	Cannot  string      `json:"cannot,omitempty"` // why the job cannot run on this platform
-	// FirstCopy is the one-time cost of a mirror's first copy on Lambda. Dollars does not include it.
+	// FirstCopy is the one-time cost of a mirror's first copy on Lambda. Dollars does not include
+	// it.
 	FirstCopy float64 `json:"first_copy_dollars,omitempty"`
 }
 
@@ -133,7 +134,8 @@ func (c costCmd) Run(ctx context.Context, w io.Writer) error {
 			fmt.Fprintf(t, "  %s\t$%.2f\t\n", i.Name, i.Dollars)
 		}
 		if e.FirstCopy > 0 {
-			fmt.Fprintf(t, "  and once: the first copy\t$%.2f\tin about %s\n", e.FirstCopy, formatSeconds(copyTime.Seconds()))
+			fmt.Fprintf(t, "  and once: the first copy\t$%.2f\tin about %s\n", e.FirstCopy,
+				formatSeconds(copyTime.Seconds()))
 		}
 	}
 	if err := t.Flush(); err != nil {

@@ -21,7 +21,7 @@ func TestCost(t *testing.T) {
 		{"--event-rate 1000000 --max-workers 1", 0, []string{"too many for a function", "ecs", "Fargate Spot: 7 workers"}},
 		{"--event-rate 1000 --on ecs --json", 0, []string{`"on":"ecs"`}},
 		{"--event-rate 1 --notifications --public-ip --kms --secrets 5", 0, []string{"SQS", "IPv4", "KMS", "$2.80"}},
-		{"--event-rate 10 --tables 50 --size 20GB", 0, []string{"commits of Iceberg", "storage of the lake", "5 of 50 tables"}},
+		{"--event-rate 10 --tables 50 --size 20GB", 0, []string{"commits of Iceberg", "storage of", "5 of 50 tables"}},
 		{"--event-rate 10 --tables 50 --on lambda --json", 0, []string{`"first_copy_dollars"`}},
 		{"--event-rate 10 --size 20GB", 2, []string{"needs --tables"}},
 		{"--event-rate 1 --watch 0s", 1, []string{"must be positive"}},

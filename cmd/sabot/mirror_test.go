@@ -17,7 +17,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/web"
 )
 
-// says runs a command, and checks its exit code and that its output has some phrases, with single spaces.
+// says runs a command, and checks its exit code and that its output has some phrases, with single
+// spaces.
 func says(t *testing.T, code int, args []string, phrases ...string) string {
 	t.Helper()
 	var out bytes.Buffer
@@ -47,7 +48,8 @@ func TestMirrorFromInit(t *testing.T) {
 	t.Chdir(t.TempDir())
 	says(t, 0, words("init shop --from "+db.URL), "mirrors 14 tables", "public.users.password: looks like a secret",
 		"public.log: table public.log has no usable key", "export PGURL=")
-	says(t, 0, words("cost --event-rate 10 --on lambda --from "+db.URL), "commits of Iceberg", "3 of 14 tables", "first copy")
+	says(t, 0, words("cost --event-rate 10 --on lambda --from "+db.URL),
+		"commits of Iceberg", "3 of 14 tables", "first copy")
 	t.Chdir("shop")
 	expectNoFileWith(t, db.URL)
 	says(t, 0, words("test job.sql"), "ok job.slt (2 queries)")
@@ -62,17 +64,21 @@ func TestMirrorFromInit(t *testing.T) {
 	expectSummary(says(t, 2, words("check job.sql"), `FAIL mirror "shop" table public.log would be set aside`,
 		"add a primary key", "it would mirror 14 tables", "will create", "ok start", "Found 1 problem"))
 	expectSummary(says(t, 0, words("preview job.sql"), `mirror "shop": 14 tables`, "paid"))
-	expectSummary(says(t, 0, words("run job.sql --until-idle"), `Mirror "shop" has 15 tables: 1 set aside, 14 following.`,
+	expectSummary(says(t, 0, words("run job.sql --until-idle"),
+		`Mirror "shop" has 15 tables: 1 set aside, 14 following.`,
 		`Warning: mirror "shop": table public.log is set aside`))
 	says(t, 0, []string{"sql", "--bucket", ".sabot", "--csv", "-c", "select * from shop.orders_by_status order by 1"},
 		"new,2,15.00 paid,1,7.00")
 	expectSummary(says(t, 0, words("plan job.sql"), "mirror shop: 14 tables of postgres", "and 1 set aside"))
 
-	db.Exec("drop table t00, t01, t02, t03, t04, t05", "alter table users drop nickname", "create table fresh (id int primary key)")
-	expectSummary(says(t, 0, words("plan job.sql --diff"), "shop table public.fresh new", "shop 6 tables removed such as public.t00"))
+	db.Exec("drop table t00, t01, t02, t03, t04, t05", "alter table users drop nickname",
+		"create table fresh (id int primary key)")
+	expectSummary(says(t, 0, words("plan job.sql --diff"), "shop table public.fresh new",
+		"shop 6 tables removed such as public.t00"))
 	says(t, 0, words("run job.sql --until-idle"), "16 tables: 1 set aside, 6 dropped, 9 following")
-	expectSummary(says(t, 1, words("status"), "public.log set aside", "public.t00 dropped", "6 more, which --tables lists",
-		"keeps the dropped columns nickname", `degraded: Mirror "shop" has set aside 1 table`, "add a primary key"))
+	expectSummary(says(t, 1, words("status"), "public.log set aside", "public.t00 dropped",
+		"6 more, which --tables lists", "keeps the dropped columns nickname",
+		`degraded: Mirror "shop" has set aside 1 table`, "add a primary key"))
 	says(t, 1, words("status --tables"), "public.orders following 3", "public.t11 following 0")
 	expectSummary(says(t, 0, words("inspect"), "mirror shop: 16 tables", "warning: mirror"))
 	var status struct{ Mirrors []mirrors.Mirror }
@@ -83,8 +89,9 @@ func TestMirrorFromInit(t *testing.T) {
 	}
 	checkPageOfMirror(t)
 
-	const script = `CREATE MIRROR m FROM (connector = 'postgres', url = '${PGURL}') TO (connector = 'iceberg', url = '{table}')
-		WITH (exclude = 'public.users.password'); CREATE MATERIALIZED VIEW v AS SELECT * FROM m.users JOIN m.orders USING (id);
+	const script = `CREATE MIRROR m FROM (connector = 'postgres', url = '${PGURL}')
+		TO (connector = 'iceberg', url = '{table}') WITH (exclude = 'public.users.password');
+		CREATE MATERIALIZED VIEW v AS SELECT * FROM m.users JOIN m.orders USING (id);
 		TABLE v`
 	says(t, 0, []string{"sql", "--csv", "-c", script}, "copies nothing", "id,status,amount 1,new,10.00")
 }

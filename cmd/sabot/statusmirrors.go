@@ -33,7 +33,8 @@ func printMirrors(w io.Writer, list []mirrors.Mirror, all bool) {
 				fmt.Fprintf(w, "%s: %s\n", t.Name, t.Problem)
 			}
 			if len(t.DroppedColumns) > 0 {
-				printWrapped(w, "", t.Name+": the destination keeps the dropped columns "+strings.Join(t.DroppedColumns, ", "))
+				columns := strings.Join(t.DroppedColumns, ", ")
+				printWrapped(w, "", t.Name+": the destination keeps the dropped columns "+columns)
 			}
 		}
 	}

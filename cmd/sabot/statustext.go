@@ -70,7 +70,8 @@ func printStatus(w io.Writer, s *status.Job, allTables bool) {
 	}
 }
 
-// printAssignments lists every split and partition with its worker, except for the tables of mirrors.
+// printAssignments lists every split and partition with its worker, except for the tables of
+// mirrors.
 func printAssignments(w io.Writer, s *status.Job) {
 	isMirrored := sourcesOf(s.Mirrors)
 	fmt.Fprintln(w)

@@ -42,8 +42,8 @@ func (s *Server) Status(ctx context.Context, _ *controlpb.StatusRequest) (*contr
 	return reply, nil
 }
 
-// withoutSchemas returns a copy of a manifest without its schemas and most of its plan, which are large
-// and of no use to tools.
+// withoutSchemas returns a copy of a manifest without its schemas and most of its plan, which are
+// large and of no use to tools.
 func withoutSchemas(manifest *pb.Manifest) *pb.Manifest {
 	manifest = proto.Clone(manifest).(*pb.Manifest)
 	manifest.Plan = mirrors.Excerpt(manifest)

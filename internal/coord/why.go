@@ -277,7 +277,8 @@ func (e *explanation) splits() {
 	e.why.Stuck = append(e.why.Stuck, text)
 }
 
-// tablesThatMayBeEmpty returns the captured tables for which no watermark waits. Most mirrors have empty tables.
+// tablesThatMayBeEmpty returns the captured tables for which no watermark waits. Most mirrors have
+// empty tables.
 func (e *explanation) tablesThatMayBeEmpty() map[string]bool {
 	hasWatermark := map[string]bool{}
 	for _, s := range e.Splits {

@@ -215,7 +215,8 @@ func TestWhyOfAnEmptyTable(t *testing.T) {
 	for component, stuck := range map[string]int{"": 0, "joined": 1} {
 		s := healthyStatus()
 		s.Manifest.Sources[0].Component = component
-		s.Manifest.Sources = append(s.Manifest.Sources, &pb.Source{Name: "table", ChangeLog: "log", Component: component})
+		s.Manifest.Sources = append(s.Manifest.Sources,
+			&pb.Source{Name: "table", ChangeLog: "log", Component: component})
 		s.Splits = append(s.Splits, SplitStatus{Source: "table", Still: time.Hour})
 		if why := s.Why(); len(why.Stuck) != stuck {
 			t.Errorf("in the component %q, got %q, want %d reasons", component, why.Stuck, stuck)

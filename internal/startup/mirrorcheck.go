@@ -18,9 +18,10 @@ import (
 // maxReportedTables is the number of tables whose problems or notes a check prints for one mirror.
 const maxReportedTables = 20
 
-// RehearseMirror plans a mirror as a start from last would, which may be nil. It passes the tables that would be
-// set aside to the reporter of ctx. Unless it fails, later plans with env or its forks use the same tables instead
-// of listing them again, so env must be a dry run that is not in use.
+// RehearseMirror plans a mirror as a start from last would, which may be nil. It passes the tables
+// that would be set aside to the reporter of ctx. Unless it fails, later plans with env or its
+// forks use the same tables instead of listing them again, so env must be a dry run that is not in
+// use.
 func RehearseMirror(ctx context.Context, env *Env, flags Flags, last *pb.Manifest, catalog *plan.Node) error {
 	was, err := mirroredPlan(flags, last)
 	if err != nil {
@@ -51,7 +52,8 @@ func RehearseMirror(ctx context.Context, env *Env, flags Flags, last *pb.Manifes
 		dryrun.Note(ctx, "%s", text)
 	}
 
-	// The new destinations have been tested. One of the others shows whether the credentials still work.
+	// The new destinations have been tested. One of the others shows whether the credentials still
+	// work.
 	if i := slices.IndexFunc(tables, func(t mirror.Table) bool { return t.Active() && !t.Unclaimed }); i >= 0 {
 		if err := p.try(ctx, &tables[i]); err != nil {
 			dryrun.Problem(ctx, fmt.Errorf("the destination of table %s: %w", tables[i].Name(), err))

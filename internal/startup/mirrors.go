@@ -68,8 +68,8 @@ func planMirrors(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) 
 	return all, nil
 }
 
-// mirroredPlan returns the plan from which mirrors continue. Unlike SQL, a mirror remembers its tables even if the
-// run has read nothing, because it has claimed their destinations.
+// mirroredPlan returns the plan from which mirrors continue. Unlike SQL, a mirror remembers its
+// tables even if the run has read nothing, because it has claimed their destinations.
 func mirroredPlan(flags Flags, last *pb.Manifest) (*plan.Plan, error) {
 	if last == nil || flags.Fresh {
 		return &plan.Plan{}, nil

@@ -95,7 +95,8 @@ func (g scrape) mirror(m mirrors.Mirror) {
 		float64(m.Counts[mirrors.SetAside]))
 }
 
-// mergeLags combines the lags of two tables. They share a change log, so a sum would count it twice.
+// mergeLags combines the lags of two tables. They share a change log, so a sum would count it
+// twice.
 func mergeLags(a, b Lag) Lag {
 	return Lag{max(a.Rows, b.Rows), max(a.Bytes, b.Bytes), max(a.Since, b.Since)}
 }

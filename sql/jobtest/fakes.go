@@ -71,7 +71,8 @@ func (f *fakes) Mirror(m *declared.Mirror) (connectors.Database, connectors.Mirr
 	return f.mirrors[m.Name], discard{mirror: m.Name}
 }
 
-// useMirrored prepares a statement for the session, and starts to log the changes of its mirrored tables.
+// useMirrored prepares a statement for the session, and starts to log the changes of its mirrored
+// tables.
 func (f *fakes) useMirrored(statement parser.Statement) {
 	for _, s := range renameMirrored(statement, f.mirrors) {
 		s.db, f.sources[s.name] = f.db, s

@@ -60,8 +60,9 @@ func TestGuide(t *testing.T) {
 const (
 	copyJob = `CREATE TABLE t (n int) WITH (connector = 'postgres', url = '${UNSET}', table = 't');
 		CREATE MATERIALIZED VIEW v AS SELECT n FROM t`
-	mirrorJob = `CREATE MIRROR m FROM (connector = 'postgres', url = '${UNSET}') TO (connector = 'iceberg', url = '{table}')
-		WITH (tables = 'app.*', exclude = 'app.t.n'); CREATE MATERIALIZED VIEW v AS SELECT n FROM m.t`
+	mirrorJob = `CREATE MIRROR m FROM (connector = 'postgres', url = '${UNSET}')
+		TO (connector = 'iceberg', url = '{table}') WITH (tables = 'app.*', exclude = 'app.t.n');
+		CREATE MATERIALIZED VIEW v AS SELECT n FROM m.t`
 	insert = "# Two rows.\nstatement ok\nINSERT INTO t VALUES (1), (2)\n\n"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/sabot-stream/sabot/sql/parser"
 )
 
-// database is a fake that lists the tables that the test has created in the schema of a mirror. The real mirror
-// runs over it, so its patterns apply. A session has only one schema, and so knows shop.orders by the single
-// name "shop.public.orders".
+// database is a fake that lists the tables that the test has created in the schema of a mirror. The
+// real mirror runs over it, so its patterns apply. A session has only one schema, and so knows
+// shop.orders by the single name "shop.public.orders".
 type database struct {
 	name   string
 	schema string                           // of the tables that the test names without one
@@ -36,7 +36,8 @@ func newDatabase(m *declared.Mirror) *database {
 	return d
 }
 
-// tableOf returns the source of a table, which it adds if necessary. The test may not have created it yet.
+// tableOf returns the source of a table, which it adds if necessary. The test may not have created
+// it yet.
 func (d *database) tableOf(name connectors.TableName) *source {
 	if name.Schema == "" {
 		name.Schema = d.schema
@@ -57,10 +58,13 @@ func (d *database) Tables(_ context.Context, req connectors.TablesRequest) (all 
 	for name, s := range d.tables {
 		if t, exists := s.table(); exists && req.Matches(name) {
 			schema := connectors.ChangeSchema(t.Schema.Fields(), t.Key)
-			all = append(all, connectors.ListedTable{Name: name, Schema: schema, Splits: []connectors.Split{{ID: "test"}}})
+			splits := []connectors.Split{{ID: "test"}}
+			all = append(all, connectors.ListedTable{Name: name, Schema: schema, Splits: splits})
 		}
 	}
-	slices.SortFunc(all, func(a, b connectors.ListedTable) int { return strings.Compare(a.Name.String(), b.Name.String()) })
+	slices.SortFunc(all, func(a, b connectors.ListedTable) int {
+		return strings.Compare(a.Name.String(), b.Name.String())
+	})
 	return all, nil
 }
 
@@ -112,8 +116,8 @@ func (discard) Empty(context.Context) (bool, error) { return true, nil }
 // Publish implements connectors.Sink.
 func (discard) Publish(context.Context, connectors.Output) error { return nil }
 
-// renameMirrored replaces the names of mirrored tables in a statement with those that they have in the session.
-// It returns their sources.
+// renameMirrored replaces the names of mirrored tables in a statement with those that they have in
+// the session. It returns their sources.
 func renameMirrored(statement parser.Statement, mirrors map[string]*database) (named []*source) {
 	rename := func(name *[]parser.Ident) bool {
 		mirror, table, ok := declared.SplitMirrored(*name)

@@ -119,8 +119,8 @@ func (*source) OpenLog(req connectors.LogRequest) (connectors.LogReader, error) 
 // fake returns s, also for the types that embed it.
 func (s *source) fake() *source { return s }
 
-// Resnapshot implements connectors.CaptureSource. A test never edits its job, and the first copy of a
-// mirrored table begins at the start of its log.
+// Resnapshot implements connectors.CaptureSource. A test never edits its job, and the first copy of
+// a mirrored table begins at the start of its log.
 func (*source) Resnapshot(at connectors.Position) connectors.Position { return at }
 
 // WatermarkAt implements lane.Punctuated.

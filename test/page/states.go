@@ -273,7 +273,8 @@ func lake() *job {
 	}
 	s := scenario{
 		name: "lake", state: web.Running, rate: 900, pace: steady, age: 0.4, ran: 3 * time.Hour,
-		nodes: load(0, 0.1, 0, 0, node("mirror", "shop", 1, 1)), workers: []status.Worker{worker(1, nil)}, splits: 1, parts: 1,
+		nodes:   load(0, 0.1, 0, 0, node("mirror", "shop", 1, 1)),
+		workers: []status.Worker{worker(1, nil)}, splits: 1, parts: 1,
 	}
 	j := s.job()
 	j.mirrors = []mirrors.Mirror{m}

@@ -126,8 +126,8 @@ func (s *source) hasMethod(pkg, typeName, method string) bool {
 	return found != nil
 }
 
-// connector describes the option.Connector that a function returns. The result has one option for each of the
-// fields Source, Sink and Database that is set.
+// connector describes the option.Connector that a function returns. The result has one option for
+// each of the fields Source, Sink and Database that is set.
 func (s *source) connector(f *ast.FuncDecl) map[string][]option {
 	for n := range ast.Preorder(f) {
 		literal, ok := n.(*ast.CompositeLit)

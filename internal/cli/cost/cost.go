@@ -130,7 +130,8 @@ func (j Job) Lambda() ([]Item, error) {
 		{"S3: listing the input", pages * writeRequest},
 		{"S3: checking the output folder", folderChecks * (writeRequest + readRequest)},
 		{"EventBridge and SQS: notifications", notifications},
-	}, j.Mirror.items(commits), taskItems, cloudWatch(healthMetrics, healthMetrics+invocationAlarmMetrics, invocations)), nil
+	}, j.Mirror.items(commits), taskItems,
+		cloudWatch(healthMetrics, healthMetrics+invocationAlarmMetrics, invocations)), nil
 }
 
 // tasks returns the cost of two waves of n tasks in each checkpoint. A source task writes a shuffle

@@ -13,17 +13,20 @@ const (
 )
 
 const (
-	// commitTime is the assumed latency of these requests, of which a mirror has parallelCommits under way.
+	// commitTime is the assumed latency of these requests, of which a mirror has parallelCommits
+	// under way.
 	commitTime      = time.Second
 	parallelCommits = 4
 	// rollAge is the default time between the commits of a table in a long-running job.
 	rollAge = time.Minute
-	// An invocation connects to the database, and then spends some time on each table, even an idle one.
+	// An invocation connects to the database, and then spends some time on each table, even an idle
+	// one.
 	connectTime = 250 * time.Millisecond
 	tableTime   = 2 * time.Millisecond
 	// copyRate is the assumed speed of a copy, in bytes of the database per CPU second.
 	copyRate = 20e6
-	// compression is the assumed size of a table in Parquet, with its recent snapshots, relative to the database.
+	// compression is the assumed size of a table in Parquet, with its recent snapshots, relative to
+	// the database.
 	compression = 0.4
 	// copyPart is the size at which a first copy is committed.
 	copyPart = 128 << 20
@@ -43,7 +46,8 @@ func (m *Mirror) busy() float64 {
 	return min(m.Tables, m.Busy)
 }
 
-// commits returns the number of commits per month, if each table with a change has one in every interval.
+// commits returns the number of commits per month, if each table with a change has one in every
+// interval.
 func (m *Mirror) commits(rate float64, interval time.Duration) float64 {
 	if m == nil || m.Tables == 0 {
 		return 0
@@ -74,8 +78,8 @@ func (m *Mirror) items(commits float64) []Item {
 	}
 }
 
-// FirstCopy returns the one-time cost of the first copy on Lambda, and how long it takes. A cluster pays for its
-// workers anyway.
+// FirstCopy returns the one-time cost of the first copy on Lambda, and how long it takes. A cluster
+// pays for its workers anyway.
 func (m *Mirror) FirstCopy() (dollars float64, takes time.Duration) {
 	commits := 2*m.Tables + m.Bytes*compression/copyPart // the first one creates the table
 	seconds := m.Bytes/copyRate + commits*commitTime.Seconds()/parallelCommits
@@ -84,7 +88,8 @@ func (m *Mirror) FirstCopy() (dollars float64, takes time.Duration) {
 
 // Assumptions describes the model for the reader of an estimate.
 func (m *Mirror) Assumptions() string {
-	return fmt.Sprintf("Assumes that the changes fall on %.0f of %.0f tables (--busy-tables), each of which costs %d writes "+
-		"and %d reads per commit, that the lake takes %.0f %% of the database's size, and that a copy reads %.0f MB per second.",
+	return fmt.Sprintf("Assumes that the changes fall on %.0f of %.0f tables (--busy-tables), each of which "+
+		"costs %d writes and %d reads per commit, that the lake takes %.0f %% of the database's size, "+
+		"and that a copy reads %.0f MB per second.",
 		m.busy(), m.Tables, commitWrites, commitReads, 100*compression, copyRate/1e6)
 }

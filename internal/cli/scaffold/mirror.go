@@ -23,7 +23,8 @@ func Names(dir string) (job, mirror string, err error) {
 	return job, mirror, err
 }
 
-// WriteMirror is like Write for a project that mirrors a database to Iceberg. No file has the database's URL.
+// WriteMirror is like Write for a project that mirrors a database to Iceberg. No file has the
+// database's URL.
 func WriteMirror(dir, checkout string, s *survey.Survey) ([]string, error) {
 	p, err := newProject(dir, SQL, checkout)
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/sql/jobtest"
 )
 
-// listed returns a table from a text such as "app.t id:int64 name:string". The first columns are its key.
+// listed returns a table from a text such as "app.t id:int64 name:string". The first columns are
+// its key.
 func listed(t *testing.T, keys int, rows int64, text string) connectors.ListedTable {
 	words := strings.Fields(text)
 	var fields []arrow.Field
@@ -35,7 +36,7 @@ func listed(t *testing.T, keys int, rows int64, text string) connectors.ListedTa
 		Schema: connectors.ChangeSchema(fields, key), Splits: []connectors.Split{{ID: "t"}}}
 }
 
-// Whatever the database has, the project's test passes.
+// The test of a new project passes for any database.
 func TestProjectsWithAMirror(t *testing.T) {
 	type tables = []connectors.ListedTable
 	unreadable := listed(t, 1, 0, "public.shapes id:int64")
@@ -54,8 +55,9 @@ func TestProjectsWithAMirror(t *testing.T) {
 				listed(t, 1, 900, "public.users id:int64 passwordHash:string has_password:bool api_key:string "+
 					"token_count:int32 country:string"),
 			},
-			has: []string{"SELECT status, count(*) AS row_count, sum(total) AS sum\nFROM shop.orders\n", "'public.sessions',",
-				`'public.users."passwordHash"',`, "'public.users.api_key' --", "'public.shapes.area', -- cannot be read"},
+			has: []string{"SELECT status, count(*) AS row_count, sum(total) AS sum\nFROM shop.orders\n",
+				"'public.sessions',", `'public.users."passwordHash"',`, "'public.users.api_key' --",
+				"'public.shapes.area', -- cannot be read"},
 			lacks: []string{"has_password", "token_count"},
 		},
 		"my-app": {

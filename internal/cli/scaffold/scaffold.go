@@ -1,10 +1,10 @@
 // Package scaffold writes the projects of sabot init: a job with sample data, a test, a Terraform
-// configuration and a README. Given the survey of a database, the job is a mirror instead. The package never
-// replaces a file.
+// configuration and a README. Given the survey of a database, the job is a mirror instead. The
+// package never replaces a file.
 //
-// A project consists of the folders in templates that its language selects, or of the folder mirror. Every
-// file there is a text/template whose name ends in .tmpl, which hides it from the Go and
-// Terraform tools.
+// A project consists of the folders in templates that its language selects, or of the folder
+// mirror. Every file there is a text/template whose name ends in .tmpl, which hides it from the Go
+// and Terraform tools.
 package scaffold
 
 import (

@@ -14,8 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/cli/survey"
 )
 
-// view is the first view of a project with a mirror. It counts the rows of a table, if possible by some category
-// and with the sum of some amount.
+// view is the first view of a project with a mirror. It counts the rows of a table, if possible by
+// some category and with the sum of some amount.
 type view struct {
 	Name  string
 	Table string // as a query names it
@@ -38,11 +38,13 @@ type column struct {
 var (
 	// Other names would need escapes in the results of a test.
 	simpleName   = regexp.MustCompile(`^\w+$`)
-	categoryName = regexp.MustCompile(`(?i)(^|_)(status|state|kind|type|category|country|region|city|plan|role|currency)$`)
-	amountName   = regexp.MustCompile(`(?i)(^|_)(amount|total|price|cents|revenue|balance|quantity)$`)
+	categoryName = regexp.MustCompile(
+		`(?i)(^|_)(status|state|kind|type|category|country|region|city|plan|role|currency)$`)
+	amountName = regexp.MustCompile(`(?i)(^|_)(amount|total|price|cents|revenue|balance|quantity)$`)
 )
 
-// largeTable is the number of rows from which a view is too expensive for a first one: it stores each row of its table.
+// largeTable is the number of rows from which a view is too expensive for a first one: it stores
+// each row of its table.
 const largeTable = 5_000_000
 
 // firstView returns the most interesting view over one of the tables, or nil if none is suitable.
@@ -56,8 +58,10 @@ func firstView(mirror string, tables []survey.Table) (best *view) {
 		isNamesake := func(other survey.Table) bool {
 			return other.Name != t.Name && strings.EqualFold(other.Name.Table, t.Name.Table)
 		}
-		// A test puts a table without a schema into public or, if the mirror lacks that, into its first one.
-		isOnlySchema := !slices.ContainsFunc(tables, func(other survey.Table) bool { return other.Name.Schema != t.Name.Schema })
+		// A test puts a table without a schema into public or, if the mirror lacks that, into its
+		// first one.
+		isElsewhere := func(other survey.Table) bool { return other.Name.Schema != t.Name.Schema }
+		isOnlySchema := !slices.ContainsFunc(tables, isElsewhere)
 		if (t.Name.Schema == "public" || isOnlySchema) && !slices.ContainsFunc(tables, isNamesake) {
 			parts = slices.Delete(parts, 1, 2)
 		}
@@ -133,7 +137,8 @@ func (c column) asAmount(t arrow.DataType) column {
 	return c
 }
 
-// asGroup also returns how good a group the column makes. That is 0 if it may have any number of values.
+// asGroup also returns how good a group the column makes. That is 0 if it may have any number of
+// values.
 func (c column) asGroup(t arrow.DataType) (_ column, rank int) {
 	switch {
 	case types.IsEnum(t), types.IsText(t) && categoryName.MatchString(c.Name):
@@ -167,7 +172,8 @@ func (v *view) Rows() string {
 	return strings.Join(rows, ", ")
 }
 
-// Result returns the expected rows of the view, with their heading. The test's second row may have been deleted.
+// Result returns the expected rows of the view, with their heading. The test's second row may have
+// been deleted.
 func (v *view) Result(afterDelete bool) string {
 	type group struct {
 		name       string

@@ -1,5 +1,5 @@
-// Package survey inspects a database for sabot init and sabot cost. It changes nothing, and reads only the
-// catalog, never a row.
+// Package survey inspects a database for sabot init and sabot cost. It changes nothing, and reads
+// only the catalog, never a row.
 package survey
 
 import (
@@ -43,15 +43,15 @@ type Survey struct {
 	Server
 	Patterns []string    // for the option tables
 	Exclude  []Exclusion // for the option exclude
-	Tables   []Table     // those that the mirror would copy, by name
+	Tables   []Table     // the tables that the mirror would copy, by name
 	SetAside []Finding   // the tables that it would set aside
-	Setup    []string    // what the server lacks, with the remedies
+	Setup    []string    // the problems of the server, with their remedies
 }
 
 // Table is a table that a mirror would copy.
 type Table struct {
 	Name        connectors.TableName
-	Columns     *arrow.Schema // without the excluded ones
+	Columns     *arrow.Schema // without the excluded columns
 	Key         []string
 	Rows, Bytes int64 // the server's estimates; 0 if unknown
 }
@@ -100,8 +100,8 @@ func open(url string) (server Server, db connectors.Database, err error) {
 	}
 	options := &option.Node{Kind: option.Mapping}
 	set := func(name, value string) {
-		key := &option.Node{Kind: option.Scalar, Text: name}
-		options.Entries = append(options.Entries, option.Entry{Key: key, Value: &option.Node{Kind: option.Scalar, Text: value}})
+		key, text := &option.Node{Kind: option.Scalar, Text: name}, &option.Node{Kind: option.Scalar, Text: value}
+		options.Entries = append(options.Entries, option.Entry{Key: key, Value: text})
 	}
 	set("url", url)
 	if server.HasSlot {
@@ -157,7 +157,8 @@ func Listing(server Server, db connectors.Database, listed []connectors.ListedTa
 	return s, nil
 }
 
-// secretName matches the names of columns that probably hold credentials or card numbers, after toSnakeCase.
+// secretName matches the names of columns that probably hold credentials or card numbers, after
+// toSnakeCase.
 var secretName = regexp.MustCompile(`(^|_)(password|passwd|pwd|passphrase|secret|token|salt|credentials?|otp|totp|` +
 	`(api|access|private|secret|signing|session|encryption)_?key|(recovery|backup)_codes?|ssn|cvv|cvc|card_number)` +
 	`(_(hash|digest|salt|key|enc|encrypted|ciphertext))?$`)
@@ -168,7 +169,8 @@ func toSnakeCase(name string) string {
 	return strings.ToLower(wordStart.ReplaceAllString(name, "${1}_$2"))
 }
 
-// looksSecret ignores flags and times such as has_password, which say nothing about the secret itself.
+// looksSecret ignores flags and times such as has_password, which say nothing about the secret
+// itself.
 func looksSecret(f arrow.Field) bool {
 	isFlagOrTime := f.Type.ID() == arrow.BOOL || f.Type.ID() == arrow.TIMESTAMP || types.IsEnum(f.Type)
 	return !isFlagOrTime && secretName.MatchString(toSnakeCase(f.Name))

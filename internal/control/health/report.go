@@ -81,7 +81,8 @@ func (l Log) Report(ctx context.Context, manifest *pb.Manifest) (Report, error) 
 	return r.withMirrors(manifest), err
 }
 
-// withMirrors adds the tables that are set aside. It decodes the plan, which would slow down Freshness.
+// withMirrors adds the tables that are set aside. It decodes the plan, which would slow down
+// Freshness.
 func (r Report) withMirrors(manifest *pb.Manifest) Report {
 	for _, m := range mirrors.Describe(mirrors.Planned(manifest), manifest, nil) {
 		if problem := m.Problem(); problem != "" {

@@ -1,8 +1,9 @@
-// Package mirrors describes the mirrors of a job for people: in its status, its metrics and its summary.
+// Package mirrors describes the mirrors of a job for people: in its status, its metrics and its
+// summary.
 //
-// The stored plan says which tables exist and which are set aside, and the manifest how far each has been
-// read. A mirror may have thousands of tables, so all text here has a bounded length, and [Owners] lets
-// other displays count the nodes of all tables as one.
+// The stored plan says which tables exist and which are set aside, and the manifest how far each
+// has been read. A mirror may have thousands of tables, so all text here has a bounded length, and
+// [Owners] lets other displays count the nodes of all tables as one.
 package mirrors
 
 import (
@@ -18,7 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// State says what a mirror does with a table.
+// State is the state of a table in a mirror.
 type State string
 
 // The states of a table.
@@ -39,7 +40,7 @@ type Mirror struct {
 	Counts map[State]int `json:"counts"` // of its tables
 	Rows   int64         `json:"rows_read"`
 	Lag    *float64      `json:"lag_seconds"`      // the highest of its tables; null: unknown
-	Tables []Table       `json:"tables,omitempty"` // those that need attention first, and then by name
+	Tables []Table       `json:"tables,omitempty"` // by urgency, and then by name
 }
 
 // Table is the status of a table as of a checkpoint.
@@ -64,8 +65,8 @@ type storedPlan struct {
 	Mirrors []plan.Mirror `json:"mirrors"`
 }
 
-// Any reports whether the plan of a manifest, which may be nil, has a mirror. It is much faster than decoding
-// the plan. In a string of JSON, the quotes would be escaped.
+// Any reports whether the plan of a manifest, which may be nil, has a mirror. It is much faster
+// than decoding the plan. In a string of JSON, the quotes would be escaped.
 func Any(manifest *pb.Manifest) bool {
 	return bytes.Contains(manifest.GetPlan(), []byte(`"mirrors":[`))
 }
@@ -79,7 +80,8 @@ func Planned(manifest *pb.Manifest) []plan.Mirror {
 	return p.Mirrors
 }
 
-// Excerpt returns a plan that has only what Describe needs, without secrets. It is nil without mirrors.
+// Excerpt returns a plan that has only the fields that Describe needs, without secrets. It is nil
+// without mirrors.
 func Excerpt(manifest *pb.Manifest) []byte {
 	planned := Planned(manifest)
 	if planned == nil {
@@ -105,7 +107,8 @@ func problemOf(t plan.MirrorTable) string {
 	return secret.Redact(t.Problem)
 }
 
-// Describe returns the status of the mirrors of a plan. lags has the known lags in seconds by source, and may be nil.
+// Describe returns the status of the mirrors of a plan. lags has the known lags in seconds by
+// source, and may be nil.
 func Describe(planned []plan.Mirror, manifest *pb.Manifest, lags map[string]float64) (all []Mirror) {
 	if planned == nil {
 		return nil

@@ -56,8 +56,8 @@ func TestDescribe(t *testing.T) {
 	for _, x := range all[0].Tables {
 		got = append(got, fmt.Sprint(x.Name, " ", x.Activity(), " ", x.Rows, " ", x.Waiting))
 	}
-	want := []string{"app.g set aside 0 0", "app.f copying again 99 % 0 0", "app.e copying 42 % 40 0", "app.c dropped 0 0",
-		"app.b following 1 0", "app.a following 5 3"}
+	want := []string{"app.g set aside 0 0", "app.f copying again 99 % 0 0", "app.e copying 42 % 40 0",
+		"app.c dropped 0 0", "app.b following 1 0", "app.a following 5 3"}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("the tables differ (-want +got):\n%s", diff)
 	}
@@ -82,8 +82,8 @@ func TestTextsStayShort(t *testing.T) {
 	}
 	planned := Planned(j.manifest(t))
 	all := Describe(planned, &j.Manifest, nil)
-	const want = `Mirror "shop" has set aside 1,000 tables, and does not keep them up to date: app.t0, app.t1, app.t2, ` +
-		"app.t3 and 996 more."
+	const want = `Mirror "shop" has set aside 1,000 tables, and does not keep them up to date: ` +
+		"app.t0, app.t1, app.t2, app.t3 and 996 more."
 	if got := all[0].Problem(); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

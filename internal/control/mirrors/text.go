@@ -64,8 +64,8 @@ func Warnings(all []Mirror) (lines []string) {
 			lines = append(lines, fmt.Sprintf("mirror %q: table %s is set aside: %s", m.Name, t.Name, t.Problem))
 		}
 		if n > maxNamed {
-			lines = append(lines, fmt.Sprintf("mirror %q: sabot status --tables has the reasons for all %s that are set aside",
-				m.Name, tables(n)))
+			lines = append(lines, fmt.Sprintf(
+				"mirror %q: sabot status --tables has the reasons for all %s that are set aside", m.Name, tables(n)))
 		}
 	}
 	return lines

@@ -37,8 +37,8 @@ func greater[N int64 | float64](known *N, x N) *N {
 	return &x
 }
 
-// Committed derives a status from a manifest, for use when no coordinator is reachable. Mirrored tables
-// get the given lag, which is that of health.Freshness, or negative.
+// Committed derives a status from a manifest, for use when no coordinator is reachable. Mirrored
+// tables get the given lag, which is that of health.Freshness, or negative.
 func Committed(manifest *pb.Manifest, now time.Time, lag time.Duration) *Job {
 	r := &controlpb.StatusReply{Manifest: manifest, NowUs: now.UnixMicro()}
 	r.Slow = checkpoint.SlowSinks(manifest, now)

@@ -32,9 +32,9 @@ type Health struct {
 	SlowSinks             map[string]time.Duration // the delay of each slow sink
 }
 
-// Metrics returns a data point for each field. SlowSinks, TablesSetAside, FailingRows and DamagedObjects
-// have none while the job is healthy, because a metric is billed only for the hours in which it has data.
-// Damage raises the alarm of Failed.
+// Metrics returns a data point for each field. SlowSinks, TablesSetAside, FailingRows and
+// DamagedObjects have none while the job is healthy, because a metric is billed only for the hours
+// in which it has data. Damage raises the alarm of Failed.
 func (h Health) Metrics() []Metric {
 	var slowest time.Duration
 	for _, delay := range h.SlowSinks {

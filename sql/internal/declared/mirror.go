@@ -22,7 +22,8 @@ type Mirror struct {
 	Options sabot.MirrorOptions
 }
 
-// NewMirror decodes the options of a mirror. An error has the type *parser.Error. fakes is nil except in a test.
+// NewMirror decodes the options of a mirror. An error has the type *parser.Error. fakes is nil
+// except in a test.
 func NewMirror(text string, c *parser.CreateMirror, fakes Fakes) (*Mirror, error) {
 	o, m := &Options{Source: text}, &Mirror{Name: c.Name.Normalized()}
 	from, to := o.Tree(c.Start, c.From), o.Tree(c.Start, c.To)
@@ -42,7 +43,8 @@ func NewMirror(text string, c *parser.CreateMirror, fakes Fakes) (*Mirror, error
 	return m, o.Err
 }
 
-// SplitMirrored splits a name of the form mirror.table or mirror.schema.table. The former has an empty schema.
+// SplitMirrored splits a name of the form mirror.table or mirror.schema.table. The former has an
+// empty schema.
 func SplitMirrored(name []parser.Ident) (mirror string, table connectors.TableName, ok bool) {
 	if len(name) != 2 && len(name) != 3 {
 		return "", table, false
@@ -54,7 +56,8 @@ func SplitMirrored(name []parser.Ident) (mirror string, table connectors.TableNa
 	return name[0].Normalized(), table, true
 }
 
-// ListTable finds a table in the mirror's database, for a query outside of a job. It does I/O, but changes nothing.
+// ListTable finds a table in the mirror's database, for a query outside of a job. It does I/O, but
+// changes nothing.
 func (m *Mirror) ListTable(ctx context.Context, env connectors.Env, name connectors.TableName) (*Table, error) {
 	planner, err := mirror.New(m.Name, m.From, m.To, mirror.Options(m.Options))
 	if err != nil {
@@ -65,7 +68,8 @@ func (m *Mirror) ListTable(ctx context.Context, env connectors.Env, name connect
 	if err != nil {
 		return nil, err
 	}
-	// A query needs no change log. Without such a problem, Decide goes on to find the excluded columns.
+	// A query needs no change log. Decide finds the excluded columns only for a table without a
+	// problem.
 	for i, t := range listed {
 		if t.Schema != nil {
 			listed[i].Problem = ""

@@ -1,4 +1,5 @@
-// Package declared interprets CREATE TABLE ... WITH, for jobs and for sessions. Declaring does no I/O.
+// Package declared interprets CREATE TABLE ... WITH, for jobs and for sessions. Declaring does no
+// I/O.
 //
 // Whether a table is a source or a sink depends on its use, so its options are decoded only then.
 package declared
