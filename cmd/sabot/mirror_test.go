@@ -96,6 +96,23 @@ func TestMirrorFromInit(t *testing.T) {
 	says(t, 0, []string{"sql", "--csv", "-c", script}, "copies nothing", "id,status,amount 1,new,10.00")
 }
 
+func TestInitFromMySQL(t *testing.T) {
+	var server servertest.SharedMySQL
+	t.Cleanup(server.Stop)
+	db := server.Get(t).Database(t)
+	db.Exec("create table orders (id int primary key, status enum('new', 'paid'), amount int, apiKey text)",
+		"insert into orders values (1, 'new', 10, 'swordfish'), (2, 'new', 5, '')")
+	t.Chdir(t.TempDir())
+	says(t, 0, []string{"init", "--from", db.URL, "shop"}, "mirrors 1 table", `orders."apiKey": looks like a secret`,
+		"export MYSQL_URL=")
+	t.Chdir("shop")
+	says(t, 0, []string{"test", "job.sql"}, "ok job.slt (2 queries)")
+	t.Setenv("MYSQL_URL", db.URL)
+	says(t, 0, []string{"check", "job.sql"}, `ok mirror "shop"`)
+	says(t, 0, []string{"run", "job.sql", "--until-idle"}, "1 table: 1 following")
+	says(t, 0, []string{"sql", "--bucket", ".sabot", "--csv", "-c", "table shop.orders_by_status"}, "new,2,15")
+}
+
 func expectNoFileWith(t *testing.T, text string) {
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
