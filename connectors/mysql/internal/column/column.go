@@ -1,6 +1,6 @@
 // Package column maps the types of MySQL to those of Sabot, and converts values.
 //
-// A query and the binlog spell many values differently. Column.Copied and Logged.Cell bring both
+// A query and the binlog spell many values differently. Writer.Copied and Logged.Cell bring both
 // into one form, a Cell, and only a Writer turns that into a column's value. Text arrives in the
 // character set of its column in either case.
 package column
