@@ -126,19 +126,19 @@ POSTGRES18 = $(or $(SABOT_POSTGRES18),$(CURDIR)/.tools/conda/postgres18/bin)
 postgres18: .tools/conda/postgres18/bin/initdb ## install PostgreSQL 18 for tests; needs micromamba
 
 .tools/conda/postgres18/bin/initdb:
-	micromamba create -y -q -p .tools/conda/postgres18 -c conda-forge postgresql=18
+	micromamba create -y -q -p $(CURDIR)/.tools/conda/postgres18 -c conda-forge postgresql=18
 
 mysql: .tools/conda/mysql/bin/mysqld ## install MySQL 8.4 for tests; needs micromamba
 
 .tools/conda/mysql/bin/mysqld:
-	micromamba create -y -q -p .tools/conda/mysql -c conda-forge mysql-server=8.4
+	micromamba create -y -q -p $(CURDIR)/.tools/conda/mysql -c conda-forge mysql-server=8.4
 
 mariadb: ## install MariaDB for tests; needs root on Debian
 	@.ci/need mariadb-server mariadbd /usr/sbin/mariadbd
 
 helm:
 	@command -v helm >/dev/null || test -x .tools/conda/helm/bin/helm || \
-		micromamba create -y -q -p .tools/conda/helm -c conda-forge kubernetes-helm
+		micromamba create -y -q -p $(CURDIR)/.tools/conda/helm -c conda-forge kubernetes-helm
 
 STATICCHECK = $(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
@@ -306,7 +306,7 @@ terraform: .tools/tofu ## install OpenTofu for the tests of the Terraform module
 .tools/tofu:
 	@mkdir -p .tools
 	@if command -v micromamba >/dev/null && \
-		micromamba create -y -q -p .tools/conda/tofu -c conda-forge opentofu=$(TOFU_VERSION); then \
+		micromamba create -y -q -p $(CURDIR)/.tools/conda/tofu -c conda-forge opentofu=$(TOFU_VERSION); then \
 		ln -s conda/tofu/bin/tofu .tools/tofu; \
 	else \
 		echo "Install OpenTofu (https://opentofu.org/docs/intro/install) or Terraform: tests find it in PATH." >&2; exit 1; \
@@ -317,12 +317,12 @@ PROVIDERS = terraform-provider-aws=6.46.0 terraform-provider-helm=3.1.2
 providers: .tools/conda/providers/plugins ## install Terraform's AWS and Helm providers for tests (1.4 GB); needs micromamba
 
 .tools/conda/providers/plugins:
-	micromamba create -y -q -p .tools/conda/providers -c conda-forge $(PROVIDERS)
+	micromamba create -y -q -p $(CURDIR)/.tools/conda/providers -c conda-forge $(PROVIDERS)
 
 kubernetes: .tools/conda/kubernetes/bin/kube-apiserver ## install a Kubernetes control plane for tests; needs micromamba
 
 .tools/conda/kubernetes/bin/kube-apiserver:
-	micromamba create -y -q -p .tools/conda/kubernetes -c conda-forge kubernetes-server=1.34.3 etcd=3.4.16
+	micromamba create -y -q -p $(CURDIR)/.tools/conda/kubernetes -c conda-forge kubernetes-server=1.34.3 etcd=3.4.16
 
 moto: .tools/moto/bin/moto_server ## install moto, which imitates AWS, for tests; needs Python
 
@@ -355,7 +355,7 @@ duckdb: .tools/duckdb ## install DuckDB, which computes the expected answers of 
 .tools/duckdb:
 	@mkdir -p .tools
 	@if command -v micromamba >/dev/null && \
-		micromamba create -y -q -p .tools/conda/duckdb -c conda-forge duckdb-cli=$(DUCKDB_VERSION); then \
+		micromamba create -y -q -p $(CURDIR)/.tools/conda/duckdb -c conda-forge duckdb-cli=$(DUCKDB_VERSION); then \
 		ln -s conda/duckdb/bin/duckdb .tools/duckdb; \
 	else \
 		echo "Install DuckDB (https://duckdb.org/docs/installation): tests find it in PATH." >&2; exit 1; \
