@@ -89,7 +89,9 @@ func follows(before, after *arrow.Schema, was, now plan.MirrorTable) bool {
 		old, existed := before.FieldsByName(f.Name)
 		if existed {
 			oldID, _ := oldIDs.IDOf(f.Name)
-			if oldID != id || !widens(old[0].Type, f.Type) {
+			// Even a wider key may have other bytes in a message, or another equality.
+			isNewKey := slices.Contains(now.Key, f.Name) && !arrow.TypeEqual(old[0].Type, f.Type)
+			if oldID != id || isNewKey || !widens(old[0].Type, f.Type) {
 				return false
 			}
 			continue
