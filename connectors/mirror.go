@@ -88,7 +88,7 @@ type MirrorSink interface {
 	// replaces the columns that it cannot convert, and takes a new key. Outputs with an earlier schema may
 	// still be waiting, so Check does not alter an existing destination. Publish does not depend on a Check
 	// in the same process. If the destination has been dropped or replaced, an output that truncates creates
-	// or adopts it, and any other fails as Changed does.
+	// or adopts it, and any other fails as Changed does. An output may have a schema but no rows.
 	Mirroring(MirrorTarget) Sink
 }
 

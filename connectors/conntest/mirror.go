@@ -133,6 +133,9 @@ func (m *mirroredTable) send(id connectors.OutputID, rows arrow.RecordBatch) err
 		batches = append(batches, rows.NewSlice(i, i+1))
 		defer batches[i].Release()
 	}
+	if batches == nil {
+		batches = append(batches, rows)
+	}
 	out := connectors.NewOutput(id, batches...)
 	out.Identity = m.record
 	return sink.Publish(m.t.Context(), out)

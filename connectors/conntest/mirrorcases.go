@@ -44,6 +44,11 @@ var migrations = []migration{
 			want:    "1 7 1.25 a new ~, 2 5000000000 1234567890123456789012.50 b old 2024-02-29, 6000000000 ~ ~ ~ ~ ~",
 		},
 		{changes: "delete 6000000000, delete 2", want: "1 7 1.25 a new ~"},
+		{ // an output without rows
+			columns: `id int64; n int64; d decimal(30, 2); s varchar; e enum("e": "new", "old"); more date; last bool`,
+			want:    "1 7 1.25 a new ~ ~",
+		},
+		{changes: "update 1 7 1.25 a new ~ true", want: "1 7 1.25 a new ~ true"},
 	}},
 	{"dropped and added again", []migrationStep{
 		{

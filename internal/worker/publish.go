@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
@@ -370,6 +372,9 @@ func deliver(
 func (p *publisher) parts(
 	ctx context.Context, manifest *pb.Manifest, o *pb.Output, sink connectors.Sink, sections []*pb.Section, start bool,
 ) (readPart, error) {
+	if p.mirrors[o.Sink] != "" && len(o.Sections) == 0 {
+		return withoutRows(o.Schema), nil
+	}
 	rest := p.sections.all(ctx, manifest, sections)
 	if o.Merged || o.Provisional {
 		schema, err := pack.DecodeSchema(o.Schema)
@@ -408,6 +413,19 @@ func (p *publisher) parts(
 	}, nil
 }
 
+// withoutRows returns the reader of an output that only brings the columns of a mirrored table to its destination.
+func withoutRows(encoded []byte) readPart {
+	return func() ([]arrow.RecordBatch, bool, error) {
+		schema, err := pack.DecodeSchema(encoded)
+		if err != nil {
+			return nil, false, err
+		}
+		columns := batch.NewBuilder(schema).Build()
+		defer pack.Release(columns)
+		return []arrow.RecordBatch{array.NewRecordBatch(schema, columns, 0)}, false, nil
+	}
+}
+
 // sweep removes the outputs of earlier runs from every sink, including the sink of dead letters.
 func (p *publisher) sweep(ctx context.Context, manifest *pb.Manifest) error {
 	for name, sink := range p.sinks {
@@ -442,12 +460,7 @@ func (p *publisher) sweepSink(ctx context.Context, manifest *pb.Manifest, name s
 // removeStrays repeats the sweep of folders until ctx ends, with exponential backoff. A zombie of
 // an earlier run may write a file at any time, and die before it can withdraw the file.
 func (p *publisher) removeStrays(ctx context.Context, job string, runs []string) {
-	sinks := []connectors.Sink{p.dead}
-	for name, sink := range p.sinks {
-		if p.mirrors[name] == "" { // the tables of a mirror are many, and have no files of their own to remove
-			sinks = append(sinks, sink)
-		}
-	}
+	sinks := append(slices.Collect(maps.Values(p.sinks)), p.dead)
 	for wait := 10 * time.Second; ; wait = min(2*wait, time.Hour) {
 		for _, sink := range sinks {
 			s, ok := sink.(connectors.OwnedSink)

@@ -42,7 +42,7 @@ func newRejectFilter(p *publisher, sink connectors.Sink, id connectors.OutputID)
 
 // section returns the accepted rows of the next section. It takes ownership of the records.
 func (s *rejectFilter) section(ctx context.Context, recs []arrow.RecordBatch) ([]arrow.RecordBatch, error) {
-	if s.sink == nil {
+	if s.sink == nil || pack.CountRows(recs) == 0 { // an empty batch may carry new columns
 		return recs, nil
 	}
 	// The sink may ask its server about each batch, so small batches are combined.

@@ -99,7 +99,7 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 			d.edit.Operators = append(d.edit.Operators, o)
 		}
 	}
-	out := Decision{Backfills: d.backfills, replaced: d.replaced, starts: d.starts, Resnapshot: d.sourcesToReread()}
+	out := Decision{Backfills: d.backfills, replaced: d.replaced, altered: d.altered, starts: d.starts, Resnapshot: d.sourcesToReread()}
 	for _, t := range d.tables {
 		if r := d.rewrites[t.Name]; r != nil && d.kept[t.Name] != nil {
 			out.Rewrites = append(out.Rewrites, r)

@@ -111,6 +111,7 @@ type Decision struct {
 
 	edit     checkpoint.Change
 	replaced []replacement
+	altered  []replacement
 	starts   map[string]bool
 }
 
@@ -142,6 +143,9 @@ func (d Decision) Manifest(manifest *pb.Manifest, plan []byte, fingerprint strin
 	for _, r := range d.replaced {
 		checkpoint.Replace(manifest, r.sink.Name, r.schema, !r.deletesForeignRows)
 	}
+	for _, r := range d.altered {
+		checkpoint.Seed(manifest, r.sink.Name, r.schema, nil)
+	}
 	return manifest
 }
 
@@ -159,6 +163,7 @@ type decider struct {
 	emptied  map[string]bool
 	rebuilt  map[string]bool // sources whose results are computed again
 	replaced []replacement   // sinks whose rows the rebuilt results replace
+	altered  []replacement   // sinks of mirrored tables that get an empty output with their new columns
 
 	starts   map[string]bool // nodes of the new plan that start over; see build.go
 	restarts map[string]bool // the keyed sinks among them, and their own steps

@@ -30,11 +30,10 @@ func (d *decider) mirroredSource(was, n *plan.Node) {
 	d.edit.Sources = append(d.edit.Sources, kept)
 
 	// An output has one schema. Closing this one would publish a part of a copy or of a transaction.
-	hasPartialOutput := slices.ContainsFunc(d.manifest.Outputs, func(o *pb.Output) bool {
-		return o.Sink == sink && !o.Closed && (o.Copying || o.Provisional) && !bytes.Equal(o.Schema, d.now.Sinks[sink])
-	})
+	isPartial := func(o *pb.Output) bool { return o.Sink == sink && !o.Closed && (o.Copying || o.Provisional) }
+	isOutdated := func(o *pb.Output) bool { return isPartial(o) && !bytes.Equal(o.Schema, d.now.Sinks[sink]) }
 	switch split := kept.Splits[0]; {
-	case was.Mirror.Copies != n.Mirror.Copies || hasPartialOutput:
+	case was.Mirror.Copies != n.Mirror.Copies || slices.ContainsFunc(d.manifest.Outputs, isOutdated):
 		split.Position = string(n.Impl.(connectors.CaptureSource).Resnapshot(connectors.Position(split.Position)))
 		split.Done = 0
 		if split.Copy != pb.TableCopy_FIRST_COPY || d.moves(d.now.Plan.Node(sink)) {
@@ -44,6 +43,10 @@ func (d *decider) mirroredSource(was, n *plan.Node) {
 		d.report(n.Name, "", Changed, "it is copied again")
 	case was.Mirror.Definition != n.Mirror.Definition:
 		d.report(n.Name, "", Changed, "its columns have changed")
+		// Rows bring their columns to the destination, but a table may not change for a long time.
+		if split.Copy == pb.TableCopy_COPIED && !slices.ContainsFunc(d.manifest.Outputs, isPartial) {
+			d.altered = append(d.altered, replacement{sink: d.now.Plan.Node(sink), schema: d.now.Sinks[sink]})
+		}
 	default:
 		d.report(n.Name, "", Kept, "")
 	}
