@@ -117,7 +117,7 @@ func (a *applier) claimOutputs(ctx context.Context) error {
 	if err := claim(ctx, a.env, a.d.Flags, a.d.Plan, a.d.last.Manifest, a.d.Manifest, deletions); err != nil {
 		return err
 	}
-	err = a.claimTables(ctx)
+	err = a.prepareTables(ctx)
 	a.recordSinks()
 	return err
 }

@@ -1,8 +1,8 @@
 package startup
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,7 +10,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
@@ -110,19 +109,6 @@ func (p *mirrorPlanner) examine(ctx context.Context, t *mirror.Table, isNamed bo
 	if err := p.try(ctx, t); err != nil {
 		return fmt.Errorf("its destination cannot take it: %w", err)
 	}
-	if owned, ok := t.To.(connectors.OwnedSink); ok {
-		c := newClaimant(p.env, p.flags, p.last, &pb.Manifest{Job: p.env.Job.Outline.Job})
-		c.existing, c.isNew = p.flags.Existing, true
-		v, _, err := c.examine(ctx, destination{t.Sink, owned})
-		if err != nil {
-			return fmt.Errorf("read the owners of its destination: %w", err)
-		}
-		if len(v.refused) > 0 {
-			return base.WithKind(base.Invalid, fmt.Errorf("its destination, %s, belongs to run %s of job %q: give the mirror "+
-				"another destination, or start the job with --existing-output=replace", t.Destination, v.refused[0].Run,
-				v.refused[0].Job))
-		}
-	}
 	empty, err := isEmpty(ctx, t.SinkNode())
 	mayReplace := isNamed || p.flags.Fresh || p.flags.Existing == ReplaceExisting
 	if err == nil && !empty && !mayReplace {
@@ -159,22 +145,16 @@ func (a *applier) replacedTables() (deletions []removal) {
 	return deletions
 }
 
-// claimTables creates, records and claims the destinations to which this start begins a copy. If one fails, so
+// prepareTables creates and records the destinations to which this start begins a copy. If one fails, so
 // does the publication of its first output, which then sets the table aside.
-func (a *applier) claimTables(ctx context.Context) error {
+func (a *applier) prepareTables(ctx context.Context) error {
 	sinks := a.copiedTables()
 	records := make([]connectors.Identity, len(sinks))
-	c := newClaimant(a.env, a.d.Flags, a.d.last.Manifest, a.d.Manifest)
-	c.isNew = true
 	err := forEach(len(sinks), func(i int) error {
 		n := sinks[i]
 		found, err := checkTable(ctx, a.env, a.d.Manifest.Run, n)
-		if owned, ok := n.Impl.(connectors.OwnedSink); ok && err == nil {
-			err = c.acquire(ctx, a.env, destination{n.Name, owned})
-		}
-		// A start must not commit a copy to a destination whose claim a retry might have made.
-		if base.KindOf(err) == base.Retry || errors.Is(err, context.Canceled) {
-			return fmt.Errorf("sink %q: %w", n.Name, err)
+		if base.KindOf(err) == base.Retry || ctx.Err() != nil { // without a record, a replacement would go unnoticed
+			return fmt.Errorf("sink %q: %w", n.Name, cmp.Or(err, context.Cause(ctx)))
 		}
 		if err != nil {
 			a.env.Log.Warn("cannot prepare the destination of a mirrored table", "sink", n.Name, "error", err)

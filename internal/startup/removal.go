@@ -25,7 +25,7 @@ type destination struct {
 // DeadLetters is the sink name used for dead letters.
 const DeadLetters = "dead-letters"
 
-// destinations returns the distinct destinations of the job's committed sinks, except for those of mirrors.
+// destinations returns the distinct destinations of the job's committed sinks.
 func destinations(p *plan.Plan, deadLetterSink connectors.Sink) (out []destination) {
 	add := func(name string, sink any) {
 		s, ok := sink.(connectors.OwnedSink)
@@ -34,7 +34,7 @@ func destinations(p *plan.Plan, deadLetterSink connectors.Sink) (out []destinati
 		}
 	}
 	for _, n := range p.Nodes {
-		if n.Publishes() && !n.IsMirrored() {
+		if n.Publishes() {
 			add(n.Name, n.Impl)
 		}
 	}
