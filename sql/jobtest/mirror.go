@@ -136,7 +136,8 @@ func renameMirrored(statement parser.Statement, mirrors map[string]*database) (n
 		case *parser.Insert:
 			rename(&n.Table)
 		case *parser.TableRef:
-			if last := n.Name[len(n.Name)-1]; rename(&n.Name) && n.Alias.Name.Name == "" {
+			last := n.Name[len(n.Name)-1]
+			if rename(&n.Name) && n.Alias.Name.Name == "" {
 				n.Alias.Name = last
 			}
 		}
