@@ -54,7 +54,7 @@ autoscaling:
 # release runs only this server.
 sql:
   enabled: false
-  # Name of a secret with the password file (docs/sqlserver.md), under the key "passwords". Required.
+  # Name of a secret with the password file (docs/sql.md#the-sql-server), under the key "passwords". Required.
   passwordSecret: ""
   # Name of a secret with the keys tls.crt and tls.key, as from cert-manager. Required.
   tlsSecret: ""
