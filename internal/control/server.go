@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"sync/atomic"
 	"time"
 
@@ -52,6 +53,8 @@ type Server struct {
 	grpc     *grpc.Server
 	clock    clock.Clock
 	term     atomic.Pointer[term] // nil on a standby
+	paused   atomic.Pointer[term] // the last term, while the process prepares one with a new plan
+	sockets  []string             // further paths of a local server; see Link
 	standby  func() StandbyState  // may be nil
 	ended    chan struct{}        // closed by End
 	outcome  error                // set by End
@@ -64,6 +67,7 @@ type term struct {
 	leads  func(leadership, standby string) bool // nil: the bucket has no leases
 	over   context.Context                       //nolint:containedctx // done when workers must disconnect
 	served atomic.Int64                          // connected workers
+	next   chan struct{}                         // closed when another term has begun
 }
 
 // Listen returns a server that listens on addr. standby reports the state of the process while it
@@ -113,9 +117,18 @@ func (s *Server) Serve(ctx context.Context) error {
 func (s *Server) Lead(ctx context.Context, d *coord.Driver, leads func(leadership, standby string) bool) {
 	over, end := context.WithCancel(context.Background())
 	defer end()
-	t := &term{driver: d, leads: leads, over: over}
+	t := &term{driver: d, leads: leads, over: over, next: make(chan struct{})}
+	if s.stopping.Load() { // the request came too late for the previous term
+		d.RequestStop()
+	}
 	s.term.Store(t)
+	if previous := s.paused.Swap(nil); previous != nil {
+		close(previous.next)
+	}
 	<-ctx.Done()
+	if d.Replan() != nil {
+		s.paused.Store(t)
+	}
 	s.term.Store(nil)
 	for left := shutdownGrace; left > 0 && t.served.Load() > 0; left -= shutdownGrace / 50 {
 		time.Sleep(shutdownGrace / 50)
@@ -125,6 +138,10 @@ func (s *Server) Lead(ctx context.Context, d *coord.Driver, leads func(leadershi
 // End passes the coordinator's outcome to the callers that wait for the job to stop. It must be
 // called at most once, after the process has given up its leadership.
 func (s *Server) End(outcome error) {
+	for _, path := range s.sockets {
+		_ = os.Remove(path) // the next process removes it otherwise
+	}
+	s.paused.Store(nil)
 	s.outcome = outcome
 	close(s.ended)
 }
@@ -138,6 +155,19 @@ func (s *Server) leading() (*term, error) {
 		return t, nil
 	}
 	return nil, s.standbyError()
+}
+
+// awaitLeading is like leading, but waits for the next term if the last one has ended for a new plan.
+func (s *Server) awaitLeading(ctx context.Context) (*term, error) {
+	if t := s.paused.Load(); t != nil {
+		select {
+		case <-t.next:
+		case <-s.ended:
+		case <-ctx.Done():
+			return nil, unavailable(ctx.Err())
+		}
+	}
+	return s.leading()
 }
 
 // shutdownGrace is how long workers have to receive the last messages.
@@ -239,7 +269,7 @@ func (h boundConn) Recv(ctx context.Context) (*pb.FromWorker, error) {
 
 // Stop implements controlpb.ControlServer.
 func (s *Server) Stop(ctx context.Context, r *controlpb.StopRequest) (*controlpb.StopReply, error) {
-	t, err := s.leading()
+	t, err := s.awaitLeading(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -293,7 +323,7 @@ func (s *Server) Clone(ctx context.Context, r *controlpb.CloneRequest) (*control
 
 // do calls f with the machine and returns its error as a gRPC status.
 func (s *Server) do(ctx context.Context, f func(*coord.Machine, time.Time) error) error {
-	t, err := s.leading()
+	t, err := s.awaitLeading(ctx)
 	if err != nil {
 		return err
 	}
@@ -310,7 +340,7 @@ func (s *Server) do(ctx context.Context, f func(*coord.Machine, time.Time) error
 
 // Drain implements controlpb.ControlServer.
 func (s *Server) Drain(ctx context.Context, r *controlpb.DrainRequest) (*controlpb.DrainReply, error) {
-	t, err := s.leading()
+	t, err := s.awaitLeading(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,9 @@ package control
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
@@ -67,6 +69,22 @@ func ListenLocal(bucket string, manifest *pb.Manifest, c clock.Clock) (*Server, 
 	s := &Server{listener: l, grpc: grpc.NewServer(), clock: c, ended: make(chan struct{})}
 	controlpb.RegisterControlServer(s.grpc, s)
 	return s, nil
+}
+
+// Link makes a server from ListenLocal reachable for the manifests of another term of its run. It must not be
+// called concurrently, or after End.
+func (s *Server) Link(bucket string, manifest *pb.Manifest) error {
+	path := fmt.Sprint(socketPrefix(bucket, manifest), manifest.Term)
+	if err := os.Link(s.Addr(), path); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	// The previous path serves until the new term is committed.
+	s.sockets = append(s.sockets, path)
+	if len(s.sockets) > 2 {
+		_ = os.Remove(s.sockets[0]) // the next process removes it otherwise
+		s.sockets = s.sockets[1:]
+	}
+	return nil
 }
 
 // FindLocal returns the address for Dial of the process that has committed a manifest. It reports

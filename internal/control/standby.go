@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +17,7 @@ import (
 
 // Leads implements controlpb.ControlServer.
 func (s *Server) Leads(_ context.Context, r *controlpb.LeadsRequest) (*controlpb.LeadsReply, error) {
-	if t := s.term.Load(); t == nil || t.leads == nil || !t.leads(r.Leadership, r.Standby) {
+	if t := cmp.Or(s.term.Load(), s.paused.Load()); t == nil || t.leads == nil || !t.leads(r.Leadership, r.Standby) {
 		return nil, status.Error(codes.FailedPrecondition, "this coordinator does not lead the job")
 	}
 	return &controlpb.LeadsReply{}, nil

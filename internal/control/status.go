@@ -13,7 +13,7 @@ import (
 
 // Status implements controlpb.ControlServer.
 func (s *Server) Status(ctx context.Context, _ *controlpb.StatusRequest) (*controlpb.StatusReply, error) {
-	t, err := s.leading()
+	t, err := s.awaitLeading(ctx)
 	if err != nil {
 		return nil, err
 	}

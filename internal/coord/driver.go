@@ -91,8 +91,8 @@ type Driver struct {
 	once     sync.Once
 	arrived  chan connection
 	calls    chan func(*Machine, time.Time)
-	done     chan struct{} // closed when Run returns
-	replan   *Replan       // as in End
+	done     chan struct{}          // closed when Run returns
+	replan   atomic.Pointer[Replan] // as in End
 }
 
 // connection is a worker that has connected.
@@ -154,8 +154,8 @@ func (d *Driver) Do(ctx context.Context, f func(m *Machine, now time.Time)) erro
 // use.
 func (d *Driver) Manifest() *pb.Manifest { return d.manifest.Load() }
 
-// Replan returns nil unless the term has ended for a new plan. Call it after Run has returned.
-func (d *Driver) Replan() *Replan { return d.replan }
+// Replan returns nil unless the term has ended for a new plan. It is safe for concurrent use.
+func (d *Driver) Replan() *Replan { return d.replan.Load() }
 
 // StopTimeout returns the maximum duration of a stop.
 func (d *Driver) StopTimeout() time.Duration { return d.opt.StopTimeout }
@@ -381,7 +381,7 @@ func (l *loop) run(ctx context.Context) error {
 	for {
 		// Act before waiting, because the next input may be the result of one of these actions.
 		if end := l.act(ctx, l.m.Ready()); end != nil {
-			l.replan = end.Replan
+			l.replan.Store(end.Replan)
 			return end.Err
 		}
 		// Any input can move the machine's next deadline, so the timer is rearmed each time.
