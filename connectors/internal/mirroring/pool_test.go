@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"testing"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 type connection struct{ isClosed bool }
