@@ -1,7 +1,11 @@
 package checkpoint
 
 import (
+	"fmt"
+	"strings"
+
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/plan"
 )
 
@@ -52,4 +56,10 @@ func holdCopies(manifest *pb.Manifest, before map[string]pb.TableCopy, partial b
 			o.Copying, o.Closed = false, before[o.Sink] != pb.TableCopy_COPIED && !partial
 		}
 	}
+}
+
+// NewRejection returns a rejection whose text may be stored.
+func NewRejection(sink string, cause pb.Rejection_Cause, text string) *pb.Rejection {
+	text = strings.ToValidUTF8(secret.Redact(text), "\uFFFD")
+	return &pb.Rejection{Sink: sink, Cause: cause, Error: fmt.Sprintf("%.1000s", text)}
 }

@@ -55,7 +55,7 @@ type MirrorTable struct {
 	// Definition and Copies are as in MirrorSpec.
 	Definition string `json:"definition,omitempty"`
 	Copies     int    `json:"copies,omitempty"`
-	// Rejections counts the recent times that the destination has rejected the table's rows. The table is
+	// Rejections counts the recent times that a row or an output of the table has failed. The table is
 	// set aside until RetryAt.
 	Rejections int       `json:"rejections,omitempty"`
 	RetryAt    time.Time `json:"retry_at,omitzero"`
@@ -72,6 +72,7 @@ type ExcludedColumn struct {
 	Name    string `json:"name"`
 	ID      string `json:"id,omitempty"` // as in connectors.Field; empty if the server has none
 	Pattern string `json:"pattern"`      // that has matched it, perhaps under an earlier name
+	After   int    `json:"after"`        // the number of MirrorTable.Columns that precede it
 }
 
 // MirrorRole is the purpose of a node that belongs to a mirror.

@@ -20,6 +20,7 @@ func TestMirror(t *testing.T) {
 		"copies only if it must":                testCopiesOnlyIfNeeded,
 		"keeps the rows of others":              testForeignDestination,
 		"sets a rejected table aside":           testRejectedTable,
+		"sets a table with a bad row aside":     testBadRow,
 		"restores a dropped destination":        testDroppedDestination,
 		"never reads an excluded column":        testExcludedColumn,
 		"stops at a lost slot":                  testLostSlot,
@@ -105,7 +106,7 @@ func testForeignDestination(t *testing.T, r *mirrorRig) {
 	r.run()
 	r.expectEqual("app.b")
 	r.run("shop") // which is no consent to delete the rows of others
-	r.expectProblem("app.a", "did not write")
+	r.expectProblem("app.a", "has no record of")
 	if n := r.to.Int("select sum(id) from app.a"); n != 99 {
 		t.Errorf("the other rows add up to %d", n)
 	}
@@ -125,6 +126,26 @@ func testRejectedTable(t *testing.T, r *mirrorRig) {
 	r.to.Exec("drop view app.a; alter table app.hidden rename to a")
 	r.run("shop.a")
 	r.expectEqual("app.a")
+}
+
+func testBadRow(_ *testing.T, r *mirrorRig) {
+	r.create("app.a", "app.b")
+	r.from.Exec("alter table app.a add d numeric(5, 2)")
+	r.run()
+	r.from.Exec("update app.a set d = 'NaN'; update app.b set s = 'x'")
+	r.run()
+	r.expectEqual("app.b")
+	r.expectProblem("app.a", "NaN")
+
+	r.from.Exec("update app.a set d = 1")
+	r.run("shop.a")
+	r.expectEqual("app.a")
+
+	r.to.Exec("alter table app.b add check (s <> 'y')")
+	r.from.Exec("update app.a set s = 'y'; update app.b set s = 'y'")
+	r.run()
+	r.expectEqual("app.a")
+	r.expectProblem("app.b", "check")
 }
 
 func testDroppedDestination(_ *testing.T, r *mirrorRig) {
@@ -148,6 +169,12 @@ func testExcludedColumn(t *testing.T, r *mirrorRig) {
 	r.from.Exec("alter table app.users rename to people", "insert into app.people values (3, 'eve', 'hunter2')")
 	r.run()
 	r.expectEqual("app.people", "secret")
+	r.opt.Fresh = true
+	r.run()
+	r.opt.Fresh = false
+	r.from.Exec("create table app.backup (like app.people including all); insert into app.backup table app.people")
+	r.run()
+	r.expectProblem("app.backup", "secret")
 	seen := fmt.Sprint(r.to.Rows("table app.users"), r.to.Rows("table app.people"), r.manifest())
 	if strings.Contains(seen, "hunter2") {
 		t.Errorf("the password has been copied: %s", seen)

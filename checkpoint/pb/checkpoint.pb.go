@@ -291,6 +291,55 @@ func (Incident_Kind) EnumDescriptor() ([]byte, []int) {
 	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{15, 0}
 }
 
+type Rejection_Cause int32
+
+const (
+	Rejection_DESTINATION         Rejection_Cause = 0 // it has refused an output
+	Rejection_CHANGED_DESTINATION Rejection_Cause = 1 // it has been dropped, replaced or restored
+	Rejection_ROW                 Rejection_Cause = 2 // a row cannot be read, or cannot be written
+)
+
+// Enum value maps for Rejection_Cause.
+var (
+	Rejection_Cause_name = map[int32]string{
+		0: "DESTINATION",
+		1: "CHANGED_DESTINATION",
+		2: "ROW",
+	}
+	Rejection_Cause_value = map[string]int32{
+		"DESTINATION":         0,
+		"CHANGED_DESTINATION": 1,
+		"ROW":                 2,
+	}
+)
+
+func (x Rejection_Cause) Enum() *Rejection_Cause {
+	p := new(Rejection_Cause)
+	*p = x
+	return p
+}
+
+func (x Rejection_Cause) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Rejection_Cause) Descriptor() protoreflect.EnumDescriptor {
+	return file_checkpoint_pb_checkpoint_proto_enumTypes[5].Descriptor()
+}
+
+func (Rejection_Cause) Type() protoreflect.EnumType {
+	return &file_checkpoint_pb_checkpoint_proto_enumTypes[5]
+}
+
+func (x Rejection_Cause) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Rejection_Cause.Descriptor instead.
+func (Rejection_Cause) EnumDescriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{78, 0}
+}
+
 // Manifest is the body of CURRENT: the committed state of a job as of one epoch. See the documentation
 // of package checkpoint for its invariants.
 type Manifest struct {
@@ -7888,12 +7937,12 @@ func (x *Progress) GetRejections() []*Rejection {
 	return nil
 }
 
-// Rejection is a permanent error of the sink of a mirrored table. The job must be planned again.
+// Rejection is a permanent error of a mirrored table. The job must be planned again.
 type Rejection struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Sink          string                 `protobuf:"bytes,1,opt,name=sink,proto3" json:"sink,omitempty"`
+	Sink          string                 `protobuf:"bytes,1,opt,name=sink,proto3" json:"sink,omitempty"` // of the table
 	Error         string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
-	Changed       bool                   `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"` // the destination has been dropped, replaced or restored
+	Cause         Rejection_Cause        `protobuf:"varint,3,opt,name=cause,proto3,enum=sabot.checkpoint.v1.Rejection_Cause" json:"cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7942,11 +7991,11 @@ func (x *Rejection) GetError() string {
 	return ""
 }
 
-func (x *Rejection) GetChanged() bool {
+func (x *Rejection) GetCause() Rejection_Cause {
 	if x != nil {
-		return x.Changed
+		return x.Cause
 	}
-	return false
+	return Rejection_DESTINATION
 }
 
 // Load describes the throughput of a worker's group. Workers send it about once a second. It serves
@@ -9325,11 +9374,15 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06replan\x18\xe0\x03 \x01(\bR\x06replan\x12?\n" +
 	"\n" +
 	"rejections\x18\xe1\x03 \x03(\v2\x1e.sabot.checkpoint.v1.RejectionR\n" +
-	"rejections\"O\n" +
+	"rejections\"\xad\x01\n" +
 	"\tRejection\x12\x12\n" +
 	"\x04sink\x18\x01 \x01(\tR\x04sink\x12\x14\n" +
-	"\x05error\x18\x02 \x01(\tR\x05error\x12\x18\n" +
-	"\achanged\x18\x03 \x01(\bR\achanged\"\xc7\x02\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12:\n" +
+	"\x05cause\x18\x03 \x01(\x0e2$.sabot.checkpoint.v1.Rejection.CauseR\x05cause\":\n" +
+	"\x05Cause\x12\x0f\n" +
+	"\vDESTINATION\x10\x00\x12\x17\n" +
+	"\x13CHANGED_DESTINATION\x10\x01\x12\a\n" +
+	"\x03ROW\x10\x02\"\xc7\x02\n" +
 	"\x04Load\x126\n" +
 	"\x06splits\x18\x01 \x03(\v2\x1e.sabot.checkpoint.v1.SplitLoadR\x06splits\x123\n" +
 	"\x05lanes\x18\x02 \x03(\v2\x1d.sabot.checkpoint.v1.LaneLoadR\x05lanes\x12%\n" +
@@ -9416,7 +9469,7 @@ func file_checkpoint_pb_checkpoint_proto_rawDescGZIP() []byte {
 	return file_checkpoint_pb_checkpoint_proto_rawDescData
 }
 
-var file_checkpoint_pb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_checkpoint_pb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
 var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 89)
 var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(Evolution)(0),            // 0: sabot.checkpoint.v1.Evolution
@@ -9424,230 +9477,232 @@ var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(PinKind)(0),              // 2: sabot.checkpoint.v1.PinKind
 	(TableCopy)(0),            // 3: sabot.checkpoint.v1.TableCopy
 	(Incident_Kind)(0),        // 4: sabot.checkpoint.v1.Incident.Kind
-	(*Manifest)(nil),          // 5: sabot.checkpoint.v1.Manifest
-	(*Build)(nil),             // 6: sabot.checkpoint.v1.Build
-	(*Backfill)(nil),          // 7: sabot.checkpoint.v1.Backfill
-	(*HashRange)(nil),         // 8: sabot.checkpoint.v1.HashRange
-	(*ReplacedView)(nil),      // 9: sabot.checkpoint.v1.ReplacedView
-	(*Definition)(nil),        // 10: sabot.checkpoint.v1.Definition
-	(*DefinitionRef)(nil),     // 11: sabot.checkpoint.v1.DefinitionRef
-	(*ObsoleteManifest)(nil),  // 12: sabot.checkpoint.v1.ObsoleteManifest
-	(*SinkRecord)(nil),        // 13: sabot.checkpoint.v1.SinkRecord
-	(*Recovery)(nil),          // 14: sabot.checkpoint.v1.Recovery
-	(*Damage)(nil),            // 15: sabot.checkpoint.v1.Damage
-	(*HeldViews)(nil),         // 16: sabot.checkpoint.v1.HeldViews
-	(*ViewLog)(nil),           // 17: sabot.checkpoint.v1.ViewLog
-	(*LogPiece)(nil),          // 18: sabot.checkpoint.v1.LogPiece
-	(*Suspended)(nil),         // 19: sabot.checkpoint.v1.Suspended
-	(*Incident)(nil),          // 20: sabot.checkpoint.v1.Incident
-	(*Failures)(nil),          // 21: sabot.checkpoint.v1.Failures
-	(*LatestRows)(nil),        // 22: sabot.checkpoint.v1.LatestRows
-	(*DisplayRow)(nil),        // 23: sabot.checkpoint.v1.DisplayRow
-	(*Described)(nil),         // 24: sabot.checkpoint.v1.Described
-	(*History)(nil),           // 25: sabot.checkpoint.v1.History
-	(*Sample)(nil),            // 26: sabot.checkpoint.v1.Sample
-	(*SnapshotTimes)(nil),     // 27: sabot.checkpoint.v1.SnapshotTimes
-	(*Table)(nil),             // 28: sabot.checkpoint.v1.Table
-	(*Flaw)(nil),              // 29: sabot.checkpoint.v1.Flaw
-	(*Term)(nil),              // 30: sabot.checkpoint.v1.Term
-	(*Timer)(nil),             // 31: sabot.checkpoint.v1.Timer
-	(*Column)(nil),            // 32: sabot.checkpoint.v1.Column
-	(*Aggregate)(nil),         // 33: sabot.checkpoint.v1.Aggregate
-	(*Pin)(nil),               // 34: sabot.checkpoint.v1.Pin
-	(*Object)(nil),            // 35: sabot.checkpoint.v1.Object
-	(*Source)(nil),            // 36: sabot.checkpoint.v1.Source
-	(*SchemaUse)(nil),         // 37: sabot.checkpoint.v1.SchemaUse
-	(*Sighting)(nil),          // 38: sabot.checkpoint.v1.Sighting
-	(*Archive)(nil),           // 39: sabot.checkpoint.v1.Archive
-	(*Split)(nil),             // 40: sabot.checkpoint.v1.Split
-	(*Stage)(nil),             // 41: sabot.checkpoint.v1.Stage
-	(*Partition)(nil),         // 42: sabot.checkpoint.v1.Partition
-	(*Reference)(nil),         // 43: sabot.checkpoint.v1.Reference
-	(*Group)(nil),             // 44: sabot.checkpoint.v1.Group
-	(*Output)(nil),            // 45: sabot.checkpoint.v1.Output
-	(*Section)(nil),           // 46: sabot.checkpoint.v1.Section
-	(*DeadSection)(nil),       // 47: sabot.checkpoint.v1.DeadSection
-	(*OperatorCounts)(nil),    // 48: sabot.checkpoint.v1.OperatorCounts
-	(*EnumLabel)(nil),         // 49: sabot.checkpoint.v1.EnumLabel
-	(*FailingRows)(nil),       // 50: sabot.checkpoint.v1.FailingRows
-	(*FailureCause)(nil),      // 51: sabot.checkpoint.v1.FailureCause
-	(*UnknownField)(nil),      // 52: sabot.checkpoint.v1.UnknownField
-	(*Report)(nil),            // 53: sabot.checkpoint.v1.Report
-	(*ReportLog)(nil),         // 54: sabot.checkpoint.v1.ReportLog
-	(*LogMerge)(nil),          // 55: sabot.checkpoint.v1.LogMerge
-	(*ReportSplit)(nil),       // 56: sabot.checkpoint.v1.ReportSplit
-	(*ReportPartition)(nil),   // 57: sabot.checkpoint.v1.ReportPartition
-	(*Expiry)(nil),            // 58: sabot.checkpoint.v1.Expiry
-	(*ReportOutput)(nil),      // 59: sabot.checkpoint.v1.ReportOutput
-	(*SectionCompaction)(nil), // 60: sabot.checkpoint.v1.SectionCompaction
-	(*OutputKey)(nil),         // 61: sabot.checkpoint.v1.OutputKey
-	(*Replay)(nil),            // 62: sabot.checkpoint.v1.Replay
-	(*SnapshotRange)(nil),     // 63: sabot.checkpoint.v1.SnapshotRange
-	(*VoidOutputs)(nil),       // 64: sabot.checkpoint.v1.VoidOutputs
-	(*DeadKey)(nil),           // 65: sabot.checkpoint.v1.DeadKey
-	(*Compaction)(nil),        // 66: sabot.checkpoint.v1.Compaction
-	(*ToWorker)(nil),          // 67: sabot.checkpoint.v1.ToWorker
-	(*Assignment)(nil),        // 68: sabot.checkpoint.v1.Assignment
-	(*Snapshot)(nil),          // 69: sabot.checkpoint.v1.Snapshot
-	(*Committed)(nil),         // 70: sabot.checkpoint.v1.Committed
-	(*Notice)(nil),            // 71: sabot.checkpoint.v1.Notice
-	(*ShuffleBlock)(nil),      // 72: sabot.checkpoint.v1.ShuffleBlock
-	(*InputProgress)(nil),     // 73: sabot.checkpoint.v1.InputProgress
-	(*TimeSummary)(nil),       // 74: sabot.checkpoint.v1.TimeSummary
-	(*Consumed)(nil),          // 75: sabot.checkpoint.v1.Consumed
-	(*CompactionTask)(nil),    // 76: sabot.checkpoint.v1.CompactionTask
-	(*Stop)(nil),              // 77: sabot.checkpoint.v1.Stop
-	(*FromWorker)(nil),        // 78: sabot.checkpoint.v1.FromWorker
-	(*Part)(nil),              // 79: sabot.checkpoint.v1.Part
-	(*Leave)(nil),             // 80: sabot.checkpoint.v1.Leave
-	(*Register)(nil),          // 81: sabot.checkpoint.v1.Register
-	(*Progress)(nil),          // 82: sabot.checkpoint.v1.Progress
-	(*Rejection)(nil),         // 83: sabot.checkpoint.v1.Rejection
-	(*Load)(nil),              // 84: sabot.checkpoint.v1.Load
-	(*KeySample)(nil),         // 85: sabot.checkpoint.v1.KeySample
-	(*KeyShare)(nil),          // 86: sabot.checkpoint.v1.KeyShare
-	(*Outage)(nil),            // 87: sabot.checkpoint.v1.Outage
-	(*SplitLoad)(nil),         // 88: sabot.checkpoint.v1.SplitLoad
-	(*LaneLoad)(nil),          // 89: sabot.checkpoint.v1.LaneLoad
-	(*OperatorLoad)(nil),      // 90: sabot.checkpoint.v1.OperatorLoad
-	(*Failed)(nil),            // 91: sabot.checkpoint.v1.Failed
-	nil,                       // 92: sabot.checkpoint.v1.Definition.SchemasEntry
-	nil,                       // 93: sabot.checkpoint.v1.Report.CaughtUpEntry
+	(Rejection_Cause)(0),      // 5: sabot.checkpoint.v1.Rejection.Cause
+	(*Manifest)(nil),          // 6: sabot.checkpoint.v1.Manifest
+	(*Build)(nil),             // 7: sabot.checkpoint.v1.Build
+	(*Backfill)(nil),          // 8: sabot.checkpoint.v1.Backfill
+	(*HashRange)(nil),         // 9: sabot.checkpoint.v1.HashRange
+	(*ReplacedView)(nil),      // 10: sabot.checkpoint.v1.ReplacedView
+	(*Definition)(nil),        // 11: sabot.checkpoint.v1.Definition
+	(*DefinitionRef)(nil),     // 12: sabot.checkpoint.v1.DefinitionRef
+	(*ObsoleteManifest)(nil),  // 13: sabot.checkpoint.v1.ObsoleteManifest
+	(*SinkRecord)(nil),        // 14: sabot.checkpoint.v1.SinkRecord
+	(*Recovery)(nil),          // 15: sabot.checkpoint.v1.Recovery
+	(*Damage)(nil),            // 16: sabot.checkpoint.v1.Damage
+	(*HeldViews)(nil),         // 17: sabot.checkpoint.v1.HeldViews
+	(*ViewLog)(nil),           // 18: sabot.checkpoint.v1.ViewLog
+	(*LogPiece)(nil),          // 19: sabot.checkpoint.v1.LogPiece
+	(*Suspended)(nil),         // 20: sabot.checkpoint.v1.Suspended
+	(*Incident)(nil),          // 21: sabot.checkpoint.v1.Incident
+	(*Failures)(nil),          // 22: sabot.checkpoint.v1.Failures
+	(*LatestRows)(nil),        // 23: sabot.checkpoint.v1.LatestRows
+	(*DisplayRow)(nil),        // 24: sabot.checkpoint.v1.DisplayRow
+	(*Described)(nil),         // 25: sabot.checkpoint.v1.Described
+	(*History)(nil),           // 26: sabot.checkpoint.v1.History
+	(*Sample)(nil),            // 27: sabot.checkpoint.v1.Sample
+	(*SnapshotTimes)(nil),     // 28: sabot.checkpoint.v1.SnapshotTimes
+	(*Table)(nil),             // 29: sabot.checkpoint.v1.Table
+	(*Flaw)(nil),              // 30: sabot.checkpoint.v1.Flaw
+	(*Term)(nil),              // 31: sabot.checkpoint.v1.Term
+	(*Timer)(nil),             // 32: sabot.checkpoint.v1.Timer
+	(*Column)(nil),            // 33: sabot.checkpoint.v1.Column
+	(*Aggregate)(nil),         // 34: sabot.checkpoint.v1.Aggregate
+	(*Pin)(nil),               // 35: sabot.checkpoint.v1.Pin
+	(*Object)(nil),            // 36: sabot.checkpoint.v1.Object
+	(*Source)(nil),            // 37: sabot.checkpoint.v1.Source
+	(*SchemaUse)(nil),         // 38: sabot.checkpoint.v1.SchemaUse
+	(*Sighting)(nil),          // 39: sabot.checkpoint.v1.Sighting
+	(*Archive)(nil),           // 40: sabot.checkpoint.v1.Archive
+	(*Split)(nil),             // 41: sabot.checkpoint.v1.Split
+	(*Stage)(nil),             // 42: sabot.checkpoint.v1.Stage
+	(*Partition)(nil),         // 43: sabot.checkpoint.v1.Partition
+	(*Reference)(nil),         // 44: sabot.checkpoint.v1.Reference
+	(*Group)(nil),             // 45: sabot.checkpoint.v1.Group
+	(*Output)(nil),            // 46: sabot.checkpoint.v1.Output
+	(*Section)(nil),           // 47: sabot.checkpoint.v1.Section
+	(*DeadSection)(nil),       // 48: sabot.checkpoint.v1.DeadSection
+	(*OperatorCounts)(nil),    // 49: sabot.checkpoint.v1.OperatorCounts
+	(*EnumLabel)(nil),         // 50: sabot.checkpoint.v1.EnumLabel
+	(*FailingRows)(nil),       // 51: sabot.checkpoint.v1.FailingRows
+	(*FailureCause)(nil),      // 52: sabot.checkpoint.v1.FailureCause
+	(*UnknownField)(nil),      // 53: sabot.checkpoint.v1.UnknownField
+	(*Report)(nil),            // 54: sabot.checkpoint.v1.Report
+	(*ReportLog)(nil),         // 55: sabot.checkpoint.v1.ReportLog
+	(*LogMerge)(nil),          // 56: sabot.checkpoint.v1.LogMerge
+	(*ReportSplit)(nil),       // 57: sabot.checkpoint.v1.ReportSplit
+	(*ReportPartition)(nil),   // 58: sabot.checkpoint.v1.ReportPartition
+	(*Expiry)(nil),            // 59: sabot.checkpoint.v1.Expiry
+	(*ReportOutput)(nil),      // 60: sabot.checkpoint.v1.ReportOutput
+	(*SectionCompaction)(nil), // 61: sabot.checkpoint.v1.SectionCompaction
+	(*OutputKey)(nil),         // 62: sabot.checkpoint.v1.OutputKey
+	(*Replay)(nil),            // 63: sabot.checkpoint.v1.Replay
+	(*SnapshotRange)(nil),     // 64: sabot.checkpoint.v1.SnapshotRange
+	(*VoidOutputs)(nil),       // 65: sabot.checkpoint.v1.VoidOutputs
+	(*DeadKey)(nil),           // 66: sabot.checkpoint.v1.DeadKey
+	(*Compaction)(nil),        // 67: sabot.checkpoint.v1.Compaction
+	(*ToWorker)(nil),          // 68: sabot.checkpoint.v1.ToWorker
+	(*Assignment)(nil),        // 69: sabot.checkpoint.v1.Assignment
+	(*Snapshot)(nil),          // 70: sabot.checkpoint.v1.Snapshot
+	(*Committed)(nil),         // 71: sabot.checkpoint.v1.Committed
+	(*Notice)(nil),            // 72: sabot.checkpoint.v1.Notice
+	(*ShuffleBlock)(nil),      // 73: sabot.checkpoint.v1.ShuffleBlock
+	(*InputProgress)(nil),     // 74: sabot.checkpoint.v1.InputProgress
+	(*TimeSummary)(nil),       // 75: sabot.checkpoint.v1.TimeSummary
+	(*Consumed)(nil),          // 76: sabot.checkpoint.v1.Consumed
+	(*CompactionTask)(nil),    // 77: sabot.checkpoint.v1.CompactionTask
+	(*Stop)(nil),              // 78: sabot.checkpoint.v1.Stop
+	(*FromWorker)(nil),        // 79: sabot.checkpoint.v1.FromWorker
+	(*Part)(nil),              // 80: sabot.checkpoint.v1.Part
+	(*Leave)(nil),             // 81: sabot.checkpoint.v1.Leave
+	(*Register)(nil),          // 82: sabot.checkpoint.v1.Register
+	(*Progress)(nil),          // 83: sabot.checkpoint.v1.Progress
+	(*Rejection)(nil),         // 84: sabot.checkpoint.v1.Rejection
+	(*Load)(nil),              // 85: sabot.checkpoint.v1.Load
+	(*KeySample)(nil),         // 86: sabot.checkpoint.v1.KeySample
+	(*KeyShare)(nil),          // 87: sabot.checkpoint.v1.KeyShare
+	(*Outage)(nil),            // 88: sabot.checkpoint.v1.Outage
+	(*SplitLoad)(nil),         // 89: sabot.checkpoint.v1.SplitLoad
+	(*LaneLoad)(nil),          // 90: sabot.checkpoint.v1.LaneLoad
+	(*OperatorLoad)(nil),      // 91: sabot.checkpoint.v1.OperatorLoad
+	(*Failed)(nil),            // 92: sabot.checkpoint.v1.Failed
+	nil,                       // 93: sabot.checkpoint.v1.Definition.SchemasEntry
+	nil,                       // 94: sabot.checkpoint.v1.Report.CaughtUpEntry
 }
 var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
-	36,  // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
-	41,  // 1: sabot.checkpoint.v1.Manifest.stages:type_name -> sabot.checkpoint.v1.Stage
-	44,  // 2: sabot.checkpoint.v1.Manifest.groups:type_name -> sabot.checkpoint.v1.Group
-	45,  // 3: sabot.checkpoint.v1.Manifest.outputs:type_name -> sabot.checkpoint.v1.Output
-	35,  // 4: sabot.checkpoint.v1.Manifest.objects:type_name -> sabot.checkpoint.v1.Object
-	48,  // 5: sabot.checkpoint.v1.Manifest.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	47,  // 6: sabot.checkpoint.v1.Manifest.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	34,  // 7: sabot.checkpoint.v1.Manifest.pins:type_name -> sabot.checkpoint.v1.Pin
-	28,  // 8: sabot.checkpoint.v1.Manifest.tables:type_name -> sabot.checkpoint.v1.Table
-	24,  // 9: sabot.checkpoint.v1.Manifest.described:type_name -> sabot.checkpoint.v1.Described
-	25,  // 10: sabot.checkpoint.v1.Manifest.history:type_name -> sabot.checkpoint.v1.History
-	64,  // 11: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
-	19,  // 12: sabot.checkpoint.v1.Manifest.suspended:type_name -> sabot.checkpoint.v1.Suspended
-	20,  // 13: sabot.checkpoint.v1.Manifest.incidents:type_name -> sabot.checkpoint.v1.Incident
-	22,  // 14: sabot.checkpoint.v1.Manifest.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	62,  // 15: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
-	63,  // 16: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
-	16,  // 17: sabot.checkpoint.v1.Manifest.held:type_name -> sabot.checkpoint.v1.HeldViews
-	14,  // 18: sabot.checkpoint.v1.Manifest.recovery:type_name -> sabot.checkpoint.v1.Recovery
-	15,  // 19: sabot.checkpoint.v1.Manifest.damage:type_name -> sabot.checkpoint.v1.Damage
-	13,  // 20: sabot.checkpoint.v1.Manifest.sink_records:type_name -> sabot.checkpoint.v1.SinkRecord
-	17,  // 21: sabot.checkpoint.v1.Manifest.view_logs:type_name -> sabot.checkpoint.v1.ViewLog
-	11,  // 22: sabot.checkpoint.v1.Manifest.definition:type_name -> sabot.checkpoint.v1.DefinitionRef
-	6,   // 23: sabot.checkpoint.v1.Manifest.build:type_name -> sabot.checkpoint.v1.Build
-	7,   // 24: sabot.checkpoint.v1.Build.backfills:type_name -> sabot.checkpoint.v1.Backfill
-	9,   // 25: sabot.checkpoint.v1.Build.replaced:type_name -> sabot.checkpoint.v1.ReplacedView
-	8,   // 26: sabot.checkpoint.v1.Backfill.ranges:type_name -> sabot.checkpoint.v1.HashRange
-	28,  // 27: sabot.checkpoint.v1.ReplacedView.table:type_name -> sabot.checkpoint.v1.Table
-	41,  // 28: sabot.checkpoint.v1.ReplacedView.stage:type_name -> sabot.checkpoint.v1.Stage
-	28,  // 29: sabot.checkpoint.v1.Definition.tables:type_name -> sabot.checkpoint.v1.Table
-	24,  // 30: sabot.checkpoint.v1.Definition.described:type_name -> sabot.checkpoint.v1.Described
-	92,  // 31: sabot.checkpoint.v1.Definition.schemas:type_name -> sabot.checkpoint.v1.Definition.SchemasEntry
-	41,  // 32: sabot.checkpoint.v1.HeldViews.stages:type_name -> sabot.checkpoint.v1.Stage
-	18,  // 33: sabot.checkpoint.v1.ViewLog.pieces:type_name -> sabot.checkpoint.v1.LogPiece
-	46,  // 34: sabot.checkpoint.v1.LogPiece.section:type_name -> sabot.checkpoint.v1.Section
-	36,  // 35: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
-	45,  // 36: sabot.checkpoint.v1.Suspended.outputs:type_name -> sabot.checkpoint.v1.Output
+	37,  // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
+	42,  // 1: sabot.checkpoint.v1.Manifest.stages:type_name -> sabot.checkpoint.v1.Stage
+	45,  // 2: sabot.checkpoint.v1.Manifest.groups:type_name -> sabot.checkpoint.v1.Group
+	46,  // 3: sabot.checkpoint.v1.Manifest.outputs:type_name -> sabot.checkpoint.v1.Output
+	36,  // 4: sabot.checkpoint.v1.Manifest.objects:type_name -> sabot.checkpoint.v1.Object
+	49,  // 5: sabot.checkpoint.v1.Manifest.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	48,  // 6: sabot.checkpoint.v1.Manifest.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	35,  // 7: sabot.checkpoint.v1.Manifest.pins:type_name -> sabot.checkpoint.v1.Pin
+	29,  // 8: sabot.checkpoint.v1.Manifest.tables:type_name -> sabot.checkpoint.v1.Table
+	25,  // 9: sabot.checkpoint.v1.Manifest.described:type_name -> sabot.checkpoint.v1.Described
+	26,  // 10: sabot.checkpoint.v1.Manifest.history:type_name -> sabot.checkpoint.v1.History
+	65,  // 11: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
+	20,  // 12: sabot.checkpoint.v1.Manifest.suspended:type_name -> sabot.checkpoint.v1.Suspended
+	21,  // 13: sabot.checkpoint.v1.Manifest.incidents:type_name -> sabot.checkpoint.v1.Incident
+	23,  // 14: sabot.checkpoint.v1.Manifest.latest:type_name -> sabot.checkpoint.v1.LatestRows
+	63,  // 15: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
+	64,  // 16: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
+	17,  // 17: sabot.checkpoint.v1.Manifest.held:type_name -> sabot.checkpoint.v1.HeldViews
+	15,  // 18: sabot.checkpoint.v1.Manifest.recovery:type_name -> sabot.checkpoint.v1.Recovery
+	16,  // 19: sabot.checkpoint.v1.Manifest.damage:type_name -> sabot.checkpoint.v1.Damage
+	14,  // 20: sabot.checkpoint.v1.Manifest.sink_records:type_name -> sabot.checkpoint.v1.SinkRecord
+	18,  // 21: sabot.checkpoint.v1.Manifest.view_logs:type_name -> sabot.checkpoint.v1.ViewLog
+	12,  // 22: sabot.checkpoint.v1.Manifest.definition:type_name -> sabot.checkpoint.v1.DefinitionRef
+	7,   // 23: sabot.checkpoint.v1.Manifest.build:type_name -> sabot.checkpoint.v1.Build
+	8,   // 24: sabot.checkpoint.v1.Build.backfills:type_name -> sabot.checkpoint.v1.Backfill
+	10,  // 25: sabot.checkpoint.v1.Build.replaced:type_name -> sabot.checkpoint.v1.ReplacedView
+	9,   // 26: sabot.checkpoint.v1.Backfill.ranges:type_name -> sabot.checkpoint.v1.HashRange
+	29,  // 27: sabot.checkpoint.v1.ReplacedView.table:type_name -> sabot.checkpoint.v1.Table
+	42,  // 28: sabot.checkpoint.v1.ReplacedView.stage:type_name -> sabot.checkpoint.v1.Stage
+	29,  // 29: sabot.checkpoint.v1.Definition.tables:type_name -> sabot.checkpoint.v1.Table
+	25,  // 30: sabot.checkpoint.v1.Definition.described:type_name -> sabot.checkpoint.v1.Described
+	93,  // 31: sabot.checkpoint.v1.Definition.schemas:type_name -> sabot.checkpoint.v1.Definition.SchemasEntry
+	42,  // 32: sabot.checkpoint.v1.HeldViews.stages:type_name -> sabot.checkpoint.v1.Stage
+	19,  // 33: sabot.checkpoint.v1.ViewLog.pieces:type_name -> sabot.checkpoint.v1.LogPiece
+	47,  // 34: sabot.checkpoint.v1.LogPiece.section:type_name -> sabot.checkpoint.v1.Section
+	37,  // 35: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
+	46,  // 36: sabot.checkpoint.v1.Suspended.outputs:type_name -> sabot.checkpoint.v1.Output
 	4,   // 37: sabot.checkpoint.v1.Incident.kind:type_name -> sabot.checkpoint.v1.Incident.Kind
-	20,  // 38: sabot.checkpoint.v1.Failures.incidents:type_name -> sabot.checkpoint.v1.Incident
-	23,  // 39: sabot.checkpoint.v1.LatestRows.rows:type_name -> sabot.checkpoint.v1.DisplayRow
-	26,  // 40: sabot.checkpoint.v1.History.samples:type_name -> sabot.checkpoint.v1.Sample
-	27,  // 41: sabot.checkpoint.v1.Sample.slowest:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	32,  // 42: sabot.checkpoint.v1.Table.key:type_name -> sabot.checkpoint.v1.Column
-	32,  // 43: sabot.checkpoint.v1.Table.columns:type_name -> sabot.checkpoint.v1.Column
-	30,  // 44: sabot.checkpoint.v1.Table.terms:type_name -> sabot.checkpoint.v1.Term
-	31,  // 45: sabot.checkpoint.v1.Table.timers:type_name -> sabot.checkpoint.v1.Timer
+	21,  // 38: sabot.checkpoint.v1.Failures.incidents:type_name -> sabot.checkpoint.v1.Incident
+	24,  // 39: sabot.checkpoint.v1.LatestRows.rows:type_name -> sabot.checkpoint.v1.DisplayRow
+	27,  // 40: sabot.checkpoint.v1.History.samples:type_name -> sabot.checkpoint.v1.Sample
+	28,  // 41: sabot.checkpoint.v1.Sample.slowest:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	33,  // 42: sabot.checkpoint.v1.Table.key:type_name -> sabot.checkpoint.v1.Column
+	33,  // 43: sabot.checkpoint.v1.Table.columns:type_name -> sabot.checkpoint.v1.Column
+	31,  // 44: sabot.checkpoint.v1.Table.terms:type_name -> sabot.checkpoint.v1.Term
+	32,  // 45: sabot.checkpoint.v1.Table.timers:type_name -> sabot.checkpoint.v1.Timer
 	0,   // 46: sabot.checkpoint.v1.Table.evolution:type_name -> sabot.checkpoint.v1.Evolution
-	29,  // 47: sabot.checkpoint.v1.Table.flaws:type_name -> sabot.checkpoint.v1.Flaw
+	30,  // 47: sabot.checkpoint.v1.Table.flaws:type_name -> sabot.checkpoint.v1.Flaw
 	1,   // 48: sabot.checkpoint.v1.Column.role:type_name -> sabot.checkpoint.v1.Role
-	33,  // 49: sabot.checkpoint.v1.Column.aggregate:type_name -> sabot.checkpoint.v1.Aggregate
+	34,  // 49: sabot.checkpoint.v1.Column.aggregate:type_name -> sabot.checkpoint.v1.Aggregate
 	2,   // 50: sabot.checkpoint.v1.Pin.kind:type_name -> sabot.checkpoint.v1.PinKind
-	40,  // 51: sabot.checkpoint.v1.Source.splits:type_name -> sabot.checkpoint.v1.Split
-	39,  // 52: sabot.checkpoint.v1.Source.archive:type_name -> sabot.checkpoint.v1.Archive
-	38,  // 53: sabot.checkpoint.v1.Source.sightings:type_name -> sabot.checkpoint.v1.Sighting
-	37,  // 54: sabot.checkpoint.v1.Source.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
-	46,  // 55: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
+	41,  // 51: sabot.checkpoint.v1.Source.splits:type_name -> sabot.checkpoint.v1.Split
+	40,  // 52: sabot.checkpoint.v1.Source.archive:type_name -> sabot.checkpoint.v1.Archive
+	39,  // 53: sabot.checkpoint.v1.Source.sightings:type_name -> sabot.checkpoint.v1.Sighting
+	38,  // 54: sabot.checkpoint.v1.Source.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
+	47,  // 55: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
 	3,   // 56: sabot.checkpoint.v1.Split.copy:type_name -> sabot.checkpoint.v1.TableCopy
-	42,  // 57: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
-	43,  // 58: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
-	46,  // 59: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
-	43,  // 60: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
-	46,  // 61: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
-	52,  // 62: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
-	50,  // 63: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
-	38,  // 64: sabot.checkpoint.v1.OperatorCounts.sightings:type_name -> sabot.checkpoint.v1.Sighting
-	37,  // 65: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
-	52,  // 66: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
-	49,  // 67: sabot.checkpoint.v1.OperatorCounts.labels:type_name -> sabot.checkpoint.v1.EnumLabel
-	51,  // 68: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
-	51,  // 69: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
-	35,  // 70: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
-	56,  // 71: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
-	57,  // 72: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
-	66,  // 73: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
-	59,  // 74: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
-	61,  // 75: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
-	48,  // 76: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	47,  // 77: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	65,  // 78: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
-	62,  // 79: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
-	62,  // 80: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
-	22,  // 81: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	27,  // 82: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	60,  // 83: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
-	7,   // 84: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
-	93,  // 85: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
-	54,  // 86: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
-	55,  // 87: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
-	46,  // 88: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
-	46,  // 89: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
-	43,  // 90: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
-	58,  // 91: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
-	61,  // 92: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
-	46,  // 93: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
-	61,  // 94: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
-	46,  // 95: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
-	43,  // 96: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
-	43,  // 97: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
-	68,  // 98: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
-	69,  // 99: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
-	70,  // 100: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
-	76,  // 101: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
-	77,  // 102: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
-	71,  // 103: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	75,  // 104: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
-	5,   // 105: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	5,   // 106: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	72,  // 107: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
-	73,  // 108: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
-	74,  // 109: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
-	66,  // 110: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
-	35,  // 111: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
-	81,  // 112: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
-	82,  // 113: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
-	53,  // 114: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
-	91,  // 115: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
-	80,  // 116: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
-	79,  // 117: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
-	71,  // 118: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	75,  // 119: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
-	84,  // 120: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
-	83,  // 121: sabot.checkpoint.v1.Progress.rejections:type_name -> sabot.checkpoint.v1.Rejection
-	88,  // 122: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
-	89,  // 123: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
-	87,  // 124: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
-	85,  // 125: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
-	86,  // 126: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
-	90,  // 127: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
-	128, // [128:128] is the sub-list for method output_type
-	128, // [128:128] is the sub-list for method input_type
-	128, // [128:128] is the sub-list for extension type_name
-	128, // [128:128] is the sub-list for extension extendee
-	0,   // [0:128] is the sub-list for field type_name
+	43,  // 57: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
+	44,  // 58: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
+	47,  // 59: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
+	44,  // 60: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
+	47,  // 61: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
+	53,  // 62: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
+	51,  // 63: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
+	39,  // 64: sabot.checkpoint.v1.OperatorCounts.sightings:type_name -> sabot.checkpoint.v1.Sighting
+	38,  // 65: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
+	53,  // 66: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
+	50,  // 67: sabot.checkpoint.v1.OperatorCounts.labels:type_name -> sabot.checkpoint.v1.EnumLabel
+	52,  // 68: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
+	52,  // 69: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
+	36,  // 70: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
+	57,  // 71: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
+	58,  // 72: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
+	67,  // 73: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
+	60,  // 74: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
+	62,  // 75: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
+	49,  // 76: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	48,  // 77: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	66,  // 78: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
+	63,  // 79: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
+	63,  // 80: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
+	23,  // 81: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
+	28,  // 82: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	61,  // 83: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
+	8,   // 84: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
+	94,  // 85: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
+	55,  // 86: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
+	56,  // 87: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
+	47,  // 88: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
+	47,  // 89: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
+	44,  // 90: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
+	59,  // 91: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
+	62,  // 92: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
+	47,  // 93: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
+	62,  // 94: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
+	47,  // 95: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
+	44,  // 96: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
+	44,  // 97: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
+	69,  // 98: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
+	70,  // 99: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
+	71,  // 100: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
+	77,  // 101: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
+	78,  // 102: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
+	72,  // 103: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	76,  // 104: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
+	6,   // 105: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	6,   // 106: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	73,  // 107: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
+	74,  // 108: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
+	75,  // 109: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
+	67,  // 110: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
+	36,  // 111: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
+	82,  // 112: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
+	83,  // 113: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
+	54,  // 114: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
+	92,  // 115: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
+	81,  // 116: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
+	80,  // 117: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
+	72,  // 118: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	76,  // 119: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
+	85,  // 120: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
+	84,  // 121: sabot.checkpoint.v1.Progress.rejections:type_name -> sabot.checkpoint.v1.Rejection
+	5,   // 122: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
+	89,  // 123: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
+	90,  // 124: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
+	88,  // 125: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
+	86,  // 126: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
+	87,  // 127: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
+	91,  // 128: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
+	129, // [129:129] is the sub-list for method output_type
+	129, // [129:129] is the sub-list for method input_type
+	129, // [129:129] is the sub-list for extension type_name
+	129, // [129:129] is the sub-list for extension extendee
+	0,   // [0:129] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_pb_checkpoint_proto_init() }
@@ -9681,7 +9736,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_checkpoint_pb_checkpoint_proto_rawDesc), len(file_checkpoint_pb_checkpoint_proto_rawDesc)),
-			NumEnums:      5,
+			NumEnums:      6,
 			NumMessages:   89,
 			NumExtensions: 0,
 			NumServices:   0,

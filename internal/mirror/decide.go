@@ -23,17 +23,20 @@ type Facts struct {
 	// and also overrides the doubts that have set them aside.
 	CopyAll bool
 	Named   map[string]bool
-	// Rejections has the permanent errors of sinks in the last term, by name.
+	// Edited means that the job has changed, which may be the remedy for a rejection.
+	Edited bool
+	// Rejections has the permanent errors of the last term, by the names of the tables' sinks.
 	Rejections map[string]Rejection
 	// Taken has the names of the job's other sinks, by their locations in lower case. Decide adds its own.
 	Taken map[string]string
 	Now   time.Time
 }
 
-// Rejection is a permanent error with which a destination has refused an output.
+// Rejection is a permanent error of a table.
 type Rejection struct {
 	Error   string
 	Changed bool // the destination has been dropped, replaced or restored
+	OfRow   bool // a single row cannot be read or written
 }
 
 // Table is the decision on one table.
@@ -97,34 +100,36 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	predecessors []plan.MirrorTable) Table {
 	t := Table{MirrorTable: was, mirror: m.Name}
 	t.Dropped, t.Problem = false, listed.Problem
-	if t.Problem != "" {
+	if listed.Schema == nil {
 		return t
 	}
 	isNamed := f.Named[was.Source]
-	excluded, doubt := m.excludedColumns(listed, predecessors)
-	if doubt != "" && !isNamed {
+	excluded := m.excludedColumns(listed, predecessors)
+	if doubt := m.doubt(f.Earlier, was, listed, excluded, predecessors); doubt != "" && !isNamed {
 		t.Problem = doubt
 		return t
 	}
+	// A table that is set aside needs these too, for queries and for the next comparison.
 	t.Excluded, t.Object = excluded, objectOf(listed.Schema)
+	t.Columns = slices.DeleteFunc(columnNames(listed.Schema), func(name string) bool { return hasColumn(excluded, name) })
+	t.DroppedColumns = droppedColumns(was, t.MirrorTable)
 	schema, problem := readableColumns(listed, excluded)
-	if problem != "" {
-		t.Problem = problem
+	t.Problem = cmp.Or(t.Problem, problem)
+	if t.Problem != "" {
 		return t
 	}
 	t.Key, _ = connectors.ChangeKey(schema)
-	t.Columns, t.Definition = columnNames(schema), definitionOf(schema, excluded)
-	t.DroppedColumns = droppedColumns(was, t.MirrorTable)
+	t.Definition = definitionOf(schema, excluded)
 
 	rejection, isRejected := f.Rejections[was.Sink]
 	switch {
 	case isRejected && rejection.Changed: // what is there now may be someone else's
 		t.Destination = ""
 	case isRejected:
-		t.reject(rejection.Error, f.Now)
+		t.reject(rejection, f.Now)
 		return t
-	case f.Now.Before(was.RetryAt) && !isNamed && t.Definition == was.Definition:
-		t.Problem = cmp.Or(was.Problem, "its destination has rejected its rows, and is tried again later")
+	case f.Now.Before(was.RetryAt) && !isNamed && !f.Edited && t.Definition == was.Definition:
+		t.Problem = cmp.Or(was.Problem, "its rows have been rejected, and it is tried again later")
 		return t
 	}
 	t.RetryAt = earliest(t.RetryAt, f.Now)
@@ -157,14 +162,18 @@ const (
 	forgetRejections = 24 * time.Hour
 )
 
-func (t *Table) reject(reason string, now time.Time) {
+func (t *Table) reject(r Rejection, now time.Time) {
 	if now.Sub(t.RetryAt) > forgetRejections {
 		t.Rejections = 0
 	}
 	t.RetryAt = now.Add(min(firstRetry<<min(t.Rejections, 16), lastRetry)).UTC().Truncate(time.Second)
 	t.Rejections++
-	t.Problem = fmt.Sprintf("its destination has rejected its rows: %s. Fix the cause; the table is copied again at %s, "+
-		"or at once with --resnapshot %s", reason, t.RetryAt.Format(time.RFC3339), t.Source)
+	reason := "its destination has rejected its rows"
+	if r.OfRow {
+		reason = "it has a row that cannot be copied"
+	}
+	t.Problem = fmt.Sprintf("%s: %s. Fix the cause; the table is copied again at %s, or at once with --resnapshot %s",
+		reason, r.Error, t.RetryAt.Format(time.RFC3339), t.Source)
 }
 
 // resolveCollisions sets aside the tables whose destination another has. One that is there already stays.
@@ -187,6 +196,18 @@ func (m *Mirror) resolveCollisions(tables []Table, taken map[string]string) {
 			}
 		}
 	}
+}
+
+// Restart returns what a run that starts over must remember of an earlier mirror: its excluded columns.
+func Restart(earlier plan.Mirror) plan.Mirror {
+	kept := plan.Mirror{Name: earlier.Name}
+	for _, t := range earlier.Tables {
+		if len(t.Excluded) > 0 {
+			kept.Tables = append(kept.Tables, plan.MirrorTable{Schema: t.Schema, Table: t.Table, Source: t.Source, Sink: t.Sink,
+				Dropped: t.Dropped, Columns: t.Columns, Excluded: t.Excluded, Object: t.Object})
+		}
+	}
+	return kept
 }
 
 // Keep returns the earlier tables as they are, for a start at which the database does not respond. It returns

@@ -15,7 +15,7 @@ import (
 
 // An excluded column often holds secrets, so it stays excluded when it or its table is renamed, for as long
 // as the mirror has the pattern that first matched it. If the server has no ids to prove a rename, the
-// table is set aside whenever there may have been one.
+// table is set aside whenever there may have been one. So is a new table that looks like a copy of such a table.
 
 func hasColumn(excluded []plan.ExcludedColumn, name string) bool {
 	return slices.ContainsFunc(excluded, func(c plan.ExcludedColumn) bool { return c.Name == name })
@@ -66,35 +66,96 @@ func resembles(listed connectors.ListedTable, t plan.MirrorTable) bool {
 	return 2*common > len(t.Columns)
 }
 
-// excludedColumns returns the columns of a table that must not be read. doubt is a problem for the user to
-// resolve if one of the others may be an excluded column under a new name.
+// excludedColumns returns the columns of a table that must not be read.
 func (m *Mirror) excludedColumns(listed connectors.ListedTable, predecessors []plan.MirrorTable) (
-	excluded []plan.ExcludedColumn, doubt string) {
+	excluded []plan.ExcludedColumn) {
 	if len(m.exclude) == 0 {
-		return nil, ""
+		return nil
 	}
 	names := append(columnNames(listed.Schema), slices.Sorted(maps.Keys(listed.Unreadable))...)
 	identity, object := connectors.IdentityOf(listed.Schema), objectOf(listed.Schema)
-	for _, name := range names {
+	included := 0
+	for i, name := range names {
 		id, _ := identity.IDOf(name)
 		if pattern := m.excludedBy(listed.Name, name, id, object, predecessors); pattern != "" {
-			excluded = append(excluded, plan.ExcludedColumn{Name: name, ID: id, Pattern: pattern})
+			excluded = append(excluded, plan.ExcludedColumn{Name: name, ID: id, Pattern: pattern, After: included})
+		} else if i < listed.Schema.NumFields() {
+			included++
 		}
 	}
+	return excluded
+}
+
+// doubt returns a problem for the user to resolve if a column that is not excluded may have the values of one
+// that is. was is the table's earlier entry.
+func (m *Mirror) doubt(earlier plan.Mirror, was plan.MirrorTable, listed connectors.ListedTable,
+	excluded []plan.ExcludedColumn, predecessors []plan.MirrorTable) string {
+	if len(m.exclude) == 0 {
+		return ""
+	}
+	problem := func(why, suspect string) string {
+		return fmt.Sprintf("%s: add '%s.%s' to exclude, or start the job with --resnapshot %s to copy it", why, listed.Name,
+			suspect, was.Source)
+	}
+	included := slices.DeleteFunc(columnNames(listed.Schema), func(name string) bool { return hasColumn(excluded, name) })
+	object := objectOf(listed.Schema)
 	for _, t := range predecessors {
-		added := slices.IndexFunc(names, func(name string) bool {
-			return !slices.Contains(t.Columns, name) && !hasColumn(excluded, name)
-		})
 		for _, c := range t.Excluded {
 			isTraceable := c.ID != "" && t.Object == object
-			if added >= 0 && !isTraceable && m.hasPattern(c.Pattern) && !slices.Contains(names, c.Name) {
-				return excluded, fmt.Sprintf("its excluded column %q is gone, and its new column %q may have the same values: "+
-					"add '%s.%[2]s' to exclude, or start the job with --resnapshot %[4]s to copy it", c.Name, names[added],
-					listed.Name, sourceName(m.Name, listed.Name))
+			if isTraceable || !m.hasPattern(c.Pattern) {
+				continue
+			}
+			if suspect := successorOf(c, t, included, excluded); suspect != "" {
+				return problem(fmt.Sprintf("its excluded column %q may have been renamed to %q", c.Name, suspect), suspect)
 			}
 		}
 	}
-	return excluded, ""
+	if was.Columns != nil && !was.Dropped {
+		return ""
+	}
+	// A new table may be a detached partition, a backup, or the shadow table of an online migration.
+	for _, t := range earlier.Tables {
+		lacks := func(name string) bool { return !listed.Schema.HasField(name) }
+		if len(t.Excluded) == 0 || len(t.Columns) == 0 || slices.ContainsFunc(t.Columns, lacks) {
+			continue
+		}
+		for _, c := range t.Excluded {
+			if slices.Contains(included, c.Name) && m.hasPattern(c.Pattern) {
+				return problem(fmt.Sprintf("it has the columns of %s, whose column %q is excluded", t.Name(), c.Name), c.Name)
+			}
+		}
+	}
+	return ""
+}
+
+// successorOf returns the column that may be c under another name, or "". was is the earlier entry of its table,
+// which now has the given columns. A rename keeps the place of a column, so that is the evidence.
+func successorOf(c plan.ExcludedColumn, was plan.MirrorTable, included []string, excluded []plan.ExcludedColumn) string {
+	if len(included) == 0 {
+		return ""
+	}
+	isAdded := func(name string) bool { return !slices.Contains(was.Columns, name) }
+	// A suspect is a new column if there is any. Otherwise c may have taken the name of its neighbor.
+	suspect := included[min(max(c.After-1, 0), len(included)-1)]
+	if i := slices.IndexFunc(included, isAdded); i >= 0 {
+		suspect = included[i]
+	}
+	i := slices.IndexFunc(excluded, func(now plan.ExcludedColumn) bool { return now.Name == c.Name })
+	if i < 0 {
+		if len(excluded) >= len(was.Excluded) { // the user has excluded its new name
+			return ""
+		}
+		return suspect
+	}
+	// Its name may belong to another column now.
+	preceding, following, at := was.Columns[:c.After], was.Columns[c.After:], excluded[i].After
+	for k, name := range included {
+		hasCrossed := (k < at && slices.Contains(following, name)) || (k >= at && slices.Contains(preceding, name))
+		if hasCrossed || (k == at-1 && isAdded(name)) {
+			return suspect
+		}
+	}
+	return ""
 }
 
 // excludedBy returns the pattern that excludes a column, or "".

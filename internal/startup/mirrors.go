@@ -71,10 +71,20 @@ func planMirrors(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) 
 // mirroredPlan returns the plan from which mirrors continue. Unlike SQL, a mirror remembers its
 // tables even if the run has read nothing, because it has claimed their destinations.
 func mirroredPlan(flags Flags, last *pb.Manifest) (*plan.Plan, error) {
-	if last == nil || flags.Fresh {
-		return &plan.Plan{}, nil
+	restarted := &plan.Plan{}
+	if last == nil {
+		return restarted, nil
 	}
-	return CommittedPlan(last)
+	was, err := CommittedPlan(last)
+	if !flags.Fresh {
+		return was, err
+	}
+	if err == nil { // --fresh is also the remedy for a plan that is lost
+		for _, m := range was.Mirrors {
+			restarted.Mirrors = append(restarted.Mirrors, mirror.Restart(m))
+		}
+	}
+	return restarted, nil
 }
 
 // maxWarnings is the number of tables of a mirror about which a start warns.
@@ -143,6 +153,7 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 		},
 		// After a recovery, the log no longer reaches back to the restored checkpoint.
 		CopyAll:    slices.Contains(p.flags.Resnapshot, m.Name) || p.last.GetRecovery() != nil,
+		Edited:     p.was.Program != p.env.Job.Outline.Program,
 		Named:      map[string]bool{},
 		Rejections: map[string]mirror.Rejection{},
 		Taken:      p.taken,
@@ -156,7 +167,8 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 		}
 	}
 	for _, r := range p.flags.Rejections {
-		facts.Rejections[r.Sink] = mirror.Rejection{Error: r.Error, Changed: r.Changed}
+		facts.Rejections[r.Sink] = mirror.Rejection{Error: r.Error, Changed: r.Cause == pb.Rejection_CHANGED_DESTINATION,
+			OfRow: r.Cause == pb.Rejection_ROW}
 	}
 	tables := m.Decide(facts)
 	if p.env.Store == nil { // without a bucket, the job's own destinations would seem to belong to another run

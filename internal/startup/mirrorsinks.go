@@ -60,7 +60,7 @@ func (p *mirrorPlanner) try(ctx context.Context, t *mirror.Table) error {
 func (p *mirrorPlanner) checkRejections(ctx context.Context, facts mirror.Facts, tables []mirror.Table) error {
 	rejected := slices.IndexFunc(tables, func(t mirror.Table) bool {
 		r, ok := facts.Rejections[t.Sink]
-		return ok && !r.Changed
+		return ok && !r.Changed && !r.OfRow
 	})
 	if rejected < 0 {
 		return nil
@@ -112,11 +112,11 @@ func (p *mirrorPlanner) examine(ctx context.Context, t *mirror.Table, isNamed bo
 	empty, err := isEmpty(ctx, t.SinkNode())
 	mayReplace := isNamed || p.flags.Fresh || p.flags.Existing == ReplaceExisting
 	if err == nil && !empty && !mayReplace {
-		remedy := "--resnapshot " + t.Source
+		remedy := "--resnapshot " + t.Source + " (for all such tables, --existing-output=replace)"
 		if p.last == nil {
 			remedy = "--existing-output=replace"
 		}
-		err = base.WithKind(base.Invalid, fmt.Errorf("its destination, %s, has rows that the mirror did not write: drop it, "+
+		err = base.WithKind(base.Invalid, fmt.Errorf("its destination, %s, has rows that the mirror has no record of: drop it, "+
 			"or start the job with %s, which replaces them", t.Destination, remedy))
 	}
 	t.Listing.IntoEmpty, t.Listing.IntoForeign = empty, !empty && !isNamed

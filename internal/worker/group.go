@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -239,7 +240,7 @@ func (g *group) progress(now time.Time) *pb.Progress {
 		CaughtUp:   caughtUp,
 		Compacted:  uint32(g.compactor.finished()),
 		Replan:     g.lanes.NeedsReplan(),
-		Rejections: g.publisher.rejections(),
+		Rejections: slices.Concat(g.lanes.Rejections(), g.publisher.rejections()),
 	}
 }
 

@@ -19,7 +19,6 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
 	"github.com/sabot-stream/sabot/internal/worker/merge"
@@ -207,11 +206,14 @@ func (p *publisher) reject(err error) bool {
 	if !ok || p.mirrors[of.sink] == "" {
 		return false
 	}
-	change, changed := errors.AsType[*connectors.ChangeError](err)
-	text := strings.ToValidUTF8(secret.Redact(errors.Unwrap(of.err).Error()), "\uFFFD")
+	cause := pb.Rejection_DESTINATION
+	if change, ok := errors.AsType[*connectors.ChangeError](err); ok && !change.Kind.ConcernsColumn() {
+		cause = pb.Rejection_CHANGED_DESTINATION
+	} else if errors.Is(err, errRefusedRow) {
+		cause = pb.Rejection_ROW
+	}
 	p.mu.Lock()
-	p.rejected = append(p.rejected, &pb.Rejection{Sink: of.sink, Error: fmt.Sprintf("%.1000s", text),
-		Changed: changed && !change.Kind.ConcernsColumn()})
+	p.rejected = append(p.rejected, checkpoint.NewRejection(of.sink, cause, errors.Unwrap(of.err).Error()))
 	p.mu.Unlock()
 	p.notify()
 	return true

@@ -2,8 +2,10 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -60,6 +62,9 @@ func (s *rejectFilter) section(ctx context.Context, recs []arrow.RecordBatch) ([
 	for _, rec := range recs {
 		kept, refused, err := s.divide(ctx, rec)
 		accepted = append(accepted, kept...)
+		if err == nil && len(refused) > 0 {
+			err = s.checkMirror(refused[0])
+		}
 		if err != nil {
 			err = &sinkError{s.id.Sink, fmt.Errorf("find the rows that sink %q refuses: %w", s.id.Sink, err)}
 		} else {
@@ -159,11 +164,24 @@ func deletesOf(rec arrow.RecordBatch, refused []connectors.Refusal, key []string
 // reject implements connectors.RejectFunc. Attempts may reject different rows, so each letter is
 // named after its row.
 func (s *rejectFilter) reject(ctx context.Context, rows arrow.RecordBatch, offset int, r connectors.Refusal) error {
+	if err := s.checkMirror(r); err != nil {
+		return err
+	}
 	letter, err := s.letters(nil, rows, offset, []connectors.Refusal{r})
 	if err != nil {
 		return err
 	}
 	return s.write(ctx, s.id.Range+"-row", offset+r.Row, letter)
+}
+
+var errRefusedRow = errors.New("its destination refuses a row")
+
+// checkMirror fails if the sink belongs to a mirror, whose destination must not lack any row of its table.
+func (s *rejectFilter) checkMirror(r connectors.Refusal) error {
+	if s.mirrors[s.id.Sink] == "" {
+		return nil
+	}
+	return base.WithKind(base.Invalid, fmt.Errorf("%w: %s", errRefusedRow, strings.TrimSuffix(r.Reason+": "+r.Remedy, ": ")))
 }
 
 func (s *rejectFilter) write(ctx context.Context, rng string, index int, letters []byte) error {

@@ -32,7 +32,8 @@ func (d *decider) mirroredSource(was, n *plan.Node) {
 	// An output has one schema. Closing this one would publish a part of a copy or of a transaction.
 	isPartial := func(o *pb.Output) bool { return o.Sink == sink && !o.Closed && (o.Copying || o.Provisional) }
 	isOutdated := func(o *pb.Output) bool { return isPartial(o) && !bytes.Equal(o.Schema, d.now.Sinks[sink]) }
-	switch split := kept.Splits[0]; {
+	split := kept.Splits[0]
+	switch {
 	case was.Mirror.Copies != n.Mirror.Copies || slices.ContainsFunc(d.manifest.Outputs, isOutdated):
 		split.Position = string(n.Impl.(connectors.CaptureSource).Resnapshot(connectors.Position(split.Position)))
 		split.Done = 0

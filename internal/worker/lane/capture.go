@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -163,6 +164,12 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 		} else if err != nil {
 			return c.advise(err)
 		}
+		// The chunks stay pending, so that no checkpoint gets past the row before a plan has dealt with it.
+		if rejected := c.rejections(); rejected != nil {
+			l.progress.rejected.Store(&rejected)
+			l.stall(c)
+			return nil
+		}
 		pacerOf(c.splits).read(recordsIn(c.pending...))
 		for i, s := range c.splits {
 			if err := s.in.attachChanges(&c.pending[i]); err != nil {
@@ -193,6 +200,18 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 		s.publishStatus()
 	}
 	return nil
+}
+
+// rejections returns the mirrored tables whose pending chunks have bad records. As dead letters, these would
+// leave a destination that differs from its table.
+func (c *changeLog) rejections() (all []*pb.Rejection) {
+	for i, s := range c.splits {
+		if bad := c.pending[i].Bad; len(bad) > 0 && s.in.isMirrored() {
+			text := strings.TrimSuffix(bad[0].Reason+": "+bad[0].Remedy, ": ")
+			all = append(all, checkpoint.NewRejection(plan.MirrorSinkOf(s.in.name), pb.Rejection_ROW, text))
+		}
+	}
+	return all
 }
 
 // stall stops reading a change log, and asks for a new plan. The other sources continue until the job stops.

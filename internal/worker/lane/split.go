@@ -351,7 +351,7 @@ type changeLog struct {
 	splits  []*activeSplit // one for each table
 	reader  connectors.LogReader
 	pending []connectors.Chunk // read, but waiting for the end of their truncation
-	stalled bool               // the reader has ended with connectors.ErrReplan
+	stalled bool               // it is read no further, because a mirror needs a new plan
 }
 
 func (c *changeLog) inTransaction() bool { return c.pending != nil || c.reader.InTransaction() }
