@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -12,9 +11,7 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
@@ -102,10 +99,6 @@ func buffering(sinks map[string]connectors.Sink, mirrors map[string]string) (n i
 	}
 	return n
 }
-
-// mirrorPublications is the number of tables of a mirror that are published at once. Together, they may have
-// far more outputs than the memory or the destination could take.
-const mirrorPublications = 4
 
 // start launches the manifest's new publishing work in the background.
 func (p *publisher) start(ctx context.Context, manifest *pb.Manifest) {
@@ -197,33 +190,6 @@ func (p *publisher) work(ctx context.Context, sink string, yield bool, do func()
 		p.mu.Unlock()
 		p.notify()
 	})
-}
-
-// reject records a permanent error if it stems from the sink of a mirrored table, and reports whether it has.
-// Such an error must not stop the other tables.
-func (p *publisher) reject(err error) bool {
-	of, ok := errors.AsType[*sinkError](err)
-	if !ok || p.mirrors[of.sink] == "" {
-		return false
-	}
-	cause := pb.Rejection_DESTINATION
-	if change, ok := errors.AsType[*connectors.ChangeError](err); ok && !change.Kind.ConcernsColumn() {
-		cause = pb.Rejection_CHANGED_DESTINATION
-	} else if errors.Is(err, errRefusedRow) {
-		cause = pb.Rejection_ROW
-	}
-	p.mu.Lock()
-	p.rejected = append(p.rejected, checkpoint.NewRejection(of.sink, cause, errors.Unwrap(of.err).Error()))
-	p.mu.Unlock()
-	p.notify()
-	return true
-}
-
-// rejections returns the errors that reject has recorded.
-func (p *publisher) rejections() []*pb.Rejection {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return slices.Clip(p.rejected)
 }
 
 // retry calls do with exponential backoff. With yield, it frees its slot between attempts, because
@@ -413,19 +379,6 @@ func (p *publisher) parts(
 		}
 		return recs, more || len(sections) > 0, err
 	}, nil
-}
-
-// withoutRows returns the reader of an output that only brings the columns of a mirrored table to its destination.
-func withoutRows(encoded []byte) readPart {
-	return func() ([]arrow.RecordBatch, bool, error) {
-		schema, err := pack.DecodeSchema(encoded)
-		if err != nil {
-			return nil, false, err
-		}
-		columns := batch.NewBuilder(schema).Build()
-		defer pack.Release(columns)
-		return []arrow.RecordBatch{array.NewRecordBatch(schema, columns, 0)}, false, nil
-	}
 }
 
 // sweep removes the outputs of earlier runs from every sink, including the sink of dead letters.
