@@ -79,10 +79,6 @@ func follows(before, after *arrow.Schema, was, now plan.MirrorTable) bool {
 	if before == nil || was.Object != now.Object || !slices.Equal(was.Key, now.Key) {
 		return false
 	}
-	// The destination must lose the values of a column that is excluded from now on.
-	if slices.ContainsFunc(was.Columns, func(name string) bool { return hasColumn(now.Excluded, name) }) {
-		return false
-	}
 	oldIDs, newIDs := connectors.IdentityOf(before), connectors.IdentityOf(after)
 	for _, f := range after.Fields() {
 		id, hasID := newIDs.IDOf(f.Name)

@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// Facts are what Decide knows.
+// Facts are the inputs of Decide.
 type Facts struct {
 	Listed  []connectors.ListedTable
 	Earlier plan.Mirror // of the committed plan; it has no tables in a new job
@@ -112,7 +112,11 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	// A table that is set aside needs these too, for queries and for the next comparison.
 	t.Excluded, t.Object = excluded, objectOf(listed.Schema)
 	t.Columns = slices.DeleteFunc(columnNames(listed.Schema), func(name string) bool { return hasColumn(excluded, name) })
-	t.DroppedColumns = droppedColumns(was, t.MirrorTable)
+	dropped := droppedColumns(was, t.MirrorTable)
+	// Only another copy removes the values of an excluded column, even if the source has lost it long ago.
+	isExcluded := func(name string) bool { return hasColumn(excluded, name) || m.patternFor(listed.Name, name) != "" }
+	mustErase := slices.ContainsFunc(dropped, isExcluded)
+	t.DroppedColumns = slices.DeleteFunc(dropped, isExcluded)
 	schema, problem := readableColumns(listed, excluded)
 	t.Problem = cmp.Or(t.Problem, problem)
 	if t.Problem != "" {
@@ -138,7 +142,7 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	if location := t.To.Capabilities().Location; location != t.Destination {
 		t.Unclaimed, t.Destination, t.DroppedColumns = true, location, nil
 	}
-	continues := was.Active() && !t.Unclaimed && !isNamed && !f.CopyAll &&
+	continues := was.Active() && !t.Unclaimed && !isNamed && !f.CopyAll && !mustErase &&
 		(t.Definition == was.Definition || follows(f.Committed(was.Source), schema, was, t.MirrorTable))
 	if !continues {
 		t.Copies++
@@ -191,7 +195,7 @@ func (m *Mirror) resolveCollisions(tables []Table, taken map[string]string) {
 			case !isTaken:
 				taken[place] = t.Source
 			case t.Active():
-				t.SetAside(fmt.Sprintf("its destination, %s, is that of %q: rename or exclude one of them, or put {schema} "+
+				t.SetAside(fmt.Sprintf("its destination, %s, is already used by %q: rename or exclude one of them, or put {schema} "+
 					"into the destination", t.Destination, other))
 			}
 		}

@@ -29,7 +29,7 @@ func objectOf(s *arrow.Schema) string {
 	}
 	h := xxh3.New()
 	for _, o := range objects {
-		fmt.Fprintf(h, "%q", o.ID) // the names change with that of the table
+		fmt.Fprintf(h, "%q", o.ID) // the names change when the table is renamed
 	}
 	return fmt.Sprintf("%016x", h.Sum64())
 }
@@ -115,13 +115,12 @@ func (m *Mirror) doubt(earlier plan.Mirror, was plan.MirrorTable, listed connect
 	}
 	// A new table may be a detached partition, a backup, or the shadow table of an online migration.
 	for _, t := range earlier.Tables {
-		lacks := func(name string) bool { return !listed.Schema.HasField(name) }
-		if len(t.Excluded) == 0 || len(t.Columns) == 0 || slices.ContainsFunc(t.Columns, lacks) {
+		if len(t.Excluded) == 0 || !resembles(listed, t) {
 			continue
 		}
 		for _, c := range t.Excluded {
 			if slices.Contains(included, c.Name) && m.hasPattern(c.Pattern) {
-				return problem(fmt.Sprintf("it has the columns of %s, whose column %q is excluded", t.Name(), c.Name), c.Name)
+				return problem(fmt.Sprintf("it resembles %s, whose column %q is excluded", t.Name(), c.Name), c.Name)
 			}
 		}
 	}
@@ -161,10 +160,8 @@ func successorOf(c plan.ExcludedColumn, was plan.MirrorTable, included []string,
 // excludedBy returns the pattern that excludes a column, or "".
 func (m *Mirror) excludedBy(table connectors.TableName, column, id, object string,
 	predecessors []plan.MirrorTable) string {
-	for _, p := range m.exclude {
-		if p.matches(table.Schema, table.Table, column) {
-			return p.text
-		}
+	if pattern := m.patternFor(table, column); pattern != "" {
+		return pattern
 	}
 	for _, t := range predecessors {
 		for _, c := range t.Excluded {
@@ -175,6 +172,16 @@ func (m *Mirror) excludedBy(table connectors.TableName, column, id, object strin
 			if isSame && m.hasPattern(c.Pattern) {
 				return c.Pattern
 			}
+		}
+	}
+	return ""
+}
+
+// patternFor returns the pattern that matches the name of a column, or "".
+func (m *Mirror) patternFor(table connectors.TableName, column string) string {
+	for _, p := range m.exclude {
+		if p.matches(table.Schema, table.Table, column) {
+			return p.text
 		}
 	}
 	return ""
