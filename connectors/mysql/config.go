@@ -3,6 +3,7 @@ package mysql
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -33,6 +34,7 @@ type config struct {
 
 	changesOnly, insertsOnly        bool
 	ignoreCascades, zeroDatesAsNull bool
+	textAsBytes                     bool
 }
 
 // configured is implemented by the sources of this package.
@@ -41,10 +43,17 @@ type configured interface{ configuration() config }
 // keepsTable reports whether the job tracks the whole table, so that a new copy can replace it.
 func (c *config) keepsTable() bool { return !c.changesOnly && !c.insertsOnly }
 
+// shadowTable matches the copies that tools for online migrations make of a table.
+var shadowTable = regexp.MustCompile(`^_.+_(gho|ghc|del|new|old)$`)
+
 // problem says why a table cannot be captured, and what to do. It returns "" if it can.
 func (c *config) problem(t *server.Table) string {
 	if t.Problem != "" {
 		return t.Problem
+	}
+	if c.role == mirrored && shadowTable.MatchString(t.Name.Table) {
+		return "it is named like a working table of gh-ost or pt-online-schema-change, which may have excluded " +
+			"data: exclude it, or rename it"
 	}
 	if c.insertsOnly { // which needs a key only for the copy, and ignores what foreign keys change
 		if !c.changesOnly && (len(t.Key) != 1 || !t.Column(t.Key[0]).IsInteger()) {
@@ -101,6 +110,11 @@ func (c *config) schema(t *server.Table) (_ *arrow.Schema, unreadable map[string
 // column of SQL that cannot be read as its type, because SQL casts it.
 func (c *config) declaredTypes(t *server.Table) (map[string]arrow.DataType, error) {
 	declared := map[string]arrow.DataType{}
+	for _, column := range t.Columns {
+		if c.textAsBytes && column.HasCollatedType() {
+			declared[column.Name] = types.String
+		}
+	}
 	for _, f := range cmp.Or(c.declared, arrow.NewSchema(nil, nil)).Fields() {
 		at, err := formats.Match(f.Name, formats.IgnoresCase(f), len(t.Columns),
 			func(i int) string { return t.Columns[i].Name })

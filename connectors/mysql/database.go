@@ -16,6 +16,7 @@ type Database struct {
 	RDSIAM            bool
 	IgnoreCascades    bool
 	ZeroDatesAsNull   bool
+	TextAsBytes       bool
 }
 
 // table returns the options of one of the tables.
@@ -23,7 +24,7 @@ func (d Database) table(name connectors.TableName) config {
 	return config{
 		address: server.Address{URL: d.URL, PasswordFile: d.PasswordFile, RDSIAM: d.RDSIAM},
 		name:    name, role: mirrored,
-		ignoreCascades: d.IgnoreCascades, zeroDatesAsNull: d.ZeroDatesAsNull,
+		ignoreCascades: d.IgnoreCascades, zeroDatesAsNull: d.ZeroDatesAsNull, textAsBytes: d.TextAsBytes,
 	}
 }
 

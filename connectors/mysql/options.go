@@ -28,6 +28,8 @@ func decodeSource(v option.Value) connectors.Source {
 		"cascades": func(v option.Value) { s.IgnoreCascades = v.OneOf("refuse", "ignore") == "ignore" },
 		// How to read dates such as 0000-00-00. By default, they are invalid values.
 		"zero_dates": func(v option.Value) { s.ZeroDatesAsNull = v.OneOf("invalid", "null") == "null" },
+		// How text compares and sorts: like the type that is nearest to its collation, or by its bytes.
+		"collations": func(v option.Value) { s.TextAsBytes = v.OneOf("nearest", "bytes") == "bytes" },
 	})
 	if !v.Has("url") || !v.Has("table") {
 		v.Errorf(`mysql needs a url and a table: {url: "${MYSQL_URL}", table: orders}`)
@@ -48,6 +50,8 @@ func decodeDatabase(v option.Value) connectors.Database {
 		"cascades": func(v option.Value) { d.IgnoreCascades = v.OneOf("refuse", "ignore") == "ignore" },
 		// As for the source.
 		"zero_dates": func(v option.Value) { d.ZeroDatesAsNull = v.OneOf("invalid", "null") == "null" },
+		// As for the source.
+		"collations": func(v option.Value) { d.TextAsBytes = v.OneOf("nearest", "bytes") == "bytes" },
 	})
 	if !v.Has("url") {
 		v.Errorf(`mysql needs a url: {url: "${MYSQL_URL}"}`)

@@ -91,7 +91,8 @@ func TestRefusedTables(t *testing.T) {
 				"update set null)",
 			"create table keyless (id int not null unique)", "create table myisam (id int primary key) engine = MyISAM",
 			"create table legacy_key (id char(1) character set gbk primary key)",
-			"create table hidden (id int primary key)")
+			"create table hidden (id int primary key)", "create table _hidden_gho like hidden")
+		problems["_hidden_gho"] = "gh-ost"
 		if db.Server.MariaDB {
 			db.Exec("create table versioned (id int primary key) with system versioning",
 				"create table packed (id int primary key, v text compressed)", "set global mysql56_temporal_format = 0",

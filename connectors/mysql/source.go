@@ -48,6 +48,9 @@ type Source struct {
 	IgnoreCascades bool
 	// ZeroDatesAsNull reads dates such as 0000-00-00 as null. By default, they are invalid values.
 	ZeroDatesAsNull bool
+	// TextAsBytes reads all text as plain strings, which compare and sort by their bytes. By default,
+	// a column has the type that is nearest to its collation.
+	TextAsBytes bool
 }
 
 func (s Source) configuration() config {
@@ -61,7 +64,7 @@ func (s Source) configuration() config {
 	return config{
 		address: address, name: name, declared: s.Columns,
 		changesOnly: s.ChangesOnly, insertsOnly: s.InsertsOnly,
-		ignoreCascades: s.IgnoreCascades, zeroDatesAsNull: s.ZeroDatesAsNull,
+		ignoreCascades: s.IgnoreCascades, zeroDatesAsNull: s.ZeroDatesAsNull, textAsBytes: s.TextAsBytes,
 	}
 }
 

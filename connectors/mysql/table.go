@@ -168,7 +168,7 @@ func (t *table) explain(c int, row []column.Cell, err error) (reason, remedy str
 	remedy = "correct the row in the table"
 	switch {
 	case errors.Is(err, column.ErrAmbiguousKey):
-		remedy += ", or declare the column as text"
+		remedy += ", or set collations = 'bytes'"
 	case errors.Is(err, column.ErrZeroDate) && !t.zeroDatesAsNull:
 		remedy += ", or set zero_dates = 'null'"
 	}

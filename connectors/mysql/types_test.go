@@ -214,6 +214,25 @@ func TestDeclaredAndUnreadableColumns(t *testing.T) {
 	})
 }
 
+// A mirror declares no columns, so it needs another remedy for a key that cannot be a citext.
+func TestTextAsBytes(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table t (k varchar(30) collate utf8mb4_general_ci primary key)",
+			"insert into t values ('Final Fantasy Ⅶ'), ('a')")
+		nearest, bytes := follow(t, db, mysql.Source{}, "t"), follow(t, db, mysql.Source{TextAsBytes: true}, "t")
+		must(t, nearest.catchUp())
+		if bad := nearest.tables[0].bad; len(bad) != 1 || !strings.Contains(bad[0].Remedy, "collations = 'bytes'") {
+			t.Errorf("the bad records are %v", bad)
+		}
+		must(t, bytes.catchUp())
+		db.Exec("update t set k = 'A' where k = 'a'")
+		must(t, bytes.catchUp())
+		if r := bytes.tables[0]; !slices.Equal(r.lines(), []string{"A", "Final Fantasy Ⅶ"}) || r.bad != nil {
+			t.Errorf("the rows are %q, and the bad records %v", r.lines(), r.bad)
+		}
+	})
+}
+
 // The engine identifies a citext by its lower case, so no two keys that are read may have the same
 // one. Each table has all letters that its collation tells apart.
 func TestCaselessKeysStayDistinct(t *testing.T) {

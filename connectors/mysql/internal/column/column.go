@@ -102,6 +102,11 @@ func (c *Column) kind() kind { return entries[c.Type.Name].kind }
 // IsInteger reports whether the column has one of the integer types.
 func (c *Column) IsInteger() bool { return c.kind() == integer }
 
+// HasCollatedType reports whether the column's collation determines its DefaultType.
+func (c *Column) HasCollatedType() bool {
+	return (c.kind() == text || c.kind() == set) && c.Unreadable() == ""
+}
+
 // Unreadable says why the column has no DefaultType, and what to do. It returns "" if it has one.
 func (c *Column) Unreadable() string {
 	switch {
@@ -119,7 +124,7 @@ func (c *Column) DefaultType() arrow.DataType {
 		return nil
 	}
 	switch e := entries[c.Type.Name]; {
-	case e.kind == text, e.kind == set:
+	case c.HasCollatedType():
 		return c.textType()
 	case e.kind == enum:
 		labels := make([]types.Label, len(c.Type.Arguments))
