@@ -40,6 +40,13 @@ var dryRunJobs = map[string]func(w *workspace) (source, sink string){
 		return fmt.Sprintf(`postgres: {url: %q, table: a, create: true}`, db.URL),
 			fmt.Sprintf(`postgres: {url: %q, table: b, key: [n], create: true}`, db.URL)
 	},
+	"mysql": func(w *workspace) (string, string) {
+		var server servertest.SharedMySQL
+		w.Cleanup(server.Stop)
+		db := server.Get(w.T).Database(w.T)
+		db.Exec("create table a (n int primary key)", "insert into a values (1)")
+		return fmt.Sprintf(`mysql: {url: %q, table: a}`, db.URL), `iceberg: {url: DIR/lake, key: [n]}`
+	},
 	"view": func(w *workspace) (string, string) {
 		w.text = "job: producer\nsources: {in: {" + csvSource + "}}\nviews: {v: {from: in}}"
 		w.expect("run --until-idle", 0)
