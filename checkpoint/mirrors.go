@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// The copy of a mirrored table is no source transaction, because that would hold back all other tables.
+// The copy of a mirrored table does not count as a source transaction, because that would hold back all other tables.
 // Only the output of its own sink stays open until the copy is complete.
 
 // firstCopyPart is the size at which the first copy of a table is published although it is incomplete. A short

@@ -105,7 +105,7 @@ func testForeignDestination(t *testing.T, r *mirrorRig) {
 	r.create("app.b")
 	r.run()
 	r.expectEqual("app.b")
-	r.run("shop") // which is no consent to delete the rows of others
+	r.run("shop") // which does not allow it to delete rows that others wrote
 	r.expectProblem("app.a", "has no record of")
 	if n := r.to.Int("select sum(id) from app.a"); n != 99 {
 		t.Errorf("the other rows add up to %d", n)

@@ -24,7 +24,7 @@ func remedy(t *testing.T, message string) []string {
 	return strings.Split(strings.TrimSuffix(sql, ";\n"), ";\n")
 }
 
-// asOwner makes the rig connect as a user who is no superuser, and may create a publication.
+// asOwner makes the rig connect as a user who is not a superuser, but may create a publication.
 func (m *mirrorRig) asOwner(tables ...string) {
 	m.Exec(fmt.Sprintf("create role %s login replication; grant create on database %[1]s to %[1]s", m.Name))
 	for _, name := range tables {

@@ -210,7 +210,7 @@ func TestWhyIsShort(t *testing.T) {
 	}
 }
 
-// An empty table is no problem, unless a watermark waits for it.
+// An empty table is not reported, unless a watermark waits for it.
 func TestWhyOfAnEmptyTable(t *testing.T) {
 	for component, stuck := range map[string]int{"": 0, "joined": 1} {
 		s := healthyStatus()

@@ -49,8 +49,8 @@ func (f Flags) Applied() Flags {
 	return f
 }
 
-// ForReplan returns the flags for a start that a change of a mirror has caused. Nobody is there to agree to
-// a loss, so it may drop only the state of mirrored tables.
+// ForReplan returns the flags for a start that a change of a mirror has caused. The user cannot confirm
+// a loss then, so it may drop only the state of mirrored tables.
 func (f Flags) ForReplan(rejections []*pb.Rejection) Flags {
 	f = f.Applied()
 	f.AllowStateLoss, f.Existing, f.Rejections = false, "", rejections

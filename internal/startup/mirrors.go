@@ -228,7 +228,7 @@ func describeMirrors(mirrors []plannedMirror) (described []plan.Mirror) {
 }
 
 // resolveResnapshots adds the sources through which queries read the mirrors and mirrored tables among names.
-// It returns an error if a name begins with that of a mirror, but means none of its tables.
+// It returns an error if a name has a mirror as its prefix, but means none of its tables.
 func resolveResnapshots(names []string, outline *plan.Plan, last *pb.Manifest) ([]string, error) {
 	if len(names) == 0 || last == nil || len(catalogsOf(outline)) == 0 {
 		return names, nil
@@ -259,7 +259,7 @@ func resolveResnapshots(names []string, outline *plan.Plan, last *pb.Manifest) (
 	return all, nil
 }
 
-// mirrorOf splits an argument of --resnapshot into the name of a mirror and that of a table, which may be empty.
+// mirrorOf splits an argument of --resnapshot into a mirror name and a table name, which may be empty.
 // It returns no mirror for the name of any other source.
 func mirrorOf(p *plan.Plan, name string) (mirror, table string) {
 	for _, n := range catalogsOf(p) {

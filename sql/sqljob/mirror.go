@@ -28,7 +28,7 @@ func (s *Script) createMirror(src *source, c *parser.CreateMirror) error {
 	return nil
 }
 
-// isMirrored reports whether a qualified name begins with that of a mirror.
+// isMirrored reports whether the first part of a qualified name is a mirror.
 func (s *Script) isMirrored(name []parser.Ident) bool {
 	mirror, _, ok := declared.SplitMirrored(name)
 	return ok && slices.Contains(s.mirrors, mirror)
