@@ -105,6 +105,8 @@ func (s *shop) stops(words ...string) {
 // A migration while the job is down is followed, or stops the job by name until a resnapshot.
 func TestMigrations(t *testing.T) {
 	const all = "'insert, update, delete, truncate'"
+	const nestedEnum = accounts + "create type bank as enum ('a', 'b'); create type branch as (b bank); " +
+		"alter table accounts add v branch default row('b');"
 	common := []string{"truncate", "harmless", "column replaced", "column widened", "key changed", "table swapped",
 		"deletes unpublished", "enum renamed", "partition attached"}
 	for name, c := range map[string]struct{ setup, migration, stop string }{
@@ -130,7 +132,9 @@ func TestMigrations(t *testing.T) {
 			"alter type bank add value 'c'; commit; update accounts set bank = 'c'; alter type bank rename value 'c' to 'd'", "column bank"},
 		"enum label added": {"create type bank as enum ('a', 'b');" + strings.Replace(accounts, "bank text", "bank bank", 1),
 			"alter type bank add value 'c' before 'b'; commit; update accounts set bank = 'c' where id = 2", ""},
-		"enum array": {enumArray, `update accounts set bank = '{"a b",null,c}' where id = 2`, ""},
+		"nested enum renamed":     {nestedEnum, "alter type bank rename value 'b' to 'c'", "column v"},
+		"nested enum label added": {nestedEnum, "alter type bank add value 'c'; commit; update accounts set v = row('c')", ""},
+		"enum array":              {enumArray, `update accounts set bank = '{"a b",null,c}' where id = 2`, ""},
 		"enum array of two dimensions": {strings.Replace(enumArray, "[]", "[][]", 1),
 			`update accounts set bank = '{{"a b",null},{c,c}}' where id = 2`, ""},
 		"enum array label added and renamed": {enumArray,
@@ -150,6 +154,9 @@ func TestMigrations(t *testing.T) {
 	} {
 		for job, query := range map[string]string{"copy": "table accounts", "sum": totalsQuery} {
 			if job == "sum" && strings.Contains(c.setup, "[][]") { // the column is opaque, so it cannot be grouped
+				continue
+			}
+			if job == "sum" && c.setup == nestedEnum { // the sum does not read the column
 				continue
 			}
 			t.Run(name+"/"+job, func(t *testing.T) {

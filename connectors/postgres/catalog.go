@@ -58,6 +58,10 @@ type sourceColumn struct {
 	Nondeterministic bool          `json:"nondeterministic,omitempty"`
 	namers           []uint32      // by label in Enum: the transaction that gave it its name
 
+	// Nested has the versions of the types within a composite type, a range or an inner array. See
+	// nestedQuery. Positions of earlier versions lack it.
+	Nested []string `json:"nested,omitempty"`
+
 	Generated uint32   `json:"generated,omitempty"` // the OID of a generated column's expression
 	Inputs    []string `json:"inputs,omitempty"`    // the columns in that expression
 }

@@ -103,6 +103,7 @@ func (x *catalogIndex) addColumns(c *catalog, r *relationRow) {
 			t = element
 		}
 		own.Enum, own.Labels, own.namers = t.Enum, t.Labels, t.Namers
+		own.Nested = t.Nested
 		c.Columns[i] = own
 		if k := x.collations[a.Coll]; k != nil {
 			c.Collations[a.Name] = k

@@ -166,9 +166,35 @@ select type::bigint, declared, element, format_type(type, declared) as sql, t.oi
 	array(select l.oid || '.' || l.xmin::text from pg_enum l where l.enumtypid = t.oid
 		union all
 		select string_agg(f.attnum::text, ',' order by f.attnum) from pg_attribute f
-		where f.attrelid = t.typrelid and not f.attisdropped having count(*) > 0) as labels
+		where f.attrelid = t.typrelid and not f.attisdropped having count(*) > 0) as labels,
+	case when t.typtype in ('c', 'r', 'm') or element and t.typelem <> 0
+		then array(` + nestedQuery + `) end as nested
 from (select *, false as element from types union all select *, true from elements) x
 join pg_type t using (oid) join pg_namespace s on s.oid = t.typnamespace where t.typtype <> 'd'`
+
+// nestedQuery follows the type t through fields, elements, domains and ranges. It returns a version
+// for each enum, label and composite type that it reaches.
+//
+// The server refuses to alter the type of a field in use, and never reuses its number. Counting the
+// fields and the dropped ones thus reveals any change, even one that was undone.
+const nestedQuery = `
+with recursive reached(oid) as (
+	select t.oid
+	union
+	select part from reached r, lateral (
+		select unnest(array[typbasetype, typelem] ||
+			array(select atttypid from pg_attribute where attrelid = typrelid and attnum > 0))
+		from pg_type where oid = r.oid
+		union all select rngsubtype from pg_range where rngtypid = r.oid
+		union all select rngtypid from pg_range where rngmultitypid = r.oid) parts(part)
+	where part <> 0
+)
+select version from reached r, lateral (
+	select oid || ':' || (select count(*) || '-' || count(*) filter (where attisdropped) from pg_attribute
+		where attrelid = typrelid and attnum > 0)
+	from pg_type where oid = r.oid and typtype in ('c', 'e')
+	union all select oid || '.' || xmin::text from pg_enum where enumtypid = r.oid) versions(version)
+order by 1`
 
 // typeKey identifies a type as a column declares it, or the type of its elements.
 type typeKey struct {
@@ -185,6 +211,7 @@ type typeRow struct {
 	Enum      []types.Label
 	Namers    []uint32
 	Labels    []string
+	Nested    []string
 }
 
 // publicationsQuery returns publicationRows: those of the reader, and any with a column list.

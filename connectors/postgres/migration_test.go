@@ -17,7 +17,14 @@ const (
 		create table high partition of users for values from (4) to (100);
 		insert into users select i, i from generate_series(1, 5) i;
 		create table other (id int primary key, v int); insert into other values (1, 1);`
-	swap = `alter table users rename name to x; alter table users rename password to name;
+	nestedUsers = `create type mood as enum ('sad', 'fine'); create domain moods as mood[];
+		create type face as (m moods); create type span as range (subtype = mood);
+		create type leaf as (a int, b int); create domain leaves as leaf[]; create type tree as (l leaves);
+		create table other (id int primary key, v int); insert into other values (1, 1);
+		create table users (id int primary key, n int); insert into users values (1, 1), (2, 2);`
+	faceUsers = nestedUsers + `alter table users add v face default row('{fine}');`
+	treeUsers = nestedUsers + `alter table users add v tree default row(array[(1, 2)::leaf]);`
+	swap      = `alter table users rename name to x; alter table users rename password to name;
 		alter table users rename x to password;`
 )
 
@@ -67,7 +74,23 @@ var migrations = map[string]struct {
 		"alter type mood rename value 'x' to 'y'", copied},
 	"label reused": {users, "alter type mood add value 'x'\nupdate users set mood = 'x'\n" +
 		"alter type mood rename value 'x' to 'y'; alter type mood add value 'x'", copied},
-	"new key": {users, "alter table users drop constraint users_pkey, add primary key (id, n)", copied},
+	"nested label renamed": {faceUsers, "alter type mood rename value 'fine' to 'good'", copied},
+	"nested label added and renamed": {faceUsers, "alter type mood add value 'x'\nupdate users set v = row('{x}')\n" +
+		"alter type mood rename value 'x' to 'y'", copied},
+	"nested in a range": {nestedUsers + "alter table users add v span default '[sad,fine]'",
+		"alter type mood rename value 'fine' to 'good'", copied},
+	"nested in a multirange": {nestedUsers + "alter table users add v span_multirange default '{[sad,fine]}'",
+		"alter type mood rename value 'fine' to 'good'", copied},
+	"nested in an array": {nestedUsers + "alter table users add v face[][] default array[row('{fine}')::face]",
+		"alter type mood rename value 'fine' to 'good'", copied},
+	"nested in two arrays": {nestedUsers + `alter table users add v moods[][] default '{"{fine}"}'`,
+		"alter type mood rename value 'fine' to 'good'", copied},
+	"nested field added":   {treeUsers, "alter type leaf add attribute c int", copied},
+	"nested field dropped": {treeUsers, "alter type leaf drop attribute b", copied},
+	"nested field for a while": {treeUsers, "alter type tree add attribute c int\nupdate users set v.c = 3\n" +
+		"alter type tree drop attribute c", copied},
+	"nested field renamed": {treeUsers, "alter type leaf rename attribute a to c; alter type mood add value 'x'", followed},
+	"new key":              {users, "alter table users drop constraint users_pkey, add primary key (id, n)", copied},
 	"without a key for a while": {users, "alter table users drop constraint users_pkey\n" +
 		"update users set n = 0; delete from users where id = 2\nalter table users add primary key (id)", copied},
 	"unlogged for a while": {users, "alter table users set unlogged\nupdate users set n = 0\nalter table users set logged", copied},

@@ -259,3 +259,25 @@ func TestEarlierPosition(t *testing.T) {
 	db.Exec("insert into customers values (6, 'c6')")
 	f.want("6|c6|insert")
 }
+
+// A position that has no record of nested types adopts them without a copy.
+func TestPositionWithoutNestedTypes(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), faceUsers)
+	m.expect()
+	m.stop()
+	r := m.table("users")
+	p, err := decodePosition(r.Position)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.Table.column("v").Nested = nil
+	r.Position = p.encode()
+	m.Exec("update users set n = 0")
+	m.expect()
+	if r.copies > 0 {
+		t.Errorf("the table was copied %d more times", r.copies)
+	}
+	m.Exec("alter type mood rename value 'fine' to 'good'", "update users set n = 1 where id = 1")
+	m.expect()
+}

@@ -96,7 +96,7 @@ func (f *feed) verify(ctx context.Context, db *pgx.Conn, tables []*capture) erro
 			if why, err = t.repartitioned(ctx, db, was, c); err != nil {
 				return err
 			}
-			why = cmp.Or(why, c.unpublishedSince(was))
+			why = cmp.Or(why, c.unpublishedSince(was), t.gainedNestedLabel(was, c))
 		}
 		if why == "" {
 			t.define(t.record(c), c)
@@ -215,6 +215,8 @@ func (c *catalog) changedValues(was *definition, old, now *sourceColumn) string 
 	switch {
 	case relabeled(old, now):
 		return fmt.Sprintf("the enum or composite type of column %s has changed", old.Name)
+	case now.Base == old.Base && !slices.Equal(now.Nested, old.Nested) && !containsAll(now.Nested, old.Nested):
+		return fmt.Sprintf("an enum or composite type within column %s has changed", old.Name)
 	case c.File != was.File && now.Version != old.Version: // as in ALTER COLUMN ... TYPE ... USING
 		return fmt.Sprintf("column %s was altered and the table rewritten, which may have changed its values", old.Name)
 	case now.Generated != old.Generated:
@@ -227,6 +229,22 @@ func (c *catalog) changedValues(was *definition, old, now *sourceColumn) string 
 // other fields.
 func relabeled(old, now *sourceColumn) bool {
 	return now.Base == old.Base && !slices.Equal(now.Labels, old.Labels) && !containsAll(now.Labels, old.Labels)
+}
+
+// gainedNestedLabel describes a new label of an enum within a composite type or a range, or returns
+// "". The label may have been renamed since rows were logged with it. The catalog does not show
+// that, and checkLabels cannot look into opaque values. A source that only passes on changes has
+// nothing to correct.
+func (t *capture) gainedNestedLabel(was *definition, c *catalog) string {
+	for _, old := range was.Columns {
+		if len(old.Nested) == 0 || !t.source.mirrors() || !slices.Contains(c.withInputs(t.columns, c.Key), old.Name) {
+			continue
+		}
+		if now := c.column(old.Name); now != nil && len(now.Nested) > len(old.Nested) {
+			return fmt.Sprintf("an enum within column %s has a new label", old.Name)
+		}
+	}
+	return ""
 }
 
 func (t *capture) columnName(name string) string {
