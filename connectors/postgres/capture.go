@@ -190,6 +190,9 @@ func (t *capture) explain(c int, row *tuple) (reason, remedy string) {
 		return fmt.Sprintf("column %q cannot be generated: %.200s", t.columns[c], value), correctRow
 	}
 	reason = fmt.Sprintf("column %q: %.60q is not a value of type %s", t.columns[c], value, types.Name(t.types[c]))
+	if t.source.mirror != nil {
+		return reason, t.mirrorRemedy(c)
+	}
 	if t.types[c].ID() == arrow.DECIMAL128 { // the value is NaN
 		return reason, fmt.Sprintf("%s, or declare the column as numeric (in a job file, columns: {%s: numeric})",
 			correctRow, t.columns[c])
@@ -199,6 +202,29 @@ func (t *capture) explain(c int, row *tuple) (reason, remedy string) {
 	}
 	return reason, fmt.Sprintf("%s, or read the column verbatim by declaring it as text (in a job file, "+
 		"columns: {%s: string}; in Go, Columns)", correctRow, t.columns[c])
+}
+
+// mirrorRemedy returns the remedy for a value that does not fit column c of a mirror, which cannot
+// declare types.
+func (t *capture) mirrorRemedy(c int) string {
+	remedy, name := correctRow, t.columns[c]
+	if t.source.takesUpserts() && !slices.Contains(t.at.Table.Key, name) {
+		remedy += ", or add the column to the mirror's exclude option"
+	}
+	var wider string
+	switch column := t.at.Table.column(name); {
+	case column.Type != column.Base:
+		// A new type would drop the checks of the domain.
+	case t.types[c].ID() == arrow.DECIMAL128:
+		wider = "numeric"
+	case t.types[c].ID() == arrow.LIST: // with two dimensions, the column is opaque
+		wider = t.catalog.table.column(name).sqlType + "[]"
+	}
+	if wider == "" {
+		return remedy
+	}
+	return fmt.Sprintf("%s, or run: alter table %s alter %s type %s", remedy, t.catalog.table.display(),
+		quoteIfNeeded(name), wider)
 }
 
 // reject records a row as a bad record.

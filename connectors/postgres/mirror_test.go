@@ -204,6 +204,32 @@ func TestMirrorLargeAndBadValues(t *testing.T) {
 	m.expect()
 }
 
+// A mirror declares no columns, so a bad record suggests a statement. The next copy then has the row.
+func TestMirrorRemedies(t *testing.T) {
+	for _, c := range []struct{ column, value string }{
+		{"numeric(5, 2)", "NaN"}, {"numeric(5, 2)[]", "{NaN}"}, {"int[]", "{{1},{2}}"}, {"varchar(3)[]", "[0:0]={a}"},
+	} {
+		t.Run(c.value, func(t *testing.T) {
+			t.Parallel()
+			m := newMirrorRig(t, server.Get(t), fmt.Sprintf(`create table users (id int primary key, "V" %s);
+				insert into users values (1, null), (2, '%s')`, c.column, c.value))
+			m.catchUp()
+			m.stop()
+			r := m.table("users")
+			if len(r.bad) != 1 || len(r.rows) != 1 {
+				t.Fatalf("the rows are %v, and the bad records %v", r.rows, r.bad)
+			}
+			others, sql, ok := strings.Cut(r.bad[0].Remedy, "run: ")
+			if !ok || !strings.Contains(others, "exclude") {
+				t.Fatalf("the remedy is %q", r.bad[0].Remedy)
+			}
+			m.Exec(sql)
+			r.Position = r.Source.Resnapshot(r.Position) // the engine has set the table aside
+			m.expect()
+		})
+	}
+}
+
 // A query over a mirror shares the reader with the mirror and with ordinary sources.
 func TestQueriedTable(t *testing.T) {
 	for sql, stop := range map[string]string{

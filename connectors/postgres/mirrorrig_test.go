@@ -51,6 +51,7 @@ type replica struct {
 	rows     map[string]map[string]string
 	copies   int // after the first
 	done     float64
+	bad      []connectors.BadRecord
 }
 
 func newMirrorRig(t testing.TB, server *servertest.Postgres, setup ...string) *mirrorRig {
@@ -198,6 +199,7 @@ func (m *mirrorRig) step() (bool, error) {
 func (m *mirrorRig) apply(r *replica, c connectors.Chunk) {
 	m.t.Helper()
 	r.Position, r.done = c.After, c.Done
+	r.bad = append(r.bad, c.Bad...)
 	for _, bad := range c.Bad {
 		if text := fmt.Sprintf("%s %s", bad.Raw, bad.Reason); strings.Contains(text, secret) {
 			m.t.Fatalf("a bad record of %s has an excluded value: %s", r.Name, text)
