@@ -53,6 +53,8 @@ type progress struct {
 	After  []string `json:"after,omitempty"` // the last key that was copied, in SQL
 	Rows   int64    `json:"rows,omitempty"`  // that were copied
 	Mixed  bool     `json:"mixed,omitempty"` // the log has returned rows that the copy may repeat
+	// ZeroDates means that rows have failed since the copy began, which ZeroDatesAsNull would keep.
+	ZeroDates bool `json:"zero_dates,omitempty"`
 }
 
 // definition is the definition under which the job has read a column.

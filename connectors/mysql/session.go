@@ -56,6 +56,9 @@ func (f *feed) run(ctx context.Context, logs []*logPosition) (err error) {
 			t.recordCatalog()
 			f.moved = true
 		}
+		if t.at.ZeroDates && t.zeroDatesAsNull && t.keepsTable() {
+			f.copyAgain(t, "zero_dates is 'null' now, and rows with such dates have failed")
+		}
 	}
 	if f.charsets, err = f.conn.Charsets(); err != nil {
 		return err
@@ -118,7 +121,7 @@ func (f *feed) passHighMark(ctx context.Context) error {
 			t.at.Resync, f.moved = false, true
 		}
 		if t.at.Phase == copied {
-			t.at = progress{Prepared: t.at.Prepared}
+			t.at = progress{Prepared: t.at.Prepared, ZeroDates: t.at.ZeroDates}
 			f.moved = true
 		}
 	}

@@ -136,10 +136,15 @@ func (t *table) appendRow(op string, row []column.Cell) (bytes int) {
 		if err == nil {
 			continue
 		}
-		isKey := !t.insertsOnly && slices.Contains(t.keyAt, c) // a null there could merge two rows
+		isKey := t.isKey(c) // a null there could merge two rows
+		if errors.Is(err, column.ErrZeroDate) && !isKey {
+			if t.zeroDatesAsNull {
+				build.AppendNull(c)
+				continue
+			}
+			t.at.ZeroDates = true
+		}
 		switch {
-		case errors.Is(err, column.ErrZeroDate) && t.zeroDatesAsNull && !isKey:
-			build.AppendNull(c)
 		case t.KeepsInvalid && !isKey:
 			build.AppendNull(c)
 			reason, remedy := t.explain(c, row, err)
@@ -160,6 +165,9 @@ func (t *table) appendRow(op string, row []column.Cell) (bytes int) {
 	return bytes
 }
 
+// isKey reports whether column c identifies the rows in the job.
+func (t *table) isKey(c int) bool { return !t.insertsOnly && slices.Contains(t.keyAt, c) }
+
 // explain describes an error of the writer of column c.
 func (t *table) explain(c int, row []column.Cell, err error) (reason, remedy string) {
 	w := t.writers[c]
@@ -169,8 +177,12 @@ func (t *table) explain(c int, row []column.Cell, err error) (reason, remedy str
 	switch {
 	case errors.Is(err, column.ErrAmbiguousKey):
 		remedy += ", or set collations = 'bytes'"
-	case errors.Is(err, column.ErrZeroDate) && !t.zeroDatesAsNull:
+	case t.isKey(c):
+		// It can be neither null nor excluded.
+	case errors.Is(err, column.ErrZeroDate):
 		remedy += ", or set zero_dates = 'null'"
+	case t.role == mirrored:
+		remedy += ", or add the column to the mirror's exclude option"
 	}
 	return reason, remedy
 }

@@ -150,6 +150,41 @@ func TestTypes(t *testing.T) {
 	})
 }
 
+// The remedies of a mirror's bad records bring their rows back, and copy no other table.
+func TestMirrorRemedies(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("set sql_mode = ''",
+			"create table copied (id int primary key, d date)", "insert into copied values (1, 0)",
+			"create table logged (id int primary key, d date)",
+			"create table keyed (d date primary key)", "insert into keyed values (0)",
+			"create table named (n varchar(9) collate utf8mb4_general_ci primary key)", "insert into named values ('ẞ')",
+			"create table titles (n varchar(9) primary key)", "insert into titles values ('Part Ⅶ'), ('Ⓐ')")
+		f := followMirror(t, db)
+		must(t, f.catchUp())
+		db.Exec("insert into logged values (1, 0)")
+		must(t, f.catchUp())
+		for name, want := range map[string]string{
+			"copied": "'null'", "logged": "'null'", "keyed": "in the table", "named": "'bytes'",
+		} {
+			if r := f.table(name); len(r.rows) > 0 || len(r.bad) != 1 || !strings.HasSuffix(r.bad[0].Remedy, want) {
+				t.Fatalf("table %s has the rows %q, and the bad records %v", name, r.lines(), r.bad)
+			}
+		}
+		if r := f.table("titles"); len(r.rows) != 2 {
+			t.Errorf("the titles are %q, and the bad records %v", r.lines(), r.bad)
+		}
+		f.mirror.ZeroDatesAsNull = true
+		db.Exec("alter table named modify n varchar(9) collate utf8mb4_bin")
+		must(t, f.catchUp())
+		must(t, f.catchUp()) // a restart must not copy them once more
+		for name, want := range map[string]int{"copied": 1, "logged": 1, "keyed": 0, "named": 1} {
+			if r := f.table(name); len(r.rows) != want || r.truncations != want {
+				t.Errorf("table %s has the rows %q after %d more copies", name, r.lines(), r.truncations)
+			}
+		}
+	})
+}
+
 func TestZeroDates(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		db.Exec("create table t (id int primary key, d date, dt datetime(2), ts timestamp null)",
@@ -218,7 +253,7 @@ func TestDeclaredAndUnreadableColumns(t *testing.T) {
 func TestTextAsBytes(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		db.Exec("create table t (k varchar(30) collate utf8mb4_general_ci primary key)",
-			"insert into t values ('Final Fantasy Ⅶ'), ('a')")
+			"insert into t values ('STRAẞE'), ('a')")
 		nearest, bytes := follow(t, db, mysql.Source{}, "t"), follow(t, db, mysql.Source{TextAsBytes: true}, "t")
 		must(t, nearest.catchUp())
 		if bad := nearest.tables[0].bad; len(bad) != 1 || !strings.Contains(bad[0].Remedy, "collations = 'bytes'") {
@@ -227,7 +262,7 @@ func TestTextAsBytes(t *testing.T) {
 		must(t, bytes.catchUp())
 		db.Exec("update t set k = 'A' where k = 'a'")
 		must(t, bytes.catchUp())
-		if r := bytes.tables[0]; !slices.Equal(r.lines(), []string{"A", "Final Fantasy Ⅶ"}) || r.bad != nil {
+		if r := bytes.tables[0]; !slices.Equal(r.lines(), []string{"A", "STRAẞE"}) || r.bad != nil {
 			t.Errorf("the rows are %q, and the bad records %v", r.lines(), r.bad)
 		}
 	})

@@ -79,6 +79,8 @@ var foldedCapitals = &unicode.RangeTable{R16: []unicode.Range16{
 	{Lo: 0x0531, Hi: 0x0556, Stride: 1}, // Armenian
 	{Lo: 0x1E00, Hi: 0x1E95, Stride: 1}, // Latin with further accents
 	{Lo: 0x1EA0, Hi: 0x1EF9, Stride: 1},
+	{Lo: 0x2160, Hi: 0x216F, Stride: 1}, // Roman numerals
+	{Lo: 0x24B6, Hi: 0x24CF, Stride: 1}, // in circles
 	{Lo: 0xFF21, Hi: 0xFF3A, Stride: 1}, // full width
 }}
 
