@@ -37,7 +37,7 @@ func measured(t *testing.T, cmd *exec.Cmd) int64 {
 }
 
 // measure is measured for a command that may fail. The error includes the end of its output.
-func measure(t *testing.T, cmd *exec.Cmd) (peak int64, err error) {
+func measure(t testing.TB, cmd *exec.Cmd) (peak int64, err error) {
 	t.Helper()
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
