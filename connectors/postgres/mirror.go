@@ -212,6 +212,10 @@ func (s Source) problem(c *catalog, user string) string {
 		if s.Create {
 			hint = cmp.Or(hint, " as the owner of both")
 		}
+		if s.Create && c.Publication.Version == "" && !c.Standby { // the job may create it for other tables
+			hint = fmt.Sprintf(" as its owner (or, once the job has created the publication, alter publication %s "+
+				"add table %s)", quoteIfNeeded(s.publication()), c.table.display())
+		}
 	}
 	if err := f.err(hint); err != nil {
 		return err.Error()

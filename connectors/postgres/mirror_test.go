@@ -49,7 +49,7 @@ func TestTables(t *testing.T) {
 		t.Fatal(err)
 	}
 	problems := map[string]string{"keyless": "no usable key", "whole": "no usable key", "scratch": "unlogged",
-		"parent": "inheritance", "hidden": "row-level security", "private": "grant select", "lent": "as the owner"}
+		"parent": "inheritance", "hidden": "row-level security", "private": "grant select", "lent": "add table public.lent)"}
 	var names []string
 	for _, l := range listed {
 		names = append(names, l.Name.Table)

@@ -119,6 +119,7 @@ func TestMirrorSinkInExistingTable(t *testing.T) {
 	_, err := m.Check(t.Context(), connectors.CheckRequest{Schema: rec.Schema()})
 	expectRefusal(t, err, "drop the views")
 	expectRefusal(t, publishMirrored(t, m, 1, rec), "view")
+	expectRefusal(t, publishMirrored(t, m, 1, rec), "Do not run it yourself")
 
 	db.Exec("drop view report")
 	if err := publishMirrored(t, m, 1, rec); err != nil {

@@ -147,7 +147,8 @@ func (w *mirrorWriter) define(ctx context.Context, statements ...string) error {
 		case code == "", code == readOnlyTransaction, transient(err):
 			return fmt.Errorf("%s: %w", sql, err)
 		default:
-			return invalid("%w. Remove the cause, so that user %s can run this SQL:\n\n%s;\n", withDetail(err),
+			return invalid("%w. Remove the cause, so that the job can run this SQL as user %s. Do not run it yourself, "+
+				"because it may clear columns that the job fills in the same transaction:\n\n%s;\n", withDetail(err),
 				w.Config().User, sql)
 		}
 	}
