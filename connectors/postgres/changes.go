@@ -143,7 +143,8 @@ func (t *capture) differs(r relation) string {
 	}
 	key := t.at.Table.Key
 	identityCoversKey := len(key) > 0 && containsAll(r.identity, key)
-	if !t.source.InsertsOnly && !r.full && !identityCoversKey {
+	fullForAWhile := lineage != nil && r.full && t.at.Table.Constraints == nil // perhaps without a key
+	if fullForAWhile || (!t.source.InsertsOnly && !r.full && !identityCoversKey) {
 		return fmt.Sprintf("the log has a different key or replica identity for table %s", t.source.Table)
 	}
 	return ""

@@ -41,6 +41,10 @@ func membersQuery(publication string) string {
 // guardTemplate creates a guard. Its function swallows all errors, so that it never fails a
 // statement. A trigger that runs before a statement can see only its text, so it recognizes just
 // the plain SET UNLOGGED.
+//
+// A transaction that has altered the publication keeps it locked, and waiting for it could deadlock
+// two migrations. The guard then gives the replica identity full to the tables that its own
+// transaction has locked. The setting sabot.guarding keeps these statements from firing it again.
 const guardTemplate = `create schema if not exists {schema};
 drop function if exists {function}() cascade;
 create function {function}() returns event_trigger language plpgsql security definer
@@ -48,8 +52,10 @@ set search_path = pg_catalog, pg_temp set lock_timeout = '200ms' set jit = off a
 declare
 	early bool := tg_event = 'ddl_command_start';
 	member record;
+	part regclass;
 begin
-	if tg_tag !~ '^(ALTER TABLE|DROP )' or (early and current_query() !~* 'set\s+unlogged') then
+	if tg_tag !~ '^(ALTER TABLE|DROP )' or (early and current_query() !~* 'set\s+unlogged')
+		or current_setting('sabot.guarding', true) = 'on' then
 		return;
 	end if;
 	for member in {members}
@@ -59,7 +65,23 @@ begin
 				' ' || lower(member.relname) || ' set unlogged') > 0 else member.keyless end;
 		begin
 			execute format('alter publication %I drop table only %I.%I', {publication}, member.nspname, member.relname);
-		exception when others then null;
+		exception when others then
+			continue when early;
+			begin
+				perform set_config('sabot.guarding', 'on', true);
+				for part in select c.oid from pg_locks join pg_class c on c.oid = relation
+					join pg_class t on t.oid = coalesce(pg_partition_root(c.oid), c.oid)
+					join pg_namespace n on n.oid = t.relnamespace
+					where pid = pg_backend_pid() and mode = 'AccessExclusiveLock' and c.relreplident <> 'f'
+						and c.relkind in ('r', 'p') and (n.nspname, t.relname) = (member.nspname, member.relname)
+				loop
+					execute format('alter table only %s replica identity full', part);
+					raise warning 'table % now has the replica identity full, because it has no key and cannot leave %',
+						part, 'publication ' || {publication};
+				end loop;
+				perform set_config('sabot.guarding', '', true);
+			exception when others then null;
+			end;
 		end;
 	end loop;
 exception when others then null;

@@ -162,7 +162,8 @@ func (t *capture) unloggedChange(was *definition, c *catalog) string {
 		return "it has been replaced"
 	case c.leftPublication(was):
 		return "it was outside publication " + t.source.publication() + " for a while"
-	case c.keyChanged(was):
+	case c.keyChanged(was), was.Constraints == nil && c.Constraints != nil:
+		// The replica identity full, which the guard may have set, hides a time without a key.
 		return "its key or replica identity has changed"
 	}
 	used := c.withInputs(t.columns, c.Key)

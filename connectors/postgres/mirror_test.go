@@ -165,6 +165,43 @@ func TestGuard(t *testing.T) {
 	m.expect()
 }
 
+// While one migration has the publication locked, another can still update a table without a key.
+func TestGuardWithOverlappingMigrations(t *testing.T) {
+	for name, c := range map[string]struct{ setup, last string }{
+		"plain":       {users, "select 1"},
+		"reset":       {users, "alter table users replica identity default"},
+		"partitioned": {partitionedUsers, "select 1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := newMirrorRig(t, server.Get(t), c.setup)
+			m.expect()
+			m.stop()
+			first, err := database{url: m.URL}.connect(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer closeNow(first)
+			if _, err := first.Exec(t.Context(), "begin; alter table other drop constraint other_pkey"); err != nil {
+				t.Fatal(err)
+			}
+			// By its key, the deletion of the duplicate would remove the original.
+			m.Exec(`alter table users drop constraint users_pkey; update users set n = 0;
+				insert into users (id, n) values (1, 9); delete from users where n = 9;
+				alter table users add primary key (id)`, c.last)
+			if _, err := first.Exec(t.Context(), "rollback"); err != nil {
+				t.Fatal(err)
+			}
+			m.expect()
+			m.Exec("update users set n = 3 where id = 5")
+			m.expect()
+			if len(m.aside) > 0 || m.table("users").copies != 1 {
+				t.Errorf("the table was copied %d more times; problems: %v", m.table("users").copies, m.aside)
+			}
+		})
+	}
+}
+
 // findingsOf collects what a dry run reports.
 type findingsOf struct{ notes, problems []string }
 
