@@ -13,6 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/column"
+	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
 )
 
 const (
@@ -40,9 +41,16 @@ func (f *feed) copySome(ctx context.Context) error {
 			}
 		}
 		for t.at.Phase == copying && t.staged == nil {
-			if err := f.copyChunk(t); err != nil {
+			if err := f.copyChunk(t); errors.Is(err, server.ErrLocked) {
+				if !t.locked {
+					f.logger.Warn("the copy of a table is waiting for a lock", "table", t.name.String())
+				}
+				t.locked = true
+				return nil // the wait has used up the turn
+			} else if err != nil {
 				return fmt.Errorf("copy table %s: %w", t.name, err)
 			}
+			t.locked = false
 			if f.room() <= f.rows {
 				if err := f.flush(ctx); err != nil {
 					return err
@@ -86,7 +94,7 @@ func (f *feed) copyChunk(t *table) error {
 	}
 	var rows, bytes int
 	var last []string // stays nil if the chunk ends the table
-	err := f.conn.Select(t.selectChunk(limit), t.checkFields, func(values []protocol.FieldValue) error {
+	err := f.conn.SelectBriefly(t.selectChunk(limit), t.checkFields, func(values []protocol.FieldValue) error {
 		if last != nil { // the rows have become larger, so the chunk has ended early
 			return nil
 		}
@@ -105,6 +113,10 @@ func (f *feed) copyChunk(t *table) error {
 		}
 		return nil
 	})
+	if err != nil {
+		t.staged = nil
+		return err
+	}
 	t.rowBytes, f.moved = bytes/max(1, rows), true
 	switch {
 	case t.insertsOnly && last != nil:
@@ -115,7 +127,7 @@ func (f *feed) copyChunk(t *table) error {
 	default:
 		t.at.Phase, t.at.After = copied, nil
 	}
-	return err
+	return nil
 }
 
 // releaseStaged returns a table's stagedRows, once the log has passed them.

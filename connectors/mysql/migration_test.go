@@ -287,3 +287,20 @@ func randomStatements(random *rand.Rand) []string {
 			table+" to old, ghost to "+table+"; drop table old",
 	), "; ")
 }
+
+// A table that is locked during its copy holds up neither the copies nor the changes of others.
+func TestLockedTable(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table a (id int primary key)", "insert into a values (1)",
+			"create table b (id int primary key)", "insert into b values (1)")
+		f := followMirror(t, db)
+		other := db.Server.Database(t)
+		other.Exec("lock tables " + db.Name + ".a write")
+		defer other.Exec("unlock tables")
+		must(t, f.readUntil("the copy of b", func() bool { return len(f.table("b").rows) == 1 }))
+		db.Exec("insert into b values (2)")
+		must(t, f.readUntil("the change of b", func() bool { return len(f.table("b").rows) == 2 }))
+		other.Exec("unlock tables")
+		f.expect()
+	})
+}

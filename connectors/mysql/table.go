@@ -33,6 +33,7 @@ type table struct {
 	keyAt    []int
 	rowBytes int // the size of a row, as the copy has last measured it
 	staged   *stagedRows
+	locked   bool // the copy has found the table locked, and has logged that
 
 	layout *column.Layout  // for which logged is valid
 	logged []column.Logged // by writer

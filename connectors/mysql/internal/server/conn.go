@@ -188,6 +188,25 @@ func (c *Conn) Select(query string, fields func([]*mysql.Field) error, row func(
 	}))
 }
 
+// ErrLocked is returned by SelectBriefly. The connection remains usable.
+var ErrLocked = errors.New("the table is locked")
+
+// SelectBriefly is Select for a query that begins with "select". It waits only a second for the
+// lock on its table, which is the least that the server allows.
+func (c *Conn) SelectBriefly(query string, fields func([]*mysql.Field) error,
+	row func([]mysql.FieldValue) error) error {
+	if c.MariaDB {
+		query = "set statement lock_wait_timeout = 1 for " + query
+	} else {
+		query = "select /*+ set_var(lock_wait_timeout = 1) */" + strings.TrimPrefix(query, "select")
+	}
+	err := c.Select(query, fields, row)
+	if code(err) == mysql.ER_LOCK_WAIT_TIMEOUT {
+		return ErrLocked
+	}
+	return err
+}
+
 // Prolong restarts the timeout of Select, for a callback that has waited.
 func (c *Conn) Prolong() { c.allow(queryTimeout) }
 
