@@ -46,10 +46,11 @@ func holdCopies(manifest *pb.Manifest, before map[string]pb.TableCopy, partial b
 		if o.Closed {
 			continue
 		}
-		switch _, bytes := SizeOf(o); copies[o.Sink] {
+		switch copies[o.Sink] {
 		case pb.TableCopy_NEXT_COPY:
 			o.Copying = true
 		case pb.TableCopy_FIRST_COPY:
+			_, bytes := SizeOf(o)
 			o.Copying = bytes < firstCopyPart
 		default:
 			// Inside a source transaction, the output closes like any other once that has ended.
