@@ -1,6 +1,7 @@
 package mysql_test
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -92,7 +93,8 @@ func TestRefusedTables(t *testing.T) {
 			"create table keyless (id int not null unique)", "create table myisam (id int primary key) engine = MyISAM",
 			"create table legacy_key (id char(1) character set gbk primary key)",
 			"create table hidden (id int primary key)", "create table _hidden_gho like hidden")
-		problems["_hidden_gho"] = "gh-ost"
+		db.Exec("create table partial (id int primary key, secret text)", "create table whole like partial")
+		problems["_hidden_gho"], problems["partial"] = "gh-ost", "grant select"
 		if db.Server.MariaDB {
 			db.Exec("create table versioned (id int primary key) with system versioning",
 				"create table packed (id int primary key, v text compressed)", "set global mysql56_temporal_format = 0",
@@ -100,10 +102,9 @@ func TestRefusedTables(t *testing.T) {
 			problems["versioned"], problems["packed"], problems["old_time"] = "SYSTEM VERSIONED", "compressed", "5.3"
 		}
 		for _, table := range db.Rows("show tables") {
-			privilege := "select"
-			if table == "hidden" {
-				privilege = "insert"
-			}
+			privilege := cmp.Or(map[string]string{
+				"hidden": "insert", "partial": "select (id)", "whole": "select (id, secret)",
+			}[table], "select")
 			db.Exec(fmt.Sprintf("grant %s on %s to %s", privilege, table, account))
 		}
 		list := func(d mysql.Database) map[string]connectors.ListedTable {
@@ -125,14 +126,16 @@ func TestRefusedTables(t *testing.T) {
 				t.Errorf("table %s has the problem %q, want %q", name, l.Problem, want)
 			}
 		}
-		if len(tables) != len(problems)+2 || tables["parent"].Unreadable["legacy"] == "" {
+		if len(tables) != len(problems)+3 || tables["parent"].Unreadable["legacy"] == "" {
 			t.Errorf("the tables are %v", tables)
 		}
 		if p := list(mysql.Database{URL: url, IgnoreCascades: true})["cascade_delete"].Problem; p != "" {
 			t.Errorf("with cascades ignored, the problem is %q", p)
 		}
 		problems["v"], problems["missing"] = "is a view", "does not exist"
-		delete(problems, "hidden") // root can read it
+		for _, name := range []string{"hidden", "partial", "_hidden_gho"} { // root can capture them as sources
+			delete(problems, name)
+		}
 		for name, want := range problems {
 			_, _, err := mysql.Source{URL: db.URL, Table: name}.Describe(t.Context(), connectors.DescribeRequest{})
 			if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), want) {

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/go-mysql-org/go-mysql/mysql"
+
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/column"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/statement"
@@ -158,10 +160,41 @@ func (c *Conn) readCatalog(s *Settings, where string, matches func(connectors.Ta
 				}
 			})
 	}
+	if err == nil {
+		err = c.refuseHiddenColumns(catalog)
+	}
 	if err != nil {
 		return Catalog{}, fmt.Errorf("read the catalog: %w", err)
 	}
 	return catalog, nil
+}
+
+// refuseHiddenColumns refuses the tables with columns that the user may not read. MySQL omits such
+// columns from its catalog, so we try select * wherever the user has column privileges.
+func (c *Conn) refuseHiddenColumns(catalog Catalog) error {
+	grants, err := c.rows("show grants")
+	if err != nil {
+		return err
+	}
+	for _, grant := range grants {
+		if !strings.Contains(grant[0], "SELECT (") {
+			continue
+		}
+		for _, t := range catalog.tables {
+			if !strings.Contains(catalog.settings.Fold(grant[0]), catalog.settings.Fold(" ON "+t.SQL()+" TO ")) {
+				continue
+			}
+			switch _, err := c.rows("select * from " + t.SQL() + " limit 0"); code(err) {
+			case mysql.ER_TABLEACCESS_DENIED_ERROR, mysql.ER_COLUMNACCESS_DENIED_ERROR:
+				t.refuseUnreadable(catalog.settings)
+			default:
+				if err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
 }
 
 func newTable(s *Settings, name connectors.TableName, row []string) *Table {
@@ -198,8 +231,12 @@ func (t *Table) addColumn(s *Settings, row []string) {
 		t.refuse("its column %s has the format of MariaDB 5.3: set mysql56_temporal_format, and run alter table %s "+
 			"force", name, t.SQL())
 	case !strings.Contains(privileges, "select"):
-		t.refuse("the user may not read it: run grant select on %s to %s", t.SQL(), s.Account)
+		t.refuseUnreadable(s)
 	}
+}
+
+func (t *Table) refuseUnreadable(s *Settings) {
+	t.refuse("the user may not read all of its columns: run grant select on %s to %s", t.SQL(), s.Account)
 }
 
 func (t *Table) addKeyColumn(row []string) {
