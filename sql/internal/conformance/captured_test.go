@@ -196,7 +196,7 @@ func TestChangedEnumsAndCollations(t *testing.T) {
 	}
 }
 
-// The errors after a column has been dropped must lead to a job that runs.
+// The error after a column has been dropped must lead to a job that runs.
 func TestADroppedColumn(t *testing.T) {
 	o, options := newOracle(t), run.Options{Bucket: t.TempDir()}
 	defer o.dropSlots()
@@ -212,9 +212,8 @@ func TestADroppedColumn(t *testing.T) {
 	o.inPostgres("alter table acct drop column b", "insert into acct values (4, 5)")
 	start("*", "--resnapshot")
 	options.Resnapshot = []string{"acct"}
-	start("*", "list the remaining columns")
-	start("id, a", "")
-	o.checkPublished(options.Bucket, []string{"select id, a from acct"}, 0)
+	start("*", "") // a new snapshot takes the table's current columns
+	o.checkPublished(options.Bucket, []string{"select * from acct"}, 0)
 }
 
 // The primary key of a table in Postgres determines its other columns, also in a query that runs once.
