@@ -355,3 +355,7 @@ func (j *Job) Source(name string, s connectors.Source, opts ...SourceOption) *St
 	}
 	return &Stream{j, n}
 }
+
+// ConnectFunc returns the connector of a source or a lookup that a deferred part has added to a stored plan,
+// or nil if it knows none. It does no I/O.
+type ConnectFunc func(stored *plan.Plan, n *plan.Node) (any, error)

@@ -9,10 +9,6 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// ConnectFunc returns the connector of a source or a lookup that a deferred part has added to a stored plan,
-// or nil if it knows none. It does no I/O.
-type ConnectFunc func(stored *plan.Plan, n *plan.Node) (any, error)
-
 // Connect tells Attach how to find the connectors of deferred parts. It is intended for front ends.
 func (j *Job) Connect(find ConnectFunc) { j.connects = append(j.connects, find) }
 

@@ -5,13 +5,6 @@ import (
 	"strings"
 )
 
-// Identifier is one part of a dotted name. Unless it is quoted, it also matches a name that differs
-// only in case, if there is just one.
-type Identifier struct {
-	Name   string
-	Quoted bool
-}
-
 // FieldOf returns the field with this name of a struct or JSON value.
 func (id Identifier) FieldOf(e Expr) Expr {
 	if id.Quoted {

@@ -451,3 +451,10 @@ func (l *Literal) UnmarshalJSON(b []byte) error {
 // KindDeferred stands for operators that are built once the columns of the sources are known. It occurs only
 // in the outline of a job, which cannot be bound.
 const KindDeferred NodeKind = "deferred"
+
+// Identifier is one part of a dotted name. Unless it is quoted, it also matches a name that differs
+// only in case, if there is just one.
+type Identifier struct {
+	Name   string
+	Quoted bool
+}

@@ -13,12 +13,6 @@ import (
 	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
 )
 
-// A mirror works on a few tables at a time, and keeps the metadata and the cached keys of some more.
-const (
-	busyTables = 4
-	openTables = 16
-)
-
 // Mirroring implements connectors.MirrorSink. URL, Name and PartitionBy may have placeholders.
 func (s *Sink) Mirroring(target connectors.MirrorTarget) connectors.Sink {
 	s.mirrorOnce.Do(func() { s.mirror = mirroring.NewPool[*Sink](busyTables, openTables) })

@@ -331,3 +331,9 @@ func (s *Sink) Audit(ctx context.Context, job, run string) error {
 	}
 	return found.err()
 }
+
+// A mirror works on a few tables at a time, and keeps the metadata and the cached keys of some more.
+const (
+	busyTables = 4
+	openTables = 16
+)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"hash/fnv"
 	"strings"
-	"sync"
 	"unicode/utf8"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -29,14 +28,6 @@ const (
 	busyTopics = 4
 	openTopics = 16
 )
-
-// sinkPool bounds the clients of a mirror's sinks.
-type sinkPool struct {
-	open *mirroring.Pool[*Sink] // the sinks that may have a publisher
-
-	mu              sync.Mutex
-	hasTransactions bool
-}
 
 // checkTransactions is like Sink.checkTransactions, until that has succeeded once. Concurrent calls of it would
 // fence each other.

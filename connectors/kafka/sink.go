@@ -15,6 +15,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/messaging"
+	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -236,4 +237,12 @@ func (s *Sink) checkKey(rows *arrow.Schema) (problems []string) {
 		}
 	}
 	return problems
+}
+
+// sinkPool bounds the clients of a mirror's sinks.
+type sinkPool struct {
+	open *mirroring.Pool[*Sink] // the sinks that may have a publisher
+
+	mu              sync.Mutex
+	hasTransactions bool
 }

@@ -1,6 +1,8 @@
 package startup
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -95,3 +97,15 @@ func (in *Input) entries(flags Flags) (out []*pb.Source) {
 
 // discovers reports whether the splits of a source may change without the job changing.
 func (in *Input) discovers(source string) bool { return DiscovererOf(in.Plan.Node(source)) != nil }
+
+// firstCopyOf returns the state in which a new source of a mirrored table begins.
+func firstCopyOf(n *plan.Node) pb.TableCopy {
+	if cmp.Or(n.Mirror.Listing, &plan.MirrorListing{}).IntoEmpty {
+		return pb.TableCopy_FIRST_COPY
+	}
+	return pb.TableCopy_NEXT_COPY
+}
+
+func catalogsOf(p *plan.Plan) []*plan.Node {
+	return slices.DeleteFunc(slices.Clone(p.Nodes), func(n *plan.Node) bool { return !n.IsMirrorCatalog() })
+}

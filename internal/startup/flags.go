@@ -219,3 +219,14 @@ func (f Flags) partitionMismatch(old *pb.Manifest) []string {
 	}
 	return nil
 }
+
+// mirrorOf splits an argument of --resnapshot into a mirror name and a table name, which may be empty.
+// It returns no mirror for the name of any other source.
+func mirrorOf(p *plan.Plan, name string) (mirror, table string) {
+	for _, n := range catalogsOf(p) {
+		if rest, ok := strings.CutPrefix(name+".", n.Name+"."); ok {
+			return n.Name, strings.TrimSuffix(rest, ".")
+		}
+	}
+	return "", ""
+}

@@ -1,7 +1,6 @@
 package startup
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"reflect"
@@ -31,10 +30,6 @@ type plannedMirror struct {
 	*mirror.Mirror
 	at     string
 	tables []mirror.Table
-}
-
-func catalogsOf(p *plan.Plan) []*plan.Node {
-	return slices.DeleteFunc(slices.Clone(p.Nodes), func(n *plan.Node) bool { return !n.IsMirrorCatalog() })
 }
 
 func newMirrorPlanner(env *Env, flags Flags, last *pb.Manifest, was *plan.Plan) *mirrorPlanner {
@@ -259,17 +254,6 @@ func resolveResnapshots(names []string, outline *plan.Plan, last *pb.Manifest) (
 	return all, nil
 }
 
-// mirrorOf splits an argument of --resnapshot into a mirror name and a table name, which may be empty.
-// It returns no mirror for the name of any other source.
-func mirrorOf(p *plan.Plan, name string) (mirror, table string) {
-	for _, n := range catalogsOf(p) {
-		if rest, ok := strings.CutPrefix(name+".", n.Name+"."); ok {
-			return n.Name, strings.TrimSuffix(rest, ".")
-		}
-	}
-	return "", ""
-}
-
 // listedSource returns the description of a mirrored table that the start has listed.
 func listedSource(n *plan.Node) Source {
 	listing := n.Mirror.Listing
@@ -277,12 +261,4 @@ func listedSource(n *plan.Node) Source {
 	// it harmless if another process has begun the same copy.
 	start := n.Impl.(connectors.CaptureSource).Resnapshot("")
 	return Source{Schema: listing.Columns, Splits: []connectors.Split{{ID: connectors.SplitID(listing.Split), Start: start}}}
-}
-
-// firstCopyOf returns the state in which a new source of a mirrored table begins.
-func firstCopyOf(n *plan.Node) pb.TableCopy {
-	if cmp.Or(n.Mirror.Listing, &plan.MirrorListing{}).IntoEmpty {
-		return pb.TableCopy_FIRST_COPY
-	}
-	return pb.TableCopy_NEXT_COPY
 }

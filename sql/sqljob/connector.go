@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -197,4 +198,48 @@ func (c *compiler) lateRows(r *relation, sink declared.Sink) (*sabot.Stream, err
 		rows = frontend.EmitModes[mode](rows, scope)
 	}
 	return rows, nil
+}
+
+// createMirror adds a mirror to the job. Its name then serves as a schema.
+func (s *Script) createMirror(src *source, c *parser.CreateMirror) error {
+	m, err := declared.NewMirror(src.text, c, src.fakes)
+	if err != nil {
+		return err
+	}
+	if m.Name == "public" || operatorName(m.Name) != m.Name {
+		return fmt.Errorf("a mirror cannot be named %q: use up to 40 letters, digits and underscores, but not public", m.Name)
+	}
+	if slices.Contains(s.mirrors, m.Name) {
+		return fmt.Errorf("there is already a mirror %q", m.Name)
+	}
+	s.mirrors = append(s.mirrors, m.Name)
+	s.job.At(src.place(c.Start))
+	defer s.job.At("")
+	s.job.Mirror(m.Name, m.From, m.To, m.Options)
+	return nil
+}
+
+// isMirrored reports whether the first part of a qualified name is a mirror.
+func (s *Script) isMirrored(name []parser.Ident) bool {
+	mirror, _, ok := declared.SplitMirrored(name)
+	return ok && slices.Contains(s.mirrors, mirror)
+}
+
+// mirroredTable returns the relation for mirror.table or mirror.schema.table. It has a source of its own, on the
+// same change log, because a query needs the previous version of each row, and a copy does not.
+func (c catalog) mirroredTable(name []parser.Ident) (*relation, error) {
+	mirror, table, _ := declared.SplitMirrored(name)
+	input, spec, err := c.MirroredTable(mirror, table.Schema, table.Table)
+	if err != nil && c.script.fakes != nil {
+		return nil, fmt.Errorf("%w: begin the test with CREATE TABLE %s.%s (..., PRIMARY KEY (...))", err, mirror,
+			strings.TrimPrefix(table.String(), "."))
+	}
+	if err != nil {
+		return nil, err
+	}
+	reader := c.binding[len(c.binding)-1]
+	r := &relation{name: mirror + "-" + spec.Schema + "-" + spec.Table, source: reader.source, offset: reader.offset}
+	r.follows = reference{Mirrored: *spec}
+	r.table, err = declared.MirroredTable(r.text, parser.Span{Start: r.offset}, spec.Table, input)
+	return r, err
 }

@@ -296,3 +296,12 @@ func (d *decider) checkLoss(was, successor *plan.Node) {
 		d.report(was.Name, "", Dropped, "it was removed, and could not be built again from %s", gap)
 	}
 }
+
+// abandonsMirrored reports whether an output belongs to a table that is copied again, or no longer mirrored.
+func (d *decider) abandonsMirrored(o *pb.Output) bool {
+	if d.recopied[o.Sink] {
+		return true
+	}
+	was := d.was.Node(o.Sink)
+	return was != nil && was.IsMirrored() && d.now.Sinks[o.Sink] == nil
+}

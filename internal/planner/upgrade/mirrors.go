@@ -52,12 +52,3 @@ func (d *decider) mirroredSource(was, n *plan.Node) {
 		d.report(n.Name, "", Kept, "")
 	}
 }
-
-// abandonsMirrored reports whether an output belongs to a table that is copied again, or no longer mirrored.
-func (d *decider) abandonsMirrored(o *pb.Output) bool {
-	if d.recopied[o.Sink] {
-		return true
-	}
-	was := d.was.Node(o.Sink)
-	return was != nil && was.IsMirrored() && d.now.Sinks[o.Sink] == nil
-}
