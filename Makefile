@@ -73,7 +73,7 @@ flakes: ## repeat the unit tier, shuffled and under load, or a part of it: make 
 	@packages=$$($(SELECT) unit) && SABOT_TIER=unit GO="$(GO)" .ci/flakes $(LOAD) $(OVERLAP) $(or $(ONLY),$(SLOWEST) $$packages)
 
 test-integration: integration-tools lint ## run lint and the integration tier; installs the servers that it needs
-	@tests=$$($(SELECT) integration) && SABOT_TIER=integration $(TEST) $(OVERLAP) -timeout 70m $$tests
+	@tests=$$($(SELECT) integration) && SABOT_TIER=integration $(TEST) $(OVERLAP) -timeout 70m $(SLOWEST) $$tests
 
 test-full: lint docs test-all race fuzz ## run all tiers, the race detector and the fuzzers; needs root for containers
 

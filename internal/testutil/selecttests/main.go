@@ -5,7 +5,7 @@
 // For the unit tier, it prints the packages. Linking a test binary takes longer than most of them run,
 // so it omits a package if each of its tests calls tier.Integration or tier.Full unconditionally.
 //
-// For the integration tier, it prints a -run flag, followed by packages. To avoid repeating the unit tier,
+// For the integration tier, it prints the packages, followed by a -run flag. To avoid repeating the unit tier,
 // it selects the tests that reach tier.Integration or tier.IsUnit in the reference graph. References are
 // matched by name without type checking, which errs on the side of selecting a test.
 package main
@@ -101,8 +101,8 @@ func integrationArguments(files []file) string {
 		queue = append(queue, graph[s]...)
 		delete(graph, s)
 	}
-	return fmt.Sprintf("-run=^(%s)$ %s", strings.Join(slices.Sorted(maps.Keys(tests)), "|"),
-		strings.Join(slices.Sorted(maps.Keys(packages)), " "))
+	return fmt.Sprintf("%s -run=^(%s)$", strings.Join(slices.Sorted(maps.Keys(packages)), " "),
+		strings.Join(slices.Sorted(maps.Keys(tests)), "|"))
 }
 
 func parse(tree fs.FS) ([]file, error) {

@@ -26,7 +26,7 @@ func TestSelectionFollowsHelpers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := integrationArguments(files), "-run=^(TestDirect|TestIndirect|TestSeeds)$ ./a ./b ./d"; got != want {
+	if got, want := integrationArguments(files), "./a ./b ./d -run=^(TestDirect|TestIndirect|TestSeeds)$"; got != want {
 		t.Errorf("integration tier: got %q, want %q", got, want)
 	}
 	if got, want := unitArguments(files), "./a ./c ./d ./e ./g"; got != want {
