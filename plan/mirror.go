@@ -21,7 +21,9 @@ func (m Mirror) Warnings() (all []string) {
 		case t.Problem != "":
 			all = append(all, fmt.Sprintf("table %s is set aside: %s", t.Name(), t.Problem))
 		case t.Dropped && t.Destination != "":
-			all = append(all, fmt.Sprintf("table %s has been dropped or excluded, and its destination keeps its last rows", t.Name()))
+			// MySQL does not list a table on which the user has no privilege.
+			all = append(all, fmt.Sprintf("table %s has been dropped, excluded or hidden from the user, and its "+
+				"destination keeps its last rows", t.Name()))
 		case len(t.DroppedColumns) > 0:
 			all = append(all, fmt.Sprintf("table %s no longer has some columns, which its destination keeps: %s", t.Name(),
 				strings.Join(t.DroppedColumns, ", ")))
