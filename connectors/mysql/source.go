@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/logfeed"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
@@ -160,7 +161,15 @@ func (s tableSource) Describe(ctx context.Context, req connectors.DescribeReques
 			req.Warn(fmt.Sprintf("column %q of table %s is left out, because %s", name, t.Name, unreadable[name]))
 		}
 	}
+	if err == nil && req.Notice != nil && hasCaselessText(schema) {
+		req.Notice("MySQL text that ignores case is read as citext. Unlike in MySQL, accents and trailing spaces count " +
+			"when a query compares or groups it.")
+	}
 	return schema, splitsOf(t), err
+}
+
+func hasCaselessText(schema *arrow.Schema) bool {
+	return slices.ContainsFunc(schema.Fields(), func(f arrow.Field) bool { return types.Is(f.Type, types.CIText) })
 }
 
 // refusal returns an error if the table cannot be captured.

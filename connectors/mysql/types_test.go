@@ -268,6 +268,20 @@ func TestTextAsBytes(t *testing.T) {
 	})
 }
 
+func TestNoticeOfCaselessText(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table t (id int primary key, name varchar(30) collate utf8mb4_general_ci)")
+		for _, asBytes := range []bool{false, true} {
+			var notice string
+			req := connectors.DescribeRequest{Env: connectors.Env{Notice: func(text string) { notice = text }}}
+			_, _, err := mysql.Source{URL: db.URL, Table: "t", TextAsBytes: asBytes}.Describe(t.Context(), req)
+			if err != nil || strings.Contains(notice, "accents") == asBytes {
+				t.Errorf("with TextAsBytes = %t, Describe returns %v, and gives the notice %q", asBytes, err, notice)
+			}
+		}
+	})
+}
+
 // The engine identifies a citext by its lower case, so no two keys that are read may have the same
 // one. Each table has all letters that its collation tells apart.
 func TestCaselessKeysStayDistinct(t *testing.T) {

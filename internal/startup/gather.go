@@ -52,9 +52,9 @@ func Gather(ctx context.Context, env *Env, request Request, facts *Facts) (err e
 		facts.Damage, err = findDamage(ctx, env.Store, last)
 	case describeInput:
 		if r.forSnapshots {
-			facts.InputForSnapshots = describe(ctx, env, r, env.Notice)
+			facts.InputForSnapshots = describe(ctx, env, r, env.noticeOnce)
 		} else {
-			facts.Input = describe(ctx, env, r, env.Notice)
+			facts.Input = describe(ctx, env, r, env.noticeOnce)
 		}
 	case findGaps:
 		r.input.Gaps, err = r.find(ctx, env)
