@@ -88,6 +88,9 @@ func (i Identity) Compare(now Identity, used *arrow.Schema) error {
 	return nil
 }
 
+// HasOutputs reports whether the destination is known to have had an output of the run.
+func (i Identity) HasOutputs() bool { return i.LastOutput != nil && *i.LastOutput > 0 }
+
 // hasPath reports whether a type has the field with the given path.
 func hasPath(t arrow.DataType, path []string) bool {
 	if len(path) == 0 {

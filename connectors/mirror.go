@@ -79,9 +79,9 @@ var ErrReplan = errors.New("the job must be planned again")
 // MirrorSink is a sink that a mirror can write to. Its options may have the placeholders of MirrorTarget.Expand.
 type MirrorSink interface {
 	// Mirroring returns the sink for a table, without I/O. That sink has the capabilities Key, Truncates and
-	// Transactional, is a Checker and an Inspector, and creates its destination. Its Location is the same for
-	// two tables only if they would share a destination. The sinks of one MirrorSink share their connections,
-	// which they open at first use.
+	// Transactional, is a Checker, an Inspector and a Verifier, and creates its destination. Its Location is
+	// the same for two tables only if they would share a destination. The sinks of one MirrorSink share their
+	// connections, which they open at first use.
 	//
 	// It makes the destination follow the schema and key of its outputs, in the same commit as their rows.
 	// It adds and widens columns, and keeps those that the rows lack. With an output that truncates, it also
@@ -90,6 +90,15 @@ type MirrorSink interface {
 	// in the same process. If the destination has been dropped or replaced, an output that truncates creates
 	// or adopts it, and any other fails as Changed does. An output may have a schema but no rows.
 	Mirroring(MirrorTarget) Sink
+}
+
+// Verifier is the sink of a mirrored table. The engine uses it to notice the loss of a destination that gets
+// no outputs, because its table does not change.
+type Verifier interface {
+	// Verify returns an error from Changed if the destination has been dropped, replaced or restored since the
+	// engine recorded its identity. id names the job, the run and the sink. Verify changes nothing, and may run
+	// at the same time as Publish.
+	Verify(ctx context.Context, id OutputID, recorded Identity) error
 }
 
 // MirrorInput describes what a mirror reads.

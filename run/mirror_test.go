@@ -22,6 +22,7 @@ func TestMirror(t *testing.T) {
 		"sets a rejected table aside":           testRejectedTable,
 		"sets a table with a bad row aside":     testBadRow,
 		"restores a dropped destination":        testDroppedDestination,
+		"notices a replaced destination":        testReplacedDestination,
 		"never reads an excluded column":        testExcludedColumn,
 		"stops at a lost slot":                  testLostSlot,
 		"stops for a query of a dropped column": testQueryOfDroppedColumn,
@@ -149,12 +150,31 @@ func testBadRow(_ *testing.T, r *mirrorRig) {
 }
 
 func testDroppedDestination(_ *testing.T, r *mirrorRig) {
-	r.create("app.a")
+	r.create("app.a", "app.b", "app.c")
 	r.run()
-	r.to.Exec("drop table app.a")
+	r.to.Exec("drop table app.a, app.b")
 	r.from.Exec("update app.a set s = 'x' where id = 1")
 	r.run()
 	r.expectEqual("app.a")
+	r.expectEqual("app.b")
+
+	// The running job has passed the verification at its start once it has applied this change.
+	p := r.background(Run)
+	r.from.Exec("update app.a set s = 'y' where id = 1")
+	r.await(func() string { return r.differs("app.a") }, p)
+	r.to.Exec("drop table app.c")
+	r.await(func() string { return r.differs("app.c") }, p)
+}
+
+func testReplacedDestination(t *testing.T, r *mirrorRig) {
+	r.create("app.a", "app.b")
+	r.run()
+	r.to.Exec("drop table app.a; create table app.a (id int primary key); insert into app.a values (99)")
+	r.run()
+	r.expectProblem("app.a", "has no record of")
+	if n := r.to.Int("select sum(id) from app.a"); n != 99 {
+		t.Errorf("the other rows add up to %d", n)
+	}
 }
 
 func testExcludedColumn(t *testing.T, r *mirrorRig) {

@@ -29,8 +29,9 @@ type MirrorDestination struct {
 	Others map[string]MirrorReader
 	// Drop removes the table or topic at a Location.
 	Drop func(t *testing.T, location string)
-	// Alters reports whether the destination is known to store a value of a type as another. It may be nil.
-	Alters func(t arrow.DataType, value string) bool
+	// Refuses reports whether the destination cannot store a value of a type exactly, so that the sink must
+	// refuse its row. It may be nil.
+	Refuses func(t arrow.DataType, value string) bool
 	// BadColumns lists sets of column names that the destination cannot have together.
 	BadColumns [][]string
 }
@@ -169,6 +170,17 @@ func (m *mirroredTable) mustFail(rows arrow.RecordBatch) {
 	err := m.publish(rows)
 	if _, isChanged := errors.AsType[*connectors.ChangeError](err); !isChanged {
 		m.t.Fatalf("Publish returns %v, want a ChangeError", err)
+	}
+}
+
+// expectLost checks whether the sink reports its destination as lost.
+func (m *mirroredTable) expectLost(isLost bool) {
+	m.t.Helper()
+	id := connectors.OutputID{Job: m.id.Job, Run: m.id.Run, Sink: m.id.Sink}
+	err := m.sink().(connectors.Verifier).Verify(m.t.Context(), id, m.record)
+	_, isChanged := errors.AsType[*connectors.ChangeError](err)
+	if isChanged != isLost || isChanged != (err != nil) {
+		m.t.Fatalf("after output %d, Verify returns %v; the destination is lost: %t", m.id.Number, err, isLost)
 	}
 }
 

@@ -153,7 +153,11 @@ func mirrorTypes(t *testing.T, d MirrorDestination) {
 			continue
 		}
 		values := slices.DeleteFunc(slices.Clone(entry.Samples), func(value string) bool {
-			return d.Alters != nil && d.Alters(entry.Type, value)
+			isRefused := d.Refuses != nil && d.Refuses(entry.Type, value)
+			if isRefused {
+				expectRefusal(t, d, entry.Type, value)
+			}
+			return isRefused
 		})
 		add(entry.Type, values...)
 	}
@@ -180,6 +184,15 @@ func mirrorTypes(t *testing.T, d MirrorDestination) {
 	m.mustPublish(rows)
 	m.mustPublish(rows) // no column may seem to have changed
 	m.confirm(columns, want)
+}
+
+func expectRefusal(t *testing.T, d MirrorDestination, typ arrow.DataType, value string) {
+	columns := append(parseColumns("id int32"), arrow.Field{Name: "c", Type: typ, Nullable: true})
+	rows := changesOf(t, columns, [][]string{{connectors.OpInsert, "1", nullText}, {connectors.OpInsert, "2", value}})
+	refused, err := newMirroredTable(t, d, "refused", "id").sink().(connectors.Refuser).Refused(t.Context(), rows)
+	if err != nil || len(refused) != 1 || refused[0].Row != 1 {
+		t.Errorf("for the %s %q, Refused returns %+v and %v", types.Name(typ), value, refused, err)
+	}
 }
 
 func keepLetters(r rune) rune {
@@ -259,11 +272,15 @@ func mirrorDropped(t *testing.T, d MirrorDestination) {
 	changes := func(text string) arrow.RecordBatch { return changesOf(t, columns, parseRows(text)) }
 	m := newMirroredTable(t, d, "dropped", "id")
 	m.mustCheck(changes("").Schema())
+	m.expectLost(false)
 	m.mustPublish(changes("insert 1"))
 	m.restart()
+	m.expectLost(false)
 	d.Drop(t, m.location())
+	m.expectLost(true)
 	m.mustFail(changes("insert 2"))
 	m.mustPublish(changes("truncate, insert 1, insert 2"))
+	m.expectLost(false)
 	m.restart()
 	m.mustCheck(changes("").Schema())
 	m.mustPublish(changes("insert 3"))
@@ -276,6 +293,7 @@ func mirrorDropped(t *testing.T, d MirrorDestination) {
 	other.id.Job, other.id.Run = "other", "r2x"
 	other.mustCheck(changes("").Schema())
 	other.mustPublish(changes("insert 9"))
+	m.expectLost(true)
 	m.mustFail(changes("insert 4"))
 	m.mustPublish(changes("truncate, insert 4"))
 	m.mustPublish(changes("insert 5"))

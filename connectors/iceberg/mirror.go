@@ -130,6 +130,22 @@ func (m *mirrored) Check(ctx context.Context, req connectors.CheckRequest) (foun
 	})
 }
 
+// Verify implements connectors.Verifier.
+func (m *mirrored) Verify(ctx context.Context, id connectors.OutputID, recorded connectors.Identity) error {
+	return m.with(ctx, func(_ *Sink, t *lake.Table) error {
+		err := withState(ctx, t, func(st *state) error {
+			if !recorded.HasOutputs() { // the first one replaces all rows
+				return nil
+			}
+			return checkLastOutput(ctx, t, st.find(id.Job, id.Run, id.Sink), recorded)
+		})
+		if errors.Is(err, lake.ErrNoTable) {
+			return errTableGone
+		}
+		return err
+	})
+}
+
 // Fence implements connectors.Fencer.
 func (m *mirrored) Fence(ctx context.Context, job string, runs []string) error {
 	return m.with(ctx, func(_ *Sink, t *lake.Table) error {

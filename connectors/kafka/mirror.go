@@ -168,6 +168,40 @@ func (m *mirrored) Empty(ctx context.Context) (empty bool, err error) {
 	return empty, err
 }
 
+// Verify implements connectors.Verifier.
+func (m *mirrored) Verify(ctx context.Context, id connectors.OutputID, recorded connectors.Identity) error {
+	return m.inTurn(ctx, func() error {
+		if missing, err := m.isMissing(ctx); missing || err != nil {
+			return cmp.Or(err, m.errTopicGone())
+		}
+		now, err := m.sink.ensureTopic(dryrun.With(ctx, nil))
+		if err != nil {
+			return err
+		}
+		if replaced := recorded.Compare(now, nil); replaced != nil {
+			return m.unlessWrittenBy(ctx, id.Run, replaced)
+		}
+		return nil
+	})
+}
+
+func (m *mirrored) errTopicGone() error {
+	return connectors.Changed(connectors.Replaced, fmt.Sprintf("topic %q", m.sink.Topic), "it no longer exists")
+}
+
+// unlessWrittenBy returns replaced unless the topic has a record of the run.
+func (m *mirrored) unlessWrittenBy(ctx context.Context, run string, replaced error) error {
+	isOwn := false
+	err := m.sink.scanCommitted(ctx, 0, func(r *kgo.Record) bool {
+		isOwn = hasHeader(r, runHeader, run)
+		return !isOwn
+	})
+	if isOwn {
+		return nil
+	}
+	return cmp.Or(err, replaced)
+}
+
 // Fence implements connectors.Fencer.
 func (m *mirrored) Fence(ctx context.Context, job string, runs []string) error {
 	return m.inTurn(ctx, func() error {
@@ -214,7 +248,7 @@ func (m *mirrored) Publish(ctx context.Context, out connectors.Output) error {
 // create creates the missing topic, if the output has all of its rows.
 func (m *mirrored) create(ctx context.Context, truncates bool) error {
 	if !truncates {
-		return connectors.Changed(connectors.Replaced, fmt.Sprintf("topic %q", m.sink.Topic), "it no longer exists")
+		return m.errTopicGone()
 	}
 	_, err := m.sink.ensureTopic(ctx)
 	return err
@@ -232,13 +266,8 @@ func (m *mirrored) admit(ctx context.Context, p *publisher, out connectors.Outpu
 	// that output, or, if that has expired, its records.
 	now := connectors.Identity{Objects: topicObject(kadm.TopicDetail{Topic: p.topic, ID: p.topicID})}
 	if replaced := recorded.Compare(now, nil); replaced != nil && !truncates && p.last < 0 {
-		isOwn := false
-		err := m.sink.scanCommitted(ctx, 0, func(r *kgo.Record) bool {
-			isOwn = hasHeader(r, runHeader, out.ID.Run)
-			return !isOwn
-		})
-		if !isOwn {
-			return cmp.Or(err, replaced)
+		if err := m.unlessWrittenBy(ctx, out.ID.Run, replaced); err != nil {
+			return err
 		}
 	}
 	p.keyDigest = digest

@@ -56,6 +56,36 @@ func (m marks) check(t *table, wanted []targetColumn) error {
 	return nil
 }
 
+// Verify implements connectors.Verifier.
+func (m *mirrorSink) Verify(ctx context.Context, id connectors.OutputID, recorded connectors.Identity) error {
+	return m.with(ctx, m.pool.others, func(w *mirrorWriter) error {
+		if err := m.sink.checkWritable(ctx, w.Conn); err != nil { // a standby may only be behind
+			return err
+		}
+		t, err := describe(ctx, w.Conn, w.table.schema+"."+w.table.name)
+		switch {
+		case err != nil:
+			return err
+		case t == nil:
+			return m.sink.errNoTable()
+		case !recorded.HasOutputs(): // the first one writes the marks
+			return nil
+		}
+		last, err := lastOutput(ctx, w.Conn, w.table.schema, id)
+		if err != nil {
+			return err
+		}
+		if err := recorded.Compare(connectors.Identity{LastOutput: &last}, nil); err != nil {
+			return err
+		}
+		marks, err := w.readMarks(ctx, t, id)
+		if err != nil {
+			return err
+		}
+		return marks.check(t, nil)
+	})
+}
+
 // writeMarks marks the table and the columns from layOut.
 func (w *mirrorWriter) writeMarks(ctx context.Context, m marks) error {
 	var unmarked []string

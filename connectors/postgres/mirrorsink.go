@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -188,6 +189,7 @@ func (m *mirrorSink) Refused(ctx context.Context, rows arrow.RecordBatch) (refus
 		if refused, err = m.sink.refused(ctx, &w.writer, rows); err != nil {
 			return err
 		}
+		refused = refuseAlteredText(rows, refused)
 		// The session would collect a temporary table for each table of the mirror.
 		if columns, _ := m.sink.bind(w.table, rows.Schema()); !w.table.holds(columns, rows) {
 			_, err = w.Exec(ctx, "discard temp")
@@ -195,6 +197,31 @@ func (m *mirrorSink) Refused(ctx context.Context, rows arrow.RecordBatch) (refus
 		return err
 	})
 	return refused, err
+}
+
+// refuseAlteredText adds the rows with text that PostgreSQL cannot store to refused, which is ordered by row. An
+// ordinary sink replaces such characters, but a mirror promises the values of its source.
+func refuseAlteredText(rows arrow.RecordBatch, refused []connectors.Refusal) []connectors.Refusal {
+	op := slices.IndexFunc(rows.Schema().Fields(), func(f arrow.Field) bool { return f.Name == connectors.OpColumn })
+	for c, values := range rows.Columns() {
+		if c == op || !isWrittenAsText(leafType(values.DataType())) {
+			continue
+		}
+		for row := range values.Len() {
+			if values.IsNull(row) || !replacesCharacters(values, row) ||
+				connectors.OpAt(rows, op, row) == connectors.OpDelete { // it writes only its key
+				continue
+			}
+			refused = append(refused, connectors.Refusal{
+				Row:    row,
+				Column: rows.ColumnName(c),
+				Reason: fmt.Sprintf("column %q has a NUL character, which PostgreSQL cannot store", rows.ColumnName(c)),
+				Remedy: "correct the row, or add the column to the mirror's exclude option",
+			})
+		}
+	}
+	slices.SortStableFunc(refused, func(a, b connectors.Refusal) int { return a.Row - b.Row })
+	return slices.CompactFunc(refused, func(a, b connectors.Refusal) bool { return a.Row == b.Row })
 }
 
 // Publish implements connectors.Sink.

@@ -27,7 +27,7 @@ func TestMirrorSinkConforms(t *testing.T) {
 			return readColumns(t, db.URL, tableAt(location), columns)
 		},
 		Drop:       func(t *testing.T, location string) { db.For(t).Exec("drop table " + tableAt(location)) },
-		Alters:     func(_ arrow.DataType, value string) bool { return strings.Contains(value, "\x00") },
+		Refuses:    func(_ arrow.DataType, value string) bool { return strings.Contains(value, "\x00") },
 		BadColumns: [][]string{{"xmin"}, {numberColumn}, {strings.Repeat("ü", 32)}},
 	})
 }

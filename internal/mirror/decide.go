@@ -138,7 +138,7 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	}
 	t.RetryAt = earliest(t.RetryAt, f.Now)
 
-	t.To = m.sinkOf(t.MirrorTable)
+	t.To = m.SinkOf(t.MirrorTable)
 	if location := t.To.Capabilities().Location; location != t.Destination {
 		t.Unclaimed, t.Destination, t.DroppedColumns = true, location, nil
 	}
@@ -220,7 +220,7 @@ func (m *Mirror) Keep(earlier plan.Mirror) (tables []Table, ok bool) {
 	for _, was := range earlier.Tables {
 		t := Table{MirrorTable: was, mirror: m.Name}
 		if t.Active() {
-			t.To = m.sinkOf(was)
+			t.To = m.SinkOf(was)
 			if t.To.Capabilities().Location != t.Destination {
 				return nil, false
 			}

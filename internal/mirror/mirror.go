@@ -47,7 +47,7 @@ func New(name string, from connectors.Database, to connectors.MirrorSink, o Opti
 	m.tables, tablesErr = parsePatterns("tables", o.Tables, 2, "schema.table, such as public.orders or public.*")
 	m.exclude, excludeErr = parsePatterns("exclude", o.Exclude, 3, "schema.table or schema.table.column")
 	locationOf := func(table string) string {
-		return m.sinkOf(plan.MirrorTable{Schema: "s", Table: table, Key: []string{"k"}}).Capabilities().Location
+		return m.SinkOf(plan.MirrorTable{Schema: "s", Table: table, Key: []string{"k"}}).Capabilities().Location
 	}
 	if locationOf("a") == locationOf("b") {
 		targetErr = errors.New("all tables would have the same destination: put {table} into its URL, table or topic")
@@ -99,7 +99,8 @@ func (m *Mirror) SourceOf(t plan.MirrorTable, role plan.MirrorRole) connectors.C
 	return m.From.Mirrored(table)
 }
 
-func (m *Mirror) sinkOf(t plan.MirrorTable) connectors.Sink {
+// SinkOf returns the sink of a table.
+func (m *Mirror) SinkOf(t plan.MirrorTable) connectors.Sink {
 	return m.to.Mirroring(connectors.MirrorTarget{Name: nameOf(t), Key: t.Key})
 }
 
@@ -110,7 +111,7 @@ func (m *Mirror) Connectors(stored *plan.Plan) func(*plan.Node) (any, error) {
 	return func(n *plan.Node) (any, error) {
 		t := tables[connectors.TableName{Schema: n.Mirror.Schema, Table: n.Mirror.Table}]
 		if n.Sink != nil {
-			if sink := m.sinkOf(t); sink.Capabilities().Location == n.Sink.Identity {
+			if sink := m.SinkOf(t); sink.Capabilities().Location == n.Sink.Identity {
 				return sink, nil
 			}
 		} else if source := m.SourceOf(t, n.Mirror.Role); source.Capabilities().Location == n.Source.Identity {

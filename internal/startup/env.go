@@ -60,6 +60,7 @@ type Env struct {
 	shown     sync.Map                  // the texts that noticeOnce has shown
 	clients   connectors.SharedClients  // for split discovery
 	rehearsed map[string][]mirror.Table // by mirror; see RehearseMirror
+	turns     sync.Map                  // by mirror; see turnsOf
 }
 
 // Fork returns an Env with the same settings, whose notices go to another function.

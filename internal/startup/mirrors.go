@@ -150,7 +150,7 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 		CopyAll:    slices.Contains(p.flags.Resnapshot, m.Name) || p.last.GetRecovery() != nil,
 		Edited:     p.was.Program != p.env.Job.Outline.Program,
 		Named:      map[string]bool{},
-		Rejections: map[string]mirror.Rejection{},
+		Rejections: p.lostDestinations(ctx, m),
 		Taken:      p.taken,
 		Now:        p.env.Clock.Now(),
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// A mirror may have thousands of destinations, so a start touches only those to which it begins a copy. The
-// others are compared with their records when they next get rows.
+// A mirror may have thousands of destinations, so a start checks only those to which it begins a copy. The
+// others are compared with their records when they next get rows, or in turns; see lostDestinations.
 
 // parallelChecks is the number of destinations that are examined at once.
 const parallelChecks = 16
