@@ -38,8 +38,9 @@ func copiesBySink(manifest *pb.Manifest) map[string]pb.TableCopy {
 	return copies
 }
 
-// holdCopies marks the outputs that must stay open for a copy, and closes those whose copy this checkpoint has
-// completed, whatever their age. before is the result of copiesBySink for the previous checkpoint.
+// holdCopies marks the outputs that must stay open for a copy, and closes those whose copy this
+// checkpoint has completed, regardless of their age. before is the result of copiesBySink for the
+// previous checkpoint.
 func holdCopies(manifest *pb.Manifest, before map[string]pb.TableCopy, partial bool) {
 	copies := copiesBySink(manifest)
 	for _, o := range manifest.Outputs {

@@ -101,7 +101,7 @@ type Verifier interface {
 	Verify(ctx context.Context, id OutputID, recorded Identity) error
 }
 
-// MirrorInput describes what a mirror reads.
+// MirrorInput describes the database and tables that a mirror reads.
 type MirrorInput struct {
 	Database Database
 	Matches  func(TableName) bool // as in TablesRequest

@@ -50,7 +50,7 @@ type MirrorTable struct {
 	// has found the destination empty, or the user has agreed to that.
 	Destination string           `json:"destination,omitempty"`
 	Key         []string         `json:"key,omitempty"`
-	Columns     []string         `json:"columns,omitempty"` // without the excluded ones
+	Columns     []string         `json:"columns,omitempty"` // omits excluded columns
 	Excluded    []ExcludedColumn `json:"excluded,omitempty"`
 	// Object is a digest of the ids that the server has for the table. It is empty if there are none.
 	Object string `json:"object,omitempty"`
@@ -96,11 +96,11 @@ type MirrorSpec struct {
 	// Definition is a digest of all that the server has said about the table's columns, so that any change
 	// gives the plan another fingerprint.
 	Definition string `json:"definition,omitempty"`
-	// Copies counts the copies that plans have asked for. A reader may make further ones on its own.
+	// Copies counts the copies that plans have asked for. A reader may make more copies on its own.
 	Copies int `json:"copies,omitempty"`
 
-	// Listing is what the start has seen of the table. It is nil in a stored plan, and if the database did
-	// not respond.
+	// Listing describes the table as it was listed at startup. It is nil in a stored plan, and if
+	// the database did not respond.
 	Listing *MirrorListing `json:"-"`
 }
 
@@ -130,5 +130,5 @@ func (p *Plan) MirrorOf(name string) Mirror {
 	return Mirror{Name: name}
 }
 
-// MirrorSinkOf returns the name of the sink of a mirrored table, given that of its source.
+// MirrorSinkOf returns the name of the sink of a mirrored table, given the name of its source.
 func MirrorSinkOf(source string) string { return source + ".sink" }

@@ -254,7 +254,8 @@ func parseRows(text string) (rows [][]string) {
 	return rows
 }
 
-// changesOf returns changes whose first value is that of connectors.OpColumn. Missing values are null.
+// changesOf returns a batch of changes. The first value of each row goes into connectors.OpColumn.
+// Missing values are null.
 func changesOf(t *testing.T, columns []arrow.Field, changes [][]string) arrow.RecordBatch {
 	t.Helper()
 	op := arrow.Field{Name: connectors.OpColumn, Type: types.String, Nullable: true}

@@ -22,11 +22,11 @@ type migration struct {
 	steps []migrationStep
 }
 
-// migrationStep is one output. Its columns and key default to those of the step before.
+// migrationStep is one output. By default, it keeps the previous step's columns and key.
 type migrationStep struct {
 	columns, key string
 	changes      string
-	read         string // the columns of want; by default those of the output
+	read         string // the columns of want; defaults to the output's columns
 	want         string
 }
 

@@ -106,7 +106,7 @@ func (s *Sink) followSource(t *lake.Table, rows *arrow.Schema, replaces bool) (*
 	return c, c.bind()
 }
 
-// schemaFollower changes the columns of a table to those of a mirror's source.
+// schemaFollower changes a table's columns to match a mirror's source.
 type schemaFollower struct {
 	table    *lake.Table
 	replaces bool

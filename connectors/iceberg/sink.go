@@ -51,7 +51,7 @@ type Sink struct {
 	KeepSnapshots time.Duration
 
 	memory int64 // replaces the memory limit of the process in tests
-	pooled bool  // the sink is one of those that serve a mirror, and shares the memory with them
+	pooled bool  // the sink belongs to a mirror's pool, whose sinks share the memory limit
 
 	mirrorOnce sync.Once
 	mirror     *mirroring.Pool[*Sink]

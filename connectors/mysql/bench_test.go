@@ -56,8 +56,8 @@ func (s countingSink) Publish(_ context.Context, out connectors.Output) error {
 }
 
 // Two whole jobs, a plain copy and a grouped sum, apply updates of a table with five columns.
-// Beside them, go-mysql decodes the same changes and discards them. The ratios are those of a job's
-// rate to that of the library.
+// As a baseline, go-mysql decodes the same changes and discards them. Each ratio is a job's rate
+// divided by the library's rate.
 func BenchmarkChanges(b *testing.B) {
 	const rows, changes = 100_000, 500_000
 	for _, size := range []int{5, 1000} {

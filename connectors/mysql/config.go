@@ -15,7 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 )
 
-// role says what a job does with a table, and thus what happens if the table changes.
+// role is the way a job uses a table, which determines how it handles a change to the table.
 type role uint8
 
 const (
@@ -46,7 +46,7 @@ func (c *config) keepsTable() bool { return !c.changesOnly && !c.insertsOnly }
 // shadowTable matches the copies that tools for online migrations make of a table.
 var shadowTable = regexp.MustCompile(`^_.+_(gho|ghc|del|new|old)$`)
 
-// problem says why a table cannot be captured, and what to do. It returns "" if it can.
+// problem returns the reason that a table cannot be captured and the remedy, or "" if it can be.
 func (c *config) problem(t *server.Table) string {
 	if t.Problem != "" {
 		return t.Problem
@@ -55,7 +55,7 @@ func (c *config) problem(t *server.Table) string {
 		return "it is named like a working table of gh-ost or pt-online-schema-change, which may have excluded " +
 			"data: exclude it, or rename it"
 	}
-	if c.insertsOnly { // which needs a key only for the copy, and ignores what foreign keys change
+	if c.insertsOnly { // only the copy needs a key, and cascaded changes are ignored
 		if !c.changesOnly && (len(t.Key) != 1 || !t.Column(t.Key[0]).IsInteger()) {
 			return "with inserts_only, its existing rows can be read only by a primary key of one integer: " +
 				"set changes_only to skip them"

@@ -25,7 +25,8 @@ const (
 
 // copySome copies chunks for one turn. It must be called between transactions.
 func (f *feed) copySome(ctx context.Context) error {
-	// An older chunk could overwrite what the log has returned, or lack what it has skipped.
+	// A chunk that is older than the log position could overwrite changes that were already
+	// delivered, or miss changes that were skipped.
 	if err := f.conn.AwaitVisible(ctx, f.gtids); err != nil {
 		return err
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 )
 
-// Database is the source of a mirror. If its URL names a database, it has the tables of that one,
-// and otherwise those of all databases on the server. Its fields are as in Source.
+// Database is the source of a mirror. If its URL names a database, it covers that database's
+// tables. Otherwise it covers all databases on the server. Its fields are as in Source.
 type Database struct {
 	URL, PasswordFile string
 	RDSIAM            bool

@@ -17,7 +17,7 @@ import (
 // unnamed stands for the name of the source in the messages of a dry run, which does not know it.
 const unnamed = "SOURCE"
 
-// noteRetention tells the check command how long the job may pause.
+// noteRetention adds a note to the check command's output about how long the job may pause.
 func noteRetention(ctx context.Context, settings *server.Settings) {
 	if retention := settings.Retention(); retention > 0 {
 		dryrun.Note(ctx, "the server keeps its binlog for %g hours; after a longer pause, the job needs --resnapshot",

@@ -52,7 +52,7 @@ type feed struct {
 	after       []column.Cell
 }
 
-// mapping is what a table map event says about the row events that follow it.
+// mapping is a decoded table map event, which describes the row events that follow it.
 type mapping struct {
 	event  []byte // without its header, to recognize it
 	tables []*table
@@ -142,7 +142,7 @@ func (f *feed) flush(ctx context.Context) error {
 	}
 	f.rows, f.bytes = 0, 0
 	f.moved, f.flushed = false, wall.Now()
-	for i, c := range d.Chunks { // if the delivery fails, there is no further session
+	for i, c := range d.Chunks { // a failed delivery is never followed by another session
 		f.req.Tables[i].Position = c.After
 	}
 	return f.deliver(ctx, d)

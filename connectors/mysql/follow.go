@@ -13,8 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/statement"
 )
 
-// While events keep arriving, rows wait this long for further ones, and a position without rows
-// longer.
+// While events keep arriving, rows are buffered for up to maxRowDelay. A new position without rows
+// is held for up to maxPositionDelay.
 const (
 	maxRowDelay      = 50 * time.Millisecond
 	maxPositionDelay = time.Second

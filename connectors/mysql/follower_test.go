@@ -221,7 +221,7 @@ func (f *follower) difference(r *replica) string {
 	return cmp.Diff(slices.Sorted(slices.Values(want)), r.lines())
 }
 
-// stops expects an error with some words, including those of the engine's remedy.
+// stops expects an error that contains the given words. The engine's remedy counts as part of it.
 func (f *follower) stops(words ...string) {
 	f.t.Helper()
 	err := f.tables[0].Source.Capabilities().Advise(f.catchUp(), f.tables[0].Name)

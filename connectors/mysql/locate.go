@@ -73,8 +73,8 @@ func (f *feed) chooseLog(logs []*logPosition) error {
 	return nil
 }
 
-// checkHistory checks that the server has executed what the job has read, and still has the rest in
-// its log.
+// checkHistory checks that the server has executed every transaction that the job has read, and
+// still has the unread transactions in its log.
 func (f *feed) checkHistory(ctx context.Context) error {
 	open, err := f.conn.ParseGTIDs(f.log.Open)
 	if err != nil {

@@ -173,8 +173,8 @@ func TestInputOfGeneratedColumn(t *testing.T) {
 	})
 }
 
-// A running reader delivers what precedes the DDL, and asks for a plan only if the listing has
-// changed.
+// A running reader delivers the changes that precede the DDL, and asks for a plan only if the
+// listing has changed.
 func TestReplan(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		db.Exec("create table t (id int primary key, secret text)", "create table keyless (id int)")

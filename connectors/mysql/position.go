@@ -43,7 +43,7 @@ const (
 type progress struct {
 	Phase phase `json:"phase,omitempty"`
 	Step  int64 `json:"step,omitempty"` // changes of the table that have been read from logPosition.Open
-	// Prepared lists those of logPosition.Prepared that may change the table.
+	// Prepared lists the transactions in logPosition.Prepared that may change the table.
 	Prepared []string `json:"prepared,omitempty"`
 
 	Truncate bool `json:"truncate,omitempty"` // the rows returned earlier must be removed before the copy

@@ -16,7 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/awstest"
 )
 
-// findings collects what the check command would print.
+// findings collects the problems and notes that the check command would print.
 type findings struct{ problems, notes string }
 
 func (f *findings) Problem(err error) { f.problems += err.Error() + "\n" }

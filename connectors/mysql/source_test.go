@@ -188,8 +188,8 @@ func TestInsertsOnly(t *testing.T) {
 	})
 }
 
-// Without a snapshot, a table needs no key. A resnapshot accepts what the log lacks, and keeps the
-// rest.
+// Without a snapshot, a table needs no key. A resnapshot accepts the loss of purged changes, and
+// delivers the changes that remain in the log.
 func TestChangesOnly(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		db.Exec("create table t (v int)", "insert into t values (1)")
@@ -232,7 +232,7 @@ func TestPurgedLog(t *testing.T) {
 		mirror.expect()
 		db.Exec("insert into t values (3)")
 		f.expect()
-		purge(t, db) // of what has been read
+		purge(t, db) // only changes that f has already read
 		db.Exec("delete from t where id = 1")
 		f.expect()
 		mirror.stops("the binlog is incomplete")

@@ -24,7 +24,7 @@ type table struct {
 	at          progress // after the rows collected so far
 	columns     []definition
 	columnsJSON string
-	step        int64 // changes of the table in the current transaction, including those that were skipped
+	step        int64 // changes to the table in the current transaction, skipped or not
 	stale       bool  // the catalog may have changed since it was read
 
 	catalog *server.Table

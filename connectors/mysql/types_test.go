@@ -176,7 +176,7 @@ func TestMirrorRemedies(t *testing.T) {
 		f.mirror.ZeroDatesAsNull = true
 		db.Exec("alter table named modify n varchar(9) collate utf8mb4_bin")
 		must(t, f.catchUp())
-		must(t, f.catchUp()) // a restart must not copy them once more
+		must(t, f.catchUp()) // a restart must not copy them again
 		for name, want := range map[string]int{"copied": 1, "logged": 1, "keyed": 0, "named": 1} {
 			if r := f.table(name); len(r.rows) != want || r.truncations != want {
 				t.Errorf("table %s has the rows %q after %d more copies", name, r.lines(), r.truncations)
@@ -282,8 +282,8 @@ func TestNoticeOfCaselessText(t *testing.T) {
 	})
 }
 
-// The engine identifies a citext by its lower case, so no two keys that are read may have the same
-// one. Each table has all letters that its collation tells apart.
+// The engine identifies a citext by its lowercase form, so no two keys that are read may share that
+// form. Each table has all letters that are distinct in its collation.
 func TestCaselessKeysStayDistinct(t *testing.T) {
 	var letters []string
 	for r := range rune(0x1F000) {

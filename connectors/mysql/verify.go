@@ -110,7 +110,7 @@ func (t *table) checkColumns(c *server.Table) error {
 	return nil
 }
 
-// redefinedColumn describes a column whose values may differ from those that the job has read, or
+// redefinedColumn describes a column whose values may have changed since the job read them, or
 // returns "".
 func (t *table) redefinedColumn() string {
 	for _, w := range t.writers {

@@ -107,7 +107,7 @@ type relationRow struct {
 		OID     uint32
 		Version string
 	}
-	Columns     []columnRow // of a table that was not requested, only those that are filled
+	Columns     []columnRow // only the Filled columns if the table was not requested
 	Expressions []expression
 	Indexes     []indexRow
 	Entries     []entryRow
@@ -175,8 +175,8 @@ join pg_type t using (oid) join pg_namespace s on s.oid = t.typnamespace where t
 // nestedQuery follows the type t through fields, elements, domains and ranges. It returns a version
 // for each enum, label and composite type that it reaches.
 //
-// The server refuses to alter the type of a field in use, and never reuses its number. Counting the
-// fields and the dropped ones thus reveals any change, even one that was undone.
+// The server refuses to alter the type of a field in use, and never reuses its number. Counting all
+// fields and the dropped fields thus reveals any change, even one that was undone.
 const nestedQuery = `
 with recursive reached(oid) as (
 	select t.oid
@@ -214,7 +214,8 @@ type typeRow struct {
 	Nested    []string
 }
 
-// publicationsQuery returns publicationRows: those of the reader, and any with a column list.
+// publicationsQuery returns publicationRows for the reader's publications, and for any publication
+// with a column list.
 const publicationsQuery = `
 select p.oid::bigint, p.pubname as name, p.oid || '.' || p.xmin::text as version,
 	p.pubname = any ($4::text[]) as read, pg_has_role(p.pubowner, 'usage') as owned,

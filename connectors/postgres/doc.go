@@ -32,7 +32,7 @@
 // a new plan, or are copied again:
 //
 //	list the tables, and say why one cannot be read                   mirror.go
-//	decide what a change of the catalog means                         migration.go
+//	decide how to handle a catalog change                             migration.go
 //	add tables to the publication, and remove them                    members.go
 //	remove a table in the very migration that drops its key           guard.go
 //	retry a failed copy while the other tables continue               postpone.go

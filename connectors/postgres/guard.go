@@ -116,7 +116,7 @@ func findGuard(ctx context.Context, db *pgx.Conn, publication string) (exists, a
 	return exists, allowed, nil
 }
 
-// reportUnguarded tells the user which statements can fail if the publication will have no guard.
+// reportUnguarded warns the user which statements can fail if the publication will have no guard.
 func (s Source) reportUnguarded(ctx context.Context, db *pgx.Conn, env connectors.Env) error {
 	exists, allowed, err := findGuard(ctx, db, s.publication())
 	if err != nil || exists {

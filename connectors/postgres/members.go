@@ -22,8 +22,7 @@ func setLockTimeout(d time.Duration) string {
 	return fmt.Sprintf("set local lock_timeout = %d", d.Milliseconds())
 }
 
-// publishMirrored adds the tables of mirrors to their publications. It postpones those that are
-// locked.
+// publishMirrored adds the tables of mirrors to their publications. It postpones locked tables.
 func (f *feed) publishMirrored(ctx context.Context, tables []*capture) error {
 	catalogs, err := f.checkPlans(ctx, f.queries, tables)
 	if err != nil {
@@ -85,7 +84,7 @@ func (f *feed) preparePublication(ctx context.Context, s Source, c *catalog) err
 }
 
 // prune removes the tables that have lost their key from the publications that the job manages. If
-// the feed holds the slot, and so has the current plan, it also removes those that are not
+// the feed holds the slot, and so has the current plan, it also removes tables that are not
 // mirrored.
 func (f *feed) prune(ctx context.Context) error {
 	mirrored, sources := map[string]map[tableName]bool{}, []Source{}

@@ -27,7 +27,7 @@ type merge struct {
 	staging string // the temporary table, unless stage creates it
 	rows    int64  // number of rows in the output
 	deletes bool   // some staged rows are deletes
-	from    int64  // number of the first row after the last truncate; 0: there was no truncate
+	from    int64  // number of the first row after the last truncate; 0 without a truncate
 }
 
 // sqlList formats each name, quoted, and joins the results.

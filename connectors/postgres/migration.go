@@ -22,7 +22,7 @@ import (
 type lineage struct {
 	Copied     int           `json:"copied"`           // the highest column number at the time of the copy
 	Attributes int           `json:"attributes"`       // the highest one now
-	Others     []otherColumn `json:"others,omitempty"` // those that definition.Columns lacks
+	Others     []otherColumn `json:"others,omitempty"` // columns not in definition.Columns
 }
 
 // otherColumn is a column that is excluded, unused or dropped.

@@ -69,8 +69,8 @@ func (s Source) inJob(job string) Source {
 // that it does not have yet.
 func (s Source) takesUpserts() bool { return s.mirror != nil && !s.mirror.Queried }
 
-// redact removes the message from an error that may quote an excluded value, as that of a generated
-// column does.
+// redact removes the message from an error that may quote an excluded value, such as an error in
+// computing a generated column.
 func (s Source) redact(err error) error {
 	if s.mirror == nil || len(s.mirror.Excluded) == 0 || !isValueError(err) {
 		return err
@@ -246,7 +246,7 @@ func (s Source) unreadable(c *catalog) (reasons map[string]string) {
 }
 
 // mirroredFields returns the columns that a mirror reads. Their types depend only on the catalog,
-// so that every listing and the reader arrive at the same ones.
+// so that every listing and the reader agree on the types.
 func (s Source) mirroredFields(c *catalog) (fields []arrow.Field) {
 	unreadable := s.unreadable(c)
 	for i := range c.Columns {

@@ -66,8 +66,8 @@ func NewCopiedTable(b *testing.B, name string) *servertest.Database {
 	return db
 }
 
-// The reader's CPU time for copying a table, beside the server's for that copy, and for a plain
-// COPY TO.
+// The reader's CPU time for copying a table, compared with the server's CPU time for that copy and
+// for a plain COPY TO.
 func BenchmarkCopyTable(b *testing.B) {
 	for name := range CopiedTables {
 		b.Run(name, func(b *testing.B) {

@@ -33,7 +33,7 @@ func (m *mirrorRig) asOwner(tables ...string) {
 	m.source.URL = strings.Replace(m.URL, "postgres@", m.Name+"@", 1)
 }
 
-// A listing has what Describe returns, or the reason why a table cannot be mirrored.
+// A listing has the same result as Describe, or the reason why a table cannot be mirrored.
 func TestTables(t *testing.T) {
 	t.Parallel()
 	m := newMirrorRig(t, server.Get(t), partitionedUsers, `analyze;
@@ -202,7 +202,7 @@ func TestGuardWithOverlappingMigrations(t *testing.T) {
 	}
 }
 
-// findingsOf collects what a dry run reports.
+// findingsOf collects the notes and problems of a dry run.
 type findingsOf struct{ notes, problems []string }
 
 func (f *findingsOf) Note(text string)  { f.notes = append(f.notes, text) }

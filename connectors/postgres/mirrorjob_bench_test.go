@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
-// The CPU time of a whole job that mirrors a table to Iceberg, beside the server's.
+// The CPU time of a whole job that mirrors a table to Iceberg, compared with the server's.
 func BenchmarkMirrorToIceberg(b *testing.B) {
 	for name := range postgres.CopiedTables {
 		b.Run(name, func(b *testing.B) {

@@ -13,10 +13,10 @@ import (
 // marks record which run has filled a mirrored table, and which of its columns. The engine's record cannot
 // do that, because the sink creates tables and columns while it publishes.
 //
-// They are rows of outputsTable without a job and a run. The column sink has the name of the table, and
-// range has that of a column, or is empty for the table itself. The lower half of the number is a hash of the
-// run and of the table's OID. The upper half is the OID of outputsTable: a restore from a dump changes all
-// OIDs, and the marks then start over.
+// They are rows of outputsTable without a job and a run. The column sink has the name of the table,
+// and range has the name of a column, or is empty for the table itself. The lower half of the
+// number is a hash of the run and of the table's OID. The upper half is the OID of outputsTable: a
+// restore from a dump changes all OIDs, and the marks then start over.
 type marks struct {
 	stored map[string]int64
 	own    int64 // the number for this run and table

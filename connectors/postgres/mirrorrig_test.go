@@ -35,7 +35,7 @@ type mirrorRig struct {
 
 	others  []*replica // further sources of the reader, whose plan never changes
 	listed  bool
-	tables  []*replica // those of the plan
+	tables  []*replica // the tables in the plan
 	known   map[connectors.TableName]*replica
 	aside   map[string]string // problems by table
 	reader  connectors.LogReader
@@ -79,7 +79,7 @@ func (m *mirrorRig) list() ([]connectors.ListedTable, error) {
 		Matches: func(n connectors.TableName) bool { return n.Schema == "public" }})
 }
 
-// plan lists the tables, and keeps the positions of those that it knows.
+// plan lists the tables, and keeps the positions of known tables.
 func (m *mirrorRig) plan() {
 	m.t.Helper()
 	listed, err := m.list()

@@ -103,7 +103,8 @@ func columnDefinitions(columns []targetColumn) string {
 // for, the type citext.
 func (w *mirrorWriter) missingPrerequisites(ctx context.Context, citext bool) (sql []string, err error) {
 	var hasSchema, hasOutputs, hasCIText bool
-	// Unlike to_regclass, a query sees what another session has created while this one waited for a lock.
+	// Unlike to_regclass, a query sees objects that another session created while this one waited
+	// for a lock.
 	err = w.QueryRow(ctx, `select n.oid is not null,
 			exists (select from pg_class where relnamespace = n.oid and relname = $2), to_regtype('citext') is not null
 		from (select (select oid from pg_namespace where nspname = $1)) n(oid)`, w.table.schema, outputsTable).

@@ -38,8 +38,8 @@ type logStream struct {
 
 	// A message must not cost time for each table, so these select the tables that it concerns.
 	following map[uint32][]*capture // by OID
-	stepped   []*capture            // those that have counted a change of the current transaction
-	resyncing []*capture            // those whose resnapshot ends at verified
+	stepped   []*capture            // tables that have counted a change in this transaction
+	resyncing []*capture            // tables whose resnapshot ends at verified
 
 	open     bool   // between the begin and the commit of a transaction, which commits at feed.lsn
 	xid      uint32 // of that transaction

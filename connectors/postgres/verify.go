@@ -202,9 +202,9 @@ func (c *catalog) leftPublication(was *definition) bool {
 		noneLeft(was.Publication.Members, c.Publication.Members)
 }
 
-// keyChanged reports whether the key differs from that of a definition. Under the replica identity
-// full, the log does not show that a table had no key for a while, so its constraint must be the
-// same too.
+// keyChanged reports whether the key differs from the key in an earlier definition. Under the
+// replica identity full, the log does not show that a table had no key for a while, so its
+// constraint must be the same too.
 func (c *catalog) keyChanged(was *definition) bool {
 	return !slices.Equal(c.Key, was.Key) || (c.Constraints != nil && noneLeft(was.Constraints, c.Constraints))
 }

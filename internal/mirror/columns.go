@@ -92,7 +92,8 @@ func follows(before, after *arrow.Schema, was, now plan.MirrorTable) bool {
 			}
 			continue
 		}
-		// Unless the column is really new, the destination lacks its values, or has those of a namesake.
+		// Unless the column is really new, the destination lacks its values, or has the values of
+		// an earlier column with the same name.
 		isRenamed := hasID && slices.ContainsFunc(oldIDs.Fields, func(x connectors.Field) bool { return x.ID == id })
 		if isRenamed || hasColumn(was.Excluded, f.Name) || slices.Contains(was.DroppedColumns, f.Name) {
 			return false

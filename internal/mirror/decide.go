@@ -127,7 +127,7 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 
 	rejection, isRejected := f.Rejections[was.Sink]
 	switch {
-	case isRejected && rejection.Changed: // what is there now may be someone else's
+	case isRejected && rejection.Changed: // the destination may now be someone else's
 		t.Destination = ""
 	case isRejected:
 		t.reject(rejection, f.Now)
@@ -202,7 +202,8 @@ func (m *Mirror) resolveCollisions(tables []Table, taken map[string]string) {
 	}
 }
 
-// Restart returns what a run that starts over must remember of an earlier mirror: its excluded columns.
+// Restart returns the part of an earlier mirror that a run must keep when it starts over: its
+// excluded columns.
 func Restart(earlier plan.Mirror) plan.Mirror {
 	kept := plan.Mirror{Name: earlier.Name}
 	for _, t := range earlier.Tables {

@@ -191,7 +191,7 @@ func (m *Mirror) hasPattern(text string) bool {
 	return slices.ContainsFunc(m.exclude, func(p pattern) bool { return p.text == text })
 }
 
-// CheckExcluded looks for patterns that do not exclude what the user has probably meant. It returns an error
+// CheckExcluded looks for patterns that probably miss their intended target. It returns an error
 // if one lacks the schema before a table and a column, and warns of columns that do not exist.
 func (m *Mirror) CheckExcluded(listed []connectors.ListedTable, tables []Table) (warnings []string, err error) {
 	for _, p := range m.exclude {

@@ -61,7 +61,7 @@ func (m *Mirror) Matches(name connectors.TableName) bool {
 	return (len(m.tables) == 0 || slices.ContainsFunc(m.tables, matches)) && !slices.ContainsFunc(m.exclude, matches)
 }
 
-// Input describes what the mirror reads, for the checks of its sinks.
+// Input describes the mirror's database and tables, for its sinks to check.
 func (m *Mirror) Input() *connectors.MirrorInput {
 	return &connectors.MirrorInput{Database: m.From, Matches: m.Matches}
 }

@@ -62,8 +62,8 @@ func Find(m plan.Mirror, schema, table string) (plan.MirrorTable, error) {
 		base.DidYouMean(table, names))
 }
 
-// FindDotted is like Find for a name that follows that of the mirror on a command line, such as orders or
-// public.orders.
+// FindDotted is like Find for a name that follows the mirror's name on a command line, such as
+// orders or public.orders.
 func FindDotted(m plan.Mirror, name string) (plan.MirrorTable, error) {
 	for _, t := range m.Tables {
 		if t.Name() == name || t.Source == m.Name+"."+name {

@@ -57,7 +57,7 @@ type Env struct {
 	// DryRun is set by the check command, which writes nothing, and tests each sink on its own.
 	DryRun bool
 
-	shown     sync.Map                  // the texts that noticeOnce has shown
+	shown     sync.Map                  // the messages that noticeOnce has shown
 	clients   connectors.SharedClients  // for split discovery
 	rehearsed map[string][]mirror.Table // by mirror; see RehearseMirror
 	turns     sync.Map                  // by mirror; see turnsOf

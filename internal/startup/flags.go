@@ -154,8 +154,8 @@ func (f Flags) sourcesToResnapshot(p *plan.Plan, last *pb.Manifest) ([]string, e
 	return resnapshotsOf(p, last, asked), nil
 }
 
-// withGenerations replaces the name of a table of SQL that has no source of that name any more with those of its
-// running sources, such as orders.2.
+// withGenerations expands the names of SQL tables. If a table no longer has a source of the same
+// name, its name is replaced with the names of its running sources, such as orders.2.
 func withGenerations(p *plan.Plan, last *pb.Manifest, asked []string) (names []string) {
 	for _, name := range asked {
 		isReplaced := false

@@ -93,7 +93,7 @@ func abridge(warnings []string, limit int) []string {
 	return append(warnings[:limit], fmt.Sprintf("there are warnings about %d more of its tables", len(warnings)-limit))
 }
 
-// plan decides on the tables of a mirror, and reports those that need attention.
+// plan decides how to handle each table of a mirror, and reports tables that need attention.
 func (p *mirrorPlanner) plan(ctx context.Context, m *mirror.Mirror) ([]mirror.Table, error) {
 	if tables, ok := p.env.rehearsed[m.Name]; ok {
 		return tables, nil

@@ -16,26 +16,29 @@ import (
 	"github.com/sabot-stream/sabot/plan"
 )
 
-// A publication notices that its destination has been dropped or replaced, but a table that never changes has
-// none. So each listing of a mirror also verifies some destinations. They take turns, because each costs
-// requests, and a mirror may have thousands.
+// A sink detects a dropped or replaced destination when it publishes, but a table that never
+// changes publishes nothing. So each listing of a mirror also verifies some destinations. They are
+// verified round-robin, because each check costs requests, and a mirror may have thousands of
+// destinations.
 
 const (
-	// verifiedAtStart is the number of destinations that a process verifies first. Its later listings verify
-	// one each. So do those of a function, which starts as often as others list.
+	// verifiedAtStart is the number of destinations that a process verifies in its first listing.
+	// Later listings verify one each. A Lambda invocation also verifies only one, because
+	// invocations are as frequent as the listings of a long-running process.
 	verifiedAtStart = 50
 	// verifyTimeout bounds the time that unreachable destinations add to a listing.
 	verifyTimeout = 5 * time.Second
 )
 
-// lostDestinations returns a rejection for each table whose turn it is, and whose destination has been dropped
-// or replaced. The result is by the names of the tables' sinks.
+// lostDestinations returns a rejection for each table that is due for verification and whose
+// destination has been dropped or replaced. The result is keyed by sink name.
 func (p *mirrorPlanner) lostDestinations(ctx context.Context, m *mirror.Mirror) map[string]mirror.Rejection {
 	lost := map[string]mirror.Rejection{}
 	if p.last == nil || p.flags.Fresh || p.last.Cloned || p.last.Recovery != nil { // all tables are copied anyway
 		return lost
 	}
-	// A waiting output may be about to create its destination, and otherwise reports the loss itself.
+	// Skip tables with a pending output. Publishing it either creates the destination or reports
+	// the loss.
 	waiting := map[string]bool{}
 	for _, o := range p.last.Outputs {
 		waiting[o.Sink] = true
@@ -53,13 +56,13 @@ func (p *mirrorPlanner) lostDestinations(ctx context.Context, m *mirror.Mirror) 
 	turns := p.env.turnsOf(m.Name)
 	due := turns.take(quiet, first)
 
-	if !p.env.DryRun { // the check command has its own limit
+	if !p.env.DryRun { // the check command has its own timeout
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, verifyTimeout)
 		defer cancel()
 	}
 	errs := make([]error, len(due))
-	_ = forEach(len(due), func(i int) error { // errs has the errors
+	_ = forEach(len(due), func(i int) error { // errors are collected in errs
 		errs[i] = verify(ctx, p.last, due[i], m.SinkOf(due[i]))
 		return nil
 	})
@@ -80,7 +83,7 @@ func (p *mirrorPlanner) lostDestinations(ctx context.Context, m *mirror.Mirror) 
 func verify(ctx context.Context, manifest *pb.Manifest, t plan.MirrorTable, sink connectors.Sink) error {
 	verifier, ok := sink.(connectors.Verifier)
 	caps := sink.Capabilities()
-	if !ok || caps.Location != t.Destination { // an edit has moved it, so it gets a copy
+	if !ok || caps.Location != t.Destination { // a moved table is copied again anyway
 		return nil
 	}
 	id := connectors.OutputID{Job: manifest.Job, Run: manifest.Run, Sink: t.Sink}
@@ -92,20 +95,21 @@ type turns struct {
 	mu      sync.Mutex
 	next    int
 	started bool
-	// again has the sinks that have failed their last turn. A running job finds them in one listing, and its
-	// next plan must find them in another.
+	// again lists the sinks whose destination was found lost in the last check. A running job
+	// detects the loss in one listing, and must detect it again in the listing for its next plan.
 	again []string
 }
 
-// turnsOf returns the turns of a mirror in this process. They begin at a random table, so that short runs reach
-// all tables too.
+// turnsOf returns this process's round-robin state for a mirror. It starts at a random table, so
+// that a series of short runs also covers all tables.
 func (e *Env) turnsOf(mirror string) *turns {
 	start, _ := strconv.ParseInt(e.Clock.Random(3), 16, 0) // it is hexadecimal
 	t, _ := e.turns.LoadOrStore(mirror, &turns{next: int(start)})
 	return t.(*turns)
 }
 
-// take returns the tables that are due: the given number at the first call, and then one.
+// take returns the tables that are due. The first call selects the given number of tables, and each
+// later call selects one. Tables whose sinks were passed to repeat are due as well.
 func (t *turns) take(tables []plan.MirrorTable, first int) (due []plan.MirrorTable) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

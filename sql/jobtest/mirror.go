@@ -116,8 +116,8 @@ func (discard) Empty(context.Context) (bool, error) { return true, nil }
 // Publish implements connectors.Sink.
 func (discard) Publish(context.Context, connectors.Output) error { return nil }
 
-// renameMirrored replaces the names of mirrored tables in a statement with those that they have in
-// the session. It returns their sources.
+// renameMirrored replaces the names of mirrored tables in a statement with their names in the
+// session. It returns their sources.
 func renameMirrored(statement parser.Statement, mirrors map[string]*database) (named []*source) {
 	rename := func(name *[]parser.Ident) bool {
 		mirror, table, ok := declared.SplitMirrored(*name)

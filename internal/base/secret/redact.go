@@ -37,7 +37,8 @@ var (
 // right guess of a secret.
 func Redact(text string) string { return Redactor()(text) }
 
-// Redactor returns a function like Redact that reads the environment only once, for many texts.
+// Redactor returns a function like Redact that reads the environment only once, to redact many
+// strings.
 func Redactor() func(string) string {
 	secrets := spellings()
 	return func(text string) string { return redactPatterns(redactSpellings(text, secrets)) }

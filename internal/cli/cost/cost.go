@@ -60,7 +60,7 @@ type Job struct {
 	Notifications bool          // whether S3 notifies the function
 	Relist        time.Duration // time between the function's listings, with Notifications
 
-	Mirror *Mirror // may be nil. Rate is then that of its changes.
+	Mirror *Mirror // may be nil. If it is set, Rate is the mirror's rate of changes.
 
 	PublicIP bool    // whether ECS tasks have public addresses
 	KMS      bool    // whether the job has its own KMS key

@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/sql/jobtest"
 )
 
-// listed returns a table from a text such as "app.t id:int64 name:string". The first columns are
+// listed returns a table from a string such as "app.t id:int64 name:string". The first columns are
 // its key.
 func listed(t *testing.T, keys int, rows int64, text string) connectors.ListedTable {
 	words := strings.Fields(text)

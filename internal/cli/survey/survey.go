@@ -59,7 +59,7 @@ type Table struct {
 // Exclusion is a pattern for a column or table that a mirror should not read.
 type Exclusion struct{ Pattern, Reason string }
 
-// Finding says why a table would be set aside, and what to do.
+// Finding is the reason that a table would be set aside, with the remedy.
 type Finding struct{ Table, Problem string }
 
 // Size returns the estimated size of the tables in bytes.

@@ -53,7 +53,7 @@ type Table struct {
 	// Lag is the age of the oldest change that may be unread. It is null if that is unknown, and
 	// unless the state is Following.
 	Lag            *float64 `json:"lag_seconds"`
-	Problem        string   `json:"problem,omitempty"` // why it is set aside, and what to do
+	Problem        string   `json:"problem,omitempty"` // why it is set aside, and the remedy
 	DroppedColumns []string `json:"dropped_columns,omitempty"`
 	Destination    string   `json:"destination,omitempty"` // without secrets; empty unless the table is mirrored
 
@@ -212,7 +212,7 @@ func OwnersOf(planned []plan.Mirror) Owners {
 	return owners
 }
 
-// Of returns the name under which to report a node: that of its mirror, or else its own.
+// Of returns the name under which to report a node: its mirror's name, or else its own.
 func (o Owners) Of(node string) string { return cmp.Or(o[node], node) }
 
 // Fold merges the values of the nodes of each mirror under its name. It does not modify byNode.

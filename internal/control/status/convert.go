@@ -38,7 +38,7 @@ func greater[N int64 | float64](known *N, x N) *N {
 }
 
 // Committed derives a status from a manifest, for use when no coordinator is reachable. Mirrored
-// tables get the given lag, which is that of health.Freshness, or negative.
+// tables get the given lag, which either comes from health.Freshness or is negative.
 func Committed(manifest *pb.Manifest, now time.Time, lag time.Duration) *Job {
 	r := &controlpb.StatusReply{Manifest: manifest, NowUs: now.UnixMicro()}
 	r.Slow = checkpoint.SlowSinks(manifest, now)

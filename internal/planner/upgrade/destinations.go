@@ -10,7 +10,8 @@ import (
 func (d *decider) destinations() []string {
 	all := slices.Clone(d.manifest.Destinations)
 	for _, n := range slices.Concat(d.was.Nodes, d.now.Plan.Nodes) {
-		if n.Sink != nil && n.Sink.Identity != "" && !n.IsMirrored() { // the plan has those of a mirror
+		// The destinations of a mirror are recorded in the plan instead.
+		if n.Sink != nil && n.Sink.Identity != "" && !n.IsMirrored() {
 			all = append(all, n.Sink.Identity)
 		}
 	}

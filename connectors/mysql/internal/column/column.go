@@ -1,4 +1,4 @@
-// Package column maps the types of MySQL to those of Sabot, and converts values.
+// Package column maps MySQL types to Sabot types, and converts values.
 //
 // A query and the binlog spell many values differently. Writer.Copied and Logged.Cell bring both
 // into one form, a Cell, and only a Writer turns that into a column's value. Text arrives in the
@@ -107,7 +107,8 @@ func (c *Column) HasCollatedType() bool {
 	return (c.kind() == text || c.kind() == set) && c.Unreadable() == ""
 }
 
-// Unreadable says why the column has no DefaultType, and what to do. It returns "" if it has one.
+// Unreadable returns the reason that the column has no DefaultType and the remedy, or "" if it has
+// one.
 func (c *Column) Unreadable() string {
 	switch {
 	case c.kind() == unknown:

@@ -46,8 +46,8 @@ var resultTypes = map[kind][]byte{
 	duration: {mysql.MYSQL_TYPE_TIME}, json: {mysql.MYSQL_TYPE_JSON}, geometry: {mysql.MYSQL_TYPE_GEOMETRY},
 }
 
-// Returns reports whether a field of a result can be that of Select. If not, DDL has changed the
-// column.
+// Returns reports whether a result field has a type that Select can produce. If not, DDL has
+// changed the column.
 func (c *Column) Returns(f *mysql.Field) bool {
 	if c.kind() == decimal && int(f.Decimal) != c.Type.Number(1) {
 		return false

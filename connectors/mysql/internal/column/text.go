@@ -51,8 +51,8 @@ var caselessCollations = []string{
 	"general_ci", "unicode_ci", "unicode_520_ci", "0900_ai_ci", "0900_as_ci", "uca1400_ai_ci", "uca1400_as_ci",
 }
 
-// textType maps a collation to a type. Sabot has none of the server's orders other than that of
-// bytes. A type with an unknown collation has no order, so a query that needs one is refused with
+// textType maps a collation to a type. Of the server's sort orders, Sabot implements only byte
+// order. A type with an unknown collation has no order, so a query that needs one is refused with
 // the collation's name.
 func (c *Column) textType() arrow.DataType {
 	_, rules, _ := strings.Cut(c.Collation, "_")
@@ -67,8 +67,9 @@ func (c *Column) textType() arrow.DataType {
 	return types.WithCollation(types.String, c.Collation)
 }
 
-// foldedCapitals has capital letters that all caselessCollations consider equal to their small
-// letters. The server may tell others apart, because its tables are older than they are.
+// foldedCapitals has capital letters that all caselessCollations consider equal to their lowercase
+// forms. The server may treat other capitals as distinct, because its collation tables predate
+// them.
 var foldedCapitals = &unicode.RangeTable{R16: []unicode.Range16{
 	{Lo: 'A', Hi: 'Z', Stride: 1},
 	{Lo: 0x00C0, Hi: 0x021F, Stride: 1}, // Latin

@@ -1,8 +1,8 @@
 // Package server speaks to MySQL and MariaDB, and hides their differences: how they name
 // transactions, report the state of the binlog, and start to send it.
 //
-// Errors that a retry may resolve have the kind Retry, and those that only the user can resolve
-// Invalid.
+// Errors that a retry may resolve have the kind Retry. Errors that only the user can resolve have
+// the kind Invalid.
 package server
 
 import (

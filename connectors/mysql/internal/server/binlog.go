@@ -27,8 +27,8 @@ const (
 
 // Binlog is a connection on which the server sends its binlog.
 //
-// It uses the library's parser, but not its replication.BinlogSyncer. That one reads ahead on its
-// own goroutine, and cannot tell whether another event is waiting.
+// It uses the library's parser, but not its replication.BinlogSyncer. The syncer reads ahead on its
+// own goroutine, and cannot report whether another event is waiting.
 type Binlog struct {
 	// Offset follows the last event that Next has returned, and any transactions that the server
 	// has skipped.
@@ -79,8 +79,8 @@ func (c *Conn) dumpFrom(at Offset, flags uint16) error {
 // dumpCommand returns the start of a packet, with room for its header.
 func dumpCommand(start ...byte) []byte { return append(make([]byte, 4), start...) }
 
-// readerID returns a random server id. The server disconnects an earlier reader with the same one,
-// and real servers tend to have low ones.
+// readerID returns a random server id. The server disconnects an earlier reader with the same id.
+// The high bit is set because real servers tend to have low ids.
 func readerID() uint32 { return crc32.ChecksumIEEE([]byte(wall.Random(16))) | 1<<31 }
 
 func (c *Conn) send(packet []byte) error {

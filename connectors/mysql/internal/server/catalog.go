@@ -27,8 +27,8 @@ type Table struct {
 	Descending  map[string]bool // the columns of Key that its index sorts in reverse
 	Rows, Bytes int64           // estimates
 
-	// Problem says why the log and a copy cannot cover the table's rows, and what to do. It may be
-	// empty.
+	// Problem is the reason that the log and a copy cannot cover the table's rows, with the remedy.
+	// It may be empty.
 	Problem string
 	// Cascade is like Problem, for a foreign key whose changes of rows the log may lack.
 	Cascade string

@@ -15,7 +15,7 @@ type Settings struct {
 	// FoldsNames means that the names of databases and tables ignore case.
 	FoldsNames bool
 	Account    string // of the user, in SQL
-	// Problems says what keeps the binlog from being read, and Remedies has the SQL that solves it.
+	// Problems lists the reasons that the binlog cannot be read, and Remedies the SQL to fix them.
 	Problems, Remedies []string
 
 	variables       map[string]string
@@ -101,7 +101,7 @@ func (c *Conn) checkGrants(s *Settings) error {
 	}
 	at := max(0, strings.LastIndexByte(account, '@'))
 	s.Account = literal(account[:at]) + "@" + literal(strings.TrimPrefix(account[at:], "@"))
-	grants, err := c.rows("show grants") // unlike information_schema, it includes those of roles
+	grants, err := c.rows("show grants") // unlike information_schema, it includes role privileges
 	if err != nil {
 		return err
 	}

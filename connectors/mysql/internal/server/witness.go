@@ -16,7 +16,7 @@ const witnessEvents = 4
 
 // Witness is evidence of a server's history: a digest of the first events of a transaction in its
 // binlog. GTIDs are not enough, because a server that is restored from a backup assigns the same
-// ones again.
+// GTIDs again.
 type Witness struct {
 	Offset
 	Events int    `json:"events"`

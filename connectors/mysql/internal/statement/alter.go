@@ -2,7 +2,7 @@ package statement
 
 import "slices"
 
-// ColumnAction is what ALTER TABLE does to a column.
+// ColumnAction is the effect of ALTER TABLE on a column.
 type ColumnAction uint8
 
 // The actions. A column that is renamed counts as two that are overwritten.

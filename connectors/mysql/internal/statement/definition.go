@@ -13,7 +13,7 @@ type Type struct {
 	Unsigned  bool
 }
 
-// Definition is what a statement says about a column.
+// Definition is a column definition in a statement.
 type Definition struct {
 	Type    Type
 	NotNull bool

@@ -1,8 +1,8 @@
 // Package statement classifies the SQL text in a binlog by its effect on tables.
 //
 // It is a tokenizer with a list of harmless forms, not a parser: the server has accepted the text,
-// and table map events carry the columns. Whatever is not on the list counts as a change of unknown
-// effect.
+// and table map events carry the columns. Any form that is not on the list counts as a change with
+// an unknown effect.
 package statement
 
 import (
@@ -39,20 +39,20 @@ type Statement struct {
 	Changes []Change
 }
 
-// Effect says what DDL does to the rows of a table.
+// Effect classifies how DDL affects the rows of a table.
 type Effect uint8
 
 // The effects. Each includes those before it.
 const (
 	KeepsRows   Effect = iota // except for Change.Columns
-	RemovesRows               // such as those of a partition
+	RemovesRows               // for example, by dropping a partition
 	Rewrites                  // may change rows in any way
 	Replaces                  // creates, drops or renames the table
 )
 
 // Change is the effect of DDL on one table.
 type Change struct {
-	Table     connectors.TableName // without a table, it means all those of the database
+	Table     connectors.TableName // an empty table name means all tables of the database
 	Effect    Effect
 	Truncates bool
 	Cascades  bool // it adds a foreign key that changes rows
