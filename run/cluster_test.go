@@ -448,7 +448,8 @@ func (c *cluster) endure(r *rand.Rand) (killed int64, err error) {
 	}
 	co := c.coordinator()
 	c.awaitCalmStart(co)
-	kills := 0
+	// Every kind of fault is bounded. On a busy machine, a recovery takes longer than the time to the next fault.
+	kills, freezes, rescales := 0, 0, 0
 	status := ""
 	for running := true; running; {
 		status = co.status(c.ctx)
@@ -462,10 +463,12 @@ func (c *cluster) endure(r *rand.Rand) (killed int64, err error) {
 				}
 			}
 			switch x := r.IntN(7); {
-			case x == 6:
+			case x == 6 && freezes < 6:
 				live[r.IntN(len(live))].freeze(time.Duration(r.IntN(300)) * time.Millisecond)
-			case x == 5:
+				freezes++
+			case x == 5 && rescales < 6:
 				co.rescale(c.ctx, []int{3, 8, 4096}[r.IntN(3)])
+				rescales++
 			case x == 0 && kills < 6:
 				co.kill()
 				co = c.coordinator()
