@@ -65,6 +65,11 @@ type MirroredTable struct {
 	// Excluded has the current names of the columns that the source must neither describe nor read. Their
 	// values must not appear in bad records, errors or logs.
 	Excluded []string
+	// Listed has the names of all columns, in the order of the listing that Excluded stems from. It is nil if
+	// nothing is excluded. If the server has no ids of columns, the place of a column is the only evidence of a
+	// rename, so the reader returns ErrReplan if the table has other columns or another order, even if Queried
+	// is set.
+	Listed []string
 	// Queried means that the source serves a query instead of a destination. Its reader considers only the
 	// key and the columns of CapturedTable.Schema. If the table is gone, or one of these is dropped, renamed or
 	// retyped, it fails like an ordinary source. After any other change, it continues or copies again.

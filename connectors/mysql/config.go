@@ -31,10 +31,11 @@ type config struct {
 	role     role
 	declared *arrow.Schema // may be nil
 	excluded []string
+	listed   []string // as in connectors.MirroredTable
 
-	changesOnly, insertsOnly        bool
-	ignoreCascades, zeroDatesAsNull bool
-	textAsBytes                     bool
+	changesOnly, insertsOnly      bool
+	ignoreCascades, ignoreFilters bool
+	zeroDatesAsNull, textAsBytes  bool
 }
 
 // configured is implemented by the sources of this package.
@@ -70,6 +71,9 @@ func (c *config) problem(t *server.Table) string {
 		if why := t.Column(name).Unreadable(); why != "" {
 			return fmt.Sprintf("its key has the column %s, and %s", name, why)
 		}
+	}
+	if !c.ignoreFilters && t.Filter != "" {
+		return t.Filter
 	}
 	if !c.ignoreCascades {
 		return t.Cascade

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,7 +68,7 @@ func (f *feed) copySome(ctx context.Context) error {
 
 func (f *feed) beginCopy(ctx context.Context, t *table) error {
 	begin := func() {
-		t.at.Phase, t.at.Truncate = copying, false
+		t.at.Phase, t.at.Truncate, t.at.Began = copying, false, f.settings.Now
 		t.recordCatalog()
 		f.moved = true
 	}
@@ -81,6 +82,9 @@ func (f *feed) beginCopy(ctx context.Context, t *table) error {
 // copyChunk collects the next rows of a table. It never waits for the engine, because its query
 // keeps DDL waiting, and the application's statements behind that.
 func (f *feed) copyChunk(t *table) error {
+	if t.insertsOnly && t.at.Until == "" {
+		return f.boundCopy(t)
+	}
 	limit := firstChunkRows
 	if t.rowBytes > 0 {
 		limit = maxChunkBytes / t.rowBytes
@@ -131,6 +135,21 @@ func (f *feed) copyChunk(t *table) error {
 	return nil
 }
 
+// boundCopy sets progress.Until, or ends the copy of an empty table.
+func (f *feed) boundCopy(t *table) error {
+	key := t.writers[t.keyAt[0]]
+	query := fmt.Sprintf("select %s from %s order by 1 desc limit 1", key.Select(), t.catalog.SQL())
+	err := f.conn.SelectBriefly(query, nil, func(values []protocol.FieldValue) error {
+		t.at.Until = key.Literal(key.Copied(&values[0]))
+		return nil
+	})
+	if err == nil && t.at.Until == "" {
+		t.at.Phase = copied
+	}
+	f.moved = true
+	return err
+}
+
 // releaseStaged returns a table's stagedRows, once the log has passed them.
 func (f *feed) releaseStaged(ctx context.Context, t *table) error {
 	staged := t.staged
@@ -170,6 +189,9 @@ func (t *table) selectChunk(limit int) string {
 			where = " or (" + quoted + " = " + t.at.After[i] + " and (" + where + "))"
 		}
 		where = quoted + follows + t.at.After[i] + where
+	}
+	if t.at.Until != "" { // the key has one column
+		where = cmp.Or(where, "true") + " and " + order[0] + " <= " + t.at.Until
 	}
 	if where != "" {
 		where = " where " + where

@@ -12,11 +12,12 @@ import (
 // Database is the source of a mirror. If its URL names a database, it covers that database's
 // tables. Otherwise it covers all databases on the server. Its fields are as in Source.
 type Database struct {
-	URL, PasswordFile string
-	RDSIAM            bool
-	IgnoreCascades    bool
-	ZeroDatesAsNull   bool
-	TextAsBytes       bool
+	URL, PasswordFile   string
+	RDSIAM              bool
+	IgnoreCascades      bool
+	IgnoreBinlogFilters bool
+	ZeroDatesAsNull     bool
+	TextAsBytes         bool
 }
 
 // table returns the options of one of the tables.
@@ -24,7 +25,8 @@ func (d Database) table(name connectors.TableName) config {
 	return config{
 		address: server.Address{URL: d.URL, PasswordFile: d.PasswordFile, RDSIAM: d.RDSIAM},
 		name:    name, role: mirrored,
-		ignoreCascades: d.IgnoreCascades, zeroDatesAsNull: d.ZeroDatesAsNull, textAsBytes: d.TextAsBytes,
+		ignoreCascades: d.IgnoreCascades, ignoreFilters: d.IgnoreBinlogFilters,
+		zeroDatesAsNull: d.ZeroDatesAsNull, textAsBytes: d.TextAsBytes,
 	}
 }
 
@@ -76,7 +78,7 @@ func (d Database) Tables(ctx context.Context, req connectors.TablesRequest) ([]c
 // Mirrored implements connectors.Database.
 func (d Database) Mirrored(t connectors.MirroredTable) connectors.CaptureSource {
 	c := d.table(t.Name)
-	c.excluded = t.Excluded
+	c.excluded, c.listed = t.Excluded, t.Listed
 	if t.Queried {
 		c.role = queried
 	}

@@ -37,6 +37,11 @@ func (f *feed) applyDDL(ctx context.Context, changes []statement.Change, mode se
 		if err != nil {
 			return err
 		}
+		// This catalog may be ahead of the point to which the round reads the log. A copy that
+		// began with it would take a later, lossy ALTER for one that changes nothing.
+		for _, t := range redefined {
+			t.stale = t.stale || !t.follows()
+		}
 	}
 	for _, c := range changes {
 		for _, t := range f.tablesNamed(c.Table) {
@@ -102,7 +107,10 @@ func (t *table) alterColumn(c statement.ColumnChange, mode server.Mode) (why str
 	column := t.writers[at].Column
 	was, known := t.definition(c.Name)
 	// Strict mode refuses to replace nulls, except in a timestamp.
-	replacesNulls := c.NotNull && !was.NotNull && (!mode.Strict || c.Type.Name == "timestamp")
+	replacesNulls := c.MayBeNotNull && !was.NotNull && (!mode.Strict || c.Type.Name == "timestamp")
+	// A detour through the binary character set changes the text, as in the repair of double
+	// encoding.
+	recodes := c.HasCharset && c.Charset != statement.CharsetOf(was.Collation)
 	switch {
 	case c.Action == statement.Overwrite, c.Action == statement.Add && known:
 		return fmt.Sprintf("column %s was dropped, renamed or replaced", column.Name)
@@ -110,7 +118,7 @@ func (t *table) alterColumn(c statement.ColumnChange, mode server.Mode) (why str
 		if c.Fills && !t.insertsOnly {
 			return fmt.Sprintf("column %s was added with a value for the existing rows", column.Name)
 		}
-	case !known, c.Computes, replacesNulls, !statement.ParseType(was.Type).FitsIn(c.Type):
+	case !known, c.Computes, replacesNulls, recodes, !statement.ParseType(was.Type).FitsIn(c.Type):
 		return fmt.Sprintf("column %s was redefined, which may have changed its values", column.Name)
 	}
 	t.record(definition{Name: column.Name, Type: c.Type.String(), Collation: column.Collation, NotNull: c.NotNull})

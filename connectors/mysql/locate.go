@@ -19,14 +19,17 @@ func (f *feed) locate(ctx context.Context, logs []*logPosition) error {
 			return err
 		}
 	}
-	// A copy may have seen transactions that another server lacks, and that are not yet part of the
-	// position.
-	if f.log.Server != f.settings.ID {
-		for _, t := range f.tables {
-			if t.keepsTable() && (t.at.Phase == copying || t.at.Phase == copied) {
-				f.copyAgain(t, "another server has taken over during its copy")
-			}
+	// A copy may have seen transactions that are not yet part of the position. Another server may
+	// lack them, and so may this one after a crash or a restore.
+	for _, t := range f.tables {
+		switch isCopying := t.keepsTable() && (t.at.Phase == copying || t.at.Phase == copied); {
+		case isCopying && f.log.Server != f.settings.ID:
+			f.copyAgain(t, "another server has taken over during its copy")
+		case isCopying && f.settings.Started > t.at.Began:
+			f.copyAgain(t, "the server has restarted during its copy")
 		}
+	}
+	if f.log.Server != f.settings.ID {
 		f.log.Server, f.log.Witness = f.settings.ID, server.Witness{}
 	}
 	if !slices.ContainsFunc(f.tables, (*table).follows) {

@@ -65,6 +65,11 @@ var migrations = []migration{
 		"alter table t modify n int not null", stop: "column n", copies: true},
 	{name: "character set", statements: "alter table t convert to character set latin1", stop: `column "v"`,
 		copies: true},
+	{name: "same character set", statements: "alter table t modify v varchar(20) character set utf8mb4"},
+	{name: "double encoding repaired", statements: "update t set v = 'Ã©' where id = 1; " +
+		"alter table t modify v varchar(20) character set latin1; " +
+		"alter table t modify v varchar(20) character set binary; " +
+		"alter table t modify v varchar(20) character set utf8mb4", stop: "t has been altered", copies: true},
 	{name: "key", statements: "update t set n = id; alter table t drop primary key, add primary key (n)", stop: "key",
 		copies: true},
 	{name: "gh-ost", statements: "create table _t_gho like t; insert into _t_gho select id, v, n + 1 from t; " +
@@ -170,6 +175,22 @@ func TestInputOfGeneratedColumn(t *testing.T) {
 		f.expect()
 		db.Exec("set sql_mode = ''", "alter table t modify a tinyint")
 		f.expect()
+	})
+}
+
+// Whether a timestamp without NULL is nullable depends on the session.
+func TestTimestampThatLosesItsNulls(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("set explicit_defaults_for_timestamp = on", "set sql_mode = ''",
+			"create table t (id int primary key, ts timestamp not null default current_timestamp)")
+		f := followMirror(t, db)
+		f.expect()
+		db.Exec("alter table t modify ts timestamp", "insert into t values (1, null)",
+			"alter table t modify ts timestamp not null")
+		must(t, f.catchUp())
+		if r := f.tables[0]; r.truncations != 1 {
+			t.Errorf("the table was copied %d more times, and has the rows %q", r.truncations, r.lines())
+		}
 	})
 }
 

@@ -26,6 +26,8 @@ func decodeSource(v option.Value) connectors.Source {
 		// What to do about foreign keys with actions such as ON DELETE CASCADE, whose changes the
 		// binlog lacks. By default, their tables are refused.
 		"cascades": func(v option.Value) { s.IgnoreCascades = v.OneOf("refuse", "ignore") == "ignore" },
+		// Whether to accept a server with `binlog_do_db` or `binlog_ignore_db`, whose binlog may lack DDL.
+		"binlog_filters": func(v option.Value) { s.IgnoreBinlogFilters = v.OneOf("refuse", "ignore") == "ignore" },
 		// How to read dates such as 0000-00-00. By default, they are invalid values.
 		"zero_dates": func(v option.Value) { s.ZeroDatesAsNull = v.OneOf("invalid", "null") == "null" },
 		// How text compares and sorts: like the type that is nearest to its collation, or by its bytes.
@@ -48,6 +50,8 @@ func decodeDatabase(v option.Value) connectors.Database {
 		"rds_iam": &d.RDSIAM,
 		// As for the source.
 		"cascades": func(v option.Value) { d.IgnoreCascades = v.OneOf("refuse", "ignore") == "ignore" },
+		// As for the source.
+		"binlog_filters": func(v option.Value) { d.IgnoreBinlogFilters = v.OneOf("refuse", "ignore") == "ignore" },
 		// As for the source.
 		"zero_dates": func(v option.Value) { d.ZeroDatesAsNull = v.OneOf("invalid", "null") == "null" },
 		// As for the source.

@@ -51,8 +51,13 @@ type progress struct {
 	// it means that the user accepts all losses up to the end of the log.
 	Resync bool     `json:"resync,omitempty"`
 	After  []string `json:"after,omitempty"` // the last key that was copied, in SQL
-	Rows   int64    `json:"rows,omitempty"`  // that were copied
-	Mixed  bool     `json:"mixed,omitempty"` // the log has returned rows that the copy may repeat
+	// Until is the highest key, in SQL, that a table with InsertsOnly had when its copy began. Higher
+	// keys come from the log, because their rows may be deleted before a chunk could reach them.
+	Until string `json:"until,omitempty"`
+	// Began is server.Settings.Now of the session that has begun the copy.
+	Began int64 `json:"began,omitempty"`
+	Rows  int64 `json:"rows,omitempty"`  // that were copied
+	Mixed bool  `json:"mixed,omitempty"` // the log has returned rows that the copy may repeat
 	// ZeroDates means that rows have failed since the copy began, which ZeroDatesAsNull would keep.
 	ZeroDates bool `json:"zero_dates,omitempty"`
 }

@@ -182,7 +182,10 @@ func (t *table) insertion() string {
 func (f *feed) appendEvent(t *table, row []column.Cell) {
 	if t.at.Phase == copying {
 		w := t.writers[t.keyAt[0]]
-		if key := keyOfEvent(w, row[t.keyAt[0]]); t.at.After == nil || key > parseEventKey(w, t.at.After[0]) {
+		key := keyOfEvent(w, row[t.keyAt[0]])
+		isCopied := t.at.After != nil && key <= parseEventKey(w, t.at.After[0])
+		isBeyond := t.at.Until != "" && key > parseEventKey(w, t.at.Until)
+		if !isCopied && !isBeyond {
 			t.staged.put(key, row)
 			return
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/mysql"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/testutil/awstest"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 )
 
 // findings collects the problems and notes that the check command would print.
@@ -194,5 +195,21 @@ func TestConnections(t *testing.T) {
 		if !connectors.IsTransient(err) {
 			t.Errorf("the error of an unreachable server is not transient: %v", err)
 		}
+	})
+}
+
+// The server filters DDL by the database of the session.
+func TestBinlogFilters(t *testing.T) {
+	onBothKinds(t, func(t *testing.T, kind *servertest.SharedMySQL) {
+		db := kind.Start(t, "--binlog-ignore-db=other").Database(t)
+		db.Exec("create table t (id int primary key)", "insert into t values (1)")
+		_, _, err := mysql.Source{URL: db.URL, Table: "t"}.Describe(t.Context(), connectors.DescribeRequest{})
+		if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), "binlog_filters = 'ignore'") {
+			t.Errorf("the error is %v", err)
+		}
+		f := follow(t, db, mysql.Source{IgnoreBinlogFilters: true}, "t")
+		f.expect()
+		db.Exec("truncate t", "insert into t values (2)")
+		f.expect()
 	})
 }

@@ -47,6 +47,9 @@ type Source struct {
 	// IgnoreCascades accepts a table whose foreign keys have actions such as ON DELETE CASCADE. The
 	// job misses the changes that they make.
 	IgnoreCascades bool
+	// IgnoreBinlogFilters accepts a server with binlog_do_db or binlog_ignore_db. The job misses DDL
+	// from sessions that use a filtered database.
+	IgnoreBinlogFilters bool
 	// ZeroDatesAsNull reads dates such as 0000-00-00 as null. By default, they are invalid values.
 	ZeroDatesAsNull bool
 	// TextAsBytes reads all text as plain strings, which compare and sort by their bytes. By default,
@@ -65,7 +68,8 @@ func (s Source) configuration() config {
 	return config{
 		address: address, name: name, declared: s.Columns,
 		changesOnly: s.ChangesOnly, insertsOnly: s.InsertsOnly,
-		ignoreCascades: s.IgnoreCascades, zeroDatesAsNull: s.ZeroDatesAsNull, textAsBytes: s.TextAsBytes,
+		ignoreCascades: s.IgnoreCascades, ignoreFilters: s.IgnoreBinlogFilters,
+		zeroDatesAsNull: s.ZeroDatesAsNull, textAsBytes: s.TextAsBytes,
 	}
 }
 

@@ -188,6 +188,45 @@ func TestInsertsOnly(t *testing.T) {
 	})
 }
 
+// An outbox deletes each row right after its insert, so no chunk of the copy ever sees it.
+func TestOutboxDuringTheCopy(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table t (id int primary key)", "insert into t select i from "+series(500))
+		f := follow(t, db, mysql.Source{InsertsOnly: true}, "t")
+		f.maxRows = 7
+		must(t, f.readUntil("a row", func() bool { return f.count() > 0 }))
+		f.stop()
+		want := slices.Sorted(slices.Values(append(db.Rows("select id from t"), "1000")))
+		db.Exec("insert into t values (1000)", "delete from t where id = 1000")
+		must(t, f.catchUp())
+		if got := f.tables[0].lines(); !slices.Equal(got, want) {
+			t.Errorf("there are %d events, want %d", len(got), len(want))
+		}
+	})
+}
+
+// A chunk may have rows of transactions that the position lacks, so nothing else shows their loss.
+func TestRestartDuringTheCopy(t *testing.T) {
+	onBothKinds(t, func(t *testing.T, kind *servertest.SharedMySQL) {
+		db := kind.Start(t).Database(t)
+		db.Exec("create table t (id int primary key)", "insert into t select i from "+series(500))
+		f := follow(t, db, mysql.Source{}, "t")
+		f.maxRows = 7
+		must(t, f.readUntil("a row", func() bool { return f.count() > 0 }))
+		f.stop()
+		// The server's clock and its uptime are each rounded to seconds.
+		isLater := "select unix_timestamp() > 1 + " + db.Rows("select unix_timestamp()")[0]
+		tier.Wait(t, "the server's clock", func() bool { return db.Rows(isLater)[0] == "1" })
+		db.Close()
+		db.Server.Stop()
+		must(t, db.Server.Resume())
+		f.expect()
+		if n := f.tables[0].truncations; n != 1 {
+			t.Errorf("the copy has started over %d times", n)
+		}
+	})
+}
+
 // Without a snapshot, a table needs no key. A resnapshot accepts the loss of purged changes, and
 // delivers the changes that remain in the log.
 func TestChangesOnly(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql"
@@ -97,5 +98,51 @@ func TestMirrorJob(t *testing.T) {
 	if n := warehouse.Int("select count(*) from kinds"); err != nil || got != "n\n2\n" || n != 2 {
 		t.Errorf("the table with all types has %q rows in the lake, with the error %v, and %d in the replica", got,
 			err, n)
+	}
+}
+
+// An excluded column takes the name of another. Neither the destination nor a query may see its
+// values, whether the job is running or starts afterwards.
+func TestExcludedColumnTakesAName(t *testing.T) {
+	db := mySQL.Get(t).Database(t)
+	db.Exec("create table users (id int primary key, token text, secret text)",
+		"insert into users values (1, 'open', 'hunter2')")
+	lake, store := t.TempDir(), mem.New()
+	script := fmt.Sprintf(`
+		create mirror lake from (connector = 'mysql', url = '%s') to (connector = 'iceberg', url = '%s/{table}')
+			with (exclude = array['*.users.secret'], discover_every = '1h');
+		create table tokens (primary key (id)) with (connector = 'iceberg', url = '%[2]s/tokens', create = true);
+		insert into tokens select id, upper(token) token from lake.users;`, db.URL, lake)
+	start := func(untilIdle bool, resnapshot ...string) error {
+		options := run.Options{Store: store, UntilIdle: untilIdle, Resnapshot: resnapshot}
+		_, err := run.Run(t.Context(), sqljob.Parse("shop.sql", script, nil), options)
+		return err
+	}
+	tokens := func() string {
+		got, err := query(t, fmt.Sprintf("select u.token, t.token from '%s/users' u, '%[1]s/tokens' t", lake))
+		must(t, err)
+		return strings.TrimPrefix(strings.TrimSpace(got), "token,token\n")
+	}
+	must(t, start(true))
+	readers := func() []string {
+		return db.Rows("select id from information_schema.processlist where command like 'Binlog Dump%'")
+	}
+	earlier, ended := readers(), make(chan error)
+	go func() { ended <- start(false) }()
+	tier.Wait(t, "the job to read the log", func() bool {
+		return slices.ContainsFunc(readers(), func(id string) bool { return !slices.Contains(earlier, id) })
+	})
+	db.Exec("alter table users drop token, rename column secret to token")
+	for _, err := range []error{<-ended, start(true)} {
+		if err == nil || !strings.Contains(err.Error(), `"secret" may have been renamed to "token"`) {
+			t.Errorf("the job ends with %v", err)
+		}
+	}
+	if got := tokens(); got != "open,OPEN" {
+		t.Errorf("the lake has %q", got)
+	}
+	must(t, start(true, "lake.users"))
+	if got := tokens(); got != "hunter2,HUNTER2" {
+		t.Errorf("after the user has accepted the column, the lake has %q", got)
 	}
 }

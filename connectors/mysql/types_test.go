@@ -268,6 +268,18 @@ func TestTextAsBytes(t *testing.T) {
 	})
 }
 
+// MediaWiki's tables have the binary character set.
+func TestBinaryLabels(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table t (id int primary key, e enum('page', 'file'), s set('a', 'b')) default charset = binary",
+			"insert into t values (1, 'page', 'a,b')")
+		f := followMirror(t, db)
+		f.expect()
+		db.Exec("insert into t values (2, 'file', 'b')")
+		f.expect()
+	})
+}
+
 func TestNoticeOfCaselessText(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		db.Exec("create table t (id int primary key, name varchar(30) collate utf8mb4_general_ci)")

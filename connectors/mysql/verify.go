@@ -29,6 +29,9 @@ func (f *feed) verify(tables ...*table) error {
 		if t.role == mirrored {
 			check = t.checkListing
 		}
+		if err := t.checkExcluded(catalog.Table(t.name)); err != nil {
+			return err
+		}
 		if err := check(catalog.Table(t.name)); err != nil {
 			return err
 		}
@@ -42,6 +45,26 @@ func (f *feed) verify(tables ...*table) error {
 			}
 			t.stale = false
 		}
+	}
+	return nil
+}
+
+// checkExcluded returns connectors.ErrReplan if an excluded column may have taken the name of
+// another one. Only the engine can decide that.
+func (t *table) checkExcluded(c *server.Table) error {
+	if c == nil || t.listed == nil {
+		return nil
+	}
+	whole := t.config
+	whole.excluded = nil
+	schema, unreadable, err := whole.schema(c)
+	if err != nil {
+		return err
+	}
+	// A listing does not give the places of unreadable columns.
+	was := slices.DeleteFunc(slices.Clone(t.listed), func(name string) bool { return unreadable[name] != "" })
+	if !slices.EqualFunc(was, schema.Fields(), func(name string, f arrow.Field) bool { return name == f.Name }) {
+		return server.Invalid("table %s has other columns, so %w", t.name, connectors.ErrReplan)
 	}
 	return nil
 }

@@ -48,6 +48,9 @@ type Table struct {
 	// Unclaimed means that the mirror has not written to the destination yet. The caller must find out
 	// whether it may, and call SetAside if not.
 	Unclaimed bool
+	// MayLeak means that the table is set aside because a column may have the values of an excluded one. No
+	// query may read it either.
+	MayLeak bool
 
 	mirror string
 }
@@ -106,7 +109,7 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	isNamed := f.Named[was.Source]
 	excluded := m.excludedColumns(listed, predecessors)
 	if doubt := m.doubt(f.Earlier, was, listed, excluded, predecessors); doubt != "" && !isNamed {
-		t.Problem = doubt
+		t.Problem, t.MayLeak = doubt, true
 		return t
 	}
 	// A table that is set aside needs these too, for queries and for the next comparison.

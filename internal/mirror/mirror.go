@@ -93,8 +93,12 @@ func nameOf(t plan.MirrorTable) connectors.TableName {
 // SourceOf returns the source of a table, for a node with the given role.
 func (m *Mirror) SourceOf(t plan.MirrorTable, role plan.MirrorRole) connectors.CaptureSource {
 	table := connectors.MirroredTable{Mirror: m.Name, Name: nameOf(t), Queried: role == plan.MirrorQuery}
-	for _, c := range t.Excluded {
+	if len(t.Excluded) > 0 {
+		table.Listed = slices.Clone(t.Columns)
+	}
+	for i, c := range t.Excluded {
 		table.Excluded = append(table.Excluded, c.Name)
+		table.Listed = slices.Insert(table.Listed, c.After+i, c.Name)
 	}
 	return m.From.Mirrored(table)
 }

@@ -215,6 +215,23 @@ func withMirrors(p *plan.Plan, mirrors []plannedMirror) *plan.Plan {
 	return p
 }
 
+// checkQueriedTables returns an error if a query reads a table that may expose the values of an excluded column.
+func checkQueriedTables(p *plan.Plan, mirrors []plannedMirror) error {
+	for _, m := range mirrors {
+		for _, t := range m.tables {
+			reads := func(n *plan.Node) bool {
+				isQuery := n.Mirror != nil && n.Mirror.Name == m.Name && n.Mirror.Role == plan.MirrorQuery
+				return isQuery && n.Mirror.Schema == t.Schema && n.Mirror.Table == t.Table
+			}
+			if t.MayLeak && slices.ContainsFunc(p.Nodes, reads) {
+				return base.WithKind(base.Invalid, fmt.Errorf("mirror %q (%s): a query reads table %s, but %s", m.Name, m.at,
+					t.Name(), t.Problem))
+			}
+		}
+	}
+	return nil
+}
+
 func describeMirrors(mirrors []plannedMirror) (described []plan.Mirror) {
 	for _, m := range mirrors {
 		described = append(described, mirror.Describe(m.Name, m.tables))

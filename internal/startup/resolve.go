@@ -56,6 +56,9 @@ func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*pl
 	}
 	switch {
 	case err == nil:
+		if err := checkQueriedTables(p, mirrors); err != nil {
+			return job.Outline, err
+		}
 		p.Job, p.Program = job.Outline.Job, job.Outline.Program
 		return withMirrors(p, mirrors), nil
 	case ctx.Err() != nil:

@@ -36,12 +36,25 @@ type Layout struct {
 func NewLayout(e *replication.TableMapEvent, charsets map[uint64]string) *Layout {
 	l := &Layout{event: e, unsigned: e.UnsignedMap(), charsets: map[int]string{}}
 	l.enums, l.sets = e.EnumStrValueMap(), e.SetStrValueMap()
-	for _, collations := range []map[int]uint64{e.CollationMap(), e.EnumSetCollationMap()} {
+	for _, collations := range []map[int]uint64{collationsOf(e), e.EnumSetCollationMap()} {
 		for i, id := range collations {
 			l.charsets[i] = charsets[id]
 		}
 	}
 	return l
+}
+
+// collationsOf returns the collation ids of the strings. The server counts a vector among them, but
+// the library does not, and would give each later column the collation of its predecessor.
+func collationsOf(e *replication.TableMapEvent) map[int]uint64 {
+	asBlobs := *e
+	asBlobs.ColumnType = slices.Clone(e.ColumnType)
+	for i, t := range asBlobs.ColumnType {
+		if t == mysql.MYSQL_TYPE_VECTOR {
+			asBlobs.ColumnType[i] = mysql.MYSQL_TYPE_BLOB
+		}
+	}
+	return asBlobs.CollationMap()
 }
 
 // Logged reads a column from the rows of a Layout.

@@ -45,6 +45,9 @@ type Writer struct {
 // Writer returns a writer for a type that the column is ReadableAs.
 func (c *Column) Writer(as arrow.DataType, isKey bool) *Writer {
 	w := &Writer{Column: c, as: as, kind: c.kind(), encoding: charsets[c.Charset]}
+	if c.Charset == "" { // the labels of a binary enum or set
+		w.encoding = inUTF8
+	}
 	w.isSigned = w.kind == integer && !c.Type.Unsigned
 	w.caselessKey = isKey && types.Is(as, types.CIText)
 	return w

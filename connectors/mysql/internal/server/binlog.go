@@ -189,7 +189,11 @@ func (b *Binlog) Next() (e *replication.BinlogEvent, err error) {
 // DecodeRows decodes the event that Next has just returned. It reports false if that fails, and
 // drops the library's error, which quotes the rows.
 func (b *Binlog) DecodeRows(e *replication.RowsEvent) bool {
-	return e.DecodeData(b.body.start, b.body.data) == nil
+	if e.DecodeData(b.body.start, b.body.data) != nil {
+		e.Rows = nil // a second source of the table must not take the first rows for all
+		return false
+	}
+	return true
 }
 
 // readEvent returns the bytes of the next event.

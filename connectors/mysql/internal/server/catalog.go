@@ -32,6 +32,8 @@ type Table struct {
 	Problem string
 	// Cascade is like Problem, for a foreign key whose changes of rows the log may lack.
 	Cascade string
+	// Filter is like Problem, for a filter of the binlog that may omit DDL of the table.
+	Filter string
 }
 
 // SQL returns the quoted name of the table.
@@ -211,6 +213,10 @@ func newTable(s *Settings, name connectors.TableName, row []string) *Table {
 		t.refuse("its engine %s is not supported: run alter table %s engine = InnoDB", engine, t.SQL())
 	case !s.logs(name.Schema):
 		t.refuse("the binlog omits its database: change binlog_do_db or binlog_ignore_db, and restart the server")
+	case len(s.logged)+len(s.ignored) > 0:
+		t.Filter = "the server has binlog_do_db or binlog_ignore_db, so the binlog lacks a statement such as " +
+			"TRUNCATE if its session uses another database: remove the filter, or set binlog_filters = 'ignore' " +
+			"if such sessions never change the table"
 	}
 	return t
 }

@@ -15,6 +15,9 @@ type Settings struct {
 	// FoldsNames means that the names of databases and tables ignore case.
 	FoldsNames bool
 	Account    string // of the user, in SQL
+	// Now is the server's time, and Started is no later than the start of its process. Both are in
+	// Unix seconds.
+	Now, Started int64
 	// Problems lists the reasons that the binlog cannot be read, and Remedies the SQL to fix them.
 	Problems, Remedies []string
 
@@ -37,6 +40,9 @@ func (c *Conn) Settings() (*Settings, error) {
 	}
 	s := &Settings{variables: variables, ID: variables[c.idVariable()]}
 	s.FoldsNames = variables["lower_case_table_names"] != "0"
+	if s.Now, s.Started, err = c.clock(); err != nil {
+		return nil, fmt.Errorf("read the server's uptime: %w", err)
+	}
 	s.checkVariables(c.MariaDB)
 	if err := c.checkGrants(s); err != nil {
 		return nil, fmt.Errorf("read the user's privileges: %w", err)
@@ -51,6 +57,18 @@ func (c *Conn) Settings() (*Settings, error) {
 	isComma := func(r rune) bool { return r == ',' }
 	s.logged, s.ignored = strings.FieldsFunc(status[2], isComma), strings.FieldsFunc(status[3], isComma)
 	return s, nil
+}
+
+// clock returns Settings.Now and Settings.Started.
+func (c *Conn) clock() (now, started int64, err error) {
+	text, err := c.value("select unix_timestamp()")
+	if err != nil {
+		return 0, 0, err
+	}
+	status, err := c.variables("show global status like 'Uptime'")
+	now, _ = strconv.ParseInt(text, 10, 64) // the server has sent numbers
+	uptime, _ := strconv.ParseInt(status["uptime"], 10, 64)
+	return now, now - uptime, err
 }
 
 // idVariable names the variable with Settings.ID.

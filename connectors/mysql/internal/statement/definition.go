@@ -16,7 +16,13 @@ type Type struct {
 // Definition is a column definition in a statement.
 type Definition struct {
 	Type    Type
-	NotNull bool
+	Charset string // as the catalog spells it; empty if the definition names none, or the binary one
+	// HasCharset means that the definition names a character set or a collation.
+	HasCharset bool
+	NotNull    bool
+	// MayBeNotNull also holds for a timestamp without NULL, which is nullable only if the session has
+	// explicit_defaults_for_timestamp.
+	MayBeNotNull bool
 	// Fills means that a new column has a value other than null in the existing rows.
 	Fills bool
 	// Computes means that the column has an attribute that may assign values, such as an
@@ -45,17 +51,16 @@ func parseDefinition(ts tokens) (d Definition) {
 		d.Type.Arguments = append(d.Type.Arguments, argument.peek().text)
 	}
 	d.Type.applyDefaults()
-	// Unless explicit_defaults_for_timestamp is set, a timestamp is not nullable by default.
-	d.NotNull = d.Type.Name == "timestamp"
+	d.MayBeNotNull = d.Type.Name == "timestamp"
 	d.Computes = d.Type.Name == "serial"
 	for len(ts) > 0 {
 		switch {
 		case ts.acceptAny("unsigned", "zerofill"):
 			d.Type.Unsigned = true
 		case ts.accept("not", "null"):
-			d.NotNull = true
+			d.NotNull, d.MayBeNotNull = true, true
 		case ts.accept("null"):
-			d.NotNull = false
+			d.NotNull, d.MayBeNotNull = false, false
 		case ts.accept("default", "null"),
 			ts.acceptAny("signed", "precision", "first", "visible", "invisible", "unique", "key"):
 			// These assign no values.
@@ -66,15 +71,30 @@ func parseDefinition(ts tokens) (d Definition) {
 				ts.next()
 				ts.group()
 			}
-		case ts.accept("character", "set"), ts.acceptAny("charset", "collate", "comment", "after"):
+		case ts.accept("character", "set"), ts.acceptAny("charset", "collate"):
+			d.Charset, d.HasCharset = CharsetOf(ts.next().text), true
+		case ts.acceptAny("comment", "after"):
 			ts.next()
 		default:
 			d.Computes = true
 			ts.next()
 		}
 	}
-	d.Fills = d.Fills || d.NotNull || d.Computes
+	d.Fills = d.Fills || d.MayBeNotNull || d.Computes
 	return d
+}
+
+// CharsetOf returns the character set of a collation, or the catalog's name for a character set. It
+// returns "" for binary strings.
+func CharsetOf(name string) string {
+	switch charset, _, _ := strings.Cut(strings.ToLower(name), "_"); charset {
+	case "binary":
+		return ""
+	case "utf8":
+		return "utf8mb3"
+	default:
+		return charset
+	}
 }
 
 // applyDefaults gives a type the arguments that it has in the catalog.

@@ -27,7 +27,7 @@ func describe(s Statement) string {
 		for _, column := range c.Columns {
 			words = append(words, []string{"+", "~", "-"}[column.Action]+column.Name, column.Type.String())
 			add(column.Action == Add && column.Fills, "fills")
-			add(column.Action == Modify && column.NotNull, "not null")
+			add(column.Action == Modify && column.MayBeNotNull, "not null")
 			add(column.Action == Modify && column.Computes, "computes")
 		}
 	}
