@@ -52,6 +52,9 @@ type MirrorTable struct {
 	Key         []string         `json:"key,omitempty"`
 	Columns     []string         `json:"columns,omitempty"` // omits excluded columns
 	Excluded    []ExcludedColumn `json:"excluded,omitempty"`
+	// Suspect is a column that may have the values of an excluded one. The table is then set aside, and no
+	// query may read it. If the column has a pattern, that lasts even after the evidence is gone.
+	Suspect *ExcludedColumn `json:"suspect,omitempty"`
 	// Object is a digest of the ids that the server has for the table. It is empty if there are none.
 	Object string `json:"object,omitempty"`
 	// Definition and Copies are as in MirrorSpec.

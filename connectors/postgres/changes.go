@@ -142,9 +142,11 @@ func (t *capture) differs(r relation) string {
 		}
 	}
 	key := t.at.Table.Key
-	identityCoversKey := len(key) > 0 && containsAll(r.identity, key)
+	// Under a wider key, the table may have had several rows for one of ours. A resynchronization accepts that.
+	isWider := !containsAll(key, r.identity) && (!t.at.Resync || lineage != nil)
+	identityIsKey := len(key) > 0 && containsAll(r.identity, key) && !isWider
 	fullForAWhile := lineage != nil && r.full && t.at.Table.Constraints == nil // perhaps without a key
-	if fullForAWhile || (!t.source.InsertsOnly && !r.full && !identityCoversKey) {
+	if fullForAWhile || (!t.source.InsertsOnly && !r.full && !identityIsKey) {
 		return fmt.Sprintf("the log has a different key or replica identity for table %s", t.source.Table)
 	}
 	return ""

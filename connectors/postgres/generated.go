@@ -160,6 +160,14 @@ func (f *feed) evaluate(ctx context.Context, t *capture, columns []string, rows 
 			}
 		}
 		return nil
+	case t.source.takesUpserts() && sqlState(err) == insufficientPrivilege:
+		// The user may not call a function of the expression. A bad row sets only this table aside.
+		for _, row := range rows {
+			for range columns {
+				row.add(failedValue, []byte(err.Error()))
+			}
+		}
+		return nil
 	case !isValueError(err):
 		return err
 	case len(rows) > 1:

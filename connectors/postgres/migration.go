@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot/connectors"
 )
@@ -92,6 +93,24 @@ func (l *lineage) explains(all []otherColumn, logged []string) bool {
 // replan returns the error that asks the engine for a new plan.
 func (t *capture) replan(format string, args ...any) error {
 	return fmt.Errorf("table %s %s: %w", t.source.Table, fmt.Sprintf(format, args...), connectors.ErrReplan)
+}
+
+// checkUsers returns an error if a mirror has another user than the feed. The feed could then disagree with
+// the mirror's listing for good, and ask for a new plan again and again.
+func (f *feed) checkUsers() error {
+	for _, t := range f.tables {
+		if t.source.mirror == nil || t.source.URL == f.db.url {
+			continue
+		}
+		own, ownErr := pgx.ParseConfig(t.source.URL)
+		first, firstErr := pgx.ParseConfig(f.db.url)
+		if ownErr == nil && firstErr == nil && own.User != first.User { // connecting reports a wrong URL
+			return invalid("mirror %q has the user %s, but shares the slot %s with a source that has the user %s: "+
+				"give them the same user, or different slots with the option slot", t.source.mirror.Mirror, own.User, f.slot,
+				first.User)
+		}
+	}
+	return nil
 }
 
 // checkListing returns connectors.ErrReplan if Database.Tables would not describe the table as it

@@ -91,6 +91,9 @@ var migrations = map[string]struct {
 		"alter type tree drop attribute c", copied},
 	"nested field renamed": {treeUsers, "alter type leaf rename attribute a to c; alter type mood add value 'x'", followed},
 	"new key":              {users, "alter table users drop constraint users_pkey, add primary key (id, n)", copied},
+	"wider key for a while": {users, "alter table users drop constraint users_pkey, add primary key (id, n)\n" +
+		"insert into users (id, n) values (1, 99)\ndelete from users where n = 99\n" +
+		"alter table users drop constraint users_pkey, add primary key (id)", copied},
 	"without a key for a while": {users, "alter table users drop constraint users_pkey\n" +
 		"update users set n = 0; delete from users where id = 2\nalter table users add primary key (id)", copied},
 	"unlogged for a while": {users, "alter table users set unlogged\nupdate users set n = 0\nalter table users set logged", copied},
@@ -103,6 +106,8 @@ var migrations = map[string]struct {
 	"partitioned default": {partitionedUsers, "alter table users add a int default 1", copied},
 	"attached": {partitionedUsers, "create table x (like users including all); insert into x values (200, 1); " +
 		"alter table users attach partition x default", copied},
+	"attached and truncated": {partitionedUsers, "create table x (like users including all); " +
+		"alter table users attach partition x default\ninsert into users values (200, 1)\ntruncate x", copied},
 	"detached": {partitionedUsers, "alter table users detach partition high", copied},
 	"partition without identity": {partitionedUsers, "alter table high replica identity nothing\nupdate users set n = 0\n" +
 		"alter table high replica identity default", copied},

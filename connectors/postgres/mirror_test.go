@@ -344,3 +344,63 @@ func TestPositionWithoutNestedTypes(t *testing.T) {
 	m.Exec("alter type mood rename value 'fine' to 'good'", "update users set n = 1 where id = 1")
 	m.expect()
 }
+
+// A function that the user may not call concerns only the table whose generated column needs it.
+func TestMirrorWithForbiddenExpression(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), `create function twice(n int) returns int immutable language plpgsql as
+		'begin return 2 * n; end'; revoke execute on function twice from public;
+		create table users (id int primary key, n int generated always as (twice(id)) stored);
+		create table other (id int primary key)`)
+	m.asOwner("users", "other")
+	m.expect()
+	m.Exec("insert into users values (1)", "insert into other values (1)")
+	m.catchUp()
+	// PostgreSQL 18 may log the value.
+	if users := m.table("users"); len(users.rows)+len(users.bad) != 1 || len(m.table("other").rows) != 1 {
+		t.Errorf("the tables have the rows %v and %v, and the bad records %v", users.rows, m.table("other").rows, users.bad)
+	}
+}
+
+func TestMirrorsOfOneSlotNeedOneUser(t *testing.T) {
+	var req connectors.LogRequest
+	for _, user := range []string{"sales", "hr"} {
+		table := connectors.MirroredTable{Mirror: user, Name: connectors.TableName{Schema: user, Table: "t"}}
+		source := Database{URL: "postgres://" + user + "@localhost/shop"}.Mirrored(table)
+		req.Tables = append(req.Tables, connectors.CapturedTable{Source: source, Schema: arrow.NewSchema(nil, nil)})
+	}
+	if _, err := req.Tables[0].Source.OpenLog(req); err == nil || !strings.Contains(err.Error(), "the option slot") {
+		t.Errorf("OpenLog returns %v", err)
+	}
+}
+
+// A copy of a database has the same OIDs, as after pg_upgrade, but its columns have other ids.
+func TestListingOfACopiedDatabase(t *testing.T) {
+	t.Parallel()
+	db := server.Get(t).Database(t)
+	original, copied := db.Name+"_a", db.Name+"_b"
+	db.Exec("create database " + original)
+	urlOf := func(name string) string { return strings.Replace(db.URL, "/"+db.Name, "/"+name, 1) }
+	conn, err := database{url: urlOf(original)}.connect(t.Context())
+	if err == nil {
+		_, err = conn.Exec(t.Context(), "create table t (id int primary key)")
+		closeNow(conn)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	db.Exec("create database " + copied + " template " + original)
+	idsOf := func(name string) (ids []string) {
+		listed, err := Database{URL: urlOf(name)}.Tables(t.Context(), connectors.TablesRequest{Mirror: "shop"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, o := range connectors.IdentityOf(listed[0].Schema).Objects {
+			ids = append(ids, o.ID)
+		}
+		return ids
+	}
+	if a, b := idsOf(original), idsOf(copied); cmp.Equal(a, b) {
+		t.Errorf("both tables have the ids %q", a)
+	}
+}

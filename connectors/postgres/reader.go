@@ -40,6 +40,9 @@ func (d delivery) release() {
 
 func newReader(req connectors.LogRequest) (*reader, error) {
 	f := newFeed(req)
+	if err := f.checkUsers(); err != nil {
+		return nil, err
+	}
 	if err := f.load(); err != nil {
 		return nil, err
 	}

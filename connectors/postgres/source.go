@@ -133,7 +133,13 @@ func (s Source) schema(c *catalog, fields []arrow.Field, incarnation string, kno
 	if known != nil && s.mirror == nil {
 		recorded = connectors.IdentityOf(known.Schema)
 	}
-	return connectors.WithIdentity(schema, c.objectIDs(incarnation, s.Table).identity(recorded))
+	identity := c.objectIDs(incarnation, s.Table).identity(recorded)
+	if s.takesUpserts() {
+		// A mirror compares the ids of columns if those of the objects are equal. pg_upgrade keeps the
+		// table's OID, but its columns get new ids.
+		identity.Objects = append(identity.Objects, connectors.Object{Name: "the database", ID: incarnation})
+	}
+	return connectors.WithIdentity(schema, identity)
 }
 
 func (c *catalog) splits() []connectors.Split {

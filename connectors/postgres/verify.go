@@ -324,8 +324,9 @@ func (t *capture) repartitioned(ctx context.Context, db *pgx.Conn, was *definiti
 	attached := ""
 	for _, child := range c.Children {
 		if old := was.partition(child.OID); old == nil || old.Version != c.partition(child.OID).Version {
-			// A table's first relfilenode equals its OID.
-			if child.Leaf && !child.Attached && c.partition(child.OID).File != child.OID {
+			// A table's first relfilenode equals its OID. An attached one may have been rewritten beforehand,
+			// which must not stop a source of events.
+			if child.Leaf && (!child.Attached || !t.source.InsertsOnly) && c.partition(child.OID).File != child.OID {
 				return fmt.Sprintf("the new partition %s was truncated or rewritten", child.Name), nil
 			}
 			added = append(added, int64(child.OID))

@@ -48,9 +48,6 @@ type Table struct {
 	// Unclaimed means that the mirror has not written to the destination yet. The caller must find out
 	// whether it may, and call SetAside if not.
 	Unclaimed bool
-	// MayLeak means that the table is set aside because a column may have the values of an excluded one. No
-	// query may read it either.
-	MayLeak bool
 
 	mirror string
 }
@@ -108,10 +105,13 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	}
 	isNamed := f.Named[was.Source]
 	excluded := m.excludedColumns(listed, predecessors)
-	if doubt := m.doubt(f.Earlier, was, listed, excluded, predecessors); doubt != "" && !isNamed {
-		t.Problem, t.MayLeak = doubt, true
+	if why, suspect := m.doubt(f.Earlier, was, listed, excluded, predecessors); suspect != nil && !isNamed {
+		t.Suspect = suspect
+		t.Problem = fmt.Sprintf("%s: add '%s.%s' to exclude, or start the job with --resnapshot %s to copy it", why,
+			listed.Name, suspect.Name, was.Source)
 		return t
 	}
+	t.Suspect = nil
 	// A table that is set aside needs these too, for queries and for the next comparison.
 	t.Excluded, t.Object = excluded, objectOf(listed.Schema)
 	t.Columns = slices.DeleteFunc(columnNames(listed.Schema), func(name string) bool { return hasColumn(excluded, name) })
@@ -210,19 +210,23 @@ func (m *Mirror) resolveCollisions(tables []Table, taken map[string]string) {
 func Restart(earlier plan.Mirror) plan.Mirror {
 	kept := plan.Mirror{Name: earlier.Name}
 	for _, t := range earlier.Tables {
-		if len(t.Excluded) > 0 {
+		if len(t.Excluded) > 0 || t.Suspect != nil {
 			kept.Tables = append(kept.Tables, plan.MirrorTable{Schema: t.Schema, Table: t.Table, Source: t.Source, Sink: t.Sink,
-				Dropped: t.Dropped, Columns: t.Columns, Excluded: t.Excluded, Object: t.Object})
+				Dropped: t.Dropped, Columns: t.Columns, Excluded: t.Excluded, Suspect: t.Suspect, Object: t.Object})
 		}
 	}
 	return kept
 }
 
 // Keep returns the earlier tables as they are, for a start at which the database does not respond. It returns
-// false if their destinations have changed.
+// false if an edit has changed their destinations, or has excluded any of their data.
 func (m *Mirror) Keep(earlier plan.Mirror) (tables []Table, ok bool) {
 	for _, was := range earlier.Tables {
 		t := Table{MirrorTable: was, mirror: m.Name}
+		isExcluded := func(column string) bool { return m.patternFor(nameOf(was), column) != "" }
+		if !was.Dropped && (!m.Matches(nameOf(was)) || slices.ContainsFunc(was.Columns, isExcluded)) {
+			return nil, false
+		}
 		if t.Active() {
 			t.To = m.SinkOf(was)
 			if t.To.Capabilities().Location != t.Destination {

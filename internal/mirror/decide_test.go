@@ -46,6 +46,7 @@ type history struct {
 //	mirror [to=TEMPLATE]                     sets the options; the input has lines of "tables P" and "exclude P"
 //	list [named=SOURCE] [all] [after=D]      decides on a listing, which has a table in each line
 //	     [rejected=SINK] [replaced=SINK]
+//	keep                                     reports whether a start could do without a listing
 //	find                                     looks up each line as for --resnapshot
 //
 // A table is written as schema.table[@id]: column[#id] type [key]; ... or as schema.table! problem.
@@ -57,6 +58,9 @@ func TestDecide(t *testing.T) {
 			switch d.Cmd {
 			case "mirror":
 				return h.configure(t, d)
+			case "keep":
+				_, ok := h.mirror.Keep(h.earlier)
+				return fmt.Sprint(ok)
 			case "find":
 				return h.find(d)
 			}

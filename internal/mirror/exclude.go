@@ -86,16 +86,12 @@ func (m *Mirror) excludedColumns(listed connectors.ListedTable, predecessors []p
 	return excluded
 }
 
-// doubt returns a problem for the user to resolve if a column that is not excluded may have the values of one
-// that is. was is the table's earlier entry.
+// doubt returns a column that is not excluded, but may have the values of one that is, and the reason to think so.
+// The column is nil if there is none. was is the table's earlier entry.
 func (m *Mirror) doubt(earlier plan.Mirror, was plan.MirrorTable, listed connectors.ListedTable,
-	excluded []plan.ExcludedColumn, predecessors []plan.MirrorTable) string {
+	excluded []plan.ExcludedColumn, predecessors []plan.MirrorTable) (why string, suspect *plan.ExcludedColumn) {
 	if len(m.exclude) == 0 {
-		return ""
-	}
-	problem := func(why, suspect string) string {
-		return fmt.Sprintf("%s: add '%s.%s' to exclude, or start the job with --resnapshot %s to copy it", why, listed.Name,
-			suspect, was.Source)
+		return "", nil
 	}
 	included := slices.DeleteFunc(columnNames(listed.Schema), func(name string) bool { return hasColumn(excluded, name) })
 	object := objectOf(listed.Schema)
@@ -105,26 +101,34 @@ func (m *Mirror) doubt(earlier plan.Mirror, was plan.MirrorTable, listed connect
 			if isTraceable || !m.hasPattern(c.Pattern) {
 				continue
 			}
-			if suspect := successorOf(c, t, included, excluded); suspect != "" {
-				return problem(fmt.Sprintf("its excluded column %q may have been renamed to %q", c.Name, suspect), suspect)
+			if name := successorOf(c, t, included, excluded); name != "" {
+				// It has no pattern, because this doubt lasts by itself, and ends if the rename is undone.
+				return fmt.Sprintf("its excluded column %q may have been renamed to %q", c.Name, name),
+					&plan.ExcludedColumn{Name: name}
 			}
 		}
 	}
-	if was.Columns != nil && !was.Dropped {
-		return ""
-	}
-	// A new table may be a detached partition, a backup, or the shadow table of an online migration.
-	for _, t := range earlier.Tables {
-		if len(t.Excluded) == 0 || !resembles(listed, t) {
-			continue
-		}
-		for _, c := range t.Excluded {
-			if slices.Contains(included, c.Name) && m.hasPattern(c.Pattern) {
-				return problem(fmt.Sprintf("it resembles %s, whose column %q is excluded", t.Name(), c.Name), c.Name)
+	// A new or replaced table may be a detached partition, a backup, or the shadow table of an online migration.
+	isNew := func(name string) bool { return was.Dropped || !slices.Contains(was.Columns, name) }
+	isSameTable := object != "" && object == was.Object && !was.Dropped
+	if !isSameTable && slices.ContainsFunc(included, isNew) {
+		for _, t := range earlier.Tables {
+			if len(t.Excluded) == 0 || !resembles(listed, t) {
+				continue
+			}
+			for _, c := range t.Excluded {
+				if slices.Contains(included, c.Name) && isNew(c.Name) && m.hasPattern(c.Pattern) {
+					return fmt.Sprintf("it resembles %s, whose column %q is excluded", t.Name(), c.Name),
+						&plan.ExcludedColumn{Name: c.Name, Pattern: c.Pattern}
+				}
 			}
 		}
 	}
-	return ""
+	// The table that this one resembled may have lost the column since.
+	if c := was.Suspect; c != nil && slices.Contains(included, c.Name) && m.hasPattern(c.Pattern) {
+		return fmt.Sprintf("its column %q may have the values of %q", c.Name, c.Pattern), c
+	}
+	return "", nil
 }
 
 // successorOf returns the column that may be c under another name, or "". was is the earlier entry of its table,

@@ -223,7 +223,7 @@ func checkQueriedTables(p *plan.Plan, mirrors []plannedMirror) error {
 				isQuery := n.Mirror != nil && n.Mirror.Name == m.Name && n.Mirror.Role == plan.MirrorQuery
 				return isQuery && n.Mirror.Schema == t.Schema && n.Mirror.Table == t.Table
 			}
-			if t.MayLeak && slices.ContainsFunc(p.Nodes, reads) {
+			if t.Suspect != nil && !t.Dropped && slices.ContainsFunc(p.Nodes, reads) {
 				return base.WithKind(base.Invalid, fmt.Errorf("mirror %q (%s): a query reads table %s, but %s", m.Name, m.at,
 					t.Name(), t.Problem))
 			}
