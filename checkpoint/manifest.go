@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
-	"sync"
 
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
@@ -38,18 +37,6 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// These are safe for concurrent use. Their options are valid, so creating them cannot fail.
-var (
-	manifestEncoder = sync.OnceValue(func() *zstd.Encoder {
-		e, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20), zstd.WithEncoderCRC(false))
-		return e
-	})
-	manifestDecoder = sync.OnceValue(func() *zstd.Decoder {
-		d, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxCompressed))
-		return d
-	})
-)
-
 // EncodeManifest validates a manifest, sets its format and encodes it deterministically.
 func EncodeManifest(manifest *pb.Manifest) ([]byte, error) {
 	if manifest.Format != Format { // avoid a racy write to a shared manifest
@@ -66,7 +53,10 @@ func EncodeManifest(manifest *pb.Manifest) ([]byte, error) {
 	switch body := b[headerSize:]; {
 	case len(body) > maxCompressed: // a reader would refuse it
 	case len(body) >= minCompressedWell:
-		b = manifestEncoder().EncodeAll(body, append(b[:headerSize:headerSize], compressedWell))
+		// The coders are not shared: each has a channel, which must not cross the bubbles of testing/synctest.
+		zip, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20), // the options are valid
+			zstd.WithEncoderCRC(false))
+		b = zip.EncodeAll(body, append(b[:headerSize:headerSize], compressedWell))
 	case slices.ContainsFunc(manifest.Objects, IsInline):
 		// A segment with a few rows is mostly its schema, which recurs at every checkpoint.
 		b = slices.Concat(b[:headerSize], []byte{compressed}, s2.EncodeBetter(nil, body))
@@ -128,7 +118,10 @@ func DecodeManifest(b []byte) (*pb.Manifest, error) {
 // decompress returns the protobuf message in the body of a manifest.
 func decompress(body []byte) ([]byte, error) {
 	if len(body) > 0 && body[0] == compressedWell {
-		return manifestDecoder().DecodeAll(body[1:], nil)
+		// The options are valid, so this cannot fail.
+		zip, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxCompressed))
+		defer zip.Close()
+		return zip.DecodeAll(body[1:], nil)
 	}
 	if len(body) == 0 || body[0] != compressed {
 		return body, nil
