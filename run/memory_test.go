@@ -18,6 +18,10 @@ var everySeed = flag.Bool("limits", false, "run every kind of state with every m
 func TestStateLargerThanMemory(t *testing.T) {
 	tier.Integration(t)
 	t.Setenv("GOMEMLIMIT", "off") // the workers of the test share one garbage collector
+	rows := meterRows / 2
+	if tier.IsFull() {
+		rows = meterRows
+	}
 	for i, kind := range operators.StatefulKinds() {
 		for _, sample := range kindtest.Of(t, kind) {
 			seeds := []uint64{uint64(i % 3)} // each kind with another limit
@@ -27,7 +31,7 @@ func TestStateLargerThanMemory(t *testing.T) {
 			for _, seed := range seeds {
 				t.Run(fmt.Sprint(kind, sample.Name, "/seed ", seed), func(t *testing.T) {
 					t.Parallel()
-					s := newSampled(t, sample, meterRows)
+					s := newSampled(t, sample, rows)
 					c := s.cluster(false)
 					c.opt.Rate, c.opt.Memory = 12_000, []int64{2, 32 << 10, 64 << 10}[seed%3]
 					// A lane evicts only committed state. On a slow machine, failures would restart it before that.
