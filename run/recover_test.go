@@ -136,6 +136,7 @@ func savedTotals(t *testing.T) *workspace {
 
 // eachDamage calls test for each object that setup leaves in the bucket, damaged in each way.
 func eachDamage(t *testing.T, setup func(*testing.T) *workspace, test func(w *workspace)) {
+	t.Parallel() // it mostly waits for the retries of damaged objects
 	for how, damage := range damages {
 		for i, more := 0, true; more; i++ {
 			t.Run(fmt.Sprint(how, "/", i), func(t *testing.T) {
