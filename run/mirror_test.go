@@ -7,8 +7,11 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/sql/sqljob"
 )
 
 func TestMirror(t *testing.T) {
@@ -23,6 +26,10 @@ func TestMirror(t *testing.T) {
 		"sets a table with a bad row aside":     testBadRow,
 		"restores a dropped destination":        testDroppedDestination,
 		"notices a replaced destination":        testReplacedDestination,
+		"sets two rejected tables aside":        testTwoRejectedTables,
+		"copies again after a restore":          testRestoredMirror,
+		"keeps a clone from its tables":         testClonedMirror,
+		"keeps a claim against another mirror":  testClaimOfLaterMirror,
 		"never reads an excluded column":        testExcludedColumn,
 		"stops at a lost slot":                  testLostSlot,
 		"stops for a query of a dropped column": testQueryOfDroppedColumn,
@@ -127,6 +134,75 @@ func testRejectedTable(t *testing.T, r *mirrorRig) {
 	r.to.Exec("drop view app.a; alter table app.hidden rename to a")
 	r.run("shop.a")
 	r.expectEqual("app.a")
+}
+
+func testTwoRejectedTables(_ *testing.T, r *mirrorRig) {
+	r.create("app.a", "app.b", "app.c")
+	r.run()
+	for _, table := range []string{"a", "b"} {
+		r.to.Exec(fmt.Sprintf("alter table app.%s rename to hidden_%[1]s; create view app.%[1]s as select 1 id", table))
+	}
+	r.from.Exec("update app.b set s = 'x'; update app.c set s = 'x'")
+	r.run()
+	r.expectEqual("app.c")
+	r.expectProblem("app.b", "destination")
+}
+
+func (r *mirrorRig) savepoints() savepoint.Offline {
+	return savepoint.Offline{Bucket: r.bucket, Job: "meters", Clock: clock.Real()}
+}
+
+func testRestoredMirror(t *testing.T, r *mirrorRig) {
+	r.create("app.a")
+	r.run()
+	if err := r.savepoints().Create(r.ctx, "s1", "whole"); err != nil {
+		t.Fatal(err)
+	}
+	r.options = ", exclude = array['app.a.s']"
+	r.run()
+	if _, _, err := r.savepoints().Restore(r.ctx, "whole"); err != nil {
+		t.Fatal(err)
+	}
+	r.options = ""
+	r.run()
+	r.expectEqual("app.a")
+}
+
+func testClonedMirror(t *testing.T, r *mirrorRig) {
+	r.create("app.a")
+	r.run()
+	if err := r.savepoints().Create(r.ctx, "s1", "first"); err != nil {
+		t.Fatal(err)
+	}
+	store := checkpoint.Store{Bucket: r.bucket, Paths: checkpoint.NewPaths("meters"), Clock: clock.Real()}
+	if _, err := savepoint.Clone(r.ctx, r.savepoints(), store, "first", "twin"); err != nil {
+		t.Fatal(err)
+	}
+	job := sqljob.Parse("twin.sql", fmt.Sprintf(`create mirror shop from (%s)
+		to (connector = 'postgres', url = '%s', table = '{schema}.{table}') with (tables = array['app.*'])`,
+		r.source(), r.to.URL), nil)
+	r.from.Exec("delete from app.a")
+	opt := r.opt
+	opt.Store, opt.UntilIdle, opt.Resnapshot = r.bucket, true, []string{"shop"}
+	result, err := Run(r.ctx, job, opt)
+	if n := r.to.Int("select count(*) from app.a"); err != nil || result.Mirrors[0].SetAside != 1 || n != 10 {
+		t.Errorf("the clone returns %+v and %v, and leaves %d rows", result.Mirrors, err, n)
+	}
+}
+
+func testClaimOfLaterMirror(t *testing.T, r *mirrorRig) {
+	r.from.Exec("create schema other")
+	r.create("other.a")
+	r.more = fmt.Sprintf(`create mirror later from (%s) to (connector = 'postgres', url = '%s', table = 'app.{table}')
+		with (tables = array['other.*'])`, r.source(), r.to.URL)
+	r.run()
+	r.create("app.a")
+	r.from.Exec("delete from other.a where id > 3")
+	r.run()
+	r.expectProblem("app.a", "already used")
+	if n := r.to.Int("select count(*) from app.a"); n != 3 {
+		t.Errorf("the later mirror's table has %d rows", n)
+	}
 }
 
 func testBadRow(_ *testing.T, r *mirrorRig) {

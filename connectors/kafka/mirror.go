@@ -154,7 +154,12 @@ func (m *mirrored) isMissing(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, classify(err)
 	}
-	return !errors.Is(all[m.sink.Topic].Err, kerr.TopicAlreadyExists), nil
+	// Any other refusal, such as by a policy for new topics, counts as missing.
+	refusal := all[m.sink.Topic].Err
+	if kerr.IsRetriable(refusal) {
+		return false, classify(refusal)
+	}
+	return !errors.Is(refusal, kerr.TopicAlreadyExists), nil
 }
 
 // Empty implements connectors.Inspector.
@@ -174,14 +179,12 @@ func (m *mirrored) Verify(ctx context.Context, id connectors.OutputID, recorded 
 		if missing, err := m.isMissing(ctx); missing || err != nil {
 			return cmp.Or(err, m.errTopicGone())
 		}
+		// A topic that a consumer has created fails the checks, because it is not compacted.
 		now, err := m.sink.ensureTopic(dryrun.With(ctx, nil))
-		if err != nil {
-			return err
-		}
 		if replaced := recorded.Compare(now, nil); replaced != nil {
 			return m.unlessWrittenBy(ctx, id.Run, replaced)
 		}
-		return nil
+		return err
 	})
 }
 

@@ -23,6 +23,10 @@ type Facts struct {
 	// and also overrides the doubts that have set them aside.
 	CopyAll bool
 	Named   map[string]bool
+	// Cloned means that the job is a new clone, so the destinations of Earlier belong to its original.
+	Cloned bool
+	// Rewound has the sinks whose destinations may have changes that a restore has undone.
+	Rewound []string
 	// Edited means that the job has changed, which may be the remedy for a rejection.
 	Edited bool
 	// Rejections has the permanent errors of the last term, by the names of the tables' sinks.
@@ -68,6 +72,12 @@ func (t *Table) SetAside(problem string) {
 
 // Decide returns the tables of the next plan, ordered by name.
 func (m *Mirror) Decide(f Facts) []Table {
+	if f.Cloned {
+		f.Earlier.Tables = slices.Clone(f.Earlier.Tables)
+		for i := range f.Earlier.Tables {
+			f.Earlier.Tables[i].Destination = ""
+		}
+	}
 	earlier, vanished := byName(f.Earlier.Tables), byName(f.Earlier.Tables)
 	for _, listed := range f.Listed {
 		delete(vanished, listed.Name)
@@ -145,7 +155,9 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	if location := t.To.Capabilities().Location; location != t.Destination {
 		t.Unclaimed, t.Destination, t.DroppedColumns = true, location, nil
 	}
-	continues := was.Active() && !t.Unclaimed && !isNamed && !f.CopyAll && !mustErase &&
+	// Replaying the log would not undo a copy that was made since the restored checkpoint.
+	mustCopy := isNamed || f.CopyAll || mustErase || slices.Contains(f.Rewound, was.Sink)
+	continues := was.Active() && !t.Unclaimed && !mustCopy &&
 		(t.Definition == was.Definition || follows(f.Committed(was.Source), schema, was, t.MirrorTable))
 	if !continues {
 		t.Copies++

@@ -3,9 +3,7 @@ package startup
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 
 	"github.com/dustin/go-humanize/english"
 
@@ -30,11 +28,6 @@ func RehearseMirror(ctx context.Context, env *Env, flags Flags, last *pb.Manifes
 	noting := env.Fork(func(text string) { dryrun.Note(ctx, "%s", text) })
 	defer noting.Close()
 	p, m := newMirrorPlanner(noting, flags, last, was), catalog.Impl.(*mirror.Mirror)
-	for _, t := range slices.Concat(slices.Collect(maps.Values(env.rehearsed))...) {
-		if !t.Dropped && t.Destination != "" {
-			p.taken[strings.ToLower(t.Destination)] = t.Source
-		}
-	}
 	listed, err := p.list(ctx, m)
 	if err != nil {
 		return err

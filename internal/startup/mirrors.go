@@ -22,7 +22,8 @@ type mirrorPlanner struct {
 	flags Flags
 	last  *pb.Manifest // may be nil
 	was   *plan.Plan   // the plan to continue from; empty if there is none
-	taken map[string]string
+	// claims has the tables of the mirrors that have been planned, by mirror. The others keep those of was.
+	claims map[string][]plan.MirrorTable
 }
 
 // plannedMirror is a catalog node with the tables of the next plan.
@@ -33,13 +34,34 @@ type plannedMirror struct {
 }
 
 func newMirrorPlanner(env *Env, flags Flags, last *pb.Manifest, was *plan.Plan) *mirrorPlanner {
-	p := &mirrorPlanner{env: env, flags: flags, last: last, was: was, taken: map[string]string{}}
-	for _, n := range env.Job.Outline.Nodes {
-		if n.Sink != nil && n.Sink.Identity != "" {
-			p.taken[strings.ToLower(n.Sink.Identity)] = n.Name
-		}
+	p := &mirrorPlanner{env: env, flags: flags, last: last, was: was, claims: map[string][]plan.MirrorTable{}}
+	for name, tables := range env.rehearsed {
+		p.claims[name] = mirror.Describe(name, tables).Tables
 	}
 	return p
+}
+
+// takenFrom returns mirror.Facts.Taken for a mirror.
+func (p *mirrorPlanner) takenFrom(name string) map[string]string {
+	taken := map[string]string{}
+	for _, n := range p.env.Job.Outline.Nodes {
+		if n.Sink != nil && n.Sink.Identity != "" {
+			taken[strings.ToLower(n.Sink.Identity)] = n.Name
+		}
+		if !n.IsMirrorCatalog() || n.Name == name {
+			continue
+		}
+		tables, isPlanned := p.claims[n.Name]
+		if !isPlanned {
+			tables = p.was.MirrorOf(n.Name).Tables
+		}
+		for _, t := range tables {
+			if !t.Dropped && t.Destination != "" {
+				taken[strings.ToLower(t.Destination)] = t.Source
+			}
+		}
+	}
+	return taken
 }
 
 // planMirrors returns the mirrors of the job for a start from last, which may be nil.
@@ -59,6 +81,7 @@ func planMirrors(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) 
 			return nil, fmt.Errorf("mirror %q (%s): %w", n.Name, n.At, err)
 		}
 		all = append(all, m)
+		p.claims[m.Name] = mirror.Describe(m.Name, m.tables).Tables
 	}
 	return all, nil
 }
@@ -102,7 +125,8 @@ func (p *mirrorPlanner) plan(ctx context.Context, m *mirror.Mirror) ([]mirror.Ta
 	if err != nil {
 		// A resumed run can start during an outage. Its discovery catches up with the tables later.
 		mayWait := base.KindOf(err) == base.Retry && hasProgress(p.last) && p.was.Node(m.Name) != nil
-		wantsChange := len(p.flags.Resnapshot)+len(p.flags.Rejections) > 0 || p.last.GetRecovery() != nil
+		isRestored := p.last.GetRecovery() != nil || p.last.GetCloned() || len(p.last.GetRewound()) > 0
+		wantsChange := len(p.flags.Resnapshot)+len(p.flags.Rejections) > 0 || isRestored
 		if tables, ok := m.Keep(p.was.MirrorOf(m.Name)); ok && mayWait && !wantsChange && !p.flags.UntilIdle {
 			p.env.noticeOnce(fmt.Sprintf("The database of mirror %q cannot be reached yet: %v", m.Name, err))
 			return tables, nil
@@ -151,7 +175,9 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 		Edited:     p.was.Program != p.env.Job.Outline.Program,
 		Named:      map[string]bool{},
 		Rejections: p.lostDestinations(ctx, m),
-		Taken:      p.taken,
+		Taken:      p.takenFrom(m.Name),
+		Cloned:     p.last.GetCloned(),
+		Rewound:    p.last.GetRewound(),
 		Now:        p.env.Clock.Now(),
 	}
 	for _, name := range p.flags.Resnapshot {
@@ -179,13 +205,6 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 // manifest would plan them differently.
 func CheckMirror(ctx context.Context, env *Env, flags Flags, p *plan.Plan, manifest *pb.Manifest, name string) error {
 	planner, m := newMirrorPlanner(env, flags, manifest, p), p.Node(name).Impl.(*mirror.Mirror)
-	for _, other := range p.Mirrors {
-		for _, t := range other.Tables {
-			if other.Name != name && !t.Dropped && t.Destination != "" {
-				planner.taken[strings.ToLower(t.Destination)] = t.Source
-			}
-		}
-	}
 	listed, err := planner.list(ctx, m)
 	if err != nil {
 		return err

@@ -64,9 +64,15 @@ func (p *mirrorPlanner) checkRejections(ctx context.Context, facts mirror.Facts,
 	if rejected < 0 {
 		return nil
 	}
-	other := slices.IndexFunc(tables, func(t mirror.Table) bool { return t.Active() && !t.Unclaimed })
-	if other >= 0 && p.try(ctx, &tables[other]) == nil {
-		return nil
+	// One migration may well have made several destinations fail.
+	tried := 0
+	for i := 0; i < len(tables) && tried < parallelChecks; i++ {
+		if t := &tables[i]; t.Active() && !t.Unclaimed {
+			if err := p.try(ctx, t); err == nil || base.KindOf(err) == base.Retry {
+				return err
+			}
+			tried++
+		}
 	}
 	t := tables[rejected]
 	return base.WithKind(base.Invalid, fmt.Errorf("the destination of table %s has rejected its rows: %s", t.Name(),

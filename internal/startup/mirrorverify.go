@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/mirror"
@@ -37,11 +38,16 @@ func (p *mirrorPlanner) lostDestinations(ctx context.Context, m *mirror.Mirror) 
 	if p.last == nil || p.flags.Fresh || p.last.Cloned || p.last.Recovery != nil { // all tables are copied anyway
 		return lost
 	}
-	// Skip tables with a pending output. Publishing it either creates the destination or reports
-	// the loss.
+	// Skip tables with a pending output or copy. Publishing it either creates the destination or
+	// reports the loss.
 	waiting := map[string]bool{}
 	for _, o := range p.last.Outputs {
 		waiting[o.Sink] = true
+	}
+	for source, split := range checkpoint.Splits(p.last) {
+		if split.Copy != pb.TableCopy_COPIED {
+			waiting[plan.MirrorSinkOf(source.Name)] = true
+		}
 	}
 	quiet := slices.DeleteFunc(slices.Clone(p.was.MirrorOf(m.Name).Tables), func(t plan.MirrorTable) bool {
 		return !t.Active() || waiting[t.Sink]

@@ -258,7 +258,7 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 		err := fmt.Errorf("publish %s: the job has no committed sink %q", id, o.Sink)
 		return base.WithKind(base.Internal, err)
 	}
-	if err := fenceOldRuns(ctx, manifest, sink); err != nil {
+	if err := fenceOldRuns(ctx, manifest, o.Sink, sink); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(o.Sections, func(s *pb.Section) bool { return s.Signs }) {
@@ -395,7 +395,7 @@ func (p *publisher) sweep(ctx context.Context, manifest *pb.Manifest) error {
 }
 
 func (p *publisher) sweepSink(ctx context.Context, manifest *pb.Manifest, name string, sink connectors.Sink) error {
-	if err := fenceOldRuns(ctx, manifest, sink); err != nil {
+	if err := fenceOldRuns(ctx, manifest, name, sink); err != nil {
 		return err
 	}
 	if s, ok := sink.(connectors.OwnedSink); ok {
@@ -490,9 +490,11 @@ func (p *publisher) replaced(ctx context.Context) (bool, error) {
 }
 
 // fenceOldRuns locks earlier runs out of a sink, unless a committed sweep has already done so.
-func fenceOldRuns(ctx context.Context, manifest *pb.Manifest, sink connectors.Sink) error {
+func fenceOldRuns(ctx context.Context, manifest *pb.Manifest, name string, sink connectors.Sink) error {
 	if f, ok := sink.(connectors.Fencer); ok && checkpoint.Unswept(manifest) {
-		return f.Fence(ctx, manifest.Job, manifest.OldRuns)
+		if err := f.Fence(ctx, manifest.Job, manifest.OldRuns); err != nil {
+			return &sinkError{name, fmt.Errorf("fence the earlier runs of sink %q: %w", name, err)}
+		}
 	}
 	return nil
 }
