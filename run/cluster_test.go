@@ -352,31 +352,20 @@ func TestClusterIsRescaled(t *testing.T) {
 	for _, workers := range []int{1, 3} {
 		t.Run(fmt.Sprint(workers, " workers"), func(t *testing.T) {
 			l := newLedger(t)
-			c := newCluster(t, func() *sabot.Job { return meterJob(l) })
+			source := metering{here: new(atomic.Int64)}
+			source.here.Store(meterRows / 8)
+			c := newCluster(t, func() *sabot.Job { return meterJobFrom(l, source) })
 			c.opt.Rate = 6000 / workers
 			for i := range workers {
 				c.worker(fmt.Sprint("worker-", i))
 			}
 			co := c.coordinator()
-			have := func() int {
-				if manifest := c.manifest(); manifest != nil {
-					return checkpoint.CountOf(manifest.Stages[0])
-				}
-				return 0
-			}
-			wait := func(what string, ok func() bool) {
-				t.Helper()
-				c.wait(co, what, func(*pb.Manifest) bool { return ok() })
-			}
-			wait("the first checkpoint", func() bool { return c.manifest() != nil && c.manifest().Epoch > 3 })
+			c.wait(co, "the first rows", func(manifest *pb.Manifest) bool { return checkpoint.RowsRead(manifest) > 0 })
 			for _, n := range []int{16, 5, 12} {
-				before := checkpoint.RowsRead(c.manifest())
-				if before == meterSplits*meterRows {
-					t.Fatal("the job read all its input before it was rescaled: give it more rows")
-				}
-				co.rescale(c.ctx, n)
-				wait(fmt.Sprint(n, " partitions"), func() bool { return have() == n })
+				source.here.Add(meterRows / 4) // the job cannot end before the last rescale
+				c.rescaleTo(co, n)
 			}
+			source.here.Store(meterRows)
 			<-co.ended
 			if co.err != nil || !co.res.Finished {
 				t.Fatalf("the coordinator ended with %+v, %v", co.res, co.err)

@@ -162,6 +162,15 @@ func (c *cluster) wait(co *process, what string, ok func(*pb.Manifest) bool) {
 	}, c.stuck)
 }
 
+// rescaleTo waits for n partitions. It keeps asking, because the coordinator refuses during a reassignment.
+func (c *cluster) rescaleTo(co *process, n int) {
+	c.t.Helper()
+	c.wait(co, fmt.Sprint(n, " partitions"), func(manifest *pb.Manifest) bool {
+		co.rescale(c.ctx, n)
+		return checkpoint.CountOf(manifest.Stages[0]) == n
+	})
+}
+
 // wire is a connection that either end can hang up.
 type wire struct {
 	ended chan struct{}

@@ -71,18 +71,19 @@ func TestManyPartitions(t *testing.T) {
 			return ok()
 		})
 	}
-	have := func(n int) func() bool {
-		return func() bool { return checkpoint.Summarize(c.manifest()).Partitions == n }
+	rescaled := func(n int) func() bool {
+		return func() bool {
+			co.rescale(c.ctx, n) // it is refused during a reassignment
+			return checkpoint.Summarize(c.manifest()).Partitions == n
+		}
 	}
 	read := func(rows int64) func() bool {
 		return func() bool { return c.manifest() != nil && checkpoint.RowsRead(c.manifest()) >= rows }
 	}
 	wait("the first rows", read(1000))
-	co.rescale(c.ctx, 4096)
-	wait("4096 partitions", have(4096))
+	wait("4096 partitions", rescaled(4096))
 	wait("more rows", read(checkpoint.RowsRead(c.manifest())+6000))
-	co.rescale(c.ctx, 8)
-	wait("8 partitions", have(8))
+	wait("8 partitions", rescaled(8))
 	<-co.ended
 	if co.err != nil || !co.res.Finished {
 		t.Fatalf("the coordinator ended with %+v, %v", co.res, co.err)

@@ -72,8 +72,7 @@ func withSavepoint(t *testing.T, l *ledger) (*cluster, checkpoint.Store) {
 	if err := k.Create(c.ctx, "s1", "mid"); err != nil {
 		t.Fatal(err)
 	}
-	co.rescale(c.ctx, 5)
-	c.wait(co, "another number of partitions", func(r *pb.Manifest) bool { return len(r.Stages[0].Partitions) == 5 })
+	c.rescaleTo(co, 5)
 	if _, err := savepoint.Clone(c.ctx, k, s, "mid", "copy"); err != nil {
 		t.Fatal(err)
 	}

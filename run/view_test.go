@@ -271,8 +271,7 @@ func viewsOfCluster(t *testing.T, bucket objstore.Bucket) {
 	}
 	// Rescaling and new workers move partitions while the views read them.
 	for _, n := range []int{16, 3} {
-		co.rescale(c.ctx, n)
-		wait(fmt.Sprint(n, " partitions"), func(r *pb.Manifest) bool { return checkpoint.CountOf(r.Stages[0]) == n })
+		c.rescaleTo(co, n)
 		c.worker(fmt.Sprint("late-", n))
 		rows.rows.Add(1000)
 		wait("more input", more)

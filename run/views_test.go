@@ -138,10 +138,7 @@ func TestViewsOnACluster(t *testing.T) {
 	if err := (inside{c, co}).Create(c.ctx, "s1", "mid"); err != nil {
 		t.Fatal(err)
 	}
-	c.wait(co, "another number of partitions", func(r *pb.Manifest) bool {
-		co.rescale(c.ctx, 5)
-		return len(r.Stages[0].Partitions) == 5
-	})
+	c.rescaleTo(co, 5)
 	co.kill()
 	co = c.coordinator()
 	read(60)
