@@ -76,10 +76,14 @@ func benchMultiGet(quick bool, bucket objstore.Bucket, remove func() error) (*Co
 
 // randomKeys returns the keys of count random rows below n.
 func randomKeys(r *rand.Rand, n int64, count int) []objstate.LookupKey {
-	wants := make([]objstate.LookupKey, count)
-	for i := range wants {
-		key := AppendKey(nil, r.Int64N(n))
-		wants[i] = objstate.LookupKey{Hash: rowkey.HashOf(key), Key: key}
+	wants, drawn := make([]objstate.LookupKey, 0, count), map[int64]bool{}
+	for len(wants) < count {
+		// One lookup yields a repeated key only once, so the two sides would do different work.
+		if i := r.Int64N(n); !drawn[i] {
+			drawn[i] = true
+			key := AppendKey(nil, i)
+			wants = append(wants, objstate.LookupKey{Hash: rowkey.HashOf(key), Key: key})
+		}
 	}
 	return wants
 }
