@@ -193,7 +193,10 @@ func (c *editTrial) awaitCount(views, atLeast int, seen *atomic.Int64) (count in
 		if slices.ContainsFunc(slices.Collect(maps.Values(counts)), func(n int) bool { return n != count }) {
 			c.t.Fatalf("checkpoint %d shows the counts %v", state.Manifest().Epoch, counts)
 		}
-		seen.Store(max(seen.Load(), int64(count)))
+		// A new view appears once its source has no backlog. On a busy machine, the writer must pause for that.
+		if len(counts) == views {
+			seen.Store(max(seen.Load(), int64(count)))
+		}
 		return len(counts) == views && count >= atLeast
 	}, func() string { return fmt.Sprint(counts, "\n", c.stuck()) })
 	return count
