@@ -140,7 +140,7 @@ func testVendedCredentials(t *testing.T, moto, server string) {
 	s := c.checked(t, "vended.t", schema)
 	publish(t, s, 1, schema, "1")
 	expect(t, s.Table, "1")
-	want := []string{"VENDED eu-central-1 GET", "VENDED eu-central-1 HEAD", "VENDED eu-central-1 PUT"}
+	want := []string{"VENDED eu-central-1 GET", "VENDED eu-central-1 PUT"}
 	if got := requests(); !slices.Equal(got, want) {
 		t.Errorf("S3 has received %q, want %q", got, want)
 	}
