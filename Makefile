@@ -114,6 +114,7 @@ full-tools: $(if $(SABOT_TERRAFORM)$(shell command -v tofu || command -v terrafo
 	@.ci/need rpm rpm
 	@.ci/need runc runc
 	@.ci/need protobuf-compiler protoc
+	@test -f /usr/include/google/protobuf/timestamp.proto || .ci/need libprotobuf-dev timestamp.proto
 	@.ci/need systemd systemd-analyze
 
 postgres:
