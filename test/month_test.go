@@ -32,7 +32,7 @@ func (r release) yaml() string {
 	return fmt.Sprintf(`job: sales
 sources:
   orders:
-    file: {url: "s3://shop/in/", watch: 1s, columns: {id: int64, placed: timestamp, shop: string, amount: %s}}
+    file: {url: "s3://shop/in/", watch: 1s, columns: {id: int64, placed: timestamptz, shop: string, amount: %s}}
     event_time: {column: placed, max_delay: 1h}
 operators:
   daily: {from: orders, key_by: [shop], window: {tumbling: %s}, aggregate: {%s}}

@@ -89,8 +89,8 @@ func TestOpenTransactionEndsARunUntilIdle(t *testing.T) {
 	s.expect("table accounts")
 }
 
-// So does a lock on the source's table, before the first copy or after it. In version 15, reading the
-// definition of a table does not wait for its lock.
+// So does a lock on the source's table before the first copy. Afterwards, the job needs only the log and the
+// catalog, so it catches up in spite of the lock.
 func TestSourceLockEndsARunUntilIdle(t *testing.T) {
 	tier.Full(t)
 	for _, resumed := range []bool{false, true} {
@@ -104,10 +104,15 @@ func TestSourceLockEndsARunUntilIdle(t *testing.T) {
 			s.Exec("update accounts set cents = cents + 1")
 			lock := s.For(t)
 			lock.Exec("begin", "lock table accounts")
-			if err := s.run(); sabot.KindOf(err) != sabot.Retry || !strings.Contains(err.Error(), "lock timeout") {
-				t.Fatalf("the run has ended with %v, want an outage", err)
+			err := s.run()
+			isOutage := sabot.KindOf(err) == sabot.Retry && strings.Contains(err.Error(), "lock timeout")
+			if isOutage == resumed || isOutage != (err != nil) {
+				t.Fatalf("the run has ended with %v", err)
 			}
 			lock.Exec("commit")
+			if resumed {
+				s.same("table result", "table accounts")
+			}
 			s.expect("table accounts")
 		})
 	}
