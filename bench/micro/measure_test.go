@@ -25,7 +25,8 @@ var units = [][2]string{
 	{"segment.encode.none", "ns/row"}, {"segment.decode.none", "ns/row"}, {"segment.encode.lz4", "ns/row"},
 	{"segment.decode.lz4", "ns/row"}, {"segment.encode.zstd", "ns/row"}, {"segment.decode.zstd", "ns/row"},
 	{"cut.1M.stall", "ms"}, {"cut.1M.total", "ms"}, {"compaction", "MB/s"}, {"resume.first-lookup", "ms"},
-	{"pipeline.window", "krows/s"}, {"pipeline.window.cpu", "ns/row"}, {"latency.immediate.p50", "ms"},
+	{"pipeline.window", "krows/s"}, {"pipeline.window.cpu", "ns/row"}, {"pipeline.interval-join", "ns/row"},
+	{"latency.immediate.p50", "ms"},
 	{"latency.immediate.p99", "ms"}, {"latency.immediate.p999", "ms"}, {"latency.committed.p50", "ms"},
 	{"latency.committed.p99", "ms"}, {"latency.committed.p999", "ms"},
 }
