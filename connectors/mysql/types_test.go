@@ -268,7 +268,7 @@ func TestTextAsBytes(t *testing.T) {
 	})
 }
 
-// MediaWiki's tables have the binary character set.
+// Some applications give all their tables the binary character set.
 func TestBinaryLabels(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		db.Exec("create table t (id int primary key, e enum('page', 'file'), s set('a', 'b')) default charset = binary",
