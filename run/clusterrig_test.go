@@ -162,6 +162,13 @@ func (c *cluster) wait(co *process, what string, ok func(*pb.Manifest) bool) {
 	}, c.stuck)
 }
 
+// awaitDriver waits until a coordinator takes requests. A manifest does not show that, because its predecessor may
+// have written it.
+func (c *cluster) awaitDriver(co *process) {
+	c.t.Helper()
+	c.wait(co, "the coordinator to lead", func(*pb.Manifest) bool { return co.driver.Load() != nil })
+}
+
 // rescaleTo waits for n partitions. It keeps asking, because the coordinator refuses during a reassignment.
 func (c *cluster) rescaleTo(co *process, n int) {
 	c.t.Helper()

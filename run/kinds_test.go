@@ -228,6 +228,7 @@ func (s *sampled) survive() {
 	c.rescaleTo(co, 5)
 	co.kill()
 	co = c.coordinator()
+	c.awaitDriver(co)
 	read(60)
 	s.source.here.Store(s.source.count())
 	co.driver.Load().RequestStop()

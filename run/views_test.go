@@ -141,6 +141,7 @@ func TestViewsOnACluster(t *testing.T) {
 	c.rescaleTo(co, 5)
 	co.kill()
 	co = c.coordinator()
+	c.awaitDriver(co)
 	read(60)
 	co.driver.Load().RequestStop()
 	<-co.ended
