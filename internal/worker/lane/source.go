@@ -147,6 +147,7 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 		return nil
 	}
 	if n > 0 {
+		s.noteArrival()
 		s.noteRecords(now, s.in.time != nil || s.readUs == 0)
 	} else {
 		// The reader skipped records, such as an aborted transaction. Commit the position so that

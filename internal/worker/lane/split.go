@@ -137,6 +137,7 @@ type activeSplit struct {
 
 	twins   []*activeSplit // the same split of all twin sources, including this one
 	drained bool           // the last poll has found that no rows are left
+	flowing bool           // it has read records after it had caught up
 
 	truncating *connectors.Chunk // read, but waiting for the end of its truncation
 }

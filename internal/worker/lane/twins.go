@@ -83,10 +83,26 @@ func (in *sourceInput) hasTimesOf(twin *sourceInput) bool {
 	return isOnlyAssigner(in) && isOnlyAssigner(twin) && reflect.DeepEqual(in.spec.TimeSpec, twin.spec.TimeSpec)
 }
 
-// atRest reports whether a split has no rows left for now.
+// noteArrival records that a split has read records. An earlier empty poll of a twin does not show that the twin
+// has them too, so it must poll again.
+func (s *activeSplit) noteArrival() {
+	if s.log != nil { // one reader serves all tables of a change log
+		return
+	}
+	s.flowing = s.flowing || s.caught
+	for _, twin := range s.twins {
+		if twin.drained {
+			twin.drained = false
+			twin.notified.Store(true)
+		}
+	}
+}
+
+// atRest reports whether a split has no rows left for now. While records arrive, an empty poll does not show
+// that: the reader of a twin may have fetched one that this reader has not heard of.
 func (s *activeSplit) atRest() bool {
 	awaitsSuccessor := s.interrupted && !s.settled
-	return s.drained || (s.ended && !awaitsSuccessor)
+	return (s.drained && !s.flowing) || (s.ended && !awaitsSuccessor)
 }
 
 // twinsAgree reports whether those twins for which counts returns true have read the same rows of some splits.

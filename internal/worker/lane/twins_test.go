@@ -30,3 +30,31 @@ func TestAnEmptySplitAdoptsTheWatermarkOfItsTwin(t *testing.T) {
 		}
 	}
 }
+
+// Twins with their own readers learn of a record at different times, and both may find their split empty meanwhile.
+func TestTwinsAtRestDifferAfterAnArrival(t *testing.T) {
+	for _, caught := range []bool{false, true} {
+		inputs := []*sourceInput{{twins: "t"}, {twins: "t"}}
+		ahead := &activeSplit{in: inputs[0], drained: true, caught: caught}
+		behind := &activeSplit{in: inputs[1], drained: true, caught: true}
+		ahead.position, behind.position = "99", "earliest"
+		splits := []*activeSplit{ahead, behind}
+		linkTwins(splits)
+		agree := func() bool { return twinsAgree(inputs, splits, func(*sourceInput) bool { return true }) }
+		if !agree() {
+			t.Error("the twins differ on a quiet split whose records have expired")
+		}
+		ahead.noteArrival()
+		ahead.position, ahead.drained = "100", true
+		if caught {
+			behind.drained = true // its reader has not heard of the record yet
+		}
+		if agree() {
+			t.Errorf("the twins agree although only one has a record; it had caught up before: %t", caught)
+		}
+		behind.position = "100"
+		if !agree() {
+			t.Error("the twins differ at the same position")
+		}
+	}
+}
