@@ -97,16 +97,18 @@ func (a *Agreement) Settle(round []Listing) bool {
 	return agree
 }
 
-// sameUnsettled reports whether the twins have the same unsettled splits, and have had the same versions of them.
+// sameUnsettled reports whether the twins have the same unsettled splits, and continue with the same versions of
+// them. They may have different reasons: one defers a file that it is still reading, while the other gets a new
+// version of it, which has grown since the listing.
 func (a *Agreement) sameUnsettled(round []Listing) bool {
-	first, known := slices.Sorted(slices.Values(round[0].Unsettled)), byID(round[0].Known)
+	unsettled, first := slices.Sorted(slices.Values(round[0].Unsettled)), byID(round[0].Now)
 	for _, l := range round[1:] {
-		if !slices.Equal(first, slices.Sorted(slices.Values(l.Unsettled))) {
+		if !slices.Equal(unsettled, slices.Sorted(slices.Values(l.Unsettled))) {
 			return false
 		}
-		own := byID(l.Known)
-		for _, id := range first {
-			if known[id] != nil && own[id] != nil && !SameContent(known[id].Version, own[id].Version, a.Extends) {
+		own := byID(l.Now)
+		for _, id := range unsettled {
+			if !SameContent(first[id].GetVersion(), own[id].GetVersion(), a.Extends) {
 				return false
 			}
 		}

@@ -52,6 +52,11 @@ func TestTwinsThatSeeOneSnapshot(t *testing.T) {
 		known := []*pb.Split{{Id: "f", Version: version}}
 		return Listing{Known: known, Now: known, Unsettled: []string{"f"}}
 	}
+	grown := func(from, to string) Listing {
+		l := busy(from)
+		l.Now = []*pb.Split{{Id: "f", Version: to, Replaces: "f"}}
+		return l
+	}
 	adding := func(id string, more bool) Listing { return Listing{Now: []*pb.Split{split(id)}, More: more} }
 	for name, c := range map[string]struct {
 		round  []Listing
@@ -61,6 +66,9 @@ func TestTwinsThatSeeOneSnapshot(t *testing.T) {
 		"both defer a file":          {[]Listing{busy("1"), busy("1")}, false},
 		"one defers a file":          {[]Listing{adding("f", false), busy("1")}, true},
 		"they read it to other ends": {[]Listing{busy("1"), busy("2")}, true},
+		"it grows for both":          {[]Listing{grown("1", "3"), grown("2", "3")}, false},
+		"it grows for one":           {[]Listing{busy("1"), grown("1", "2")}, true},
+		"one has yet to add it":      {[]Listing{{Unsettled: []string{"f"}}, grown("1", "2")}, true},
 		"equal pages":                {[]Listing{adding("f", true), adding("f", true)}, false},
 		"other pages":                {[]Listing{adding("g", false), adding("f", true)}, true},
 	} {

@@ -191,7 +191,8 @@ func (c *editTrial) awaitCount(views, atLeast int, seen *atomic.Int64) (count in
 			}
 		}
 		if slices.ContainsFunc(slices.Collect(maps.Values(counts)), func(n int) bool { return n != count }) {
-			c.t.Fatalf("checkpoint %d shows the counts %v", state.Manifest().Epoch, counts)
+			c.t.Fatalf("checkpoint %d shows the counts %v of the sources %v", state.Manifest().Epoch, counts,
+				state.Manifest().Sources)
 		}
 		// A new view appears once its source has no backlog. On a busy machine, the writer must pause for that.
 		if len(counts) == views {

@@ -74,6 +74,9 @@ func (r *refresher) discover(ctx context.Context, twins []string) error {
 		return fmt.Errorf("discover the splits of source %q: %w", twins[0], err)
 	} else if err != nil { // do not fail the takeover; the coordinator retries
 		r.Env.Notice(fmt.Sprintf("Split discovery for source %q failed and will be retried: %v", twins[0], err))
+		for _, name := range twins { // each may have been described at another time
+			checkpoint.SourceOf(manifest, name).TwinsDiffer = len(twins) > 1
+		}
 		return nil
 	}
 	for _, l := range listings {

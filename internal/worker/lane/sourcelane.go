@@ -355,7 +355,9 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 	p.partial = l.openTransaction() != nil ||
 		slices.ContainsFunc(l.splits, func(s *activeSplit) bool { return s.truncating != nil })
 	p.behind = l.caughtUp.Load() != l.found+1
-	l.noteTwins(p)
+	if err := l.noteTwins(p); err != nil {
+		return err
+	}
 	l.noteGate(p)
 	if l.replay != nil {
 		p.replayFrom, p.replayTo = l.replay.take()
@@ -398,13 +400,19 @@ func (l *sourceLane) noteSchemas(in *sourceInput, uses []connectors.SchemaUse) e
 }
 
 // noteTwins marks a snapshot at which twins differ.
-func (l *sourceLane) noteTwins(p *part) {
+func (l *sourceLane) noteTwins(p *part) error {
 	if twinsAgree(l.inputs, l.splits, func(*sourceInput) bool { return true }) {
-		return
+		return nil
 	}
 	building := l.manifest.Load().GetBuild().GetSources()
 	p.behind, p.twinsDiffer = true, true
 	isVisible := func(in *sourceInput) bool { return !slices.Contains(building, in.name) }
 	p.partial = p.partial || !twinsAgree(l.inputs, l.splits, isVisible)
 	l.dirty.Store(true) // an empty poll may make them agree
+	for _, s := range l.splits {
+		if err := s.reopenIfStale(); err != nil {
+			return err
+		}
+	}
+	return nil
 }

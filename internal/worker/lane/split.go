@@ -137,7 +137,7 @@ type activeSplit struct {
 
 	twins   []*activeSplit // the same split of all twin sources, including this one
 	drained bool           // the last poll has found that no rows are left
-	flowing bool           // it has read records after it had caught up
+	stale   bool           // a twin has read records since its reader was opened
 
 	truncating *connectors.Chunk // read, but waiting for the end of its truncation
 }
@@ -246,7 +246,7 @@ func (s *activeSplit) open(ctx context.Context, req connectors.OpenRequest, wake
 	if err != nil {
 		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.name, err)
 	}
-	s.reader = r
+	s.reader, s.stale = r, false
 	s.attach(r, wake)
 	return nil
 }

@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
 
@@ -59,7 +60,7 @@ func (s *activeSplit) cohort() []*activeSplit {
 
 // follow makes a split rely on the reader of a twin.
 func (s *activeSplit) follow(twin *activeSplit) error {
-	s.notifies, s.lastRead = twin.notifies, twin.lastRead
+	s.notifies, s.lastRead, s.stale = twin.notifies, twin.lastRead, twin.stale
 	s.lagger.Store(twin.lagger.Load())
 	s.listener.Store(nil)
 	return s.close()
@@ -83,26 +84,42 @@ func (in *sourceInput) hasTimesOf(twin *sourceInput) bool {
 	return isOnlyAssigner(in) && isOnlyAssigner(twin) && reflect.DeepEqual(in.spec.TimeSpec, twin.spec.TimeSpec)
 }
 
-// noteArrival records that a split has read records. An earlier empty poll of a twin does not show that the twin
-// has them too, so it must poll again.
+// noteArrival records that a split has read records. The reader of a twin may not have heard of them yet.
 func (s *activeSplit) noteArrival() {
 	if s.log != nil { // one reader serves all tables of a change log
 		return
 	}
-	s.flowing = s.flowing || s.caught
 	for _, twin := range s.twins {
+		twin.stale = twin.stale || twin != s
 		if twin.drained {
-			twin.drained = false
-			twin.notified.Store(true)
+			twin.pollAgain()
 		}
 	}
 }
 
-// atRest reports whether a split has no rows left for now. While records arrive, an empty poll does not show
-// that: the reader of a twin may have fetched one that this reader has not heard of.
+func (s *activeSplit) pollAgain() {
+	s.drained = false
+	s.notified.Store(true)
+}
+
+// atRest reports whether a split has no rows left, not even among those that its twins have read.
 func (s *activeSplit) atRest() bool {
 	awaitsSuccessor := s.interrupted && !s.settled
-	return (s.drained && !s.flowing) || (s.ended && !awaitsSuccessor)
+	return (s.drained && !s.stale) || (s.ended && !awaitsSuccessor)
+}
+
+// reopenIfStale closes the reader of a split that seems empty although an empty twin has another position. Either
+// the reader lags, or the positions name the same point. Only a reader that is opened now can tell.
+func (s *activeSplit) reopenIfStale() error {
+	differs := func(twin *activeSplit) bool { return twin.drained && !twin.isAt(s) }
+	if !s.stale || !s.drained || !slices.ContainsFunc(s.twins, differs) {
+		return nil
+	}
+	s.pollAgain()
+	if err := s.close(); err != nil {
+		return fmt.Errorf("close split %q of source %q: %w", s.id, s.in.name, err)
+	}
+	return nil
 }
 
 // twinsAgree reports whether those twins for which counts returns true have read the same rows of some splits.

@@ -1,8 +1,10 @@
 package lane
 
 import (
+	"errors"
 	"testing"
 
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/plan"
@@ -31,30 +33,47 @@ func TestAnEmptySplitAdoptsTheWatermarkOfItsTwin(t *testing.T) {
 	}
 }
 
+// closeCounter is a reader that is never read.
+type closeCounter struct {
+	connectors.Reader
+	closed int
+}
+
+func (r *closeCounter) Close() error {
+	r.closed++
+	return nil
+}
+
 // Twins with their own readers learn of a record at different times, and both may find their split empty meanwhile.
 func TestTwinsAtRestDifferAfterAnArrival(t *testing.T) {
-	for _, caught := range []bool{false, true} {
-		inputs := []*sourceInput{{twins: "t"}, {twins: "t"}}
-		ahead := &activeSplit{in: inputs[0], drained: true, caught: caught}
-		behind := &activeSplit{in: inputs[1], drained: true, caught: true}
-		ahead.position, behind.position = "99", "earliest"
-		splits := []*activeSplit{ahead, behind}
-		linkTwins(splits)
-		agree := func() bool { return twinsAgree(inputs, splits, func(*sourceInput) bool { return true }) }
-		if !agree() {
-			t.Error("the twins differ on a quiet split whose records have expired")
-		}
-		ahead.noteArrival()
-		ahead.position, ahead.drained = "100", true
-		if caught {
-			behind.drained = true // its reader has not heard of the record yet
-		}
-		if agree() {
-			t.Errorf("the twins agree although only one has a record; it had caught up before: %t", caught)
-		}
-		behind.position = "100"
-		if !agree() {
-			t.Error("the twins differ at the same position")
-		}
+	inputs := []*sourceInput{{twins: "t"}, {twins: "t"}}
+	current, lagging := &closeCounter{}, &closeCounter{}
+	ahead := &activeSplit{in: inputs[0], reader: current, drained: true}
+	behind := &activeSplit{in: inputs[1], reader: lagging, drained: true}
+	ahead.position, behind.position = "99", "earliest"
+	splits := []*activeSplit{ahead, behind}
+	linkTwins(splits)
+	agree := func() bool { return twinsAgree(inputs, splits, func(*sourceInput) bool { return true }) }
+	if !agree() {
+		t.Error("the twins differ on a quiet split whose records have expired")
+	}
+
+	ahead.noteArrival()
+	ahead.position, ahead.drained = "100", true
+	behind.drained = true // its reader has not heard of the record yet
+	if agree() {
+		t.Error("the twins agree although only one has a record")
+	}
+	if err := errors.Join(ahead.reopenIfStale(), behind.reopenIfStale()); err != nil {
+		t.Fatal(err)
+	}
+	if current.closed != 0 || lagging.closed != 1 || behind.drained {
+		t.Errorf("the current reader was closed %d times, and the lagging one %d times; it counts as empty: %t",
+			current.closed, lagging.closed, behind.drained)
+	}
+
+	behind.position = "100"
+	if !agree() {
+		t.Error("the twins differ at the same position")
 	}
 }
