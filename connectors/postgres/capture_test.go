@@ -144,6 +144,8 @@ func TestMigrations(t *testing.T) {
 				"delete from accounts where bank = 'x'; alter table accounts add primary key (id)", "key"},
 		"new partition truncated": {partitioned,
 			"create table x partition of accounts default; insert into accounts values (30, 'c', 1); commit; truncate x", ""},
+		"new partition truncated at once": {partitioned,
+			"create table x partition of accounts default; insert into accounts values (30, 'c', 1); truncate x", ""},
 		"partition created": {partitioned, "create table x partition of accounts default; insert into accounts values (30, 'c', 1)", ""},
 		"partition attached": {partitioned, "create table x (like accounts including all); insert into x values (30, 'c', 1); " +
 			"alter table accounts attach partition x default", ""},

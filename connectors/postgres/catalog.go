@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/jackc/pgx/v5"
 
@@ -70,7 +71,14 @@ type sourceColumn struct {
 type partition struct {
 	OID uint32 `json:"oid"`
 	storage
-	Version string `json:"v"` // of its attachment
+	Version string `json:"v"` // the transaction that attached it
+}
+
+// isAttachedSince reports whether the transaction xid, one of its subtransactions or a later one has attached or
+// created the partition. The upper bound next rules out old ids that have wrapped around.
+func (p *partition) isAttachedSince(xid, next uint32) bool {
+	by, err := strconv.ParseUint(p.Version, 10, 32)
+	return err == nil && int32(uint32(by)-xid) >= 0 && int32(next-uint32(by)) > 0
 }
 
 // publicationLink identifies the way in which a publication includes a table.

@@ -171,12 +171,9 @@ func (s *logStream) rowChanged(ctx context.Context, kind byte) error {
 		if !s.takes(t) || (t.source.InsertsOnly && kind != insertMessage) {
 			continue
 		}
-		if leaf != 0 && !t.source.InsertsOnly && t.catalog.Partitioned && t.at.Table.partition(leaf) == nil {
-			if err := s.verifyRelation(ctx, s.change.relation); err != nil {
+		if leaf != 0 && !t.source.InsertsOnly && t.catalog.Partitioned {
+			if err := s.checkPartition(ctx, t, leaf); err != nil {
 				return err
-			}
-			if t.at.Table.partition(leaf) == nil && (t.source.mirrors() || !t.at.Resync) {
-				return s.resnapshot(ctx, t, "a partition was created and removed again")
 			}
 		}
 		if err := s.appendChange(ctx, t, kind); err != nil {
@@ -186,6 +183,25 @@ func (s *logStream) rowChanged(ctx context.Context, kind byte) error {
 	}
 	if s.full() {
 		return s.flush(ctx)
+	}
+	return nil
+}
+
+// checkPartition is called before the first change of a partition. It takes a new snapshot if the row may have been
+// removed without a trace in the log or the catalog.
+func (s *logStream) checkPartition(ctx context.Context, t *capture, oid uint32) error {
+	if t.at.Table.partition(oid) == nil {
+		if err := s.verifyRelation(ctx, s.change.relation); err != nil {
+			return err
+		}
+	}
+	switch p := t.at.Table.partition(oid); {
+	case !t.source.mirrors() && t.at.Resync: // the user has accepted the loss
+	case p == nil:
+		return s.resnapshot(ctx, t, "a partition was created and removed again")
+	case p.isAttachedSince(s.xid, t.catalog.NextXID):
+		// The server does not publish the truncation of a partition, and a new one keeps its file.
+		return s.resnapshot(ctx, t, "a partition was created and written in one transaction, which may have truncated it")
 	}
 	return nil
 }

@@ -52,7 +52,7 @@ var migrations = map[string]struct {
 	"truncated":          {users, "truncate users\ninsert into users values (1)", followed},
 	"vacuumed":           {users, "vacuum full users", followed},
 	"label added":        {users, "alter type mood add value 'ok' before 'fine'\nupdate users set mood = 'ok'", followed},
-	"partition created":  {partitionedUsers, "create table x partition of users default; insert into users values (200)", followed},
+	"partition created":  {partitionedUsers, "create table x partition of users default\ninsert into users values (200)", followed},
 	"partitioned column": {partitionedUsers, "alter table users add a int; update users set a = 1 where id = 5", followed},
 
 	"default":             {users, "alter table users add a int default 7; alter table users alter a drop default", copied},
@@ -108,6 +108,10 @@ var migrations = map[string]struct {
 		"alter table users attach partition x default", copied},
 	"attached and truncated": {partitionedUsers, "create table x (like users including all); " +
 		"alter table users attach partition x default\ninsert into users values (200, 1)\ntruncate x", copied},
+	"created and truncated": {partitionedUsers,
+		"create table x partition of users default; insert into users values (200, 1); truncate x", copied},
+	"created and truncated in a savepoint": {partitionedUsers, "begin; update users set n = 0; savepoint s; " +
+		"create table x partition of users default; insert into users values (200, 1); truncate x; commit", copied},
 	"detached": {partitionedUsers, "alter table users detach partition high", copied},
 	"partition without identity": {partitionedUsers, "alter table high replica identity nothing\nupdate users set n = 0\n" +
 		"alter table high replica identity default", copied},
