@@ -112,6 +112,8 @@ var migrations = []migration{
 		"set binlog_row_value_options = partial_json; update t set j = json_set(j, '$.b', 2), n = 7; " +
 		"update t set j = null",
 		stop: "binlog_row_value_options", copies: true, only: "mysql"},
+	{name: "undecodable rows elsewhere", statements: "create table u (c text compressed); insert into u values ('x')",
+		only: "mariadb"},
 	{name: "savepoint", statements: "begin; update t set n = 7; savepoint s; delete from t; rollback to s; commit"},
 	{name: "logged rollback", statements: "create table u (n int) engine = MyISAM; begin; update t set n = 7; " +
 		"savepoint s; delete from t; " +
@@ -192,6 +194,46 @@ func TestTimestampThatLosesItsNulls(t *testing.T) {
 			t.Errorf("the table was copied %d more times, and has the rows %q", r.truncations, r.lines())
 		}
 	})
+}
+
+// DDL of a table that waits for its copy makes the reader load a catalog that may be ahead of the
+// log. If the copy began with that catalog, a lossy ALTER would later seem to change nothing.
+func TestCatalogAheadOfTheLog(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table backlog (id int primary key)")
+		f := followMirror(t, db)
+		f.expect()
+		db.Exec("insert into backlog select i from "+series(100),
+			"create table t (id int primary key, v varchar(20))")
+
+		// After the first row, the reader has looked up the end of the log. Backpressure keeps it
+		// from reaching the CREATE TABLE.
+		f.maxRows = 1
+		must(t, f.readUntil("a row", func() bool { return f.count() > 0 }))
+		db.Exec("insert into t values (1, 'long')", "set sql_mode = ''", "alter table t modify v varchar(1)")
+		must(t, f.readUntil("the copy", f.isIdle))
+		f.expect()
+	})
+}
+
+// If an event can be decoded only in part, no source of its table may take that part for all rows.
+func TestPartlyDecodedEvent(t *testing.T) {
+	db := mariaDB.Get(t).Database(t)
+	db.Exec("create table t (id int primary key)")
+	f := follow(t, db, mysql.Source{}, "t", "t")
+	name := connectors.TableName{Schema: db.Name, Table: "t"}
+	for _, r := range f.tables {
+		r.Source = mysql.Database{URL: db.URL}.Mirrored(connectors.MirroredTable{Name: name, Queried: true})
+	}
+	f.expect()
+	// The library cannot decode a compressed value, but it can decode a null.
+	db.Exec("alter table t add c text compressed", "insert into t values (1, null), (2, 'x')", "alter table t drop c")
+	f.expect()
+	for i, r := range f.tables {
+		if r.truncations != 1 {
+			t.Errorf("source %d has copied the table %d more times, want 1", i, r.truncations)
+		}
+	}
 }
 
 // A running reader delivers the changes that precede the DDL, and asks for a plan only if the
