@@ -156,6 +156,57 @@ func TestMirrorWithRegistry(t *testing.T) {
 	}
 }
 
+// A recreated topic has another id than the recorded one. It is lost unless the run has filled it.
+func TestVerifyRecreatedTopic(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name   string
+		policy string // of a topic that someone else creates
+		run    string // whose output creates the topic instead
+		isLost bool
+	}{
+		{name: "compacted", policy: "compact", isLost: true},
+		{name: "not compacted", policy: "delete", isLost: true},
+		{name: "by another run", run: "other", isLost: true},
+		{name: "by this run", run: "run"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			fake := cluster(t, 1)
+			open := func() connectors.Sink {
+				return mirrorOf(t, &kafka.Sink{Brokers: fake.ListenAddrs(), Topic: "{table}"}, "t")
+			}
+			truncate, insert := oneRow(t, "truncate", types.Int32, ""), oneRow(t, "insert", types.Int32, "1")
+			request := connectors.CheckRequest{Schema: insert.Schema()}
+			recorded, err := open().(connectors.Checker).Check(t.Context(), request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			id := connectors.OutputID{Job: "job", Run: "run", Sink: "t"}
+			verifier := open().(connectors.Verifier)
+			if err := verifier.Verify(t.Context(), id, recorded); err != nil {
+				t.Fatalf("Verify of the recorded topic returns %v", err)
+			}
+
+			deleteTopics(t, fake.ListenAddrs(), "t")
+			if c.run == "" {
+				err = fake.CreateTopic("t", 1, map[string]string{"cleanup.policy": c.policy})
+			} else {
+				first := connectors.OutputID{Job: "job", Run: c.run, Sink: "t", Range: "j", Number: 1}
+				err = open().Publish(t.Context(), connectors.NewOutput(first, truncate, insert))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			err = verifier.Verify(t.Context(), id, recorded)
+			_, isChanged := errors.AsType[*connectors.ChangeError](err)
+			if isChanged != c.isLost || isChanged != (err != nil) {
+				t.Errorf("Verify returns %v; the topic is lost: %t", err, c.isLost)
+			}
+		})
+	}
+}
+
 func TestGeneratedSchemasHoldAllMirroredValues(t *testing.T) {
 	t.Parallel()
 	brokers, registry := cluster(t, 1).ListenAddrs(), registrytest.New(t).Client()
