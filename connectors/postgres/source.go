@@ -135,8 +135,8 @@ func (s Source) schema(c *catalog, fields []arrow.Field, incarnation string, kno
 	}
 	identity := c.objectIDs(incarnation, s.Table).identity(recorded)
 	if s.takesUpserts() {
-		// A mirror compares the ids of columns if those of the objects are equal. pg_upgrade keeps the
-		// table's OID, but its columns get new ids.
+		// A mirror compares column ids only if the object ids are equal. pg_upgrade keeps the table's
+		// OID, but renumbers its columns.
 		identity.Objects = append(identity.Objects, connectors.Object{Name: "the database", ID: incarnation})
 	}
 	return connectors.WithIdentity(schema, identity)

@@ -102,7 +102,7 @@ func (m *Mirror) doubt(earlier plan.Mirror, was plan.MirrorTable, listed connect
 				continue
 			}
 			if name := successorOf(c, t, included, excluded); name != "" {
-				// It has no pattern, because this doubt lasts by itself, and ends if the rename is undone.
+				// It needs no pattern: each plan finds this suspect again, until the rename is undone.
 				return fmt.Sprintf("its excluded column %q may have been renamed to %q", c.Name, name),
 					&plan.ExcludedColumn{Name: name}
 			}

@@ -22,7 +22,7 @@ type mirrorPlanner struct {
 	flags Flags
 	last  *pb.Manifest // may be nil
 	was   *plan.Plan   // the plan to continue from; empty if there is none
-	// claims has the tables of the mirrors that have been planned, by mirror. The others keep those of was.
+	// claims lists the tables of each mirror that has been planned. Any other mirror still claims its tables in was.
 	claims map[string][]plan.MirrorTable
 }
 

@@ -102,14 +102,14 @@ func (s *activeSplit) pollAgain() {
 	s.notified.Store(true)
 }
 
-// atRest reports whether a split has no rows left, not even among those that its twins have read.
+// atRest reports whether a split has no rows left, according to a reader that is not stale.
 func (s *activeSplit) atRest() bool {
 	awaitsSuccessor := s.interrupted && !s.settled
 	return (s.drained && !s.stale) || (s.ended && !awaitsSuccessor)
 }
 
 // reopenIfStale closes the reader of a split that seems empty although an empty twin has another position. Either
-// the reader lags, or the positions name the same point. Only a reader that is opened now can tell.
+// the reader lags, or the positions name the same point. A new reader distinguishes the two cases.
 func (s *activeSplit) reopenIfStale() error {
 	differs := func(twin *activeSplit) bool { return twin.drained && !twin.isAt(s) }
 	if !s.stale || !s.drained || !slices.ContainsFunc(s.twins, differs) {
