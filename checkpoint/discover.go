@@ -32,6 +32,7 @@ type Listing struct {
 	ListedUs  int64         // the next value of pb.Source.ListedUs
 	Snapshot  bool          // as in connectors.Discovery
 	Unsettled []string      // likewise
+	Building  bool          // readers see none of the source's results yet
 	// TwinsDiffer is the next value of pb.Source.TwinsDiffer.
 	TwinsDiffer bool
 	// Archive replaces the source's archive if it is not nil.
@@ -49,6 +50,7 @@ func ListingOf(manifest *pb.Manifest, src *pb.Source) Listing {
 		Source:   src.Name,
 		Known:    src.Splits,
 		ListedUs: src.ListedUs,
+		Building: slices.Contains(manifest.GetBuild().GetSources(), src.Name),
 		archive:  archiveKey(manifest, src),
 		shown:    countsOf(src),
 	}

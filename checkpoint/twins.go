@@ -84,17 +84,33 @@ type Agreement struct {
 // them to the next discovery.
 func (a *Agreement) Settle(round []Listing) bool {
 	isSnapshot := !slices.ContainsFunc(round, func(l Listing) bool { return !l.Snapshot })
-	agree := a.sameUnsettled(round)
-	late := a.lateSplits(round)
-	if !isSnapshot {
-		agree = a.withhold(round, late) && agree
-	} else if slices.ContainsFunc(round, func(l Listing) bool { return l.More }) {
-		agree = agree && len(late) == 0 // the pages may end at different files
+	isSimultaneous := isSnapshot || a.withhold(round, a.lateSplits(round))
+	agree := func(twins []Listing) bool {
+		return isSimultaneous && (len(twins) < 2 || (a.sameUnsettled(twins) && samePage(twins)))
 	}
-	for i := range round {
-		round[i].TwinsDiffer = !agree
+	// A twin that is still being built must not hold back the views of the others.
+	visible := slices.DeleteFunc(slices.Clone(round), func(l Listing) bool { return l.Building })
+	allAgree, visibleAgree := agree(round), agree(visible)
+	for i, l := range round {
+		round[i].TwinsDiffer = !visibleAgree || (l.Building && !allAgree)
 	}
-	return agree
+	return allAgree
+}
+
+// samePage reports whether the listings are all complete, or are all truncated after the same open splits.
+func samePage(round []Listing) bool {
+	open := func(l Listing) (ids []string) {
+		for _, s := range l.Now {
+			if !s.Ended {
+				ids = append(ids, s.Id)
+			}
+		}
+		slices.Sort(ids)
+		return ids
+	}
+	return !slices.ContainsFunc(round[1:], func(l Listing) bool {
+		return l.More != round[0].More || (l.More && !slices.Equal(open(l), open(round[0])))
+	})
 }
 
 // sameUnsettled reports whether the twins have the same unsettled splits, and continue with the same versions of
@@ -119,6 +135,22 @@ func (a *Agreement) sameUnsettled(round []Listing) bool {
 // SameContent reports whether two versions of a split have the same rows. extends may be nil.
 func SameContent(a, b string, extends func(was, now string) bool) bool {
 	return a == b || (extends != nil && extends(a, b) && extends(b, a))
+}
+
+// GrownSplit returns the id of a split that is longer in one listing than in another, or "". extends may be nil.
+func GrownSplit(round []Listing, extends func(was, now string) bool) string {
+	if extends == nil {
+		return ""
+	}
+	first := byID(round[0].Now)
+	for _, l := range round[1:] {
+		for _, s := range l.Now {
+			if x := first[s.Id]; x != nil && extends(x.Version, s.Version) != extends(s.Version, x.Version) {
+				return s.Id
+			}
+		}
+	}
+	return ""
 }
 
 // lateSplits returns the splits that only some twins add. Either the others have read and archived such a split,

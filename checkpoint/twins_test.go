@@ -57,6 +57,10 @@ func TestTwinsThatSeeOneSnapshot(t *testing.T) {
 		l.Now = []*pb.Split{{Id: "f", Version: to, Replaces: "f"}}
 		return l
 	}
+	full := func(id string) Listing { // it adds nothing
+		known := []*pb.Split{split(id)}
+		return Listing{Known: known, Now: known, More: true}
+	}
 	adding := func(id string, more bool) Listing { return Listing{Now: []*pb.Split{split(id)}, More: more} }
 	for name, c := range map[string]struct {
 		round  []Listing
@@ -70,6 +74,9 @@ func TestTwinsThatSeeOneSnapshot(t *testing.T) {
 		"it grows for one":           {[]Listing{busy("1"), grown("1", "2")}, true},
 		"one has yet to add it":      {[]Listing{{Unsettled: []string{"f"}}, grown("1", "2")}, true},
 		"equal pages":                {[]Listing{adding("f", true), adding("f", true)}, false},
+		"one has a full page":        {[]Listing{{}, full("f")}, true},
+		"both have a full page":      {[]Listing{full("f"), full("f")}, false},
+		"they have other full pages": {[]Listing{full("g"), full("f")}, true},
 		"other pages":                {[]Listing{adding("g", false), adding("f", true)}, true},
 	} {
 		for i := range c.round {
@@ -78,6 +85,26 @@ func TestTwinsThatSeeOneSnapshot(t *testing.T) {
 		agree := new(Agreement).Settle(c.round)
 		if agree == c.differ || c.round[0].TwinsDiffer != c.differ || len(c.round[1].Now) != 1 {
 			t.Errorf("%s: Settle returned %v, and left %+v", name, agree, c.round)
+		}
+	}
+}
+
+func TestATwinThatIsBeingBuiltDiffersAlone(t *testing.T) {
+	round := []Listing{{Snapshot: true}, {Snapshot: true}, {Snapshot: true, Building: true, More: true}}
+	if agree := new(Agreement).Settle(round); agree || round[0].TwinsDiffer || round[1].TwinsDiffer || !round[2].TwinsDiffer {
+		t.Errorf("Settle returned %v, and left %+v", agree, round)
+	}
+}
+
+func TestGrownSplit(t *testing.T) {
+	extends := func(was, now string) bool { return strings.HasPrefix(now, was) }
+	for versions, want := range map[[2]string]string{{"a", "a"}: "", {"a", "ab"}: "f", {"ab", "a"}: "f", {"a", "b"}: ""} {
+		round := []Listing{
+			{Now: []*pb.Split{{Id: "f", Version: versions[0]}}},
+			{Now: []*pb.Split{{Id: "e"}, {Id: "f", Version: versions[1]}}},
+		}
+		if got := GrownSplit(round, extends); got != want {
+			t.Errorf("GrownSplit of the versions %q returns %q, want %q", versions, got, want)
 		}
 	}
 }

@@ -19,6 +19,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/sql/sqljob"
 	"github.com/sabot-stream/sabot/view"
@@ -110,11 +113,53 @@ func TestViewsOfTwinSourcesAgree(t *testing.T) {
 	}
 }
 
-func playTwins(t *testing.T, input twinInput, mode string) {
-	declaration, write := input(t, t.TempDir())
+func newTwinTrial(t *testing.T, mode string) *editTrial {
 	c := &editTrial{capturedTrial: &capturedTrial{r: rand.New(rand.NewPCG(*firstPlan, 0)), mode: mode}}
 	c.cluster, c.counts = newCluster(t, nil), map[string]int{}
 	c.opt.UntilIdle, c.opt.Rate, c.opt.Partitions = mode == "short", 0, 0
+	return c
+}
+
+// levelTwins returns a stopped job whose two views have each counted a number of files.
+func levelTwins(t *testing.T, files int) *editTrial {
+	declaration, write := twinInputs["new files"](t, t.TempDir())
+	for n := range files {
+		if err := write(n); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c, script := newTwinTrial(t, "short"), "create table events "+declaration+";"
+	for i, statement := range twinViews[:2] {
+		script += statement
+		c.job = func() *sabot.Job { return sqljob.Parse("meters.sql", script, nil) }
+		c.start()
+		c.awaitCount(i+1, files, new(atomic.Int64))
+		c.stop()
+	}
+	return c
+}
+
+// If the last checkpoint found twins different, the next start shows their views although there is no new input.
+func TestAStartReleasesTheViewsOfLevelTwins(t *testing.T) {
+	c := levelTwins(t, 3)
+	store := checkpoint.Store{Bucket: c.bucket, Paths: checkpoint.NewPaths("meters"), Clock: clock.Real()}
+	manifest, version, err := store.Read(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	manifest.Nonce, manifest.Held = "", &pb.HeldViews{Epoch: manifest.Epoch, CommittedUs: manifest.CommittedUs}
+	if _, err := store.Commit(t.Context(), manifest, version); err != nil {
+		t.Fatal(err)
+	}
+	c.start()
+	if <-c.leader.ended; c.leader.err != nil || c.manifest().Held != nil {
+		t.Errorf("the run has ended with the error %v, and has left the views %v held", c.leader.err, c.manifest().Held)
+	}
+}
+
+func playTwins(t *testing.T, input twinInput, mode string) {
+	declaration, write := input(t, t.TempDir())
+	c := newTwinTrial(t, mode)
 	var seen atomic.Int64
 	stopWriting := keepWriting(t, write, &seen)
 	defer stopWriting()

@@ -41,6 +41,10 @@ func (p *poll) decide(context.Context) error {
 	// new files for later, the missing file may be among them under another name.
 	var missing []*entry
 	for _, e := range p.stale {
+		// Its unread rows may turn up under another name, and a twin may have read them.
+		if e.successor == nil && e.occupant == nil && e.pending() {
+			p.found.Unsettled = append(p.found.Unsettled, e.ID)
+		}
 		switch {
 		case e.successor != nil || e.occupant != nil:
 		case e.busy || p.found.More || misnamed[e.ID] != nil:

@@ -1,6 +1,7 @@
 package file_test
 
 import (
+	"errors"
 	"iter"
 	"os"
 	"path/filepath"
@@ -78,6 +79,28 @@ func TestWatch(t *testing.T) {
 	}
 	if got, err := discover(t, s, known...); err == nil {
 		t.Errorf("without the folder, Discover returned %v and no error", got)
+	}
+}
+
+// The unread rows of a missing file may turn up under another name, so twins cannot count as level yet.
+func TestAMissingUnreadFileIsUnsettled(t *testing.T) {
+	s := file.Source{URL: t.TempDir() + "/*.jsonl", Watch: time.Second}
+	path := filepath.Join(filepath.Dir(s.URL), "a.jsonl")
+	if err := os.WriteFile(path, []byte("{}\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	known, err := discover(t, s)
+	if err := errors.Join(err, os.Remove(path)); err != nil || len(known) != 1 {
+		t.Fatalf("the first poll found %v, error %v", known, err)
+	}
+	for _, c := range []struct{ starting, ended bool }{{false, false}, {true, false}, {false, true}} {
+		known[0].Ended = c.ended
+		req := knowing(known, nil)
+		req.Starting = c.starting
+		found, err := s.Discover(t.Context(), req)
+		if err != nil || slices.Contains(found.Unsettled, known[0].ID) == c.ended {
+			t.Errorf("%+v: the unsettled splits are %v, error %v", c, found.Unsettled, err)
+		}
 	}
 }
 

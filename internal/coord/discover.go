@@ -41,6 +41,9 @@ const (
 func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- []checkpoint.Listing) {
 	x.Every = cmp.Or(x.Every, defaultEvery)
 	wait, failing := x.Every, time.Duration(0)
+	if checkpoint.SourceOf(d.Manifest(), x.Sources[0]).GetTwinsDiffer() { // their views wait for a listing
+		wait = min(wait, firstRelist)
+	}
 	more := map[string]int{}
 	var fatalSince time.Time
 	for {

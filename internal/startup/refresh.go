@@ -7,6 +7,8 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // refresher updates a resumed manifest with the splits that appeared while the job was stopped.
@@ -32,23 +34,35 @@ func (r *refresher) refresh(ctx context.Context) error {
 		src.Live = r.flags.live(r.Plan.Node(src.Name))
 	}
 	for _, twins := range checkpoint.Twins(manifest) {
-		if !r.input.discovers(twins[0]) {
-			r.applyDescribed(twins)
-		} else if err := r.discover(ctx, twins); err != nil {
+		var err error
+		if r.input.discovers(twins[0]) {
+			err = r.discover(ctx, twins)
+		} else {
+			err = r.applyDescribed(twins)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// applyDescribed updates sources without discovery.
-func (r *refresher) applyDescribed(sources []string) {
-	for _, name := range sources {
-		src := checkpoint.SourceOf(r.manifest, name)
-		l := r.listingOf(r.manifest, src)
-		l.Now = storedSplits(r.input.Sources[name].Splits)
-		r.applyListing(src, l)
+// applyDescribed updates a source without discovery, and its twins. No later listing would bring them level, so
+// the start fails if a split has grown between their descriptions.
+func (r *refresher) applyDescribed(twins []string) error {
+	round := make([]checkpoint.Listing, len(twins))
+	for i, name := range twins {
+		round[i] = r.listingOf(r.manifest, checkpoint.SourceOf(r.manifest, name))
+		round[i].Now = storedSplits(r.input.Sources[name].Splits)
 	}
+	if id := checkpoint.GrownSplit(round, connectors.OfSource(r.Plan.Node(twins[0]).Impl).Extends); id != "" {
+		return base.WithKind(base.Retry, fmt.Errorf("%s has grown while the job was starting, so its views would "+
+			"differ: start the job again", id))
+	}
+	for _, l := range round {
+		r.applyListing(checkpoint.SourceOf(r.manifest, l.Source), l)
+	}
+	return nil
 }
 
 // discover updates a source with discovery, and its twins.

@@ -130,7 +130,8 @@ func twinsAgree(inputs []*sourceInput, splits []*activeSplit, counts func(*sourc
 			sources[in.twins]++
 		}
 	}
-	if slices.ContainsFunc(inputs, func(in *sourceInput) bool { return in.twinsDiffer && sources[in.twins] > 1 }) {
+	listedOtherInput := func(in *sourceInput) bool { return in.twinsDiffer && counts(in) && sources[in.twins] > 1 }
+	if slices.ContainsFunc(inputs, listedOtherInput) {
 		return false
 	}
 	for _, s := range splits {

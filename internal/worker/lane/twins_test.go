@@ -77,3 +77,14 @@ func TestTwinsAtRestDifferAfterAnArrival(t *testing.T) {
 		t.Error("the twins differ at the same position")
 	}
 }
+
+func TestAHiddenTwinDoesNotMakeTheOthersDiffer(t *testing.T) {
+	hidden := &sourceInput{twins: "t", twinsDiffer: true}
+	inputs := []*sourceInput{{twins: "t"}, {twins: "t"}, hidden}
+	if twinsAgree(inputs, nil, func(*sourceInput) bool { return true }) {
+		t.Error("all twins agree")
+	}
+	if !twinsAgree(inputs, nil, func(in *sourceInput) bool { return in != hidden }) {
+		t.Error("the visible twins differ")
+	}
+}
