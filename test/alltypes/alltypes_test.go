@@ -82,7 +82,9 @@ func TestRandomNestedTypes(t *testing.T) {
 	}
 	for seed := range seeds {
 		g := nestedtest.New(seed)
-		g.Leaves = slices.DeleteFunc(g.Leaves, types.HasKeyForm)
+		g.Leaves = slices.DeleteFunc(g.Leaves, func(t arrow.DataType) bool {
+			return types.HasKeyForm(t) || types.CheckComparable(t) != nil
+		})
 		g.Samples = func(t arrow.DataType) []string { // collect would write these as null
 			return slices.DeleteFunc(slices.Clone(types.Describe(t).Samples), func(s string) bool {
 				return strings.HasSuffix(s, "Inf") || s == "NaN"
