@@ -120,40 +120,47 @@ func newTwinTrial(t *testing.T, mode string) *editTrial {
 	return c
 }
 
-// levelTwins returns a stopped job whose two views have each counted a number of files.
-func levelTwins(t *testing.T, files int) *editTrial {
-	declaration, write := twinInputs["new files"](t, t.TempDir())
-	for n := range files {
-		if err := write(n); err != nil {
-			t.Fatal(err)
-		}
-	}
-	c, script := newTwinTrial(t, "short"), "create table events "+declaration+";"
-	for i, statement := range twinViews[:2] {
-		script += statement
-		c.job = func() *sabot.Job { return sqljob.Parse("meters.sql", script, nil) }
-		c.start()
-		c.awaitCount(i+1, files, new(atomic.Int64))
-		c.stop()
-	}
-	return c
-}
-
 // If the last checkpoint found twins different, the next start shows their views although there is no new input.
 func TestAStartReleasesTheViewsOfLevelTwins(t *testing.T) {
-	c := levelTwins(t, 3)
+	for _, mode := range []string{"process", "short", "cluster", "invocation"} {
+		t.Run(mode, func(t *testing.T) {
+			if mode != "short" {
+				tier.Integration(t)
+			}
+			declaration, write := twinInputs["new files"](t, t.TempDir())
+			if err := write(0); err != nil {
+				t.Fatal(err)
+			}
+			c, script := newTwinTrial(t, mode), "create table events "+declaration+";"
+			for i, statement := range twinViews[:2] {
+				script += statement
+				c.job = func() *sabot.Job { return sqljob.Parse("meters.sql", script, nil) }
+				c.start()
+				c.awaitCount(i+1, 1, new(atomic.Int64))
+				c.stop()
+			}
+			c.holdViews()
+			c.start()
+			tier.Wait(t, "the release of the views", func() bool {
+				c.supervise()
+				m := c.manifest()
+				return m != nil && m.Held == nil
+			}, c.stuck)
+			c.stop()
+		})
+	}
+}
+
+// holdViews marks the last checkpoint of a stopped job as partial.
+func (c *cluster) holdViews() {
 	store := checkpoint.Store{Bucket: c.bucket, Paths: checkpoint.NewPaths("meters"), Clock: clock.Real()}
-	manifest, version, err := store.Read(t.Context())
+	manifest, version, err := store.Read(c.ctx)
 	if err != nil {
-		t.Fatal(err)
+		c.t.Fatal(err)
 	}
 	manifest.Nonce, manifest.Held = "", &pb.HeldViews{Epoch: manifest.Epoch, CommittedUs: manifest.CommittedUs}
-	if _, err := store.Commit(t.Context(), manifest, version); err != nil {
-		t.Fatal(err)
-	}
-	c.start()
-	if <-c.leader.ended; c.leader.err != nil || c.manifest().Held != nil {
-		t.Errorf("the run has ended with the error %v, and has left the views %v held", c.leader.err, c.manifest().Held)
+	if _, err := store.Commit(c.ctx, manifest, version); err != nil {
+		c.t.Fatal(err)
 	}
 }
 

@@ -34,9 +34,16 @@ func (m *Machine) hasChanges() bool {
 		rows := w.progress.GetRows()
 		return w.progress.GetPending() || (rows != w.snapshotRows && rows != committed)
 	}) || (m.sourcesEnded() && !m.manifest.Ended) ||
-		((m.manifest.FailuresAwaitSources || m.manifest.Build != nil) && m.caughtUp()) ||
+		(m.awaitsSources() && m.caughtUp()) ||
 		// Between groups, watermarks travel only with barriers.
 		(checkpoint.Distributed(m.manifest) && m.stats().lagging)
+}
+
+// awaitsSources reports whether the manifest needs a checkpoint at which the sources have caught up, even one
+// without rows. For example, twins that have differed may be level after a restart.
+func (m *Machine) awaitsSources() bool {
+	return m.manifest.FailuresAwaitSources || m.manifest.Build != nil || (m.manifest.Held != nil &&
+		slices.ContainsFunc(m.manifest.Sources, func(src *pb.Source) bool { return src.Twins != "" }))
 }
 
 func (m *Machine) sourcesEnded() bool {

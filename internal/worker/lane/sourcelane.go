@@ -87,11 +87,6 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 	if l.replay != nil {
 		defer l.replay.start(ctx)()
 	}
-	// Twins that differed at the last checkpoint may agree now, without reading a row. Only a checkpoint shows that.
-	hasTwins := slices.ContainsFunc(l.inputs, func(in *sourceInput) bool { return in.twins != "" })
-	if hasTwins && l.manifest.Load().GetHeld() != nil {
-		l.dirty.Store(true)
-	}
 	var last exchange.Snapshot
 	l.queueSplits()
 	if err := l.advance(); err != nil { // announce the committed watermarks
