@@ -13,13 +13,16 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/parquet/arrowcheck"
 )
 
 // Decode returns the records of a section; the caller releases them. The caller must have
-// verified the section's checksum, because arrow-go allocates as much memory as the metadata
-// demands. As a second line of defense, messages and columns get no more memory than a section of
-// this size can need. The number of columns in a schema is not bounded.
+// verified the section's checksum. As a second line of defense, metadata, messages and columns get
+// no more memory than a section of this size can need.
 func Decode(b []byte) (recs []arrow.RecordBatch, err error) {
+	if err := checkMetadata(b); err != nil {
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode output section: %w", err))
+	}
 	n := int64(len(b))
 	mem := &bounded{memory.DefaultAllocator, 2*len(b) + sectionSlack}
 	messages := ipc.NewMessageReader(bytes.NewReader(b),
@@ -43,6 +46,22 @@ func Decode(b []byte) (recs []arrow.RecordBatch, err error) {
 		}
 		rec.Retain()
 		recs = append(recs, rec)
+	}
+}
+
+// checkMetadata bounds the lengths for which arrow-go allocates memory without its allocator.
+func checkMetadata(b []byte) (err error) {
+	defer func() {
+		if v := recover(); v != nil { // see package arrowcheck
+			err = fmt.Errorf("malformed metadata: %v", v)
+		}
+	}()
+	for in, at := bytes.NewReader(b), int64(0); ; {
+		kind, end, err := arrowcheck.Message(in, at)
+		if kind == 0 || err != nil {
+			return err
+		}
+		at = end
 	}
 }
 
