@@ -95,8 +95,8 @@ func open(url string) (server Server, db connectors.Database, err error) {
 	server = servers[scheme]
 	i := slices.IndexFunc(frontend.Connectors, func(c option.Connector) bool { return c.Name == server.Connector })
 	if i < 0 {
-		return server, nil, errors.New("--from needs a URL such as postgres://USER:PASSWORD@HOST/DATABASE or " +
-			"mysql://USER:PASSWORD@HOST/DATABASE")
+		return server, nil, errors.New("--from needs a URL such as postgres://USER@HOST/DATABASE or " +
+			"mysql://USER@HOST/DATABASE")
 	}
 	options := &option.Node{Kind: option.Mapping}
 	set := func(name, value string) {
