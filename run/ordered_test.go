@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,6 +20,8 @@ import (
 // lastNumber is a sink like a topic or a database table: it remembers only the last number of each
 // range, and skips outputs with a number that is not higher. Many publications fail.
 type lastNumber struct {
+	calls atomic.Int64
+
 	mu   sync.Mutex
 	last map[string]uint64
 	rows map[string][]int64 // values by meter, in the order in which they became visible
@@ -31,6 +34,10 @@ func (s *lastNumber) Publish(ctx context.Context, out connectors.Output) error {
 	}
 	defer b.Release()
 	time.Sleep(time.Duration(rand.IntN(20)) * time.Millisecond)
+	// Random delays alone do not ensure that an output is overtaken.
+	if s.calls.Add(1) == 1 {
+		time.Sleep(300 * time.Millisecond)
+	}
 	if rand.IntN(4) == 0 {
 		return errors.New("the server is busy")
 	}
@@ -52,7 +59,7 @@ func (s *lastNumber) Publish(ctx context.Context, out connectors.Output) error {
 }
 
 func (s *lastNumber) Capabilities() connectors.SinkCapabilities {
-	return connectors.SinkCapabilities{RollBytes: 1}
+	return connectors.SinkCapabilities{RollBytes: 1, MergeRows: 50} // so that outputs also queue behind a slow one
 }
 
 func newLastNumber() *lastNumber {
