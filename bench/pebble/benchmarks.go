@@ -123,6 +123,17 @@ func (f *full) random(n int) []int64 {
 	return rows
 }
 
+// distinct returns different random rows. One lookup yields a repeated key only once, so the two sides would
+// otherwise do different work.
+func (f *full) distinct(n int) (rows []int64) {
+	for drawn := map[int64]bool{}; len(rows) < n; {
+		if row := f.r.Int64N(f.n); !drawn[row] {
+			drawn[row], rows = true, append(rows, row)
+		}
+	}
+	return rows
+}
+
 // updates overwrites random rows in batches. Pebble's CPU time includes its background flushes and
 // compactions.
 func updates(f *full) (*micro.Comparison, error) {
@@ -148,7 +159,7 @@ func updates(f *full) (*micro.Comparison, error) {
 // reads returns a side that looks up random rows.
 func (f *full) reads(find func(rows []int64) (found int, err error)) micro.Side {
 	return func(ctx context.Context) ([]float64, error) {
-		rows := f.random(readRows)
+		rows := f.distinct(readRows)
 		return micro.ProcessTime(readRows, func() error { return all(find(rows)) })(ctx)
 	}
 }
@@ -285,7 +296,7 @@ func restores(f *full) (*micro.Comparison, error) {
 	}
 	side := func(find func(rows []int64) (int, error)) micro.Side {
 		return func(ctx context.Context) ([]float64, error) {
-			rows := f.random(readRows)
+			rows := f.distinct(readRows)
 			return micro.Milliseconds(func() error { return all(find(rows)) })(ctx)
 		}
 	}
