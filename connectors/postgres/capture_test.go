@@ -335,6 +335,26 @@ func TestChangesOnly(t *testing.T) {
 	s.expect("values (8, 1, 'insert')")
 }
 
+// The transaction that creates a partition may have truncated it, which only a snapshot would show. The remedy
+// accepts that loss once.
+func TestChangesOnlyStopsAtAPartitionThatIsWrittenAtOnce(t *testing.T) {
+	s := newShop(t, partitioned)
+	s.source.ChangesOnly = true
+	s.build = func(j *sabot.Job) { s.write(s.table(j, "accounts").Drop("bank").Changes()) }
+	s.expect("select where false")
+	const create = "create table p%[1]d partition of accounts for values from (%[1]d) to (%[1]d + 10)"
+
+	s.Exec(fmt.Sprintf(create, 20), "insert into accounts values (20, 'c', 1)")
+	s.expect("values (20, 1, 'insert')")
+
+	s.Exec("truncate result", fmt.Sprintf(create, 30)+"; insert into accounts values (30, 'c', 2)")
+	s.stops("created and written in one transaction", "--resnapshot accounts")
+	s.expect("values (30, 2, 'insert')", "accounts")
+
+	s.Exec(fmt.Sprintf(create, 40) + "; insert into accounts values (40, 'c', 3)")
+	s.stops("created and written in one transaction")
+}
+
 // A snapshot is in the order of the key, which must not make rows late.
 func TestWindowsOverInserts(t *testing.T) {
 	s := newShop(t, `create table events (id int primary key, kind int default 0, at timestamptz);
