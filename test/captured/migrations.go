@@ -92,11 +92,27 @@ func (m *Migrations) Next() string {
 	if m.Rand.IntN(2) == 0 {
 		before = m.writesTo(table) + "; "
 	}
+	if m.isPartitioned(table) && m.Rand.IntN(2) == 0 {
+		return before + m.addPartition(table)
+	}
 	columns := m.columnsWhere(table, "attname not in ('id', 'part')")
 	if len(columns) < 2 || m.Rand.IntN(3) == 0 {
 		return before + m.changeTable(table)
 	}
 	return before + m.changeColumn(table, columns) + fmt.Sprintf("; update %s set part = part where id %% 3 = 0", table)
+}
+
+func (m *Migrations) isPartitioned(table string) bool {
+	return len(m.Query(fmt.Sprintf("select 1 from pg_partitioned_table where partrelid = '%s'::regclass", table))) > 0
+}
+
+// addPartition creates and fills a partition, and may truncate it, which the server does not publish.
+func (m *Migrations) addPartition(table string) string {
+	partition := "app." + m.newName("p")
+	id := 1000 + m.names // above the ids that other statements write
+	sql := fmt.Sprintf(`create table %[1]s partition of %[2]s for values from (%[3]d) to (%[3]d + 1);
+		insert into %[2]s (id) values (%[3]d)`, partition, table, id)
+	return sql + m.pick("", "; truncate "+partition)
 }
 
 func (m *Migrations) changeColumn(table string, columns []string) string {
