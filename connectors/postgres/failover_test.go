@@ -183,7 +183,9 @@ func TestRestoredFiles(t *testing.T) {
 		lost, after []string
 		stop        string
 	}{
-		"nothing lost":  {nil, []string{newRow}, ""},
+		// With data checksums, the default of PostgreSQL 18, even the job's queries write to the log, and so advance
+		// the position. The new row must follow it, or this would be the case "row skipped".
+		"nothing lost":  {nil, []string{fmt.Sprintf(grow, 10000), newRow}, ""},
 		"same LSN":      {[]string{lostRow}, []string{newRow}, "lacks the transaction"},
 		"nothing since": {[]string{lostRow}, nil, "lacks the transaction"},
 		"row skipped":   {[]string{fmt.Sprintf(grow, 2000)}, []string{newRow}, "has not seen"},
