@@ -47,7 +47,7 @@ func start(t testing.TB, script string, opt Options) string {
 // startDeclared is like start, but runs a startup script first.
 func startDeclared(t testing.TB, startup, script string, opt Options) string {
 	t.Helper()
-	db := sql.Open(sql.Options{Memory: 64 << 20, Timeout: time.Minute})
+	db := sql.Open(sql.Options{Memory: 64 << 20, Timeout: time.Hour}) // out of reach, even with the race detector
 	if err := db.Session().Run(t.Context(), "startup", startup, sql.CSV(io.Discard)); err != nil {
 		t.Fatal(err)
 	}
