@@ -317,7 +317,7 @@ message OrderTotalsV2 {
 		t.Fatalf("%v: %s", err, out)
 	}
 	f = protobuf.Format{Descriptors: filepath.Join(dir, "a.pb")}
-	want(t, rowsOf(t, f, formats.Topic{}, message[6:]), "(null)|0|1970-01-01T00:00:02")
+	want(t, rowsOf(t, f, formats.Topic{}, message[6:]), "(null)|0|1970-01-01T00:00:02Z")
 }
 
 // FuzzDecode compares the decoder with Protobuf's own.
