@@ -161,3 +161,17 @@ func TestOptionMetadataIsRefusedBesideAListOfColumns(t *testing.T) {
 		t.Errorf("got the error %v, want advice to declare the columns", err)
 	}
 }
+
+func TestRequestIDIsNoKey(t *testing.T) {
+	const options = "connector = 'http', listen = '127.0.0.1:0'"
+	for declaration, isRefused := range map[string]bool{
+		"(_ID text primary key, n int) with (" + options + ")":           true,
+		"(_id text, n int) with (" + options + ", unique = '_id')":       true,
+		"(_id text, n int, primary key (_id, n)) with (" + options + ")": false,
+	} {
+		_, err := declaredTables(t, "create table t "+declaration)[0].Source()
+		if (err != nil) != isRefused || strings.Contains(fmt.Sprint(err), "id of a request") != isRefused {
+			t.Errorf("%s: got the error %v", declaration, err)
+		}
+	}
+}

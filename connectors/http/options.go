@@ -7,7 +7,8 @@ import (
 
 // Connector declares the options of the http connector for job files.
 func Connector() option.Connector {
-	return option.Connector{Name: "http", Source: decodeSource, Sink: decodeSink, Metadata: metadataColumns.Names()}
+	return option.Connector{Name: "http", Source: decodeSource, Sink: decodeSink, Metadata: metadataColumns.Names(),
+		BatchID: IDColumn}
 }
 
 func decodeSource(v option.Value) connectors.Source {

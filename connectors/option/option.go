@@ -25,6 +25,9 @@ type Connector struct {
 	// Metadata names the columns that the source fills itself if they are declared. SQL passes an
 	// unquoted name in this spelling, regardless of its case.
 	Metadata []string
+	// BatchID names the metadata column that identifies a batch of rows, such as a request, if there is one. It
+	// looks like a key, so SQL refuses to take it for one.
+	BatchID string
 }
 
 // Sink is a decoded sink. Streams use Immediate if it is set. Dead letters need Committed.

@@ -122,10 +122,14 @@ func (t *Table) columnName(id parser.Ident) string {
 // isMetadata reports whether the table's connector, or a successor under "then", has a metadata
 // column with this name.
 func (t *Table) isMetadata(name string) bool {
+	return t.hasConnector(func(c option.Connector) bool { return slices.Contains(c.Metadata, name) })
+}
+
+// hasConnector reports whether the table's connector, or a successor under "then", matches.
+func (t *Table) hasConnector(matches func(option.Connector) bool) bool {
 	for input := t.options; input != nil; input = find(input, "then") {
 		options := *input // connector removes the name from it
-		c := t.decoder().connector(&options, false)
-		if slices.Contains(c.Metadata, name) {
+		if matches(t.decoder().connector(&options, false)) {
 			return true
 		}
 	}
@@ -215,6 +219,11 @@ func (t *Table) Source() (*Source, error) {
 	}
 	if unique := find(&n, "unique"); unique != nil {
 		s.unique = o.Value("unique", take(&n, "unique")).Strings()
+	}
+	isBatchID := func(c option.Connector) bool { return c.BatchID != "" && slices.Equal(s.unique, []string{c.BatchID}) }
+	if t.hasConnector(isBatchID) {
+		o.Fail(t.Tree.Start, "%s cannot be the key of the table, because it is the id of a request: it may be null, and "+
+			"all rows of the request share it. Remove the key, or use a column of the rows", s.unique[0])
 	}
 	for name, decode := range frontend.SourceOptions {
 		if value := take(&n, name); value != nil {
