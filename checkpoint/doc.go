@@ -6,6 +6,7 @@
 //
 //	<job>/CURRENT                              the manifest
 //	<job>/BACKUP                               a recent copy of it; see NeedsBackup
+//	<job>/REPAIR                               one-time flags for the next start; see internal/control/repair
 //	<job>/plans/<term>-<n>-<random>            its definition, twice
 //	<job>/packs/<term>-<n>-<random>            state segments and rows written for checkpoint n
 //	<job>/packs/<random>-<term>-<gen>.shuffle  rows on their way to other workers; never committed

@@ -71,6 +71,19 @@ func (p Paths) Pulse() string { return p.job + "/PULSE" }
 // Answers returns the key of the uncommitted answers of external functions. It may be deleted at any time.
 func (p Paths) Answers() string { return p.job + "/ANSWERS" }
 
+// Repair returns the key of the latest request for a repair.
+func (p Paths) Repair() string { return p.job + "/REPAIR" }
+
+// Owns reports whether the job has written the object with the given key. Users may keep other objects
+// below the job's prefix, such as its input.
+func (p Paths) Owns(key string) bool {
+	name, ok := strings.CutPrefix(key, p.Prefix())
+	return ok && ownedName.MatchString(name)
+}
+
+var ownedName = regexp.MustCompile(`^(CURRENT|BACKUP|LEASE|STANDBY|FAILURES|PULSE|ANSWERS|REPAIR|probe-[0-9a-f]+|` +
+	`(packs|copies|plans)/[0-9a-z-]+(\.shuffle)?|(dead|repairs|replays)/[0-9a-f]{8}/.+)$`)
+
 // Packs returns the common prefix of the keys of all packs.
 func (p Paths) Packs() string { return p.job + "/packs/" }
 

@@ -16,6 +16,9 @@ func Project(manifest *pb.Manifest, group uint32) *pb.Manifest {
 	s.out.Described, s.out.History, s.out.Suspended = nil, nil, nil
 	s.out.Incidents, s.out.Latest, s.out.Destinations, s.out.Held = nil, nil, nil, nil
 	s.out.Definition = nil
+	if manifest.Instance != nil {
+		s.out.Instance = &pb.Instance{Id: manifest.Instance.Id}
+	}
 	s.out.Congested = Congested(manifest)
 	if manifest.Build != nil {
 		s.out.Build = shallow(manifest.Build)

@@ -47,6 +47,7 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 	manifest.Floor = current.Floor
 	manifest.Incidents, manifest.FailingSinceUs = slices.Clone(current.Incidents), 0
 	manifest.OldRuns, manifest.Swept = slices.Clone(current.OldRuns), current.Swept
+	manifest.Instance = proto.CloneOf(current.Instance)
 	manifest.Rewound = rewound(current, copied)
 	manifest.VoidOutputs = voidOutputs(current, copied, manifest.Rewound)
 	manifest.Destinations = slices.Clone(current.Destinations) // a restore does not empty them
@@ -99,6 +100,7 @@ func Cloned(copied *pb.Manifest, job, run string, now time.Time) (*pb.Manifest, 
 	manifest.Job, manifest.Run, manifest.Plan, manifest.Term, manifest.StartedUs = job, run, b, 1, now.UnixMicro()
 	manifest.OldRuns, manifest.Swept, manifest.Cloned = nil, false, true
 	manifest.Replay, manifest.Undone = nil, nil // dead letters stay with the original run
+	manifest.Instance = nil                     // and so do its resources
 	disown(manifest)
 	return manifest, nil
 }

@@ -27,6 +27,8 @@ type OutputID struct {
 	// Opened is the time at which the output was opened, or zero if unknown. It precedes the
 	// publication of the first row, and is not part of the identity.
 	Opened time.Time
+	// Instance is as in Env. It is not part of the identity either, because Run implies it.
+	Instance string
 }
 
 // String formats the ID for file names and idempotency keys. Apart from the job and sink names, it

@@ -13,12 +13,23 @@ import (
 // Env is the part of a request that is valid in every call of a connector.
 type Env struct {
 	Job, Run string
+	// Instance tells this job from the jobs of the same name in other buckets. It has eight hex digits,
+	// and stays the same in all runs. It is empty outside a job.
+	Instance string
 	Log      *slog.Logger
 	Now      func() time.Time // wall clock; virtual under test
 	Notice   func(string)     // shows a message to the user who starts the job; may be nil
 	// Warn tells the user about input that a source leaves unread. It is set for Describe and Discover, unless
 	// nobody would see it. Unlike Notice, it is shown at every start, and while the job runs.
 	Warn func(string)
+}
+
+// Qualify returns a name for an object in another system that no other copy of the job has.
+func (e Env) Qualify(name, separator string) string {
+	if e.Instance == "" {
+		return name
+	}
+	return name + separator + e.Instance
 }
 
 // SharedClientFunc returns the value cached under key, and calls open to create it on first use.

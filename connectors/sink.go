@@ -116,8 +116,8 @@ type Checker interface {
 // than dead. After --fresh, the engine calls Fence before the new run's first Publish.
 type Fencer interface {
 	// Fence makes all current and future calls of Publish for the given runs fail without a lasting
-	// effect. It must be idempotent, and may be called concurrently.
-	Fence(ctx context.Context, job string, runs []string) error
+	// effect. It must be idempotent, and may be called concurrently. Instance is as in Env.
+	Fence(ctx context.Context, job, instance string, runs []string) error
 }
 
 // ImmediateSink receives rows as soon as they are produced, before their checkpoint commits. After
@@ -149,13 +149,12 @@ type Published struct {
 	Bytes int64
 }
 
-// OwnedSink is a Sink whose destination records the runs that publish to it. A run that starts with
+// ClaimedSink is a Sink whose destination records the runs that publish to it. A run that starts with
 // empty state republishes every row, so the engine refuses a destination that belongs to another
-// run unless the user overrides this. With --fresh, it removes the outputs of earlier runs at the start,
-// and again at the end of input, in case one of their processes has published in between.
+// run unless the user overrides this.
 //
-// All methods may be called before the first Publish.
-type OwnedSink interface {
+// All methods may be called before the first Publish, and Owners also before Check.
+type ClaimedSink interface {
 	Sink
 	// Place returns a name of the destination for messages. All sinks that publish to one
 	// destination must return the same name.
@@ -166,6 +165,13 @@ type OwnedSink interface {
 	// the record if version is empty. Otherwise it changes nothing and returns an error of kind
 	// Retry.
 	SetOwners(ctx context.Context, owners []Owner, version string) error
+}
+
+// OwnedSink is a ClaimedSink that can tell the outputs of its owners apart. With --fresh, the engine
+// removes the outputs of earlier runs at the start, and again at the end of input, in case one of their
+// processes has published in between.
+type OwnedSink interface {
+	ClaimedSink
 	// Published returns the outputs of the given runs, or of all runs it can find if the list is
 	// nil.
 	Published(context.Context, []Owner) ([]Published, error)

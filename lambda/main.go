@@ -85,11 +85,11 @@ func (f *function) configure(ctx context.Context) (err error) {
 func (f *function) prepare() error {
 	if f.opt.Fresh {
 		return sabot.WithKind(sabot.Invalid, errors.New("SABOT_FRESH would start the job over at each invocation: "+
-			"remove it, and run the job once with --fresh on your own machine, with the same bucket"))
+			"remove it, and request a single fresh start with sabot repair JOB --fresh"))
 	}
 	if len(f.opt.Resnapshot) > 0 {
 		return sabot.WithKind(sabot.Invalid, errors.New("SABOT_RESNAPSHOT would read the table again at each invocation: "+
-			"remove it, and run the job once with --resnapshot and --until-idle on your own machine, with the same bucket"))
+			"remove it, and request a single snapshot with sabot repair JOB --resnapshot SOURCE"))
 	}
 	f.opt.Plans = &f.plans
 	if f.opt.CacheDir == "" {

@@ -123,6 +123,15 @@ func LeaderReaderOf(b Bucket) LeaderReader { return as[LeaderReader](b) }
 // LockerOf returns the first Locker in b's Unwrap chain, or nil.
 func LockerOf(b Bucket) Locker { return as[Locker](b) }
 
+// Pruner is implemented by buckets that keep more than objects, such as folders and lock files.
+type Pruner interface {
+	// Prune removes what the bucket keeps for a prefix that ends in a slash, if there are no objects below it.
+	Prune(ctx context.Context, prefix string) error
+}
+
+// PrunerOf returns the first Pruner in b's Unwrap chain, or nil.
+func PrunerOf(b Bucket) Pruner { return as[Pruner](b) }
+
 // ForeignKeys lets b list and read all keys that its store accepts, even those that fail CheckKey. It is
 // for buckets that others write to, and must be called before any other method. A store that has no
 // such keys ignores it.

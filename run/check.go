@@ -218,6 +218,7 @@ func (c *checker) readBucket(ctx context.Context) error {
 		return cmp.Or(err, ctx.Err())
 	}
 	c.env.Store, c.old = reader.Store, head.Manifest
+	c.env.Identify(c.old)
 	return nil
 }
 

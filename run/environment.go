@@ -27,5 +27,6 @@ func FromEnvironment[P any](build func(P) *sabot.Job, opts ...Option[P]) (func()
 	}
 	opt := optionsOf(cl.Engine, os.Stdout, os.Stderr, o.buckets)
 	opt.NewTracer = o.tracer
+	opt.Reconnectors = o.reconnectors
 	return func() *sabot.Job { return build(cl.Params) }, opt, nil
 }

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 	"github.com/sabot-stream/sabot/internal/cli/prompt"
@@ -37,6 +38,8 @@ type mainOptions[P any] struct {
 	buckets  []objstore.Scheme
 	query    view.QueryFunc
 	tracer   TracerFunc
+
+	reconnectors []connectors.Reconnector
 }
 
 func collect[P any](opts []Option[P]) (o mainOptions[P]) {
@@ -62,6 +65,13 @@ func About[P any](text string) Option[P] {
 // opt-in because their client libraries are large.
 func Buckets[P any](schemes ...objstore.Scheme) Option[P] {
 	return func(o *mainOptions[P]) { o.buckets = append(o.buckets, schemes...) }
+}
+
+// Reconnect lets a job remove the resources of a source, such as its replication slot, after an edit has
+// removed the last source that reaches them. Pass postgres.Reconnect or kinesis.Reconnect. Without it, the
+// job only warns about such resources.
+func Reconnect[P any](all ...connectors.Reconnector) Option[P] {
+	return func(o *mainOptions[P]) { o.reconnectors = append(o.reconnectors, all...) }
 }
 
 // Queries enables the query tab of the job's web page. Pass sql.QueryJob. The tab is opt-in because it
@@ -149,6 +159,7 @@ func (o mainOptions[P]) dispatch(ctx context.Context, line jobcmd.Line[P], stdou
 	opt := optionsOf(line.Engine, stdout, stderr, o.buckets)
 	opt.Query = o.query
 	opt.NewTracer = o.tracer
+	opt.Reconnectors = o.reconnectors
 	switch c := line.Command.(type) {
 	case jobcmd.Check:
 		return executeCheck(ctx, c, opt, secret.Writer(stdout), job)
@@ -158,6 +169,10 @@ func (o mainOptions[P]) dispatch(ctx context.Context, line jobcmd.Line[P], stdou
 		return exitCode(stderr, executeDeadLetters(ctx, c, opt, stdout, job))
 	case jobcmd.Recover:
 		return exitCode(stderr, executeRecover(ctx, c.Flags, opt, prompt.NewUser(stdout, line.Engine.Yes), job))
+	case jobcmd.Repair:
+		return exitCode(stderr, executeRepair(ctx, c.RepairFlags, opt, prompt.NewUser(stdout, line.Engine.Yes), job))
+	case jobcmd.Remove:
+		return exitCode(stderr, executeRemove(ctx, c.Flags, opt, prompt.NewUser(stdout, line.Engine.Yes), job))
 	case jobcmd.Coordinator:
 		return executeCoordinator(ctx, c, opt, stdout, stderr, job)
 	case jobcmd.Plan:
@@ -228,6 +243,8 @@ func optionsOf(f jobcmd.Flags, stdout, stderr io.Writer, buckets []objstore.Sche
 		Existing:        f.ExistingOutput,
 		Confirm:         confirmation{prompt.NewUser(stdout, f.Yes)}.confirm,
 		Resnapshot:      f.Resnapshot,
+		Claim:           f.Claim,
+		Forget:          f.Forget,
 		AllowStateLoss:  f.AllowStateLoss,
 		Drain:           f.Drain,
 		UntilIdle:       f.UntilIdle,

@@ -112,13 +112,15 @@ func (o *Options) election() node.Election {
 
 func (o *Options) coordination(job *sabot.Job) node.Coordination {
 	return node.Coordination{
-		Flags:       o.startFlags(),
-		Relist:      o.Relist,
-		Confirm:     o.Confirm,
-		Checkpoint:  o.Checkpoint,
-		Retain:      o.Retain,
-		RetainEvery: o.RetainEvery,
-		MaxBad:      cmp.Or(o.MaxBad, job.MaxBadFraction(), defaultMaxBad),
+		Flags:        o.startFlags(),
+		Home:         o.home(),
+		Reconnectors: o.Reconnectors,
+		Relist:       o.Relist,
+		Confirm:      o.Confirm,
+		Checkpoint:   o.Checkpoint,
+		Retain:       o.Retain,
+		RetainEvery:  o.RetainEvery,
+		MaxBad:       cmp.Or(o.MaxBad, job.MaxBadFraction(), defaultMaxBad),
 	}
 }
 
@@ -130,6 +132,8 @@ func (o *Options) startFlags() startup.Flags {
 		AllowStateLoss: o.AllowStateLoss,
 		UntilIdle:      o.UntilIdle,
 		Resnapshot:     o.Resnapshot,
+		Claim:          o.Claim,
+		Forget:         o.Forget,
 		Existing:       o.Existing,
 		Partitions:     o.Partitions,
 		Lanes:          o.Lanes,

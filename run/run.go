@@ -13,9 +13,11 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/memlimit"
 	"github.com/sabot-stream/sabot/internal/node"
+	"github.com/sabot-stream/sabot/internal/ownership"
 	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
@@ -40,6 +42,13 @@ type Options struct {
 	// Resnapshot names CDC sources that must read their tables again. The results are corrected to
 	// match.
 	Resnapshot []string
+	// Claim takes over replication slots and other resources that seem to belong to another copy of the
+	// job, as after its bucket has been moved.
+	Claim bool
+	// Forget names unused resources that the job could not remove, and should no longer warn about.
+	Forget []string
+	// Reconnectors reach the resources of sources that an edit has removed; see Reconnect.
+	Reconnectors []connectors.Reconnector
 	// UntilIdle stops the run once it has read the available input and published all final results.
 	// Open windows and sessions are kept for the next run, as are outputs that a sink's explicit
 	// rolling policy keeps open.
@@ -225,7 +234,15 @@ func (o *Options) withBuckets(ctx context.Context) context.Context {
 // The options must have their defaults.
 func (o *Options) startEnv(job startup.Job) *startup.Env {
 	return &startup.Env{Job: job, Bucket: o.Bucket, Relist: o.Relist, Clock: o.Clock, Log: o.Log, Notice: o.Notice,
-		Confirm: o.Confirm}
+		Confirm: o.Confirm, Home: o.home()}
+}
+
+// home returns the location of the bucket, or "" if the program has opened the bucket itself.
+func (o *Options) home() string {
+	if o.Store != nil {
+		return ""
+	}
+	return ownership.Home(o.Bucket)
 }
 
 // Run runs a job in this process until its input has ended and all output is published. If ctx is

@@ -19,7 +19,7 @@ func TestOutputOfAnotherRun(t *testing.T) {
 	if code != 2 {
 		t.Errorf("a start without state exited with %d, want 2", code)
 	}
-	mustContain(t, stderr, j.output(), before[0], "another folder", "--existing-output=adopt",
+	mustContain(t, stderr, j.output(), before[0], "another destination", "--existing-output=adopt",
 		"--existing-output=replace")
 
 	_, stderr, code = j.run("--bucket", filepath.Join(j.dir, "other"))

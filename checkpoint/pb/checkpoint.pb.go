@@ -288,7 +288,7 @@ func (x Incident_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Incident_Kind.Descriptor instead.
 func (Incident_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{15, 0}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{17, 0}
 }
 
 type Rejection_Cause int32
@@ -337,7 +337,7 @@ func (x Rejection_Cause) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Rejection_Cause.Descriptor instead.
 func (Rejection_Cause) EnumDescriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{78, 0}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{80, 0}
 }
 
 // Manifest is the body of CURRENT: the committed state of a job as of one epoch. See the documentation
@@ -413,7 +413,8 @@ type Manifest struct {
 	// If this is set, the stored manifest lacks the fields that Definition has. Unset in the copy for a pin,
 	// and until the first commit of a run, a restore or a clone.
 	Definition    *DefinitionRef `protobuf:"bytes,420,opt,name=definition,proto3" json:"definition,omitempty"`
-	Build         *Build         `protobuf:"bytes,440,opt,name=build,proto3" json:"build,omitempty"` // unset: every result is complete
+	Build         *Build         `protobuf:"bytes,440,opt,name=build,proto3" json:"build,omitempty"`       // unset: every result is complete
+	Instance      *Instance      `protobuf:"bytes,500,opt,name=instance,proto3" json:"instance,omitempty"` // unset until the first start of a clone
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -833,6 +834,192 @@ func (x *Manifest) GetBuild() *Build {
 	return nil
 }
 
+func (x *Manifest) GetInstance() *Instance {
+	if x != nil {
+		return x.Instance
+	}
+	return nil
+}
+
+// Instance describes a job in one bucket, as opposed to the copies of that job in other buckets. It survives
+// fresh starts and restores.
+type Instance struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`     // see connectors.Env.Instance
+	Home          string                 `protobuf:"bytes,2,opt,name=home,proto3" json:"home,omitempty"` // the bucket's URL or absolute path; empty if the program has opened the bucket itself
+	Resources     []*Resource            `protobuf:"bytes,3,rep,name=resources,proto3" json:"resources,omitempty"`
+	LastRepair    string                 `protobuf:"bytes,4,opt,name=last_repair,json=lastRepair,proto3" json:"last_repair,omitempty"` // the id of the last request for a repair that a start has carried out
+	Removing      bool                   `protobuf:"varint,5,opt,name=removing,proto3" json:"removing,omitempty"`                      // the removal of the job has begun, so the job must not run again
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Instance) Reset() {
+	*x = Instance{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Instance) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Instance) ProtoMessage() {}
+
+func (x *Instance) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Instance.ProtoReflect.Descriptor instead.
+func (*Instance) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Instance) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Instance) GetHome() string {
+	if x != nil {
+		return x.Home
+	}
+	return ""
+}
+
+func (x *Instance) GetResources() []*Resource {
+	if x != nil {
+		return x.Resources
+	}
+	return nil
+}
+
+func (x *Instance) GetLastRepair() string {
+	if x != nil {
+		return x.LastRepair
+	}
+	return ""
+}
+
+func (x *Instance) GetRemoving() bool {
+	if x != nil {
+		return x.Removing
+	}
+	return false
+}
+
+// Resource is a connectors.Resource that the job uses. It is recorded before it is created.
+type Resource struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	System        string                 `protobuf:"bytes,3,opt,name=system,proto3" json:"system,omitempty"`
+	Server        string                 `protobuf:"bytes,4,opt,name=server,proto3" json:"server,omitempty"` // a digest, because the address may be a secret
+	Access        string                 `protobuf:"bytes,5,opt,name=access,proto3" json:"access,omitempty"`
+	Removal       string                 `protobuf:"bytes,6,opt,name=removal,proto3" json:"removal,omitempty"`
+	Borrowed      bool                   `protobuf:"varint,7,opt,name=borrowed,proto3" json:"borrowed,omitempty"`
+	Unused        bool                   `protobuf:"varint,8,opt,name=unused,proto3" json:"unused,omitempty"` // an edit has stopped using it, but could not remove it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Resource) Reset() {
+	*x = Resource{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Resource) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Resource) ProtoMessage() {}
+
+func (x *Resource) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Resource.ProtoReflect.Descriptor instead.
+func (*Resource) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Resource) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Resource) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Resource) GetSystem() string {
+	if x != nil {
+		return x.System
+	}
+	return ""
+}
+
+func (x *Resource) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *Resource) GetAccess() string {
+	if x != nil {
+		return x.Access
+	}
+	return ""
+}
+
+func (x *Resource) GetRemoval() string {
+	if x != nil {
+		return x.Removal
+	}
+	return ""
+}
+
+func (x *Resource) GetBorrowed() bool {
+	if x != nil {
+		return x.Borrowed
+	}
+	return false
+}
+
+func (x *Resource) GetUnused() bool {
+	if x != nil {
+		return x.Unused
+	}
+	return false
+}
+
 // Build describes the results that an edit has started from empty state, until they have caught up.
 type Build struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -850,7 +1037,7 @@ type Build struct {
 
 func (x *Build) Reset() {
 	*x = Build{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[1]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -862,7 +1049,7 @@ func (x *Build) String() string {
 func (*Build) ProtoMessage() {}
 
 func (x *Build) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[1]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -875,7 +1062,7 @@ func (x *Build) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Build.ProtoReflect.Descriptor instead.
 func (*Build) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{1}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Build) GetResults() []string {
@@ -928,7 +1115,7 @@ type Backfill struct {
 
 func (x *Backfill) Reset() {
 	*x = Backfill{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[2]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -940,7 +1127,7 @@ func (x *Backfill) String() string {
 func (*Backfill) ProtoMessage() {}
 
 func (x *Backfill) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[2]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -953,7 +1140,7 @@ func (x *Backfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backfill.ProtoReflect.Descriptor instead.
 func (*Backfill) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{2}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Backfill) GetOperator() string {
@@ -988,7 +1175,7 @@ type HashRange struct {
 
 func (x *HashRange) Reset() {
 	*x = HashRange{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[3]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1000,7 +1187,7 @@ func (x *HashRange) String() string {
 func (*HashRange) ProtoMessage() {}
 
 func (x *HashRange) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[3]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1013,7 +1200,7 @@ func (x *HashRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashRange.ProtoReflect.Descriptor instead.
 func (*HashRange) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{3}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *HashRange) GetLo() uint64 {
@@ -1045,7 +1232,7 @@ type ReplacedView struct {
 
 func (x *ReplacedView) Reset() {
 	*x = ReplacedView{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[4]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1057,7 +1244,7 @@ func (x *ReplacedView) String() string {
 func (*ReplacedView) ProtoMessage() {}
 
 func (x *ReplacedView) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[4]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1070,7 +1257,7 @@ func (x *ReplacedView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplacedView.ProtoReflect.Descriptor instead.
 func (*ReplacedView) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{4}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ReplacedView) GetName() string {
@@ -1129,7 +1316,7 @@ type Definition struct {
 
 func (x *Definition) Reset() {
 	*x = Definition{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[5]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1141,7 +1328,7 @@ func (x *Definition) String() string {
 func (*Definition) ProtoMessage() {}
 
 func (x *Definition) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[5]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1154,7 +1341,7 @@ func (x *Definition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Definition.ProtoReflect.Descriptor instead.
 func (*Definition) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{5}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Definition) GetPlan() []byte {
@@ -1197,7 +1384,7 @@ type DefinitionRef struct {
 
 func (x *DefinitionRef) Reset() {
 	*x = DefinitionRef{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[6]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1209,7 +1396,7 @@ func (x *DefinitionRef) String() string {
 func (*DefinitionRef) ProtoMessage() {}
 
 func (x *DefinitionRef) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[6]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1222,7 +1409,7 @@ func (x *DefinitionRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DefinitionRef.ProtoReflect.Descriptor instead.
 func (*DefinitionRef) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{6}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DefinitionRef) GetKeys() []string {
@@ -1265,7 +1452,7 @@ type ObsoleteManifest struct {
 
 func (x *ObsoleteManifest) Reset() {
 	*x = ObsoleteManifest{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[7]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1277,7 +1464,7 @@ func (x *ObsoleteManifest) String() string {
 func (*ObsoleteManifest) ProtoMessage() {}
 
 func (x *ObsoleteManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[7]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1290,7 +1477,7 @@ func (x *ObsoleteManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObsoleteManifest.ProtoReflect.Descriptor instead.
 func (*ObsoleteManifest) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{7}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ObsoleteManifest) GetJob() string {
@@ -1372,7 +1559,7 @@ type SinkRecord struct {
 
 func (x *SinkRecord) Reset() {
 	*x = SinkRecord{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[8]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1384,7 +1571,7 @@ func (x *SinkRecord) String() string {
 func (*SinkRecord) ProtoMessage() {}
 
 func (x *SinkRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[8]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1397,7 +1584,7 @@ func (x *SinkRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SinkRecord.ProtoReflect.Descriptor instead.
 func (*SinkRecord) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{8}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SinkRecord) GetSink() string {
@@ -1446,7 +1633,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[9]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1458,7 +1645,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[9]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1471,7 +1658,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{9}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Recovery) GetFromStart() bool {
@@ -1492,7 +1679,7 @@ type Damage struct {
 
 func (x *Damage) Reset() {
 	*x = Damage{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[10]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1504,7 +1691,7 @@ func (x *Damage) String() string {
 func (*Damage) ProtoMessage() {}
 
 func (x *Damage) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[10]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1517,7 +1704,7 @@ func (x *Damage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damage.ProtoReflect.Descriptor instead.
 func (*Damage) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{10}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Damage) GetObjects() int64 {
@@ -1546,7 +1733,7 @@ type HeldViews struct {
 
 func (x *HeldViews) Reset() {
 	*x = HeldViews{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[11]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1558,7 +1745,7 @@ func (x *HeldViews) String() string {
 func (*HeldViews) ProtoMessage() {}
 
 func (x *HeldViews) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[11]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1571,7 +1758,7 @@ func (x *HeldViews) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldViews.ProtoReflect.Descriptor instead.
 func (*HeldViews) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{11}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HeldViews) GetEpoch() uint64 {
@@ -1615,7 +1802,7 @@ type ViewLog struct {
 
 func (x *ViewLog) Reset() {
 	*x = ViewLog{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[12]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1627,7 +1814,7 @@ func (x *ViewLog) String() string {
 func (*ViewLog) ProtoMessage() {}
 
 func (x *ViewLog) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[12]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1640,7 +1827,7 @@ func (x *ViewLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewLog.ProtoReflect.Descriptor instead.
 func (*ViewLog) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{12}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ViewLog) GetTable() string {
@@ -1716,7 +1903,7 @@ type LogPiece struct {
 
 func (x *LogPiece) Reset() {
 	*x = LogPiece{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[13]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1728,7 +1915,7 @@ func (x *LogPiece) String() string {
 func (*LogPiece) ProtoMessage() {}
 
 func (x *LogPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[13]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1741,7 +1928,7 @@ func (x *LogPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPiece.ProtoReflect.Descriptor instead.
 func (*LogPiece) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{13}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LogPiece) GetSection() *Section {
@@ -1800,7 +1987,7 @@ type Suspended struct {
 
 func (x *Suspended) Reset() {
 	*x = Suspended{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[14]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1812,7 +1999,7 @@ func (x *Suspended) String() string {
 func (*Suspended) ProtoMessage() {}
 
 func (x *Suspended) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[14]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1825,7 +2012,7 @@ func (x *Suspended) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Suspended.ProtoReflect.Descriptor instead.
 func (*Suspended) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{14}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Suspended) GetName() string {
@@ -1873,7 +2060,7 @@ type Incident struct {
 
 func (x *Incident) Reset() {
 	*x = Incident{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[15]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1885,7 +2072,7 @@ func (x *Incident) String() string {
 func (*Incident) ProtoMessage() {}
 
 func (x *Incident) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[15]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1898,7 +2085,7 @@ func (x *Incident) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Incident.ProtoReflect.Descriptor instead.
 func (*Incident) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{15}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Incident) GetKind() Incident_Kind {
@@ -1967,7 +2154,7 @@ type Failures struct {
 
 func (x *Failures) Reset() {
 	*x = Failures{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[16]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1979,7 +2166,7 @@ func (x *Failures) String() string {
 func (*Failures) ProtoMessage() {}
 
 func (x *Failures) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[16]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1992,7 +2179,7 @@ func (x *Failures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failures.ProtoReflect.Descriptor instead.
 func (*Failures) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{16}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Failures) GetIncidents() []*Incident {
@@ -2016,7 +2203,7 @@ type LatestRows struct {
 
 func (x *LatestRows) Reset() {
 	*x = LatestRows{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[17]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2028,7 +2215,7 @@ func (x *LatestRows) String() string {
 func (*LatestRows) ProtoMessage() {}
 
 func (x *LatestRows) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[17]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2041,7 +2228,7 @@ func (x *LatestRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LatestRows.ProtoReflect.Descriptor instead.
 func (*LatestRows) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{17}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LatestRows) GetSink() string {
@@ -2090,7 +2277,7 @@ type DisplayRow struct {
 
 func (x *DisplayRow) Reset() {
 	*x = DisplayRow{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[18]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2102,7 +2289,7 @@ func (x *DisplayRow) String() string {
 func (*DisplayRow) ProtoMessage() {}
 
 func (x *DisplayRow) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[18]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2115,7 +2302,7 @@ func (x *DisplayRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisplayRow.ProtoReflect.Descriptor instead.
 func (*DisplayRow) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{18}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DisplayRow) GetCells() []string {
@@ -2155,7 +2342,7 @@ type Described struct {
 
 func (x *Described) Reset() {
 	*x = Described{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[19]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2167,7 +2354,7 @@ func (x *Described) String() string {
 func (*Described) ProtoMessage() {}
 
 func (x *Described) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[19]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2180,7 +2367,7 @@ func (x *Described) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Described.ProtoReflect.Descriptor instead.
 func (*Described) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{19}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Described) GetName() string {
@@ -2285,7 +2472,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[20]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2297,7 +2484,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[20]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2310,7 +2497,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{20}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *History) GetStepUs() int64 {
@@ -2354,7 +2541,7 @@ type Sample struct {
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[21]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2366,7 +2553,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[21]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2379,7 +2566,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{21}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Sample) GetFromUs() int64 {
@@ -2525,7 +2712,7 @@ type SnapshotTimes struct {
 
 func (x *SnapshotTimes) Reset() {
 	*x = SnapshotTimes{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[22]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2537,7 +2724,7 @@ func (x *SnapshotTimes) String() string {
 func (*SnapshotTimes) ProtoMessage() {}
 
 func (x *SnapshotTimes) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[22]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2550,7 +2737,7 @@ func (x *SnapshotTimes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTimes.ProtoReflect.Descriptor instead.
 func (*SnapshotTimes) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{22}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SnapshotTimes) GetSnapshot() uint64 {
@@ -2636,7 +2823,7 @@ type Table struct {
 
 func (x *Table) Reset() {
 	*x = Table{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[23]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2648,7 +2835,7 @@ func (x *Table) String() string {
 func (*Table) ProtoMessage() {}
 
 func (x *Table) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[23]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2661,7 +2848,7 @@ func (x *Table) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Table.ProtoReflect.Descriptor instead.
 func (*Table) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{23}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Table) GetName() string {
@@ -2789,7 +2976,7 @@ type Flaw struct {
 
 func (x *Flaw) Reset() {
 	*x = Flaw{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[24]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2801,7 +2988,7 @@ func (x *Flaw) String() string {
 func (*Flaw) ProtoMessage() {}
 
 func (x *Flaw) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[24]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2814,7 +3001,7 @@ func (x *Flaw) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flaw.ProtoReflect.Descriptor instead.
 func (*Flaw) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{24}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Flaw) GetInput() uint32 {
@@ -2849,7 +3036,7 @@ type Term struct {
 
 func (x *Term) Reset() {
 	*x = Term{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[25]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2861,7 +3048,7 @@ func (x *Term) String() string {
 func (*Term) ProtoMessage() {}
 
 func (x *Term) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[25]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2874,7 +3061,7 @@ func (x *Term) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Term.ProtoReflect.Descriptor instead.
 func (*Term) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{25}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Term) GetName() string {
@@ -2902,7 +3089,7 @@ type Timer struct {
 
 func (x *Timer) Reset() {
 	*x = Timer{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[26]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2914,7 +3101,7 @@ func (x *Timer) String() string {
 func (*Timer) ProtoMessage() {}
 
 func (x *Timer) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[26]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2927,7 +3114,7 @@ func (x *Timer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timer.ProtoReflect.Descriptor instead.
 func (*Timer) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{26}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Timer) GetName() string {
@@ -2960,7 +3147,7 @@ type Column struct {
 
 func (x *Column) Reset() {
 	*x = Column{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[27]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2972,7 +3159,7 @@ func (x *Column) String() string {
 func (*Column) ProtoMessage() {}
 
 func (x *Column) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[27]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2985,7 +3172,7 @@ func (x *Column) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Column.ProtoReflect.Descriptor instead.
 func (*Column) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{27}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Column) GetName() string {
@@ -3053,7 +3240,7 @@ type Aggregate struct {
 
 func (x *Aggregate) Reset() {
 	*x = Aggregate{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[28]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3065,7 +3252,7 @@ func (x *Aggregate) String() string {
 func (*Aggregate) ProtoMessage() {}
 
 func (x *Aggregate) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[28]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3078,7 +3265,7 @@ func (x *Aggregate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Aggregate.ProtoReflect.Descriptor instead.
 func (*Aggregate) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{28}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Aggregate) GetFunction() string {
@@ -3150,7 +3337,7 @@ type Pin struct {
 
 func (x *Pin) Reset() {
 	*x = Pin{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[29]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3162,7 +3349,7 @@ func (x *Pin) String() string {
 func (*Pin) ProtoMessage() {}
 
 func (x *Pin) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[29]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3175,7 +3362,7 @@ func (x *Pin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pin.ProtoReflect.Descriptor instead.
 func (*Pin) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{29}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Pin) GetId() string {
@@ -3253,7 +3440,7 @@ type Object struct {
 
 func (x *Object) Reset() {
 	*x = Object{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3265,7 +3452,7 @@ func (x *Object) String() string {
 func (*Object) ProtoMessage() {}
 
 func (x *Object) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3278,7 +3465,7 @@ func (x *Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Object.ProtoReflect.Descriptor instead.
 func (*Object) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{30}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Object) GetKey() string {
@@ -3345,7 +3532,7 @@ type Source struct {
 
 func (x *Source) Reset() {
 	*x = Source{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3357,7 +3544,7 @@ func (x *Source) String() string {
 func (*Source) ProtoMessage() {}
 
 func (x *Source) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3370,7 +3557,7 @@ func (x *Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Source.ProtoReflect.Descriptor instead.
 func (*Source) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{31}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Source) GetName() string {
@@ -3580,7 +3767,7 @@ type SchemaUse struct {
 
 func (x *SchemaUse) Reset() {
 	*x = SchemaUse{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3592,7 +3779,7 @@ func (x *SchemaUse) String() string {
 func (*SchemaUse) ProtoMessage() {}
 
 func (x *SchemaUse) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3605,7 +3792,7 @@ func (x *SchemaUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchemaUse.ProtoReflect.Descriptor instead.
 func (*SchemaUse) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{32}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SchemaUse) GetName() string {
@@ -3635,7 +3822,7 @@ type Sighting struct {
 
 func (x *Sighting) Reset() {
 	*x = Sighting{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3647,7 +3834,7 @@ func (x *Sighting) String() string {
 func (*Sighting) ProtoMessage() {}
 
 func (x *Sighting) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3660,7 +3847,7 @@ func (x *Sighting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sighting.ProtoReflect.Descriptor instead.
 func (*Sighting) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{33}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Sighting) GetColumn() string {
@@ -3705,7 +3892,7 @@ type Archive struct {
 
 func (x *Archive) Reset() {
 	*x = Archive{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3717,7 +3904,7 @@ func (x *Archive) String() string {
 func (*Archive) ProtoMessage() {}
 
 func (x *Archive) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3730,7 +3917,7 @@ func (x *Archive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Archive.ProtoReflect.Descriptor instead.
 func (*Archive) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{34}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Archive) GetIds() *Section {
@@ -3795,7 +3982,7 @@ type Split struct {
 
 func (x *Split) Reset() {
 	*x = Split{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3807,7 +3994,7 @@ func (x *Split) String() string {
 func (*Split) ProtoMessage() {}
 
 func (x *Split) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3820,7 +4007,7 @@ func (x *Split) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Split.ProtoReflect.Descriptor instead.
 func (*Split) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{35}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Split) GetId() string {
@@ -4011,7 +4198,7 @@ type Stage struct {
 
 func (x *Stage) Reset() {
 	*x = Stage{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4023,7 +4210,7 @@ func (x *Stage) String() string {
 func (*Stage) ProtoMessage() {}
 
 func (x *Stage) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4036,7 +4223,7 @@ func (x *Stage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stage.ProtoReflect.Descriptor instead.
 func (*Stage) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{36}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Stage) GetId() uint32 {
@@ -4079,7 +4266,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4091,7 +4278,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4104,7 +4291,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{37}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Partition) GetLo() uint64 {
@@ -4180,7 +4367,7 @@ type Reference struct {
 
 func (x *Reference) Reset() {
 	*x = Reference{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4192,7 +4379,7 @@ func (x *Reference) String() string {
 func (*Reference) ProtoMessage() {}
 
 func (x *Reference) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4205,7 +4392,7 @@ func (x *Reference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reference.ProtoReflect.Descriptor instead.
 func (*Reference) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{38}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Reference) GetTable() string {
@@ -4321,7 +4508,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4333,7 +4520,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4346,7 +4533,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{39}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Group) GetId() uint32 {
@@ -4411,7 +4598,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4423,7 +4610,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4436,7 +4623,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{40}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Output) GetSink() string {
@@ -4588,7 +4775,7 @@ type Section struct {
 
 func (x *Section) Reset() {
 	*x = Section{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4600,7 +4787,7 @@ func (x *Section) String() string {
 func (*Section) ProtoMessage() {}
 
 func (x *Section) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4613,7 +4800,7 @@ func (x *Section) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Section.ProtoReflect.Descriptor instead.
 func (*Section) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{41}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Section) GetObject() uint32 {
@@ -4684,7 +4871,7 @@ type DeadSection struct {
 
 func (x *DeadSection) Reset() {
 	*x = DeadSection{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4696,7 +4883,7 @@ func (x *DeadSection) String() string {
 func (*DeadSection) ProtoMessage() {}
 
 func (x *DeadSection) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4709,7 +4896,7 @@ func (x *DeadSection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadSection.ProtoReflect.Descriptor instead.
 func (*DeadSection) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{42}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DeadSection) GetSection() *Section {
@@ -4798,7 +4985,7 @@ type OperatorCounts struct {
 
 func (x *OperatorCounts) Reset() {
 	*x = OperatorCounts{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4810,7 +4997,7 @@ func (x *OperatorCounts) String() string {
 func (*OperatorCounts) ProtoMessage() {}
 
 func (x *OperatorCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4823,7 +5010,7 @@ func (x *OperatorCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperatorCounts.ProtoReflect.Descriptor instead.
 func (*OperatorCounts) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{43}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *OperatorCounts) GetName() string {
@@ -4984,7 +5171,7 @@ type EnumLabel struct {
 
 func (x *EnumLabel) Reset() {
 	*x = EnumLabel{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4996,7 +5183,7 @@ func (x *EnumLabel) String() string {
 func (*EnumLabel) ProtoMessage() {}
 
 func (x *EnumLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5009,7 +5196,7 @@ func (x *EnumLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnumLabel.ProtoReflect.Descriptor instead.
 func (*EnumLabel) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{44}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *EnumLabel) GetType() string {
@@ -5040,7 +5227,7 @@ type FailingRows struct {
 
 func (x *FailingRows) Reset() {
 	*x = FailingRows{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5052,7 +5239,7 @@ func (x *FailingRows) String() string {
 func (*FailingRows) ProtoMessage() {}
 
 func (x *FailingRows) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5065,7 +5252,7 @@ func (x *FailingRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailingRows.ProtoReflect.Descriptor instead.
 func (*FailingRows) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{45}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *FailingRows) GetSince() uint64 {
@@ -5103,7 +5290,7 @@ type FailureCause struct {
 
 func (x *FailureCause) Reset() {
 	*x = FailureCause{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5115,7 +5302,7 @@ func (x *FailureCause) String() string {
 func (*FailureCause) ProtoMessage() {}
 
 func (x *FailureCause) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5128,7 +5315,7 @@ func (x *FailureCause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureCause.ProtoReflect.Descriptor instead.
 func (*FailureCause) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{46}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *FailureCause) GetHash() uint32 {
@@ -5170,7 +5357,7 @@ type UnknownField struct {
 
 func (x *UnknownField) Reset() {
 	*x = UnknownField{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5182,7 +5369,7 @@ func (x *UnknownField) String() string {
 func (*UnknownField) ProtoMessage() {}
 
 func (x *UnknownField) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5195,7 +5382,7 @@ func (x *UnknownField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnknownField.ProtoReflect.Descriptor instead.
 func (*UnknownField) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{47}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *UnknownField) GetName() string {
@@ -5259,7 +5446,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5271,7 +5458,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5284,7 +5471,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{48}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Report) GetGroup() uint32 {
@@ -5544,7 +5731,7 @@ type ReportLog struct {
 
 func (x *ReportLog) Reset() {
 	*x = ReportLog{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5556,7 +5743,7 @@ func (x *ReportLog) String() string {
 func (*ReportLog) ProtoMessage() {}
 
 func (x *ReportLog) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5569,7 +5756,7 @@ func (x *ReportLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportLog.ProtoReflect.Descriptor instead.
 func (*ReportLog) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{49}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ReportLog) GetTable() string {
@@ -5606,7 +5793,7 @@ type LogMerge struct {
 
 func (x *LogMerge) Reset() {
 	*x = LogMerge{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5618,7 +5805,7 @@ func (x *LogMerge) String() string {
 func (*LogMerge) ProtoMessage() {}
 
 func (x *LogMerge) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5631,7 +5818,7 @@ func (x *LogMerge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogMerge.ProtoReflect.Descriptor instead.
 func (*LogMerge) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{50}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *LogMerge) GetTable() string {
@@ -5687,7 +5874,7 @@ type ReportSplit struct {
 
 func (x *ReportSplit) Reset() {
 	*x = ReportSplit{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5699,7 +5886,7 @@ func (x *ReportSplit) String() string {
 func (*ReportSplit) ProtoMessage() {}
 
 func (x *ReportSplit) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5712,7 +5899,7 @@ func (x *ReportSplit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportSplit.ProtoReflect.Descriptor instead.
 func (*ReportSplit) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{51}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ReportSplit) GetSource() string {
@@ -5845,7 +6032,7 @@ type ReportPartition struct {
 
 func (x *ReportPartition) Reset() {
 	*x = ReportPartition{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5857,7 +6044,7 @@ func (x *ReportPartition) String() string {
 func (*ReportPartition) ProtoMessage() {}
 
 func (x *ReportPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5870,7 +6057,7 @@ func (x *ReportPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportPartition.ProtoReflect.Descriptor instead.
 func (*ReportPartition) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{52}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ReportPartition) GetStage() uint32 {
@@ -5940,7 +6127,7 @@ type Expiry struct {
 
 func (x *Expiry) Reset() {
 	*x = Expiry{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5952,7 +6139,7 @@ func (x *Expiry) String() string {
 func (*Expiry) ProtoMessage() {}
 
 func (x *Expiry) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5965,7 +6152,7 @@ func (x *Expiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expiry.ProtoReflect.Descriptor instead.
 func (*Expiry) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{53}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Expiry) GetTable() string {
@@ -6000,7 +6187,7 @@ type ReportOutput struct {
 
 func (x *ReportOutput) Reset() {
 	*x = ReportOutput{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6012,7 +6199,7 @@ func (x *ReportOutput) String() string {
 func (*ReportOutput) ProtoMessage() {}
 
 func (x *ReportOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6025,7 +6212,7 @@ func (x *ReportOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportOutput.ProtoReflect.Descriptor instead.
 func (*ReportOutput) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{54}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ReportOutput) GetKey() *OutputKey {
@@ -6097,7 +6284,7 @@ type SectionCompaction struct {
 
 func (x *SectionCompaction) Reset() {
 	*x = SectionCompaction{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6109,7 +6296,7 @@ func (x *SectionCompaction) String() string {
 func (*SectionCompaction) ProtoMessage() {}
 
 func (x *SectionCompaction) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6122,7 +6309,7 @@ func (x *SectionCompaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SectionCompaction.ProtoReflect.Descriptor instead.
 func (*SectionCompaction) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{55}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SectionCompaction) GetOutput() *OutputKey {
@@ -6166,7 +6353,7 @@ type OutputKey struct {
 
 func (x *OutputKey) Reset() {
 	*x = OutputKey{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6178,7 +6365,7 @@ func (x *OutputKey) String() string {
 func (*OutputKey) ProtoMessage() {}
 
 func (x *OutputKey) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6191,7 +6378,7 @@ func (x *OutputKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputKey.ProtoReflect.Descriptor instead.
 func (*OutputKey) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{56}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *OutputKey) GetSink() string {
@@ -6235,7 +6422,7 @@ type Replay struct {
 
 func (x *Replay) Reset() {
 	*x = Replay{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6247,7 +6434,7 @@ func (x *Replay) String() string {
 func (*Replay) ProtoMessage() {}
 
 func (x *Replay) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6260,7 +6447,7 @@ func (x *Replay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replay.ProtoReflect.Descriptor instead.
 func (*Replay) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{57}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Replay) GetRequest() uint64 {
@@ -6302,7 +6489,7 @@ type SnapshotRange struct {
 
 func (x *SnapshotRange) Reset() {
 	*x = SnapshotRange{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6314,7 +6501,7 @@ func (x *SnapshotRange) String() string {
 func (*SnapshotRange) ProtoMessage() {}
 
 func (x *SnapshotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6327,7 +6514,7 @@ func (x *SnapshotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRange.ProtoReflect.Descriptor instead.
 func (*SnapshotRange) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{58}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SnapshotRange) GetFirst() uint64 {
@@ -6356,7 +6543,7 @@ type VoidOutputs struct {
 
 func (x *VoidOutputs) Reset() {
 	*x = VoidOutputs{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6368,7 +6555,7 @@ func (x *VoidOutputs) String() string {
 func (*VoidOutputs) ProtoMessage() {}
 
 func (x *VoidOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6381,7 +6568,7 @@ func (x *VoidOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoidOutputs.ProtoReflect.Descriptor instead.
 func (*VoidOutputs) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{59}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *VoidOutputs) GetSink() string {
@@ -6416,7 +6603,7 @@ type DeadKey struct {
 
 func (x *DeadKey) Reset() {
 	*x = DeadKey{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6428,7 +6615,7 @@ func (x *DeadKey) String() string {
 func (*DeadKey) ProtoMessage() {}
 
 func (x *DeadKey) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6441,7 +6628,7 @@ func (x *DeadKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadKey.ProtoReflect.Descriptor instead.
 func (*DeadKey) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{60}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *DeadKey) GetSnapshot() uint64 {
@@ -6479,7 +6666,7 @@ type Compaction struct {
 
 func (x *Compaction) Reset() {
 	*x = Compaction{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6491,7 +6678,7 @@ func (x *Compaction) String() string {
 func (*Compaction) ProtoMessage() {}
 
 func (x *Compaction) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6504,7 +6691,7 @@ func (x *Compaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compaction.ProtoReflect.Descriptor instead.
 func (*Compaction) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{61}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Compaction) GetTerm() uint64 {
@@ -6589,7 +6776,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6601,7 +6788,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6614,7 +6801,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{62}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ToWorker) GetMessage() isToWorker_Message {
@@ -6745,7 +6932,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6757,7 +6944,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6770,7 +6957,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{63}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Assignment) GetManifest() *Manifest {
@@ -6814,7 +7001,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6826,7 +7013,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6839,7 +7026,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{64}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Snapshot) GetTerm() uint64 {
@@ -6908,7 +7095,7 @@ type Committed struct {
 
 func (x *Committed) Reset() {
 	*x = Committed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6920,7 +7107,7 @@ func (x *Committed) String() string {
 func (*Committed) ProtoMessage() {}
 
 func (x *Committed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6933,7 +7120,7 @@ func (x *Committed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Committed.ProtoReflect.Descriptor instead.
 func (*Committed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{65}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Committed) GetManifest() *Manifest {
@@ -6962,7 +7149,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6974,7 +7161,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6987,7 +7174,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{66}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Notice) GetTerm() uint64 {
@@ -7067,7 +7254,7 @@ type ShuffleBlock struct {
 
 func (x *ShuffleBlock) Reset() {
 	*x = ShuffleBlock{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7079,7 +7266,7 @@ func (x *ShuffleBlock) String() string {
 func (*ShuffleBlock) ProtoMessage() {}
 
 func (x *ShuffleBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7092,7 +7279,7 @@ func (x *ShuffleBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShuffleBlock.ProtoReflect.Descriptor instead.
 func (*ShuffleBlock) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{67}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ShuffleBlock) GetReader() uint32 {
@@ -7143,7 +7330,7 @@ type InputProgress struct {
 
 func (x *InputProgress) Reset() {
 	*x = InputProgress{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7155,7 +7342,7 @@ func (x *InputProgress) String() string {
 func (*InputProgress) ProtoMessage() {}
 
 func (x *InputProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7168,7 +7355,7 @@ func (x *InputProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputProgress.ProtoReflect.Descriptor instead.
 func (*InputProgress) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{68}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *InputProgress) GetStage() uint32 {
@@ -7213,7 +7400,7 @@ type TimeSummary struct {
 
 func (x *TimeSummary) Reset() {
 	*x = TimeSummary{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7225,7 +7412,7 @@ func (x *TimeSummary) String() string {
 func (*TimeSummary) ProtoMessage() {}
 
 func (x *TimeSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7238,7 +7425,7 @@ func (x *TimeSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeSummary.ProtoReflect.Descriptor instead.
 func (*TimeSummary) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{69}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *TimeSummary) GetVersion() uint64 {
@@ -7286,7 +7473,7 @@ type Consumed struct {
 
 func (x *Consumed) Reset() {
 	*x = Consumed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7298,7 +7485,7 @@ func (x *Consumed) String() string {
 func (*Consumed) ProtoMessage() {}
 
 func (x *Consumed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7311,7 +7498,7 @@ func (x *Consumed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consumed.ProtoReflect.Descriptor instead.
 func (*Consumed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{70}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Consumed) GetObject() string {
@@ -7332,7 +7519,7 @@ type CompactionTask struct {
 
 func (x *CompactionTask) Reset() {
 	*x = CompactionTask{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7344,7 +7531,7 @@ func (x *CompactionTask) String() string {
 func (*CompactionTask) ProtoMessage() {}
 
 func (x *CompactionTask) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7357,7 +7544,7 @@ func (x *CompactionTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompactionTask.ProtoReflect.Descriptor instead.
 func (*CompactionTask) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{71}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *CompactionTask) GetCompaction() *Compaction {
@@ -7389,7 +7576,7 @@ type Stop struct {
 
 func (x *Stop) Reset() {
 	*x = Stop{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7401,7 +7588,7 @@ func (x *Stop) String() string {
 func (*Stop) ProtoMessage() {}
 
 func (x *Stop) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7414,7 +7601,7 @@ func (x *Stop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stop.ProtoReflect.Descriptor instead.
 func (*Stop) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{72}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Stop) GetReason() string {
@@ -7465,7 +7652,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7477,7 +7664,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7490,7 +7677,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{73}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *FromWorker) GetMessage() isFromWorker_Message {
@@ -7636,7 +7823,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7648,7 +7835,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7661,7 +7848,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{74}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Part) GetBody() []byte {
@@ -7688,7 +7875,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7700,7 +7887,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7713,7 +7900,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{75}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{77}
 }
 
 // Register announces a worker that has just connected, or whose group has failed.
@@ -7731,7 +7918,7 @@ type Register struct {
 
 func (x *Register) Reset() {
 	*x = Register{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7743,7 +7930,7 @@ func (x *Register) String() string {
 func (*Register) ProtoMessage() {}
 
 func (x *Register) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7756,7 +7943,7 @@ func (x *Register) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Register.ProtoReflect.Descriptor instead.
 func (*Register) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{76}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Register) GetWorker() string {
@@ -7825,7 +8012,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7837,7 +8024,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7850,7 +8037,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{77}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Progress) GetGeneration() uint64 {
@@ -7949,7 +8136,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7961,7 +8148,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7974,7 +8161,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{78}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Rejection) GetSink() string {
@@ -8017,7 +8204,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8029,7 +8216,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8042,7 +8229,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{79}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Load) GetSplits() []*SplitLoad {
@@ -8106,7 +8293,7 @@ type KeySample struct {
 
 func (x *KeySample) Reset() {
 	*x = KeySample{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8118,7 +8305,7 @@ func (x *KeySample) String() string {
 func (*KeySample) ProtoMessage() {}
 
 func (x *KeySample) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8131,7 +8318,7 @@ func (x *KeySample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeySample.ProtoReflect.Descriptor instead.
 func (*KeySample) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{80}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *KeySample) GetStage() uint32 {
@@ -8167,7 +8354,7 @@ type KeyShare struct {
 
 func (x *KeyShare) Reset() {
 	*x = KeyShare{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8179,7 +8366,7 @@ func (x *KeyShare) String() string {
 func (*KeyShare) ProtoMessage() {}
 
 func (x *KeyShare) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8192,7 +8379,7 @@ func (x *KeyShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyShare.ProtoReflect.Descriptor instead.
 func (*KeyShare) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{81}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *KeyShare) GetHash() uint64 {
@@ -8229,7 +8416,7 @@ type Outage struct {
 
 func (x *Outage) Reset() {
 	*x = Outage{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8241,7 +8428,7 @@ func (x *Outage) String() string {
 func (*Outage) ProtoMessage() {}
 
 func (x *Outage) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8254,7 +8441,7 @@ func (x *Outage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outage.ProtoReflect.Descriptor instead.
 func (*Outage) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{82}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Outage) GetName() string {
@@ -8303,7 +8490,7 @@ type SplitLoad struct {
 
 func (x *SplitLoad) Reset() {
 	*x = SplitLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8315,7 +8502,7 @@ func (x *SplitLoad) String() string {
 func (*SplitLoad) ProtoMessage() {}
 
 func (x *SplitLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8328,7 +8515,7 @@ func (x *SplitLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitLoad.ProtoReflect.Descriptor instead.
 func (*SplitLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{83}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *SplitLoad) GetSource() string {
@@ -8416,7 +8603,7 @@ type LaneLoad struct {
 
 func (x *LaneLoad) Reset() {
 	*x = LaneLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8428,7 +8615,7 @@ func (x *LaneLoad) String() string {
 func (*LaneLoad) ProtoMessage() {}
 
 func (x *LaneLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8441,7 +8628,7 @@ func (x *LaneLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneLoad.ProtoReflect.Descriptor instead.
 func (*LaneLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{84}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *LaneLoad) GetStage() uint32 {
@@ -8540,7 +8727,7 @@ type OperatorLoad struct {
 
 func (x *OperatorLoad) Reset() {
 	*x = OperatorLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8552,7 +8739,7 @@ func (x *OperatorLoad) String() string {
 func (*OperatorLoad) ProtoMessage() {}
 
 func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8565,7 +8752,7 @@ func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperatorLoad.ProtoReflect.Descriptor instead.
 func (*OperatorLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{85}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *OperatorLoad) GetName() string {
@@ -8593,7 +8780,7 @@ type Failed struct {
 
 func (x *Failed) Reset() {
 	*x = Failed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8605,7 +8792,7 @@ func (x *Failed) String() string {
 func (*Failed) ProtoMessage() {}
 
 func (x *Failed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8618,7 +8805,7 @@ func (x *Failed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failed.ProtoReflect.Descriptor instead.
 func (*Failed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{86}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Failed) GetError() string {
@@ -8639,7 +8826,7 @@ var File_checkpoint_pb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\xec\x11\n" +
+	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\xa8\x12\n" +
 	"\bManifest\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x10\n" +
@@ -8702,7 +8889,24 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
 	"definition\x18\xa4\x03 \x01(\v2\".sabot.checkpoint.v1.DefinitionRefR\n" +
 	"definition\x121\n" +
-	"\x05build\x18\xb8\x03 \x01(\v2\x1a.sabot.checkpoint.v1.BuildR\x05buildJ\x06\b\xb9\x03\x10\xba\x03\"\xcd\x01\n" +
+	"\x05build\x18\xb8\x03 \x01(\v2\x1a.sabot.checkpoint.v1.BuildR\x05build\x12:\n" +
+	"\binstance\x18\xf4\x03 \x01(\v2\x1d.sabot.checkpoint.v1.InstanceR\binstanceJ\x06\b\xb9\x03\x10\xba\x03\"\xa8\x01\n" +
+	"\bInstance\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04home\x18\x02 \x01(\tR\x04home\x12;\n" +
+	"\tresources\x18\x03 \x03(\v2\x1d.sabot.checkpoint.v1.ResourceR\tresources\x12\x1f\n" +
+	"\vlast_repair\x18\x04 \x01(\tR\n" +
+	"lastRepair\x12\x1a\n" +
+	"\bremoving\x18\x05 \x01(\bR\bremoving\"\xc8\x01\n" +
+	"\bResource\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
+	"\x06system\x18\x03 \x01(\tR\x06system\x12\x16\n" +
+	"\x06server\x18\x04 \x01(\tR\x06server\x12\x16\n" +
+	"\x06access\x18\x05 \x01(\tR\x06access\x12\x18\n" +
+	"\aremoval\x18\x06 \x01(\tR\aremoval\x12\x1a\n" +
+	"\bborrowed\x18\a \x01(\bR\bborrowed\x12\x16\n" +
+	"\x06unused\x18\b \x01(\bR\x06unused\"\xcd\x01\n" +
 	"\x05Build\x12\x18\n" +
 	"\aresults\x18\x01 \x03(\tR\aresults\x12\x18\n" +
 	"\asources\x18\x02 \x03(\tR\asources\x12;\n" +
@@ -9470,7 +9674,7 @@ func file_checkpoint_pb_checkpoint_proto_rawDescGZIP() []byte {
 }
 
 var file_checkpoint_pb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 89)
+var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 91)
 var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(Evolution)(0),            // 0: sabot.checkpoint.v1.Evolution
 	(Role)(0),                 // 1: sabot.checkpoint.v1.Role
@@ -9479,230 +9683,234 @@ var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(Incident_Kind)(0),        // 4: sabot.checkpoint.v1.Incident.Kind
 	(Rejection_Cause)(0),      // 5: sabot.checkpoint.v1.Rejection.Cause
 	(*Manifest)(nil),          // 6: sabot.checkpoint.v1.Manifest
-	(*Build)(nil),             // 7: sabot.checkpoint.v1.Build
-	(*Backfill)(nil),          // 8: sabot.checkpoint.v1.Backfill
-	(*HashRange)(nil),         // 9: sabot.checkpoint.v1.HashRange
-	(*ReplacedView)(nil),      // 10: sabot.checkpoint.v1.ReplacedView
-	(*Definition)(nil),        // 11: sabot.checkpoint.v1.Definition
-	(*DefinitionRef)(nil),     // 12: sabot.checkpoint.v1.DefinitionRef
-	(*ObsoleteManifest)(nil),  // 13: sabot.checkpoint.v1.ObsoleteManifest
-	(*SinkRecord)(nil),        // 14: sabot.checkpoint.v1.SinkRecord
-	(*Recovery)(nil),          // 15: sabot.checkpoint.v1.Recovery
-	(*Damage)(nil),            // 16: sabot.checkpoint.v1.Damage
-	(*HeldViews)(nil),         // 17: sabot.checkpoint.v1.HeldViews
-	(*ViewLog)(nil),           // 18: sabot.checkpoint.v1.ViewLog
-	(*LogPiece)(nil),          // 19: sabot.checkpoint.v1.LogPiece
-	(*Suspended)(nil),         // 20: sabot.checkpoint.v1.Suspended
-	(*Incident)(nil),          // 21: sabot.checkpoint.v1.Incident
-	(*Failures)(nil),          // 22: sabot.checkpoint.v1.Failures
-	(*LatestRows)(nil),        // 23: sabot.checkpoint.v1.LatestRows
-	(*DisplayRow)(nil),        // 24: sabot.checkpoint.v1.DisplayRow
-	(*Described)(nil),         // 25: sabot.checkpoint.v1.Described
-	(*History)(nil),           // 26: sabot.checkpoint.v1.History
-	(*Sample)(nil),            // 27: sabot.checkpoint.v1.Sample
-	(*SnapshotTimes)(nil),     // 28: sabot.checkpoint.v1.SnapshotTimes
-	(*Table)(nil),             // 29: sabot.checkpoint.v1.Table
-	(*Flaw)(nil),              // 30: sabot.checkpoint.v1.Flaw
-	(*Term)(nil),              // 31: sabot.checkpoint.v1.Term
-	(*Timer)(nil),             // 32: sabot.checkpoint.v1.Timer
-	(*Column)(nil),            // 33: sabot.checkpoint.v1.Column
-	(*Aggregate)(nil),         // 34: sabot.checkpoint.v1.Aggregate
-	(*Pin)(nil),               // 35: sabot.checkpoint.v1.Pin
-	(*Object)(nil),            // 36: sabot.checkpoint.v1.Object
-	(*Source)(nil),            // 37: sabot.checkpoint.v1.Source
-	(*SchemaUse)(nil),         // 38: sabot.checkpoint.v1.SchemaUse
-	(*Sighting)(nil),          // 39: sabot.checkpoint.v1.Sighting
-	(*Archive)(nil),           // 40: sabot.checkpoint.v1.Archive
-	(*Split)(nil),             // 41: sabot.checkpoint.v1.Split
-	(*Stage)(nil),             // 42: sabot.checkpoint.v1.Stage
-	(*Partition)(nil),         // 43: sabot.checkpoint.v1.Partition
-	(*Reference)(nil),         // 44: sabot.checkpoint.v1.Reference
-	(*Group)(nil),             // 45: sabot.checkpoint.v1.Group
-	(*Output)(nil),            // 46: sabot.checkpoint.v1.Output
-	(*Section)(nil),           // 47: sabot.checkpoint.v1.Section
-	(*DeadSection)(nil),       // 48: sabot.checkpoint.v1.DeadSection
-	(*OperatorCounts)(nil),    // 49: sabot.checkpoint.v1.OperatorCounts
-	(*EnumLabel)(nil),         // 50: sabot.checkpoint.v1.EnumLabel
-	(*FailingRows)(nil),       // 51: sabot.checkpoint.v1.FailingRows
-	(*FailureCause)(nil),      // 52: sabot.checkpoint.v1.FailureCause
-	(*UnknownField)(nil),      // 53: sabot.checkpoint.v1.UnknownField
-	(*Report)(nil),            // 54: sabot.checkpoint.v1.Report
-	(*ReportLog)(nil),         // 55: sabot.checkpoint.v1.ReportLog
-	(*LogMerge)(nil),          // 56: sabot.checkpoint.v1.LogMerge
-	(*ReportSplit)(nil),       // 57: sabot.checkpoint.v1.ReportSplit
-	(*ReportPartition)(nil),   // 58: sabot.checkpoint.v1.ReportPartition
-	(*Expiry)(nil),            // 59: sabot.checkpoint.v1.Expiry
-	(*ReportOutput)(nil),      // 60: sabot.checkpoint.v1.ReportOutput
-	(*SectionCompaction)(nil), // 61: sabot.checkpoint.v1.SectionCompaction
-	(*OutputKey)(nil),         // 62: sabot.checkpoint.v1.OutputKey
-	(*Replay)(nil),            // 63: sabot.checkpoint.v1.Replay
-	(*SnapshotRange)(nil),     // 64: sabot.checkpoint.v1.SnapshotRange
-	(*VoidOutputs)(nil),       // 65: sabot.checkpoint.v1.VoidOutputs
-	(*DeadKey)(nil),           // 66: sabot.checkpoint.v1.DeadKey
-	(*Compaction)(nil),        // 67: sabot.checkpoint.v1.Compaction
-	(*ToWorker)(nil),          // 68: sabot.checkpoint.v1.ToWorker
-	(*Assignment)(nil),        // 69: sabot.checkpoint.v1.Assignment
-	(*Snapshot)(nil),          // 70: sabot.checkpoint.v1.Snapshot
-	(*Committed)(nil),         // 71: sabot.checkpoint.v1.Committed
-	(*Notice)(nil),            // 72: sabot.checkpoint.v1.Notice
-	(*ShuffleBlock)(nil),      // 73: sabot.checkpoint.v1.ShuffleBlock
-	(*InputProgress)(nil),     // 74: sabot.checkpoint.v1.InputProgress
-	(*TimeSummary)(nil),       // 75: sabot.checkpoint.v1.TimeSummary
-	(*Consumed)(nil),          // 76: sabot.checkpoint.v1.Consumed
-	(*CompactionTask)(nil),    // 77: sabot.checkpoint.v1.CompactionTask
-	(*Stop)(nil),              // 78: sabot.checkpoint.v1.Stop
-	(*FromWorker)(nil),        // 79: sabot.checkpoint.v1.FromWorker
-	(*Part)(nil),              // 80: sabot.checkpoint.v1.Part
-	(*Leave)(nil),             // 81: sabot.checkpoint.v1.Leave
-	(*Register)(nil),          // 82: sabot.checkpoint.v1.Register
-	(*Progress)(nil),          // 83: sabot.checkpoint.v1.Progress
-	(*Rejection)(nil),         // 84: sabot.checkpoint.v1.Rejection
-	(*Load)(nil),              // 85: sabot.checkpoint.v1.Load
-	(*KeySample)(nil),         // 86: sabot.checkpoint.v1.KeySample
-	(*KeyShare)(nil),          // 87: sabot.checkpoint.v1.KeyShare
-	(*Outage)(nil),            // 88: sabot.checkpoint.v1.Outage
-	(*SplitLoad)(nil),         // 89: sabot.checkpoint.v1.SplitLoad
-	(*LaneLoad)(nil),          // 90: sabot.checkpoint.v1.LaneLoad
-	(*OperatorLoad)(nil),      // 91: sabot.checkpoint.v1.OperatorLoad
-	(*Failed)(nil),            // 92: sabot.checkpoint.v1.Failed
-	nil,                       // 93: sabot.checkpoint.v1.Definition.SchemasEntry
-	nil,                       // 94: sabot.checkpoint.v1.Report.CaughtUpEntry
+	(*Instance)(nil),          // 7: sabot.checkpoint.v1.Instance
+	(*Resource)(nil),          // 8: sabot.checkpoint.v1.Resource
+	(*Build)(nil),             // 9: sabot.checkpoint.v1.Build
+	(*Backfill)(nil),          // 10: sabot.checkpoint.v1.Backfill
+	(*HashRange)(nil),         // 11: sabot.checkpoint.v1.HashRange
+	(*ReplacedView)(nil),      // 12: sabot.checkpoint.v1.ReplacedView
+	(*Definition)(nil),        // 13: sabot.checkpoint.v1.Definition
+	(*DefinitionRef)(nil),     // 14: sabot.checkpoint.v1.DefinitionRef
+	(*ObsoleteManifest)(nil),  // 15: sabot.checkpoint.v1.ObsoleteManifest
+	(*SinkRecord)(nil),        // 16: sabot.checkpoint.v1.SinkRecord
+	(*Recovery)(nil),          // 17: sabot.checkpoint.v1.Recovery
+	(*Damage)(nil),            // 18: sabot.checkpoint.v1.Damage
+	(*HeldViews)(nil),         // 19: sabot.checkpoint.v1.HeldViews
+	(*ViewLog)(nil),           // 20: sabot.checkpoint.v1.ViewLog
+	(*LogPiece)(nil),          // 21: sabot.checkpoint.v1.LogPiece
+	(*Suspended)(nil),         // 22: sabot.checkpoint.v1.Suspended
+	(*Incident)(nil),          // 23: sabot.checkpoint.v1.Incident
+	(*Failures)(nil),          // 24: sabot.checkpoint.v1.Failures
+	(*LatestRows)(nil),        // 25: sabot.checkpoint.v1.LatestRows
+	(*DisplayRow)(nil),        // 26: sabot.checkpoint.v1.DisplayRow
+	(*Described)(nil),         // 27: sabot.checkpoint.v1.Described
+	(*History)(nil),           // 28: sabot.checkpoint.v1.History
+	(*Sample)(nil),            // 29: sabot.checkpoint.v1.Sample
+	(*SnapshotTimes)(nil),     // 30: sabot.checkpoint.v1.SnapshotTimes
+	(*Table)(nil),             // 31: sabot.checkpoint.v1.Table
+	(*Flaw)(nil),              // 32: sabot.checkpoint.v1.Flaw
+	(*Term)(nil),              // 33: sabot.checkpoint.v1.Term
+	(*Timer)(nil),             // 34: sabot.checkpoint.v1.Timer
+	(*Column)(nil),            // 35: sabot.checkpoint.v1.Column
+	(*Aggregate)(nil),         // 36: sabot.checkpoint.v1.Aggregate
+	(*Pin)(nil),               // 37: sabot.checkpoint.v1.Pin
+	(*Object)(nil),            // 38: sabot.checkpoint.v1.Object
+	(*Source)(nil),            // 39: sabot.checkpoint.v1.Source
+	(*SchemaUse)(nil),         // 40: sabot.checkpoint.v1.SchemaUse
+	(*Sighting)(nil),          // 41: sabot.checkpoint.v1.Sighting
+	(*Archive)(nil),           // 42: sabot.checkpoint.v1.Archive
+	(*Split)(nil),             // 43: sabot.checkpoint.v1.Split
+	(*Stage)(nil),             // 44: sabot.checkpoint.v1.Stage
+	(*Partition)(nil),         // 45: sabot.checkpoint.v1.Partition
+	(*Reference)(nil),         // 46: sabot.checkpoint.v1.Reference
+	(*Group)(nil),             // 47: sabot.checkpoint.v1.Group
+	(*Output)(nil),            // 48: sabot.checkpoint.v1.Output
+	(*Section)(nil),           // 49: sabot.checkpoint.v1.Section
+	(*DeadSection)(nil),       // 50: sabot.checkpoint.v1.DeadSection
+	(*OperatorCounts)(nil),    // 51: sabot.checkpoint.v1.OperatorCounts
+	(*EnumLabel)(nil),         // 52: sabot.checkpoint.v1.EnumLabel
+	(*FailingRows)(nil),       // 53: sabot.checkpoint.v1.FailingRows
+	(*FailureCause)(nil),      // 54: sabot.checkpoint.v1.FailureCause
+	(*UnknownField)(nil),      // 55: sabot.checkpoint.v1.UnknownField
+	(*Report)(nil),            // 56: sabot.checkpoint.v1.Report
+	(*ReportLog)(nil),         // 57: sabot.checkpoint.v1.ReportLog
+	(*LogMerge)(nil),          // 58: sabot.checkpoint.v1.LogMerge
+	(*ReportSplit)(nil),       // 59: sabot.checkpoint.v1.ReportSplit
+	(*ReportPartition)(nil),   // 60: sabot.checkpoint.v1.ReportPartition
+	(*Expiry)(nil),            // 61: sabot.checkpoint.v1.Expiry
+	(*ReportOutput)(nil),      // 62: sabot.checkpoint.v1.ReportOutput
+	(*SectionCompaction)(nil), // 63: sabot.checkpoint.v1.SectionCompaction
+	(*OutputKey)(nil),         // 64: sabot.checkpoint.v1.OutputKey
+	(*Replay)(nil),            // 65: sabot.checkpoint.v1.Replay
+	(*SnapshotRange)(nil),     // 66: sabot.checkpoint.v1.SnapshotRange
+	(*VoidOutputs)(nil),       // 67: sabot.checkpoint.v1.VoidOutputs
+	(*DeadKey)(nil),           // 68: sabot.checkpoint.v1.DeadKey
+	(*Compaction)(nil),        // 69: sabot.checkpoint.v1.Compaction
+	(*ToWorker)(nil),          // 70: sabot.checkpoint.v1.ToWorker
+	(*Assignment)(nil),        // 71: sabot.checkpoint.v1.Assignment
+	(*Snapshot)(nil),          // 72: sabot.checkpoint.v1.Snapshot
+	(*Committed)(nil),         // 73: sabot.checkpoint.v1.Committed
+	(*Notice)(nil),            // 74: sabot.checkpoint.v1.Notice
+	(*ShuffleBlock)(nil),      // 75: sabot.checkpoint.v1.ShuffleBlock
+	(*InputProgress)(nil),     // 76: sabot.checkpoint.v1.InputProgress
+	(*TimeSummary)(nil),       // 77: sabot.checkpoint.v1.TimeSummary
+	(*Consumed)(nil),          // 78: sabot.checkpoint.v1.Consumed
+	(*CompactionTask)(nil),    // 79: sabot.checkpoint.v1.CompactionTask
+	(*Stop)(nil),              // 80: sabot.checkpoint.v1.Stop
+	(*FromWorker)(nil),        // 81: sabot.checkpoint.v1.FromWorker
+	(*Part)(nil),              // 82: sabot.checkpoint.v1.Part
+	(*Leave)(nil),             // 83: sabot.checkpoint.v1.Leave
+	(*Register)(nil),          // 84: sabot.checkpoint.v1.Register
+	(*Progress)(nil),          // 85: sabot.checkpoint.v1.Progress
+	(*Rejection)(nil),         // 86: sabot.checkpoint.v1.Rejection
+	(*Load)(nil),              // 87: sabot.checkpoint.v1.Load
+	(*KeySample)(nil),         // 88: sabot.checkpoint.v1.KeySample
+	(*KeyShare)(nil),          // 89: sabot.checkpoint.v1.KeyShare
+	(*Outage)(nil),            // 90: sabot.checkpoint.v1.Outage
+	(*SplitLoad)(nil),         // 91: sabot.checkpoint.v1.SplitLoad
+	(*LaneLoad)(nil),          // 92: sabot.checkpoint.v1.LaneLoad
+	(*OperatorLoad)(nil),      // 93: sabot.checkpoint.v1.OperatorLoad
+	(*Failed)(nil),            // 94: sabot.checkpoint.v1.Failed
+	nil,                       // 95: sabot.checkpoint.v1.Definition.SchemasEntry
+	nil,                       // 96: sabot.checkpoint.v1.Report.CaughtUpEntry
 }
 var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
-	37,  // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
-	42,  // 1: sabot.checkpoint.v1.Manifest.stages:type_name -> sabot.checkpoint.v1.Stage
-	45,  // 2: sabot.checkpoint.v1.Manifest.groups:type_name -> sabot.checkpoint.v1.Group
-	46,  // 3: sabot.checkpoint.v1.Manifest.outputs:type_name -> sabot.checkpoint.v1.Output
-	36,  // 4: sabot.checkpoint.v1.Manifest.objects:type_name -> sabot.checkpoint.v1.Object
-	49,  // 5: sabot.checkpoint.v1.Manifest.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	48,  // 6: sabot.checkpoint.v1.Manifest.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	35,  // 7: sabot.checkpoint.v1.Manifest.pins:type_name -> sabot.checkpoint.v1.Pin
-	29,  // 8: sabot.checkpoint.v1.Manifest.tables:type_name -> sabot.checkpoint.v1.Table
-	25,  // 9: sabot.checkpoint.v1.Manifest.described:type_name -> sabot.checkpoint.v1.Described
-	26,  // 10: sabot.checkpoint.v1.Manifest.history:type_name -> sabot.checkpoint.v1.History
-	65,  // 11: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
-	20,  // 12: sabot.checkpoint.v1.Manifest.suspended:type_name -> sabot.checkpoint.v1.Suspended
-	21,  // 13: sabot.checkpoint.v1.Manifest.incidents:type_name -> sabot.checkpoint.v1.Incident
-	23,  // 14: sabot.checkpoint.v1.Manifest.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	63,  // 15: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
-	64,  // 16: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
-	17,  // 17: sabot.checkpoint.v1.Manifest.held:type_name -> sabot.checkpoint.v1.HeldViews
-	15,  // 18: sabot.checkpoint.v1.Manifest.recovery:type_name -> sabot.checkpoint.v1.Recovery
-	16,  // 19: sabot.checkpoint.v1.Manifest.damage:type_name -> sabot.checkpoint.v1.Damage
-	14,  // 20: sabot.checkpoint.v1.Manifest.sink_records:type_name -> sabot.checkpoint.v1.SinkRecord
-	18,  // 21: sabot.checkpoint.v1.Manifest.view_logs:type_name -> sabot.checkpoint.v1.ViewLog
-	12,  // 22: sabot.checkpoint.v1.Manifest.definition:type_name -> sabot.checkpoint.v1.DefinitionRef
-	7,   // 23: sabot.checkpoint.v1.Manifest.build:type_name -> sabot.checkpoint.v1.Build
-	8,   // 24: sabot.checkpoint.v1.Build.backfills:type_name -> sabot.checkpoint.v1.Backfill
-	10,  // 25: sabot.checkpoint.v1.Build.replaced:type_name -> sabot.checkpoint.v1.ReplacedView
-	9,   // 26: sabot.checkpoint.v1.Backfill.ranges:type_name -> sabot.checkpoint.v1.HashRange
-	29,  // 27: sabot.checkpoint.v1.ReplacedView.table:type_name -> sabot.checkpoint.v1.Table
-	42,  // 28: sabot.checkpoint.v1.ReplacedView.stage:type_name -> sabot.checkpoint.v1.Stage
-	29,  // 29: sabot.checkpoint.v1.Definition.tables:type_name -> sabot.checkpoint.v1.Table
-	25,  // 30: sabot.checkpoint.v1.Definition.described:type_name -> sabot.checkpoint.v1.Described
-	93,  // 31: sabot.checkpoint.v1.Definition.schemas:type_name -> sabot.checkpoint.v1.Definition.SchemasEntry
-	42,  // 32: sabot.checkpoint.v1.HeldViews.stages:type_name -> sabot.checkpoint.v1.Stage
-	19,  // 33: sabot.checkpoint.v1.ViewLog.pieces:type_name -> sabot.checkpoint.v1.LogPiece
-	47,  // 34: sabot.checkpoint.v1.LogPiece.section:type_name -> sabot.checkpoint.v1.Section
-	37,  // 35: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
-	46,  // 36: sabot.checkpoint.v1.Suspended.outputs:type_name -> sabot.checkpoint.v1.Output
-	4,   // 37: sabot.checkpoint.v1.Incident.kind:type_name -> sabot.checkpoint.v1.Incident.Kind
-	21,  // 38: sabot.checkpoint.v1.Failures.incidents:type_name -> sabot.checkpoint.v1.Incident
-	24,  // 39: sabot.checkpoint.v1.LatestRows.rows:type_name -> sabot.checkpoint.v1.DisplayRow
-	27,  // 40: sabot.checkpoint.v1.History.samples:type_name -> sabot.checkpoint.v1.Sample
-	28,  // 41: sabot.checkpoint.v1.Sample.slowest:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	33,  // 42: sabot.checkpoint.v1.Table.key:type_name -> sabot.checkpoint.v1.Column
-	33,  // 43: sabot.checkpoint.v1.Table.columns:type_name -> sabot.checkpoint.v1.Column
-	31,  // 44: sabot.checkpoint.v1.Table.terms:type_name -> sabot.checkpoint.v1.Term
-	32,  // 45: sabot.checkpoint.v1.Table.timers:type_name -> sabot.checkpoint.v1.Timer
-	0,   // 46: sabot.checkpoint.v1.Table.evolution:type_name -> sabot.checkpoint.v1.Evolution
-	30,  // 47: sabot.checkpoint.v1.Table.flaws:type_name -> sabot.checkpoint.v1.Flaw
-	1,   // 48: sabot.checkpoint.v1.Column.role:type_name -> sabot.checkpoint.v1.Role
-	34,  // 49: sabot.checkpoint.v1.Column.aggregate:type_name -> sabot.checkpoint.v1.Aggregate
-	2,   // 50: sabot.checkpoint.v1.Pin.kind:type_name -> sabot.checkpoint.v1.PinKind
-	41,  // 51: sabot.checkpoint.v1.Source.splits:type_name -> sabot.checkpoint.v1.Split
-	40,  // 52: sabot.checkpoint.v1.Source.archive:type_name -> sabot.checkpoint.v1.Archive
-	39,  // 53: sabot.checkpoint.v1.Source.sightings:type_name -> sabot.checkpoint.v1.Sighting
-	38,  // 54: sabot.checkpoint.v1.Source.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
-	47,  // 55: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
-	3,   // 56: sabot.checkpoint.v1.Split.copy:type_name -> sabot.checkpoint.v1.TableCopy
-	43,  // 57: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
-	44,  // 58: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
-	47,  // 59: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
-	44,  // 60: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
-	47,  // 61: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
-	53,  // 62: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
-	51,  // 63: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
-	39,  // 64: sabot.checkpoint.v1.OperatorCounts.sightings:type_name -> sabot.checkpoint.v1.Sighting
-	38,  // 65: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
-	53,  // 66: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
-	50,  // 67: sabot.checkpoint.v1.OperatorCounts.labels:type_name -> sabot.checkpoint.v1.EnumLabel
-	52,  // 68: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
-	52,  // 69: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
-	36,  // 70: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
-	57,  // 71: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
-	58,  // 72: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
-	67,  // 73: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
-	60,  // 74: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
-	62,  // 75: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
-	49,  // 76: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	48,  // 77: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	66,  // 78: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
-	63,  // 79: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
-	63,  // 80: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
-	23,  // 81: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	28,  // 82: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	61,  // 83: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
-	8,   // 84: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
-	94,  // 85: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
-	55,  // 86: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
-	56,  // 87: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
-	47,  // 88: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
-	47,  // 89: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
-	44,  // 90: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
-	59,  // 91: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
-	62,  // 92: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
-	47,  // 93: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
-	62,  // 94: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
-	47,  // 95: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
-	44,  // 96: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
-	44,  // 97: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
-	69,  // 98: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
-	70,  // 99: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
-	71,  // 100: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
-	77,  // 101: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
-	78,  // 102: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
-	72,  // 103: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	76,  // 104: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
-	6,   // 105: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	6,   // 106: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	73,  // 107: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
-	74,  // 108: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
-	75,  // 109: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
-	67,  // 110: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
-	36,  // 111: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
-	82,  // 112: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
-	83,  // 113: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
-	54,  // 114: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
-	92,  // 115: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
-	81,  // 116: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
-	80,  // 117: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
-	72,  // 118: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	76,  // 119: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
-	85,  // 120: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
-	84,  // 121: sabot.checkpoint.v1.Progress.rejections:type_name -> sabot.checkpoint.v1.Rejection
-	5,   // 122: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
-	89,  // 123: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
-	90,  // 124: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
-	88,  // 125: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
-	86,  // 126: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
-	87,  // 127: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
-	91,  // 128: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
-	129, // [129:129] is the sub-list for method output_type
-	129, // [129:129] is the sub-list for method input_type
-	129, // [129:129] is the sub-list for extension type_name
-	129, // [129:129] is the sub-list for extension extendee
-	0,   // [0:129] is the sub-list for field type_name
+	39,  // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
+	44,  // 1: sabot.checkpoint.v1.Manifest.stages:type_name -> sabot.checkpoint.v1.Stage
+	47,  // 2: sabot.checkpoint.v1.Manifest.groups:type_name -> sabot.checkpoint.v1.Group
+	48,  // 3: sabot.checkpoint.v1.Manifest.outputs:type_name -> sabot.checkpoint.v1.Output
+	38,  // 4: sabot.checkpoint.v1.Manifest.objects:type_name -> sabot.checkpoint.v1.Object
+	51,  // 5: sabot.checkpoint.v1.Manifest.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	50,  // 6: sabot.checkpoint.v1.Manifest.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	37,  // 7: sabot.checkpoint.v1.Manifest.pins:type_name -> sabot.checkpoint.v1.Pin
+	31,  // 8: sabot.checkpoint.v1.Manifest.tables:type_name -> sabot.checkpoint.v1.Table
+	27,  // 9: sabot.checkpoint.v1.Manifest.described:type_name -> sabot.checkpoint.v1.Described
+	28,  // 10: sabot.checkpoint.v1.Manifest.history:type_name -> sabot.checkpoint.v1.History
+	67,  // 11: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
+	22,  // 12: sabot.checkpoint.v1.Manifest.suspended:type_name -> sabot.checkpoint.v1.Suspended
+	23,  // 13: sabot.checkpoint.v1.Manifest.incidents:type_name -> sabot.checkpoint.v1.Incident
+	25,  // 14: sabot.checkpoint.v1.Manifest.latest:type_name -> sabot.checkpoint.v1.LatestRows
+	65,  // 15: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
+	66,  // 16: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
+	19,  // 17: sabot.checkpoint.v1.Manifest.held:type_name -> sabot.checkpoint.v1.HeldViews
+	17,  // 18: sabot.checkpoint.v1.Manifest.recovery:type_name -> sabot.checkpoint.v1.Recovery
+	18,  // 19: sabot.checkpoint.v1.Manifest.damage:type_name -> sabot.checkpoint.v1.Damage
+	16,  // 20: sabot.checkpoint.v1.Manifest.sink_records:type_name -> sabot.checkpoint.v1.SinkRecord
+	20,  // 21: sabot.checkpoint.v1.Manifest.view_logs:type_name -> sabot.checkpoint.v1.ViewLog
+	14,  // 22: sabot.checkpoint.v1.Manifest.definition:type_name -> sabot.checkpoint.v1.DefinitionRef
+	9,   // 23: sabot.checkpoint.v1.Manifest.build:type_name -> sabot.checkpoint.v1.Build
+	7,   // 24: sabot.checkpoint.v1.Manifest.instance:type_name -> sabot.checkpoint.v1.Instance
+	8,   // 25: sabot.checkpoint.v1.Instance.resources:type_name -> sabot.checkpoint.v1.Resource
+	10,  // 26: sabot.checkpoint.v1.Build.backfills:type_name -> sabot.checkpoint.v1.Backfill
+	12,  // 27: sabot.checkpoint.v1.Build.replaced:type_name -> sabot.checkpoint.v1.ReplacedView
+	11,  // 28: sabot.checkpoint.v1.Backfill.ranges:type_name -> sabot.checkpoint.v1.HashRange
+	31,  // 29: sabot.checkpoint.v1.ReplacedView.table:type_name -> sabot.checkpoint.v1.Table
+	44,  // 30: sabot.checkpoint.v1.ReplacedView.stage:type_name -> sabot.checkpoint.v1.Stage
+	31,  // 31: sabot.checkpoint.v1.Definition.tables:type_name -> sabot.checkpoint.v1.Table
+	27,  // 32: sabot.checkpoint.v1.Definition.described:type_name -> sabot.checkpoint.v1.Described
+	95,  // 33: sabot.checkpoint.v1.Definition.schemas:type_name -> sabot.checkpoint.v1.Definition.SchemasEntry
+	44,  // 34: sabot.checkpoint.v1.HeldViews.stages:type_name -> sabot.checkpoint.v1.Stage
+	21,  // 35: sabot.checkpoint.v1.ViewLog.pieces:type_name -> sabot.checkpoint.v1.LogPiece
+	49,  // 36: sabot.checkpoint.v1.LogPiece.section:type_name -> sabot.checkpoint.v1.Section
+	39,  // 37: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
+	48,  // 38: sabot.checkpoint.v1.Suspended.outputs:type_name -> sabot.checkpoint.v1.Output
+	4,   // 39: sabot.checkpoint.v1.Incident.kind:type_name -> sabot.checkpoint.v1.Incident.Kind
+	23,  // 40: sabot.checkpoint.v1.Failures.incidents:type_name -> sabot.checkpoint.v1.Incident
+	26,  // 41: sabot.checkpoint.v1.LatestRows.rows:type_name -> sabot.checkpoint.v1.DisplayRow
+	29,  // 42: sabot.checkpoint.v1.History.samples:type_name -> sabot.checkpoint.v1.Sample
+	30,  // 43: sabot.checkpoint.v1.Sample.slowest:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	35,  // 44: sabot.checkpoint.v1.Table.key:type_name -> sabot.checkpoint.v1.Column
+	35,  // 45: sabot.checkpoint.v1.Table.columns:type_name -> sabot.checkpoint.v1.Column
+	33,  // 46: sabot.checkpoint.v1.Table.terms:type_name -> sabot.checkpoint.v1.Term
+	34,  // 47: sabot.checkpoint.v1.Table.timers:type_name -> sabot.checkpoint.v1.Timer
+	0,   // 48: sabot.checkpoint.v1.Table.evolution:type_name -> sabot.checkpoint.v1.Evolution
+	32,  // 49: sabot.checkpoint.v1.Table.flaws:type_name -> sabot.checkpoint.v1.Flaw
+	1,   // 50: sabot.checkpoint.v1.Column.role:type_name -> sabot.checkpoint.v1.Role
+	36,  // 51: sabot.checkpoint.v1.Column.aggregate:type_name -> sabot.checkpoint.v1.Aggregate
+	2,   // 52: sabot.checkpoint.v1.Pin.kind:type_name -> sabot.checkpoint.v1.PinKind
+	43,  // 53: sabot.checkpoint.v1.Source.splits:type_name -> sabot.checkpoint.v1.Split
+	42,  // 54: sabot.checkpoint.v1.Source.archive:type_name -> sabot.checkpoint.v1.Archive
+	41,  // 55: sabot.checkpoint.v1.Source.sightings:type_name -> sabot.checkpoint.v1.Sighting
+	40,  // 56: sabot.checkpoint.v1.Source.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
+	49,  // 57: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
+	3,   // 58: sabot.checkpoint.v1.Split.copy:type_name -> sabot.checkpoint.v1.TableCopy
+	45,  // 59: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
+	46,  // 60: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
+	49,  // 61: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
+	46,  // 62: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
+	49,  // 63: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
+	55,  // 64: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
+	53,  // 65: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
+	41,  // 66: sabot.checkpoint.v1.OperatorCounts.sightings:type_name -> sabot.checkpoint.v1.Sighting
+	40,  // 67: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
+	55,  // 68: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
+	52,  // 69: sabot.checkpoint.v1.OperatorCounts.labels:type_name -> sabot.checkpoint.v1.EnumLabel
+	54,  // 70: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
+	54,  // 71: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
+	38,  // 72: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
+	59,  // 73: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
+	60,  // 74: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
+	69,  // 75: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
+	62,  // 76: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
+	64,  // 77: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
+	51,  // 78: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	50,  // 79: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	68,  // 80: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
+	65,  // 81: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
+	65,  // 82: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
+	25,  // 83: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
+	30,  // 84: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	63,  // 85: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
+	10,  // 86: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
+	96,  // 87: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
+	57,  // 88: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
+	58,  // 89: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
+	49,  // 90: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
+	49,  // 91: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
+	46,  // 92: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
+	61,  // 93: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
+	64,  // 94: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
+	49,  // 95: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
+	64,  // 96: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
+	49,  // 97: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
+	46,  // 98: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
+	46,  // 99: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
+	71,  // 100: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
+	72,  // 101: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
+	73,  // 102: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
+	79,  // 103: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
+	80,  // 104: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
+	74,  // 105: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	78,  // 106: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
+	6,   // 107: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	6,   // 108: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	75,  // 109: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
+	76,  // 110: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
+	77,  // 111: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
+	69,  // 112: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
+	38,  // 113: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
+	84,  // 114: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
+	85,  // 115: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
+	56,  // 116: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
+	94,  // 117: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
+	83,  // 118: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
+	82,  // 119: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
+	74,  // 120: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	78,  // 121: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
+	87,  // 122: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
+	86,  // 123: sabot.checkpoint.v1.Progress.rejections:type_name -> sabot.checkpoint.v1.Rejection
+	5,   // 124: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
+	91,  // 125: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
+	92,  // 126: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
+	90,  // 127: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
+	88,  // 128: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
+	89,  // 129: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
+	93,  // 130: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
+	131, // [131:131] is the sub-list for method output_type
+	131, // [131:131] is the sub-list for method input_type
+	131, // [131:131] is the sub-list for extension type_name
+	131, // [131:131] is the sub-list for extension extendee
+	0,   // [0:131] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_pb_checkpoint_proto_init() }
@@ -9710,9 +9918,9 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 	if File_checkpoint_pb_checkpoint_proto != nil {
 		return
 	}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[8].OneofWrappers = []any{}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[43].OneofWrappers = []any{}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[62].OneofWrappers = []any{
+	file_checkpoint_pb_checkpoint_proto_msgTypes[10].OneofWrappers = []any{}
+	file_checkpoint_pb_checkpoint_proto_msgTypes[45].OneofWrappers = []any{}
+	file_checkpoint_pb_checkpoint_proto_msgTypes[64].OneofWrappers = []any{
 		(*ToWorker_Assignment)(nil),
 		(*ToWorker_Snapshot)(nil),
 		(*ToWorker_Committed)(nil),
@@ -9721,7 +9929,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 		(*ToWorker_Notice)(nil),
 		(*ToWorker_Released)(nil),
 	}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[73].OneofWrappers = []any{
+	file_checkpoint_pb_checkpoint_proto_msgTypes[75].OneofWrappers = []any{
 		(*FromWorker_Register)(nil),
 		(*FromWorker_Progress)(nil),
 		(*FromWorker_Report)(nil),
@@ -9737,7 +9945,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_checkpoint_pb_checkpoint_proto_rawDesc), len(file_checkpoint_pb_checkpoint_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   89,
+			NumMessages:   91,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -33,12 +33,14 @@ type cli struct {
 	Status      statusCmd      `cmd:"" group:"Operate jobs" help:"Show the progress and health of a running or stopped job."`
 	UI          uiCmd          `cmd:"" name:"ui" group:"Operate jobs" help:"Show the jobs of a bucket in the browser."`
 	Stop        stopCmd        `cmd:"" group:"Operate jobs" help:"Stop a running job after a final checkpoint."`
+	Remove      removeCmd      `cmd:"" name:"rm" group:"Operate jobs" help:"Remove a job, and what it has created in other systems."`
 	Savepoint   savepointCmd   `cmd:"" group:"Operate jobs" help:"Create, list, restore and remove savepoints, or clone a job."`
 	DeadLetters deadLettersCmd `cmd:"" group:"Operate jobs" help:"List, show and replay the records that a job has rejected."`
 
 	Script  scriptCmd  `cmd:"" group:"Examine and repair" help:"Print the SQL that a job runs."`
 	State   stateCmd   `cmd:"" group:"Examine and repair" help:"Read a job's keyed state."`
 	Fsck    fsckCmd    `cmd:"" group:"Examine and repair" help:"Verify a job's last checkpoint. Exit code 1 if it is damaged."`
+	Repair  repairCmd  `cmd:"" group:"Examine and repair" help:"Ask a deployed job to take a new snapshot or to start over."`
 	Recover recoverCmd `cmd:"" group:"Examine and repair" help:"Restore the newest intact state of a damaged job, after confirmation."`
 
 	Coordinator coordinatorCmd `cmd:"" group:"Run a cluster" help:"Run a job's coordinator. Its workers are separate processes."`

@@ -7,6 +7,7 @@
 package all
 
 import (
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/http"
 	"github.com/sabot-stream/sabot/connectors/iceberg"
@@ -41,4 +42,9 @@ func Connectors() []option.Connector {
 		list[i] = c.WithFormats(schemaformats.Formats())
 	}
 	return list
+}
+
+// Reconnectors returns the arguments of run.Reconnect for all connectors that have resources.
+func Reconnectors() []connectors.Reconnector {
+	return []connectors.Reconnector{kinesis.Reconnect, postgres.Reconnect}
 }

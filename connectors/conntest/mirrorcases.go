@@ -309,7 +309,7 @@ func mirrorFenced(t *testing.T, d MirrorDestination) {
 	old.mustCheck(changes("").Schema())
 	m.mustCheck(changes("").Schema())
 	for range 2 {
-		if err := m.sink().(connectors.Fencer).Fence(t.Context(), old.id.Job, []string{old.id.Run}); err != nil {
+		if err := m.sink().(connectors.Fencer).Fence(t.Context(), old.id.Job, "", []string{old.id.Run}); err != nil {
 			t.Fatalf("Fence: %v", err)
 		}
 	}

@@ -141,7 +141,7 @@ func (s Sink) withdrawIfFenced(ctx context.Context, b objstore.Bucket, id connec
 
 // Fence implements connectors.Fencer. The engine lists the runs' files afterwards, so a late file
 // is either found by that listing or withdrawn by its publisher.
-func (s Sink) Fence(ctx context.Context, job string, runs []string) error {
+func (s Sink) Fence(ctx context.Context, job, _ string, runs []string) error {
 	var failed error
 	for range 3 { // the new run's publishers race to make the same change
 		owners, version, err := s.Owners(ctx)
@@ -175,6 +175,9 @@ func (s Sink) SetOwners(ctx context.Context, owners []connectors.Owner, version 
 	_, err = b.PutIf(ctx, recordKey, append(body, '\n'), objstore.Version(version))
 	if errors.Is(err, objstore.ErrPrecondition) || errors.Is(err, objstore.ErrConflict) {
 		return sabot.WithKind(sabot.Retry, fmt.Errorf("record the owners of %s: %w", s.URL, err))
+	}
+	if err == nil && len(owners) == 0 { // the last owner has been removed
+		return b.Delete(ctx, recordKey)
 	}
 	return err
 }

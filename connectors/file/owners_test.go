@@ -146,7 +146,7 @@ func TestFencedPublisherWithdraws(t *testing.T) {
 		owners := []connectors.Owner{{Job: old.Job, Run: old.Run}, {Job: next.Job, Run: next.Run}}
 		must(sink.SetOwners(t.Context(), owners, ""))
 		fresh := sync.OnceFunc(func() {
-			must(sink.Fence(t.Context(), old.Job, []string{old.Run}))
+			must(sink.Fence(t.Context(), old.Job, "", []string{old.Run}))
 			must(sink.Publish(t.Context(), connectors.NewOutput(next, batch)))
 		})
 		ctx, cancel := context.WithCancel(t.Context())

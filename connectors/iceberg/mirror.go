@@ -121,6 +121,8 @@ func (m *mirrored) Check(ctx context.Context, req connectors.CheckRequest) (foun
 			return err
 		}
 		*found.LastOutput = st.find(req.Job, req.Run, req.Sink).lastOutput()
+		isOther := func(w *writer) bool { return w.Job != req.Job || w.Run != req.Run }
+		found.HasOtherWriter = connectors.IsDryRun(ctx) && slices.ContainsFunc(st.Writers, isOther)
 		if err := s.checkMaintenance(req.Env, t); err != nil {
 			return err
 		}
@@ -147,7 +149,7 @@ func (m *mirrored) Verify(ctx context.Context, id connectors.OutputID, recorded 
 }
 
 // Fence implements connectors.Fencer.
-func (m *mirrored) Fence(ctx context.Context, job string, runs []string) error {
+func (m *mirrored) Fence(ctx context.Context, job, _ string, runs []string) error {
 	return m.with(ctx, func(_ *Sink, t *lake.Table) error {
 		return withoutNoTable(withState(ctx, t, func(st *state) error {
 			changed := false

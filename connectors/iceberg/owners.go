@@ -52,7 +52,7 @@ func (s *Sink) SetOwners(ctx context.Context, owners []connectors.Owner, version
 }
 
 // Fence implements connectors.Fencer.
-func (s *Sink) Fence(ctx context.Context, job string, runs []string) error {
+func (s *Sink) Fence(ctx context.Context, job, _ string, runs []string) error {
 	return s.update(ctx, func(t *lake.Table, st *state) error {
 		changed := false
 		for i, o := range st.Owners {
@@ -169,6 +169,31 @@ func (s *Sink) Remove(ctx context.Context, names []string) error {
 		}
 		return st.commit(ctx, t, c)
 	})
+}
+
+// Release implements connectors.Releaser. The table forgets the runs, unless it keeps files that they have appended.
+func (s *Sink) Release(ctx context.Context, req connectors.ReleaseRequest) error {
+	return withoutNoTable(s.update(ctx, func(t *lake.Table, st *state) (err error) {
+		var c lake.Change
+		if req.DeleteRows {
+			if c.Removed, err = t.Files(ctx, 0); err != nil {
+				return err
+			}
+		}
+		writers := len(st.Writers)
+		st.Writers = slices.DeleteFunc(st.Writers, func(w *writer) bool {
+			return w.Job == req.Job && slices.Contains(req.Runs, w.Run) && (w.Rows == 0 || req.DeleteRows)
+		})
+		if len(st.Writers) == writers && len(c.Removed) == 0 {
+			return nil
+		}
+		return st.commit(ctx, t, c)
+	}))
+}
+
+// Release implements connectors.Releaser.
+func (m *mirrored) Release(ctx context.Context, req connectors.ReleaseRequest) error {
+	return m.borrow(ctx, func(s *Sink) error { return s.Release(ctx, req) })
 }
 
 // Rewind implements connectors.Rewinder. It rolls the table back to the snapshot before the first of the

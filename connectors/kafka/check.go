@@ -64,7 +64,7 @@ func (s *Sink) Probe(ctx context.Context, env connectors.Env) error {
 	}
 	defer client.Close()
 	// Finding a coordinator needs only Describe, which Write implies.
-	name, admin := "sabot."+env.Job+"/check", kadm.NewClient(client)
+	name, admin := transactionalPrefix(env.Job, env.Instance)+"check", kadm.NewClient(client)
 	if isDenied(admin.FindTxnCoordinators(ctx, name)[name].Err) {
 		err = errors.Join(err, denied(permTransaction, name))
 	}
@@ -193,7 +193,7 @@ func checkCompacted(ctx context.Context, admin *kadm.Client, topic string) error
 
 // checkTransactions tests the permissions for publishing by aborting an empty transaction.
 func (s *Sink) checkTransactions(ctx context.Context, env connectors.Env) error {
-	name := "sabot." + env.Job + "/check"
+	name := transactionalPrefix(env.Job, env.Instance) + "check"
 	client, err := s.connection().dial(nil, kgo.TransactionalID(name), kgo.TransactionTimeout(transactionTimeout))
 	if err != nil {
 		return err

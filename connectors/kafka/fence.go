@@ -13,14 +13,14 @@ import (
 //
 // Fence marks the runs and then looks for pending output numbers. A publisher makes its number
 // pending and then looks for the mark. As in Dekker's algorithm, at least one sees the other.
-func (s *Sink) Fence(ctx context.Context, job string, runs []string) error {
+func (s *Sink) Fence(ctx context.Context, job, instance string, runs []string) error {
 	s.fencing.Lock()
 	defer s.fencing.Unlock()
 	for _, run := range runs {
 		if slices.Contains(s.fenced, fenceGroup(job, run)) {
 			continue
 		}
-		if err := s.fenceRun(ctx, job, run); err != nil {
+		if err := s.fenceRun(ctx, job, instance, run); err != nil {
 			return fmt.Errorf("fence run %s in topic %q: %w", run, s.Topic, err)
 		}
 		s.fenced = append(s.fenced, fenceGroup(job, run))
@@ -28,7 +28,7 @@ func (s *Sink) Fence(ctx context.Context, job string, runs []string) error {
 	return nil
 }
 
-func (s *Sink) fenceRun(ctx context.Context, job, run string) error {
+func (s *Sink) fenceRun(ctx context.Context, job, instance, run string) error {
 	client, err := s.connection().dial(s.log.Load())
 	if err != nil {
 		return err
@@ -59,7 +59,7 @@ func (s *Sink) fenceRun(ctx context.Context, job, run string) error {
 		if !ok {
 			continue
 		}
-		txn := "sabot." + job + "/" + sinkAndRange
+		txn := transactionalPrefix(job, instance) + sinkAndRange
 		p := &publisher{client: client, txn: txn, group: group, topic: s.Topic, topicID: t.ID}
 		pending, err := p.pending(ctx)
 		if pending {

@@ -41,7 +41,7 @@ func TestFence(t *testing.T) {
 				err := publish(id, &hooks{reached: func(s step) error {
 					if s == frozen {
 						next := &Sink{Brokers: brokers, Topic: testTopic}
-						if err := next.Fence(ctx, id.Job, []string{id.Run}); err != nil {
+						if err := next.Fence(ctx, id.Job, "", []string{id.Run}); err != nil {
 							t.Fatal(err)
 						}
 					}

@@ -206,9 +206,9 @@ func (m *mirrored) unlessWrittenBy(ctx context.Context, run string, replaced err
 }
 
 // Fence implements connectors.Fencer.
-func (m *mirrored) Fence(ctx context.Context, job string, runs []string) error {
+func (m *mirrored) Fence(ctx context.Context, job, instance string, runs []string) error {
 	return m.inTurn(ctx, func() error {
-		err := m.sink.Fence(ctx, job, runs)
+		err := m.sink.Fence(ctx, job, instance, runs)
 		if errors.Is(err, errNoTopic) {
 			if missing, _ := m.isMissing(ctx); missing { // otherwise the first error counts
 				return nil

@@ -71,6 +71,7 @@ func (s *Sink) publish(ctx context.Context, out connectors.Output, admit func(*p
 		}
 		return fmt.Errorf("publish to topic %q: %w", s.Topic, classify(err))
 	}
+	s.renewClaim(ctx, r.publisher)
 	if isLong {
 		r.close()
 	}

@@ -74,7 +74,12 @@ func (h *hooks) at(s step) error {
 
 // transactionalID omits the run id, so that a new run fences the processes of an earlier run.
 func transactionalID(o connectors.OutputID) string {
-	return "sabot." + o.Job + "/" + o.Sink + "/" + o.Range
+	return transactionalPrefix(o.Job, o.Instance) + o.Sink + "/" + o.Range
+}
+
+// transactionalPrefix has the instance, or the copies of a job would abort each other's transactions.
+func transactionalPrefix(job, instance string) string {
+	return connectors.Env{Instance: instance}.Qualify("sabot."+job, "/") + "/"
 }
 
 // numberGroup names the consumer group that stores the last published output number. It includes

@@ -59,6 +59,8 @@ type Sink struct {
 	retries connectors.Retries         // likewise
 	known   limits                     // cached
 
+	claimRenewed atomic.Int64 // in seconds since 1970
+
 	fencing sync.Mutex
 	fenced  []string // the fenceGroup of each run that Fence has completed
 }

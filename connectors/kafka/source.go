@@ -63,7 +63,7 @@ type Source struct {
 	Start          Start         // where a new run begins; the zero value is Earliest
 	Uncommitted    bool          // also read open and aborted transactions
 	SkipTombstones bool          // by default, a tombstone is a row of nulls
-	Group          string        // consumer group for lag monitoring; defaults to sabot-JOB
+	Group          string        // consumer group for lag monitoring; defaults to sabot-JOB-INSTANCE
 	DiscoverEvery  time.Duration // interval for finding new partitions and topics; defaults to 30 s
 }
 
@@ -149,7 +149,7 @@ func (s Source) Describe(ctx context.Context, req connectors.DescribeRequest) (
 		return nil, nil, err
 	}
 	if dryrun.Checking(ctx) {
-		if err := checkGroup(ctx, client, cmp.Or(s.Group, "sabot-"+req.Job)); err != nil {
+		if err := checkGroup(ctx, client, s.group(req.Env)); err != nil {
 			dryrun.Note(ctx, "monitoring tools will not see the job's lag, because %v", err)
 		}
 	}
@@ -330,7 +330,7 @@ func (s Source) fetcher(env connectors.Env, clients connectors.SharedClientFunc)
 		if err != nil {
 			return nil, err
 		}
-		return newFetcher(client, s, newGroup(cmp.Or(s.Group, "sabot-"+env.Job), client, env.Log), env), nil
+		return newFetcher(client, s, newGroup(s.group(env), client, env.Log), env), nil
 	}
 	if clients == nil {
 		c, err := open()

@@ -144,6 +144,9 @@ func (f *fakeStream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		answer(map[string]any{"ConsumerDescription": map[string]any{"ConsumerARN": fakeARN + "/consumer/" + in.ConsumerName,
 			"ConsumerStatus": status}})
+	case "DeregisterStreamConsumer":
+		delete(f.consumers, in.ConsumerName)
+		answer(map[string]any{})
 	case "RegisterStreamConsumer":
 		f.consumers[in.ConsumerName] = 0
 		answer(map[string]any{"Consumer": map[string]any{"ConsumerARN": fakeARN, "ConsumerStatus": "CREATING"}})

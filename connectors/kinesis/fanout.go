@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kinesis/types"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 const (
@@ -37,8 +38,9 @@ type consumer struct {
 	arn string // empty: not looked up yet
 }
 
-func (s Source) consumer(job string) *consumer {
-	return &consumer{stream: s.stream(), name: cmp.Or(s.Consumer, "sabot-"+job), create: s.Create}
+func (s Source) consumer(env connectors.Env) *consumer {
+	name := cmp.Or(s.Consumer, env.Qualify("sabot-"+env.Job, "-"))
+	return &consumer{stream: s.stream(), name: name, create: s.Create}
 }
 
 // lookUp returns the consumer's ARN, or a Retry error until the consumer is active. Calls are
@@ -90,7 +92,7 @@ func (c *consumer) register(ctx context.Context, client *kinesis.Client, arn str
 }
 
 // checkConsumer returns an error if the source has no consumer and may not register one.
-func (s Source) checkConsumer(ctx context.Context, job string) error {
+func (s Source) checkConsumer(ctx context.Context, env connectors.Env) error {
 	if s.Create {
 		return nil
 	}
@@ -98,7 +100,7 @@ func (s Source) checkConsumer(ctx context.Context, job string) error {
 	if err != nil {
 		return err
 	}
-	if _, err = s.consumer(job).lookUp(ctx, client); sabot.KindOf(err) == sabot.Retry {
+	if _, err = s.consumer(env).lookUp(ctx, client); sabot.KindOf(err) == sabot.Retry {
 		return nil // the readers try again
 	}
 	return err

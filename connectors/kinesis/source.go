@@ -56,7 +56,7 @@ type Source struct {
 	// FanOut enables enhanced fan-out. The consumer gets a dedicated 2 MB/s per shard, and is
 	// billed for as long as it is registered.
 	FanOut   bool
-	Consumer string // must be unique to the job; defaults to sabot-JOB
+	Consumer string // must be unique to the job; defaults to sabot-JOB-INSTANCE
 	Create   bool   // register the consumer if it does not exist
 }
 
@@ -152,7 +152,7 @@ func (s Source) Describe(ctx context.Context, req connectors.DescribeRequest) (
 	}
 	splits, summary, err := s.shards(ctx)
 	if err == nil && s.FanOut {
-		err = s.checkConsumer(ctx, req.Job)
+		err = s.checkConsumer(ctx, req.Env)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -255,7 +255,7 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 	open := func() (io.Closer, error) {
 		c, err := s.stream().client(context.WithoutCancel(ctx))
 		if s.FanOut {
-			return shared{c, s.consumer(req.Job)}, err
+			return shared{c, s.consumer(req.Env)}, err
 		}
 		return shared{c, nil}, err
 	}

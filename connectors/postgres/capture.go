@@ -60,8 +60,8 @@ type decoder struct {
 
 func (d *decoder) full() bool { return d.rows >= d.pace.Limit(d.maxRows) || d.bytes >= maxChunkBytes }
 
-func newCapture(table connectors.CapturedTable, job string) *capture {
-	source := table.Source.(interface{ options() Source }).options().inJob(job)
+func newCapture(table connectors.CapturedTable, env connectors.Env) *capture {
+	source := table.Source.(interface{ options() Source }).options().inJob(env)
 	t := &capture{
 		CapturedTable: table,
 		source:        source,

@@ -25,7 +25,7 @@ func BenchmarkCapturedSum(b *testing.B) {
 				fmt.Sprintf("insert into accounts select i, 'bank ' || i %% 1000, 0 from generate_series(0, %d) i", rows-1))
 			catchUp := func() time.Duration {
 				job, began := sabot.NewJob("sums"), time.Now()
-				job.Source("accounts", postgres.Source{URL: db.URL, Table: "accounts", Create: true}).KeyBy("bank").
+				job.Source("accounts", postgres.Source{URL: db.URL, Table: "accounts", Publication: "sabot_accounts", Create: true}).KeyBy("bank").
 					Aggregate("sums", sabot.Sum("cents").As("cents")).
 					Sink("out", &postgres.Sink{URL: db.URL, Table: "sums", Key: []string{"bank"}, Create: true})
 				if _, err := run.Run(b.Context(), job, run.Options{Bucket: bucket, UntilIdle: true}); err != nil {

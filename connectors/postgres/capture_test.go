@@ -53,6 +53,9 @@ func newShopOn(t *testing.T, server *servertest.Postgres, setup string) *shop {
 func (s *shop) table(j *sabot.Job, name string, options ...sabot.SourceOption) *sabot.Stream {
 	source := s.source
 	source.Table = name
+	if source.Publication == "" { // the default name depends on the machine
+		source.Publication = "sabot_" + name
+	}
 	return j.Source(name, source, options...)
 }
 

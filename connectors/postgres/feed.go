@@ -36,7 +36,6 @@ const (
 // fields.
 type feed struct {
 	db      database
-	job     string
 	slot    string
 	process string
 	log     *slog.Logger
@@ -70,7 +69,6 @@ type feed struct {
 func newFeed(req connectors.LogRequest) *feed {
 	tables := req.Tables
 	f := &feed{
-		job:     req.Job,
 		decoder: decoder{maxRows: cmp.Or(req.MaxRows, defaultRows), pace: req.Pace},
 		log:     cmp.Or(req.Log, slog.New(slog.DiscardHandler)),
 		out:     make(chan delivery, queueDepth),
@@ -80,7 +78,7 @@ func newFeed(req connectors.LogRequest) *feed {
 		patience: minPatience,
 	}
 	for _, t := range tables {
-		f.tables = append(f.tables, newCapture(t, req.Job))
+		f.tables = append(f.tables, newCapture(t, req.Env))
 	}
 	first := f.tables[0].source
 	f.db, f.slot, f.process = first.database(), first.slot(req.Job), cmp.Or(first.process, process)
@@ -160,6 +158,9 @@ func (f *feed) read(ctx context.Context) error {
 		if err := f.snapshot(ctx); err != nil {
 			return err
 		}
+	}
+	if err := f.markSlot(ctx); err != nil {
+		return err
 	}
 	return f.followUntilDue(ctx)
 }

@@ -19,7 +19,7 @@ import (
 // ranges that have no row yet. If the sink is empty too, the fence rejects the whole run. An
 // advisory lock guards each row. Publishers lock their range exclusively, and both fences in shared
 // mode. The other rows with an empty sink are tallies; see tally.go. Those with an empty job are the
-// marks of mirrored tables; see mirrormarks.go.
+// marks of mirrored tables and the owners of other tables; see mirrormarks.go and owners.go.
 const outputsTable = "sabot_outputs"
 
 func createOutputs(schema string) string {
@@ -119,7 +119,7 @@ func (w *writer) claim(ctx context.Context, id connectors.OutputID, timeout time
 }
 
 // Fence implements connectors.Fencer.
-func (s *Sink) Fence(ctx context.Context, job string, runs []string) error {
+func (s *Sink) Fence(ctx context.Context, job, _ string, runs []string) error {
 	w, err := s.acquire(ctx)
 	if err != nil {
 		return err

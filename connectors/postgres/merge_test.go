@@ -211,7 +211,7 @@ func TestFenceCoversUnknownRanges(t *testing.T) {
 	defer closeNow(frozen.Conn)
 	tx, err := frozen.claim(t.Context(), output(3), 0)
 	if err == nil {
-		err = s.Fence(t.Context(), "job", []string{"run1"})
+		err = s.Fence(t.Context(), "job", "", []string{"run1"})
 	}
 	if err != nil {
 		t.Fatal(err)

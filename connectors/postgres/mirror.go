@@ -20,8 +20,7 @@ type Database struct {
 	// URL and PasswordFile are as in Sink. The user needs the attribute REPLICATION.
 	URL, PasswordFile string
 	RDSIAM            bool // as in Sink
-	// Publication defaults to "sabot_JOB_MIRROR", or to "SLOT_MIRROR" if Slot is set. Slot is as in
-	// Source.
+	// Publication defaults to "sabot_JOB_MIRROR_INSTANCE". Slot is as in Source.
 	Publication, Slot string
 	// Create creates the publication and the slot, and publishes each table. If the publication has
 	// its default name, the job also removes the tables that it no longer mirrors, or that lose
@@ -57,14 +56,6 @@ func (d Database) source(table connectors.MirroredTable) Source {
 	}
 }
 
-// inJob returns the source with the defaults that depend on the name of the job.
-func (s Source) inJob(job string) Source {
-	if s.mirror != nil && s.Publication == "" {
-		s.Publication = slotName(cmp.Or(s.Slot, "sabot_"+job) + "_" + s.mirror.Mirror)
-	}
-	return s
-}
-
 // takesUpserts reports whether the source merely feeds a destination, which accepts changes of rows
 // that it does not have yet.
 func (s Source) takesUpserts() bool { return s.mirror != nil && !s.mirror.Queried }
@@ -85,7 +76,7 @@ func (d Database) Tables(ctx context.Context, req connectors.TablesRequest) ([]c
 }
 
 func (d Database) tables(ctx context.Context, req connectors.TablesRequest) ([]connectors.ListedTable, error) {
-	common := d.source(connectors.MirroredTable{Mirror: req.Mirror}).inJob(req.Job)
+	common := d.source(connectors.MirroredTable{Mirror: req.Mirror}).inJob(req.Env)
 	db, err := common.connectToDescribe(ctx)
 	if err != nil {
 		return nil, err
@@ -98,7 +89,7 @@ func (d Database) tables(ctx context.Context, req connectors.TablesRequest) ([]c
 	var sources []Source
 	for _, name := range names {
 		if req.Matches == nil || req.Matches(name) {
-			sources = append(sources, d.source(connectors.MirroredTable{Mirror: req.Mirror, Name: name}).inJob(req.Job))
+			sources = append(sources, d.source(connectors.MirroredTable{Mirror: req.Mirror, Name: name}).inJob(req.Env))
 		}
 	}
 	catalogs, err := readCatalogs(ctx, db, sources, nil)

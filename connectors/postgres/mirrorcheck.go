@@ -19,10 +19,13 @@ func (m *mirrorSink) Check(ctx context.Context, req connectors.CheckRequest) (fo
 	}
 	var last uint64
 	err = m.with(ctx, m.pool.others, func(w *mirrorWriter) (err error) {
-		last, err = m.check(ctx, w, req)
+		if last, err = m.check(ctx, w, req); err == nil && connectors.IsDryRun(ctx) {
+			found.HasOtherWriter, err = w.hasOtherWriter(ctx, connectors.OutputID{Job: req.Job, Run: req.Run})
+		}
 		return err
 	})
-	return connectors.Identity{LastOutput: &last}, err
+	found.LastOutput = &last
+	return found, err
 }
 
 var systemColumns = []string{"tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"}

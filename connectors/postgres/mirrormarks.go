@@ -41,6 +41,21 @@ func (w *mirrorWriter) readMarks(ctx context.Context, t *table, id connectors.Ou
 	return m, err
 }
 
+// hasOtherWriter reports whether another run than that of id has marked the table.
+func (w *mirrorWriter) hasOtherWriter(ctx context.Context, id connectors.OutputID) (bool, error) {
+	t, err := describe(ctx, w.Conn, w.table.schema+"."+w.table.name)
+	if t == nil {
+		return false, err
+	}
+	if outputs, err := w.oidOf(ctx, outputsTable); outputs == 0 {
+		return false, err
+	}
+	m, err := w.readMarks(ctx, t, id)
+	mark, isMarked := m.stored[""]
+	isRestored := mark>>32 != m.own>>32
+	return isMarked && !isRestored && mark != m.own, err
+}
+
 // check returns an error from connectors.Changed unless the table has the run's values in the wanted columns.
 func (m marks) check(t *table, wanted []targetColumn) error {
 	mark, isMarked := m.stored[""]

@@ -171,7 +171,7 @@ func (w *mirrorWriter) oidOf(ctx context.Context, name string) (oid uint32, err 
 }
 
 // Fence implements connectors.Fencer.
-func (m *mirrorSink) Fence(ctx context.Context, job string, runs []string) error {
+func (m *mirrorSink) Fence(ctx context.Context, job, _ string, runs []string) error {
 	return m.with(ctx, m.pool.others, func(w *mirrorWriter) error {
 		if err := w.createPrerequisites(ctx, false); err != nil {
 			return err

@@ -5,17 +5,33 @@ import (
 	"fmt"
 	"hash/fnv"
 	"strings"
+
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // longestName is the server's limit on the length of identifiers, in bytes.
 const longestName = 63
 
-func (s Source) publication() string { return cmp.Or(s.Publication, slotName("sabot_"+s.Table)) }
+// inJob returns the source with the defaults that depend on the job.
+func (s Source) inJob(env connectors.Env) Source {
+	s.instance = env.Instance
+	if s.mirror != nil && s.Publication == "" {
+		s.Publication = s.ownName(env.Job + "_" + s.mirror.Mirror)
+	}
+	return s
+}
+
+// ownName returns the name of an object that no other job has, not even one of the same name in another bucket.
+func (s Source) ownName(name string) string {
+	return slotName(connectors.Env{Instance: s.instance}.Qualify("sabot_"+name, "_"))
+}
+
+func (s Source) publication() string { return cmp.Or(s.Publication, s.ownName(s.Table)) }
 
 // slot returns the name of the replication slot. Slots of all databases of a server share one
 // namespace.
 func (s Source) slot(job string) string {
-	return cmp.Or(s.Slot, slotName("sabot_"+job+"_"+s.database().name()))
+	return cmp.Or(s.Slot, s.ownName(job+"_"+s.database().name()))
 }
 
 // slotName converts s to a valid slot name. Names that are too long end with a hash.

@@ -23,9 +23,9 @@ func decodeSource(v option.Value) connectors.Source {
 		"columns":      &s.Columns,
 		"changes_only": &s.ChangesOnly,
 		"inserts_only": &s.InsertsOnly,
-		// The publication that includes the table. Defaults to "sabot_TABLE".
+		// The publication that includes the table. Defaults to "sabot_TABLE_INSTANCE".
 		"publication": &s.Publication,
-		// The replication slot. Defaults to "sabot_JOB_DATABASE". Sources with different slots are
+		// The replication slot. Defaults to "sabot_JOB_DATABASE_INSTANCE". Sources with different slots are
 		// read independently.
 		"slot":   &s.Slot,
 		"create": &s.Create,
@@ -43,9 +43,9 @@ func decodeDatabase(v option.Value) connectors.Database {
 		"password_file": &d.PasswordFile,
 		// Replaces the password with an Amazon RDS IAM token.
 		"rds_iam": &d.RDSIAM,
-		// The publication that includes the tables. Defaults to "sabot_JOB_MIRROR".
+		// The publication that includes the tables. Defaults to "sabot_JOB_MIRROR_INSTANCE".
 		"publication": &d.Publication,
-		// The replication slot. Defaults to "sabot_JOB_DATABASE".
+		// The replication slot. Defaults to "sabot_JOB_DATABASE_INSTANCE".
 		"slot":   &d.Slot,
 		"create": &d.Create,
 	})

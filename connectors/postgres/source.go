@@ -17,7 +17,7 @@ import (
 //
 // The sources of a job that read one database share a replication slot, and checkpoints fall
 // between the database's transactions. The server retains its write-ahead log until the job has
-// read it. Drop the slot when you retire the job, or the log fills the server's disk.
+// read it. Retire the job with its rm command, which drops the slot, or the log fills the server's disk.
 type Source struct {
 	// URL and PasswordFile are as in Sink. The user needs the attribute REPLICATION.
 	URL, PasswordFile string
@@ -36,14 +36,15 @@ type Source struct {
 	// and TRUNCATE. Windows and process functions need such a stream.
 	InsertsOnly bool
 	// Publication and Slot name the objects through which the server provides the changes. They
-	// default to "sabot_TABLE" and "sabot_JOB_DATABASE". Sources with different slots are read
-	// independently.
+	// default to "sabot_TABLE_INSTANCE" and "sabot_JOB_DATABASE_INSTANCE"; see connectors.Env.Instance.
+	// Sources with different slots are read independently.
 	Publication, Slot string
 	// Create creates the publication and the slot if they do not exist.
 	Create bool
 
-	mirror  *mirrorMember // nil unless the source is from Database.Mirrored
-	process string        // replaces the name of this process in tests
+	mirror   *mirrorMember // nil unless the source is from Database.Mirrored
+	instance string        // see inJob
+	process  string        // replaces the name of this process in tests
 }
 
 func (s Source) database() database {
@@ -78,7 +79,7 @@ func (s Source) mirrors() bool { return !s.ChangesOnly && !s.InsertsOnly }
 // Describe implements connectors.Source. The table is one split.
 func (s Source) Describe(ctx context.Context, req connectors.DescribeRequest) (
 	*arrow.Schema, []connectors.Split, error) {
-	schema, splits, err := s.inJob(req.Job).describe(ctx, req)
+	schema, splits, err := s.inJob(req.Env).describe(ctx, req)
 	return schema, splits, markTransient(err)
 }
 

@@ -66,6 +66,14 @@ func (m *Mirror) Input() *connectors.MirrorInput {
 	return &connectors.MirrorInput{Database: m.From, Matches: m.Matches}
 }
 
+// Resources implements connectors.Provisioner. All tables of the mirror share them.
+func (m *Mirror) Resources(env connectors.Env) []connectors.Resource {
+	if source, ok := m.From.Mirrored(connectors.MirroredTable{Mirror: m.Name}).(connectors.Provisioner); ok {
+		return source.Resources(env)
+	}
+	return nil
+}
+
 // Capabilities implements connectors.Source.
 func (m *Mirror) Capabilities() connectors.SourceCapabilities {
 	return connectors.SourceCapabilities{Location: m.From.Location(), DiscoverEvery: m.every}

@@ -3,9 +3,9 @@ package node
 import (
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/sabot-stream/sabot/internal/objstore/diskcache"
-	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -43,7 +43,7 @@ func openCache(p Process, e Execution, bucket objstore.Bucket) *diskcache.Cache 
 	// other buckets, whose objects may have the same names.
 	c, err := diskcache.Open(dir, diskcache.Options{
 		Bytes:    size,
-		Bucket:   startup.BucketIdentity(p.Bucket),
+		Bucket:   CacheIdentity(p.Bucket),
 		Clock:    p.Clock,
 		OpenFile: e.CacheFile,
 	})
@@ -53,4 +53,14 @@ func openCache(p Process, e Execution, bucket objstore.Bucket) *diskcache.Cache 
 	s := c.Stats()
 	p.Log.Info("using a disk cache", "folder", c.Dir(), "bytes", size, "pages", s.Found, "opened_in", s.Opening)
 	return c
+}
+
+// CacheIdentity returns a name for a bucket that does not depend on the working directory.
+func CacheIdentity(url string) string {
+	if path, _, _ := strings.Cut(url, "?"); !strings.Contains(path, ":") {
+		if abs, err := filepath.Abs(path); err == nil {
+			return abs
+		}
+	}
+	return url
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/objstore/diskcache"
 	"github.com/sabot-stream/sabot/internal/objstore/fetch"
@@ -73,13 +74,15 @@ type Election struct {
 
 // Coordination has the settings of the roles that start the job and commit its checkpoints.
 type Coordination struct {
-	Flags       startup.Flags // those of the user; the role adds its own
-	Relist      time.Duration
-	Confirm     func(ctx context.Context, list string) error
-	Checkpoint  time.Duration
-	Retain      int
-	RetainEvery time.Duration
-	MaxBad      float64
+	Flags        startup.Flags // those of the user; the role adds its own
+	Home         string        // see startup.Env
+	Reconnectors []connectors.Reconnector
+	Relist       time.Duration
+	Confirm      func(ctx context.Context, list string) error
+	Checkpoint   time.Duration
+	Retain       int
+	RetainEvery  time.Duration
+	MaxBad       float64
 }
 
 // Execution has the settings of the roles that process rows.

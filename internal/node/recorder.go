@@ -47,6 +47,10 @@ func (r *recorder) record(ctx context.Context, run func() (Outcome, error)) (Out
 	if errors.Is(err, ErrAborted) || base.KindOf(err) == base.Fenced {
 		return outcome, err
 	}
+	// The user sees the error of a local job. A deployment that has never started must show in the bucket.
+	if isDeployed := r.flags.Invocation || r.flags.Cluster; !isDeployed && r.starter.hasNeverStarted() {
+		return outcome, err
+	}
 
 	after, cancel := r.afterRun(ctx)
 	defer cancel()
@@ -110,7 +114,11 @@ func (r *recorder) failureOf(ctx context.Context, err error) *pb.Incident {
 	if cause, _ := r.host.activity.watch.Outage(r.host.Clock.Now()); cause != "" && ctx.Err() != nil {
 		err = fmt.Errorf("%w\nbucket: %s", err, cause)
 	}
-	return newFailure(err, started, r.host.Clock.Now())
+	failure := newFailure(err, started, r.host.Clock.Now())
+	if r.flags.Invocation && base.KindOf(err) == base.Invalid {
+		failure.Remedy += " If the error asks for --resnapshot or --fresh, request that with sabot repair."
+	}
+	return failure
 }
 
 func newFailure(err error, started bool, now time.Time) *pb.Incident {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/objstore/lease"
 	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/worker"
 )
@@ -46,7 +47,12 @@ func (s Standalone) Run(ctx context.Context) (_ Outcome, err error) {
 	if err != nil {
 		return Outcome{}, err
 	}
-	defer tenure.release()
+	defer func() {
+		tenure.release()
+		if starter.hasNeverStarted() {
+			eraseLease(ctx, h)
+		}
+	}()
 
 	grace := func() time.Duration { return drainTimeout }
 	pair := localPair{
@@ -120,3 +126,14 @@ func (p localPair) runTerm(ctx context.Context, flags startup.Flags, start start
 	outcome.StopRequested = p.socket.stopRequested()
 	return outcome, err
 }
+
+// eraseLease removes the last trace of a job that has never started.
+func eraseLease(ctx context.Context, h *host) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), eraseTimeout)
+	defer cancel()
+	if err := lease.Erase(ctx, h.store.Bucket, h.store.Paths.Prefix()); err != nil {
+		h.Log.Info("could not delete the lease of a job that has never started", "error", err)
+	}
+}
+
+const eraseTimeout = 2 * time.Second

@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/control/repair"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	"github.com/sabot-stream/sabot/internal/startup"
@@ -35,13 +36,14 @@ type starter struct {
 
 	first        *counts   // at the first start that succeeded; nil until then
 	failingSince time.Time // from the manifest that a start has found; zero if the job was healthy
+	isNew        bool      // the latest start has found no manifest
 	continuesRun bool      // the latest start was without --fresh, or has ignored it
 }
 
 // newStarter returns a starter, which the caller must close.
 func newStarter(h *host, c Coordination, p patience) *starter {
 	env := &startup.Env{Job: h.program, Bucket: h.Bucket, Store: h.store, Relist: c.Relist, Clock: h.Clock, Log: h.Log,
-		Notice: h.Notice, Confirm: c.Confirm}
+		Notice: h.Notice, Confirm: c.Confirm, Home: c.Home, Reconnectors: c.Reconnectors}
 	return &starter{host: h, env: env, retrier: &retrier{patience: p, process: h.Process}}
 }
 
@@ -51,6 +53,9 @@ func (s *starter) close() {
 	}
 }
 
+// hasNeverStarted reports whether the job is known to have no manifest, and this process has not tried to commit one.
+func (s *starter) hasNeverStarted() bool { return s.isNew && s.host.activity.driver.Load() == nil }
+
 // rehearse fails if this process would refuse to resume the job. It runs before a takeover and
 // before standing by, so that a bad version fails while the old one still leads.
 func (s *starter) rehearse(ctx context.Context, flags startup.Flags) error {
@@ -59,6 +64,9 @@ func (s *starter) rehearse(ctx context.Context, flags startup.Flags) error {
 	old, _, err := s.host.store.Read(ctx)
 	if err != nil || flags.Fresh {
 		return nil // the start reports errors
+	}
+	if request, err := repair.Read(ctx, s.host.store); err != nil || request.IsPending(old) {
+		return nil // the repair may be what lets this version resume
 	}
 	d, err := startup.Rehearse(ctx, s.env, flags, old)
 	_, refused := errors.AsType[*startup.ResumeError](err)
@@ -99,11 +107,12 @@ func (s *starter) start(ctx context.Context, t tenure, flags startup.Flags) (sta
 }
 
 func (s *starter) try(ctx context.Context, flags startup.Flags) (start startup.Start, before Outcome, err error) {
-	head, err := startup.ReadManifest(ctx, s.env, flags)
+	head, flags, err := startup.ReadStart(ctx, s.env, flags)
 	if err != nil {
 		return start, before, fmt.Errorf("read the job's last checkpoint: %w", err)
 	}
 	last := head.Manifest
+	s.isNew = last == nil
 	if s.overlap != nil {
 		if err := s.overlap.yieldToFanOut(last); err != nil {
 			return start, s.outcome(s.env.Job.Outline, last), err
@@ -129,10 +138,15 @@ func (s *starter) try(ctx context.Context, flags startup.Flags) (start startup.S
 		before.AlreadyFinished, before.FreshDeletes = true, startup.FreshDeletes(ctx, s.env, d.Plan, last)
 		return start, before, err
 	}
-	if err != nil {
-		return start, s.outcome(d.Plan, last), startup.ExplainFresh(ctx, s.env, d.Plan, last, err)
+	if err == nil {
+		return start, before, nil
 	}
-	return start, before, nil
+	err = startup.ExplainFresh(ctx, s.env, d.Plan, last, err)
+	if flags.Repair != "" && base.KindOf(err) == base.Invalid {
+		err = fmt.Errorf("%w\nThis start included a requested repair. Replace it with sabot repair, or withdraw it with "+
+			"sabot repair --cancel", err)
+	}
+	return start, s.outcome(d.Plan, last), err
 }
 
 // outcome returns the Outcome of a committed manifest, which may be nil.

@@ -34,6 +34,13 @@ func (s Start) Resumes() bool {
 // and the caller may decide again.
 func Apply(ctx context.Context, env *Env, d Decision) (Start, error) {
 	a := newApplier(env, d)
+	var used resources
+	if d.Manifest != nil { // first, because the checks of sinks may create and alter tables
+		var err error
+		if used, err = claimResources(ctx, env, d); err != nil {
+			return Start{}, &ConnectorError{Err: err, First: d.last.Manifest == nil}
+		}
+	}
 	for _, action := range d.Actions {
 		var err error
 		switch action.Kind {
@@ -52,7 +59,11 @@ func Apply(ctx context.Context, env *Env, d Decision) (Start, error) {
 			return Start{}, err
 		}
 	}
-	if d.Manifest != nil && checkpoint.FilesSetAside(d.Manifest) < checkpoint.FilesSetAside(d.last.Manifest) {
+	if d.Manifest == nil {
+		return a.start, nil
+	}
+	a.recordInstance(ctx, used)
+	if checkpoint.FilesSetAside(d.Manifest) < checkpoint.FilesSetAside(d.last.Manifest) {
 		a.start.MustCommit = true // or the page would keep reporting a file that has been deleted
 	}
 	return a.start, nil

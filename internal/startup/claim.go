@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/ownership"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -20,7 +21,7 @@ type claimant struct {
 	self     connectors.Owner
 	earlier  []string // previous runs of the job in the same bucket; the run replaces their outputs
 	isNew    bool     // the run is new and has published nothing
-	fresh    bool     // the run was started with --fresh
+	fresh    bool     // the run was started with --fresh, and deletes the outputs of orphans
 	existing string   // RefuseExisting, AdoptExisting or ReplaceExisting
 }
 
@@ -84,11 +85,12 @@ func newClaimant(env *Env, flags Flags, old, manifest *pb.Manifest) claimant {
 		self: connectors.Owner{
 			Job:   manifest.Job,
 			Run:   manifest.Run,
-			State: BucketIdentity(env.Bucket),
+			State: ownership.Home(env.Bucket),
 			Since: env.Clock.Now().UTC().Truncate(time.Second),
 		},
-		isNew:    old == nil || old.Run != manifest.Run || old.Cloned,
-		fresh:    flags.Fresh,
+		isNew: old == nil || old.Run != manifest.Run || old.Cloned,
+		// Invocations may overlap, and to the slower one, the other's new run looks like an orphan.
+		fresh:    flags.Fresh && flags.Repair == "",
 		existing: flags.Existing,
 	}
 	if host, err := os.Hostname(); err == nil && !strings.Contains(c.self.State, "://") {
@@ -135,7 +137,7 @@ func claim(ctx context.Context, env *Env, flags Flags, p *plan.Plan, old, manife
 	if err := errors.Join(refused...); err != nil {
 		return err
 	}
-	if err := confirm(ctx, env, deletions); err != nil {
+	if err := confirm(ctx, env, flags, deletions); err != nil {
 		return err
 	}
 	for _, d := range todo {
@@ -167,7 +169,7 @@ func (c claimant) examine(ctx context.Context, d destination) (v verdict, versio
 	case version == "":
 		// There is no record: the destination is empty, or its record was deleted. Infer the owners
 		// from file names. A resumed run is an owner even if it has not published yet.
-		if held, err = d.Published(ctx, nil); err != nil {
+		if held, err = d.published(ctx, nil); err != nil {
 			return v, "", err
 		}
 		for _, p := range held {
@@ -179,7 +181,7 @@ func (c claimant) examine(ctx context.Context, d destination) (v verdict, versio
 			owners = append(owners, c.self)
 		}
 	case c.isNew || !slices.ContainsFunc(owners, c.isSelf):
-		if held, err = d.Published(ctx, owners); err != nil {
+		if held, err = d.published(ctx, owners); err != nil {
 			return v, "", err
 		}
 	default:
@@ -202,7 +204,7 @@ func (c claimant) acquire(ctx context.Context, env *Env, d destination) error {
 			return c.conflictError(d.Place(), v.refused)
 		}
 		for _, p := range v.remove {
-			if err := d.Remove(ctx, p.Names); err != nil {
+			if err := d.remove(ctx, p.Names); err != nil {
 				return err
 			}
 		}
@@ -226,12 +228,12 @@ func (c claimant) removeLate(ctx context.Context, d destination, replaced []conn
 	for i, p := range replaced {
 		owners[i] = p.Owner
 	}
-	late, err := d.Published(ctx, owners)
+	late, err := d.published(ctx, owners)
 	if err != nil {
 		return err
 	}
 	for _, p := range late {
-		if err := d.Remove(ctx, p.Names); err != nil {
+		if err := d.remove(ctx, p.Names); err != nil {
 			return err
 		}
 	}
@@ -256,15 +258,20 @@ func (c claimant) conflictError(place string, conflicts []conflict) error {
 	}
 	var ways []string
 	if c.isNew { // a resumed run may have pending outputs for this destination
-		ways = append(ways, "give the sink another folder")
+		ways = append(ways, "give the sink another destination")
 	}
 	if o := conflicts[0]; o.Job == c.self.Job && o.State != "" && !c.isOrphan(o.Owner) {
 		ways = append(ways, "resume that run by setting --bucket to its bucket")
 	}
-	if c.isNew {
+	hasOutputs := slices.ContainsFunc(conflicts, func(o conflict) bool { return len(o.outputs) > 0 })
+	switch {
+	case c.isNew && hasOutputs:
 		ways = append(ways, "keep these outputs with --existing-output=adopt",
 			"delete them with --existing-output=replace")
-	} else {
+	case c.isNew:
+		ways = append(ways, "share the destination with --existing-output=adopt",
+			"take it over with --existing-output=replace")
+	default:
 		ways = append(ways, "keep these outputs with --existing-output=adopt (this run's earlier outputs may be gone)",
 			"start over and delete them with --fresh --existing-output=replace")
 	}

@@ -4,9 +4,8 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"path/filepath"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -16,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/mirror"
+	"github.com/sabot-stream/sabot/internal/ownership"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -47,6 +47,7 @@ type ResolveRequest struct {
 type Env struct {
 	Job    Job
 	Bucket string            // the bucket's URL or folder, as the user has written it
+	Home   string            // see ownership.Home; empty if the program has opened the bucket itself
 	Store  *checkpoint.Store // nil for a command that needs no bucket
 	Relist time.Duration     // the interval of full listings, if notifications arrive; else 0
 	Clock  clock.Clock
@@ -56,7 +57,10 @@ type Env struct {
 	Confirm func(ctx context.Context, list string) error
 	// DryRun is set by the check command, which writes nothing, and tests each sink on its own.
 	DryRun bool
+	// Reconnectors reach the resources of sources that an edit has removed.
+	Reconnectors []connectors.Reconnector
 
+	instance  atomic.Pointer[string]    // see connectors.Env.Instance; nil until it is first needed
 	shown     sync.Map                  // the messages that noticeOnce has shown
 	clients   connectors.SharedClients  // for split discovery
 	rehearsed map[string][]mirror.Table // by mirror; see RehearseMirror
@@ -65,8 +69,17 @@ type Env struct {
 
 // Fork returns an Env with the same settings, whose notices go to another function.
 func (e *Env) Fork(notice func(text string)) *Env {
-	return &Env{Job: e.Job, Bucket: e.Bucket, Store: e.Store, Relist: e.Relist, Clock: e.Clock, Log: e.Log,
-		Notice: notice, Confirm: e.Confirm, DryRun: e.DryRun, rehearsed: e.rehearsed}
+	fork := &Env{Job: e.Job, Bucket: e.Bucket, Home: e.Home, Store: e.Store, Relist: e.Relist, Clock: e.Clock, Log: e.Log,
+		Notice: notice, Confirm: e.Confirm, DryRun: e.DryRun, Reconnectors: e.Reconnectors, rehearsed: e.rehearsed}
+	fork.instance.Store(e.instance.Load())
+	return fork
+}
+
+// Identify makes connectors use the instance that a manifest records. The manifest may be nil.
+func (e *Env) Identify(last *pb.Manifest) {
+	if id := last.GetInstance().GetId(); id != "" {
+		e.instance.Store(&id)
+	}
 }
 
 // Close closes the clients that split discovery has opened.
@@ -74,7 +87,12 @@ func (e *Env) Close() error { return e.clients.Close() }
 
 // ForConnectors returns the environment of a connector. run may be empty if there is no run yet.
 func (e *Env) ForConnectors(run string) connectors.Env {
-	return connectors.Env{Job: e.Job.Outline.Job, Run: run, Log: e.Log, Now: e.Clock.Now}
+	env := connectors.Env{Job: e.Job.Outline.Job, Run: run, Log: e.Log, Now: e.Clock.Now}
+	if e.instance.Load() == nil {
+		e.instance.CompareAndSwap(nil, new(ownership.NewID(env.Job, e.Bucket)))
+	}
+	env.Instance = *e.instance.Load()
+	return env
 }
 
 // noticeOnce deduplicates notices, because a start may ask a connector and decide several times.
@@ -87,14 +105,4 @@ func (e *Env) noticeOnce(text string) {
 // warnOf returns the connectors.Env.Warn of a source.
 func (e *Env) warnOf(source string) func(string) {
 	return func(text string) { e.noticeOnce(fmt.Sprintf("Warning: source %q: %s.", source, text)) }
-}
-
-// BucketIdentity returns a name for a bucket that does not depend on the working directory.
-func BucketIdentity(url string) string {
-	if path, _, _ := strings.Cut(url, "?"); !strings.Contains(path, ":") {
-		if abs, err := filepath.Abs(path); err == nil {
-			return abs
-		}
-	}
-	return url
 }

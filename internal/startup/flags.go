@@ -28,6 +28,8 @@ const (
 type Flags struct {
 	Fresh, Drain, AllowStateLoss, UntilIdle bool
 
+	Claim        bool
+	Forget       []string
 	Resnapshot   []string
 	Existing     string // empty, RefuseExisting, AdoptExisting or ReplaceExisting
 	Partitions   int    // 0: the default, or the committed count
@@ -41,6 +43,9 @@ type Flags struct {
 	StandbyOf string
 	// Rejections has the errors with which sinks of mirrored tables have ended the previous term.
 	Rejections []*pb.Rejection
+
+	Repair    string // the id of the requested repair that this start carries out; empty if there is none
+	Confirmed bool   // its author has agreed to the deletion of published output
 }
 
 // Applied returns the flags for a later start in the same process, without the one-time actions.

@@ -17,6 +17,7 @@ import (
 // notices of the decision. It returns the decision as far as it has come, even with an error. That is
 // the refusal, or the failure to gather a fact.
 func Prepare(ctx context.Context, env *Env, flags Flags, last checkpoint.Head) (Decision, error) {
+	env.Identify(last.Manifest)
 	facts := Facts{
 		Outline:  env.Job.Outline,
 		Deferred: env.Job.Resolve != nil,

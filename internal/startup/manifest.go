@@ -3,8 +3,10 @@ package startup
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -14,6 +16,10 @@ import (
 // program has the same one, ReadManifest stores it again, except in a dry run.
 func ReadManifest(ctx context.Context, env *Env, flags Flags) (checkpoint.Head, error) {
 	head, err := readHead(ctx, env.Store, flags)
+	if head.Manifest.GetInstance().GetRemoving() {
+		return checkpoint.Head{}, base.WithKind(base.Invalid, fmt.Errorf("job %q is being removed from bucket %s. "+
+			"Complete that with sabot rm; the next start then begins a new job", head.Manifest.Job, env.Bucket))
+	}
 	lost := supplyPlan(ctx, env, flags, err)
 	if lost == nil {
 		return head, err

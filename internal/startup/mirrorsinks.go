@@ -49,9 +49,8 @@ func checkTable(ctx context.Context, env *Env, run string, sink *plan.Node) (con
 }
 
 // try checks the destination of an active table without changing it.
-func (p *mirrorPlanner) try(ctx context.Context, t *mirror.Table) error {
-	_, err := checkTable(dryrun.With(ctx, nil), p.env, p.last.GetRun(), t.SinkNode())
-	return err
+func (p *mirrorPlanner) try(ctx context.Context, t *mirror.Table) (connectors.Identity, error) {
+	return checkTable(dryrun.With(ctx, nil), p.env, p.last.GetRun(), t.SinkNode())
 }
 
 // checkRejections fails unless the destination of some other table works. If all are affected, as by an expired
@@ -68,7 +67,7 @@ func (p *mirrorPlanner) checkRejections(ctx context.Context, facts mirror.Facts,
 	tried := 0
 	for i := 0; i < len(tables) && tried < parallelChecks; i++ {
 		if t := &tables[i]; t.Active() && !t.Unclaimed {
-			if err := p.try(ctx, t); err == nil || base.KindOf(err) == base.Retry {
+			if _, err := p.try(ctx, t); err == nil || base.KindOf(err) == base.Retry {
 				return err
 			}
 			tried++
@@ -115,18 +114,23 @@ func (p *mirrorPlanner) admit(ctx context.Context, facts mirror.Facts, tables []
 // The plan records this claim, and later starts do not repeat it: examining a thousand destinations
 // would cost more than most runs.
 func (p *mirrorPlanner) examine(ctx context.Context, t *mirror.Table, isNamed bool) error {
-	if err := p.try(ctx, t); err != nil {
+	found, err := p.try(ctx, t)
+	if err != nil {
 		return fmt.Errorf("its destination cannot take it: %w", err)
 	}
 	empty, err := isEmpty(ctx, t.SinkNode())
 	mayReplace := isNamed || p.flags.Fresh || p.flags.Existing == ReplaceExisting
-	if err == nil && !empty && !mayReplace {
+	if isInUse := !empty || found.HasOtherWriter; err == nil && isInUse && !mayReplace {
 		remedy := "--resnapshot " + t.Source + " (for all such tables, --existing-output=replace)"
 		if p.last == nil {
 			remedy = "--existing-output=replace"
 		}
-		err = base.WithKind(base.Invalid, fmt.Errorf("its destination, %s, has rows that the mirror has no record of: drop it, "+
-			"or start the job with %s, which replaces them", t.Destination, remedy))
+		problem := "has rows that the mirror has no record of"
+		if empty {
+			problem = "gets its rows from another run, which may be this job in another bucket"
+		}
+		err = base.WithKind(base.Invalid, fmt.Errorf("its destination, %s, %s: drop it, "+
+			"or start the job with %s, which replaces them", t.Destination, problem, remedy))
 	}
 	t.Listing.IntoEmpty, t.Listing.IntoForeign = empty, !empty && !isNamed
 	return err

@@ -43,6 +43,8 @@ func Check(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) error 
 		dryrun.Note(ctx, "the job has finished, and there is no new input")
 		return nil
 	}
+	_, err = claimResources(quiet, env, d)
+	dryrun.Problem(ctx, err)
 	a := newApplier(env, d)
 	for _, action := range d.Actions {
 		// The conversions have been tried, and the caller tests the bucket and each sink.

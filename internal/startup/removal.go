@@ -19,7 +19,20 @@ import (
 // destination is a sink location that records which runs own it.
 type destination struct {
 	sink string
-	connectors.OwnedSink
+	connectors.ClaimedSink
+}
+
+// published returns the outputs of some runs as connectors.OwnedSink does, or nil if the sink cannot tell.
+func (d destination) published(ctx context.Context, runs []connectors.Owner) ([]connectors.Published, error) {
+	if s, ok := d.ClaimedSink.(connectors.OwnedSink); ok {
+		return s.Published(ctx, runs)
+	}
+	return nil, nil
+}
+
+// remove deletes outputs that published has returned.
+func (d destination) remove(ctx context.Context, names []string) error {
+	return d.ClaimedSink.(connectors.OwnedSink).Remove(ctx, names)
 }
 
 // DeadLetters is the sink name used for dead letters.
@@ -28,7 +41,7 @@ const DeadLetters = "dead-letters"
 // destinations returns the distinct destinations of the job's committed sinks.
 func destinations(p *plan.Plan, deadLetterSink connectors.Sink) (out []destination) {
 	add := func(name string, sink any) {
-		s, ok := sink.(connectors.OwnedSink)
+		s, ok := sink.(connectors.ClaimedSink)
 		if ok && !slices.ContainsFunc(out, func(d destination) bool { return d.Place() == s.Place() }) {
 			out = append(out, destination{name, s})
 		}
@@ -101,7 +114,7 @@ func published(ctx context.Context, env *Env, p *plan.Plan, manifest *pb.Manifes
 	}
 	var out []removal
 	for _, d := range destinations(p, env.Job.DeadLetters) {
-		outputs, err := d.Published(ctx, runs)
+		outputs, err := d.published(ctx, runs)
 		if err != nil {
 			return nil, fmt.Errorf("sink %q: list the outputs that --fresh would delete: %w", d.sink, err)
 		}
@@ -142,12 +155,12 @@ func ExplainFresh(ctx context.Context, env *Env, p *plan.Plan, old *pb.Manifest,
 }
 
 // confirm passes the pending deletions to Env.Confirm, or shows them as a notice.
-func confirm(ctx context.Context, env *Env, deletions []removal) error {
+func confirm(ctx context.Context, env *Env, flags Flags, deletions []removal) error {
 	if len(deletions) == 0 {
 		return nil
 	}
 	list := "This start deletes the following published output:\n  " + removals(deletions)
-	if env.Confirm != nil {
+	if env.Confirm != nil && !flags.Confirmed {
 		return env.Confirm(ctx, list)
 	}
 	env.Notice(list)

@@ -64,6 +64,8 @@ func (p *publisher) deadID(manifest *pb.Manifest, d *pb.DeadSection, ordered boo
 		Sink:   deadSink,
 		Range:  fmt.Sprint(d.Index),
 		Number: d.Snapshot,
+
+		Instance: manifest.Instance.GetId(),
 	}
 	if ordered {
 		id.Range = d.Range

@@ -15,7 +15,7 @@ var errFenceDenied = base.WithKind(base.Invalid, errors.New("permission denied")
 // unfenceableSink is a sink whose Fence fails permanently.
 type unfenceableSink struct{ connectors.Sink }
 
-func (unfenceableSink) Fence(context.Context, string, []string) error { return errFenceDenied }
+func (unfenceableSink) Fence(context.Context, string, string, []string) error { return errFenceDenied }
 
 // A failed fence of a mirrored table rejects only that table. For any other sink, it ends the job.
 func TestFailedFence(t *testing.T) {

@@ -252,6 +252,8 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 		Range:  o.Range,
 		Number: o.Number,
 		Opened: time.UnixMicro(o.OpenedUs).UTC(),
+
+		Instance: manifest.Instance.GetId(),
 	}
 	sink := sinkOf(p.sinks, o)
 	if sink == nil {
@@ -492,7 +494,7 @@ func (p *publisher) replaced(ctx context.Context) (bool, error) {
 // fenceOldRuns locks earlier runs out of a sink, unless a committed sweep has already done so.
 func fenceOldRuns(ctx context.Context, manifest *pb.Manifest, name string, sink connectors.Sink) error {
 	if f, ok := sink.(connectors.Fencer); ok && checkpoint.Unswept(manifest) {
-		if err := f.Fence(ctx, manifest.Job, manifest.OldRuns); err != nil {
+		if err := f.Fence(ctx, manifest.Job, manifest.Instance.GetId(), manifest.OldRuns); err != nil {
 			return &sinkError{name, fmt.Errorf("fence the earlier runs of sink %q: %w", name, err)}
 		}
 	}

@@ -13,7 +13,10 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-const intentPrefix = ".CAS-"
+const intentPrefix = casLockFile + "-"
+
+// casLockFile is locked during a conditional write to an object in its folder.
+const casLockFile = ".CAS"
 
 // errRevoked reports that another writer has cancelled a conditional write before it took effect.
 var errRevoked = errors.New("the write was revoked")

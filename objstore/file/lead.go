@@ -16,7 +16,10 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-const heartbeatInterval = time.Second
+const (
+	leaderFile        = ".LEADER"
+	heartbeatInterval = time.Second
+)
 
 // Lead implements objstore.Locker with the file .LEADER in the job's folder. The leader holds a
 // flock on it and writes a heartbeat to it every second. If the lock is held but the heartbeat
@@ -32,7 +35,7 @@ func (b *Bucket) Lead(
 	if err := b.mkdir(dir); err != nil {
 		return nil, b.explain("lead "+prefix, err)
 	}
-	f, err := os.OpenFile(filepath.Join(dir, ".LEADER"), os.O_RDWR|os.O_CREATE, fileMode)
+	f, err := os.OpenFile(filepath.Join(dir, leaderFile), os.O_RDWR|os.O_CREATE, fileMode)
 	if err != nil {
 		return nil, b.explain("lead "+prefix, err)
 	}
@@ -68,7 +71,7 @@ func (b *Bucket) Leader(ctx context.Context, prefix string) (objstore.Leader, er
 	if err != nil {
 		return objstore.Leader{}, err
 	}
-	body, err := os.ReadFile(filepath.Join(dir, ".LEADER"))
+	body, err := os.ReadFile(filepath.Join(dir, leaderFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return objstore.Leader{}, nil
 	}

@@ -63,7 +63,7 @@ func (b *Bucket) PutPiecesIf(
 	if err := b.mkdir(filepath.Dir(p)); err != nil {
 		return "", b.explain("write "+key, err)
 	}
-	unlock, err := lockFile(filepath.Join(filepath.Dir(p), ".CAS"))
+	unlock, err := lockFile(filepath.Join(filepath.Dir(p), casLockFile))
 	if err != nil {
 		return "", b.explain("lock for writing "+key, err)
 	}

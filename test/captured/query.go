@@ -97,7 +97,8 @@ func (b *builder) table() relation {
 		if b.timed {
 			options = append(options, sabot.EventTime("at", sabot.MaxDelay(time.Second)))
 		}
-		rows = b.Job.Source(name, postgres.Source{URL: b.url, Table: name, Slot: b.slot, Create: true}, options...)
+		rows = b.Job.Source(name, postgres.Source{URL: b.url, Table: name, Publication: "sabot_" + name, Slot: b.slot,
+			Create: true}, options...)
 		b.Tables = append(b.Tables, name)
 	}
 	b.sources[name] = relation{rows.Select(id, k, v, s), "select id, k, v, s from " + name,

@@ -14,7 +14,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/node"
 	"github.com/sabot-stream/sabot/internal/objstore/diskcache"
 	"github.com/sabot-stream/sabot/internal/objstore/fetch"
-	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -183,7 +182,7 @@ func TestDiskCacheDropsCorruptPages(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = c.Close()
-	id := startup.BucketIdentity(".sabot")
+	id := node.CacheIdentity(".sabot")
 	c, err = diskcache.Open(dir, diskcache.Options{Bytes: 32 << 20, Bucket: id})
 	if err != nil || c.Stats().Found == 0 {
 		t.Fatalf("open the cache of the run: %v, %+v", err, c.Stats())

@@ -31,6 +31,7 @@ func Options(about string) []run.Option[Flags] {
 	return []run.Option[Flags]{
 		run.About[Flags](about),
 		run.Buckets[Flags](Buckets()...),
+		run.Reconnect[Flags](all.Reconnectors()...),
 		run.Queries[Flags](sql.QueryJob),
 		run.Tracing[Flags](tracing.New),
 	}
@@ -38,7 +39,8 @@ func Options(about string) []run.Option[Flags] {
 
 // Serve runs the job that the environment selects as a Lambda function. It does not return.
 func Serve() {
-	lambda.Main(Flags.Build, run.Buckets[Flags](Buckets()...), run.Tracing[Flags](tracing.New))
+	lambda.Main(Flags.Build, run.Buckets[Flags](Buckets()...), run.Tracing[Flags](tracing.New),
+		run.Reconnect[Flags](all.Reconnectors()...))
 }
 
 // Buckets returns the optional object stores that these programs link.

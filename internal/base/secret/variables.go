@@ -172,3 +172,13 @@ func addressOf(value string) (a address) {
 	}
 	return a
 }
+
+// VariableWith returns the name of an expanded environment variable that has the given value, or "".
+func VariableWith(value string) (name string) {
+	for key := range expandedVariables.Range {
+		if candidate := key.(string); os.Getenv(candidate) == value && (name == "" || candidate < name) {
+			name = candidate
+		}
+	}
+	return name
+}

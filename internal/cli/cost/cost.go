@@ -13,9 +13,9 @@ import (
 
 // Bucket requests per Lambda invocation, as verified by TestRequestsOfInvocations.
 const (
-	InvocationReads  = 3 // the manifest, its backup and the state
+	InvocationReads  = 4 // the manifest, its backup, a requested repair and the state
 	InvocationWrites = 5 // the pack, and the manifest and its backup both before and after publishing
-	IdleReads        = 1 // the manifest
+	IdleReads        = 2 // the manifest and a requested repair
 )
 
 const (

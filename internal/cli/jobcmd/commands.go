@@ -6,6 +6,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/cli/letters"
 	"github.com/sabot-stream/sabot/internal/cli/preflight"
 	"github.com/sabot-stream/sabot/internal/cli/recovery"
+	"github.com/sabot-stream/sabot/internal/cli/removal"
 	"github.com/sabot-stream/sabot/internal/control"
 )
 
@@ -51,6 +52,12 @@ type Preview struct{ preflight.PreviewFlags }
 // Recover is the command that restores the newest intact state.
 type Recover struct{ recovery.Flags }
 
+// Repair is the command that requests one-time flags through the bucket.
+type Repair struct{ recovery.RepairFlags }
+
+// Remove is the command that removes a job and what it has created.
+type Remove struct{ removal.Flags }
+
 // ListLetters is the command that lists dead letters.
 type ListLetters struct{ letters.Filter }
 
@@ -74,6 +81,8 @@ func (Plan) isCommand()          {}
 func (Check) isCommand()         {}
 func (Preview) isCommand()       {}
 func (Recover) isCommand()       {}
+func (Repair) isCommand()        {}
+func (Remove) isCommand()        {}
 func (ListLetters) isCommand()   {}
 func (ShowLetters) isCommand()   {}
 func (ReplayLetters) isCommand() {}

@@ -14,10 +14,12 @@ type Flags struct {
 	Bucket         string          `help:"Bucket for state and checkpoints: a folder or URL (default ${default})." default:".sabot" placeholder:"URL"`
 	As             string          `help:"Override the job's name. Required to run a clone." placeholder:"JOB"`
 	Fresh          bool            `help:"Start a new run with empty state. Deletes the published output of earlier runs after confirmation."`
-	Yes            bool            `help:"Do not ask before --fresh, --existing-output=replace or a restored job deletes published output, or before the recover command changes the job."`
-	ExistingOutput string          `help:"Policy for an output folder that another run or job owns: refuse to start, adopt the folder and keep its files, or replace the files. For a table or compacted topic with a key, adopt keeps its rows after --fresh or a restore, and replace deletes them when a run begins. Both also accept a table or topic that has been replaced or restored." enum:"refuse,adopt,replace" default:"refuse"`
+	Yes            bool            `help:"Do not ask before --fresh, --existing-output=replace or a restored job deletes published output, or before the commands recover, repair and rm change the job."`
+	ExistingOutput string          `help:"Policy for a folder, table or topic that another run or job owns: refuse to start, adopt it and keep its rows, or take it over and replace its files. For a table or compacted topic with a key, adopt keeps its rows after --fresh or a restore, and replace deletes them when a run begins. Both also accept a table or topic that has been replaced or restored." enum:"refuse,adopt,replace" default:"refuse"`
 	AllowStateLoss bool            `help:"Resume a changed job even if that drops state or input positions. By default, the job lists the losses and exits."`
 	Resnapshot     []string        `help:"Take a new snapshot of a captured source's table and correct the results, for example after a schema change or a lost replication slot. May be repeated." placeholder:"SOURCE"`
+	Claim          bool            `help:"Take over the replication slots and other objects that seem to belong to another copy of the job, as after its bucket has been moved."`
+	Forget         []string        `help:"Stop keeping track of an object in another system that the job cannot remove. May be repeated." placeholder:"NAME"`
 	UntilIdle      bool            `help:"Read the available input, publish all final results, then stop. Incomplete windows stay open for the next run."`
 	Relist         time.Duration   `help:"For functions that receive S3 notifications: list watched S3 folders in full only this often." placeholder:"DURATION"`
 	Drain          bool            `help:"Read no new input: process and publish everything committed, then stop. A changed job can then resume."`

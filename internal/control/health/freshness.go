@@ -68,6 +68,13 @@ func (l Log) Activity(ctx context.Context, manifest *pb.Manifest) State {
 	return l.activity(manifest, leader, p)
 }
 
+// IsInvoked reports whether a function has recently run the job. Functions take no lease, and they leave a
+// sign of life only if the job has views or mirrors.
+func (l Log) IsInvoked(ctx context.Context, manifest *pb.Manifest) (bool, error) {
+	p, err := l.readPulse(ctx, manifest)
+	return p.Invocation && p.isRecent(l.Store.Clock.Now()), err
+}
+
 func (l Log) activity(manifest *pb.Manifest, leader objstore.Leader, p pulse) State {
 	now := l.Store.Clock.Now()
 	// Invocations take no lease, and neither does a process that has the bucket to itself.

@@ -138,6 +138,14 @@ func assess(manifest *pb.Manifest, all []*pb.Incident, failure *pb.Incident, now
 	if manifest.Damage != nil {
 		r.Problems = append(r.Problems, checkpoint.DamageWarning(manifest))
 	}
+	for _, resource := range manifest.Instance.GetResources() {
+		if resource.Unused {
+			r.Problems = append(r.Problems, checkpoint.UnusedResourceWarning(resource))
+		}
+	}
+	if manifest.Instance.GetRemoving() {
+		r.Problems = append(r.Problems, "The removal of the job was interrupted. Repeat sabot rm to complete it.")
+	}
 	for _, o := range manifest.Operators {
 		if n, cause := checkpoint.Failing(o); n > 0 {
 			r.Problems = append(r.Problems, fmt.Sprintf("%q fails on %s: %s. %s",

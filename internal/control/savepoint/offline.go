@@ -52,11 +52,7 @@ func (o Offline) lock(ctx context.Context, f func(checkpoint.Store) error) error
 		return err
 	}
 	if !o.Bucket.Limits().Private {
-		locker := objstore.LockerOf(o.Bucket)
-		if locker == nil {
-			locker = &lease.Locker{Bucket: o.Bucket, Clock: o.Clock}
-		}
-		leader, err := locker.Lead(ctx, s.Paths.Prefix(), leaseTime, false)
+		leader, err := lease.LockerOf(o.Bucket, o.Clock).Lead(ctx, s.Paths.Prefix(), leaseTime, false)
 		if held := (*objstore.HeldError)(nil); errors.As(err, &held) {
 			return base.WithKind(base.Fenced,
 				fmt.Errorf("job %s: %w; pass the address of its coordinator with --coordinator, or stop the job first; "+

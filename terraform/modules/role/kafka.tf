@@ -31,12 +31,14 @@ locals {
       Resource = local.kafka_write[*].arn
     },
     {
-      # Sources report their offsets to the group sabot-JOB. Sinks keep their progress in groups below sabot.JOB/.
+      # Sources report their offsets to the group sabot-JOB-INSTANCE. Sinks keep their progress in groups below
+      # sabot.JOB/, and the owners of a topic in a group below sabot.owners/.
       Sid    = "Groups"
       Action = ["kafka-cluster:DescribeGroup", "kafka-cluster:AlterGroup"]
       Resource = distinct(concat(
-        [for k in local.kafka_read : k.kind == "group" ? k.arn : "${k.account}:group/${k.cluster}/sabot-${var.job}"],
+        [for k in local.kafka_read : k.kind == "group" ? k.arn : "${k.account}:group/${k.cluster}/sabot-${var.job}-*"],
         [for k in local.kafka_write : "${k.account}:group/${k.cluster}/sabot.${var.job}/*"],
+        [for k in local.kafka_write : "${k.account}:group/${k.cluster}/sabot.owners/*"],
       ))
     },
     {

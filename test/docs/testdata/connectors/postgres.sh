@@ -38,22 +38,6 @@ await_free_slots() {
 	END
 }
 
-retire() {
-	create_shop
-	cat >lake.sql <<-'END'
-		CREATE MIRROR shop FROM (connector = 'postgres', url = '${PGURL}', create = true)
-		  TO (connector = 'iceberg', url = 'lake/{table}');
-	END
-	run lake.sql
-	await_free_slots
-	# The name of the slot ends with that of the database, which is shop on the page.
-	take 3 | sed "/slot/s/lake_shop/lake_$(pg 'select current_database()')/" | pg
-	expect pg 'select (select count(*) from pg_replication_slots where database = current_database()),
-		(select count(*) from pg_publication), (select count(*) from pg_event_trigger)' <<-'END'
-		0,0,0
-	END
-}
-
 mirror() {
 	create_shop
 	take >to_postgres.sql

@@ -1,0 +1,77 @@
+package main
+
+import (
+	"context"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/cmd/internal/jobs"
+	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
+	jobrun "github.com/sabot-stream/sabot/run"
+)
+
+type removeCmd struct {
+	Arg string `arg:"" name:"job" help:"Job file or name of the job. A name stands for NAME.sql or NAME.yaml, if there is one."`
+	jobFlags
+	Own jobcmd.Remove `embed:""`
+}
+
+// Help says what the command needs.
+func (removeCmd) Help() string {
+	return "It lists what it will delete, and asks. It refuses a job that is running, or that another job of the bucket " +
+		"follows. If it is interrupted, repeat it."
+}
+
+// Run removes the job.
+func (c removeCmd) Run(ctx context.Context, k *kong.Context) error {
+	selected, err := c.selectJob(k, c.Arg)
+	if err != nil {
+		return err
+	}
+	if selected.program {
+		return c.executeFile(ctx, k, selected.file, c.Own)
+	}
+	if file := fileOf(c.Arg); isJobFile(file) { // only the job file has the credentials of the sinks
+		c.Engine.As = c.Arg
+		return c.executeFile(ctx, k, file, c.Own)
+	}
+	return c.executeNamed(ctx, k, c.Arg, c.Own)
+}
+
+type repairCmd struct {
+	Arg string `arg:"" optional:"" name:"job" help:"Job file or name of the job."`
+	jobFlags
+	Own jobcmd.Repair `embed:""`
+}
+
+// Help names the flags that a request can have.
+func (repairCmd) Help() string {
+	return "It takes --resnapshot, --fresh, --existing-output and --allow-state-loss, and needs only the bucket. " +
+		"Without these flags, it shows the pending request."
+}
+
+// Run stores, shows or withdraws a request.
+func (c repairCmd) Run(ctx context.Context, k *kong.Context) error {
+	selected, err := c.selectJob(k, c.Arg)
+	if err != nil {
+		return err
+	}
+	if selected.program {
+		return c.executeFile(ctx, k, selected.file, c.Own)
+	}
+	bucket, job, err := selected.target.open(ctx)
+	if err != nil {
+		return err
+	}
+	bucket.Close()
+	return c.executeNamed(ctx, k, job, c.Own)
+}
+
+// executeNamed runs a command that can do without the job's program.
+func (f jobFlags) executeNamed(ctx context.Context, k *kong.Context, job string, c jobcmd.Command) error {
+	line := jobcmd.Line[jobs.Flags]{Engine: f.Engine, Command: c}
+	line.Engine.As = job
+	noProgram := func(jobs.Flags) *sabot.Job { return nil }
+	return exitCode(jobrun.Execute(ctx, line, k.Stdout, k.Stderr, noProgram, jobs.Options("")...))
+}

@@ -1,0 +1,95 @@
+package removal
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/cli/prompt"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/ownership"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/fault"
+	"github.com/sabot-stream/sabot/objstore/file"
+)
+
+// slot is a resource, and its own admin.
+type slot struct{ isRemoved bool }
+
+func (s *slot) IsTaken(context.Context, connectors.Resource) (bool, error) { return false, nil }
+
+func (s *slot) Remove(context.Context, connectors.Resource) error {
+	s.isRemoved = true
+	return nil
+}
+
+// storeJob returns a command for a job with one resource, a definition, a backup and a pack.
+func storeJob(t *testing.T, s *slot) Command {
+	t.Helper()
+	bucket, err := file.Open(t.TempDir(), file.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	store := &checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths("j"), Clock: clock.Real()}
+	manifest := checkpoint.FreshManifest(nil, checkpoint.Start{Job: "j", Run: "0000abcd", Plan: []byte("{}")})
+	need := ownership.Need{Resource: connectors.Resource{Kind: "slot", Name: "s", Server: "server"}}
+	manifest.Instance = &pb.Instance{Resources: []*pb.Resource{need.Record()}}
+	_, err = store.Commit(t.Context(), manifest, objstore.Absent)
+	err = errors.Join(err, store.WriteBackup(t.Context(), manifest), bucket.Put(t.Context(), store.Paths.Pack(1, 1, "a"), nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	reconnect := func(connectors.Resource) (connectors.ResourceAdmin, string) { return s, "server" }
+	return Command{Store: store, Reconnectors: []connectors.Reconnector{reconnect}, User: prompt.User{Out: io.Discard, Yes: true}}
+}
+
+// Whichever write is the last, the job is intact or cannot start, and the next attempt completes the removal.
+func TestRepeatAfterCrash(t *testing.T) {
+	for allowed, isDone := int32(0), false; !isDone; allowed++ {
+		var s slot
+		c := storeJob(t, &s)
+		var writes atomic.Int32
+		crashing, store := c, *c.Store
+		crashing.Store = &store
+		store.Bucket = fault.Wrap(store.Bucket, func(call fault.Call) fault.Fault {
+			if call.Op.Writes() && writes.Add(1) > allowed {
+				return fault.Fault{Before: base.WithKind(base.Invalid, errors.New("crashed"))}
+			}
+			return fault.Fault{}
+		})
+		isDone = crashing.Run(t.Context()) == nil
+
+		manifest, _, err := c.Store.FindNewest(t.Context())
+		isIntact := err == nil && !manifest.Instance.Removing && !s.isRemoved
+		if !isIntact && !manifest.GetInstance().GetRemoving() && !errors.Is(err, objstore.ErrNotFound) {
+			t.Fatalf("after %d writes, the job is neither intact, nor marked, nor gone: %v", allowed, err)
+		}
+		if err := c.Run(t.Context()); err != nil || !s.isRemoved {
+			t.Fatalf("after %d writes, the next attempt returns %v, and the resource is removed: %t", allowed, err, s.isRemoved)
+		}
+		for o := range c.Store.Bucket.List(t.Context(), "") {
+			t.Errorf("after %d writes, the next attempt has left %s", allowed, o.Key)
+		}
+	}
+}
+
+func TestRunningJobStays(t *testing.T) {
+	var s slot
+	c := storeJob(t, &s)
+	leader, err := objstore.LockerOf(c.Store.Bucket).Lead(t.Context(), c.Store.Paths.Prefix(), leaseTime, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer leader.Release()
+	if err := c.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "is running") || s.isRemoved {
+		t.Errorf("got %v, and the resource is removed: %t", err, s.isRemoved)
+	}
+}

@@ -1,0 +1,27 @@
+package lease
+
+import (
+	"context"
+	"errors"
+
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/objstore"
+)
+
+// LockerOf returns the bucket's own Locker, or else one that uses leases and pings nobody.
+func LockerOf(b objstore.Bucket, c clock.Clock) objstore.Locker {
+	if locker := objstore.LockerOf(b); locker != nil {
+		return locker
+	}
+	return &Locker{Bucket: b, Clock: c}
+}
+
+// Erase deletes the traces of elections below a prefix that ends in a slash, when the job has no other objects.
+// A process that has become the leader meanwhile loses its lease.
+func Erase(ctx context.Context, b objstore.Bucket, prefix string) error {
+	err := errors.Join(b.Delete(ctx, prefix+"STANDBY"), b.Delete(ctx, prefix+"LEASE"))
+	if pruner := objstore.PrunerOf(b); pruner != nil && err == nil {
+		return pruner.Prune(ctx, prefix)
+	}
+	return err
+}

@@ -1,0 +1,108 @@
+package ownership
+
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/plan"
+)
+
+// Need is a resource that a plan uses.
+type Need struct {
+	connectors.Resource
+	Sources []*plan.Node // that use it
+}
+
+// Needs returns the distinct resources of a plan whose nodes have their connectors.
+func Needs(p *plan.Plan, env connectors.Env) (needs []Need) {
+	type key struct{ kind, name, system, server string }
+	index := map[key]int{}
+	for _, n := range p.Nodes {
+		source, ok := n.Impl.(connectors.Provisioner)
+		if !ok || (n.Mirror != nil && !n.IsMirrorCatalog()) { // the catalog speaks for all tables of a mirror
+			continue
+		}
+		for _, r := range source.Resources(env) {
+			k := key{r.Kind, r.Name, r.System, r.Server}
+			i, isKnown := index[k]
+			if !isKnown {
+				i, index[k] = len(needs), len(needs)
+				needs = append(needs, Need{Resource: r})
+			}
+			needs[i].Sources = append(needs[i].Sources, n)
+		}
+	}
+	return needs
+}
+
+// Record returns the form in which the manifest stores the resource.
+func (n Need) Record() *pb.Resource {
+	return &pb.Resource{Kind: n.Kind, Name: n.Name, System: n.System, Server: digest(n.Server), Access: n.Access,
+		Removal: n.Removal, Borrowed: n.Borrowed}
+}
+
+// Recorded returns a stored resource as the argument of a connectors.ResourceAdmin.
+func Recorded(r *pb.Resource) connectors.Resource {
+	return connectors.Resource{Kind: r.Kind, Name: r.Name, System: r.System, Access: r.Access}
+}
+
+func (n Need) hasNameOf(r *pb.Resource) bool {
+	return n.Kind == r.Kind && n.Name == r.Name && n.System == r.System
+}
+
+// Changes is the difference between the recorded resources and those of the next plan.
+type Changes struct {
+	Added  []Need
+	Unused []*pb.Resource // without borrowed ones
+}
+
+// Compare matches the resources of the next plan with the recorded ones. A resource whose server has
+// another address is still the same, unless the job uses both addresses.
+func Compare(recorded []*pb.Resource, needs []Need) (c Changes) {
+	rest := slices.Clone(recorded)
+	take := func(matches func(*pb.Resource) bool) bool {
+		i := slices.IndexFunc(rest, matches)
+		if i >= 0 {
+			rest = slices.Delete(rest, i, i+1)
+		}
+		return i >= 0
+	}
+	var unmatched []Need
+	for _, n := range needs {
+		server := digest(n.Server)
+		if !take(func(r *pb.Resource) bool { return n.hasNameOf(r) && r.Server == server }) {
+			unmatched = append(unmatched, n)
+		}
+	}
+	for _, n := range unmatched {
+		if !take(n.hasNameOf) {
+			c.Added = append(c.Added, n)
+		}
+	}
+	c.Unused = slices.DeleteFunc(rest, (*pb.Resource).GetBorrowed)
+	return c
+}
+
+// MayBeInUse reports whether a plan needs a resource of the same name as an unused one. Their servers
+// have different addresses, but these may be two names of one machine.
+func MayBeInUse(unused *pb.Resource, needs []Need) bool {
+	return slices.ContainsFunc(needs, func(n Need) bool { return n.hasNameOf(unused) })
+}
+
+// AdminOf returns a way to reach a recorded resource, or nil. It prefers the credentials of a source that
+// the job still has.
+func AdminOf(r *pb.Resource, needs []Need, reconnectors []connectors.Reconnector) connectors.ResourceAdmin {
+	for _, n := range needs {
+		if n.System == r.System && digest(n.Server) == r.Server {
+			return n.Admin
+		}
+	}
+	for _, reconnect := range reconnectors {
+		// A variable may have been pointed at another server, which has a resource of the same name.
+		if admin, server := reconnect(Recorded(r)); admin != nil && digest(server) == r.Server {
+			return admin
+		}
+	}
+	return nil
+}

@@ -1,0 +1,150 @@
+package startup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/ownership"
+	"github.com/sabot-stream/sabot/internal/plan"
+)
+
+// releaseTimeout bounds the time that the removal of unused resources adds to a start.
+const releaseTimeout = 10 * time.Second
+
+// resources are the objects in other systems that a start needs, and those that it stops using.
+type resources struct {
+	ownership.Changes
+	needs []ownership.Need
+}
+
+// claimResources returns an error if the job would use a resource that belongs to another copy of it.
+// It changes nothing.
+func claimResources(ctx context.Context, env *Env, d Decision) (resources, error) {
+	last := d.last.Manifest
+	r := resources{needs: ownership.Needs(d.Plan, env.ForConnectors(d.Manifest.Run))}
+	r.Changes = ownership.Compare(last.GetInstance().GetResources(), r.needs)
+	if d.Flags.Claim {
+		return r, nil
+	}
+	reachesOut := len(last.GetInstance().GetResources()) > 0 || hasRemoteDestination(d.Plan)
+	if ownership.IsElsewhere(last.GetInstance(), env.Home) && reachesOut {
+		return r, base.WithKind(base.Invalid, fmt.Errorf("job %q was last started in bucket %s, and what it has in other "+
+			"systems belongs to that bucket. If you have moved the bucket to %s, start the job once with --claim. If "+
+			"this is a copy, run sabot rm, which deletes only the copy, and start the job anew",
+			last.Job, last.Instance.Home, env.Home))
+	}
+	var errs []error
+	for _, added := range r.Added {
+		errs = append(errs, r.checkSwitch(d, added), checkFree(ctx, added))
+	}
+	return r, errors.Join(errs...)
+}
+
+// hasRemoteDestination reports whether a copy of the job's bucket would write to the same destination as the
+// original. A local folder is usually copied along with the bucket.
+func hasRemoteDestination(p *plan.Plan) bool {
+	for _, n := range p.Nodes {
+		if _, keepsNotes := n.Impl.(connectors.Releaser); keepsNotes && n.Publishes() {
+			return true
+		}
+		if s, ok := n.Impl.(connectors.ClaimedSink); ok && strings.Contains(ownership.Home(s.Place()), "://") {
+			return true
+		}
+	}
+	return false
+}
+
+// checkFree returns an error if a resource that is new to the job belongs to someone else.
+func checkFree(ctx context.Context, n ownership.Need) error {
+	if !n.Named || n.Borrowed {
+		return nil
+	}
+	source, name := n.Sources[0].Label(), checkpoint.DescribeResource(n.Record())
+	taken, err := n.Admin.IsTaken(ctx, n.Resource)
+	switch {
+	case err != nil:
+		return fmt.Errorf("source %q: look for %s: %w", source, name, err)
+	case taken:
+		return base.WithKind(base.Invalid, fmt.Errorf("source %q: %s belongs to another job, or to this job in another "+
+			"bucket. Remove the option that names it, so that this copy gets its own, or choose another name. If "+
+			"nothing uses it any more, take it over with --claim", source, name))
+	}
+	return nil
+}
+
+// checkSwitch returns an error if an edit makes a captured source continue through another resource. The source
+// would fail, and undoing the edit would not help, because the start removes the previous resource.
+func (r resources) checkSwitch(d Decision, added ownership.Need) error {
+	i := slices.IndexFunc(r.Unused, func(old *pb.Resource) bool {
+		return old.Kind == added.Kind && old.System == added.System && !old.Unused
+	})
+	if i < 0 || d.basis.resumed == nil || !hasProgress(d.basis.resumed) {
+		return nil
+	}
+	for _, n := range added.Sources {
+		_, captures := connectors.AsCapture(n.Impl)
+		continues := checkpoint.SourceOf(d.basis.resumed, n.Name) != nil && !slices.Contains(d.Flags.Resnapshot, n.Name)
+		if continues && (captures || n.IsMirrorCatalog()) {
+			return base.WithKind(base.Invalid, fmt.Errorf("source %q has been read through %s, and cannot continue with "+
+				"%s. Undo the change, or start the job with --resnapshot %[1]s", n.Name,
+				checkpoint.DescribeResource(r.Unused[i]), added.Name))
+		}
+	}
+	return nil
+}
+
+// recordInstance removes the unused resources, and stores the job's instance in the first manifest. It is the
+// last step before the commit, so that a start that is refused removes nothing.
+func (a *applier) recordInstance(ctx context.Context, r resources) {
+	was := a.d.last.Manifest.GetInstance()
+	instance := &pb.Instance{Id: a.env.ForConnectors("").Instance, Home: a.env.Home, LastRepair: a.d.Flags.Repair}
+	if instance.Home == "" {
+		instance.Home = was.GetHome()
+	}
+	if instance.LastRepair == "" {
+		instance.LastRepair = was.GetLastRepair()
+	}
+	for _, n := range r.needs {
+		instance.Resources = append(instance.Resources, n.Record())
+	}
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	for _, unused := range r.Unused {
+		if slices.Contains(a.d.Flags.Forget, unused.Name) || a.release(ctx, unused, r.needs) {
+			continue
+		}
+		kept := proto.CloneOf(unused)
+		kept.Unused = true
+		instance.Resources = append(instance.Resources, kept)
+		a.env.noticeOnce("Warning: " + checkpoint.UnusedResourceWarning(kept))
+	}
+	a.d.Manifest.Instance = instance
+	if !proto.Equal(instance, was) {
+		a.start.MustCommit = true
+	}
+}
+
+// release tries to remove an unused resource, and reports whether it is gone. The job runs in either case.
+func (a *applier) release(ctx context.Context, unused *pb.Resource, needs []ownership.Need) bool {
+	admin := ownership.AdminOf(unused, needs, a.env.Reconnectors)
+	if admin == nil || ownership.MayBeInUse(unused, needs) {
+		return false
+	}
+	name := checkpoint.DescribeResource(unused)
+	if err := admin.Remove(ctx, ownership.Recorded(unused)); err != nil {
+		a.env.Log.Warn("could not remove an unused resource", "resource", name, "error", err)
+		return false
+	}
+	a.env.Notice(fmt.Sprintf("Removed %s, which the job no longer uses.", name))
+	return true
+}

@@ -1,0 +1,58 @@
+package startup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/control/repair"
+)
+
+// ReadStart is like ReadManifest, but also looks for a repair that has been requested through the bucket. It
+// returns the flags with those of a pending request.
+func ReadStart(ctx context.Context, env *Env, flags Flags) (checkpoint.Head, Flags, error) {
+	var request *repair.Request
+	var requestErr error
+	var reading sync.WaitGroup
+	if !flags.Drain { // a drain must finish the run as it is
+		reading.Go(func() { request, requestErr = repair.Read(ctx, env.Store) })
+	}
+	head, err := ReadManifest(ctx, env, flags)
+	reading.Wait()
+	if err == nil {
+		err = requestErr
+	}
+	if request == nil {
+		return head, flags, err
+	}
+	requested := flags.with(request)
+	if err != nil && request.Fresh { // a fresh start can do without an intact manifest
+		if standIn, freshErr := ReadManifest(ctx, env, requested); freshErr == nil && request.IsPending(standIn.Manifest) {
+			head, err = standIn, nil
+		}
+	}
+	if err != nil || !request.IsPending(head.Manifest) {
+		return head, flags, err
+	}
+	env.noticeOnce(fmt.Sprintf("Carrying out the repair that was requested at %s: %s.",
+		request.At.UTC().Format("2006-01-02 15:04:05 UTC"), request))
+	return head, requested, nil
+}
+
+// with returns the flags for a start that carries out a request.
+func (f Flags) with(r *repair.Request) Flags {
+	if f.wasStandby() { // the previous leader has applied this process's own flags, but not the request
+		f = f.Applied()
+		f.StandbyOf = ""
+	}
+	f.Repair, f.Confirmed = r.ID, r.Confirmed
+	f.Fresh = f.Fresh || r.Fresh
+	f.AllowStateLoss = f.AllowStateLoss || r.AllowStateLoss
+	f.Resnapshot = slices.Concat(f.Resnapshot, r.Resnapshot)
+	if r.Existing != "" {
+		f.Existing = r.Existing
+	}
+	return f
+}

@@ -1,0 +1,19 @@
+remove() {
+	create_shop
+	follow
+	expect pg 'select (select count(*) from pg_replication_slots where database = current_database()),
+		(select count(*) from pg_publication)' <<-'END'
+		0,0
+	END
+}
+
+repair() {
+	create_shop
+	follow 1
+	run shop.sql
+	follow
+	run shop.sql
+	expect sabot repair shop <<-'END'
+		No repair is pending. The last one has been carried out: --resnapshot users.
+	END
+}
