@@ -23,6 +23,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 )
@@ -48,6 +49,11 @@ func init() {
 	// keeps the variables that the test has set for it.
 	if !slices.Contains(os.Args, "-test.paniconexit0") {
 		return
+	}
+	// Most tests have a heap of a few MB, which the default would collect many times a second. The full tier
+	// measures memory, so it keeps the default.
+	if tier := os.Getenv("SABOT_TIER"); tier == "unit" || tier == "integration" {
+		debug.SetGCPercent(400)
 	}
 	if err := isolate(); err != nil {
 		fmt.Fprintln(os.Stderr, "isolate the tests from the environment:", err)
