@@ -36,6 +36,7 @@ func TestExpandedVariables(t *testing.T) {
 		"TEST_DSN":     "host=10.1.2.3 user=bob password='two words'",
 		"TEST_BROKERS": "kafka-1.internal:9092, localhost:9093",
 		"TEST_TOPIC":   "payroll",
+		"TEST_STAGING": "postgres://localhost/shop_staging",
 		"TEST_SHORT":   "eu",
 	} {
 		t.Setenv(name, value)
@@ -46,19 +47,20 @@ func TestExpandedVariables(t *testing.T) {
 	NoteParameter("input", "plain-parameter")
 	NoteParameter("url", "postgres://cy:in-a-param@db/x")
 	for text, want := range map[string]string{
-		`open it's "Tiger" 42/x.csv`:             "open ${TEST_FOLDER}x.csv",
-		`stat /it's "tiger" 42: no such file`:    "stat /${TEST_FOLDER}: no such file",
-		`"it's \"Tiger\" 42/" is not a number`:   `"${TEST_FOLDER}" is not a number`,
-		`GET /it%27s%20%22Tiger%22%2042/x`:       "GET /${TEST_FOLDER}x",
-		`?prefix=it%27s+%22Tiger%22+42%2F`:       "?prefix=${TEST_FOLDER}",
-		`'it''s "Tiger" 42/'`:                    "'${TEST_FOLDER}'",
-		"connect to `user=ann database=shop`":    "connect to `user=${TEST_URL} database=${TEST_URL}`",
-		"lookup db.example.com: no such host":    "lookup ${TEST_URL}: no such host",
-		"p@ss-word, p%40ss-word":                 "${TEST_URL}, ${TEST_URL}",
-		`10.1.2.3: role "bob" refuses two words`: `${TEST_DSN}: role "${TEST_DSN}" refuses ${TEST_DSN}`,
-		"dial kafka-1.internal, localhost:9093":  "dial ${TEST_BROKERS}, ${TEST_BROKERS}",
-		"topic payroll, not payrolls":            "topic ${TEST_TOPIC}, not payrolls",
-		"given-as-param, in-a-param":             "${api_key}, [redacted]",
+		"slot sabot_j_shop_staging_1 in shop_staging": "slot sabot_j_shop_staging_1 in ${TEST_STAGING}",
+		`open it's "Tiger" 42/x.csv`:                  "open ${TEST_FOLDER}x.csv",
+		`stat /it's "tiger" 42: no such file`:         "stat /${TEST_FOLDER}: no such file",
+		`"it's \"Tiger\" 42/" is not a number`:        `"${TEST_FOLDER}" is not a number`,
+		`GET /it%27s%20%22Tiger%22%2042/x`:            "GET /${TEST_FOLDER}x",
+		`?prefix=it%27s+%22Tiger%22+42%2F`:            "?prefix=${TEST_FOLDER}",
+		`'it''s "Tiger" 42/'`:                         "'${TEST_FOLDER}'",
+		"connect to `user=ann database=shop`":         "connect to `user=${TEST_URL} database=${TEST_URL}`",
+		"lookup db.example.com: no such host":         "lookup ${TEST_URL}: no such host",
+		"p@ss-word, p%40ss-word":                      "${TEST_URL}, ${TEST_URL}",
+		`10.1.2.3: role "bob" refuses two words`:      `${TEST_DSN}: role "${TEST_DSN}" refuses ${TEST_DSN}`,
+		"dial kafka-1.internal, localhost:9093":       "dial ${TEST_BROKERS}, ${TEST_BROKERS}",
+		"topic payroll, not payrolls":                 "topic ${TEST_TOPIC}, not payrolls",
+		"given-as-param, in-a-param":                  "${api_key}, [redacted]",
 
 		"ann has a shop in the eu, user=anna, localhost:80": "ann has a shop in the eu, user=anna, localhost:80",
 		"never expanded, plain-parameter, token='a'":        "never expanded, plain-parameter, token='a'",

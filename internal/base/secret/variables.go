@@ -39,6 +39,7 @@ type spelling struct {
 	after   string // what must precede the text; may be empty
 	text    string
 	shownAs string
+	isPath  bool // of a URL, such as the name of a database
 }
 
 // spellings returns those of all secrets of the process.
@@ -71,15 +72,19 @@ func spellingsOf(value, shownAs string) []spelling {
 		all = append(all, escaped(cleaned, shownAs)...)
 	}
 	a := addressOf(value)
-	for _, part := range append(a.hosts, a.password, a.path, a.query) {
+	for _, part := range append(a.hosts, a.password, a.query) {
 		all = append(all, escaped(part, shownAs)...)
+	}
+	for _, s := range escaped(a.path, shownAs) {
+		s.isPath = true
+		all = append(all, s)
 	}
 	// Users and databases have names such as postgres, which are also ordinary words of messages.
 	for _, after := range []string{"user=", `user "`, `role "`, "://"} {
-		all = append(all, spelling{after, a.user, shownAs})
+		all = append(all, spelling{after: after, text: a.user, shownAs: shownAs})
 	}
 	for _, after := range []string{"database=", `database "`} {
-		all = append(all, spelling{after, a.database, shownAs})
+		all = append(all, spelling{after: after, text: a.database, shownAs: shownAs})
 	}
 	return all
 }
