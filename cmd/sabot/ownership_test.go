@@ -147,7 +147,7 @@ func copiesGetTheirOwnSlots(p project) {
 }
 
 func namedSlot(p project, create string) {
-	slot := "feed_" + p.db.Name
+	slot := "sabot_feed_" + p.db.Name
 	if create == "" {
 		p.db.Exec("create publication feed for table orders",
 			"select pg_create_logical_replication_slot('"+slot+"', 'pgoutput')")
@@ -252,7 +252,7 @@ func editCannotRelease(p project) {
 
 	p.db.Exec(removal)
 	p.turn("--forget " + slot)
-	if out := p.turn("") + p.expect("status j", 0); strings.Contains(out, slot) {
+	if out := p.turn("") + p.expect("status j", 1); strings.Contains(out, slot) {
 		p.Fatalf("the job still mentions the slot:\n%s", out)
 	}
 }
@@ -260,8 +260,8 @@ func editCannotRelease(p project) {
 func editNamesAnotherSlot(p project) {
 	p.script(captured(", create = true"), countOrders)
 	p.turn("")
-	p.script(captured(", create = true, slot = 'feed_"+p.db.Name+"'"), countOrders)
-	p.refused("", "cannot continue with feed_"+p.db.Name, "--resnapshot orders")
+	p.script(captured(", create = true, slot = 'sabot_feed_"+p.db.Name+"'"), countOrders)
+	p.refused("", "cannot continue with sabot_feed_"+p.db.Name, "--resnapshot orders")
 	p.db.Exec("insert into orders values (2)")
 	p.turn("--resnapshot orders", "Removed replication slot sabot_j_")
 	p.wantCount(".sabot", 2)

@@ -23,8 +23,8 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
-// A busy invocation sends eight requests to the job's bucket, and an idle one reads the manifest. Estimates of costs rely
-// on these numbers.
+// A busy invocation sends nine requests to the job's bucket, and an idle one reads the manifest and looks for a
+// repair. Estimates of costs rely on these numbers.
 func TestRequestsOfInvocations(t *testing.T) {
 	bucket := fault.Wrap(mem.New(), nil)
 	outputs := &resultsByOutput{of: map[connectors.OutputID][]sum{}}
