@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
@@ -15,7 +14,7 @@ import (
 
 // alterTable returns the statement that adds or widens the changed columns, or "". It adds the new
 // columns to t, so that the other checks see the table as it will be.
-func (s *Sink) alterTable(ctx context.Context, db *pgx.Conn, f *findings, t *table, rows *arrow.Schema,
+func (s *Sink) alterTable(ctx context.Context, db *sinkConn, f *findings, t *table, rows *arrow.Schema,
 	changed []string, known userTypes) (string, error) {
 	var actions []string
 	written, _ := s.columns(rows)
@@ -31,7 +30,7 @@ func (s *Sink) alterTable(ctx context.Context, db *pgx.Conn, f *findings, t *tab
 			if want = widened(c.sqlType, want); c.sqlType == "bigint" && want == "double precision" {
 				query := fmt.Sprintf("select case when exists (select from %s where abs(%s::numeric) > %d) "+
 					"then 'numeric' else 'double precision' end", t.sql(), name, int64(1)<<53)
-				if err := db.QueryRow(ctx, query).Scan(&want); err != nil {
+				if err := db.queryTable(ctx, t.tableName, query).Scan(&want); err != nil {
 					return "", fmt.Errorf("read the range of column %s: %w", name, err)
 				}
 			}
@@ -55,7 +54,7 @@ func (s *Sink) alterTable(ctx context.Context, db *pgx.Conn, f *findings, t *tab
 }
 
 // checkViews fails if a view or rule uses a column, because the server could not retype it.
-func checkViews(ctx context.Context, db *pgx.Conn, t *table, column, want string) error {
+func checkViews(ctx context.Context, db *sinkConn, t *table, column, want string) error {
 	var views string
 	err := db.QueryRow(ctx, `select coalesce(string_agg(distinct r.ev_class::regclass::text, ', '), '') from pg_depend d
 		join pg_rewrite r on d.classid = 'pg_rewrite'::regclass and r.oid = d.objid
@@ -102,6 +101,9 @@ func digitsOf(sqlType string) (digits, scale int) {
 }
 
 func alterError(sql string, err error) error {
+	if sabot.KindOf(err) == sabot.Invalid {
+		return err
+	}
 	if sqlState(err) != "" && !transient(err) {
 		return invalid("adapt the table to the job's new columns: %w. Remove the cause, or run this SQL:\n\n%s;\n",
 			withDetail(err), sql)

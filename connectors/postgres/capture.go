@@ -106,8 +106,8 @@ func (t *capture) define(d *definition, c *catalog) {
 // setLayout sets the columns of the tuples that follow. No rows may be waiting for the generator.
 func (t *capture) setLayout(layout []string) {
 	t.layout, t.keyAt, t.enumAt = layout, indicesOf(t.at.Table.Key, layout), nil
-	t.generator = newGenerator(t.at.Table, t.columns, layout)
-	t.columnAt = indicesOf(t.columns, slices.Concat(layout, t.generator.columns))
+	t.generator = newGenerator(t.at.Table, t.catalog, t.columns, layout)
+	t.columnAt = indicesOf(t.columns, slices.Concat(layout, t.generator.fetched, t.generator.columns))
 	for at, name := range layout {
 		if column := t.at.Table.column(name); column != nil && column.isEnum() {
 			t.enumAt = append(t.enumAt, at)

@@ -232,7 +232,7 @@ func TestRefusedTables(t *testing.T) {
 		"omits column bank":          accounts + "create publication sabot_accounts for table accounts (id, cents)",
 		"row filter":                 accounts + "create publication sabot_accounts for table accounts where (id > 1)",
 		"publish_via_partition_root": partitioned + "create publication sabot_accounts for all tables",
-		"partition low":              partitioned + "alter table low replica identity nothing",
+		"partition public.low":       partitioned + "alter table low replica identity nothing",
 		"row-level security": accounts + "create role reader login replication; grant select on accounts to reader; " +
 			"alter table accounts enable row level security",
 	} {

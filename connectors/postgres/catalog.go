@@ -139,6 +139,8 @@ type catalog struct {
 	Listed      string // a publication of updates or deletes with a column list for the table or a relative
 	Shadowed    string // a publication of the reader that reports the table's changes as an ancestor's
 
+	ForeignCode string // why reading it would run code of an untrusted role; may be empty
+
 	Readable    bool     // the user may select from it
 	Attributes  int      // the highest column number, including dropped columns
 	Filled      []string // the columns that were added with a default, unless the table was rewritten since
@@ -214,13 +216,14 @@ func queryCatalogs(ctx context.Context, db *pgx.Conn, sources []Source, publicat
 			schemas[i], names[i] = s.mirror.Name.Schema, s.mirror.Name.Table
 		} else {
 			quoted[i] = quoteTable(s.Table)
+			schemas[i], _ = splitName(s.Table)
 		}
 		publications = append(publications, s.publication())
 	}
 	publications = slices.Compact(slices.Sorted(slices.Values(publications)))
 	var encoded []byte
 	var rows catalogRows
-	err := db.QueryRow(ctx, catalogQuery, quoted, schemas, names, publications).Scan(&encoded)
+	err := db.QueryRow(ctx, catalogQuery, quoted, schemas, names, publications, []string(pathOf(db))).Scan(&encoded)
 	if err == nil {
 		err = json.Unmarshal(encoded, &rows)
 	}
@@ -241,6 +244,11 @@ func queryCatalogs(ctx context.Context, db *pgx.Conn, sources []Source, publicat
 	index, catalogs := newCatalogIndex(rows), make([]*catalog, n)
 	for i, s := range sources {
 		catalogs[i] = index.catalog(rows.Wanted[i], s.publication())
+	}
+	if err := addForeignCode(ctx, db, sources, catalogs); transient(err) {
+		return nil, retry("%w of %s: %v", errCatalog, subject, err)
+	} else if err != nil {
+		return nil, fmt.Errorf("%w of %s: %v", errCatalog, subject, err)
 	}
 	return catalogs, nil
 }

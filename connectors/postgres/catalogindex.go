@@ -95,7 +95,7 @@ func (x *catalogIndex) addColumns(c *catalog, r *relationRow) {
 	for i, a := range r.Columns {
 		t, e := x.types[typeKey{a.Type, a.Modifier, false}], c.Expressions[a.Name]
 		c.table.columns[i] = column{name: a.Name, sqlType: t.SQL, notNull: a.Required, generated: e.OID != 0,
-			virtual: e.Virtual}
+			virtual: e.Virtual, equality: t.Equality}
 		own := sourceColumn{Name: a.Name, Number: a.Number, Version: a.Version, Type: a.Type, baseType: t.baseType,
 			Generated: e.OID, Inputs: e.Inputs}
 		if element := x.types[typeKey{a.Type, a.Modifier, true}]; element != nil {

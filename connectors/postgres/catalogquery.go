@@ -2,15 +2,19 @@ package postgres
 
 import "github.com/sabot-stream/sabot/arrow/types"
 
-// catalogQuery returns catalogRows as JSON. The tables are given either by a name for the search
-// path ($1), or by their schema and name ($2, $3). $4 has the publications of the reader.
+// catalogQuery returns catalogRows as JSON. The tables are given either by a quoted name ($1), or
+// by their schema and name ($2, $3). A quoted name without a schema is looked up in the schemas of $5. $4
+// has the publications of the reader.
 //
 // It is one statement, so it sees one state of the catalog. Its cost is linear in the number of
 // tables, and it does not wait for their locks. Both rule out pg_publication_tables and
 // pg_partition_tree.
 const catalogQuery = `
 with recursive wanted as materialized (
-	select n, case when quoted <> '' then to_regclass(quoted)::oid else (
+	select n, case when quoted <> '' and schema = '' then (
+		select found::oid from unnest($5::text[]) with ordinality p(schema, k),
+			to_regclass(quote_ident(p.schema) || '.' || quoted) found where found is not null order by k limit 1)
+	when quoted <> '' then to_regclass(quoted)::oid else (
 		select oid from pg_class where relname = u.name::name and relkind in ('r', 'p') and not relispartition
 			and relnamespace = (select oid from pg_namespace where nspname = u.schema::name)) end as oid
 	from unnest($1::text[], $2::text[], $3::text[]) with ordinality u(quoted, schema, name, n)
@@ -156,7 +160,7 @@ const typesClause = `types as (
 // typesQuery returns typeRows.
 const typesQuery = `
 select type::bigint, declared, element, format_type(type, declared) as sql, t.oid::bigint as base, modifier as mod,
-	t.typdelim as delimiter,
+	t.typdelim as delimiter, (` + equalityQuery + `) as equality,
 	case when t.typname = 'citext' and t.typtype = 'b' then 'citext' else t.typtype::text end as kind,
 	case s.nspname when 'pg_catalog' then format_type(t.oid, modifier)
 		else format('%I.%I', s.nspname, t.typname) end as typename,
@@ -208,6 +212,7 @@ type typeRow struct {
 	baseType
 	SQL       string
 	Delimiter string
+	Equality  equality
 	Enum      []types.Label
 	Namers    []uint32
 	Labels    []string

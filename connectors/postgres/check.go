@@ -65,7 +65,7 @@ func (s *Sink) Check(ctx context.Context, req connectors.CheckRequest) (connecto
 	if wrong := s.validate(req.Schema); len(wrong) > 0 {
 		return connectors.Identity{}, invalid("%s", strings.Join(wrong, "; "))
 	}
-	db, err := s.database().connect(ctx)
+	db, err := s.database().connectSink(ctx)
 	if err != nil {
 		return connectors.Identity{}, err
 	}
@@ -74,7 +74,7 @@ func (s *Sink) Check(ctx context.Context, req connectors.CheckRequest) (connecto
 	return identity, markTransient(err)
 }
 
-func (s *Sink) check(ctx context.Context, db *pgx.Conn, req connectors.CheckRequest) (connectors.Identity, error) {
+func (s *Sink) check(ctx context.Context, db *sinkConn, req connectors.CheckRequest) (connectors.Identity, error) {
 	if !dryrun.Active(ctx) { // a dry run calls Probe
 		if err := s.checkWritable(ctx, db); err != nil {
 			return connectors.Identity{}, err
@@ -112,7 +112,7 @@ func (s *Sink) check(ctx context.Context, db *pgx.Conn, req connectors.CheckRequ
 }
 
 // prepareTables checks the sink's table and outputsTable, and creates or alters them if it may.
-func (s *Sink) prepareTables(ctx context.Context, db *pgx.Conn, req connectors.CheckRequest) error {
+func (s *Sink) prepareTables(ctx context.Context, db *sinkConn, req connectors.CheckRequest) error {
 	// Collect missing tables separately from other problems, because Create resolves them.
 	var missing, f findings
 	t, err := describe(ctx, db, s.Table)
@@ -127,16 +127,15 @@ func (s *Sink) prepareTables(ctx context.Context, db *pgx.Conn, req connectors.C
 	schema, alter := "", ""
 	if t == nil {
 		given, name := splitName(s.Table)
-		err := db.QueryRow(ctx, "select coalesce(nullif($1, ''), current_schema()::text, 'public')",
-			given).Scan(&schema)
-		if err != nil {
-			return fmt.Errorf("find the current schema: %w", err)
-		}
+		schema = cmp.Or(given, db.path.creationSchema())
 		missing.add(createTable(quoteIfNeeded(schema, name), req.Schema, columns, s.Key, known),
 			"table %s does not exist in %s", s.Table, s.database())
 		s.checkNewKey(&f, req.Schema, known)
 	} else {
 		schema = t.schema
+		if err := db.admit(ctx, tableUse{tables: []string{t.sql()}, writes: true}); err != nil {
+			return err
+		}
 		if alter, err = s.alterTable(ctx, db, &f, t, req.Schema, req.ChangedColumns, known); err != nil {
 			return err
 		}
@@ -164,6 +163,8 @@ func (s *Sink) prepareTables(ctx context.Context, db *pgx.Conn, req connectors.C
 			quoteIfNeeded(schema, outputsTable))
 	} else if err := requirePrivileges(ctx, db, &f, outputs, "select", "insert", "update"); err != nil {
 		return err
+	} else if err := db.admit(ctx, tableUse{tables: []string{outputs.sql()}, writes: true}); err != nil {
+		return err
 	}
 	if len(f.problems) > 0 || (len(missing.problems) > 0 && !s.Create) {
 		hint := ""
@@ -187,7 +188,17 @@ func (s *Sink) prepareTables(ctx context.Context, db *pgx.Conn, req connectors.C
 	}
 	if alter != "" && !dryrun.Active(ctx) {
 		// A waiting ALTER blocks all readers, so give up early. The start is retried.
-		if _, err := db.Exec(ctx, "set local lock_timeout = '5s'; "+alter); err != nil {
+		err := db.transact(ctx, func() error {
+			if _, err := db.Exec(ctx, "set local lock_timeout = '5s'"); err != nil {
+				return err
+			}
+			if err := db.admit(ctx, tableUse{writes: true}, t.sql()); err != nil {
+				return err
+			}
+			_, err := db.Exec(ctx, alter)
+			return err
+		})
+		if err != nil {
 			return alterError(alter, err)
 		}
 	}
@@ -201,7 +212,7 @@ func (s *Sink) prepareTables(ctx context.Context, db *pgx.Conn, req connectors.C
 }
 
 // checkCreate tests that the user could create the missing tables.
-func checkCreate(ctx context.Context, db *pgx.Conn, schema string, missing findings) error {
+func checkCreate(ctx context.Context, db *sinkConn, schema string, missing findings) error {
 	var allowed *bool
 	err := db.QueryRow(ctx, "select (select has_schema_privilege(oid, 'create') from pg_namespace where nspname = $1)",
 		schema).Scan(&allowed)
@@ -262,7 +273,7 @@ func (s *Sink) checkKey(f *findings, t *table, d *destination) {
 	}
 }
 
-func (s *Sink) checkPrivileges(ctx context.Context, db *pgx.Conn, f *findings, t *table, d *destination,
+func (s *Sink) checkPrivileges(ctx context.Context, db *sinkConn, f *findings, t *table, d *destination,
 	deletes bool) error {
 	privileges := []string{"insert"}
 	if len(s.Key) > 0 {
@@ -280,8 +291,14 @@ func (s *Sink) checkPrivileges(ctx context.Context, db *pgx.Conn, f *findings, t
 	return requirePrivileges(ctx, db, f, t, privileges...)
 }
 
+// configured is the connection of a source or a sink.
+type configured interface {
+	querier
+	Config() *pgx.ConnConfig
+}
+
 // requirePrivileges adds a finding if the user lacks any of the privileges on a table.
-func requirePrivileges(ctx context.Context, db *pgx.Conn, f *findings, t *table, privileges ...string) error {
+func requirePrivileges(ctx context.Context, db configured, f *findings, t *table, privileges ...string) error {
 	var lacks []string
 	err := db.QueryRow(ctx, `select array(select p from unnest($2::text[]) p
 		where not has_table_privilege($1::bigint::oid, p))`, int64(t.oid), privileges).Scan(&lacks)
@@ -298,27 +315,28 @@ func requirePrivileges(ctx context.Context, db *pgx.Conn, f *findings, t *table,
 
 // Empty implements connectors.Inspector.
 func (s *Sink) Empty(ctx context.Context) (empty bool, err error) {
-	db, err := s.database().connect(ctx)
+	db, err := s.database().connectSink(ctx)
 	if err != nil {
 		return false, err
 	}
 	defer db.Close(ctx)
 	d, err := s.describe(ctx, db)
 	if err == nil {
-		err = db.QueryRow(ctx, "select not exists (select from "+d.sql()+")").Scan(&empty)
+		err = db.queryTable(ctx, d.tableName, "select not exists (select from "+d.sql()+")").Scan(&empty)
 	}
 	return empty, markTransient(err)
 }
 
 // warnEarlierRuns warns at a run's first start if a table without a key may contain rows from
 // earlier runs.
-func (s *Sink) warnEarlierRuns(ctx context.Context, db *pgx.Conn, req connectors.CheckRequest, outputs *table) error {
+func (s *Sink) warnEarlierRuns(ctx context.Context, db *sinkConn, req connectors.CheckRequest, outputs *table) error {
 	if len(s.Key) > 0 || req.Published || req.Notice == nil {
 		return nil
 	}
 	var earlier, started bool
-	err := db.QueryRow(ctx, "select coalesce(bool_or(run <> $2), false), coalesce(bool_or(run = $2), false) from "+
-		outputs.sql()+" where job = $1", req.Job, req.Run).Scan(&earlier, &started)
+	err := db.queryTable(ctx, outputs.tableName, `select coalesce(bool_or(run <> $2), false),
+		coalesce(bool_or(run = $2), false) from `+outputs.sql()+" where job = $1", req.Job, req.Run).
+		Scan(&earlier, &started)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", outputsTable, err)
 	}
@@ -332,7 +350,7 @@ func (s *Sink) warnEarlierRuns(ctx context.Context, db *pgx.Conn, req connectors
 	return nil
 }
 
-func (s *Sink) checkWritable(ctx context.Context, db *pgx.Conn) error {
+func (s *Sink) checkWritable(ctx context.Context, db *sinkConn) error {
 	var readOnly bool
 	if err := db.QueryRow(ctx, "select current_setting('transaction_read_only')::bool").Scan(&readOnly); err != nil {
 		return fmt.Errorf("read the settings of %s: %w", s.database(), err)

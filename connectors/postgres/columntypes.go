@@ -36,6 +36,7 @@ func (s Source) fields(ctx context.Context, db *pgx.Conn, req connectors.Describ
 			if wasOpaque(req.Known, f.Name) {
 				f.Type = column.opaqueType()
 			}
+		case c.ForeignCode != "": // the table must not be read
 		case hasIrregularArrays(ctx, db, c.table, f.Name):
 			f.Type = column.opaqueType()
 			if req.Notice != nil {
@@ -102,7 +103,7 @@ func (s Source) declared(c *catalog) (*arrow.Schema, error) {
 // ignores errors, such as a missing privilege, because the reader rejects such arrays anyway.
 func hasIrregularArrays(ctx context.Context, db *pgx.Conn, t *table, column string) (found bool) {
 	const sampleRows = 100_000
-	options := pgx.TxOptions{BeginQuery: "begin; set local statement_timeout = '5s'"}
+	options := pgx.TxOptions{BeginQuery: "begin read only; set local statement_timeout = '5s'"}
 	err := pgx.BeginTxFunc(ctx, db, options, func(tx pgx.Tx) error {
 		return tx.QueryRow(ctx, fmt.Sprintf(`select exists (select from (select %s from %s limit %d) s(a)
 			where array_ndims(a) > 1 or array_lower(a, 1) <> 1)`, identifier(column), t.sql(), sampleRows)).Scan(&found)

@@ -45,6 +45,10 @@ type copier struct {
 	mu   sync.Mutex
 	pids []int32 // of its connections
 
+	querying sync.Mutex
+	queries  *pgx.Conn // the feed's connection, which is outside the snapshot
+	admit    func(*capture) error
+
 	cancel   context.CancelCauseFunc
 	canceled <-chan struct{}
 	cause    func() error // of the cancellation
@@ -112,8 +116,13 @@ func (f *feed) startCopier(ctx context.Context, db *pgx.Conn, tables []*tableCop
 	if err := db.QueryRow(ctx, "select pg_export_snapshot()").Scan(&snapshot); err != nil {
 		return nil, fmt.Errorf("export the snapshot: %w", err)
 	}
-	c := &copier{ranges: make(chan *keyRange, rangesAhead), tables: tables,
+	c := &copier{ranges: make(chan *keyRange, rangesAhead), tables: tables, queries: f.queries,
 		limits: decoder{lsn: f.lsn, maxRows: f.maxRows, pace: f.pace}}
+	c.admit = func(t *capture) error {
+		c.querying.Lock()
+		defer c.querying.Unlock()
+		return t.admit(ctx, c.queries) // canceling the query with the copy would close the connection
+	}
 	var copying context.Context
 	copying, c.cancel = context.WithCancelCause(ctx)
 	c.canceled, c.cause = copying.Done(), func() error { return context.Cause(copying) }
@@ -142,7 +151,7 @@ func (f *feed) startCopier(ctx context.Context, db *pgx.Conn, tables []*tableCop
 			for wall.Sleep(copying, maxBlocking) == nil {
 				// Canceling this query would close the feed's connection, so it has the outer
 				// context.
-				if err := c.checkBlocking(ctx, f.queries); err != nil {
+				if err := c.checkBlocking(ctx); err != nil {
 					c.cancel(err)
 				}
 			}
@@ -159,12 +168,14 @@ func importSnapshot(ctx context.Context, db *pgx.Conn, name string) error {
 
 // checkBlocking returns errBlocking if a session has waited long for a lock of the copier. All
 // other statements on its table are then waiting too.
-func (c *copier) checkBlocking(ctx context.Context, db *pgx.Conn) error {
+func (c *copier) checkBlocking(ctx context.Context) error {
 	c.mu.Lock()
 	pids := c.pids
 	c.mu.Unlock()
+	c.querying.Lock()
+	defer c.querying.Unlock()
 	var blocking bool
-	err := db.QueryRow(ctx, `select exists (select from pg_locks where case when not granted
+	err := c.queries.QueryRow(ctx, `select exists (select from pg_locks where case when not granted
 		and waitstart < clock_timestamp() - $2::text::interval then pg_blocking_pids(pid) && $1::int[] end)`,
 		pids, maxBlocking.String()).Scan(&blocking)
 	if blocking {
@@ -245,7 +256,12 @@ func (c *copier) claim(ctx context.Context, db *pgconn.PgConn) *keyRange {
 		return nil
 	}
 	var end []string
-	end, r.err = t.lockRange(ctx, db)
+	if r.err = t.lock(ctx, db); r.err == nil {
+		r.err = c.admit(t.model)
+	}
+	if r.err == nil {
+		end, r.err = t.endOfRange(ctx, db)
+	}
 	r.where, r.last = t.unclaimed, end == nil
 	prefix := t.model.order.indexed()
 	switch {
@@ -260,41 +276,43 @@ func (c *copier) claim(ctx context.Context, db *pgconn.PgConn) *keyRange {
 	return r
 }
 
-// lockRange blocks DDL on the table until the range has been read. It returns the key at which the
-// next range ends, or nil if it has the rest of the table.
+// lock blocks DDL on the table until a range has been read.
 //
 // DDL is not MVCC-safe: a table that was rewritten or replaced between the snapshot and the lock
 // looks empty, and the copy needs a newer snapshot.
-func (t *tableCopy) lockRange(ctx context.Context, db *pgconn.PgConn) (end []string, err error) {
+func (t *tableCopy) lock(ctx context.Context, db *pgconn.PgConn) error {
 	table := t.model.catalog.table
 	sql := fmt.Sprintf(`savepoint copy; %s; lock table %s in access share mode;
 		select %[3]s::regclass::oid <> %d or bool_or(coalesce(pg_relation_filenode(relid), 0)
 			is distinct from (select relfilenode from pg_class where oid = relid))
 		from (select relid from pg_partition_tree(%[3]s::regclass) union select %[3]s::regclass) t`,
 		setLockTimeout(t.lockWait), table.sql(), literal(table.sql()), table.oid)
-	const staleAt, endAt = 3, 4 // the indices of the results
-	// Without an index on the order, each range would scan the whole table.
-	if prefix := t.model.order.indexed(); len(prefix) > 0 {
-		where := "true"
-		if t.bound != nil {
-			where = prefix.predicate(">", t.bound)
-		}
-		sql += fmt.Sprintf("; select %s from %s where %s order by %[1]s offset %[4]d limit 1", prefix.columns(),
-			table.sql(), where, t.rangeRows-1)
-	}
 	results, err := db.Exec(ctx, sql).ReadAll()
-	switch {
-	case len(results) > staleAt && results[staleAt].Err == nil && string(results[staleAt].Rows[0][0]) == "t":
-		return nil, errRedefined
-	case err != nil:
-		return nil, err
-	case len(results) > endAt && len(results[endAt].Rows) > 0:
-		for _, value := range results[endAt].Rows[0] {
-			end = append(end, string(value))
-		}
-		return end, t.model.at.Table.checkFields(results[endAt].FieldDescriptions)
+	if err == nil && string(results[len(results)-1].Rows[0][0]) == "t" {
+		return errRedefined
 	}
-	return nil, nil
+	return err
+}
+
+// endOfRange returns the key at which the next range ends, or nil if it has the rest of the table.
+func (t *tableCopy) endOfRange(ctx context.Context, db *pgconn.PgConn) (end []string, err error) {
+	prefix := t.model.order.indexed()
+	if len(prefix) == 0 { // without an index on the order, each range would scan the whole table
+		return nil, nil
+	}
+	where := "true"
+	if t.bound != nil {
+		where = prefix.predicate(">", t.bound)
+	}
+	result := db.ExecParams(ctx, fmt.Sprintf("select %s from %s where %s order by %[1]s offset %[4]d limit 1",
+		prefix.columns(), t.model.catalog.table.sql(), where, t.rangeRows-1), nil, nil, nil, nil).Read()
+	if result.Err != nil || len(result.Rows) == 0 {
+		return nil, result.Err
+	}
+	for _, value := range result.Rows[0] {
+		end = append(end, string(value))
+	}
+	return end, t.model.at.Table.checkFields(result.FieldDescriptions)
 }
 
 // read decodes a range with t, and unlocks its table.

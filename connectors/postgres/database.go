@@ -3,7 +3,6 @@ package postgres
 import (
 	"context"
 	"fmt"
-	"maps"
 	"net"
 	"net/url"
 	"os"
@@ -30,7 +29,7 @@ const (
 type database struct {
 	url, passwordFile string
 	rdsIAM            bool
-	settings          map[string]string // session parameters that override the URL
+	trust             []string // the roles whose code may run with the user's privileges
 }
 
 // config returns the settings for a new connection. It rereads the password file or signs a new
@@ -39,9 +38,9 @@ func (d database) config(ctx context.Context) (*pgx.ConnConfig, error) {
 	if d.url == "" {
 		return nil, invalid("the url option is required, for example postgres://user@host/database")
 	}
-	c, err := pgx.ParseConfig(d.url)
+	c, err := d.parse()
 	if err != nil {
-		return nil, invalid("%w", err) // pgx redacts the password
+		return nil, err
 	}
 	if d.rdsIAM {
 		if c.Password, err = d.rdsToken(ctx, c); err != nil {
@@ -57,11 +56,26 @@ func (d database) config(ctx context.Context) (*pgx.ConnConfig, error) {
 	if c.RuntimeParams["application_name"] == "" {
 		c.RuntimeParams["application_name"] = "sabot"
 	}
-	maps.Copy(c.RuntimeParams, d.settings)
 	// Arrow strings are UTF-8. The server converts them from and to the encoding of the database.
 	c.RuntimeParams["client_encoding"] = "UTF8"
 	// Connection poolers such as PgBouncer do not keep prepared statements between transactions.
 	c.DefaultQueryExecMode = pgx.QueryExecModeExec
+	return c, nil
+}
+
+// splitPassword matches a URL whose password has a slash or an at sign. Its rest would become a part of
+// the host or the database, which messages show.
+var splitPassword = regexp.MustCompile(`^postgres(ql)?://[^/]*([/@][^?]*@)`)
+
+func (d database) parse() (*pgx.ConnConfig, error) {
+	if splitPassword.MatchString(d.url) {
+		return nil, invalid("the url has a misplaced @: in a user, a password or a database, " +
+			"write @ as %%40 and / as %%2F")
+	}
+	c, err := pgx.ParseConfig(d.url)
+	if err != nil {
+		return nil, invalid("%w", err) // pgx redacts the password
+	}
 	return c, nil
 }
 
@@ -110,7 +124,7 @@ func (d database) names() (name, address string) {
 }
 
 func (d database) parseNames() (name, address string) {
-	c, err := pgx.ParseConfig(d.url)
+	c, err := d.parse()
 	if err != nil || d.url == "" {
 		return "", "postgres"
 	}
@@ -120,10 +134,15 @@ func (d database) parseNames() (name, address string) {
 	return c.Database, fmt.Sprintf("postgres://%s:%d/%s", c.Host, c.Port, c.Database)
 }
 
-func (d database) connect(ctx context.Context) (*pgx.Conn, error) {
+// dial opens a connection after passing its configuration to adjust, which may be nil. Its search path is
+// not pinned, so queries need connect or connectSink.
+func (d database) dial(ctx context.Context, adjust func(*pgx.ConnConfig)) (*pgx.Conn, error) {
 	c, err := d.config(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if adjust != nil {
+		adjust(c)
 	}
 	conn, err := pgx.ConnectConfig(ctx, c)
 	if d.rdsIAM && strings.HasPrefix(sqlState(err), "28") {

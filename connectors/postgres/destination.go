@@ -26,6 +26,26 @@ type destination struct {
 	rewritten  bool       // a trigger may change rows before constraints are checked
 	referenced bool       // a foreign key of the table points to the table itself
 	cascades   bool       // a foreign key to the table has an "on delete" action
+	foreign    bool       // it is a foreign table, which cannot be locked
+	planned    bool       // it is the layout of a mirror's rows, and not from the catalog
+}
+
+// admitWrites is sinkConn.admit for statements that write the table, name the types of its columns, or
+// write some temporary tables. The definition may be outdated, so the types need their own check.
+func (w *writer) admitWrites(ctx context.Context, temporary ...string) error {
+	d := w.table
+	if d.planned { // it has only types of the server and its extensions
+		return nil
+	}
+	use := tableUse{tables: temporary, writes: true}
+	for _, c := range d.columns {
+		use.types = append(use.types, c.customTypes...)
+	}
+	if d.foreign {
+		use.tables = append(use.tables, d.sql())
+		return w.admit(ctx, use)
+	}
+	return w.admit(ctx, use, d.sql())
 }
 
 // targetColumn is a column of a destination.
@@ -42,6 +62,8 @@ type targetColumn struct {
 	identity      bool   // generated always as identity: it can be inserted, but not updated
 	generated     string // the expression of a generated column
 	unique        bool   // a unique index or exclusion constraint reads it
+	equality      equality
+	customTypes   []string // sqlType and baseType, unless they are built in
 }
 
 func (c *targetColumn) isInteger() bool {
@@ -80,7 +102,8 @@ select current_setting('server_encoding') in ('UTF8', 'SQL_ASCII'),
 	(select count(*) from pg_index where indrelid = t and (indisunique or indisexclusion)),
 	exists (select from pg_trigger where tgrelid = t and tgtype & 7 = 7 and tgenabled in ('O', 'A')),
 	exists (select from pg_constraint where confrelid = t and conrelid = t),
-	exists (select from pg_constraint where confrelid = t and confdeltype <> 'a')
+	exists (select from pg_constraint where confrelid = t and confdeltype <> 'a'),
+	exists (select from pg_class where oid = t and relkind = 'f')
 from (select $1::bigint::oid) x(t)`
 
 	findTargetColumns = `
@@ -93,7 +116,11 @@ select a.attname, format_type(a.atttypid, a.atttypmod),
 				and refobjid = a.attrelid and refobjsubid = a.attnum))),
 	case t.typtype when 'd' then format_type(t.typbasetype, t.typtypmod) else format_type(t.oid, a.atttypmod) end,
 	exists (select from pg_collation c where c.oid = a.attcollation and not c.collisdeterministic),
-	coalesce((select proname::text from pg_proc where oid = e.typoutput), ''), t.typdelim::text
+	coalesce((select proname::text from pg_proc where oid = e.typoutput), ''), t.typdelim::text,
+	coalesce((` + equalityQuery + `), '{}'),
+	array(select format_type(x, -1) from unnest(array[t.oid, t.typbasetype]) x
+		where x >= ` + firstUserOID + `
+			and has_schema_privilege((select typnamespace from pg_type where oid = x), 'usage'))
 from pg_attribute a join pg_type t on t.oid = a.atttypid
 	left join pg_type e on e.typarray in (t.oid, t.typbasetype) and e.typarray <> 0
 	left join pg_attrdef d on d.adrelid = a.attrelid and d.adnum = a.attnum
@@ -116,7 +143,7 @@ order by kind, name`
 )
 
 // describe reads the definition of the sink's table from the catalog.
-func (s *Sink) describe(ctx context.Context, db *pgx.Conn) (*destination, error) {
+func (s *Sink) describe(ctx context.Context, db *sinkConn) (*destination, error) {
 	t, err := describe(ctx, db, s.Table)
 	if err != nil {
 		return nil, err
@@ -131,16 +158,16 @@ func (s *Sink) describe(ctx context.Context, db *pgx.Conn) (*destination, error)
 	return d, nil
 }
 
-func (d *destination) read(ctx context.Context, db *pgx.Conn, oid int64) error {
+func (d *destination) read(ctx context.Context, db *sinkConn, oid int64) error {
 	err := db.QueryRow(ctx, findTraits, oid).
-		Scan(&d.utf8, &d.temporary, &d.uniques, &d.rewritten, &d.referenced, &d.cascades)
+		Scan(&d.utf8, &d.temporary, &d.uniques, &d.rewritten, &d.referenced, &d.cascades, &d.foreign)
 	if err != nil {
 		return err
 	}
 	rows, _ := db.Query(ctx, findTargetColumns, oid) // rows carries the error
 	d.columns, err = pgx.CollectRows(rows, func(r pgx.CollectableRow) (c targetColumn, err error) {
 		err = r.Scan(&c.name, &c.sqlType, &c.output, &c.domain, &c.notNull, &c.identity, &c.generated, &c.unique,
-			&c.baseType, &c.collated, &c.elementOutput, &c.delimiter)
+			&c.baseType, &c.collated, &c.elementOutput, &c.delimiter, &c.equality, &c.customTypes)
 		return c, err
 	})
 	if err != nil {

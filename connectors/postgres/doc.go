@@ -5,6 +5,9 @@
 //
 // Nothing is created in a database unless Create is set. Without it, errors include the SQL to run.
 //
+// The owners of the database and its tables are not trusted. Every connection pins its settings
+// (settings.go, sinkconn.go), and no table is used if that would run their code (foreigncode.go).
+//
 // # Source
 //
 // A Source is log-based change data capture with the pgoutput plugin; see "Logical Streaming
@@ -21,7 +24,7 @@
 //
 // A copy that delays complete tables ends its session every few seconds, so that they keep advancing.
 //
-// The server computes the generated columns that the log lacks, for each chunk; see generated.go.
+// The server computes the generated columns that the log lacks, or reads them from the table; see generated.go.
 //
 // The only state is each table's position, which has the LSN, evidence of its history, the last copied
 // key and the table's definition.

@@ -16,11 +16,12 @@ import (
 
 // Probe implements connectors.Prober.
 func (s *Sink) Probe(ctx context.Context, _ connectors.Env) error {
-	db, err := s.database().connect(ctx)
+	db, err := s.database().connectSink(ctx)
 	if err != nil {
 		return err
 	}
 	defer db.Close(ctx)
+	noteSuperuser(ctx, db)
 	return s.checkWritable(ctx, db)
 }
 
@@ -123,6 +124,9 @@ func openSample(ctx context.Context, req connectors.OpenRequest, table connector
 	c, err := t.source.readCatalog(ctx, db)
 	if err == nil && committed.follows() && committed.Table != nil && t.source.mirror == nil {
 		err = t.compare(committed.Table, c)
+	}
+	if err == nil && c.ForeignCode != "" {
+		err = invalid("table %s cannot be read, because %s", t.source.Table, c.ForeignCode)
 	}
 	for _, name := range t.columns {
 		if err == nil && c.column(name) == nil {

@@ -82,7 +82,6 @@ func newFeed(req connectors.LogRequest) *feed {
 	}
 	first := f.tables[0].source
 	f.db, f.slot, f.process = first.database(), first.slot(req.Job), cmp.Or(first.process, process)
-	f.db.settings = captureSettings
 	return f
 }
 

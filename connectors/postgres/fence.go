@@ -56,8 +56,7 @@ func (w *writer) outputs() string { return identifier(w.table.schema, outputsTab
 // output once it is acknowledged. And an output cannot be divided, so a timeout would fail every retry.
 var writeOptions = pgx.TxOptions{BeginQuery: `begin isolation level read committed; set constraints all deferred;
 	select set_config('synchronous_commit', 'on', true) where current_setting('synchronous_commit') = 'off';
-	select set_config('transaction_timeout', '0', true) where current_setting('transaction_timeout', true) <> '0';
-	set local statement_timeout = 0`}
+	select set_config('transaction_timeout', '0', true) where current_setting('transaction_timeout', true) <> '0'`}
 
 // seizeLock takes an exclusive advisory lock until the end of the transaction. After the timeout it
 // terminates the holders, because the connection of a frozen process may stay open for hours.
@@ -83,6 +82,9 @@ func seizeLock(ctx context.Context, tx pgx.Tx, name string, timeout time.Duratio
 // number was lower.
 func (w *writer) advance(ctx context.Context, tx pgx.Tx, id connectors.OutputID, timeout time.Duration) (bool, error) {
 	if err := seizeLock(ctx, tx, lockName(id.Job, id.Run, id.Sink, id.Range), timeout); err != nil {
+		return false, err
+	}
+	if err := w.admit(ctx, tableUse{writes: true}, w.outputs()); err != nil {
 		return false, err
 	}
 	tag, err := tx.Exec(ctx, "insert into "+w.outputs()+` as o (job, run, sink, range, number)

@@ -12,12 +12,14 @@ import (
 )
 
 // The log has a generated column only if it is stored, and PostgreSQL 18 or later publishes it. For any
-// other, the server evaluates the column's expression on the logged values. The expression is immutable,
-// so the result is the value that the row had, whatever functions it calls.
+// other, there are two ways to get the value:
 //
-// Sabot cannot evaluate the expressions itself, because they often call functions that it lacks,
-// such as to_tsvector. Reading the table would return values that are ahead of the log. If a
-// function is replaced, that goes unnoticed.
+//   - If the expression has only built-in functions, operators and types, the server evaluates it on the
+//     logged values of a whole chunk. Sabot cannot, because it lacks functions such as to_tsvector. Built-in
+//     functions are truly immutable, so the result is the value that the row had.
+//   - Any other function would run with the job's privileges, and may depend on the session or the time
+//     although it is declared immutable. Such a column is read from the table, like a large value that
+//     the log omits; see toast.go.
 
 // expression defines a generated column.
 type expression struct {
@@ -26,6 +28,7 @@ type expression struct {
 	Virtual bool
 	Inputs  []string
 	SQL     string // empty while DDL locks the table
+	Custom  string // an object that it uses and that is not built in; may be empty
 	Varies  bool   // a partition has another one
 }
 
@@ -36,6 +39,9 @@ select g.oid::bigint, a.attname as column, a.attgenerated = 'v' as virtual,
 	case when c.oid not in (select relation from pg_locks where mode = 'AccessExclusiveLock' and relation is not null
 		and database = (select oid from pg_database where datname = current_database()))
 		then pg_get_expr(g.adbin, g.adrelid) end as sql,
+	(select min(pg_describe_object(refclassid, refobjid, 0)) from pg_depend
+		where classid = 'pg_attrdef'::regclass and objid = g.oid and refobjid >= ` + firstUserOID + `
+			and refclassid not in ('pg_class'::regclass, 'pg_collation'::regclass)) as custom,
 	array(select distinct i.attname from pg_depend d
 		join pg_attribute i on i.attrelid = d.refobjid and i.attnum = d.refobjsubid
 		where d.classid = 'pg_attrdef'::regclass and d.objid = g.oid and d.refclassid = 'pg_class'::regclass
@@ -58,6 +64,24 @@ func (c *catalog) whyNotGenerated(column *sourceColumn) string {
 		return "it reads tableoid"
 	case c.Expressions[column.Name].Varies:
 		return "a partition has another expression for it"
+	case len(c.Key) == 0 && c.Server < version18 && c.customPart(column.Name) != "":
+		return fmt.Sprintf("it uses %s, which is not built in, and the table has no key by which to look up its values",
+			c.customPart(column.Name))
+	}
+	return ""
+}
+
+// customPart describes something that computing a generated column needs and that is not built into the
+// server, or returns "".
+func (c *catalog) customPart(name string) string {
+	e := c.Expressions[name]
+	if e.Custom != "" {
+		return e.Custom
+	}
+	for _, used := range append([]string{name}, e.Inputs...) {
+		if column := c.column(used); column != nil && column.Base >= firstUserID {
+			return "type " + column.TypeName
+		}
 	}
 	return ""
 }
@@ -78,7 +102,8 @@ func (c *catalog) keepExpressions(earlier *catalog) {
 // generator collects the logged rows of a table that lack generated columns, so that one query can
 // complete all rows of a chunk.
 type generator struct {
-	columns      []string // that the job reads and the log lacks
+	fetched      []string // the columns that the job reads, the log lacks, and only the table can supply
+	columns      []string // the others that the log lacks
 	inputAt      []int    // the indices in a tuple of the columns that they are computed from
 	wholeOldRows bool     // a delete has all inputs, rather than only its key
 	waiting      []waitingRow
@@ -90,10 +115,15 @@ type waitingRow struct {
 }
 
 // newGenerator returns the generator for a job that reads some columns from tuples with a layout.
-func newGenerator(d *definition, columns, layout []string) (g generator) {
+func newGenerator(d *definition, c *catalog, columns, layout []string) (g generator) {
 	for _, name := range columns {
-		if c := d.column(name); c.Generated != 0 && !slices.Contains(layout, name) {
-			g.columns, g.inputAt = append(g.columns, name), append(g.inputAt, indicesOf(c.Inputs, layout)...)
+		switch column := d.column(name); {
+		case column.Generated == 0, slices.Contains(layout, name):
+			// The tuples have it.
+		case c.customPart(name) != "":
+			g.fetched = append(g.fetched, name)
+		default:
+			g.columns, g.inputAt = append(g.columns, name), append(g.inputAt, indicesOf(column.Inputs, layout)...)
 		}
 	}
 	slices.Sort(g.inputAt)
@@ -103,6 +133,12 @@ func newGenerator(d *definition, columns, layout []string) (g generator) {
 
 // appendLogged is like appendRow for a row of the log, which may have to wait for generate.
 func (f *feed) appendLogged(t *capture, op string, row *tuple) {
+	if op == connectors.OpDelete && t.generator.fetched != nil { // the table no longer has these values
+		row = new(row.clone())
+		for range t.generator.fetched {
+			row.add(nullValue, nil)
+		}
+	}
 	if t.generator.columns == nil {
 		f.appendRow(t, op, row)
 		return
@@ -164,15 +200,7 @@ func (f *feed) evaluate(ctx context.Context, t *capture, columns []string, rows 
 			}
 		}
 		return nil
-	case t.source.takesUpserts() && sqlState(err) == insufficientPrivilege:
-		// The user may not call a function of the expression. A bad row sets only this table aside.
-		for _, row := range rows {
-			for range columns {
-				row.add(failedValue, []byte(err.Error()))
-			}
-		}
-		return nil
-	case !isValueError(err):
+	case !isExpressionError(err):
 		return err
 	case len(rows) > 1:
 		if err := f.evaluate(ctx, t, columns, rows[:len(rows)/2]); err != nil {
@@ -189,9 +217,11 @@ func (f *feed) evaluate(ctx context.Context, t *capture, columns []string, rows 
 	return nil
 }
 
-// isValueError reports whether the server has rejected a value, or the constraint of a domain has.
-func isValueError(err error) bool {
-	return strings.HasPrefix(sqlState(err), "22") || strings.HasPrefix(sqlState(err), "23")
+// isExpressionError reports whether a query has failed because of an expression or its inputs, rather than
+// the state of the server. Such an error concerns only one table, and must not stop the others.
+func isExpressionError(err error) bool {
+	code := sqlState(err)
+	return permanent(err) || strings.HasPrefix(code, "0A") || strings.HasPrefix(code, "3F") || code == "XX000"
 }
 
 // encodeInputs returns the parameters of generatorQuery: for each input, an array of its values' text.
@@ -211,18 +241,19 @@ func (g *generator) encodeInputs(rows []*tuple) (arrays [][]byte, err error) {
 }
 
 // generatorQuery returns a query for the values of generated columns in a number of rows. Its subquery
-// gives each input the name, type and collation that it has in the table.
+// gives each input the name, type and collation that it has in the table. It replaces a domain with its
+// base type, because a cast would run the domain's checks.
 func (t *capture) generatorQuery(columns []string, rows int) string {
 	c := t.catalog
 	var outputs []string
 	for _, name := range columns {
-		outputs = append(outputs, fmt.Sprintf("(%s)::%s", c.Expressions[name].SQL, c.table.column(name).sqlType))
+		outputs = append(outputs, fmt.Sprintf("(%s)::%s", c.Expressions[name].SQL, c.column(name).TypeName))
 	}
 	inputs := []string{"v0 as " + numberColumn}
 	arrays, aliases := []string{fmt.Sprintf("generate_series(1, %d)", rows)}, []string{"v0"}
 	for i, at := range t.generator.inputAt {
 		name, alias := t.layout[at], fmt.Sprint("v", i+1)
-		value := alias + "::" + c.table.column(name).sqlType
+		value := alias + "::" + c.column(name).TypeName
 		if k := c.Collations[name]; k != nil {
 			value += " collate " + k.SQL
 		}

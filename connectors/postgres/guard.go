@@ -43,12 +43,13 @@ func membersQuery(publication string) string {
 
 // guardTemplate creates a guard. Its function swallows all errors, so that it never fails a
 // statement. A trigger that runs before a statement can see only its text, so it recognizes just
-// the plain SET UNLOGGED.
+// the plain SET UNLOGGED. It takes over the schema, whose owner could otherwise swap the function.
 //
 // A transaction that has altered the publication keeps it locked, and waiting for it could deadlock
 // two migrations. The guard then gives the replica identity full to the tables that its own
 // transaction has locked. The setting sabot.guarding keeps these statements from firing it again.
 const guardTemplate = `create schema if not exists {schema};
+alter schema {schema} owner to current_user;
 drop function if exists {function}() cascade;
 create function {function}() returns event_trigger language plpgsql security definer
 set search_path = pg_catalog, pg_temp set lock_timeout = '200ms' set jit = off as $guard$

@@ -107,7 +107,7 @@ func isForgotten(recorded, now connectors.Identity, name string) bool {
 }
 
 // incarnationOf returns the system identifier of the server, and the OID of the database.
-func incarnationOf(ctx context.Context, db *pgx.Conn) (incarnation string, err error) {
+func incarnationOf(ctx context.Context, db querier) (incarnation string, err error) {
 	const database = "(select oid::text from pg_database where datname = current_database())"
 	err = db.QueryRow(ctx, "select system_identifier || '/' || "+database+" from pg_control_system()").Scan(&incarnation)
 	if sqlState(err) == insufficientPrivilege { // an administrator has revoked the function
@@ -124,7 +124,7 @@ select case when c.relkind in ('r', 'p') then c.oid::bigint else 0 end, n.nspnam
 	coalesce((select oid::bigint from pg_class where relnamespace = n.oid and relname = '` + outputsTable + `'), 0),
 	(select coalesce(json_object_agg(attname, attnum), '{}') from pg_attribute
 		where attrelid = c.oid and attnum > 0 and not attisdropped)
-from pg_class c join pg_namespace n on n.oid = c.relnamespace where c.oid = to_regclass($1)`
+from pg_class c join pg_namespace n on n.oid = c.relnamespace where c.oid = ` + firstCandidate
 
 func isRecorded(i connectors.Identity) bool { return len(i.Objects) > 0 || i.LastOutput != nil }
 
@@ -135,12 +135,13 @@ func (s *Sink) errNoTable() error {
 
 // identify returns the identity of the sink's table. Database is from incarnationOf, and id names
 // the job, the run and the sink.
-func (s *Sink) identify(ctx context.Context, db *pgx.Conn, database string, id connectors.OutputID,
+func (s *Sink) identify(ctx context.Context, db *sinkConn, database string, id connectors.OutputID,
 	recorded connectors.Identity) (now connectors.Identity, err error) {
 	ids := objectIDs{table: s.Table}
 	var schema string
 	var outputs uint32
-	err = db.QueryRow(ctx, findObjectIDs, quoteTable(s.Table)).Scan(&ids.oid, &schema, &outputs, &ids.columns)
+	err = db.QueryRow(ctx, findObjectIDs, db.path.candidates(s.Table)).
+		Scan(&ids.oid, &schema, &outputs, &ids.columns)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return now, s.errNoTable()
 	} else if err != nil {
@@ -160,8 +161,9 @@ func (s *Sink) identify(ctx context.Context, db *pgx.Conn, database string, id c
 }
 
 // lastOutput returns the highest number that the outputsTable of a schema has for the sink of id.
-func lastOutput(ctx context.Context, db *pgx.Conn, schema string, id connectors.OutputID) (last uint64, err error) {
-	err = db.QueryRow(ctx, "select coalesce(max(number), 0) from "+identifier(schema, outputsTable)+
+func lastOutput(ctx context.Context, db *sinkConn, schema string, id connectors.OutputID) (last uint64, err error) {
+	outputs := tableName{schema, outputsTable}
+	err = db.queryTable(ctx, outputs, "select coalesce(max(number), 0) from "+outputs.sql()+
 		" where job = $1 and run = $2 and sink = $3", id.Job, id.Run, id.Sink).Scan(&last)
 	if err != nil {
 		return 0, fmt.Errorf("read %s: %w", outputsTable, err)

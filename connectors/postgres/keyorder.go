@@ -81,7 +81,14 @@ func (o keyOrder) predicate(operator string, key []string) string {
 	return fmt.Sprintf("(%s) %s (%s)", o.columns(), operator, strings.Join(out, ", "))
 }
 
-func literal(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }
+// literal returns a string in SQL, whose meaning does not depend on standard_conforming_strings.
+func literal(s string) string {
+	quoted := "'" + strings.ReplaceAll(s, "'", "''") + "'"
+	if strings.Contains(s, `\`) {
+		return "E" + strings.ReplaceAll(quoted, `\`, `\\`)
+	}
+	return quoted
+}
 
 // compare returns -1, 0 or 1 if key a precedes b, equals it or follows it.
 func (o keyOrder) compare(a, b []string) (order int) {

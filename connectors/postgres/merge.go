@@ -101,13 +101,18 @@ func (m merge) lastSpelled(deletes bool) string {
 func (m merge) sameKey() string {
 	terms := make([]string, len(m.key))
 	for i, name := range m.key {
-		cast := ""
+		quoted := identifier(name)
+		var equal equality
 		for _, c := range m.table.columns {
-			if c.name == name && c.domain && c.output == "enum_out" { // the server finds no = for such a domain
-				cast = "::" + c.baseType
+			if c.name != name {
+				continue
+			}
+			equal = c.equality
+			if c.domain && c.output == "enum_out" { // the server finds no = for such a domain
+				quoted += "::" + c.baseType
 			}
 		}
-		terms[i] = fmt.Sprintf("t.%[1]s%[2]s = s.%[1]s%[2]s", identifier(name), cast)
+		terms[i] = equal.of("t."+quoted, "s."+quoted)
 	}
 	return strings.Join(terms, " and ")
 }

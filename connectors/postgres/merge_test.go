@@ -149,11 +149,11 @@ func TestSinkEncoding(t *testing.T) {
 	rec := rows(t, `[{"shop":"Köln"},{"shop":"東京"}]`, shopField)
 	check(t, s, rec)
 	conntest.Refusals(t, s, rec, 1)
-	conn, err := s.database().connect(t.Context())
+	conn, err := s.database().connectSink(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer closeNow(conn)
+	defer closeNow(conn.Conn)
 	var n int
 	if err := conn.QueryRow(t.Context(), "select length(shop) from t").Scan(&n); err != nil || n != 4 {
 		t.Errorf("Köln has %d characters, error %v", n, err)

@@ -26,6 +26,8 @@ type Database struct {
 	// its default name, the job also removes the tables that it no longer mirrors, or that lose
 	// their key.
 	Create bool
+	// Trust is as in Source.
+	Trust []string
 }
 
 // mirrorMember holds the settings of a Source that belongs to a Database.
@@ -50,7 +52,7 @@ func (d Database) Mirrored(table connectors.MirroredTable) connectors.CaptureSou
 
 func (d Database) source(table connectors.MirroredTable) Source {
 	return Source{
-		URL: d.URL, PasswordFile: d.PasswordFile, RDSIAM: d.RDSIAM,
+		URL: d.URL, PasswordFile: d.PasswordFile, RDSIAM: d.RDSIAM, Trust: d.Trust,
 		Table: table.Name.String(), Publication: d.Publication, Slot: d.Slot, Create: d.Create,
 		mirror: &mirrorMember{MirroredTable: table, managed: d.Create && d.Publication == ""},
 	}
@@ -63,7 +65,7 @@ func (s Source) takesUpserts() bool { return s.mirror != nil && !s.mirror.Querie
 // redact removes the message from an error that may quote an excluded value, such as an error in
 // computing a generated column.
 func (s Source) redact(err error) error {
-	if s.mirror == nil || len(s.mirror.Excluded) == 0 || !isValueError(err) {
+	if s.mirror == nil || len(s.mirror.Excluded) == 0 || !isExpressionError(err) {
 		return err
 	}
 	return fmt.Errorf("the server has rejected a value (SQLSTATE %s)", sqlState(err))
@@ -77,11 +79,12 @@ func (d Database) Tables(ctx context.Context, req connectors.TablesRequest) ([]c
 
 func (d Database) tables(ctx context.Context, req connectors.TablesRequest) ([]connectors.ListedTable, error) {
 	common := d.source(connectors.MirroredTable{Mirror: req.Mirror}).inJob(req.Env)
-	db, err := common.connectToDescribe(ctx)
+	db, err := common.database().connect(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer db.Close(ctx)
+	noteSuperuser(ctx, db)
 	names, err := listTables(ctx, db)
 	if err != nil {
 		return nil, err

@@ -177,7 +177,7 @@ func TestGuardWithOverlappingMigrations(t *testing.T) {
 			m := newMirrorRig(t, server.Get(t), c.setup)
 			m.expect()
 			m.stop()
-			first, err := database{url: m.URL}.connect(t.Context())
+			first, err := database{url: m.URL}.dial(t.Context(), nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -345,23 +345,6 @@ func TestPositionWithoutNestedTypes(t *testing.T) {
 	m.expect()
 }
 
-// A function that the user may not call concerns only the table whose generated column needs it.
-func TestMirrorWithForbiddenExpression(t *testing.T) {
-	t.Parallel()
-	m := newMirrorRig(t, server.Get(t), `create function twice(n int) returns int immutable language plpgsql as
-		'begin return 2 * n; end'; revoke execute on function twice from public;
-		create table users (id int primary key, n int generated always as (twice(id)) stored);
-		create table other (id int primary key)`)
-	m.asOwner("users", "other")
-	m.expect()
-	m.Exec("insert into users values (1)", "insert into other values (1)")
-	m.catchUp()
-	// PostgreSQL 18 may log the value.
-	if users := m.table("users"); len(users.rows)+len(users.bad) != 1 || len(m.table("other").rows) != 1 {
-		t.Errorf("the tables have the rows %v and %v, and the bad records %v", users.rows, m.table("other").rows, users.bad)
-	}
-}
-
 func TestMirrorsOfOneSlotNeedOneUser(t *testing.T) {
 	var req connectors.LogRequest
 	for _, user := range []string{"sales", "hr"} {
@@ -381,7 +364,7 @@ func TestListingOfACopiedDatabase(t *testing.T) {
 	original, copied := db.Name+"_a", db.Name+"_b"
 	db.Exec("create database " + original)
 	urlOf := func(name string) string { return strings.Replace(db.URL, "/"+db.Name, "/"+name, 1) }
-	conn, err := database{url: urlOf(original)}.connect(t.Context())
+	conn, err := database{url: urlOf(original)}.dial(t.Context(), nil)
 	if err == nil {
 		_, err = conn.Exec(t.Context(), "create table t (id int primary key)")
 		closeNow(conn)

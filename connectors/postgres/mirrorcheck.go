@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot/connectors"
 )
@@ -50,17 +49,20 @@ func (m *mirrorSink) checkNames(rows *arrow.Schema) error {
 }
 
 func (m *mirrorSink) check(ctx context.Context, w *mirrorWriter, req connectors.CheckRequest) (last uint64, err error) {
-	if err := m.sink.checkWritable(ctx, w.Conn); err != nil {
+	if err := m.sink.checkWritable(ctx, w.sinkConn); err != nil {
 		return 0, err
 	}
 	if err := m.checkFeedback(ctx, w, req.Mirror); err != nil {
 		return 0, err
 	}
-	t, err := describe(ctx, w.Conn, w.table.schema+"."+w.table.name)
+	t, err := describe(ctx, w.sinkConn, w.table.schema+"."+w.table.name)
 	if err != nil {
 		return 0, err
 	}
 	if err := w.checkPrivileges(ctx, t); err != nil {
+		return 0, err
+	}
+	if err := w.admit(ctx, tableUse{tables: []string{w.table.sql(), w.outputs()}, writes: true}); err != nil {
 		return 0, err
 	}
 	dryRun := connectors.IsDryRun(ctx)
@@ -80,7 +82,7 @@ func (m *mirrorSink) check(ctx context.Context, w *mirrorWriter, req connectors.
 	}
 	for _, wanted := range w.table.columns {
 		if stored := t.column(wanted.name); stored != nil && !stored.generated && stored.sqlType != wanted.sqlType {
-			if err := checkViews(ctx, w.Conn, t, wanted.name, wanted.sqlType); err != nil {
+			if err := checkViews(ctx, w.sinkConn, t, wanted.name, wanted.sqlType); err != nil {
 				return 0, err
 			}
 		}
@@ -88,7 +90,7 @@ func (m *mirrorSink) check(ctx context.Context, w *mirrorWriter, req connectors.
 	if outputs, err := w.oidOf(ctx, outputsTable); outputs == 0 || err != nil {
 		return 0, err
 	}
-	return lastOutput(ctx, w.Conn, w.table.schema, connectors.OutputID{Job: req.Job, Run: req.Run, Sink: req.Sink})
+	return lastOutput(ctx, w.sinkConn, w.table.schema, connectors.OutputID{Job: req.Job, Run: req.Run, Sink: req.Sink})
 }
 
 // checkPrivileges tests that the user may create the table, or alter it if t is not nil.
@@ -146,7 +148,7 @@ func (m *mirrorSink) checkFeedback(ctx context.Context, w *mirrorWriter, input *
 	same, isKnown := m.pool.isSource.Load(m.sink.URL)
 	if !isKnown {
 		var err error
-		if same, err = hasLogOf(ctx, source.database(), w.Conn); err != nil {
+		if same, err = hasLogOf(ctx, source.database(), w.sinkConn); err != nil {
 			return err
 		}
 		m.pool.isSource.Store(m.sink.URL, same)
@@ -160,8 +162,8 @@ func (m *mirrorSink) checkFeedback(ctx context.Context, w *mirrorWriter, input *
 
 // hasLogOf reports whether the changes of a destination reach a source. A copy of a server has the same
 // identifiers, and gets the changes only if it is a standby.
-func hasLogOf(ctx context.Context, source database, destination *pgx.Conn) (bool, error) {
-	origin, err := source.connect(ctx)
+func hasLogOf(ctx context.Context, source database, destination *sinkConn) (bool, error) {
+	origin, err := source.connectSink(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -171,7 +173,7 @@ func hasLogOf(ctx context.Context, source database, destination *pgx.Conn) (bool
 		started     int64
 		isStandby   bool
 	}
-	for i, db := range []*pgx.Conn{origin, destination} {
+	for i, db := range []*sinkConn{origin, destination} {
 		s := &servers[i]
 		if s.incarnation, err = incarnationOf(ctx, db); err != nil {
 			return false, err

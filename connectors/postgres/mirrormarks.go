@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"hash/fnv"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/sabot-stream/sabot/connectors"
 )
 
@@ -30,20 +28,15 @@ func (w *mirrorWriter) readMarks(ctx context.Context, t *table, id connectors.Ou
 	h := fnv.New32a()
 	fmt.Fprintf(h, "%q %q %d", id.Job, id.Run, t.oid) // never fails
 	m := marks{stored: map[string]int64{}, own: int64(outputs)<<32 | int64(h.Sum32())}
-	rows, _ := w.Query(ctx, "select range, number from "+w.outputs()+" where job = '' and run = '' and sink = $1",
-		t.name)
-	var column string
-	var number int64
-	_, err = pgx.ForEachRow(rows, []any{&column, &number}, func() error { // also returns the error of Query
-		m.stored[column] = number
-		return nil
-	})
+	err = w.queryTable(ctx, tableName{w.table.schema, outputsTable},
+		"select coalesce(json_object_agg(range, number), '{}') from "+w.outputs()+
+			" where job = '' and run = '' and sink = $1", t.name).Scan(&m.stored)
 	return m, err
 }
 
 // hasOtherWriter reports whether another run than that of id has marked the table.
 func (w *mirrorWriter) hasOtherWriter(ctx context.Context, id connectors.OutputID) (bool, error) {
-	t, err := describe(ctx, w.Conn, w.table.schema+"."+w.table.name)
+	t, err := describe(ctx, w.sinkConn, w.table.schema+"."+w.table.name)
 	if t == nil {
 		return false, err
 	}
@@ -74,10 +67,10 @@ func (m marks) check(t *table, wanted []targetColumn) error {
 // Verify implements connectors.Verifier.
 func (m *mirrorSink) Verify(ctx context.Context, id connectors.OutputID, recorded connectors.Identity) error {
 	return m.with(ctx, m.pool.others, func(w *mirrorWriter) error {
-		if err := m.sink.checkWritable(ctx, w.Conn); err != nil { // a standby may only be behind
+		if err := m.sink.checkWritable(ctx, w.sinkConn); err != nil { // a standby may only be behind
 			return err
 		}
-		t, err := describe(ctx, w.Conn, w.table.schema+"."+w.table.name)
+		t, err := describe(ctx, w.sinkConn, w.table.schema+"."+w.table.name)
 		switch {
 		case err != nil:
 			return err
@@ -86,7 +79,7 @@ func (m *mirrorSink) Verify(ctx context.Context, id connectors.OutputID, recorde
 		case !recorded.HasOutputs(): // the first one writes the marks
 			return nil
 		}
-		last, err := lastOutput(ctx, w.Conn, w.table.schema, id)
+		last, err := lastOutput(ctx, w.sinkConn, w.table.schema, id)
 		if err != nil {
 			return err
 		}

@@ -45,7 +45,7 @@ func (s *Sink) Mirroring(target connectors.MirrorTarget) connectors.Sink {
 		table = mirroring.Shorten(schema, longestName) + "." + table
 	}
 	return &mirrorSink{pool: s.mirror, sink: Sink{URL: target.Expand(s.URL), PasswordFile: s.PasswordFile,
-		RDSIAM: s.RDSIAM, Table: table, Key: target.Key, lockTimeout: s.lockTimeout}}
+		RDSIAM: s.RDSIAM, Trust: s.Trust, Table: table, Key: target.Key, lockTimeout: s.lockTimeout}}
 }
 
 // mirrorSink is the sink for one table of a mirror. One transaction publishes an output:
@@ -84,8 +84,7 @@ func (m *mirrorSink) Close() error {
 // mirrorWriter is a connection that serves any table of a mirror.
 type mirrorWriter struct {
 	writer
-	schema    string // for tables whose name has none
-	utf8      bool   // as in destination
+	utf8      bool // as in destination
 	temporary bool
 	types     map[string]targetColumn // see lookUpType
 }
@@ -99,16 +98,15 @@ func (w *mirrorWriter) Close() error {
 }
 
 func (m *mirrorSink) connect(ctx context.Context) (*mirrorWriter, error) {
-	conn, err := m.sink.database().connect(ctx)
+	conn, err := m.sink.database().connectSink(ctx)
 	if err != nil {
 		return nil, err
 	}
-	w := &mirrorWriter{writer: writer{Conn: conn}, types: map[string]targetColumn{}}
-	err = conn.QueryRow(ctx, `select coalesce(current_schema()::text, 'public'),
-		current_setting('server_encoding') in ('UTF8', 'SQL_ASCII'),
-		has_database_privilege(current_database(), 'temporary')`).Scan(&w.schema, &w.utf8, &w.temporary)
+	w := &mirrorWriter{writer: writer{sinkConn: conn}, types: map[string]targetColumn{}}
+	err = conn.QueryRow(ctx, `select current_setting('server_encoding') in ('UTF8', 'SQL_ASCII'),
+		has_database_privilege(current_database(), 'temporary')`).Scan(&w.utf8, &w.temporary)
 	if err != nil {
-		closeNow(conn)
+		closeNow(conn.Conn)
 		return nil, markTransient(fmt.Errorf("read the settings of %s: %w", m.sink.database(), err))
 	}
 	return w, nil
@@ -128,7 +126,7 @@ func (m *mirrorSink) with(ctx context.Context, pool *mirroring.Pool[*mirrorWrite
 		}
 		w := *lent
 		schema, name := splitName(m.sink.Table)
-		w.table = &destination{tableName: tableName{cmp.Or(schema, w.schema), name}}
+		w.table = &destination{tableName: tableName{cmp.Or(schema, w.path.creationSchema()), name}}
 		err = use(w)
 		if isBroken := w.IsClosed() || w.PgConn().TxStatus() != 'I' || sqlState(err) != ""; isBroken {
 			// After a failover or a change of the types, the other connections have the same fault.
@@ -142,7 +140,10 @@ func (m *mirrorSink) with(ctx context.Context, pool *mirroring.Pool[*mirrorWrite
 
 // Probe implements connectors.Prober.
 func (m *mirrorSink) Probe(ctx context.Context, _ connectors.Env) error {
-	return m.with(ctx, m.pool.others, func(w *mirrorWriter) error { return m.sink.checkWritable(ctx, w.Conn) })
+	return m.with(ctx, m.pool.others, func(w *mirrorWriter) error {
+		noteSuperuser(ctx, w)
+		return m.sink.checkWritable(ctx, w.sinkConn)
+	})
 }
 
 // Empty implements connectors.Inspector.
@@ -159,7 +160,7 @@ func (m *mirrorSink) Empty(ctx context.Context) (empty bool, err error) {
 }
 
 func (w *mirrorWriter) isEmpty(ctx context.Context) (empty bool, err error) {
-	err = w.QueryRow(ctx, "select not exists (select from "+w.table.sql()+")").Scan(&empty)
+	err = w.queryTable(ctx, w.table.tableName, "select not exists (select from "+w.table.sql()+")").Scan(&empty)
 	return empty, err
 }
 
@@ -253,7 +254,7 @@ func (m *mirrorSink) publish(ctx context.Context, w *mirrorWriter, out connector
 	if err := w.layOut(ctx, rows, m.sink.Key); err != nil {
 		return err
 	}
-	last, err := lastOutput(ctx, w.Conn, w.table.schema, out.ID)
+	last, err := lastOutput(ctx, w.sinkConn, w.table.schema, out.ID)
 	if err != nil {
 		return err
 	}
@@ -301,7 +302,7 @@ func (m *mirrorSink) stage(ctx context.Context, w *mirrorWriter, tx pgx.Tx, out 
 // truncates, it also deletes all rows. Last is the number of the sink's previous output.
 func (m *mirrorSink) follow(ctx context.Context, w *mirrorWriter, out connectors.Output, last uint64,
 	truncates bool) error {
-	t, err := describe(ctx, w.Conn, w.table.schema+"."+w.table.name)
+	t, err := describe(ctx, w.sinkConn, w.table.schema+"."+w.table.name)
 	switch {
 	case err != nil:
 		return err
@@ -311,6 +312,9 @@ func (m *mirrorSink) follow(ctx context.Context, w *mirrorWriter, out connectors
 		if t, err = w.createTable(ctx, m.sink.Key); err != nil {
 			return err
 		}
+	}
+	if err := w.admit(ctx, tableUse{writes: true}, t.sql()); err != nil {
+		return err
 	}
 	marks, err := w.readMarks(ctx, t, out.ID)
 	if err != nil {
@@ -340,5 +344,5 @@ func (m *mirrorSink) follow(ctx context.Context, w *mirrorWriter, out connectors
 		return err
 	}
 	w.table = &destination{tableName: t.tableName}
-	return w.table.read(ctx, w.Conn, int64(t.oid))
+	return w.table.read(ctx, w.sinkConn, int64(t.oid))
 }

@@ -17,7 +17,7 @@ import (
 
 // layOut sets the definition in w.table to the one that a new table would have for the rows.
 func (w *mirrorWriter) layOut(ctx context.Context, rows *arrow.Schema, key []string) error {
-	d := &destination{tableName: w.table.tableName, indexes: [][]string{key}, utf8: w.utf8}
+	d := &destination{tableName: w.table.tableName, indexes: [][]string{key}, utf8: w.utf8, planned: true}
 	for _, f := range rows.Fields() {
 		if f.Name == connectors.OpColumn {
 			continue
@@ -60,7 +60,9 @@ const findPortableType = `
 select format_type(t.oid, -1), (select proname::text from pg_proc where oid = t.typoutput),
 	coalesce((select proname::text from pg_proc where oid = e.typoutput), ''), t.typdelim::text
 from pg_type t left join pg_type e on e.typarray = t.oid join pg_type b on b.oid = coalesce(e.oid, t.oid)
-where t.oid = to_regtype($1) and b.typtype in ('b', 'r', 'm') and b.typname !~ '^(reg|pg_|money$|aclitem$)'
+where t.oid = to_regtype(coalesce((select extnamespace::regnamespace || '.' from pg_extension
+		where extname = 'citext' and $1::text in ('citext', 'citext[]')), '') || $1)
+	and b.typtype in ('b', 'r', 'm') and b.typname !~ '^(reg|pg_|money$|aclitem$)'
 	and (b.typnamespace = 'pg_catalog'::regnamespace
 		or exists (select from pg_depend where classid = 'pg_type'::regclass and objid = b.oid and deptype = 'e'))`
 
@@ -106,7 +108,8 @@ func (w *mirrorWriter) missingPrerequisites(ctx context.Context, citext bool) (s
 	// Unlike to_regclass, a query sees objects that another session created while this one waited
 	// for a lock.
 	err = w.QueryRow(ctx, `select n.oid is not null,
-			exists (select from pg_class where relnamespace = n.oid and relname = $2), to_regtype('citext') is not null
+			exists (select from pg_class where relnamespace = n.oid and relname = $2),
+			exists (select from pg_extension where extname = 'citext')
 		from (select (select oid from pg_namespace where nspname = $1)) n(oid)`, w.table.schema, outputsTable).
 		Scan(&hasSchema, &hasOutputs, &hasCIText)
 	if !hasSchema {
@@ -116,7 +119,7 @@ func (w *mirrorWriter) missingPrerequisites(ctx context.Context, citext bool) (s
 		sql = append(sql, createOutputs(w.table.schema))
 	}
 	if citext && !hasCIText {
-		sql = append(sql, "create extension if not exists citext")
+		sql = append(sql, "create extension if not exists citext schema "+quoteIfNeeded(w.path.creationSchema()))
 	}
 	return sql, err
 }
@@ -163,7 +166,7 @@ func (w *mirrorWriter) createTable(ctx context.Context, key []string) (*table, e
 	if err != nil {
 		return nil, err
 	}
-	t, err := describe(ctx, w.Conn, w.table.schema+"."+w.table.name)
+	t, err := describe(ctx, w.sinkConn, w.table.schema+"."+w.table.name)
 	if t == nil && err == nil {
 		err = invalid("the name %s is taken by something other than a table: rename that, or exclude the table",
 			w.table.display())
@@ -240,6 +243,13 @@ func holdsType(wide, narrow string) bool {
 	narrowElement, isNarrowArray := strings.CutSuffix(narrow, "[]")
 	if isWideArray && isNarrowArray {
 		return holdsType(wideElement, narrowElement)
+	}
+	// The schema of the extension is named unless it is on the search path.
+	if strings.HasSuffix(wide, ".citext") {
+		wide = "citext"
+	}
+	if strings.HasSuffix(narrow, ".citext") {
+		narrow = "citext"
 	}
 	digits, scale := digitsOf(narrow)
 	wideDigits, wideScale := digitsOf(wide)

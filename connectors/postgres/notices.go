@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
@@ -15,7 +14,7 @@ import (
 
 // warnMissingRows warns if the run has published rows, but the table has just been created or the
 // database has no record of them. It covers runs without a recorded identity for the table.
-func (s *Sink) warnMissingRows(ctx context.Context, db *pgx.Conn, req connectors.CheckRequest, schema string,
+func (s *Sink) warnMissingRows(ctx context.Context, db *sinkConn, req connectors.CheckRequest, schema string,
 	created bool) error {
 	if !req.Published || isRecorded(req.Identity) || req.Notice == nil {
 		return nil
@@ -23,7 +22,8 @@ func (s *Sink) warnMissingRows(ctx context.Context, db *pgx.Conn, req connectors
 	problem := "did not exist and has been created empty, so it lacks the rows that the job wrote earlier"
 	if !created {
 		var recorded bool
-		err := db.QueryRow(ctx, "select exists (select from "+identifier(schema, outputsTable)+
+		outputs := tableName{schema, outputsTable}
+		err := db.queryTable(ctx, outputs, "select exists (select from "+outputs.sql()+
 			" where job = $1 and run = $2)", req.Job, req.Run).Scan(&recorded)
 		if err != nil {
 			return fmt.Errorf("read %s: %w", outputsTable, err)

@@ -29,6 +29,9 @@ func decodeSource(v option.Value) connectors.Source {
 		// read independently.
 		"slot":   &s.Slot,
 		"create": &s.Create,
+		// The roles whose code may run with the privileges of the job's user, such as the owner of a
+		// function in an index.
+		"trust": &s.Trust,
 	})
 	requireURLAndTable(v)
 	return s
@@ -48,6 +51,9 @@ func decodeDatabase(v option.Value) connectors.Database {
 		// The replication slot. Defaults to "sabot_JOB_DATABASE_INSTANCE".
 		"slot":   &d.Slot,
 		"create": &d.Create,
+		// The roles whose code may run with the privileges of the job's user, such as the owner of a
+		// function in an index.
+		"trust": &d.Trust,
 	})
 	if !v.Has("url") {
 		v.Errorf(`postgres needs a url: {url: "${PGURL}"}`)
@@ -67,6 +73,9 @@ func decodeSink(v option.Value) option.Sink {
 		// inserted.
 		"key":    &s.Key,
 		"create": &s.Create,
+		// The roles whose code may run with the privileges of the job's user, such as the owner of a
+		// trigger.
+		"trust": &s.Trust,
 	})
 	requireURLAndTable(v)
 	return option.Sink{Committed: s}

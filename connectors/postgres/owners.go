@@ -24,7 +24,7 @@ type ownerRecord struct {
 }
 
 // findOwnerRecord returns nil if the table or outputsTable does not exist.
-func (s *Sink) findOwnerRecord(ctx context.Context, db *pgx.Conn) (*ownerRecord, error) {
+func (s *Sink) findOwnerRecord(ctx context.Context, db *sinkConn) (*ownerRecord, error) {
 	t, err := describe(ctx, db, s.Table)
 	if t == nil || err != nil {
 		return nil, err
@@ -36,16 +36,23 @@ func (s *Sink) findOwnerRecord(ctx context.Context, db *pgx.Conn) (*ownerRecord,
 	return &ownerRecord{outputs.sql(), fmt.Sprint("owners of ", t.oid), t.name}, nil
 }
 
-func (r *ownerRecord) read(ctx context.Context, db *pgx.Conn) (owners []connectors.Owner, version int64, err error) {
-	var encoded string
-	rows, _ := db.Query(ctx, fmt.Sprintf(`select range, number from %s where job = '' and run = $1 and sink = $2
-		and number = (select max(number) from %[1]s where job = '' and run = $1 and sink = $2)`, r.outputs), r.run, r.sink)
-	_, err = pgx.ForEachRow(rows, []any{&encoded, &version}, func() error { // also returns the error of Query
-		var o connectors.Owner
-		if json.Unmarshal([]byte(encoded), &o) == nil {
-			owners = append(owners, o)
+func (r *ownerRecord) read(ctx context.Context, db *sinkConn) (owners []connectors.Owner, version int64, err error) {
+	query := fmt.Sprintf(`select range, number from %s where job = '' and run = $1 and sink = $2
+		and number = (select max(number) from %[1]s where job = '' and run = $1 and sink = $2)`, r.outputs)
+	err = db.transact(ctx, func() error {
+		if err := db.admit(ctx, tableUse{}, r.outputs); err != nil {
+			return err
 		}
-		return nil
+		var encoded string
+		rows, _ := db.Query(ctx, query, r.run, r.sink)
+		_, err := pgx.ForEachRow(rows, []any{&encoded, &version}, func() error { // also returns the error of Query
+			var o connectors.Owner
+			if json.Unmarshal([]byte(encoded), &o) == nil {
+				owners = append(owners, o)
+			}
+			return nil
+		})
+		return err
 	})
 	slices.SortFunc(owners, func(a, b connectors.Owner) int { return a.Since.Compare(b.Since) })
 	return owners, version, err
@@ -63,7 +70,7 @@ func (s *Sink) Place() string { return fmt.Sprintf("table %s in %s", s.Table, s.
 
 // Owners implements connectors.ClaimedSink.
 func (s *Sink) Owners(ctx context.Context) ([]connectors.Owner, string, error) {
-	db, err := s.database().connect(ctx)
+	db, err := s.database().connectSink(ctx)
 	if err != nil {
 		return nil, "", err
 	}
@@ -78,7 +85,7 @@ func (s *Sink) Owners(ctx context.Context) ([]connectors.Owner, string, error) {
 
 // SetOwners implements connectors.ClaimedSink.
 func (s *Sink) SetOwners(ctx context.Context, owners []connectors.Owner, version string) error {
-	db, err := s.database().connect(ctx)
+	db, err := s.database().connectSink(ctx)
 	if err != nil {
 		return err
 	}
@@ -94,6 +101,9 @@ func (s *Sink) SetOwners(ctx context.Context, owners []connectors.Owner, version
 	}
 	return markTransient(pgx.BeginTxFunc(ctx, db, writeOptions, func(tx pgx.Tx) error {
 		if err := seizeLock(ctx, tx, lockName("", record.run, record.sink, ""), lockTimeout); err != nil {
+			return err
+		}
+		if err := db.admit(ctx, tableUse{writes: true}, record.outputs); err != nil {
 			return err
 		}
 		_, current, err := record.read(ctx, db)
@@ -113,7 +123,7 @@ func (s *Sink) SetOwners(ctx context.Context, owners []connectors.Owner, version
 
 // Release implements connectors.Releaser.
 func (s *Sink) Release(ctx context.Context, req connectors.ReleaseRequest) error {
-	db, err := s.database().connect(ctx)
+	db, err := s.database().connectSink(ctx)
 	if err != nil {
 		return err
 	}
@@ -123,7 +133,7 @@ func (s *Sink) Release(ctx context.Context, req connectors.ReleaseRequest) error
 		return markTransient(err)
 	}
 	if req.DeleteRows {
-		if _, err := db.Exec(ctx, setLockTimeout(lockTimeout)+"; delete from "+t.sql()); err != nil {
+		if err := s.deleteRows(ctx, db); err != nil {
 			return markTransient(fmt.Errorf("delete the rows of table %s: %w", s.Table, err))
 		}
 	}
@@ -131,33 +141,50 @@ func (s *Sink) Release(ctx context.Context, req connectors.ReleaseRequest) error
 	if record == nil {
 		return markTransient(err)
 	}
-	err = pgx.BeginTxFunc(ctx, db, writeOptions, func(tx pgx.Tx) error { return record.erase(ctx, tx, req) })
+	err = pgx.BeginTxFunc(ctx, db, writeOptions, func(pgx.Tx) error { return record.erase(ctx, db, req) })
 	if sqlState(err) == insufficientPrivilege { // the rows do no harm, and the claim has been given up
 		return nil
 	}
 	return markTransient(err)
 }
 
-// erase deletes the rows of a job from outputsTable, and the record of the table unless it has another owner.
-// It drops outputsTable if that is empty then, and belongs to the user.
-func (r *ownerRecord) erase(ctx context.Context, tx pgx.Tx, req connectors.ReleaseRequest) error {
-	if _, err := tx.Exec(ctx, setLockTimeout(lockTimeout)+"; lock table "+r.outputs); err != nil {
-		return err
-	}
-	owners, _, err := r.read(ctx, tx.Conn())
+func (s *Sink) deleteRows(ctx context.Context, db *sinkConn) error {
+	d, err := s.describe(ctx, db)
 	if err != nil {
 		return err
 	}
-	_, err = tx.Exec(ctx, "delete from "+r.outputs+" where (job = $1 and run = any($2)) or (job = '' and sink = $3 and $4)",
+	return db.transact(ctx, func() error {
+		if err := (&writer{sinkConn: db, table: d}).admitWrites(ctx); err != nil {
+			return err
+		}
+		_, err := db.Exec(ctx, "delete from "+d.sql())
+		return err
+	})
+}
+
+// erase deletes the rows of a job from outputsTable, and the record of the table unless it has another owner.
+// It drops outputsTable if that is empty then, and belongs to the user. Db must be in a transaction.
+func (r *ownerRecord) erase(ctx context.Context, db *sinkConn, req connectors.ReleaseRequest) error {
+	if _, err := db.Exec(ctx, "lock table "+r.outputs); err != nil {
+		return err
+	}
+	if err := db.admit(ctx, tableUse{writes: true}, r.outputs); err != nil {
+		return err
+	}
+	owners, _, err := r.read(ctx, db)
+	if err != nil {
+		return err
+	}
+	_, err = db.Exec(ctx, "delete from "+r.outputs+" where (job = $1 and run = any($2)) or (job = '' and sink = $3 and $4)",
 		req.Job, req.Runs, r.sink, len(owners) == 0)
 	if err != nil {
 		return err
 	}
 	var isUnused bool
-	err = tx.QueryRow(ctx, "select not exists (select from "+r.outputs+`) and pg_get_userbyid(relowner) = current_user
+	err = db.QueryRow(ctx, "select not exists (select from "+r.outputs+`) and pg_get_userbyid(relowner) = current_user
 		from pg_class where oid = $1::text::regclass`, r.outputs).Scan(&isUnused)
 	if err == nil && isUnused {
-		_, err = tx.Exec(ctx, "drop table "+r.outputs)
+		_, err = db.Exec(ctx, "drop table "+r.outputs)
 	}
 	return err
 }

@@ -136,7 +136,12 @@ func publishSafely(ctx context.Context, db *pgx.Conn, t *table, sql string) erro
 			return err
 		}
 		// EXPLAIN checks the replica identity of each partition, but neither locks rows nor fires triggers.
-		err := pgx.BeginFunc(ctx, tx, func(savepoint pgx.Tx) error {
+		// It does plan the statement, so a table with code of other roles must do without it.
+		code, err := findForeignCode(ctx, tx, tableUse{tables: []string{t.sql()}, writes: true}, nil)
+		if err != nil || len(code) > 0 {
+			return err
+		}
+		err = pgx.BeginFunc(ctx, tx, func(savepoint pgx.Tx) error {
 			_, err := savepoint.Exec(ctx, "explain delete from "+t.sql())
 			return err
 		})

@@ -41,7 +41,7 @@ func TestWritesKeepWorking(t *testing.T) {
 		"virtual":                       {keyed + virtual + full, ""},
 		"virtual, no key":               {keyless + virtual, "virtual generated column twice"},
 		"virtual, no key, full":         {keyless + virtual + full, "virtual generated column twice"},
-		"virtual, partitioned":          {keyed + virtual + parts + lowFull, "replica identity of low"},
+		"virtual, partitioned":          {keyed + virtual + parts + lowFull, "replica identity of public.low"},
 		"virtual, partition without identity": {keyed + virtual + parts + "; alter table low replica identity nothing",
 			"virtual generated column twice"},
 		"partitioned, no key":  {keyless + ")" + parts + full + lowFull, "each partition that is created later"},

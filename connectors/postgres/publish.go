@@ -16,7 +16,7 @@ import (
 
 // writer is a connection that publishes outputs.
 type writer struct {
-	*pgx.Conn
+	*sinkConn
 	table    *destination
 	database string // as from incarnationOf
 	used     bool   // it has published an output before
@@ -32,16 +32,16 @@ func (s *Sink) acquire(ctx context.Context) (*writer, error) {
 		return w, nil
 	}
 	s.mu.Unlock()
-	conn, err := s.database().connect(ctx)
+	conn, err := s.database().connectSink(ctx)
 	if err != nil {
 		return nil, err
 	}
-	w := &writer{Conn: conn}
+	w := &writer{sinkConn: conn}
 	if w.database, err = incarnationOf(ctx, conn); err == nil {
 		w.table, err = s.describe(ctx, conn)
 	}
 	if err != nil {
-		closeNow(conn)
+		closeNow(conn.Conn)
 		return nil, markTransient(err)
 	}
 	return w, nil
@@ -155,7 +155,7 @@ func (s *Sink) bindOutput(ctx context.Context, w *writer, out connectors.Output)
 	rows := out.Rows.Schema()
 	var now connectors.Identity
 	if isRecorded(out.Identity) {
-		if now, err = s.identify(ctx, w.Conn, w.database, out.ID, out.Identity); err != nil {
+		if now, err = s.identify(ctx, w.sinkConn, w.database, out.ID, out.Identity); err != nil {
 			return nil, 0, err
 		}
 		rows = withAcceptedNames(out.Identity, now, rows)
@@ -171,10 +171,13 @@ func (s *Sink) bindOutput(ctx context.Context, w *writer, out connectors.Output)
 // write copies rows into the table. With a key, they go through a staging table and a merge.
 func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, out connectors.Output, text *copyEncoder) error {
 	columns, op := text.columns, text.op
+	m := &merge{table: w.table, columns: columns, key: s.Key}
+	if err := w.admitWrites(ctx, m.staged()); err != nil {
+		return err
+	}
 	if len(s.Key) == 0 {
 		return copyRows(ctx, tx, w.table.sql()+" ("+quoteList(columnNames(columns, nil))+")", text)
 	}
-	m := &merge{table: w.table, columns: columns, key: s.Key}
 	if _, err := tx.Exec(ctx, m.stage()); err != nil {
 		return err
 	}

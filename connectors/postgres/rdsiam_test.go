@@ -54,12 +54,12 @@ func TestRDSIAM(t *testing.T) {
 	ctx, address := t.Context(), fmt.Sprintf("postgres://a%%20b+c@%s/shop?sslmode=disable", l.Addr())
 	sink, source := (&Sink{URL: address, RDSIAM: true}).database(), Source{URL: address, RDSIAM: true}.database()
 	awstest.Configure(t, "[default]\n"+awstest.Keys, "AWS_REGION=us-east-1")
-	if _, err := sink.connect(ctx); !strings.Contains(fmt.Sprint(err), "rds-db:connect") ||
+	if _, err := sink.dial(ctx, nil); !strings.Contains(fmt.Sprint(err), "rds-db:connect") ||
 		strings.Contains(err.Error(), "X-Amz") {
 		t.Errorf("with a token for another region: %v", err)
 	}
 	t.Setenv("AWS_REGION", "eu-north-1")
-	conn, err := sink.connect(ctx)
+	conn, err := sink.dial(ctx, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -35,7 +35,7 @@ func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) (refused []c
 	refused, err = s.refused(ctx, w, rows)
 	if err == nil && len(refused) > 0 { // the table may have been altered to accept these rows
 		var now *destination
-		if now, err = s.describe(ctx, w.Conn); err == nil && !reflect.DeepEqual(now, w.table) {
+		if now, err = s.describe(ctx, w.sinkConn); err == nil && !reflect.DeepEqual(now, w.table) {
 			w.table = now
 			refused, err = s.refused(ctx, w, rows)
 		}
@@ -87,7 +87,7 @@ func (s *Sink) probeRows(ctx context.Context, w *writer, rows arrow.RecordBatch,
 		}
 	}
 	for _, p := range []probe{writes, deletes} {
-		found, err := p.run(ctx, w.PgConn(), rows)
+		found, err := p.run(ctx, w, rows)
 		if err != nil {
 			return err
 		}
@@ -205,26 +205,36 @@ func (p probe) create() (name, sql string) {
 }
 
 // run returns the rows that the server rejects. It needs one COPY, and about one more per bad row.
-func (p probe) run(ctx context.Context, conn *pgconn.PgConn, rec arrow.RecordBatch) ([]connectors.Refusal, error) {
+func (p probe) run(ctx context.Context, w *writer, rec arrow.RecordBatch) ([]connectors.Refusal, error) {
 	if len(p.rows) == 0 {
 		return nil, nil
 	}
 	name, create := p.create()
-	if _, err := conn.Exec(ctx, "begin; "+create+" savepoint probe").ReadAll(); err != nil {
+	tx, err := w.Begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer tx.Rollback(ctx) // no effect after a commit
+	if err := w.admitWrites(ctx, name); err != nil {
+		return nil, err
+	}
+	if _, err := tx.Exec(ctx, create+" savepoint probe"); err != nil {
 		return nil, err
 	}
 	// COPY buffers rows before it indexes them, so an error may hide one in an earlier row. The
 	// remaining rows are therefore tried again, until they pass together.
 	var refused []connectors.Refusal
 	for {
-		found, err := p.pass(ctx, conn, name, rec)
+		found, err := p.pass(ctx, w.PgConn(), name, rec)
 		if err != nil {
 			return nil, err
 		}
 		refused = append(refused, found...)
 		if len(found) == 0 {
-			_, err = conn.Exec(ctx, "rollback to probe; commit").ReadAll()
-			return refused, err
+			if _, err := tx.Exec(ctx, "rollback to probe"); err != nil {
+				return nil, err
+			}
+			return refused, tx.Commit(ctx)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -11,39 +10,16 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// captureSettings make queries and the log format values identically. They also keep timeouts and
-// row-level security from truncating a snapshot. A wait for a lock fails, so that it counts as an outage.
-var captureSettings = map[string]string{
-	"datestyle":                           "ISO",
-	"intervalstyle":                       "postgres",
-	"timezone":                            "UTC",
-	"extra_float_digits":                  "1",
-	"bytea_output":                        "hex",
-	"standard_conforming_strings":         "on",
-	"row_security":                        "off",
-	"statement_timeout":                   "0",
-	"idle_in_transaction_session_timeout": "0",
-	"lock_timeout":                        strconv.FormatInt(lockTimeout.Milliseconds(), 10),
-	"jit":                                 "off",
-}
-
 // startedAt is an expression that distinguishes one run of a server from all others.
 const startedAt = "(extract(epoch from pg_postmaster_start_time()) * 1e6)::bigint"
-
-// prepareSession turns off the timeouts that some versions would refuse as startup parameters. It also
-// returns a sample of captureSettings, which a connection pooler may have ignored.
-const prepareSession = `select ` + startedAt + `,
-	current_setting('row_security') = 'off' and current_setting('extra_float_digits') = '1',
-	(select count(set_config(name, '0', false)) from pg_settings
-		where name in ('transaction_timeout', 'idle_session_timeout'))`
 
 // connect opens a connection for queries.
 func (f *feed) connect(ctx context.Context) (*pgx.Conn, error) {
 	db, err := f.db.connect(ctx)
 	if err != nil {
-		return nil, f.explainRefusal(ctx, err)
+		return nil, err
 	}
-	if err := f.prepareConnection(ctx, db.PgConn()); err != nil {
+	if err := f.checkSameServer(ctx, db.PgConn()); err != nil {
 		closeNow(db)
 		return nil, err
 	}
@@ -55,6 +31,7 @@ func (f *feed) dialReplication(ctx context.Context) (*pgconn.PgConn, error) {
 	if err != nil {
 		return nil, err
 	}
+	addSourceSettings(c)
 	c.RuntimeParams["replication"], c.RuntimeParams["application_name"] = "database", f.process
 	// A new slot waits for the locks of open transactions. If it started over, a busy server could starve it.
 	c.RuntimeParams["lock_timeout"] = "0"
@@ -72,9 +49,12 @@ func (f *feed) replication(ctx context.Context) (*pgconn.PgConn, error) {
 	}
 	conn, err := f.dialReplication(ctx)
 	if err != nil {
-		return nil, f.explainRefusal(ctx, err)
+		return nil, f.db.explainRefusal(ctx, err)
 	}
-	if err := f.prepareConnection(ctx, conn); err != nil {
+	if err = f.db.pinSession(ctx, conn); err == nil {
+		err = f.checkSameServer(ctx, conn)
+	}
+	if err != nil {
 		_ = conn.Close(ctx) // the first error is the reason
 		return nil, err
 	}
@@ -88,42 +68,18 @@ func (f *feed) closeIdle(ctx context.Context) {
 	}
 }
 
-// prepareConnection completes the settings of a new connection, and checks that it has reached the same
-// server as the session's others.
-func (f *feed) prepareConnection(ctx context.Context, conn *pgconn.PgConn) error {
-	row, err := queryText(ctx, conn, prepareSession, 2)
+// checkSameServer checks that a new connection has reached the same server as the session's others.
+func (f *feed) checkSameServer(ctx context.Context, conn *pgconn.PgConn) error {
+	row, err := queryText(ctx, conn, "select "+startedAt, 1)
 	switch {
 	case err != nil:
 		return fmt.Errorf("set up a connection to %s: %w", f.db, err)
-	case row[1] != "t":
-		return f.poolerError("it ignores the session's settings")
 	case f.server.Started == "":
 		f.server.Started = row[0]
 	case row[0] != f.server.Started:
 		return fmt.Errorf("the connections to %s reach different servers: use the address of one server", f.db)
 	}
 	return nil
-}
-
-// explainRefusal recognizes a connection pooler, which admits a user only without session settings.
-func (f *feed) explainRefusal(ctx context.Context, err error) error {
-	refusal, ok := errors.AsType[loginRefusal](err)
-	if !ok {
-		return err
-	}
-	plain := f.db
-	plain.settings = nil
-	db, plainErr := plain.connect(ctx)
-	if plainErr != nil {
-		return err
-	}
-	closeNow(db)
-	return f.poolerError(refusal.message)
-}
-
-func (f *feed) poolerError(evidence string) error {
-	return invalid("%s is a connection pooler such as PgBouncer (%s), but a source needs sessions and a replication "+
-		"connection of its own: give it the url of the server itself", f.db, evidence)
 }
 
 // queryText returns the only row of a result with at least the given number of columns. It uses the

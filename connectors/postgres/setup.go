@@ -111,6 +111,9 @@ func (s Source) checkTable(f *findings, c *catalog, user string) {
 		return
 	}
 	s.checkIdentity(f, c)
+	if c.ForeignCode != "" {
+		f.add("", "table %s cannot be read, because %s", s.Table, c.ForeignCode)
+	}
 	if c.RowSecurity {
 		f.add("alter role "+quoteIfNeeded(user)+" bypassrls",
 			"row-level security hides rows of table %s from user %s, but does not apply to the log", s.Table, user)

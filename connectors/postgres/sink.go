@@ -35,6 +35,10 @@ type Sink struct {
 	// Create creates the table, and sabot_outputs beside it, if they do not exist. When the job
 	// changes, it also adds and widens columns. It never drops or narrows one.
 	Create bool
+	// Trust lists the roles whose code may run with the privileges of the job's user, such as the owner of a
+	// trigger on the table. A table with code of any other role is refused. Superusers, the user itself and
+	// its members are always trusted.
+	Trust []string
 
 	lockTimeout time.Duration // how long to wait for another publisher of the same range; 0: 10 s
 
@@ -65,7 +69,7 @@ func sinkCapabilities(database, table string, key []string) connectors.SinkCapab
 }
 
 func (s *Sink) database() database {
-	return database{url: s.URL, passwordFile: s.PasswordFile, rdsIAM: s.RDSIAM}
+	return database{url: s.URL, passwordFile: s.PasswordFile, rdsIAM: s.RDSIAM, trust: s.Trust}
 }
 
 // String returns the identity, which has no password.

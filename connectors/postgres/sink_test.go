@@ -290,6 +290,7 @@ func TestCheckNamesTheRemedy(t *testing.T) {
 // Passwords appear neither in errors nor in printed values.
 func TestSecrets(t *testing.T) {
 	for _, url := range []string{"postgres://me:hidden@127.0.0.1:1/x", "postgres://me:hidden@127.0.0.1:port/x",
+		"postgres://me:1/hidden@127.0.0.1:1/x", "postgres://me:a@hidden@127.0.0.1:1/x",
 		"host=127.0.0.1 port=1 password=hidden", "host=127.0.0.1 port=x password=hidden"} {
 		s := &Sink{URL: url, Table: "t"}
 		_, err := s.Check(t.Context(), connectors.CheckRequest{Schema: arrow.NewSchema([]arrow.Field{shopField}, nil)})

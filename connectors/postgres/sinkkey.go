@@ -147,12 +147,13 @@ func (w *writer) refuseAlteredKeys(ctx context.Context, c boundColumn, all []bou
 		return nil
 	}
 
-	// Use the output formats of the source, so that captured values always pass.
-	options := pgx.TxOptions{BeginQuery: "begin"}
-	for name, value := range captureSettings {
-		options.BeginQuery += fmt.Sprintf("; set local %s = %s", name, literal(value))
-	}
+	// Use the output formats of the source even if the URL has others, so that captured values always pass.
+	options := pgx.TxOptions{BeginQuery: "begin isolation level read committed; " + setLocally(map[string]string{
+		"timezone": commonSettings["timezone"], "datestyle": commonSettings["datestyle"]})}
 	return pgx.BeginTxFunc(ctx, w, options, func(tx pgx.Tx) error {
+		if err := w.admitWrites(ctx); err != nil {
+			return err
+		}
 		expr, comparedAs := c.roundTrip(column.DataType())
 		altered, _ := tx.Query(ctx, fmt.Sprintf(`select n, %s from unnest($1::text[]) with ordinality u(v, n)
 			where %[1]s::%[2]s <> v::%[2]s`, expr, comparedAs), values)

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
@@ -132,7 +131,7 @@ func (known userTypes) typeFor(t arrow.DataType) string {
 }
 
 // findUserTypes looks up the types of the columns that the table lacks. If it does not exist, t is nil.
-func (s *Sink) findUserTypes(ctx context.Context, db *pgx.Conn, req connectors.CheckRequest, t *table) (
+func (s *Sink) findUserTypes(ctx context.Context, db *sinkConn, req connectors.CheckRequest, t *table) (
 	userTypes, error) {
 	known := userTypes{}
 	for _, f := range req.Schema.Fields() {
@@ -158,6 +157,11 @@ func (s *Sink) findUserTypes(ctx context.Context, db *pgx.Conn, req connectors.C
 
 // findUserType returns the name $1 itself if it denotes a type, because it may have a modifier, as in
 // bit(4). It finds citext in any schema.
+//
+// The name comes from a source, and becomes a part of statements. The server accepts a comment in it, which
+// could hide the quote of a later name. Adding a column of a domain would run the domain's checks.
 const findUserType = `
-select coalesce(case when to_regtype($1::text) is not null then $1 end,
-	(select extnamespace::regnamespace || '.citext' from pg_extension where extname = 'citext' and $1 = 'citext'), '')`
+select coalesce((select extnamespace::regnamespace || '.citext' from pg_extension
+		where extname = 'citext' and $1::text = 'citext'),
+	case when $1 !~ '--|/\*|;'
+		then (select $1 from pg_type where oid = to_regtype($1) and typtype <> 'd') end, '')`

@@ -2,10 +2,8 @@ package postgres
 
 import (
 	"context"
-	"errors"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
@@ -41,6 +39,8 @@ type Source struct {
 	Publication, Slot string
 	// Create creates the publication and the slot if they do not exist.
 	Create bool
+	// Trust is as in Sink. Reading a table runs the functions in its indexes, statistics and partition key.
+	Trust []string
 
 	mirror   *mirrorMember // nil unless the source is from Database.Mirrored
 	instance string        // see inJob
@@ -48,7 +48,7 @@ type Source struct {
 }
 
 func (s Source) database() database {
-	return database{url: s.URL, passwordFile: s.PasswordFile, rdsIAM: s.RDSIAM}
+	return database{url: s.URL, passwordFile: s.PasswordFile, rdsIAM: s.RDSIAM, trust: s.Trust}
 }
 
 // Capabilities implements connectors.Source.
@@ -88,11 +88,12 @@ func (s Source) describe(ctx context.Context, req connectors.DescribeRequest) (
 	if s.Table == "" {
 		return nil, nil, invalid("the table option is required")
 	}
-	db, err := s.connectToDescribe(ctx)
+	db, err := s.database().connect(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer db.Close(ctx)
+	noteSuperuser(ctx, db)
 	c, err := s.readCatalog(ctx, db)
 	if dryrun.Checking(ctx) {
 		s.diagnose(ctx, db, req, c)
@@ -145,18 +146,6 @@ func (s Source) schema(c *catalog, fields []arrow.Field, incarnation string, kno
 
 func (c *catalog) splits() []connectors.Split {
 	return []connectors.Split{{ID: connectors.SplitID(c.table.schema + "." + c.table.name)}}
-}
-
-// connectToDescribe opens a connection that gives up on a locked table.
-func (s Source) connectToDescribe(ctx context.Context) (*pgx.Conn, error) {
-	impatient := s.database()
-	// Behind a connection pooler, a SET would stay in effect for the next client.
-	impatient.settings = map[string]string{"lock_timeout": captureSettings["lock_timeout"], "jit": "off"}
-	db, err := impatient.connect(ctx)
-	if _, refused := errors.AsType[loginRefusal](err); refused { // by a pooler, which the reader explains
-		return s.database().connect(ctx)
-	}
-	return db, err
 }
 
 // Resnapshot implements connectors.CaptureSource. With ChangesOnly or InsertsOnly, no snapshot can

@@ -33,7 +33,8 @@ type column struct {
 	virtual    bool // generated when it is read
 	json       bool // json, jsonb or a domain over them
 
-	elementCategory string // for an array
+	elementCategory string   // for an array
+	equality        equality // only for a source
 }
 
 func (t *table) column(name string) *column {
@@ -71,12 +72,12 @@ func quoteTable(name string) string {
 const findTable = `
 select c.oid, n.nspname, c.relname, c.relreplident::text
 from pg_class c join pg_namespace n on n.oid = c.relnamespace
-where c.oid = to_regclass($1) and c.relkind in ('r', 'p', 'f', 'v')`
+where c.oid = ` + firstCandidate + ` and c.relkind in ('r', 'p', 'f', 'v')`
 
 const findColumns = `
 select a.attname, format_type(a.atttypid, a.atttypmod), t.typcategory::text, a.attnotnull,
 	a.atthasdef or a.attidentity <> '', a.attgenerated <> '', a.attgenerated = 'v',
-	t.typoutput::text in ('json_out', 'jsonb_out'),
+	t.typoutput in ('pg_catalog.json_out'::regproc, 'pg_catalog.jsonb_out'::regproc),
 	coalesce((select e.typcategory::text from pg_type e where e.oid = t.typelem), '')
 from pg_attribute a join pg_type t on t.oid = a.atttypid
 where a.attrelid = $1::bigint::oid and a.attnum > 0 and not a.attisdropped
@@ -92,9 +93,9 @@ where i.indrelid = $1::bigint::oid and i.indisunique and i.indisvalid and i.indi
 order by i.indexrelid`
 
 // describe reads a table's definition. It returns nil if the table does not exist.
-func describe(ctx context.Context, db *pgx.Conn, name string) (*table, error) {
+func describe(ctx context.Context, db *sinkConn, name string) (*table, error) {
 	t := &table{}
-	err := db.QueryRow(ctx, findTable, quoteTable(name)).Scan(&t.oid, &t.schema, &t.name, &t.replica)
+	err := db.QueryRow(ctx, findTable, db.path.candidates(name)).Scan(&t.oid, &t.schema, &t.name, &t.replica)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
 	}

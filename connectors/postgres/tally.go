@@ -63,7 +63,7 @@ func (w *writer) tally(ctx context.Context, tx pgx.Tx, id connectors.OutputID, m
 
 // Audit implements connectors.Auditor. It reads all keys of the table.
 func (s *Sink) Audit(ctx context.Context, job, run string) error {
-	db, err := s.database().connect(ctx)
+	db, err := s.database().connectSink(ctx)
 	if err != nil {
 		return err
 	}
@@ -75,11 +75,17 @@ func (s *Sink) Audit(ctx context.Context, job, run string) error {
 	if err != nil {
 		return markTransient(err)
 	}
-	return s.audit(ctx, db, d, job, run)
+	return db.transact(ctx, func() error {
+		// The casts of the keys may be explicit, so the table must be as safe as for a write.
+		if err := db.admit(ctx, tableUse{tables: []string{d.sql()}, writes: true}); err != nil {
+			return err
+		}
+		return s.audit(ctx, db, d, job, run)
+	})
 }
 
 // audit compares the table with the tally of a run, both as of one snapshot.
-func (s *Sink) audit(ctx context.Context, db *pgx.Conn, d *destination, job, run string) error {
+func (s *Sink) audit(ctx context.Context, db *sinkConn, d *destination, job, run string) error {
 	query := fmt.Sprintf(`with tally as (select range, number from %s where job = $1 and run = $2 and sink = '')
 		select count(*), count(*) - coalesce((select number from tally where range = $3), 0),
 			coalesce(sum(%s), 0) = coalesce((select number from tally where range = $4), 0)
@@ -87,7 +93,8 @@ func (s *Sink) audit(ctx context.Context, db *pgx.Conn, d *destination, job, run
 	count, sum := tallyRanges(d)
 	var rows, surplus int64
 	var sameKeys bool
-	if err := db.QueryRow(ctx, query, job, run, count, sum).Scan(&rows, &surplus, &sameKeys); err != nil {
+	row := db.queryTable(ctx, tableName{d.schema, outputsTable}, query, job, run, count, sum)
+	if err := row.Scan(&rows, &surplus, &sameKeys); err != nil {
 		return fmt.Errorf("count the rows: %w", err)
 	}
 	if rows == 0 || (surplus == 0 && sameKeys) {
@@ -101,5 +108,5 @@ func (s *Sink) guard(ctx context.Context, w *writer, tx pgx.Tx, id connectors.Ou
 	if _, err := tx.Exec(ctx, "lock table "+w.table.sql()+" in share row exclusive mode"); err != nil {
 		return err
 	}
-	return s.audit(ctx, tx.Conn(), w.table, id.Job, id.Run)
+	return s.audit(ctx, w.sinkConn, w.table, id.Job, id.Run)
 }

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/sabot-stream/sabot/connectors"
@@ -18,7 +20,7 @@ import (
 //
 // Unless the replica identity is full, the log omits large (TOASTed) values that an update did not
 // modify. A job that stores the previous row fills them in itself. Otherwise they are read from the
-// table.
+// table, as are the generated columns in generator.fetched, which follow the logged ones.
 func (s *logStream) detoast(ctx context.Context, t *capture, op string) (*tuple, error) {
 	logged := &s.change.new
 	var missing []int
@@ -32,17 +34,30 @@ func (s *logStream) detoast(ctx context.Context, t *capture, op string) (*tuple,
 			missing = append(missing, at)
 		}
 	}
-	if missing == nil {
+	fetched := t.generator.fetched
+	if missing == nil && fetched == nil {
 		return logged, nil
 	}
-	current, err := s.readCurrent(ctx, t, missing)
+	var names []string
+	for _, at := range missing {
+		names = append(names, t.layout[at])
+	}
+	names = append(names, fetched...)
+	// Nothing corrects an event later, so its generated values must stem from its own inputs.
+	var inputs []string
+	if !t.source.mirrors() {
+		for _, name := range fetched {
+			inputs = append(inputs, t.at.Table.column(name).Inputs...)
+		}
+	}
+	current, err := s.readCurrent(ctx, t, slices.Concat(names, inputs))
 	switch {
 	case isRedefined(err):
 		return nil, errRestart // the verification of the catalog names the change
 	case t.Isolated && sqlState(err) == lockNotAvailable: // the other tables must not wait any longer
-		return nil, s.resnapshot(ctx, t, "it is locked, and the log omits a large value")
+		return nil, s.resnapshot(ctx, t, "it is locked, and the log omits a value")
 	case err != nil:
-		return nil, fmt.Errorf("read a large value of table %s: %w", t.source.Table, err)
+		return nil, fmt.Errorf("read a value that the log of table %s omits: %w", t.source.Table, err)
 	}
 	// If a later transaction has changed the row, the values are ahead of the log. Extend the
 	// current transaction to the end of the log, so that this mixed state is never published.
@@ -53,11 +68,15 @@ func (s *logStream) detoast(ctx context.Context, t *capture, op string) (*tuple,
 		}
 		s.until = max(s.until, end)
 	}
+	isLost := fetched != nil && len(t.keyAt) == 0
+	if fetched != nil && !t.source.mirrors() {
+		isLost = current == nil || !t.hasValues(logged, inputs, current[1+len(names):])
+	}
 	if current == nil { // the log will remove the row
-		if len(t.Stored) == 0 {
+		if len(t.Stored) == 0 && !isLost {
 			return nil, nil
 		}
-		current = make([][]byte, 1+len(missing)) // updates before that expect a stored row
+		current = make([][]byte, 1+len(names)) // updates before that expect a stored row
 	}
 	row := &tuple{} // another source may capture the same table, so the logged row must not change
 	for at, kind := range logged.kinds {
@@ -67,29 +86,59 @@ func (s *logStream) detoast(ctx context.Context, t *capture, op string) (*tuple,
 			row.add(kind, logged.values[at])
 		}
 	}
+	for _, value := range current[1+len(missing) : 1+len(names)] {
+		if isLost {
+			row.add(failedValue, []byte("the log lacks its value, and the table no longer has this version of the row"))
+		} else {
+			row.addNullable(value)
+		}
+	}
 	return row, nil
+}
+
+// hasValues reports whether some columns of a logged row have the given values, as far as the log has them.
+func (t *capture) hasValues(row *tuple, columns []string, values [][]byte) bool {
+	for i, at := range indicesOf(columns, t.layout) {
+		if at < 0 || row.kinds[at] == unchangedValue {
+			continue
+		}
+		if (row.kinds[at] == nullValue) != (values[i] == nil) || !bytes.Equal(row.values[at], values[i]) {
+			return false
+		}
+	}
+	return true
 }
 
 // readCurrent returns the xmin and some columns of the row with the key of the current change, or
 // nil if there is no such row any more.
-func (s *logStream) readCurrent(ctx context.Context, t *capture, columns []int) ([][]byte, error) {
+func (s *logStream) readCurrent(ctx context.Context, t *capture, columns []string) ([][]byte, error) {
+	if len(t.keyAt) == 0 {
+		return nil, nil
+	}
 	if err := s.awaitVisible(ctx); err != nil {
 		return nil, err
-	}
-	selected := []string{"xmin"}
-	for _, at := range columns {
-		selected = append(selected, identifier(t.layout[at]))
 	}
 	var predicates []string
 	var key [][]byte
 	for i, at := range t.keyAt {
-		predicates = append(predicates, fmt.Sprintf("%s = $%d", identifier(t.layout[at]), i+1))
+		equality := t.catalog.table.column(t.layout[at]).equality
+		predicates = append(predicates, equality.of(identifier(t.layout[at]), fmt.Sprint("$", i+1)))
 		key = append(key, s.change.new.values[at])
 	}
-	result := s.queries.PgConn().ExecParams(ctx, fmt.Sprintf("select %s from %s where %s", strings.Join(selected, ", "),
-		t.catalog.table.sql(), strings.Join(predicates, " and ")), key, nil, nil, nil).Read()
-	if result.Err != nil || len(result.Rows) == 0 {
-		return nil, result.Err
+	table := t.catalog.table.sql()
+	query := fmt.Sprintf("select xmin, %s from %s where %s", quoteList(columns), table,
+		strings.Join(predicates, " and "))
+	var result *pgconn.Result
+	options := pgx.TxOptions{BeginQuery: "begin read only; lock table " + table + " in access share mode"}
+	err := pgx.BeginTxFunc(ctx, s.queries, options, func(tx pgx.Tx) error {
+		if err := t.admit(ctx, tx); err != nil {
+			return err
+		}
+		result = s.queries.PgConn().ExecParams(ctx, query, key, nil, nil, nil).Read()
+		return result.Err
+	})
+	if err != nil || len(result.Rows) == 0 {
+		return nil, err
 	}
 	if err := t.at.Table.checkFields(result.FieldDescriptions[1:]); err != nil {
 		return nil, err

@@ -27,7 +27,7 @@ var typeSamples = [][4]string{
 	{"varchar(4)", "character varying", "a ", `\`},
 	{`text collate "en-US-x-icu"`, `string collate "en-US-x-icu"`, "a", "B"},
 	{"text collate numbers", `string collate "en-u-kn-x-icu"`, "9", "10"},
-	{"text collate caseless", `opaque("text collate caseless")`, "Go", "go"},
+	{"text collate caseless", `opaque("text collate public.caseless")`, "Go", "go"},
 	{"citext", "citext", "Ann", "ANN"},
 	{"inet", "inet", "10.0.0.9/8", "::ffff:1.2.3.4"},
 	{"cidr", "cidr", "10.0.0.9/32", "2001:db8::/32"},
@@ -211,10 +211,10 @@ func TestChangedOrder(t *testing.T) {
 }
 
 func TestGeneratedColumns(t *testing.T) {
-	const table = `create function initials(text) returns text immutable return left($1, 2);
-		create table accounts (id int not null, net numeric(12, 2), name text collate "tr-x-icu", body text,
+	const table = `create domain money2 as numeric(12, 2) check (value >= 0);
+		create table accounts (id int not null, net money2, name text collate "tr-x-icu", body text,
 			gross numeric(12, 2) generated always as (net * 1.25) stored,
-			short text generated always as (upper(initials(name) || name)) stored,
+			short text generated always as (upper(left(name, 2) || name)) stored,
 			size int generated always as (length(body) + id) stored,
 			one int generated always as (1) stored);
 		alter table accounts alter body set storage external;
@@ -259,6 +259,24 @@ func TestVirtualColumnFails(t *testing.T) {
 	s.expect("select * from accounts where n > 0")
 	s.Exec("update accounts set n = 5 where n = 0")
 	s.expect("table accounts")
+}
+
+// A function of a user may give another result in the job's session, so the job must not call it.
+func TestGeneratedByUserFunction(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, `set timezone = 'Asia/Tokyo';
+		create function day_of(at timestamptz) returns date immutable return at::date;
+		create table accounts (id int primary key, at timestamptz, day date generated always as (day_of(at)) stored,
+			next int generated always as (id + 1) stored)`)
+	for _, change := range []string{
+		"insert into accounts values (1, '2026-03-01 20:00Z')",
+		"insert into accounts values (2, '2026-03-01 20:00Z'), (3, null), (4, now())",
+		"update accounts set at = at + '1 day'; commit; update accounts set id = 5 where id = 1; commit; " +
+			"delete from accounts where id = 4",
+	} {
+		s.Exec(change)
+		s.expect("table accounts")
+	}
 }
 
 func TestGeneratedFromTableOID(t *testing.T) {

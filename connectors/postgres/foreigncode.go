@@ -1,0 +1,263 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
+)
+
+// PostgreSQL runs the code that is attached to a table with the privileges of whoever uses the table. A
+// write runs triggers, rules, defaults and constraints. Even a plain SELECT runs code, because the planner
+// evaluates the constant parts of the expressions in indexes, statistics and partition keys.
+//
+// A client cannot drop its privileges: such code can undo SET ROLE, and only the server's own commands
+// can start a security-restricted operation. So we look for the code before each use of a table, and
+// refuse it unless its author is trusted. A role that can act as the job's user has nothing to gain, and is
+// always trusted.
+//
+// No lock that a reader may take blocks CREATE INDEX or ALTER SCHEMA, so an owner can still race with the
+// check. SECURITY.md therefore recommends a user with few privileges.
+
+// querier is a connection whose settings are pinned, or a transaction on one.
+type querier interface {
+	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
+	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
+}
+
+// tableUse describes the statements that are about to run.
+type tableUse struct {
+	tables   []string // quoted and qualified; missing ones are ignored
+	writes   bool
+	compared []string // the columns that a reader compares with values, besides those of unique indexes
+	types    []string // further types that the statements name
+}
+
+// foreignCode is code that a use of a table would run, and whose author cannot act as the job's user.
+type foreignCode struct {
+	Table  int    // an index into tableUse.tables
+	Object string // such as "trigger audit on table public.orders"
+	Author string
+}
+
+// The lowest OID of an object that is not built into the server, as a number and for SQL.
+const (
+	firstUserID  = 16384
+	firstUserOID = "16384"
+)
+
+// foreignCodeQuery returns foreignCodes. Its parameters are the fields of tableUse, and the OIDs of tables
+// if their names are not given.
+//
+// It collects the relations and types that the use reaches, and the expressions and functions that are
+// attached to them. pg_depend omits built-in functions, some of which run any query, so it reads the calls
+// from the expression trees. The owner of a called function is always an author. The owner of the table or
+// type is one too, unless the function merely computes a value. Rules and policies can contain whole
+// queries, which the call of function 0 stands for.
+const foreignCodeQuery = `
+with recursive relations(n, oid) as (
+	select n, oid from unnest($5::bigint[]::oid[]) with ordinality u(oid, n)
+	union all
+	select n, to_regclass(name)::oid from unnest($1::text[]) with ordinality u(name, n)
+	union
+	select n, next from relations r, lateral (
+		select inhrelid from pg_inherits where inhparent = r.oid
+		union all select refobjid from pg_rewrite w join pg_depend on classid = w.tableoid and objid = w.oid
+			where ev_class = r.oid and refclassid = 'pg_class'::regclass and ($2 or ev_type = '1')
+		union all select conrelid from pg_depend join pg_constraint k on classid = k.tableoid and objid = k.oid
+			where $2 and refclassid = 'pg_class'::regclass and refobjid = r.oid and confrelid = r.oid
+				and (confdeltype not in ('a', 'r') or confupdtype not in ('a', 'r'))) x(next)
+), attached as (
+	select n, relowner as owner, x.* from relations r,
+		lateral (select relowner, relispartition from pg_class where oid = r.oid offset 0) c, lateral (
+		select 'pg_class'::regclass::oid, indexrelid, concat(indexprs, indpred) from pg_index
+			where indrelid = r.oid and (indexprs is not null or indpred is not null)
+		union all select tableoid, oid, stxexprs::text from pg_statistic_ext where stxrelid = r.oid
+		union all select 'pg_class'::regclass, partrelid, partexprs::text from pg_partitioned_table
+			where partrelid = any (r.oid || case when relispartition
+				then array(select relid::oid from pg_partition_ancestors(r.oid)) end)
+		union all select tableoid, oid, ':funcid 0 ' || ev_action::text from pg_rewrite
+			where ev_class = r.oid and ($2 or ev_type = '1')
+		union all select tableoid, oid, concat(':funcid 0 ', polqual, polwithcheck) from pg_policy
+			where polrelid = r.oid and current_setting('row_security')::bool and row_security_active(polrelid)
+		union all select tableoid, oid, adbin::text from pg_attrdef where $2 and adrelid = r.oid
+		union all select tableoid, oid, conbin::text from pg_constraint where $2 and conrelid = r.oid
+		union all select tableoid, oid, concat(':funcid ', tgfoid, ' ', tgqual) from pg_trigger
+			where $2 and tgrelid = r.oid and not tgisinternal) x(class, oid, tree)
+), types(n, oid) as (
+	select n, atttypid from relations r, lateral (select atttypid from pg_attribute
+		where attrelid = r.oid and attnum > 0 and atttypid >= ` + firstUserOID + ` and ($2 or attname = any ($3::text[])
+			or exists (select from pg_index where indrelid = r.oid and indisunique and attnum = any (indkey)))
+		offset 0) a
+	union all select 1, to_regtype(name)::oid from unnest($4::text[]) name
+	union all select n, m[1]::oid from attached, regexp_matches(tree, ` + coercionPattern + `, 'g') m
+	union
+	select n, part from types t, lateral (
+		select unnest(array[typbasetype, typelem] ||
+			array(select atttypid from pg_attribute where attrelid = typrelid and attnum > 0))
+		from pg_type where oid = t.oid
+		union all select rngsubtype from pg_range where t.oid in (rngtypid, rngmultitypid)
+		union all select rngtypid from pg_range where rngmultitypid = t.oid
+		union all select m[1]::oid from pg_constraint, regexp_matches(conbin::text, ` + coercionPattern + `, 'g') m
+			where contypid = t.oid) x(part)
+	where t.oid >= ` + firstUserOID + ` and part <> 0
+), code as (
+	table attached
+	union all
+	select n, typowner, x.* from types t,
+		lateral (select typowner, typdefaultbin from pg_type where oid = t.oid offset 0) y, lateral (
+		select tableoid, oid, conbin::text from pg_constraint where contypid = t.oid
+		union all select 'pg_type'::regclass, t.oid, typdefaultbin::text where $2
+		union all select 'pg_type'::regclass, t.oid, ':funcid ' || rngsubdiff::oid from pg_range
+			where rngtypid = t.oid and rngsubdiff <> 0
+		union all select tableoid, oid, ':funcid ' || castfunc from pg_cast
+			where t.oid in (castsource, casttarget) and castfunc <> 0 and ($2 or castcontext = 'i')
+				and (least(castsource, casttarget) < ` + firstUserOID + `
+					or array[castsource, casttarget] <@ array(select oid from types))) x(class, oid, tree)
+	where t.oid >= ` + firstUserOID + `
+)
+select distinct n::int - 1, coalesce(pg_describe_object(class, code.oid, 0), 'an object'), pg_get_userbyid(author)::text
+from code cross join regexp_matches(tree, ':(?:op)?funcid (\d+)', 'g') m
+left join lateral (select proowner, ` + onlyComputes + ` as computes from pg_proc where oid = m[1]::oid offset 0) f
+	on true
+cross join unnest(array[proowner, case when computes is not true then owner end]) author
+where not pg_has_role(author, current_user, 'member') order by 1, 2, 3`
+
+// coercionPattern finds the types to which an expression tree converts values, which runs the checks
+// of domains.
+const coercionPattern = `':(?:resulttype|typid) (\d+)'`
+
+// onlyComputes is true for a row of pg_proc that reveals and changes nothing, whatever its arguments are.
+// Besides immutable functions, these are the usual defaults, and the functions of dates and times, which
+// depend on the time zone.
+const onlyComputes = `(provolatile = 'i' or oid < ` + firstUserOID + ` and (
+	proname in ('now', 'clock_timestamp', 'statement_timestamp', 'transaction_timestamp', 'nextval', 'random',
+		'gen_random_uuid', 'uuidv4', 'uuidv7', 'concat', 'concat_ws', 'textanycat', 'anytextcat')
+	or provolatile = 's' and proargtypes::oid[] && '{date, timestamp, timestamptz, interval}'::regtype[]::oid[]))`
+
+// mayHaveCodeQuery has the parameters of foreignCodeQuery, and is false if that query would find nothing. It
+// takes a fraction of the time, which matters because a source may check before every row. The planner
+// evaluates only immutable functions, so expressions without a user's function or type are harmless.
+const mayHaveCodeQuery = `
+select cardinality($4::text[]) > 0 or exists (select from pg_class c
+	where oid = any ($5::bigint[]::oid[] || array(select to_regclass(unnest($1::text[]))::oid)) and (
+		relkind <> 'r' or relispartition or relhassubclass or relhasrules or relrowsecurity
+		or $2 and (relhastriggers or relchecks > 0)
+		or array(select concat(indexprs, indpred) from pg_index where indrelid = c.oid
+			union all select stxexprs::text from pg_statistic_ext where stxrelid = c.oid
+			)::text ~ ':(opfuncid|funcid|resulttype|typid) \d{5}'
+		or (select bool_or($2 and atthasdef or atttypid >= ` + firstUserOID + ` and ($2 or attname = any ($3::text[])
+				or attnum in (select unnest(indkey) from pg_index where indrelid = c.oid and indisunique)))
+			from pg_attribute where attrelid = c.oid and attnum > 0)))`
+
+// findForeignCode returns the code for a use. If use.tables is nil, oids identifies the tables.
+func findForeignCode(ctx context.Context, db querier, use tableUse, oids []int64) ([]foreignCode, error) {
+	args := []any{use.tables, use.writes, use.compared, append([]string{}, use.types...), oids}
+	var found []foreignCode
+	var mayHaveCode bool
+	err := db.QueryRow(ctx, mayHaveCodeQuery, args...).Scan(&mayHaveCode)
+	if mayHaveCode {
+		rows, _ := db.Query(ctx, foreignCodeQuery, args...) // rows carries the error
+		found, err = pgx.CollectRows(rows, pgx.RowToStructByPos[foreignCode])
+	}
+	if err != nil {
+		return nil, fmt.Errorf("look for the code of other roles: %w", err)
+	}
+	return found, nil
+}
+
+// problem describes the code and the remedy.
+func (c foreignCode) problem() string {
+	return fmt.Sprintf("%s would run code of role %s with the privileges of the job's user: remove that code, or "+
+		"set the option trust = %s if the role may have these privileges", c.Object, c.Author, literal(c.Author))
+}
+
+// foreignCodeError is the error of refuseForeignCode.
+type foreignCodeError struct{ foreignCode }
+
+func (e foreignCodeError) Error() string { return e.problem() }
+
+// refuseForeignCode returns an error of kind Invalid if a use would run code of a role that is not trusted.
+func refuseForeignCode(ctx context.Context, db querier, use tableUse, trust []string) error {
+	found, err := findForeignCode(ctx, db, use, nil)
+	for _, code := range found {
+		if !slices.Contains(trust, code.Author) {
+			return invalid("%w", foreignCodeError{code})
+		}
+	}
+	return err
+}
+
+// addForeignCode sets the field ForeignCode of the catalogs of some sources. A catalog may be nil.
+func addForeignCode(ctx context.Context, db querier, sources []Source, catalogs []*catalog) error {
+	oids := make([]int64, len(catalogs))
+	for i, c := range catalogs {
+		if c != nil {
+			oids[i] = int64(c.OID)
+		}
+	}
+	found, err := findForeignCode(ctx, db, tableUse{}, oids)
+	for _, code := range found {
+		if c := catalogs[code.Table]; c.ForeignCode == "" && !slices.Contains(sources[code.Table].Trust, code.Author) {
+			c.ForeignCode = code.problem()
+		}
+	}
+	return err
+}
+
+// admit must directly precede a query that reads the table, which the caller has locked. It returns
+// errRedefined if the table has gained foreign code since it was verified. Db must not be in the
+// transaction of a snapshot, which does not see the catalog that the planner uses.
+func (t *capture) admit(ctx context.Context, db querier) error {
+	use := tableUse{tables: []string{t.catalog.table.sql()}, compared: t.at.Table.Key}
+	err := refuseForeignCode(ctx, db, use, t.source.Trust)
+	if _, isForeign := errors.AsType[foreignCodeError](err); isForeign {
+		return fmt.Errorf("%w: %v", errRedefined, err)
+	}
+	return err
+}
+
+// equality has the type and the operator with which to compare values of an extension's type, whose
+// schema need not be on the search path. It is empty for all other types.
+type equality struct{ Type, Operator string }
+
+// equalityQuery returns the equality of the row t of pg_type as JSON, or null. The output function
+// identifies the base type of a domain.
+const equalityQuery = `
+select json_build_object('type', format_type(opcintype, -1),
+	'operator', format('operator(%s.%s)', oprnamespace::regnamespace, oprname))
+from pg_opclass join pg_amop on amopfamily = opcfamily and amoplefttype = opcintype and amoprighttype = opcintype
+join pg_operator o on o.oid = amopopr
+where t.typoutput::oid >= ` + firstUserOID + ` and opcdefault and amopstrategy = 3
+	and opcmethod = (select oid from pg_am where amname = 'btree')
+	and opcintype = (select proargtypes[0] from pg_proc where oid = t.typoutput)`
+
+// of returns the condition that two values are equal. The casts rule out an operator that someone has
+// defined for a domain.
+func (e equality) of(a, b string) string {
+	if e.Operator == "" {
+		return a + " = " + b
+	}
+	return fmt.Sprintf("%s::%s %s %s::%[2]s", a, e.Type, e.Operator, b)
+}
+
+// noteSuperuser warns in the output of the check command if the job connects as a superuser.
+func noteSuperuser(ctx context.Context, db querier) {
+	if !dryrun.Checking(ctx) {
+		return
+	}
+	var user string
+	err := db.QueryRow(ctx, `select session_user::text from pg_roles where rolname = session_user and rolsuper
+		or rolname in ('rds_superuser', 'cloudsqlsuperuser', 'azure_pg_admin')
+			and pg_has_role(session_user, oid, 'member') limit 1`).Scan(&user)
+	if err == nil {
+		dryrun.Note(ctx, "warning: user %s is a superuser, which the job does not need; see \"Privileges\" in the "+
+			"documentation of the postgres connector", user)
+	} else if !errors.Is(err, pgx.ErrNoRows) {
+		dryrun.Problem(ctx, fmt.Errorf("read the user's privileges: %w", err))
+	}
+}

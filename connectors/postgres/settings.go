@@ -1,0 +1,184 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// The owner of a database can change the defaults of all sessions in it, so every connection pins the
+// settings that affect values, names or privileges. With search_path, the owner could otherwise replace
+// any function or operator in our queries (CVE-2018-1058). The session's original path serves only to
+// find the tables that a job names without a schema.
+
+// strictPath is the search path of a source. If pg_temp were omitted, it would come first.
+const strictPath = "pg_catalog, pg_temp"
+
+// commonSettings apply to sources and sinks. They make queries and the log format values identically,
+// and keep timeouts from ending a snapshot or an output. A wait for a lock fails, so that it counts as
+// an outage.
+var commonSettings = map[string]string{
+	"role":                                "none",
+	"datestyle":                           "ISO, MDY",
+	"intervalstyle":                       "postgres",
+	"timezone":                            "UTC",
+	"timezone_abbreviations":              "Default",
+	"extra_float_digits":                  "1",
+	"bytea_output":                        "hex",
+	"xmloption":                           "content",
+	"xmlbinary":                           "base64",
+	"array_nulls":                         "on",
+	"standard_conforming_strings":         "on",
+	"quote_all_identifiers":               "off",
+	"transform_null_equals":               "off",
+	"exit_on_error":                       "off",
+	"gin_fuzzy_search_limit":              "0",
+	"constraint_exclusion":                "off", // the planner would evaluate parts of check constraints
+	"statement_timeout":                   "0",
+	"idle_in_transaction_session_timeout": "0",
+	"lock_timeout":                        strconv.FormatInt(lockTimeout.Milliseconds(), 10),
+	"jit":                                 "off",
+}
+
+// addSourceSettings sets the startup parameters of a source's connection.
+func addSourceSettings(c *pgx.ConnConfig) {
+	settings := maps.Clone(commonSettings)
+	settings["row_security"] = "off" // a policy fails a snapshot instead of truncating it
+	settings["default_transaction_isolation"] = "read committed"
+	settings["local_preload_libraries"] = ""
+	if isSetInURL(c, "role") {
+		delete(settings, "role")
+	}
+	// The server ignores the case of names, so another spelling in the URL could win.
+	maps.DeleteFunc(c.RuntimeParams, func(name, _ string) bool {
+		_, isPinned := settings[strings.ToLower(name)]
+		return isPinned
+	})
+	maps.Copy(c.RuntimeParams, settings)
+}
+
+// isSetInURL reports whether the job's author has chosen a setting, directly or in the parameter options.
+func isSetInURL(c *pgx.ConnConfig, name string) bool {
+	for key := range c.RuntimeParams {
+		if strings.EqualFold(key, name) {
+			return true
+		}
+	}
+	for option := range strings.FieldsSeq(strings.ToLower(c.RuntimeParams["options"])) {
+		if strings.HasPrefix(strings.TrimLeft(strings.TrimPrefix(option, "-c"), "-"), name+"=") {
+			return true
+		}
+	}
+	return false
+}
+
+// pinSourceSession pins the path, and turns off the timeouts that some versions would refuse as startup
+// parameters.
+const pinSourceSession = `set search_path = ` + strictPath + `;
+select set_config(name, '0', false) from pg_settings where name in ('transaction_timeout', 'idle_session_timeout')`
+
+// connect opens a connection of a source. Its settings last for the session, so it refuses a pooler.
+func (d database) connect(ctx context.Context) (*pgx.Conn, error) {
+	db, err := d.dial(ctx, addSourceSettings)
+	if err != nil {
+		return nil, d.explainRefusal(ctx, err)
+	}
+	var path []string
+	if err = db.QueryRow(ctx, "select pg_catalog.current_schemas(false)").Scan(&path); err == nil {
+		db.PgConn().CustomData()[pathKey] = searchPath(path)
+		err = d.pinSession(ctx, db.PgConn())
+	}
+	if err != nil {
+		closeNow(db)
+		return nil, markTransient(err)
+	}
+	return db, nil
+}
+
+// pinSession completes the settings of a connection that has started with addSourceSettings.
+func (d database) pinSession(ctx context.Context, conn *pgconn.PgConn) error {
+	sample, err := queryText(ctx, conn, `select pg_catalog.current_setting('row_security'),
+		pg_catalog.current_setting('constraint_exclusion')`, 2)
+	if err == nil && (sample[0] != "off" || sample[1] != "off") {
+		return d.poolerError("it ignores the session's settings")
+	}
+	if err == nil {
+		_, err = conn.Exec(ctx, pinSourceSession).ReadAll()
+	}
+	if err != nil {
+		return fmt.Errorf("set up a connection to %s: %w", d, err)
+	}
+	return nil
+}
+
+// explainRefusal recognizes a connection pooler, which admits a user only without session settings.
+func (d database) explainRefusal(ctx context.Context, err error) error {
+	refusal, ok := errors.AsType[loginRefusal](err)
+	if !ok {
+		return err
+	}
+	db, plainErr := d.dial(ctx, nil)
+	if plainErr != nil {
+		return err
+	}
+	closeNow(db)
+	return d.poolerError(refusal.message)
+}
+
+func (d database) poolerError(evidence string) error {
+	return invalid("%s is a connection pooler such as PgBouncer (%s), but a source needs sessions and a replication "+
+		"connection of its own: give it the url of the server itself", d, evidence)
+}
+
+// searchPath lists the usable schemas that a session had on its path before that was pinned.
+type searchPath []string
+
+const pathKey = "search path"
+
+// pathOf returns the original path of a connection from connect.
+func pathOf(db *pgx.Conn) searchPath {
+	path, _ := db.PgConn().CustomData()[pathKey].(searchPath)
+	return path
+}
+
+// candidates returns the quoted and qualified names that a table's name may stand for, in order.
+func (p searchPath) candidates(name string) []string {
+	schema, table := splitName(name)
+	if schema != "" {
+		return []string{identifier(schema, table)}
+	}
+	names := []string{}
+	for _, schema := range p {
+		names = append(names, identifier(schema, table))
+	}
+	return names
+}
+
+// creationSchema returns the schema of a new table whose name has none.
+func (p searchPath) creationSchema() string {
+	if len(p) == 0 {
+		return "public"
+	}
+	return p[0]
+}
+
+// firstCandidate is the OID of the first relation that exists among the candidates in $1.
+const firstCandidate = `(select found::oid from unnest($1::text[]) with ordinality u(name, n), to_regclass(name) found
+	where found is not null order by n limit 1)`
+
+// setLocally returns a statement that changes settings until the end of the transaction. It does not
+// depend on the search path.
+func setLocally(settings map[string]string) string {
+	var calls []string
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		calls = append(calls, fmt.Sprintf("pg_catalog.set_config('%s', %s, true)", name, literal(settings[name])))
+	}
+	return "select " + strings.Join(calls, ", ")
+}
