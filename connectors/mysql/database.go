@@ -53,7 +53,7 @@ func (d Database) Tables(ctx context.Context, req connectors.TablesRequest) ([]c
 	if err != nil {
 		return nil, err
 	}
-	noteRetention(ctx, settings)
+	noteSettings(ctx, settings)
 	if dryrun.Active(ctx) {
 		dryrun.Problem(ctx, settings.Err())
 	} else if req.First && settings.Err() != nil {

@@ -17,8 +17,12 @@ import (
 // unnamed stands for the name of the source in the messages of a dry run, which does not know it.
 const unnamed = "SOURCE"
 
-// noteRetention adds a note to the check command's output about how long the job may pause.
-func noteRetention(ctx context.Context, settings *server.Settings) {
+// noteSettings tells the user of the check command about needless privileges, and how long the job may pause.
+func noteSettings(ctx context.Context, settings *server.Settings) {
+	if settings.IsSuperuser {
+		dryrun.Note(ctx, "warning: user %s is a superuser, but the job needs only REPLICATION SLAVE, REPLICATION "+
+			"CLIENT, and SELECT on its tables", settings.Account)
+	}
 	if retention := settings.Retention(); retention > 0 {
 		dryrun.Note(ctx, "the server keeps its binlog for %g hours; after a longer pause, the job needs --resnapshot",
 			retention.Hours())
@@ -58,6 +62,9 @@ func openSample(ctx context.Context, req connectors.LogRequest) (connectors.Read
 		return nil, err
 	}
 	_, c, err := lookUp(f.conn, t.name)
+	if err == nil && c.IsView {
+		err = f.conn.CheckView(c)
+	}
 	if err == nil {
 		err = t.Source.Capabilities().Advise(t.checkColumns(c), unnamed)
 	}

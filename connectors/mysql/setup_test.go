@@ -38,6 +38,37 @@ func asUser(db *session) (account, url string) {
 	return account, "mysql://" + db.Name + ":p%40ss%2Fword@" + db.Server.Addr + "/" + db.Name
 }
 
+func TestCheckWarnsAboutSuperuser(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table t (id int primary key)")
+		_, plain := asUser(db)
+		for url, want := range map[string]bool{db.URL: true, plain: false} {
+			if found := check(t, mysql.Source{URL: url, Table: "t"}, nil); strings.Contains(found.notes, "superuser") != want {
+				t.Errorf("the check of %s finds %v", url, found)
+			}
+		}
+	})
+}
+
+// A preview or a single query may read a view, unless that would lend our privileges to its author.
+func TestViewOfInvokerIsRefused(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		for _, security := range []string{"definer", "invoker"} {
+			db.Exec("create sql security " + security + " view of_" + security + " as select 1 as n")
+			source, ctx := mysql.Source{URL: db.URL, Table: "of_" + security}, dryrun.With(t.Context(), nil)
+			schema, splits, err := source.Describe(ctx, connectors.DescribeRequest{})
+			must(t, err)
+			r, err := source.Open(ctx, connectors.OpenRequest{Schema: schema, Split: splits[0]})
+			if err == nil {
+				must(t, r.Close())
+			}
+			if (err == nil) != (security == "definer") || (err != nil && !strings.Contains(err.Error(), "DEFINER")) {
+				t.Errorf("a view of the %s gives the error %v", security, err)
+			}
+		}
+	})
+}
+
 // The statements that the check prints are all that a job needs.
 func TestCheckPrintsWhatIsMissing(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
@@ -165,6 +196,7 @@ func TestConnections(t *testing.T) {
 			{source: mysql.Source{URL: "mysql://root@/" + db.Name + "?socket=" + db.Rows("select @@socket")[0]}},
 			{mysql.Source{URL: wrong}, "Access denied", sabot.Invalid},
 			{mysql.Source{URL: url + "?sslmode=require"}, "ssl-mode", sabot.Invalid},
+			{mysql.Source{URL: "mysql://u:1?word@host/db"}, "percent-encoding", sabot.Invalid},
 			{mysql.Source{URL: "mysql://u:p@ss/word@host/db"}, "percent-encoding", sabot.Invalid},
 			{mysql.Source{URL: url, RDSIAM: true, PasswordFile: file}, "password_file", sabot.Invalid},
 		}

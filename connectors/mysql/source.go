@@ -188,7 +188,7 @@ func (s tableSource) refusal(t *server.Table) error {
 func (s tableSource) diagnose(ctx context.Context, conn *server.Conn, settings *server.Settings, t *server.Table,
 	req connectors.DescribeRequest) {
 	dryrun.Problem(ctx, settings.Err())
-	noteRetention(ctx, settings)
+	noteSettings(ctx, settings)
 	if t != nil {
 		dryrun.Problem(ctx, s.refusal(t))
 	}

@@ -46,8 +46,7 @@ func Invalid(format string, args ...any) error {
 
 func (a Address) parse() (*url.URL, error) {
 	u, err := url.Parse(a.URL) // its error would show the password
-	// A slash in a password moves its rest to the path, which messages show.
-	if err != nil || (u.Scheme != "mysql" && u.Scheme != "mariadb") || strings.Contains(u.EscapedPath(), "@") {
+	if err != nil || (u.Scheme != "mysql" && u.Scheme != "mariadb") || hasSplitPassword(u) {
 		return nil, Invalid("the url must look like mysql://user:password@host:3306/database, with special " +
 			"characters in percent-encoding")
 	}
@@ -57,6 +56,13 @@ func (a Address) parse() (*url.URL, error) {
 		}
 	}
 	return u, nil
+}
+
+// hasSplitPassword reports whether a slash, a question mark or a number sign in the password has moved its
+// rest to another part of the URL, which messages show.
+func hasSplitPassword(u *url.URL) bool {
+	firstName, _, _ := strings.Cut(u.RawQuery, "=")
+	return strings.Contains(u.EscapedPath()+firstName+u.Fragment, "@")
 }
 
 func endpoint(u *url.URL) (network, address string) {

@@ -264,6 +264,17 @@ func (t *Table) addForeignKey(row []string) {
 	}
 }
 
+// CheckView returns an error if reading a view would run its functions with the privileges of our user.
+func (c *Conn) CheckView(t *Table) error {
+	security, err := c.value("select security_type from information_schema.views where " +
+		condition("table_schema", []connectors.TableName{t.Name}))
+	if err == nil && security != "DEFINER" {
+		return Invalid("view %s would run with the privileges of the job's user: create it with SQL SECURITY DEFINER, "+
+			"or read its tables", t.Name)
+	}
+	return err
+}
+
 // Charsets returns the character set of each collation, by its id.
 func (c *Conn) Charsets() (map[uint64]string, error) {
 	rows, err := c.rows("select id, character_set_name from information_schema.collations where id is not null")

@@ -33,7 +33,14 @@ const (
 // backpressure, the server must wait for us.
 const sessionSettings = `set names utf8mb4, character_set_results = null, time_zone = '+00:00',
 	sql_mode = 'ALLOW_INVALID_DATES', autocommit = 1, sql_select_limit = 18446744073709551615, sql_big_selects = 1,
-	max_sort_length = 16384, lock_wait_timeout = 10, net_write_timeout = 86400, wait_timeout = 86400`
+	max_sort_length = 16384, lock_wait_timeout = 10, net_write_timeout = 86400, wait_timeout = 86400,
+	sql_auto_is_null = 0, sql_quote_show_create = 1`
+
+// A copy of a large table must not time out. The two servers have different names for that limit.
+const (
+	mysqlSettings   = "set max_execution_time = 0"
+	mariaDBSettings = "set max_statement_time = 0"
+)
 
 // Conn is a connection. It is closed when the context of Connect ends.
 type Conn struct {
@@ -100,7 +107,11 @@ func (c *Conn) connect(ctx context.Context, a Address) error {
 		return err
 	}
 	c.MariaDB = strings.Contains(c.client.GetServerVersion(), "MariaDB")
-	return c.exec(sessionSettings, "set session transaction isolation level repeatable read")
+	own := mysqlSettings
+	if c.MariaDB {
+		own = mariaDBSettings
+	}
+	return c.exec(sessionSettings, own, "set session transaction isolation level repeatable read, read only")
 }
 
 // peekedConn lets us look at the server's greeting before the library reads it.

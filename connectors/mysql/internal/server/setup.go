@@ -15,6 +15,8 @@ type Settings struct {
 	// FoldsNames means that the names of databases and tables ignore case.
 	FoldsNames bool
 	Account    string // of the user, in SQL
+	// IsSuperuser means that the user has SUPER or all privileges on the server.
+	IsSuperuser bool
 	// Now is the server's time, and Started is no later than the start of its process. Both are in
 	// Unix seconds.
 	Now, Started int64
@@ -129,6 +131,7 @@ func (c *Conn) checkGrants(s *Settings) error {
 			global += strings.TrimPrefix(privileges, "GRANT ") + ", "
 		}
 	}
+	s.IsSuperuser = strings.Contains(global, "SUPER,") || strings.Contains(global, "ALL PRIVILEGES,")
 	needed := []string{"REPLICATION SLAVE", "REPLICATION CLIENT"}
 	if c.MariaDB {
 		needed[1] = "BINLOG MONITOR"
