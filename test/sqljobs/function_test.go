@@ -296,6 +296,48 @@ func TestFunctionsInOtherConstructs(t *testing.T) {
 	}
 }
 
+func TestPythonBodies(t *testing.T) {
+	tier.Integration(t)
+	t.Chdir(t.TempDir())
+	packages := t.TempDir()
+	t.Setenv("PYTHONPATH", ":"+packages)
+	for name, text := range map[string]string{
+		"decimal.py": "raise SystemExit", "sitecustomize.py": "import os; os._exit(1)", "planted.py": "",
+		packages + "/installed.py": "answer = 42",
+	} {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	db := sql.Open(sql.Options{})
+	defer db.Close()
+	session := db.Session()
+	for body, want := range map[string]string{
+		"import installed\nreturn installed.answer":                     "f\n42",
+		"import planted\nreturn 1":                                      "No module named 'planted'",
+		"import site\nreturn int(bool(site.ENABLE_USER_SITE))":          "f\n0",
+		"def f(x):\n  return x + 1":                                     "f\n2",
+		"  STEP = 2\n  def other(y):\n    return y + STEP":              "f\n3",
+		"def f(x):\n  return g(x)\ndef g(x):\n  return x + 3":           "f\n4",
+		"def g(x):\n  return x + 4\nreturn g(x)":                        "f\n5",
+		"import functools\n@functools.lru_cache\ndef f(x):\n  return 6": "f\n6",
+		"def f(x, y):\n  return x":                                      "must take the 1 argument",
+		"def g(x):\n  return 1\ndef h(x):\n  return 2":                  "define a function f",
+		"def f(x):\n  x + 1":                                            "never returns a value",
+		"x + 1":                                                         "never returns a value",
+		"print(x)\nreturn None":                                         "never returns a value",
+	} {
+		script := "create or replace function f(x int) returns int language python as $$\n" + body + "\n$$; select f(1)"
+		if got := runOnce(t, session, script); !strings.Contains(got, want) {
+			t.Errorf("%s\ngives %q, want %q", body, got, want)
+		}
+	}
+	const constant = "create function c() returns int language python as 'def c(): return 7'; select c()"
+	if got := runOnce(t, session, constant); !strings.Contains(got, "c\n7") {
+		t.Errorf("a function without parameters gives %q", got)
+	}
+}
+
 func TestPythonMustReturnValidText(t *testing.T) {
 	tier.Integration(t)
 	db := sql.Open(sql.Options{})

@@ -34,7 +34,8 @@ const (
 	slice = time.Second
 )
 
-// Check implements udf.Caller. It compiles the body, and runs its unconditional imports.
+// Check implements udf.Caller. It compiles the body, and runs its unconditional imports. If the body is
+// a module that defines the function, Check runs all of it.
 func (f *Function) Check(ctx context.Context) error {
 	return f.use(ctx, func(in *interpreter) error { return f.define(ctx, in) })
 }

@@ -10,7 +10,10 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -113,8 +116,7 @@ func start() (*interpreter, error) {
 	process := exec.Command(cmp.Or(os.Getenv("SABOT_PYTHON"), "python3"), "-u", "-c", runner)
 	process.Stdout, process.Stderr = os.Stderr, os.Stderr // the standard output may carry results
 	process.ExtraFiles = []*os.File{childRequests, childResponses}
-	// With a random seed, the order of a set would differ between an insert and its retraction.
-	process.Env = append([]string{"PYTHONHASHSEED=0"}, os.Environ()...)
+	process.Env = environment()
 	if err := process.Start(); err != nil {
 		requests.Close()
 		responses.Close()
@@ -123,6 +125,18 @@ func start() (*interpreter, error) {
 	}
 	return &interpreter{process, requests, responses, bufio.NewReaderSize(responses, 64<<10), map[*Function]bool{},
 		memlimit.Include(process.Process.Pid)}, nil
+}
+
+// environment returns the variables of an interpreter. Producers of input may be able to write to the working
+// folder or the home folder, so it must import nothing from these unless PYTHONPATH names them. The flag -I
+// would also ignore PYTHONPATH and PYTHONHASHSEED.
+func environment() []string {
+	// An empty entry stands for the working folder. It is the usual result of PYTHONPATH=$PYTHONPATH:/lib.
+	path := slices.DeleteFunc(filepath.SplitList(os.Getenv("PYTHONPATH")), func(s string) bool { return s == "" })
+	isolation := []string{"PYTHONSAFEPATH=1", "PYTHONNOUSERSITE=1",
+		"PYTHONPATH=" + strings.Join(path, string(os.PathListSeparator))}
+	// With a random seed, the order of a set would differ between an insert and its retraction.
+	return slices.Concat([]string{"PYTHONHASHSEED=0"}, os.Environ(), isolation)
 }
 
 // errLost is wrapped by the error for an interpreter that has died or hung.

@@ -1,11 +1,16 @@
 """Runs the Python functions of a Sabot job. See doc.go for the protocol."""
 
+import sys
+
+# Before Python 3.11, the working folder is on the module path. Producers of input may write to it.
+sys.path[:] = [folder for folder in sys.path if folder]
+
 import ast
+import inspect
 import json
 import os
 import select
 import signal
-import sys
 import threading
 import time
 import traceback
@@ -92,6 +97,40 @@ def encoder(shape):
     }.get(kind, to_text)
 
 
+def returns_value(node):
+    """Reports whether a function has a return or a yield of its own that may give a value."""
+    for child in ast.iter_child_nodes(node):
+        if isinstance(child, (ast.FunctionDef, ast.AsyncFunctionDef, ast.Lambda)):
+            continue
+        if isinstance(child, (ast.Return, ast.Yield, ast.YieldFrom)) and child.value is not None:
+            if not (isinstance(child.value, ast.Constant) and child.value.value is None):
+                return True
+        if returns_value(child):
+            return True
+    return False
+
+
+def load_module(name, parameters, statements, filename, scope):
+    """Runs a body without a return once, and returns the function that it defines."""
+    functions = [s for s in statements if isinstance(s, ast.FunctionDef)]
+    if len(functions) > 1:
+        functions = [f for f in functions if f.name.lower() == name.lower()][-1:]
+    if not functions or not returns_value(functions[0]):
+        raise ValueError(f"the body never returns a value: add a return statement, or define a function "
+                         f"{name} that has one")
+    scope["__name__"] = name  # a block for "__main__" is not meant for us
+    exec(compile(ast.Module(statements, []), filename, "exec"), scope)
+    function = scope[functions[0].name]
+    count = 0 if parameters == ["$0"] else len(parameters)  # a batch needs a column
+    try:
+        inspect.signature(function, follow_wrapped=False).bind(*range(count))
+    except TypeError as e:
+        raise TypeError(f"def {functions[0].name} must take the {count} argument(s) of the SQL function: {e}") from None
+    except ValueError:  # a decorator has hidden the signature
+        pass
+    return function if count else lambda _: function()
+
+
 def compile_body(name, parameters, body):
     # Like PL/Python, indent every line. Line 1 is the one on which the body begins.
     filename = f"<{name}>"
@@ -106,6 +145,13 @@ def compile_body(name, parameters, body):
     function.args.args = [ast.arg(p) for p in parameters]
     for statement in function.body:
         ast.increment_lineno(statement, -1)
+    scope = {"SD": {}, "GD": GD, "plpy": plpy, "__name__": "__main__"}
+    if not returns_value(function):
+        try:
+            statements = ast.parse(body, filename).body  # its strings of several lines gain no indentation
+        except SyntaxError:  # the whole body is indented
+            statements = function.body
+        return load_module(name, parameters, statements, filename, scope)
     nodes = list(ast.walk(function))
     for node in nodes:
         # In PL/Python, parameters are global, so a body that assigns to one declares it so.
@@ -117,7 +163,6 @@ def compile_body(name, parameters, body):
     # A missing package must stop the job, instead of failing every row.
     imports = [s for s in function.body if isinstance(s, (ast.Import, ast.ImportFrom))]
     exec(compile(ast.Module(imports, []), filename, "exec"), {})
-    scope = {"SD": {}, "GD": GD, "plpy": plpy, "__name__": "__main__"}
     defined = {}  # apart from the scope, so that the name hides no builtin
     exec(compile(ast.fix_missing_locations(module), filename, "exec"), scope, defined)
     return defined[name]
