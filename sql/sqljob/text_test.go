@@ -1,8 +1,13 @@
 package sqljob
 
 import (
+	"fmt"
+	"net/url"
+	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/sabot-stream/sabot/internal/plan"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
@@ -26,6 +31,10 @@ func TestStoredTextHasNoCredentials(t *testing.T) {
 		"set params.P = '«x»'; set params.hook = '«https://h/a»'; " +
 			"create table t with (url = 'postgres://u:${p}@h'); create table o with (connector = 'http', url = '${hook}')",
 		"create table t with (\n  -- sasl.password = '«old»', url = 'postgres://u:«p»@h'\n  topic = 'a')",
+		`create table t with (a = 'host=h password=«;a&b"c''d\ e» user=u', b = 'password=''«a\'' b»'' user=u')`,
+		"create table t with (a = 'user=u password=«a b»', b = 'password=«''a b=c»', c = 'password=${P} user=u')",
+		`create table t with (a = 'mysql://u@x:«a" /b»@h/d', b = 'postgres://h?pass%77ord=«a;''b»&user=u')`,
+		"create table t with (\n  -- It's url = 'password=«;a» user=u', or password=«;b» /* token=«;c»*/\n  topic = 'a')",
 	} {
 		want := script
 		for strings.Contains(want, "«") {
@@ -35,6 +44,47 @@ func TestStoredTextHasNoCredentials(t *testing.T) {
 		if got := p.Script.Text(); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
+	}
+}
+
+// Whatever the parser of a connector takes as a password is missing from the stored text.
+func TestStoredTextAgreesWithParsers(t *testing.T) {
+	parsers := []func(string) string{
+		func(text string) string {
+			if c, err := pgconn.ParseConfig(text); err == nil {
+				return c.Password
+			}
+			return ""
+		},
+		func(text string) (password string) { // as for MySQL, HTTP, schema registries and catalogs
+			if u, err := url.Parse(text); err == nil {
+				password, _ = u.User.Password()
+			}
+			return password
+		},
+	}
+	forms := []string{"host=h password=%s user=u", "password = '%s'", "user='password=' password=%s",
+		"postgres://u:%s@h/d", "postgres://h:1/d?user=u&password=%s&port=2", "mysql://u@x:%s@h/d"}
+	pieces := append(strings.Split(`;&"'\ =@/?#:,`, ""), "%20", `\'`, `\ `, "\n", "")
+	parts, found := regexp.MustCompile("ONE|TWO"), 0
+	for _, form := range forms {
+		for _, a := range pieces {
+			for _, b := range pieces {
+				text := fmt.Sprintf(form, a+"ONE"+b+"TWO")
+				stored := storedText("create table t with (url = '" + strings.ReplaceAll(text, "'", "''") + "')")[0].Text
+				for _, parse := range parsers {
+					for _, part := range parts.FindAllString(parse(text), -1) {
+						found++
+						if strings.Contains(stored, part) {
+							t.Errorf("%q is stored as %s", text, stored)
+						}
+					}
+				}
+			}
+		}
+	}
+	if found < 1000 {
+		t.Errorf("the parsers have found only %d parts of passwords", found)
 	}
 }
 

@@ -52,7 +52,7 @@ func Redact(source string, statements []parser.Statement, outline parser.Outline
 	}
 	r.settings(settings)
 	for _, c := range outline.Comments {
-		r.edits = append(r.edits, edit{c, secret.ReplaceCredentials(c.In(source), r.credential)})
+		r.edits = append(r.edits, edit{c, r.comment(c.In(source))})
 	}
 	slices.SortFunc(r.edits, func(a, b edit) int { return cmp.Compare(a.Start, b.Start) })
 	return r
@@ -154,7 +154,7 @@ func (r *Redaction) value(name, value string, isWebhook bool) string {
 	if secret.IsCredential(name) || (isWebhook && onlyReferences.MatchString(value)) {
 		return r.credential(value)
 	}
-	value = secret.ReplaceCredentials(value, r.credential)
+	value = r.connectionString(value)
 	if isWebhook {
 		n := len(origin.FindString(value))
 		value = value[:n] + r.credential(value[n:])
