@@ -45,7 +45,7 @@ func (s Source) openInput(ctx context.Context, location string) (input, error) {
 	if remote(location) {
 		return s.openObject(ctx, location)
 	}
-	f, err := os.Open(location)
+	f, err := s.pattern().openLocal(location)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = &movedError{err}
 	}

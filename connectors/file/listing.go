@@ -229,7 +229,7 @@ func (w filePattern) local(ctx context.Context, _ string, yield func(listedFile)
 		return err
 	}
 	deep := strings.Contains(rest, "{") || strings.Contains(rest, "**")
-	t := tree{filePattern: w, ctx: ctx, rest: rest, deep: deep, checked: map[string]bool{}}
+	t := tree{filePattern: w, ctx: ctx, origin: origin, rest: rest, deep: deep, checked: map[string]bool{}}
 	if err := t.walk(origin, "", yield); err != nil {
 		return err
 	}
@@ -241,6 +241,7 @@ type tree struct {
 	filePattern
 	ctx     context.Context
 	checked map[string]bool // folders that are known not to be tables
+	origin  string          // the base folder
 	rest    string          // the pattern, relative to the base folder
 	deep    bool            // the pattern may match files at any depth
 }
@@ -309,15 +310,23 @@ func (t *tree) entries(folder string, depth int) (names []string, err error) {
 // entry returns a directory entry's name as entries lists it, or "" to skip it.
 func (t *tree) entry(folder string, depth int, e fs.DirEntry) string {
 	path, dir := filepath.Join(folder, e.Name()), e.IsDir()
+	staysWithin := true
 	if e.Type()&fs.ModeSymlink != 0 {
 		st, err := os.Stat(path)
 		if err != nil {
 			return "" // dangling link
 		}
 		dir = st.IsDir()
+		_, staysWithin, _ = resolveWithin(t.origin, path) // false after an error
 	}
 	switch {
 	case t.hidden(e.Name()), dir && !t.enters(e.Name(), depth):
+		return ""
+	case !staysWithin:
+		below, _ := filepath.Rel(t.origin, path) // the walk has joined the two
+		if dir || doublestar.MatchUnvalidated(t.rest, below) {
+			t.unknown.addLink(path)
+		}
 		return ""
 	case dir:
 		return e.Name() + "/"

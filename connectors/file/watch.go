@@ -116,12 +116,14 @@ type pollHistory struct {
 	audited time.Time // see auditEvery
 	last    string    // where the next listing by name may start
 	unknown int       // the number of files in the last warning
+	link    string    // the link in the last warning
 }
 
-// warn reports the files of unknown format whenever their number has doubled.
+// warn reports the files of unknown format whenever their number has doubled, and a skipped link once.
 func (h *pollHistory) warn(env connectors.Env, files unknownFiles) {
-	if files.count > 0 && files.count >= 2*h.unknown {
-		h.unknown = files.count
+	hasDoubled, hasNewLink := files.count > 0 && files.count >= 2*h.unknown, files.link != "" && files.link != h.link
+	if hasDoubled || hasNewLink {
+		h.unknown, h.link = files.count, files.link
 		files.report(env)
 	}
 }
