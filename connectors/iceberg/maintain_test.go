@@ -154,9 +154,10 @@ func copyOf(t *testing.T, f ice.DataFile, content ice.ManifestEntryContent, loca
 func TestExpiryKeepsImportedFiles(t *testing.T) {
 	for _, mapped := range []bool{false, true} {
 		schema := schemaOf(t, "k int64")
-		s := ready(t, &Sink{Key: []string{"k"}, KeepSnapshots: time.Nanosecond}, schema)
+		imports := Table{Locations: []string{t.TempDir()}}
+		s := ready(t, &Sink{Table: imports, Key: []string{"k"}, KeepSnapshots: time.Nanosecond}, schema)
 		publish(t, s, 1, schema, "1")
-		own, outside, inside := filesOf(t, s.Table)[0], t.TempDir()+"/a.parquet", s.URL+"/data/b.parquet"
+		own, outside, inside := filesOf(t, s.Table)[0], imports.Locations[0]+"/a.parquet", s.URL+"/data/b.parquet"
 		must(t, load(t, s.Table).Commit(t.Context(), lake.Change{Added: []ice.DataFile{
 			copyOf(t, own, ice.EntryContentData, outside).Build(), copyOf(t, own, ice.EntryContentData, inside).Build()}}))
 		if mapped {

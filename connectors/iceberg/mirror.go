@@ -16,7 +16,7 @@ import (
 // Mirroring implements connectors.MirrorSink. URL, Name and PartitionBy may have placeholders.
 func (s *Sink) Mirroring(target connectors.MirrorTarget) connectors.Sink {
 	s.mirrorOnce.Do(func() { s.mirror = mirroring.NewPool[*Sink](busyTables, openTables) })
-	at := Table{URL: target.Expand(s.URL), Catalog: s.Catalog, Name: target.Expand(s.Name)}
+	at := Table{URL: target.Expand(s.URL), Catalog: s.Catalog, Name: target.Expand(s.Name), Locations: s.Locations}
 	if _, isREST := s.Catalog.(REST); !isREST { // Glue folds names to lower case, and S3 Tables requires that
 		at.Name = strings.ToLower(at.Name)
 	}

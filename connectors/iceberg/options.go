@@ -24,6 +24,8 @@ func (t *Table) decode(v option.Value, glue Catalog, fields option.Fields) {
 	maps.Copy(fields, option.Fields{
 		"url":   &t.URL,
 		"table": &t.Name,
+		// The folders besides the table's own in which its files may be, as after `add_files`.
+		"locations": &t.Locations,
 		// The catalog of the table: glue, the ARN of a table bucket, or the URL of a REST catalog. Without
 		// one, the table's folder is its own catalog.
 		"catalog":    &service.URL,

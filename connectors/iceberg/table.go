@@ -30,6 +30,9 @@ type Table struct {
 	Catalog Catalog
 	// Name is the table's name in the Catalog, as namespace.table.
 	Name string
+	// Locations lists the folders besides the table's own in which its files may be, as after add_files or
+	// with write.data.path. The table's metadata cannot make the job read, write or delete any other file.
+	Locations []string
 }
 
 // Catalog connects to a catalog service. Its implementations are REST, S3Tables and glue.Catalog.
@@ -185,7 +188,7 @@ func (t Table) open(ctx context.Context) (*lake.Table, error) {
 			return nil, fmt.Errorf("connect to the catalog: %w", err)
 		}
 	}
-	return lake.Open(t.URL, client, strings.Split(t.Name, "."))
+	return lake.Open(t.URL, client, strings.Split(t.Name, "."), t.Locations...)
 }
 
 // explain adds the table to an error, and gives a kind to those that are known to be permanent or transient.

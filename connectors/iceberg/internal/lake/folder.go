@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/apache/iceberg-go"
+	iceio "github.com/apache/iceberg-go/io"
 	"github.com/apache/iceberg-go/table"
 
 	"github.com/sabot-stream/sabot/internal/base"
@@ -74,7 +75,8 @@ func (f *folder) explainAbsence(ctx context.Context) error {
 }
 
 func readMetadata(ctx context.Context, s *Storage, location string) (table.Metadata, error) {
-	t, err := table.NewFromLocation(ctx, nil, location, s.fileSystem, nil)
+	files := func(ctx context.Context) (iceio.IO, error) { return versionIO{fileIO{ctx, s}}, nil }
+	t, err := table.NewFromLocation(ctx, nil, location, files, nil)
 	if err != nil {
 		return nil, err
 	}

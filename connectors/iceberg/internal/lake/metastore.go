@@ -62,6 +62,7 @@ func (r *registered) load(ctx context.Context) (table.Metadata, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.storage.setHome(folderOfVersion(location))
 	if location != r.current.Location {
 		metadata, err := readMetadata(ctx, r.storage, location)
 		if err != nil {
@@ -92,6 +93,7 @@ func (r *registered) create(ctx context.Context, schema *iceberg.Schema, spec *i
 	if err != nil {
 		return err
 	}
+	r.storage.setHome(location)
 	first, err := r.write(ctx, 0, metadata)
 	if err != nil {
 		return err

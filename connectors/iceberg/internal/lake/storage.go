@@ -5,11 +5,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"iter"
 	"net/url"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -28,8 +30,10 @@ import (
 // Storage reads and writes files by their absolute location, as Iceberg's metadata names them.
 type Storage struct {
 	mu      sync.Mutex
-	root    string // the table's folder; local files in it share a bucket
-	query   string // the parameters of bucket URLs, with their question mark
+	root    string   // the table's folder; local files in it share a bucket
+	query   string   // the parameters of bucket URLs, with their question mark
+	home    string   // the table's folder, by its URL or its catalog
+	others  []string // further folders that may have its files
 	vended  vendedAccess
 	buckets map[bucketKey]objstore.Bucket
 }
@@ -65,11 +69,46 @@ func cleanPrefix(location string) string {
 	return strings.TrimSuffix(path.Clean(folder), "/") + "/" + name
 }
 
+// admit returns an error unless a location is in one of the table's folders. Whoever can write the table's
+// metadata could otherwise make us read, overwrite or delete any file that we have access to.
+func (s *Storage) admit(location string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	path := absolute(location)
+	for _, folder := range append([]string{s.home}, s.others...) {
+		if folder != "" && strings.HasPrefix(path, strings.TrimSuffix(absolute(folder), "/")+"/") &&
+			!strings.Contains(path+"/", "/../") {
+			return nil
+		}
+	}
+	return base.WithKind(base.Invalid, fmt.Errorf("its metadata refers to %s, which is outside of its folder %s: "+
+		"if that is intended, add the file's folder to the option locations", location, s.home))
+}
+
+func (s *Storage) setHome(folder string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.home = folder
+}
+
+// absolute is like canonical, and also resolves a relative path.
+func absolute(location string) string {
+	if location = canonical(location); !strings.Contains(location, "://") {
+		if resolved, err := filepath.Abs(location); err == nil {
+			return resolved
+		}
+	}
+	return location
+}
+
 // locate returns the bucket and key of a location. Unless writable is set, it creates no folder.
 func (s *Storage) locate(ctx context.Context, location string, writable bool) (objstore.Bucket, string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	location = canonical(location)
+	if strings.Contains(location, "?") { // parameters could send our credentials to another endpoint
+		return nil, "", base.WithKind(base.Invalid, fmt.Errorf("the location %s has a question mark", location))
+	}
 	at, key := bucketurl.Split(location)
 	if strings.Contains(location, "://") {
 		writable = true
@@ -165,6 +204,9 @@ func (s *Storage) closeBuckets() (err error) {
 
 // Put writes a file.
 func (s *Storage) Put(ctx context.Context, location string, body objstore.Pieces) error {
+	if err := s.admit(location); err != nil {
+		return err
+	}
 	b, key, err := s.locate(ctx, location, true)
 	if err != nil {
 		return err
@@ -172,7 +214,11 @@ func (s *Storage) Put(ctx context.Context, location string, body objstore.Pieces
 	return objstore.PutPieces(ctx, b, key, body)
 }
 
+// remove deletes a file, unless it is outside of the table's folders.
 func (s *Storage) remove(ctx context.Context, location string) error {
+	if s.admit(location) != nil {
+		return nil
+	}
 	b, key, err := s.locate(ctx, location, true)
 	if err != nil {
 		return err
@@ -204,6 +250,13 @@ const wholeFileBytes = 2 << 20
 
 // Open returns the content of a file. If size is not positive, it is looked up. The reader uses ctx.
 func (s *Storage) Open(ctx context.Context, location string, size int64) (*io.SectionReader, error) {
+	if err := s.admit(location); err != nil {
+		return nil, err
+	}
+	return s.read(ctx, location, size)
+}
+
+func (s *Storage) read(ctx context.Context, location string, size int64) (*io.SectionReader, error) {
 	b, key, err := s.locate(ctx, location, false)
 	isMetadata := strings.HasSuffix(key, ".avro") || strings.HasSuffix(key, ".json")
 	if err == nil && size <= 0 && !isMetadata {
@@ -226,6 +279,9 @@ func (s *Storage) Open(ctx context.Context, location string, size int64) (*io.Se
 // must call done after its last read.
 func (s *Storage) OpenForScan(ctx context.Context, location string, size int64) (
 	content *io.SectionReader, done func(), err error) {
+	if err := s.admit(location); err != nil {
+		return nil, nil, err
+	}
 	b, key, err := s.locate(ctx, location, false)
 	if err != nil {
 		return nil, nil, err
@@ -245,6 +301,17 @@ func (s *Storage) OpenForScan(ctx context.Context, location string, size int64) 
 type readerAt func(p []byte, offset int64) (int, error)
 
 func (r readerAt) ReadAt(p []byte, offset int64) (int, error) { return r(p, offset) }
+
+// versionIO opens the metadata file that a URL or a catalog names, wherever it is.
+type versionIO struct{ fileIO }
+
+func (f versionIO) Open(name string) (iceio.File, error) {
+	r, err := f.storage.read(f.ctx, name, 0)
+	if err != nil {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: err}
+	}
+	return openFile{r, path.Base(name)}, nil
+}
 
 // fileIO adapts Storage to iceberg-go, whose methods take no context.
 type fileIO struct {

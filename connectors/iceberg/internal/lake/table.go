@@ -52,7 +52,8 @@ type manifestList struct {
 
 // Open returns a handle without doing any I/O. Without a catalog, url is the table's folder or a metadata
 // file. With one, it is the location of a new table, and may be empty. Its parameters apply to all files.
-func Open(url string, c *Catalog, name []string) (*Table, error) {
+// The files must be in the table's folder, or in one of the others.
+func Open(url string, c *Catalog, name []string, others ...string) (*Table, error) {
 	location, query, hasQuery := strings.Cut(url, "?")
 	if location = canonical(strings.TrimRight(location, "/")); location != "" && !strings.Contains(location, "://") {
 		var err error
@@ -60,7 +61,7 @@ func Open(url string, c *Catalog, name []string) (*Table, error) {
 			return nil, err
 		}
 	}
-	s := &Storage{buckets: map[bucketKey]objstore.Bucket{}}
+	s := &Storage{others: others, buckets: map[bucketKey]objstore.Bucket{}}
 	if hasQuery {
 		s.query = "?" + query
 	}
@@ -70,8 +71,10 @@ func Open(url string, c *Catalog, name []string) (*Table, error) {
 		t.pointer = c.open(name, location, s)
 	case IsMetadataFile(location):
 		t.pointer = pinned{location, s}
+		s.home = folderOfVersion(location)
 	default:
-		s.root, t.pointer = location, &folder{location: location, storage: s}
+		s.root, s.home = location, location
+		t.pointer = &folder{location: location, storage: s}
 	}
 	return t, nil
 }
@@ -79,7 +82,7 @@ func Open(url string, c *Catalog, name []string) (*Table, error) {
 // Switch is like Open for another table of the same catalog, and passes the connections on to it. Unless it
 // fails, t must no longer be used or closed.
 func (t *Table) Switch(url string, name []string) (*Table, error) {
-	next, err := Open(url, t.catalog, name)
+	next, err := Open(url, t.catalog, name, t.Storage.others...)
 	if err == nil {
 		t.Storage.passOn(next.Storage)
 	}
@@ -89,6 +92,13 @@ func (t *Table) Switch(url string, name []string) (*Table, error) {
 // IsMetadataFile reports whether a location names one version of a table.
 func IsMetadataFile(location string) bool {
 	return strings.HasSuffix(location, ".metadata.json") || strings.HasSuffix(location, ".metadata.json.gz")
+}
+
+// folderOfVersion returns the folder of the table that a metadata file belongs to. The file's own claim
+// cannot be trusted.
+func folderOfVersion(location string) string {
+	folder, _ := path.Split(canonical(location))
+	return strings.TrimSuffix(strings.TrimSuffix(folder, "/"), "/metadata")
 }
 
 // Close releases the connections.
@@ -108,6 +118,9 @@ func (t *Table) Load(ctx context.Context) error {
 		return err
 	}
 	t.Metadata, t.proposal = metadata, nil
+	if _, isREST := t.pointer.(*service); isREST { // only such a catalog controls the metadata
+		t.Storage.setHome(t.folder())
+	}
 	t.Storage.mu.Lock()
 	defer t.Storage.mu.Unlock()
 	t.Storage.root = cmp.Or(t.Storage.root, t.folder())
