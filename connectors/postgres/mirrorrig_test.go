@@ -20,8 +20,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 )
 
-// secret is in every value that a test excludes.
-const secret = "hunter2"
+// excludedText is in every value that a test excludes.
+const excludedText = "hunter2"
 
 // mirrorRig lists and reads the tables of a Database as the engine does, and applies their changes
 // to maps. It requests a snapshot only for a table that it has set aside. A column named password
@@ -201,7 +201,7 @@ func (m *mirrorRig) apply(r *replica, c connectors.Chunk) {
 	r.Position, r.done = c.After, c.Done
 	r.bad = append(r.bad, c.Bad...)
 	for _, bad := range c.Bad {
-		if text := fmt.Sprintf("%s %s", bad.Raw, bad.Reason); strings.Contains(text, secret) {
+		if text := fmt.Sprintf("%s %s", bad.Raw, bad.Reason); strings.Contains(text, excludedText) {
 			m.t.Fatalf("a bad record of %s has an excluded value: %s", r.Name, text)
 		}
 	}
@@ -219,7 +219,7 @@ func (m *mirrorRig) apply(r *replica, c connectors.Chunk) {
 			if col.IsValid(i) {
 				text = types.Format(col.DataType(), vector.ValueAt(col, i))
 			}
-			if strings.Contains(text, secret) {
+			if strings.Contains(text, excludedText) {
 				m.t.Fatalf("column %s of %s has an excluded value", c.Rows.ColumnName(j), r.Name)
 			}
 			row[c.Rows.ColumnName(j)] = text
