@@ -22,7 +22,8 @@ var layers = []struct {
 	name     string
 	packages []string
 }{
-	{"base", []string{"internal/base", "internal/clock", "internal/memlimit", "internal/redirect", "docs"}},
+	{"base", []string{"internal/base", "internal/clock", "internal/memlimit", "internal/redirect", "docs",
+		"connectors/silence"}},
 	{"data", []string{"arrow", "internal/arrow", "internal/expr", "internal/plan", "internal/sql/parser", "connectors",
 		"internal/changecodec", "internal/mirror"}},
 	{"storage", []string{"checkpoint", "objstate", "objstore", "timers", "formats", "internal/parquet",
