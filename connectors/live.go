@@ -1,7 +1,9 @@
 package connectors
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"time"
@@ -128,7 +130,22 @@ type Lag struct {
 	// Outage is set while the reader retries failed requests internally. The job's status uses it to
 	// explain a delay.
 	Outage *Outage
+	// Expires is when the source's next answer is overdue, by the system's clock; see
+	// silence.Overdue. A reader of another system must set it in an Empty lag, unless it has a
+	// stricter limit of its own. Afterwards the engine takes the lag for unknown, and reports an
+	// outage.
+	Expires time.Time
 }
+
+// At returns the lag as it counts at a time: it is Empty only if the source has answered recently.
+func (l Lag) At(now time.Time) Lag {
+	if !l.Empty() || l.Expires.IsZero() || now.Before(l.Expires) {
+		return l
+	}
+	return Lag{Rows: -1, Bytes: -1, Behind: -1, Outage: cmp.Or(l.Outage, &Outage{Since: l.Expires, Err: errOverdue})}
+}
+
+var errOverdue = errors.New("the source has stopped answering")
 
 // Outage describes the current series of failed requests. It is immutable.
 type Outage struct {

@@ -27,7 +27,8 @@ func TestFailedFence(t *testing.T) {
 		},
 	} {
 		t.Run(step, func(t *testing.T) {
-			p := &publisher{sinks: map[string]connectors.Sink{"out": unfenceableSink{}}, notify: func() {}}
+			p := &publisher{sinks: map[string]connectors.Sink{"out": unfenceableSink{}}, notify: func() {},
+				storage: &storage{retries: &retryTracker{}}}
 			err := do(t.Context(), p)
 			if !errors.Is(err, errFenceDenied) {
 				t.Fatalf("the error is %v, want that of Fence", err)

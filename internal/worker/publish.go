@@ -260,6 +260,7 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 		err := fmt.Errorf("publish %s: the job has no committed sink %q", id, o.Sink)
 		return base.WithKind(base.Internal, err)
 	}
+	ctx = p.storage.retries.monitored(ctx, o.Sink)
 	if err := fenceOldRuns(ctx, manifest, o.Sink, sink); err != nil {
 		return err
 	}
@@ -397,6 +398,7 @@ func (p *publisher) sweep(ctx context.Context, manifest *pb.Manifest) error {
 }
 
 func (p *publisher) sweepSink(ctx context.Context, manifest *pb.Manifest, name string, sink connectors.Sink) error {
+	ctx = p.storage.retries.monitored(ctx, name)
 	if err := fenceOldRuns(ctx, manifest, name, sink); err != nil {
 		return err
 	}

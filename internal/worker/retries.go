@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 )
 
@@ -16,8 +18,22 @@ import (
 type retryTracker struct {
 	count atomic.Int64
 
-	mu     sync.Mutex
-	active map[*retryState]bool
+	mu       sync.Mutex
+	active   map[*retryState]bool
+	monitors map[string]*silence.Monitor // by sink
+}
+
+// monitored returns the context for the calls of a sink, whose silence then counts as an outage.
+func (t *retryTracker) monitored(ctx context.Context, sink string) context.Context {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.monitors == nil {
+		t.monitors = map[string]*silence.Monitor{}
+	}
+	if t.monitors[sink] == nil {
+		t.monitors[sink] = new(silence.Monitor)
+	}
+	return silence.WithMonitor(ctx, t.monitors[sink])
 }
 
 // retryState is one operation that is being retried.
@@ -84,9 +100,17 @@ func (t *retryTracker) longest(now time.Time) map[string]*pb.Outage {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	found := map[string]*pb.Outage{}
+	add := func(sink string, since time.Time, err error) {
+		if us := now.Sub(since).Microseconds(); found[sink] == nil || us > found[sink].Us {
+			found[sink] = &pb.Outage{Name: sink, Sink: true, Error: secret.Redact(err.Error()), Us: us}
+		}
+	}
 	for x := range t.active {
-		if us := now.Sub(x.since).Microseconds(); found[x.sink] == nil || us > found[x.sink].Us {
-			found[x.sink] = &pb.Outage{Name: x.sink, Sink: true, Error: secret.Redact(x.err.Error()), Us: us}
+		add(x.sink, x.since, x.err)
+	}
+	for sink, monitor := range t.monitors {
+		if since, err := monitor.Longest(); err != nil {
+			add(sink, since, err)
 		}
 	}
 	return found

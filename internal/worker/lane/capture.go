@@ -157,7 +157,7 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 		return nil
 	}
 	if c.pending == nil {
-		if c.pending, err = c.reader.Read(ctx); errors.Is(err, connectors.ErrReplan) {
+		if c.pending, err = c.reader.Read(c.splits[0].monitored(ctx)); errors.Is(err, connectors.ErrReplan) {
 			l.request.Log.Info("a mirrored table has changed", "reason", err)
 			l.stall(c)
 			return nil

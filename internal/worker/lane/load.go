@@ -71,11 +71,8 @@ func (l *Loads) Measure(now time.Time) *pb.Load {
 
 // recordOutage keeps the longest reader outage of each source.
 func recordOutage(longest map[string]*pb.Outage, s *activeSplit, now time.Time) {
-	lagger := s.lagger.Load()
-	if lagger == nil {
-		return
-	}
-	o := (*lagger).Lag().Outage
+	lag, _ := s.lag()
+	o := lag.Outage
 	if o == nil {
 		return
 	}
@@ -112,8 +109,8 @@ func (l *Loads) split(s *activeSplit, now time.Time) *pb.SplitLoad {
 	x := &pb.SplitLoad{Source: s.source, Id: string(s.id), Rows: status.rows, Idle: status.idle}
 	x.WatermarkUs, x.HasWatermark = checkpoint.StoredWatermark(status.watermark)
 	lag := connectors.Lag{Rows: -1, Bytes: -1, Behind: -1}
-	if lagger := s.lagger.Load(); lagger != nil {
-		lag = (*lagger).Lag()
+	if measured, ok := s.lag(); ok {
+		lag = measured
 	} else if status.quiet {
 		lag.Rows = 0
 	}

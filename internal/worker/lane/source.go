@@ -62,7 +62,7 @@ func (l *sourceLane) nextChunk(ctx context.Context, s *activeSplit) (connectors.
 		}
 		l.scheduler.opened(began, l.clock.Now())
 	}
-	chunk, err := s.reader.Read(ctx)
+	chunk, err := s.reader.Read(s.monitored(ctx))
 	switch {
 	case errors.Is(err, io.EOF):
 		return connectors.Chunk{}, io.EOF

@@ -15,8 +15,10 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/changecodec"
+	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
@@ -130,6 +132,7 @@ type activeSplit struct {
 	notified atomic.Bool
 	listener atomic.Pointer[connectors.CommitListener]
 	lagger   atomic.Pointer[connectors.Lagger]
+	monitor  silence.Monitor
 	status   atomic.Pointer[splitStatus] // nil: not read since the group started
 
 	overflows bool // it has rows for a congested sink
@@ -205,14 +208,28 @@ func (s *activeSplit) noteRecords(now time.Time, timed bool) {
 	s.silence = timers.ResumeIdleDetector(time.Duration(now.UnixMicro()-s.readUs) * time.Microsecond)
 }
 
+// lag returns the reader's lag, or false if the reader is not a Lagger. Any goroutine may call it.
+func (s *activeSplit) lag() (lag connectors.Lag, ok bool) {
+	lagger := s.lagger.Load()
+	if lagger != nil {
+		lag = (*lagger).Lag().At(clock.Real().Now())
+	}
+	if since, err := s.monitor.Longest(); err != nil && (lag.Outage == nil || since.Before(lag.Outage.Since)) {
+		lag.Outage = &connectors.Outage{Since: since, Err: err}
+	}
+	return lag, lagger != nil
+}
+
+// monitored returns the context for the calls of the split's reader.
+func (s *activeSplit) monitored(ctx context.Context) context.Context {
+	return silence.WithMonitor(ctx, &s.monitor)
+}
+
 // noteEmpty records an empty poll and schedules the next. It reports whether the lag is known to be
 // 0.
 func (s *activeSplit) noteEmpty(now time.Time) (nothing bool) {
 	idle := s.in.idle
-	var lag connectors.Lag
-	if l := s.lagger.Load(); l != nil {
-		lag = (*l).Lag()
-	}
+	lag, _ := s.lag()
 	if nothing = lag.Empty(); nothing && !lag.Uncommitted {
 		s.silence.RecordEmpty(now, idle)
 	} else {
@@ -245,7 +262,7 @@ func (s *activeSplit) open(ctx context.Context, req connectors.OpenRequest, wake
 		req = s.in.shared.widen(req)
 	}
 	req.MaxRows, req.Pace = s.pacer().limits(req.MaxRows)
-	r, err := s.in.impl.Open(ctx, req)
+	r, err := s.in.impl.Open(s.monitored(ctx), req)
 	if err != nil {
 		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.name, err)
 	}
