@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -30,6 +31,8 @@ type changingJob struct {
 	columns    []string
 	aggregates bool // the sink gets a changing result
 	bucket     objstore.Bucket
+
+	silenceLimit time.Duration // 0: the usual one
 
 	cancel context.CancelFunc
 	ended  chan struct{} // closed when the current run has set err
@@ -64,7 +67,7 @@ func (j *changingJob) start(o run.Options) {
 
 	o.Store, o.Checkpoint, o.Lanes, o.Partitions = j.bucket, 20*time.Millisecond, 1, 4
 	j.term = j.manifest().GetTerm()
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(silence.WithLimit(context.Background(), j.silenceLimit))
 	j.cancel, j.ended = cancel, make(chan struct{})
 	go func() {
 		defer close(j.ended)

@@ -13,6 +13,9 @@
 // [ChangingSource] and [ChangingSink] run a job while others rename, drop, retype, replace and restore
 // its table. The job must follow correctly, or stop with a remedy that works.
 //
+// [SilentSource] and [SilentSink] run a job whose connections stop carrying data. It must report
+// the outage, and connect again.
+//
 // [ChaosJob] runs a job in child processes, which it kills and freezes at random moments.
 //
 // The suite is a black-box test: it compares a source with rows that the caller provides, and a
