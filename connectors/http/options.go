@@ -46,7 +46,7 @@ func decodeSink(v option.Value) option.Sink {
 		// Headers to send with every request.
 		"headers":    &s.Headers,
 		"token_file": &s.TokenFile,
-		// The time limit of a request. Defaults to 30s.
+		// How long a request may make no progress. Defaults to 30s.
 		"timeout": &s.Timeout,
 	})
 	return option.Sink{Committed: s}

@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/messaging"
+	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/redirect"
@@ -41,7 +42,7 @@ type Sink struct {
 	// TokenFile names a file whose content is sent as "Authorization: Bearer TOKEN". It is read
 	// for every output.
 	TokenFile string
-	Timeout   time.Duration // per request; defaults to 30 s
+	Timeout   time.Duration // how long a request may make no progress; defaults to 30 s
 }
 
 const defaultRows = 500
@@ -177,8 +178,6 @@ func (s Sink) Publish(ctx context.Context, out connectors.Output) error {
 // send sends one request. Throttling and server errors are retryable. Any other failure status is
 // permanent, and wraps errRejected if it blames the body.
 func (s Sink) send(ctx context.Context, key, token string, body []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(s.Timeout, 30*time.Second))
-	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, s.URL, bytes.NewReader(body))
 	if err != nil {
 		return sabot.Permanent(fmt.Errorf("send rows to %s: the url is invalid", s.location()))
@@ -194,7 +193,8 @@ func (s Sink) send(ctx context.Context, key, token string, body []byte) error {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
 	r.Header.Set("Idempotency-Key", key)
-	response, err := (&http.Client{CheckRedirect: redirect.Check}).Do(r)
+	client := http.Client{Transport: silence.Transport{Limit: s.Timeout}, CheckRedirect: redirect.Check}
+	response, err := client.Do(r)
 	if err != nil {
 		if u := (*url.Error)(nil); errors.As(err, &u) {
 			err = u.Err // strip the URL, which may hold a secret

@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/scan"
+	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -40,6 +41,7 @@ type follower struct {
 	events   chan logEvent
 	notify   func()
 	caughtUp atomic.Bool
+	expires  atomic.Pointer[time.Time] // as in connectors.Lag; set before caughtUp
 	outage   atomic.Pointer[connectors.Outage]
 }
 
@@ -84,6 +86,7 @@ func (f *follower) run(ctx context.Context) {
 			retries.Reset()
 			backoff = firstBackoff
 		}
+		f.expires.Store(new(silence.Overdue(ctx, f.source.Watch)))
 		f.caughtUp.Store(err == nil)
 		if err == nil {
 			f.outage.Store(nil)

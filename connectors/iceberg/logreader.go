@@ -101,6 +101,8 @@ func (r *logReader) Lag() (lag connectors.Lag) {
 		// In this order, because a follower sends its last chunk before it reports that it has caught up.
 		if !f.caughtUp.Load() || len(f.events) > 0 {
 			lag.Rows, lag.Bytes, lag.Behind = -1, -1, -1
+		} else if expires := *f.expires.Load(); lag.Expires.IsZero() || expires.Before(lag.Expires) {
+			lag.Expires = expires
 		}
 		if outage := f.outage.Load(); outage != nil {
 			lag.Outage = outage

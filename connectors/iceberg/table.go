@@ -15,6 +15,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
+	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/awsauth"
 	"github.com/sabot-stream/sabot/internal/base/oauth"
@@ -80,7 +81,7 @@ func connectREST(ctx context.Context, address string, options ...rest.Option) (*
 type restTransport struct{}
 
 func (restTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	response, err := http.DefaultTransport.RoundTrip(r)
+	response, err := silence.Transport{}.RoundTrip(r)
 	if err != nil {
 		return nil, err
 	}
@@ -181,8 +182,6 @@ func (t Table) open(ctx context.Context) (*lake.Table, error) {
 	}
 	var client *lake.Catalog
 	if t.Catalog != nil {
-		ctx, cancel := context.WithTimeout(ctx, lake.CatalogTimeout)
-		defer cancel()
 		var err error
 		if client, err = t.Catalog.Connect(ctx); err != nil {
 			return nil, fmt.Errorf("connect to the catalog: %w", err)

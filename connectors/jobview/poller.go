@@ -13,6 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/view"
@@ -75,6 +76,7 @@ func (p *poller) run(ctx context.Context) {
 		} else if ctx.Err() == nil {
 			p.noteOutage(err)
 		}
+		p.out.expires.Store(new(silence.Overdue(ctx, p.interval)))
 		if wasCaughtUp := p.out.caughtUp.Swap(err == nil); err == nil && !wasCaughtUp {
 			p.out.notify()
 		}

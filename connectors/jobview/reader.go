@@ -19,6 +19,7 @@ type logReader struct {
 	caughtUp atomic.Bool
 	// committed is when the producer committed the last changes that were read; nil during a copy.
 	committed atomic.Pointer[time.Time]
+	expires   atomic.Pointer[time.Time] // as in connectors.Lag; set before caughtUp
 	outage    atomic.Pointer[connectors.Outage]
 	wake      atomic.Pointer[func()]
 	cancel    context.CancelFunc
@@ -102,7 +103,7 @@ func (r *logReader) Lag() connectors.Lag {
 	// In this order, because the poller sends its last event before it reports that it has caught
 	// up.
 	if r.caughtUp.Load() && len(r.events) == 0 {
-		return connectors.Lag{}
+		return connectors.Lag{Expires: *r.expires.Load()}
 	}
 	lag := connectors.Lag{Rows: -1, Bytes: -1, Behind: -1, Outage: r.outage.Load()}
 	if committed := r.committed.Load(); committed != nil && lag.Outage == nil {

@@ -58,7 +58,7 @@ func (s *Sink) Probe(ctx context.Context, env connectors.Env) error {
 	if sabot.KindOf(err) == sabot.Retry {
 		return err
 	}
-	client, dialErr := s.connection().dial(nil)
+	client, dialErr := s.connection().dial(ctx, nil)
 	if dialErr != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func brokerConfigs(ctx context.Context, admin *kadm.Client) (count int, settings
 
 // ensureTopic checks the topic and its permissions. It creates a missing topic if Create is set.
 func (s *Sink) ensureTopic(ctx context.Context) (identity connectors.Identity, err error) {
-	client, err := s.connection().dial(nil) // errors are returned
+	client, err := s.connection().dial(ctx, nil) // errors are returned
 	if err != nil {
 		return identity, err
 	}
@@ -194,7 +194,8 @@ func checkCompacted(ctx context.Context, admin *kadm.Client, topic string) error
 // checkTransactions tests the permissions for publishing by aborting an empty transaction.
 func (s *Sink) checkTransactions(ctx context.Context, env connectors.Env) error {
 	name := transactionalPrefix(env.Job, env.Instance) + "check"
-	client, err := s.connection().dial(nil, kgo.TransactionalID(name), kgo.TransactionTimeout(transactionTimeout))
+	client, err := s.connection().dial(ctx, nil, kgo.TransactionalID(name),
+		kgo.TransactionTimeout(transactionTimeout))
 	if err != nil {
 		return err
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/internal/base/awsauth"
 	"github.com/sabot-stream/sabot/internal/base/oauth"
 )
@@ -87,6 +88,7 @@ type connection struct {
 	brokers []string
 	tls     *TLS
 	sasl    *SASL
+	dialer  *silence.Dialer
 }
 
 func (c connection) validate() (problems []string) {
@@ -223,8 +225,9 @@ func (s *SASL) scram(context.Context) (scram.Auth, error) {
 	return scram.Auth{User: s.User, Pass: password}, err
 }
 
-// dial returns a client that connects lazily. The logger may be nil.
-func (c connection) dial(log *slog.Logger, more ...kgo.Opt) (*kgo.Client, error) {
+// dial returns a client that connects lazily. It keeps only the values of ctx. The logger may be
+// nil.
+func (c connection) dial(ctx context.Context, log *slog.Logger, more ...kgo.Opt) (*kgo.Client, error) {
 	if err := invalid(c.validate()); err != nil {
 		return nil, err
 	}
@@ -232,20 +235,20 @@ func (c connection) dial(log *slog.Logger, more ...kgo.Opt) (*kgo.Client, error)
 		kgo.SeedBrokers(c.brokers...),
 		kgo.ClientID("sabot"),
 		kgo.WithLogger(logger{log}),
-		kgo.DialTimeout(5 * time.Second),
+		// This limit on a request's duration would fail every large fetch over a slow link. The
+		// dialer limits silence instead.
+		kgo.RequestTimeoutOverhead(15 * time.Minute),
 		kgo.RetryTimeout(20 * time.Second),
 		kgo.MetadataMinAge(100 * time.Millisecond),
 	}
 	if c.sasl != nil && c.sasl.Mechanism == AWSMSKIAM && awsauth.RegionOf(c.brokers[0]) != "" {
 		c.tls = cmp.Or(c.tls, &TLS{}) // MSK offers IAM only over TLS
 	}
-	if c.tls != nil {
-		config, err := c.tls.config()
-		if err != nil {
-			return nil, sabot.WithKind(sabot.Invalid, err)
-		}
-		opts = append(opts, kgo.DialTLSConfig(config))
+	dial, err := c.dialFunc(context.WithoutCancel(ctx))
+	if err != nil {
+		return nil, sabot.WithKind(sabot.Invalid, err)
 	}
+	opts = append(opts, kgo.Dialer(dial))
 	if c.sasl != nil {
 		opts = append(opts, kgo.SASL(c.sasl.mechanism()))
 	}
@@ -254,6 +257,39 @@ func (c connection) dial(log *slog.Logger, more ...kgo.Opt) (*kgo.Client, error)
 		return nil, sabot.WithKind(sabot.Invalid, fmt.Errorf("set up the Kafka client: %w", err))
 	}
 	return client, nil
+}
+
+// dialTimeout is short, because another broker may be able to answer.
+const dialTimeout = 5 * time.Second
+
+// dialFunc returns the function that connects to a broker. Its connections get the values of the
+// given context, because the client dials for some requests with a context of its own.
+func (c connection) dialFunc(values context.Context) (
+	dial func(ctx context.Context, network, address string) (net.Conn, error), err error) {
+	var template *tls.Config
+	if c.tls != nil {
+		if template, err = c.tls.config(); err != nil {
+			return nil, err
+		}
+	}
+	return func(request context.Context, network, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(values, dialTimeout)
+		defer cancel()
+		defer context.AfterFunc(request, cancel)()
+		conn, err := c.dialer.DialContext(ctx, network, address)
+		if err != nil || template == nil {
+			return conn, err
+		}
+		config := template.Clone()
+		host, _, _ := net.SplitHostPort(address) // the dial has parsed it
+		config.ServerName = cmp.Or(config.ServerName, host)
+		secure := tls.Client(conn, config)
+		if err := secure.HandshakeContext(ctx); err != nil {
+			conn.Close()
+			return nil, err
+		}
+		return secure, nil
+	}, nil
 }
 
 // ping checks connectivity and authentication.

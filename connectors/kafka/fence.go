@@ -29,7 +29,7 @@ func (s *Sink) Fence(ctx context.Context, job, instance string, runs []string) e
 }
 
 func (s *Sink) fenceRun(ctx context.Context, job, instance, run string) error {
-	client, err := s.connection().dial(s.log.Load())
+	client, err := s.connection().dial(ctx, s.log.Load())
 	if err != nil {
 		return err
 	}

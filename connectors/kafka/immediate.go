@@ -47,7 +47,7 @@ func (s *Immediate) Refused(ctx context.Context, rows arrow.RecordBatch) ([]conn
 // Write implements connectors.ImmediateSink. It waits for acknowledgments, so that no checkpoint
 // can pass an unwritten row.
 func (s *Immediate) Write(ctx context.Context, rows arrow.RecordBatch) error {
-	client, err := s.open()
+	client, err := s.open(ctx)
 	if err != nil {
 		return err
 	}
@@ -84,11 +84,12 @@ func (s *Immediate) failed(err error) error {
 }
 
 // open returns the client that all lanes share.
-func (s *Immediate) open() (*kgo.Client, error) {
+func (s *Immediate) open(ctx context.Context) (*kgo.Client, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.client == nil {
-		client, err := (*Sink)(s).connection().dial(s.log.Load(), (*Sink)(s).producer((*Sink)(s).maxBytes()+batchOverhead)...)
+		sink := (*Sink)(s)
+		client, err := sink.connection().dial(ctx, s.log.Load(), sink.producer(sink.maxBytes()+batchOverhead)...)
 		if err != nil {
 			return nil, fmt.Errorf("write to topic %q: %w", s.Topic, err)
 		}

@@ -50,7 +50,7 @@ func (s *Sink) Mirroring(target connectors.MirrorTarget) connectors.Sink {
 		Topic: topicName(target.Expand(s.Topic)), Key: target.Key, Create: cmp.Or(s.Create, &NewTopic{}),
 		Format: s.Format, KeyFormat: s.KeyFormat, Compacted: true, Debezium: s.Debezium,
 		Compression: s.Compression, MaxBytes: s.MaxBytes,
-		isMirrored: true,
+		isMirrored: true, mirrorDialer: &s.dialer,
 	}}
 }
 
@@ -142,7 +142,7 @@ func (m *mirrored) Check(ctx context.Context, req connectors.CheckRequest) (foun
 
 // isMissing asks the controller whether the topic is missing. A broker may not have heard of it yet.
 func (m *mirrored) isMissing(ctx context.Context) (bool, error) {
-	client, err := m.sink.connection().dial(m.sink.log.Load())
+	client, err := m.sink.connection().dial(ctx, m.sink.log.Load())
 	if err != nil {
 		return false, err
 	}

@@ -35,7 +35,7 @@ func (s *Sink) Place() string { return fmt.Sprintf("topic %q", s.Topic) }
 func (s *Sink) withOwners(ctx context.Context, use func(client *kgo.Client, version int64, record string) error) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	client, err := s.connection().dial(s.log.Load())
+	client, err := s.connection().dial(ctx, s.log.Load())
 	if err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func unlessDenied(err error) error {
 
 // Release implements connectors.Releaser. Transactional ids cannot be deleted, but they expire.
 func (s *Sink) Release(ctx context.Context, req connectors.ReleaseRequest) error {
-	client, err := s.connection().dial(nil)
+	client, err := s.connection().dial(ctx, nil)
 	if err != nil {
 		return err
 	}
@@ -193,7 +193,7 @@ func (s Source) Release(ctx context.Context, req connectors.ReleaseRequest) erro
 	if s.Group != "" {
 		return nil
 	}
-	client, err := s.connection().dial(nil)
+	client, err := s.connection().dial(ctx, nil)
 	if err != nil {
 		return err
 	}

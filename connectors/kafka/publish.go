@@ -81,7 +81,7 @@ func (s *Sink) publish(ctx context.Context, out connectors.Output, admit func(*p
 // longestTimeout returns the brokers' limit for transactions. Without the permission to read it, it assumes
 // their default.
 func (s *Sink) longestTimeout(ctx context.Context) time.Duration {
-	client, err := s.connection().dial(s.log.Load())
+	client, err := s.connection().dial(ctx, s.log.Load())
 	if err != nil {
 		return longTransactionTimeout
 	}

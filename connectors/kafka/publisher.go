@@ -100,7 +100,7 @@ func (s *Sink) openPublisher(ctx context.Context, out connectors.Output, timeout
 	if err != nil {
 		return nil, err
 	}
-	p.client, err = s.connection().dial(s.log.Load(), append(s.producer(l.batch),
+	p.client, err = s.connection().dial(ctx, s.log.Load(), append(s.producer(l.batch),
 		kgo.TransactionalID(p.txn),
 		kgo.TransactionTimeout(timeout),
 		kgo.ConnIdleTimeout(idleRange/2), // shorter than the brokers' idle timeout

@@ -48,7 +48,7 @@ func (s *Sink) limits(ctx context.Context) (limits, error) {
 	if !known.at.IsZero() && time.Since(known.at) < limitsTTL {
 		return known, nil
 	}
-	client, err := s.connection().dial(s.log.Load())
+	client, err := s.connection().dial(ctx, s.log.Load())
 	if err != nil {
 		return limits{}, err
 	}

@@ -44,7 +44,7 @@ func hasHeader(r *kgo.Record, name, value string) bool {
 
 // scanCommitted passes the committed records since a Unix time in milliseconds to visit, until it returns false.
 func (s *Sink) scanCommitted(ctx context.Context, since int64, visit func(*kgo.Record) bool) error {
-	client, err := s.connection().dial(s.log.Load())
+	client, err := s.connection().dial(ctx, s.log.Load())
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (s *Sink) scanCommitted(ctx context.Context, since int64, visit func(*kgo.R
 	}
 	// Keep control records: a partition usually ends with a transaction marker, and without it we
 	// would never see the end offset.
-	consumer, err := s.connection().dial(s.log.Load(),
+	consumer, err := s.connection().dial(ctx, s.log.Load(),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{s.Topic: from}),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.KeepControlRecords())

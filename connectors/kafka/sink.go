@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -16,6 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
+	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -48,6 +50,11 @@ type Sink struct {
 
 	log  atomic.Pointer[slog.Logger]
 	test *hooks // nil outside of tests
+
+	// All publishers of a sink or mirror share a dialer, so that only one of them waits on a lost
+	// connection.
+	dialer       silence.Dialer
+	mirrorDialer *silence.Dialer // nil unless isMirrored
 
 	mirrorOnce sync.Once
 	mirror     *sinkPool
@@ -118,7 +125,9 @@ func (r *rangePublisher) close() {
 	}
 }
 
-func (s *Sink) connection() connection { return connection{s.Brokers, s.TLS, s.SASL} }
+func (s *Sink) connection() connection {
+	return connection{s.Brokers, s.TLS, s.SASL, cmp.Or(s.mirrorDialer, &s.dialer)}
+}
 
 func (s *Sink) format() formats.Format { return messaging.OrJSON(s.Format) }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/messaging"
+	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/compression"
 	"github.com/sabot-stream/sabot/formats/debezium"
@@ -70,7 +71,9 @@ type Source struct {
 // startTimeout limits how long a job's start waits for brokers.
 const startTimeout = 15 * time.Second
 
-func (s Source) connection() connection { return connection{s.Brokers, s.TLS, s.SASL} }
+func (s Source) connection() connection {
+	return connection{s.Brokers, s.TLS, s.SASL, new(silence.Dialer)}
+}
 
 func (s Source) format() formats.Format { return messaging.OrJSON(s.Format) }
 
@@ -140,7 +143,7 @@ func (s Source) Describe(ctx context.Context, req connectors.DescribeRequest) (
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	client, err := s.connection().dial(nil) // errors are returned
+	client, err := s.connection().dial(ctx, nil) // errors are returned
 	if err != nil {
 		return nil, nil, err
 	}
@@ -293,7 +296,7 @@ func partitionOf(id connectors.SplitID) (topic string, number int32, err error) 
 
 // Discover implements connectors.Discoverer.
 func (s Source) Discover(ctx context.Context, req connectors.DiscoverRequest) (connectors.Discovery, error) {
-	f, release, err := s.fetcher(req.Env, req.SharedClient)
+	f, release, err := s.fetcher(ctx, req.Env, req.SharedClient)
 	if err != nil {
 		return connectors.Discovery{}, err
 	}
@@ -323,10 +326,10 @@ func (s Source) Discover(ctx context.Context, req connectors.DiscoverRequest) (c
 
 // fetcher returns the process's shared fetcher. Outside the engine it creates a private fetcher,
 // which release closes.
-func (s Source) fetcher(env connectors.Env, clients connectors.SharedClientFunc) (f *fetcher, release func() error,
-	err error) {
+func (s Source) fetcher(ctx context.Context, env connectors.Env, clients connectors.SharedClientFunc) (
+	f *fetcher, release func() error, err error) {
 	open := func() (io.Closer, error) {
-		client, err := s.connection().dial(env.Log)
+		client, err := s.connection().dial(ctx, env.Log)
 		if err != nil {
 			return nil, err
 		}
@@ -356,7 +359,7 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 	if err != nil {
 		return nil, err
 	}
-	f, release, err := s.fetcher(req.Env, req.SharedClient)
+	f, release, err := s.fetcher(ctx, req.Env, req.SharedClient)
 	if err != nil {
 		return nil, err
 	}

@@ -14,7 +14,7 @@ import (
 
 // Empty implements connectors.Inspector.
 func (s *Sink) Empty(ctx context.Context) (bool, error) {
-	client, err := s.connection().dial(s.log.Load())
+	client, err := s.connection().dial(ctx, s.log.Load())
 	if err != nil {
 		return false, err
 	}

@@ -63,11 +63,19 @@ func (f *fakeStream) source() Source {
 
 // fill writes the numbers from a up to b to a shard.
 func (f *fakeStream) fill(shard, a, b int) {
+	var data [][]byte
+	for n := a; n < b; n++ {
+		data = append(data, fmt.Appendf(nil, `{"n":%d}`, n))
+	}
+	f.put(shard, data...)
+}
+
+func (f *fakeStream) put(shard int, data ...[]byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for n := a; n < b; n++ {
+	for _, record := range data {
 		f.shards[shard].records = append(f.shards[shard].records, map[string]any{
-			"Data":                        fmt.Appendf(nil, `{"n":%d}`, n),
+			"Data":                        record,
 			"PartitionKey":                "k",
 			"SequenceNumber":              fmt.Sprint(1000 + len(f.shards[shard].records)),
 			"ApproximateArrivalTimestamp": time.Now().Unix(),

@@ -19,14 +19,11 @@ import (
 )
 
 const (
-	// heartbeatTimeout detects a broken subscription. Kinesis sends events even for an idle shard.
-	heartbeatTimeout = 35 * time.Second
+	// heartbeatInterval is how often Kinesis sends an event for an idle shard.
+	heartbeatInterval = 5 * time.Second
 	// takeover is how long Kinesis refuses a second subscription to a shard, as after a restart.
 	takeover = 5 * time.Second
 )
-
-var errSilent = sabot.WithKind(sabot.Retry,
-	fmt.Errorf("the connection to Kinesis has been silent for %s", heartbeatTimeout))
 
 // consumer is a registered enhanced fan-out consumer.
 type consumer struct {
@@ -151,11 +148,8 @@ func (f *fetcher) subscribe(ctx context.Context, at position) error {
 // receive runs one subscription and advances at. It returns nil on expiry, and io.EOF at the end of
 // the shard.
 func (f *fetcher) receive(ctx context.Context, arn string, at *position) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	// Kinesis sends events even for an idle shard, so silence means a dead connection.
-	broken := time.AfterFunc(heartbeatTimeout, func() { cancel(errSilent) })
-	defer broken.Stop()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	from := &types.StartingPosition{}
 	from.Type, from.SequenceNumber, from.Timestamp = at.iterator()
 	out, err := f.client.SubscribeToShard(ctx, &kinesis.SubscribeToShardInput{ConsumerARN: &arn, ShardId: &f.shard,
@@ -172,17 +166,14 @@ func (f *fetcher) receive(ctx context.Context, arn string, at *position) error {
 		}
 		// Queue the records before checking for the end, because the last event may carry records
 		// too.
-		f.put(m.Value.Records, wall.Now(), aws.ToInt64(m.Value.MillisBehindLatest))
+		f.put(ctx, m.Value.Records, wall.Now(), aws.ToInt64(m.Value.MillisBehindLatest))
 		if len(m.Value.ChildShards) > 0 || m.Value.ContinuationSequenceNumber == nil {
 			return io.EOF
 		}
 		at.sequence = *m.Value.ContinuationSequenceNumber
-		// Backpressure is not a broken connection, so suspend the heartbeat timer while waiting.
-		broken.Stop()
 		if err := f.await(ctx, 0); err != nil {
 			return err
 		}
-		broken.Reset(heartbeatTimeout)
 	}
 	return f.interrupted(ctx, events.Err())
 }

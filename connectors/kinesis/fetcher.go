@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kinesis/types"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/silence"
 )
 
 const (
@@ -41,6 +42,7 @@ type fetcher struct {
 	known     bool  // the last request succeeded
 	behind    time.Duration
 	requested time.Time          // when the last successful request was sent
+	expires   time.Time          // as in connectors.Lag
 	outage    *connectors.Outage // nil if the last request succeeded
 	retries   connectors.Retries
 }
@@ -59,8 +61,8 @@ func (f *fetcher) checkRetention(ctx context.Context, at position) error {
 	return &connectors.Lost{After: at.encode(), Rows: -1}
 }
 
-func (f *fetcher) start(at position) {
-	ctx, cancel := context.WithCancel(context.Background())
+func (f *fetcher) start(ctx context.Context, at position) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	f.cancel, f.done = cancel, make(chan struct{})
 	run := f.run
 	if f.consumer != nil {
@@ -122,7 +124,7 @@ func (f *fetcher) run(ctx context.Context, at position) error {
 		if n := len(out.Records); n > 0 {
 			at.sequence = aws.ToString(out.Records[n-1].SequenceNumber)
 		}
-		f.put(out.Records, requested, aws.ToInt64(out.MillisBehindLatest))
+		f.put(ctx, out.Records, requested, aws.ToInt64(out.MillisBehindLatest))
 		if out.NextShardIterator == nil {
 			return io.EOF
 		}
@@ -148,6 +150,9 @@ func (f *fetcher) await(ctx context.Context, d time.Duration) error {
 		}
 		select {
 		case <-f.dequeued:
+			f.mu.Lock()
+			f.expires = silence.Overdue(ctx, f.poll) // no answer was due under backpressure
+			f.mu.Unlock()
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -183,11 +188,15 @@ func (f *fetcher) giveUp(err error) error {
 
 // put queues a response. The lag changes under the same lock, or the shard would briefly look idle
 // while its records are not yet queued.
-func (f *fetcher) put(records []types.Record, requested time.Time, millisBehind int64) {
+func (f *fetcher) put(ctx context.Context, records []types.Record, requested time.Time, millisBehind int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.known, f.requested, f.behind = true, requested, time.Duration(millisBehind)*time.Millisecond
-	f.outage = nil
+	pause := f.poll
+	if f.consumer != nil {
+		pause = heartbeatInterval
+	}
+	f.outage, f.expires = nil, silence.Overdue(ctx, pause)
 	f.retries.Reset()
 	for _, r := range records {
 		f.bytes += len(r.Data)
@@ -236,7 +245,7 @@ func (f *fetcher) lag() connectors.Lag {
 	case f.known && f.behind > 0:
 		return connectors.Lag{Rows: -1, Bytes: -1, Behind: f.behind}
 	case f.known:
-		return connectors.Lag{}
+		return connectors.Lag{Expires: f.expires}
 	}
 	return connectors.Lag{Rows: -1, Bytes: -1, Behind: -1, Outage: f.outage}
 }

@@ -296,7 +296,7 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 		return nil, err
 	}
 	// Start the goroutine last: after an error, the caller has no reader to close.
-	f.start(from)
+	f.start(ctx, from)
 	return r, nil
 }
 

@@ -109,7 +109,6 @@ func (f *feed) sample(yield func(connectors.Chunk, error) bool) {
 		if !yield(t.chunk(), nil) {
 			return errStopped
 		}
-		f.conn.Prolong()
 		return nil
 	})
 	if err == nil {

@@ -36,14 +36,15 @@ type feed struct {
 	charsets map[uint64]string
 	mappings map[uint64]*mapping // by the id of a table in the log
 
-	log      logPosition        // except for its GTIDs and Witness
-	gtids    server.GTIDs       // the transactions that have been read
-	last     server.Transaction // that has begun
-	inside   bool               // of the last transaction
-	xid      string             // of the last transaction, if it is an XA transaction
-	touched  []*table           // by the last transaction
-	caughtUp bool
-	nextCopy int // the index of the table whose turn it is
+	log          logPosition        // except for its GTIDs and Witness
+	gtids        server.GTIDs       // the transactions that have been read
+	last         server.Transaction // that has begun
+	inside       bool               // of the last transaction
+	xid          string             // of the last transaction, if it is an XA transaction
+	touched      []*table           // by the last transaction
+	caughtUp     bool
+	reportedIdle bool // the last delivery had CaughtUp
+	nextCopy     int  // the index of the table whose turn it is
 
 	rows, bytes int  // collected and not yet delivered
 	moved       bool // the positions have changed since the last delivery
@@ -137,6 +138,7 @@ func (f *feed) flush(ctx context.Context) error {
 	d := logfeed.Delivery{Since: f.last.Time}
 	d.InTransaction = f.log.Open != "" || slices.ContainsFunc(f.tables, (*table).holdsResults)
 	d.CaughtUp = f.caughtUp && !d.InTransaction && !f.isCopying()
+	f.reportedIdle = d.CaughtUp
 	if f.rows > 0 || f.moved {
 		d.Chunks = f.chunks()
 	}

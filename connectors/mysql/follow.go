@@ -9,6 +9,7 @@ import (
 	"github.com/go-mysql-org/go-mysql/replication"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/logfeed"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/statement"
 )
@@ -37,6 +38,12 @@ func (f *feed) follow(ctx context.Context, done func() bool) error {
 		}
 		if err == nil && !f.inside && f.isDue() {
 			err = f.flush(ctx)
+		}
+		// A large transaction on other tables must not look like a server that has stopped
+		// answering.
+		if err == nil && f.reportedIdle && wall.Now().Sub(f.flushed) > 2*pollInterval {
+			f.reportedIdle = false
+			err = f.deliver(ctx, logfeed.Delivery{Since: f.flushed})
 		}
 		if err != nil {
 			return err

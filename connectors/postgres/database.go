@@ -29,7 +29,8 @@ const (
 type database struct {
 	url, passwordFile string
 	rdsIAM            bool
-	trust             []string // the roles whose code may run with the user's privileges
+	trust             []string      // the roles whose code may run with the user's privileges
+	group             *backendGroup // that new connections join; may be nil
 }
 
 // config returns the settings for a new connection. It rereads the password file or signs a new
@@ -60,6 +61,7 @@ func (d database) config(ctx context.Context) (*pgx.ConnConfig, error) {
 	c.RuntimeParams["client_encoding"] = "UTF8"
 	// Connection poolers such as PgBouncer do not keep prepared statements between transactions.
 	c.DefaultQueryExecMode = pgx.QueryExecModeExec
+	d.watchSilence(&c.Config)
 	return c, nil
 }
 

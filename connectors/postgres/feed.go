@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync/atomic"
@@ -14,13 +15,14 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
 // wall is the clock for network deadlines.
 var wall = clock.Real()
 
-// process is the application_name of this process's replication connections.
+// process begins the application_name of this process's replication connections.
 var process = "sabot " + wall.Random(8)
 
 // errRestart makes a feed start over from its delivered positions, without a delay.
@@ -41,11 +43,16 @@ type feed struct {
 	log     *slog.Logger
 	tables  []*capture
 
+	// application names the replication connections of this feed, and of the earlier feeds for the
+	// same source in this process.
+	application string
+
 	out       chan delivery // closed when the feed has ended with err
 	err       error
 	wake      func()
-	committed atomic.Pointer[position] // the last that the job has committed, if it follows the log
-	end       atomic.Uint64            // of the server's log, as of the last verification; 0: unknown
+	committed atomic.Pointer[position]  // the last that the job has committed, if it follows the log
+	end       atomic.Uint64             // of the server's log, as of the last verification; 0: unknown
+	expires   atomic.Pointer[time.Time] // as in connectors.Lag; nil under backpressure
 	outage    atomic.Pointer[connectors.Outage]
 	waiting   atomic.Pointer[connectors.Outage] // set while a snapshot has waited long for open transactions
 
@@ -82,6 +89,7 @@ func newFeed(req connectors.LogRequest) *feed {
 	}
 	first := f.tables[0].source
 	f.db, f.slot, f.process = first.database(), first.slot(req.Job), cmp.Or(first.process, process)
+	f.application = fmt.Sprintf("%s %08x", f.process, checksum([]string{req.Job, f.tables[0].Name, first.Table}))
 	return f
 }
 
@@ -128,6 +136,7 @@ func (f *feed) session(ctx context.Context) (err error) {
 	if err := f.rewind(); err != nil {
 		return err
 	}
+	f.db.group = &backendGroup{}
 	defer f.closeIdle(ctx)
 	if err := f.identifyServer(ctx); err != nil {
 		return err
@@ -257,6 +266,11 @@ func (f *feed) flush(ctx context.Context) error {
 	return nil
 }
 
+// noteAnswer records that the server has just answered.
+func (f *feed) noteAnswer(ctx context.Context) {
+	f.expires.Store(new(silence.Overdue(ctx, statusInterval)))
+}
+
 // deliver queues chunks for the reader. Without chunks, it only updates the reader's lag. Under
 // backpressure it keeps the replication connection alive.
 func (f *feed) deliver(ctx context.Context, chunks []connectors.Chunk) (err error) {
@@ -264,11 +278,16 @@ func (f *feed) deliver(ctx context.Context, chunks []connectors.Chunk) (err erro
 	if !f.partial && !f.copying() {
 		d.read = f.lsn
 	}
+	f.noteAnswer(ctx)
+	if len(f.out) == cap(f.out) { // nobody listens to the server until the lane reads again
+		f.expires.Store(nil)
+	}
 	for err == nil {
 		keepalive := wall.NewTimer(statusInterval)
 		select {
 		case f.out <- d:
 			keepalive.Stop()
+			f.noteAnswer(ctx)
 			f.outage.Store(nil)
 			f.wake()
 			return nil

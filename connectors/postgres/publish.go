@@ -12,6 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/silence"
 )
 
 // writer is a connection that publishes outputs.
@@ -207,7 +208,8 @@ func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, out connectors.O
 }
 
 func copyRows(ctx context.Context, tx pgx.Tx, into string, from *copyEncoder) error {
-	_, err := tx.Conn().PgConn().CopyFrom(ctx, from, "copy "+into+" from stdin")
+	conn := tx.Conn().PgConn()
+	_, err := conn.CopyFrom(ctx, copyInput{from, silence.Of(conn.Conn())}, "copy "+into+" from stdin")
 	from.stop()
 	if e := from.rows.Err(); e != nil {
 		return e // the cause for which the COPY was aborted

@@ -95,6 +95,7 @@ func (r *reader) Lag() connectors.Lag {
 // unread measures the rest of the log. The server reports the lag in bytes, not in rows.
 func (r *reader) unread() connectors.Lag {
 	end, read := r.feed.end.Load(), r.read.Load()
+	expires := r.feed.expires.Load()
 	behind := max(1, wall.Now().Sub(time.UnixMicro(r.since.Load())))
 	switch {
 	case end == 0:
@@ -103,8 +104,10 @@ func (r *reader) unread() connectors.Lag {
 		return connectors.Lag{Rows: -1, Bytes: -1, Behind: behind}
 	case read < end:
 		return connectors.Lag{Rows: -1, Bytes: int64(end - read), Behind: behind}
+	case expires == nil:
+		return connectors.Lag{Rows: -1, Bytes: -1, Behind: -1}
 	}
-	return connectors.Lag{}
+	return connectors.Lag{Expires: *expires}
 }
 
 // Committed implements connectors.CommitListener. The server may remove its log up to this

@@ -32,7 +32,7 @@ func (f *feed) dialReplication(ctx context.Context) (*pgconn.PgConn, error) {
 		return nil, err
 	}
 	addSourceSettings(c)
-	c.RuntimeParams["replication"], c.RuntimeParams["application_name"] = "database", f.process
+	c.RuntimeParams["replication"], c.RuntimeParams["application_name"] = "database", f.application
 	// A new slot waits for the locks of open transactions. If it started over, a busy server could starve it.
 	c.RuntimeParams["lock_timeout"] = "0"
 	conn, err := pgconn.ConnectConfig(ctx, &c.Config)

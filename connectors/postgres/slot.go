@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -154,6 +155,10 @@ func (f *feed) resolveDoubt(ctx context.Context, why string) error {
 // end.
 const slotTimeout = 30 * time.Second
 
+// closeTimeout is how long the server may take to release the slot of a connection that a feed has
+// closed.
+const closeTimeout = 2 * time.Second
+
 // acquireSlot starts to stream the log, from the last change before the position if the slot has it.
 func (f *feed) acquireSlot(ctx context.Context) (*pgconn.PgConn, error) {
 	sql := fmt.Sprintf(`START_REPLICATION SLOT %s LOGICAL %s (proto_version '1', publication_names %s)`,
@@ -175,11 +180,13 @@ func (f *feed) acquireSlot(ctx context.Context) (*pgconn.PgConn, error) {
 		}
 		// The slot is in use. If a previous owner of the tables holds it, terminate that
 		// connection, which also fences the owner. A connection of this process closes without
-		// intervention, unless it belongs to another reader.
-		var own bool
-		err = f.queries.QueryRow(ctx, `select coalesce(bool_or(a.application_name = $2), false)
+		// intervention, unless it belongs to another reader, or its end has not reached the server.
+		var holder string
+		err = f.queries.QueryRow(ctx, `select coalesce(max(a.application_name), '')
 			from pg_replication_slots s join pg_stat_activity a on a.pid = s.active_pid where s.slot_name = $1`,
-			f.slot, f.process).Scan(&own)
+			f.slot).Scan(&holder)
+		isLost := holder == f.application && wall.Now().Sub(began) > closeTimeout
+		own := strings.HasPrefix(holder, f.process) && !isLost
 		if err == nil && own && wall.Now().Sub(began) > slotTimeout/3 {
 			return nil, invalid("another source of this job reads replication slot %s: give both the same url and "+
 				"slot to share it, or give each its own slot", f.slot)

@@ -25,6 +25,7 @@ const (
 	duplicateObject        = "42710"
 	undefinedTable         = "42P01"
 	invalidColumnReference = "42P10"
+	tooManyConnections     = "53300"
 	limitExceeded          = "53400"
 	notInRequiredState     = "55000"
 	objectInUse            = "55006"

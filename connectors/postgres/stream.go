@@ -21,7 +21,6 @@ const (
 	statusInterval    = time.Second     // between confirmations of the committed position
 	verifyInterval    = 3 * time.Second // between comparisons of the catalog with the positions
 	maxVerifyInterval = 15 * time.Second
-	serverTimeout     = time.Minute // of silence, after which the connection counts as broken
 	// quietInterval is how often the position advances while no captured table changes. This
 	// heartbeat lets the server discard the log of other tables.
 	quietInterval = 10 * time.Second
@@ -115,9 +114,9 @@ func (s *logStream) indexTables() {
 // receive decodes messages until an error. A read deadline interrupts it for periodic work: soon
 // after a message, and otherwise for the next status.
 func (s *logStream) receive(ctx context.Context) error {
-	// Each status requests a keepalive, so even an idle server responds. Prolonged silence
-	// therefore means a broken connection.
-	for silent := time.Duration(0); silent < serverTimeout; silent += statusInterval {
+	// Each status requests a keepalive, so even an idle server responds, and the connection does
+	// not count as silent.
+	for {
 		if err := s.tick(ctx); err != nil {
 			return err
 		}
@@ -144,13 +143,14 @@ func (s *logStream) receive(ctx context.Context) error {
 			case *pgproto3.CopyData:
 				err = s.decode(ctx, m.Data)
 			}
-			silent = 0
 			if err != nil {
 				return err
 			}
+			if n == 0 {
+				s.noteAnswer(ctx)
+			}
 		}
 	}
-	return retry("the server has sent nothing for %s", serverTimeout)
 }
 
 // linger grows with the number of tables, because each delivery has a position for every table.

@@ -13,11 +13,11 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/sr"
 	"golang.org/x/sync/singleflight"
 
+	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
@@ -45,10 +45,7 @@ type Client struct {
 // ClientSecretFile, and optionally Scopes and Audience. It caches tokens and must not be copied.
 type OAuth = oauth.Client
 
-const (
-	requestTimeout = 10 * time.Second
-	maxResponse    = 16 << 20
-)
+const maxResponse = 16 << 20
 
 // Validate reports all invalid options. It does no I/O.
 func (c *Client) Validate() error {
@@ -183,13 +180,11 @@ func (c *Client) cached(ctx context.Context, resource string, get request[Schema
 	}
 }
 
-// send runs a request with a timeout, a response size limit, and no redirects that leak
-// credentials.
+// send runs a request with a deadline on progress, a response size limit, and no redirects that
+// leak credentials.
 func send[T any](ctx context.Context, c *Client, do request[T]) (result T, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
 	client := *cmp.Or(c.HTTP, http.DefaultClient)
-	client.Transport = limitedTransport{cmp.Or(client.Transport, http.DefaultTransport)}
+	client.Transport = limitedTransport{silence.Transport{Base: client.Transport}}
 	if client.CheckRedirect == nil {
 		client.CheckRedirect = redirect.Check
 	}

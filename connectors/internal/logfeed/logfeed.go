@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
@@ -43,7 +44,8 @@ func (d Delivery) release() {
 type DeliverFunc func(context.Context, Delivery) error
 
 // Session reads from the last delivered positions on, and returns only with an error. The policy of
-// connectors.Retries decides whether it is called again.
+// connectors.Retries decides whether it is called again. While the server answers, it must deliver
+// about once a second, even if nothing has changed.
 type Session func(context.Context, DeliverFunc) error
 
 // Reader implements connectors.LogReader, connectors.Notifier and connectors.Lagger.
@@ -58,7 +60,8 @@ type Reader struct {
 	out     chan Delivery // closed when the last session has ended with err
 	err     error
 	retries connectors.Retries
-	last    atomic.Pointer[Delivery] // that Read has taken, without its chunks
+	last    atomic.Pointer[Delivery]  // that Read has taken, without its chunks
+	expires atomic.Pointer[time.Time] // as in connectors.Lag; nil under backpressure
 	outage  atomic.Pointer[connectors.Outage]
 }
 
@@ -132,8 +135,14 @@ func (r *Reader) deliver(ctx context.Context, d Delivery) error {
 		r.retries.Reset()
 		r.outage.Store(nil)
 	}
+	expires := new(silence.Overdue(ctx, 0))
+	if len(r.out) == cap(r.out) { // nobody listens to the server until the lane reads again
+		expires = nil
+	}
+	r.expires.Store(expires)
 	select {
 	case r.out <- d:
+		r.expires.Store(new(silence.Overdue(ctx, 0)))
 		r.wake()
 		return nil
 	case <-ctx.Done():
@@ -151,11 +160,12 @@ func (r *Reader) Notify(wake func()) { r.wake = wake }
 // Lag implements connectors.Lagger.
 func (r *Reader) Lag() connectors.Lag {
 	last, outage := r.last.Load(), r.outage.Load()
+	expires := r.expires.Load()
 	switch {
-	case last == nil || outage != nil:
+	case last == nil, outage != nil, last.CaughtUp && expires == nil:
 		return connectors.Lag{Rows: -1, Bytes: -1, Behind: -1, Outage: outage}
 	case last.CaughtUp:
-		return connectors.Lag{}
+		return connectors.Lag{Expires: *expires}
 	}
 	return connectors.Lag{Rows: -1, Bytes: -1, Behind: max(1, wall.Now().Sub(last.Since))}
 }

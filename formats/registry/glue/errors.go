@@ -2,16 +2,12 @@ package glue
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats/registry"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/awsauth"
 )
-
-// requestTimeout limits a request, including its retries.
-const requestTimeout = 15 * time.Second
 
 func invalidf(format string, args ...any) error {
 	return base.WithKind(base.Invalid, fmt.Errorf(format, args...))

@@ -135,8 +135,6 @@ func (r *Registry) client(ctx context.Context) (*awsauth.Client, error) {
 
 // call runs an action. Doing describes it in errors.
 func (r *Registry) call(ctx context.Context, action, doing string, in request) (out response, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
 	c, err := r.client(ctx)
 	if err != nil {
 		return out, err

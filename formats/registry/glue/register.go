@@ -19,6 +19,9 @@ type definition struct{ subject, text string }
 // pendingPoll is the interval at which a version is polled while Glue checks its compatibility.
 const pendingPoll = 200 * time.Millisecond
 
+// pendingTimeout bounds the wait for a new version to become available.
+const pendingTimeout = 15 * time.Second
+
 // Register implements registry.Registry. It creates a missing schema with the compatibility BACKWARD, as
 // AWS's serializers do. The registry itself must exist.
 func (r *Registry) Register(ctx context.Context, subject string, s registry.Schema) (id formats.SchemaID, err error) {
@@ -26,8 +29,6 @@ func (r *Registry) Register(ctx context.Context, subject string, s registry.Sche
 	if id, ok := r.registered.Load(key); ok {
 		return id.(formats.SchemaID), nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
 	var uuid string
 	found, err := r.call(ctx, "GetSchemaByDefinition", "look up "+r.describe(subject),
 		request{SchemaID: r.schemaID(subject), SchemaDefinition: s.Text})
@@ -44,7 +45,9 @@ func (r *Registry) Register(ctx context.Context, subject string, s registry.Sche
 			return id, err
 		}
 	}
-	if err := r.awaitAvailable(ctx, subject, uuid); err != nil {
+	pending, cancel := context.WithTimeout(ctx, pendingTimeout)
+	defer cancel()
+	if err := r.awaitAvailable(pending, subject, uuid); err != nil {
 		return id, err
 	}
 	if id, err = parseID(uuid); err == nil {

@@ -19,8 +19,10 @@ import (
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/redirect"
 )
 
 // maxErrorBody limits how much of a failed response is read.
@@ -43,8 +45,7 @@ type Client struct {
 	http        aws.HTTPClient
 	clock       clock.Clock
 
-	attemptTimeout time.Duration // 0: only the context limits a request
-	noKeepAlive    bool
+	noKeepAlive bool
 }
 
 // Glue returns a client for AWS Glue. If endpoint is empty, the client uses the configured URL, or
@@ -61,14 +62,24 @@ func (s *Session) Glue(ctx context.Context, region, endpoint string) (*Client, e
 }
 
 func (s *Session) client(api service, region, url string) *Client {
-	return &Client{session: s, service: api, region: region, url: url, http: s.httpClient(), clock: clock.Real()}
+	return &Client{session: s, service: api, region: region, url: url, http: s.httpClient(0), clock: clock.Real()}
 }
 
-func (s *Session) httpClient() aws.HTTPClient {
-	if s.config.HTTPClient != nil { // set if there is a custom CA bundle
-		return s.config.HTTPClient
+// httpClient returns a client with its own connections. The limit is that of silence.Transport.
+func (s *Session) httpClient(limit time.Duration) aws.HTTPClient {
+	template, hasCABundle := s.config.HTTPClient.(*awshttp.BuildableClient)
+	if !hasCABundle {
+		template = awshttp.NewBuildableClient()
 	}
-	return awshttp.NewBuildableClient()
+	return &http.Client{
+		Transport: silence.Transport{Base: template.GetTransport(), Limit: limit},
+		CheckRedirect: func(next *http.Request, via []*http.Request) error {
+			if redirect.Check(next, via) != nil {
+				return http.ErrUseLastResponse // the caller reports the status
+			}
+			return nil
+		},
+	}
 }
 
 // Call sends in as the JSON body of an action, and decodes the response into out, which may be nil.
@@ -82,8 +93,7 @@ func (c *Client) Call(ctx context.Context, action string, in, out any) error {
 	if err != nil {
 		return err
 	}
-	config := c.session.Config()
-	policy := config.Retryer()
+	policy := c.session.retryer()
 	for attempt := 1; ; attempt++ {
 		err := c.send(ctx, action, body, out)
 		if err == nil {
@@ -93,7 +103,7 @@ func (c *Client) Call(ctx context.Context, action string, in, out any) error {
 		if !policy.IsErrorRetryable(err) && base.KindOf(err) != base.Retry {
 			return err
 		}
-		if attempt >= cmp.Or(config.RetryMaxAttempts, policy.MaxAttempts()) {
+		if attempt >= cmp.Or(c.session.config.RetryMaxAttempts, policy.MaxAttempts()) {
 			return base.WithKind(base.Retry, err)
 		}
 		if c.clock.Sleep(ctx, backoff(policy, attempt, err)) != nil {
@@ -117,11 +127,6 @@ func (c *Client) send(ctx context.Context, action string, body []byte, out any) 
 	credentials, err := c.session.Retrieve(ctx)
 	if err != nil {
 		return err
-	}
-	if c.attemptTimeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, c.attemptTimeout)
-		defer cancel()
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url, bytes.NewReader(body))
 	if err != nil {

@@ -28,6 +28,10 @@ type Function struct {
 	url     string
 }
 
+// longestRun exceeds the time for which Lambda lets a function run. The API sends nothing
+// meanwhile, so callers bound a call by the deadline that they have given the function.
+const longestRun = 16 * time.Minute
+
 // InvokeError is a response of the Invoke API to a call that it has not run.
 type InvokeError struct {
 	Status        int    // the HTTP status
@@ -46,7 +50,7 @@ func (s *Session) Function(ctx context.Context, name string) (*Function, error) 
 		return nil, base.WithKind(base.Invalid, fmt.Errorf("find the endpoint of function %s: %w", name, err))
 	}
 	path := "/2015-03-31/functions/" + httpbinding.EscapePath(name, true) + "/invocations"
-	return &Function{session: s, client: s.httpClient(), url: strings.TrimSuffix(endpoint, "/") + path}, nil
+	return &Function{session: s, client: s.httpClient(longestRun), url: strings.TrimSuffix(endpoint, "/") + path}, nil
 }
 
 // Invoke runs the function once, without retries, and waits for its reply. If failed is true, the

@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// secretTimeout limits each attempt to read a secret, which delays a function's invocation.
+// secretTimeout limits the silence in each attempt to read a secret, which delays an invocation.
 const secretTimeout = 5 * time.Second
 
 var (
@@ -76,7 +76,7 @@ func (s *Session) readSecret(ctx context.Context, api service, action string, re
 		endpoint += ".cn"
 	}
 	c := s.client(api, resource.Region, cmp.Or(s.Endpoint(ctx, api.sdkID), endpoint))
-	c.attemptTimeout = secretTimeout
+	c.http = s.httpClient(secretTimeout)
 	c.noKeepAlive = true // an idle connection would not survive the freezing of a function
 	switch err := c.Call(ctx, action, in, out); {
 	case err == nil:

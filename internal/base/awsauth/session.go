@@ -82,11 +82,17 @@ func Load(ctx context.Context) (*Session, error) {
 // Region returns the region of the environment or the profile, or "".
 func (s *Session) Region() string { return s.config.Region }
 
-// Config returns the configuration for an SDK client, which retries expired-token errors with new
-// credentials.
+// Config returns the configuration for an SDK client, which has a deadline on progress, and retries
+// expired-token errors with new credentials.
 func (s *Session) Config() aws.Config {
 	c := s.config.Copy()
 	c.Credentials = s
+	c.HTTPClient = s.httpClient(0)
+	c.Retryer = s.retryer
+	return c
+}
+
+func (s *Session) retryer() aws.Retryer {
 	expired := retry.IsErrorRetryableFunc(func(err error) aws.Ternary {
 		if !strings.HasPrefix(ErrorCode(err), "ExpiredToken") {
 			return aws.UnknownTernary
@@ -94,10 +100,7 @@ func (s *Session) Config() aws.Config {
 		s.Invalidate(s.cached.Load().credentials)
 		return aws.TrueTernary
 	})
-	c.Retryer = func() aws.Retryer {
-		return retry.NewStandard(func(o *retry.StandardOptions) { o.Retryables = append(o.Retryables, expired) })
-	}
-	return c
+	return retry.NewStandard(func(o *retry.StandardOptions) { o.Retryables = append(o.Retryables, expired) })
 }
 
 // Retrieve returns cached credentials, and refreshes them ahead of their expiry. An error is of

@@ -18,11 +18,10 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 	"golang.org/x/sync/singleflight"
 
+	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/redirect"
 )
-
-const requestTimeout = 10 * time.Second
 
 // Client holds client credentials and caches their token. It is safe for concurrent use and must
 // not be copied.
@@ -118,7 +117,7 @@ func (c *Client) request(ctx context.Context) (*oauth2.Token, error) {
 		}
 		grant.ClientSecret = strings.TrimSpace(string(b))
 	}
-	client := &http.Client{Timeout: requestTimeout, CheckRedirect: redirect.Check}
+	client := &http.Client{Transport: silence.Transport{}, CheckRedirect: redirect.Check}
 	t, err := grant.Token(context.WithValue(ctx, oauth2.HTTPClient, client))
 	return t, classify(err)
 }

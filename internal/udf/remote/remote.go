@@ -18,6 +18,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/expr/jsontext"
@@ -33,7 +34,7 @@ type Options struct {
 	Rows        int           // if set, requests and responses are arrays of at most this length
 	Concurrency int           // requests in progress; defaults to 8
 	Spacing     time.Duration // the least time between the starts of two requests
-	Timeout     time.Duration // of a request; defaults to 30 s
+	Timeout     time.Duration // how long a request may make no progress; defaults to 30 s
 }
 
 const (
@@ -70,12 +71,8 @@ func New(opt Options) (*Function, error) {
 	}
 	calls := udf.NewDispatcher(max(1, opt.Rows), opt.Concurrency)
 	calls.Spread = opt.Spacing == 0 // under a rate limit, more requests take longer
-	return &Function{
-		opt:    opt,
-		server: server,
-		client: &http.Client{Transport: transport, CheckRedirect: redirect.Check, Timeout: cmp.Or(opt.Timeout, 30*time.Second)},
-		calls:  calls,
-	}, nil
+	client := &http.Client{Transport: silence.Transport{Base: transport, Limit: opt.Timeout}, CheckRedirect: redirect.Check}
+	return &Function{opt: opt, server: server, client: client, calls: calls}, nil
 }
 
 // InFlight returns the value for udf.External.InFlight.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/catalog"
@@ -52,17 +51,8 @@ type service struct {
 	storage  *Storage
 }
 
-// CatalogTimeout limits a call of a catalog. Its client would wait forever on a dead connection.
-const CatalogTimeout = time.Minute
-
-// begin returns the context for a call of the catalog.
-func (s *service) begin(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(s.storage.forCatalog(ctx), CatalogTimeout)
-}
-
 func (s *service) load(ctx context.Context) (table.Metadata, error) {
-	ctx, cancel := s.begin(ctx)
-	defer cancel()
+	ctx = s.storage.forCatalog(ctx)
 	t, err := s.catalog.LoadTable(ctx, s.name)
 	if errors.Is(err, catalog.ErrNoSuchNamespace) {
 		err = fmt.Errorf("%w: %w", ErrNoTable, err)
@@ -77,8 +67,7 @@ func (s *service) load(ctx context.Context) (table.Metadata, error) {
 
 func (s *service) create(ctx context.Context, schema *iceberg.Schema, spec *iceberg.PartitionSpec,
 	properties iceberg.Properties) error {
-	ctx, cancel := s.begin(ctx)
-	defer cancel()
+	ctx = s.storage.forCatalog(ctx)
 	namespace := catalog.NamespaceFromIdent(s.name)
 	// The permission to create a table may come without the one to look at its namespace.
 	exists, unknown := s.catalog.CheckNamespaceExists(ctx, namespace)
@@ -101,8 +90,7 @@ func (s *service) create(ctx context.Context, schema *iceberg.Schema, spec *iceb
 
 func (s *service) commit(ctx context.Context, _ table.Metadata, needs []table.Requirement,
 	updates []table.Update) (table.Metadata, error) {
-	ctx, cancel := s.begin(ctx)
-	defer cancel()
+	ctx = s.storage.forCatalog(ctx)
 	next, _, err := s.catalog.CommitTable(ctx, s.name, needs, updates)
 	return next, err
 }

@@ -56,8 +56,6 @@ type registered struct {
 }
 
 func (r *registered) load(ctx context.Context) (table.Metadata, error) {
-	ctx, cancel := context.WithTimeout(ctx, CatalogTimeout)
-	defer cancel()
 	location, err := r.store.Find(ctx, r.name)
 	if err != nil {
 		return nil, err
@@ -75,8 +73,6 @@ func (r *registered) load(ctx context.Context) (table.Metadata, error) {
 
 func (r *registered) create(ctx context.Context, schema *iceberg.Schema, spec *iceberg.PartitionSpec,
 	properties iceberg.Properties) error {
-	ctx, cancel := context.WithTimeout(ctx, CatalogTimeout)
-	defer cancel()
 	// The permission to create a table may come without the one to look at its namespace.
 	parent, unknown := r.store.EnsureNamespace(ctx, catalog.NamespaceFromIdent(r.name))
 	location := r.location
@@ -107,8 +103,6 @@ func (r *registered) create(ctx context.Context, schema *iceberg.Schema, spec *i
 // commit ignores the requirements, because any other commit since the last load is a conflict.
 func (r *registered) commit(ctx context.Context, base table.Metadata, _ []table.Requirement,
 	updates []table.Update) (table.Metadata, error) {
-	ctx, cancel := context.WithTimeout(ctx, CatalogTimeout)
-	defer cancel()
 	metadata, err := table.UpdateTableMetadata(base, updates, r.current.Location)
 	if err != nil {
 		return nil, err

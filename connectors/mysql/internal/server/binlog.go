@@ -18,9 +18,8 @@ import (
 )
 
 const (
-	// An idle server sends heartbeats, so a longer silence means that the connection is dead.
+	// An idle server sends heartbeats, so silence means that the connection is dead.
 	heartbeatPeriod = 200 * time.Millisecond
-	maxSilence      = time.Minute
 
 	idleTimeout = 2 * time.Millisecond
 )
@@ -34,7 +33,7 @@ type Binlog struct {
 	// has skipped.
 	Offset Offset
 
-	conn    timedReader
+	conn    *Conn
 	in      *bufio.Reader
 	parser  *replication.BinlogParser
 	pending []*replication.BinlogEvent // the rest of a compressed transaction
@@ -113,9 +112,9 @@ func (a Address) openBinlog(ctx context.Context, id string, dump func(*Conn) err
 		c.Close()
 		return nil, fmt.Errorf("request the binlog: %w", classify(err))
 	}
-	b := &Binlog{conn: timedReader{c, maxSilence}, parser: replication.NewBinlogParser()}
+	b := &Binlog{conn: c, parser: replication.NewBinlogParser()}
 	// The library's buffer is empty, because it has not read since the request.
-	b.in = bufio.NewReaderSize(&b.conn, 256<<10)
+	b.in = bufio.NewReaderSize(c.client.Conn.Conn, 256<<10)
 	b.parser.SetFlavor(mysql.MySQLFlavor)
 	if c.MariaDB {
 		b.parser.SetFlavor(mysql.MariaDBFlavor)
@@ -132,28 +131,17 @@ func (a Address) openBinlog(ctx context.Context, id string, dump func(*Conn) err
 	return b, nil
 }
 
-// timedReader fails if the server is silent for too long.
-type timedReader struct {
-	*Conn
-	timeout time.Duration
-}
-
-func (r *timedReader) Read(b []byte) (int, error) {
-	r.allow(r.timeout)
-	return r.client.Conn.Conn.Read(b)
-}
-
 // Close ends the connection.
 func (b *Binlog) Close() { b.conn.Close() }
 
 // Idle reports whether no further event arrives within a moment.
 func (b *Binlog) Idle() bool {
-	if len(b.pending) > 0 {
+	if len(b.pending) > 0 || b.in.Buffered() > 0 {
 		return false
 	}
-	b.conn.timeout = idleTimeout
+	b.conn.setDeadline(wall.Now().Add(idleTimeout))
 	_, err := b.in.Peek(1) // any error other than the timeout comes again
-	b.conn.timeout = maxSilence
+	b.conn.setDeadline(time.Time{})
 	return err != nil
 }
 

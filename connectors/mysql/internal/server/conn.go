@@ -16,17 +16,13 @@ import (
 	"github.com/go-mysql-org/go-mysql/client"
 	"github.com/go-mysql-org/go-mysql/mysql"
 
+	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
 // wall is the clock for network deadlines.
 var wall = clock.Real()
-
-const (
-	connectTimeout = 10 * time.Second
-	queryTimeout   = 5 * time.Minute
-)
 
 // sessionSettings makes queries return values as the binlog has them: in the character set of their
 // column, and in UTC. The server's defaults could also limit results, or pad char(n). Under
@@ -75,11 +71,10 @@ func (c *Conn) connect(ctx context.Context, a Address) error {
 		return err
 	}
 	network, address := endpoint(u)
-	if c.socket, err = (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, network, address); err != nil {
+	if c.socket, err = new(silence.Dialer).DialContext(ctx, network, address); err != nil {
 		return err
 	}
 	c.unwatch = context.AfterFunc(ctx, func() { c.socket.Close() })
-	c.allow(connectTimeout)
 
 	// The library cannot fall back to plain text, and the server blocks hosts that abort many
 	// handshakes.
@@ -106,6 +101,7 @@ func (c *Conn) connect(ctx context.Context, a Address) error {
 	} else if err != nil {
 		return err
 	}
+	silence.Of(c.socket).SetSession(session{a, c.client.GetConnectionID(), wall.Now()})
 	c.MariaDB = strings.Contains(c.client.GetServerVersion(), "MariaDB")
 	own := mysqlSettings
 	if c.MariaDB {
@@ -134,9 +130,9 @@ func (c *peekedConn) lacksTLS() bool {
 	return len(rest) >= 15 && uint32(binary.LittleEndian.Uint16(rest[13:]))&mysql.CLIENT_SSL == 0
 }
 
-// allow sets the time that the next reads and writes may take.
-func (c *Conn) allow(d time.Duration) {
-	_ = c.socket.SetDeadline(wall.Now().Add(d)) // if the socket is closed, they fail anyway
+// setDeadline limits the next reads and writes. The zero time removes the limit.
+func (c *Conn) setDeadline(t time.Time) {
+	_ = c.socket.SetDeadline(t) // if the socket is closed, they fail anyway
 }
 
 // Close ends the connection.
@@ -146,7 +142,7 @@ func (c *Conn) Close() {
 	}
 	c.unwatch()
 	if c.client != nil {
-		c.allow(time.Second)
+		c.setDeadline(wall.Now().Add(time.Second))
 		_ = c.client.Quit() // it only keeps a warning out of the server's log
 	}
 	c.socket.Close()
@@ -190,7 +186,6 @@ func (c *Conn) value(query string) (string, error) {
 // Select passes the fields and then each row of a result to callbacks, of which the first may be
 // nil. If one of them fails, the connection can only be closed.
 func (c *Conn) Select(query string, fields func([]*mysql.Field) error, row func([]mysql.FieldValue) error) error {
-	c.Prolong()
 	return classify(c.client.ExecuteSelectStreaming(query, &mysql.Result{}, row, func(r *mysql.Result) error {
 		if fields == nil {
 			return nil
@@ -217,9 +212,6 @@ func (c *Conn) SelectBriefly(query string, fields func([]*mysql.Field) error,
 	}
 	return err
 }
-
-// Prolong restarts the timeout of Select, for a callback that has waited.
-func (c *Conn) Prolong() { c.allow(queryTimeout) }
 
 // literal returns a string in SQL.
 func literal(s string) string { return "'" + mysql.Escape(s) + "'" }
