@@ -181,6 +181,16 @@ type ObjectReader interface {
 // OpenerOf returns the first Opener in b's Unwrap chain, or nil.
 func OpenerOf(b Bucket) Opener { return as[Opener](b) }
 
+// Timekeeper is implemented by buckets whose store has a clock, with which a job checks its own.
+type Timekeeper interface {
+	// Time returns the store's current time, to within a few seconds, or false if it is not known
+	// yet. It sends no request over a network, so it may extrapolate from the last response.
+	Time() (time.Time, bool)
+}
+
+// TimekeeperOf returns the first Timekeeper in b's Unwrap chain, or nil.
+func TimekeeperOf(b Bucket) Timekeeper { return as[Timekeeper](b) }
+
 // Verified is implemented by buckets that check their own guarantees when opened.
 type Verified interface{ Verified() bool }
 

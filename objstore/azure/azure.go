@@ -20,6 +20,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
@@ -34,6 +35,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/internal/gocloud"
+	"github.com/sabot-stream/sabot/objstore/internal/httpstore"
 )
 
 // Options configure a bucket.
@@ -73,6 +75,7 @@ func openLocation(ctx context.Context, at objstore.Location) (objstore.Bucket, e
 type Bucket struct {
 	*gocloud.Bucket
 	container *container.Client
+	clock     *httpstore.Clock
 }
 
 // Open returns a bucket. It sends no request.
@@ -95,8 +98,9 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 	if err != nil {
 		return failed(err)
 	}
-	return &Bucket{Bucket: gocloud.New("Azure container "+o.Container, o.Prefix, blobs, store{client}),
-		container: client}, nil
+	clock := new(httpstore.Clock)
+	return &Bucket{Bucket: gocloud.New("Azure container "+o.Container, o.Prefix, blobs, store{client, clock}),
+		container: client, clock: clock}, nil
 }
 
 // service returns the URL of the account.
@@ -129,6 +133,9 @@ func (o Options) service() (azureblob.ServiceURL, error) {
 	return azureblob.NewServiceURL(env)
 }
 
+// Time implements objstore.Timekeeper.
+func (b *Bucket) Time() (time.Time, bool) { return b.clock.Time() }
+
 // Limits implements objstore.Bucket.
 func (b *Bucket) Limits() objstore.Limits { return objstore.Limits{Remote: true} }
 
@@ -144,7 +151,12 @@ func (b *Bucket) Create(ctx context.Context) error {
 }
 
 // store implements gocloud.Store for Azure.
-type store struct{ container *container.Client }
+type store struct {
+	container *container.Client
+	// The default client accepts no transport, so the clock observes the results of reads and
+	// failures.
+	clock *httpstore.Clock
+}
 
 // Once implements gocloud.Store.
 func (store) Once(ctx context.Context) context.Context {
@@ -152,10 +164,13 @@ func (store) Once(ctx context.Context) context.Context {
 }
 
 // Version implements gocloud.Store. Only the underlying Azure response exposes the ETag.
-func (store) Version(r *blob.Reader) objstore.Version {
+func (s store) Version(r *blob.Reader) objstore.Version {
 	var raw azureblobs.DownloadStreamResponse
 	if !r.As(&raw) || raw.ETag == nil {
 		return objstore.Absent
+	}
+	if raw.Date != nil {
+		s.clock.Observe(*raw.Date)
 	}
 	return objstore.Version(*raw.ETag)
 }

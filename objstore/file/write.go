@@ -11,6 +11,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -159,15 +161,30 @@ func (b *Bucket) syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
+// Time implements objstore.Timekeeper. It returns the time that the file system gives to a change.
+// Unless the folder is on a network, that stems from this machine's clock too.
+func (b *Bucket) Time() (time.Time, bool) {
+	dir := filepath.Join(b.dir, tmpDir)
+	if b.opt.ReadOnly || unix.Utimes(dir, nil) != nil {
+		return time.Time{}, false
+	}
+	info, err := os.Stat(dir)
+	if err != nil {
+		return time.Time{}, false
+	}
+	return info.ModTime(), true
+}
+
 // sweepTemp removes temporary files that crashed writers left behind more than a day ago. It
 // ignores errors, since the next Open tries again.
 func (b *Bucket) sweepTemp() {
 	entries, err := os.ReadDir(filepath.Join(b.dir, tmpDir))
-	if err != nil {
+	if err != nil || len(entries) == 0 {
 		return
 	}
+	now, known := b.Time()
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && b.opt.Clock.Now().Sub(info.ModTime()) > 24*time.Hour {
+		if info, err := e.Info(); err == nil && known && now.Sub(info.ModTime()) > 24*time.Hour {
 			os.Remove(filepath.Join(b.dir, tmpDir, e.Name()))
 		}
 	}

@@ -28,6 +28,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/redirect"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/internal/gocloud"
+	"github.com/sabot-stream/sabot/objstore/internal/httpstore"
 )
 
 // Options configure a bucket.
@@ -60,6 +61,7 @@ type Bucket struct {
 	*gocloud.Bucket
 	handle *storage.BucketHandle
 	name   string
+	clock  *httpstore.Clock
 	idle   func() // closes idle connections
 }
 
@@ -74,7 +76,8 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.MaxIdleConnsPerHost = 64
 	transport.ResponseHeaderTimeout = 30 * time.Second
-	client, options, err := o.connect(ctx, transport)
+	clock := new(httpstore.Clock)
+	client, options, err := o.connect(ctx, clock.Transport(transport))
 	if err != nil {
 		return failed(err)
 	}
@@ -92,6 +95,7 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 		Bucket: gocloud.New("GCS bucket "+o.Bucket, o.Prefix, blobs, store{blobs}),
 		handle: c.Bucket(o.Bucket),
 		name:   o.Bucket,
+		clock:  clock,
 		idle:   transport.CloseIdleConnections,
 	}, nil
 }
@@ -121,6 +125,9 @@ func (o Options) connect(
 	client, err := gcp.NewHTTPClient(transport, gcp.CredentialsTokenSource(credentials))
 	return client, options, err
 }
+
+// Time implements objstore.Timekeeper.
+func (b *Bucket) Time() (time.Time, bool) { return b.clock.Time() }
 
 // Limits implements objstore.Bucket.
 func (b *Bucket) Limits() objstore.Limits {

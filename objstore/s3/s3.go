@@ -58,6 +58,7 @@ const attempts = 6
 type Bucket struct {
 	*httpstore.Bucket
 	client client
+	clock  httpstore.Clock
 	idle   func() // closes idle connections
 }
 
@@ -105,7 +106,7 @@ func Open(o Options) (*Bucket, error) {
 		opt := &minio.Options{
 			Creds:      o.Credentials,
 			Secure:     secure,
-			Transport:  o.Transport,
+			Transport:  b.clock.Transport(o.Transport),
 			Region:     o.Region,
 			MaxRetries: retries,
 		}
@@ -120,6 +121,9 @@ func Open(o Options) (*Bucket, error) {
 	}
 	return b, nil
 }
+
+// Time implements objstore.Timekeeper.
+func (b *Bucket) Time() (time.Time, bool) { return b.clock.Time() }
 
 func (o *Options) endpoint() (host string, secure bool, err error) {
 	if o.Region == "" {

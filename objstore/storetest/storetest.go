@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
@@ -48,6 +49,7 @@ func Run(t *testing.T, open func(t *testing.T) objstore.Bucket) {
 		{"bodies are copied", (*suite).copies},
 		{"an ended context", (*suite).ended},
 		{"probe", (*suite).probe},
+		{"time", (*suite).knowsTime},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			b := open(t)
@@ -354,6 +356,20 @@ func (s *suite) ended() {
 		}
 	}
 	s.want("k", "x")
+}
+
+// knowsTime checks that a store with a clock knows it after a read, even if the job is new.
+func (s *suite) knowsTime() {
+	store := objstore.TimekeeperOf(s.b)
+	if store == nil {
+		return // the interface is optional
+	}
+	if _, _, err := s.b.Get(s.ctx, "missing"); !errors.Is(err, objstore.ErrNotFound) {
+		s.Fatalf("Get of a missing object: %v", err)
+	}
+	if at, known := store.Time(); !known || clock.Real().Now().Sub(at).Abs() > time.Minute {
+		s.Errorf("Time returns %v, %v", at, known)
+	}
 }
 
 func (s *suite) probe() {
