@@ -68,15 +68,10 @@ func commitViewLogs(manifest *pb.Manifest) {
 			})
 		}
 	}
+	redateFutureChanges(manifest)
 	// A time must select a prefix of the checkpoints, although this clock may be behind the last
 	// leader's.
-	now := max(1, manifest.CommittedUs)
-	for _, l := range manifest.ViewLogs {
-		now = max(now, l.SinceUs)
-		for _, p := range l.Pieces {
-			now = max(now, p.LastUs)
-		}
-	}
+	now := max(1, manifest.CommittedUs, lastLogTime(manifest))
 	for _, l := range manifest.ViewLogs {
 		if l.SinceUs == 0 {
 			l.SinceUs = now
@@ -85,6 +80,22 @@ func commitViewLogs(manifest *pb.Manifest) {
 			if p.LastUs == 0 {
 				p.FirstUs, p.LastUs = now, now
 			}
+		}
+	}
+}
+
+// redateFutureChanges gives the time of this commit to the changes that were committed under a
+// clock that was ahead. All later changes would otherwise inherit their time.
+func redateFutureChanges(manifest *pb.Manifest) {
+	now := manifest.CommittedUs
+	// A clock that precedes the whole run, as after a reset to 1970, is more likely the wrong one.
+	if lastLogTime(manifest)-now <= ClockTolerance.Microseconds() || now < manifest.StartedUs {
+		return
+	}
+	for _, l := range manifest.ViewLogs {
+		l.SinceUs = min(l.SinceUs, now)
+		for _, p := range l.Pieces {
+			p.FirstUs, p.LastUs = min(p.FirstUs, now), min(p.LastUs, now)
 		}
 	}
 }

@@ -127,6 +127,22 @@ func TestLogStaysShortAndExpires(t *testing.T) {
 	}
 }
 
+func TestChangesFromTheFutureAreRedated(t *testing.T) {
+	for started, want := range map[time.Duration]time.Duration{0: 11 * time.Second, time.Minute: time.Hour} {
+		j := newLogged(t, 24*time.Hour)
+		j.manifest.StartedUs = started.Microseconds() // a clock before that is not believed
+		j.now = time.Hour - time.Second
+		j.checkpoint(nil)
+		j.now = 10 * time.Second
+		j.checkpoint(nil)
+		for _, p := range j.log().Pieces {
+			if p.FirstUs != want.Microseconds() || p.LastUs != p.FirstUs {
+				t.Errorf("in a run that began at %s, a piece is %v, want it at %s", started, p, want)
+			}
+		}
+	}
+}
+
 func TestLogTimesNeverFall(t *testing.T) {
 	j := newLogged(t, time.Hour)
 	j.now = time.Minute

@@ -106,6 +106,7 @@ func (x *execution) findJobView(ctx context.Context, name []parser.Ident) (strin
 // warnOfView notes all that the reader of a view's current rows must know. The caller holds the lock.
 func (x *execution) warnOfView(ctx context.Context, job string, v *view.Materialized) error {
 	x.warnOfOmissions(job, v)
+	x.warnOfClock(job, v)
 	if v.Earlier != nil {
 		x.warn(fmt.Sprintf("view %s.%s has the rows of its earlier definition as of %s, until the new one is built (%s)",
 			job, v.Name, v.Earlier.Committed.UTC().Format(time.RFC3339), v.Building))

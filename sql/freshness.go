@@ -14,6 +14,13 @@ func (x *execution) freshnessOf(ctx context.Context, job string) (view.Freshness
 	return fetch(x, freshnessOfJob(job), func() (view.Freshness, error) { return x.jobs.View(job).Freshness(ctx) })
 }
 
+// warnOfClock notes that the statement reads a view which a wrong clock has affected.
+func (x *execution) warnOfClock(job string, v *view.Materialized) {
+	if warning := v.ClockWarning(); warning != "" {
+		x.warn(fmt.Sprintf("view %s.%s may be wrong. %s", job, v.Name, warning))
+	}
+}
+
 // warnOfFailure notes that the statement reads a view whose job has failed. The caller holds the lock.
 func (x *execution) warnOfFailure(ctx context.Context, job, name string) error {
 	type failureOfJob string

@@ -52,6 +52,7 @@ func (s *snapshot) Saved(name []parser.Ident, savepoint string) (*algebra.Table,
 		return nil, problem(sqlstate.UndefinedTable, "in savepoint %q, %v", savepoint, s.withoutHiddenViews(err))
 	}
 	s.warnOfOmissions(job, m)
+	s.warnOfClock(job, m)
 	return published.Table(m), nil
 }
 

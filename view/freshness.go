@@ -4,7 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/control/health"
+	"github.com/sabot-stream/sabot/objstore"
 )
 
 // JobState says whether a job makes progress, as far as its bucket shows that.
@@ -81,6 +83,26 @@ func (v *View) Failure(ctx context.Context) (string, error) {
 	}
 	report, err := health.Log{Store: v.store}.Report(ctx, s.manifest)
 	return errorOf(report.Failure), err
+}
+
+// ClockWarning explains how a clock that was ahead affects the job's results, and how to repair
+// them. It is empty if there is no such effect. It takes no request.
+func (m *Materialized) ClockWarning() string {
+	v, manifest := m.view, m.snap.manifest
+	now := time.UnixMicro(manifest.CommittedUs)
+	// A job in a private bucket may run on a simulated clock, as in a test.
+	if !v.store.Bucket.Limits().Private {
+		now = v.now()
+	}
+	if checkpoint.ClockWarning(manifest, now) == "" {
+		return ""
+	}
+	if store := objstore.TimekeeperOf(v.store.Bucket); store != nil {
+		if t, known := store.Time(); known { // the reader's clock may be the wrong one
+			now = t
+		}
+	}
+	return checkpoint.ClockWarning(manifest, now)
 }
 
 // errorOf returns the text of a failure, which may be nil.

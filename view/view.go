@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -155,8 +156,9 @@ func (v *View) Refresh(ctx context.Context) error {
 	next := v.version(manifest, nil)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if next.manifest.Term < v.snap.manifest.Term || (next.manifest.Term == v.snap.manifest.Term &&
-		next.manifest.CommittedUs < v.snap.manifest.CommittedUs) {
+	// The time comes last, because the job's clock may have been set back.
+	if old := v.snap.manifest; cmp.Or(cmp.Compare(manifest.Term, old.Term), cmp.Compare(manifest.Epoch, old.Epoch),
+		cmp.Compare(manifest.CommittedUs, old.CommittedUs)) < 0 {
 		return nil // a concurrent Refresh has read a newer checkpoint
 	}
 	forgetGarbage(v.segments, v.snap.manifest, manifest)

@@ -116,6 +116,7 @@ func Frames(piece *pb.LogPiece, body []byte) (frames []Frame, err error) {
 		if f.Checkpoint == 0 {
 			f.Checkpoint, f.CommittedUs = piece.Last, piece.LastUs
 		}
+		f.CommittedUs = min(f.CommittedUs, piece.LastUs) // the piece may have been redated since its merge
 		frames, body = append(frames, f), body[stored:]
 	}
 	return frames, nil

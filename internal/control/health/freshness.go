@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -84,20 +85,22 @@ func (l Log) activity(manifest *pb.Manifest, leader objstore.Leader, p pulse) St
 		return Running
 	case leader.Owner == "":
 		return Stopped
-	case now.Sub(time.UnixMicro(manifest.CommittedUs)) < recentCommit:
+	case now.Sub(time.UnixMicro(manifest.CommittedUs)).Abs() < recentCommit:
 		return Running
 	}
 	return Unknown
 }
 
-func (p pulse) isRecent(now time.Time) bool { return now.Sub(time.UnixMicro(p.AtUs)) < pulseLifetime }
+func (p pulse) isRecent(now time.Time) bool {
+	return now.Sub(time.UnixMicro(p.AtUs)).Abs() < pulseLifetime
+}
 
 // lagOf returns the value of Freshness.Lag.
 func lagOf(manifest *pb.Manifest, state State, p pulse, now time.Time) time.Duration {
 	switch {
 	case manifest.FinishedUs != 0:
 		return 0
-	case p.CompleteUs == 0:
+	case p.CompleteUs == 0, time.UnixMicro(p.CompleteUs).Sub(now) > checkpoint.ClockTolerance:
 		return -1
 	case p.Epoch > manifest.Epoch: // the pulse describes newer views
 		return max(0, now.Sub(time.UnixMicro(min(p.CompleteUs, manifest.CommittedUs))))

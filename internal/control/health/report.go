@@ -78,7 +78,21 @@ func (l Log) Leader(ctx context.Context) (objstore.Leader, error) {
 func (l Log) Report(ctx context.Context, manifest *pb.Manifest) (Report, error) {
 	leader, _ := l.Leader(ctx) // an unreadable lease must not hide the failures
 	r, err := l.report(ctx, manifest, leader)
-	return r.withMirrors(manifest), err
+	now := l.Store.Clock.Now()
+	if store := objstore.TimekeeperOf(l.Store.Bucket); store != nil {
+		if t, known := store.Time(); known { // this machine's clock may be the wrong one
+			now = t
+		}
+	}
+	return r.withMirrors(manifest).withClock(manifest, now), err
+}
+
+// withClock adds the effects of a clock that was ahead.
+func (r Report) withClock(manifest *pb.Manifest, now time.Time) Report {
+	if warning := checkpoint.ClockWarning(manifest, now); warning != "" {
+		r.Problems = append(r.Problems, warning)
+	}
+	return r
 }
 
 // withMirrors adds the tables that are set aside. It decodes the plan, which would slow down
@@ -113,7 +127,7 @@ func (l Log) report(ctx context.Context, manifest *pb.Manifest, leader objstore.
 // Assess returns the health that follows from a manifest, without I/O. It does not set
 // Report.Failure.
 func Assess(manifest *pb.Manifest, now time.Time) Report {
-	return assess(manifest, slices.Clone(manifest.Incidents), nil, now).withMirrors(manifest)
+	return assess(manifest, slices.Clone(manifest.Incidents), nil, now).withMirrors(manifest).withClock(manifest, now)
 }
 
 // assess sorts the incidents, and derives a report from them. Failure is why the job is down, or nil.
