@@ -16,6 +16,7 @@ import (
 // host is a process that has opened its job and its bucket.
 type host struct {
 	Process
+	clock    *checkedClock // the same as Clock; nil if the bucket has no clock
 	program  startup.Job
 	store    *checkpoint.Store // its bucket is instrumented
 	activity *activity
@@ -43,9 +44,11 @@ func (p Process) open(ctx context.Context, a *activity) (*host, error) {
 		p.closeBucket(bucket)
 		return nil, err
 	}
-	store := &checkpoint.Store{Bucket: metered.Wrap(bucket, p.Clock, o.request, &a.watch),
-		Paths: checkpoint.NewPaths(p.Job.Name), Clock: p.Clock, Log: p.Log, Timeout: -1, Cache: p.Plans}
-	return &host{Process: p, program: program, store: store, activity: a, observer: o}, nil
+	h := &host{Process: p, program: program, activity: a, observer: o}
+	h.checkClock(bucket)
+	h.store = &checkpoint.Store{Bucket: metered.Wrap(bucket, p.Clock, o.request, &a.watch),
+		Paths: checkpoint.NewPaths(p.Job.Name), Clock: h.Clock, Log: p.Log, Timeout: -1, Cache: p.Plans}
+	return h, nil
 }
 
 func (h *host) close() {

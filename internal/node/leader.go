@@ -74,7 +74,7 @@ func (l *leader) run(ctx context.Context, t term, companions ...func(context.Con
 	work, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
 	var running sync.WaitGroup
-	for _, companion := range companions {
+	for _, companion := range append(companions, l.host.clock.watch) {
 		running.Go(func() {
 			if err := companion(work); err != nil {
 				stop(err)

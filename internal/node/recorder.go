@@ -58,6 +58,9 @@ func (r *recorder) record(ctx context.Context, run func() (Outcome, error)) (Out
 	wasFailing := !r.starter.failingSince.IsZero()
 	if failure := r.failureOf(ctx, err); failure != nil {
 		since := cmp.Or(r.starter.failingSince, began)
+		if now := h.Clock.Now(); since.After(now) { // the run began with a clock that was ahead
+			since = now
+		}
 		outcome.Stalled = h.Clock.Now().Sub(since)
 		if storeErr = log.Fail(after, failure, r.ownTerm(), since); storeErr != nil {
 			r.unstored = failure

@@ -62,6 +62,9 @@ func (s *starter) rehearse(ctx context.Context, flags startup.Flags) error {
 	ctx, cancel := context.WithTimeout(ctx, rehearsalTimeout)
 	defer cancel()
 	old, _, err := s.host.store.Read(ctx)
+	if err := s.host.clock.check(ctx); base.KindOf(err) == base.Invalid {
+		return err
+	}
 	if err != nil || flags.Fresh {
 		return nil // the start reports errors
 	}
@@ -113,6 +116,9 @@ func (s *starter) try(ctx context.Context, flags startup.Flags) (start startup.S
 	}
 	last := head.Manifest
 	s.isNew = last == nil
+	if err := s.host.clock.check(ctx); err != nil {
+		return start, before, err
+	}
 	if s.overlap != nil {
 		if err := s.overlap.yieldToFanOut(last); err != nil {
 			return start, s.outcome(s.env.Job.Outline, last), err

@@ -28,11 +28,14 @@ func (t Task) Run(ctx context.Context, payload []byte) (reply []byte, err error)
 
 	newWorker := func(manifest *pb.Manifest, rowQuota int64) (*worker.Worker, error) {
 		const name = "task"
+		if err := h.clock.askAndCheck(ctx); err != nil {
+			return nil, err
+		}
 		graph, err := executor.openGraph(name, manifest)
 		if err != nil {
 			return nil, err
 		}
-		startup.RestoreIdleness(manifest, graph.Plan, true, t.Clock.Now())
+		startup.RestoreIdleness(manifest, graph.Plan, true, h.Clock.Now())
 		return executor.newWorker(worker.Config{Name: name, RestartFor: MaxOutage, RowQuota: rowQuota}, graph), nil
 	}
 	reply, err = fanout.Serve(ctx, fanout.Task{Store: h.store, Memory: t.Memory, NewWorker: newWorker}, payload)

@@ -63,6 +63,11 @@ func (w Worker) Run(ctx context.Context) error {
 	life, end := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer end(nil)
 	go w.limitShutdown(ctx, life, end)
+	go func() {
+		if err := h.clock.watch(life); err != nil {
+			end(err)
+		}
+	}()
 	m := member{
 		host:     h,
 		executor: executor,
@@ -159,6 +164,9 @@ func (m *member) close(ctx context.Context) {
 // serve runs one session with a coordinator. If end is false, the caller should reconnect.
 func (m *member) serve(ctx context.Context) (end bool, err error) {
 	manifest, _, err := m.host.store.Read(ctx)
+	if err := m.host.clock.check(ctx); err != nil {
+		return base.KindOf(err) == base.Invalid, err
+	}
 	if errors.Is(err, objstore.ErrNotFound) {
 		m.host.activity.started.Store(true) // the coordinator may be waiting for the first input
 	}
