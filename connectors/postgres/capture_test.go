@@ -453,7 +453,7 @@ func TestFreshFencesOldRun(t *testing.T) {
 	s := newShop(t, accounts)
 	s.build = func(j *sabot.Job) { s.write(s.table(j, "accounts")) }
 	s.expect("table accounts")
-	s.Exec("truncate result; create table old_runs as select distinct run from sabot_outputs")
+	s.Exec("truncate result; create table old_runs as select distinct run from sabot_outputs where job <> ''")
 	s.opt.Fresh = true
 	s.expect("table accounts")
 	s.same("select run from sabot_outputs where sink = ''", "table old_runs")
