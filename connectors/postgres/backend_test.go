@@ -17,11 +17,11 @@ func TestLongStatementIsNotSilence(t *testing.T) {
 	for name, url := range map[string]string{"direct": db.URL, "pooled": server.PgBouncer(t, db.Name, "")} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			conn, err := database{url: url}.connect(silence.WithLimit(t.Context(), 3*time.Second))
+			conn, err := database{url: url}.connectSink(silence.WithLimit(t.Context(), 3*time.Second))
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer closeNow(conn)
+			defer closeNow(conn.Conn)
 			if _, err := conn.Exec(t.Context(), "select pg_sleep(5)"); err != nil {
 				t.Error(err)
 			}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -221,7 +222,7 @@ func TestForeignCodeDuringACopy(t *testing.T) {
 	// The lock keeps the index from appearing between the check of a range and its query.
 	h.asOwner("begin; lock table t; create index on t ((id + trap())); commit")
 	for {
-		c, err := f.next(serverTimeout)
+		c, err := f.next(time.Minute)
 		formatRows(c) // releases them
 		if err == nil && c.After != "" {
 			continue
