@@ -1,6 +1,7 @@
 package jobfile
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 
@@ -21,7 +22,7 @@ func TestPostgresOptions(t *testing.T) {
 	}
 	r, n := read("{url: u, password_file: p, table: t, changes_only: true, publication: a, slot: b, create: true}")
 	want := postgres.Source{URL: "u", PasswordFile: "p", Table: "t", ChangesOnly: true, Publication: "a", Slot: "b", Create: true}
-	if got := postgres.Connector().Source(r.value(n, "postgres")); got != want {
+	if got := postgres.Connector().Source(r.value(n, "postgres")); !reflect.DeepEqual(got, want) {
 		t.Errorf("the source is %+v", got)
 	}
 	for _, text := range []string{"{url: u, table: t, key: a}", "{url: u, table: t, key: [a]}"} {
