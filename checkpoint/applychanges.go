@@ -159,6 +159,7 @@ func (f *applier) applyOutputs() {
 	for _, k := range f.r.Published {
 		published[outputID{k.Sink, k.Range, k.Number}] = true
 		noteDelivery(f.manifest, k)
+		noteRejections(f.manifest, k)
 	}
 	open := map[outputID]*pb.Output{}
 	f.manifest.Outputs = slices.DeleteFunc(f.manifest.Outputs, func(o *pb.Output) bool {
@@ -185,6 +186,7 @@ func (f *applier) applyOutputs() {
 		for _, s := range ro.Sections {
 			o.Sections = append(o.Sections, f.section(s))
 		}
+		o.Resent = o.Resent || (len(ro.Sections) > 0 && resends(f.r, o.Sink))
 		o.Group = f.group.Id
 		if o.JobWide {
 			o.Group = FirstGroup(f.manifest)

@@ -86,6 +86,7 @@ func carryOver(manifest *pb.Manifest, sink string) {
 	var sections []*pb.Section
 	for _, o := range open {
 		sections = append(sections, o.Sections...)
+		into.Resent = into.Resent || o.Resent
 		into.OpenedUs = min(into.OpenedUs, o.OpenedUs)
 		if o.DueUs != 0 && (into.DueUs == 0 || o.DueUs < into.DueUs) {
 			into.DueUs = o.DueUs

@@ -57,6 +57,9 @@ type Output struct {
 	// goroutine of Publish, and returns any error that it returns. If the sink has a key and the row has
 	// OpColumn, the sink must also delete the key. It requires SinkCapabilities.Rejects. A sink that can
 	// validate rows in advance implements Refuser instead.
+	//
+	// The dead letter is durable when Rows ends if the sink is transactional, and otherwise only
+	// after Publish has returned. Any other sink must therefore reject the row again in a retry.
 	Reject RejectFunc
 	// Progress starts at 0 and survives the failed attempts of an output, but not a restart. A sink that
 	// sends an output in many requests can count those that have succeeded, and skip them.

@@ -11,7 +11,7 @@ import (
 type Refuser interface {
 	// Refused returns the rows that the destination would reject permanently, in ascending order.
 	// The engine calls it for every batch of an output before publishing. Refused rows become dead
-	// letters, and the remaining rows are published.
+	// letters, and the remaining rows are published. If none remain, the engine may stop the job instead.
 	//
 	// If a sink with a key refuses a row that has OpColumn, it gets a delete of the row's key
 	// instead, unless it refuses that too. The other columns of the delete are null.

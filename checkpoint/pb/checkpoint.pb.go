@@ -412,9 +412,12 @@ type Manifest struct {
 	ViewLogs             []*ViewLog    `protobuf:"bytes,400,rep,name=view_logs,json=viewLogs,proto3" json:"view_logs,omitempty"` // one for each materialized view that readers can see
 	// If this is set, the stored manifest lacks the fields that Definition has. Unset in the copy for a pin,
 	// and until the first commit of a run, a restore or a clone.
-	Definition    *DefinitionRef `protobuf:"bytes,420,opt,name=definition,proto3" json:"definition,omitempty"`
-	Build         *Build         `protobuf:"bytes,440,opt,name=build,proto3" json:"build,omitempty"`       // unset: every result is complete
-	Instance      *Instance      `protobuf:"bytes,500,opt,name=instance,proto3" json:"instance,omitempty"` // unset until the first start of a clone
+	Definition *DefinitionRef `protobuf:"bytes,420,opt,name=definition,proto3" json:"definition,omitempty"`
+	Build      *Build         `protobuf:"bytes,440,opt,name=build,proto3" json:"build,omitempty"` // unset: every result is complete
+	// The run has yet to commit a checkpoint that its views could show; see checkpoint.Filling.
+	ViewsEmpty    bool      `protobuf:"varint,95,opt,name=views_empty,json=viewsEmpty,proto3" json:"views_empty,omitempty"`
+	Copying       []string  `protobuf:"bytes,96,rep,name=copying,proto3" json:"copying,omitempty"`    // the captured tables whose snapshots the views wait for
+	Instance      *Instance `protobuf:"bytes,500,opt,name=instance,proto3" json:"instance,omitempty"` // unset until the first start of a clone
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -830,6 +833,20 @@ func (x *Manifest) GetDefinition() *DefinitionRef {
 func (x *Manifest) GetBuild() *Build {
 	if x != nil {
 		return x.Build
+	}
+	return nil
+}
+
+func (x *Manifest) GetViewsEmpty() bool {
+	if x != nil {
+		return x.ViewsEmpty
+	}
+	return false
+}
+
+func (x *Manifest) GetCopying() []string {
+	if x != nil {
+		return x.Copying
 	}
 	return nil
 }
@@ -2324,11 +2341,12 @@ type Described struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Name      string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Stage     uint32                 `protobuf:"varint,2,opt,name=stage,proto3" json:"stage,omitempty"`
-	Columns   string                 `protobuf:"bytes,3,opt,name=columns,proto3" json:"columns,omitempty"`      // output schema
-	Keeps     []string               `protobuf:"bytes,4,rep,name=keeps,proto3" json:"keeps,omitempty"`          // description of the node's state
-	Key       []string               `protobuf:"bytes,5,rep,name=key,proto3" json:"key,omitempty"`              // partitioning key of its stage
-	Publishes bool                   `protobuf:"varint,6,opt,name=publishes,proto3" json:"publishes,omitempty"` // the node is a committed sink
-	Asserts   bool                   `protobuf:"varint,7,opt,name=asserts,proto3" json:"asserts,omitempty"`     // a row that fails in it stops the job; see plan.Assert
+	Columns   string                 `protobuf:"bytes,3,opt,name=columns,proto3" json:"columns,omitempty"`       // output schema
+	Keeps     []string               `protobuf:"bytes,4,rep,name=keeps,proto3" json:"keeps,omitempty"`           // description of the node's state
+	Key       []string               `protobuf:"bytes,5,rep,name=key,proto3" json:"key,omitempty"`               // partitioning key of its stage
+	Publishes bool                   `protobuf:"varint,6,opt,name=publishes,proto3" json:"publishes,omitempty"`  // the node is a committed sink
+	Immediate bool                   `protobuf:"varint,95,opt,name=immediate,proto3" json:"immediate,omitempty"` // the node is an immediate sink
+	Asserts   bool                   `protobuf:"varint,7,opt,name=asserts,proto3" json:"asserts,omitempty"`      // a row that fails in it stops the job; see plan.Assert
 	// These tell a recovery, which runs without the job's program, what to expect of a source or sink.
 	Transient     bool   `protobuf:"varint,250,opt,name=transient,proto3" json:"transient,omitempty"`                     // the source cannot read committed rows again
 	FollowsLog    bool   `protobuf:"varint,251,opt,name=follows_log,json=followsLog,proto3" json:"follows_log,omitempty"` // the source captures a table from a log that is released at each commit
@@ -2408,6 +2426,13 @@ func (x *Described) GetKey() []string {
 func (x *Described) GetPublishes() bool {
 	if x != nil {
 		return x.Publishes
+	}
+	return false
+}
+
+func (x *Described) GetImmediate() bool {
+	if x != nil {
+		return x.Immediate
 	}
 	return false
 }
@@ -4592,6 +4617,7 @@ type Output struct {
 	// source never committed. As for merged, a sink with a key gets only the last change of each key.
 	Provisional   bool `protobuf:"varint,243,opt,name=provisional,proto3" json:"provisional,omitempty"`
 	Copying       bool `protobuf:"varint,480,opt,name=copying,proto3" json:"copying,omitempty"` // it stays open because it holds a part of the copy of a mirrored table
+	Resent        bool `protobuf:"varint,95,opt,name=resent,proto3" json:"resent,omitempty"`    // it may have rows that its destination has rejected before
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4755,6 +4781,13 @@ func (x *Output) GetProvisional() bool {
 func (x *Output) GetCopying() bool {
 	if x != nil {
 		return x.Copying
+	}
+	return false
+}
+
+func (x *Output) GetResent() bool {
+	if x != nil {
+		return x.Resent
 	}
 	return false
 }
@@ -4970,17 +5003,20 @@ type OperatorCounts struct {
 	RecentRows int64   `protobuf:"varint,180,opt,name=recent_rows,json=recentRows,proto3" json:"recent_rows,omitempty"`
 	RecentBad  float64 `protobuf:"fixed64,181,opt,name=recent_bad,json=recentBad,proto3" json:"recent_bad,omitempty"`
 	// The part of rows_in that is no longer current: retractions, and the rows that they have retracted.
-	RowsGone      int64           `protobuf:"varint,230,opt,name=rows_gone,json=rowsGone,proto3" json:"rows_gone,omitempty"`
-	Failures      *FailingRows    `protobuf:"bytes,231,opt,name=failures,proto3" json:"failures,omitempty"`   // unset: no row of a changelog fails here
-	Replayed      int64           `protobuf:"varint,232,opt,name=replayed,proto3" json:"replayed,omitempty"`  // sources only: dead letters that a replay has accepted
-	Reason        string          `protobuf:"bytes,233,opt,name=reason,proto3" json:"reason,omitempty"`       // of the most recent dead letters that dead counts
-	Stale         int64           `protobuf:"varint,300,opt,name=stale,proto3" json:"stale,omitempty"`        // change events that were skipped as redelivered or out of order
-	Sightings     []*Sighting     `protobuf:"bytes,301,rep,name=sightings,proto3" json:"sightings,omitempty"` // reports only: for Source.sightings
-	Schemas       []*SchemaUse    `protobuf:"bytes,302,rep,name=schemas,proto3" json:"schemas,omitempty"`     // reports only: for Source.schemas
-	Removed       []*UnknownField `protobuf:"bytes,303,rep,name=removed,proto3" json:"removed,omitempty"`     // sources only: columns whose fields the records' schema has removed
-	Labels        []*EnumLabel    `protobuf:"bytes,304,rep,name=labels,proto3" json:"labels,omitempty"`       // views only: labels in their rows that the types of the plan lack
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RowsGone  int64           `protobuf:"varint,230,opt,name=rows_gone,json=rowsGone,proto3" json:"rows_gone,omitempty"`
+	Failures  *FailingRows    `protobuf:"bytes,231,opt,name=failures,proto3" json:"failures,omitempty"`   // unset: no row of a changelog fails here
+	Replayed  int64           `protobuf:"varint,232,opt,name=replayed,proto3" json:"replayed,omitempty"`  // sources and sinks only: dead letters that a replay has accepted
+	Reason    string          `protobuf:"bytes,233,opt,name=reason,proto3" json:"reason,omitempty"`       // of the most recent dead letters that dead counts
+	Stale     int64           `protobuf:"varint,300,opt,name=stale,proto3" json:"stale,omitempty"`        // change events that were skipped as redelivered or out of order
+	Sightings []*Sighting     `protobuf:"bytes,301,rep,name=sightings,proto3" json:"sightings,omitempty"` // reports only: for Source.sightings
+	Schemas   []*SchemaUse    `protobuf:"bytes,302,rep,name=schemas,proto3" json:"schemas,omitempty"`     // reports only: for Source.schemas
+	Removed   []*UnknownField `protobuf:"bytes,303,rep,name=removed,proto3" json:"removed,omitempty"`     // sources only: columns whose fields the records' schema has removed
+	Labels    []*EnumLabel    `protobuf:"bytes,304,rep,name=labels,proto3" json:"labels,omitempty"`       // views only: labels in their rows that the types of the plan lack
+	// Manifests only: the rows of the outputs that a sink's destination has rejected entirely since it last
+	// accepted a row. Unset until it has accepted one, and for a sink that cannot reject rows.
+	RejectedInARow *int64 `protobuf:"varint,95,opt,name=rejected_in_a_row,json=rejectedInARow,proto3,oneof" json:"rejected_in_a_row,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *OperatorCounts) Reset() {
@@ -5158,6 +5194,13 @@ func (x *OperatorCounts) GetLabels() []*EnumLabel {
 		return x.Labels
 	}
 	return nil
+}
+
+func (x *OperatorCounts) GetRejectedInARow() int64 {
+	if x != nil && x.RejectedInARow != nil {
+		return *x.RejectedInARow
+	}
+	return 0
 }
 
 // EnumLabel is a label that an enum has gained in its database.
@@ -5427,6 +5470,7 @@ type Report struct {
 	Partial            bool                 `protobuf:"varint,27,opt,name=partial,proto3" json:"partial,omitempty"`
 	TwinsDiffer        bool                 `protobuf:"varint,28,opt,name=twins_differ,json=twinsDiffer,proto3" json:"twins_differ,omitempty"` // twin sources have read different input
 	Behind             bool                 `protobuf:"varint,230,opt,name=behind,proto3" json:"behind,omitempty"`                             // a source has not caught up with its input since the worker started
+	Copying            []string             `protobuf:"bytes,95,rep,name=copying,proto3" json:"copying,omitempty"`                             // the captured tables, except those of mirrors, whose snapshots are incomplete
 	FailOnBad          bool                 `protobuf:"varint,231,opt,name=fail_on_bad,json=failOnBad,proto3" json:"fail_on_bad,omitempty"`    // a single failing row must stop the job
 	SweptLast          bool                 `protobuf:"varint,24,opt,name=swept_last,json=sweptLast,proto3" json:"swept_last,omitempty"`       // the removal was repeated after the end of the input
 	Lost               int64                `protobuf:"varint,25,opt,name=lost,proto3" json:"lost,omitempty"`                                  // since the previous checkpoint
@@ -5633,6 +5677,13 @@ func (x *Report) GetBehind() bool {
 		return x.Behind
 	}
 	return false
+}
+
+func (x *Report) GetCopying() []string {
+	if x != nil {
+		return x.Copying
+	}
+	return nil
 }
 
 func (x *Report) GetFailOnBad() bool {
@@ -6342,11 +6393,15 @@ func (x *SectionCompaction) GetResult() *Section {
 
 // OutputKey identifies an output within a run.
 type OutputKey struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Sink          string                 `protobuf:"bytes,1,opt,name=sink,proto3" json:"sink,omitempty"`
-	Range         string                 `protobuf:"bytes,2,opt,name=range,proto3" json:"range,omitempty"`
-	Number        uint64                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
-	Delivered     bool                   `protobuf:"varint,290,opt,name=delivered,proto3" json:"delivered,omitempty"` // in Report.published: the sink got rows, so its destination has this number
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Sink      string                 `protobuf:"bytes,1,opt,name=sink,proto3" json:"sink,omitempty"`
+	Range     string                 `protobuf:"bytes,2,opt,name=range,proto3" json:"range,omitempty"`
+	Number    uint64                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	Delivered bool                   `protobuf:"varint,290,opt,name=delivered,proto3" json:"delivered,omitempty"` // in Report.published: the sink got rows, so its destination has this number
+	// In Report.published, for a sink that can reject rows: whether the destination has accepted any, and
+	// otherwise how many it has rejected.
+	Accepted      bool  `protobuf:"varint,95,opt,name=accepted,proto3" json:"accepted,omitempty"`
+	Rejected      int64 `protobuf:"varint,96,opt,name=rejected,proto3" json:"rejected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6407,6 +6462,20 @@ func (x *OutputKey) GetDelivered() bool {
 		return x.Delivered
 	}
 	return false
+}
+
+func (x *OutputKey) GetAccepted() bool {
+	if x != nil {
+		return x.Accepted
+	}
+	return false
+}
+
+func (x *OutputKey) GetRejected() int64 {
+	if x != nil {
+		return x.Rejected
+	}
+	return 0
 }
 
 // Replay is the position in a run's requests to replay dead letters; see package deadletter.
@@ -6925,7 +6994,8 @@ type Assignment struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Manifest      *Manifest              `protobuf:"bytes,1,opt,name=manifest,proto3" json:"manifest,omitempty"`
 	Group         uint32                 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
-	ClockUs       int64                  `protobuf:"varint,330,opt,name=clock_us,json=clockUs,proto3" json:"clock_us,omitempty"` // as in Snapshot, until the first one
+	ClockUs       int64                  `protobuf:"varint,330,opt,name=clock_us,json=clockUs,proto3" json:"clock_us,omitempty"`               // as in Snapshot, until the first one
+	ToleratesAll  bool                   `protobuf:"varint,95,opt,name=tolerates_all,json=toleratesAll,proto3" json:"tolerates_all,omitempty"` // bad records have no limit, so a destination may reject all rows
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6979,6 +7049,13 @@ func (x *Assignment) GetClockUs() int64 {
 		return x.ClockUs
 	}
 	return 0
+}
+
+func (x *Assignment) GetToleratesAll() bool {
+	if x != nil {
+		return x.ToleratesAll
+	}
+	return false
 }
 
 // Snapshot triggers the barrier of a checkpoint. With hold, the sources pause after the barrier. With close, the
@@ -8826,7 +8903,7 @@ var File_checkpoint_pb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\xa8\x12\n" +
+	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\xe3\x12\n" +
 	"\bManifest\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x10\n" +
@@ -8889,7 +8966,10 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
 	"definition\x18\xa4\x03 \x01(\v2\".sabot.checkpoint.v1.DefinitionRefR\n" +
 	"definition\x121\n" +
-	"\x05build\x18\xb8\x03 \x01(\v2\x1a.sabot.checkpoint.v1.BuildR\x05build\x12:\n" +
+	"\x05build\x18\xb8\x03 \x01(\v2\x1a.sabot.checkpoint.v1.BuildR\x05build\x12\x1f\n" +
+	"\vviews_empty\x18_ \x01(\bR\n" +
+	"viewsEmpty\x12\x18\n" +
+	"\acopying\x18` \x03(\tR\acopying\x12:\n" +
 	"\binstance\x18\xf4\x03 \x01(\v2\x1d.sabot.checkpoint.v1.InstanceR\binstanceJ\x06\b\xb9\x03\x10\xba\x03\"\xa8\x01\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -9028,14 +9108,15 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05cells\x18\x01 \x03(\tR\x05cells\x12\x1e\n" +
 	"\n" +
 	"retraction\x18\x02 \x01(\bR\n" +
-	"retraction\"\xd6\x02\n" +
+	"retraction\"\xf4\x02\n" +
 	"\tDescribed\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05stage\x18\x02 \x01(\rR\x05stage\x12\x18\n" +
 	"\acolumns\x18\x03 \x01(\tR\acolumns\x12\x14\n" +
 	"\x05keeps\x18\x04 \x03(\tR\x05keeps\x12\x10\n" +
 	"\x03key\x18\x05 \x03(\tR\x03key\x12\x1c\n" +
-	"\tpublishes\x18\x06 \x01(\bR\tpublishes\x12\x18\n" +
+	"\tpublishes\x18\x06 \x01(\bR\tpublishes\x12\x1c\n" +
+	"\timmediate\x18_ \x01(\bR\timmediate\x12\x18\n" +
 	"\aasserts\x18\a \x01(\bR\aasserts\x12\x1d\n" +
 	"\ttransient\x18\xfa\x01 \x01(\bR\ttransient\x12 \n" +
 	"\vfollows_log\x18\xfb\x01 \x01(\bR\n" +
@@ -9248,7 +9329,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06worker\x18\b \x01(\tR\x06worker\x12\x1b\n" +
 	"\tpast_rows\x18\t \x01(\x03R\bpastRows\x12\x16\n" +
 	"\x06stages\x18\n" +
-	" \x03(\rR\x06stages\"\xba\x04\n" +
+	" \x03(\rR\x06stages\"\xd2\x04\n" +
 	"\x06Output\x12\x12\n" +
 	"\x04sink\x18\x01 \x01(\tR\x04sink\x12\x14\n" +
 	"\x05range\x18\x02 \x01(\tR\x05range\x12\x16\n" +
@@ -9271,7 +9352,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"superseded\x18\xf2\x01 \x01(\x03R\n" +
 	"superseded\x12!\n" +
 	"\vprovisional\x18\xf3\x01 \x01(\bR\vprovisional\x12\x19\n" +
-	"\acopying\x18\xe0\x03 \x01(\bR\acopying\"\xae\x01\n" +
+	"\acopying\x18\xe0\x03 \x01(\bR\acopying\x12\x16\n" +
+	"\x06resent\x18_ \x01(\bR\x06resent\"\xae\x01\n" +
 	"\aSection\x12\x16\n" +
 	"\x06object\x18\x01 \x01(\rR\x06object\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
@@ -9288,7 +9370,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05group\x18\x04 \x01(\rR\x05group\x12\x14\n" +
 	"\x05range\x18\x05 \x01(\tR\x05range\x12\x19\n" +
 	"\achanges\x18\xe6\x01 \x01(\bR\achanges\x12\x13\n" +
-	"\x04held\x18\xe7\x01 \x01(\bR\x04held\"\xa7\x06\n" +
+	"\x04held\x18\xe7\x01 \x01(\bR\x04held\"\xed\x06\n" +
 	"\x0eOperatorCounts\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\arows_in\x18\x02 \x01(\x03R\x06rowsIn\x12\x19\n" +
@@ -9313,11 +9395,13 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\tsightings\x18\xad\x02 \x03(\v2\x1d.sabot.checkpoint.v1.SightingR\tsightings\x129\n" +
 	"\aschemas\x18\xae\x02 \x03(\v2\x1e.sabot.checkpoint.v1.SchemaUseR\aschemas\x12<\n" +
 	"\aremoved\x18\xaf\x02 \x03(\v2!.sabot.checkpoint.v1.UnknownFieldR\aremoved\x127\n" +
-	"\x06labels\x18\xb0\x02 \x03(\v2\x1e.sabot.checkpoint.v1.EnumLabelR\x06labelsB\f\n" +
+	"\x06labels\x18\xb0\x02 \x03(\v2\x1e.sabot.checkpoint.v1.EnumLabelR\x06labels\x12.\n" +
+	"\x11rejected_in_a_row\x18_ \x01(\x03H\x02R\x0erejectedInARow\x88\x01\x01B\f\n" +
 	"\n" +
 	"_latest_usB\f\n" +
 	"\n" +
-	"_closed_us\"5\n" +
+	"_closed_usB\x14\n" +
+	"\x12_rejected_in_a_row\"5\n" +
 	"\tEnumLabel\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"\x9d\x01\n" +
@@ -9332,7 +9416,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\aexample\x18\x04 \x01(\tR\aexample\"<\n" +
 	"\fUnknownField\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
-	"\arecords\x18\x02 \x01(\x03R\arecords\"\xff\f\n" +
+	"\arecords\x18\x02 \x01(\x03R\arecords\"\x99\r\n" +
 	"\x06Report\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1e\n" +
@@ -9361,7 +9445,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x0etimers_dropped\x18\x16 \x01(\x03R\rtimersDropped\x12\x18\n" +
 	"\apartial\x18\x1b \x01(\bR\apartial\x12!\n" +
 	"\ftwins_differ\x18\x1c \x01(\bR\vtwinsDiffer\x12\x17\n" +
-	"\x06behind\x18\xe6\x01 \x01(\bR\x06behind\x12\x1f\n" +
+	"\x06behind\x18\xe6\x01 \x01(\bR\x06behind\x12\x18\n" +
+	"\acopying\x18_ \x03(\tR\acopying\x12\x1f\n" +
 	"\vfail_on_bad\x18\xe7\x01 \x01(\bR\tfailOnBad\x12\x1d\n" +
 	"\n" +
 	"swept_last\x18\x18 \x01(\bR\tsweptLast\x12\x12\n" +
@@ -9433,12 +9518,14 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06output\x18\x01 \x01(\v2\x1e.sabot.checkpoint.v1.OutputKeyR\x06output\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\rR\x05first\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x124\n" +
-	"\x06result\x18\x04 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\x06result\"l\n" +
+	"\x06result\x18\x04 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\x06result\"\xa4\x01\n" +
 	"\tOutputKey\x12\x12\n" +
 	"\x04sink\x18\x01 \x01(\tR\x04sink\x12\x14\n" +
 	"\x05range\x18\x02 \x01(\tR\x05range\x12\x16\n" +
 	"\x06number\x18\x03 \x01(\x04R\x06number\x12\x1d\n" +
-	"\tdelivered\x18\xa2\x02 \x01(\bR\tdelivered\"f\n" +
+	"\tdelivered\x18\xa2\x02 \x01(\bR\tdelivered\x12\x1a\n" +
+	"\baccepted\x18_ \x01(\bR\baccepted\x12\x1a\n" +
+	"\brejected\x18` \x01(\x03R\brejected\"f\n" +
 	"\x06Replay\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\x04R\arequest\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\rR\x04file\x12\x12\n" +
@@ -9477,12 +9564,13 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x04stop\x18\x06 \x01(\v2\x19.sabot.checkpoint.v1.StopH\x00R\x04stop\x125\n" +
 	"\x06notice\x18\a \x01(\v2\x1b.sabot.checkpoint.v1.NoticeH\x00R\x06notice\x12;\n" +
 	"\breleased\x18\b \x01(\v2\x1d.sabot.checkpoint.v1.ConsumedH\x00R\breleasedB\t\n" +
-	"\amessage\"y\n" +
+	"\amessage\"\x9e\x01\n" +
 	"\n" +
 	"Assignment\x129\n" +
 	"\bmanifest\x18\x01 \x01(\v2\x1d.sabot.checkpoint.v1.ManifestR\bmanifest\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x1a\n" +
-	"\bclock_us\x18\xca\x02 \x01(\x03R\aclockUs\"\xe9\x01\n" +
+	"\bclock_us\x18\xca\x02 \x01(\x03R\aclockUs\x12#\n" +
+	"\rtolerates_all\x18_ \x01(\bR\ftoleratesAll\"\xe9\x01\n" +
 	"\bSnapshot\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x1e\n" +
 	"\n" +

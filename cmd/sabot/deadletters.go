@@ -24,7 +24,7 @@ type deadLettersCmd struct {
 	Replay struct {
 		Arg string `arg:"" optional:"" name:"job" help:"Job file or name of the job."`
 		jobcmd.ReplayLetters
-	} `cmd:"" help:"Pass rejected source records through the job again, exactly once: sabot dead-letters replay job.sql."`
+	} `cmd:"" help:"Pass rejected records through the job again, or rejected rows to their sink, once: sabot dead-letters replay job.sql."`
 }
 
 // command returns the selected subcommand, and the argument that names the job.

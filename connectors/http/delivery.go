@@ -110,7 +110,11 @@ func (d *delivery) send(ctx context.Context, key string, from, to int) error {
 	o := d.origins[from]
 	if to-from == 1 {
 		d.refused = true
-		return d.reject(ctx, o.batch, o.offset, connectors.Refusal{Row: o.row, Reason: err.Error()})
+		refusal := connectors.Refusal{Row: o.row, Reason: err.Error()}
+		if d.sink.rows() > 1 {
+			refusal.Remedy = "set rows = 1 if the receiver expects one object in each request, rather than an array"
+		}
+		return d.reject(ctx, o.batch, o.offset, refusal)
 	}
 	middle := (from + to) / 2
 	if err := d.send(ctx, key+"a", from, middle); err != nil {

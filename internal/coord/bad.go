@@ -72,7 +72,14 @@ func (m *Machine) tooManyBad(manifest *pb.Manifest, reports ...*pb.Report) error
 		justFound := newBad > 0 || !ended(m.manifest, o.Name)
 		allBad := totalBad == total && ended(manifest, o.Name) && justFound
 		fraction := bad / float64(max(1, all))
-		if (!exceeded && !allBad) || fraction <= m.set.MaxBad {
+		// Like a committed sink, an immediate one may refuse a few rows in a row once it has
+		// accepted any.
+		refusesAll := newBad > 0 && newBad == newRows && o.Replayed == 0 && isImmediate(manifest, o.Name) &&
+			(oldBad == oldTotal || newBad > checkpoint.MaxRejectedInARow)
+		if refusesAll {
+			bad, all, fraction = float64(newBad), newRows, 1
+		}
+		if (!exceeded && !allBad && !refusesAll) || fraction <= m.set.MaxBad {
 			continue
 		}
 		var b strings.Builder
@@ -115,4 +122,9 @@ func badOf(manifest *pb.Manifest, name string) (bad, all int64, what string) {
 func ended(manifest *pb.Manifest, source string) bool {
 	src := checkpoint.SourceOf(manifest, source)
 	return src != nil && !slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return !s.Ended })
+}
+
+// isImmediate reports whether an operator is an immediate sink.
+func isImmediate(manifest *pb.Manifest, name string) bool {
+	return slices.ContainsFunc(manifest.Described, func(d *pb.Described) bool { return d.Name == name && d.Immediate })
 }

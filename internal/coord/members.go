@@ -211,6 +211,8 @@ func (m *Machine) start(now time.Time) {
 			Manifest: m.manifestFor(w),
 			Group:    w.group,
 			ClockUs:  m.advanceClock(now),
+
+			ToleratesAll: m.set.MaxBad >= 1,
 		}}})
 	}
 }

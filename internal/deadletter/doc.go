@@ -1,6 +1,7 @@
 // Package deadletter defines how dead letters are stored, listed and replayed.
 //
 //	JOB/dead/RUN/SNAPSHOT-INDEX.jsonl   one Letter per line
+//	JOB/dead/RUN/SINK-RANGE-OUTPUT-INDEX.jsonl  the rows of an output that its destination has rejected
 //	JOB/replays/RUN/NUMBER.json         a request: the names of the files to replay
 //	JOB/repairs/RUN/SNAPSHOT-INDEX.jsonl  the letters of earlier files whose rows no longer fail
 //
@@ -20,4 +21,7 @@
 //
 // A replay consumes every letter that has a Record. If the record fails again, the same checkpoint
 // writes the letter to a new file, for a later request. Other letters stay where they are.
+//
+// A row that a destination has rejected goes straight to its sink, and so becomes part of a new
+// output. If the destination rejects it again, it gets a new letter.
 package deadletter

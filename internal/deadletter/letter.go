@@ -61,12 +61,14 @@ func (l Letter) AppendLine(to []byte) ([]byte, error) {
 
 // Record holds the data that a replay needs besides a letter's raw bytes and split.
 type Record struct {
-	Source  string          `json:"source"`
+	// Exactly one of Source and Sink is set. It names the node that takes the record in a replay.
+	Source  string          `json:"source,omitempty"`
+	Sink    string          `json:"sink,omitempty"`
 	Input   uint32          `json:"input,omitempty"`   // checksum of the source's identity; 0: unknown
 	Context json.RawMessage `json:"context,omitempty"` // see connectors.BadRecord
 
 	// If the record was decoded, Row is the source's row as a JSON object, and Types names the types
-	// of its columns. The row has only the columns that the job read.
+	// of its columns. The row has only the columns that the job read. For a sink, it is the rejected row.
 	Row   string            `json:"row,omitempty"`
 	Types map[string]string `json:"types,omitempty"`
 }

@@ -48,6 +48,17 @@ func snapshotOf(file string) (n uint64, ok bool) {
 	return n, err == nil && !strings.Contains(rest, "-")
 }
 
+// originOf returns the snapshot that wrote a file, or that opened the output whose rejected rows it
+// has.
+func originOf(file string) (n uint64, ok bool) {
+	parts := strings.Split(file, "-")
+	if len(parts) < 2 {
+		return 0, false
+	}
+	n, err := strconv.ParseUint(parts[len(parts)-2], 10, 64)
+	return n, err == nil
+}
+
 // files returns the sorted names of all files, including committed files that are not written yet.
 func (s Store) files(ctx context.Context) (names []string, err error) {
 	for o, err := range s.Bucket.List(ctx, s.folder()) {
@@ -70,7 +81,7 @@ func (s Store) files(ctx context.Context) (names []string, err error) {
 
 // Lines returns the lines of a file. A file that has expired, or that a restore has undone, has none.
 func (s Store) Lines(ctx context.Context, file string) ([][]byte, error) {
-	if n, ok := snapshotOf(file); ok && s.undone(n) {
+	if n, ok := originOf(file); ok && s.undone(n) {
 		return nil, nil
 	}
 	// A pack is deleted only after its files are written, so this order cannot miss both.
@@ -173,7 +184,7 @@ func (s Store) Submit(ctx context.Context) (requests uint64, err error) {
 		requested, n, err := s.Progress(ctx)
 		files = slices.DeleteFunc(files, func(file string) bool {
 			_, taken := requested[file]
-			_, ok := snapshotOf(file)
+			_, ok := originOf(file)
 			return taken || !ok
 		})
 		if err != nil || len(files) == 0 || s.Manifest.Dead == 0 {

@@ -29,6 +29,8 @@ type slot struct {
 	snapshot    *pb.ToWorker // nil unless a checkpoint waits for this slot's task
 	notices     []*pb.ToWorker
 
+	toleratesAll bool // as in pb.Assignment
+
 	// The coordinator numbers notices within a generation, but each task numbers them from 1.
 	sent     map[uint32]uint64 // notices of this slot's tasks in the generation, by stage
 	received map[origin]uint64 // notices for the next task
@@ -42,6 +44,7 @@ func (s *slot) Send(m *pb.ToWorker) {
 	switch in := m.Message.(type) {
 	case *pb.ToWorker_Assignment:
 		s.group, s.manifest = in.Assignment.Group, in.Assignment.Manifest
+		s.toleratesAll = in.Assignment.ToleratesAll
 		s.sent = map[uint32]uint64{}
 		s.clear()
 	case *pb.ToWorker_Committed:
@@ -79,7 +82,8 @@ func (s *slot) take(plan []byte, flow checkpoint.Flow) call {
 	manifest := proto.CloneOf(s.manifest)
 	manifest.Plan = plan
 	assignment := &pb.ToWorker{Message: &pb.ToWorker_Assignment{
-		Assignment: &pb.Assignment{Manifest: manifest, Group: s.group, ClockUs: s.snapshot.GetSnapshot().GetClockUs()},
+		Assignment: &pb.Assignment{Manifest: manifest, Group: s.group, ClockUs: s.snapshot.GetSnapshot().GetClockUs(),
+			ToleratesAll: s.toleratesAll},
 	}}
 	c := call{
 		slot:     s,

@@ -144,6 +144,7 @@ func (g *Graph) Described() (out []*pb.Described) {
 				Key:       st.keys(),
 				Keeps:     operators.Retention(&n.Node),
 				Publishes: n.Spec.Publishes(),
+				Immediate: n.Spec.Kind == plan.KindSinkNow,
 				Asserts:   n.Spec.Filter != nil && n.Spec.Filter.Calls(plan.Assert),
 				Transient: connectors.OfSource(n.Spec.Impl).Transient,
 			}

@@ -67,6 +67,7 @@ func startGroup(ctx context.Context, res *resources, a *pb.Assignment) (*group, 
 	}
 	g.manifest.Store(manifest)
 	g.initReporting(manifest)
+	g.publisher.toleratesAll = a.ToleratesAll
 	lanes.SetClock(a.ClockUs)
 	lanes.Start(ctx, g.fail)
 	// Uploads and connector calls can block, so they stay off the goroutine that sends heartbeats.
@@ -116,6 +117,7 @@ func (g *group) initReporting(manifest *pb.Manifest) {
 		known:    map[outputKey]bool{},
 		letters:  map[deadKey]bool{},
 		refused:  map[string]refusals{},
+		health:   map[string]*sinkHealth{},
 		ordered:  orderedOf(g.res.sinks),
 	}
 	g.compactor = &compactor{

@@ -8,6 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/worker/lane"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
@@ -106,17 +107,11 @@ func sinkOf(sinks map[string]connectors.Sink, o *pb.Output) connectors.Sink {
 	return nil
 }
 
-// mayRefuse reports whether some rows may become dead letters at a sink.
-func mayRefuse(sink connectors.Sink) bool {
-	_, refuses := sink.(connectors.Refuser)
-	return refuses || sink.Capabilities().Rejects
-}
-
 // mergeKey returns the key by which a row of an output supersedes earlier rows, or nil if the sink
 // needs all rows.
 func mergeKey(sink connectors.Sink, schema *arrow.Schema) []string {
 	// A refused row of an append-only stream replaces nothing, so the row before it may be the last.
-	if mayRefuse(sink) && !schema.HasField(connectors.OpColumn) {
+	if lane.MayRefuse(sink) && !schema.HasField(connectors.OpColumn) {
 		return nil
 	}
 	return sink.Capabilities().Key

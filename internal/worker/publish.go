@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -44,6 +45,8 @@ type publisher struct {
 	failBad  bool            // a refused row ends the job
 	notify   func()          // called when there is something to report
 
+	toleratesAll bool // as in pb.Assignment
+
 	mu        sync.Mutex
 	wg        sync.WaitGroup
 	manifest  *pb.Manifest             // the latest committed manifest
@@ -53,7 +56,8 @@ type publisher struct {
 	known     map[outputKey]bool       // outputs of the manifest that have been started; true: published
 	letters   map[deadKey]bool         // likewise for dead letters
 	done      []*pb.OutputKey
-	refused   map[string]refusals // by sink: rows of the outputs in done
+	refused   map[string]refusals    // by sink: rows of the outputs in done
+	health    map[string]*sinkHealth // by sink
 	rejected  []*pb.Rejection
 	written   []*pb.DeadKey
 	swept     bool // the outputs of earlier runs have been removed
@@ -135,18 +139,40 @@ func (p *publisher) next(ctx context.Context) {
 			continue
 		}
 		p.known[keyOf(o)] = false
-		a := new(attempts)
-		p.work(ctx, o.Sink, p.ordered[o.Sink], func() error {
-			return p.publish(ctx, manifest, o, a)
-		}, func() {
-			p.known[keyOf(o)] = true
-			p.refused[o.Sink] += a.refused
-			p.done = append(p.done, &pb.OutputKey{Sink: o.Sink, Range: o.Range, Number: o.Number, Delivered: a.delivered})
-			if p.ordered[o.Sink] {
-				p.next(ctx)
-			}
-		})
+		p.launch(ctx, manifest, o)
 	}
+}
+
+// launch publishes an output in the background. The caller holds the lock.
+func (p *publisher) launch(ctx context.Context, manifest *pb.Manifest, o *pb.Output) {
+	a, health := &attempts{tolerated: p.tolerance(o)}, p.healthOf(o.Sink)
+	health.running++
+	var suspect *rejectedError
+	p.work(ctx, o.Sink, p.ordered[o.Sink], func() error {
+		err := p.publish(ctx, manifest, o, a)
+		if suspect, _ = errors.AsType[*rejectedError](err); suspect != nil {
+			return nil
+		}
+		return err
+	}, func() {
+		health.running--
+		defer p.judge(ctx, o.Sink)
+		if suspect != nil {
+			health.suspects[o] = suspect
+			return
+		}
+		k := &pb.OutputKey{Sink: o.Sink, Range: o.Range, Number: o.Number, Delivered: a.delivered, Accepted: a.accepted}
+		if !a.accepted && !o.Resent {
+			k.Rejected = int64(a.refused)
+		}
+		p.known[keyOf(o)] = true
+		p.refused[o.Sink] += a.refused
+		p.done = append(p.done, k)
+		p.notePublished(k)
+		if p.ordered[o.Sink] {
+			p.next(ctx)
+		}
+	})
 }
 
 // begin returns true the first time it is called for an action.
@@ -239,7 +265,9 @@ func guarded(do func() error) (err error) {
 // attempts holds the state that all attempts to publish one output share.
 type attempts struct {
 	progress  int      // see connectors.Output.Progress
+	tolerated int64    // see publisher.tolerance
 	refused   refusals // by the last attempt
+	accepted  bool     // as in pb.OutputKey
 	delivered bool     // the last attempt has passed rows to the sink at its recorded destination
 }
 
@@ -273,7 +301,11 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 		return base.WithKind(base.Invalid, err)
 	}
 	filter := newRejectFilter(p, sink, id)
-	for part, sections := range partsOf(sink, o.Sections) {
+	if filter != nil {
+		filter.tolerated, filter.resent = a.tolerated, o.Resent
+	}
+	parts := partsOf(sink, o.Sections)
+	for part, sections := range parts {
 		next, err := p.parts(ctx, manifest, o, sink, sections, part == 0)
 		if err != nil {
 			return fmt.Errorf("publish %s: %w", id, err)
@@ -283,11 +315,17 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 		out.Progress, out.RunReplaced = &a.progress, p.replaced
 		out.Guarded = o.Guarded
 		out.Identity = RecordedIdentity(manifest, o.Sink, sink.Capabilities())
-		sent, err := deliver(ctx, sink, out, next, filter)
+		sent, err := deliver(ctx, sink, out, next, filter, part == len(parts)-1)
 		if err != nil {
 			return sink.Capabilities().Advise(err)
 		}
 		a.delivered = sent && o.Destination == ""
+	}
+	if filter != nil {
+		if err := filter.finish(ctx); err != nil {
+			return fmt.Errorf("publish %s: %w", id, err)
+		}
+		a.refused, a.accepted = filter.refused, filter.accepted
 	}
 	if o.Destination == "" {
 		for _, s := range o.Sections {
@@ -295,26 +333,28 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 		}
 	}
 	p.sections.forget(manifest, o.Sections)
-	if filter != nil {
-		a.refused = filter.refused
-	}
 	return nil
 }
 
 // deliver streams one output part to a sink, as the rows of out. filter may be nil. If no row
 // remains, the sink is not called, and sent is false.
 func deliver(
-	ctx context.Context, sink connectors.Sink, out connectors.Output, next readPart, filter *rejectFilter,
+	ctx context.Context, sink connectors.Sink, out connectors.Output, next readPart, filter *rejectFilter, isLast bool,
 ) (sent bool, err error) {
+	atEnd := false
 	read := func() ([]arrow.RecordBatch, bool, error) {
+		if atEnd {
+			return nil, false, filter.endOfRows(ctx)
+		}
 		recs, more, err := next()
 		if err == nil && !sink.Capabilities().Dictionaries { // the sink may have changed since the snapshot
 			recs, err = pack.WithoutDictionaries(recs)
 		}
 		if err == nil && filter != nil {
 			recs, err = filter.section(ctx, recs)
+			atEnd = isLast && !more // one more call shows that the sink has handled these records
 		}
-		return recs, more, err
+		return recs, more || atEnd, err
 	}
 	rows := &outputRows{read: read}
 	defer rows.close()

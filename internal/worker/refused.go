@@ -21,29 +21,51 @@ import (
 
 // rejectFilter diverts the rows of one output that its sink refuses to the dead letters.
 //
-// A section's dead letters are written before the sink sees its rows, so a crash cannot lose them.
-// Their key derives from the output id, which makes retries idempotent.
+// The dead letters are written before the sink can record the output, so a crash cannot lose them.
+// Their key derives from the output id, which makes retries idempotent. While the destination may
+// yet turn out to reject all rows, the letters are held in memory: the job would stop then, and
+// keep the rows.
 type rejectFilter struct {
 	*publisher
-	sink     connectors.Refuser // nil if the sink only rejects rows while it publishes
-	key      []string           // of an upsert sink
-	id       connectors.OutputID
-	sections int // sections read so far
-	rows     int // rows before the current batch
-	refused  refusals
+	sink      connectors.Refuser // nil if the sink only rejects rows while it publishes
+	caps      connectors.SinkCapabilities
+	id        connectors.OutputID
+	tolerated int64 // see publisher.tolerance
+	resent    bool  // as in pb.Output
+	sections  int   // sections read so far
+	rows      int   // rows before the current batch
+	refused   refusals
+	encoder   lane.RefusedRows
+
+	writes, rejected int64 // the rows so far that delete nothing, and those of them that were refused
+	first            connectors.Refusal
+	accepted         bool // the destination is known to accept some rows
+	held             []heldLetters
+}
+
+// heldLetters are the arguments of a deferred call of rejectFilter.write.
+type heldLetters struct {
+	rng     string
+	index   int
+	letters []byte
 }
 
 // newRejectFilter returns a filter for one publishing attempt, or nil if the sink accepts all rows.
 func newRejectFilter(p *publisher, sink connectors.Sink, id connectors.OutputID) *rejectFilter {
-	if !mayRefuse(sink) {
+	if !lane.MayRefuse(sink) {
 		return nil
 	}
-	refuser, _ := sink.(connectors.Refuser)
-	return &rejectFilter{publisher: p, sink: refuser, key: sink.Capabilities().Key, id: id}
+	s := &rejectFilter{publisher: p, caps: sink.Capabilities(), id: id}
+	s.sink, _ = sink.(connectors.Refuser)
+	s.encoder = lane.RefusedRows{Sink: id.Sink, Keyed: len(s.caps.Key) > 0}
+	return s
 }
 
 // section returns the accepted rows of the next section. It takes ownership of the records.
 func (s *rejectFilter) section(ctx context.Context, recs []arrow.RecordBatch) ([]arrow.RecordBatch, error) {
+	for _, rec := range recs {
+		s.writes += s.countWrites(rec, 0, int(rec.NumRows()))
+	}
 	if s.sink == nil || pack.CountRows(recs) == 0 { // an empty batch may carry new columns
 		return recs, nil
 	}
@@ -80,15 +102,66 @@ func (s *rejectFilter) section(ctx context.Context, recs []arrow.RecordBatch) ([
 	// depend on which earlier rows this attempt has refused.
 	index := s.sections
 	s.sections++
-	if len(letters) == 0 {
-		return accepted, nil
+	if len(letters) > 0 {
+		s.held = append(s.held, heldLetters{s.id.Range, index, letters})
 	}
+	s.accepted = s.accepted || (s.rejected < s.writes && !s.caps.Rejects)
 	// Write the letters first. Once the output is acknowledged, its rows are never read again.
-	if err := s.write(ctx, s.id.Range, index, letters); err != nil {
-		pack.Release(accepted)
-		return nil, err
+	if s.accepted || s.rejected >= maxHeld {
+		if err := s.settle(ctx, s.rejected == s.writes); err != nil {
+			pack.Release(accepted)
+			return nil, err
+		}
 	}
 	return accepted, nil
+}
+
+// countWrites counts the rows in a range that are neither deletes nor truncations. A destination
+// that takes only those has not shown that it can store a row.
+func (s *rejectFilter) countWrites(rec arrow.RecordBatch, from, to int) (n int64) {
+	op := rec.Schema().FieldIndices(connectors.OpColumn)
+	if op == nil || len(s.caps.Key) == 0 {
+		return int64(to - from)
+	}
+	for row := from; row < to; row++ {
+		if kind := connectors.OpAt(rec, op[0], row); kind != connectors.OpDelete && kind != connectors.OpTruncate {
+			n++
+		}
+	}
+	return n
+}
+
+// maxHeld is the number of rejected rows at which an output is judged before its end. It bounds the
+// held letters, and the requests to a receiver that rejects everything.
+const maxHeld = 1000
+
+// settle writes the held letters. If the destination has rejected all rows so far, and these are
+// more than it may, settle returns a *rejectedError instead.
+func (s *rejectFilter) settle(ctx context.Context, rejectsAll bool) error {
+	if rejectsAll && !s.accepted && s.rejected > s.tolerated {
+		return base.WithKind(base.Invalid, &rejectedError{sink: s.id.Sink, rows: s.rejected, first: s.first})
+	}
+	for _, h := range s.held {
+		if err := s.write(ctx, h.rng, h.index, h.letters); err != nil {
+			return err
+		}
+	}
+	s.held = nil
+	return nil
+}
+
+// endOfRows is called when the sink has read the output's last row, and may be about to commit.
+func (s *rejectFilter) endOfRows(ctx context.Context) error {
+	if s.caps.Rejects && !s.caps.Transactional { // it may not have sent the last rows yet
+		return nil
+	}
+	return s.finish(ctx)
+}
+
+// finish settles an output of which the destination has seen all rows.
+func (s *rejectFilter) finish(ctx context.Context) error {
+	s.accepted = s.accepted || s.rejected < s.writes
+	return s.settle(ctx, true)
 }
 
 // divide returns the rows to publish in place of a record, and the rows that the sink refuses. The
@@ -104,10 +177,10 @@ func (s *rejectFilter) divide(
 	}
 	op := rec.Schema().FieldIndices(connectors.OpColumn)
 	isAppendOnly := op == nil || rec.Column(op[0]).NullN() > 0 // see withOpColumn
-	if len(refused) == 0 || len(s.key) == 0 || isAppendOnly {
+	if len(refused) == 0 || len(s.caps.Key) == 0 || isAppendOnly {
 		return connectors.Accepted(rec, refused), refused, nil
 	}
-	deletes := deletesOf(rec, refused, s.key)
+	deletes := deletesOf(rec, refused, s.caps.Key)
 	defer deletes.Release()
 	// If the key itself is refused, the destination has no such row, and a delete might hit another.
 	badKeys, err := s.sink.Refused(ctx, deletes)
@@ -171,7 +244,11 @@ func (s *rejectFilter) reject(ctx context.Context, rows arrow.RecordBatch, offse
 	if err != nil {
 		return err
 	}
-	return s.write(ctx, s.id.Range+"-row", offset+r.Row, letter)
+	s.held = append(s.held, heldLetters{s.id.Range + "-row", offset + r.Row, letter})
+	if s.rejected < maxHeld {
+		return nil
+	}
+	return s.settle(ctx, s.rejected > int64(offset+r.Row))
 }
 
 var errRefusedRow = errors.New("its destination refuses a row")
@@ -185,6 +262,7 @@ func (s *rejectFilter) checkMirror(r connectors.Refusal) error {
 }
 
 func (s *rejectFilter) write(ctx context.Context, rng string, index int, letters []byte) error {
+	s.warn(s.first)
 	id := s.id
 	id.Sink, id.Range = deadSink, fmt.Sprintf("%s/%s.%d", s.id.Sink, rng, index)
 	return s.writeLetters(ctx, id, s.storage.paths.Refused(s.run, s.id.Sink, rng, s.id.Number, index), letters)
@@ -198,16 +276,20 @@ func (s *rejectFilter) letters(
 ) ([]byte, error) {
 	for _, r := range refused {
 		where := fmt.Sprintf("row %d of output %s", offset+r.Row, s.id)
-		letter := lane.RefusedRow(s.id.Sink, rows, r.Row, r.Reason, where)
-		if s.failBad {
+		letter := s.encoder.Letter(rows, r.Row, r.Reason, where)
+		if s.resent {
+			letter.Replays = 1
+		}
+		if s.failBad && !s.resent {
 			return nil, base.WithKind(base.Invalid, &lane.BadRecordError{Letter: letter})
 		}
 		var err error
 		if to, err = letter.AppendLine(to); err != nil {
 			return nil, err
 		}
+		s.rejected += s.countWrites(rows, r.Row, r.Row+1)
 		if s.refused++; s.refused == 1 {
-			s.warn(r)
+			s.first = r
 		}
 	}
 	return to, nil

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/datagen"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -126,6 +128,50 @@ func TestRefusedRowStopsJob(t *testing.T) {
 	_, err := run.Run(t.Context(), job, run.Options{Store: mem.New(), FailOnBadRecord: true})
 	if base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), `bad record in "out" at row 0 of output`) {
 		t.Errorf("error %v, want one of kind invalid that names the row", err)
+	}
+}
+
+// gate is an immediate sink that refuses all rows until it is opened.
+type gate struct {
+	isOpen bool
+	rows   atomic.Int64
+}
+
+func (*gate) Capabilities() connectors.SinkCapabilities { return connectors.SinkCapabilities{} }
+
+func (g *gate) Refused(_ context.Context, rows arrow.RecordBatch) (refused []connectors.Refusal, err error) {
+	for i := 0; i < int(rows.NumRows()) && !g.isOpen; i++ {
+		refused = append(refused, connectors.Refusal{Row: i, Reason: "it is closed"})
+	}
+	return refused, nil
+}
+
+func (g *gate) Write(_ context.Context, rows arrow.RecordBatch) error {
+	g.rows.Add(rows.NumRows())
+	return nil
+}
+
+func TestAnImmediateSinkThatRefusesEverything(t *testing.T) {
+	bucket, out := mem.New(), &gate{}
+	start := func(maxBad float64) error {
+		job := sabot.NewJob("numbers")
+		job.Source("in", numbers(5)).Immediate("out", out)
+		_, err := run.Run(t.Context(), job, run.Options{Store: bucket, MaxBad: maxBad})
+		return err
+	}
+	if err := start(0); base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), "it is closed") {
+		t.Fatalf("error %v, want one of kind invalid that quotes the sink", err)
+	}
+	if err := start(1); err != nil {
+		t.Fatal(err)
+	}
+	manifest, _, err := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths("numbers")}.Find(t.Context())
+	if err == nil {
+		_, err = deadletter.Store{Bucket: bucket, Manifest: manifest}.Submit(t.Context())
+	}
+	out.isOpen = true
+	if err := errors.Join(err, start(0), start(0)); err != nil || out.rows.Load() != 5 {
+		t.Errorf("a replay has sent %d rows with the error %v, want 5", out.rows.Load(), err)
 	}
 }
 

@@ -38,7 +38,7 @@ type Program[P any] struct {
 	DeadLetters struct {
 		Ls     ListLetters   `cmd:"" help:"List the dead letters."`
 		Show   ShowLetters   `cmd:"" help:"Show dead letters with their records."`
-		Replay ReplayLetters `cmd:"" help:"Pass rejected source records through the job again, exactly once."`
+		Replay ReplayLetters `cmd:"" help:"Pass rejected records through the job again, or rejected rows to their sink, once."`
 	} `cmd:"" help:"List, show and replay the job's dead letters."`
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -100,7 +101,12 @@ func (f ReplayFlags) await(ctx context.Context, w io.Writer, s deadletter.Store,
 			since, at = wall.Now(), now.Replay
 		}
 		expired := wall.Now().Sub(since) > f.Timeout
-		if now.Replay.GetRequest() >= requests {
+		// A row that is sent again has its outcome only once its destination has answered.
+		sending := slices.ContainsFunc(now.Outputs, func(o *pb.Output) bool { return o.Resent && o.Closed })
+		if now.Replay.GetRequest() >= requests && (!sending || expired) {
+			if sending {
+				fmt.Fprintln(w, "Some of the rows still wait for their destination: see sabot status.")
+			}
 			return now, nil
 		}
 		if try = now.FinishedUs != 0; expired || (try && run == nil) {

@@ -21,6 +21,7 @@ type Workspace struct {
 	*testing.T
 	Dir, Text string
 	Remote    string // the URL of the bucket, if it is not in the folder
+	MaxBad    string // the value of --max-bad; empty: 100%
 
 	Connectors []option.Connector // that the job can name, besides the built-in ones
 }
@@ -62,7 +63,8 @@ func (w *Workspace) Job() *sabot.Job {
 // Expect runs a command, and checks its exit code and that its output has the given phrases.
 func (w *Workspace) Expect(command string, code int, phrases ...string) string {
 	w.Helper()
-	args := strings.Fields("j " + command + " --max-bad 100% --memory 0 --log-level error --bucket " + w.Bucket())
+	args := strings.Fields("j " + command + " --max-bad " + cmp.Or(w.MaxBad, "100%") +
+		" --memory 0 --log-level error --bucket " + w.Bucket())
 	var out bytes.Buffer
 	got := run.Command(w.Context(), args, &out, &out, func(struct{}) *sabot.Job { return w.Job() })
 	text := strings.Join(strings.Fields(out.String()), " ")

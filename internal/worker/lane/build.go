@@ -289,13 +289,17 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 			request:      b.openRequest(),
 		}
 		l.summary = l.summaryAtBarrier
-		if i == 0 && b.opt.Bucket != nil {
-			l.replay = newReplayer(b.opt.Bucket, &b.set.manifest, b.set.group, l, b.pacer)
-		}
 		b.set.sources = append(b.set.sources, l)
 		heads, err := b.wire(ctx, st, &l.lane)
 		if err != nil {
 			return err
+		}
+		if i == 0 && b.opt.Bucket != nil {
+			outlets, err := b.outlets(ctx, &l.lane)
+			if err != nil {
+				return err
+			}
+			l.replay = newReplayer(b.opt.Bucket, &b.set.manifest, b.set.group, l, b.pacer, outlets)
 		}
 		return b.splits(st, l, heads)
 	}

@@ -119,12 +119,6 @@ func (d *deadLetters) letter(operator string, b *batch.Batch, i int, reason stri
 	return l
 }
 
-// RefusedRow returns the dead letter for row i, which a sink refused. where describes its position.
-func RefusedRow(sink string, rows arrow.RecordBatch, i int, reason, where string) deadletter.Letter {
-	columns := columnsOf(rows.Schema(), rows.Columns(), i)
-	return deadletter.Letter{Operator: sink, Reason: reason, Position: where, Columns: columns}
-}
-
 // columnsOf returns a row as JSON-compatible values by column name.
 func columnsOf(schema *arrow.Schema, cols []arrow.Array, i int) map[string]any {
 	values := make(map[string]any, len(cols))

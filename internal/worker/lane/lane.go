@@ -22,6 +22,7 @@ type lane struct {
 	backfills []backfillNode // only those that had rows to replay when the lane started
 	guards    []*guard
 	sinks     []*sinkNode
+	refusers  []*immediateNode // the immediate sinks that may refuse rows
 	viewLogs  []*viewLog
 	senders   []exchange.Sender
 	states    []*operatorState // keyed stages only
@@ -89,6 +90,9 @@ func (l *lane) freeze(n exchange.Snapshot, partial bool) (*part, error) {
 			p.counts[s.slot.Sink] = s.counts
 		}
 		s.counts = counts{}
+	}
+	for _, s := range l.refusers {
+		p.counts[s.name], s.counts = s.counts, counts{}
 	}
 	for _, n := range l.nodes {
 		p.counts[n.name] = n.take()

@@ -37,6 +37,7 @@ type replayer struct {
 	manifest *atomic.Pointer[pb.Manifest]
 	group    uint32
 	pacer    *callPacer // may be nil
+	outlets  map[string]*outlet
 	arrived  atomic.Pointer[polledRequest]
 
 	request  *deadletter.Request // nil: none is in progress
@@ -52,8 +53,8 @@ type polledRequest struct {
 }
 
 func newReplayer(b objstore.Bucket, manifest *atomic.Pointer[pb.Manifest], group uint32, l *sourceLane,
-	pacer *callPacer) *replayer {
-	return &replayer{lane: l, bucket: b, manifest: manifest, group: group, pacer: pacer}
+	pacer *callPacer, outlets map[string]*outlet) *replayer {
+	return &replayer{lane: l, bucket: b, manifest: manifest, group: group, pacer: pacer, outlets: outlets}
 }
 
 func (r *replayer) store() deadletter.Store {
@@ -151,8 +152,10 @@ func (r *replayer) step(ctx context.Context) (err error) {
 	}
 	if accepted := int64(len(letters)) - (l.dead.kept - kept); accepted > 0 {
 		at.Accepted += accepted
-		in, _ := r.inputOf(letters[0].Record.Source) // it has just taken them
-		in.counts.replayed += accepted
+		if source := letters[0].Record.Source; source != "" {
+			in, _ := r.inputOf(source) // it has just taken them
+			in.counts.replayed += accepted
+		}
 	}
 	if at.Line += uint32(lines); int(at.Line) >= len(r.lines) {
 		at.File, at.Line, r.lines = at.File+1, 0, nil
@@ -175,7 +178,8 @@ func (r *replayer) step(ctx context.Context) (err error) {
 	return nil
 }
 
-// nextLetters returns a batch of replayable letters of one split, and the number of lines consumed.
+// nextLetters returns a batch of replayable letters of one split or sink, and the number of lines
+// consumed.
 func nextLetters(lines [][]byte) (letters []*deadletter.Letter, n int) {
 	for size := 0; n < len(lines) && size < batch.MaxBytes/2; n++ {
 		l, err := deadletter.Parse(lines[n])
@@ -183,7 +187,7 @@ func nextLetters(lines [][]byte) (letters []*deadletter.Letter, n int) {
 		if err != nil || l.Record == nil {
 			continue // it stays listed
 		}
-		if len(letters) > 0 && (l.Split != letters[0].Split || l.Record.Source != letters[0].Record.Source) {
+		if len(letters) > 0 && !sameOrigin(&l, letters[0]) {
 			break
 		}
 		letters = append(letters, &l)
@@ -191,10 +195,17 @@ func nextLetters(lines [][]byte) (letters []*deadletter.Letter, n int) {
 	return letters, n
 }
 
+func sameOrigin(a, b *deadletter.Letter) bool {
+	return a.Split == b.Split && a.Record.Source == b.Record.Source && a.Record.Sink == b.Record.Sink
+}
+
 // replay decodes letters of one split, and passes their rows to the operators.
 func (r *replayer) replay(ctx context.Context, letters []*deadletter.Letter) error {
 	if len(letters) == 0 {
 		return nil
+	}
+	if letters[0].Record.Sink != "" {
+		return r.resend(letters)
 	}
 	in, err := r.inputOf(letters[0].Record.Source)
 	if err != nil {

@@ -85,6 +85,7 @@ type immediateNode struct {
 	write func(arrow.RecordBatch) error
 	time  atomic.Int64 // see call
 
+	counts  counts    // only for a sink that may refuse rows
 	sampled time.Time // when rows were last kept for display
 }
 
@@ -93,13 +94,16 @@ const sampleInterval = 50 * time.Millisecond
 
 // newImmediate binds the sink to the context of the group, because targets receive none.
 func newImmediate(ctx context.Context, s *scope, name string, sink connectors.ImmediateSink) *immediateNode {
-	write := func(r arrow.RecordBatch) error { return sink.Write(ctx, r) }
+	node := &immediateNode{scope: s, name: name}
+	node.write = func(r arrow.RecordBatch) error { return sink.Write(ctx, r) }
 	if refuser, ok := sink.(connectors.Refuser); ok {
-		write = func(rows arrow.RecordBatch) error {
+		letters := RefusedRows{Sink: name}
+		node.write = func(rows arrow.RecordBatch) error {
 			refused, err := refuser.Refused(ctx, rows)
+			node.counts.in += rows.NumRows()
+			node.counts.dead += int64(len(refused))
 			for _, r := range refused {
-				err = cmp.Or(err, s.dead.add(RefusedRow(name, rows, r.Row, r.Reason,
-					"a row of its input"), r.Column, r.Remedy))
+				err = cmp.Or(err, s.dead.add(letters.Letter(rows, r.Row, r.Reason, "a row of its input"), r.Column, r.Remedy))
 			}
 			for _, part := range connectors.Accepted(rows, refused) {
 				if err == nil {
@@ -110,7 +114,7 @@ func newImmediate(ctx context.Context, s *scope, name string, sink connectors.Im
 			return err
 		}
 	}
-	return &immediateNode{scope: s, name: name, write: write}
+	return node
 }
 
 func (s *immediateNode) batch(b *batch.Batch) error {

@@ -1,24 +1,17 @@
 package lane
 
 import (
-	"context"
 	"fmt"
 	"hash/crc32"
-	"slices"
 
-	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/text"
-	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/deadletter"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/udf"
-	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
 // staleChange is the reason that the dead letters of a changelog cannot be replayed.
@@ -29,8 +22,8 @@ const staleChange = "it is a change of a changelog, and later changes may have m
 type recorder struct {
 	source *planner.Node
 	// path has the nodes that can reject a source row before it has had any effect.
-	path    map[string]bool
-	decoder formats.Decoder // of stored rows; created on first use
+	path  map[string]bool
+	codec rowCodec
 
 	rows    *batch.Batch         // the batch that is passing through the stage
 	retried []*deadletter.Letter // by row: the letter being replayed, if any
@@ -38,6 +31,7 @@ type recorder struct {
 
 func newRecorder(source *planner.Node) *recorder {
 	r := &recorder{source: source, path: map[string]bool{source.Spec.Name: true}}
+	r.codec.columns = source.Out.Columns
 	for n := source; len(n.Consumers) == 1; {
 		n = n.Consumers[0]
 		switch n.Spec.Kind {
@@ -93,65 +87,19 @@ func (r *recorder) saveRow(l *deadletter.Letter, row int) {
 		l.Refused = staleChange
 		return
 	}
-	encoded, ok := r.encode(row)
-	if !ok {
-		l.Refused = "it has a value that JSON cannot store exactly"
-		return
-	}
-	l.Record = &deadletter.Record{Source: r.source.Spec.Name, Input: r.input(), Row: encoded, Types: map[string]string{}}
-	for _, f := range r.source.Out.Columns.Fields() {
-		l.Record.Types[f.Name] = types.Name(f.Type)
-	}
-}
-
-// encode returns a row as JSON, and reports whether it decodes to the same values.
-func (r *recorder) encode(row int) (string, bool) {
 	all := array.NewRecordBatch(batch.SchemaOf(r.rows.Schema, r.rows.Cols), r.rows.Cols, int64(r.rows.N))
 	defer all.Release()
-	slice := all.NewSlice(int64(row), int64(row+1))
-	defer slice.Release()
-	one, err := batch.Normalize(slice)
-	if err != nil {
-		return "", false
-	}
-	defer one.Release()
-	encoder, err := text.NewExtendedJSONRows(one)
-	if err != nil {
-		return "", false
-	}
-	line, err := encoder.Append(nil, 0)
-	back := batch.NewBuilder(r.source.Out.Columns)
-	if err != nil || r.decode(back, line) != nil {
-		return "", false
-	}
-	columns := back.Build()
-	defer pack.Release(columns)
-	return string(line), slices.EqualFunc(columns, one.Columns(), func(a, b arrow.Array) bool {
-		return array.Equal(a, b) || array.ApproxEqual(a, b, array.WithNaNsEqual(true), array.WithAbsTolerance(0))
-	})
-}
-
-func (r *recorder) decode(to *batch.Builder, row []byte) (err error) {
-	ctx := context.Background() // decoding JSON does no I/O
-	if r.decoder == nil {
-		r.decoder, err = formats.JSON{}.NewDecoder(ctx, formats.Topic{}, formats.Columns(r.source.Out.Columns))
-		if err != nil {
-			return err
-		}
-	}
-	return r.decoder.Decode(ctx, to, row)
+	r.codec.save(l, deadletter.Record{Source: r.source.Spec.Name, Input: r.input()}, all, row)
 }
 
 // restoreRow appends a row that saveRow has stored, if it determines all columns that are read now.
 func (r *recorder) restoreRow(to *batch.Builder, stored *deadletter.Record) error {
-	for _, f := range r.source.Out.Columns.Fields() {
-		was, now := stored.Types[f.Name], types.Name(f.Type)
-		switch old := types.Named(was); {
-		case was == "":
-			return fmt.Errorf("it lacks the column %q, which the job did not read at the time", f.Name)
-		case was != now && !(types.IsNumeric(f.Type) && old != nil && types.IsInteger(old)):
-			return fmt.Errorf("its column %q was decoded as %s, and the job now reads %s", f.Name, was, now)
-		}
+	switch column, was, now := r.codec.misfit(stored); {
+	case column == "":
+		return r.codec.decode(to, stored.Row)
+	case was == "":
+		return fmt.Errorf("it lacks the column %q, which the job did not read at the time", column)
+	default:
+		return fmt.Errorf("its column %q was decoded as %s, and the job now reads %s", column, was, now)
 	}
-	return r.decode(to, []byte(stored.Row))
 }

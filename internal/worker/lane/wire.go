@@ -101,6 +101,9 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	case spec.Sink != nil:
 		s := newImmediate(ctx, &l.scope, spec.Name, spec.Impl.(connectors.ImmediateSink))
 		l.times = append(l.times, operatorTime{s.name, &s.time})
+		if MayRefuse(spec.Impl) {
+			l.refusers = append(l.refusers, s)
+		}
 		return s, nil
 	case n.Shuffles():
 		t, err := b.shuffle(n, l)
