@@ -47,6 +47,7 @@ func applyAll(manifest *pb.Manifest, all []*applier) {
 	manifest.Ended = manifest.Ended || ended
 	behind := slices.ContainsFunc(all, func(f *applier) bool { return f.r.Behind })
 	settleBuild(manifest, partial, behind)
+	settleFill(manifest, all, partial)
 	holdCopies(manifest, copies, partial)
 	closeOutputs(manifest, all, partial)
 	for _, f := range all {

@@ -55,7 +55,7 @@ func Unreplayed(manifest *pb.Manifest, operator string, within []rowkey.Range) (
 // node is its operator as JSON.
 func ReplaceView(manifest *pb.Manifest, name string, node []byte, t *pb.Table) *pb.ReplacedView {
 	partitions, err := ViewPartitions(manifest, t.Stage)
-	if err != nil {
+	if err != nil || manifest.ViewsEmpty {
 		return nil
 	}
 	v := &pb.ReplacedView{Name: name, Node: node, Table: t, Epoch: manifest.Epoch, CommittedUs: manifest.CommittedUs}
@@ -191,19 +191,28 @@ func DescribeBuild(manifest *pb.Manifest) string {
 	return fmt.Sprintf("rows read so far: %d", rows)
 }
 
-// BuildSummary describes the results that an edit is building.
+// BuildSummary describes the results that are being built.
 type BuildSummary struct {
 	Results  []string `json:"results"`  // the users' names of the views and sinks
-	Progress string   `json:"progress"` // as from DescribeBuild
+	Progress string   `json:"progress"` // as from DescribeBuild or DescribeFill
 }
 
 // SummarizeBuild returns nil unless some results are being built.
 func SummarizeBuild(manifest *pb.Manifest) *BuildSummary {
-	if len(manifest.GetBuild().GetResults()) == 0 {
+	operators, describe := slices.Clone(manifest.GetBuild().GetResults()), DescribeBuild
+	if Filling(manifest) {
+		describe = DescribeFill
+		for _, t := range manifest.Tables {
+			if t.Kind == ViewKind && !slices.Contains(operators, t.Operator) {
+				operators = append(operators, t.Operator)
+			}
+		}
+	}
+	if len(operators) == 0 {
 		return nil
 	}
-	s := &BuildSummary{Progress: DescribeBuild(manifest)}
-	for _, operator := range manifest.Build.Results {
+	s := &BuildSummary{Progress: describe(manifest)}
+	for _, operator := range operators {
 		s.Results = append(s.Results, LabelOf(manifest, operator))
 	}
 	return s

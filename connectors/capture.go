@@ -36,7 +36,8 @@ type Capture struct {
 	// new snapshot.
 	Refresh func(at Position) Position
 	// Copying reports whether a snapshot is incomplete at a position, so that the rows up to there are not a
-	// state of the table. The sources of a Database set it, and report their progress in Chunk.Done.
+	// state of the table. Views say meanwhile that they are being built. The sources of a Database must set
+	// it, and report their progress in Chunk.Done.
 	Copying func(at Position) bool
 }
 

@@ -107,7 +107,12 @@ func (x *execution) findJobView(ctx context.Context, name []parser.Ident) (strin
 func (x *execution) warnOfView(ctx context.Context, job string, v *view.Materialized) error {
 	x.warnOfOmissions(job, v)
 	x.warnOfClock(job, v)
-	if v.Earlier != nil {
+	switch {
+	case v.Earlier == nil: // its rows are current
+	case !v.Earlier.Redefined:
+		x.warn(fmt.Sprintf("view %s.%s is still being built (%s), and has its rows as of %s until then",
+			job, v.Name, v.Building, v.Earlier.Committed.UTC().Format(time.RFC3339)))
+	default:
 		x.warn(fmt.Sprintf("view %s.%s has the rows of its earlier definition as of %s, until the new one is built (%s)",
 			job, v.Name, v.Earlier.Committed.UTC().Format(time.RFC3339), v.Building))
 	}

@@ -3,6 +3,7 @@ package sql
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -168,6 +169,10 @@ func (s *subscription) start(ctx context.Context, n *parser.Subscribe) error {
 	followed := make([]view.Followed, len(s.views))
 	for i, v := range s.views {
 		followed[i] = view.Followed{Name: v.Name, Columns: s.columnsInUse(v)}
+		if v.Building != "" && s.Warn != nil { // not with the first rows, which may be hours away
+			s.Warn(fmt.Sprintf("view %s.%s is still being built (%s), so the subscription waits for it", s.job, v.Name,
+				v.Building))
+		}
 		if v.History() == 0 {
 			v.rows = s.newBag(arrow.NewSchema(followed[i].Columns, nil))
 		}

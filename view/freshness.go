@@ -61,7 +61,7 @@ func (v *View) Freshness(ctx context.Context) (Freshness, error) {
 }
 
 // Of returns the freshness of one of the checkpoint's views, which differs from that of its job only while the
-// view is being built. Its lag is then unknown, unless it has the rows of an earlier definition.
+// view is being built. Its lag is then unknown, unless it has earlier rows.
 func (f Freshness) Of(m *Materialized) Freshness {
 	switch {
 	case m.Earlier != nil:

@@ -25,7 +25,7 @@ func (m *Materialized) QualifiedName() string { return m.snap.manifest.Job + "."
 
 // log returns the view's log. The error is of kind Retry if the view has no rows for readers yet.
 func (m *Materialized) log() (*pb.ViewLog, error) {
-	if l := checkpoint.ViewLogOf(m.snap.manifest, m.table.Name); l != nil {
+	if l := checkpoint.ViewLogOf(m.snap.manifest, m.table.Name); l != nil && !m.snap.manifest.ViewsEmpty {
 		return l, nil
 	}
 	return nil, m.notBuilt()

@@ -44,8 +44,10 @@ type Materialized struct {
 	// Query is the view's SQL as it was written, with each ${NAME} unexpanded. It is empty if the view
 	// comes from Go or from a job file.
 	Query string
-	// Building says how far an edit has built the view, as in "40% done", and is empty once it is complete.
-	// Until then, a changed view has the last rows of its earlier definition, and a new one cannot be read.
+	// Building says how far the view is built, as in "40% done", and is empty once it is complete.
+	// A view is built after an edit, before the first checkpoint of a run, and while a captured
+	// table is copied. Meanwhile it has the last rows from before the edit or the copy. If there
+	// are none, it cannot be read.
 	Building string
 	// Earlier is set while the view has these earlier rows, which no longer advance.
 	Earlier *Earlier
@@ -55,10 +57,11 @@ type Materialized struct {
 	table *table
 }
 
-// Earlier identifies the last checkpoint of a view's earlier definition.
+// Earlier identifies the checkpoint whose rows a view has while it is being built.
 type Earlier struct {
 	Checkpoint uint64
 	Committed  time.Time
+	Redefined  bool // the rows stem from an earlier definition, rather than from an earlier copy of a table
 }
 
 // Materialized returns the job's materialized views, in the order of its graph. A later Refresh does
@@ -79,12 +82,14 @@ func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 		size := sizes[t.Name]
 		if checkpoint.Building(s.manifest, t.Operator) {
 			m.Building = checkpoint.DescribeBuild(s.manifest)
+		} else if checkpoint.Filling(s.manifest) {
+			m.Building, m.Earlier = checkpoint.DescribeFill(s.manifest), beforeCopy(s.manifest)
 		}
 		if earlier := checkpoint.ReplacedViewOf(s.manifest, m.Name); earlier != nil {
 			if t, err = replacedTable(earlier); err != nil {
 				return nil, err
 			}
-			m.Earlier = &Earlier{earlier.Epoch, time.UnixMicro(earlier.CommittedUs)}
+			m.Earlier = &Earlier{earlier.Epoch, time.UnixMicro(earlier.CommittedUs), true}
 			size = checkpoint.TableSizes(&pb.Manifest{Stages: []*pb.Stage{earlier.Stage}})[t.Name]
 		}
 		m.Rows, m.Bytes = size.Rows, size.Bytes
@@ -93,6 +98,17 @@ func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 		all = append(all, m)
 	}
 	return all, s.err
+}
+
+// beforeCopy returns the checkpoint whose rows the views have while a table is copied, or nil.
+func beforeCopy(manifest *pb.Manifest) *Earlier {
+	switch held := manifest.Held; {
+	case manifest.ViewsEmpty:
+		return nil
+	case held != nil:
+		return &Earlier{Checkpoint: held.Epoch, Committed: time.UnixMicro(held.CommittedUs)}
+	}
+	return &Earlier{Checkpoint: manifest.Epoch, Committed: time.UnixMicro(manifest.CommittedUs)}
 }
 
 // use sets the fields of m that describe its table.
@@ -141,7 +157,7 @@ func (m *Materialized) partitions() ([]*pb.Partition, error) {
 	switch {
 	case m.table.replaced != nil:
 		return m.table.replaced.Stage.Partitions, nil
-	case m.Building != "":
+	case m.Building != "" && m.Earlier == nil:
 		return nil, m.notBuilt()
 	}
 	return checkpoint.ViewPartitions(m.snap.manifest, m.table.stage)

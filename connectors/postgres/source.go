@@ -55,9 +55,8 @@ func (s Source) database() database {
 func (s Source) Capabilities() connectors.SourceCapabilities {
 	name, address := s.database().names()
 	capture := &connectors.Capture{Log: address + " " + s.Slot, ChangesOnly: s.ChangesOnly, InsertsOnly: s.InsertsOnly}
-	if s.mirror != nil {
-		capture.Copying = isCopying
-	} else {
+	capture.Copying = isCopying
+	if s.mirror == nil {
 		capture.Refresh = s.refresh
 	}
 	// The location leaves out the server, whose address may change.

@@ -42,7 +42,8 @@ func (m *Machine) hasChanges() bool {
 // awaitsSources reports whether the manifest needs a checkpoint at which the sources have caught up, even one
 // without rows. For example, twins that have differed may be level after a restart.
 func (m *Machine) awaitsSources() bool {
-	return m.manifest.FailuresAwaitSources || m.manifest.Build != nil || (m.manifest.Held != nil &&
+	isBuilding := m.manifest.Build != nil || checkpoint.Filling(m.manifest)
+	return m.manifest.FailuresAwaitSources || isBuilding || (m.manifest.Held != nil &&
 		slices.ContainsFunc(m.manifest.Sources, func(src *pb.Source) bool { return src.Twins != "" }))
 }
 

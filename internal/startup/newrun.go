@@ -58,7 +58,9 @@ func (a *attempt) freshManifest(old *pb.Manifest, graph *planner.Graph, run stri
 			s.Stages = append(s.Stages, out)
 		}
 	}
-	return checkpoint.FreshManifest(old, s), nil
+	manifest := checkpoint.FreshManifest(old, s)
+	manifest.ViewsEmpty = checkpoint.HasViews(manifest)
+	return manifest, nil
 }
 
 // startOver completes the first manifest of a run whose state a recovery has discarded.

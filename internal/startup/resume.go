@@ -200,6 +200,7 @@ func (a *attempt) resnapshot() {
 				"Changes missing from the log are skipped.", name)
 		} else {
 			a.thenNotice("Taking a new snapshot of source %q.", name)
+			a.Manifest.Copying = checkpoint.WithCopy(a.Manifest.Copying, name)
 		}
 	}
 }

@@ -119,6 +119,8 @@ func (x *Relation) addAnchor(j *jobSnapshot, n *plan.Node, u usage) {
 		if done, known := checkpoint.BuildProgress(j.manifest); known {
 			x.Build.Done = &done
 		}
+	} else if n.View != nil && checkpoint.Filling(j.manifest) {
+		x.Build = &Build{Progress: checkpoint.DescribeFill(j.manifest)}
 	}
 }
 

@@ -385,6 +385,7 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 		if src.Spec.IsMirrored() {
 			in.copying = impl.Capabilities().Capture.Copying
 		} else {
+			in.capture = impl.Capabilities().Capture
 			in.hidden = onlyBuilds(b.manifest, b.opt.Graph.Plan, b.opt.Graph.Plan.Node(src.Spec.Name))
 		}
 		var err error

@@ -93,6 +93,19 @@ func (s *activeSplit) capturedTable() connectors.CapturedTable {
 	return t
 }
 
+// inSnapshot reports whether the split is a captured table whose snapshot the job's views must wait
+// for.
+func (s *activeSplit) inSnapshot() bool {
+	switch c := s.in.capture; {
+	case c == nil || c.ChangesOnly || s.in.hidden || !s.isBehind():
+		return false
+	case c.Copying == nil: // once the reader has begun, InTransaction covers the snapshot
+		return s.position == ""
+	default:
+		return c.Copying(s.position)
+	}
+}
+
 // attachChanges turns the changes of a chunk into the last columns of its rows, if the source has changes.
 func (in *sourceInput) attachChanges(chunk *connectors.Chunk) error {
 	if in.spec.Capture == nil {

@@ -43,6 +43,7 @@ type part struct {
 	logs         []*pendingLog
 	keep         int64 // output rows up to this size stay in memory until they are published
 	splits       []splitState
+	copies       []string        // as in pb.Report.Copying
 	caughtUp     map[string]bool // as in pb.Report
 	counts       map[string]counts
 	bytes        int64 // taken from the backlog
@@ -333,6 +334,7 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer) {
 		})
 	}
 	r.TimersDropped += e.dropped
+	r.Copying = append(r.Copying, e.copies...)
 	r.Backfills = append(r.Backfills, e.backfills...)
 	if e.replayTo != nil {
 		r.ReplayFrom, r.ReplayTo = e.replayFrom, e.replayTo

@@ -351,6 +351,9 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 	for _, s := range l.splits {
 		s.idling, s.copying = s.idle(), s.in.isMirrored() && s.in.copying(s.position)
 		p.splits = append(p.splits, s.splitState)
+		if s.inSnapshot() {
+			p.copies = append(p.copies, s.in.name)
+		}
 	}
 	p.partial = l.openTransaction() != nil ||
 		slices.ContainsFunc(l.splits, func(s *activeSplit) bool { return s.truncating != nil })

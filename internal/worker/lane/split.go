@@ -57,6 +57,7 @@ type sourceInput struct {
 	truncations  connectors.Truncations // committed, or completed by this lane
 
 	mirror  *plan.MirrorSpec               // may be nil
+	capture *connectors.Capture            // nil unless the source is a captured table that no mirror copies
 	copying func(connectors.Position) bool // nil unless a mirror copies the table; see connectors.Capture
 
 	twins       string      // as in pb.Source
