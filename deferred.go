@@ -60,10 +60,10 @@ type Expansion struct {
 	Shared    map[any]any      // for the parts of one front end
 	Obsolete  []string         // see Review
 
-	reviews     []func() []string
-	mirrors     map[string]*mirror.Mirror
-	generations map[*Stream]int        // see SetGeneration
-	streams     map[*plan.Node]*Stream // by node of the outline
+	reviews []func() []string
+	mirrors map[string]*mirror.Mirror
+	sinks   map[*Stream]plan.SinkSpec // see DescribeSink
+	streams map[*plan.Node]*Stream    // by node of the outline
 }
 
 // Stream returns the counterpart in x.Job of an input of Defer, or nil after a problem.
@@ -116,8 +116,9 @@ func (x *Expansion) SetTable(source *Stream, table string) {
 	}
 }
 
-// SetGeneration sets plan.SinkSpec.Generation for the sink of a deferred part's result.
-func (x *Expansion) SetGeneration(result *Stream, generation int) { x.generations[result] = generation }
+// DescribeSink sets the plan.SinkSpec, except for its identity, of the sink of a deferred part's
+// result.
+func (x *Expansion) DescribeSink(result *Stream, spec plan.SinkSpec) { x.sinks[result] = spec }
 
 // Upstream returns a copy of the plan that computes s, which is its last node.
 func (x *Expansion) Upstream(s *Stream) *plan.Plan {
@@ -149,7 +150,7 @@ func (j *Job) expand(start Start, obsolete []string) (p *plan.Plan, found []stri
 	out.at, out.unnamed, out.decisions = j.at, maps.Clone(j.unnamed), map[string]string{}
 	out.statements, out.externals = j.statements, j.externals
 	x := &Expansion{Start: start, Job: out, Decisions: out.decisions, Shared: map[any]any{}, Obsolete: obsolete,
-		generations: map[*Stream]int{}, streams: map[*plan.Node]*Stream{}, mirrors: j.mirrors()}
+		sinks: map[*Stream]plan.SinkSpec{}, streams: map[*plan.Node]*Stream{}, mirrors: j.mirrors()}
 	for _, n := range j.nodes {
 		var inputs []*Stream
 		for _, in := range n.Inputs {
@@ -183,9 +184,9 @@ func (x *Expansion) repeat(n *plan.Node, inputs []*Stream) *Stream {
 	if build, ok := n.Impl.(func(*Expansion) *Stream); ok {
 		return build(x)
 	}
-	generation := 0
+	var sink plan.SinkSpec
 	if n.Sink != nil {
-		generation = x.generations[inputs[0]]
+		sink = x.sinks[inputs[0]]
 	}
 	if n.Kind == plan.KindSink && (inputs[0].node.Changes == nil || inputs[0].node.Changes.Key == nil) {
 		inputs[0] = inputs[0].forSink(n.Impl) // only now is it known whether the input retracts
@@ -194,8 +195,9 @@ func (x *Expansion) repeat(n *plan.Node, inputs []*Stream) *Stream {
 	id, from := added.ID, added.Inputs
 	*added = *n
 	added.ID, added.Inputs = id, from
-	if generation > 0 {
-		added.Sink = &plan.SinkSpec{Identity: n.Sink.Identity, Generation: generation}
+	if sink != (plan.SinkSpec{}) {
+		sink.Identity = n.Sink.Identity
+		added.Sink = &sink
 	}
 	return &Stream{x.Job, added}
 }

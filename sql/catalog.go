@@ -317,16 +317,29 @@ const bytesPerTableRow = 32
 // externalTable returns the rows that a connector has now, or for EXPLAIN the source of a job.
 func (s *snapshot) externalTable(t *declared.Table) (*algebra.Table, error) {
 	input := fmt.Sprintf("the table %q", t.Name)
+	if t.NeedsInference() {
+		_, inferred, err := s.describeExternal(input, t, t.Tree)
+		if err != nil {
+			return nil, err
+		}
+		return s.bindExternal(input, t.WithInferred(inferred.schema), t)
+	}
+	return s.bindExternal(input, t, t)
+}
+
+// describeExternal returns the source of a table, and what it has now. input names the table in
+// errors, and key identifies the description within the statement.
+func (s *snapshot) describeExternal(input string, t *declared.Table, key any) (*declared.Source, description, error) {
 	source, err := t.Source()
 	if err != nil {
-		return nil, s.inputFailed(input, err)
+		return nil, description{}, s.inputFailed(input, err)
 	}
 	if !s.asJob {
 		if err := source.Once(); err != nil {
-			return nil, err
+			return nil, description{}, err
 		}
 	}
-	described, err := fetch(s.execution, t, func() (d description, err error) {
+	described, err := fetch(s.execution, key, func() (d description, err error) {
 		s.watchSource(s.ctx, source.Input)
 		d.schema, d.splits, err = source.Input.Describe(dryrun.With(s.ctx, nil),
 			connectors.DescribeRequest{Env: s.env()})
@@ -335,12 +348,22 @@ func (s *snapshot) externalTable(t *declared.Table) (*algebra.Table, error) {
 		}
 		return d, err
 	})
-	schema, splits := described.schema, described.splits
 	s.check(0)
 	if err != nil {
-		return nil, s.inputFailed(input, problem(sqlstate.SystemError, "read %s: %v", input, err))
+		return nil, description{}, s.inputFailed(input, problem(sqlstate.SystemError, "read %s: %v", input, err))
 	}
-	schema = connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema)
+	described.schema = connectors.KeepAnnotations(batch.NormalizeSchema(described.schema), described.schema)
+	return source, described, nil
+}
+
+// bindExternal is externalTable for a table that needs no inference. The arguments are as for
+// describeExternal.
+func (s *snapshot) bindExternal(input string, t *declared.Table, key any) (*algebra.Table, error) {
+	source, described, err := s.describeExternal(input, t, key)
+	if err != nil {
+		return nil, err
+	}
+	schema, splits := described.schema, described.splits
 	rows, err := source.Bind(schema, binder.Env{Catalog: s, Now: s.now, Zone: s.timeZone()})
 	if err != nil {
 		return nil, s.inputFailed(input, err)

@@ -32,6 +32,8 @@ func (x *execution) createTable(ctx context.Context, c *parser.CreateTable) (str
 		return "", problem(sqlstate.TooComplex, "a table may have at most %d columns", maxDeclaredColumns)
 	case c.Options != nil || c.Watermark != nil:
 		return tag, x.createExternal(name, c)
+	case c.Infers:
+		return "", problem(sqlstate.SyntaxError, "only a table with a connector can have * among its columns")
 	case c.As != nil && c.Columns == nil:
 		return x.createTableAs(ctx, name, c.As)
 	case c.As != nil || c.Columns == nil:

@@ -364,6 +364,9 @@ type SinkSpec struct {
 	// Generation is set for a keyed sink that must hold exactly the rows of a query. It changes when that
 	// query starts over, and the sink's rows are then replaced.
 	Generation int `json:"generation,omitempty"`
+	// BeginsNow is set if the sink must not get the rows that the job had read when the sink was
+	// added.
+	BeginsNow bool `json:"begins_now,omitempty"`
 }
 
 // ExprOp is an operation of an expression.

@@ -28,7 +28,7 @@ func (c *compiler) tableOf(q *query, a *algebra.Arrangement) *algebra.Table {
 			return nil
 		}
 		name := parser.Ident{Identifier: plan.Identifier{Name: t.Name, Quoted: true}}
-		entry, err := catalog{c, a.Generation}.Relation([]parser.Ident{name})
+		entry, err := catalog{compiler: c, generation: a.Generation}.Relation([]parser.Ident{name})
 		if t = entry.Table; err != nil || t == nil || t.ID != a.Table {
 			return nil
 		}

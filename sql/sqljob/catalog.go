@@ -27,6 +27,7 @@ import (
 type catalog struct {
 	*compiler
 	generation int
+	follows    map[string]int // as in statement
 }
 
 // maxInlined ends the recursion of a view that reads itself.
@@ -51,6 +52,11 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 	if r.stream != nil || (r.table != nil && r.table.Connector == "http") { // these cannot be read twice
 		c.generation = 1
 	}
+	source := operatorName(r.name)
+	if r.inserts != nil { // the sink has the table's name
+		source += ".source"
+	}
+	c.generation = cmp.Or(c.follows[source], c.generation)
 	key, ref := instance{r.name, c.generation}, r.follows
 	if ref.View == "" && ref.Mirrored.Name == "" {
 		ref.Table = r.name
@@ -59,10 +65,8 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 	case c.tables[key] != nil:
 	case r.stream != nil:
 		c.tables[key], err = c.streamTable(r)
-	case r.inserts != nil: // the sink has the table's name
-		c.tables[key], err = c.sourceTable(operatorName(r.name)+".source", r.source, r.table, ref)
 	default:
-		c.tables[key], err = c.sourceTable(operatorName(r.name), r.source, r.table, ref)
+		c.tables[key], err = c.sourceTable(source, r.source, r.table, ref)
 	}
 	return binder.Entry{Table: c.tables[key]}, err
 }
@@ -95,14 +99,15 @@ func (c catalog) lookup(name []parser.Ident) (*relation, error) {
 // File implements binder.Catalog.
 func (c catalog) File(file binder.FileName) (_ *algebra.Table, err error) {
 	url := file.URL
-	key := instance{"'" + url, c.generation}
 	r := c.binding[len(c.binding)-1]
+	t, err := declared.File(c.script.connectors, r.text, parser.Span{Start: r.offset}, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	name := fmt.Sprintf("%s.%.6s", operatorName(cmp.Or(strings.Trim(t.Name, "*"), "file")), algebra.Hash(url))
+	c.generation = cmp.Or(c.follows[name], c.generation)
+	key := instance{"'" + url, c.generation}
 	if c.tables[key] == nil {
-		t, err := declared.File(c.script.connectors, r.text, parser.Span{Start: r.offset}, url, nil)
-		if err != nil {
-			return nil, err
-		}
-		name := fmt.Sprintf("%s.%.6s", operatorName(cmp.Or(strings.Trim(t.Name, "*"), "file")), algebra.Hash(url))
 		if c.tables[key], err = c.sourceTable(name, r.source, t, reference{File: algebra.Hash(url)}); err != nil {
 			return nil, err
 		}
@@ -112,7 +117,9 @@ func (c catalog) File(file binder.FileName) (_ *algebra.Table, err error) {
 
 // tableSource is the source of a table in one generation.
 type tableSource struct {
-	name, at  string // of its operator
+	name, at  string        // of its operator
+	table     string        // its name without the generation
+	inferred  *arrow.Schema // see declared.Table.WithInferred; nil unless the table needs it
 	input     connectors.Source
 	reference reference
 	described *arrow.Schema
@@ -154,16 +161,31 @@ func (s *tableSource) isStoredIn(stored plan.StoredTable, columns []string, exte
 	return true
 }
 
-func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref reference) (*algebra.Table, error) {
-	if c.generation > 1 {
-		name = fmt.Sprint(name, ".", c.generation)
+// sourceName returns the name of the source from which a generation reads a table.
+func sourceName(table string, generation int) string {
+	if generation > 1 {
+		return fmt.Sprint(table, ".", generation)
 	}
+	return table
+}
+
+func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref reference) (*algebra.Table, error) {
 	declaration, err := c.script.sourceOf(t, ref)
 	if err != nil {
 		return nil, err
 	}
-	s := &tableSource{name: name, at: src.place(t.Tree.Start), input: declaration.Input, reference: ref,
-		isOpen: t.Columns == nil}
+	s := &tableSource{name: sourceName(name, c.generation), table: name, at: src.place(t.Tree.Start),
+		input: declaration.Input, reference: ref, isOpen: t.Columns == nil}
+	if t.NeedsInference() {
+		if s.inferred, err = c.columnsUnder(inferredKey+s.name, s.node(), ""); err != nil {
+			return nil, err
+		}
+		t = t.WithInferred(s.inferred)
+		if declaration, err = c.script.sourceOf(t, ref); err != nil {
+			return nil, err
+		}
+		s.input = declaration.Input
+	}
 	if s.described, err = c.columnsOf(s.node(), algebra.Hash(fmt.Sprint(t.Columns))); err != nil {
 		return nil, err
 	}
@@ -181,7 +203,11 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref re
 // until the input or its declaration changes, or a captured table is read again. An empty declaration
 // matches any other.
 func (c *compiler) columnsOf(n *plan.Node, declaration string) (*arrow.Schema, error) {
-	key := columnsKey + n.Name
+	return c.columnsUnder(columnsKey+n.Name, n, declaration)
+}
+
+// columnsUnder is columnsOf for the decision with the given key.
+func (c *compiler) columnsUnder(key string, n *plan.Node, declaration string) (*arrow.Schema, error) {
 	identity := algebra.Hash(cmp.Or(n.Source, &plan.SourceSpec{}).Identity, cmp.Or(n.Lookup, &plan.LookupSpec{}).Identity)
 	stored := cmp.Or(c.Decisions[key], c.Earlier[key])
 	was := strings.Split(stored, " ")

@@ -79,14 +79,19 @@ func compilerOf(s *Script, x *sabot.Expansion) *compiler {
 }
 
 // bind binds a result in a generation. key is as in role.
-func (c *compiler) bind(r *relation, generation int, key []string) (q *query, err error) {
+func (c *compiler) bind(r *relation, generation int, key []string) (*query, error) {
+	return catalog{compiler: c, generation: generation}.bindQuery(r, key)
+}
+
+// bindQuery is bind for the tables of a catalog.
+func (c catalog) bindQuery(r *relation, key []string) (q *query, err error) {
 	if slices.Contains(c.binding, r) {
 		return nil, fmt.Errorf("the view %q reads itself", r.name)
 	}
 	c.binding, c.inlined = append(c.binding, r), 0
 	defer func() { c.binding = c.binding[:len(c.binding)-1] }()
-	q = &query{relation: r, generation: generation, tables: map[string]*algebra.Table{}}
-	env := binder.Env{Catalog: mentionRecorder{catalog{c, generation}, q}, Zone: r.zone}
+	q = &query{relation: r, generation: c.generation, tables: map[string]*algebra.Table{}}
+	env := binder.Env{Catalog: mentionRecorder{c, q}, Zone: r.zone}
 	env.ClockStep = cmp.Or(r.options.Clock, r.defaults.Clock)
 	env.MaxDepth = cmp.Or(r.options.MaxDepth, r.defaults.MaxDepth)
 	b := binder.New(env, r.text)
@@ -213,6 +218,9 @@ func (c *compiler) connect(q *result, t *algebra.Table) (_ *algebra.Table, err e
 	continues := !slices.Contains(c.script.rebuildable, q.relation)
 	replaysAlone := continues && q.Plan.OnlyLooksUp(t.ID) && !q.needsTime(t)
 	backfill := func(stored *sabot.Stream, prefix, label string) *sabot.Stream {
+		if c.continuesWith(q, t) {
+			return stored
+		}
 		if replaysAlone {
 			prefix = fmt.Sprintf("%s.%.6s", q.Prefix, algebra.Hash(prefix))
 		}
@@ -233,6 +241,8 @@ func (c *compiler) connect(q *result, t *algebra.Table) (_ *algebra.Table, err e
 		return c.connectConstant(t)
 	case v == nil: // a stream of the Go program
 		return t, nil
+	case c.continuesWith(q, t):
+		rows = func() *sabot.Stream { return v.computed }
 	case c.backfills(q, t) || replaysAlone:
 		rows = func() *sabot.Stream { return backfill(v.stored, v.Prefix, operatorName(v.name)) }
 	case v.Generation == q.Generation:
@@ -246,7 +256,7 @@ func (c *compiler) connect(q *result, t *algebra.Table) (_ *algebra.Table, err e
 	connected.Source = func(string, *sabot.Job) *sabot.Stream { return rows() }
 	if t.Lookup != nil {
 		connected.Lookup = func(name string) connectors.Table {
-			c.refer(name, c.sources[t].reference)
+			c.referToSource(name, c.sources[t])
 			return t.Lookup(name)
 		}
 	}
@@ -265,7 +275,7 @@ func (c *compiler) read(s *tableSource) *sabot.Stream {
 		}
 		c.streams[s.name] = s.rows.Convert(rows)
 		c.Decisions[sourceKey+s.name] = s.rows.ID
-		c.refer(s.name, s.reference)
+		c.referToSource(s.name, s)
 	}
 	return c.streams[s.name]
 }
@@ -408,13 +418,13 @@ func (c *compiler) checkInputs(q *result) (err error) {
 func isRebuildable(sink declared.Sink) bool { return sink.Upserts() && sink.Modes == nil }
 
 func (c *compiler) insert(r *relation, sink declared.Sink) (*sabot.Stream, error) {
-	as := role{continues: true}
+	as := role{continues: true, beginsNow: sink.BeginsNow}
 	if isRebuildable(sink) {
 		as = role{key: connectors.OfSink(sink.Committed).Key}
 	}
 	q, err := c.decide(r, as)
 	if err == nil && as.continues {
-		err = c.checkInputs(q)
+		err = cmp.Or(c.checkInputs(q), c.checkBeginning(q))
 	}
 	if err != nil {
 		return nil, err
@@ -425,22 +435,47 @@ func (c *compiler) insert(r *relation, sink declared.Sink) (*sabot.Stream, error
 	}
 	c.describeQuery(plan.SinkRelation, q.query, operatorName(r.name))
 	if !as.continues {
-		c.SetGeneration(rows, q.Generation)
+		c.DescribeSink(rows, plan.SinkSpec{Generation: q.Generation})
 	}
 	if r.mustAppend {
 		if t, err := c.inspect(rows); err != nil {
 			return nil, err
 		} else if t.Changing {
-			return nil, errors.New("the rows of this query can change, but the table can only append them: add " +
-				"final = true to its options to write the result when the input ends, or changes = true to write " +
-				"each insert and delete, or use a postgres, iceberg or compacted kafka table with a PRIMARY KEY")
+			return nil, c.errChanging(q)
 		}
 	}
 	defer c.own(q)()
 	for _, mode := range sink.Modes {
 		rows = frontend.EmitModes[mode](rows, q.Prefix)
 	}
+	if as.beginsNow {
+		c.DescribeSink(rows, plan.SinkSpec{BeginsNow: true})
+	}
 	return rows, nil
+}
+
+// errChanging returns the error for a changing result whose sink can only append rows.
+func (c *compiler) errChanging(q *result) error {
+	const problem = "the rows of this query can change, but the table can only append them: "
+	const remedies = "add final = true to its options to write the result when the input ends, or changes = true to " +
+		"write each insert and delete, or use a postgres, iceberg or compacted kafka table with a PRIMARY KEY"
+	var changing []string
+	readsStream := false
+	for _, n := range q.Plan.Nodes {
+		switch t := q.tables[n.TableID]; {
+		case t == nil || t.Constant != nil || q.Plan.OnlyLooksUp(t.ID): // it makes no difference
+		case !t.Changing:
+			readsStream = true
+		case !slices.Contains(changing, t.Name):
+			changing = append(changing, t.Name)
+		}
+	}
+	changesAnyway := q.Plan.Has(algebra.AggregateOp) && !q.Plan.Has(algebra.TimeWindowOp)
+	if !readsStream || changing == nil || !q.Plan.Has(algebra.JoinOp) || changesAnyway {
+		return errors.New(problem + remedies)
+	}
+	return fmt.Errorf("%sto join each row once, with what %s has at that time, write JOIN %s FOR SYSTEM_TIME AS OF "+
+		"proctime(), followed by its alias. Otherwise %s", problem, strings.Join(changing, " and "), changing[0], remedies)
 }
 
 // isRereadWhole reports whether --resnapshot replaces all that a job has read from a source.

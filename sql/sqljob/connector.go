@@ -1,6 +1,7 @@
 package sqljob
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -41,6 +42,32 @@ func (c *compiler) refer(node string, r reference) {
 	}
 }
 
+// referToSource is refer for a node that reads a table.
+func (c *compiler) referToSource(node string, s *tableSource) {
+	c.refer(node, s.reference)
+	if s.inferred != nil {
+		c.Decisions[mergedKey+node] = base64.StdEncoding.EncodeToString(pack.EncodeSchema(s.inferred))
+	}
+}
+
+// withStoredInference completes a table with the columns that referToSource has recorded for a
+// node.
+func withStoredInference(t *declared.Table, stored *plan.Plan, node string) (*declared.Table, error) {
+	text := stored.Decisions[mergedKey+node]
+	if text == "" || !t.NeedsInference() { // the script may have been edited since
+		return t, nil
+	}
+	encoded, err := base64.StdEncoding.DecodeString(text)
+	if err != nil {
+		return nil, err
+	}
+	inferred, err := pack.DecodeSchema(encoded)
+	if err != nil {
+		return nil, err
+	}
+	return t.WithInferred(inferred), nil
+}
+
 // connectConstant returns a table whose rows are stored with the plan.
 func (c *compiler) connectConstant(t *algebra.Table) (*algebra.Table, error) {
 	var batches []*batch.Batch
@@ -75,6 +102,9 @@ func (s *Script) connector(stored *plan.Plan, n *plan.Node) (any, error) {
 	t, err := s.tableOf(r)
 	if t == nil || err != nil {
 		return nil, err
+	}
+	if t, err = withStoredInference(t, stored, n.Name); err != nil {
+		return nil, fmt.Errorf("decode its inferred columns: %w", err)
 	}
 	source, err := s.sourceOf(t, r)
 	switch {

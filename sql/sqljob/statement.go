@@ -22,6 +22,8 @@ const (
 	resultKey    = "sql result "    // and the name of a view or table: its statement
 	copyKey      = "sql copy "      // and a generation and the name of a view: the statement of its copy
 	columnsKey   = "sql columns "   // and the name of a source
+	inferredKey  = "sql inferred "  // and the name of a source with * among its columns: those of its input
+	mergedKey    = "sql merged "    // and the name of a source or a lookup: the same, for a worker
 	sourceKey    = "sql source "    // and the name of a source: the ID of its table
 	replaysKey   = "sql replays "   // and the prefix of a view: set if its rows follow from the state of an aggregation
 	connectorKey = "sql connector " // and the name of a source or a lookup: a reference
@@ -38,7 +40,11 @@ type statement struct {
 	EventTime  string `json:",omitzero"` // the name of the output that is the event time of its rows
 	// Shares names the sources of earlier generations whose stored rows it reads, by the ID of their table.
 	Shares map[string]string `json:",omitzero"`
-	Plan   algebra.Stored
+	// Follows is set for an INSERT that an edit has added with begin = 'now'. It has the
+	// generations whose rows the INSERT has joined at their current positions, by
+	// compiler.inputKey.
+	Follows map[string]int `json:",omitzero"`
+	Plan    algebra.Stored
 
 	Aggregates algebra.Aggregates `json:",omitzero"`
 	Revision   int                `json:",omitzero"` // counts the edits that have derived other outputs from them
@@ -76,6 +82,7 @@ type role struct {
 	// continues is set if the result must not read its input again, because it would repeat rows that it
 	// has appended. An edit then keeps its generation.
 	continues bool
+	beginsNow bool     // as in declared.Sink
 	key       []string // of a sink that holds exactly the result's rows
 }
 
@@ -92,7 +99,7 @@ func (c *compiler) decide(r *relation, as role) (*result, error) {
 		}
 	}
 	if earlier != nil && !slices.Contains(c.Obsolete, resultKey+r.name) {
-		q, err := c.bind(r, earlier.Generation, as.key)
+		q, err := catalog{c, earlier.Generation, earlier.Follows}.bindQuery(r, as.key)
 		if err != nil && as.continues {
 			return nil, err
 		}
@@ -112,7 +119,13 @@ func (c *compiler) decide(r *relation, as role) (*result, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.record(resultKey+r.name, c.plan(&result{query: q}, nil)), nil
+	planned := c.plan(&result{query: q}, nil)
+	if as.beginsNow && c.newest > 0 { // a new run has read nothing, so there is nothing to skip
+		if planned, err = c.beginNow(planned); err != nil {
+			return nil, err
+		}
+	}
+	return c.record(resultKey+r.name, planned), nil
 }
 
 // findRenamed returns the result of a new view if it computes the rows of one that the script has lost.
@@ -323,7 +336,7 @@ func (c *compiler) plan(q *result, earlier *statement) *result {
 		Aggregates: q.identity.StoredAggregates(root),
 	}
 	if earlier != nil {
-		q.Shares = earlier.Shares
+		q.Shares, q.Follows = earlier.Shares, earlier.Follows
 		if q.mustAppend { // another threshold for an alert must not cost the open windows
 			q.Plan.InheritState(earlier.Plan, earlier.Prefix, q.tables)
 		}

@@ -3,9 +3,12 @@ package upgrade
 import (
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rank"
@@ -91,21 +94,79 @@ func (d *decider) backfillFinal(t *pb.Table) bool {
 	return true
 }
 
-// newSink reports a sink that the old plan lacks. If it reads a changelog, it starts with the
-// current rows.
+// newSink reports which rows a sink gets that the old plan lacks. If it is committed and reads a
+// changelog, it starts with the current rows.
 func (d *decider) newSink(n *plan.Node) {
 	from, _ := d.origin(n)
+	whole, continued := d.inputsOf(n)
 	// A renamed log continues where it was, but upserts can be repeated.
-	continues := d.predecessor(n) != nil && !d.upserts(n)
+	continues := n.Sink.BeginsNow || (d.predecessor(n) != nil && !d.upserts(n))
 	switch {
-	case !continues && d.backfill(n):
+	case n.Sink.BeginsNow && whole != nil:
+		d.report(n.Name, "", Refused, "it begins now, but the job has yet to read the earlier rows of %s: first run the job "+
+			"without this INSERT, until it has built a view over them; or remove begin = 'now', which sends them too",
+			strings.Join(whole, ", "))
+	case !continues && n.Publishes() && d.backfill(n):
 		d.report(n.Name, "", New, "it gets the current rows of %q, and then their changes", from.Label())
+	case whole != nil && continued != nil:
+		d.report(n.Name, "", New, "it gets all rows of %s, including the old ones, and those of %s from %s on",
+			strings.Join(whole, ", "), strings.Join(continued, ", "), d.since())
+	case whole != nil:
+		advice := ""
+		if d.now.Plan.Script != nil && !d.upserts(n) {
+			advice = "; to skip those that the job has read, add begin = 'now' to its table"
+		}
+		d.report(n.Name, "", New, "it gets all rows of %s, including the old ones%s", strings.Join(whole, ", "), advice)
 	case !continues && d.retainer(from) != "":
 		d.report(n.Name, "", New, "it gets only the rows that change from %s on, because %q does not store its result",
 			d.since(), from.Label())
 	default:
 		d.report(n.Name, "", New, "it gets the rows from %s on", d.since())
 	}
+}
+
+// inputsOf returns the quoted names of the inputs whose old rows will still reach a sink, and of
+// the others. It omits the tables that rows only look up.
+func (d *decider) inputsOf(sink *plan.Node) (whole, continued []string) {
+	seen := map[*plan.Node]bool{}
+	for queue := []*plan.Node{sink}; len(queue) > 0; queue = queue[1:] {
+		n := queue[0]
+		if seen[n] {
+			continue
+		}
+		seen[n] = true
+		inputs := n.Inputs
+		switch {
+		case d.isNewBackfill(n) || checkpoint.BackfillOf(d.manifest, n.Name) != nil:
+			whole, inputs = append(whole, strconv.Quote(plan.WithoutGeneration(d.replayed(n).Label()))), nil
+		case n.Source != nil && d.readsOldRows(n):
+			whole = append(whole, strconv.Quote(plan.WithoutGeneration(n.Label())))
+		case n.Source != nil:
+			continued = append(continued, strconv.Quote(plan.WithoutGeneration(n.Label())))
+		case n.JoinsCurrentRows():
+			inputs = inputs[:1]
+		}
+		for _, in := range inputs {
+			queue = append(queue, d.now.Plan.Nodes[in])
+		}
+	}
+	slices.Sort(whole)
+	slices.Sort(continued)
+	return slices.Compact(whole), slices.Compact(continued)
+}
+
+// readsOldRows reports whether a source has yet to read the rows that its input had when it was
+// added.
+func (d *decider) readsOldRows(source *plan.Node) bool {
+	c := connectors.OfSource(source.Impl)
+	if c.StartsAtEnd || c.Transient || (c.Capture != nil && c.Capture.ChangesOnly) {
+		return false
+	}
+	was := d.was.Node(source.Name)
+	hasMoved := was != nil && was.Source != nil && was.Source.Identity != source.Source.Identity
+	isUnfinished := slices.Contains(d.manifest.GetBuild().GetSources(), source.Name) ||
+		slices.Contains(d.manifest.Copying, source.Name)
+	return d.isNew(source) || d.rebuilt[source.Name] || hasMoved || isUnfinished
 }
 
 // upserts reports whether a sink holds one row for each key of a changelog.

@@ -120,7 +120,8 @@ func (d *decider) restartSink(was, n *plan.Node) {
 	wasUsed := stays || d.predecessor(n) != nil || slices.Contains(d.manifest.Destinations, destination)
 	switch {
 	case !wasUsed:
-		d.summarize(n, New, "rows that its destination already has stay unless their keys come again")
+		d.summarize(n, New, "it gets all rows of its query; rows that its destination already has stay unless "+
+			"their keys come again")
 		return
 	case !connectors.OfSink(n.Impl).Truncates || d.now.Plan.SharesDestination(n) != nil:
 		d.summarize(n, Dropped, "it gets all rows again as inserts, and no deletes for the rows that it has published")

@@ -151,6 +151,8 @@ func (d *decider) node(n *plan.Node) {
 		d.source(was, n)
 	case n.Publishes():
 		d.sink(was, n)
+	case n.Sink != nil && was == nil:
+		d.newSink(n)
 	case n.View != nil:
 		d.view(was, n)
 	case n.Kind == plan.KindBackfill:

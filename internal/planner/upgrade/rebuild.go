@@ -271,7 +271,8 @@ func (d *decider) rebuildSink(was, n *plan.Node) {
 	switch {
 	case was == nil && connectors.OfSink(n.Impl).Truncates:
 		d.checkDestination(n)
-		d.report(n.Name, "", New, "rows that its destination already has stay unless their keys come again")
+		d.report(n.Name, "", New, "it gets all rows of its query; rows that its destination already has stay unless "+
+			"their keys come again")
 	case was == nil || was.Sink == nil || was.Sink.Identity != n.Sink.Identity:
 		if n.Publishes() {
 			d.sink(was, n)

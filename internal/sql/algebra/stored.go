@@ -118,8 +118,11 @@ func (s Stored) digest() (sum string) {
 }
 
 // HasLookups reports whether the result depends on the rows that a table had when each row arrived.
-func (s Stored) HasLookups() bool {
-	return slices.ContainsFunc(s.Nodes, func(n StoredNode) bool { return n.Op == LookupOp })
+func (s Stored) HasLookups() bool { return s.Has(LookupOp) }
+
+// Has reports whether the plan has any of the given operators.
+func (s Stored) Has(ops ...Op) bool {
+	return slices.ContainsFunc(s.Nodes, func(n StoredNode) bool { return slices.Contains(ops, n.Op) })
 }
 
 // OnlyLooksUp reports whether all scans of a table lead to the right inputs of lookups.

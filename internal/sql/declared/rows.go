@@ -64,6 +64,9 @@ func (t *Table) checks(column int) (checks []plan.Expr) {
 	if c.NotNull {
 		checks = append(checks, binder.NotNull(value, name))
 	}
+	if c.Type == nil { // it is inferred
+		return checks
+	}
 	if n := c.Type.Length(); n > 0 {
 		checks = append(checks, plan.Call("to_varchar", value, n).IsNull().Eq(value.IsNull()))
 	}
@@ -198,7 +201,7 @@ func (s *Source) compute(r *Rows, stored []arrow.Field, columns []plan.Expr, env
 			}
 		}
 		r.computed = append(r.computed, f.Name)
-		if s.Table.Columns == nil {
+		if s.Table.Columns == nil || s.Tree.Infers {
 			i = len(fields)
 		}
 		fields, all = slices.Insert(fields, i, f), slices.Insert(all, i, value.As(f.Name))

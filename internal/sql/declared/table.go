@@ -27,7 +27,7 @@ import (
 type Table struct {
 	Name      string
 	Connector string
-	Columns   *arrow.Schema // the declared columns that are not computed; nil if the connector supplies them
+	Columns   *arrow.Schema // the declared columns that are not computed; nil if the connector supplies any
 	Defaults  []parser.Expr // parallel to Columns
 	Text      string        // of the script
 	Tree      *parser.CreateTable
@@ -37,7 +37,8 @@ type Table struct {
 	options   *option.Node
 	key       []string
 	input     connectors.Source         // replaces the options; nil unless the table belongs to a mirror
-	stored    []parser.ColumnDefinition // parallel to Columns
+	stored    []parser.ColumnDefinition // parallel to Columns; an inferred column has only a name
+	overrides *Table                    // the declared columns of a list with *, until WithInferred merges them
 }
 
 // New checks the declaration of a table, which may name one of the available connectors.
@@ -77,7 +78,7 @@ func New(available frontend.Connectors, text string, c *parser.CreateTable) (*Ta
 		name := t.columnName(id)
 		if found := binder.Find(names, func(s string) string { return s }, id.Identifier); found != nil {
 			name = names[found[0]]
-		} else if fields != nil {
+		} else if fields != nil && !c.Infers {
 			o.Fail(id.Start, "the table has no column %q", id.Name)
 		}
 		t.key = append(t.key, name)
@@ -85,7 +86,39 @@ func New(available frontend.Connectors, text string, c *parser.CreateTable) (*Ta
 	if fields != nil {
 		t.Columns = arrow.NewSchema(fields, nil)
 	}
+	if fields != nil && c.Infers {
+		t.overrides = new(*t)
+		t.Columns, t.Defaults, t.stored = nil, nil, nil
+	}
 	return t, o.Err
+}
+
+// NeedsInference reports whether the table declares some of its columns, and takes the others from
+// its input. Its Source then only serves to describe the input for WithInferred.
+func (t *Table) NeedsInference() bool { return t.overrides != nil }
+
+// WithInferred returns a table that NeedsInference as if it declared all columns. A declared column
+// takes the place of the inferred one with its name, or else follows them.
+func (t *Table) WithInferred(inferred *arrow.Schema) *Table {
+	declared, whole := t.overrides, *t
+	whole.overrides = nil
+	var fields []arrow.Field
+	for _, f := range inferred.Fields() {
+		name := parser.Ident{Span: t.Tree.Span}
+		name.Name, name.Quoted = f.Name, true
+		fields = append(fields, arrow.Field{Name: f.Name, Type: f.Type, Nullable: true})
+		whole.stored = append(whole.stored, parser.ColumnDefinition{Name: name})
+	}
+	for k, f := range declared.Columns.Fields() {
+		// If the name is ambiguous, binding the table reports that.
+		if i, _ := formats.MatchField(declared.marked(k), inferred.Fields()); i >= 0 {
+			fields[i], whole.stored[i] = f, declared.stored[k]
+		} else {
+			fields, whole.stored = append(fields, f), append(whole.stored, declared.stored[k])
+		}
+	}
+	whole.Columns, whole.Defaults = arrow.NewSchema(fields, nil), make([]parser.Expr, len(fields))
+	return &whole
 }
 
 // postgresTypes has the types that only a postgres table may declare, and the types that stand for them.
@@ -174,6 +207,9 @@ func (t *Table) list(names []string) *option.Node {
 type Sink struct {
 	option.Sink
 	Modes []string // keys of frontend.EmitModes
+	// BeginsNow means that an INSERT which an edit adds must skip the rows that the job has already
+	// read.
+	BeginsNow bool
 }
 
 // Upserts reports whether the sink can replace and delete rows.
@@ -189,11 +225,22 @@ func (t *Table) Sink() (s Sink, err error) {
 			s.Modes = append(s.Modes, mode)
 		}
 	}
+	begin := take(&n, "begin")
+	s.BeginsNow = begin != nil && o.Value("begin", begin).OneOf("earliest", "now") == "now"
+	if t.Tree.Infers {
+		o.Fail(t.Tree.Start, "a table that INSERT writes cannot have * among its columns: remove the list, and cast "+
+			"the column in the query")
+	}
 	if t.key != nil && find(&n, "key") == nil && slices.Contains([]string{"postgres", "kafka", "kinesis", "iceberg"}, t.Connector) {
 		o.Set(&n, t.Tree.Start, "key", t.list(t.key))
 	}
 	o.tolerates = t.lacksVariable
 	s.Sink = o.Destination(n)
+	holdsResult := o.Err == nil && ((s.Upserts() && s.Modes == nil) || slices.Contains(s.Modes, "final"))
+	if s.BeginsNow && holdsResult {
+		o.Value("begin", begin).Errorf("a table with a key or with final = true holds the whole result of its query, " +
+			"so it cannot begin now: remove begin, and select the rows that you want with WHERE")
+	}
 	if o.Err == nil && t.Fakes != nil {
 		s.Sink = option.Sink{Committed: t.Fakes.Sink(t, connectors.OfSink(s.Committed))}
 	}
@@ -214,7 +261,7 @@ type Source struct {
 // Source decodes the options for reading.
 func (t *Table) Source() (*Source, error) {
 	s, o, n := &Source{Table: t, unique: t.key}, t.decoder(), *t.options
-	for _, mode := range []string{"final", "changes"} { // the table may also be written
+	for _, mode := range []string{"final", "changes", "begin"} { // the table may also be written
 		take(&n, mode)
 	}
 	if unique := find(&n, "unique"); unique != nil {

@@ -228,6 +228,8 @@ func (p *parser) tableElement(t *CreateTable) {
 		p.ident()
 	}
 	switch {
+	case p.take("*"):
+		t.Infers = true
 	case p.take("primary", "key"):
 		p.primaryKey(t, p.columnList())
 	case p.take("watermark", "for"):

@@ -10,6 +10,7 @@ type CreateTable struct {
 	Name        []Ident
 	IfNotExists bool
 	Columns     []ColumnDefinition // empty if the connector or As supplies them
+	Infers      bool               // the list has *, which stands for the columns of the input that it does not declare
 	PrimaryKey  []Ident
 	Watermark   *Watermark // may be nil
 	Options     []Option

@@ -1,0 +1,110 @@
+package systems
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/mem"
+	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sql"
+)
+
+func TestViewsAreBuiltDuringTheCopyOfATable(t *testing.T) {
+	tier.Integration(t)
+	w, bucket := newWorkspace(t, "", nil), mem.New()
+	db := servertest.StartPostgres(t).Database(t)
+	db.Exec("create table t (id int primary key); insert into t select generate_series(1, 30000)")
+	w.Text = fmt.Sprintf(`create table t with (connector = 'postgres', url = '%s', table = 't', create = true);
+		create materialized view v as select count(*) as n from t`, db.URL)
+	store := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths("j"), Clock: clock.Real()}
+	want := func(query, text string) {
+		t.Helper()
+		if got, err := askOnce(t, bucket, query); !strings.Contains(fmt.Sprint(got, " ", err), text) {
+			t.Fatalf("%s: got %q and the error %v, want %q", query, got, err, text)
+		}
+	}
+	// copySlowly starts a run that would take hours, calls check while it copies, and then
+	// completes the copy.
+	copySlowly := func(o run.Options, check func()) {
+		t.Helper()
+		ctx, cancel := context.WithCancel(t.Context())
+		stopped := make(chan error)
+		o.Store, o.Rate = bucket, 1
+		go func() {
+			_, err := run.Run(ctx, w.Job(), o)
+			stopped <- err
+		}()
+		tier.Wait(t, "the start", func() bool {
+			manifest, _, err := store.Read(t.Context())
+			return err == nil && checkpoint.SummarizeBuild(manifest) != nil
+		})
+		check()
+		cancel()
+		<-stopped
+		check()
+		if _, err := run.Run(t.Context(), w.Job(), run.Options{Store: bucket, UntilIdle: true}); err != nil {
+			t.Fatal(err)
+		}
+		want("select n from j.v", "n 30000")
+		want("select building is null as built from sabot_views", "built t")
+	}
+	isUnreadable := func() {
+		want("select n from j.v", "is still being built")
+		want("select building is null as built from sabot_views", "built f")
+		if got := firstWarning(t, bucket, "subscribe select n from j.v"); !strings.Contains(got, "is still being built") {
+			t.Fatalf("a subscription got the warning %q", got)
+		}
+	}
+	copySlowly(run.Options{}, isUnreadable)
+	copySlowly(run.Options{Fresh: true}, isUnreadable)
+	copySlowly(run.Options{Resnapshot: []string{"t"}}, func() {
+		want("select n from j.v", "n 30000")
+		if got := firstWarning(t, bucket, "select n from j.v"); !strings.Contains(got, "is still being built") {
+			t.Fatalf("a query got the warning %q", got)
+		}
+		want("select building from sabot_views", "copying t again")
+	})
+}
+
+func TestAViewWithoutInputIsBuiltAtOnce(t *testing.T) {
+	w, bucket := numbersJob(t), mem.New()
+	w.Text += evenView
+	w.Put("in/.keep", "")
+	if _, err := run.Run(t.Context(), w.Job(), run.Options{Store: bucket, UntilIdle: true}); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := askOnce(t, bucket, "select count(*) from j.even"); got != "count 0" || err != nil {
+		t.Errorf("got %q and the error %v, want no rows", got, err)
+	}
+}
+
+// idleOutput lets a subscription wait, and ends it at its first commit.
+type idleOutput struct{ sql.Output }
+
+func (idleOutput) Idle() error   { return nil }
+func (idleOutput) Commit() error { return io.EOF }
+
+// firstWarning runs a statement until it gets a warning. It returns "" if the statement ends
+// without one.
+func firstWarning(t *testing.T, bucket objstore.Bucket, text string) (warning string) {
+	db := sql.Open(sql.Options{Bucket: bucket})
+	defer db.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), tier.Timeout)
+	defer cancel()
+	session := db.Session()
+	session.Warn = func(message string) {
+		warning = cmp.Or(warning, message)
+		cancel()
+	}
+	_ = session.Run(ctx, "test", text, idleOutput{sql.CSV(io.Discard)}) // the warning has canceled it
+	return warning
+}
