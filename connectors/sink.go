@@ -112,6 +112,18 @@ type Checker interface {
 	Check(context.Context, CheckRequest) (Identity, error)
 }
 
+// Recreator is a Checker that can replace a table which it has created. The engine uses it at a
+// start with --fresh. In both requests, Run is the new run, and Identity is the record of the
+// previous one.
+type Recreator interface {
+	// Outgrown reports whether the table cannot hold the rows as they are, although a new one
+	// could. It must report false unless the job has created that very table. It changes nothing.
+	Outgrown(context.Context, CheckRequest) (bool, error)
+	// Recreate atomically replaces an outgrown table with an empty one for the rows. The user has
+	// agreed to lose its rows. The engine calls Check afterwards.
+	Recreate(context.Context, CheckRequest) error
+}
+
 // Fencer is a Sink that can lock out the publishers of earlier runs, which may be frozen rather
 // than dead. After --fresh, the engine calls Fence before the new run's first Publish.
 type Fencer interface {

@@ -186,6 +186,12 @@ func (s *Sink) prepareTables(ctx context.Context, db *sinkConn, req connectors.C
 				s.database(), err, sql)
 		}
 	}
+	if t == nil && req.Mirror == nil {
+		_, name := splitName(s.Table)
+		if _, err := db.Exec(ctx, markCreated(identifier(schema, name), req.Job)); err != nil {
+			return fmt.Errorf("comment on table %s: %w", s.Table, err)
+		}
+	}
 	if alter != "" && !dryrun.Active(ctx) {
 		// A waiting ALTER blocks all readers, so give up early. The start is retried.
 		err := db.transact(ctx, func() error {

@@ -37,6 +37,8 @@ func (d *definition) objectIDs(incarnation, table string) objectIDs {
 	return ids
 }
 
+func objectID(oid uint32) string { return fmt.Sprint("OID ", oid) }
+
 // identity returns the identity of the table. A column that was recorded in another incarnation is
 // matched by its name, and keeps that id.
 func (o objectIDs) identity(recorded connectors.Identity) (now connectors.Identity) {
@@ -45,7 +47,7 @@ func (o objectIDs) identity(recorded connectors.Identity) (now connectors.Identi
 		name += " in database " + o.incarnation
 	}
 	if o.oid != 0 {
-		now.Objects = []connectors.Object{{Name: name, ID: fmt.Sprint("OID ", o.oid)}}
+		now.Objects = []connectors.Object{{Name: name, ID: objectID(o.oid)}}
 	}
 	prefix := fmt.Sprintf("%s#%d#", o.incarnation, o.oid)
 	for _, column := range slices.Sorted(maps.Keys(o.columns)) {

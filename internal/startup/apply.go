@@ -125,7 +125,9 @@ func (a *applier) claimOutputs(ctx context.Context) error {
 		a.start.MustCommit = true
 	}
 	deletions = append(deletions, a.replacedTables()...)
-	if err := claim(ctx, a.env, a.d.Flags, a.d.Plan, a.d.last.Manifest, a.d.Manifest, deletions); err != nil {
+	deletions = append(deletions, a.sinks.outgrownTables()...)
+	err = claim(ctx, a.env, a.d.Flags, a.d.Plan, a.d.last.Manifest, a.d.Manifest, deletions, a.sinks.recreateTables)
+	if err != nil {
 		return err
 	}
 	err = a.prepareTables(ctx)

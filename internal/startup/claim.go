@@ -106,7 +106,7 @@ func newClaimant(env *Env, flags Flags, old, manifest *pb.Manifest) claimant {
 // user once to confirm every deletion: the given deletions, replaced outputs, and the outputs that
 // --fresh deletes after the commit.
 func claim(ctx context.Context, env *Env, flags Flags, p *plan.Plan, old, manifest *pb.Manifest,
-	deletions []removal) error {
+	deletions []removal, confirmed func(context.Context) error) error {
 	c := newClaimant(env, flags, old, manifest)
 	var refused []error
 	if flags.Fresh && old != nil {
@@ -138,6 +138,10 @@ func claim(ctx context.Context, env *Env, flags Flags, p *plan.Plan, old, manife
 		return err
 	}
 	if err := confirm(ctx, env, flags, deletions); err != nil {
+		return err
+	}
+	// The caller may replace a table now. The new one has no owners yet, so the claim must follow.
+	if err := confirmed(ctx); err != nil {
 		return err
 	}
 	for _, d := range todo {

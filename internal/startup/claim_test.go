@@ -179,10 +179,11 @@ func TestClaimWithoutAnAnswer(t *testing.T) {
 	p := &plan.Plan{Job: "j", Nodes: []*plan.Node{{Name: "out", Kind: plan.KindSink, Impl: awaySink{}}}}
 	env := &Env{Clock: clock.Real(), Log: slog.New(slog.DiscardHandler)}
 	manifest := &pb.Manifest{Job: "j", Run: "r1"}
-	if err := claim(t.Context(), env, Flags{}, p, manifest, manifest, nil); err != nil {
+	confirmed := func(context.Context) error { return nil }
+	if err := claim(t.Context(), env, Flags{}, p, manifest, manifest, nil, confirmed); err != nil {
 		t.Errorf("a continued run: %v", err)
 	}
-	err := claim(t.Context(), env, Flags{}, p, nil, manifest, nil)
+	err := claim(t.Context(), env, Flags{}, p, nil, manifest, nil, confirmed)
 	if err == nil || !strings.Contains(err.Error(), "no route to host") {
 		t.Errorf("a new run: error %v, want the destination's error", err)
 	}

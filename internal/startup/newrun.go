@@ -19,6 +19,9 @@ func (a *attempt) newRun(run string) error {
 	if err != nil {
 		return err
 	}
+	if a.flags.Fresh {
+		a.replaced = last
+	}
 	a.then(CheckSinks)
 	a.warnUnbounded(graph)
 	manifest, err := a.freshManifest(last, graph, run)

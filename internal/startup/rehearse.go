@@ -78,7 +78,9 @@ func Check(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) error 
 func CheckSink(ctx context.Context, env *Env, flags Flags, last *pb.Manifest, p *plan.Plan, sink *plan.Node,
 	columns *arrow.Schema) error {
 	c := sinkChecker{env: env, basis: basis{flags: flags}}
-	if !flags.Fresh {
+	if flags.Fresh {
+		c.replaced = last
+	} else {
 		c.resumed = last
 	}
 	req := connectors.CheckRequest{

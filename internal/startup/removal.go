@@ -65,6 +65,7 @@ type removal struct {
 	outputs []connectors.Published // nil: all rows of a table or topic
 	// isMirrored means that the rows cannot be kept, because the destination must equal a table.
 	isMirrored bool
+	isOutgrown bool // the table itself is replaced; see connectors.Recreator
 }
 
 // shownNames limits the file names in a message.
@@ -72,6 +73,9 @@ const shownNames = 3
 
 // String summarizes the removal in one line.
 func (r removal) String() string {
+	if r.isOutgrown {
+		return r.place + ": the table with all its rows, because the job's columns no longer fit it"
+	}
 	if r.isMirrored {
 		return r.place + ": all rows, whoever wrote them"
 	}

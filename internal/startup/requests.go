@@ -99,5 +99,6 @@ type basis struct {
 	run      string       // that the connectors are told of
 	replays  bool         // this process reopens the job for a replay of dead letters
 	resumed  *pb.Manifest // the manifest that the start continues; nil in a new run
+	replaced *pb.Manifest // the manifest of the run that --fresh replaces; may be nil
 	upgraded *pb.Manifest // the manifest of the previous plan; nil unless the start changes the job
 }

@@ -19,6 +19,8 @@ import (
 type inspection struct {
 	record   connectors.Identity // to store in the manifest
 	accepted bool                // the destination has changed, and the user has accepted that
+
+	outgrown *connectors.CheckRequest // for connectors.Recreator; nil unless the start must replace the table
 }
 
 // inspect checks the sink of a node, and compares its destination with the record of the resumed run.
@@ -26,6 +28,9 @@ func (c *sinkChecker) inspect(ctx context.Context, p *plan.Plan, n *plan.Node, r
 	inspection, error) {
 	sink, caps := n.Impl.(connectors.Checker), connectors.OfSink(n.Impl)
 	req.Sink, req.Identity = n.Name, worker.RecordedIdentity(c.resumed, n.Name, caps)
+	if outgrown, err := c.findOutgrown(ctx, p, n, req); outgrown != nil || err != nil {
+		return inspection{outgrown: outgrown}, err
+	}
 	// A sink may be checked twice in one start, and the first check may have changed its destination.
 	earlier, again := c.inspected[n.Name]
 	if again {
@@ -54,7 +59,7 @@ func (c *sinkChecker) inspect(ctx context.Context, p *plan.Plan, n *plan.Node, r
 	if record.LastOutput == nil && found.LastOutput != nil {
 		record.LastOutput = new(uint64(0))
 	}
-	return inspection{record, accepted || earlier.accepted}, caps.Advise(err)
+	return inspection{record: record, accepted: accepted || earlier.accepted}, caps.Advise(err)
 }
 
 // acceptsChange reports whether the flags let a sink continue with a destination that has changed.
