@@ -29,6 +29,8 @@ locals {
   ])
   write_objects = [for u in local.write : join("/", compact(["${local.s3}${u.bucket}", trimsuffix(u.path, "/"), "*"]))]
 
+  read_streams = [for arn in var.read : arn if can(regex("^arn:[a-z-]+:kinesis:", arn))]
+
   statements = [
     {
       Sid      = "State"
@@ -75,7 +77,21 @@ locals {
       Action = [
         "kinesis:DescribeStreamSummary", "kinesis:ListShards", "kinesis:GetShardIterator", "kinesis:GetRecords",
       ]
-      Resource = [for arn in var.read : arn if can(regex("^arn:[a-z-]+:kinesis:", arn))]
+      Resource = local.read_streams
+    },
+    {
+      # Enhanced fan-out. The job names its consumer by the stream's ARN, except when it subscribes.
+      Sid      = "InputConsumers"
+      Action   = ["kinesis:RegisterStreamConsumer", "kinesis:DescribeStreamConsumer", "kinesis:DeregisterStreamConsumer"]
+      Resource = [for arn in local.read_streams : arn if !strcontains(arn, "/consumer/")]
+    },
+    {
+      # The default consumer is sabot-JOB-INSTANCE. Its ARN ends with the time of its registration.
+      Sid    = "OwnConsumers"
+      Action = ["kinesis:DescribeStreamConsumer", "kinesis:SubscribeToShard", "kinesis:DeregisterStreamConsumer"]
+      Resource = [for arn in local.read_streams :
+        strcontains(arn, "/consumer/") ? arn : "${arn}/consumer/sabot-${var.job}-????????:*"
+      ]
     },
     {
       Sid      = "OutputStream"

@@ -41,6 +41,9 @@ run "urls_become_resources" {
       Output       = ["arn:aws:s3:::out/hourly/*", "arn:aws:s3:::out/daily/*", "arn:aws:s3:::whole/*"]
       OutputBucket = ["arn:aws:s3:::out", "arn:aws:s3:::whole"]
       InputStream  = ["arn:aws:kinesis:eu-central-1:123456789012:stream/clicks"]
+
+      InputConsumers = ["arn:aws:kinesis:eu-central-1:123456789012:stream/clicks"]
+      OwnConsumers   = ["arn:aws:kinesis:eu-central-1:123456789012:stream/clicks/consumer/sabot-flights-????????:*"]
     }
     error_message = "the policy has other resources: ${aws_iam_role_policy.job.policy}"
   }
@@ -106,8 +109,9 @@ run "msk_rds_and_kms" {
       OutputTopic   = [var.write[0]]
       Transactions  = ["arn:aws:kafka:eu-central-1:123456789012:transactional-id/b/2/sabot.flights/*"]
       Groups = [
-        "arn:aws:kafka:eu-central-1:123456789012:group/a/1/sabot-flights",
+        "arn:aws:kafka:eu-central-1:123456789012:group/a/1/sabot-flights-*",
         "arn:aws:kafka:eu-central-1:123456789012:group/b/2/sabot.flights/*",
+        "arn:aws:kafka:eu-central-1:123456789012:group/b/2/sabot.owners/*",
       ]
     }
     error_message = "the policy has other resources: ${aws_iam_role_policy.job.policy}"
