@@ -50,6 +50,14 @@ autoscaling:
   min: 1
   max: 16
 
+# Routes RELEASE-source:PORT to the job's HTTP source, which must listen on :PORT. Needs a single worker.
+httpSource:
+  # 0: the job has no such source.
+  port: 0
+  service:
+    type: ClusterIP
+    annotations: {}
+
 # Serves the views of all jobs in the bucket to Postgres clients, at RELEASE-sql:5432. Without image and jobFile, the
 # release runs only this server.
 sql:
@@ -86,6 +94,8 @@ networkPolicy:
   httpFrom: []
   # Peers that can connect to the SQL server. Empty: all.
   sqlFrom: []
+  # Peers that can send to the HTTP source. Empty: all.
+  sourceFrom: []
 
 # Makes Prometheus scrape all pods. Needs the Prometheus Operator.
 serviceMonitor:

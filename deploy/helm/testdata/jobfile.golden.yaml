@@ -23,6 +23,7 @@ spec:
               app.kubernetes.io/name: sabot
               app.kubernetes.io/instance: flights
       ports: [{port: control}]
+    - ports: [{port: source}]
     - ports: [{port: http}]
       from:
         - namespaceSelector:
@@ -122,6 +123,26 @@ spec:
     app.kubernetes.io/name: sabot
     app.kubernetes.io/instance: flights
   ports: [{name: http, port: 8080, targetPort: http}]
+---
+# Source: sabot/templates/source.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: flights-source
+  labels:
+    app.kubernetes.io/name: sabot
+    app.kubernetes.io/instance: flights
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: sabot-0.1.0
+spec:
+  type: ClusterIP
+  selector:
+    app.kubernetes.io/name: sabot
+    app.kubernetes.io/instance: flights
+    app.kubernetes.io/component: worker
+  ports: [{name: source, port: 8081, targetPort: source}]
+
 ---
 # Source: sabot/templates/coordinator.yaml
 apiVersion: apps/v1
@@ -244,7 +265,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: sabot-0.1.0
 spec:
-  replicas: 2
+  replicas: 1
   selector:
     matchLabels:
       app.kubernetes.io/name: sabot
@@ -312,7 +333,7 @@ spec:
               valueFrom: {resourceFieldRef: {resource: limits.memory}}
             - {name: SABOT_CACHE_SIZE, value: "10GiB"}
           # There is no readiness probe: a worker without an assignment is not ready, and a rollout would wait for it.
-          ports: [{name: http, containerPort: 8080}]
+          ports: [{name: http, containerPort: 8080}, {name: source, containerPort: 8081}]
           resources:
             limits:
               memory: 2Gi

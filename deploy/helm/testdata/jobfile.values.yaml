@@ -15,3 +15,5 @@ podLabels: {team: data}
 extraVolumes: [{name: kafka, secret: {secretName: kafka-tls}}]
 extraVolumeMounts: [{name: kafka, mountPath: /etc/kafka, readOnly: true}]
 serviceMonitor: {enabled: true, labels: {release: prometheus}, tokenSecret: metrics}
+httpSource: {port: 8081}
+workers: {replicas: 1}

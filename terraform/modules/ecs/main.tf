@@ -110,7 +110,7 @@ resource "aws_ecs_task_definition" "role" {
       ) : { name = name, value = value }
     ]
     secrets      = [for name, arn in local.secrets : { name = name, valueFrom = arn }]
-    portMappings = [{ containerPort = 7070, protocol = "tcp" }, { containerPort = 8080, protocol = "tcp" }]
+    portMappings = [for port in concat([7070, 8080], var.http_source[*].port) : { containerPort = port, protocol = "tcp" }]
     stopTimeout  = 120 # the longest that Fargate allows; the last checkpoint may need it
     healthCheck = {
       command     = ["CMD", var.program, "healthcheck"] # the image has no shell
@@ -187,6 +187,14 @@ resource "aws_ecs_service" "worker" {
       target_group_arn = load_balancer.value
       container_name   = "worker"
       container_port   = 8080
+    }
+  }
+  dynamic "load_balancer" {
+    for_each = try(var.http_source.target_groups, [])
+    content {
+      target_group_arn = load_balancer.value
+      container_name   = "worker"
+      container_port   = var.http_source.port
     }
   }
   health_check_grace_period_seconds = 300

@@ -196,3 +196,26 @@ variable "program" {
   type        = string
   default     = "/proc/1/exe"
 }
+
+variable "http_source" {
+  description = <<-EOT
+    The port on which the job's HTTP source listens, the IPv4 ranges and security groups that may send to it, and ARNs of
+    target groups to register it with. A target group needs the target type ip, and must check /livez on port 8080.
+  EOT
+  type = object({
+    port            = number
+    cidrs           = optional(list(string), [])
+    security_groups = optional(list(string), [])
+    target_groups   = optional(list(string), [])
+  })
+  default = null
+  validation {
+    condition     = !contains([7070, 8080], try(var.http_source.port, 0))
+    error_message = "Ports 7070 and 8080 serve the coordinators and the page. Let the source listen on another, such as 8081."
+  }
+  validation {
+    # A check of the source's port would not help: ECS replaces the tasks that fail it.
+    condition     = var.http_source == null || var.workers.max == 1
+    error_message = "Only the worker that reads an HTTP source listens, so the others would refuse requests. Set workers.max = 1."
+  }
+}

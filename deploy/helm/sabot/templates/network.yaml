@@ -22,6 +22,12 @@ spec:
       from: {{- toYaml . | nindent 8 }}
       {{- end }}
     {{- end }}
+    {{- if .Values.httpSource.port }}
+    - ports: [{port: source}]
+      {{- with .Values.networkPolicy.sourceFrom }}
+      from: {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- end }}
     - ports: [{port: http}]
       {{- with .Values.networkPolicy.httpFrom }}
       from: {{- toYaml . | nindent 8 }}
