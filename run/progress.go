@@ -25,7 +25,7 @@ const (
 // line.
 func showProgress(ctx context.Context, w io.Writer, stats func() (worker.Stats, bool)) {
 	if !prompt.IsTerminal(w) {
-		every(ctx, logInterval, rates(stats, func(l progressLine) { fmt.Fprintln(w, l) }))
+		every(ctx, logInterval, rates(stats, logChanges(w)))
 		return
 	}
 	showBar(ctx, w, func() int {
@@ -34,6 +34,18 @@ func showProgress(ctx context.Context, w io.Writer, stats func() (worker.Stats, 
 		}
 		return 80
 	}, stats)
+}
+
+// logChanges returns a function that prints a line only if the job has advanced since the last one.
+func logChanges(w io.Writer) func(progressLine) {
+	var last *progressLine
+	return func(l progressLine) {
+		if last != nil && l.RowsIn == last.RowsIn && l.RowsOut == last.RowsOut && l.tables == last.tables {
+			return
+		}
+		last = &l
+		fmt.Fprintln(w, l)
+	}
 }
 
 // ANSI sequences: carriage return, and erase to the end of the line.

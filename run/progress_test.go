@@ -50,3 +50,14 @@ func TestProgressOfAMirror(t *testing.T) {
 		t.Errorf("got %q at %v, want %q at 0.75", line, line.Done, want)
 	}
 }
+
+func TestPipedProgressIsSilentWhileIdle(t *testing.T) {
+	var out strings.Builder
+	show := logChanges(&out)
+	for i, rows := range []int64{0, 0, 5, 5, 5, 6} {
+		show(progressLine{Stats: worker.Stats{RowsIn: rows}, age: time.Duration(i) * time.Second})
+	}
+	if lines := strings.Count(out.String(), "\n"); lines != 3 {
+		t.Errorf("got %d lines, want 3:\n%s", lines, &out)
+	}
+}
