@@ -32,11 +32,11 @@ import (
 
 // Flags is the command line of sabot sql.
 type Flags struct {
-	Command *string           `short:"c" xor:"input" env:"-" help:"Run these statements (default: standard input, or the shell on a terminal)." placeholder:"TEXT"`
+	Command []string          `short:"c" sep:"none" xor:"input" env:"-" help:"Run these statements (default: standard input, or the shell on a terminal)." placeholder:"TEXT"`
 	File    string            `short:"f" xor:"input" env:"-" help:"Run the statements in this file, or with env:NAME in that variable." placeholder:"FILE"`
 	CSV     bool              `xor:"format" help:"Print the results of queries as CSV with a header, and nothing else."`
 	JSON    bool              `xor:"format" help:"Print each row of a query as a line of JSON, and nothing else."`
-	Bucket  string            `help:"Bucket of jobs, a folder or URL. Each job is a read-only schema with its materialized views." placeholder:"URL"`
+	Bucket  string            `help:"Bucket of jobs, a folder or URL. Each job is a read-only schema with its materialized views (default: .sabot if that folder exists, except with --listen)." placeholder:"URL"`
 	Param   map[string]string `help:"Parameters for the options of connectors." placeholder:"NAME=VALUE;..."`
 	Timeout *time.Duration    `help:"Time limit of a statement. 0 means no limit (default: 0, or 1m with --listen)." placeholder:"DURATION"`
 	Memory  string            `help:"Memory limit of a statement or a materialized view, such as 512MiB. From that size up, it also limits a whole server. 0 means no limit (default: a third of the container's or machine's memory, or an eighth with --listen)." placeholder:"SIZE"`
@@ -51,6 +51,9 @@ type Flags struct {
 	HTTP           string `group:"Server" help:"Listen address for /metrics, /livez, /readyz and /startupz (default: none)." placeholder:"HOST:PORT"`
 	HTTPTokenFile  string `group:"Server" name:"http-token-file" help:"File with the bearer token for /metrics (default: the token itself in $SABOT_HTTP_TOKEN)." placeholder:"FILE"`
 }
+
+// localBucket is the default bucket of sabot run.
+const localBucket = ".sabot"
 
 // Process is the environment of the command.
 type Process struct {
@@ -90,6 +93,10 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 		return err
 	}
 	opt.Connectors = p.Connectors
+	// A server publishes only a bucket that the user has named.
+	if info, err := os.Stat(localBucket); err == nil && info.IsDir() && f.Bucket == "" && f.Listen == "" {
+		f.Bucket = localBucket
+	}
 	if f.Bucket != "" {
 		if opt.Bucket, err = bucketurl.OpenExisting(ctx, f.Bucket, p.Buckets...); err != nil {
 			return err
@@ -155,7 +162,7 @@ func (f Flags) runScript(ctx context.Context, r *sqlshell.Runner, in io.Reader) 
 	name, text := "<stdin>", []byte(nil)
 	switch {
 	case f.Command != nil:
-		name, text = "<command>", []byte(*f.Command)
+		name, text = "<command>", []byte(strings.Join(f.Command, "\n;")) // a command may end with a comment
 	case f.File != "" && f.File != "-":
 		name = f.File
 		text, err = envfile.Read(name)

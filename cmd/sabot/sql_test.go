@@ -1,0 +1,18 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestSQLRunsEachCommandOnTheLocalBucket(t *testing.T) {
+	p := newProject(t, nil)
+	p.script(folder, countSales)
+	p.turn("")
+	var out strings.Builder
+	args := []string{"sql", "--csv", "-c", "select 7 as a, 8 as b; -- first", "-c", "table j.w"}
+	if code := run(t.Context(), args, &out, &out); code != 0 || !strings.Contains(out.String(), "a,b\n7,8\n") ||
+		!strings.HasSuffix(out.String(), "n\n1\n") {
+		t.Errorf("exit %d, want the results of both commands:\n%s", code, &out)
+	}
+}
