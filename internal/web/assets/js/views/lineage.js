@@ -177,7 +177,10 @@ function nameLabel(tag, name) {
 }
 
 /** contentsOf counts the tables of a mirror, and the rows of any other relation. */
-function contentsOf({ tables, rows }) {
+function contentsOf({ kind, tables, rows }) {
+  // These counts include updates and deletes, so they may exceed the size of the table.
+  if (kind === "table") return `${plural(rows, "row")} read`;
+  if (kind === "sink") return `${plural(rows, "row")} written`;
   if (!tables) return plural(rows, "row");
   const total = Object.values(tables).reduce((a, b) => a + b, 0);
   return plural(total, "table");
