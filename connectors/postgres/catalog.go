@@ -186,8 +186,9 @@ func (s Source) readCatalog(ctx context.Context, db *pgx.Conn) (*catalog, error)
 }
 
 func (s Source) errNoTable(user string) error {
-	return invalid("table %s does not exist in %s, or user %s cannot access its schema. If it was renamed, "+
-		"rename it back, or change the job and start it with --resnapshot SOURCE", s.Table, s.database(), user)
+	return invalid("table %s does not exist in %s, or user %s cannot access its schema. Check its name. "+
+		"If the job has read it under this name before, rename it back, or change the job and start it "+
+		"with --resnapshot SOURCE", s.Table, s.database(), user)
 }
 
 // readCatalogs returns the catalog of each source's table, or nil if that does not exist.

@@ -169,7 +169,7 @@ func (s *Sink) prepareTables(ctx context.Context, db *sinkConn, req connectors.C
 	if len(f.problems) > 0 || (len(missing.problems) > 0 && !s.Create) {
 		hint := ""
 		if len(missing.sql) > 0 && !s.Create {
-			hint = ", or set create: true (Create in Go) to have missing tables created"
+			hint = ", or set create = true to have missing tables created"
 		}
 		f.problems, f.sql = slices.Concat(missing.problems, f.problems), slices.Concat(missing.sql, f.sql)
 		return f.err(hint)

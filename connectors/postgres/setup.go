@@ -98,7 +98,7 @@ func (s Source) checkSlotSetup(f *findings, server serverSetup, slot string) err
 	case !server.hasSlot && !s.Create:
 		f.add(createSlot(slot, hasFailoverSlots(server.version, server.standby)),
 			"replication slot %s does not exist", slot)
-		hint = ", or set create: true (Create in Go) to have the publication and the slot created"
+		hint = ", or set create = true to have the publication and the slot created"
 	}
 	return f.err(hint)
 }

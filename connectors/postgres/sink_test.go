@@ -250,7 +250,7 @@ func TestCheckNamesTheRemedy(t *testing.T) {
 	db.Exec("create schema sales", "create role writer login", "grant usage on schema sales to writer")
 	text := problem(s)
 	for _, want := range []string{`table sales.Totals does not exist in postgres://127.0.0.1:`, `create table sales."Totals" (`,
-		"create table sales.sabot_outputs (", "create: true"} {
+		"create table sales.sabot_outputs (", "create = true"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the error does not contain %q:\n%s", want, text)
 		}

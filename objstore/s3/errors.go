@@ -32,7 +32,7 @@ func (*client) Classify(err error) httpstore.Response {
 func refusal(r minio.ErrorResponse) string {
 	switch r.Code {
 	case minio.NoSuchBucket:
-		return "create the bucket first"
+		return "create the bucket first, for example with sabot bucket create --bucket URL"
 	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken":
 		return "the credentials are not valid; see AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_PROFILE"
 	case "RequestTimeTooSkewed":
