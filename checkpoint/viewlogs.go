@@ -204,7 +204,8 @@ func applyViewLogs(manifest *pb.Manifest, all []*applier, partial bool) {
 		if !manifest.Ended { // afterwards no operator runs, so no report names the history
 			l.HistoryUs = historyUs
 		}
-		l.Incomplete = l.Incomplete || (changed && historyUs == 0)
+		// A history must not lead back to a view that was still being built.
+		l.Incomplete = l.Incomplete || (changed && historyUs == 0) || manifest.ViewsEmpty
 		if !partial {
 			completeLog(l, all[0].r.Snapshot)
 			expireLog(l, manifest.CommittedUs)

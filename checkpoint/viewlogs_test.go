@@ -87,6 +87,19 @@ func TestLogShowsWholeTransactions(t *testing.T) {
 	}
 }
 
+func TestHistoryBeginsWhenTheViewIsBuilt(t *testing.T) {
+	j := newLogged(t, time.Hour)
+	j.manifest.ViewsEmpty = true
+	j.checkpoint(partial)
+	j.checkpoint(nil)
+	j.want(2, "")
+	if got := j.log().SinceUs; got != j.manifest.CommittedUs {
+		t.Errorf("the history begins at %d, want %d", got, j.manifest.CommittedUs)
+	}
+	j.checkpoint(nil)
+	j.want(2, "3-3 3-3")
+}
+
 func TestLogWithoutHistoryOnlyTellsTheLastChange(t *testing.T) {
 	j := newLogged(t, 0)
 	j.checkpoint(nil)
