@@ -208,7 +208,12 @@ func ListJobs(ctx context.Context, bucket objstore.Bucket) ([]string, error) {
 
 // Refused returns the key of the dead letters that a sink rejected from one section of an output.
 func (p Paths) Refused(run, sink, rng string, number uint64, section int) string {
-	return fmt.Sprintf("%s%s-%s-%010d-%04d.jsonl", p.DeadOf(run), sink, rng, number, section)
+	return fmt.Sprintf("%s%04d.jsonl", p.RefusedOf(run, sink, rng, number), section)
+}
+
+// RefusedOf returns the common prefix of the keys that Refused returns for one output.
+func (p Paths) RefusedOf(run, sink, rng string, number uint64) string {
+	return fmt.Sprintf("%s%s-%s-%010d-", p.DeadOf(run), sink, rng, number)
 }
 
 // Replay returns the key of a run's request to replay dead letters. Requests are numbered from 0.

@@ -119,6 +119,8 @@ func (g *group) initReporting(manifest *pb.Manifest) {
 		refused:  map[string]refusals{},
 		health:   map[string]*sinkHealth{},
 		ordered:  orderedOf(g.res.sinks),
+
+		attempted: closedOutputs(manifest),
 	}
 	g.compactor = &compactor{
 		manifest: g.manifest.Load,

@@ -54,7 +54,8 @@ type publisher struct {
 	slots     map[string]chan struct{} // a semaphore for each sink, so that no sink waits for another
 	begun     map[string]bool          // one-time actions that have started
 	known     map[outputKey]bool       // outputs of the manifest that have been started; true: published
-	letters   map[deadKey]bool         // likewise for dead letters
+	attempted map[outputKey]bool       // outputs that may have dead letters before they are started
+	letters   map[deadKey]bool         // like known, for dead letters
 	done      []*pb.OutputKey
 	refused   map[string]refusals    // by sink: rows of the outputs in done
 	health    map[string]*sinkHealth // by sink
@@ -71,6 +72,15 @@ type outputKey struct {
 }
 
 func keyOf(o *pb.Output) outputKey { return outputKey{o.Sink, o.Range, o.Number} }
+
+// closedOutputs returns the outputs of a manifest that may be published.
+func closedOutputs(manifest *pb.Manifest) map[outputKey]bool {
+	closed := map[outputKey]bool{}
+	for _, o := range manifest.Outputs {
+		closed[keyOf(o)] = o.Closed
+	}
+	return closed
+}
 
 // orderedOf returns the sinks whose outputs must be published one after another.
 func orderedOf(sinks map[string]connectors.Sink) map[string]bool {
@@ -115,6 +125,7 @@ func (p *publisher) start(ctx context.Context, manifest *pb.Manifest) {
 		listed[keyOf(o)] = true
 	}
 	maps.DeleteFunc(p.known, func(k outputKey, _ bool) bool { return !listed[k] })
+	maps.DeleteFunc(p.attempted, func(k outputKey, _ bool) bool { return !listed[k] })
 	p.next(ctx)
 	p.nextDead(ctx)
 	// Sweep again at the end of input, in case a zombie of an old run has published since.
@@ -146,6 +157,7 @@ func (p *publisher) next(ctx context.Context) {
 // launch publishes an output in the background. The caller holds the lock.
 func (p *publisher) launch(ctx context.Context, manifest *pb.Manifest, o *pb.Output) {
 	a, health := &attempts{tolerated: p.tolerance(o)}, p.healthOf(o.Sink)
+	a.mayHaveLetters = p.attempted[keyOf(o)]
 	health.running++
 	var suspect *rejectedError
 	p.work(ctx, o.Sink, p.ordered[o.Sink], func() error {
@@ -158,7 +170,7 @@ func (p *publisher) launch(ctx context.Context, manifest *pb.Manifest, o *pb.Out
 		health.running--
 		defer p.judge(ctx, o.Sink)
 		if suspect != nil {
-			health.suspects[o] = suspect
+			health.suspects[o], p.attempted[keyOf(o)] = suspect, a.mayHaveLetters
 			return
 		}
 		k := &pb.OutputKey{Sink: o.Sink, Range: o.Range, Number: o.Number, Delivered: a.delivered, Accepted: a.accepted}
@@ -269,6 +281,8 @@ type attempts struct {
 	refused   refusals // by the last attempt
 	accepted  bool     // as in pb.OutputKey
 	delivered bool     // the last attempt has passed rows to the sink at its recorded destination
+
+	mayHaveLetters bool // an earlier attempt, perhaps of another process, may have written dead letters
 }
 
 // publish makes one attempt to publish an output.
@@ -302,7 +316,12 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 	}
 	filter := newRejectFilter(p, sink, id)
 	if filter != nil {
-		filter.tolerated, filter.resent = a.tolerated, o.Resent
+		filter.attempts, filter.resent = a, o.Resent
+	}
+	if filter != nil && a.mayHaveLetters {
+		if err := filter.loadStanding(ctx); err != nil {
+			return fmt.Errorf("publish %s: %w", id, err)
+		}
 	}
 	parts := partsOf(sink, o.Sections)
 	for part, sections := range parts {

@@ -27,15 +27,16 @@ import (
 // keep the rows.
 type rejectFilter struct {
 	*publisher
-	sink      connectors.Refuser // nil if the sink only rejects rows while it publishes
-	caps      connectors.SinkCapabilities
-	id        connectors.OutputID
-	tolerated int64 // see publisher.tolerance
-	resent    bool  // as in pb.Output
-	sections  int   // sections read so far
-	rows      int   // rows before the current batch
-	refused   refusals
-	encoder   lane.RefusedRows
+	sink     connectors.Refuser // nil if the sink only rejects rows while it publishes
+	caps     connectors.SinkCapabilities
+	id       connectors.OutputID
+	attempts *attempts
+	resent   bool // as in pb.Output
+	sections int  // sections read so far
+	rows     int  // rows before the current batch
+	refused  refusals
+	standing standing
+	encoder  lane.RefusedRows
 
 	writes, rejected int64 // the rows so far that delete nothing, and those of them that were refused
 	first            connectors.Refusal
@@ -45,8 +46,7 @@ type rejectFilter struct {
 
 // heldLetters are the arguments of a deferred call of rejectFilter.write.
 type heldLetters struct {
-	rng     string
-	index   int
+	index   int // of a section, or of a row if the sink rejects rows while it publishes
 	letters []byte
 }
 
@@ -66,11 +66,11 @@ func (s *rejectFilter) section(ctx context.Context, recs []arrow.RecordBatch) ([
 	for _, rec := range recs {
 		s.writes += s.countWrites(rec, 0, int(rec.NumRows()))
 	}
-	if s.sink == nil || pack.CountRows(recs) == 0 { // an empty batch may carry new columns
+	if (s.sink == nil && s.standing == nil) || pack.CountRows(recs) == 0 { // an empty batch may carry new columns
 		return recs, nil
 	}
 	// The sink may ask its server about each batch, so small batches are combined.
-	if len(recs) > 1 && pack.CountRows(recs) < smallBatch*len(recs) && !connectors.OfSink(s.sink).Dictionaries {
+	if len(recs) > 1 && pack.CountRows(recs) < smallBatch*len(recs) && !s.caps.Dictionaries {
 		one, err := pack.Concatenate(recs)
 		pack.Release(recs)
 		if err != nil {
@@ -87,9 +87,12 @@ func (s *rejectFilter) section(ctx context.Context, recs []arrow.RecordBatch) ([
 		if err == nil && len(refused) > 0 {
 			err = s.checkMirror(refused[0])
 		}
-		if err != nil {
+		switch {
+		case err != nil:
 			err = &sinkError{s.id.Sink, fmt.Errorf("find the rows that sink %q refuses: %w", s.id.Sink, err)}
-		} else {
+		case s.sink == nil:
+			err = s.holdEach(rec, s.rows, refused)
+		default:
 			letters, err = s.letters(letters, rec, s.rows, refused)
 		}
 		if err != nil {
@@ -103,7 +106,7 @@ func (s *rejectFilter) section(ctx context.Context, recs []arrow.RecordBatch) ([
 	index := s.sections
 	s.sections++
 	if len(letters) > 0 {
-		s.held = append(s.held, heldLetters{s.id.Range, index, letters})
+		s.held = append(s.held, heldLetters{index, letters})
 	}
 	s.accepted = s.accepted || (s.rejected < s.writes && !s.caps.Rejects)
 	// Write the letters first. Once the output is acknowledged, its rows are never read again.
@@ -138,11 +141,11 @@ const maxHeld = 1000
 // settle writes the held letters. If the destination has rejected all rows so far, and these are
 // more than it may, settle returns a *rejectedError instead.
 func (s *rejectFilter) settle(ctx context.Context, rejectsAll bool) error {
-	if rejectsAll && !s.accepted && s.rejected > s.tolerated {
+	if rejectsAll && !s.accepted && s.rejected > s.attempts.tolerated && s.standing == nil {
 		return base.WithKind(base.Invalid, &rejectedError{sink: s.id.Sink, rows: s.rejected, first: s.first})
 	}
 	for _, h := range s.held {
-		if err := s.write(ctx, h.rng, h.index, h.letters); err != nil {
+		if err := s.write(ctx, h.index, h.letters); err != nil {
 			return err
 		}
 	}
@@ -172,9 +175,12 @@ func (s *rejectFilter) finish(ctx context.Context) error {
 func (s *rejectFilter) divide(
 	ctx context.Context, rec arrow.RecordBatch,
 ) (kept []arrow.RecordBatch, refused []connectors.Refusal, err error) {
-	if refused, err = s.sink.Refused(ctx, rec); err != nil {
-		return nil, nil, err
+	if s.sink != nil {
+		if refused, err = s.sink.Refused(ctx, rec); err != nil {
+			return nil, nil, err
+		}
 	}
+	refused = s.standing.addTo(refused, s.rows, int(rec.NumRows()))
 	op := rec.Schema().FieldIndices(connectors.OpColumn)
 	isAppendOnly := op == nil || rec.Column(op[0]).NullN() > 0 // see withOpColumn
 	if len(refused) == 0 || len(s.caps.Key) == 0 || isAppendOnly {
@@ -234,21 +240,37 @@ func deletesOf(rec arrow.RecordBatch, refused []connectors.Refusal, key []string
 	return array.NewRecordBatch(rec.Schema(), columns, int64(len(rows)))
 }
 
-// reject implements connectors.RejectFunc. Attempts may reject different rows, so each letter is
-// named after its row.
+// reject implements connectors.RejectFunc.
 func (s *rejectFilter) reject(ctx context.Context, rows arrow.RecordBatch, offset int, r connectors.Refusal) error {
 	if err := s.checkMirror(r); err != nil {
 		return err
 	}
-	letter, err := s.letters(nil, rows, offset, []connectors.Refusal{r})
-	if err != nil {
+	index := s.standing.indexOf(offset + r.Row)
+	if err := s.holdEach(rows, index-r.Row, []connectors.Refusal{r}); err != nil || s.rejected < maxHeld {
 		return err
 	}
-	s.held = append(s.held, heldLetters{s.id.Range + "-row", offset + r.Row, letter})
-	if s.rejected < maxHeld {
-		return nil
+	return s.settle(ctx, s.rejected > int64(index))
+}
+
+// holdEach holds the letters of a sink that rejects rows while it publishes. Attempts may reject different
+// rows, so each letter is named after its row.
+func (s *rejectFilter) holdEach(rows arrow.RecordBatch, offset int, refused []connectors.Refusal) error {
+	for i, r := range refused {
+		letter, err := s.letters(nil, rows, offset, refused[i:i+1])
+		if err != nil {
+			return err
+		}
+		s.held = append(s.held, heldLetters{offset + r.Row, letter})
 	}
-	return s.settle(ctx, s.rejected > int64(offset+r.Row))
+	return nil
+}
+
+// lettersRange returns the range in the names of the output's dead letters.
+func (s *rejectFilter) lettersRange() string {
+	if s.sink == nil {
+		return s.id.Range + "-row"
+	}
+	return s.id.Range
 }
 
 var errRefusedRow = errors.New("its destination refuses a row")
@@ -261,9 +283,10 @@ func (s *rejectFilter) checkMirror(r connectors.Refusal) error {
 	return base.WithKind(base.Invalid, fmt.Errorf("%w: %s", errRefusedRow, strings.TrimSuffix(r.Reason+": "+r.Remedy, ": ")))
 }
 
-func (s *rejectFilter) write(ctx context.Context, rng string, index int, letters []byte) error {
+func (s *rejectFilter) write(ctx context.Context, index int, letters []byte) error {
 	s.warn(s.first)
-	id := s.id
+	s.attempts.mayHaveLetters = true
+	id, rng := s.id, s.lettersRange()
 	id.Sink, id.Range = deadSink, fmt.Sprintf("%s/%s.%d", s.id.Sink, rng, index)
 	return s.writeLetters(ctx, id, s.storage.paths.Refused(s.run, s.id.Sink, rng, s.id.Number, index), letters)
 }
@@ -275,12 +298,12 @@ func (s *rejectFilter) letters(
 	to []byte, rows arrow.RecordBatch, offset int, refused []connectors.Refusal,
 ) ([]byte, error) {
 	for _, r := range refused {
-		where := fmt.Sprintf("row %d of output %s", offset+r.Row, s.id)
+		where := fmt.Sprintf(rowPosition, offset+r.Row, s.id)
 		letter := s.encoder.Letter(rows, r.Row, r.Reason, where)
 		if s.resent {
 			letter.Replays = 1
 		}
-		if s.failBad && !s.resent {
+		if s.failBad && !s.resent && s.standing == nil {
 			return nil, base.WithKind(base.Invalid, &lane.BadRecordError{Letter: letter})
 		}
 		var err error

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -116,6 +118,115 @@ func TestRefusedRows(t *testing.T) {
 			}
 			if len(lines) != rows/10 || res.Dead != rows/10 {
 				t.Errorf("%d dead letters and a count of %d, want %d", len(lines), res.Dead, rows/10)
+			}
+		})
+	}
+}
+
+// repaired is a sink that fails once, after it has refused every tenth number. It then accepts those,
+// and refuses the numbers that end in 5.
+type repaired struct {
+	failure   error
+	hasFailed bool
+	rows      []int64
+}
+
+func (s *repaired) refusals(rows arrow.RecordBatch) (refused []connectors.Refusal) {
+	for i, n := range rows.Column(0).(*array.Int64).Int64Values() {
+		if (n%10 == 0 && !s.hasFailed) || (n%10 == 5 && s.hasFailed) {
+			refused = append(refused, connectors.Refusal{Row: i, Reason: "it does not fit"})
+		}
+	}
+	return refused
+}
+
+func (*repaired) Capabilities() connectors.SinkCapabilities {
+	return connectors.SinkCapabilities{Ordered: true, Transactional: true, Rejects: true}
+}
+
+func (s *repaired) Publish(ctx context.Context, out connectors.Output) error {
+	var accepted []int64
+	for offset := 0; out.Rows.Next(); {
+		rows := out.Rows.RecordBatch()
+		refused := s.refusals(rows)
+		for i, n := range rows.Column(0).(*array.Int64).Int64Values() {
+			if len(refused) == 0 || refused[0].Row != i {
+				accepted = append(accepted, n)
+				continue
+			}
+			if err := out.Reject(ctx, rows, offset, refused[0]); err != nil {
+				return err
+			}
+			refused = refused[1:]
+		}
+		offset += int(rows.NumRows())
+	}
+	if !s.hasFailed {
+		s.hasFailed = true
+		return s.failure
+	}
+	s.rows = append(s.rows, accepted...)
+	return out.Rows.Err()
+}
+
+// repairedRefuser is like repaired, but refuses rows in advance.
+type repairedRefuser struct{ *repaired }
+
+func (repairedRefuser) Capabilities() connectors.SinkCapabilities {
+	return connectors.SinkCapabilities{Ordered: true, Transactional: true}
+}
+
+func (s repairedRefuser) Refused(_ context.Context, rows arrow.RecordBatch) ([]connectors.Refusal, error) {
+	return s.refusals(rows), nil
+}
+
+func TestARowIsNotBothPublishedAndADeadLetter(t *testing.T) {
+	const rows = 50
+	retry, restart := errors.New("connection reset"), sabot.Permanent(errors.New("access denied"))
+	for name, c := range map[string]struct {
+		failure   error
+		inAdvance bool
+	}{
+		"refused, then retried": {retry, true}, "refused, then restarted": {restart, true},
+		"rejected, then retried": {retry, false}, "rejected, then restarted": {restart, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bucket, out := mem.New(), &repaired{failure: c.failure}
+			var sink connectors.Sink = out
+			if c.inAdvance {
+				sink = repairedRefuser{out}
+			}
+			start := func() (run.Result, error) {
+				job := sabot.NewJob("numbers")
+				job.Source("in", numbers(rows)).Sink("out", sink)
+				return run.Run(t.Context(), job, run.Options{Store: bucket})
+			}
+			res, err := start()
+			if err != nil && c.failure == restart {
+				res, err = start()
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			seen, lines := map[int64]int{}, deadLines(t, bucket)
+			for _, n := range out.rows {
+				seen[n]++
+			}
+			for _, line := range lines {
+				l, err := deadletter.Parse([]byte(line))
+				n, parseErr := strconv.ParseInt(fmt.Sprint(l.Columns["row"]), 10, 64)
+				if err := errors.Join(err, parseErr); err != nil {
+					t.Fatal(err)
+				}
+				seen[n]++
+			}
+			for n := range int64(rows) {
+				if seen[n] != 1 {
+					t.Errorf("row %d is there %d times, want once", n, seen[n])
+				}
+			}
+			if len(lines) != rows/5 || res.Dead != rows/5 {
+				t.Errorf("%d dead letters and a count of %d, want %d", len(lines), res.Dead, rows/5)
 			}
 		})
 	}
