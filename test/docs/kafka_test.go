@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // fakeKafka is like kafka, with an in-process broker that no other example uses.
@@ -62,7 +63,9 @@ func header(id formats.SchemaID) string {
 }
 
 func (e *example) produce(address, topic string, values [][]byte) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.MetadataMinAge(100*time.Millisecond))
+	// A busy broker learns of a new topic well after its controller has confirmed it.
+	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.MetadataMinAge(100*time.Millisecond),
+		kgo.UnknownTopicRetries(-1), kgo.RecordDeliveryTimeout(tier.Timeout))
 	if err != nil {
 		return err
 	}
