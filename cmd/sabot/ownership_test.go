@@ -116,19 +116,20 @@ const (
 func TestOwnership(t *testing.T) {
 	server := servertest.StartPostgres(t)
 	for name, test := range map[string]func(project){
-		"copies get their own slots":     copiesGetTheirOwnSlots,
-		"a named slot that it creates":   func(p project) { namedSlot(p, ", create = true") },
-		"a named slot of the user":       func(p project) { namedSlot(p, "") },
-		"a copied and a moved bucket":    copiedBucket,
-		"a table belongs to one copy":    tableBelongsToOneCopy,
-		"an empty mirrored table":        emptyMirroredTable,
-		"an edit releases":               editReleases,
-		"an edit cannot release":         editCannotRelease,
-		"an edit names another slot":     editNamesAnotherSlot,
-		"rm removes everything":          rmRemovesEverything,
-		"rm by name":                     rmByName,
-		"rm deletes rows":                rmDeletesRows,
-		"a requested snapshot is single": requestedSnapshot,
+		"copies get their own slots":      copiesGetTheirOwnSlots,
+		"a named slot that it creates":    func(p project) { namedSlot(p, ", create = true") },
+		"a named slot of the user":        func(p project) { namedSlot(p, "") },
+		"a copied and a moved bucket":     copiedBucket,
+		"a table belongs to one copy":     tableBelongsToOneCopy,
+		"an empty mirrored table":         emptyMirroredTable,
+		"an edit releases":                editReleases,
+		"an edit cannot release":          editCannotRelease,
+		"an edit names another slot":      editNamesAnotherSlot,
+		"a refused start creates nothing": refusedStartCreatesNothing,
+		"rm removes everything":           rmRemovesEverything,
+		"rm by name":                      rmByName,
+		"rm deletes rows":                 rmDeletesRows,
+		"a requested snapshot is single":  requestedSnapshot,
 	} {
 		t.Run(name, func(t *testing.T) { test(newProject(t, server)) })
 	}
@@ -266,6 +267,18 @@ func editNamesAnotherSlot(p project) {
 	p.turn("--resnapshot orders", "Removed replication slot sabot_j_")
 	p.wantCount(".sabot", 2)
 	p.wantObjects("publication", "slot")
+}
+
+func refusedStartCreatesNothing(p project) {
+	p.script(folder, captured(", create = true"), countOrders, toTable,
+		"create table typo (n bigint) with (connector = 'postgres', url = '${PG}', table = 'oders');",
+		"insert into typo table sales;")
+	p.refused("", "oders does not exist")
+	p.wantMissing(".sabot/j")
+	p.wantObjects()
+	if p.db.Int("select count(to_regclass('copy'))") != 0 {
+		p.Fatal("the start has left the table copy")
+	}
 }
 
 func rmRemovesEverything(p project) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
@@ -94,7 +95,13 @@ func (a *applier) prepareJob(ctx context.Context, action Action) (err error) {
 			err = a.sinks.check(ctx, action.Changed)
 		}
 	case CheckSinks:
-		err = a.sinks.check(ctx, nil)
+		// A check may create its destination, which would stay behind if another sink were refused.
+		if a.d.last.Manifest == nil && len(a.sinks.checks(nil)) > 1 {
+			err = a.sinks.check(dryrun.With(ctx, nil), nil)
+		}
+		if err == nil {
+			err = a.sinks.check(ctx, nil)
+		}
 	case RecheckSinks:
 		err = a.sinks.recheck(ctx)
 	case DiscoverSplits:
