@@ -82,8 +82,9 @@ type Reader interface {
 	// The engine splits larger chunks, but must hold them in memory.
 	//
 	// If no rows are available, Read returns an empty Chunk. The engine polls again shortly or, for
-	// a Notifier, after a wakeup. At the end of the split, Read returns io.EOF. If the context is
-	// done, Read promptly returns the context's error.
+	// a Notifier, after a wakeup. At the end of the split, Read returns io.EOF itself. An error
+	// that wraps io.EOF, like that of a closed connection, is a failure. If the context is done, Read
+	// promptly returns the context's error.
 	Read(context.Context) (Chunk, error)
 	Close() error
 }

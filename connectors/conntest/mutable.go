@@ -196,7 +196,7 @@ func (j *modelJob) read(s *connectors.Split) (values []int64) {
 	s.Ended = true
 	if aside := (*connectors.SetAside)(nil); errors.As(err, &aside) {
 		s.Problem, s.Interrupted = aside.Error(), aside.Interrupted
-	} else if !errors.Is(err, io.EOF) {
+	} else if err != io.EOF {
 		j.t.Fatalf("split %q would stop the job: %v", s.ID, err)
 	}
 	return values

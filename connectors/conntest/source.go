@@ -2,7 +2,6 @@ package conntest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"testing"
@@ -364,7 +363,7 @@ func (r *readerRun) close(t *testing.T) {
 func (r *readerRun) step(t *testing.T, ctx context.Context) bool {
 	t.Helper()
 	c, err := r.reader.Read(ctx)
-	if errors.Is(err, io.EOF) {
+	if err == io.EOF {
 		if !r.split.Bounded {
 			t.Errorf("Read of split %q: it ended, but Describe returned an unbounded split", r.split.ID)
 		}

@@ -133,7 +133,7 @@ func (f *fetcher) subscribe(ctx context.Context, at position) error {
 			continue
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case errors.Is(err, io.EOF):
+		case err == io.EOF: // not errors.Is: the error of a closed connection wraps it
 			return err
 		}
 		if err := f.giveUp(err); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -138,5 +139,13 @@ func TestOtherRequestsAreRepeated(t *testing.T) {
 		if err := do(t.Context(), b); err != nil || requests.Load() != 3 {
 			t.Errorf("%s: %v after %d requests, want success at the third", name, err, requests.Load())
 		}
+	}
+}
+
+// A decoder would take io.EOF for the end of the object.
+func TestAClosedConnectionIsNoEndOfFile(t *testing.T) {
+	b, _ := store(t, 0)
+	if _, err := b.GetRange(t.Context(), "key", 0, 1); !objstore.IsTransient(err) || errors.Is(err, io.EOF) {
+		t.Errorf("got the error %v, want a transient one that does not match io.EOF", err)
 	}
 }

@@ -44,7 +44,7 @@ func readFile(ctx context.Context, src file.Source, schema *arrow.Schema, s conn
 	defer func() { err = errors.Join(err, r.Close()) }()
 	for {
 		c, err := r.Read(ctx)
-		if errors.Is(err, io.EOF) {
+		if err == io.EOF {
 			return nil
 		}
 		if err != nil {

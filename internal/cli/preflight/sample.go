@@ -124,7 +124,7 @@ func (s *Sample) poll(ctx context.Context, open *[]openSplit) (caughtUp bool, fa
 		c, err := r.Read(ctx)
 		if err != nil {
 			r.Close()
-			if !errors.Is(err, io.EOF) {
+			if err != io.EOF {
 				failed = fmt.Errorf("read %s: %w", r.id, err)
 			}
 			return true

@@ -126,7 +126,7 @@ func (r *tableReader) split(ctx context.Context, from connectors.Source, req con
 			listener.Committed(c.After) // lets the source free these rows
 		}
 	}
-	if errors.Is(err, io.EOF) {
+	if err == io.EOF {
 		err = nil
 	}
 	if err = errors.Join(err, in.Close()); err != nil {

@@ -164,7 +164,7 @@ func (n *node) read(split connectors.Split) (err error) {
 	for {
 		chunk, err := reader.Read(n.flow.ctx)
 		switch {
-		case errors.Is(err, io.EOF):
+		case err == io.EOF:
 			return nil
 		case err != nil:
 			return failed(fmt.Errorf("read %s: %w", split.ID, err))

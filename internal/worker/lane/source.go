@@ -64,7 +64,7 @@ func (l *sourceLane) nextChunk(ctx context.Context, s *activeSplit) (connectors.
 	}
 	chunk, err := s.reader.Read(s.monitored(ctx))
 	switch {
-	case errors.Is(err, io.EOF):
+	case err == io.EOF: // not errors.Is: the error of a closed connection wraps it
 		return connectors.Chunk{}, io.EOF
 	case err != nil:
 		return connectors.Chunk{}, fmt.Errorf("read split %q of source %q after position %q: %w",
@@ -77,7 +77,7 @@ func (l *sourceLane) nextChunk(ctx context.Context, s *activeSplit) (connectors.
 // receive hands the result of nextChunk to a split. Unless the read is shared, it releases the rows.
 func (l *sourceLane) receive(s *activeSplit, chunk connectors.Chunk, err error) error {
 	s.drained = false
-	if err == io.EOF { // not errors.Is: a failure to open the split may wrap it
+	if err == io.EOF {
 		s.ended, s.done = true, 1
 		l.caught(s)
 		l.dirty.Store(true) // other groups learn it from the manifest

@@ -247,5 +247,9 @@ func (b *Bucket) brief(err error) error {
 	if text := b.client.Classify(err).Text; text != "" {
 		return errors.New(text)
 	}
+	// A decoder that reads an object would take a closed connection for the end of its input.
+	if errors.Is(err, io.EOF) {
+		return errors.New(err.Error())
+	}
 	return err
 }
