@@ -145,7 +145,9 @@ func (f *feed) commit(ctx context.Context) error {
 
 func (f *feed) applyStatement(ctx context.Context, e *replication.QueryEvent) (err error) {
 	mode := server.ModeOf(e)
-	switch s := statement.Parse(string(e.Query), string(e.Schema), mode.BackslashEscapes); s.Kind {
+	dialect := statement.Dialect{MariaDB: f.conn.MariaDB, NoBackslashEscapes: mode.NoBackslashEscapes,
+		ANSIQuotes: mode.ANSIQuotes}
+	switch s := statement.Parse(string(e.Query), string(e.Schema), dialect); s.Kind {
 	case statement.Begin:
 		f.last.Standalone = false
 	case statement.XAStart:

@@ -259,14 +259,14 @@ type Transaction struct {
 
 // Mode has the parts of a statement's SQL mode that decide on its effect.
 type Mode struct {
-	BackslashEscapes bool
-	Strict           bool // the statement fails instead of changing a value that does not fit
+	NoBackslashEscapes, ANSIQuotes bool
+	Strict                         bool // the statement fails instead of changing a value that does not fit
 }
 
 // ModeOf returns the mode under which a statement ran.
 func ModeOf(e *replication.QueryEvent) Mode {
 	// The variables begin with four bytes of flags under the code 0, and the mode under the code 1.
-	const noBackslashEscapes, strict = 1 << 20, 3 << 21
+	const ansiQuotes, noBackslashEscapes, strict = 1 << 2, 1 << 20, 3 << 21
 	var mode uint64
 	v := e.StatusVars
 	if len(v) >= 5 && v[0] == 0 {
@@ -275,5 +275,6 @@ func ModeOf(e *replication.QueryEvent) Mode {
 	if len(v) >= 9 && v[0] == 1 {
 		mode = binary.LittleEndian.Uint64(v[1:])
 	}
-	return Mode{BackslashEscapes: mode&noBackslashEscapes == 0, Strict: mode&strict != 0}
+	return Mode{NoBackslashEscapes: mode&noBackslashEscapes != 0, ANSIQuotes: mode&ansiQuotes != 0,
+		Strict: mode&strict != 0}
 }

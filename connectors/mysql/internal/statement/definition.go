@@ -40,7 +40,7 @@ var (
 var synonyms = map[string]string{"integer": "int", "bool": "tinyint", "boolean": "tinyint", "numeric": "decimal"}
 
 // ParseType parses a type as the catalog or Type.String spells it.
-func ParseType(text string) Type { return parseDefinition(tokenize(text, true)).Type }
+func ParseType(text string) Type { return parseDefinition(Dialect{}.tokenize(text)).Type }
 
 func parseDefinition(ts tokens) (d Definition) {
 	d.Type.Name = strings.ToLower(ts.next().text)

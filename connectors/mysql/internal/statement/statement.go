@@ -59,13 +59,12 @@ type Change struct {
 	Columns   []ColumnChange
 }
 
-// Parse classifies a statement. Database is the session's default, and backslashEscapes is false
-// under the SQL mode NO_BACKSLASH_ESCAPES.
-func Parse(text, database string, backslashEscapes bool) Statement {
+// Parse classifies a statement. Database is the session's default.
+func Parse(text, database string, dialect Dialect) Statement {
 	if text == "BEGIN" { // nearly all statements
 		return Statement{Kind: Begin}
 	}
-	p := parser{tokens: tokenize(text, backslashEscapes), database: database}
+	p := parser{tokens: dialect.tokenize(text), database: database}
 	if p.accept("set", "statement") { // MariaDB's settings for one statement
 		p.skipPast("for")
 	}
@@ -74,7 +73,7 @@ func Parse(text, database string, backslashEscapes bool) Statement {
 
 // ParseName parses the name of a table that has backticks. It may lack the database.
 func ParseName(text, database string) connectors.TableName {
-	return (&parser{tokens: tokenize(text, true), database: database}).name()
+	return (&parser{tokens: Dialect{}.tokenize(text), database: database}).name()
 }
 
 type parser struct {

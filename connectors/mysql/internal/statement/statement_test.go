@@ -42,7 +42,8 @@ func TestStatements(t *testing.T) {
 				from, to, _ := strings.Cut(line, " -> ")
 				out += fmt.Sprintln(ParseType(from).FitsIn(ParseType(to)))
 			} else {
-				out += describe(Parse(line, "db", !d.HasArg("no_backslash_escapes"))) + "\n"
+				dialect := Dialect{d.HasArg("mariadb"), d.HasArg("no_backslash_escapes"), d.HasArg("ansi_quotes")}
+				out += describe(Parse(line, "db", dialect)) + "\n"
 			}
 		}
 		return out
@@ -50,9 +51,9 @@ func TestStatements(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add("alter table `a`.b add (c enum('d''\\\\', \"e\") default -(1)), /*!50100 drop f */ -- g\n, rename h", true)
-	f.Fuzz(func(t *testing.T, text string, backslashEscapes bool) {
-		for _, c := range Parse(text, "db", backslashEscapes).Changes {
+	f.Add("alter table `a`.b add (c enum('d''\\\\', \"e\") default -(1)), /*!50100 drop f */ -- g\n, rename h", false)
+	f.Fuzz(func(t *testing.T, text string, isUnusual bool) {
+		for _, c := range Parse(text, "db", Dialect{isUnusual, isUnusual, isUnusual}).Changes {
 			for _, column := range c.Columns {
 				// Positions store types as text.
 				if own := column.Type; own.hasLabels() && !slices.Equal(ParseType(own.String()).Arguments,

@@ -14,25 +14,35 @@ type token struct {
 // tokens is the unread rest of a statement.
 type tokens []token
 
+// Dialect has the settings on which the tokens of a statement depend. They must be the server's: any user can
+// put a statement into the log, and must not make it look like a change of another user's table.
+type Dialect struct {
+	MariaDB            bool
+	NoBackslashEscapes bool // as in the SQL mode
+	ANSIQuotes         bool // as in the SQL mode
+}
+
 // tokenize splits a statement, and drops its comments. The content of a versioned comment counts:
 // if the server has skipped one, it logs it as an ordinary comment.
-func tokenize(s string, backslashEscapes bool) (all tokens) {
+func (d Dialect) tokenize(s string) (all tokens) {
+	inVersioned := false
 	for s != "" {
 		switch c := s[0]; {
 		case c <= ' ':
 			s = s[1:]
-		case strings.HasPrefix(s, "/*!"), strings.HasPrefix(s, "/*M!"):
+		case strings.HasPrefix(s, "/*!"), d.MariaDB && strings.HasPrefix(s, "/*M!"):
 			_, s, _ = strings.Cut(s, "!")
-			s = strings.TrimLeft(s, "0123456789")
-		case strings.HasPrefix(s, "*/"): // the end of a versioned comment
-			s = s[2:]
+			s, inVersioned = d.withoutVersion(s), true
+		case inVersioned && strings.HasPrefix(s, "*/"):
+			s, inVersioned = s[2:], false
 		case strings.HasPrefix(s, "/*"):
 			_, s, _ = strings.Cut(s[2:], "*/")
-		case c == '#', len(s) > 2 && s[:2] == "--" && s[2] <= ' ':
+		case c == '#', len(s) > 2 && s[:2] == "--" && (s[2] <= ' ' || s[2] == '\x7f'):
 			_, s, _ = strings.Cut(s, "\n")
 		case c == '`', c == '"', c == '\'':
 			t := token{quote: c}
-			t.text, s = unquote(s, backslashEscapes && c != '`')
+			isName := c == '`' || (c == '"' && d.ANSIQuotes)
+			t.text, s = unquote(s, !d.NoBackslashEscapes && !isName)
 			all = append(all, t)
 		default:
 			n := 1
@@ -44,6 +54,18 @@ func tokenize(s string, backslashEscapes bool) (all tokens) {
 		}
 	}
 	return all
+}
+
+// withoutVersion removes the version from the content of a versioned comment. It has five or six digits, and
+// any other digits begin a word.
+func (d Dialect) withoutVersion(s string) string {
+	switch digits := len(s) - len(strings.TrimLeft(s, "0123456789")); {
+	case digits < 5:
+		return s
+	case digits > 5 && (d.MariaDB || (len(s) > 6 && s[6] <= ' ')):
+		return s[6:]
+	}
+	return s[5:]
 }
 
 func isWordByte(c byte) bool {
