@@ -29,6 +29,21 @@ func resolveWithin(folder, path string) (relative string, isWithin bool, err err
 	return relative, filepath.IsLocal(relative), err
 }
 
+// follows reports whether a walk enters a link to a folder within its base folder. A link to an enclosing
+// folder has no further files. Links behind links are skipped too, because a few of them can make the number
+// of paths exponential.
+func (t *tree) follows(folder, link string) bool {
+	if _, encloses, err := resolveWithin(link, folder); encloses || err != nil {
+		return false
+	}
+	real, _, _ := resolveWithin(t.origin, folder) // it has just been resolved
+	if walked, _ := filepath.Rel(t.origin, folder); walked != real {
+		t.unknown.addLink(link)
+		return false
+	}
+	return true
+}
+
 // openLocal opens a file that the pattern has selected. The listing skips links that leave the folder, but
 // a file may have become such a link since.
 func (w filePattern) openLocal(path string) (*os.File, error) {

@@ -47,3 +47,19 @@ func TestLinksStayInTheFolder(t *testing.T) {
 		t.Errorf("after the listing, a link that leads elsewhere gives the error %v", err)
 	}
 }
+
+func TestLinksCannotMultiplyTheFiles(t *testing.T) {
+	t.Chdir(t.TempDir())
+	err := errors.Join(os.MkdirAll("in/.a", 0o755), os.Mkdir("in/.b", 0o755),
+		os.WriteFile("in/.a/1.csv", []byte("a\n1\n"), 0o600), os.Symlink(".", "in/x"), os.Symlink(".", "in/y"),
+		os.Symlink(".a", "in/a"), os.Symlink("../.b", "in/.a/b"), os.Symlink("../.a", "in/.b/a"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var warning string
+	env := connectors.Env{Warn: func(text string) { warning += text }}
+	_, splits, err := file.Source{URL: "in"}.Describe(t.Context(), connectors.DescribeRequest{Env: env})
+	if err != nil || len(splits) != 1 || splits[0].ID != "in/a/1.csv" || !strings.Contains(warning, "in/a/b") {
+		t.Errorf("got the files %v, the warning %q and the error %v, want only in/a/1.csv", splits, warning, err)
+	}
+}

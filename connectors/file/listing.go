@@ -328,6 +328,8 @@ func (t *tree) entry(folder string, depth int, e fs.DirEntry) string {
 			t.unknown.addLink(path)
 		}
 		return ""
+	case dir && e.Type()&fs.ModeSymlink != 0 && !t.follows(folder, path):
+		return ""
 	case dir:
 		return e.Name() + "/"
 	case t.lacksFormat(path):

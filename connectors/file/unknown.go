@@ -14,10 +14,10 @@ import (
 type unknownFiles struct {
 	count int
 	first string // in byte order
-	link  string // the first link that leads out of the folder
+	link  string // the first skipped link
 }
 
-// addLink records a link that leads out of the folder, unless u is nil.
+// addLink records a skipped link, unless u is nil.
 func (u *unknownFiles) addLink(path string) {
 	if u != nil && (u.link == "" || path < u.link) {
 		u.link = path
@@ -44,8 +44,8 @@ func (u *unknownFiles) String() string {
 			english.Plural(u.count, "file", ""), u.first))
 	}
 	if u.link != "" {
-		parts = append(parts, fmt.Sprintf("skipped symbolic links that lead out of the folder, such as %s: "+
-			"to read their files, name these in the url of a table", u.link))
+		parts = append(parts, fmt.Sprintf("skipped symbolic links that lead out of the folder or lie behind "+
+			"another link, such as %s: to read their files, name these in the url of a table", u.link))
 	}
 	return strings.Join(parts, "; ")
 }
