@@ -34,7 +34,7 @@ func TestPostgresOptions(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"{url: u}":                      "postgres needs a url and a table",
-		"{url: u, table: t, keys: a}":   `postgres cannot have the key "keys" (did you mean "key"?); possible keys are create, key, password_file, rds_iam, table, url`,
+		"{url: u, table: t, keys: a}":   `postgres cannot have the key "keys" (did you mean "key"?); possible keys are create, key, password_file, rds_iam, table, trust, url`,
 		"{url: u, table: t, create: x}": "create must be true or false",
 	} {
 		r, n = read(text)
