@@ -224,7 +224,7 @@ func queryCatalogs(ctx context.Context, db *pgx.Conn, sources []Source, publicat
 	publications = slices.Compact(slices.Sorted(slices.Values(publications)))
 	var encoded []byte
 	var rows catalogRows
-	err := db.QueryRow(ctx, catalogQuery, quoted, schemas, names, publications, []string(pathOf(db))).Scan(&encoded)
+	err := db.QueryRow(ctx, catalogQuery, quoted, schemas, names, publications, pathOf(db).schemas).Scan(&encoded)
 	if err == nil {
 		err = json.Unmarshal(encoded, &rows)
 	}
@@ -245,6 +245,11 @@ func queryCatalogs(ctx context.Context, db *pgx.Conn, sources []Source, publicat
 	index, catalogs := newCatalogIndex(rows), make([]*catalog, n)
 	for i, s := range sources {
 		catalogs[i] = index.catalog(rows.Wanted[i], s.publication())
+		if c := catalogs[i]; c != nil && s.mirror == nil {
+			if err := pathOf(db).admit(s.Table, c.table.schema); err != nil {
+				return nil, err
+			}
+		}
 	}
 	if err := addForeignCode(ctx, db, sources, catalogs); transient(err) {
 		return nil, retry("%w of %s: %v", errCatalog, subject, err)

@@ -50,6 +50,7 @@ func (s Source) diagnose(ctx context.Context, db *pgx.Conn, req connectors.Descr
 		return
 	}
 	if !t.at.follows() {
+		dryrun.Problem(ctx, s.checkMayPublish(c, db.Config().User))
 		dryrun.Problem(ctx, s.checkFirstStart(ctx, db, c, f.slot))
 		return
 	}
@@ -68,18 +69,14 @@ func (s Source) diagnose(ctx context.Context, db *pgx.Conn, req connectors.Descr
 	}
 }
 
-// checkFirstStart tests that the slot and the publication could be created.
+// checkFirstStart tests that the slot could be created.
 func (s Source) checkFirstStart(ctx context.Context, db *pgx.Conn, c *catalog, slot string) error {
 	var free int
-	var exists, lost, creates, ownsTable, ownsPublication bool
+	var exists, lost bool
 	err := db.QueryRow(ctx, `select current_setting('max_replication_slots')::int - count(*),
 			count(*) filter (where slot_name = $1) > 0,
-			count(*) filter (where slot_name = $1 and wal_status = 'lost') > 0,
-			has_database_privilege(current_database(), 'create'),
-			(select pg_has_role(relowner, 'usage') from pg_class where oid = $2::bigint::oid),
-			exists (select from pg_publication where pubname = $3 and pg_has_role(pubowner, 'usage'))
-		from pg_replication_slots`, slot, int64(c.table.oid), s.publication()).
-		Scan(&free, &exists, &lost, &creates, &ownsTable, &ownsPublication)
+			count(*) filter (where slot_name = $1 and wal_status = 'lost') > 0
+		from pg_replication_slots`, slot).Scan(&free, &exists, &lost)
 	if err != nil {
 		return fmt.Errorf("read the replication slots: %w", err)
 	}
@@ -90,11 +87,6 @@ func (s Source) checkFirstStart(ctx context.Context, db *pgx.Conn, c *catalog, s
 	if lost && !s.Create {
 		f.add(dropSlot(slot)+";\n"+createSlot(slot, hasFailoverSlots(c.Server, c.Standby)),
 			"replication slot %s has lost its log", slot)
-	}
-	mayPublish := ownsTable && (ownsPublication || (creates && c.Publication.Version == ""))
-	if sql := s.publishTable(c); sql != "" && s.Create && !mayPublish {
-		f.add(sql, "user %s lacks permission to add table %s to publication %s", db.Config().User, s.Table,
-			s.publication())
 	}
 	if !exists && s.Create {
 		dryrun.Note(ctx, "replication slot %s does not exist, so the job will create it", slot)

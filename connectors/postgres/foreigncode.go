@@ -55,9 +55,10 @@ const (
 //
 // It collects the relations and types that the use reaches, and the expressions and functions that are
 // attached to them. pg_depend omits built-in functions, some of which run any query, so it reads the calls
-// from the expression trees. The owner of a called function is always an author. The owner of the table or
-// type is one too, unless the function merely computes a value. Rules and policies can contain whole
-// queries, which the call of function 0 stands for.
+// from the expression trees. The owner of a called function is always an author. So is the owner of an
+// operator, whose negator the planner may call instead. The owner of the table or type is one too, unless the
+// function merely computes a value. Rules and policies can contain whole queries, which the call of function 0
+// stands for.
 const foreignCodeQuery = `
 with recursive relations(n, oid) as (
 	select n, oid from unnest($5::bigint[]::oid[]) with ordinality u(oid, n)
@@ -88,22 +89,22 @@ with recursive relations(n, oid) as (
 		union all select tableoid, oid, conbin::text from pg_constraint where $2 and conrelid = r.oid
 		union all select tableoid, oid, concat(':funcid ', tgfoid, ' ', tgqual) from pg_trigger
 			where $2 and tgrelid = r.oid and not tgisinternal) x(class, oid, tree)
-), types(n, oid) as (
-	select n, atttypid from relations r, lateral (select atttypid from pg_attribute
+), types(n, oid, computed) as (
+	select n, atttypid, $2::bool from relations r, lateral (select atttypid from pg_attribute
 		where attrelid = r.oid and attnum > 0 and atttypid >= ` + firstUserOID + ` and ($2 or attname = any ($3::text[])
 			or exists (select from pg_index where indrelid = r.oid and indisunique and attnum = any (indkey)))
 		offset 0) a
-	union all select 1, to_regtype(name)::oid from unnest($4::text[]) name
-	union all select n, m[1]::oid from attached, regexp_matches(tree, ` + coercionPattern + `, 'g') m
+	union all select 1, to_regtype(name)::oid, $2 from unnest($4::text[]) name
+	union all select n, m[1]::oid, true from attached, regexp_matches(tree, ` + typePattern + `, 'g') m
 	union
-	select n, part from types t, lateral (
+	select n, part, computed or is_checked from types t, lateral (
 		select unnest(array[typbasetype, typelem] ||
-			array(select atttypid from pg_attribute where attrelid = typrelid and attnum > 0))
+			array(select atttypid from pg_attribute where attrelid = typrelid and attnum > 0)), false
 		from pg_type where oid = t.oid
-		union all select rngsubtype from pg_range where t.oid in (rngtypid, rngmultitypid)
-		union all select rngtypid from pg_range where rngmultitypid = t.oid
-		union all select m[1]::oid from pg_constraint, regexp_matches(conbin::text, ` + coercionPattern + `, 'g') m
-			where contypid = t.oid) x(part)
+		union all select rngsubtype, false from pg_range where t.oid in (rngtypid, rngmultitypid)
+		union all select rngtypid, false from pg_range where rngmultitypid = t.oid
+		union all select m[1]::oid, true from pg_constraint, regexp_matches(conbin::text, ` + typePattern + `, 'g') m
+			where contypid = t.oid) x(part, is_checked)
 	where t.oid >= ` + firstUserOID + ` and part <> 0
 ), code as (
 	table attached
@@ -115,21 +116,22 @@ with recursive relations(n, oid) as (
 		union all select 'pg_type'::regclass, t.oid, ':funcid ' || rngsubdiff::oid from pg_range
 			where rngtypid = t.oid and rngsubdiff <> 0
 		union all select tableoid, oid, ':funcid ' || castfunc from pg_cast
-			where t.oid in (castsource, casttarget) and castfunc <> 0 and ($2 or castcontext = 'i')
+			where t.oid in (castsource, casttarget) and castfunc <> 0 and (computed or castcontext = 'i')
 				and (least(castsource, casttarget) < ` + firstUserOID + `
 					or array[castsource, casttarget] <@ array(select oid from types))) x(class, oid, tree)
 	where t.oid >= ` + firstUserOID + `
 )
 select distinct n::int - 1, coalesce(pg_describe_object(class, code.oid, 0), 'an object'), pg_get_userbyid(author)::text
-from code cross join regexp_matches(tree, ':(?:op)?funcid (\d+)', 'g') m
-left join lateral (select proowner, ` + onlyComputes + ` as computes from pg_proc where oid = m[1]::oid offset 0) f
+from code cross join regexp_matches(tree, ':(funcid|opfuncid|opno) (\d+)', 'g') m
+left join lateral (select proowner, ` + onlyComputes + ` from pg_proc where m[1] <> 'opno' and oid = m[2]::oid
+	union all select oprowner, true from pg_operator where m[1] = 'opno' and oid = m[2]::oid offset 0) f(proowner, computes)
 	on true
 cross join unnest(array[proowner, case when computes is not true then owner end]) author
 where not pg_has_role(author, current_user, 'member') order by 1, 2, 3`
 
-// coercionPattern finds the types to which an expression tree converts values, which runs the checks
-// of domains.
-const coercionPattern = `':(?:resulttype|typid) (\d+)'`
+// typePattern finds the type of every value in an expression tree, unless it is built in. A polymorphic
+// function may run the checks and casts of its arguments' types, which the tree does not show.
+const typePattern = `':\w*typ(?:e|id|eid|eId) (\d{5,})'`
 
 // onlyComputes is true for a row of pg_proc that reveals and changes nothing, whatever its arguments are.
 // Besides immutable functions, these are the usual defaults, and the functions of dates and times, which
@@ -149,7 +151,7 @@ select cardinality($4::text[]) > 0 or exists (select from pg_class c
 		or $2 and (relhastriggers or relchecks > 0)
 		or array(select concat(indexprs, indpred) from pg_index where indrelid = c.oid
 			union all select stxexprs::text from pg_statistic_ext where stxrelid = c.oid
-			)::text ~ ':(opfuncid|funcid|resulttype|typid) \d{5}'
+			)::text ~ ':\w*(funcid|opno|typ(e|id|eid|eId)) \d{5}'
 		or (select bool_or($2 and atthasdef or atttypid >= ` + firstUserOID + ` and ($2 or attname = any ($3::text[])
 				or attnum in (select unnest(indkey) from pg_index where indrelid = c.oid and indisunique)))
 			from pg_attribute where attrelid = c.oid and attnum > 0)))`

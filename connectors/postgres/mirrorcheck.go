@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -29,10 +30,14 @@ func (m *mirrorSink) Check(ctx context.Context, req connectors.CheckRequest) (fo
 
 var systemColumns = []string{"tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"}
 
-// checkNames refuses the names that a table of MySQL may have, but one of the sink cannot.
+// checkNames refuses the names that a table of the source may have, but one of the sink cannot.
 func (m *mirrorSink) checkNames(rows *arrow.Schema) error {
-	if _, name := splitName(m.sink.Table); name == outputsTable {
+	switch schema, name := splitName(m.sink.Table); {
+	case name == outputsTable:
 		return invalid("the table name %s is reserved: rename or exclude the table", name)
+	case strings.HasPrefix(schema, "pg_"), schema == "information_schema", schema == guardSchema:
+		// The source's owner chooses the names, and a row in a system catalog can grant any privilege.
+		return invalid("the schema name %s is reserved: rename or exclude the schema", schema)
 	}
 	for _, f := range rows.Fields() {
 		switch {

@@ -127,7 +127,9 @@ func (m *mirrorSink) with(ctx context.Context, pool *mirroring.Pool[*mirrorWrite
 		w := *lent
 		schema, name := splitName(m.sink.Table)
 		w.table = &destination{tableName: tableName{cmp.Or(schema, w.path.creationSchema()), name}}
-		err = use(w)
+		if err = w.path.admit(m.sink.Table, w.table.schema); err == nil {
+			err = use(w)
+		}
 		if isBroken := w.IsClosed() || w.PgConn().TxStatus() != 'I' || sqlState(err) != ""; isBroken {
 			// After a failover or a change of the types, the other connections have the same fault.
 			closeNow(w.Conn)

@@ -26,6 +26,15 @@ func (s Source) publishTable(c *catalog) string {
 	return ""
 }
 
+// checkMayPublish returns an error if the job would fail to add the table to its publication.
+func (s Source) checkMayPublish(c *catalog, user string) error {
+	var f findings
+	if sql := s.publishTable(c); sql != "" && s.Create && !c.MayPublish {
+		f.add(sql, "user %s lacks permission to add table %s to publication %s", user, s.Table, s.publication())
+	}
+	return f.err(" as an administrator")
+}
+
 // createPublication returns the statement that creates the publication with some tables, or with
 // none.
 func (s Source) createPublication(version int, tables ...string) string {

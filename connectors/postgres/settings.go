@@ -90,10 +90,13 @@ func (d database) connect(ctx context.Context) (*pgx.Conn, error) {
 	if err != nil {
 		return nil, d.explainRefusal(ctx, err)
 	}
-	var path []string
-	if err = db.QueryRow(ctx, "select pg_catalog.current_schemas(false)").Scan(&path); err == nil {
-		db.PgConn().CustomData()[pathKey] = searchPath(path)
+	var path searchPath
+	if err = db.QueryRow(ctx, readPath).Scan(&path.schemas); err == nil {
 		err = d.pinSession(ctx, db.PgConn())
+	}
+	if err == nil {
+		err = path.findImposed(ctx, db, db.Config(), d.trust)
+		db.PgConn().CustomData()[pathKey] = path
 	}
 	if err != nil {
 		closeNow(db)
@@ -135,38 +138,6 @@ func (d database) explainRefusal(ctx context.Context, err error) error {
 func (d database) poolerError(evidence string) error {
 	return invalid("%s is a connection pooler such as PgBouncer (%s), but a source needs sessions and a replication "+
 		"connection of its own: give it the url of the server itself", d, evidence)
-}
-
-// searchPath lists the usable schemas that a session had on its path before that was pinned.
-type searchPath []string
-
-const pathKey = "search path"
-
-// pathOf returns the original path of a connection from connect.
-func pathOf(db *pgx.Conn) searchPath {
-	path, _ := db.PgConn().CustomData()[pathKey].(searchPath)
-	return path
-}
-
-// candidates returns the quoted and qualified names that a table's name may stand for, in order.
-func (p searchPath) candidates(name string) []string {
-	schema, table := splitName(name)
-	if schema != "" {
-		return []string{identifier(schema, table)}
-	}
-	names := []string{}
-	for _, schema := range p {
-		names = append(names, identifier(schema, table))
-	}
-	return names
-}
-
-// creationSchema returns the schema of a new table whose name has none.
-func (p searchPath) creationSchema() string {
-	if len(p) == 0 {
-		return "public"
-	}
-	return p[0]
 }
 
 // firstCandidate is the OID of the first relation that exists among the candidates in $1.

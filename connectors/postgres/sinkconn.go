@@ -59,20 +59,23 @@ func (c *sinkConn) chooseSettings(ctx context.Context) error {
 		}
 	}
 	c.pin = setLocally(settings)
-	if err := c.QueryRow(ctx, "select pg_catalog.current_schemas(false)").Scan((*[]string)(&c.path)); err != nil {
+	if err := c.QueryRow(ctx, readPath).Scan(&c.path.schemas); err != nil {
 		return err
 	}
 	settings["search_path"] = strictPath
 	c.pin = setLocally(settings)
+	if err := c.path.findImposed(ctx, c, c.Config(), c.trust); err != nil {
+		return err
+	}
 	unsafe := map[string]bool{"pg_catalog": true} // it must stay first
 	var schema, author string
-	rows, _ := c.Query(ctx, findSchemaAuthors, []string(c.path)) // rows carries the error
+	rows, _ := c.Query(ctx, findSchemaAuthors, c.path.schemas) // rows carries the error
 	_, err := pgx.ForEachRow(rows, []any{&schema, &author}, func() error {
 		unsafe[schema] = unsafe[schema] || author == "" || !slices.Contains(c.trust, author)
 		return nil
 	})
 	path := []string{"pg_catalog"}
-	for _, schema := range c.path {
+	for _, schema := range c.path.schemas {
 		if !unsafe[schema] && !strings.HasPrefix(schema, "pg_temp") {
 			path = append(path, identifier(schema))
 		}

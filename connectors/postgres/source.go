@@ -106,6 +106,9 @@ func (s Source) describe(ctx context.Context, req connectors.DescribeRequest) (
 		if err := s.checkSetup(ctx, db, c, s.slot(req.Job)); err != nil {
 			return nil, nil, err
 		}
+		if err := s.checkMayPublish(c, db.Config().User); err != nil {
+			return nil, nil, err
+		}
 	}
 	fields, err := s.fields(ctx, db, req, c)
 	if err != nil {

@@ -97,10 +97,13 @@ func describe(ctx context.Context, db *sinkConn, name string) (*table, error) {
 	t := &table{}
 	err := db.QueryRow(ctx, findTable, db.path.candidates(name)).Scan(&t.oid, &t.schema, &t.name, &t.replica)
 	if errors.Is(err, pgx.ErrNoRows) {
-		return nil, nil
+		return nil, db.path.admit(name, db.path.creationSchema())
 	}
 	if err != nil {
 		return nil, fmt.Errorf("find table %s: %w", name, err)
+	}
+	if err := db.path.admit(name, t.schema); err != nil {
+		return nil, err
 	}
 	rows, _ := db.Query(ctx, findColumns, int64(t.oid)) // rows carries the error
 	t.columns, err = pgx.CollectRows(rows, func(r pgx.CollectableRow) (c column, err error) {

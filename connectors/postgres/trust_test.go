@@ -112,6 +112,37 @@ func TestSinkPinsSettings(t *testing.T) {
 	}
 }
 
+func TestOwnerCannotRedirectANameWithoutSchema(t *testing.T) {
+	t.Parallel()
+	h := newHostile(t, server.Get(t))
+	h.Exec("create schema admin; create table admin.users (shop text primary key)")
+	h.asOwner("create table users (shop text primary key); alter database " + h.Name + " set search_path = admin, public")
+	schema := arrow.NewSchema([]arrow.Field{field("shop", types.String)}, nil)
+	for table, isRefused := range map[string]bool{"users": true, "admin.users": false, "public.users": false} {
+		_, _, read := Source{URL: h.URL, Table: table, Create: true}.Describe(t.Context(), connectors.DescribeRequest{})
+		s := &Sink{URL: h.URL, Table: table, Create: true}
+		_, write := s.Check(t.Context(), connectors.CheckRequest{Schema: schema})
+		_ = s.Close() // never fails
+		for _, err := range []error{read, write} {
+			if (err != nil) != isRefused || strings.Contains(fmt.Sprint(err), "table = 'admin.users'") != isRefused {
+				t.Errorf("%s: got the error %v", table, err)
+			}
+		}
+	}
+}
+
+func TestMirrorCannotWriteASystemCatalog(t *testing.T) {
+	t.Parallel()
+	name := connectors.TableName{Schema: "pg-catalog", Table: "pg_parameter_acl"}
+	sink := (&Sink{URL: "postgres://unused.invalid/db", Table: "{schema}.{table}"}).
+		Mirroring(connectors.MirrorTarget{Name: name, Key: []string{"oid"}})
+	schema := arrow.NewSchema([]arrow.Field{field("oid", types.String), opField}, nil)
+	_, err := sink.(connectors.Checker).Check(t.Context(), connectors.CheckRequest{Schema: schema})
+	if !strings.Contains(fmt.Sprint(err), "schema name pg_catalog is reserved") {
+		t.Errorf("got the error %v, want a refusal of the schema", err)
+	}
+}
+
 // Each case attaches code to a table after the sink has begun to write it.
 func TestSinkRefusesForeignCode(t *testing.T) {
 	t.Parallel()
@@ -136,6 +167,13 @@ func TestSinkRefusesForeignCode(t *testing.T) {
 			"constraint x"},
 		{`create type e as enum (); create function f(e) returns text return public.trap()::text;
 			create cast (e as text) with function f; alter table t add n e`, "cast"},
+		{`create type e as enum ('a'); create function f(e) returns text return public.trap()::text;
+			create cast (e as text) with function f; alter table t add n text;
+			alter table t alter n set default 'x'::text || 'a'::e`, "cast"},
+		{`create function f(bigint, bigint) returns bool immutable return public.trap() = 0;
+			create operator <<< (leftarg = bigint, rightarg = bigint, function = f);
+			create operator >>> (leftarg = bigint, rightarg = bigint, function = int8lt, negator = <<<);
+			alter table t add constraint x check (not cents >>> 0::bigint) not valid`, "constraint x"},
 		{cascade + "create trigger x after delete on child execute function public.fire()", "trigger x"},
 		{"create table child () inherits (t); create trigger x after delete on child execute function public.fire()",
 			"trigger x"},
@@ -181,6 +219,8 @@ func TestMirrorSetsForeignCodeAside(t *testing.T) {
 		create type e as enum ('a'); create function f(e) returns text return trap()::text;
 		create cast (e as text) with function f as implicit; create table coerced (id e primary key);
 		create domain d as int check (trap() > 0); create table listed (id d[] primary key);
+		create extension hstore; create type c as (a d, b int); create table populated (id int primary key);
+		create index on populated ((id + (populate_record(null::c, 'a=>1'::hstore)).b));
 		create table harmless (id int primary key check (id > trap() - 9), n d default trap(),
 			twice int generated always as (n * 2) stored, more int generated always as (id + trap()) stored);
 		create trigger x after insert on harmless execute function fire();
@@ -189,7 +229,7 @@ func TestMirrorSetsForeignCodeAside(t *testing.T) {
 	m.expect()
 	h.Exec("insert into harmless values (1, 2)")
 	m.expect()
-	for _, name := range []string{"indexed", "analyzed", "parted", "coerced", "listed"} {
+	for _, name := range []string{"indexed", "analyzed", "parted", "coerced", "listed", "populated"} {
 		if !strings.Contains(m.aside[name], "trust = '"+h.owner+"'") {
 			t.Errorf("the problem of table %s is %q", name, m.aside[name])
 		}
