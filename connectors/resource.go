@@ -16,7 +16,8 @@ type Resource struct {
 	Server string // the address, which the engine only compares
 
 	// Named means that the user has chosen Name, so another copy of the job may have the same object.
-	// Before the engine records it, it asks ResourceAdmin.IsTaken.
+	// Before the engine records it, it asks ResourceAdmin.IsTaken. It asks about other objects only at the
+	// job's first start.
 	Named bool
 	// Borrowed means that the job only uses the object, and must never remove it.
 	Borrowed bool
@@ -67,4 +68,12 @@ type ReleaseRequest struct {
 	// DeleteRows asks a sink to also delete all rows of its destination. It is set only if no other job
 	// is on record as an owner.
 	DeleteRows bool
+}
+
+// MirrorReleaser is the sink of a mirrored table. It has no list of owners like a ClaimedSink, but can
+// tell who has written to its destination.
+type MirrorReleaser interface {
+	Releaser
+	// HasOtherWriter reports whether the destination may have rows of a run that the request does not name.
+	HasOtherWriter(context.Context, ReleaseRequest) (bool, error)
 }

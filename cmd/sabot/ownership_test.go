@@ -126,6 +126,10 @@ func TestOwnership(t *testing.T) {
 		"an edit cannot release":          editCannotRelease,
 		"an edit names another slot":      editNamesAnotherSlot,
 		"a refused start creates nothing": refusedStartCreatesNothing,
+		"a claim disowns the original":    claimedCopy,
+		"a bucket deleted by hand":        deletedBucket,
+		"a mirror that was taken over":    takenOverMirror,
+		"a user who cannot publish":       refusedForPrivileges,
 		"rm removes everything":           rmRemovesEverything,
 		"rm by name":                      rmByName,
 		"rm deletes rows":                 rmDeletesRows,
@@ -162,6 +166,7 @@ func namedSlot(p project, create string) {
 	p.turn("--bucket prod")
 	p.wantCount("prod", 2)
 
+	p.expect("rm j --bucket prod --yes --forget "+slot, 0)
 	p.turn("--bucket laptop --claim")
 	p.wantCount("laptop", 2)
 	p.expect("rm j --bucket laptop --yes", 0, "It keeps: publication feed")
@@ -188,7 +193,63 @@ func copiedBucket(p project) {
 	p.turn("--bucket moved --claim")
 	p.turn("--bucket moved")
 	p.wantCount("moved", 2)
+	p.refused("--bucket prod", "belongs to an earlier job of this name")
 	p.wantObjects("publication", "publication", "slot", "slot")
+}
+
+func claimedCopy(p project) {
+	p.script(captured(", create = true"), countOrders)
+	p.turn("--bucket old")
+	if err := os.CopyFS("prod", os.DirFS("old")); err != nil {
+		p.Fatal(err)
+	}
+	p.turn("--bucket prod --claim")
+	p.refused("--bucket old", "was last started in bucket")
+	p.expect("rm j --bucket old --yes", 0, "belongs to bucket")
+	p.db.Exec("insert into orders values (2)")
+	p.turn("--bucket prod")
+	p.wantCount("prod", 2)
+}
+
+func deletedBucket(p project) {
+	p.script(captured(", create = true"), countOrders)
+	p.turn("")
+	for _, advice := range []string{"--claim", "select pg_drop_replication_slot"} {
+		if err := os.RemoveAll(".sabot"); err != nil {
+			p.Fatal(err)
+		}
+		message := p.expect("run j.sql --until-idle", 2, advice)
+		if advice == "--claim" {
+			p.turn(advice)
+		} else {
+			p.db.Exec(message[strings.Index(message, advice) : strings.Index(message, "')")+2])
+			p.turn("")
+		}
+		p.wantCount(".sabot", 1)
+	}
+}
+
+func takenOverMirror(p project) {
+	copies := p.db.Name + "_copies"
+	toSchema := "create mirror m from (connector = 'postgres', url = '${PG}', create = true) to (connector = 'postgres', " +
+		"url = '${PG}', table = '" + copies + ".{table}') with (tables = 'public.*');"
+	for _, mirror := range []string{toLake, toSchema} {
+		p.script(mirror)
+		p.turn("--bucket old")
+		p.turn("--bucket new --existing-output=replace --yes")
+		p.expect("rm j --bucket old --delete-rows --yes", 0, "another job writes there too")
+		p.turn("--bucket new")
+		p.expect("rm j --bucket new --delete-rows --yes", 0, "all rows in")
+	}
+}
+
+func refusedForPrivileges(p project) {
+	user := "reader_" + p.db.Name
+	p.db.Exec("create role "+user+" login replication", "grant select on orders to "+user)
+	p.Setenv("PG", strings.Replace(p.db.URL, "//postgres@", "//"+user+"@", 1))
+	p.script(captured(", create = true"), countOrders)
+	p.refused("", "lacks permission to add table orders")
+	p.wantMissing(".sabot/j")
 }
 
 func tableBelongsToOneCopy(p project) {

@@ -196,6 +196,18 @@ func (m *mirrored) Release(ctx context.Context, req connectors.ReleaseRequest) e
 	return m.borrow(ctx, func(s *Sink) error { return s.Release(ctx, req) })
 }
 
+// HasOtherWriter implements connectors.MirrorReleaser.
+func (m *mirrored) HasOtherWriter(ctx context.Context, req connectors.ReleaseRequest) (found bool, err error) {
+	isOther := func(w *writer) bool { return w.Job != req.Job || !slices.Contains(req.Runs, w.Run) }
+	err = m.borrow(ctx, func(s *Sink) error {
+		return s.update(ctx, func(_ *lake.Table, st *state) error {
+			found = slices.ContainsFunc(st.Writers, isOther)
+			return nil
+		})
+	})
+	return found, withoutNoTable(err)
+}
+
 // Rewind implements connectors.Rewinder. It rolls the table back to the snapshot before the first of the
 // outputs.
 func (s *Sink) Rewind(ctx context.Context, first connectors.OutputID, last uint64) error {

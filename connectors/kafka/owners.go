@@ -183,6 +183,20 @@ func (m *mirrored) Release(ctx context.Context, req connectors.ReleaseRequest) e
 	return m.sink.Release(ctx, req)
 }
 
+// HasOtherWriter implements connectors.MirrorReleaser.
+func (m *mirrored) HasOtherWriter(ctx context.Context, req connectors.ReleaseRequest) (found bool, err error) {
+	err = m.inTurn(ctx, func() error {
+		if missing, err := m.isMissing(ctx); missing || err != nil {
+			return err
+		}
+		return m.sink.scanCommitted(ctx, 0, func(r *kgo.Record) bool {
+			found = !slices.ContainsFunc(req.Runs, func(run string) bool { return hasHeader(r, runHeader, run) })
+			return !found
+		})
+	})
+	return found, err
+}
+
 // group returns the name of the consumer group to which the source reports its offsets.
 func (s Source) group(env connectors.Env) string {
 	return cmp.Or(s.Group, env.Qualify("sabot-"+env.Job, "-"))

@@ -30,7 +30,7 @@ func (s Source) Resources(env connectors.Env) []connectors.Resource {
 		Server:   s.stream().server(),
 		Named:    s.Consumer != "",
 		Borrowed: s.Consumer != "" && !s.Create,
-		Admin:    admin{s.stream()},
+		Admin:    admin{s.stream(), s.Create},
 		Removal:  "aws kinesis deregister-stream-consumer --stream-arn ARN --consumer-name " + name,
 	}
 	if s.Endpoint == "" { // signed requests must not go to an endpoint that the bucket names
@@ -51,11 +51,14 @@ func Reconnect(r connectors.Resource) (connectors.ResourceAdmin, string) {
 		return nil, ""
 	}
 	s := stream{name: name, region: region}
-	return admin{s}, s.server()
+	return admin{stream: s}, s.server()
 }
 
 // admin implements connectors.ResourceAdmin.
-type admin struct{ stream stream }
+type admin struct {
+	stream stream
+	create bool // the job registers its consumer itself
+}
 
 // with calls use, and reports whether it has found the stream and the consumer.
 func (a admin) with(ctx context.Context, action string, use func(c *kinesis.Client, arn *string) error) (bool, error) {
@@ -76,12 +79,13 @@ func (a admin) with(ctx context.Context, action string, use func(c *kinesis.Clie
 	return false, a.stream.failed(fmt.Sprintf("call %s for stream", action), action, err)
 }
 
-// IsTaken implements connectors.ResourceAdmin.
+// IsTaken implements connectors.ResourceAdmin. If the user registers the consumer, its existence means nothing.
 func (a admin) IsTaken(ctx context.Context, r connectors.Resource) (bool, error) {
-	return a.with(ctx, "DescribeStreamConsumer", func(c *kinesis.Client, arn *string) error {
+	exists, err := a.with(ctx, "DescribeStreamConsumer", func(c *kinesis.Client, arn *string) error {
 		_, err := c.DescribeStreamConsumer(ctx, &kinesis.DescribeStreamConsumerInput{StreamARN: arn, ConsumerName: &r.Name})
 		return err
 	})
+	return exists && a.create, err
 }
 
 // Remove implements connectors.ResourceAdmin.

@@ -193,3 +193,16 @@ func (r *ownerRecord) erase(ctx context.Context, db *sinkConn, req connectors.Re
 func (m *mirrorSink) Release(ctx context.Context, req connectors.ReleaseRequest) error {
 	return m.sink.Release(ctx, req)
 }
+
+// HasOtherWriter implements connectors.MirrorReleaser.
+func (m *mirrorSink) HasOtherWriter(ctx context.Context, req connectors.ReleaseRequest) (isOther bool, err error) {
+	err = m.with(ctx, m.pool.others, func(w *mirrorWriter) (err error) {
+		for _, run := range req.Runs {
+			if isOther, err = w.hasOtherWriter(ctx, connectors.OutputID{Job: req.Job, Run: run}); !isOther {
+				break
+			}
+		}
+		return err
+	})
+	return isOther, err
+}

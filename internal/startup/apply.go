@@ -63,6 +63,7 @@ func Apply(ctx context.Context, env *Env, d Decision) (Start, error) {
 	if d.Manifest == nil {
 		return a.start, nil
 	}
+	a.handOver(ctx)
 	a.recordInstance(ctx, used)
 	if checkpoint.FilesSetAside(d.Manifest) < checkpoint.FilesSetAside(d.last.Manifest) {
 		a.start.MustCommit = true // or the page would keep reporting a file that has been deleted

@@ -44,8 +44,13 @@ func claimResources(ctx context.Context, env *Env, d Decision) (resources, error
 			last.Job, last.Instance.Home, env.Home))
 	}
 	var errs []error
+	// A new job gets the same default names as one that was moved away from its bucket.
+	mayCollide := last == nil && env.Home != ""
 	for _, added := range r.Added {
-		errs = append(errs, r.checkSwitch(d, added), checkFree(ctx, added))
+		errs = append(errs, r.checkSwitch(d, added))
+		if !added.Borrowed && (added.Named || mayCollide) {
+			errs = append(errs, checkFree(ctx, added))
+		}
 	}
 	return r, errors.Join(errs...)
 }
@@ -66,18 +71,20 @@ func hasRemoteDestination(p *plan.Plan) bool {
 
 // checkFree returns an error if a resource that is new to the job belongs to someone else.
 func checkFree(ctx context.Context, n ownership.Need) error {
-	if !n.Named || n.Borrowed {
-		return nil
-	}
 	source, name := n.Sources[0].Label(), checkpoint.DescribeResource(n.Record())
 	taken, err := n.Admin.IsTaken(ctx, n.Resource)
 	switch {
 	case err != nil:
 		return fmt.Errorf("source %q: look for %s: %w", source, name, err)
+	case taken && !n.Named:
+		return base.WithKind(base.Invalid, fmt.Errorf("source %q: %s belongs to an earlier job of this name in this "+
+			"bucket, which was not removed with sabot rm. If that job has been moved, use another bucket for this one. "+
+			"If it has been deleted, start this job once with --claim, or run: %s", source, name, n.Removal))
 	case taken:
 		return base.WithKind(base.Invalid, fmt.Errorf("source %q: %s belongs to another job, or to this job in another "+
-			"bucket. Remove the option that names it, so that this copy gets its own, or choose another name. If "+
-			"nothing uses it any more, take it over with --claim", source, name))
+			"bucket. Remove the option that names it, so that this copy gets its own, or choose another name. To "+
+			"take it over, remove the other job with sabot rm --forget %s, and start this one with --claim",
+			source, name, n.Name))
 	}
 	return nil
 }

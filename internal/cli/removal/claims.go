@@ -18,7 +18,12 @@ func isOwn(req connectors.ReleaseRequest) func(connectors.Owner) bool {
 	return func(o connectors.Owner) bool { return o.Job == req.Job && slices.Contains(req.Runs, o.Run) }
 }
 
-func examineClaim(ctx context.Context, sink connectors.Sink, req connectors.ReleaseRequest) (c claim, err error) {
+func examineClaim(ctx context.Context, sink connectors.Sink, req connectors.ReleaseRequest,
+	deletesRows bool) (c claim, err error) {
+	if mirrored, ok := sink.(connectors.MirrorReleaser); ok && deletesRows {
+		c.isShared, err = mirrored.HasOtherWriter(ctx, req)
+		return c, err
+	}
 	claimed, ok := sink.(connectors.ClaimedSink)
 	if !ok {
 		return c, nil

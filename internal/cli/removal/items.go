@@ -148,7 +148,7 @@ func (c Command) addSink(ctx context.Context, found *inventory, node string, sin
 		found.kept = append(found.kept, "everything in "+place)
 		return nil
 	}
-	held, err := examineClaim(ctx, sink, req)
+	held, err := examineClaim(ctx, sink, req, c.DeleteRows)
 	if err != nil {
 		return invalid("cannot reach %s: %v%s", place, err, skipAdvice(node))
 	}
