@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/base/envfile"
 )
 
 // shortest is the minimum length of a token.
@@ -19,13 +18,12 @@ const shortest = 16
 // Token is a shared secret that is redacted when printed. The zero value means no token.
 type Token struct{ text string }
 
-// Read loads a token from a file, or from the variable NAME if path is env:NAME, and trims white
-// space. An empty path yields the zero Token.
+// Read loads a token from a file and trims white space. An empty path yields the zero Token.
 func Read(path string) (Token, error) {
 	if path == "" {
 		return Token{}, nil
 	}
-	b, err := envfile.Read(path)
+	b, err := os.ReadFile(path)
 	if err != nil {
 		return Token{}, base.WithKind(base.Invalid, fmt.Errorf("read the token: %w", err))
 	}
