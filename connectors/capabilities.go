@@ -28,6 +28,9 @@ type SourceCapabilities struct {
 	// Transient means that committed rows cannot be read again, as from an HTTP endpoint. A dry run does
 	// not read the source, and a recovery reports its newer rows as lost.
 	Transient bool
+	// Listen is the TCP address, as host:port, on which the reader of the source's only split accepts
+	// input. The coordinators of a cluster can relay connections to the worker that has the split.
+	Listen string
 
 	// OrderedSplits means that the splits are bounded, and listed from oldest to newest. If their rows
 	// reach a sink with a key without being aggregated, the engine reads one split at a time, so the

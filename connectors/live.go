@@ -135,6 +135,9 @@ type Lag struct {
 	// stricter limit of its own. Afterwards the engine takes the lag for unknown, and reports an
 	// outage.
 	Expires time.Time
+	// Retained is set if the source keeps a log until the job has committed it, and may fill up
+	// meanwhile. It must stay current while the engine does not call Read.
+	Retained *RetainedLog
 }
 
 // At returns the lag as it counts at a time: it is Empty only if the source has answered recently.
@@ -142,7 +145,8 @@ func (l Lag) At(now time.Time) Lag {
 	if !l.Empty() || l.Expires.IsZero() || now.Before(l.Expires) {
 		return l
 	}
-	return Lag{Rows: -1, Bytes: -1, Behind: -1, Outage: cmp.Or(l.Outage, &Outage{Since: l.Expires, Err: errOverdue})}
+	outage := cmp.Or(l.Outage, &Outage{Since: l.Expires, Err: errOverdue})
+	return Lag{Rows: -1, Bytes: -1, Behind: -1, Outage: outage, Retained: l.Retained}
 }
 
 var errOverdue = errors.New("the source has stopped answering")
@@ -151,6 +155,13 @@ var errOverdue = errors.New("the source has stopped answering")
 type Outage struct {
 	Since time.Time
 	Err   error // the latest
+}
+
+// RetainedLog measures the log that another system keeps for the job. It is immutable.
+type RetainedLog struct {
+	Holder string // the object that retains it, for people: "replication slot orders"
+	Bytes  int64
+	Limit  int64 // the size in bytes at which the system discards the log; 0: none
 }
 
 // Empty reports whether the reader knows that nothing is left to read.

@@ -39,6 +39,9 @@ type Reply struct {
 	// SlowSink names the sink that is furthest behind, if any, and SinkDelaySeconds is its delay.
 	SlowSink         string  `json:"slow_sink,omitempty"`
 	SinkDelaySeconds float64 `json:"sink_delay_seconds,omitempty"`
+	// RetainedLogBytes and RetainedLogPercent are as in run.Result.
+	RetainedLogBytes   int64   `json:"retained_log_bytes,omitempty"`
+	RetainedLogPercent float64 `json:"retained_log_percent,omitempty"`
 	// Warnings describes the input that is missing from the results, see run.Result.Warnings.
 	Warnings string `json:"warnings,omitempty"`
 
@@ -94,6 +97,9 @@ func replyOf(res run.Result) Reply {
 		SlowSink:         slowest,
 		SinkDelaySeconds: res.SlowSinks[slowest].Seconds(),
 
+		RetainedLogBytes:   res.RetainedLogBytes,
+		RetainedLogPercent: res.RetainedLogPercent,
+
 		Tasks:     res.Tasks,
 		Workers:   res.Workers,
 		TaskError: taskError,
@@ -118,6 +124,7 @@ func (r Reply) record(to io.Writer, job string, slowSinks map[string]time.Durati
 			SlowSinks:      slowSinks,
 			Stalled:        time.Duration(r.StalledSeconds * float64(time.Second)),
 			DamagedObjects: r.DamagedObjects,
+			Retained:       cloudwatch.Retained{Bytes: r.RetainedLogBytes, Percent: r.RetainedLogPercent},
 		}.Metrics()
 	}
 	if r.Why != run.InvocationBusy && failure == nil { // otherwise the lag is unknown

@@ -62,3 +62,13 @@ func TestReplyCountsTablesSetAside(t *testing.T) {
 		}
 	}
 }
+
+func TestReplyReportsTheRetainedLog(t *testing.T) {
+	var log strings.Builder
+	if err := replyOf(run.Result{RetainedLogBytes: 300, RetainedLogPercent: 75}).record(&log, "job", nil, nil); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(log.String(), `"RetainedLogBytes":300,"RetainedLogPercent":75,`) {
+		t.Errorf("the log has %s", &log)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/node"
 	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/internal/telemetry/cloudwatch"
 )
 
 // InvocationEnd is the reason that Invoke returned.
@@ -43,6 +44,8 @@ func Invoke(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 	}.Run(o.withBuckets(ctx))
 	res := resultOf(job, o.Bucket, outcome.Outcome)
 	res.Lag, res.LagRows = outcome.Lag, outcome.LagRows
+	retained := cloudwatch.RetainedOf(outcome.RetainedLogs)
+	res.RetainedLogBytes, res.RetainedLogPercent = retained.Bytes, retained.Percent
 	res.Tasks, res.Workers, res.TaskError = outcome.Tasks, outcome.Workers, outcome.TaskError
 	switch none := (*startup.NoInputError)(nil); {
 	case errors.As(err, &none):

@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 	"github.com/sabot-stream/sabot/internal/cli/prompt"
+	"github.com/sabot-stream/sabot/internal/objstore/anyfile"
 	"github.com/sabot-stream/sabot/internal/telemetry"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/objstore"
@@ -151,6 +152,9 @@ func (o mainOptions[P]) dispatch(ctx context.Context, line jobcmd.Line[P], stdou
 	build func(P) *sabot.Job) int {
 	if _, ok := line.Command.(jobcmd.Healthcheck); ok { // before build, which may download a job file
 		return exitCode(stderr, telemetry.CheckStartup(ctx, line.Engine.HTTP))
+	}
+	if err := anyfile.Fetch(ctx, line.Engine.FetchFile, o.buckets); err != nil {
+		return failed(stderr, err)
 	}
 	job := build(line.Params)
 	if _, ok := line.Command.(jobcmd.Run); ok && printsRows(job) { // keep the rows fit for a pipe

@@ -47,6 +47,11 @@ type Result struct {
 	End     InvocationEnd
 	Lag     time.Duration
 	LagRows int64
+	// RetainedLogBytes is the size of the largest log that a source keeps for the job, as for a
+	// replication slot. RetainedLogPercent is how close any such log is to the limit at which it is
+	// discarded. Both are set only by Invoke, and are 0 if there is no log or no limit.
+	RetainedLogBytes   int64
+	RetainedLogPercent float64
 	// Tasks counts the tasks that Invoke has run, and Workers is the size of their largest wave.
 	// TaskError is set if it gave up on tasks and continued alone.
 	Tasks, Workers int

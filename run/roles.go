@@ -45,7 +45,7 @@ func executeCoordinator(ctx context.Context, f jobcmd.Coordinator, opt Options, 
 	if f.CloudWatch {
 		opt.Probes.Metrics = stdout
 	}
-	endpoint := node.Endpoint{Address: f.Listen, Advertise: f.Advertise, Security: f.Security,
+	endpoint := node.Endpoint{Address: f.Listen, Advertise: f.Advertise, Relays: f.Relay, Security: f.Security,
 		OnLead: func(address string) { fmt.Fprintf(stdout, "Coordinating at %s.\n", address) }}
 	if err := endpoint.Listen(); errors.Is(err, syscall.EADDRINUSE) {
 		opt.Notice(fmt.Sprintf("%s is in use: this coordinator will listen there when it leads; "+

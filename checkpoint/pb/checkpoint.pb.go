@@ -7986,9 +7986,10 @@ type Register struct {
 	Worker        string                 `protobuf:"bytes,1,opt,name=worker,proto3" json:"worker,omitempty"`
 	Fingerprint   string                 `protobuf:"bytes,2,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
 	Protocol      uint32                 `protobuf:"varint,3,opt,name=protocol,proto3" json:"protocol,omitempty"`
-	Lanes         uint32                 `protobuf:"varint,5,opt,name=lanes,proto3" json:"lanes,omitempty"`           // lanes that the worker runs for each stage
-	Generation    uint64                 `protobuf:"varint,6,opt,name=generation,proto3" json:"generation,omitempty"` // of the group that it has lost
-	Stages        []uint32               `protobuf:"varint,7,rep,packed,name=stages,proto3" json:"stages,omitempty"`  // as in Group
+	Lanes         uint32                 `protobuf:"varint,5,opt,name=lanes,proto3" json:"lanes,omitempty"`                                                                                    // lanes that the worker runs for each stage
+	Generation    uint64                 `protobuf:"varint,6,opt,name=generation,proto3" json:"generation,omitempty"`                                                                          // of the group that it has lost
+	Stages        []uint32               `protobuf:"varint,7,rep,packed,name=stages,proto3" json:"stages,omitempty"`                                                                           // as in Group
+	Listeners     map[string]string      `protobuf:"bytes,511,rep,name=listeners,proto3" json:"listeners,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by source: the address on which it listens if this worker reads it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8061,6 +8062,13 @@ func (x *Register) GetGeneration() uint64 {
 func (x *Register) GetStages() []uint32 {
 	if x != nil {
 		return x.Stages
+	}
+	return nil
+}
+
+func (x *Register) GetListeners() map[string]string {
+	if x != nil {
+		return x.Listeners
 	}
 	return nil
 }
@@ -8271,10 +8279,11 @@ type Load struct {
 	// Progress of the open snapshot: align, encode or upload; empty: no snapshot is open.
 	SnapshotPhase string `protobuf:"bytes,3,opt,name=snapshot_phase,json=snapshotPhase,proto3" json:"snapshot_phase,omitempty"`
 	// A storage request that is being retried, and its last error; empty: none.
-	Outage        string       `protobuf:"bytes,4,opt,name=outage,proto3" json:"outage,omitempty"`
-	OutageUs      int64        `protobuf:"varint,5,opt,name=outage_us,json=outageUs,proto3" json:"outage_us,omitempty"`      // time since the first failure
-	Outages       []*Outage    `protobuf:"bytes,6,rep,name=outages,proto3" json:"outages,omitempty"`                         // of sources and sinks
-	KeySamples    []*KeySample `protobuf:"bytes,7,rep,name=key_samples,json=keySamples,proto3" json:"key_samples,omitempty"` // only if the job has several groups
+	Outage        string         `protobuf:"bytes,4,opt,name=outage,proto3" json:"outage,omitempty"`
+	OutageUs      int64          `protobuf:"varint,5,opt,name=outage_us,json=outageUs,proto3" json:"outage_us,omitempty"`      // time since the first failure
+	Outages       []*Outage      `protobuf:"bytes,6,rep,name=outages,proto3" json:"outages,omitempty"`                         // of sources and sinks
+	KeySamples    []*KeySample   `protobuf:"bytes,7,rep,name=key_samples,json=keySamples,proto3" json:"key_samples,omitempty"` // only if the job has several groups
+	RetainedLogs  []*RetainedLog `protobuf:"bytes,510,rep,name=retained_logs,json=retainedLogs,proto3" json:"retained_logs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8358,6 +8367,82 @@ func (x *Load) GetKeySamples() []*KeySample {
 	return nil
 }
 
+func (x *Load) GetRetainedLogs() []*RetainedLog {
+	if x != nil {
+		return x.RetainedLogs
+	}
+	return nil
+}
+
+// RetainedLog is a connectors.RetainedLog.
+type RetainedLog struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Source        string                 `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"` // a mirror, or the first of the sources that share the log
+	Holder        string                 `protobuf:"bytes,2,opt,name=holder,proto3" json:"holder,omitempty"`
+	Bytes         int64                  `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Limit         int64                  `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetainedLog) Reset() {
+	*x = RetainedLog{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetainedLog) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetainedLog) ProtoMessage() {}
+
+func (x *RetainedLog) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetainedLog.ProtoReflect.Descriptor instead.
+func (*RetainedLog) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{82}
+}
+
+func (x *RetainedLog) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *RetainedLog) GetHolder() string {
+	if x != nil {
+		return x.Holder
+	}
+	return ""
+}
+
+func (x *RetainedLog) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *RetainedLog) GetLimit() int64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
 // KeySample holds the keys that a group has recently sent most often to a keyed stage.
 type KeySample struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -8370,7 +8455,7 @@ type KeySample struct {
 
 func (x *KeySample) Reset() {
 	*x = KeySample{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8382,7 +8467,7 @@ func (x *KeySample) String() string {
 func (*KeySample) ProtoMessage() {}
 
 func (x *KeySample) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8395,7 +8480,7 @@ func (x *KeySample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeySample.ProtoReflect.Descriptor instead.
 func (*KeySample) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{82}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *KeySample) GetStage() uint32 {
@@ -8431,7 +8516,7 @@ type KeyShare struct {
 
 func (x *KeyShare) Reset() {
 	*x = KeyShare{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8443,7 +8528,7 @@ func (x *KeyShare) String() string {
 func (*KeyShare) ProtoMessage() {}
 
 func (x *KeyShare) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8456,7 +8541,7 @@ func (x *KeyShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyShare.ProtoReflect.Descriptor instead.
 func (*KeyShare) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{83}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *KeyShare) GetHash() uint64 {
@@ -8493,7 +8578,7 @@ type Outage struct {
 
 func (x *Outage) Reset() {
 	*x = Outage{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8505,7 +8590,7 @@ func (x *Outage) String() string {
 func (*Outage) ProtoMessage() {}
 
 func (x *Outage) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8518,7 +8603,7 @@ func (x *Outage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outage.ProtoReflect.Descriptor instead.
 func (*Outage) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{84}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Outage) GetName() string {
@@ -8567,7 +8652,7 @@ type SplitLoad struct {
 
 func (x *SplitLoad) Reset() {
 	*x = SplitLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8579,7 +8664,7 @@ func (x *SplitLoad) String() string {
 func (*SplitLoad) ProtoMessage() {}
 
 func (x *SplitLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8592,7 +8677,7 @@ func (x *SplitLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitLoad.ProtoReflect.Descriptor instead.
 func (*SplitLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{85}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *SplitLoad) GetSource() string {
@@ -8680,7 +8765,7 @@ type LaneLoad struct {
 
 func (x *LaneLoad) Reset() {
 	*x = LaneLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8692,7 +8777,7 @@ func (x *LaneLoad) String() string {
 func (*LaneLoad) ProtoMessage() {}
 
 func (x *LaneLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8705,7 +8790,7 @@ func (x *LaneLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneLoad.ProtoReflect.Descriptor instead.
 func (*LaneLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{86}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *LaneLoad) GetStage() uint32 {
@@ -8804,7 +8889,7 @@ type OperatorLoad struct {
 
 func (x *OperatorLoad) Reset() {
 	*x = OperatorLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8816,7 +8901,7 @@ func (x *OperatorLoad) String() string {
 func (*OperatorLoad) ProtoMessage() {}
 
 func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8829,7 +8914,7 @@ func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperatorLoad.ProtoReflect.Descriptor instead.
 func (*OperatorLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{87}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *OperatorLoad) GetName() string {
@@ -8857,7 +8942,7 @@ type Failed struct {
 
 func (x *Failed) Reset() {
 	*x = Failed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8869,7 +8954,7 @@ func (x *Failed) String() string {
 func (*Failed) ProtoMessage() {}
 
 func (x *Failed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8882,7 +8967,7 @@ func (x *Failed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failed.ProtoReflect.Descriptor instead.
 func (*Failed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{88}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Failed) GetError() string {
@@ -9640,7 +9725,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x04Part\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\fR\x04body\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\"\a\n" +
-	"\x05Leave\"\xae\x01\n" +
+	"\x05Leave\"\xb9\x02\n" +
 	"\bRegister\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12 \n" +
 	"\vfingerprint\x18\x02 \x01(\tR\vfingerprint\x12\x1a\n" +
@@ -9649,7 +9734,11 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x06 \x01(\x04R\n" +
 	"generation\x12\x16\n" +
-	"\x06stages\x18\a \x03(\rR\x06stages\"\xf8\x02\n" +
+	"\x06stages\x18\a \x03(\rR\x06stages\x12K\n" +
+	"\tlisteners\x18\xff\x03 \x03(\v2,.sabot.checkpoint.v1.Register.ListenersEntryR\tlisteners\x1a<\n" +
+	"\x0eListenersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf8\x02\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -9674,7 +9763,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05Cause\x12\x0f\n" +
 	"\vDESTINATION\x10\x00\x12\x17\n" +
 	"\x13CHANGED_DESTINATION\x10\x01\x12\a\n" +
-	"\x03ROW\x10\x02\"\xc7\x02\n" +
+	"\x03ROW\x10\x02\"\x8f\x03\n" +
 	"\x04Load\x126\n" +
 	"\x06splits\x18\x01 \x03(\v2\x1e.sabot.checkpoint.v1.SplitLoadR\x06splits\x123\n" +
 	"\x05lanes\x18\x02 \x03(\v2\x1d.sabot.checkpoint.v1.LaneLoadR\x05lanes\x12%\n" +
@@ -9683,7 +9772,13 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\toutage_us\x18\x05 \x01(\x03R\boutageUs\x125\n" +
 	"\aoutages\x18\x06 \x03(\v2\x1b.sabot.checkpoint.v1.OutageR\aoutages\x12?\n" +
 	"\vkey_samples\x18\a \x03(\v2\x1e.sabot.checkpoint.v1.KeySampleR\n" +
-	"keySamples\"h\n" +
+	"keySamples\x12F\n" +
+	"\rretained_logs\x18\xfe\x03 \x03(\v2 .sabot.checkpoint.v1.RetainedLogR\fretainedLogs\"i\n" +
+	"\vRetainedLog\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
+	"\x06holder\x18\x02 \x01(\tR\x06holder\x12\x14\n" +
+	"\x05bytes\x18\x03 \x01(\x03R\x05bytes\x12\x14\n" +
+	"\x05limit\x18\x04 \x01(\x03R\x05limit\"h\n" +
 	"\tKeySample\x12\x14\n" +
 	"\x05stage\x18\x01 \x01(\rR\x05stage\x12\x12\n" +
 	"\x04rows\x18\x02 \x01(\x01R\x04rows\x121\n" +
@@ -9762,7 +9857,7 @@ func file_checkpoint_pb_checkpoint_proto_rawDescGZIP() []byte {
 }
 
 var file_checkpoint_pb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 91)
+var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 93)
 var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(Evolution)(0),            // 0: sabot.checkpoint.v1.Evolution
 	(Role)(0),                 // 1: sabot.checkpoint.v1.Role
@@ -9852,15 +9947,17 @@ var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(*Progress)(nil),          // 85: sabot.checkpoint.v1.Progress
 	(*Rejection)(nil),         // 86: sabot.checkpoint.v1.Rejection
 	(*Load)(nil),              // 87: sabot.checkpoint.v1.Load
-	(*KeySample)(nil),         // 88: sabot.checkpoint.v1.KeySample
-	(*KeyShare)(nil),          // 89: sabot.checkpoint.v1.KeyShare
-	(*Outage)(nil),            // 90: sabot.checkpoint.v1.Outage
-	(*SplitLoad)(nil),         // 91: sabot.checkpoint.v1.SplitLoad
-	(*LaneLoad)(nil),          // 92: sabot.checkpoint.v1.LaneLoad
-	(*OperatorLoad)(nil),      // 93: sabot.checkpoint.v1.OperatorLoad
-	(*Failed)(nil),            // 94: sabot.checkpoint.v1.Failed
-	nil,                       // 95: sabot.checkpoint.v1.Definition.SchemasEntry
-	nil,                       // 96: sabot.checkpoint.v1.Report.CaughtUpEntry
+	(*RetainedLog)(nil),       // 88: sabot.checkpoint.v1.RetainedLog
+	(*KeySample)(nil),         // 89: sabot.checkpoint.v1.KeySample
+	(*KeyShare)(nil),          // 90: sabot.checkpoint.v1.KeyShare
+	(*Outage)(nil),            // 91: sabot.checkpoint.v1.Outage
+	(*SplitLoad)(nil),         // 92: sabot.checkpoint.v1.SplitLoad
+	(*LaneLoad)(nil),          // 93: sabot.checkpoint.v1.LaneLoad
+	(*OperatorLoad)(nil),      // 94: sabot.checkpoint.v1.OperatorLoad
+	(*Failed)(nil),            // 95: sabot.checkpoint.v1.Failed
+	nil,                       // 96: sabot.checkpoint.v1.Definition.SchemasEntry
+	nil,                       // 97: sabot.checkpoint.v1.Report.CaughtUpEntry
+	nil,                       // 98: sabot.checkpoint.v1.Register.ListenersEntry
 }
 var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	39,  // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
@@ -9896,7 +9993,7 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	44,  // 30: sabot.checkpoint.v1.ReplacedView.stage:type_name -> sabot.checkpoint.v1.Stage
 	31,  // 31: sabot.checkpoint.v1.Definition.tables:type_name -> sabot.checkpoint.v1.Table
 	27,  // 32: sabot.checkpoint.v1.Definition.described:type_name -> sabot.checkpoint.v1.Described
-	95,  // 33: sabot.checkpoint.v1.Definition.schemas:type_name -> sabot.checkpoint.v1.Definition.SchemasEntry
+	96,  // 33: sabot.checkpoint.v1.Definition.schemas:type_name -> sabot.checkpoint.v1.Definition.SchemasEntry
 	44,  // 34: sabot.checkpoint.v1.HeldViews.stages:type_name -> sabot.checkpoint.v1.Stage
 	21,  // 35: sabot.checkpoint.v1.ViewLog.pieces:type_name -> sabot.checkpoint.v1.LogPiece
 	49,  // 36: sabot.checkpoint.v1.LogPiece.section:type_name -> sabot.checkpoint.v1.Section
@@ -9950,7 +10047,7 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	30,  // 84: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
 	63,  // 85: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
 	10,  // 86: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
-	96,  // 87: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
+	97,  // 87: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
 	57,  // 88: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
 	58,  // 89: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
 	49,  // 90: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
@@ -9980,25 +10077,27 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	84,  // 114: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
 	85,  // 115: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
 	56,  // 116: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
-	94,  // 117: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
+	95,  // 117: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
 	83,  // 118: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
 	82,  // 119: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
 	74,  // 120: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
 	78,  // 121: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
-	87,  // 122: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
-	86,  // 123: sabot.checkpoint.v1.Progress.rejections:type_name -> sabot.checkpoint.v1.Rejection
-	5,   // 124: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
-	91,  // 125: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
-	92,  // 126: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
-	90,  // 127: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
-	88,  // 128: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
-	89,  // 129: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
-	93,  // 130: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
-	131, // [131:131] is the sub-list for method output_type
-	131, // [131:131] is the sub-list for method input_type
-	131, // [131:131] is the sub-list for extension type_name
-	131, // [131:131] is the sub-list for extension extendee
-	0,   // [0:131] is the sub-list for field type_name
+	98,  // 122: sabot.checkpoint.v1.Register.listeners:type_name -> sabot.checkpoint.v1.Register.ListenersEntry
+	87,  // 123: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
+	86,  // 124: sabot.checkpoint.v1.Progress.rejections:type_name -> sabot.checkpoint.v1.Rejection
+	5,   // 125: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
+	92,  // 126: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
+	93,  // 127: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
+	91,  // 128: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
+	89,  // 129: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
+	88,  // 130: sabot.checkpoint.v1.Load.retained_logs:type_name -> sabot.checkpoint.v1.RetainedLog
+	90,  // 131: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
+	94,  // 132: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
+	133, // [133:133] is the sub-list for method output_type
+	133, // [133:133] is the sub-list for method input_type
+	133, // [133:133] is the sub-list for extension type_name
+	133, // [133:133] is the sub-list for extension extendee
+	0,   // [0:133] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_pb_checkpoint_proto_init() }
@@ -10033,7 +10132,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_checkpoint_pb_checkpoint_proto_rawDesc), len(file_checkpoint_pb_checkpoint_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   91,
+			NumMessages:   93,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -85,6 +85,18 @@ func TestStatusText(t *testing.T) {
 		"\n"):strings.Count(brief.String(), "\n")+26], ""))
 }
 
+func TestStatusShowsARetainedLog(t *testing.T) {
+	r := reply()
+	r.Workers[0].Load.RetainedLogs = []*pb.RetainedLog{
+		{Source: "shop", Holder: "replication slot feed", Bytes: 3 << 30, Limit: 10 << 30}}
+	var out bytes.Buffer
+	printStatus(&out, status.Of(r), false)
+	const want = `log:   replication slot feed retains 3.0 GiB for "shop"; the limit is 10 GiB`
+	if !strings.Contains(out.String(), want) {
+		t.Errorf("the status lacks the line %s:\n%s", want, &out)
+	}
+}
+
 func TestStatusJSON(t *testing.T) {
 	var out bytes.Buffer
 	if err := (statusCmd{JSON: true}).print(&out, &jobStatus{Job: status.Of(reply())}); err != nil {

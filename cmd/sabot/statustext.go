@@ -56,6 +56,13 @@ func printStatus(w io.Writer, s *status.Job, allTables bool) {
 	if s.Building != nil {
 		printWrapped(w, "build: ", s.Building.String())
 	}
+	for _, log := range s.RetainedLogs {
+		line := fmt.Sprintf("%s retains %s for %q", log.Holder, size(log.Bytes), log.Source)
+		if log.Limit > 0 {
+			line += "; the limit is " + size(log.Limit)
+		}
+		printWrapped(w, "log:   ", line)
+	}
 	for _, why := range s.Stuck {
 		printWrapped(w, "stuck: ", why)
 	}

@@ -59,6 +59,7 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 	return connectors.SourceCapabilities{
 		Location:  "http inbox " + s.path(),
 		Transient: true,
+		Listen:    s.Listen,
 		Columns:   connectors.DeclaredIf(s.Schema != nil || s.Like != nil),
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/postgres"
+	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
@@ -313,9 +314,18 @@ func TestStandbyAsSource(t *testing.T) {
 	_, sql, _ := strings.Cut(err.Error(), ":\n\n")
 	s.origin.Exec(sql)
 	s.awaitReplay(standby)
+	replica.Exec("alter system set max_slot_wal_keep_size = '1GB'", "select pg_reload_conf()")
+	s.opt.HTTP = freeport.Must(t)
 	job := s.start()
 	s.mustReach(job, "table accounts", poke)
+	tier.Wait(t, "the size of the slot's log", func() bool {
+		return s.sourceMetric("sabot_retained_log_bytes") > 0
+	})
+	if limit := s.sourceMetric("sabot_retained_log_limit_bytes"); limit != 1<<30 {
+		t.Errorf("the limit of the slot's log is %v", limit)
+	}
 	job.stop()
+	s.opt.HTTP = ""
 	s.origin.Exec("delete from accounts where id = 1")
 	s.awaitReplay(standby)
 	s.expect("table accounts")

@@ -13,6 +13,7 @@ import (
 // a lane must not wait for the server.
 type reader struct {
 	feed          *feed
+	gauge         *slotGauge
 	stop          context.CancelFunc // nil until the first Read starts the feed
 	inTransaction bool
 
@@ -48,6 +49,7 @@ func newReader(req connectors.LogRequest) (*reader, error) {
 	}
 	// Before the first rows, results would claim that the tables are empty.
 	r := &reader{feed: f, inTransaction: f.inTransaction() || f.lsn == 0}
+	r.gauge = startSlotGauge(f.db, f.slot, f.log)
 	r.since.Store(wall.Now().UnixMicro())
 	return r, nil
 }
@@ -89,6 +91,7 @@ func (r *reader) Notify(wake func()) { r.feed.wake = wake }
 func (r *reader) Lag() connectors.Lag {
 	lag := r.unread()
 	lag.Outage = cmp.Or(r.feed.outage.Load(), r.feed.waiting.Load())
+	lag.Retained = r.gauge.last.Load()
 	return lag
 }
 
@@ -126,6 +129,7 @@ func (r *reader) Committed(at connectors.Position) {
 
 // Close implements connectors.LogReader.
 func (r *reader) Close() error {
+	r.gauge.close()
 	if r.stop != nil {
 		r.stop()
 		for d := range r.feed.out {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -201,6 +203,9 @@ func ConvertError(err error) error {
 func (c *Conn) Send(ctx context.Context, m *pb.FromWorker) error {
 	if r := m.GetRegister(); r != nil {
 		r.Protocol = Protocol
+		for source, address := range r.Listeners {
+			r.Listeners[source] = c.reachable(address)
+		}
 	}
 	select {
 	case <-c.send:
@@ -212,6 +217,21 @@ func (c *Conn) Send(ctx context.Context, m *pb.FromWorker) error {
 		return base.WithKind(base.Retry, fmt.Errorf("send to the coordinator: %w", err))
 	}
 	return nil
+}
+
+// reachable completes a listen address that stands for all interfaces, with the IP address from which
+// this worker has reached the coordinator. The coordinator itself may see that of a proxy.
+func (c *Conn) reachable(listen string) string {
+	host, port, err := net.SplitHostPort(listen)
+	if err != nil || (host != "" && !net.ParseIP(host).IsUnspecified()) {
+		return listen
+	}
+	if p, ok := peer.FromContext(c.stream.Context()); ok {
+		if local, ok := p.LocalAddr.(*net.TCPAddr); ok {
+			return net.JoinHostPort(local.IP.String(), port)
+		}
+	}
+	return listen // a Unix socket connects the two, so they share a machine
 }
 
 // Recv implements worker.Coordinator.

@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -17,10 +18,11 @@ import (
 
 // Leads implements controlpb.ControlServer.
 func (s *Server) Leads(_ context.Context, r *controlpb.LeadsRequest) (*controlpb.LeadsReply, error) {
-	if t := cmp.Or(s.term.Load(), s.paused.Load()); t == nil || t.leads == nil || !t.leads(r.Leadership, r.Standby) {
+	t := cmp.Or(s.term.Load(), s.paused.Load())
+	if t == nil || t.leads == nil || !t.leads(r.Leadership, r.Standby) {
 		return nil, status.Error(codes.FailedPrecondition, "this coordinator does not lead the job")
 	}
-	return &controlpb.LeadsReply{}, nil
+	return &controlpb.LeadsReply{Listeners: t.driver.Listeners()}, nil
 }
 
 // Ping implements controlpb.ControlServer.
@@ -49,12 +51,19 @@ func (s *Server) AdvertisedAddrs() []string {
 }
 
 // LeaderProbe is a standby's liveness check of the leader. It reuses its connection, and is not
-// safe for concurrent use.
+// safe for concurrent use, except for Listeners.
 type LeaderProbe struct {
 	Security Security
 
 	addr   string  // the last address that answered; empty: none
 	client *Client // connected to addr; nil: not connected
+
+	reply atomic.Pointer[controlpb.LeadsReply] // the last one; nil: not connected
+}
+
+// Listeners returns coord.Driver.Listeners of the leader as of the last probe, or nil if that has failed.
+func (a *LeaderProbe) Listeners() map[string]string {
+	return a.reply.Load().GetListeners()
 }
 
 // Probe returns nil if a coordinator at one of addrs holds the given leadership. standby names this
@@ -66,8 +75,9 @@ type LeaderProbe struct {
 func (a *LeaderProbe) Probe(ctx context.Context, addrs []string, leadership, standby string) error {
 	r := &controlpb.LeadsRequest{Leadership: leadership, Standby: standby}
 	if a.client != nil && slices.Contains(addrs, a.addr) {
-		_, err := a.client.Leads(ctx, r)
+		reply, err := a.client.Leads(ctx, r)
 		if err == nil {
+			a.reply.Store(reply)
 			return nil
 		}
 		return errors.Join(probeError(a.addr, ConvertError(err)), a.Close())
@@ -85,6 +95,7 @@ func (a *LeaderProbe) Probe(ctx context.Context, addrs []string, leadership, sta
 // search probes all addresses concurrently and keeps one successful connection.
 func (a *LeaderProbe) search(ctx context.Context, addrs []string, r *controlpb.LeadsRequest) error {
 	clients, errs := make([]*Client, len(addrs)), make([]error, len(addrs))
+	replies := make([]*controlpb.LeadsReply, len(addrs))
 	// The probes share a deadline, so in sequence one unreachable address could use all of it.
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
@@ -92,7 +103,7 @@ func (a *LeaderProbe) search(ctx context.Context, addrs []string, r *controlpb.L
 			c, err := Dial(addr, a.Security)
 			if err == nil {
 				clients[i] = c
-				_, err = c.Leads(ctx, r)
+				replies[i], err = c.Leads(ctx, r)
 			}
 			errs[i] = ConvertError(err)
 		})
@@ -104,6 +115,7 @@ func (a *LeaderProbe) search(ctx context.Context, addrs []string, r *controlpb.L
 		case c == nil:
 		case errs[i] == nil && a.client == nil:
 			a.addr, a.client = addrs[i], c
+			a.reply.Store(replies[i])
 		default:
 			errs[i] = errors.Join(errs[i], c.Close())
 		}
@@ -132,5 +144,6 @@ func (a *LeaderProbe) Close() error {
 	}
 	c := a.client
 	a.client = nil
+	a.reply.Store(nil)
 	return c.Close()
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -93,6 +94,8 @@ type Driver struct {
 	calls    chan func(*Machine, time.Time)
 	done     chan struct{}          // closed when Run returns
 	replan   atomic.Pointer[Replan] // as in End
+
+	listeners atomic.Pointer[map[string]string] // see Listeners
 }
 
 // connection is a worker that has connected.
@@ -153,6 +156,15 @@ func (d *Driver) Do(ctx context.Context, f func(m *Machine, now time.Time)) erro
 // Manifest returns the read-only committed manifest, or nil at first. It is safe for concurrent
 // use.
 func (d *Driver) Manifest() *pb.Manifest { return d.manifest.Load() }
+
+// Listeners returns, for each source that accepts connections, the address at which its worker does so.
+// The map is read-only. The method never waits, and is safe for concurrent use.
+func (d *Driver) Listeners() map[string]string {
+	if addresses := d.listeners.Load(); addresses != nil {
+		return *addresses
+	}
+	return nil
+}
 
 // Replan returns nil unless the term has ended for a new plan. It is safe for concurrent use.
 func (d *Driver) Replan() *Replan { return d.replan.Load() }
@@ -378,11 +390,15 @@ func (l *loop) receive(ctx context.Context, c connection) {
 // run passes one input at a time to the machine and carries out the resulting actions.
 func (l *loop) run(ctx context.Context) error {
 	stop := l.stop
+	defer l.listeners.Store(nil)
 	for {
 		// Act before waiting, because the next input may be the result of one of these actions.
 		if end := l.act(ctx, l.m.Ready()); end != nil {
 			l.replan.Store(end.Replan)
 			return end.Err
+		}
+		if addresses := l.m.listeners(); !maps.Equal(addresses, l.Listeners()) {
+			l.listeners.Store(new(addresses))
 		}
 		// Any input can move the machine's next deadline, so the timer is rearmed each time.
 		now := l.opt.Clock.Now()

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/secret"
@@ -25,6 +26,8 @@ type member struct {
 	leaving  bool      // it takes a last checkpoint and then leaves
 	benched  time.Time // end of its quarantine; zero: it may get work
 	seen     time.Time
+
+	listeners map[string]string // as in pb.Register
 
 	progress     *pb.Progress
 	observed     observation
@@ -47,6 +50,23 @@ func (m *Machine) find(match func(*member) bool) *member {
 		return m.members[i]
 	}
 	return nil
+}
+
+// listeners returns, for each source that accepts connections, the address at which its worker does so.
+func (m *Machine) listeners() (addresses map[string]string) {
+	for _, w := range m.members {
+		for source, address := range w.listeners {
+			splits := checkpoint.SourceOf(m.manifest, source).GetSplits()
+			if !w.hasGroup || len(splits) == 0 || splits[0].Group != w.group {
+				continue
+			}
+			if addresses == nil {
+				addresses = map[string]string{}
+			}
+			addresses[source] = address
+		}
+	}
+	return addresses
 }
 
 // anyRunner reports whether f holds for some worker of the current generation.
@@ -83,6 +103,7 @@ func (m *Machine) register(id WorkerID, w *member, r *pb.Register, now time.Time
 		return
 	}
 	w = &member{id: id, name: r.Worker, lanes: max(1, int(r.Lanes)), stages: r.Stages, seen: now}
+	w.listeners = r.Listeners
 	m.members = append(m.members, w)
 	if m.admit(w, now) || !m.running() {
 		m.scheduleReassignment(now, m.set.Settle)

@@ -42,6 +42,16 @@ func (s Status) Congested() bool {
 	return slices.ContainsFunc(s.Backlogs, func(b checkpoint.Backlog) bool { return b.Congested })
 }
 
+// RetainedLogs returns the logs that other systems keep for the job's sources.
+func (s Status) RetainedLogs() (logs []*pb.RetainedLog) {
+	for _, w := range s.Workers {
+		if w.Has { // a worker that has lost its group still has its last load
+			logs = append(logs, w.Load.GetRetainedLogs()...)
+		}
+	}
+	return logs
+}
+
 // WorkerStatus describes a worker.
 type WorkerStatus struct {
 	ID        WorkerID

@@ -36,6 +36,7 @@ func reportMetrics(ctx context.Context, h *host, to io.Writer, d *coord.Driver, 
 		}
 		if st, err := statusOf(d); err == nil { // fails once the driver has returned
 			report.SlowSinks = mirrors.Slowest(planned, slowSinks(st.Backlogs))
+			report.Retained = cloudwatch.RetainedOf(st.RetainedLogs())
 		}
 		metrics := report.Metrics()
 		if s, ok := h.activity.advisor.Decision(); ok {

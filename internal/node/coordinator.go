@@ -40,6 +40,9 @@ type Network struct {
 
 	probe   probeFunc // may be nil
 	standby *standby  // may be nil
+
+	relays          []string                 // as in Endpoint
+	leaderListeners func() map[string]string // what a standby knows of coord.Driver.Listeners; required with relays
 }
 
 // Run waits for the leadership, and then coordinates until the job finishes, ctx is canceled or an
@@ -57,6 +60,11 @@ func (c Coordinator) Run(ctx context.Context) (Outcome, error) {
 		return Outcome{}, err
 	}
 	defer h.close()
+	stopRelays, err := c.Network.startRelays(ctx, h)
+	if err != nil {
+		return Outcome{}, err
+	}
+	defer stopRelays()
 	starter := newStarter(h, c.Coordination, patience{limitOutage: flags.UntilIdle})
 	starter.metrics = c.Metrics
 	defer starter.close()
@@ -81,6 +89,9 @@ func (c Coordinator) Run(ctx context.Context) (Outcome, error) {
 func (c Coordinator) runTerm(ctx context.Context, l *leader, flags startup.Flags) (Outcome, error) {
 	start, before, err := l.starter.start(ctx, l.tenure, flags)
 	if err != nil || start.Manifest == nil {
+		return before, err
+	}
+	if err := c.Network.checkRelays(start.Graph.Plan); err != nil {
 		return before, err
 	}
 	if start.Manifest.FailingSinceUs != 0 {

@@ -22,6 +22,7 @@ const bindTimeout = 10 * time.Second
 type Endpoint struct {
 	Address   string
 	Advertise []string // where standbys reach the leader; empty: derived from Address
+	Relays    []string // SOURCE=HOST:PORT: where to accept the connections of a source
 	Security  control.Security
 	OnLead    func(address string) // is called when workers can connect
 
@@ -59,7 +60,8 @@ func (e *Endpoint) serve(s *control.Server) {
 // Network returns the network of the coordinator that uses this endpoint. Call it once.
 func (e *Endpoint) Network() Network {
 	e.prober = &control.LeaderProbe{Security: e.Security}
-	return Network{Accept: e.accept, probe: e.prober.Probe, standby: &e.standby}
+	return Network{Accept: e.accept, probe: e.prober.Probe, standby: &e.standby,
+		relays: e.Relays, leaderListeners: e.prober.Listeners}
 }
 
 func (e *Endpoint) accept(ctx context.Context, d *coord.Driver, leader objstore.Leadership) error {

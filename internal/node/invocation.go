@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/fanout"
 	"github.com/sabot-stream/sabot/internal/udf"
@@ -30,6 +31,7 @@ type InvocationOutcome struct {
 	Outcome
 	Lag            time.Duration
 	LagRows        int64
+	RetainedLogs   []*pb.RetainedLog
 	Tasks, Workers int
 	TaskError      error
 }
@@ -82,6 +84,10 @@ func (i Invocation) Run(ctx context.Context) (InvocationOutcome, error) {
 		defer cancel()
 		return outcome, answers.finish(after, outcome, err)
 	})
+	var retained []*pb.RetainedLog
+	if w := a.worker.Load(); w != nil {
+		retained = w.LastRetainedLogs()
+	}
 	return InvocationOutcome{
 		Outcome:   outcome,
 		Lag:       time.Duration(deadline.lag.Load()),
@@ -89,6 +95,8 @@ func (i Invocation) Run(ctx context.Context) (InvocationOutcome, error) {
 		Tasks:     phases.stats.Tasks,
 		Workers:   phases.stats.Workers,
 		TaskError: phases.taskError,
+
+		RetainedLogs: retained,
 	}, err
 }
 

@@ -32,6 +32,8 @@ type Coordinator struct {
 	Stalled  time.Duration                 // age of uncommitted work
 	Sinks    map[string]checkpoint.Backlog // of every committed sink
 	Shuffled int64                         // bytes of shuffle objects that some reader has not consumed
+
+	RetainedLogs []*pb.RetainedLog
 }
 
 // Lag is the unread input of a source. Negative values are unknown and not exported.
@@ -148,6 +150,7 @@ func (g scrape) coordinator(s *Coordinator) {
 	for source, l := range mirrors.Fold(g.owners, s.Lag, mergeLags) {
 		g.lag("lag", source, l)
 	}
+	g.retainedLogs(s.RetainedLogs)
 	for sink, b := range mirrors.Fold(g.owners, s.Sinks, mergeBacklogs) {
 		congested := 0.0
 		if b.Congested {
@@ -157,6 +160,24 @@ func (g scrape) coordinator(s *Coordinator) {
 			b.Delay.Seconds())
 		g.emitFor("sink", sink, gauge, "sink_backlog_rows", "Committed rows that wait for a sink.", float64(b.Rows))
 		g.emitFor("sink", sink, gauge, "sink_congested", "1 while the backlog of a sink pauses its sources.", congested)
+	}
+}
+
+// retainedLogs emits the largest log of each source. A second series of a source would fail the scrape.
+func (g scrape) retainedLogs(logs []*pb.RetainedLog) {
+	largest := map[string]*pb.RetainedLog{}
+	for _, log := range logs {
+		if log.Bytes >= largest[log.Source].GetBytes() {
+			largest[log.Source] = log
+		}
+	}
+	for source, log := range largest {
+		g.emitFor("source", source, gauge, "retained_log_bytes",
+			"Size of the log that a source keeps for the job, as for a replication slot.", float64(log.Bytes))
+		if log.Limit > 0 {
+			g.emitFor("source", source, gauge, "retained_log_limit_bytes",
+				"Size at which the source discards that log.", float64(log.Limit))
+		}
 	}
 }
 

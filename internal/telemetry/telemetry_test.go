@@ -41,6 +41,7 @@ func TestNamesStay(t *testing.T) {
 	coordinator := &Coordinator{Workers: 2, Wanted: 3, Lag: map[string]Lag{"s": {1, 2, time.Second}}}
 	coordinator.Sinks = map[string]checkpoint.Backlog{"out": {}}
 	worker := &Worker{In: map[string]Flow{"s": {1, 2}}, Out: map[string]Flow{"out": {1, 2}}, Load: load}
+	coordinator.RetainedLogs = []*pb.RetainedLog{{Source: "s", Bytes: 1}, {Source: "s", Bytes: 2, Limit: 3}}
 	seen := map[string]bool{}
 	for name, state := range map[string]State{"coordinator": {Manifest: manifest, Coordinator: coordinator},
 		"worker": {Manifest: manifest, Worker: worker},
@@ -85,7 +86,7 @@ func TestNamesStay(t *testing.T) {
 		`sabot_worker_sink_bytes_total{job_name="job",sink="out"}`,
 	}
 	for _, name := range []string{"lag_rows", "lag_bytes", "lag_seconds", "worker_lag_rows", "worker_lag_bytes",
-		"worker_lag_seconds"} {
+		"worker_lag_seconds", "retained_log_bytes", "retained_log_limit_bytes"} {
 		want = append(want, "sabot_"+name+`{job_name="job",source="s"}`)
 	}
 	for _, stage := range []string{"0", "1"} {

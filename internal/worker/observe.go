@@ -36,5 +36,14 @@ func (w *Worker) Flows() (in, out map[string]Flow) {
 // must not change it. Any goroutine may call it.
 func (w *Worker) Load() *pb.Load { return w.lastLoad.Load() }
 
+// LastRetainedLogs returns the logs that the sources retained when a group last stopped. A short run
+// may end before they are part of a load. Any goroutine may call it.
+func (w *Worker) LastRetainedLogs() []*pb.RetainedLog {
+	if logs := w.retained.Load(); logs != nil {
+		return *logs
+	}
+	return nil
+}
+
 // Retries returns the number of retried uploads and publications.
 func (w *Worker) Retries() int64 { return w.retries.count.Load() }

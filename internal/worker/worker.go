@@ -39,6 +39,7 @@ type Worker struct {
 	lastLoad atomic.Pointer[pb.Load] // nil: no group
 	group    atomic.Pointer[group]
 	restarts atomic.Int64
+	retained atomic.Pointer[[]*pb.RetainedLog] // see LastRetainedLogs
 }
 
 // maxPanics is the number of restarts after a panic in user code before the job stops.
@@ -247,11 +248,18 @@ func receive(ctx context.Context, conn Coordinator) (<-chan *pb.ToWorker, <-chan
 
 // register announces the worker to the coordinator, or that its group of a generation has failed.
 func (w *Worker) register(ctx context.Context, generation uint64) error {
+	listeners := map[string]string{}
+	for _, n := range w.cfg.Graph.Nodes {
+		if address := connectors.OfSource(n.Spec.Impl).Listen; address != "" {
+			listeners[n.Spec.Name] = address
+		}
+	}
 	return w.send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Register{Register: &pb.Register{
 		Worker:      w.cfg.Name,
 		Fingerprint: w.cfg.Graph.Fingerprint(),
 		Lanes:       uint32(w.cfg.Lanes),
 		Generation:  generation,
+		Listeners:   listeners,
 	}}})
 }
 
@@ -312,6 +320,9 @@ func (w *Worker) restart(ctx context.Context, a *pb.Assignment) error {
 func (w *Worker) stopGroup() {
 	if g := w.group.Swap(nil); g != nil {
 		g.stop()
+		if logs := g.lanes.RetainedLogs(); logs != nil {
+			w.retained.Store(&logs)
+		}
 	}
 }
 

@@ -20,6 +20,7 @@ type Healthcheck struct{}
 type Coordinator struct {
 	Listen     string           `help:"Listen address for workers and the sabot command (default ${default})." default:"127.0.0.1:7070" placeholder:"HOST:PORT"`
 	Advertise  []string         `help:"Addresses at which standbys reach this coordinator (default: the --listen address, or this machine's addresses if it listens on all interfaces)." placeholder:"HOST:PORT"`
+	Relay      []string         `help:"Accept the connections of an HTTP source at this address, and forward them to the worker that reads it. May be repeated." placeholder:"SOURCE=HOST:PORT"`
 	MinWorkers int              `help:"Minimum number of workers that /v1/scaling recommends (default ${default})." default:"1" placeholder:"N"`
 	MaxWorkers int              `help:"Maximum number of workers that /v1/scaling recommends; 0: the number of partitions." default:"0" placeholder:"N"`
 	ScaleDown  time.Duration    `help:"Stabilization window before /v1/scaling recommends fewer workers (default ${default}). The cooldown between increases is a tenth of it." default:"10m" placeholder:"DURATION"`

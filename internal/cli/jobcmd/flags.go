@@ -44,6 +44,7 @@ type Flags struct {
 	CacheSize      byteSize        `help:"Size limit of the disk cache, such as 20GiB (default: 10GiB, but at most a quarter of the free space); 0: no cache." default:"auto" placeholder:"SIZE"`
 	LogLevel       slog.Level      `help:"Minimum log level: debug, info, warn or error." default:"warn"`
 	LogFormat      string          `help:"Format of log messages: text or json." enum:"text,json" default:"text"`
+	FetchFile      []string        `help:"Before loading the job, copy an object or an environment variable to a file, as in /tmp/ca.pem=s3://bucket/ca.pem or /tmp/key.pem=env:KEY. May be repeated." placeholder:"PATH=URL"`
 	Config         kong.ConfigFlag `help:"YAML file that maps flag names to values." placeholder:"FILE"`
 }
 

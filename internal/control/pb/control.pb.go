@@ -1029,7 +1029,9 @@ func (x *LeadsRequest) GetStandby() string {
 }
 
 type LeadsReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By source: the address at which its worker accepts connections. A standby relays them there.
+	Listeners     map[string]string `protobuf:"bytes,1,rep,name=listeners,proto3" json:"listeners,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1062,6 +1064,13 @@ func (x *LeadsReply) ProtoReflect() protoreflect.Message {
 // Deprecated: Use LeadsReply.ProtoReflect.Descriptor instead.
 func (*LeadsReply) Descriptor() ([]byte, []int) {
 	return file_internal_control_pb_control_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *LeadsReply) GetListeners() map[string]string {
+	if x != nil {
+		return x.Listeners
+	}
+	return nil
 }
 
 type PingRequest struct {
@@ -1300,9 +1309,13 @@ const file_internal_control_pb_control_proto_rawDesc = "" +
 	"\n" +
 	"leadership\x18\x01 \x01(\tR\n" +
 	"leadership\x12\x18\n" +
-	"\astandby\x18\x02 \x01(\tR\astandby\"\f\n" +
+	"\astandby\x18\x02 \x01(\tR\astandby\"\x95\x01\n" +
 	"\n" +
-	"LeadsReply\"\r\n" +
+	"LeadsReply\x12I\n" +
+	"\tlisteners\x18\x01 \x03(\v2+.sabot.control.v1.LeadsReply.ListenersEntryR\tlisteners\x1a<\n" +
+	"\x0eListenersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\r\n" +
 	"\vPingRequest\"\v\n" +
 	"\tPingReply\"\x9a\x01\n" +
 	"\bStanding\x12\x10\n" +
@@ -1336,7 +1349,7 @@ func file_internal_control_pb_control_proto_rawDescGZIP() []byte {
 	return file_internal_control_pb_control_proto_rawDescData
 }
 
-var file_internal_control_pb_control_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_internal_control_pb_control_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_internal_control_pb_control_proto_goTypes = []any{
 	(*StatusRequest)(nil),          // 0: sabot.control.v1.StatusRequest
 	(*StatusReply)(nil),            // 1: sabot.control.v1.StatusReply
@@ -1359,43 +1372,45 @@ var file_internal_control_pb_control_proto_goTypes = []any{
 	(*PingRequest)(nil),            // 18: sabot.control.v1.PingRequest
 	(*PingReply)(nil),              // 19: sabot.control.v1.PingReply
 	(*Standing)(nil),               // 20: sabot.control.v1.Standing
-	(*pb.Manifest)(nil),            // 21: sabot.checkpoint.v1.Manifest
-	(*pb.Progress)(nil),            // 22: sabot.checkpoint.v1.Progress
-	(*pb.Load)(nil),                // 23: sabot.checkpoint.v1.Load
-	(*pb.FromWorker)(nil),          // 24: sabot.checkpoint.v1.FromWorker
-	(*pb.ToWorker)(nil),            // 25: sabot.checkpoint.v1.ToWorker
+	nil,                            // 21: sabot.control.v1.LeadsReply.ListenersEntry
+	(*pb.Manifest)(nil),            // 22: sabot.checkpoint.v1.Manifest
+	(*pb.Progress)(nil),            // 23: sabot.checkpoint.v1.Progress
+	(*pb.Load)(nil),                // 24: sabot.checkpoint.v1.Load
+	(*pb.FromWorker)(nil),          // 25: sabot.checkpoint.v1.FromWorker
+	(*pb.ToWorker)(nil),            // 26: sabot.checkpoint.v1.ToWorker
 }
 var file_internal_control_pb_control_proto_depIdxs = []int32{
-	21, // 0: sabot.control.v1.StatusReply.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	22, // 0: sabot.control.v1.StatusReply.manifest:type_name -> sabot.checkpoint.v1.Manifest
 	3,  // 1: sabot.control.v1.StatusReply.workers:type_name -> sabot.control.v1.WorkerStatus
 	2,  // 2: sabot.control.v1.StatusReply.splits:type_name -> sabot.control.v1.SplitStatus
-	22, // 3: sabot.control.v1.WorkerStatus.progress:type_name -> sabot.checkpoint.v1.Progress
-	23, // 4: sabot.control.v1.WorkerStatus.load:type_name -> sabot.checkpoint.v1.Load
-	24, // 5: sabot.control.v1.Control.Work:input_type -> sabot.checkpoint.v1.FromWorker
-	0,  // 6: sabot.control.v1.Control.Status:input_type -> sabot.control.v1.StatusRequest
-	4,  // 7: sabot.control.v1.Control.Stop:input_type -> sabot.control.v1.StopRequest
-	6,  // 8: sabot.control.v1.Control.Drain:input_type -> sabot.control.v1.DrainRequest
-	8,  // 9: sabot.control.v1.Control.Rescale:input_type -> sabot.control.v1.RescaleRequest
-	10, // 10: sabot.control.v1.Control.Savepoint:input_type -> sabot.control.v1.SavepointRequest
-	12, // 11: sabot.control.v1.Control.RemoveSavepoint:input_type -> sabot.control.v1.RemoveSavepointRequest
-	14, // 12: sabot.control.v1.Control.Clone:input_type -> sabot.control.v1.CloneRequest
-	16, // 13: sabot.control.v1.Control.Leads:input_type -> sabot.control.v1.LeadsRequest
-	18, // 14: sabot.control.v1.Control.Ping:input_type -> sabot.control.v1.PingRequest
-	25, // 15: sabot.control.v1.Control.Work:output_type -> sabot.checkpoint.v1.ToWorker
-	1,  // 16: sabot.control.v1.Control.Status:output_type -> sabot.control.v1.StatusReply
-	5,  // 17: sabot.control.v1.Control.Stop:output_type -> sabot.control.v1.StopReply
-	7,  // 18: sabot.control.v1.Control.Drain:output_type -> sabot.control.v1.DrainReply
-	9,  // 19: sabot.control.v1.Control.Rescale:output_type -> sabot.control.v1.RescaleReply
-	11, // 20: sabot.control.v1.Control.Savepoint:output_type -> sabot.control.v1.SavepointReply
-	13, // 21: sabot.control.v1.Control.RemoveSavepoint:output_type -> sabot.control.v1.RemoveSavepointReply
-	15, // 22: sabot.control.v1.Control.Clone:output_type -> sabot.control.v1.CloneReply
-	17, // 23: sabot.control.v1.Control.Leads:output_type -> sabot.control.v1.LeadsReply
-	19, // 24: sabot.control.v1.Control.Ping:output_type -> sabot.control.v1.PingReply
-	15, // [15:25] is the sub-list for method output_type
-	5,  // [5:15] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	23, // 3: sabot.control.v1.WorkerStatus.progress:type_name -> sabot.checkpoint.v1.Progress
+	24, // 4: sabot.control.v1.WorkerStatus.load:type_name -> sabot.checkpoint.v1.Load
+	21, // 5: sabot.control.v1.LeadsReply.listeners:type_name -> sabot.control.v1.LeadsReply.ListenersEntry
+	25, // 6: sabot.control.v1.Control.Work:input_type -> sabot.checkpoint.v1.FromWorker
+	0,  // 7: sabot.control.v1.Control.Status:input_type -> sabot.control.v1.StatusRequest
+	4,  // 8: sabot.control.v1.Control.Stop:input_type -> sabot.control.v1.StopRequest
+	6,  // 9: sabot.control.v1.Control.Drain:input_type -> sabot.control.v1.DrainRequest
+	8,  // 10: sabot.control.v1.Control.Rescale:input_type -> sabot.control.v1.RescaleRequest
+	10, // 11: sabot.control.v1.Control.Savepoint:input_type -> sabot.control.v1.SavepointRequest
+	12, // 12: sabot.control.v1.Control.RemoveSavepoint:input_type -> sabot.control.v1.RemoveSavepointRequest
+	14, // 13: sabot.control.v1.Control.Clone:input_type -> sabot.control.v1.CloneRequest
+	16, // 14: sabot.control.v1.Control.Leads:input_type -> sabot.control.v1.LeadsRequest
+	18, // 15: sabot.control.v1.Control.Ping:input_type -> sabot.control.v1.PingRequest
+	26, // 16: sabot.control.v1.Control.Work:output_type -> sabot.checkpoint.v1.ToWorker
+	1,  // 17: sabot.control.v1.Control.Status:output_type -> sabot.control.v1.StatusReply
+	5,  // 18: sabot.control.v1.Control.Stop:output_type -> sabot.control.v1.StopReply
+	7,  // 19: sabot.control.v1.Control.Drain:output_type -> sabot.control.v1.DrainReply
+	9,  // 20: sabot.control.v1.Control.Rescale:output_type -> sabot.control.v1.RescaleReply
+	11, // 21: sabot.control.v1.Control.Savepoint:output_type -> sabot.control.v1.SavepointReply
+	13, // 22: sabot.control.v1.Control.RemoveSavepoint:output_type -> sabot.control.v1.RemoveSavepointReply
+	15, // 23: sabot.control.v1.Control.Clone:output_type -> sabot.control.v1.CloneReply
+	17, // 24: sabot.control.v1.Control.Leads:output_type -> sabot.control.v1.LeadsReply
+	19, // 25: sabot.control.v1.Control.Ping:output_type -> sabot.control.v1.PingReply
+	16, // [16:26] is the sub-list for method output_type
+	6,  // [6:16] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_internal_control_pb_control_proto_init() }
@@ -1409,7 +1424,7 @@ func file_internal_control_pb_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_control_pb_control_proto_rawDesc), len(file_internal_control_pb_control_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

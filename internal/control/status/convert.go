@@ -126,6 +126,9 @@ func convert(r *controlpb.StatusReply, lags map[string]float64) *Job {
 	for _, w := range r.Workers {
 		if w.HasGroup {
 			of[w.Group] = len(s.Workers)
+			for _, log := range w.Load.GetRetainedLogs() {
+				s.RetainedLogs = append(s.RetainedLogs, RetainedLog{log.Source, log.Holder, log.Bytes, log.Limit})
+			}
 		}
 		s.Workers = append(s.Workers, workerOf(w))
 	}

@@ -30,6 +30,7 @@ type Job struct {
 	Warnings       []string                 `json:"warnings,omitempty"` // about input files and mirrored tables
 	Mirrors        []mirrors.Mirror         `json:"mirrors,omitempty"`
 	Building       *checkpoint.BuildSummary `json:"building,omitempty"`
+	RetainedLogs   []RetainedLog            `json:"retained_logs,omitempty"`
 	Workers        []Worker                 `json:"workers"`
 	Splits         []Split                  `json:"splits"`
 	Partitions     []Partition              `json:"partitions"`
@@ -38,6 +39,14 @@ type Job struct {
 	FromBucket bool `json:"from_bucket,omitempty"` // no coordinator has responded
 
 	CommittedUs int64 `json:"-"` // time of the last commit, in microseconds
+}
+
+// RetainedLog is a log that another system keeps for a source, as for a replication slot.
+type RetainedLog struct {
+	Source string `json:"source"`
+	Holder string `json:"holder"`
+	Bytes  int64  `json:"bytes"`
+	Limit  int64  `json:"limit_bytes,omitempty"` // at which the system discards it
 }
 
 // Worker is the status of a worker.

@@ -9,6 +9,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
 // namespace contains all metrics. Their dimension is the job name, and for WriteSlowSinks also the sink.
@@ -30,11 +32,29 @@ type Health struct {
 	Failed                bool
 	Stalled               time.Duration            // age of uncommitted work
 	SlowSinks             map[string]time.Duration // the delay of each slow sink
+	Retained              Retained
+}
+
+// Retained summarizes the logs that other systems keep for a job. A field is 0 if there is no such log.
+type Retained struct {
+	Bytes   int64   // of the largest log
+	Percent float64 // of the log that is closest to its limit
+}
+
+// RetainedOf summarizes logs.
+func RetainedOf(logs []*pb.RetainedLog) (r Retained) {
+	for _, log := range logs {
+		r.Bytes = max(r.Bytes, log.Bytes)
+		if log.Limit > 0 {
+			r.Percent = max(r.Percent, 100*float64(log.Bytes)/float64(log.Limit))
+		}
+	}
+	return r
 }
 
 // Metrics returns a data point for each field. SlowSinks, TablesSetAside, FailingRows and
 // DamagedObjects have none while the job is healthy, because a metric is billed only for the hours
-// in which it has data. Damage raises the alarm of Failed.
+// in which it has data. Neither has Retained while it is zero. Damage raises the alarm of Failed.
 func (h Health) Metrics() []Metric {
 	var slowest time.Duration
 	for _, delay := range h.SlowSinks {
@@ -58,6 +78,12 @@ func (h Health) Metrics() []Metric {
 	}
 	if h.DamagedObjects > 0 {
 		metrics = append(metrics, Metric{"DamagedObjects", "Count", float64(h.DamagedObjects)})
+	}
+	if h.Retained.Bytes > 0 {
+		metrics = append(metrics, Metric{"RetainedLogBytes", "Bytes", float64(h.Retained.Bytes)})
+	}
+	if h.Retained.Percent > 0 {
+		metrics = append(metrics, Metric{"RetainedLogPercent", "Percent", h.Retained.Percent})
 	}
 	return metrics
 }

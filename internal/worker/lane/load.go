@@ -62,11 +62,38 @@ func (l *Loads) Measure(now time.Time) *pb.Load {
 	for _, source := range slices.Sorted(maps.Keys(outages)) {
 		load.Outages = append(load.Outages, outages[source])
 	}
+	load.RetainedLogs = l.set.RetainedLogs()
 	if l.set.exchange != nil {
 		load.KeySamples = l.set.exchange.KeySamples()
 	}
 	l.at = now
 	return load
+}
+
+// RetainedLogs returns the logs that other systems keep for the sources, at most one for each source.
+// Any goroutine may call it, also after Close.
+func (s *Set) RetainedLogs() (logs []*pb.RetainedLog) {
+	largest := map[string]*connectors.RetainedLog{}
+	for _, lane := range s.sources {
+		for _, split := range lane.shownSplits() {
+			lagger := split.lagger.Load()
+			if lagger == nil || (split.log != nil && split.log.splits[0] != split) {
+				continue // the tables of a change log share one reader
+			}
+			name := split.source
+			if split.in.mirror != nil {
+				name = split.in.mirror.Name
+			}
+			if r := (*lagger).Lag().Retained; r != nil && (largest[name] == nil || r.Bytes > largest[name].Bytes) {
+				largest[name] = r
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(largest)) {
+		r := largest[name]
+		logs = append(logs, &pb.RetainedLog{Source: name, Holder: r.Holder, Bytes: r.Bytes, Limit: r.Limit})
+	}
+	return logs
 }
 
 // recordOutage keeps the longest reader outage of each source.
