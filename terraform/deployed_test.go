@@ -3,6 +3,7 @@ package terraform
 import (
 	"bytes"
 	"fmt"
+	"net/http"
 	"os"
 	"path"
 	"path/filepath"
@@ -68,12 +69,21 @@ func TestECSExample(t *testing.T) {
 	}
 }
 
-// TestJobFiles runs the sabot program on Lambda and ECS, with secrets, a key and a boundary.
+// TestJobFiles runs the sabot program on Lambda and ECS, with secrets, files, a key and a boundary.
 func TestJobFiles(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	const folder, row = "testdata/jobfiles", `{"n":1,"label":"a;b=c open sesame"}`
+	const token = "the token of the hooks"
 	w := newWorkspace(t)
+	bundle := strings.Repeat("larger than an environment\n", 8000)
+	w.write(folder+"/ca.pem", bundle)
+	checkFiles := func(tmp string) {
+		t.Helper()
+		if read(t, tmp+"/files/tls/ca.pem") != bundle || read(t, tmp+"/files/token") != token {
+			t.Error("the process has other files")
+		}
+	}
 	all := w.deploy(folder)
 	bucket, program, addr := bucketOf(t, all), build(t, "../cmd/sabot"), freeport.Must(t)
 	checkOptions(t, all)
@@ -84,11 +94,21 @@ func TestJobFiles(t *testing.T) {
 	worker.wait("a healthy worker", worker.healthy)
 	w.aws.s3("PUT", "ecs-data/1.jsonl", `{"n":1}`)
 	w.aws.checkRows(worker.process, "ecs-data", "out/", row)
+	checkFiles(worker.tmp)
+	for token, want := range map[string]int{token: http.StatusNoContent, "wrong": http.StatusUnauthorized} {
+		worker.wait(fmt.Sprint("status ", want, " through the coordinator"), func() bool {
+			status, _ := coordinator.source.try(credentials{}, "", "POST", "/", `{"n":1}`,
+				map[string]string{"Authorization": "Bearer " + token})
+			return status == want
+		})
+	}
 
 	// In a rollout, a new worker must neither exit nor be healthy until its coordinator runs.
 	for _, file := range []string{folder + "/job.yaml", folder + "/job.sql"} {
 		w.write(file, strings.Replace(read(t, file), "${note}", "new", 1))
 	}
+	bundle = "renewed"
+	w.write(folder+"/ca.pem", bundle)
 	w.apply(folder)
 	next := w.aws.startTask("sabot-copy-eu", "worker", program, addr)
 	next.wait("the new worker to wait", func() bool { return strings.Contains(next.log(), "differs from the committed") })
@@ -102,9 +122,11 @@ func TestJobFiles(t *testing.T) {
 	const newRow = `{"n":2,"label":"new open sesame"}`
 	w.aws.s3("PUT", "ecs-data/2.jsonl", `{"n":2}`)
 	w.aws.checkRows(next.process, "ecs-data", "out/", row, newRow)
+	checkFiles(next.tmp)
 
 	f := w.aws.startFunction("sabot-copy", program)
 	f.invoke("{}", 0)
+	checkFiles(f.tmp)
 	w.aws.s3("PUT", bucket+"/lambda/2.jsonl", `{"n":2}`)
 	f.deliver(w.aws, 1, 1)
 	w.aws.s3("PUT", bucket+"/lambda/1.jsonl", `{"n":2}`) // only its notification reveals this file
@@ -164,6 +186,10 @@ func checkOptions(t *testing.T, all map[string]resource) {
 		{".aws_lambda_function.", "kms_key_arn", key},
 		{".aws_lambda_function.", "vpc_config", all["aws_security_group.clients"].text(t, "id")},
 		{".aws_ecs_service.", "deployment_circuit_breaker", "enable:true rollback:true"},
+		{".aws_ecs_service.coordinator", "load_balancer", all["aws_lb_target_group.hooks"].text(t, "arn")},
+		{`.source["hooks relay"]`, "referenced_security_group_id", all["module.ecs.aws_security_group.job"].text(t, "id")},
+		{`.source["hooks range 0"]`, "cidr_ipv4", "10.1.0.0/16"},
+		{".aws_vpc_security_group_ingress_rule.source", "to_port", "8081"},
 	} {
 		found := false
 		for address, r := range all {
@@ -191,9 +217,9 @@ func checkAlarms(p *process, all map[string]resource, job string) {
 		if !strings.Contains(runbook, "#-"+anchor+"\n") {
 			p.t.Errorf("the runbook has no heading for %s", address)
 		}
-		// These have no data while the job is healthy.
-		isSilent := slices.Contains([]any{"SinkDelaySeconds", "FailingRows", "TablesSetAside"}, alarm["metric_name"])
-		if alarm["namespace"] == "Sabot" && !isSilent {
+		// These have no data while the job is healthy, or without a replication slot.
+		silent := []any{"SinkDelaySeconds", "FailingRows", "TablesSetAside", "RetainedLogBytes", "RetainedLogPercent"}
+		if alarm["namespace"] == "Sabot" && !slices.Contains(silent, alarm["metric_name"]) {
 			p.wait("a 0 for "+address, func() bool {
 				value, ok := p.metrics(job)[alarm.text(p.t, "metric_name")]
 				return ok && value == 0

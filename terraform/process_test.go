@@ -118,6 +118,7 @@ type function struct {
 	name    string
 	runtime aws
 	role    credentials
+	tmp     string // stands for /tmp
 }
 
 // startFunction reads a function's configuration from AWS, and starts program with it.
@@ -130,11 +131,12 @@ func (m aws) startFunction(name, program string) function {
 	}
 	m.rest("lambda", "/2015-03-31/functions/"+name+"/configuration", &config)
 	role, addr := m.assume(config.Role), freeport.Must(m.t)
+	tmp := m.t.TempDir()
 	env := append(role.env(m), "AWS_REGION="+region, "AWS_LAMBDA_FUNCTION_NAME="+name,
 		fmt.Sprint("AWS_LAMBDA_FUNCTION_TIMEOUT=", config.Timeout),
 		fmt.Sprint("AWS_LAMBDA_FUNCTION_MEMORY_SIZE=", config.MemorySize))
 	for name, value := range config.Environment.Variables {
-		env = append(env, strings.Replace(name+"="+value, "=/tmp", "="+m.t.TempDir(), 1))
+		env = append(env, name+"="+strings.ReplaceAll(value, "/tmp", tmp))
 	}
 	emulator := tier.Find("SABOT_RIE", "aws-lambda-rie")
 	if emulator == "" {
@@ -146,7 +148,7 @@ func (m aws) startFunction(name, program string) function {
 		c, err := net.Dial("tcp", addr)
 		return err == nil && c.Close() == nil
 	})
-	return function{p, name, aws{m.t, "http://" + addr}, role}
+	return function{p, name, aws{m.t, "http://" + addr}, role, tmp}
 }
 
 // invoke sends an event, and checks that the job has then caught up after the given number of rows.
@@ -196,6 +198,8 @@ type task struct {
 	*process
 	page        aws
 	healthCheck []string
+	source      aws    // port 8081
+	tmp         string // stands for /tmp
 }
 
 // startTask reads a service's task definition from AWS, and starts program as ECS would. Tasks share
@@ -218,7 +222,9 @@ func (m aws) startTask(cluster, service, program string, addrs ...string) task {
 	m.rpc(admin, "ecs", api+"DescribeServices", fields{"cluster": cluster, "services": []string{service}}, &found)
 	m.rpc(admin, "ecs", api+"DescribeTaskDefinition", fields{"taskDefinition": found.Services[0].TaskDefinition}, &found)
 	container, page := found.TaskDefinition.ContainerDefinitions[0], freeport.Must(m.t)
-	local := strings.NewReplacer("0.0.0.0:7070", addrs[0], "0.0.0.0:8080", page, "/tmp", m.t.TempDir(),
+	source, tmp := freeport.Must(m.t), m.t.TempDir()
+	local := strings.NewReplacer("0.0.0.0:7070", addrs[0], "0.0.0.0:8080", page, "/tmp", tmp,
+		"0.0.0.0:8081", source, ":8081", strings.TrimPrefix(source, "127.0.0.1"),
 		"coordinator."+cluster+".internal:7070", strings.Join(addrs, ","), "0.0.0.0:5432", addrs[0])
 	env := m.assume(found.TaskDefinition.TaskRoleArn).env(m)
 	for _, v := range container.Environment {
@@ -231,7 +237,7 @@ func (m aws) startTask(cluster, service, program string, addrs ...string) task {
 		container.Command[i] = local.Replace(arg)
 	}
 	p := start(m.t, env, program, container.Command...)
-	return task{p, aws{m.t, "http://" + page}, container.HealthCheck.Command}
+	return task{p, aws{m.t, "http://" + page}, container.HealthCheck.Command, aws{m.t, "http://" + source}, tmp}
 }
 
 // healthy runs the container's health check. In a container, the job's program is process 1.

@@ -50,7 +50,7 @@ func TestRenderedChart(t *testing.T) {
 	}
 	for _, wrong := range []string{"image=flights", "image=flights,bucket=jobs", "image=flights,bucket=s3://jobs,worker.replicas=2",
 		"image=flights,bucket=s3://jobs,parameters.http=:80", "bucket=s3://jobs",
-		"image=flights,bucket=s3://jobs,httpSource.port=8081",
+		"image=flights,bucket=s3://jobs,httpSources.ports.orders=8080",
 		"bucket=s3://jobs,sql.enabled=true,sql.tlsSecret=a", "bucket=s3://jobs,sql.enabled=true,sql.passwordSecret=a"} {
 		if out, err := exec.CommandContext(t.Context(), helm, "template", "sabot", "--set", wrong).CombinedOutput(); err == nil {
 			t.Errorf("the chart accepts the values %s:\n%s", wrong, out)

@@ -85,6 +85,19 @@ groups:
           description: Its destination is slow, locked or unreachable. sabot status shows the backlog, and whether sources are paused.
           runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#slow-sink
 
+      - alert: SabotRetainsLog
+        # The series has gaps while workers restart, which must not reset the alert.
+        expr: >-
+          max by (job_name, source) (max_over_time(sabot_retained_log_bytes[2m])) > 5 * 2^30
+          or max by (job_name, source) (max_over_time(sabot_retained_log_bytes[2m]))
+          > 0.5 * max by (job_name, source) (max_over_time(sabot_retained_log_limit_bytes[2m]))
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The database of {{ $labels.source }} retains {{ $value | humanize1024 }}B of log for job {{ $labels.job_name }}
+          description: Its disk may fill up, or it may give up the job's replication slot. sabot status names the slot.
+          runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#retained-log
+
       - alert: SabotNeedsWorkers
         expr: max by (job_name) (sabot_workers) < max by (job_name) (sabot_workers_wanted)
         for: 15m

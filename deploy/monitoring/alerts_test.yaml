@@ -16,6 +16,8 @@ tests:
       - {series: 'sabot_stuck{job_name="j"}', values: 0x60}
       - {series: 'sabot_stalled_seconds{job_name="j"}', values: 0x60}
       - {series: 'sabot_failed{job_name="j"}', values: 0x60}
+      - {series: 'sabot_retained_log_bytes{job_name="j", source="s"}', values: 400x60}
+      - {series: 'sabot_retained_log_limit_bytes{job_name="j", source="s"}', values: 1000x60}
       - {series: 'sabot_dead_letters_total{job_name="j", instance="new"}', values: _x13 7x47}
       - {series: 'sabot_rows_late_total{job_name="j", instance="new"}', values: _x13 7x47}
     promql_expr_test:
@@ -36,6 +38,9 @@ tests:
       - {series: 'sabot_lag_seconds{job_name="lag", source="s"}', values: 400x20}
       - {series: 'sabot_sink_delay_seconds{job_name="sink", sink="out"}', values: 0+60x20}
       - {series: 'sabot_sink_congested{job_name="congested", sink="out"}', values: 1x20}
+      - {series: 'sabot_retained_log_bytes{job_name="large log", source="s"}', values: 6000000000x17 stale 6000000000x1}
+      - {series: 'sabot_retained_log_bytes{job_name="limited log", source="s"}', values: 600x20}
+      - {series: 'sabot_retained_log_limit_bytes{job_name="limited log", source="s"}', values: 1000x20}
       - {series: 'sabot_workers{job_name="workers"}', values: 1x20}
       - {series: 'sabot_workers_wanted{job_name="workers"}', values: 2x20}
       - {series: 'sabot_dead_letters_total{job_name="dead"}', values: 0x15 1x5}
@@ -60,6 +65,8 @@ tests:
           - {labels: '{alertname="SabotLags", job_name="lag"}', value: 1}
           - {labels: '{alertname="SabotSlowSink", job_name="sink"}', value: 1}
           - {labels: '{alertname="SabotSlowSink", job_name="congested"}', value: 1}
+          - {labels: '{alertname="SabotRetainsLog", job_name="large log"}', value: 1}
+          - {labels: '{alertname="SabotRetainsLog", job_name="limited log"}', value: 1}
           - {labels: '{alertname="SabotNeedsWorkers", job_name="workers"}', value: 1}
           - {labels: '{alertname="SabotDeadLetters", job_name="dead"}', value: 1}
           - {labels: '{alertname="SabotFailingRows", job_name="failing"}', value: 1}

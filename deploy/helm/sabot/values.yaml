@@ -50,10 +50,10 @@ autoscaling:
   min: 1
   max: 16
 
-# Routes RELEASE-source:PORT to the job's HTTP source, which must listen on :PORT. Needs a single worker.
-httpSource:
-  # 0: the job has no such source.
-  port: 0
+httpSources:
+  # The port of each HTTP source by its name. {orders: 8081} routes RELEASE-source:8081 to the source orders, which must
+  # have listen = ':8081'.
+  ports: {}
   service:
     type: ClusterIP
     annotations: {}
@@ -85,6 +85,8 @@ sql:
     annotations: {}
   env: []
   envFrom: []
+  extraVolumes: []
+  extraVolumeMounts: []
   podAnnotations: {}
 
 networkPolicy:
@@ -94,7 +96,7 @@ networkPolicy:
   httpFrom: []
   # Peers that can connect to the SQL server. Empty: all.
   sqlFrom: []
-  # Peers that can send to the HTTP source. Empty: all.
+  # Peers that can send to the HTTP sources. Empty: all.
   sourceFrom: []
 
 # Makes Prometheus scrape all pods. Needs the Prometheus Operator.
@@ -106,7 +108,7 @@ serviceMonitor:
   # If env sets SABOT_HTTP_TOKEN: the name of a secret with that token, under the key "token".
   tokenSecret: ""
 
-# Additional volumes of coordinators and workers, in Kubernetes' format:
+# Additional volumes of coordinators and workers, for files such as certificates and tokens, in Kubernetes' format:
 #   extraVolumes: [{name: kafka, secret: {secretName: kafka-tls}}]
 #   extraVolumeMounts: [{name: kafka, mountPath: /etc/kafka, readOnly: true}]
 extraVolumes: []

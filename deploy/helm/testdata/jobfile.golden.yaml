@@ -23,7 +23,24 @@ spec:
               app.kubernetes.io/name: sabot
               app.kubernetes.io/instance: flights
       ports: [{port: control}]
-    - ports: [{port: source}]
+    - ports: [{port: 8081}]
+      from:
+        - podSelector: # for the relay
+            matchLabels:
+              app.kubernetes.io/name: sabot
+              app.kubernetes.io/instance: flights
+              app.kubernetes.io/component: coordinator
+        - ipBlock:
+            cidr: 10.0.0.0/8
+    - ports: [{port: 8082}]
+      from:
+        - podSelector: # for the relay
+            matchLabels:
+              app.kubernetes.io/name: sabot
+              app.kubernetes.io/instance: flights
+              app.kubernetes.io/component: coordinator
+        - ipBlock:
+            cidr: 10.0.0.0/8
     - ports: [{port: http}]
       from:
         - namespaceSelector:
@@ -125,6 +142,7 @@ spec:
   ports: [{name: http, port: 8080, targetPort: http}]
 ---
 # Source: sabot/templates/source.yaml
+# Routes to the leading coordinator, which relays each connection to the worker that reads the source.
 apiVersion: v1
 kind: Service
 metadata:
@@ -140,8 +158,10 @@ spec:
   selector:
     app.kubernetes.io/name: sabot
     app.kubernetes.io/instance: flights
-    app.kubernetes.io/component: worker
-  ports: [{name: source, port: 8081, targetPort: source}]
+    app.kubernetes.io/component: coordinator
+  ports:
+    - {name: source-8081, port: 8081, targetPort: source-8081}
+    - {name: source-8082, port: 8082, targetPort: source-8082}
 
 ---
 # Source: sabot/templates/coordinator.yaml
@@ -222,6 +242,8 @@ spec:
             - --listen=0.0.0.0:7070
             - --min-workers=1
             - --max-workers=16
+            - "--relay=orders=0.0.0.0:8081"
+            - "--relay=refunds=0.0.0.0:8082"
           env:
             - name: SABOT_TOKEN
               valueFrom: {secretKeyRef: {name: shared, key: token}}
@@ -232,7 +254,7 @@ spec:
             - {name: SABOT_TOKEN_WITHOUT_TLS, value: "true"}
             - name: GOOGLE_CLOUD_PROJECT
               value: example
-          ports: [{name: control, containerPort: 7070}, {name: http, containerPort: 8080}]
+          ports: [{name: control, containerPort: 7070}, {name: http, containerPort: 8080}, {name: source-8081, containerPort: 8081}, {name: source-8082, containerPort: 8082}]
           readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 2, failureThreshold: 1}
           resources:
             limits:
@@ -265,7 +287,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: sabot-0.1.0
 spec:
-  replicas: 1
+  replicas: 2
   selector:
     matchLabels:
       app.kubernetes.io/name: sabot
@@ -333,7 +355,7 @@ spec:
               valueFrom: {resourceFieldRef: {resource: limits.memory}}
             - {name: SABOT_CACHE_SIZE, value: "10GiB"}
           # There is no readiness probe: a worker without an assignment is not ready, and a rollout would wait for it.
-          ports: [{name: http, containerPort: 8080}, {name: source, containerPort: 8081}]
+          ports: [{name: http, containerPort: 8080}]
           resources:
             limits:
               memory: 2Gi

@@ -6,7 +6,9 @@ tokenSecret: shared
 serviceAccount: {annotations: {iam.gke.io/gcp-service-account: jobs@example.iam.gserviceaccount.com}}
 env: [{name: GOOGLE_CLOUD_PROJECT, value: example}]
 envFrom: [{secretRef: {name: credentials}}]
-networkPolicy: {httpFrom: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]}
+networkPolicy:
+  httpFrom: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
+  sourceFrom: [{ipBlock: {cidr: 10.0.0.0/8}}]
 nodeSelector: {kubernetes.io/arch: arm64}
 tolerations: [{key: jobs, operator: Exists}]
 imagePullSecrets: [{name: registry}]
@@ -15,5 +17,4 @@ podLabels: {team: data}
 extraVolumes: [{name: kafka, secret: {secretName: kafka-tls}}]
 extraVolumeMounts: [{name: kafka, mountPath: /etc/kafka, readOnly: true}]
 serviceMonitor: {enabled: true, labels: {release: prometheus}, tokenSecret: metrics}
-httpSource: {port: 8081}
-workers: {replicas: 1}
+httpSources: {ports: {orders: 8081, refunds: 8082}}

@@ -185,6 +185,9 @@ spec:
             - {name: script, mountPath: /etc/sabot/script, readOnly: true}
             - {name: users, mountPath: /etc/sabot/users, readOnly: true}
             - {name: tls, mountPath: /etc/sabot/tls, readOnly: true}
+            - mountPath: /etc/ca
+              name: ca
+              readOnly: true
       volumes:
         - {name: tmp, emptyDir: {}}
         - {name: script, configMap: {name: flights-sql}}
@@ -192,6 +195,9 @@ spec:
           secret: {secretName: users}
         - name: tls
           secret: {secretName: certificate}
+        - configMap:
+            name: ca
+          name: ca
 ---
 # Source: sabot/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1

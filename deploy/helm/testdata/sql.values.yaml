@@ -10,6 +10,8 @@ sql:
   serviceAccount: {annotations: {iam.gke.io/gcp-service-account: reader@example.iam.gserviceaccount.com}}
   env: [{name: AWS_REGION, value: eu-central-1}]
   envFrom: [{secretRef: {name: reader}}]
+  extraVolumes: [{name: ca, configMap: {name: ca}}]
+  extraVolumeMounts: [{name: ca, mountPath: /etc/ca, readOnly: true}]
   podAnnotations: {prometheus.io/scrape: true}
 networkPolicy: {sqlFrom: [{ipBlock: {cidr: 10.0.0.0/8}}]}
 serviceMonitor: {enabled: true, tokenSecret: metrics}

@@ -20,7 +20,7 @@ const (
 	reportInterval    = 30 * time.Second
 
 	healthMetrics          = 6 // each has an alarm
-	problemMetrics         = 3 // these have an alarm too, but no data while the job is healthy
+	problemMetrics         = 5 // these have an alarm too, but no data in a healthy job without a slot
 	scalingMetrics         = 1 // target tracking creates two alarms for it
 	invocationAlarmMetrics = 2
 )

@@ -20,6 +20,9 @@ locals {
     late-rows        = { metric = "LateRows", statistic = "Sum", text = "has dropped late rows" }
     files-set-aside  = { metric = "FilesSetAside", statistic = "Maximum", text = "cannot read some input files" }
     tables-set-aside = { metric = "TablesSetAside", statistic = "Maximum", text = "cannot mirror some tables" }
+
+    retained-log-bytes   = { metric = "RetainedLogBytes", statistic = "Maximum", text = "makes a database retain a large log", entry = "retained-log" }
+    retained-log-percent = { metric = "RetainedLogPercent", statistic = "Maximum", text = "may soon lose its replication slot", entry = "retained-log" }
   }
   thresholds = { for name, _ in local.alarms : name => var.alarms[replace(name, "-", "_")] }
 }
@@ -27,7 +30,7 @@ locals {
 resource "aws_cloudwatch_metric_alarm" "job" {
   for_each            = { for name, alarm in local.alarms : name => alarm if local.thresholds[name] > 0 }
   alarm_name          = "sabot-${var.job}-${each.key}"
-  alarm_description   = "Job ${var.job} ${each.value.text}. See ${local.runbook}#${each.key}"
+  alarm_description   = "Job ${var.job} ${each.value.text}. See ${local.runbook}#${try(each.value.entry, each.key)}"
   namespace           = "Sabot"
   metric_name         = each.value.metric
   dimensions          = { Job = var.job }

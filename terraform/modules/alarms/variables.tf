@@ -16,16 +16,18 @@ variable "always_running" {
 variable "alarms" {
   description = "Threshold of each alarm (0: no alarm), and ARNs to notify."
   type = object({
-    lag              = number
-    stalled          = number
-    slow_sink        = number
-    sinks            = optional(set(string), [])
-    failed           = number
-    dead_letters     = number
-    failing_rows     = number
-    late_rows        = number
-    files_set_aside  = number
-    tables_set_aside = number
-    actions          = list(string)
+    lag                  = number
+    stalled              = number
+    slow_sink            = number
+    sinks                = optional(set(string), [])
+    failed               = number
+    dead_letters         = number
+    failing_rows         = number
+    late_rows            = number
+    files_set_aside      = number
+    tables_set_aside     = number
+    retained_log_bytes   = number
+    retained_log_percent = number
+    actions              = list(string)
   })
 }

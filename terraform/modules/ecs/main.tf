@@ -22,10 +22,10 @@ locals {
     coordinator = {
       cpu    = 256
       memory = 512
-      command = [
-        "coordinator", "--listen=0.0.0.0:7070",
-        "--min-workers=${var.workers.min}", "--max-workers=${var.workers.max}",
-      ]
+      command = concat(
+        ["coordinator", "--listen=0.0.0.0:7070", "--min-workers=${var.workers.min}", "--max-workers=${var.workers.max}"],
+        [for name, source in var.http_sources : "--relay=${name}=0.0.0.0:${source.port}"],
+      )
     }
     worker = {
       cpu    = var.workers.cpu
@@ -49,6 +49,15 @@ module "role" {
   write                = var.write
   kms_keys             = local.kms_keys
   permissions_boundary = var.permissions_boundary
+}
+
+module "files" {
+  source       = "../files"
+  job          = var.job
+  bucket       = var.bucket
+  role         = module.role.name
+  files        = var.files
+  secret_files = var.secret_files
 }
 
 resource "aws_cloudwatch_log_group" "job" {
@@ -98,6 +107,7 @@ resource "aws_ecs_task_definition" "role" {
         },
         # The text is part of the task definition, so that a rollback also restores the job file.
         var.job_file == null ? {} : { SABOT_JOB_FILE = "env:JOB_YAML", JOB_YAML = var.job_file },
+        module.files.environment,
         var.environment,
         { for flag, value in var.parameters : "SABOT_${upper(replace(flag, "-", "_"))}" => value },
         {
@@ -110,7 +120,7 @@ resource "aws_ecs_task_definition" "role" {
       ) : { name = name, value = value }
     ]
     secrets      = [for name, arn in local.secrets : { name = name, valueFrom = arn }]
-    portMappings = [for port in concat([7070, 8080], var.http_source[*].port) : { containerPort = port, protocol = "tcp" }]
+    portMappings = [for port in concat([7070, 8080], values(var.http_sources)[*].port) : { containerPort = port, protocol = "tcp" }]
     stopTimeout  = 120 # the longest that Fargate allows; the last checkpoint may need it
     healthCheck = {
       command     = ["CMD", var.program, "healthcheck"] # the image has no shell
@@ -156,6 +166,15 @@ resource "aws_ecs_service" "coordinator" {
   service_registries {
     registry_arn = aws_service_discovery_service.coordinator.arn
   }
+  dynamic "load_balancer" {
+    for_each = local.source_targets
+    content {
+      target_group_arn = load_balancer.value.arn
+      container_name   = "coordinator"
+      container_port   = load_balancer.value.port
+    }
+  }
+  health_check_grace_period_seconds = length(local.source_targets) == 0 ? null : 300
 }
 
 resource "aws_ecs_service" "worker" {
@@ -187,14 +206,6 @@ resource "aws_ecs_service" "worker" {
       target_group_arn = load_balancer.value
       container_name   = "worker"
       container_port   = 8080
-    }
-  }
-  dynamic "load_balancer" {
-    for_each = try(var.http_source.target_groups, [])
-    content {
-      target_group_arn = load_balancer.value
-      container_name   = "worker"
-      container_port   = var.http_source.port
     }
   }
   health_check_grace_period_seconds = 300

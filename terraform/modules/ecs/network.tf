@@ -69,28 +69,3 @@ resource "aws_vpc_security_group_egress_rule" "job" {
   cidr_ipv4         = "0.0.0.0/0"
   ip_protocol       = "-1"
 }
-
-locals {
-  source_cidrs  = try(var.http_source.cidrs, [])
-  source_groups = try(var.http_source.security_groups, [])
-}
-
-resource "aws_vpc_security_group_ingress_rule" "source_cidrs" {
-  count             = length(local.source_cidrs)
-  security_group_id = aws_security_group.job.id
-  description       = "HTTP source"
-  cidr_ipv4         = local.source_cidrs[count.index]
-  ip_protocol       = "tcp"
-  from_port         = var.http_source.port
-  to_port           = var.http_source.port
-}
-
-resource "aws_vpc_security_group_ingress_rule" "source_security_groups" {
-  count                        = length(local.source_groups)
-  security_group_id            = aws_security_group.job.id
-  description                  = "HTTP source"
-  referenced_security_group_id = local.source_groups[count.index]
-  ip_protocol                  = "tcp"
-  from_port                    = var.http_source.port
-  to_port                      = var.http_source.port
-}

@@ -37,3 +37,8 @@ output "page_token_secret" {
   description = "ARN of the secret with the read-only token for the page and metrics."
   value       = aws_secretsmanager_secret.tokens["page-token"].arn
 }
+
+output "http_sources" {
+  description = "HOST:PORT of each HTTP source within the VPC, for the senders that the variable http_sources allows."
+  value       = { for name, source in var.http_sources : name => "${local.coordinator}:${source.port}" }
+}

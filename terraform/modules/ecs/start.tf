@@ -1,5 +1,9 @@
 locals {
-  secrets = merge(var.secrets, { for name, variable in local.tokens : variable => aws_secretsmanager_secret.tokens[name].arn })
+  secrets = merge(
+    var.secrets,
+    module.files.secrets,
+    { for name, variable in local.tokens : variable => aws_secretsmanager_secret.tokens[name].arn },
+  )
 }
 
 module "start" {

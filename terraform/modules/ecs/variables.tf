@@ -133,6 +133,21 @@ variable "secrets" {
   }
 }
 
+variable "files" {
+  description = <<-EOT
+    Local files to supply as /tmp/files/NAME, by name: { "ca.pem" = "certificates/global-bundle.pem" }. They are stored in
+    the bucket, so use secret_files for secrets.
+  EOT
+  type        = map(string)
+  default     = {}
+}
+
+variable "secret_files" {
+  description = "Secrets to supply as /tmp/files/NAME, by name: { \"client.key\" = \"arn:...\" }. Write the ARNs as in secrets."
+  type        = map(string)
+  default     = {}
+}
+
 variable "kms_key" {
   description = <<-EOT
     ARN of a KMS key that encrypts the job's log and tokens. The job may use it for its data too.
@@ -155,19 +170,21 @@ variable "permissions_boundary" {
 }
 
 variable "alarms" {
-  description = "Threshold of each alarm (0: no alarm), and ARNs to notify. lag, stalled and slow_sink are seconds; the others are counts. Each of sinks gets a slow_sink alarm of its own."
+  description = "Threshold of each alarm (0: no alarm), and ARNs to notify. lag, stalled and slow_sink are seconds. Each of sinks gets a slow_sink alarm of its own."
   type = object({
-    lag              = optional(number, 600)
-    stalled          = optional(number, 300)
-    slow_sink        = optional(number, 300)
-    sinks            = optional(set(string), [])
-    failed           = optional(number, 1)
-    dead_letters     = optional(number, 1)
-    failing_rows     = optional(number, 1)
-    late_rows        = optional(number, 1)
-    files_set_aside  = optional(number, 1)
-    tables_set_aside = optional(number, 1)
-    actions          = optional(list(string), [])
+    lag                  = optional(number, 600)
+    stalled              = optional(number, 300)
+    slow_sink            = optional(number, 300)
+    sinks                = optional(set(string), [])
+    failed               = optional(number, 1)
+    dead_letters         = optional(number, 1)
+    failing_rows         = optional(number, 1)
+    late_rows            = optional(number, 1)
+    files_set_aside      = optional(number, 1)
+    tables_set_aside     = optional(number, 1)
+    retained_log_bytes   = optional(number, 5368709120) # 5 GiB
+    retained_log_percent = optional(number, 50)
+    actions              = optional(list(string), [])
   })
   default = {}
 }
@@ -197,25 +214,21 @@ variable "program" {
   default     = "/proc/1/exe"
 }
 
-variable "http_source" {
+variable "http_sources" {
   description = <<-EOT
-    The port on which the job's HTTP source listens, the IPv4 ranges and security groups that may send to it, and ARNs of
-    target groups to register it with. A target group needs the target type ip, and must check /livez on port 8080.
+    The job's HTTP sources by name: the port on which each listens, the IPv4 ranges and security groups that may send to
+    it, and ARNs of target groups to register it with. A target group needs the target type ip, and must check /livez on
+    port 8080.
   EOT
-  type = object({
+  type = map(object({
     port            = number
     cidrs           = optional(list(string), [])
     security_groups = optional(list(string), [])
     target_groups   = optional(list(string), [])
-  })
-  default = null
+  }))
+  default = {}
   validation {
-    condition     = !contains([7070, 8080], try(var.http_source.port, 0))
-    error_message = "Ports 7070 and 8080 serve the coordinators and the page. Let the source listen on another, such as 8081."
-  }
-  validation {
-    # A check of the source's port would not help: ECS replaces the tasks that fail it.
-    condition     = var.http_source == null || var.workers.max == 1
-    error_message = "Only the worker that reads an HTTP source listens, so the others would refuse requests. Set workers.max = 1."
+    condition     = length(setsubtract(values(var.http_sources)[*].port, [7070, 8080])) == length(var.http_sources)
+    error_message = "Each source needs a port of its own, such as 8081. Ports 7070 and 8080 serve the coordinators and the page."
   }
 }

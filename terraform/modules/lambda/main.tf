@@ -15,6 +15,7 @@ locals {
   zip       = var.package.zip != null
   job_files = "job-files/${var.job}/"
   task_name = "${local.name}_task" # a job's name has no underscore
+  secrets   = merge(var.secrets, module.files.secrets)
 
   environment = merge(
     { SABOT_CACHE_DIR = "/tmp/sabot" },
@@ -22,7 +23,8 @@ locals {
       SABOT_PARAM = join(";", [for name, value in var.job_file_parameters : "${name}=${replace(value, ";", "\\;")}"])
     },
     { for file in aws_s3_object.job_file : "SABOT_JOB_FILE" => "s3://${file.bucket}/${file.key}" },
-    length(var.secrets) == 0 ? {} : { SABOT_SECRETS = jsonencode(var.secrets) },
+    module.files.environment,
+    length(local.secrets) == 0 ? {} : { SABOT_SECRETS = jsonencode(local.secrets) },
     var.notifications ? { SABOT_RELIST = var.relist } : {},
     var.environment,
     { for flag, value in var.parameters : "SABOT_${upper(replace(flag, "-", "_"))}" => value },
@@ -45,6 +47,15 @@ module "role" {
   write                = var.write
   kms_keys             = local.kms_keys
   permissions_boundary = var.permissions_boundary
+}
+
+module "files" {
+  source       = "../files"
+  job          = var.job
+  bucket       = var.bucket
+  role         = module.role.name
+  files        = var.files
+  secret_files = var.secret_files
 }
 
 resource "aws_cloudwatch_log_group" "job" {

@@ -192,6 +192,21 @@ variable "secrets" {
   }
 }
 
+variable "files" {
+  description = <<-EOT
+    Local files to supply as /tmp/files/NAME, by name: { "ca.pem" = "certificates/global-bundle.pem" }. They are stored in
+    the bucket, so use secret_files for secrets.
+  EOT
+  type        = map(string)
+  default     = {}
+}
+
+variable "secret_files" {
+  description = "Secrets to supply as /tmp/files/NAME, by name: { \"client.key\" = \"arn:...\" }. Write the ARNs as in secrets."
+  type        = map(string)
+  default     = {}
+}
+
 variable "kms_key" {
   description = <<-EOT
     ARN of a KMS key that encrypts the job's log, environment and queue. The job may use it for its data too.
@@ -214,19 +229,21 @@ variable "permissions_boundary" {
 }
 
 variable "alarms" {
-  description = "Threshold of each alarm (0: no alarm), and ARNs to notify. lag, stalled and slow_sink are seconds; the others are counts. Each of sinks gets a slow_sink alarm of its own."
+  description = "Threshold of each alarm (0: no alarm), and ARNs to notify. lag, stalled and slow_sink are seconds. Each of sinks gets a slow_sink alarm of its own."
   type = object({
-    lag              = optional(number, 1800)
-    stalled          = optional(number, 1800)
-    slow_sink        = optional(number, 1800)
-    sinks            = optional(set(string), [])
-    failed           = optional(number, 1)
-    dead_letters     = optional(number, 1)
-    failing_rows     = optional(number, 1)
-    late_rows        = optional(number, 1)
-    files_set_aside  = optional(number, 1)
-    tables_set_aside = optional(number, 1)
-    actions          = optional(list(string), [])
+    lag                  = optional(number, 1800)
+    stalled              = optional(number, 1800)
+    slow_sink            = optional(number, 1800)
+    sinks                = optional(set(string), [])
+    failed               = optional(number, 1)
+    dead_letters         = optional(number, 1)
+    failing_rows         = optional(number, 1)
+    late_rows            = optional(number, 1)
+    files_set_aside      = optional(number, 1)
+    tables_set_aside     = optional(number, 1)
+    retained_log_bytes   = optional(number, 5368709120) # 5 GiB
+    retained_log_percent = optional(number, 50)
+    actions              = optional(list(string), [])
   })
   default = {}
 }

@@ -36,7 +36,7 @@ locals {
       Sid    = "Groups"
       Action = ["kafka-cluster:DescribeGroup", "kafka-cluster:AlterGroup"]
       Resource = distinct(concat(
-        [for k in local.kafka_read : k.kind == "group" ? k.arn : "${k.account}:group/${k.cluster}/sabot-${var.job}-*"],
+        [for k in local.kafka_read : k.kind == "group" ? k.arn : "${k.account}:group/${k.cluster}/sabot-${var.job}-????????"],
         [for k in local.kafka_write : "${k.account}:group/${k.cluster}/sabot.${var.job}/*"],
         [for k in local.kafka_write : "${k.account}:group/${k.cluster}/sabot.owners/*"],
       ))

@@ -109,7 +109,7 @@ run "msk_rds_and_kms" {
       OutputTopic   = [var.write[0]]
       Transactions  = ["arn:aws:kafka:eu-central-1:123456789012:transactional-id/b/2/sabot.flights/*"]
       Groups = [
-        "arn:aws:kafka:eu-central-1:123456789012:group/a/1/sabot-flights-*",
+        "arn:aws:kafka:eu-central-1:123456789012:group/a/1/sabot-flights-????????",
         "arn:aws:kafka:eu-central-1:123456789012:group/b/2/sabot.flights/*",
         "arn:aws:kafka:eu-central-1:123456789012:group/b/2/sabot.owners/*",
       ]

@@ -35,6 +35,19 @@ resource "aws_lb_target_group" "page" {
   vpc_id      = data.aws_subnet.default.vpc_id
 }
 
+resource "aws_lb_target_group" "hooks" {
+  target_type = "ip"
+  protocol    = "HTTP"
+  port        = 8081
+  vpc_id      = data.aws_subnet.default.vpc_id
+}
+
+resource "aws_ssm_parameter" "token" {
+  name  = "/jobs/token"
+  type  = "SecureString"
+  value = "the token of the hooks"
+}
+
 locals {
   url     = "s3://${module.bucket.name}"
   image   = "123456789012.dkr.ecr.eu-central-1.amazonaws.com/team/sabot:1"
@@ -59,6 +72,8 @@ module "lambda" {
   bucket               = module.bucket.name
   job_file             = file("job.sql")
   secrets              = local.secrets
+  files                = { "tls/ca.pem" = "ca.pem" } # the test writes it
+  secret_files         = { token = aws_ssm_parameter.token.arn }
   kms_key              = aws_kms_key.jobs.arn
   permissions_boundary = aws_iam_policy.boundary.arn
   read                 = ["${local.url}/lambda/*.jsonl", "s3://other"]
@@ -75,12 +90,17 @@ module "ecs" {
   bucket               = module.bucket.name
   job_file             = file("job.yaml")
   secrets              = local.secrets
+  files                = { "tls/ca.pem" = "ca.pem" } # the test writes it
+  secret_files         = { token = aws_ssm_parameter.token.arn }
   kms_key              = aws_kms_key.jobs.arn
   permissions_boundary = aws_iam_policy.boundary.arn
   read                 = ["s3://${aws_s3_bucket.ecs.bucket}/*.jsonl"]
-  write                = ["s3://${aws_s3_bucket.ecs.bucket}/out"]
+  write                = ["s3://${aws_s3_bucket.ecs.bucket}/out", "s3://${aws_s3_bucket.ecs.bucket}/out-posted"]
   job_file_parameters  = { input = "s3://${aws_s3_bucket.ecs.bucket}/*.jsonl", output = "s3://${aws_s3_bucket.ecs.bucket}/out", note = "a;b=c" }
   vpc                  = data.aws_subnet.default.vpc_id
   subnets              = [data.aws_subnet.default.id]
   page                 = { security_groups = [aws_security_group.clients.id], target_groups = [aws_lb_target_group.page.arn] }
+  http_sources = {
+    hooks = { port = 8081, cidrs = ["10.1.0.0/16"], security_groups = [aws_security_group.clients.id], target_groups = [aws_lb_target_group.hooks.arn] }
+  }
 }

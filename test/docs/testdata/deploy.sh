@@ -20,3 +20,15 @@ sql_server() {
 		Deployment
 	END
 }
+
+# mounts FLAG... counts the containers that mount /etc/rds.
+mounts() {
+	helm template flights "$@" ../sabot/deploy/helm/sabot | grep -c 'mountPath: /etc/rds'
+}
+
+files() {
+	take >files.yaml
+	expect mounts -f files.yaml --set image=flights,bucket=s3://jobs <<-'END'
+		2
+	END
+}

@@ -43,8 +43,12 @@ spec:
             - --listen=0.0.0.0:7070
             - --min-workers={{ .Values.autoscaling.min }}
             - --max-workers={{ .Values.autoscaling.max }}
+            {{- range $name, $port := .Values.httpSources.ports }}
+            - {{ printf "--relay=%s=0.0.0.0:%d" $name (int $port) | quote }}
+            {{- end }}
           env: {{- include "sabot.env" . | nindent 12 }}
-          ports: [{name: control, containerPort: 7070}, {name: http, containerPort: 8080}]
+          ports: [{name: control, containerPort: 7070}, {name: http, containerPort: 8080}
+            {{- range .Values.httpSources.ports }}, {name: source-{{ . }}, containerPort: {{ . }}}{{ end }}]
           readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 2, failureThreshold: 1}
           resources: {{- toYaml .Values.coordinators.resources | nindent 12 }}
           volumeMounts: {{- include "sabot.mounts" . | nindent 12 }}

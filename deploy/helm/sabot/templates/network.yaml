@@ -22,10 +22,14 @@ spec:
       from: {{- toYaml . | nindent 8 }}
       {{- end }}
     {{- end }}
-    {{- if .Values.httpSource.port }}
-    - ports: [{port: source}]
-      {{- with .Values.networkPolicy.sourceFrom }}
-      from: {{- toYaml . | nindent 8 }}
+    {{- range .Values.httpSources.ports }}
+    - ports: [{port: {{ . }}}]
+      {{- with $.Values.networkPolicy.sourceFrom }}
+      from:
+        - podSelector: # for the relay
+            matchLabels: {{- include "sabot.selector" $ | nindent 14 }}
+              app.kubernetes.io/component: coordinator
+        {{- toYaml . | nindent 8 }}
       {{- end }}
     {{- end }}
     - ports: [{port: http}]

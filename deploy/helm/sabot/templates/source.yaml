@@ -1,18 +1,19 @@
-{{- if .Values.httpSource.port }}
-{{- if or .Values.autoscaling.enabled (gt (int .Values.workers.replicas) 1) }}
-{{- fail "only the worker that reads an HTTP source listens: set workers.replicas to 1, without autoscaling" }}
-{{- end }}
+{{- if and (include "sabot.hasJob" .) .Values.httpSources.ports }}
+# Routes to the leading coordinator, which relays each connection to the worker that reads the source.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "sabot.name" . }}-source
   labels: {{- include "sabot.labels" . | nindent 4 }}
-  {{- with .Values.httpSource.service.annotations }}
+  {{- with .Values.httpSources.service.annotations }}
   annotations: {{- include "sabot.strings" . | nindent 4 }}
   {{- end }}
 spec:
-  type: {{ .Values.httpSource.service.type }}
+  type: {{ .Values.httpSources.service.type }}
   selector: {{- include "sabot.selector" . | nindent 4 }}
-    app.kubernetes.io/component: worker
-  ports: [{name: source, port: {{ .Values.httpSource.port }}, targetPort: source}]
+    app.kubernetes.io/component: coordinator
+  ports:
+    {{- range .Values.httpSources.ports }}
+    - {name: source-{{ . }}, port: {{ . }}, targetPort: source-{{ . }}}
+    {{- end }}
 {{- end }}

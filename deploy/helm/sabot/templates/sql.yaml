@@ -72,6 +72,9 @@ spec:
             - {name: script, mountPath: /etc/sabot/script, readOnly: true}
             - {name: users, mountPath: /etc/sabot/users, readOnly: true}
             - {name: tls, mountPath: /etc/sabot/tls, readOnly: true}
+            {{- with $sql.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - {name: tmp, emptyDir: {}}
         - {name: script, configMap: {name: {{ $name }}}}
@@ -79,6 +82,9 @@ spec:
           secret: {secretName: {{ required "set sql.passwordSecret to the secret with the password file" $sql.passwordSecret }}}
         - name: tls
           secret: {secretName: {{ required "set sql.tlsSecret to the secret with the certificate" $sql.tlsSecret }}}
+        {{- with $sql.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
 ---
 apiVersion: v1
 kind: ConfigMap

@@ -44,7 +44,7 @@ spec:
             - {name: SABOT_CACHE_SIZE, value: "{{ .Values.workers.cache }}B"}
             {{- end }}
           # There is no readiness probe: a worker without an assignment is not ready, and a rollout would wait for it.
-          ports: [{name: http, containerPort: 8080}{{ with .Values.httpSource.port }}, {name: source, containerPort: {{ . }}}{{ end }}]
+          ports: [{name: http, containerPort: 8080}]
           resources: {{- toYaml .Values.workers.resources | nindent 12 }}
           volumeMounts: {{- include "sabot.mounts" . | nindent 12 }}
             - {name: cache, mountPath: /cache}
