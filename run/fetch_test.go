@@ -43,7 +43,8 @@ func TestFilesAreFetched(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if job(); got != "public rotated" {
+	job()
+	if got != "public rotated" {
 		t.Errorf("the function's job has read %q", got)
 	}
 }
