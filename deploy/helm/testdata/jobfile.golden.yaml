@@ -237,7 +237,6 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
           args:
-            - run
             - coordinator
             - --listen=0.0.0.0:7070
             - --min-workers=1
@@ -337,7 +336,6 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
           args:
-            - run
             - worker
             - --coordinator=flights-coordinator:7070
             - --cache-dir=/cache

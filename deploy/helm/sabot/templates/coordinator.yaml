@@ -36,9 +36,6 @@ spec:
         - name: coordinator
           {{- include "sabot.container" . | nindent 10 }}
           args:
-            {{- if .Values.jobFile }}
-            - run
-            {{- end }}
             - coordinator
             - --listen=0.0.0.0:7070
             - --min-workers={{ .Values.autoscaling.min }}

@@ -29,9 +29,6 @@ spec:
         - name: worker
           {{- include "sabot.container" . | nindent 10 }}
           args:
-            {{- if .Values.jobFile }}
-            - run
-            {{- end }}
             - worker
             - --coordinator={{ include "sabot.name" . }}-coordinator:7070
             - --cache-dir=/cache
