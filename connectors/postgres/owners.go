@@ -123,6 +123,11 @@ func (s *Sink) SetOwners(ctx context.Context, owners []connectors.Owner, version
 
 // Release implements connectors.Releaser.
 func (s *Sink) Release(ctx context.Context, req connectors.ReleaseRequest) error {
+	return s.forgetJob(ctx, req, false)
+}
+
+// forgetJob is Release. It also deletes the marks of a mirrored table if they are the job's.
+func (s *Sink) forgetJob(ctx context.Context, req connectors.ReleaseRequest, hasMarks bool) error {
 	db, err := s.database().connectSink(ctx)
 	if err != nil {
 		return err
@@ -141,7 +146,7 @@ func (s *Sink) Release(ctx context.Context, req connectors.ReleaseRequest) error
 	if record == nil {
 		return markTransient(err)
 	}
-	err = pgx.BeginTxFunc(ctx, db, writeOptions, func(pgx.Tx) error { return record.erase(ctx, db, req) })
+	err = pgx.BeginTxFunc(ctx, db, writeOptions, func(pgx.Tx) error { return record.erase(ctx, db, req, hasMarks) })
 	if sqlState(err) == insufficientPrivilege { // the rows do no harm, and the claim has been given up
 		return nil
 	}
@@ -164,7 +169,7 @@ func (s *Sink) deleteRows(ctx context.Context, db *sinkConn) error {
 
 // erase deletes the rows of a job from outputsTable, and the record of the table unless it has another owner.
 // It drops outputsTable if that is empty then, and belongs to the user. Db must be in a transaction.
-func (r *ownerRecord) erase(ctx context.Context, db *sinkConn, req connectors.ReleaseRequest) error {
+func (r *ownerRecord) erase(ctx context.Context, db *sinkConn, req connectors.ReleaseRequest, hasMarks bool) error {
 	if _, err := db.Exec(ctx, "lock table "+r.outputs); err != nil {
 		return err
 	}
@@ -175,8 +180,9 @@ func (r *ownerRecord) erase(ctx context.Context, db *sinkConn, req connectors.Re
 	if err != nil {
 		return err
 	}
-	_, err = db.Exec(ctx, "delete from "+r.outputs+" where (job = $1 and run = any($2)) or (job = '' and sink = $3 and $4)",
-		req.Job, req.Runs, r.sink, len(owners) == 0)
+	_, err = db.Exec(ctx, "delete from "+r.outputs+` where (job = $1 and run = any($2))
+		or (job = '' and sink = $3 and case run when '' then $4::bool else $5::bool end)`,
+		req.Job, req.Runs, r.sink, hasMarks, len(owners) == 0)
 	if err != nil {
 		return err
 	}
@@ -191,7 +197,11 @@ func (r *ownerRecord) erase(ctx context.Context, db *sinkConn, req connectors.Re
 
 // Release implements connectors.Releaser.
 func (m *mirrorSink) Release(ctx context.Context, req connectors.ReleaseRequest) error {
-	return m.sink.Release(ctx, req)
+	isOther, err := m.HasOtherWriter(ctx, req)
+	if err != nil {
+		return err
+	}
+	return m.sink.forgetJob(ctx, req, !isOther)
 }
 
 // HasOtherWriter implements connectors.MirrorReleaser.

@@ -234,7 +234,7 @@ func TestMirrorSetsForeignCodeAside(t *testing.T) {
 			t.Errorf("the problem of table %s is %q", name, m.aside[name])
 		}
 	}
-	if len(m.aside) != 5 {
+	if len(m.aside) != 6 {
 		t.Errorf("these tables are set aside: %q", m.aside)
 	}
 	if h.Int("select count(*) from pg_namespace where nspname = 'sabot_mirror' and nspowner = 'postgres'::regrole") != 1 {
