@@ -46,16 +46,17 @@ func TestClusterSavepoints(t *testing.T) {
 	}
 
 	// Savepoints and a clone of the running cluster. Commands that need a stopped job are refused.
+	c.rate = 1000 // the job must outlast all of these commands
 	c.coordinator(0)
 	c.worker(0)
 	c.worker(1)
-	c.reach(10_000)
+	c.reach(2000)
 	mustContain(t, sabot(append([]string{"savepoint", "create", "early"}, at...)...),
 		"Savepoint early keeps checkpoint")
 	refused(`already has a savepoint "early"`, append([]string{"savepoint", "create", "early"}, at...)...)
 	refused("the job is being run by", "savepoint", "create", "other", "--bucket", c.url)
 	refused("stop it first", append([]string{"savepoint", "restore", "early"}, at...)...)
-	c.reach(30_000)
+	c.reach(6000)
 	mustContain(t, sabot(append([]string{"savepoint", "restore", "--to", "twin"}, at...)...), "Created job twin from")
 	mustContain(t, sabot("stop", "--savepoint-name", "last", "--coordinator", c.addrs[0]),
 		"kept as savepoint last")

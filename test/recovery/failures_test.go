@@ -241,7 +241,12 @@ func TestJobFileWithoutNameStoresNoFailure(t *testing.T) {
 func TestFailedStartShowsUntilRollback(t *testing.T) {
 	forRunsAndInvocations(t, func(h *healthRig) {
 		h.write("a", "2", 1)
-		for _, typo := range []string{"before_any_run", "with_no_new_input"} {
+		typos := []string{"before_any_run", "with_no_new_input"}
+		if !strings.HasSuffix(h.Name(), "invocation") { // a local job that has never started leaves nothing
+			h.run("delay", "")
+			typos = typos[1:]
+		}
+		for _, typo := range typos {
 			h.run(typo, `the columns of "rates"`)
 			h.expect(web.Failed, typo)
 			h.run("delay", "")
