@@ -349,8 +349,7 @@ func (j *Job) Source(name string, s connectors.Source, opts ...SourceOption) *St
 	}
 	if _, timed := n.Source.EventTime(); !timed {
 		if s, ok := s.(sequence); ok && s.hasTimeBounds() {
-			j.problem(n.At, "source %q switches inputs at an event time, but has none: set EventTime "+
-				"(event_time in a job file)", name)
+			j.problem(n.At, "source %q switches inputs at an event time, but has none: declare a WATERMARK", name)
 		}
 	}
 	return &Stream{j, n}

@@ -117,8 +117,7 @@ func (s sequence) Describe(ctx context.Context, req connectors.DescribeRequest) 
 	*arrow.Schema, []connectors.Split, error) {
 	if s.first.Capabilities().IsChangelog() || s.next.Capabilities().IsChangelog() {
 		return nil, nil, WithKind(Invalid, errors.New("a captured table cannot be chained with another input, "+
-			"because its rows can be retracted: read only its inserts "+
-			"(inserts_only: true in a job file, InsertsOnly in Go)"))
+			"because its rows can be retracted: read only its inserts, with inserts_only = true"))
 	}
 	var known []connectors.Split
 	if req.Known != nil {

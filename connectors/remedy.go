@@ -47,8 +47,8 @@ func (c SourceCapabilities) Advise(err error, names ...string) error {
 		remedy = fmt.Sprintf("start the job with --resnapshot %s, which takes a new snapshot",
 			strings.Join(names, " --resnapshot "))
 	case !change.Kind.ConcernsColumn():
-		remedy = "to keep the job's state and read on from what is there now, set on_loss = 'skip' " +
-			"(sabot.SkipLost in Go); or start over with --fresh"
+		remedy = "to keep the job's state and read on from what is there now, set on_loss = 'skip'; or start over " +
+			"with --fresh"
 	}
 	switch change.Kind {
 	case Dropped:

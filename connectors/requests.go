@@ -16,9 +16,12 @@ type Env struct {
 	// Instance tells this job from the jobs of the same name in other buckets. It has eight hex digits,
 	// and stays the same in all runs. It is empty outside a job.
 	Instance string
-	Log      *slog.Logger
-	Now      func() time.Time // wall clock; virtual under test
-	Notice   func(string)     // shows a message to the user who starts the job; may be nil
+	// Source is the name of the source, for advice such as --resnapshot NAME. A job sets it for
+	// Describe, and for Open in a dry run. Otherwise it is empty.
+	Source string
+	Log    *slog.Logger
+	Now    func() time.Time // wall clock; virtual under test
+	Notice func(string)     // shows a message to the user who starts the job; may be nil
 	// Warn tells the user about input that a source leaves unread. It is set for Describe and Discover, unless
 	// nobody would see it. Unlike Notice, it is shown at every start, and while the job runs.
 	Warn func(string)

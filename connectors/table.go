@@ -42,8 +42,8 @@ func (t WholeTable) Splits(ctx context.Context, req DescribeRequest) (*arrow.Sch
 	h := fnv.New128a()
 	for _, s := range splits {
 		if !s.Bounded {
-			return nil, nil, "", fmt.Errorf("split %q never ends, so the table cannot be loaded: "+
-				"join it as a stream, with type: inner or left", s.ID)
+			return nil, nil, "", fmt.Errorf("split %q never ends, so the table cannot be loaded: join it as a "+
+				"stream, without FOR SYSTEM_TIME AS OF", s.ID)
 		}
 		fmt.Fprintf(h, "%q %q ", s.ID, s.Version)
 	}

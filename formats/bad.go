@@ -77,7 +77,7 @@ func BadValue(column, format string, args ...any) *Bad {
 	return &Bad{
 		Reason: fmt.Sprintf(format, args...),
 		Column: column,
-		Remedy: fmt.Sprintf("give column %q a type that fits (columns in a job file, Schema or Like in Go)", column),
+		Remedy: fmt.Sprintf("declare column %q with a type that fits", column),
 	}
 }
 

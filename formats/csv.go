@@ -27,7 +27,7 @@ type CSV struct {
 func (f CSV) Validate() error {
 	if c := f.Comma; c < 0 || c >= utf8.RuneSelf || c == '"' || c == '\n' || c == '\r' {
 		return base.WithKind(base.Invalid,
-			fmt.Errorf("%q cannot separate fields; set Comma (comma in a job file) to another ASCII character",
+			fmt.Errorf("%q cannot separate fields; set the option comma to another ASCII character",
 				c))
 	}
 	return nil

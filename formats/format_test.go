@@ -144,7 +144,7 @@ func TestJSON(t *testing.T) {
 
 func TestJSONNeedsColumns(t *testing.T) {
 	_, err := formats.JSON{}.Describe(t.Context(), formats.Topic{Name: "orders"})
-	if base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), "declare them") {
+	if base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), "declare the table's columns") {
 		t.Errorf("the error is %v, want one of kind Invalid that says what to declare", err)
 	}
 }

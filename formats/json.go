@@ -48,7 +48,7 @@ func (f JSON) Describe(ctx context.Context, t Topic) (*arrow.Schema, error) {
 func (t Topic) declared(format string) (*arrow.Schema, error) {
 	if t.Columns == nil || t.Columns.NumFields() == 0 {
 		return nil, base.WithKind(base.Invalid, errors.New(format+" messages do not name the types of their columns: "+
-			"declare them (columns in a job file, Schema or Like in Go)"))
+			"declare the table's columns"))
 	}
 	return batch.NormalizeSchema(t.Columns), nil
 }

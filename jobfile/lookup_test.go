@@ -83,7 +83,7 @@ func TestLookupMistakes(t *testing.T) {
 		"{join: [trades, companies], type: lookup}":                                 "add on: {COLUMN: COLUMN}",
 		"{join: [trades, companies], type: lookup, on: symbol}":                     `there is no column "symbol" among code, name`,
 		"{join: [trades, companies], type: lookup, on: {symbol: code}, within: 1h}": "does not support time bounds",
-		"{join: [trades, companies], type: lookup, on: {at: code}}":                 "convert one of them with Cast",
+		"{join: [trades, companies], type: lookup, on: {at: code}}":                 "cast one of them",
 		"{join: [trades, quotes], type: asof, on: symbol, keep: 1h}":                "limit the age of a match with Within",
 	} {
 		t.Run("", func(t *testing.T) {

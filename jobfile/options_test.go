@@ -132,7 +132,7 @@ func TestOptionErrors(t *testing.T) {
 		sink + "kafka:\n   sasl:\n    usr:\n     u":    `j.yaml:8: sasl cannot have the key "usr" (did you mean "user"?)`,
 		sink + "kafka:\n   topic: a\n   topic: b":      `j.yaml:8: kafka has the key "topic" twice`,
 		sink + "kafka: &k {tls: {ca: *k}}":             "j.yaml:6: ca must be a single value",
-		sink + "kafka: {partitions: 2}":                "add create: true",
+		sink + "kafka: {partitions: 2}":                "add create = true",
 		sink + "kafka: {immediate: true}\n  file: out": "j.yaml:4: the sink has both file and kafka",
 		sink + "http: u":                               "http must be a mapping",
 		sink + "http: {rows: 0}":                       "rows must be a positive number",

@@ -283,6 +283,7 @@ func (c *checker) connect(ctx context.Context, n *plan.Node) error {
 	}
 	req.Known = startup.KnownInput(ctx, c.env, c.flags, c.old, c.plan, n)
 	req.Starting, req.SkipLost = true, n.Source.SkipLost
+	req.Source = n.Name
 	source := n.Impl.(connectors.Source)
 	schema, splits, err := source.Describe(ctx, req)
 	if errors.Is(err, connectors.ErrNoInput) && startup.DiscovererOf(n) != nil {
@@ -355,7 +356,9 @@ func (c *checker) read(ctx context.Context, n *plan.Node, in preflight.Input, co
 	unsupported := func(f arrow.Field) bool { return !batch.Supported(f.Type) }
 	all := arrow.NewSchema(slices.DeleteFunc(in.Schema.Fields(), unsupported), nil)
 	wait := min(checkWait, c.report.Timeout/2)
-	s, err := in.Read(ctx, c.env.ForConnectors(""), cmp.Or(columns, all), checkRecords, wait)
+	env := c.env.ForConnectors("")
+	env.Source = n.Name
+	s, err := in.Read(ctx, env, cmp.Or(columns, all), checkRecords, wait)
 	for _, err := range s.SetAside {
 		dryrun.Problem(ctx, fmt.Errorf("%w; repair or delete the file", err))
 	}
@@ -369,7 +372,7 @@ func (c *checker) read(ctx context.Context, n *plan.Node, in preflight.Input, co
 	}
 	if errors.As(err, new(*connectors.Lost)) {
 		if !n.Source.SkipLost {
-			return fmt.Errorf("%w; to continue without them, set on_loss: skip (sabot.SkipLost in Go)", err)
+			return fmt.Errorf("%w; to continue without them, set on_loss = 'skip'", err)
 		}
 		dryrun.Note(ctx, "%v", err)
 		return nil

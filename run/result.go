@@ -208,8 +208,8 @@ func (r Result) String() string {
 func (r Result) Warnings() string {
 	var b strings.Builder
 	if r.Late > 0 {
-		fmt.Fprintf(&b, "%s came too late for %s%s, so results may be incomplete. To include such rows, increase "+
-			"the source's max_delay (MaxDelay in Go, WATERMARK in SQL) or the window's lateness.\n",
+		fmt.Fprintf(&b, "%s came too late for %s%s, so results may be incomplete. To include such rows, increase the "+
+			"delay of the table's WATERMARK, or the window's lateness.\n",
 			plural(r.Late, "row"), strings.Join(r.TooLate, " and "), inThisRun(r.NewLate, r.Late))
 		if r.Reopened {
 			b.WriteString("The end of earlier input had closed some windows or joins. With --until-idle, they stay " +

@@ -31,7 +31,7 @@ func (s Source) describeChanges(ctx context.Context, req connectors.DescribeRequ
 	case err != nil:
 		return nil, nil, err
 	case !s.Debezium:
-		return nil, nil, invalidf("key and encodings apply only to change events: add debezium: true, or remove them")
+		return nil, nil, invalidf("key and encodings apply only to change events: add debezium = true, or remove them")
 	case s.hasMetadata(FileColumn) || s.hasMetadata(RowColumn):
 		return nil, nil, invalidf("the rows of Debezium events cannot have the columns %s and %s", FileColumn,
 			RowColumn)

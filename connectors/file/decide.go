@@ -208,8 +208,8 @@ func (p *poll) decideMissing(e *entry) error {
 		s.Warning = fmt.Sprintf("%s disappeared; its rows after position %q are lost", e.path(), e.Position)
 	default:
 		return fatal(fmt.Errorf("%s no longer exists, but had not been read to its end: its rows after position %q "+
-			"are lost. Put the file back, or allow the source to lose rows (on_loss: skip in a job file, "+
-			"sabot.SkipLost in Go)", e.path(), e.Position))
+			"are lost. Put the file back, or allow the source to lose rows with "+
+			"on_loss = 'skip'", e.path(), e.Position))
 	}
 	p.add(s)
 	return nil

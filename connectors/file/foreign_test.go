@@ -159,7 +159,7 @@ func TestFilesOfUnknownFormatAreReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := tryColumns(t, file.Source{URL: dir + "/in"}, 1); err == nil || !strings.Contains(err.Error(),
-		"set format") {
+		"set the option format") {
 		t.Errorf("without any known file, the error is: %v", err)
 	}
 }

@@ -59,9 +59,8 @@ func formatOf(path string, configured Format) (Format, error) {
 	if ok {
 		return f, nil
 	}
-	return "", invalidf("%s: the extension %q does not name a format; "+
-		"name the file .parquet, .arrow, .avro, .csv or .jsonl, "+
-		"or set Format (format in a job file), such as json or lines",
+	return "", invalidf("%s: the extension %q does not name a format; name the file .parquet, .arrow, .avro, .csv or "+
+		".jsonl, or set the option format, as in format = 'json'",
 		path, filepath.Ext(path))
 }
 

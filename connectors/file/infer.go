@@ -77,7 +77,7 @@ func (s Source) infer(ctx context.Context, req connectors.DescribeRequest, files
 		}
 	}
 	fields := columns.Fields()
-	const declare = "if there are no rows yet, give the source a Schema (columns in a job file)"
+	const declare = "if there are no rows yet, declare the table's columns"
 	switch n, first := len(fields), files[0]; {
 	case n == 0 && s.Records != "":
 		return nil, invalidf("read %s: no document has objects in an array %q: check records, which is "+

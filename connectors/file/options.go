@@ -60,7 +60,7 @@ func (s Source) decode(v option.Value) connectors.Source {
 	}
 	for _, name := range []string{"settle", "order"} {
 		if v.Has(name) && !v.Has("watch") {
-			v.Errorf("%s applies to watched files only: add watch, such as watch: 10s", name)
+			v.Errorf("%s applies to watched files only: set watch = '10s'", name)
 		}
 	}
 	return s

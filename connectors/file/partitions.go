@@ -188,8 +188,8 @@ func (s Source) namesakes(path string, stored *arrow.Schema, absent []arrow.Fiel
 }
 
 func undeclaredPartition(path, column string) error {
-	return fatal(fmt.Errorf("read %s: it has no values for the column %q, but lies in a folder of that name: to read the "+
-		"folder's value, list the column in partitions (Partitions in Go)", path, column))
+	return fatal(fmt.Errorf("read %s: it has no values for the column %q, but lies in a folder of that name: to read "+
+		"the folder's value, declare it as a partition column, as in partitions.%[2]s = 'string'", path, column))
 }
 
 func release(columns map[string]arrow.Array) {

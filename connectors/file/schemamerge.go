@@ -111,8 +111,8 @@ func (s Source) mergeSchemas(files []connectors.Split, schemas []*arrow.Schema) 
 			// A conflict with an unsupported type is tolerated, because the job may never read the
 			// column.
 			case isFlat(f.Type) && conform.Merge(fields[k].Type, f.Type) == nil:
-				return nil, invalidf("column %q is %s in %s and %s in %s; "+
-					"if the files are CSV or JSON lines, give the source a Schema",
+				return nil, invalidf("column %q is %s in %s and %s in %s; if the files are CSV or JSON lines, "+
+					"declare the table's columns",
 					f.Name, fields[k].Type, from[f.Name], f.Type, file)
 			default:
 				fields[k].Type = cmp.Or(conform.Merge(fields[k].Type, f.Type), fields[k].Type)

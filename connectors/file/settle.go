@@ -57,8 +57,8 @@ func (p *poll) awaitWriters(ctx context.Context) error {
 func (p *poll) refuseHalfLines() error {
 	for _, c := range p.candidates {
 		if p.Watch <= 0 && p.appendable(c.path) && endsMidLine(c.listedFile) && p.writers.has(c.path) {
-			return fatal(fmt.Errorf("%s ends in the middle of a line and is still open for writing: "+
-				"start the job when the file is complete, or add watch to the source", c.path))
+			return fatal(fmt.Errorf("%s ends in the middle of a line and is still open for writing: start the job "+
+				"when the file is complete, or set watch = '10s'", c.path))
 		}
 	}
 	return nil

@@ -343,7 +343,7 @@ func (r *textReader) badRecord(rec []byte, whole bool, line int64, err error) co
 		Raw:      slices.Clone(rec[:min(len(rec), keepRaw)]),
 		Position: fmt.Sprintf("line %d", line),
 		Reason:   err.Error(),
-		Remedy:   "describe the format of the files (format and csv in a job file, Format and CSV in Go)",
+		Remedy:   "describe the files with the options format and csv, as in csv.comma = ';'",
 	}
 	if r.in.documents != nil && (r.source.Records != "" || r.in.json != jsonstream.Outside) { // often all on one line
 		bad.Position += fmt.Sprintf(", byte %d", r.in.began.offset)

@@ -39,8 +39,9 @@ func (u *unknownFiles) add(path string, size int64) {
 func (u *unknownFiles) String() string {
 	var parts []string
 	if u.count > 0 {
-		parts = append(parts, fmt.Sprintf("skipped %s without a known extension, such as %s: to read all files of the "+
-			"folder, set format (Format in Go); to select some, end the url with a pattern such as **/*.parquet",
+		parts = append(parts, fmt.Sprintf("skipped %s without a known extension, such as %s: to read all files of "+
+			"the folder, set the option format, as in format = 'csv'; to select some, end the url with a pattern "+
+			"such as **/*.parquet",
 			english.Plural(u.count, "file", ""), u.first))
 	}
 	if u.link != "" {

@@ -173,8 +173,7 @@ func (s Source) describeWatched(ctx context.Context, req connectors.DescribeRequ
 	}
 	if schema == nil && err == nil {
 		err = sabot.WithKind(sabot.Invalid, &noMatchError{fmt.Errorf("%s has no files yet, so the types of the "+
-			"columns are unknown: add a file, or declare them (a column list in SQL, columns in a job file, "+
-			"Schema in Go)", s.URL)})
+			"columns are unknown: add a file, or declare the table's columns", s.URL)})
 	}
 	if err != nil {
 		return nil, nil, err

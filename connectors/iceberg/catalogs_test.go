@@ -50,7 +50,7 @@ func (c *testCatalog) checked(t *testing.T, name string, schema *arrow.Schema, k
 func (c *testCatalog) testMissingTable(t *testing.T) {
 	s := c.sink(t, "missing.t")
 	s.Create = false
-	expectInvalid(t, check(t, s, connectors.CheckRequest{Schema: schemaOf(t, "k int64")}), "create: true")
+	expectInvalid(t, check(t, s, connectors.CheckRequest{Schema: schemaOf(t, "k int64")}), "create = true")
 	_, _, err := Source{Table: s.Table}.Describe(t.Context(), connectors.DescribeRequest{})
 	expectInvalid(t, err, "missing.t")
 }

@@ -43,7 +43,7 @@ var errTableGone = connectors.Changed(connectors.Replaced, tableObject, "it no l
 func (s *Sink) create(ctx context.Context, t *lake.Table, req connectors.CheckRequest) error {
 	switch {
 	case !s.creates():
-		return invalidf("the table does not exist: create or restore it, or set create: true (Create in Go)")
+		return invalidf("the table does not exist: create or restore it, or set create = true")
 	case req.Published && !req.Moved:
 		return errTableGone
 	}

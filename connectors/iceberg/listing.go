@@ -54,8 +54,8 @@ func (s Source) changeError(split connectors.Split) error {
 		return nil
 	}
 	return invalidf("snapshot %d deletes or overwrites rows, and the source reads only appends: to read the table as "+
-		"a changelog, set on_change: follow (OnChange in Go) and start over with --fresh; or ignore such snapshots with "+
-		"on_change: skip, or publish the results up to here with --drain", id)
+		"a changelog, set on_change = 'follow' and start over with --fresh; or ignore such snapshots with on_change "+
+		"= 'skip', or publish the results up to here with --drain", id)
 }
 
 // appended returns the data files that a snapshot appends, and reports whether the snapshot changes
@@ -121,8 +121,8 @@ func gapBefore(ctx context.Context, t *lake.Table, history []*table.Snapshot, cu
 			return replaced, err
 		}
 	}
-	return invalidf("snapshots after %d %w, so rows may be missing: accept that with on_loss: skip (sabot.SkipLost "+
-		"in Go), or start over with --fresh", cursor.ID, errExpired), nil
+	return invalidf("snapshots after %d %w, so rows may be missing: accept that with on_loss = 'skip', or start over "+
+		"with --fresh", cursor.ID, errExpired), nil
 }
 
 // listing describes the rows between two cursors.

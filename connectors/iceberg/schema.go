@@ -182,7 +182,7 @@ func evolve(ctx context.Context, t *lake.Table, rows []arrow.Field, allowed, dry
 			fields = wide.FieldList
 		default:
 			problems = append(problems, invalidf("the table needs a column %q that holds %s: alter the table, or set "+
-				"create: true (Create in Go)", f.Name, f.Type))
+				"create = true", f.Name, f.Type))
 		}
 	}
 	for _, f := range old.Fields() {

@@ -69,11 +69,12 @@ func (s Source) checkOptions() error {
 		return invalidf("a metadata file never changes, so watch would see no new rows: name the table's folder or its " +
 			"catalog, or remove watch")
 	case s.OnChange != Follow && len(s.Key) > 0:
-		return invalidf("the key of a source needs on_change: follow")
+		return invalidf("the key of a source needs on_change = 'follow'")
 	case s.OnChange == Follow && s.Watch <= 0:
-		return invalidf("on_change: follow needs watch, the interval between polls, such as 1m")
+		return invalidf("on_change = 'follow' needs an interval between polls: set watch = '1m'")
 	case s.OnChange == Follow && s.Start != "" && s.Start != "all":
-		return invalidf("on_change: follow reads the whole table first, because it may later delete any row: remove start")
+		return invalidf("on_change = 'follow' reads the whole table first, because it may later delete any row: " +
+			"remove start")
 	}
 	return nil
 }

@@ -129,8 +129,8 @@ func (s *Sink) ensureTopic(ctx context.Context) (identity connectors.Identity, e
 	case errors.Is(err, kerr.UnknownTopicOrPartition) && s.Create != nil:
 		t, err = s.create(ctx, admin)
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
-		err = fmt.Errorf("topic %q does not exist: let the sink create it (create: true in a job file, Create in Go), "+
-			"or create it:\n  kafka-topics.sh --bootstrap-server %s --create --topic %s%s", s.Topic, s.Brokers[0], s.Topic,
+		err = fmt.Errorf("topic %q does not exist: set create = true, or create it with this command:\n  "+
+			"kafka-topics.sh --bootstrap-server %s --create --topic %s%s", s.Topic, s.Brokers[0], s.Topic,
 			s.createOptions())
 	case err != nil:
 		err = fmt.Errorf("look up topic %q: %w", s.Topic, explain(err, permDescribe, s.Topic))

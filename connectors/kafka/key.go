@@ -104,8 +104,8 @@ type numberKey struct {
 	sawBinary    bool
 }
 
-const keyRemedy = "set key_format (KeyFormat in Go): binary for Java's number serializers, raw for text, " +
-	"or avro or protobuf for the serializers of a schema registry"
+const keyRemedy = "set key_format = 'binary' for Java's number serializers, 'raw' for text, or 'avro' or 'protobuf' " +
+	"for the serializers of a schema registry"
 
 // Decode implements formats.Decoder.
 func (d *numberKey) Decode(ctx context.Context, to *batch.Builder, key []byte) error {

@@ -90,7 +90,7 @@ func decodeSink(v option.Value) option.Sink {
 	if isMirror := strings.Contains(s.Topic, "{table}"); create || isMirror {
 		s.Create = &topic
 	} else if topic != (NewTopic{}) {
-		v.Errorf("partitions and replication apply to new topics only: add create: true, or remove them")
+		v.Errorf("partitions and replication apply to new topics only: add create = true, or remove them")
 	}
 	if immediate {
 		return option.Sink{Committed: s, Immediate: (*Immediate)(s)}

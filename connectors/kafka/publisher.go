@@ -295,13 +295,14 @@ func (p *publisher) produce(ctx context.Context, id connectors.OutputID, each fu
 // produceError explains a produce failure, and marks it permanent if a retry cannot succeed.
 func produceError(r *kgo.Record, err error) error {
 	if errors.Is(err, kerr.MessageTooLarge) {
-		return sabot.Permanent(fmt.Errorf("a record with a key of %d and a value of %d bytes is too large for topic %q: "+
-			"raise max.message.bytes of the topic, and max_bytes of the sink (MaxBytes in Go), and start the job again. "+
-			"With the DescribeConfigs permission on the topic, such records become dead letters",
+		return sabot.Permanent(fmt.Errorf("a record with a key of %d and a value of %d bytes is too large for topic "+
+			"%q: raise max.message.bytes of the topic, and max_bytes of the sink, and start the job again. With the "+
+			"DescribeConfigs permission on the topic, such records become dead letters",
 			len(r.Key), len(r.Value), r.Topic))
 	}
 	if errors.Is(err, kerr.InvalidRecord) {
-		return sabot.Permanent(fmt.Errorf("topic %q refuses a record: %w; a compacted topic needs a key (key: [...])",
+		return sabot.Permanent(fmt.Errorf("topic %q refuses a record: %w; a compacted topic needs a key: give the "+
+			"table a PRIMARY KEY",
 			r.Topic, err))
 	}
 	return fmt.Errorf("write to topic %q: %w", r.Topic, explain(err, permWrite, r.Topic))

@@ -122,7 +122,7 @@ func (s *Sink) rejects(l limits, r *kgo.Record) *formats.Bad {
 	case n > l.record():
 		return &formats.Bad{
 			Reason: fmt.Sprintf("the record has %d bytes, and topic %q takes %d", n, s.Topic, l.record()),
-			Remedy: "raise max.message.bytes of the topic, and max_bytes of the sink (MaxBytes in Go)",
+			Remedy: "raise max.message.bytes of the topic, and max_bytes of the sink",
 		}
 	case r.Key == nil && l.needsKey && len(s.Key) > 0:
 		return &formats.Bad{Reason: fmt.Sprintf("its key is null, and topic %q is compacted", s.Topic), Column: s.Key[0]}

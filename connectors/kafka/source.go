@@ -454,7 +454,7 @@ func (s Source) changes() debezium.Options {
 
 func (s Source) validateChanges() (problems []string) {
 	if !s.readsChanges() && len(s.Key)+len(s.Encodings) > 0 {
-		problems = append(problems, "key and encodings apply only to changes: add debezium: true or compacted: true")
+		problems = append(problems, "key and encodings apply only to changes: add debezium = true or compacted = true")
 	}
 	if s.Compacted && !s.Debezium && (s.SkipTombstones || s.Records != "") {
 		problems = append(problems, "each record of a compacted topic writes or deletes one row: "+

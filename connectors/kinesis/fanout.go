@@ -75,9 +75,8 @@ func (c *consumer) notReady() error {
 // few seconds.
 func (c *consumer) register(ctx context.Context, client *kinesis.Client, arn string) error {
 	if !c.create {
-		return invalid("stream %s has no consumer %s. Let the source register it (create: true in a job file, "+
-			"Create in Go), or use this command:\n\n"+
-			"aws kinesis register-stream-consumer --stream-arn %s --consumer-name %s\n",
+		return invalid("stream %s has no consumer %s. Set create = true, or register it with this command:\n\naws "+
+			"kinesis register-stream-consumer --stream-arn %s --consumer-name %s\n",
 			c.stream.name, c.name, arn, c.name)
 	}
 	_, err := client.RegisterStreamConsumer(ctx,

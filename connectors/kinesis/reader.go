@@ -23,8 +23,8 @@ const maxChunkBytes = 1 << 20
 
 var errStray = &formats.Bad{
 	Reason: "the message is part of an aggregated record, but its key belongs to another shard",
-	Remedy: "if the Kinesis Producer Library has written it, it is a duplicate: set strays to drop (Strays in Go); " +
-		"otherwise set it to keep, and replay the dead letters",
+	Remedy: "if the Kinesis Producer Library has written it, it is a duplicate: set strays = 'drop'; otherwise set " +
+		"it to 'keep', and replay the dead letters",
 }
 
 // reader implements connectors.Reader.

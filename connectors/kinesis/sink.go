@@ -86,7 +86,7 @@ func (s *Sink) Check(ctx context.Context, req connectors.CheckRequest) (connecto
 		}
 	}
 	if !s.NoID && req.Schema.HasField(IDColumn) {
-		bad = append(bad, fmt.Errorf("the rows already have a column %q: set no_id (NoID in Go)", IDColumn))
+		bad = append(bad, fmt.Errorf("the rows already have a column %q: set no_id = true", IDColumn))
 	}
 	// A trial encoder reveals columns that the format cannot write before any output is committed.
 	if err := s.format().Validate(); err != nil {

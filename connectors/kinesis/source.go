@@ -144,7 +144,7 @@ func (s Source) Describe(ctx context.Context, req connectors.DescribeRequest) (
 	}
 	if !s.FanOut && (s.Consumer != "" || s.Create) {
 		return nil, nil, invalid(
-			"a consumer is only used with fan_out (FanOut in Go): enable it, or remove the consumer options")
+			"a consumer is only used for enhanced fan-out: set fan_out = true, or remove the consumer options")
 	}
 	schema, err := s.input().Describe(ctx, req.Known)
 	if err = errors.Join(err, s.framing().Validate()); err != nil {

@@ -58,8 +58,8 @@ func (c *config) problem(t *server.Table) string {
 	}
 	if c.insertsOnly { // only the copy needs a key, and cascaded changes are ignored
 		if !c.changesOnly && (len(t.Key) != 1 || !t.Column(t.Key[0]).IsInteger()) {
-			return "with inserts_only, its existing rows can be read only by a primary key of one integer: " +
-				"set changes_only to skip them"
+			return "with inserts_only, its existing rows can be read only by a primary key of one integer: set " +
+				"changes_only = true to skip them"
 		}
 		return ""
 	}

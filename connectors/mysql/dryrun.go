@@ -14,9 +14,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 )
 
-// unnamed stands for the name of the source in the messages of a dry run, which does not know it.
-const unnamed = "SOURCE"
-
 // noteSettings tells the user of the check command about needless privileges, and how long the job may pause.
 func noteSettings(ctx context.Context, settings *server.Settings) {
 	if settings.IsSuperuser {
@@ -35,13 +32,13 @@ func noteSettings(ctx context.Context, settings *server.Settings) {
 // checkPosition returns the error with which a reader would refuse to continue from a position.
 func checkPosition(ctx context.Context, conn *server.Conn, settings *server.Settings,
 	table connectors.CapturedTable) error {
-	table.Name, table.Schema = unnamed, arrow.NewSchema(nil, nil)
+	table.Schema = arrow.NewSchema(nil, nil)
 	f, logs, err := newFeed(connectors.LogRequest{Tables: []connectors.CapturedTable{table}})
 	if err != nil {
 		return err
 	}
 	f.conn, f.settings = conn, settings
-	return table.Source.Capabilities().Advise(f.locate(ctx, logs), unnamed)
+	return table.Source.Capabilities().Advise(f.locate(ctx, logs), table.Name)
 }
 
 // sampleReader reads a table with a single query, which needs no access to the binlog.
@@ -52,7 +49,7 @@ type sampleReader struct {
 }
 
 func openSample(ctx context.Context, req connectors.LogRequest) (connectors.Reader, error) {
-	req.Tables[0].Name, req.Tables[0].Position = unnamed, ""
+	req.Tables[0].Name, req.Tables[0].Position = req.Source, ""
 	f, _, err := newFeed(req)
 	if err != nil {
 		return nil, err
@@ -66,7 +63,7 @@ func openSample(ctx context.Context, req connectors.LogRequest) (connectors.Read
 		err = f.conn.CheckView(c)
 	}
 	if err == nil {
-		err = t.Source.Capabilities().Advise(t.checkColumns(c), unnamed)
+		err = t.Source.Capabilities().Advise(t.checkColumns(c), req.Source)
 	}
 	if err != nil {
 		f.conn.Close()

@@ -34,7 +34,7 @@ func decodeSource(v option.Value) connectors.Source {
 		"collations": func(v option.Value) { s.TextAsBytes = v.OneOf("nearest", "bytes") == "bytes" },
 	})
 	if !v.Has("url") || !v.Has("table") {
-		v.Errorf(`mysql needs a url and a table: {url: "${MYSQL_URL}", table: orders}`)
+		v.Errorf("mysql needs a url and a table, as in url = '${MYSQL_URL}', table = 'orders'")
 	}
 	return s
 }
@@ -58,7 +58,7 @@ func decodeDatabase(v option.Value) connectors.Database {
 		"collations": func(v option.Value) { d.TextAsBytes = v.OneOf("nearest", "bytes") == "bytes" },
 	})
 	if !v.Has("url") {
-		v.Errorf(`mysql needs a url: {url: "${MYSQL_URL}"}`)
+		v.Errorf("mysql needs a url, as in url = '${MYSQL_URL}'")
 	}
 	return d
 }

@@ -193,7 +193,8 @@ func (s tableSource) diagnose(ctx context.Context, conn *server.Conn, settings *
 		dryrun.Problem(ctx, s.refusal(t))
 	}
 	if settings.Err() == nil && req.Known != nil && len(req.Known.Splits) > 0 {
-		table := connectors.CapturedTable{Source: s, Position: req.Known.Splits[0].Position, SkipLost: req.SkipLost}
+		table := connectors.CapturedTable{Name: req.Source, Source: s, Position: req.Known.Splits[0].Position,
+			SkipLost: req.SkipLost}
 		dryrun.Problem(ctx, checkPosition(ctx, conn, settings, table))
 	}
 }

@@ -194,14 +194,14 @@ func (t *capture) explain(c int, row *tuple) (reason, remedy string) {
 		return reason, t.mirrorRemedy(c)
 	}
 	if t.types[c].ID() == arrow.DECIMAL128 { // the value is NaN
-		return reason, fmt.Sprintf("%s, or declare the column as numeric (in a job file, columns: {%s: numeric})",
+		return reason, fmt.Sprintf("%s, or declare the column as numeric, as in (*, %s numeric)",
 			correctRow, t.columns[c])
 	}
 	if !nestedOrJSON(t.types[c]) {
 		return reason, correctRow
 	}
-	return reason, fmt.Sprintf("%s, or read the column verbatim by declaring it as text (in a job file, "+
-		"columns: {%s: string}; in Go, Columns)", correctRow, t.columns[c])
+	return reason, fmt.Sprintf("%s, or read the column verbatim by declaring it as text, as in "+
+		"(*, %s text)", correctRow, t.columns[c])
 }
 
 // mirrorRemedy returns the remedy for a value that does not fit column c of a mirror, which cannot

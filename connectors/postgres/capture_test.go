@@ -311,7 +311,7 @@ func TestAppendOnlySink(t *testing.T) {
 	s.build = func(j *sabot.Job) { s.write(s.table(j, "accounts")) }
 	s.expect("table accounts")
 	s.Exec("delete from accounts where id = 1", "alter table result add op text")
-	s.stops("changes: true")
+	s.stops("changes = true")
 	s.build = func(j *sabot.Job) { s.write(s.table(j, "accounts").Changes()) }
 	s.expect("select *, null from accounts union all values (1, 'a', 100, null), (1, 'a', 100, 'delete')")
 }

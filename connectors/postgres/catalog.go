@@ -173,22 +173,26 @@ type child struct {
 	Attached bool     // it was created as a separate table, so it may have rows that were never published
 }
 
-// readCatalog returns the catalog of the source's table.
-func (s Source) readCatalog(ctx context.Context, db *pgx.Conn) (*catalog, error) {
+// readCatalog returns the catalog of the source's table. The source's name is for errors.
+func (s Source) readCatalog(ctx context.Context, db *pgx.Conn, name string) (*catalog, error) {
 	catalogs, err := readCatalogs(ctx, db, []Source{s}, nil)
 	if err != nil {
 		return nil, err
 	}
 	if catalogs[0] == nil {
-		return nil, s.errNoTable(db.Config().User)
+		return nil, s.errNoTable(name, db.Config().User)
 	}
 	return catalogs[0], nil
 }
 
-func (s Source) errNoTable(user string) error {
-	return invalid("table %s does not exist in %s, or user %s cannot access its schema. Check its name. "+
-		"If the job has read it under this name before, rename it back, or change the job and start it "+
-		"with --resnapshot SOURCE", s.Table, s.database(), user)
+func (s Source) errNoTable(name, user string) error {
+	remedy := ""
+	if name != "" { // a query outside a job has no state
+		remedy = ". If the job has read it under this name before, rename it back, or change the job and start it " +
+			"with --resnapshot " + name
+	}
+	return invalid("table %s does not exist in %s, or user %s cannot access its schema. Check its name%s",
+		s.Table, s.database(), user, remedy)
 }
 
 // readCatalogs returns the catalog of each source's table, or nil if that does not exist.

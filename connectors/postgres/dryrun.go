@@ -25,20 +25,17 @@ func (s *Sink) Probe(ctx context.Context, _ connectors.Env) error {
 	return s.checkWritable(ctx, db)
 }
 
-// unnamed stands for the name of the source in the messages of a dry run, which does not know it.
-const unnamed = "SOURCE"
-
 // diagnose reports the problems that a reader would encounter. If the table is missing, c is nil.
 func (s Source) diagnose(ctx context.Context, db *pgx.Conn, req connectors.DescribeRequest, c *catalog) {
 	// The columns that the job reads are not known yet, so openSample compares them.
-	table := connectors.CapturedTable{Name: unnamed, Source: s, Schema: arrow.NewSchema(nil, nil),
+	table := connectors.CapturedTable{Name: req.Source, Source: s, Schema: arrow.NewSchema(nil, nil),
 		SkipLost: req.SkipLost}
 	if req.Known != nil && len(req.Known.Splits) > 0 {
 		table.Position = req.Known.Splits[0].Position
 	}
 	f := newFeed(connectors.LogRequest{Env: req.Env, Tables: []connectors.CapturedTable{table}})
 	f.queries = db
-	dryrun.Problem(ctx, s.Capabilities().Advise(f.load(), unnamed))
+	dryrun.Problem(ctx, s.Capabilities().Advise(f.load(), req.Source))
 	t, setup := f.tables[0], s.checkSetup(ctx, db, c, f.slot)
 	dryrun.Problem(ctx, setup)
 	unreachable := f.identifyServer(ctx)
@@ -65,7 +62,7 @@ func (s Source) diagnose(ctx context.Context, db *pgx.Conn, req connectors.Descr
 		err = f.checkSlot(ctx)
 	}
 	if !errors.Is(err, errRestart) {
-		dryrun.Problem(ctx, s.Capabilities().Advise(err, unnamed))
+		dryrun.Problem(ctx, s.Capabilities().Advise(err, req.Source))
 	}
 }
 
@@ -102,7 +99,7 @@ type sampleReader struct {
 
 func openSample(ctx context.Context, req connectors.OpenRequest, table connectors.CapturedTable) (connectors.Reader,
 	error) {
-	table.Name = unnamed
+	table.Name = req.Source
 	f := newFeed(logRequest(req, table))
 	committed, err := decodePosition(table.Position)
 	if err != nil {
@@ -113,7 +110,7 @@ func openSample(ctx context.Context, req connectors.OpenRequest, table connector
 		return nil, err
 	}
 	t := f.tables[0]
-	c, err := t.source.readCatalog(ctx, db)
+	c, err := t.source.readCatalog(ctx, db, req.Source)
 	if err == nil && committed.follows() && committed.Table != nil && t.source.mirror == nil {
 		err = t.compare(committed.Table, c)
 	}
@@ -127,7 +124,7 @@ func openSample(ctx context.Context, req connectors.OpenRequest, table connector
 	}
 	if err != nil {
 		closeNow(db)
-		return nil, t.source.Capabilities().Advise(err, unnamed)
+		return nil, t.source.Capabilities().Advise(err, req.Source)
 	}
 	f.queries, t.at = db, position{Copying: true}
 	t.define(&c.definition, c)

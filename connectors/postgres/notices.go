@@ -35,7 +35,7 @@ func (s *Sink) warnMissingRows(ctx context.Context, db *sinkConn, req connectors
 	}
 	remedy := "Copy them from the previous table or a backup"
 	if len(s.Key) > 0 {
-		remedy = "If they derive from a captured table, --resnapshot SOURCE writes them again. " +
+		remedy = "If they derive from a captured table, --resnapshot with that source's name writes them again. " +
 			"Otherwise, copy the missing keys from the previous table or a backup"
 	}
 	req.Notice(fmt.Sprintf("Warning: table %s in %s %s. %s, or recompute everything with --fresh.",

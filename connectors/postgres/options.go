@@ -56,7 +56,7 @@ func decodeDatabase(v option.Value) connectors.Database {
 		"trust": &d.Trust,
 	})
 	if !v.Has("url") {
-		v.Errorf(`postgres needs a url: {url: "${PGURL}"}`)
+		v.Errorf("postgres needs a url, as in url = '${PGURL}'")
 	}
 	return d
 }
@@ -83,6 +83,6 @@ func decodeSink(v option.Value) option.Sink {
 
 func requireURLAndTable(v option.Value) {
 	if !v.Has("url") || !v.Has("table") {
-		v.Errorf(`postgres needs a url and a table: {url: "${PGURL}", table: totals}`)
+		v.Errorf("postgres needs a url and a table, as in url = '${PGURL}', table = 'orders'")
 	}
 }

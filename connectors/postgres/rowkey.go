@@ -48,8 +48,7 @@ func (s Source) checkIdentity(f *findings, c *catalog) {
 	case len(t.rowKey()) > 0:
 	case t.replica == fullIdentity && s.InsertsOnly && !s.ChangesOnly:
 		f.add("", "table %s has neither a primary key nor a unique index on columns without nulls, so it cannot be "+
-			"copied in parts: add one, or read only its changes (changes_only: true in a job file, ChangesOnly in "+
-			"Go)", s.Table)
+			"copied in parts: add one, or read only its changes with changes_only = true", s.Table)
 	case t.replica == fullIdentity:
 	case len(t.primary) > 0:
 		f.add("alter table "+name+" replica identity default",

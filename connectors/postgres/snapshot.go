@@ -134,7 +134,7 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 			mirrored = append(mirrored, t)
 			continue
 		}
-		c, err := t.source.readCatalog(ctx, f.queries)
+		c, err := t.source.readCatalog(ctx, f.queries, t.Name)
 		if err == nil {
 			err = t.source.checkSetup(ctx, f.queries, c, f.slot)
 		}

@@ -93,7 +93,7 @@ func (s Source) describe(ctx context.Context, req connectors.DescribeRequest) (
 	}
 	defer db.Close(ctx)
 	noteSuperuser(ctx, db)
-	c, err := s.readCatalog(ctx, db)
+	c, err := s.readCatalog(ctx, db, req.Source)
 	if dryrun.Checking(ctx) {
 		s.diagnose(ctx, db, req, c)
 	}

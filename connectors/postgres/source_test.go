@@ -194,7 +194,7 @@ func TestReplicaIdentities(t *testing.T) {
 	db.Exec("create table events (a int, b text)", "alter table events alter b set storage external")
 	s := source("events")
 	s.InsertsOnly = true
-	for _, step := range []string{"alter table public.events replica identity full", "changes_only: true"} {
+	for _, step := range []string{"alter table public.events replica identity full", "changes_only = true"} {
 		if _, _, err = s.Describe(t.Context(), connectors.DescribeRequest{Env: connectors.Env{Job: "test"}}); err == nil || !strings.Contains(err.Error(), step) {
 			t.Fatalf("a table without a key: error is %v, want one with %q", err, step)
 		}

@@ -62,7 +62,7 @@ func (f *feed) checkPlans(ctx context.Context, db *pgx.Conn, tables []*capture) 
 		case catalogs[i] == nil && db != f.queries: // the name is resolved outside the snapshot
 			return nil, retry("table %s was replaced after the snapshot began", t.source.Table)
 		case catalogs[i] == nil:
-			return nil, fmt.Errorf("source %q: %w", t.Name, t.source.errNoTable(user))
+			return nil, fmt.Errorf("source %q: %w", t.Name, t.source.errNoTable(t.Name, user))
 		case t.source.mirror != nil && t.source.mirror.Queried:
 			if err := t.checkQueried(catalogs[i], f.incarnation, user); err != nil {
 				return nil, err

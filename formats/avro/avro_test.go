@@ -227,7 +227,7 @@ func TestSinkSchemas(t *testing.T) {
 		{"orders", `no field for column "x"`, []arrow.Field{field("x", arrow.BinaryTypes.String)}},
 		{"orders", `column "id": its type is`, []arrow.Field{field("id", arrow.BinaryTypes.Binary),
 			field("shop", arrow.BinaryTypes.String)}},
-		{"payments", "create: true", []arrow.Field{field("id", arrow.PrimitiveTypes.Int64)}},
+		{"payments", "create = true", []arrow.Field{field("id", arrow.PrimitiveTypes.Int64)}},
 	} {
 		f := avro.Format{Registry: server.Client()}
 		_, err := f.NewEncoder(t.Context(), formats.Topic{Name: c.topic}, arrow.NewSchema(c.columns, nil))

@@ -72,7 +72,7 @@ func (g *columnGroup) append(ctx context.Context, to *batch.Builder, m *image) (
 		plan.embedded = !m.plain
 		if g.object, err = plan.append(g.object, value, c.Type, m.schema.child(c.Name)); err != nil {
 			bad := formats.BadValue(c.Name, "column %q: %.60s %v", c.Name, value, err)
-			bad.Remedy = fmt.Sprintf("set the type or encoding of column %q (columns and encodings in a job file), "+
+			bad.Remedy = fmt.Sprintf("declare the type of column %q, set its encoding, as in encodings.%[1]s = 'ms', "+
 				"or enable schemas in Kafka Connect", c.Name)
 			return bad
 		}

@@ -376,7 +376,7 @@ func (d *Decoder) appendRecordKey(ctx context.Context, to *batch.Builder, key []
 	}
 	err = d.nativeKey.Decode(ctx, to, key)
 	if bad := formats.AsBad(err); bad != nil {
-		err = &formats.Bad{Reason: "its key: " + bad.Reason, Remedy: "check key and key_format (KeyFormat in Go)"}
+		err = &formats.Bad{Reason: "its key: " + bad.Reason, Remedy: "check the table's key and the option key_format"}
 	}
 	return err
 }

@@ -58,7 +58,8 @@ func (o Options) keySchema(columns []formats.Column) *arrow.Schema {
 func (o Options) validate(req connectors.DescribeRequest) error {
 	var errs []error
 	if len(o.Key) == 0 || len(slices.Compact(slices.Sorted(slices.Values(o.Key)))) < len(o.Key) {
-		errs = append(errs, errors.New("the key must list each column of the table's primary key once, as in key: [id]"))
+		errs = append(errs, errors.New("the key must list each column of the table's primary key once, as in "+
+			"PRIMARY KEY (id)"))
 	}
 	if _, binary := o.Format.(BinaryFormat); !o.Upserts && !binary && !o.isJSON() {
 		errs = append(errs, errors.New("debezium needs the format json or avro"))

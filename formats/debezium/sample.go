@@ -53,7 +53,7 @@ func (o Options) infer(ctx context.Context, req connectors.DescribeRequest, t fo
 	if len(declared) == 0 {
 		fields = s.fields()
 	}
-	const declare = "declare the columns (columns in a job file, Schema or Like in Go)"
+	const declare = "declare the table's columns"
 	switch {
 	case s.conflict != nil:
 	case len(fields) == 0 && s.reason != nil:

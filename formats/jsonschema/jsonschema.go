@@ -62,8 +62,8 @@ func (r Registered) Describe(ctx context.Context, t formats.Topic) (*arrow.Schem
 		return nil, err
 	}
 	if len(root.properties) == 0 {
-		return nil, base.WithKind(base.Invalid, fmt.Errorf("the JSON schema %s has no properties: "+
-			"declare the columns (columns in a job file, Schema or Like in Go)", id))
+		return nil, base.WithKind(base.Invalid, fmt.Errorf("the JSON schema %s has no properties: declare the "+
+			"table's columns", id))
 	}
 	return arrow.NewSchema(root.fields(), nil), nil
 }

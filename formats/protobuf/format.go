@@ -96,7 +96,7 @@ func (f Format) message(ctx context.Context, t formats.Topic) (
 }
 
 // errWhichType is wrapped by the error for a schema in which choose finds no type.
-var errWhichType = errors.New("set Message (message in a job file) to one of the Protobuf messages")
+var errWhichType = errors.New("set format.protobuf.message to one of the Protobuf messages")
 
 // choose returns the type named by Message. Its default is the only top-level type that no other
 // contains, or the only one of those that has a declared column.

@@ -53,8 +53,8 @@ func (c *Client) Validate() error {
 	if u, err := url.Parse(c.URL); err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
 		errs = append(errs, errors.New("the schema registry needs a URL such as http://localhost:8081"))
 	} else if u.User != nil {
-		errs = append(errs, errors.New("the URL of the schema registry must not contain a password; use User and Password "+
-			"(user and password in a job file)"))
+		errs = append(errs, errors.New("the URL of the schema registry must not contain a password; use the options "+
+			"registry.user and registry.password"))
 	}
 	if c.Password != "" && c.PasswordFile != "" {
 		errs = append(errs, errors.New("the schema registry has both a password and a password file: remove one"))

@@ -246,9 +246,9 @@ func (m *Machine) handleMissing(src *pb.Source, missing []*pb.Split, now time.Ti
 				delete(since, k)
 				continue
 			}
-			err := fmt.Errorf("split %q of source %q no longer exists, but had not been read to its end: "+
-				"its rows after position %q are lost (%d rows had been read). To continue without them, "+
-				"allow the source to lose rows (on_loss: skip in a job file, sabot.SkipLost in Go)",
+			err := fmt.Errorf("split %q of source %q no longer exists, but had not been read to its end: its rows "+
+				"after position %q are lost (%d rows had been read). To continue without them, allow the source to "+
+				"lose rows with on_loss = 'skip'",
 				s.Id, src.Name, s.Position, s.Rows)
 			m.finish(&End{Err: base.WithKind(base.Invalid, err)}, "input is lost")
 			return

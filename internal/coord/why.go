@@ -254,7 +254,7 @@ func (e *explanation) splits() {
 				n, seconds(s.Still), s.ID, s.Source, e.at(s.Group))
 		}
 		if started {
-			text += ": the watermark waits for it"
+			text += ": the watermark waits for it" + e.quietRemedy()
 		}
 		e.why.Stuck = append(e.why.Stuck, text)
 		return
@@ -270,11 +270,22 @@ func (e *explanation) splits() {
 		lowest.ID, lowest.Source, e.at(lowest.Group), checkpoint.Instant(lowest.WatermarkUs), seconds(lowest.Still))
 	switch {
 	case lowest.LagRows == 0:
-		text += ": it has no new rows (with an idle timeout for the source, the watermark would rise without it)"
+		text += ": it has no new rows" + e.quietRemedy()
 	case lowest.LagRows > 0:
 		text += fmt.Sprintf(": %d of its rows have not been read", lowest.LagRows)
 	}
 	e.why.Stuck = append(e.why.Stuck, text)
+}
+
+// quietRemedy returns the advice for a split without rows that holds back the watermark. Ignoring that
+// split helps only if another one advances.
+func (e *explanation) quietRemedy() string {
+	for _, s := range e.Splits {
+		if s.reading() && s.Started && s.Still < stuckAfter {
+			return ". To stop waiting for quiet splits, set event_time.idle = '10s'"
+		}
+	}
+	return ". All splits are quiet: to let the watermark follow the clock, set event_time.clock_after = '10s'"
 }
 
 // tablesThatMayBeEmpty returns the captured tables for which no watermark waits. Most mirrors have

@@ -127,7 +127,13 @@ func TestWhy(t *testing.T) {
 		"a snapshot is young": {change: func(s *Status) { s.Workers[1].Open, s.Workers[1].OpenFor = 7, 2*sec }},
 		"a split has returned nothing": {func(s *Status) {
 			s.Splits[1].Started, s.Splits[1].Rows, s.Splits[1].Still = false, 0, 15*sec
-		}, []string{`split "b" of source "src" at w1 has returned no row for 15s: the watermark waits for it`}, nil},
+		}, []string{`split "b" of source "src" at w1 has returned no row for 15s: the watermark waits for it. ` +
+			`To stop waiting for quiet splits, set event_time.idle = '10s'`}, nil},
+		"a split has returned nothing, and the other is quiet": {func(s *Status) {
+			s.Splits[0].Still = 12 * sec
+			s.Splits[1].Started, s.Splits[1].Rows, s.Splits[1].Still = false, 0, 15*sec
+		}, []string{`split "b" of source "src" at w1 has returned no row for 15s: the watermark waits for it. ` +
+			`All splits are quiet: to let the watermark follow the clock, set event_time.clock_after = '10s'`}, nil},
 		"no split has returned anything": {func(s *Status) {
 			for i := range s.Splits {
 				s.Splits[i].Started, s.Splits[i].Rows, s.Splits[i].Still = false, 0, 15*sec
@@ -142,7 +148,7 @@ func TestWhy(t *testing.T) {
 			s.Splits[1].WatermarkUs, s.Splits[1].Still, s.Splits[1].LagRows = 50e6, 15*sec, 0
 		},
 			[]string{`split "b" of source "src" at w1 has held the watermark at 1970-01-01T00:00:50Z for 15s: it ` +
-				`has no new rows (with an idle timeout for the source, the watermark would rise without it)`}, nil},
+				`has no new rows. To stop waiting for quiet splits, set event_time.idle = '10s'`}, nil},
 		"a split with a backlog holds the watermark": {func(s *Status) {
 			s.Splits[1].WatermarkUs, s.Splits[1].Still, s.Splits[1].LagRows = 50e6, 15*sec, 9
 		},

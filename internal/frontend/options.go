@@ -86,8 +86,8 @@ func DecodeEventTime(v option.Value) (t EventTime) {
 		v.Errorf("clock_after includes idle: set only one of them")
 	}
 	if v.Has("column") == v.Has("expr") {
-		v.Errorf("event_time needs either a column or an expr: {column: at}, {column: ts, unit: ms}, " +
-			"{column: at, format: \"%%Y-%%m-%%d\"} or {expr: \"coalesce(a, b)\"}")
+		v.Errorf("event_time needs either a column or an expr: declare a WATERMARK, or set only one of " +
+			"event_time.column and event_time.expr")
 		return EventTime{Expr: plan.Lit(nil)}
 	}
 	return t

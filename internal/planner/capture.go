@@ -114,9 +114,9 @@ func (c *capturePlanner) source(n *plan.Node, schema *arrow.Schema) error {
 		return nil
 	}
 	if path.changesOnly {
-		return errors.New("with changes_only the job never sees the table's existing rows, so it can only select columns and " +
-			"write them to a sink with the table's key or with changes: true; to compute a result, remove changes_only " +
-			"or add inserts_only")
+		return errors.New("with changes_only the job never sees the table's existing rows, so it can only select " +
+			"columns and write them to a sink with the table's key or with changes = true; to compute a result, " +
+			"remove changes_only or add inserts_only = true")
 	}
 	spec.Capture.Normalized = true
 	keyBy := &plan.Node{Name: n.Name + ".key", Owner: n.Label(), Kind: plan.KindKeyBy, Key: key, At: n.At}

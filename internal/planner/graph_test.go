@@ -141,7 +141,7 @@ func TestBindErrorsAllAtOnce(t *testing.T) {
 	}
 	want := []string{
 		l1 + `: source "a": there is no column "time" among ` + all,
-		l2 + `: source "b": the event time "user" is a string: name its format, as in {column: at, format: "%Y-%m-%d %H:%M"}, or TimeFormat in Go; for ISO 8601, cast it, as in {expr: at::timestamptz}`,
+		l2 + `: source "b": the event time "user" is a string: name its format, as in event_time.format = '%Y-%m-%d %H:%M'; for ISO 8601, declare the column as timestamptz`,
 		l3 + `: source "unknown": its columns are unknown`,
 		l4 + `: the filter of "end3": there is no column "usr" among ` + all + ` (did you mean "user"?)`,
 		l4 + `: the filter of "end3": there is no column "prise" among ` + all + ` (did you mean "price"?)`,

@@ -132,6 +132,7 @@ func knownWithArchive(ctx context.Context, store *checkpoint.Store, manifest *pb
 
 func (d *inputDescriber) source(ctx context.Context, n *plan.Node, known *connectors.Known) (Source, error) {
 	d.req.Starting, d.req.SkipLost, d.req.Warn = true, n.Source.SkipLost, d.env.warnOf(n.Name)
+	d.req.Source = n.Name
 	req := d.req
 	req.Known = known
 	if len(twinsOf(d.plan, n)) > 1 {
@@ -168,6 +169,7 @@ func (d *inputDescriber) tables(ctx context.Context, in *Input) (errs []error) {
 		}
 		known := knownTable(d.was, n)
 		req.Warn = d.env.warnOf(n.Name)
+	d.req.Source = n.Name
 		columns, version, err := n.Impl.(connectors.Table).Describe(ctx, req)
 		if base.KindOf(err) == base.Retry && known != nil {
 			d.env.Notice(fmt.Sprintf("The table of %q cannot be reached yet: %v", n.Name, err))

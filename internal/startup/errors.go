@@ -12,9 +12,8 @@ import (
 // Remedies for error messages. If a remedy ends with --fresh, ExplainFresh may append to it.
 const (
 	UndoHelp  = "Undo the change to resume, use another --bucket and output folder, or start over with --fresh"
-	inputHelp = "A job can only resume with its original input: restore the old files, " +
-		"continue without them (on_loss: skip in a job file, sabot.SkipLost in Go), " +
-		"or read the input as it is now by starting over with --fresh"
+	inputHelp = "A job can only resume with its original input: restore the old files, continue without them by " +
+		"setting on_loss = 'skip', or read the input as it is now by starting over with --fresh"
 	DrainHelp = "Run the previous program again with --drain, which finishes this work and reads nothing new; " +
 		"for a cluster, use sabot stop --drain. Then start this program"
 	LossHelp = "Undo the change to resume, accept the loss with --allow-state-loss " +

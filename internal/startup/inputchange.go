@@ -62,7 +62,7 @@ func (a *attempt) noticeKeptTypes(manifest *pb.Manifest) {
 		return connectors.OfSource(a.Plan.Node(source).Impl).Columns == connectors.DeclaredColumns
 	})
 	if columns, _ := changedColumnTypes(manifest, inferred); len(columns) > 0 { // the caller has checked the error
-		a.notice("The run keeps its original columns: %s. To use the new types, declare the source's columns.",
+		a.notice("The run keeps its original columns: %s. To use the new types, declare the table's columns.",
 			strings.Join(columns, "; "))
 	}
 }
@@ -99,8 +99,8 @@ func (a *attempt) noticeAddedColumns(manifest *pb.Manifest) {
 		}
 	}
 	if len(added) > 0 && manifest.FinishedUs == 0 {
-		a.notice("The run keeps its original columns, without %s. To read new columns from now on, name them "+
-			"in an operator that selects columns. To read them from the beginning, start over with --fresh.",
+		a.notice("The run keeps its original columns, without %s. To read new columns from now on, select them by "+
+			"name. To read them from the beginning, start over with --fresh.",
 			strings.Join(added, ", "))
 	}
 }
@@ -165,8 +165,8 @@ func (a *attempt) redeclared(old *pb.Manifest) bool {
 func explainKeptColumns(p *plan.Plan, err error) error {
 	for _, n := range p.Nodes {
 		if n.Source != nil && connectors.OfSource(n.Impl).Columns == connectors.InferredColumns {
-			return fmt.Errorf("%w\nSource %q keeps the columns of its first start. To read a newer column, "+
-				"declare the source's columns (columns in a job file, Schema in Go)", err, n.Name)
+			return fmt.Errorf("%w\nSource %q keeps the columns of its first start. To read a newer column, declare "+
+				"the table's columns", err, n.Name)
 		}
 	}
 	return err

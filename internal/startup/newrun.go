@@ -99,9 +99,8 @@ func (a *attempt) warnUnbounded(graph *planner.Graph) {
 				n.Spec.Name, unbounded[i])
 		}
 		if n.Spec.Kind == plan.KindFinal && n.In[0].Changelog && unbounded[i] != "" {
-			a.thenNotice("Warning: the rows of %q are emitted only when the input ends, but %s. "+
-				"To get results earlier, write the "+
-				"changes (changes: true in a job file, or Changes in Go), or use a table or a compacted topic with a key.",
+			a.thenNotice("Warning: the rows of %q are emitted only when the input ends, but %s. To get results "+
+				"earlier, replace final with changes = true, or use a table or a compacted topic with a key.",
 				n.Spec.Name, unbounded[i])
 		}
 	}

@@ -309,8 +309,8 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 	if slices.ContainsFunc(o.Sections, func(s *pb.Section) bool { return s.Signs }) {
 		// The planner rejects retractions for such a sink, but reopening a finished job can cause
 		// them.
-		err := fmt.Errorf("publish %s: new input after the job finished has changed rows that were final, but "+
-			"this sink is append-only: start again with --fresh, or publish the changes (Changes, or changes: true)",
+		err := fmt.Errorf("publish %s: new input after the job finished has changed rows that were final, but this "+
+			"sink is append-only: start again with --fresh, or publish the changes with changes = true",
 			id)
 		return base.WithKind(base.Invalid, err)
 	}

@@ -254,7 +254,7 @@ func TestLostRows(t *testing.T) {
 	opt.Store = mem.New()
 	_, err := run.Run(t.Context(), libraryJob(s, p.sink()), opt)
 	if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), `split "a" of source "books"`) ||
-		!strings.Contains(err.Error(), "3 rows") || !strings.Contains(err.Error(), "on_loss: skip") {
+		!strings.Contains(err.Error(), "3 rows") || !strings.Contains(err.Error(), "on_loss = 'skip'") {
 		t.Errorf("the job ended with %v; want the split, the number of lost rows, and the way to continue", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())

@@ -153,7 +153,7 @@ func TestFolderLosesPartOfAFile(t *testing.T) {
 	f.expect("set aside", 1)
 	f.rename("a.csv", ".away")
 	f.put("b.csv", "id\n3\n")
-	f.expectStop("on_loss: skip")
+	f.expectStop("on_loss = 'skip'")
 	f.source += ", on_loss: skip"
 	f.expect("a.csv disappeared", 1, 3)
 	f.append(".away", "\n")
@@ -188,7 +188,7 @@ func TestFolderWithoutWatch(t *testing.T) {
 	f.rename(".away", "a.csv")
 	f.expect("", 1, 2, 3)
 	f.put("a.csv", "id\n4\n")
-	f.expectStop("on_loss: skip")
+	f.expectStop("on_loss = 'skip'")
 	f.source += ", on_loss: skip"
 	f.expect("a.csv was replaced", 1, 2, 3, 4)
 }

@@ -56,7 +56,7 @@ func TestTooManyBadRecords(t *testing.T) {
 		t.Fatalf("the job ended with %v, want an error of kind invalid", err)
 	}
 	for _, part := range []string{`records of source "flights" are bad`, `column "delay"`, "is not a valid int64",
-		"Schema or Like", "--max-bad 100%"} {
+		"with a type that fits", "--max-bad 100%"} {
 		if !strings.Contains(err.Error(), part) {
 			t.Errorf("the error does not contain %q:\n%v", part, err)
 		}

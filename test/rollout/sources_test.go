@@ -32,7 +32,7 @@ func TestWatchedParquetGainsAndWidensColumns(t *testing.T) {
 	r.expect("out", "3+")
 	r.parquet("n,m\n0.5,7\n")
 	r.edit("sum(n)", "sum(n), b: sum(m)")
-	if _, err := r.start(run.Options{}); !strings.Contains(fmt.Sprint(err), "declare the source's columns") {
+	if _, err := r.start(run.Options{}); !strings.Contains(fmt.Sprint(err), "declare the table's columns") {
 		t.Errorf("got %v, want advice", err)
 	}
 	r.edit("watch: 1s", "watch: 1s, columns: {n: float64, m: int64}")

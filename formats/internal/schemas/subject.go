@@ -32,7 +32,7 @@ func Subject(r registry.Registry, configured string, t formats.Topic) string {
 func Latest(ctx context.Context, r registry.Registry, subject string) (registry.Schema, error) {
 	s, err := r.Latest(ctx, subject)
 	if errors.Is(err, registry.ErrNotFound) {
-		err = fmt.Errorf("%w: the subject is named after the topic unless you set Subject (subject in a job file)", err)
+		err = fmt.Errorf("%w: the subject is named after the topic unless you set the format's option subject", err)
 	}
 	return s, err
 }
@@ -40,7 +40,8 @@ func Latest(ctx context.Context, r registry.Registry, subject string) (registry.
 // SuggestCreate adds the remedy to a sink's error for a missing subject.
 func SuggestCreate(err error) error {
 	if errors.Is(err, registry.ErrNotFound) {
-		return fmt.Errorf("%w; to register a schema for the columns, set Create (create: true in a job file)", err)
+		return fmt.Errorf("%w; to register a schema for the columns, set the format's option create, as in "+
+			"format.avro.create = true", err)
 	}
 	return err
 }

@@ -110,6 +110,8 @@ func (f PreviewFlags) sample(ctx context.Context, env connectors.Env, p *plan.Pl
 	for i, n := range full.Stages[0].Sources {
 		all.Go(func() error {
 			name, used := n.Spec.Name, pruned.Stages[0].Sources[i].Out.Columns
+			env := env
+			env.Source = name
 			s, err := inputs[name].Read(ctx, env, n.Out.Columns, f.Sample, f.Timeout/10)
 			// The job does not reject a record for a column that it never reads.
 			narrow := false

@@ -215,7 +215,7 @@ func describe(x *pb.Incident) Incident {
 		d.Remedy = "The dead letters have the records and the reasons."
 	case pb.Incident_LATE_ROWS:
 		d.Summary = fmt.Sprintf("%q dropped %s", x.Subject, count(x.Count, "late row"))
-		d.Remedy = "To include such rows, increase the source's max_delay or the window's lateness."
+		d.Remedy = "To include such rows, increase the delay of the table's WATERMARK, or the window's lateness."
 	case pb.Incident_SET_ASIDE:
 		d.Summary, d.Remedy = fmt.Sprintf("%q set aside an input file%s", x.Subject, times), setAsideRemedy
 	}

@@ -16,8 +16,8 @@ type ChangesKind struct{ operator.Stateless }
 func (ChangesKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	op := n.Changes.Op
 	if _, taken := in[0].Columns.FieldsByName(op); taken {
-		return operator.RowType{}, fmt.Errorf("%q already has a column %q, which is needed for the operation: "+
-			"rename it with Select (select in a job file)", in[0].From, op)
+		return operator.RowType{}, fmt.Errorf("%q already has a column %q, which is needed for the operation: select "+
+			"it under another name, with AS", in[0].From, op)
 	}
 	out := operator.RowType{Timed: in[0].Timed, Traits: in[0].Traits, Reads: [][]string{n.Changes.Key}, Passes: true}
 	if n.Changes.Key != nil { // upserts are emitted at the barrier, without an event time

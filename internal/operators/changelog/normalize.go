@@ -193,7 +193,7 @@ func (x *normalize) patch(slot uint32, b *batch.Batch, row int32, time int64, ga
 	if *x.copies(slot) == 0 {
 		invalid = append(invalid, connectors.Invalid{Columns: omitted, Reason: "the update omits an unchanged large " +
 			"value, and the previous version of the row is missing: write the value again, or take a new snapshot " +
-			"with --resnapshot"})
+			"with --resnapshot " + x.spec.Source})
 	}
 	// An omitted value that was invalid still is.
 	for _, was := range invalidAt(x.invalid(), slot).first() {

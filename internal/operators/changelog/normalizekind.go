@@ -99,5 +99,5 @@ func (a assertInserts) Batch(_ int, b *batch.Batch, out operator.Collector) erro
 	}
 	b.Release()
 	return base.WithKind(base.Invalid, fmt.Errorf("a row of %q was updated or deleted, but its sink can only append: "+
-		"write the change log (changes: true on the sink, Changes in Go), or use a sink with a key", a.from))
+		"set changes = true to write each insert and delete, or use a table with a PRIMARY KEY", a.from))
 }

@@ -252,7 +252,7 @@ func TestLookupRefusals(t *testing.T) {
 		"limit":                         ask(spec(connectors.WholeTable{Source: table, MaxBytes: 100}), false),
 		"changed since the job began":   ask(spec(connectors.WholeTable{Source: table, MaxBytes: 1 << 20}), true),
 		"may be retracted":              ask(volatile, true),
-		"convert one of them with Cast": ask(types, false),
+		"cast one of them": ask(types, false),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("the error is %v, and should contain %q", err, want)

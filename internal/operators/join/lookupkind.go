@@ -74,7 +74,7 @@ func planLookup(n *plan.Node, in []operator.RowType) (*lookupPlan, error) {
 		a, errA := in[0].Field(on.Column)
 		b, errB := in[1].Field(on.Table)
 		if errA == nil && errB == nil && !canLookUp(n, a.Type, b.Type) {
-			errA = fmt.Errorf("column %q has type %s, but column %q of the table has type %s: convert one of them with Cast",
+			errA = fmt.Errorf("column %q has type %s, but column %q of the table has type %s: cast one of them",
 				a.Name, a.Type, b.Name, b.Type)
 		}
 		if errA == nil {

@@ -60,8 +60,8 @@ func (f *wholeFinder) read(ctx context.Context, env connectors.Env, clients conn
 	}
 	if f.version != "" && version != f.version {
 		return nil, base.WithKind(base.Invalid, errors.New("the table has changed since the job began, and rows that "+
-			"are retracted would find other rows than before: restore the table, use --resnapshot SOURCE "+
-			"if the rows come from a captured table, or start over with --fresh"))
+			"are retracted would find other rows than before: restore the table, use --resnapshot with the name of "+
+			"the captured table from which the rows come, if any, or start over with --fresh"))
 	}
 	req := connectors.OpenRequest{Env: env, Schema: f.schema, SharedClient: clients}
 	for _, field := range all.Fields() {
@@ -145,9 +145,8 @@ func (r *tableReader) add(rec arrow.RecordBatch) error {
 	defer rows.Release()
 	r.rows += int(rows.NumRows())
 	if r.size += batch.Bytes(rows.Columns()); r.size > r.limit {
-		return base.WithKind(base.Invalid, fmt.Errorf("the table needs more than %d MiB of memory "+
-			"in each process, which is "+
-			"its limit: raise it with TableLimit, or join the table as a stream", r.limit>>20))
+		return base.WithKind(base.Invalid, fmt.Errorf("the table needs more than %d MiB of memory in each process, "+
+			"which is its limit: join it as a stream, without FOR SYSTEM_TIME AS OF", r.limit>>20))
 	}
 	for i, c := range rows.Columns() {
 		c.Retain()

@@ -112,9 +112,9 @@ func (t RowType) AppendOnly() error {
 	if !t.Changelog {
 		return nil
 	}
-	return fmt.Errorf("the result %q changes while rows arrive, and this operator needs append-only input: "+
-		"put it before %q, or use a running aggregate, a join or a top-N; "+
-		"a database table of events can be read with inserts_only", t.From, t.From)
+	return fmt.Errorf("the result %q changes while rows arrive, and this operator needs append-only input: put it "+
+		"before %q, or use a running aggregate, a join or a top-N; a database table of events can be read with "+
+		"inserts_only = true", t.From, t.From)
 }
 
 // PartitionedBy returns the Partitioning of rows that hold the stage's key under the given names.

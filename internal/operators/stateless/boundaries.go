@@ -51,12 +51,11 @@ func EventTime(spec *plan.TimeSpec, columns *arrow.Schema) (*kernel.Program, err
 	case t.ID() == arrow.DATE32:
 		return kernel.Compile(plan.Cast(e, types.TimestampTZ), columns)
 	case types.IsNumeric(t):
-		return nil, fmt.Errorf("the event time %s is %s: name its unit, as in {column: ts, unit: ms}, "+
-			"or TimeUnit(time.Millisecond) in Go", TimeName(spec), t)
+		return nil, fmt.Errorf("the event time %s is %s: name its unit, as in "+
+			"event_time.unit = 'ms'", TimeName(spec), t)
 	case types.IsText(t):
-		return nil, fmt.Errorf("the event time %s is a string: name its format, as in "+
-			"{column: at, format: \"%%Y-%%m-%%d %%H:%%M\"}, or TimeFormat in Go; "+
-			"for ISO 8601, cast it, as in {expr: at::timestamptz}", TimeName(spec))
+		return nil, fmt.Errorf("the event time %s is a string: name its format, as in event_time.format = "+
+			"'%%Y-%%m-%%d %%H:%%M'; for ISO 8601, declare the column as timestamptz", TimeName(spec))
 	default:
 		return nil, fmt.Errorf("the event time %s is %s, not a timestamp", TimeName(spec), types.Name(t))
 	}

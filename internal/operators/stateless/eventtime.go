@@ -85,13 +85,13 @@ func (a *TimeAssigner) Assign(
 		switch k, hasFailed := slices.BinarySearch(failed.Rows, i); {
 		case hasFailed:
 			b.Times, reason = nil, fmt.Sprintf("event time %s: %s", TimeName(a.spec), failed.Reasons[k])
-			remedy = "correct the unit, format or expression of the event time (event_time in a job file)"
+			remedy = "correct the expression of the event time, or its options event_time.unit and event_time.format"
 		case col.IsNull(int(i)):
 			b.Times, reason = nil, fmt.Sprintf("event time %s is null", TimeName(a.spec))
 		case t > limit:
 			reason = fmt.Sprintf("event time %s is more than %s ahead of the clock",
 				base.Time(t).UTC().Format(time.RFC3339), a.spec.MaxFuture)
-			remedy = "allow event times further ahead (max_future in a job file, MaxFuture in Go)"
+			remedy = "allow event times further ahead, as in event_time.max_future = '30d'"
 		case t < Earliest:
 			reason = fmt.Sprintf("event time %d us is earlier than the engine supports", t)
 		default:

@@ -16,7 +16,7 @@ import (
 
 // staleRow is the reason that the rejected rows of a sink with a key cannot be sent again.
 const staleRow = "its sink has a key, so it could overwrite a newer row: update the row at its origin, or write all " +
-	"rows again, with --resnapshot TABLE if they come from a captured table, and otherwise with --fresh"
+	"rows again, with --resnapshot and the source's name if they come from a captured table, and otherwise with --fresh"
 
 // MayRefuse reports whether some rows may become dead letters at a committed or immediate sink.
 func MayRefuse(sink any) bool {

@@ -31,6 +31,6 @@ func newSchemaUses(committed []*pb.SchemaUse) schemaUses {
 func reassigned(in *sourceInput, use connectors.SchemaUse) error {
 	return base.WithKind(base.Invalid, fmt.Errorf("source %q: the schema registry has been reset or replaced: its %s "+
 		"is not the one with which the job has read earlier messages. Restore the registry's schemas with their ids; "+
-		"or, if all unread messages were written after the reset, start the job with on_loss = 'skip' "+
-		"(sabot.SkipLost in Go)", in.name, use.Name))
+		"or, if all unread messages were written after the reset, start the job with "+
+		"on_loss = 'skip'", in.name, use.Name))
 }

@@ -199,7 +199,7 @@ func (l *sourceLane) lost(s *activeSplit, err error) error {
 	}
 	if !s.in.spec.SkipLost {
 		return base.WithKind(base.Invalid, fmt.Errorf("%w; to continue without them, allow the source to lose rows "+
-			"(on_loss: skip in a job file, sabot.SkipLost in Go)", err))
+			"with on_loss = 'skip'", err))
 	}
 	if gap.Next == s.position {
 		return base.WithKind(base.Internal, fmt.Errorf(

@@ -47,8 +47,8 @@ func Invalid(format string, args ...any) error {
 func (a Address) parse() (*url.URL, error) {
 	u, err := url.Parse(a.URL) // its error would show the password
 	if err != nil || (u.Scheme != "mysql" && u.Scheme != "mariadb") || hasSplitPassword(u) {
-		return nil, Invalid("the url must look like mysql://user:password@host:3306/database, with special " +
-			"characters in percent-encoding")
+		return nil, Invalid("the url must look like mysql://USER@HOST:3306/DATABASE. A password follows the user " +
+			"after a colon, with special characters in percent-encoding")
 	}
 	for name := range u.Query() {
 		if !slices.Contains(parameters, name) {
