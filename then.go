@@ -115,9 +115,13 @@ func (s sequence) hasTimeBounds() bool {
 // Describe implements connectors.Source.
 func (s sequence) Describe(ctx context.Context, req connectors.DescribeRequest) (
 	*arrow.Schema, []connectors.Split, error) {
-	if s.first.Capabilities().IsChangelog() || s.next.Capabilities().IsChangelog() {
+	if first, next := s.first.Capabilities(), s.next.Capabilities(); first.IsChangelog() || next.IsChangelog() {
+		remedy := ""
+		if !first.IsChangelog() && !next.Changes { // the first input must end, and only databases have the option
+			remedy = ": read only its inserts, with then.inserts_only = true"
+		}
 		return nil, nil, WithKind(Invalid, errors.New("a captured table cannot be chained with another input, "+
-			"because its rows can be retracted: read only its inserts, with inserts_only = true"))
+			"because its rows can be retracted"+remedy))
 	}
 	var known []connectors.Split
 	if req.Known != nil {

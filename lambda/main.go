@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -89,7 +90,8 @@ func (f *function) prepare() error {
 	}
 	if len(f.opt.Resnapshot) > 0 {
 		return sabot.WithKind(sabot.Invalid, errors.New("SABOT_RESNAPSHOT would read the table again at each invocation: "+
-			"remove it, and request a single snapshot with sabot repair JOB --resnapshot SOURCE"))
+			"remove it, and request a single snapshot with sabot repair JOB --resnapshot "+
+			strings.Join(f.opt.Resnapshot, ",")))
 	}
 	f.opt.Plans = &f.plans
 	if f.opt.CacheDir == "" {

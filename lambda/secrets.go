@@ -25,7 +25,7 @@ func loadSecrets(ctx context.Context) error {
 	var references map[string]string
 	if json.Unmarshal([]byte(cmp.Or(os.Getenv("SABOT_SECRETS"), "{}")), &references) != nil {
 		return sabot.WithKind(sabot.Invalid, errors.New(
-			`SABOT_SECRETS must be a JSON object such as {"PGPASSWORD": "arn:aws:secretsmanager:..."}`))
+			`SABOT_SECRETS must be a JSON object such as {"PGURL": "arn:aws:secretsmanager:..."}`))
 	}
 	names := slices.Sorted(maps.Keys(references))
 	values, errs := make([]string, len(names)), make([]error, len(names))

@@ -73,7 +73,8 @@ func (g *columnGroup) append(ctx context.Context, to *batch.Builder, m *image) (
 		if g.object, err = plan.append(g.object, value, c.Type, m.schema.child(c.Name)); err != nil {
 			bad := formats.BadValue(c.Name, "column %q: %.60s %v", c.Name, value, err)
 			bad.Remedy = fmt.Sprintf("declare the type of column %q, set its encoding, as in encodings.%[1]s = 'ms', "+
-				"or enable schemas in Kafka Connect", c.Name)
+				"or enable schemas in Kafka Connect; then read the events again, with --resnapshot and the "+
+				"source's name", c.Name)
 			return bad
 		}
 		g.object = append(g.object, ',')

@@ -79,15 +79,16 @@ func (c *sinkChecker) checks(names map[string]bool) (all []func(context.Context)
 			continue
 		}
 		all = append(all, func(ctx context.Context) error {
-			found, err := c.inspect(ctx, c.graph.Plan, n.Spec, connectors.CheckRequest{
+			req := connectors.CheckRequest{
 				Env:            env,
 				Schema:         n.In[0].Columns,
 				Published:      hasPublished(c.manifest, n.Spec.Name),
 				Moved:          hasMoved(c.resumed, n.Spec),
 				ChangedColumns: upgrade.ChangedColumns(c.upgraded, n.Spec.Name, n.In[0].Columns),
-			})
+			}
+			found, err := c.inspect(ctx, c.graph.Plan, n.Spec, req)
 			if err != nil {
-				return fmt.Errorf("sink %q (%s): %w", n.Spec.Name, n.Spec.At, err)
+				return fmt.Errorf("sink %q (%s): %w", n.Spec.Name, n.Spec.At, c.suggestFresh(ctx, n.Spec, req, err))
 			}
 			if !dryrun.Active(ctx) {
 				c.inspected[n.Spec.Name] = found

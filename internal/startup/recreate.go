@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/worker"
@@ -33,6 +34,22 @@ func (c *sinkChecker) findOutgrown(ctx context.Context, p *plan.Plan, n *plan.No
 	}
 	dryrun.Note(ctx, "the table no longer fits the job's columns, so --fresh will replace it")
 	return &req, nil
+}
+
+// suggestFresh adds a remedy to the error of a resumed sink, if --fresh would replace its table.
+func (c *sinkChecker) suggestFresh(ctx context.Context, n *plan.Node, req connectors.CheckRequest, err error) error {
+	sink, ok := n.Impl.(connectors.Recreator)
+	if !ok || c.resumed == nil || base.KindOf(err) != base.Invalid || c.graph.Plan.SharesDestination(n) != nil {
+		return err
+	}
+	req.Identity = worker.RecordedIdentity(c.resumed, n.Name, connectors.OfSink(n.Impl))
+	if len(req.Identity.Objects) == 0 {
+		return err
+	}
+	if outgrown, _ := sink.Outgrown(ctx, req); !outgrown { // after a failure, the first error is enough
+		return err
+	}
+	return fmt.Errorf("%w\nTo replace the table and write all rows again, start the job with --fresh", err)
 }
 
 // outgrownTables returns the deletions that recreateTables needs the user's consent for.

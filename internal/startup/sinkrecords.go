@@ -84,9 +84,9 @@ func (c *sinkChecker) checkNotAhead(ctx context.Context, last uint64) error {
 	if err != nil || current.Run != c.resumed.Run || last <= checkpoint.HighestOutput(current) {
 		return err
 	}
-	return base.WithKind(base.Invalid, fmt.Errorf("its destination has the rows of checkpoint %d, but the bucket ends "+
-		"at checkpoint %d, as if it had been restored from a copy: put back the newer bucket, or start over with "+
-		"--fresh", last, current.Epoch))
+	return base.WithKind(base.Invalid, fmt.Errorf("its destination has the rows of checkpoint %d, but the bucket "+
+		"ends at checkpoint %d, as if it had been restored from a copy: put back the newer bucket, or empty the "+
+		"destination and start over with --fresh", last, current.Epoch))
 }
 
 // record stores the outcome of the checks in the manifest, and reports whether that has changed it. An

@@ -253,12 +253,36 @@ func (s *Source) setEventTime(o *Options, r *Rows) {
 			o.Fail(at, "the table has no column %q for the event time%s", t.Expr.Column, base.DidYouMean(t.Expr.Column, names))
 			return
 		}
-		if id := r.Schema.Field(r.Schema.FieldIndices(names[i])[0]).Type.ID(); id == arrow.TIMESTAMP || id == arrow.DATE32 {
+		typ := r.Schema.Field(r.Schema.FieldIndices(names[i])[0]).Type
+		if typ.ID() == arrow.TIMESTAMP || typ.ID() == arrow.DATE32 {
 			r.EventTime = names[i]
 		}
+		s.checkWatermarkType(o, typ)
 		t.Expr, t.IsColumn = r.Columns[i].As(""), r.Columns[i].Op == plan.OpCol
 	}
 	r.Time, r.Options = t.Expr, append(r.Options, t.SourceOption())
+}
+
+// checkWatermarkType refuses a watermark on a number or a string. The engine would advise the options
+// unit and format, but windows in SQL need a column that is a timestamp.
+func (s *Source) checkWatermarkType(o *Options, typ arrow.DataType) {
+	given := find(s.options, "event_time")
+	isConverted := given != nil && (find(given, "unit") != nil || find(given, "format") != nil)
+	if s.Tree.Watermark == nil || isConverted {
+		return
+	}
+	column := s.Tree.Watermark.Column
+	var conversion string
+	switch {
+	case types.IsNumeric(typ):
+		conversion = "to_timestamp(" + column.In(s.Text) + " / 1000.0)"
+	case types.IsText(typ):
+		conversion = column.In(s.Text) + "::timestamptz"
+	default:
+		return
+	}
+	o.Fail(column.Start, "a watermark needs a timestamp, but %q is %s: add a computed column, as in "+
+		"(event_at AS %s, WATERMARK FOR event_at AS event_at)", column.Name, types.SQLName(typ), conversion)
 }
 
 // BindInsert binds an INSERT in the given text. If the table declares no columns, it gets those of the query.
