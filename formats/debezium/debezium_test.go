@@ -208,10 +208,10 @@ func TestEvents(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	const event = `{"op":"c","source":{"table":%q},"after":{"id":1,%[1]q:1}}`
 	for want, messages := range map[string][]string{
-		"declare the table's columns":  nil,
-		"not a Debezium event": {`{"id":1}`},
-		`names "id"`:           {`{"op":"c","after":{"ID":1}}`},
-		"reads one table":      {fmt.Sprintf(event, "a"), fmt.Sprintf(event, "b")},
+		"declare the table's columns": nil,
+		"not a Debezium event":        {`{"id":1}`},
+		`names "id"`:                  {`{"op":"c","after":{"ID":1}}`},
+		"reads one table":             {fmt.Sprintf(event, "a"), fmt.Sprintf(event, "b")},
 	} {
 		if _, err := decode(t, events, "", messages...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v, want %q", err, want)

@@ -169,7 +169,7 @@ func (d *inputDescriber) tables(ctx context.Context, in *Input) (errs []error) {
 		}
 		known := knownTable(d.was, n)
 		req.Warn = d.env.warnOf(n.Name)
-	d.req.Source = n.Name
+		d.req.Source = n.Name
 		columns, version, err := n.Impl.(connectors.Table).Describe(ctx, req)
 		if base.KindOf(err) == base.Retry && known != nil {
 			d.env.Notice(fmt.Sprintf("The table of %q cannot be reached yet: %v", n.Name, err))

@@ -249,10 +249,10 @@ func TestLookupRefusals(t *testing.T) {
 	types := spec(connectors.WholeTable{Source: table, MaxBytes: 1 << 20})
 	types.Lookup.On = []plan.On{{Column: "n", Table: "name"}}
 	for want, err := range map[string]error{
-		"limit":                         ask(spec(connectors.WholeTable{Source: table, MaxBytes: 100}), false),
-		"changed since the job began":   ask(spec(connectors.WholeTable{Source: table, MaxBytes: 1 << 20}), true),
-		"may be retracted":              ask(volatile, true),
-		"cast one of them": ask(types, false),
+		"limit":                       ask(spec(connectors.WholeTable{Source: table, MaxBytes: 100}), false),
+		"changed since the job began": ask(spec(connectors.WholeTable{Source: table, MaxBytes: 1 << 20}), true),
+		"may be retracted":            ask(volatile, true),
+		"cast one of them":            ask(types, false),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("the error is %v, and should contain %q", err, want)
