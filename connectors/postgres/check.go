@@ -182,8 +182,8 @@ func (s *Sink) prepareTables(ctx context.Context, db *sinkConn, req connectors.C
 		if _, err := db.Exec(ctx, sql); transient(err) {
 			return fmt.Errorf("create a table in %s: %w", s.database(), err)
 		} else if err != nil {
-			return invalid("create a table in %s: %w. Run this SQL as a user with the CREATE privilege:\n\n%s;\n",
-				s.database(), err, sql)
+			return invalid("create a table in %s: %w. If a schema or a privilege is missing, run sabot check, which "+
+				"prints the SQL that adds it. This statement has failed:\n\n%s;\n", s.database(), err, sql)
 		}
 	}
 	if t == nil && req.Mirror == nil {

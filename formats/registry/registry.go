@@ -70,5 +70,6 @@ func (notFound) Is(target error) bool { return target == ErrNotFound }
 // ErrNeedsGlue is the error for a message with AWS Glue's header in a format without that registry.
 var ErrNeedsGlue = &formats.Bad{
 	Reason: "it has the header of AWS Glue's schema registry, but the format lacks the option glue",
-	Remedy: "set the format's option glue to the registry's name, as in format.avro.glue = 'default-registry'",
+	Remedy: "set the format's option glue to the registry's name, in place of any other registry or schema, as in " +
+		"format.avro.glue = 'default-registry'",
 }
