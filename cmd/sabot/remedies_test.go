@@ -44,7 +44,7 @@ func TestRemedies(t *testing.T) {
 		for _, c := range archive.Files {
 			for _, steps := range branches(withMacros(string(c.Data), string(archive.Comment))) {
 				t.Run(topic+"/"+c.Name, func(t *testing.T) {
-					if topic == "slow" {
+					if strings.HasPrefix(topic, "slow") {
 						tier.Full(t)
 					}
 					newRemedy(t, strings.Join(steps, "\n"), &postgres, &mysql).perform(steps)

@@ -64,6 +64,15 @@ func TestCrossSiteRequests(t *testing.T) {
 		t.Errorf("with DNS rebinding: status %d, want 403", got)
 	}
 	i.accepted(oneOrder, "Origin", "http://"+i.source.Listen)
+
+	const token = "0123456789abcdef"
+	tokenFile := filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(tokenFile, []byte(token), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	i.want(i.post(oneOrder, "Origin", "https://example.com"), "403 requests from web pages need a token")
+	i = open(t, sabothttp.Source{Like: order{}, TokenFile: tokenFile})
+	i.accepted(oneOrder, "Origin", "https://example.com", "Authorization", "Bearer "+token)
 }
 
 func TestTruncatedBodyIsNotAcknowledged(t *testing.T) {
@@ -85,6 +94,7 @@ func TestBudgetCoversAllBodies(t *testing.T) {
 	i.want(i.post(oneOrder, "Content-Encoding", "br"), "415")
 	i.want(i.post(strings.Repeat(oneOrder, 10), "Idempotency-Key", strings.Repeat("k", 8000)), "413 the rows need")
 	i.accepted(gzipped(oneOrder), "Content-Encoding", "gzip") // needs the whole budget, so nothing has leaked
+	i.accepted(oneOrder, "Idempotency-Key", strings.Repeat("k", 8000))
 
 	var answers []<-chan string
 	for range 10 {

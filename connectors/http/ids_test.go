@@ -56,4 +56,16 @@ func TestTooManyIDsCauseBackpressure(t *testing.T) {
 			t.Errorf("id %q: got %v, %v, want no request and the error %v", id, r, err, want)
 		}
 	}
+
+	// A restart with a lower retention frees the ids sooner.
+	now := time.Now()
+	lower := newIDLog(time.Second, now)
+	if _, err := lower.restore(b.ids.position(1)); err != nil {
+		t.Fatal(err)
+	}
+	b.ids.expire(now.Add(2 * time.Second))
+	lower.expire(now.Add(2 * time.Second))
+	if len(b.ids.index) != maxIDs || len(lower.index) >= maxIDs {
+		t.Errorf("%d ids are left by default, and %d with a lower retention", len(b.ids.index), len(lower.index))
+	}
 }

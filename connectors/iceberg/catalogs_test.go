@@ -53,6 +53,9 @@ func (c *testCatalog) testMissingTable(t *testing.T) {
 	expectInvalid(t, check(t, s, connectors.CheckRequest{Schema: schemaOf(t, "k int64")}), "create = true")
 	_, _, err := Source{Table: s.Table}.Describe(t.Context(), connectors.DescribeRequest{})
 	expectInvalid(t, err, "missing.t")
+	schema := schemaOf(t, "k int64")
+	publish(t, c.checked(t, s.Name, schema), 1, schema, "1")
+	c.expect(t, s.Name, "1")
 }
 
 // A source follows appends through a compaction. Expiry then leaves one snapshot, and only its files.

@@ -163,4 +163,23 @@ func TestFanOutNeedsAConsumer(t *testing.T) {
 		connectors.DescribeRequest{Env: connectors.Env{Job: "j"}}); sabot.KindOf(err) != sabot.Invalid {
 		t.Errorf("a consumer without fan-out: error is %v", err)
 	}
+	src.FanOut, src.Create = true, true
+	f.fill(0, 0, 2)
+	var schema *arrow.Schema
+	var splits []connectors.Split
+	tier.Wait(t, "the consumer", func() bool {
+		schema, splits, err = src.Describe(t.Context(), connectors.DescribeRequest{})
+		return err == nil || sabot.KindOf(err) != sabot.Retry
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := src.Open(t.Context(), connectors.OpenRequest{Schema: schema, Split: splits[0]})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	if got := fmt.Sprint(numbersOf(t, r, 2)); got != "[0 1]" {
+		t.Errorf("with fan_out and create, the rows are %s", got)
+	}
 }

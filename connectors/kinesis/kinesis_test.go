@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"context"
 	"crypto/md5"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -376,6 +377,31 @@ func TestSinkRefusals(t *testing.T) {
 	defer rec.Release()
 	s := newStream(t, "refusals", 1)
 	conntest.Refusals(t, &Sink{Stream: s.name, Endpoint: s.s.endpoint, Format: formats.Raw{}, NoID: true}, rec, 1, 2)
+}
+
+func TestRemediesOfTheSink(t *testing.T) {
+	schema := arrow.NewSchema([]arrow.Field{{Name: IDColumn, Type: arrow.BinaryTypes.String, Nullable: true}}, nil)
+	rows, _, err := array.RecordFromJSON(memory.DefaultAllocator, schema, strings.NewReader(`[{"_id":"own"}]`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer rows.Release()
+	sink := &Sink{Stream: "remedies" + rand.Text(), Endpoint: server.Get(t).Endpoint}
+	req := connectors.CheckRequest{Schema: schema}
+	if _, err := sink.Check(t.Context(), req); !strings.Contains(fmt.Sprint(err), "set no_id = true") {
+		t.Fatalf("the error is %v", err)
+	}
+	sink.NoID = true
+	_, err = sink.Check(t.Context(), req)
+	_, name, found := strings.Cut(fmt.Sprint(err), "aws kinesis create-stream --stream-name ")
+	if !found {
+		t.Fatalf("the error is %v", err)
+	}
+	newStream(t, strings.Fields(name)[0], 1)
+	if _, err := sink.Check(t.Context(), req); err != nil {
+		t.Fatal(err)
+	}
+	conntest.Refusals(t, sink, rows)
 }
 
 // outputs returns the rows of each output, as a consumer sees them that removes duplicates.

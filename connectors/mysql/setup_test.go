@@ -151,6 +151,8 @@ func TestRefusedTables(t *testing.T) {
 		// A user who cannot see the actions of foreign keys is told how to.
 		if _, grant, ok := strings.Cut(list(mysql.Database{URL: url})["child"].Problem, "run "); ok {
 			db.Exec(grant)
+		} else if db.Server.MariaDB {
+			t.Error("there is no advice for the foreign key")
 		}
 		tables := list(mysql.Database{URL: url})
 		for name, l := range tables {
@@ -172,6 +174,16 @@ func TestRefusedTables(t *testing.T) {
 			_, _, err := mysql.Source{URL: db.URL, Table: name}.Describe(t.Context(), connectors.DescribeRequest{})
 			if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), want) {
 				t.Errorf("table %s has the error %v, want %q", name, err, want)
+			}
+		}
+		for _, name := range []string{"hidden", "partial", "old_time"} {
+			if name == "old_time" && !db.Server.MariaDB {
+				continue
+			}
+			_, statement, _ := strings.Cut(tables[name].Problem, "run ")
+			db.Exec(statement)
+			if after, ok := list(mysql.Database{URL: url})[name]; !ok || after.Problem != "" {
+				t.Errorf("after %s, the table is %v", statement, after)
 			}
 		}
 	})

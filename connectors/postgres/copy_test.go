@@ -107,6 +107,9 @@ func TestCopyWaitsForSlot(t *testing.T) {
 		(select count(*) + 1 from pg_replication_slots), current_setting('max_replication_slots')::int) i`,
 		"alter table users alter n type int using -n; insert into users values (6)", "insert into other values (2)")
 	m.until("an outage", func() bool { return m.reader.(connectors.Lagger).Lag().Outage != nil })
+	if err := m.reader.(connectors.Lagger).Lag().Outage.Err; !strings.Contains(err.Error(), "drop an unused one") {
+		t.Errorf("the outage is %v", err)
+	}
 	if len(m.table("other").rows) != 2 {
 		t.Error("the other table has not advanced")
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"os"
 	"strings"
 	"testing"
 
@@ -59,6 +60,10 @@ func TestRDSIAM(t *testing.T) {
 		t.Errorf("with a token for another region: %v", err)
 	}
 	t.Setenv("AWS_REGION", "eu-north-1")
+	both := (&Sink{URL: address, RDSIAM: true, PasswordFile: os.DevNull}).database()
+	if _, err := both.dial(ctx, nil); !strings.Contains(fmt.Sprint(err), "remove password_file") {
+		t.Errorf("with a password file: %v", err)
+	}
 	conn, err := sink.dial(ctx, nil)
 	if err != nil {
 		t.Fatal(err)
