@@ -310,7 +310,8 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 		// The planner rejects retractions for such a sink, but reopening a finished job can cause
 		// them.
 		err := fmt.Errorf("publish %s: new input after the job finished has changed rows that were final, but this "+
-			"sink is append-only: start again with --fresh, or publish the changes with changes = true",
+			"sink is append-only: start again with --fresh; to publish such changes, first replace "+
+			"final = true with changes = true",
 			id)
 		return base.WithKind(base.Invalid, err)
 	}
