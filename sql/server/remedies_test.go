@@ -1,0 +1,39 @@
+package server
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestRemediesOfClients(t *testing.T) {
+	c := connect(t, startDeclared(t, "create table declared as select 1 as n", shop, Options{})).PgConn()
+	for _, step := range []struct{ wrong, advice, remedy, want string }{
+		{
+			"declare c cursor for select 7", "needs a transaction, or WITH HOLD",
+			"declare c cursor with hold for select 7; fetch c", "7",
+		},
+		{
+			"declare d cursor for select 7", "needs a transaction",
+			"begin; declare d cursor for select 7; fetch d; commit", "7",
+		},
+		{
+			"update declared set n = 2", "Copy its rows with CREATE TABLE AS, under another name",
+			"create table own as table declared; update own set n = 2; table own", "2",
+		},
+	} {
+		if _, err := c.Exec(t.Context(), step.wrong).ReadAll(); !strings.Contains(fmt.Sprint(err), step.advice) {
+			t.Fatalf("%s: got %v, want %q", step.wrong, err, step.advice)
+		}
+		results, err := c.Exec(t.Context(), step.remedy).ReadAll()
+		got := ""
+		for _, result := range results {
+			for _, row := range result.Rows {
+				got += string(row[0])
+			}
+		}
+		if err != nil || got != step.want {
+			t.Errorf("%s: got %q and %v, want %s", step.remedy, got, err, step.want)
+		}
+	}
+}
