@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -84,6 +85,23 @@ func TestRemediesOfACluster(t *testing.T) {
 		"sabot rescale --partitions 2" + reach,
 		"want table j.w => 1",
 	})
+}
+
+func TestRemedyOfWorkersWithOneName(t *testing.T) {
+	tier.Full(t)
+	r, address := newServerRemedy(t), freeport.Must(t)
+	reach := " --coordinator " + address
+	r.spawn("coordinator j.sql --listen " + address)
+	r.spawn("worker j.sql --name twin" + reach)
+	r.spawn("worker j.sql --name twin" + reach)
+	var ids []string
+	tier.Wait(t, "two workers", func() bool {
+		status, _ := callProgram(t, "status"+reach)
+		ids = regexp.MustCompile(`(?m)^ *[0-9a-f]{16}`).FindAllString(status, -1)
+		return len(ids) == 2
+	})
+	r.perform([]string{"fails retire twin" + reach, "shows give the id that sabot status shows"})
+	r.expect("retire "+ids[0]+reach, 0)
 }
 
 func TestRemediesOfThePage(t *testing.T) {
