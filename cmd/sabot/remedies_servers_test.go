@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/mototest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
@@ -136,4 +137,25 @@ func TestRemedyOfAProjectForADatabase(t *testing.T) {
 	p := newProject(t, servertest.StartPostgres(t))
 	p.expect("init shop --language go --from "+p.db.URL, 2, "--from writes a job in SQL: omit --language")
 	p.expect("init shop --from "+p.db.URL, 0, "sabot run job.sql")
+}
+
+func TestRemedyForAMissingRegistry(t *testing.T) {
+	tier.Full(t)
+	endpoint := mototest.Start(t)
+	r := &remedy{project: newProject(t, nil)}
+	r.startKafka()
+	t.Setenv("AWS_ACCESS_KEY_ID", "testing")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "testing")
+	table := "create table t with (" + outTopic + ", format.avro.glue.name = 'shop', format.avro.create = true, " +
+		"format.avro.glue.region = 'us-east-1', format.avro.glue.endpoint = '" + endpoint + "'); "
+	r.do("job "+watchedSales+table+"insert into t table sales;", "refused", "shows does not exist in Glue")
+	body := fmt.Sprintf(`{"RegistryName": %q}`, r.match(`aws glue create-registry --registry-name (\S+)`))
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, endpoint, strings.NewReader(body))
+	r.must(err)
+	req.Header.Set("X-Amz-Target", "AWSGlue.CreateRegistry")
+	req.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential=testing/20240101/us-east-1/glue/aws4_request")
+	answer, err := http.DefaultClient.Do(req)
+	r.must(err)
+	r.must(answer.Body.Close())
+	r.do("run", "want "+table+"table t => 1")
 }

@@ -65,6 +65,8 @@ func NotFound(err error) error { return notFound{err} }
 
 type notFound struct{ error }
 
+func (e notFound) Unwrap() error { return e.error }
+
 func (notFound) Is(target error) bool { return target == ErrNotFound }
 
 // ErrNeedsGlue is the error for a message with AWS Glue's header in a format without that registry.
