@@ -66,12 +66,18 @@ func (s *Server) changes(r *http.Request) (any, error) {
 	switch {
 	case from.Log == end.Log && from.Checkpoint == end.Checkpoint:
 		return out, nil
-	case m.History() == 0:
+	case m.History() == 0, from.Log != end.Log && !hasLastChange(m, end):
 		return out, out.addSnapshot(ctx, m)
 	case from.Log != end.Log: // a new client begins with the last change
 		from = view.Cursor{Log: end.Log, Checkpoint: max(1, end.Checkpoint) - 1}
 	}
 	return out, out.addLogged(ctx, v, view.Followed{Name: m.Name, Columns: m.Schema.Fields(), From: from})
+}
+
+// hasLastChange is false if the history begins with the current rows, as when the view has just been built.
+func hasLastChange(m *view.Materialized, end view.Cursor) bool {
+	_, _, err := m.AtCheckpoint(max(1, end.Checkpoint) - 1)
+	return err == nil
 }
 
 func (c *Changes) addLogged(ctx context.Context, v *view.View, followed view.Followed) error {

@@ -227,7 +227,7 @@ CREATE MATERIALIZED VIEW unlogged AS SELECT * FROM logged;`
 		}
 	}
 	s.runSQL("shop", script)
-	expect("logged", false, "+oslo 10", "+rome 0")
+	expect("logged", true, "+oslo 10", "+rome 0")
 	expect("unlogged", true, "+oslo 10", "+rome 0")
 	expect("logged", false)
 	expect("unlogged", false)
