@@ -60,7 +60,7 @@ func (f *wholeFinder) read(ctx context.Context, env connectors.Env, clients conn
 	}
 	if f.version != "" && version != f.version {
 		return nil, base.WithKind(base.Invalid, errors.New("the table has changed since the job began, and rows that "+
-			"are retracted would find other rows than before: restore the table, use --resnapshot with the name of "+
+			"are retracted would find other rows than before: use --resnapshot with the name of "+
 			"the captured table from which the rows come, if any, or start over with --fresh"))
 	}
 	req := connectors.OpenRequest{Env: env, Schema: f.schema, SharedClient: clients}
