@@ -40,7 +40,7 @@ func TestErrorsNameTheWayOut(t *testing.T) {
 	f := newFolder(t, map[string]string{"1.jsonl": `{"at":"2026-07-01T12:00:00Z","s":"{}","a":[1]}`})
 	for _, c := range []struct{ operator, want string }{
 		{"event_time: at, window: {tumbling: 1d, time_zone: CET}, aggregate: {n: count()}", "Europe/Paris"},
-		{"event_time: {expr: s ->> 'at'}", "::timestamptz"},
+		{"event_time: {expr: s ->> 'at'}", "declare the column as timestamptz"},
 		{"select: {x: unnest(a)}", "unnest: {item: LIST}"},
 		{"aggregate: {x: middle() within group (order by s)}", `unknown aggregate "middle"`},
 	} {

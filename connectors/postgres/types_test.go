@@ -99,7 +99,7 @@ func TestEveryTypeIsCopied(t *testing.T) {
 	s.build = func(j *sabot.Job) {
 		stored := s.table(j, "accounts").Filter(sabot.Col("id").Gt(0))
 		s.write(stored, "id")
-		stored.Sink("existing", &postgres.Sink{URL: s.URL, Table: "existing", Key: []string{"id"}})
+		stored.Sink("existing", &postgres.Sink{URL: s.URL, Table: "existing", Key: []string{"id"}, Create: true})
 	}
 	for _, change := range []string{
 		"select",

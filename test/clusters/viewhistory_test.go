@@ -26,6 +26,11 @@ func followViews(t *testing.T, bucket objstore.Bucket, source runtest.Metering, 
 		}
 		if err == nil {
 			defer v.Close()
+		}
+		for err == nil && v.Manifest().ViewsEmpty && clock.Real().Sleep(polling, poll) == nil {
+			err = v.Refresh(t.Context())
+		}
+		if err == nil {
 			err = followUntil(t.Context(), v, source, func() bool { return clock.Real().Sleep(polling, poll) != nil })
 		}
 		done <- err

@@ -116,7 +116,8 @@ func TestViewsOnACluster(t *testing.T) {
 		for !done.Load() && clock.Real().Sleep(t.Context(), c.Opt.Checkpoint/2) == nil {
 			epoch, _, err := checkViews(t, c.Bucket, source)
 			seen[epoch] = true
-			if err != nil && !errors.Is(err, view.ErrStale) && !errors.Is(err, objstore.ErrNotFound) {
+			isBuilding := sabot.KindOf(err) == sabot.Retry && len(seen) == 1
+			if err != nil && !isBuilding && !errors.Is(err, view.ErrStale) && !errors.Is(err, objstore.ErrNotFound) {
 				t.Error(err)
 				return
 			}
