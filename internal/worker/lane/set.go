@@ -86,6 +86,9 @@ func (s *Set) Start(ctx context.Context, fail func(error)) {
 		s.snapshots.wakes = append(s.snapshots.wakes, l.wake)
 	}
 	for _, l := range s.keyed {
+		if len(l.backfills) > 0 { // a backfill pauses under backpressure, like a source
+			s.snapshots.wakes = append(s.snapshots.wakes, l.wake)
+		}
 		if slices.ContainsFunc(l.tickers, (*node).stopsForSnapshots) {
 			s.snapshots.timed = true
 		}

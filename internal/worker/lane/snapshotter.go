@@ -19,7 +19,7 @@ type snapshotter struct {
 	buffering  []chan struct{} // wakes the lanes that buffer changes
 	triggered  atomic.Uint64   // number of the barrier for which they prepare
 	unprepared atomic.Int64    // how many of them are not prepared yet
-	wakes      []chan struct{} // wakes the source lanes
+	wakes      []chan struct{} // wakes the lanes that produce rows: those of sources and backfills
 	want       atomic.Uint64   // number of the last requested barrier
 	hold       atomic.Bool     // the sources pause after that barrier
 	complete   chan *Snapshot  // capacity 1, because one snapshot is in flight
