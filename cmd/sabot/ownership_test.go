@@ -119,6 +119,7 @@ func TestOwnership(t *testing.T) {
 		"copies get their own slots":      copiesGetTheirOwnSlots,
 		"a named slot that it creates":    func(p project) { namedSlot(p, ", create = true") },
 		"a named slot of the user":        func(p project) { namedSlot(p, "") },
+		"a claimed slot stays":            claimedSlot,
 		"a copied and a moved bucket":     copiedBucket,
 		"a table belongs to one copy":     tableBelongsToOneCopy,
 		"an empty mirrored table":         emptyMirroredTable,
@@ -170,6 +171,25 @@ func namedSlot(p project, create string) {
 	p.turn("--bucket laptop --claim")
 	p.wantCount("laptop", 2)
 	p.expect("rm j --bucket laptop --yes", 0, "It keeps: publication feed")
+	p.wantObjects("publication")
+}
+
+func claimedSlot(p project) {
+	p.db.Exec("create publication feed for table orders")
+	source := captured(", publication = 'feed', slot = 'feed_" + p.db.Name + "', create = true")
+	p.script(source, countOrders)
+	p.turn("--bucket removed")
+	p.turn("--bucket edited --claim")
+	p.turn("--bucket new --claim")
+	p.expect("rm j --bucket removed --yes", 0, "another job has read")
+	p.script(folder, countSales)
+	p.turn("--bucket edited --yes", "another job has read")
+
+	p.script(source, countOrders)
+	p.db.Exec("insert into orders values (2)")
+	p.turn("--bucket new")
+	p.wantCount("new", 2)
+	p.expect("rm j --bucket new --yes", 0)
 	p.wantObjects("publication")
 }
 

@@ -131,6 +131,37 @@ func (a admin) IsTaken(ctx context.Context, r connectors.Resource) (taken bool, 
 	return taken, markTransient(err)
 }
 
+// IsAhead implements ownership.Advancer. A job confirms only what it has committed, so someone else has read a
+// slot that is past all its positions in the slot's database.
+func (a admin) IsAhead(ctx context.Context, r connectors.Resource, positions []connectors.Position) (bool, error) {
+	if r.Kind != slotKind {
+		return false, nil
+	}
+	db, err := a.db.connect(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer closeNow(db)
+	incarnation, err := incarnationOf(ctx, db)
+	if err != nil {
+		return false, markTransient(err)
+	}
+	var read lsn
+	for _, at := range positions {
+		// Other connectors have positions too. The incarnation may lack the system identifier.
+		if p, err := decodePosition(at); err == nil && strings.HasSuffix("/"+p.History.Database, "/"+incarnation) {
+			read = max(read, p.LSN)
+		}
+	}
+	if read == 0 {
+		return false, nil
+	}
+	var isAhead bool
+	err = db.QueryRow(ctx, `select exists (select from pg_replication_slots where slot_name = $1
+		and database = current_database() and confirmed_flush_lsn > $2::text::pg_lsn)`, r.Name, read.String()).Scan(&isAhead)
+	return isAhead, markTransient(err)
+}
+
 // hasBeenRead reports whether the server has decoded a transaction for a slot since it has last crashed. Servers
 // before version 14 do not count that.
 func hasBeenRead(ctx context.Context, db *pgx.Conn, slot string) (isRead bool, err error) {

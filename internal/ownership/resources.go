@@ -1,7 +1,9 @@
 package ownership
 
 import (
+	"context"
 	"slices"
+	"strings"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
@@ -88,6 +90,29 @@ func Compare(recorded []*pb.Resource, needs []Need) (c Changes) {
 // have different addresses, but these may be two names of one machine.
 func MayBeInUse(unused *pb.Resource, needs []Need) bool {
 	return slices.ContainsFunc(needs, func(n Need) bool { return n.hasNameOf(unused) })
+}
+
+// Advancer is a connectors.ResourceAdmin for resources that remember how far they have been read.
+type Advancer interface {
+	// IsAhead reports whether a resource has been read beyond the positions of a job. These include the
+	// positions of other sources and connectors. It returns false if none of them concerns the resource.
+	IsAhead(context.Context, connectors.Resource, []connectors.Position) (bool, error)
+}
+
+// WasClaimed reports whether another job has taken over a resource of a manifest, so that it must stay. No
+// other job has a name that is derived from this instance.
+func WasClaimed(ctx context.Context, admin connectors.ResourceAdmin, r *pb.Resource, m *pb.Manifest) (bool, error) {
+	advancer, ok := admin.(Advancer)
+	if !ok || strings.Contains(r.Name, m.GetInstance().GetId()) {
+		return false, nil
+	}
+	var positions []connectors.Position
+	for _, source := range m.GetSources() {
+		for _, split := range source.Splits {
+			positions = append(positions, connectors.Position(split.Position))
+		}
+	}
+	return advancer.IsAhead(ctx, Recorded(r), positions)
 }
 
 // AdminOf returns a way to reach a recorded resource, or nil. It prefers the credentials of a source that

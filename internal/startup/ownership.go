@@ -141,14 +141,23 @@ func (a *applier) recordInstance(ctx context.Context, r resources) {
 	}
 }
 
-// release tries to remove an unused resource, and reports whether it is gone. The job runs in either case.
+// release tries to remove an unused resource, and reports whether the job is rid of it. The job runs in
+// either case.
 func (a *applier) release(ctx context.Context, unused *pb.Resource, needs []ownership.Need) bool {
 	admin := ownership.AdminOf(unused, needs, a.env.Reconnectors)
 	if admin == nil || ownership.MayBeInUse(unused, needs) {
 		return false
 	}
 	name := checkpoint.DescribeResource(unused)
-	if err := admin.Remove(ctx, ownership.Recorded(unused)); err != nil {
+	wasClaimed, err := ownership.WasClaimed(ctx, admin, unused, a.d.last.Manifest)
+	if wasClaimed {
+		a.env.Notice(fmt.Sprintf("Left %s, which another job has read since this one.", name))
+		return true
+	}
+	if err == nil {
+		err = admin.Remove(ctx, ownership.Recorded(unused))
+	}
+	if err != nil {
 		a.env.Log.Warn("could not remove an unused resource", "resource", name, "error", err)
 		return false
 	}

@@ -111,8 +111,16 @@ func (c Command) addResources(ctx context.Context, found *inventory, manifest *p
 				"that it needs%s", name, advice))
 			continue
 		}
-		if _, err := admin.IsTaken(ctx, ownership.Recorded(r)); err != nil {
+		wasClaimed, err := ownership.WasClaimed(ctx, admin, r, manifest)
+		if err == nil {
+			_, err = admin.IsTaken(ctx, ownership.Recorded(r))
+		}
+		if err != nil {
 			errs = append(errs, invalid("cannot reach %s: %v%s", name, err, advice))
+			continue
+		}
+		if wasClaimed {
+			found.kept = append(found.kept, name+", which another job has read since this one")
 			continue
 		}
 		remove := func(ctx context.Context) error { return admin.Remove(ctx, ownership.Recorded(r)) }
