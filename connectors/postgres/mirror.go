@@ -135,10 +135,13 @@ func (d Database) tables(ctx context.Context, req connectors.TablesRequest) ([]c
 	return tables, nil
 }
 
-// listTables returns the names of the application's tables, without their partitions.
+// listTables returns the names of the application's tables, without their partitions. It recognizes a sink's
+// outputsTable by its columns, because the application may have a table of that name too.
 func listTables(ctx context.Context, db *pgx.Conn) ([]connectors.TableName, error) {
 	rows, _ := db.Query(ctx, `select n.nspname, c.relname from pg_class c join pg_namespace n on n.oid = c.relnamespace
-		where c.relkind in ('r', 'p') and not c.relispartition and c.relname <> $1
+		where c.relkind in ('r', 'p') and not c.relispartition
+			and case when c.relname = $1 then array(select attname::text from pg_attribute where attrelid = c.oid
+				and attnum > 0 order by attnum) <> '{job, run, sink, range, number}' else true end
 			and n.nspname !~ '^pg_' and n.nspname <> 'information_schema'`, outputsTable) // rows carries the error
 	names, err := pgx.CollectRows(rows, pgx.RowToStructByPos[connectors.TableName])
 	if err != nil {
