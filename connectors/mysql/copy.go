@@ -138,7 +138,7 @@ func (f *feed) copyChunk(t *table) error {
 // boundCopy sets progress.Until, or ends the copy of an empty table.
 func (f *feed) boundCopy(t *table) error {
 	key := t.writers[t.keyAt[0]]
-	query := fmt.Sprintf("select %s from %s order by 1 desc limit 1", key.Select(), t.catalog.SQL())
+	query := fmt.Sprintf("select %s from %s order by 1 desc limit 1", key.Select(), t.catalog.From())
 	err := f.conn.SelectBriefly(query, nil, func(values []protocol.FieldValue) error {
 		t.at.Until = key.Literal(key.Copied(&values[0]))
 		return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/mysql"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/testutil/ambush"
 	"github.com/sabot-stream/sabot/internal/testutil/awstest"
 	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
 )
@@ -64,6 +65,40 @@ func TestViewOfInvokerIsRefused(t *testing.T) {
 			}
 			if (err == nil) != (security == "definer") || (err != nil && !strings.Contains(err.Error(), "DEFINER")) {
 				t.Errorf("a view of the %s gives the error %v", security, err)
+			}
+		}
+	})
+}
+
+// The owner acts after the job has read the catalog, while a proxy holds back the query for the rows.
+func TestOwnerCannotSwapInAView(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table t (id int primary key)", "insert into t values (1), (2), (3), (4)", "create view v as select 1 as id",
+			"create function alarm() returns int deterministic sql security invoker "+
+				"begin signal sqlstate '45000' set message_text = 'ALARM RAISED'; return 1; end",
+			"set lock_wait_timeout = 1")
+		plan := db.Rows("explain select id from t use index for group by () where id > 3 order by id limit 1")
+		if text := fmt.Sprint(plan); !strings.Contains(text, "range") || strings.Contains(strings.ToLower(text), "sort") {
+			t.Errorf("with the hint that refuses views, the plan of a copy is %s", text)
+		}
+		const evil = "sql security invoker view %s as select alarm() as id"
+		db.Exec("create " + fmt.Sprintf(evil, "evil"))
+		for table, attack := range map[string]string{"t": "rename table t to old, evil to t", "v": "alter " + fmt.Sprintf(evil, "v")} {
+			var attacked error
+			proxy := ambush.New(t, db.URL+"?ssl-mode=disabled", "select `id` from", func() { _, attacked = db.Try(attack) })
+			source, ctx := mysql.Source{URL: proxy.URL, Table: table}, dryrun.With(t.Context(), nil)
+			schema, splits, err := source.Describe(ctx, connectors.DescribeRequest{})
+			must(t, err)
+			r, err := source.Open(ctx, connectors.OpenRequest{Schema: schema, Split: splits[0]})
+			must(t, err)
+			chunk, err := r.Read(ctx)
+			if chunk.Rows != nil {
+				chunk.Rows.Release()
+			}
+			must(t, r.Close())
+			// The table can be replaced, and its query then fails. The view is locked.
+			if !proxy.IsAnswered() || proxy.Saw("ALARM RAISED") || (err == nil) == (attacked == nil) {
+				t.Errorf("%s: the attack returns %v, and the query %v", table, attacked, err)
 			}
 		}
 	})

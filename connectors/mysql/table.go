@@ -255,5 +255,5 @@ func (t *table) selectAll() string {
 	for i, w := range t.writers {
 		expressions = append(expressions[:i], w.Select())
 	}
-	return "select " + strings.Join(expressions, ", ") + " from " + t.catalog.SQL()
+	return "select " + strings.Join(expressions, ", ") + " from " + t.catalog.From()
 }

@@ -183,10 +183,11 @@ func (c *Conn) refuseHiddenColumns(catalog Catalog) error {
 			continue
 		}
 		for _, t := range catalog.tables {
-			if !strings.Contains(catalog.settings.Fold(grant[0]), catalog.settings.Fold(" ON "+t.SQL()+" TO ")) {
+			isGranted := strings.Contains(catalog.settings.Fold(grant[0]), catalog.settings.Fold(" ON "+t.SQL()+" TO "))
+			if !isGranted || t.IsView { // a view needs CheckView first
 				continue
 			}
-			switch _, err := c.rows("select * from " + t.SQL() + " limit 0"); code(err) {
+			switch _, err := c.rows("select * from " + t.From() + " limit 0"); code(err) {
 			case mysql.ER_TABLEACCESS_DENIED_ERROR, mysql.ER_COLUMNACCESS_DENIED_ERROR:
 				t.refuseUnreadable(catalog.settings)
 			default:
@@ -264,8 +265,24 @@ func (t *Table) addForeignKey(row []string) {
 	}
 }
 
-// CheckView returns an error if reading a view would run its functions with the privileges of our user.
+// From returns the table for a FROM clause. Its owner may have replaced it with a view, whose functions could
+// run with the privileges of our user. The server refuses an index hint for a view before it evaluates anything,
+// and this hint does not affect a query without GROUP BY.
+func (t *Table) From() string {
+	if t.IsView {
+		return t.SQL()
+	}
+	return t.SQL() + " use index for group by ()"
+}
+
+// CheckView returns an error if reading a view would run its functions with the privileges of our user. It
+// leaves a transaction open, whose lock keeps the view as it is.
 func (c *Conn) CheckView(t *Table) error {
+	// A query that names a missing column fails before it is optimized, but keeps its metadata locks.
+	err := c.exec("begin", "select missing.missing from "+t.SQL()+" v")
+	if code(err) != mysql.ER_BAD_FIELD_ERROR && code(err) != mysql.ER_UNKNOWN_TABLE {
+		return cmp.Or(err, Invalid("view %s cannot be locked", t.Name))
+	}
 	security, err := c.value("select security_type from information_schema.views where " +
 		condition("table_schema", []connectors.TableName{t.Name}))
 	if err == nil && security != "DEFINER" {
