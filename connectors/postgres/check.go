@@ -128,6 +128,9 @@ func (s *Sink) prepareTables(ctx context.Context, db *sinkConn, req connectors.C
 	if t == nil {
 		given, name := splitName(s.Table)
 		schema = cmp.Or(given, db.path.creationSchema())
+		if err := db.admit(ctx, tableUse{tables: []string{identifier(schema, name)}}); err != nil {
+			return err
+		}
 		missing.add(createTable(quoteIfNeeded(schema, name), req.Schema, columns, s.Key, known),
 			"table %s does not exist in %s", s.Table, s.database())
 		s.checkNewKey(&f, req.Schema, known)

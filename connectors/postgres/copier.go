@@ -47,7 +47,7 @@ type copier struct {
 
 	querying sync.Mutex
 	queries  *pgx.Conn // the feed's connection, which is outside the snapshot
-	admit    func(*capture) error
+	admit    func(*capture, func(admission) error) error
 
 	cancel   context.CancelCauseFunc
 	canceled <-chan struct{}
@@ -68,7 +68,7 @@ type tableCopy struct {
 // keyRange is a part of a table.
 type keyRange struct {
 	table  *tableCopy
-	where  string
+	rows   *rowStream
 	last   bool // of the table
 	blocks chan block
 	err    error // valid once blocks is closed
@@ -118,10 +118,11 @@ func (f *feed) startCopier(ctx context.Context, db *pgx.Conn, tables []*tableCop
 	}
 	c := &copier{ranges: make(chan *keyRange, rangesAhead), tables: tables, queries: f.queries,
 		limits: decoder{lsn: f.lsn, maxRows: f.maxRows, pace: f.pace}}
-	c.admit = func(t *capture) error {
+	c.admit = func(t *capture, plan func(admission) error) error {
 		c.querying.Lock()
 		defer c.querying.Unlock()
-		return t.admit(ctx, c.queries) // canceling the query with the copy would close the connection
+		// Canceling a query with the copy would close the connection.
+		return t.reading().admit(ctx, c.queries, rivalLockWait, plan)
 	}
 	var copying context.Context
 	copying, c.cancel = context.WithCancelCause(ctx)
@@ -227,6 +228,9 @@ func (c *copier) work(ctx context.Context, db *pgx.Conn) {
 		if r.err == nil {
 			r.err = c.read(ctx, db.PgConn(), r, t)
 		}
+		if r.rows != nil {
+			r.rows.stop()
+		}
 		failed := r.err != nil
 		if failed && ctx.Err() != nil {
 			r.err = context.Cause(ctx)
@@ -238,8 +242,8 @@ func (c *copier) work(ctx context.Context, db *pgx.Conn) {
 	}
 }
 
-// claim queues and returns the next range, with its table locked on db. It returns nil if there is
-// none.
+// claim queues and returns the next range, with its table locked and its query started on db. It
+// returns nil if there is none.
 func (c *copier) claim(ctx context.Context, db *pgconn.PgConn) *keyRange {
 	c.claiming.Lock()
 	defer c.claiming.Unlock()
@@ -255,25 +259,34 @@ func (c *copier) claim(ctx context.Context, db *pgconn.PgConn) *keyRange {
 	case <-ctx.Done():
 		return nil
 	}
-	var end []string
 	if r.err = t.lock(ctx, db); r.err == nil {
-		r.err = c.admit(t.model)
+		r.err = c.admit(t.model, func(a admission) error { return t.startRange(ctx, db, a, r) })
 	}
-	if r.err == nil {
-		end, r.err = t.endOfRange(ctx, db)
-	}
-	r.where, r.last = t.unclaimed, end == nil
-	prefix := t.model.order.indexed()
 	switch {
 	case r.err != nil:
 		c.tables = nil
 	case r.last:
 		c.tables = c.tables[1:]
-	default:
-		r.where += " and " + prefix.predicate("<=", end)
-		t.unclaimed, t.bound = prefix.predicate(">", end), end
 	}
 	return r
+}
+
+// startRange chooses the next range, and starts its query.
+func (t *tableCopy) startRange(ctx context.Context, db *pgconn.PgConn, a admission, r *keyRange) error {
+	end, err := t.endOfRange(ctx, db, a)
+	if err != nil {
+		return err
+	}
+	rest, order := t.unclaimed, t.model.order
+	if r.last = end == nil; !r.last {
+		rest += " and " + order.indexed().predicate("<=", end)
+		t.unclaimed, t.bound = order.indexed().predicate(">", end), end
+	}
+	if len(order) > 0 {
+		rest += " order by " + order.columns()
+	}
+	r.rows, err = a.query(quoteList(t.model.layout), rest).start(ctx, db)
+	return err
 }
 
 // lock blocks DDL on the table until a range has been read.
@@ -295,7 +308,7 @@ func (t *tableCopy) lock(ctx context.Context, db *pgconn.PgConn) error {
 }
 
 // endOfRange returns the key at which the next range ends, or nil if it has the rest of the table.
-func (t *tableCopy) endOfRange(ctx context.Context, db *pgconn.PgConn) (end []string, err error) {
+func (t *tableCopy) endOfRange(ctx context.Context, db *pgconn.PgConn, a admission) (end []string, err error) {
 	prefix := t.model.order.indexed()
 	if len(prefix) == 0 { // without an index on the order, each range would scan the whole table
 		return nil, nil
@@ -304,8 +317,8 @@ func (t *tableCopy) endOfRange(ctx context.Context, db *pgconn.PgConn) (end []st
 	if t.bound != nil {
 		where = prefix.predicate(">", t.bound)
 	}
-	result := db.ExecParams(ctx, fmt.Sprintf("select %s from %s where %s order by %[1]s offset %[4]d limit 1",
-		prefix.columns(), t.model.catalog.table.sql(), where, t.rangeRows-1), nil, nil, nil, nil).Read()
+	rest := fmt.Sprintf("%s order by %s offset %d limit 1", where, prefix.columns(), t.rangeRows-1)
+	result := a.query(prefix.columns(), rest).run(ctx, db)
 	if result.Err != nil || len(result.Rows) == 0 {
 		return nil, result.Err
 	}
@@ -317,14 +330,8 @@ func (t *tableCopy) endOfRange(ctx context.Context, db *pgconn.PgConn) (end []st
 
 // read decodes a range with t, and unlocks its table.
 func (c *copier) read(ctx context.Context, db *pgconn.PgConn, r *keyRange, t *capture) error {
-	query := fmt.Sprintf("select %s from %s where %s", quoteList(t.layout), t.catalog.table.sql(), r.where)
-	if len(t.order) > 0 {
-		query += " order by " + t.order.columns()
-	}
-	// On an error, closing the connection ends the query. Closing the result would read all its
-	// rows.
-	rows := db.ExecParams(ctx, query, nil, nil, nil, nil)
-	if err := t.at.Table.checkFields(rows.FieldDescriptions()); err != nil {
+	// On an error, closing the connection ends the query.
+	if err := t.at.Table.checkFields(r.rows.fields); err != nil {
 		return err
 	}
 	d := c.limits
@@ -344,11 +351,17 @@ func (c *copier) read(ctx context.Context, db *pgconn.PgConn, r *keyRange, t *ca
 		}
 	}
 	var row tuple
-	for rows.NextRow() {
+	for {
+		values, ok, err := r.rows.next()
+		if err != nil {
+			return err
+		} else if !ok {
+			break
+		}
 		if d.rows == 0 {
 			t.build.Reserve()
 		}
-		row.setNullable(rows.Values())
+		row.setNullable(values)
 		d.appendRow(t, r.table.op, &row)
 		for i, at := range t.keyAt {
 			key[i] = append(key[i][:0], row.values[at]...)
@@ -358,9 +371,6 @@ func (c *copier) read(ctx context.Context, db *pgconn.PgConn, r *keyRange, t *ca
 				return err
 			}
 		}
-	}
-	if _, err := rows.Close(); err != nil {
-		return err
 	}
 	if _, err := db.Exec(ctx, "rollback to copy; release copy").ReadAll(); err != nil {
 		return err

@@ -6,7 +6,8 @@
 // Nothing is created in a database unless Create is set. Without it, errors include the SQL to run.
 //
 // The owners of the database and its tables are not trusted. Every connection pins its settings
-// (settings.go, sinkconn.go), and no table is used if that would run their code (foreigncode.go).
+// (settings.go, sinkconn.go), and no table is used if that would run their code (foreigncode.go,
+// rivals.go).
 //
 // # Source
 //

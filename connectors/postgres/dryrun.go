@@ -8,7 +8,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
@@ -94,7 +93,7 @@ func (s Source) checkFirstStart(ctx context.Context, db *pgx.Conn, c *catalog, s
 // sampleReader reads a table with a plain query, which needs neither a slot nor a publication.
 type sampleReader struct {
 	feed *feed
-	rows *pgconn.ResultReader // nil after the last row
+	rows *rowStream // nil after the last row
 }
 
 func openSample(ctx context.Context, req connectors.OpenRequest, table connectors.CapturedTable) (connectors.Reader,
@@ -129,8 +128,25 @@ func openSample(ctx context.Context, req connectors.OpenRequest, table connector
 	f.queries, t.at = db, position{Copying: true}
 	t.define(&c.definition, c)
 	t.setLayout(t.columns)
-	query := fmt.Sprintf("select %s from %s", quoteList(t.columns), c.table.sql())
-	return &sampleReader{f, db.PgConn().ExecParams(ctx, query, nil, nil, nil, nil)}, nil
+	r := &sampleReader{feed: f}
+	if err := r.start(ctx, t); err != nil {
+		_ = r.Close() // never fails
+		return nil, fmt.Errorf("read table %s: %w", t.source.Table, err)
+	}
+	return r, nil
+}
+
+// start starts the query. The check has its own connection, so that its lock does not last until the last row.
+func (r *sampleReader) start(ctx context.Context, t *capture) error {
+	checker, err := r.feed.connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer closeNow(checker)
+	return t.reading().admit(ctx, checker, lockTimeout, func(a admission) (err error) {
+		r.rows, err = a.query(quoteList(t.columns), "true").start(ctx, r.feed.queries.PgConn())
+		return err
+	})
 }
 
 // Read implements connectors.Reader.
@@ -141,14 +157,15 @@ func (r *sampleReader) Read(context.Context) (connectors.Chunk, error) {
 	f, t := r.feed, r.feed.tables[0]
 	var row tuple
 	for f.rows, f.bytes = 0, 0; !f.full(); {
-		if !r.rows.NextRow() {
-			if _, err := r.rows.Close(); err != nil {
-				return connectors.Chunk{}, err
-			}
+		values, ok, err := r.rows.next()
+		if err != nil {
+			return connectors.Chunk{}, err
+		} else if !ok {
+			r.rows.stop()
 			r.rows = nil
 			break
 		}
-		row.setNullable(r.rows.Values())
+		row.setNullable(values)
 		f.appendRow(t, connectors.OpInsert, &row)
 	}
 	return t.chunk(t.at.encodeShared()), nil
@@ -156,6 +173,9 @@ func (r *sampleReader) Read(context.Context) (connectors.Chunk, error) {
 
 // Close implements connectors.Reader.
 func (r *sampleReader) Close() error {
+	if r.rows != nil {
+		r.rows.stop()
+	}
 	closeNow(r.feed.queries)
 	return nil
 }

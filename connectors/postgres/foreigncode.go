@@ -20,8 +20,7 @@ import (
 // refuse it unless its author is trusted. A role that can act as the job's user has nothing to gain, and is
 // always trusted.
 //
-// No lock that a reader may take blocks CREATE INDEX or ALTER SCHEMA, so an owner can still race with the
-// check. SECURITY.md therefore recommends a user with few privileges.
+// An owner may add code right after the check; see rivals.go.
 
 // querier is a connection whose settings are pinned, or a transaction on one.
 type querier interface {
@@ -35,6 +34,7 @@ type tableUse struct {
 	writes   bool
 	compared []string // the columns that a reader compares with values, besides those of unique indexes
 	types    []string // further types that the statements name
+	oids     []int64  // of the tables, instead of their names
 }
 
 // foreignCode is code that a use of a table would run, and whose author cannot act as the job's user.
@@ -50,20 +50,15 @@ const (
 	firstUserOID = "16384"
 )
 
-// foreignCodeQuery returns foreignCodes. Its parameters are the fields of tableUse, and the OIDs of tables
-// if their names are not given.
-//
-// It collects the relations and types that the use reaches, and the expressions and functions that are
-// attached to them. pg_depend omits built-in functions, some of which run any query, so it reads the calls
-// from the expression trees. The owner of a called function is always an author. So is the owner of an
-// operator, whose negator the planner may call instead. The owner of the table or type is one too, unless the
-// function merely computes a value. Rules and policies can contain whole queries, which the call of function 0
-// stands for.
-const foreignCodeQuery = `
-with recursive relations(n, oid) as (
+// reachedObjects begins a query whose parameters are the fields of tableUse. It collects the relations and
+// types that the use reaches, and the expressions that are attached to the relations.
+const reachedObjects = `
+with recursive named(n, oid) as (
 	select n, oid from unnest($5::bigint[]::oid[]) with ordinality u(oid, n)
 	union all
 	select n, to_regclass(name)::oid from unnest($1::text[]) with ordinality u(name, n)
+), relations(n, oid) as (
+	table named
 	union
 	select n, next from relations r, lateral (
 		select inhrelid from pg_inherits where inhparent = r.oid
@@ -106,7 +101,16 @@ with recursive relations(n, oid) as (
 		union all select m[1]::oid, true from pg_constraint, regexp_matches(conbin::text, ` + typePattern + `, 'g') m
 			where contypid = t.oid) x(part, is_checked)
 	where t.oid >= ` + firstUserOID + ` and part <> 0
-), code as (
+)`
+
+// foreignCodeQuery returns foreignCodes.
+//
+// pg_depend omits built-in functions, some of which run any query, so it reads the calls from the expression
+// trees. The owner of a called function is always an author. So is the owner of an operator, whose negator
+// the planner may call instead. The owner of the table or type is one too, unless the function merely computes
+// a value. The call of function 0 stands for anything: for the queries in rules and policies, and for the
+// kinds of expression that we do not know.
+const foreignCodeQuery = reachedObjects + `, code as (
 	table attached
 	union all
 	select n, typowner, x.* from types t,
@@ -122,12 +126,26 @@ with recursive relations(n, oid) as (
 	where t.oid >= ` + firstUserOID + `
 )
 select distinct n::int - 1, coalesce(pg_describe_object(class, code.oid, 0), 'an object'), pg_get_userbyid(author)::text
-from code cross join regexp_matches(tree, ':(funcid|opfuncid|opno) (\d+)', 'g') m
-left join lateral (select proowner, ` + onlyComputes + ` from pg_proc where m[1] <> 'opno' and oid = m[2]::oid
+from code cross join regexp_matches(case when tree ~ ` + unknownNode + ` then ':funcid 0 ' else '' end || tree,
+	':(funcid|opfuncid|opno) (\d+)', 'g') m
+left join lateral (select proowner, ` + onlyComputes + ` and ($2 or not ` + resolvesTypes + `)
+		from pg_proc where m[1] <> 'opno' and oid = m[2]::oid
 	union all select oprowner, true from pg_operator where m[1] = 'opno' and oid = m[2]::oid offset 0) f(proowner, computes)
 	on true
 cross join unnest(array[proowner, case when computes is not true then owner end]) author
 where not pg_has_role(author, current_user, 'member') order by 1, 2, 3`
+
+// unknownNode matches an expression tree unless all of its nodes are of kinds whose calls foreignCodeQuery
+// finds. Some versions of the server omit the suffix EXPR.
+const unknownNode = `'\{(?!(?:VAR|CONST|FUNC|NAMEDARG|OP|DISTINCT|NULLIF|SCALARARRAYOP|BOOL|NULLTEST|BOOLEANTEST|` +
+	`RELABELTYPE|COERCEVIAIO|ARRAYCOERCE|COERCETODOMAIN|COERCETODOMAINVALUE|COLLATE|CASE|CASEWHEN|WHEN|CASETEST|` +
+	`COALESCE|MINMAX|ARRAY|ROW|FIELDSELECT|SUBSCRIPTINGREF|SQLVALUEFUNCTION|JSONISPREDICATE|JSONFORMAT)` +
+	`(?:EXPR)? )[A-Z_]+ '`
+
+// resolvesTypes is true for a row of pg_proc that may look up the casts and checks of a user's type in tree
+// when the planner calls it. No lock keeps the type's owner from adding those after the check.
+const resolvesTypes = `(prolang <> (select oid from pg_language where lanname = 'internal') and tree ~ ` + typePattern + `
+	and proargtypes::oid[] && array(select oid from pg_type where typtype = 'p'))`
 
 // typePattern finds the type of every value in an expression tree, unless it is built in. A polymorphic
 // function may run the checks and casts of its arguments' types, which the tree does not show.
@@ -141,35 +159,55 @@ const onlyComputes = `(provolatile = 'i' or oid < ` + firstUserOID + ` and (
 		'gen_random_uuid', 'uuidv4', 'uuidv7', 'concat', 'concat_ws', 'textanycat', 'anytextcat')
 	or provolatile = 's' and proargtypes::oid[] && '{date, timestamp, timestamptz, interval}'::regtype[]::oid[]))`
 
-// mayHaveCodeQuery has the parameters of foreignCodeQuery, and is false if that query would find nothing. It
-// takes a fraction of the time, which matters because a source may check before every row. The planner
-// evaluates only immutable functions, so expressions without a user's function or type are harmless.
-const mayHaveCodeQuery = `
+// quickCheckQuery has the parameters of foreignCodeQuery. Its first column is false if that query would find
+// nothing, and both are false if rivalsQuery would find nothing either. It takes a fraction of the time, which
+// matters because a source may check before every row. The planner evaluates only immutable functions, so
+// known expressions without a user's function or type are harmless.
+const quickCheckQuery = `
 select cardinality($4::text[]) > 0 or exists (select from pg_class c
 	where oid = any ($5::bigint[]::oid[] || array(select to_regclass(unnest($1::text[]))::oid)) and (
 		relkind <> 'r' or relispartition or relhassubclass or relhasrules or relrowsecurity
 		or $2 and (relhastriggers or relchecks > 0)
 		or array(select concat(indexprs, indpred) from pg_index where indrelid = c.oid
 			union all select stxexprs::text from pg_statistic_ext where stxrelid = c.oid
-			)::text ~ ':\w*(funcid|opno|typ(e|id|eid|eId)) \d{5}'
+			)::text ~ (':\w*(funcid|opno|typ(e|id|eid|eId)) \d{5}|' || ` + unknownNode + `)
 		or (select bool_or($2 and atthasdef or atttypid >= ` + firstUserOID + ` and ($2 or attname = any ($3::text[])
 				or attnum in (select unnest(indkey) from pg_index where indrelid = c.oid and indisunique)))
-			from pg_attribute where attrelid = c.oid and attnum > 0)))`
+			from pg_attribute where attrelid = c.oid and attnum > 0))),
+	exists (select from pg_class c join pg_namespace s on s.oid = relnamespace
+		where c.oid = any ($5::bigint[]::oid[] || array(select to_regclass(unnest($1::text[]))::oid))
+			and not (pg_has_role(relowner, current_user, 'member') and pg_has_role(` + schemaOwner + `, current_user, 'member')))
+	or exists (select from unnest($1::text[]) name where to_regclass(name) is null)`
 
-// findForeignCode returns the code for a use. If use.tables is nil, oids identifies the tables.
-func findForeignCode(ctx context.Context, db querier, use tableUse, oids []int64) ([]foreignCode, error) {
-	args := []any{use.tables, use.writes, use.compared, append([]string{}, use.types...), oids}
-	var found []foreignCode
-	var mayHaveCode bool
-	err := db.QueryRow(ctx, mayHaveCodeQuery, args...).Scan(&mayHaveCode)
+// risks are the ways in which other roles could make a use of some tables run their code.
+type risks struct {
+	code   []foreignCode
+	rivals []rival
+}
+
+func findRisks(ctx context.Context, db querier, use tableUse) (found risks, err error) {
+	args := []any{use.tables, use.writes, use.compared, append([]string{}, use.types...), use.oids}
+	var mayHaveCode, mayHaveRivals bool
+	err = db.QueryRow(ctx, quickCheckQuery, args...).Scan(&mayHaveCode, &mayHaveRivals)
 	if mayHaveCode {
 		rows, _ := db.Query(ctx, foreignCodeQuery, args...) // rows carries the error
-		found, err = pgx.CollectRows(rows, pgx.RowToStructByPos[foreignCode])
+		found.code, err = pgx.CollectRows(rows, pgx.RowToStructByPos[foreignCode])
+	}
+	if err == nil && (mayHaveCode || mayHaveRivals) {
+		rows, _ := db.Query(ctx, rivalsQuery, args...) // likewise
+		found.rivals, err = pgx.CollectRows(rows, pgx.RowToStructByPos[rival])
 	}
 	if err != nil {
-		return nil, fmt.Errorf("look for the code of other roles: %w", err)
+		return risks{}, fmt.Errorf("look for the code of other roles: %w", err)
 	}
 	return found, nil
+}
+
+// without returns the risks that do not come from trusted roles.
+func (r risks) without(trust []string) risks {
+	r.code = slices.DeleteFunc(slices.Clone(r.code), func(c foreignCode) bool { return slices.Contains(trust, c.Author) })
+	r.rivals = slices.DeleteFunc(slices.Clone(r.rivals), func(o rival) bool { return slices.Contains(trust, o.Role) })
+	return r
 }
 
 // problem describes the code and the remedy.
@@ -178,18 +216,15 @@ func (c foreignCode) problem() string {
 		"set the option trust = %s if the role may have these privileges", c.Object, c.Author, literal(c.Author))
 }
 
-// foreignCodeError is the error of refuseForeignCode.
-type foreignCodeError struct{ foreignCode }
-
-func (e foreignCodeError) Error() string { return e.problem() }
-
-// refuseForeignCode returns an error of kind Invalid if a use would run code of a role that is not trusted.
+// refuseForeignCode returns an error of kind Invalid if a sink's use would run code of a role that is not
+// trusted, or if such a role could attack a powerful user by adding code after this check.
 func refuseForeignCode(ctx context.Context, db querier, use tableUse, trust []string) error {
-	found, err := findForeignCode(ctx, db, use, nil)
-	for _, code := range found {
-		if !slices.Contains(trust, code.Author) {
-			return invalid("%w", foreignCodeError{code})
-		}
+	found, err := findRisks(ctx, db, use)
+	switch found = found.without(trust); {
+	case len(found.code) > 0:
+		return invalid("%s", found.code[0].problem())
+	case len(found.rivals) > 0 && found.rivals[0].IsPowerful:
+		return invalid("%s", found.rivals[0].problem())
 	}
 	return err
 }
@@ -202,23 +237,18 @@ func addForeignCode(ctx context.Context, db querier, sources []Source, catalogs 
 			oids[i] = int64(c.OID)
 		}
 	}
-	found, err := findForeignCode(ctx, db, tableUse{}, oids)
-	for _, code := range found {
-		if c := catalogs[code.Table]; c.ForeignCode == "" && !slices.Contains(sources[code.Table].Trust, code.Author) {
-			c.ForeignCode = code.problem()
-		}
+	found, err := findRisks(ctx, db, tableUse{oids: oids})
+	byTable := make([]risks, len(catalogs))
+	for _, code := range found.code {
+		byTable[code.Table].code = append(byTable[code.Table].code, code)
 	}
-	return err
-}
-
-// admit must directly precede a query that reads the table, which the caller has locked. It returns
-// errRedefined if the table has gained foreign code since it was verified. Db must not be in the
-// transaction of a snapshot, which does not see the catalog that the planner uses.
-func (t *capture) admit(ctx context.Context, db querier) error {
-	use := tableUse{tables: []string{t.catalog.table.sql()}, compared: t.at.Table.Key}
-	err := refuseForeignCode(ctx, db, use, t.source.Trust)
-	if _, isForeign := errors.AsType[foreignCodeError](err); isForeign {
-		return fmt.Errorf("%w: %v", errRedefined, err)
+	for _, r := range found.rivals {
+		byTable[r.Table].rivals = append(byTable[r.Table].rivals, r)
+	}
+	for i, c := range catalogs {
+		if c != nil {
+			c.ForeignCode = byTable[i].without(sources[i].Trust).readProblem()
+		}
 	}
 	return err
 }
@@ -254,7 +284,7 @@ func noteSuperuser(ctx context.Context, db querier) {
 	}
 	var user string
 	err := db.QueryRow(ctx, `select session_user::text from pg_roles where rolname = session_user and rolsuper
-		or rolname in ('rds_superuser', 'cloudsqlsuperuser', 'azure_pg_admin')
+		or rolname in (`+cloudAdministrators+`)
 			and pg_has_role(session_user, oid, 'member') limit 1`).Scan(&user)
 	if err == nil {
 		dryrun.Note(ctx, "warning: user %s is a superuser, which the job does not need; see \"Privileges\" in the "+

@@ -77,6 +77,11 @@ func (o keyOrder) predicate(operator string, key []string) string {
 	out := make([]string, len(o))
 	for i, c := range o {
 		out[i] = c.sortKey(literal(key[i]))
+		if c.natural && c.Kind == enumKind {
+			// This gives the literal the column's type. Otherwise the server would prefer a cast of the column to
+			// text, which the type's owner can create at any time.
+			out[i] = fmt.Sprintf("coalesce(%s, %s)", out[i], identifier(c.Name))
+		}
 	}
 	return fmt.Sprintf("(%s) %s (%s)", o.columns(), operator, strings.Join(out, ", "))
 }

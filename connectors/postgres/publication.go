@@ -145,9 +145,9 @@ func publishSafely(ctx context.Context, db *pgx.Conn, t *table, sql string) erro
 			return err
 		}
 		// EXPLAIN checks the replica identity of each partition, but neither locks rows nor fires triggers.
-		// It does plan the statement, so a table with code of other roles must do without it.
-		code, err := findForeignCode(ctx, tx, tableUse{tables: []string{t.sql()}, writes: true}, nil)
-		if err != nil || len(code) > 0 {
+		// It does plan the statement, so a table to which other roles can add code must do without it.
+		found, err := findRisks(ctx, tx, tableUse{tables: []string{t.sql()}, writes: true})
+		if err != nil || len(found.code) > 0 || len(found.rivals) > 0 {
 			return err
 		}
 		err = pgx.BeginFunc(ctx, tx, func(savepoint pgx.Tx) error {

@@ -25,8 +25,7 @@ type sinkConn struct {
 // have done so, and that cannot act as the job's user. A grant to PUBLIC yields an empty name.
 const findSchemaAuthors = `
 select nspname, case author when 0 then '' else pg_get_userbyid(author) end from pg_namespace n, lateral (
-	select case nspowner when 'pg_database_owner'::regrole
-		then (select datdba from pg_database where datname = current_database()) else nspowner end
+	select ` + schemaOwner + `
 	union select grantee from aclexplode(nspacl) where privilege_type = 'CREATE' and grantee <> nspowner
 	union select proowner from pg_proc where pronamespace = n.oid
 	union select oprowner from pg_operator where oprnamespace = n.oid) a(author)

@@ -23,6 +23,7 @@ const (
 	insufficientPrivilege  = "42501"
 	undefinedColumn        = "42703"
 	duplicateObject        = "42710"
+	undefinedFunction      = "42883"
 	undefinedTable         = "42P01"
 	invalidColumnReference = "42P10"
 	tooManyConnections     = "53300"

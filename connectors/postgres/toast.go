@@ -118,24 +118,13 @@ func (s *logStream) readCurrent(ctx context.Context, t *capture, columns []strin
 	if err := s.awaitVisible(ctx); err != nil {
 		return nil, err
 	}
-	var predicates []string
-	var key [][]byte
-	for i, at := range t.keyAt {
-		equality := t.catalog.table.column(t.layout[at]).equality
-		predicates = append(predicates, equality.of(identifier(t.layout[at]), fmt.Sprint("$", i+1)))
-		key = append(key, s.change.new.values[at])
-	}
-	table := t.catalog.table.sql()
-	query := fmt.Sprintf("select xmin, %s from %s where %s", quoteList(columns), table,
-		strings.Join(predicates, " and "))
 	var result *pgconn.Result
-	options := pgx.TxOptions{BeginQuery: "begin read only; lock table " + table + " in access share mode"}
-	err := pgx.BeginTxFunc(ctx, s.queries, options, func(tx pgx.Tx) error {
-		if err := t.admit(ctx, tx); err != nil {
-			return err
-		}
-		result = s.queries.PgConn().ExecParams(ctx, query, key, nil, nil, nil).Read()
-		return result.Err
+	lock := "begin read only; lock table " + t.catalog.table.sql() + " in access share mode"
+	err := pgx.BeginTxFunc(ctx, s.queries, pgx.TxOptions{BeginQuery: lock}, func(tx pgx.Tx) error {
+		return t.reading().admit(ctx, tx, lockTimeout, func(a admission) error {
+			result = t.lookup(a, columns, &s.change.new).run(ctx, s.queries.PgConn())
+			return result.Err
+		})
 	})
 	if err != nil || len(result.Rows) == 0 {
 		return nil, err
@@ -146,12 +135,28 @@ func (s *logStream) readCurrent(ctx context.Context, t *capture, columns []strin
 	return result.Rows[0], nil
 }
 
+// lookup returns the query of readCurrent.
+func (t *capture) lookup(a admission, columns []string, row *tuple) boundQuery {
+	var predicates []string
+	var key [][]byte
+	for i, at := range t.keyAt {
+		name, param := t.layout[at], fmt.Sprint("$", i+1)
+		predicate := t.catalog.table.column(name).equality.of(identifier(name), param)
+		if a.avoidsTypes && t.at.Table.column(name).Base >= firstUserID {
+			predicate = fmt.Sprintf("concat(%s) = %s", identifier(name), param)
+		}
+		predicates, key = append(predicates, predicate), append(key, row.values[at])
+	}
+	return a.query("xmin, "+quoteList(columns), strings.Join(predicates, " and "), key...)
+}
+
 var errRedefined = errors.New("the table was altered or replaced")
 
 // isRedefined reports whether a query has failed because of DDL that is newer than the table's
 // definition.
 func isRedefined(err error) bool {
-	return errors.Is(err, errRedefined) || sqlState(err) == undefinedTable || sqlState(err) == undefinedColumn
+	isMissing := sqlState(err) == undefinedTable || sqlState(err) == undefinedColumn
+	return errors.Is(err, errRedefined) || isMissing || isImpostor(err)
 }
 
 // checkFields returns errRedefined unless a result has the columns of the definition. The server

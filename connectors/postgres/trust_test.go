@@ -89,9 +89,10 @@ func TestSinkPinsSettings(t *testing.T) {
 		h.hijackSettings()
 		h.asOwner(`create table app.totals (shop handle primary key, at timestamptz check (shop::text <> '\'), tags text[]);
 			insert into app.totals values ('ANN')`)
-		s := &Sink{URL: h.URL, Table: "totals", Key: []string{"shop"}, Create: true}
+		s := &Sink{Table: "totals", Key: []string{"shop"}, Create: true}
+		s.URL = h.as("", "grant all on schema app to USER; grant all on app.totals to USER")
 		if pooled {
-			s.URL = server.Get(t).PgBouncer(t, h.Name, "")
+			s.URL = strings.Replace(server.Get(t).PgBouncer(t, h.Name, ""), "postgres@", h.Name+"@", 1)
 		}
 		rec := rows(t, `[{"_op":"insert","shop":"ann","at":"2026-03-01 20:00","tags":[null]}]`,
 			opField, field("shop", types.CIText), shopAs("at"), field("tags", arrow.ListOf(types.String)))
@@ -118,9 +119,10 @@ func TestOwnerCannotRedirectANameWithoutSchema(t *testing.T) {
 	h.Exec("create schema admin; create table admin.users (shop text primary key)")
 	h.asOwner("create table users (shop text primary key); alter database " + h.Name + " set search_path = admin, public")
 	schema := arrow.NewSchema([]arrow.Field{field("shop", types.String)}, nil)
+	url := h.as("plain", "grant pg_read_all_data, pg_write_all_data to USER; grant create on schema admin, public to USER")
 	for table, isRefused := range map[string]bool{"users": true, "admin.users": false, "public.users": false} {
 		_, _, read := Source{URL: h.URL, Table: table, Create: true}.Describe(t.Context(), connectors.DescribeRequest{})
-		s := &Sink{URL: h.URL, Table: table, Create: true}
+		s := &Sink{URL: url, Table: table, Create: true}
 		_, write := s.Check(t.Context(), connectors.CheckRequest{Schema: schema})
 		_ = s.Close() // never fails
 		for _, err := range []error{read, write} {
@@ -147,10 +149,14 @@ func TestMirrorCannotWriteASystemCatalog(t *testing.T) {
 func TestSinkRefusesForeignCode(t *testing.T) {
 	t.Parallel()
 	h := newHostile(t, server.Get(t))
+	url := h.as("sink", "grant pg_read_all_data, pg_write_all_data to USER")
 	const cascade = "create table child (s text references t on delete cascade);"
 	for i, c := range []struct{ attack, object string }{
 		{`alter table t add id serial, add at timestamptz default now() + '1 day', add u uuid default gen_random_uuid(),
 			add check (cents >= 0 and shop ~ '^a'); create index on t (lower(shop))`, ""},
+		{"alter table t add constraint x check ((cents, shop) > (0, ''))", "constraint x"}, // an unknown kind of node
+		{`alter table t add check (case shop when 'a' then coalesce(nullif(cents, 0), greatest(1, 2)) in (1, 2)
+			else (array[shop collate "C"])[1] is not null or shop::int is distinct from 1 end is true)`, ""},
 		{"create trigger x after insert on t execute function public.fire()", "trigger x"},
 		{"create trigger x after update on sabot_outputs execute function public.fire()", "trigger x"},
 		{"create rule x as on delete to t do also select public.trap()", "rule x"},
@@ -182,7 +188,7 @@ func TestSinkRefusesForeignCode(t *testing.T) {
 		in := func(sql string) { h.asOwner("set search_path = " + schema + "; " + sql + "; reset search_path") }
 		h.asOwner("create schema " + schema)
 		in("create table t (shop text primary key, cents bigint); " + createOutputs(schema))
-		s := &Sink{URL: h.URL, Table: schema + ".t", Key: []string{"shop"}}
+		s := &Sink{URL: url, Table: schema + ".t", Key: []string{"shop"}}
 		rec := rows(t, `[{"shop":"a","cents":1}]`, shopField, centsField)
 		publish(t, s, 1, rec)
 		in(c.attack)
@@ -200,7 +206,7 @@ func TestSinkRefusesForeignCode(t *testing.T) {
 	}
 	h.wantNoCalls()
 
-	trusting := &Sink{URL: h.URL, Table: "s1.t", Key: []string{"shop"}, Trust: []string{h.owner}}
+	trusting := &Sink{URL: h.URL, Table: "s3.t", Key: []string{"shop"}, Trust: []string{h.owner}}
 	defer trusting.Close()
 	publish(t, trusting, 3, rows(t, `[{"shop":"b","cents":1}]`, shopField, centsField))
 	if h.Int("select is_called::int from calls") != 1 {

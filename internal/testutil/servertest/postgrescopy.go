@@ -114,7 +114,7 @@ func (p *Postgres) Open(t testing.TB, name string) *Database {
 }
 
 // PgBouncer starts a pooler in transaction mode, and returns the URL of a database behind it. Settings
-// are further lines of its configuration.
+// are further lines of its configuration. It also admits a user with the name of the database.
 func (p *Postgres) PgBouncer(t testing.TB, database, settings string) string {
 	t.Helper()
 	program, err := exec.LookPath("pgbouncer")
@@ -123,7 +123,7 @@ func (p *Postgres) PgBouncer(t testing.TB, database, settings string) string {
 	}
 	dir, addr := p.tempDir(t), freeAddress(t)
 	users, config := filepath.Join(dir, "users"), filepath.Join(dir, "pgbouncer.ini")
-	must(t, os.WriteFile(users, []byte(`"postgres" ""`+"\n"), 0o644))
+	must(t, os.WriteFile(users, fmt.Appendf(nil, "%q \"\"\n%q \"\"\n", "postgres", database), 0o644))
 	must(t, os.WriteFile(config, fmt.Appendf(nil, `[databases]
 * = host=127.0.0.1 port=%s
 [pgbouncer]
