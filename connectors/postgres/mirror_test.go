@@ -39,7 +39,8 @@ func TestTables(t *testing.T) {
 	m := newMirrorRig(t, server.Get(t), partitionedUsers, `analyze;
 		create table "a.B" (id uuid primary key, t varchar(3), a int[], o oid generated always as (tableoid) stored);
 		create table keyless (a int); create table whole (a int); alter table whole replica identity full;
-		create unlogged table scratch (a int primary key); create table sabot_outputs (); create view v as select 1;
+		create unlogged table scratch (a int primary key); create view v as select 1;
+		create table sabot_outputs (job text, run text, sink text, range text, number bigint);
 		create table parent (a int primary key); create table child (primary key (a)) inherits (parent);
 		create table hidden (a int primary key); alter table hidden enable row level security; grant select on hidden to public;
 		create table private (a int primary key); create table lent (a int primary key); grant select on lent to public`)
