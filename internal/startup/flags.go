@@ -143,7 +143,7 @@ func (f Flags) sourcesToResnapshot(p *plan.Plan, last *pb.Manifest) ([]string, e
 		if n.Source == nil || n.IsMirrored() {
 			continue
 		}
-		if _, ok := connectors.AsCapture(n.Impl); ok || connectors.OfSource(n.Impl).Changes || n.IsMirrorCatalog() {
+		if n.IsMirrorCatalog() || capturesTable(n, last) {
 			names = append(names, n.Name)
 		}
 	}
@@ -157,6 +157,15 @@ func (f Flags) sourcesToResnapshot(p *plan.Plan, last *pb.Manifest) ([]string, e
 		return asked, nil
 	}
 	return resnapshotsOf(p, last, asked), nil
+}
+
+// capturesTable reports whether a source follows a change log or reads change events.
+func capturesTable(n *plan.Node, last *pb.Manifest) bool {
+	if n.Impl == nil { // the node is from the committed plan, which has no connectors
+		return n.Source.Capture != nil || checkpoint.SourceOf(last, n.Name).GetChangeLog() != ""
+	}
+	_, isCaptured := connectors.AsCapture(n.Impl)
+	return isCaptured || connectors.OfSource(n.Impl).Changes
 }
 
 // withGenerations expands the names of SQL tables. If a table no longer has a source of the same

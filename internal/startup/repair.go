@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/control/repair"
 )
 
@@ -39,6 +40,23 @@ func ReadStart(ctx context.Context, env *Env, flags Flags) (checkpoint.Head, Fla
 	env.noticeOnce(fmt.Sprintf("Carrying out the repair that was requested at %s: %s.",
 		request.At.UTC().Format("2006-01-02 15:04:05 UTC"), request))
 	return head, requested, nil
+}
+
+// CheckResnapshots returns the error with which a start of the committed job would refuse the arguments of
+// --resnapshot. It needs neither the job's program nor its sources.
+func CheckResnapshots(names []string, last *pb.Manifest) error {
+	if len(names) == 0 {
+		return nil
+	}
+	committed, err := CommittedPlan(last)
+	if err != nil {
+		return err
+	}
+	if names, err = resolveResnapshots(names, committed, last); err != nil {
+		return err
+	}
+	_, err = Flags{Resnapshot: sourcesOfTables(names, last)}.sourcesToResnapshot(committed, last)
+	return err
 }
 
 // with returns the flags for a start that carries out a request.

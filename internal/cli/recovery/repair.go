@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -13,7 +11,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/cli/prompt"
 	"github.com/sabot-stream/sabot/internal/control/repair"
-	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/startup"
 )
 
@@ -91,18 +88,5 @@ func checkRepair(ctx context.Context, store *checkpoint.Store, head checkpoint.H
 		return base.WithKind(base.Invalid, fmt.Errorf("job %q has lost its manifest: run sabot recover first",
 			head.Manifest.Job))
 	}
-	var sources []string
-	for _, s := range head.Manifest.Sources {
-		sources = append(sources, plan.WithoutGeneration(s.Name))
-	}
-	for _, name := range r.Resnapshot {
-		// A mirror's tables are named like shop.public.orders.
-		isMeant := func(source string) bool { return name == source || strings.HasPrefix(name, source+".") }
-		if !slices.ContainsFunc(sources, isMeant) {
-			slices.Sort(sources)
-			return base.WithKind(base.Invalid, fmt.Errorf("--resnapshot %s: job %q has no source of this name; it has %s",
-				name, head.Manifest.Job, strings.Join(slices.Compact(sources), ", ")))
-		}
-	}
-	return nil
+	return startup.CheckResnapshots(r.Resnapshot, head.Manifest)
 }
