@@ -19,37 +19,58 @@ import (
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
-// withStore calls use with the store of a job, which need not compile: the user's shell may lack its variables.
-// The job is nil if o.As is its name.
-func withStore(ctx context.Context, o *Options, job *sabot.Job, use func(*checkpoint.Store) error) error {
+// nameOf returns the name of a job, which need not compile: the user's shell may lack its variables. The job
+// is nil if o.As is its name.
+func (o *Options) nameOf(job *sabot.Job) (string, error) {
+	if o.As != "" {
+		return o.As, checkpoint.CheckName(o.As)
+	}
+	if err := checkpoint.CheckName(job.Name()); err != nil {
+		_, planErr := job.Plan()
+		return "", cmp.Or(planErr, err)
+	}
+	return job.Name(), nil
+}
+
+// withStore calls use with the store of a job. If the bucket is a folder that does not exist, it calls
+// missing instead.
+func withStore(ctx context.Context, o *Options, job *sabot.Job, use func(*checkpoint.Store) error,
+	missing func(job string) error) error {
 	if err := o.defaults(); err != nil {
 		return err
 	}
-	name := o.As
-	if name == "" {
-		name = job.Name()
-	}
-	if err := checkpoint.CheckName(name); err != nil && o.As == "" {
-		_, planErr := job.Plan()
-		return cmp.Or(planErr, err)
-	} else if err != nil {
+	name, err := o.nameOf(job)
+	if err != nil {
 		return err
 	}
 	bucket, err := bucketurl.OpenExisting(ctx, o.Bucket, o.Buckets...)
-	if err == nil {
-		defer bucket.Close()
-		err = use(&checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(name), Clock: o.Clock})
+	if errors.Is(err, fs.ErrNotExist) {
+		return missing(name)
+	} else if err != nil {
+		return err
 	}
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, objstore.ErrNotFound) {
+	defer bucket.Close()
+	return use(&checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(name), Clock: o.Clock})
+}
+
+// withStartedJob is like withStore, but refuses a job that has no manifest.
+func withStartedJob(ctx context.Context, o *Options, job *sabot.Job, use func(*checkpoint.Store) error) error {
+	refuse := func(name string) error {
 		return sabot.WithKind(sabot.Invalid,
 			fmt.Errorf("job %q has never run in bucket %s: name its bucket with --bucket", name, o.Bucket))
 	}
-	return err
+	return withStore(ctx, o, job, func(store *checkpoint.Store) error {
+		err := use(store)
+		if errors.Is(err, objstore.ErrNotFound) {
+			return refuse(store.Paths.Job())
+		}
+		return err
+	}, refuse)
 }
 
 // executeRemove runs the rm subcommand. The job is nil if o.As is its name.
 func executeRemove(ctx context.Context, f removal.Flags, o Options, user prompt.User, job *sabot.Job) error {
-	return withStore(ctx, &o, job, func(store *checkpoint.Store) error {
+	remove := func(store *checkpoint.Store) error {
 		c := removal.Command{Flags: f, Store: store, Home: o.home(), Claim: o.Claim, Forget: o.Forget,
 			Reconnectors: o.Reconnectors, User: user}
 		if job != nil {
@@ -57,6 +78,10 @@ func executeRemove(ctx context.Context, f removal.Flags, o Options, user prompt.
 			c.DeadLetters = job.DeadLetterSink()
 		}
 		return c.Run(o.withBuckets(ctx))
+	}
+	return withStore(ctx, &o, job, remove, func(string) error {
+		_, err := fmt.Fprintf(user.Out, "Bucket %s does not exist, so there is nothing to remove.\n", o.home())
+		return err
 	})
 }
 
@@ -66,14 +91,14 @@ func executeRepair(ctx context.Context, f recovery.RepairFlags, o Options, user 
 	if o.Existing != startup.RefuseExisting {
 		request.Existing = o.Existing
 	}
-	return withStore(ctx, &o, job, func(store *checkpoint.Store) error {
+	return withStartedJob(ctx, &o, job, func(store *checkpoint.Store) error {
 		return recovery.Repair(ctx, store, f, request, user)
 	})
 }
 
-// executeRecover runs the recover subcommand. The job provides only its name.
+// executeRecover runs the recover subcommand. The job is nil if o.As is its name.
 func executeRecover(ctx context.Context, f recovery.Flags, o Options, user prompt.User, job *sabot.Job) error {
-	return withStore(ctx, &o, job, func(store *checkpoint.Store) error {
+	return withStartedJob(ctx, &o, job, func(store *checkpoint.Store) error {
 		offline := savepoint.Offline{Bucket: store.Bucket, Job: store.Paths.Job(), Clock: store.Clock}
 		return recovery.Run(ctx, offline, f, user)
 	})

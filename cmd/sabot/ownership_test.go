@@ -374,7 +374,9 @@ func rmRemovesEverything(p project) {
 	if rows := p.db.Int("select count(*) from copy"); rows != 1 {
 		p.Fatalf("the table has %d rows, want 1", rows)
 	}
-	p.expect("rm j --yes", 0, "has nothing of a job")
+	p.expect("rm j --yes", 0, `has no job "j", so there is nothing to remove`)
+	p.expect("rm j --yes --bucket missing", 0, "missing does not exist, so there is nothing to remove")
+	p.wantMissing("missing")
 	p.script(folder, toTable)
 	p.turn("--as successor")
 }

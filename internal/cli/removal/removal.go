@@ -59,7 +59,7 @@ func (c Command) Run(ctx context.Context) error {
 	if stored, err := c.listObjects(ctx); err != nil {
 		return err
 	} else if len(stored.keys) == 0 {
-		fmt.Fprintf(c.User.Out, "Bucket %s has nothing of a job %q.\n", c.Home, job)
+		fmt.Fprintf(c.User.Out, "Bucket %s has no job %q, so there is nothing to remove.\n", c.Home, job)
 		return nil
 	}
 	leader, err := lease.LockerOf(c.Store.Bucket, c.Store.Clock).Lead(ctx, c.Store.Paths.Prefix(), leaseTime, false)
