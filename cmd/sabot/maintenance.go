@@ -53,19 +53,35 @@ func (repairCmd) Help() string {
 
 // Run stores, shows or withdraws a request.
 func (c repairCmd) Run(ctx context.Context, k *kong.Context) error {
-	selected, err := c.selectJob(k, c.Arg)
+	return c.executeStored(ctx, k, c.Arg, c.Own)
+}
+
+type recoverCmd struct {
+	Arg string `arg:"" optional:"" name:"job" help:"Job file or name of the job."`
+	jobFlags
+	Own jobcmd.Recover `embed:""`
+}
+
+// Run restores the newest intact state of the job.
+func (c recoverCmd) Run(ctx context.Context, k *kong.Context) error {
+	return c.executeStored(ctx, k, c.Arg, c.Own)
+}
+
+// executeStored runs a command that needs only the bucket, for the job that arg selects.
+func (f jobFlags) executeStored(ctx context.Context, k *kong.Context, arg string, c jobcmd.Command) error {
+	selected, err := f.selectJob(k, arg)
 	if err != nil {
 		return err
 	}
 	if selected.program {
-		return c.executeFile(ctx, k, selected.file, c.Own)
+		return f.executeFile(ctx, k, selected.file, c)
 	}
 	bucket, job, err := selected.target.open(ctx)
 	if err != nil {
 		return err
 	}
 	bucket.Close()
-	return c.executeNamed(ctx, k, job, c.Own)
+	return f.executeNamed(ctx, k, job, c)
 }
 
 // executeNamed runs a command that can do without the job's program.
