@@ -32,6 +32,20 @@ func slideWindow(was *pb.OperatorCounts, newBad, newRows int64, limit float64) (
 	return float64(newBad) + rate*float64(old), newRows + old
 }
 
+// logRemedies tells the user how to avoid the dead letters of a report, once for each operator. The
+// reasons may quote a record, so they stay in the dead letters.
+func (m *Machine) logRemedies(r *pb.Report) {
+	for _, o := range r.Operators {
+		// If the job is ending for its bad records, the error has the remedy.
+		if o.Remedy == "" || m.advised[o.Name] || m.end != nil {
+			continue
+		}
+		m.advised[o.Name] = true
+		m.log(true, "bad records are kept as dead letters", "operator", checkpoint.LabelOf(m.manifest, o.Name),
+			"remedy", o.Remedy)
+	}
+}
+
 // tooManyBad updates the windows of recent records in manifest, and returns an error if a
 // checkpoint takes a source or operator over the bad record limit. Its reports must be applied.
 //

@@ -199,6 +199,7 @@ func (m *Machine) applyCheckpoint(body *pb.Manifest, c *commitInFlight) {
 	}
 	for _, r := range reports {
 		m.tasksDone(r)
+		m.logRemedies(r)
 		if t := m.timesOf(r); t != nil {
 			c.snapshots = append(c.snapshots, t)
 		}

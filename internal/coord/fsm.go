@@ -84,8 +84,9 @@ type Machine struct {
 	garbage   map[string]bool // unreferenced objects that are not yet collectable
 	pins      pinning
 	incidents incidents
-	congested []string      // sinks whose sources are paused, as last logged
-	damage    *damageChange // for the next manifest; nil: none
+	congested []string        // sinks whose sources are paused, as last logged
+	advised   map[string]bool // operators whose remedy for bad records has been logged
+	damage    *damageChange   // for the next manifest; nil: none
 	commit    *commitInFlight
 
 	stopping   bool
@@ -188,6 +189,7 @@ func NewMachine(manifest *pb.Manifest, set Settings, now time.Time) *Machine {
 		manifest:    manifest,
 		next:        max(manifest.Epoch+1, manifest.Floor),
 		garbage:     map[string]bool{},
+		advised:     map[string]bool{},
 		quarantine:  quarantine{},
 		listings:    map[string][]checkpoint.Listing{},
 		archives:    map[string]uint64{},
