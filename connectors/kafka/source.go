@@ -384,6 +384,11 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 	r.offset.Store(at.offset)
 	// Offsets are meaningless in a recreated topic.
 	t, err := f.topic(ctx, topic, req.Split.Version)
+	if errors.Is(err, errNoTopic) && s.DiscoverEvery >= 0 {
+		// As if the topic were deleted while the job runs, the partition stays leaderless until a discovery
+		// reports the loss or, with on_loss = 'skip', drops it.
+		t, err = kadm.TopicDetail{Topic: topic, ID: idOf(req.Split.Version)}, nil
+	}
 	if err == nil && versionOf(t.ID) != req.Split.Version {
 		err = recreated(topic)
 	}
