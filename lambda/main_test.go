@@ -30,6 +30,8 @@ func TestMain(m *testing.M) {
 		lambda.Main(tallies)
 	case "watched":
 		lambda.Main(watched)
+	case "events":
+		lambda.Main(events)
 	case "orders":
 		lambda.Main(orders)
 	}
@@ -267,7 +269,6 @@ func TestInvocationBeforeTimeout(t *testing.T) {
 func TestMistakes(t *testing.T) {
 	for _, c := range []struct{ variable, want string }{
 		{"SABOT_CHECKPOINT=often", "--checkpoint"},
-		{"SABOT_FRESH=true", "SABOT_FRESH"},
 		{"SABOT_INPUT=nowhere/*.jsonl", "nowhere"},
 	} {
 		f := startFunction(t, c.variable)

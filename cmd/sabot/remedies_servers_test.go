@@ -159,3 +159,25 @@ func TestRemedyForAMissingRegistry(t *testing.T) {
 	r.must(answer.Body.Close())
 	r.do("run", "want "+table+"table t => 1")
 }
+
+func TestRemedyForARelayToLoopback(t *testing.T) {
+	tier.Full(t)
+	r, address := newServerRemedy(t), freeport.Must(t)
+	source, relay := freeport.Port(freeport.Must(t)), freeport.Port(freeport.Must(t))
+	coordinator := "coordinator j.sql --listen " + address + " --relay sales=:" + relay
+	r.do("job create table sales (n int) with (connector = 'http', listen = '127.0.0.1:"+source+"'); "+countOfSales,
+		"fails "+coordinator, "write listen = '127.0.0.1:"+source+"' => listen = ':"+source+"'",
+		"shows which other machines cannot reach")
+	r.spawn(coordinator)
+	r.spawn("worker j.sql --coordinator " + address)
+	tier.Wait(t, "the relay to accept a row", func() bool {
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://127.0.0.1:"+relay,
+			strings.NewReader(`{"n": 1}`))
+		r.must(err)
+		req.Close = true
+		req.Header.Set("Idempotency-Key", "first")
+		res, err := http.DefaultClient.Do(req)
+		return err == nil && res.Body.Close() == nil && res.StatusCode == http.StatusNoContent
+	})
+	r.do("want table j.v => 1")
+}

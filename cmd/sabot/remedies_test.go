@@ -82,6 +82,7 @@ type remedy struct {
 	kafka   *kgo.Client
 	message string // the output of the last command
 	stop    func() // ends the job that runs in the background
+	join    func() // waits until that job ends by itself
 }
 
 // newRemedy sets up the systems whose variables the steps name.
@@ -174,6 +175,15 @@ func (r *remedy) arrange(verb, text string) bool {
 		name, line, _ := strings.Cut(rest, " ")
 		before, _ := os.ReadFile(name) // it may be new
 		r.put(name, string(before)+strings.Repeat(line+"\n", count))
+	case "copies":
+		var count int
+		_, err := fmt.Sscan(first, &count)
+		r.must(err)
+		text, err := os.ReadFile(rest)
+		r.must(err)
+		for i := range count {
+			r.put(fmt.Sprintf("%s/%d-%s", filepath.Dir(rest), i, filepath.Base(rest)), string(text))
+		}
 	case "rm":
 		names, _ := filepath.Glob(text)
 		if len(names) == 0 {
@@ -230,15 +240,25 @@ func (r *remedy) command(verb, text string) bool {
 		r.call(false, "sql", "-c", text)
 	case "start":
 		ctx, cancel := context.WithCancel(context.Background())
-		done := make(chan int, 1)
-		go func() { done <- run(ctx, strings.Fields("run j.sql "+text), io.Discard, io.Discard) }()
+		var out strings.Builder
+		var ended atomic.Bool
+		go func() {
+			defer ended.Store(true)
+			run(ctx, strings.Fields("run j.sql "+text), &out, &out)
+		}()
+		r.join = func() {
+			tier.Wait(r, "the job to end", ended.Load)
+			cancel()
+			r.stop, r.message = func() {}, out.String()
+		}
 		r.stop = func() {
 			cancel()
-			<-done
-			r.stop = func() {}
+			r.join()
 		}
 	case "stop":
 		r.stop()
+	case "ends":
+		r.join()
 	case "await":
 		line, phrase, _ := strings.Cut(text, " => ")
 		tier.Wait(r, phrase, func() bool {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"os/user"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,10 +18,13 @@ import (
 
 	"github.com/sabot-stream/sabot/formats/registry/glue/gluetest"
 	"github.com/sabot-stream/sabot/formats/registry/registrytest"
+	"github.com/sabot-stream/sabot/internal/testutil/awstest"
 	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
 	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	jobrun "github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sql/sqljob"
 )
 
 // The tests in this file follow advice like TestRemedies, but need a server of their own, or Go between
@@ -96,6 +101,7 @@ func TestRemedyForAHeaderOfGlue(t *testing.T) {
 	r.do("put w.sql "+watchedSales+"create table t with ("+outTopic+", format.avro.glue = 'default-registry', "+
 		"format.avro.create = true); insert into t table sales;", "sabot run w.sql --until-idle",
 		"job create table t with ("+outTopic+", "+schema+"); create materialized view v as table t;",
+		"run --bucket trial", "says in place of any other registry or schema",
 		"fails check j.sql", "says in place of any other registry or schema",
 		"write "+schema+" => format.avro.glue = 'default-registry'", "run", "want table j.v => 1")
 }
@@ -230,4 +236,65 @@ func TestRemediesForAMySQLServer(t *testing.T) {
 	r.do("refused", "says raise binlog_expire_logs_seconds", "mysql set global binlog_expire_logs_seconds = 3600",
 		"follow --resnapshot sales", "mysql insert into orders values (3); flush binary logs", "run",
 		"want table j.v => 3")
+}
+
+// The user is identified by the socket, and so the server accepts any token.
+func TestRemedyForAPasswordFileWithAToken(t *testing.T) {
+	tier.Full(t)
+	mysql := mysqltest.Shared{MariaDB: true}
+	defer mysql.Stop()
+	r := newRemedy(t, "${MYSQL}", nil, &mysql)
+	awstest.Configure(t, "[default]\n"+awstest.Keys, "AWS_REGION=us-east-1")
+	me, err := user.Current()
+	r.must(err)
+	account := "'" + me.Username + "'@localhost"
+	r.mysql.Exec("create table orders (id int primary key)", "insert into orders values (1)",
+		"create user if not exists "+account, "grant all on *.* to "+account,
+		"alter user "+account+" identified via unix_socket or mysql_native_password using password('')")
+	t.Setenv("MYSQL", fmt.Sprintf("mysql://%s@/%s?ssl-mode=disabled&socket=%s", me.Username, r.mysql.Name,
+		r.mysql.Rows("select @@socket")[0]))
+	r.do("job create table sales with (connector = 'mysql', url = '${MYSQL}', table = 'orders', rds_iam = true, "+
+		"password_file = 'none'); "+countOfSales,
+		"refused", "shows with rds_iam, a token replaces the password: remove password_file",
+		"edit , password_file = 'none' =>", "run", "want table j.v => 1")
+}
+
+func TestRemedyOfAFailedInvocation(t *testing.T) {
+	r := &remedy{project: newProject(t, nil)}
+	invoke := func() error {
+		job := sqljob.Parse("j.sql", "create table sales with (connector = 'file', url = 'in/1.csv'); "+countOfSales, nil)
+		_, err := jobrun.Invoke(t.Context(), job, jobrun.Options{Bucket: ".sabot"})
+		return err
+	}
+	r.must(invoke())
+	r.put("in/1.csv", "n\n7\n8\n")
+	if err := invoke(); !strings.Contains(fmt.Sprint(err), "--fresh") {
+		t.Fatalf("got %v, want an error that asks for --fresh", err)
+	}
+	r.do("fails status", "shows If the error asks for --resnapshot or --fresh, request that with sabot repair.",
+		"sabot repair j --fresh --yes", "shows Requested")
+	r.must(invoke())
+	r.do("want table j.v => 2")
+}
+
+func TestRemedyForUnverifiedChecksums(t *testing.T) {
+	r := &remedy{project: newProject(t, nil)}
+	r.do("job "+watchedSales+countOfSales, "run", "sabot savepoint create before", "shows before")
+	packs, _ := filepath.Glob(".sabot/j/packs/*") // the pattern is valid
+	for _, pack := range packs {
+		info, err := os.Stat(pack)
+		r.must(err)
+		r.put(pack, strings.Repeat("x", int(info.Size())))
+	}
+	list := func(verify bool) {
+		var out strings.Builder
+		command := savepointLsCmd{Verify: verify}
+		command.Bucket = ".sabot"
+		r.must(command.list(t.Context(), &out, 1))
+		r.message = out.String()
+	}
+	list(false)
+	r.do("lacks is damaged", "shows Some checksums were not verified. Add --verify to read all state.")
+	list(true)
+	r.do("lacks not verified", "shows is damaged")
 }

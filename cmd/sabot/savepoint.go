@@ -94,6 +94,11 @@ type pinRow struct {
 }
 
 func (c savepointLsCmd) Run(ctx context.Context, w io.Writer) error {
+	return c.list(ctx, w, savepoint.QuickCheck)
+}
+
+// list prints the savepoints. Without --verify, it verifies the checksums of at most budget bytes.
+func (c savepointLsCmd) list(ctx context.Context, w io.Writer, budget int64) error {
 	bucket, job, err := c.open(ctx)
 	if err != nil {
 		return err
@@ -104,10 +109,10 @@ func (c savepointLsCmd) Run(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	verifier := checkpoint.NewVerifier(store, savepoint.QuickCheck)
 	if c.Verify {
-		verifier = checkpoint.NewVerifier(store, checkpoint.Unlimited)
+		budget = checkpoint.Unlimited
 	}
+	verifier := checkpoint.NewVerifier(store, budget)
 	damaged, err := savepoint.DamagedPins(ctx, store, verifier, head)
 	if err != nil {
 		return err

@@ -8,6 +8,11 @@ import (
 
 func TestRemediesOfClients(t *testing.T) {
 	c := connect(t, startDeclared(t, "create table declared as select 1 as n", shop, Options{})).PgConn()
+	// Each branch takes several operators.
+	part := "select n from declared" + strings.Repeat(" union all select n + 1 from declared", 49)
+	eightTimes := func(query string) string {
+		return "select count(*) from (" + query + strings.Repeat(" union all "+query, 7) + ") t"
+	}
 	for _, step := range []struct{ wrong, advice, remedy, want string }{
 		{
 			"declare c cursor for select 7", "needs a transaction, or WITH HOLD",
@@ -18,12 +23,16 @@ func TestRemediesOfClients(t *testing.T) {
 			"begin; declare d cursor for select 7; fetch d; commit", "7",
 		},
 		{
+			eightTimes(part), "store a part of it with CREATE TABLE AS",
+			"create table part as " + part + "; " + eightTimes("table part"), "400",
+		},
+		{
 			"update declared set n = 2", "Copy its rows with CREATE TABLE AS, under another name",
 			"create table own as table declared; update own set n = 2; table own", "2",
 		},
 	} {
 		if _, err := c.Exec(t.Context(), step.wrong).ReadAll(); !strings.Contains(fmt.Sprint(err), step.advice) {
-			t.Fatalf("%s: got %v, want %q", step.wrong, err, step.advice)
+			t.Fatalf("%.80s: got %v, want %q", step.wrong, err, step.advice)
 		}
 		results, err := c.Exec(t.Context(), step.remedy).ReadAll()
 		got := ""
@@ -33,7 +42,7 @@ func TestRemediesOfClients(t *testing.T) {
 			}
 		}
 		if err != nil || got != step.want {
-			t.Errorf("%s: got %q and %v, want %s", step.remedy, got, err, step.want)
+			t.Errorf("%.80s: got %q and %v, want %s", step.remedy, got, err, step.want)
 		}
 	}
 }

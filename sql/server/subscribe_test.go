@@ -9,6 +9,9 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
+
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
@@ -42,6 +45,35 @@ func (m messages) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// refusesToFetchInParts asks for the first rows of a subscription, as a driver with a fetch size does.
+func refusesToFetchInParts(t *testing.T, c *pgconn.PgConn) {
+	t.Helper()
+	c.Frontend().Send(&pgproto3.Parse{Query: "subscribe shop.notes"})
+	c.Frontend().Send(&pgproto3.Bind{})
+	c.Frontend().Send(&pgproto3.Execute{MaxRows: 10})
+	c.Frontend().Send(&pgproto3.Sync{})
+	if err := c.Frontend().Flush(); err != nil {
+		t.Fatal(err)
+	}
+	const advice = "SUBSCRIBE has no end, so its rows cannot be fetched in parts: use COPY (SUBSCRIBE ...) TO STDOUT"
+	got := ""
+	for {
+		message, err := c.ReceiveMessage(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		switch m := message.(type) {
+		case *pgproto3.ErrorResponse:
+			got = m.Message
+		case *pgproto3.ReadyForQuery:
+			if got != advice {
+				t.Fatalf("the error is %q, want %q", got, advice)
+			}
+			return
+		}
+	}
+}
+
 func TestCopySubscription(t *testing.T) {
 	tier.Integration(t)
 	address, add := serveNotes(t)
@@ -72,6 +104,7 @@ func TestCopySubscription(t *testing.T) {
 			t.Fatalf("COPY was not canceled: %v", err)
 		}
 	}
+	refusesToFetchInParts(t, c.PgConn())
 	start("copy (subscribe shop.notes) to stdout", lines)
 	next(`\d+\tinsert\t1\ta\\tb\\\\`)
 	first := next(`\d+\tcommit\t\\N\t\\N`)

@@ -105,7 +105,8 @@ func TestStuckInvocationNamesItsFunction(t *testing.T) {
 			f := &slowFunction{Batching: rowByRow, perRow: 25 * time.Second}
 			o := run.Options{Store: mem.New()}
 			result, err := invokeFor(t, 20*time.Second, f.job(script), o)
-			for _, want := range []string{"function slow", "no call has completed", remedy} {
+			const problem = "function slow: the calls of one checkpoint take longer than an invocation"
+			for _, want := range []string{problem, "no call has completed", remedy} {
 				if !strings.Contains(fmt.Sprint(err), want) {
 					t.Fatalf("after checkpoint %d and %d rows, the error is %v, want %q", result.Epoch, result.RowsRead, err, want)
 				}

@@ -34,19 +34,32 @@ type wrongClock struct {
 
 func (c *wrongClock) Now() time.Time { return c.Clock.Now().Add(time.Duration(c.ahead.Load())) }
 
-// clockedJob is a job in a folder bucket, whose view recent has one row while the clock is right.
+const (
+	clockedSales  = "create table sales (at timestamptz, n int) with (connector = 'file', url = '*.jsonl', watch = '1s');"
+	clockedRecent = "create materialized view recent as select count(*) from sales where at > now() - interval '1 day';"
+	clockedTotal  = "create materialized view total with (history = '100d') as select sum(n) from sales;"
+)
+
+// clockedJob is a job in a folder bucket, with a clock of its own.
 type clockedJob struct {
 	*warehouse
 	clock *wrongClock
+	text  string
 }
 
-func newClockedJob(t *testing.T) clockedJob {
-	j := clockedJob{newWarehouse(t), &wrongClock{Clock: clock.Real()}}
+func clockedJobOf(t *testing.T, text string) clockedJob {
+	j := clockedJob{newWarehouse(t), &wrongClock{Clock: clock.Real()}, text}
 	bucket, err := file.Open("bucket", file.Options{NoSync: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	j.bucket, j.options.Store, j.options.Clock = bucket, bucket, j.clock
+	return j
+}
+
+// newClockedJob runs a job whose view recent has one row while the clock is right.
+func newClockedJob(t *testing.T) clockedJob {
+	j := clockedJobOf(t, clockedSales+clockedRecent+clockedTotal)
 	write(t, "1.jsonl", fmt.Sprintf(`{"at": %q, "n": 1}`, time.Now().Format(time.RFC3339)))
 	if err := j.run(); err != nil {
 		t.Fatal(err)
@@ -54,12 +67,7 @@ func newClockedJob(t *testing.T) clockedJob {
 	return j
 }
 
-func (j clockedJob) job() *sabot.Job {
-	return sqljob.Parse("shop.sql", `
-		create table sales (at timestamptz, n int) with (connector = 'file', url = '*.jsonl', watch = '1s');
-		create materialized view recent as select count(*) from sales where at > now() - interval '1 day';
-		create materialized view total with (history = '100d') as select sum(n) from sales`, nil)
-}
+func (j clockedJob) job() *sabot.Job { return sqljob.Parse("shop.sql", j.text, nil) }
 
 func (j clockedJob) run() error {
 	_, err := run.Run(j.Context(), j.job(), j.options)
@@ -176,20 +184,54 @@ func TestRowsThatAWrongClockHasDroppedComeBack(t *testing.T) {
 	}
 }
 
+// withoutNow returns a job whose results do not depend on the clock. It has not run yet.
+func withoutNow(t *testing.T) clockedJob {
+	j := clockedJobOf(t, clockedSales+clockedTotal)
+	write(t, "1.jsonl", `{"n": 1}`)
+	return j
+}
+
+// wantClockWarning checks the end of the warning about the history, or that there is none.
+func (j clockedJob) wantClockWarning(remedy string) {
+	j.Helper()
+	warning := checkpoint.ClockWarning(j.manifest(), time.Now())
+	isRight := warning == ""
+	if remedy != "" {
+		isRight = strings.Contains(warning, "a clock that was ahead. The history") && strings.HasSuffix(warning, remedy)
+	}
+	if !isRight {
+		j.Fatalf("the warning is %q, want the remedy %q", warning, remedy)
+	}
+}
+
+func TestHistoryThatBeganWithAWrongClock(t *testing.T) {
+	j := withoutNow(t)
+	j.runUnchecked(time.Hour)
+	j.wantClockWarning("Start the job with --fresh.")
+	j.options.Fresh = true
+	if err := j.run(); err != nil {
+		t.Fatal(err)
+	}
+	j.wantClockWarning("")
+	if got := j.ask("select * from shop.total for system_time as of now()"); got != "1" {
+		t.Errorf("the sum is %s, want 1", got)
+	}
+}
+
 func TestHistoryContinuesAfterAWrongClock(t *testing.T) {
-	j := newClockedJob(t)
+	j := withoutNow(t)
+	if err := j.run(); err != nil {
+		t.Fatal(err)
+	}
 	before := time.Now().Format(time.RFC3339Nano)
 	write(t, "2.jsonl", `{"n": 10}`)
 	j.runUnchecked(time.Hour)
-	manifest := j.manifest()
-	manifest.ClockUs = 0 // as if no view depended on now()
-	if warning := checkpoint.ClockWarning(manifest, time.Now()); !strings.Contains(warning, "AS OF") {
-		t.Errorf("the warning is %q", warning)
-	}
+	j.wantClockWarning("The next commit with a correct clock repairs that.")
 	write(t, "3.jsonl", `{"n": 100}`)
 	if err := j.run(); err != nil {
 		t.Fatal(err)
 	}
+	j.wantClockWarning("")
 	for at, want := range map[string]string{"now()": "111", "'" + before + "'": "1"} {
 		if got := j.ask("select * from shop.total for system_time as of " + at); got != want {
 			t.Errorf("as of %s, the sum is %s, want %s", at, got, want)
