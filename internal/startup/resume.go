@@ -2,7 +2,6 @@ package startup
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -38,10 +37,6 @@ func (a *attempt) resume(old *pb.Manifest) error {
 
 	if bindErr != nil || !graph.Matches(old) || a.needsUpgrade(old) {
 		err = a.upgrade(old)
-		if err != nil && bindErr != nil && len(a.flags.Resnapshot) > 0 && a.facts.Deferred {
-			err = fmt.Errorf("%w\nIn SQL, a table keeps the columns of its first start, also for SELECT *. If it has "+
-				"lost a column, list the remaining columns in the query, or start over with --fresh", err)
-		}
 	} else {
 		a.noticeAddedColumns(old)
 		err = a.takeOver(old, graph)

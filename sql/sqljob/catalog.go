@@ -241,10 +241,17 @@ func (c *compiler) columnsUnder(key string, n *plan.Node, declaration string) (*
 		return nil, err
 	}
 	if !isRereadWhole(n.Impl) {
-		now = withCurrentOrders(schema, now)
+		now = withCurrentOrders(withoutLostColumns(schema, now), now)
 	}
 	record(was[1], now)
 	return now, nil
+}
+
+// withoutLostColumns returns a recorded schema without the columns that its table no longer has. A plan
+// refers to all columns of a table, so it could not be bound even if no query used the lost ones.
+func withoutLostColumns(recorded, now *arrow.Schema) *arrow.Schema {
+	fields := slices.DeleteFunc(recorded.Fields(), func(f arrow.Field) bool { return !now.HasField(f.Name) })
+	return arrow.NewSchema(fields, new(recorded.Metadata()))
 }
 
 // withCurrentOrders returns a recorded schema with the enums and collations that its columns have now. A
