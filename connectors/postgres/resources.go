@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -187,6 +188,19 @@ func (f *feed) markSlot(ctx context.Context) error {
 		return nil
 	}
 	return err
+}
+
+// takeOverSlot moves a named slot to the job's first snapshot, before which the job needs no changes. An earlier
+// owner can then tell that the slot is no longer its own, even if this run ends before it confirms a position.
+func (f *feed) takeOverSlot(ctx context.Context, at lsn) error {
+	if f.tables[0].source.Slot == "" || slices.ContainsFunc(f.tables, func(t *capture) bool { return t.Position != "" }) {
+		return nil
+	}
+	_, err := f.queries.Exec(ctx, "select pg_replication_slot_advance($1, $2::text::pg_lsn)", f.slot, at.String())
+	if err != nil && sqlState(err) != objectInUse { // acquireSlot ends the other connection later
+		return fmt.Errorf("advance replication slot %s: %w", f.slot, err)
+	}
+	return nil
 }
 
 // Remove implements connectors.ResourceAdmin.

@@ -54,6 +54,11 @@ func (f *feed) snapshot(ctx context.Context) error {
 		} else if err != nil {
 			return err
 		}
+		if slot.exists && f.lsn == 0 { // a later snapshot still needs the log from f.lsn on
+			if err := f.takeOverSlot(ctx, at); err != nil {
+				return err
+			}
+		}
 	}
 	// Catch up first, so that earlier rows and newly copied rows belong to the same database state.
 	if f.lsn != 0 {
