@@ -69,15 +69,29 @@ type Bucket interface {
 	List(ctx context.Context, prefix string) iter.Seq2[Object, error]
 	// Delete removes an object unconditionally. Deleting a missing object is not an error.
 	Delete(ctx context.Context, key string) error
-	// Limits returns the constraints that callers must respect.
+	// Limits returns the current constraints of the store.
 	Limits() Limits
 	Close() error
 }
 
+type uniqueKeysKey struct{}
+
+// WithUniqueKeys returns a context for writes of keys that nobody ever writes with other content. A bucket
+// may send such a write twice at once, to avoid waiting for a slow request. The second copy may arrive after
+// the object has been deleted, and create it again.
+func WithUniqueKeys(ctx context.Context) context.Context {
+	return context.WithValue(ctx, uniqueKeysKey{}, true)
+}
+
+// HasUniqueKeys reports whether ctx derives from a result of WithUniqueKeys.
+func HasUniqueKeys(ctx context.Context) bool { return ctx.Value(uniqueKeysKey{}) != nil }
+
 // Limits describes the constraints and costs of a store.
 type Limits struct {
-	CASInterval time.Duration // shortest interval between conditional writes of one object; 0: none
-	Private     bool          // no other process can reach the bucket
+	// WriteInterval is the shortest interval between two writes of one object, or 0. The bucket delays
+	// a write that comes earlier. It may learn the interval from the store's responses at any time.
+	WriteInterval time.Duration
+	Private       bool // no other process can reach the bucket
 	// Remote buckets get a disk cache and more aggressive coalescing of range reads.
 	Remote bool // each request is a network round trip
 }

@@ -140,7 +140,20 @@ func (m *Machine) checkpointDue(now time.Time) time.Time {
 
 // interval returns the time between checkpoints.
 func (m *Machine) interval() time.Duration {
+	return max(m.requestedInterval(), m.set.CommitGap)
+}
+
+func (m *Machine) requestedInterval() time.Duration {
 	return cmp.Or(m.set.Interval, DefaultInterval(len(m.manifest.Groups)))
+}
+
+// SetCommitGap changes the minimum time between commits, which a bucket may learn while the job runs.
+func (m *Machine) SetCommitGap(gap time.Duration) {
+	if gap != m.set.CommitGap && gap > m.requestedInterval() {
+		m.log(true, "the bucket does not allow checkpoints as often as requested",
+			"interval", m.requestedInterval(), "every", gap)
+	}
+	m.set.CommitGap = gap
 }
 
 // blocksIdleStop reports whether a caught-up job is waiting only for the next checkpoint. That

@@ -261,9 +261,6 @@ func (d *Driver) conclude(ctx context.Context, damage *pb.Damage) error {
 	if !proto.Equal(damage, d.Manifest().Damage) {
 		body := proto.CloneOf(d.Manifest())
 		body.Nonce, body.Damage = "", damage
-		if err := d.opt.Clock.Sleep(ctx, d.store.Bucket.Limits().CASInterval); err != nil {
-			return err
-		}
 		d.list = false // the deleter has ended
 		if err := d.commit(ctx, body); err != nil {
 			return err
@@ -280,13 +277,6 @@ func (d *Driver) conclude(ctx context.Context, damage *pb.Damage) error {
 
 // begin makes the first commit and returns a machine that continues from it.
 func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore.Version) (*Machine, error) {
-	gap := d.store.Bucket.Limits().CASInterval
-	interval := d.opt.Interval
-	if cmp.Or(interval, DefaultInterval(1)) < gap {
-		interval = gap
-		d.opt.Log.Warn("the bucket does not allow checkpoints as often as requested",
-			"interval", d.opt.Interval, "every", gap)
-	}
 	now := d.opt.Clock.Now()
 	// The previous coordinator may have died with nothing left to do but mark the job finished.
 	ends := checkpoint.Finish(body, now)
@@ -316,8 +306,7 @@ func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore
 		Flow:              d.opt.Flow,
 		Rolls:             d.opt.Rolls,
 		SkipLost:          skip,
-		Interval:          interval,
-		CommitGap:         gap,
+		Interval:          d.opt.Interval,
 		SnapshotTimeout:   d.opt.SnapshotTimeout,
 		CompactionTimeout: d.opt.CompactionTimeout,
 		Settle:            d.opt.Settle,
@@ -423,6 +412,7 @@ func (l *loop) run(ctx context.Context) error {
 			if err != nil {
 				l.m.CommitFailed(err)
 			} else {
+				l.m.SetCommitGap(l.store.Bucket.Limits().WriteInterval)
 				l.m.CommitDone(l.opt.Clock.Now())
 			}
 		case c := <-l.copied:

@@ -281,10 +281,10 @@ func TestMachineFailures(t *testing.T) {
 
 func TestMachinePacesCommits(t *testing.T) {
 	r := newRig(t)
-	r.m.set.CommitGap = 2 * time.Second
 	r.register()
 	r.progress(&pb.Progress{Rows: 10})
 	r.wait(time.Second)
+	r.m.set.CommitGap = 2 * time.Second
 	r.report(r.fit(1, 10))
 	r.want("assign gen=1", "snapshot 1 gen=1")
 	if at := r.m.Next(r.now); !at.Equal(r.now.Add(time.Second)) {
@@ -292,6 +292,18 @@ func TestMachinePacesCommits(t *testing.T) {
 	}
 	r.wait(time.Second)
 	r.want("commit epoch=1 floor=2 gen=1", "committed epoch=1")
+}
+
+// A snapshot that had to wait for its commit would deliver stale rows.
+func TestACommitGapLengthensTheInterval(t *testing.T) {
+	r := newRig(t)
+	r.m.SetCommitGap(2 * time.Second)
+	r.register()
+	r.progress(&pb.Progress{Rows: 10})
+	r.wait(time.Second)
+	r.want("assign gen=1")
+	r.wait(time.Second)
+	r.want("snapshot 1 gen=1")
 }
 
 func TestDrainWaitsForLargeOutput(t *testing.T) {

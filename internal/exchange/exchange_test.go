@@ -250,22 +250,6 @@ func TestFewRowsNeedNoRequest(t *testing.T) {
 	})
 }
 
-func TestSlowAndFailedRequestsAreRepeated(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n, senders := newNetwork(t, 2)
-		faults := make(chan func(context.Context) error, 3)
-		faults <- func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
-		faults <- func(context.Context) error { return errors.New("503") }
-		faults <- func(context.Context) error { return nil }
-		n.onGet = func(ctx context.Context, _ []byte) error { return (<-faults)(ctx) }
-		began := time.Now()
-		sendAll(t, senders, numbered(0, 0, 100, 2000))
-		if ev := next(n.groups[1].Inbox(1, 0)); ev.Batch == nil || time.Since(began) > 2*time.Second {
-			t.Errorf("got %+v after %s", ev, time.Since(began))
-		}
-	})
-}
-
 // A lost or damaged shuffle object restarts the job, which creates it again. It is not corrupt state.
 func TestDamagedObjectRestartsTheJob(t *testing.T) {
 	for _, fault := range []func(context.Context, []byte) error{

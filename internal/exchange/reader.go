@@ -2,17 +2,14 @@ package exchange
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	"golang.org/x/sync/semaphore"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
-	"github.com/sabot-stream/sabot/objstore"
 )
 
 // reader is the local proxy of a stage of another group: it produces that stage's rows and barriers
@@ -24,7 +21,6 @@ type reader struct {
 	queues  map[edge]int // its queue in the inboxes of each input that it feeds
 	notices *base.Queue[*pb.Notice]
 	fetched chan fetched
-	usual   time.Duration // moving average of the duration of its requests
 }
 
 // fetched is a notice with its block, which may be empty.
@@ -45,7 +41,6 @@ func (x *Exchange) reader(from origin, g *gate) *reader {
 			queues:  map[edge]int{},
 			notices: base.NewQueue[*pb.Notice](),
 			fetched: make(chan fetched),
-			usual:   firstGuess,
 		}
 	}
 	return x.readers[from]
@@ -122,7 +117,7 @@ func (r *reader) block(ctx context.Context, key string, b *pb.ShuffleBlock) (bod
 		if err := r.gate.memory.Acquire(ctx, held); err != nil {
 			return nil, 0, err
 		}
-		if body, err = r.get(ctx, key, b); err != nil {
+		if body, err = r.x.cfg.Transport.GetRange(ctx, key, b.Offset, b.Length); err != nil {
 			return nil, 0, err
 		}
 	}
@@ -130,52 +125,6 @@ func (r *reader) block(ctx context.Context, key string, b *pb.ShuffleBlock) (bod
 		return nil, 0, fmt.Errorf("the block in %q has checksum %08x, want %08x", key, got, b.Crc)
 	}
 	return body, held, nil
-}
-
-const (
-	maxRequests = 4
-	firstGuess  = 100 * time.Millisecond
-	minHedge    = 200 * time.Millisecond
-)
-
-// get reads a block. Every checkpoint waits for the slowest of many requests, and a failed one restarts
-// the whole job. A request that fails or takes three times as long as usual is therefore repeated (Dean
-// and Barroso, "The Tail at Scale", 2013).
-func (r *reader) get(ctx context.Context, key string, b *pb.ShuffleBlock) ([]byte, error) {
-	type result struct {
-		body []byte
-		err  error
-	}
-	var requests sync.WaitGroup
-	defer requests.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	clock, results := r.x.cfg.Clock, make(chan result, maxRequests)
-	began, delay := clock.Now(), max(minHedge, 3*r.usual)
-	next := clock.NewTimer(0)
-	defer func() { next.Stop() }()
-	for started, failed := 0, 0; ; {
-		select {
-		case <-next.C:
-			requests.Go(func() {
-				body, err := r.x.cfg.Transport.GetRange(ctx, key, b.Offset, b.Length)
-				results <- result{body, err}
-			})
-			if started++; started < maxRequests {
-				next, delay = clock.NewTimer(delay), 3*delay
-			}
-		case got := <-results:
-			if got.err == nil {
-				r.usual += (clock.Now().Sub(began) - r.usual) / 4
-				return got.body, nil
-			}
-			if failed++; failed == maxRequests || errors.Is(got.err, objstore.ErrNotFound) {
-				return nil, got.err
-			}
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-	}
 }
 
 func (r *reader) deliver(ctx context.Context) error {

@@ -68,11 +68,20 @@ func (b faultyBucket) Get(ctx context.Context, key string) ([]byte, objstore.Ver
 	return b.Bucket.Get(ctx, key)
 }
 
-// Put fails occasionally, before or after the object is written.
+// Put fails occasionally, before or after the object is written. An abandoned or hedged request may also
+// take effect much later, even after the object has been deleted.
 func (b faultyBucket) Put(ctx context.Context, key string, body []byte) error {
 	b.j.runOthers(1)
 	f := b.j.putDelivery(key)
-	if f == lost {
+	if f == late || f == duplicated {
+		c := slices.Clone(body)
+		b.j.late = append(b.j.late, func() {
+			_ = b.Bucket.Put(context.Background(), key, c) // mem.Bucket does not fail
+			b.j.stats["puts applied late"]++
+			b.j.tracef("a delayed write of %s takes effect", key)
+		})
+	}
+	if f == lost || f == late {
 		b.j.stats["puts refused or lost"]++
 		return objstore.ErrAmbiguous
 	}

@@ -56,6 +56,10 @@ func (j *job) putDelivery(key string) delivery {
 		return lost
 	case j.fault(30):
 		return responseLost
+	case j.fault(60):
+		return late
+	case j.fault(30):
+		return duplicated
 	}
 	return delivered
 }

@@ -37,7 +37,7 @@ var wanted = []string{
 	"commits refused or lost", "compactions applied", "compactions over a change of partitions",
 	"compactions too late", "compactions with two outputs", "coordinators killed", "copies",
 	"snapshots of several objects", timedOut, "deletes", "drains", "fresh", "idle splits", "late rows", "published",
-	"puts refused or lost", "reports of an old generation",
+	"puts applied late", "puts refused or lost", "reports of an old generation",
 	"regrouped partitions to match the number of lanes", "reports duplicated", "reports late", "reports lost",
 	"rescaled", "savepoints", "splits that pause", "stale reads", "swept", "takeovers", "restores",
 	"worker is silent, reassigning its work", "workers killed", "worker is quarantined", "removing a worker",

@@ -179,3 +179,11 @@ func TestPermanentErrorsGiveAdvice(t *testing.T) {
 		}
 	}
 }
+
+func TestVeryLargeWritesStageBlocks(t *testing.T) {
+	tier.Integration(t)
+	b, requests := answering(t, answer{200, ""})
+	if err := b.Put(t.Context(), "k", make([]byte, 33<<20)); err != nil || requests.Load() < 6 {
+		t.Errorf("%v after %d requests, want five blocks and their list", err, requests.Load())
+	}
+}

@@ -2,8 +2,8 @@
 // use it, pass Scheme to run.Main. It is not built into every program, because its dependencies are
 // large.
 //
-// Versions are ETags, which are never reused. Objects are block blobs, each written with a single
-// request.
+// Versions are ETags, which are never reused. Objects are block blobs. A large unconditional write
+// stages its blocks in parallel.
 //
 // Credentials are found as in package gocloud.dev/blob/azureblob, in this order:
 // AZURE_STORAGE_ACCOUNT with AZURE_STORAGE_KEY; AZURE_STORAGE_SAS_TOKEN;
@@ -12,18 +12,16 @@
 package azure
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
-	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/streaming"
 	azureblobs "github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/bloberror"
@@ -73,9 +71,9 @@ func openLocation(ctx context.Context, at objstore.Location) (objstore.Bucket, e
 
 // Bucket is a container, optionally restricted to a prefix.
 type Bucket struct {
-	*gocloud.Bucket
+	*httpstore.Bucket
+	blobs     *blob.Bucket
 	container *container.Client
-	clock     *httpstore.Clock
 }
 
 // Open returns a bucket. It sends no request.
@@ -90,7 +88,8 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 	if err != nil {
 		return failed(err)
 	}
-	client, err := azureblob.NewDefaultClient(at, azureblob.ContainerName(o.Container))
+	transport := new(httpstore.Transport)
+	client, err := connect(at, o.Container, transport)
 	if err != nil {
 		return failed(err)
 	}
@@ -98,9 +97,13 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 	if err != nil {
 		return failed(err)
 	}
-	clock := new(httpstore.Clock)
-	return &Bucket{Bucket: gocloud.New("Azure container "+o.Container, o.Prefix, blobs, store{client, clock}),
-		container: client, clock: clock}, nil
+	bucket := httpstore.New(httpstore.Config{
+		Name:      "Azure container " + o.Container,
+		Prefix:    o.Prefix,
+		Driver:    driver{gocloud.Driver{Store: store{client}, Blobs: blobs}, store{client}.blob},
+		Transport: transport,
+	})
+	return &Bucket{Bucket: bucket, blobs: blobs, container: client}, nil
 }
 
 // service returns the URL of the account.
@@ -133,15 +136,12 @@ func (o Options) service() (azureblob.ServiceURL, error) {
 	return azureblob.NewServiceURL(env)
 }
 
-// Time implements objstore.Timekeeper.
-func (b *Bucket) Time() (time.Time, bool) { return b.clock.Time() }
-
-// Limits implements objstore.Bucket.
-func (b *Bucket) Limits() objstore.Limits { return objstore.Limits{Remote: true} }
+// Close implements objstore.Bucket.
+func (b *Bucket) Close() error { return b.blobs.Close() }
 
 // Create creates the container, unless it exists.
 func (b *Bucket) Create(ctx context.Context) error {
-	return b.Do(ctx, "create the container", func(ctx context.Context) error {
+	return httpstore.Do(ctx, b.Bucket, "create the container", func(ctx context.Context) error {
 		_, err := b.container.Create(ctx, nil)
 		if bloberror.HasCode(err, bloberror.ContainerAlreadyExists) {
 			return nil
@@ -151,26 +151,13 @@ func (b *Bucket) Create(ctx context.Context) error {
 }
 
 // store implements gocloud.Store for Azure.
-type store struct {
-	container *container.Client
-	// The default client accepts no transport, so the clock observes the results of reads and
-	// failures.
-	clock *httpstore.Clock
-}
-
-// Once implements gocloud.Store.
-func (store) Once(ctx context.Context) context.Context {
-	return policy.WithRetryOptions(ctx, policy.RetryOptions{MaxRetries: -1})
-}
+type store struct{ container *container.Client }
 
 // Version implements gocloud.Store. Only the underlying Azure response exposes the ETag.
-func (s store) Version(r *blob.Reader) objstore.Version {
+func (store) Version(r *blob.Reader) objstore.Version {
 	var raw azureblobs.DownloadStreamResponse
 	if !r.As(&raw) || raw.ETag == nil {
 		return objstore.Absent
-	}
-	if raw.Date != nil {
-		s.clock.Observe(*raw.Date)
 	}
 	return objstore.Version(*raw.ETag)
 }
@@ -195,15 +182,14 @@ func (store) ReadIf(expected objstore.Version) (*blob.ReaderOptions, error) {
 // it unmaps as soon as a response arrives. If this happens while the body is still being sent, the
 // process crashes.
 func (s store) Write(
-	ctx context.Context, key string, body []byte, expected *objstore.Version,
+	ctx context.Context, key string, body *io.SectionReader, expected *objstore.Version,
 ) (objstore.Version, error) {
 	kind := gocloud.ContentType
 	o := &blockblob.UploadOptions{HTTPHeaders: &azureblobs.HTTPHeaders{BlobContentType: &kind}}
 	if expected != nil {
 		o.AccessConditions = &azureblobs.AccessConditions{ModifiedAccessConditions: conditions(*expected)}
 	}
-	r, err := s.container.NewBlockBlobClient(escaped.Replace(key)).Upload(ctx,
-		streaming.NopCloser(bytes.NewReader(body)), o)
+	r, err := s.blob(key).Upload(ctx, streaming.NopCloser(body), o)
 	if err != nil {
 		return objstore.Absent, err
 	}
@@ -211,6 +197,10 @@ func (s store) Write(
 		return objstore.Absent, errors.New("the store did not return the version that it wrote")
 	}
 	return objstore.Version(*r.ETag), nil
+}
+
+func (s store) blob(key string) *blockblob.Client {
+	return s.container.NewBlockBlobClient(escaped.Replace(key))
 }
 
 // escaped mirrors how package azureblob escapes blob names, for the characters that keys may

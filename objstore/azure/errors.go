@@ -19,14 +19,11 @@ type nonRetriable interface {
 }
 
 // Classify implements gocloud.Store.
-func (s store) Classify(err error) httpstore.Response {
+func (store) Classify(err error) httpstore.Response {
 	var response *azcore.ResponseError
 	var refused nonRetriable
 	switch {
 	case errors.As(err, &response):
-		if response.RawResponse != nil {
-			s.clock.ObserveResponse(response.RawResponse)
-		}
 		return classify(response)
 	case errors.As(err, &refused):
 		return httpstore.Response{Text: "no credentials were found",

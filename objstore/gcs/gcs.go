@@ -7,10 +7,10 @@
 package gcs
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"os"
@@ -22,8 +22,10 @@ import (
 	"gocloud.dev/blob"
 	"gocloud.dev/blob/gcsblob"
 	"gocloud.dev/gcp"
+	"golang.org/x/oauth2"
 	"google.golang.org/api/option"
 
+	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/redirect"
 	"github.com/sabot-stream/sabot/objstore"
@@ -58,11 +60,10 @@ func openLocation(ctx context.Context, at objstore.Location) (objstore.Bucket, e
 
 // Bucket is a GCS bucket, optionally restricted to a prefix.
 type Bucket struct {
-	*gocloud.Bucket
+	*httpstore.Bucket
+	blobs  *blob.Bucket
 	handle *storage.BucketHandle
 	name   string
-	clock  *httpstore.Clock
-	idle   func() // closes idle connections
 }
 
 // Open returns a bucket. It looks for credentials but sends no request to the store.
@@ -73,11 +74,8 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 	if o.Bucket == "" {
 		return failed(errors.New("the URL has no bucket name; use gs://bucket/prefix"))
 	}
-	transport := http.DefaultTransport.(*http.Transport).Clone()
-	transport.MaxIdleConnsPerHost = 64
-	transport.ResponseHeaderTimeout = 30 * time.Second
-	clock := new(httpstore.Clock)
-	client, options, err := o.connect(ctx, clock.Transport(transport))
+	transport := new(httpstore.Transport)
+	client, options, err := o.connect(ctx, transport)
 	if err != nil {
 		return failed(err)
 	}
@@ -90,14 +88,17 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 	if !blobs.As(&c) {
 		return failed(errors.Join(errors.New("gocloud.dev does not expose its client"), blobs.Close()))
 	}
-	c.SetRetry(storage.WithPolicy(storage.RetryNever)) // package gocloud does the retries
-	return &Bucket{
-		Bucket: gocloud.New("GCS bucket "+o.Bucket, o.Prefix, blobs, store{blobs}),
-		handle: c.Bucket(o.Bucket),
-		name:   o.Bucket,
-		clock:  clock,
-		idle:   transport.CloseIdleConnections,
-	}, nil
+	c.SetRetry(storage.WithPolicy(storage.RetryNever)) // package httpstore does the retries
+	config := httpstore.Config{
+		Name:      "GCS bucket " + o.Bucket,
+		Prefix:    o.Prefix,
+		Driver:    gocloud.Driver{Store: store{blobs}, Blobs: blobs},
+		Transport: transport,
+	}
+	if o.Endpoint == "" { // emulators have no limit
+		config.WriteInterval = writeInterval
+	}
+	return &Bucket{Bucket: httpstore.New(config), blobs: blobs, handle: c.Bucket(o.Bucket), name: o.Bucket}, nil
 }
 
 // connect returns a client with credentials, or an anonymous one for an emulator.
@@ -117,7 +118,8 @@ func (o Options) connect(
 			option.WithEndpoint(u.Scheme+"://"+u.Host+"/storage/v1/")), nil
 	}
 	// The credentials keep the context for later token requests, so it must not end with this call.
-	credentials, err := gcp.DefaultCredentials(context.WithoutCancel(ctx))
+	ctx = context.WithValue(context.WithoutCancel(ctx), oauth2.HTTPClient, &http.Client{Transport: silence.Transport{}})
+	credentials, err := gcp.DefaultCredentials(ctx)
 	if err != nil {
 		return nil, nil, fmt.Errorf(
 			"%w: set GOOGLE_APPLICATION_CREDENTIALS, or run gcloud auth application-default login", err)
@@ -126,25 +128,13 @@ func (o Options) connect(
 	return client, options, err
 }
 
-// Time implements objstore.Timekeeper.
-func (b *Bucket) Time() (time.Time, bool) { return b.clock.Time() }
-
-// Limits implements objstore.Bucket.
-func (b *Bucket) Limits() objstore.Limits {
-	return objstore.Limits{CASInterval: writeInterval, Remote: true}
-}
-
 // Close implements objstore.Bucket.
-func (b *Bucket) Close() error {
-	err := b.Bucket.Close()
-	b.idle()
-	return err
-}
+func (b *Bucket) Close() error { return b.blobs.Close() }
 
 // Create creates the bucket in the project GOOGLE_CLOUD_PROJECT, unless it exists.
 func (b *Bucket) Create(ctx context.Context) error {
 	there := true
-	err := b.Do(ctx, "look for the bucket", func(ctx context.Context) error {
+	err := httpstore.Do(ctx, b.Bucket, "look for the bucket", func(ctx context.Context) error {
 		_, err := b.handle.Attrs(ctx)
 		if errors.Is(err, storage.ErrBucketNotExist) {
 			there, err = false, nil
@@ -159,14 +149,13 @@ func (b *Bucket) Create(ctx context.Context) error {
 		return base.WithKind(base.Invalid,
 			fmt.Errorf("create GCS bucket %s: set GOOGLE_CLOUD_PROJECT to the project that should own it", b.name))
 	}
-	return b.Do(ctx, "create the bucket", func(ctx context.Context) error { return b.handle.Create(ctx, project, nil) })
+	return httpstore.Do(ctx, b.Bucket, "create the bucket", func(ctx context.Context) error {
+		return b.handle.Create(ctx, project, nil)
+	})
 }
 
 // store implements gocloud.Store for GCS.
 type store struct{ blobs *blob.Bucket }
-
-// Once implements gocloud.Store. Open has already turned off the client's retries.
-func (store) Once(ctx context.Context) context.Context { return ctx }
 
 // Version implements gocloud.Store. Only the underlying GCS reader exposes the generation.
 func (store) Version(r *blob.Reader) objstore.Version {
@@ -209,7 +198,7 @@ func versionOf(generation int64) objstore.Version {
 // Write implements gocloud.Store. Package blob has no generation preconditions and does not return
 // the new generation, so Write uses the underlying GCS writer.
 func (s store) Write(
-	ctx context.Context, key string, body []byte, expected *objstore.Version,
+	ctx context.Context, key string, body *io.SectionReader, expected *objstore.Version,
 ) (objstore.Version, error) {
 	var writer *storage.Writer
 	before := func(as func(any) bool) error {
@@ -230,8 +219,7 @@ func (s store) Write(
 		writer.ChunkSize = 0 // a single request: the client would retry the parts of a chunked upload
 		return nil
 	}
-	err := s.blobs.Upload(ctx, key, bytes.NewReader(body),
-		&blob.WriterOptions{ContentType: gocloud.ContentType, BeforeWrite: before})
+	err := s.blobs.Upload(ctx, key, body, &blob.WriterOptions{ContentType: gocloud.ContentType, BeforeWrite: before})
 	if err != nil {
 		return objstore.Absent, err
 	}

@@ -8,12 +8,13 @@ import (
 	"cloud.google.com/go/storage"
 
 	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/internal/httpstore"
 )
 
 // Settings implements objstore.Inspector.
 func (b *Bucket) Settings(ctx context.Context) (objstore.Settings, error) {
 	s := objstore.Settings{Bucket: "GCS bucket " + b.name, Prefix: b.Prefix()}
-	err := b.Do(ctx, "read the bucket's settings", func(ctx context.Context) error {
+	err := httpstore.Do(ctx, b.Bucket, "read the bucket's settings", func(ctx context.Context) error {
 		attrs, err := b.handle.Attrs(ctx)
 		if err != nil {
 			return err

@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore/internal/httpstore"
 )
 
-func (*client) Classify(err error) httpstore.Response {
+func (*driver) Classify(err error) httpstore.Response {
 	switch {
 	case errors.Is(err, errUnsigned):
 		return httpstore.Response{Status: http.StatusForbidden, Advice: awsauth.ErrNoCredentials.Error()}
@@ -24,6 +24,13 @@ func (*client) Classify(err error) httpstore.Response {
 		return httpstore.Response{Status: http.StatusNotFound}
 	case minio.PreconditionFailed:
 		return httpstore.Response{Status: http.StatusPreconditionFailed}
+	case "RequestTimeout": // S3 sends it with the status 400
+		return httpstore.Response{Status: http.StatusRequestTimeout}
+	case "SlowDown", "SlowDownRead", "SlowDownWrite", "Throttling", "ThrottlingException", "RequestThrottled",
+		"RequestLimitExceeded":
+		if r.StatusCode != http.StatusTooManyRequests {
+			return httpstore.Response{Status: http.StatusServiceUnavailable}
+		}
 	}
 	return httpstore.Response{Status: r.StatusCode, Advice: refusal(r)}
 }

@@ -12,22 +12,29 @@ import (
 
 // Settings implements objstore.Inspector.
 func (b *Bucket) Settings(ctx context.Context) (objstore.Settings, error) {
-	s := objstore.Settings{Bucket: "S3 bucket " + b.client.name, Prefix: b.Prefix()}
-	rules, err := b.client.retrying.GetBucketLifecycle(ctx, b.client.name)
-	if err != nil && minio.ToErrorResponse(err).Code != "NoSuchLifecycleConfiguration" {
-		return s, httpstore.Explain(b.Bucket, "read the lifecycle rules", err)
+	s := objstore.Settings{Bucket: "S3 bucket " + b.driver.name, Prefix: b.Prefix()}
+	var rules *lifecycle.Configuration
+	err := httpstore.Do(ctx, b.Bucket, "read the lifecycle rules", func(ctx context.Context) (err error) {
+		rules, err = b.driver.core.GetBucketLifecycle(ctx, b.driver.name)
+		if minio.ToErrorResponse(err).Code == "NoSuchLifecycleConfiguration" {
+			return nil
+		}
+		return err
+	})
+	if err != nil {
+		return s, err
 	}
 	if rules != nil {
 		for _, r := range rules.Rules {
 			s.Rules = append(s.Rules, rulesOf(r)...)
 		}
 	}
-	versioning, err := b.client.retrying.GetBucketVersioning(ctx, b.client.name)
-	if err != nil {
-		return s, httpstore.Explain(b.Bucket, "read the versioning of the bucket", err)
-	}
-	s.Versions = versioning.Enabled()
-	return s, nil
+	err = httpstore.Do(ctx, b.Bucket, "read the versioning of the bucket", func(ctx context.Context) error {
+		versioning, err := b.driver.core.GetBucketVersioning(ctx, b.driver.name)
+		s.Versions = versioning.Enabled()
+		return err
+	})
+	return s, err
 }
 
 // rulesOf converts a lifecycle rule. Rules with a tag filter are ignored, because Sabot sets no

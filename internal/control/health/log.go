@@ -133,9 +133,6 @@ func (l Log) setMark(ctx context.Context, manifest *pb.Manifest, version objstor
 	manifest.FailingSinceUs, manifest.Nonce = sinceUs, l.Store.Clock.Random(16)
 	body, err := checkpoint.EncodeManifest(manifest)
 	if err == nil {
-		err = l.Store.Clock.Sleep(ctx, l.Store.Bucket.Limits().CASInterval)
-	}
-	if err == nil {
 		_, err = l.Store.Bucket.PutIf(ctx, l.Store.Paths.Current(), body, version)
 	}
 	if errors.Is(err, objstore.ErrPrecondition) { // another process has taken over

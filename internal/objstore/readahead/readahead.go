@@ -64,8 +64,11 @@ func (b *Budget) release(bytes int64) {
 type budgetKey struct{}
 
 // WithBudget returns a context whose readers share a budget. This is how connectors, which are plain
-// values, receive the budget of their process.
+// values, receive the budget of their process. A budget that ctx has already takes precedence.
 func WithBudget(ctx context.Context, b *Budget) context.Context {
+	if ctx.Value(budgetKey{}) != nil {
+		return ctx
+	}
 	return context.WithValue(ctx, budgetKey{}, b)
 }
 
@@ -81,6 +84,7 @@ type Reader struct {
 	queue   []*Read // reads that have not started; advance skips those that are claimed
 	window  int64   // limit of ahead
 	ahead   int64   // bytes that are charged to the budget
+	full    bool    // the window had no room for the next read
 	running int
 	closed  bool
 }
@@ -101,7 +105,7 @@ func New(ctx context.Context) *Reader {
 	}
 }
 
-// Read is a planned read. Either Take or Drop may be called, once.
+// Read is a planned read. It may be taken once.
 type Read struct {
 	reader *Reader
 	bytes  int64
@@ -129,12 +133,16 @@ func (r *Reader) Plan(bytes int64, get func(context.Context) ([]byte, error)) *R
 
 // advance starts as many of the queued reads as the limits allow.
 func (r *Reader) advance() {
+	// A full window is refilled in bursts, so that a slow consumer's reads still travel together.
+	if r.full && r.ahead > r.window/2 {
+		return
+	}
 	for len(r.queue) > 0 && !r.closed {
 		read := r.queue[0]
 		if !read.claimed {
 			// A read that is larger than the window may start alone, or the window could block the queue.
-			fitsWindow := r.ahead == 0 || r.ahead+read.bytes <= r.window
-			if r.running == maxRequests || !fitsWindow || !r.budget.tryAcquire(read.bytes) {
+			r.full = r.ahead > 0 && r.ahead+read.bytes > r.window
+			if r.running == maxRequests || r.full || !r.budget.tryAcquire(read.bytes) {
 				return
 			}
 			r.start(read)
@@ -170,7 +178,7 @@ func (x *Read) Take() ([]byte, error) {
 	return x.collect()
 }
 
-// Drop cancels the read, and frees its memory.
+// Drop cancels the read, and frees its memory. It does nothing after Take or Drop.
 func (x *Read) Drop() {
 	if x.claim(0) {
 		x.cancel()
@@ -178,11 +186,15 @@ func (x *Read) Drop() {
 	}
 }
 
-// claim widens the window, and reports whether the read has started. If not, it never will.
+// claim widens the window, and reports whether the caller must collect a result. A read that has not
+// started never will.
 func (x *Read) claim(widen int64) (started bool) {
 	r := x.reader
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if x.claimed {
+		return false
+	}
 	x.claimed = true
 	// One reader leaves a quarter of the budget to the others.
 	r.window = min(r.window+widen, max(firstWindow, r.budget.limit/4*3))

@@ -40,7 +40,7 @@ func TestTrips(t *testing.T) {
 		reads, trips  int
 	}{
 		{"small reads are limited by their number", DefaultBudget, 1 << 10, 4 * maxRequests, 4},
-		{"the window grows", DefaultBudget, 4 << 20, 100, 11},
+		{"the window grows", DefaultBudget, 4 << 20, 100, 12},
 		{"the budget limits the window", 8 << 20, 4 << 20, 100, 50},
 		{"reads beyond the budget run when they are taken", 1 << 20, 4 << 20, 10, 10},
 	} {

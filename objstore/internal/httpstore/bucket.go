@@ -1,5 +1,3 @@
-// Package httpstore maps the HTTP semantics that S3, GCS and Azure share to the objstore.Bucket
-// contract: key prefixes, range reads, preconditions and error kinds.
 package httpstore
 
 import (
@@ -15,56 +13,56 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// CASTimeout limits the duration of a conditional write.
-const CASTimeout = 30 * time.Second
-
-// Client sends requests to a store. Keys include the prefix, and a non-nil expected version is a
-// precondition. It should retry transient failures, but must send a conditional write only once.
-type Client interface {
-	// Read returns up to n bytes at off, or the whole object if n is negative.
-	Read(ctx context.Context, key string, off, n int64, expected *objstore.Version) ([]byte, objstore.Version, error)
-	Stat(ctx context.Context, key string) (size int64, v objstore.Version, err error)
-	Write(ctx context.Context, key string, body objstore.Pieces, expected *objstore.Version) (objstore.Version, error)
-	Delete(ctx context.Context, key string) error
-	// Classify extracts the store's response from an error, which may be nil.
-	Classify(err error) Response
+// Config describes a bucket.
+type Config struct {
+	Name      string // for errors: "GCS bucket logs"
+	Prefix    string // of all keys
+	Driver    Driver
+	Transport *Transport // through which the driver sends its requests
+	// WriteInterval is the store's documented shortest time between two writes of a key, or 0.
+	WriteInterval time.Duration
 }
 
-// Response describes a failed request.
-type Response struct {
-	Status int    // HTTP status, or 0 if there was no response
-	Text   string // if set, replaces a verbose client error
-	Advice string // how the user can fix a permanent failure; empty if a retry may help
-}
-
-// Bucket implements objstore.Bucket except for List, Limits and Close. Drivers embed it.
+// Bucket implements objstore.Bucket except for Close. Drivers embed it.
 type Bucket struct {
-	name   string
-	prefix string
-	client Client
+	name      string
+	prefix    string
+	driver    Driver
+	transport *Transport
+	timing    timing
+	pacer     pacer
 	// foreign is set if any key is valid. Unlike a file system, the store gives no name a special meaning.
 	foreign bool
 }
 
-// New returns the part of a bucket under a prefix. The name is for errors: "GCS bucket logs".
-func New(name, prefix string, c Client) *Bucket {
-	if prefix = strings.Trim(prefix, "/"); prefix != "" {
+// New returns the part of a bucket under a prefix.
+func New(c Config) *Bucket {
+	prefix := strings.Trim(c.Prefix, "/")
+	if prefix != "" {
 		prefix += "/"
 	}
-	return &Bucket{name: name, prefix: prefix, client: c}
+	return &Bucket{
+		name:      c.Name,
+		prefix:    prefix,
+		driver:    c.Driver,
+		transport: c.Transport,
+		pacer:     pacer{known: c.WriteInterval},
+	}
 }
+
+// Limits implements objstore.Bucket.
+func (b *Bucket) Limits() objstore.Limits {
+	return objstore.Limits{WriteInterval: b.pacer.interval(), Remote: true}
+}
+
+// Time implements objstore.Timekeeper.
+func (b *Bucket) Time() (time.Time, bool) { return b.transport.time() }
 
 // Prefix returns the prefix of all keys in the store. It is empty or ends in a slash.
 func (b *Bucket) Prefix() string { return b.prefix }
 
 // AllowForeignKeys implements objstore.ForeignKeys.
 func (b *Bucket) AllowForeignKeys() { b.foreign = true }
-
-// Lists reports whether a listing includes an object of the given size.
-func (b *Bucket) Lists(key string, size int64) bool {
-	isFolderMarker := key == "" || (size == 0 && strings.HasSuffix(key, "/"))
-	return !isFolderMarker && (b.foreign || objstore.CheckKey(key) == nil)
-}
 
 func (b *Bucket) key(ctx context.Context, key string) (string, error) {
 	if err := objstore.CheckKey(key); err != nil && (!b.foreign || key == "") {
@@ -79,9 +77,9 @@ func (b *Bucket) Get(ctx context.Context, key string) ([]byte, objstore.Version,
 	if err != nil {
 		return nil, "", err
 	}
-	body, version, err := b.client.Read(ctx, k, 0, -1, nil)
+	body, version, err := b.read(ctx, k, 0, -1, nil)
 	if err != nil {
-		return nil, "", Explain(b, "read "+key, err)
+		return nil, "", b.explain("read "+key, err)
 	}
 	return body, version, nil
 }
@@ -102,11 +100,14 @@ func (b *Bucket) Stat(ctx context.Context, key string) (size int64, v objstore.V
 	if err != nil {
 		return 0, "", err
 	}
-	size, v, err = b.client.Stat(ctx, k)
+	c, err := send(ctx, b, request{kind: reading, hedge: true}, func(ctx context.Context) (c content, err error) {
+		c.size, c.version, err = b.driver.Stat(ctx, k)
+		return c, err
+	})
 	if err != nil {
-		return 0, "", Explain(b, "read "+key, err)
+		return 0, "", b.explain("read "+key, err)
 	}
-	return size, v, nil
+	return c.size, c.version, nil
 }
 
 // getRange reads a range of an object. If expected is not nil, the object must be at that version.
@@ -138,8 +139,8 @@ func (b *Bucket) getRange(ctx context.Context, key string, off, n int64, expecte
 	}
 	// A replaced object may be shorter than the range, which the store then reports instead of the
 	// version. Callers must see ErrPrecondition in both cases.
-	body, v, err := b.client.Read(ctx, k, off, n, expected)
-	switch status := b.client.Classify(err).Status; {
+	body, v, err := b.read(ctx, k, off, n, expected)
+	switch status := b.driver.Classify(err).Status; {
 	case status == http.StatusPreconditionFailed: // or deleted, which some stores report alike
 		if _, _, err := b.Stat(ctx, key); errors.Is(err, objstore.ErrNotFound) {
 			return nil, err
@@ -153,7 +154,7 @@ func (b *Bucket) getRange(ctx context.Context, key string, off, n int64, expecte
 	case status == http.StatusRequestedRangeNotSatisfiable:
 		return nil, short("")
 	case err != nil:
-		return nil, Explain(b, "read "+key, err)
+		return nil, b.explain("read "+key, err)
 	case expected != nil && v != *expected:
 		return nil, replaced
 	case int64(len(body)) != n:
@@ -162,78 +163,30 @@ func (b *Bucket) getRange(ctx context.Context, key string, off, n int64, expecte
 	return body, nil
 }
 
-// Put implements objstore.Bucket.
-func (b *Bucket) Put(ctx context.Context, key string, body []byte) error {
-	return b.PutPieces(ctx, key, objstore.Pieces{body})
+// content is the result of a read.
+type content struct {
+	body    []byte
+	size    int64 // of the object; set by Stat only
+	version objstore.Version
 }
 
-// PutPieces implements objstore.PieceWriter.
-func (b *Bucket) PutPieces(ctx context.Context, key string, body objstore.Pieces) error {
-	k, err := b.key(ctx, key)
-	if err != nil {
-		return err
-	}
-	if _, err := b.client.Write(ctx, k, body, nil); err != nil {
-		return Explain(b, "write "+key, err)
-	}
-	return nil
+func (b *Bucket) read(
+	ctx context.Context, key string, off, n int64, expected *objstore.Version,
+) ([]byte, objstore.Version, error) {
+	r := request{kind: reading, bytes: max(0, n), hedge: true}
+	c, err := send(ctx, b, r, func(ctx context.Context) (c content, err error) {
+		c.body, c.version, err = b.driver.Read(ctx, key, off, n, expected)
+		return c, err
+	})
+	return c.body, c.version, err
 }
 
-// PutIf implements objstore.Bucket.
-func (b *Bucket) PutIf(
-	ctx context.Context, key string, body []byte, expected objstore.Version,
-) (objstore.Version, error) {
-	return b.PutPiecesIf(ctx, key, objstore.Pieces{body}, expected)
-}
-
-// PutPiecesIf implements objstore.PieceWriter.
-func (b *Bucket) PutPiecesIf(
-	ctx context.Context, key string, body objstore.Pieces, expected objstore.Version,
-) (objstore.Version, error) {
-	k, err := b.key(ctx, key)
-	if err != nil {
-		return "", err
-	}
-	// Never retry: if the first attempt succeeded but its response was lost, the retry would fail
-	// its precondition and hide the success.
-	ctx, cancel := context.WithTimeout(ctx, CASTimeout)
-	defer cancel()
-	v, err := b.client.Write(ctx, k, body, &expected)
-	if err == nil {
-		return v, nil
-	}
-	switch a := b.client.Classify(err); {
-	case a.Status == http.StatusPreconditionFailed:
-		return "", fmt.Errorf("write %s: %w", key, objstore.ErrPrecondition)
-	case a.Status == http.StatusNotFound && a.Advice == "" && expected != objstore.Absent:
-		return "", fmt.Errorf("write %s: it does not exist: %w", key, objstore.ErrPrecondition)
-	case a.Advice != "":
-		return "", Explain(b, "write "+key, err)
-	case a.Status == http.StatusConflict:
-		return "", fmt.Errorf("write %s: %w: %w", key, objstore.ErrConflict, b.brief(err))
-	}
-	return "", fmt.Errorf("write %s: %w: %w", key, objstore.ErrAmbiguous, b.brief(err))
-}
-
-// Delete implements objstore.Bucket.
-func (b *Bucket) Delete(ctx context.Context, key string) error {
-	k, err := b.key(ctx, key)
-	if err != nil {
-		return err
-	}
-	err = b.client.Delete(ctx, k)
-	if a := b.client.Classify(err); err != nil && (a.Status != http.StatusNotFound || a.Advice != "") {
-		return Explain(b, "delete "+key, err)
-	}
-	return nil
-}
-
-// Explain wraps a client error with the operation, its kind and advice for the user.
-func Explain(b *Bucket, doing string, err error) error {
+// explain wraps a client error with the operation, its kind and advice for the user.
+func (b *Bucket) explain(doing string, err error) error {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("%s: %w", doing, err)
 	}
-	switch a := b.client.Classify(err); {
+	switch a := b.driver.Classify(err); {
 	case a.Advice != "":
 		return base.WithKind(base.Invalid, fmt.Errorf("%s in %s: %w: %s", doing, b.name, b.brief(err), a.Advice))
 	case a.Status == http.StatusNotFound:
@@ -244,7 +197,7 @@ func Explain(b *Bucket, doing string, err error) error {
 
 // brief returns a short form of an error.
 func (b *Bucket) brief(err error) error {
-	if text := b.client.Classify(err).Text; text != "" {
+	if text := b.driver.Classify(err).Text; text != "" {
 		return errors.New(text)
 	}
 	// A decoder that reads an object would take a closed connection for the end of its input.

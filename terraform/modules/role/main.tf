@@ -34,7 +34,7 @@ locals {
   statements = [
     {
       Sid      = "State"
-      Action   = concat(["s3:GetObject"], var.job == null ? [] : ["s3:PutObject", "s3:DeleteObject"])
+      Action   = concat(["s3:GetObject"], var.job == null ? [] : ["s3:PutObject", "s3:AbortMultipartUpload", "s3:DeleteObject"])
       Resource = ["${local.s3}${local.state}*"]
     },
     {
@@ -64,7 +64,7 @@ locals {
     },
     {
       Sid      = "Output"
-      Action   = ["s3:GetObject", "s3:PutObject", "s3:DeleteObject"]
+      Action   = ["s3:GetObject", "s3:PutObject", "s3:AbortMultipartUpload", "s3:DeleteObject"]
       Resource = local.write_objects
     },
     {

@@ -1,4 +1,4 @@
-package s3
+package httpstore
 
 import (
 	"io"
@@ -16,9 +16,17 @@ func TestBodyReadsLikeTheJoinedPieces(t *testing.T) {
 		{[]byte("one piece")},
 		{nil, []byte("a"), nil, nil, []byte("longer piece"), []byte("end"), nil},
 	} {
-		b := newBody(pieces)
-		if err := iotest.TestReader(io.NewSectionReader(b, 0, b.size), pieces.Join()); err != nil {
+		if err := iotest.TestReader(newBody(pieces).reader(), pieces.Join()); err != nil {
 			t.Errorf("%q: %v", pieces, err)
 		}
+	}
+}
+
+func TestAClosedBodyCannotBeRead(t *testing.T) {
+	b := newBody(objstore.Pieces{[]byte("reused")})
+	abandoned := b.reader()
+	b.close()
+	if got, err := io.ReadAll(abandoned); err == nil || len(got) > 0 {
+		t.Errorf("got %q and the error %v, want only an error", got, err)
 	}
 }
