@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/objstore"
 )
 
 // IsInline reports whether an object is a part of its manifest, and so not in the bucket.
@@ -79,7 +80,10 @@ func MoveInline(manifest *pb.Manifest, key string, moves func(*pb.Object) bool) 
 
 // WritePack stores a pack of the next manifest. It retries like Commit.
 func (s Store) WritePack(ctx context.Context, manifest *pb.Manifest, p *Pack) error {
-	return s.put(ctx, p.Key, p.Body, manifest)
+	if s.KeepPack != nil {
+		s.KeepPack(p.Key, objstore.Pieces{p.Body})
+	}
+	return s.put(objstore.WithUniqueKeys(ctx), p.Key, p.Body, manifest)
 }
 
 // checkObject returns an error unless an object has a key, and a size that agrees with its bytes.

@@ -31,6 +31,8 @@ type Store struct {
 	Log     *slog.Logger  // logs repeated requests; may be nil
 	Timeout time.Duration // for retries; 0: five minutes; negative: until the context ends
 	Cache   *Cache        // saves the request for an unchanged definition; may be nil
+	// KeepPack receives each pack of WritePack, for the cache of a worker in the same process. It may be nil.
+	KeepPack func(key string, body objstore.Pieces)
 
 	readsObsolete bool // see ReadHeadToReplace
 }

@@ -1,10 +1,12 @@
 package objstate
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 
 	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/objstore/readahead"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -21,9 +23,6 @@ type Compaction struct {
 	// Target is the target size of an output in bytes. Outputs are split between two hash32 values, unless
 	// one key makes an output twice as large. If Target is 0, there is a single output.
 	Target int64
-	// Limit is the memory in bytes that the compaction may use, or 0 for no limit. A low limit reduces
-	// ReadSize.
-	Limit int64
 }
 
 // bounds returns the smallest hash range that covers all inputs.
@@ -56,38 +55,39 @@ func Compact(fetch Fetch, inputs []Ref, bottom bool) (seg []byte, info segment.I
 	return seg, info, err
 }
 
-// CompactTo runs a compaction as a streaming k-way merge. It passes each finished output to write,
-// which takes ownership of the bytes. Memory use is one output plus up to m.ReadSize bytes per
-// input.
-func CompactTo(fetch Fetch, m Compaction, write func(seg []byte, o Output) error) error {
-	fetch = fetch.withInline()
-	// Open all inputs first: the output has the union of their columns, and its keys have a fixed
-	// width only if all inputs agree on it.
-	w := outputWriter{target: m.Target, bounds: m.bounds(), write: write}
-	segs := make([]*segment.Reader, len(m.Inputs))
-	for i, r := range m.Inputs {
-		seg, err := openRef(fetch, r, m.ReadSize())
-		if err != nil {
-			return fmt.Errorf("segment at offset %d of %s: %w", r.Offset, r.Object, err)
-		}
+// CompactTo runs one compaction like Merges.Compact, but reads nothing ahead, so that it calls fetch only on
+// the caller's goroutine. It suits segments that are in memory.
+func CompactTo(fetch Fetch, c Compaction, write func(seg []byte, o Output) error) error {
+	ctx := readahead.WithBudget(context.Background(), readahead.NewBudget(0))
+	download := func(_ context.Context, spans []Span) ([][]byte, error) { return fetch(spans) }
+	merges := NewMerges(ctx, download, [][]Ref{c.Inputs}, CompactReadSize)
+	defer merges.Close()
+	return merges.Compact(0, c, write)
+}
+
+// Compact runs merge i, whose segments must be c.Inputs, as a streaming k-way merge. It passes each finished
+// output to write, which takes ownership of the bytes. Apart from what is read ahead, it holds one output and
+// up to the read size for each input.
+func (m *Merges) Compact(i int, c Compaction, write func(seg []byte, o Output) error) error {
+	merge, err := m.begin(i)
+	if err != nil {
+		return err
+	}
+	// The output has the union of the inputs' columns, and its keys have a fixed width only if all inputs
+	// agree on it.
+	w := outputWriter{target: c.Target, bounds: c.bounds(), write: write, width: merge.segments[0].KeyWidth()}
+	for _, seg := range merge.segments {
 		w.schema = segment.Union(w.schema, seg.Schema())
-		if i == 0 {
-			w.width = seg.KeyWidth()
-		} else if seg.KeyWidth() != w.width {
+		if seg.KeyWidth() != w.width {
 			w.width = 0
 		}
-		segs[i] = seg
 	}
-	cursors := make([]*segment.Cursor, len(m.Inputs))
-	for i, r := range m.Inputs {
-		cursors[i] = segs[i].Cursor(w.schema, r.Bounds.Lo, r.Bounds.Hi, m.ReadSize()/2)
-	}
-	w.expect = inputBytes(segs, m.Inputs)
-	expiry := newTTLFilter(w.schema, m.TTLs, m.Clocks)
+	w.expect = inputBytes(merge.segments, c.Inputs)
+	expiry := newTTLFilter(w.schema, c.TTLs, c.Clocks)
 	// Merge runs of rows, so that a block that overlaps no other input is copied without being
 	// encoded again.
-	err := segment.MergeRuns(cursors, func(x segment.Run) error {
-		if m.Bottom {
+	err = segment.MergeRuns(merge.cursors(w.schema), func(x segment.Run) error {
+		if c.Bottom {
 			return w.appendLive(x, expiry)
 		}
 		return w.append(x)
@@ -96,7 +96,7 @@ func CompactTo(fetch Fetch, m Compaction, write func(seg []byte, o Output) error
 		err = w.finish(w.bounds.Hi)
 	}
 	if err != nil {
-		return fmt.Errorf("compact %d segments starting with %s: %w", len(m.Inputs), m.Inputs[0].Object, err)
+		return fmt.Errorf("compact %d segments starting with %s: %w", len(c.Inputs), c.Inputs[0].Object, err)
 	}
 	return nil
 }
@@ -213,32 +213,3 @@ func (o *outputWriter) finish(before uint64) error {
 // CompactReadSize is the size in bytes up to which a compaction reads a segment in one request.
 // Larger segments are streamed.
 const CompactReadSize = 1 << 20
-
-// ReadSize returns CompactReadSize, or less if m.Limit is low.
-func (m Compaction) ReadSize() int64 {
-	if m.Limit == 0 {
-		return CompactReadSize
-	}
-	return min(CompactReadSize, m.Limit/96)
-}
-
-// openRef opens a compaction input. A segment of at most whole bytes is fetched in one request.
-func openRef(fetch Fetch, r Ref, whole int64) (*segment.Reader, error) {
-	if r.Length <= whole {
-		b, err := fetch.One(r.span(0, r.Length))
-		if err != nil {
-			return nil, err
-		}
-		return r.open(b)
-	}
-	seg, err := segment.Open(func(off, n int64) ([]byte, error) {
-		if err := r.checkRange(off, n); err != nil {
-			return nil, err
-		}
-		return fetch.One(r.span(off, n))
-	}, r.Length, r.tail())
-	if err != nil {
-		return nil, err
-	}
-	return seg, seg.Identify(r.IndexCRC)
-}

@@ -84,7 +84,7 @@ func (s *Store) levels(p *part) ([]level, error) {
 	for _, r := range refs {
 		at := segmentID{r.Object, r.Offset}
 		if segs[at] == nil {
-			segs[at] = s.o.Cache.segment(r, s.source(r))
+			segs[at] = s.o.Cache.segment(r, r.source(s.o.Fetch))
 		}
 		if segs[at] == nil {
 			segs[at] = &openSegment{}
@@ -142,19 +142,10 @@ func (s *Store) openAll(p *part, refs []Ref, segs map[segmentID]*openSegment) er
 		return err
 	}
 	for i, r := range refs {
-		tail, from, source := tails[i], r.Length-spans[i].N, s.source(r)
-		seg, err := segment.Open(func(off, n int64) ([]byte, error) {
-			if off >= from && r.checkRange(off, n) == nil {
-				return tail[off-from : off-from+n : off-from+n], nil
-			}
-			return source(off, n)
-		}, r.Length, spans[i].N)
-		if err == nil {
-			err = seg.Identify(r.IndexCRC)
-		}
+		seg, err := r.openTail(tails[i], s.o.Fetch)
 		if err == nil {
 			open := segs[segmentID{r.Object, r.Offset}]
-			open.Reader = seg.WithSource(source) // drops the tail, which may alias a much larger coalesced read
+			open.Reader = seg
 			err = s.o.Cache.addSegment(r, open)
 		}
 		if err != nil {
@@ -164,13 +155,29 @@ func (s *Store) openAll(p *part, refs []Ref, segs map[segmentID]*openSegment) er
 	return nil
 }
 
+// openTail opens a segment from its last bytes, and fetches what they lack.
+func (r Ref) openTail(tail []byte, fetch Fetch) (*segment.Reader, error) {
+	from, source := r.Length-int64(len(tail)), r.source(fetch)
+	seg, err := segment.Open(func(off, n int64) ([]byte, error) {
+		if off >= from && r.checkRange(off, n) == nil {
+			return tail[off-from : off-from+n : off-from+n], nil
+		}
+		return source(off, n)
+	}, r.Length, int64(len(tail)))
+	if err != nil {
+		return nil, err
+	}
+	// The new source drops the tail, which may alias a much larger coalesced read.
+	return seg.WithSource(source), seg.Identify(r.IndexCRC)
+}
+
 // source returns a function that reads bytes of a segment from the bucket.
-func (s *Store) source(r Ref) func(off, n int64) ([]byte, error) {
+func (r Ref) source(fetch Fetch) func(off, n int64) ([]byte, error) {
 	return func(off, n int64) ([]byte, error) {
 		if err := r.checkRange(off, n); err != nil {
 			return nil, err
 		}
-		return s.o.Fetch.One(r.span(off, n))
+		return fetch.One(r.span(off, n))
 	}
 }
 

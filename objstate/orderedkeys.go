@@ -47,14 +47,10 @@ func (o *Ordered) CollectKeys(lo, hi uint64, to *Table) (end uint64) {
 // storedKeys returns the distinct keys that the segments have in [lo,end), where end is at most hi.
 func (o *Ordered) storedKeys(lo, hi uint64) (end uint64, keys rowkey.Column) {
 	o.h.retryRead(func() error {
-		cursors, err := o.h.cursors(rowkey.Range{Lo: lo, Hi: hi}, base.NoTime, base.NoTime)
-		if err != nil {
-			return err
-		}
 		// A retry reads the range from its start.
 		end, keys = hi, rowkey.Column{Offsets: []int32{0}}
 		read := 0
-		err = segment.Merge(cursors, func(rows *segment.Rows, i int) error {
+		err := o.h.merge(rowkey.Range{Lo: lo, Hi: hi}, base.NoTime, base.NoTime, func(rows *segment.Rows, i int) error {
 			hash, rest := uint64(binary.BigEndian.Uint32(rows.Key(i))), rows.Key(i)[4:]
 			if hash >= end {
 				return errStopScan

@@ -38,11 +38,7 @@ func (h handle) scanFrom(hash uint64, first, last base.Time, yield rowFunc) (fai
 			if resumed {
 				rng.Lo = uint64(binary.BigEndian.Uint32(done))
 			}
-			cursors, err := h.cursors(rng, first, last)
-			if err != nil {
-				return err
-			}
-			err = segment.Merge(cursors, func(rows *segment.Rows, i int) error {
+			err := h.merge(rng, first, last, func(rows *segment.Rows, i int) error {
 				if rows.Ops[i] == segment.Delete || (resumed && bytes.Compare(rows.Key(i), done) <= 0) {
 					return nil
 				}
@@ -71,14 +67,10 @@ func (h handle) scanFrom(hash uint64, first, last base.Time, yield rowFunc) (fai
 // slice implements Reader.Slice for the periods that contain at.
 func (h handle) slice(lo, hi uint64, at base.Time) (end uint64, out *segment.Rows) {
 	h.retryRead(func() error {
-		cursors, err := h.cursors(rowkey.Range{Lo: lo, Hi: hi}, at, at)
-		if err != nil {
-			return err
-		}
 		// Reset the result on each attempt, because a retry reads the range from its start.
 		end, out = hi, segment.New(h.p.Schema)
 		// The caller resumes by hash, so a full slice must still take all rows of its last hash.
-		err = segment.Merge(cursors, func(rows *segment.Rows, i int) error {
+		err := h.merge(rowkey.Range{Lo: lo, Hi: hi}, at, at, func(rows *segment.Rows, i int) error {
 			hash := uint64(binary.BigEndian.Uint32(rows.Key(i)))
 			if hash >= end {
 				return errStopScan
@@ -102,11 +94,11 @@ func (h handle) slice(lo, hi uint64, at base.Time) (end uint64, out *segment.Row
 // errStopScan ends a scan early.
 var errStopScan = errors.New("the scan has read enough")
 
-// cursors returns a cursor for each segment that may have rows of the given hashes and times.
-func (h handle) cursors(rng rowkey.Range, first, last base.Time) ([]*segment.Cursor, error) {
+// merge runs segment.Merge over the segments that may have rows of the given hashes and times.
+func (h handle) merge(rng rowkey.Range, first, last base.Time, yield func(*segment.Rows, int) error) error {
 	levels, err := h.s.levels(h.p)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	var in []level
 	for _, l := range levels {
@@ -117,9 +109,20 @@ func (h handle) cursors(rng rowkey.Range, first, last base.Time) ([]*segment.Cur
 		}
 	}
 	total := min(scanBytes/128, h.s.RowBudget()) * 128
+	runBytes := max(minScanBytes, total/int64(max(1, len(in))))
 	cursors := make([]*segment.Cursor, len(in))
-	for i, l := range in {
-		cursors[i] = l.seg.Cursor(h.p.Schema, l.Bounds.Lo, l.Bounds.Hi, max(minScanBytes, total/int64(len(in))))
+	if h.s.o.ReadAhead == nil {
+		for i, l := range in {
+			cursors[i] = l.seg.Cursor(h.p.Schema, l.Bounds.Lo, l.Bounds.Hi, runBytes)
+		}
+		return segment.Merge(cursors, yield)
 	}
-	return cursors, nil
+	ahead, download := h.s.o.ReadAhead()
+	defer ahead.Close()
+	for i, l := range in {
+		input := newAheadInput(l, ahead, download, runBytes)
+		input.planNext()
+		cursors[i] = input.cursor(h.p.Schema)
+	}
+	return segment.Merge(cursors, yield)
 }

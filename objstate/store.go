@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/objstore/readahead"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -64,6 +65,9 @@ type Options struct {
 	// Freeze assumes the previous snapshot, and an Ordered table must not read after a commit.
 	Committed func() uint64
 	Fetch     Fetch
+	// ReadAhead returns a new reader for the blocks of one scan, and the function that reads them. If it is
+	// nil, a scan calls Fetch for each request when it needs the blocks.
+	ReadAhead func() (*readahead.Reader, Download)
 	// Open opens an object for small reads. Leave it nil if small reads are expensive; blocks are
 	// then read in batches through Fetch.
 	Open   func(object string) (objstore.ObjectReader, error)

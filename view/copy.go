@@ -20,22 +20,19 @@ import (
 
 // scanStored visits the stored rows in the order of their keys, from the hash with which a key
 // begins. The key may be empty. Rows without copies are left out.
-func (r *rowReader) scanStored(partitions []*pb.Partition, from []byte, read objstate.Fetch,
+func (r *rowReader) scanStored(ctx context.Context, partitions []*pb.Partition, from []byte, read objstate.Download,
 	visit func(rows *segment.Rows, i int, copies int64) error) error {
 	hash := uint64(0)
 	if len(from) >= 4 {
 		hash = uint64(binary.BigEndian.Uint32(from))
 	}
-	for _, meta := range partitions {
-		if meta.Hi <= hash {
-			continue
-		}
-		p, err := newPartitionReader(r.narrow, &pb.Partition{Lo: max(meta.Lo, hash), Hi: meta.Hi}, nil)
-		if err != nil {
-			return err
-		}
-		p.use(r.snap, meta, read)
-		err = p.reader.Scan(func(_, _ []byte, rows *segment.Rows, i int) error {
+	// A copy may pause for as long as its consumer does, so it holds less than a query.
+	const readSize = scanReadSize / 4
+	inputs := r.snap.inputsFrom(hash, r.narrow, partitions)
+	merges := objstate.NewMerges(r.view.fetcher.WithReadAhead(ctx), read, inputs, readSize)
+	defer merges.Close()
+	for p := range partitions {
+		err := merges.Scan(p, r.narrow.spec(), r.narrow.Key, func(_, _ []byte, rows *segment.Rows, i int) error {
 			switch copies := rows.Cols[0].Ints[i]; {
 			case copies < 0:
 				return base.WithKind(base.Corrupt, fmt.Errorf("view %q has a row with %d copies", r.Name, copies))
@@ -60,11 +57,11 @@ type copied struct {
 
 // copier reads the rows of a view that follow a cursor, one batch at a time.
 type copier struct {
-	view  *Materialized
-	fetch objstate.Fetch // of the current call
-	held  heldSegments
-	next  func() (copied, error, bool)
-	stop  func()
+	view   *Materialized
+	cancel context.CancelFunc // ends the reads
+	held   heldSegments
+	next   func() (copied, error, bool)
+	stop   func()
 }
 
 func newCopier(ctx context.Context, m *Materialized, columns []string, from Cursor,
@@ -81,8 +78,11 @@ func newCopier(ctx context.Context, m *Materialized, columns []string, from Curs
 			return nil, err
 		}
 	}
+	// The reads run ahead of the calls, so they cannot use the context of any one call.
+	ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	c.next, c.stop = iter.Pull2(func(yield func(copied, error) bool) {
-		err := c.run(partitions, columns, from, maxRows, yield)
+		defer c.cancel()
+		err := c.run(ctx, partitions, columns, from, maxRows, yield)
 		if err != nil && !errors.Is(err, errStopped) {
 			yield(copied{}, err)
 		}
@@ -90,15 +90,19 @@ func newCopier(ctx context.Context, m *Materialized, columns []string, from Curs
 	return c, nil
 }
 
-// read returns the next batch, and reports whether there was one.
+// read returns the next batch, and reports whether there was one. After an error, the copier can only be
+// stopped.
 func (c *copier) read(ctx context.Context) (_ copied, ok bool, _ error) {
-	c.fetch = fetchFunc(ctx, c.view.view.fetcher.Scan)
+	detach := context.AfterFunc(ctx, c.cancel)
 	batch, err, ok := c.next()
+	if !detach() {
+		return copied{}, true, ctx.Err()
+	}
 	return batch, ok, err
 }
 
-func (c *copier) run(partitions []*pb.Partition, columns []string, from Cursor, maxRows func() int,
-	yield func(copied, error) bool) error {
+func (c *copier) run(ctx context.Context, partitions []*pb.Partition, columns []string, from Cursor,
+	maxRows func() int, yield func(copied, error) bool) error {
 	var last copied
 	r, err := c.view.newRowReader(c.view.table, columns, func(rows arrow.RecordBatch, _ error) bool {
 		return yield(copied{rows, slices.Clone(last.key), last.copies}, nil)
@@ -106,8 +110,10 @@ func (c *copier) run(partitions []*pb.Partition, columns []string, from Cursor, 
 	if err != nil {
 		return err
 	}
-	read := func(spans []objstate.Span) ([][]byte, error) { return c.held.fetch(spans, c.fetch) }
-	err = r.scanStored(partitions, from.Key, read, func(rows *segment.Rows, i int, copies int64) error {
+	read := func(ctx context.Context, spans []objstate.Span) ([][]byte, error) {
+		return c.held.fetch(spans, download(r.view.fetcher.Scan).In(ctx))
+	}
+	err = r.scanStored(ctx, partitions, from.Key, read, func(rows *segment.Rows, i int, copies int64) error {
 		done := int64(0)
 		switch order := slices.Compare(rows.Key(i), from.Key); {
 		case order < 0, order == 0 && from.Copies == 0:
@@ -166,7 +172,7 @@ func holdSegments(ctx context.Context, m *Materialized, partitions []*pb.Partiti
 	for bytes := int64(0); count < len(spans) && bytes+spans[count].N <= maxHeldBytes; count++ {
 		bytes += spans[count].N
 	}
-	bodies, err := fetchFunc(ctx, m.view.fetcher.Scan)(spans[:count])
+	bodies, err := download(m.view.fetcher.Scan)(ctx, spans[:count])
 	if err != nil {
 		return nil, err
 	}

@@ -315,6 +315,7 @@ func (t *track) copy(ctx context.Context, maxRows func() int) (_ arrow.RecordBat
 	}
 	next, more, err := t.copier.read(ctx)
 	if err != nil {
+		t.stopCopier() // another attempt continues at the cursor
 		return nil, err
 	}
 	t.cursor.Copying, t.cursor.Key, t.cursor.Copies = more, next.key, next.copies

@@ -67,7 +67,7 @@ func (v *View) getAll(ctx context.Context, name string, keys [][]any) ([][]Row, 
 			if err != nil {
 				return err
 			}
-			p.use(v.snap, s.meta, fetchFunc(ctx2, v.fetcher.Fetch))
+			p.use(ctx2, v.snap, s.meta, download(v.fetcher.Fetch))
 			p.found.begin(t.stored)
 			return g.read(p, s)
 		})

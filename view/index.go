@@ -109,9 +109,9 @@ func (x *Index) Read(ctx context.Context, ranges []IndexRange, columns ...string
 				x.of.snap.manifest.Job)))
 			return
 		}
-		x.of.readTable(ctx, x.table, []*pb.Partition{x.partition}, columns, func(r *rowReader, p *pb.Partition) error {
+		x.of.readTable(ctx, x.table, columns, func(r *rowReader) error {
 			r.batchRows = firstBatchRows
-			return r.ranges(ctx, p, x.streamKey(), ranges)
+			return r.ranges(ctx, x.partition, x.streamKey(), ranges)
 		}, yield)
 	}
 }
@@ -122,7 +122,7 @@ func (r *rowReader) ranges(ctx context.Context, meta *pb.Partition, key []byte, 
 	if err != nil {
 		return err
 	}
-	p.use(r.snap, meta, fetchFunc(ctx, r.view.fetcher.Fetch))
+	p.use(ctx, r.snap, meta, download(r.view.fetcher.Fetch))
 	wanted := make([]objstate.Range, len(ranges))
 	for i, x := range ranges {
 		wanted[i] = objstate.Range{Key: key, From: []byte(x.Lo), Descending: x.Reverse}

@@ -177,8 +177,16 @@ func named(name string) func(arrow.Field) bool {
 // given columns. The batches need no release. An error ends the iteration; ErrStale means that the
 // checkpoint is no longer retained.
 func (m *Materialized) Scan(ctx context.Context, columns ...string) iter.Seq2[arrow.RecordBatch, error] {
-	return m.read(ctx, columns, func(r *rowReader, p *pb.Partition) error {
-		return r.scan(ctx, p, rowkey.Range{Lo: p.Lo, Hi: p.Hi}, nil)
+	return m.read(ctx, columns, func(r *rowReader, partitions []*pb.Partition) error {
+		merges := m.view.mergesOf(ctx, m.snap, r.narrow, partitions)
+		defer merges.Close()
+		add := func(_, _ []byte, rows *segment.Rows, i int) error { return r.add(rows, i) }
+		for i := range partitions {
+			if err := merges.Scan(i, r.narrow.spec(), r.narrow.Key, add); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 
@@ -190,11 +198,17 @@ func (m *Materialized) Lookup(ctx context.Context, keys []arrow.Array,
 	if err != nil {
 		return func(yield func(arrow.RecordBatch, error) bool) { yield(nil, err) }
 	}
-	return m.read(ctx, columns, func(r *rowReader, p *pb.Partition) error {
-		return r.lookup(ctx, p, slices.DeleteFunc(slices.Clone(wanted), func(k objstate.LookupKey) bool {
-			hash := uint64(rowkey.Hash32(k.Hash))
-			return hash < p.Lo || hash >= p.Hi
-		}))
+	return m.read(ctx, columns, func(r *rowReader, partitions []*pb.Partition) error {
+		for _, p := range partitions {
+			keys := slices.DeleteFunc(slices.Clone(wanted), func(k objstate.LookupKey) bool {
+				hash := uint64(rowkey.Hash32(k.Hash))
+				return hash < p.Lo || hash >= p.Hi
+			})
+			if err := r.lookup(ctx, p, keys); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 
@@ -219,31 +233,28 @@ func (m *Materialized) encode(keys []arrow.Array) (wanted []objstate.LookupKey, 
 	return wanted, nil
 }
 
-// read calls each for every partition, and yields the rows that it adds to the reader.
+// read calls fill with the partitions of the view, and yields the rows that it adds to the reader.
 func (m *Materialized) read(ctx context.Context, columns []string,
-	each func(*rowReader, *pb.Partition) error) iter.Seq2[arrow.RecordBatch, error] {
+	fill func(*rowReader, []*pb.Partition) error) iter.Seq2[arrow.RecordBatch, error] {
 	return func(yield func(arrow.RecordBatch, error) bool) {
 		partitions, err := m.partitions()
 		if err != nil {
 			yield(nil, err)
 			return
 		}
-		m.readTable(ctx, m.table, partitions, columns, each, yield)
+		m.readTable(ctx, m.table, columns, func(r *rowReader) error { return fill(r, partitions) }, yield)
 	}
 }
 
 // readTable is read for the view's own table, or for that of an index, which has the same columns.
-func (m *Materialized) readTable(ctx context.Context, t *table, partitions []*pb.Partition, columns []string,
-	each func(*rowReader, *pb.Partition) error, yield func(arrow.RecordBatch, error) bool) {
+func (m *Materialized) readTable(ctx context.Context, t *table, columns []string,
+	fill func(*rowReader) error, yield func(arrow.RecordBatch, error) bool) {
 	r, err := m.newRowReader(t, columns, yield)
 	if err != nil {
 		yield(nil, err)
 		return
 	}
-	for i := 0; i < len(partitions) && err == nil; i++ {
-		err = each(r, partitions[i])
-	}
-	if err == nil {
+	if err = fill(r); err == nil {
 		err = r.flush()
 	}
 	if err != nil && !errors.Is(err, errStopped) {
@@ -294,15 +305,16 @@ func (m *Materialized) newRowReader(t *table, columns []string,
 	}, nil
 }
 
-// scan adds the rows in a range of hashes. Unless key is nil, it adds only the rows of that key.
-func (r *rowReader) scan(ctx context.Context, meta *pb.Partition, hashes rowkey.Range, key []byte) error {
-	p, err := newPartitionReader(r.narrow, &pb.Partition{Lo: hashes.Lo, Hi: hashes.Hi}, nil)
+// scanKey adds the rows of one key.
+func (r *rowReader) scanKey(ctx context.Context, meta *pb.Partition, k objstate.LookupKey) error {
+	hash := uint64(rowkey.Hash32(k.Hash))
+	p, err := newPartitionReader(r.narrow, &pb.Partition{Lo: hash, Hi: hash + 1}, nil)
 	if err != nil {
 		return err
 	}
-	p.use(r.snap, meta, fetchFunc(ctx, r.view.fetcher.Scan))
+	p.use(ctx, r.snap, meta, download(r.view.fetcher.Scan))
 	return p.reader.Scan(func(found, _ []byte, rows *segment.Rows, i int) error {
-		if key != nil && string(found) != string(key) {
+		if string(found) != string(k.Key) {
 			return nil
 		}
 		return r.add(rows, i)
@@ -321,7 +333,7 @@ func (r *rowReader) lookup(ctx context.Context, meta *pb.Partition, keys []objst
 	if err != nil {
 		return err
 	}
-	p.use(r.snap, meta, fetchFunc(ctx, r.view.fetcher.Fetch))
+	p.use(ctx, r.snap, meta, download(r.view.fetcher.Fetch))
 	p.found.begin(r.narrow.stored)
 	fits := func() bool { return p.found.rows.Bytes() < maxFoundBytes }
 	if err := p.reader.Find(keys, func(key, suffix []byte, rows *segment.Rows, i int) {
@@ -341,8 +353,7 @@ func (r *rowReader) lookup(ctx context.Context, meta *pb.Partition, keys []objst
 	}
 	// The key need not be unique, so its rows may be too many to collect. A scan merges them as a stream.
 	for _, k := range keys {
-		hash := uint64(rowkey.Hash32(k.Hash))
-		if err := r.scan(ctx, meta, rowkey.Range{Lo: hash, Hi: hash + 1}, k.Key); err != nil {
+		if err := r.scanKey(ctx, meta, k); err != nil {
 			return err
 		}
 	}

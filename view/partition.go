@@ -44,13 +44,14 @@ func newPartitionReader(t *table, m *pb.Partition, cache *objstate.Cache) (*part
 	if err != nil {
 		return nil, err
 	}
-	x.reader = store.Reader(objstate.Spec{Name: t.Name, Schema: t.stored})
+	x.reader = store.Reader(t.spec())
 	return x, nil
 }
 
-// use sets the checkpoint and fetch function for the next call.
-func (p *partitionReader) use(s *version, m *pb.Partition, f objstate.Fetch) {
-	p.snap, p.meta, p.fetch = s, m, f
+// use sets the context, the checkpoint and the source of bytes for the next call.
+func (p *partitionReader) use(ctx context.Context, s *version, m *pb.Partition, d objstate.Download) {
+	p.snap, p.meta = s, m
+	p.fetch = d.In(ctx)
 }
 
 // lookup reads the newest rows of the wanted keys, including deletes, into p.found.
@@ -58,9 +59,9 @@ func (p *partitionReader) lookup(wants []objstate.LookupKey) error {
 	return p.reader.Find(wants, p.found.add)
 }
 
-// fetchFunc adapts a fetcher's method to objstate.Fetch.
-func fetchFunc(ctx context.Context, read func(context.Context, []fetch.Range) ([][]byte, error)) objstate.Fetch {
-	return func(spans []objstate.Span) ([][]byte, error) {
+// download adapts a fetcher's method to objstate.
+func download(read func(context.Context, []fetch.Range) ([][]byte, error)) objstate.Download {
+	return func(ctx context.Context, spans []objstate.Span) ([][]byte, error) {
 		ranges := make([]fetch.Range, len(spans))
 		for i, s := range spans {
 			ranges[i] = fetch.Range{Object: s.Object, Off: s.Off, N: s.N, Size: s.Size}

@@ -138,8 +138,8 @@ func (p *Past) undo(ctx context.Context, later map[string]laterChange, columns [
 	if err := errors.Join(err, unknown); err != nil {
 		return err
 	}
-	read := fetchFunc(ctx, m.view.fetcher.Scan)
-	err = r.scanStored(partitions, nil, read, func(rows *segment.Rows, i int, copies int64) error {
+	read := download(m.view.fetcher.Scan)
+	err = r.scanStored(ctx, partitions, nil, read, func(rows *segment.Rows, i int, copies int64) error {
 		sum, hasChanged := later[string(rows.Key(i))]
 		if !hasChanged {
 			return r.add(rows, i)

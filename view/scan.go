@@ -10,7 +10,9 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -45,9 +47,16 @@ func (v *View) Batches(ctx context.Context, table string) iter.Seq2[arrow.Record
 			yield(nil, err)
 			return
 		}
-		for _, m := range s.partitions(t) {
+		partitions := s.partitions(t)
+		merges := v.mergesOf(ctx, s, t, partitions)
+		defer merges.Close()
+		for i, m := range partitions {
 			sc := &scan{table: t, b: batch.NewBuilder(t.schema), at: s.instant(t, m), yield: yield}
-			switch err := v.scan(ctx, s, m, sc); {
+			err := merges.Scan(i, t.spec(), t.Key, sc.row)
+			if err == nil {
+				err = sc.flush()
+			}
+			switch {
 			case errors.Is(err, errStopped):
 				return
 			case err != nil:
@@ -57,6 +66,30 @@ func (v *View) Batches(ctx context.Context, table string) iter.Seq2[arrow.Record
 		}
 	}
 }
+
+// scanReadSize is the read size of a scan; see objstate.NewMerges.
+const scanReadSize = 2 << 20
+
+// mergesOf begins to read the partitions of a table. The caller must close the result.
+func (v *View) mergesOf(ctx context.Context, s *version, t *table, partitions []*pb.Partition) *objstate.Merges {
+	inputs := s.inputsFrom(0, t, partitions)
+	return objstate.NewMerges(v.fetcher.WithReadAhead(ctx), download(v.fetcher.Scan), inputs, scanReadSize)
+}
+
+// inputsFrom returns the segments of each partition that have rows from a hash32 on.
+func (s *version) inputsFrom(hash uint64, t *table, partitions []*pb.Partition) [][]objstate.Ref {
+	inputs := make([][]objstate.Ref, len(partitions))
+	for i, p := range partitions {
+		for _, r := range s.refs(p, t) {
+			if r.Bounds = r.Bounds.Intersect(rowkey.Range{Lo: max(p.Lo, hash), Hi: p.Hi}); !r.Bounds.Empty() {
+				inputs[i] = append(inputs[i], r)
+			}
+		}
+	}
+	return inputs
+}
+
+func (t *table) spec() objstate.Spec { return objstate.Spec{Name: t.Name, Schema: t.stored} }
 
 // errStopped ends a scan whose caller has left the loop.
 var errStopped = errors.New("scan stopped")
@@ -68,18 +101,6 @@ type scan struct {
 	rows  int
 	at    operator.Instant
 	yield func(arrow.RecordBatch, error) bool
-}
-
-func (v *View) scan(ctx context.Context, s *version, m *pb.Partition, sc *scan) error {
-	p, err := newPartitionReader(sc.table, m, nil)
-	if err != nil {
-		return err
-	}
-	p.use(s, m, fetchFunc(ctx, v.fetcher.Scan))
-	if err := p.reader.Scan(sc.row); err != nil {
-		return err
-	}
-	return sc.flush()
 }
 
 func (sc *scan) row(key, suffix []byte, rows *segment.Rows, i int) error {

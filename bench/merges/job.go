@@ -73,14 +73,14 @@ func newJob(o Options, w workload) (*job, error) {
 	})
 	names := rand.New(rand.NewPCG(o.Seed, 1))
 	j.runner = compaction.Runner{
-		Paths:  checkpoint.NewPaths(jobName),
-		Random: func() string { return fmt.Sprintf("%016x", names.Uint64()) },
-		Fetch:  j.bucket.fetch,
-		Put:    func(_ context.Context, key string, body []byte) error { j.bucket.put(key, body); return nil },
-		Delete: func(_ context.Context, key string) { j.bucket.delete(key) },
-		TTLs:   func(string) []objstate.TTL { return j.spec.TTLs },
-		Now:    j.micros,
-		Failed: func(_ *pb.CompactionTask, err error) { j.failed = err },
+		Paths:    checkpoint.NewPaths(jobName),
+		Random:   func() string { return fmt.Sprintf("%016x", names.Uint64()) },
+		Download: func(_ context.Context, spans []objstate.Span) ([][]byte, error) { return j.bucket.fetch(spans) },
+		Put:      func(_ context.Context, key string, body []byte) error { j.bucket.put(key, body); return nil },
+		Delete:   func(_ context.Context, key string) { j.bucket.delete(key) },
+		TTLs:     func(string) []objstate.TTL { return j.spec.TTLs },
+		Now:      j.micros,
+		Failed:   func(_ *pb.CompactionTask, err error) { j.failed = err },
 	}
 	j.machine = coord.NewMachine(j.manifest, coord.Settings{Interval: time.Second, SnapshotTimeout: time.Minute,
 		CompactionTimeout: 5 * time.Minute}, j.now)

@@ -25,7 +25,12 @@ type executor struct {
 func newExecutor(h *host, settings Execution) *executor {
 	limitMemory(settings.Memory, h.Dedicated)
 	e := &executor{Execution: settings, host: h, cache: openCache(h.Process, settings, h.store.Bucket)}
-	e.fetch = fetch.New(h.store.Bucket, fetch.Options{Cache: e.cache, Clock: h.Clock})
+	e.fetch = fetch.New(h.store.Bucket, fetch.Options{
+		Cache:     e.cache,
+		ReadAhead: readAheadMemory(settings.Memory),
+		Clock:     h.Clock,
+	})
+	h.store.KeepPack = e.fetch.Keep
 	if metrics := h.observer.metrics; metrics != nil {
 		metrics.RegisterFetch(e.fetch.Stats)
 	}

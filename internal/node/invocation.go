@@ -61,6 +61,7 @@ func (i Invocation) Run(ctx context.Context) (InvocationOutcome, error) {
 	defer starter.close()
 	executor := newExecutor(h, i.timedExecution(deadline))
 	defer executor.close()
+	ctx = executor.fetch.WithReadAhead(ctx)
 
 	recorder := &recorder{host: h, starter: starter, flags: flags, until: deadline.lastWrite()}
 	if i.Dedicated {

@@ -6,10 +6,11 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/memlimit"
+	"github.com/sabot-stream/sabot/internal/objstore/readahead"
 )
 
 // stateFraction is the part of --memory, minus programBytes, that is available to keyed state. The
-// rest is for in-flight batches, snapshots, compactions and the garbage collector.
+// rest is for in-flight batches, snapshots, compactions, read-ahead and the garbage collector.
 const stateFraction = 0.3
 
 // stateMemory returns the budget for keyed state in bytes, or 0 for no limit.
@@ -18,6 +19,14 @@ func stateMemory(limit int64) int64 {
 		return 0
 	}
 	return max(1, int64(stateFraction*float64(max(limit/2, limit-programBytes))))
+}
+
+// readAheadMemory returns the budget in bytes for what is read ahead.
+func readAheadMemory(limit int64) int64 {
+	if limit <= 0 {
+		return readahead.DefaultBudget
+	}
+	return min(max(1, stateMemory(limit)/4), readahead.DefaultBudget)
 }
 
 // The Go runtime's limit excludes the mapped binary and a reserve, because the garbage collector

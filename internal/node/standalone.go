@@ -33,6 +33,7 @@ func (s Standalone) Run(ctx context.Context) (_ Outcome, err error) {
 	defer starter.close()
 	executor := newExecutor(h, s.Execution)
 	defer executor.close()
+	ctx = executor.fetch.WithReadAhead(ctx)
 
 	// The socket outlives the leadership, so that the job can be started as soon as a stop returns.
 	var local *socket
@@ -58,7 +59,7 @@ func (s Standalone) Run(ctx context.Context) (_ Outcome, err error) {
 	pair := localPair{
 		leader:   &leader{Coordination: s.Coordination, host: h, starter: starter, tenure: tenure, grace: grace},
 		executor: executor,
-		worker:   worker.Config{RestartFor: restartLimit(s.Flags.UntilIdle)},
+		worker:   worker.Config{RestartFor: restartLimit(s.Flags.UntilIdle), Warm: !s.Flags.UntilIdle},
 		progress: s.Progress,
 		socket:   local,
 	}

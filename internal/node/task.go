@@ -25,6 +25,7 @@ func (t Task) Run(ctx context.Context, payload []byte) (reply []byte, err error)
 	defer h.close()
 	executor := newExecutor(h, t.Execution)
 	defer executor.close()
+	ctx = executor.fetch.WithReadAhead(ctx)
 
 	newWorker := func(manifest *pb.Manifest, rowQuota int64) (*worker.Worker, error) {
 		const name = "task"

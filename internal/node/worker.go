@@ -58,6 +58,7 @@ func (w Worker) Run(ctx context.Context) error {
 	defer h.close()
 	executor := newExecutor(h, w.Execution)
 	defer executor.close()
+	ctx = executor.fetch.WithReadAhead(ctx)
 
 	// The worker takes a final checkpoint after ctx is canceled, so it needs its own context.
 	life, end := context.WithCancelCause(context.WithoutCancel(ctx))
@@ -72,8 +73,13 @@ func (w Worker) Run(ctx context.Context) error {
 		host:     h,
 		executor: executor,
 		connect:  w.Connect,
-		config:   worker.Config{Name: w.Name, RestartFor: restartLimit(w.UntilIdle), Drain: ctx.Done()},
-		began:    w.Clock.Now(),
+		config: worker.Config{
+			Name:       w.Name,
+			RestartFor: restartLimit(w.UntilIdle),
+			Drain:      ctx.Done(),
+			Warm:       !w.UntilIdle,
+		},
+		began: w.Clock.Now(),
 	}
 	defer m.close(life)
 	return w.reconnect(ctx, life, &m)

@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/worker/compaction"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/objstore"
 )
 
 // compactor runs the compactions that the coordinator schedules and holds their results for the
@@ -88,10 +89,12 @@ func gather(first *pb.CompactionTask, tasks <-chan *pb.CompactionTask) [][]*pb.C
 
 func (c *compactor) run(ctx context.Context, batch []*pb.CompactionTask) {
 	x := compaction.Runner{
-		Paths:  c.storage.paths,
-		Random: func() string { return c.clock.Random(8) },
-		Fetch:  c.storage.scan(ctx),
-		Put:    c.storage.put,
+		Paths:    c.storage.paths,
+		Random:   func() string { return c.clock.Random(8) },
+		Download: c.storage.download(c.storage.fetcher.Scan),
+		Put: func(ctx context.Context, key string, body []byte) error {
+			return c.storage.putPack(ctx, key, objstore.Pieces{body})
+		},
 		Delete: func(ctx context.Context, key string) {
 			_ = c.storage.bucket.Delete(ctx, key) // if this fails, the next listing finds the object
 		},

@@ -27,7 +27,7 @@ type Config struct {
 
 	DeadLetters connectors.Sink // nil: JSON lines in the bucket
 	Bucket      objstore.Bucket
-	Fetch       *fetch.Fetcher // reads state from the bucket; nil: one request for each range
+	Fetch       *fetch.Fetcher // reads state from the bucket
 	Paths       checkpoint.Paths
 	Clock       clock.Clock
 	Log         *slog.Logger
@@ -37,6 +37,8 @@ type Config struct {
 	// Memory bounds the keyed state in memory, with its indexes, in bytes. Evicted state is read
 	// back from the bucket when a row needs it. 0: unbounded.
 	Memory int64
+	// Warm downloads the state of a group to the disk cache, if it fits, before rows ask for it.
+	Warm bool
 	// Guard stops the job before the process runs out of memory. May be nil.
 	Guard *memlimit.Guard
 
@@ -130,7 +132,7 @@ type transport struct {
 
 func (t transport) PutShuffle(ctx context.Context, body objstore.Pieces) (string, error) {
 	key := t.cfg.Paths.Shuffle(t.term, t.generation, t.cfg.Clock.Random(8))
-	return key, t.storage.putPieces(ctx, key, body)
+	return key, t.storage.put(objstore.WithUniqueKeys(ctx), key, body)
 }
 
 // GetRange bypasses the disk cache, because a block is read only once.
@@ -163,7 +165,7 @@ func (r *resources) lanes(manifest *pb.Manifest) lane.Options {
 		Guard:     r.cfg.Guard,
 		Upload: func(ctx context.Context, n exchange.Snapshot, body objstore.Pieces) (string, error) {
 			key := r.storage.newPack(manifest.Term, uint64(n))
-			return key, r.storage.putPieces(ctx, key, body)
+			return key, r.storage.putPack(ctx, key, body)
 		},
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/deadletter"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
+	"github.com/sabot-stream/sabot/objstore"
 )
 
 // deadSink is the sink name in the output ids of dead letters.
@@ -96,7 +97,7 @@ func (p *publisher) writeFailures(
 	return deadletter.Consolidate(manifest, d, read, func(part deadletter.Part) error {
 		if len(part.Repaired) > 0 {
 			key := p.storage.paths.Repairs(p.run, d.Snapshot, part.Index)
-			if err := p.storage.put(ctx, key, part.Repaired); err != nil {
+			if err := p.storage.put(ctx, key, objstore.Pieces{part.Repaired}); err != nil {
 				return err
 			}
 		}
@@ -112,7 +113,7 @@ func (p *publisher) writeFailures(
 // writeLetters stores dead letters in the bucket, from which they are listed and replayed, and
 // publishes them to any dead-letter sink. The key is the same on every attempt.
 func (p *publisher) writeLetters(ctx context.Context, id connectors.OutputID, key string, lines []byte) error {
-	if err := p.storage.put(ctx, key, lines); err != nil || p.dead == nil {
+	if err := p.storage.put(ctx, key, objstore.Pieces{lines}); err != nil || p.dead == nil {
 		return err
 	}
 	rec, err := deadRecord(lines)

@@ -35,6 +35,7 @@ type group struct {
 	compactor  *compactor
 	request    atomic.Pointer[pb.Snapshot] // the latest snapshot request
 	manifests  chan *pb.Manifest           // the latest committed manifest, for the publisher and user code; capacity 1
+	toCache    chan *pb.Manifest           // likewise, for the cacheKeeper
 	failed     chan error                  // the first failure; capacity 1
 	cancel     context.CancelFunc
 	goroutines sync.WaitGroup
@@ -62,6 +63,7 @@ func startGroup(ctx context.Context, res *resources, a *pb.Assignment) (*group, 
 		loads:     lane.NewLoads(lanes, clock.Now()),
 		phases:    phases{clock: clock, observe: res.cfg.Observe},
 		manifests: make(chan *pb.Manifest, 1),
+		toCache:   make(chan *pb.Manifest, 1),
 		failed:    make(chan error, 1),
 		cancel:    cancel,
 	}
@@ -76,6 +78,8 @@ func startGroup(ctx context.Context, res *resources, a *pb.Assignment) (*group, 
 	g.goroutines.Go(func() { g.serveManifests(ctx) })
 	g.goroutines.Go(func() { g.compactor.serve(ctx, g.compactor.quick) })
 	g.goroutines.Go(func() { g.compactor.serve(ctx, g.compactor.long) })
+	keeper := &cacheKeeper{fetcher: res.cfg.Fetch, group: id, warms: res.cfg.Warm}
+	g.goroutines.Go(func() { keeper.serve(ctx, g.toCache) })
 	g.goroutines.Go(func() { res.cfg.Guard.Watch(ctx, g.fail) })
 	// Resume publishing the outputs that were committed before the restart.
 	g.committed(manifest)
@@ -225,6 +229,7 @@ func (g *group) committed(manifest *pb.Manifest) {
 	g.manifest.Store(manifest)
 	g.outputs.committed(manifest)
 	base.SendLatest(g.manifests, manifest)
+	base.SendLatest(g.toCache, manifest)
 	g.lanes.Adopt(manifest)
 }
 

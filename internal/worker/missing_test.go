@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/objstore/fetch"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -39,7 +40,7 @@ func committedManifest(t *testing.T) (s *storage, manifest *pb.Manifest, named s
 	}).Commit(t.Context(), manifest, objstore.Absent); err != nil {
 		t.Fatal(err)
 	}
-	return &storage{bucket: bucket, paths: paths, clock: clock.Real()}, manifest, named
+	return &storage{bucket: bucket, fetcher: fetch.New(bucket, fetch.Options{}), paths: paths, clock: clock.Real()}, manifest, named
 }
 
 // An object that only an earlier manifest names may be gone, even if the worker has received the latest

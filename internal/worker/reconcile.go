@@ -34,8 +34,9 @@ func (p *publisher) reconciliation(ctx context.Context, manifest *pb.Manifest, o
 	}
 	// Without Open and Memory, the store holds nothing that must be closed.
 	store, err := objstate.NewStore(objstate.Options{
-		Ranges: []rowkey.Range{{Hi: checkpoint.HashSpace}},
-		Fetch:  p.storage.scan(ctx),
+		Ranges:    []rowkey.Range{{Hi: checkpoint.HashSpace}},
+		Fetch:     p.storage.scan(ctx),
+		ReadAhead: p.storage.ReadAhead(ctx),
 		Refs: func() objstate.Version {
 			return objstate.Version{ID: o, Of: func(string) []objstate.Ref { return refs }}
 		},

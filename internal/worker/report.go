@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/clock"
@@ -60,17 +62,23 @@ func (x *reporter) write(ctx context.Context, c *lane.Snapshot, manifest *pb.Man
 	return x.submit(ctx, r, p)
 }
 
+// packsAtOnce limits the concurrent uploads of one report.
+const packsAtOnce = 8
+
 // submit uploads a report's packs and then sends it, so that a manifest never references a missing
 // object.
 func (x *reporter) submit(ctx context.Context, r *pb.Report, p *pack.Writer) error {
 	x.phases.next(Upload)
 	defer x.phases.next("")
 	began := x.clock.Now()
+	uploads, uploadCtx := errgroup.WithContext(ctx)
+	uploads.SetLimit(packsAtOnce)
 	for key, body := range p.Bodies {
-		if err := x.storage.putPieces(ctx, key, body); err != nil {
-			return fmt.Errorf("upload snapshot %d: %w", r.Snapshot, err)
-		}
 		r.Times.Bytes += int64(body.Len())
+		uploads.Go(func() error { return x.storage.putPack(uploadCtx, key, body) })
+	}
+	if err := uploads.Wait(); err != nil {
+		return fmt.Errorf("upload snapshot %d: %w", r.Snapshot, err)
 	}
 	now := x.clock.Now()
 	r.Times.UploadUs, r.Times.UploadedUs = now.Sub(began).Microseconds(), now.UnixMicro()

@@ -6,15 +6,15 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/objstore/fetch"
+	"github.com/sabot-stream/sabot/internal/objstore/readahead"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstore"
@@ -23,7 +23,7 @@ import (
 // storage reads and writes the objects of a job. Any goroutine may use it.
 type storage struct {
 	bucket  objstore.Bucket
-	fetcher *fetch.Fetcher // reads state; nil: one request for each range
+	fetcher *fetch.Fetcher // reads packs
 	paths   checkpoint.Paths
 	clock   clock.Clock
 	log     *slog.Logger
@@ -33,13 +33,16 @@ type storage struct {
 // newPack returns the key of a new pack for checkpoint n.
 func (s *storage) newPack(term, n uint64) string { return s.paths.Pack(term, n, s.clock.Random(8)) }
 
-// put writes an object and retries until it succeeds, the context ends, or the request is invalid.
-func (s *storage) put(ctx context.Context, key string, body []byte) error {
-	return s.putPieces(ctx, key, objstore.Pieces{body})
+// putPack writes a pack like put, and through to the disk cache, because lanes and compactions will read it.
+func (s *storage) putPack(ctx context.Context, key string, body objstore.Pieces) error {
+	var caching sync.WaitGroup
+	defer caching.Wait()
+	caching.Go(func() { s.fetcher.Keep(key, body) })
+	return s.put(objstore.WithUniqueKeys(ctx), key, body)
 }
 
-// putPieces is put for a body in pieces.
-func (s *storage) putPieces(ctx context.Context, key string, body objstore.Pieces) error {
+// put writes an object and retries until it succeeds, the context ends, or the request is invalid.
+func (s *storage) put(ctx context.Context, key string, body objstore.Pieces) error {
 	t := retryState{of: s.retries}
 	defer t.over()
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, 5*time.Second) {
@@ -60,16 +63,19 @@ func (s *storage) putPieces(ctx context.Context, key string, body objstore.Piece
 	}
 }
 
-// GetRange reads part of a committed object.
+// GetRange reads part of a committed object from the bucket.
 func (s *storage) GetRange(ctx context.Context, key string, off, n int64) ([]byte, error) {
 	b, err := s.bucket.GetRange(ctx, key, off, n)
 	return b, readFailed(key, off, checkpoint.ExplainShortRead(ctx, s.bucket, key, off+n, err))
 }
 
+// readsAtOnce bounds the sections that one call reads in parallel.
+const readsAtOnce = 16
+
 // section reads a section and verifies its checksum.
 func (s *storage) section(ctx context.Context, manifest *pb.Manifest, x *pb.Section) ([]byte, error) {
 	key := manifest.Objects[x.Object].Key
-	b, err := checkpoint.GetRange(ctx, s, manifest.Objects[x.Object], x.Offset, x.Length)
+	b, err := checkpoint.GetRange(ctx, cachedPacks{s}, manifest.Objects[x.Object], x.Offset, x.Length)
 	if err != nil {
 		if _, ok := errors.AsType[*missingError](err); ok {
 			err = base.Damaged(err)
@@ -77,26 +83,34 @@ func (s *storage) section(ctx context.Context, manifest *pb.Manifest, x *pb.Sect
 		return nil, fmt.Errorf("output section: %w", err)
 	}
 	if got := pack.Checksum(b); got != x.Crc {
+		s.fetcher.Forget(fetch.Range{Object: key, Off: x.Offset, N: x.Length})
 		return nil, base.Damaged(fmt.Errorf(
 			"read output section of %s at %d: checksum %08x, want %08x", key, x.Offset, got, x.Crc))
 	}
 	return b, nil
 }
 
-// State returns a reader of keyed state.
-func (s *storage) State(ctx context.Context) objstate.Fetch {
-	if s.fetcher != nil {
-		return s.viaFetcher(ctx, s.fetcher.Fetch)
-	}
-	return s.direct(ctx)
+// cachedPacks is a checkpoint.RangeReader that finds this worker's own packs in the disk cache.
+type cachedPacks struct{ storage *storage }
+
+func (c cachedPacks) GetRange(ctx context.Context, key string, off, n int64) ([]byte, error) {
+	return c.storage.scan(ctx).One(objstate.Span{Object: key, Off: off, N: n})
 }
 
-// scan returns a reader for state that will not be read again and need not be cached.
-func (s *storage) scan(ctx context.Context) objstate.Fetch {
-	if s.fetcher != nil {
-		return s.viaFetcher(ctx, s.fetcher.Scan)
+// State returns a reader of keyed state.
+func (s *storage) State(ctx context.Context) objstate.Fetch {
+	return s.download(s.fetcher.Fetch).In(ctx)
+}
+
+// scan returns a reader for what will not be read again and need not be cached.
+func (s *storage) scan(ctx context.Context) objstate.Fetch { return s.download(s.fetcher.Scan).In(ctx) }
+
+// ReadAhead implements lane.Storage.
+func (s *storage) ReadAhead(ctx context.Context) func() (*readahead.Reader, objstate.Download) {
+	if !s.bucket.Limits().Remote {
+		return nil
 	}
-	return s.direct(ctx)
+	return func() (*readahead.Reader, objstate.Download) { return readahead.New(ctx), s.download(s.fetcher.Fetch) }
 }
 
 // Opener implements lane.Storage.
@@ -111,10 +125,9 @@ func (s *storage) Opener(ctx context.Context) func(object string) (objstore.Obje
 	}
 }
 
-// viaFetcher adapts a method of the fetcher to objstate.
-func (s *storage) viaFetcher(ctx context.Context,
-	read func(context.Context, []fetch.Range) ([][]byte, error)) objstate.Fetch {
-	return func(spans []objstate.Span) ([][]byte, error) {
+// download adapts a method of the fetcher to objstate.
+func (s *storage) download(read func(context.Context, []fetch.Range) ([][]byte, error)) objstate.Download {
+	return func(ctx context.Context, spans []objstate.Span) ([][]byte, error) {
 		ranges := make([]fetch.Range, len(spans))
 		for i, x := range spans {
 			ranges[i] = fetch.Range{Object: x.Object, Off: x.Off, N: x.N, Size: x.Size}
@@ -136,32 +149,9 @@ func (s *storage) viaFetcher(ctx context.Context,
 	}
 }
 
-// readsAtOnce bounds the parallel reads of one call.
-const readsAtOnce = 16
-
-// direct returns a reader that reads straight from the bucket.
-func (s *storage) direct(ctx context.Context) objstate.Fetch {
-	return func(spans []objstate.Span) ([][]byte, error) {
-		out := make([][]byte, len(spans))
-		read := func(ctx context.Context, i int) (err error) {
-			out[i], err = s.GetRange(ctx, spans[i].Object, spans[i].Off, spans[i].N)
-			return err
-		}
-		if len(spans) == 1 {
-			return out, read(ctx, 0)
-		}
-		eg, ctx := errgroup.WithContext(ctx)
-		eg.SetLimit(readsAtOnce)
-		for i := range spans {
-			eg.Go(func() error { return read(ctx, i) })
-		}
-		return out, eg.Wait()
-	}
-}
-
 // forget evicts segments from the disk cache if err is Corrupt, so that a retry reads the bucket.
 func (s *storage) forget(err error, refs []objstate.Ref) {
-	if s.fetcher == nil || base.KindOf(err) != base.Corrupt {
+	if base.KindOf(err) != base.Corrupt {
 		return
 	}
 	for _, r := range refs {
@@ -170,7 +160,7 @@ func (s *storage) forget(err error, refs []objstate.Ref) {
 }
 
 // forgetPages empties the disk cache, and reports whether there was anything in it.
-func (s *storage) forgetPages() bool { return s.fetcher != nil && s.fetcher.ForgetAll() }
+func (s *storage) forgetPages() bool { return s.fetcher.ForgetAll() }
 
 // missingError reports that a referenced object does not exist.
 type missingError struct {

@@ -3,14 +3,14 @@ package segment
 import "slices"
 
 // Cursor iterates in key order over the rows of a segment within a hash32 range, reading several
-// blocks ahead.
+// blocks with each request.
 type Cursor struct {
 	r        *Reader
 	lo, hi   uint64
 	from, to int    // blocks still to be decoded
-	run      []byte // read-ahead buffer
+	run      []byte // the blocks of the last request
 	first    int64  // offset of run in the segment
-	bytes    int64  // size of a request
+	requests Requests
 	want     Schema // output schema
 	dec      *Decoder
 	at       BlockInfo // current block
@@ -25,8 +25,37 @@ type Cursor struct {
 // Cursor returns a cursor over [lo,hi) that reads about runBytes per request. Rows are converted to
 // the schema want; see Project.
 func (r *Reader) Cursor(want Schema, lo, hi uint64, runBytes int64) *Cursor {
+	q := r.Requests(lo, hi, runBytes)
+	return &Cursor{r: r, lo: lo, hi: hi, from: q.from, to: q.to, requests: q, want: want, dec: new(Decoder)}
+}
+
+// Requests iterates over the byte ranges that a Cursor reads.
+type Requests struct {
+	blocks   []BlockInfo
+	from, to int // blocks that are left
+	bytes    int64
+}
+
+// Requests returns the reads of a Cursor with the same arguments, so that they can be sent ahead of it.
+func (r *Reader) Requests(lo, hi uint64, runBytes int64) Requests {
 	from, to := r.within(lo, hi)
-	return &Cursor{r: r, lo: lo, hi: hi, from: from, to: to, bytes: runBytes, want: want, dec: new(Decoder)}
+	return Requests{blocks: r.blocks, from: from, to: to, bytes: runBytes}
+}
+
+// Done reports whether no request is left.
+func (q *Requests) Done() bool { return q.from == q.to }
+
+// First returns a lower bound of the keys in the next request, which must exist.
+func (q *Requests) First() []byte { return q.blocks[q.from].First }
+
+// Next removes the next request, which must exist, and returns its range within the segment.
+func (q *Requests) Next() (off, n int64) {
+	off = q.blocks[q.from].Offset
+	q.from++
+	for q.from < q.to && q.blocks[q.from].end()-off <= q.bytes {
+		q.from++
+	}
+	return off, q.blocks[q.from-1].end() - off
 }
 
 // scanReadAhead is the request size of Scan.
@@ -65,11 +94,7 @@ func (c *Cursor) fill() (bool, error) {
 func (c *Cursor) block() error {
 	b := c.r.blocks[c.from]
 	if b.end() > c.first+int64(len(c.run)) {
-		end := c.from + 1
-		for end < c.to && c.r.blocks[end].end()-b.Offset <= c.bytes {
-			end++
-		}
-		run, err := c.r.get(b.Offset, c.r.blocks[end-1].end()-b.Offset)
+		run, err := c.r.get(c.requests.Next())
 		if err != nil {
 			return err
 		}

@@ -56,7 +56,8 @@ func (s *slots) drop(i int) {
 // high-water mark. It returns -1 if all slots are pinned.
 func (s *slots) take(grow bool) (i int, evicted bool) {
 	limit := len(s.all)
-	if !grow {
+	// Objects come and go all the time, so the file would otherwise reach its limit however few are alive.
+	if mostlyFree := s.used < s.high/2; !grow || mostlyFree {
 		limit = s.high
 	}
 	if s.used < limit {

@@ -11,7 +11,7 @@
 //	                                                                         └──> queue ──> disk
 //
 // With a disk cache, GETs are aligned to pages and cached by a write-behind goroutine. If the disk
-// cannot keep up, pages are not cached.
+// cannot keep up, pages are not cached. Keep and Warm fill the cache before anything is read.
 //
 // The fetcher does not retry, and verifies only bytes read from the disk. Callers must verify their
 // own checksums, and call Forget after a mismatch.

@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/objstore/diskcache"
+	"github.com/sabot-stream/sabot/internal/objstore/readahead"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -29,7 +30,7 @@ type Options struct {
 	// Gap is the largest gap in bytes between two ranges that share a GET. 0: 512 KiB on a remote
 	// bucket and 16 KiB otherwise; negative: no gap.
 	Gap       int64
-	InFlight  int     // maximum number of concurrent GETs; 0: 16
+	InFlight  int     // maximum number of concurrent GETs; 0: 64 on a remote bucket and 16 otherwise
 	PerSecond float64 // maximum number of GETs per second; 0: no limit
 	// Bytes limits the bytes in flight, and defaults to 64 MiB. The write-behind queue may hold
 	// another quarter of that.
@@ -37,7 +38,9 @@ type Options struct {
 	// Whole limits the size of objects that are prefetched whole, up to a quarter of the cache. It
 	// defaults to 64 MiB. A negative value disables prefetching.
 	Whole int64
-	Clock clock.Clock // nil: the wall clock
+	// ReadAhead is the budget in bytes of WithReadAhead; 0: readahead.DefaultBudget.
+	ReadAhead int64
+	Clock     clock.Clock // nil: the wall clock
 }
 
 // Stats counts the operations of a Fetcher and its disk cache.
@@ -61,6 +64,7 @@ type Fetcher struct {
 	rules   planner
 	whole   int64
 	budget  *budget
+	ahead   *readahead.Budget
 	scratch sync.Pool // of *[]byte, each one page long
 
 	mu         sync.Mutex
@@ -83,19 +87,22 @@ func New(b objstore.Bucket, o Options) *Fetcher {
 	}
 	// A remote request costs more than a few unused bytes, so coalesce across wider gaps.
 	gap, most := int64(localGap), int64(localMaxBytes)
+	inFlight := 16
 	if b.Limits().Remote {
 		gap, most = remoteGap, remoteMaxBytes
+		inFlight = 64
 	}
 	if o.Gap != 0 {
 		gap = max(0, o.Gap)
 	}
-	o.InFlight = cmp.Or(max(0, o.InFlight), 16)
+	o.InFlight = cmp.Or(max(0, o.InFlight), inFlight)
 	o.Bytes, o.Whole = cmp.Or(max(0, o.Bytes), 64<<20), cmp.Or(o.Whole, 64<<20)
 	f := &Fetcher{
 		bucket:    b,
 		cache:     o.Cache,
 		rules:     planner{gap: gap, maxBytes: most},
 		budget:    newBudget(o.InFlight, o.Bytes, o.PerSecond, o.Clock),
+		ahead:     readahead.NewBudget(cmp.Or(o.ReadAhead, readahead.DefaultBudget)),
 		flights:   map[flightKey]*flight{},
 		density:   density{clock: o.Clock, objects: map[string]*misses{}},
 		maxQueued: o.Bytes / 4,
@@ -110,6 +117,11 @@ func New(b objstore.Bucket, o Options) *Fetcher {
 		f.goroutines.Go(f.putAll)
 	}
 	return f
+}
+
+// WithReadAhead returns a context whose sequential readers share one budget with the fetcher's other callers.
+func (f *Fetcher) WithReadAhead(ctx context.Context) context.Context {
+	return readahead.WithBudget(ctx, f.ahead)
 }
 
 var errClosed = errors.New("the fetcher is closed")
@@ -173,8 +185,8 @@ func (f *Fetcher) fetch(ctx context.Context, ranges []Range, keep bool) ([][]byt
 	return out, nil
 }
 
-// Forget evicts ranges from the disk cache. Call it after a checksum failure, because the cache
-// stores the bucket's responses unverified.
+// Forget evicts ranges from the disk cache. Call it when they are garbage, and after a checksum failure,
+// because the cache stores the bucket's responses unverified.
 func (f *Fetcher) Forget(ranges ...Range) {
 	if f.cache == nil {
 		return

@@ -477,3 +477,40 @@ func TestSlowDisk(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestKeptObjectsAreNotDownloaded(t *testing.T) {
+	s := newStore(t, nil, 5*page+100, 20*page)
+	f := New(s, Options{Cache: newCache(t, 30)})
+	defer f.Close()
+	small, large := s.objects["packs/0"], s.objects["packs/1"]
+	f.Keep("packs/0", objstore.Pieces{small[:10], nil, small[10:page], small[page : 3*page+1], small[3*page+1:]})
+	f.Keep("packs/1", objstore.Pieces{large}) // more than half of the cache
+	ranges := []Range{{Object: "packs/0", N: int64(len(small))}}
+	got, err := f.Fetch(t.Context(), ranges)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.check(t, ranges, got)
+	if st := f.Stats(); st.Gets != 0 || st.Pages != 6 {
+		t.Errorf("%d GETs and %d cached pages, want 0 and 6", st.Gets, st.Pages)
+	}
+}
+
+func TestWarmDownloadsMissingPagesOnce(t *testing.T) {
+	const size = 10*page + 7
+	s := newStore(t, nil, size)
+	f := New(s, Options{Cache: newCache(t, 30)})
+	defer f.Close()
+	f.Keep("packs/0", objstore.Pieces{s.objects["packs/0"][:2*page]})
+	ranges := []Range{{Object: "packs/0", Off: 5, N: size - 10, Size: size}}
+	f.Warm(t.Context(), append(ranges, Range{Object: "lost", N: 1, Size: 1}))
+	f.Warm(t.Context(), ranges)
+	got, err := f.Fetch(t.Context(), ranges)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.check(t, ranges, got)
+	if st := f.Stats(); st.Gets != 2 || st.BytesFetched != size-2*page {
+		t.Errorf("%d GETs of %d bytes, want one for the lost object and one of %d", st.Gets, st.BytesFetched, size-2*page)
+	}
+}

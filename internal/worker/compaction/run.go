@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -24,11 +25,12 @@ const (
 
 // Runner runs compaction tasks. It is not safe for concurrent use.
 type Runner struct {
-	Paths  checkpoint.Paths
-	Random func() string                                            // returns the unique part of an object's name
-	Fetch  objstate.Fetch                                           // reads segments, bypassing the cache
-	Put    func(ctx context.Context, key string, body []byte) error // writes an object, with retries
-	Delete func(ctx context.Context, key string)                    // best effort
+	Paths    checkpoint.Paths
+	Random   func() string     // returns the unique part of an object's name
+	Download objstate.Download // reads segments without adding them to the cache
+	// Put writes an object, with retries. Several calls may run at once.
+	Put    func(ctx context.Context, key string, body []byte) error
+	Delete func(ctx context.Context, key string) // best effort
 	// Failed receives the error of each failed task.
 	Failed func(t *pb.CompactionTask, err error)
 	TTLs   func(table string) []objstate.TTL // returns the TTLs of a table's columns; nil: there are none
@@ -46,6 +48,7 @@ type Result struct {
 	asked    *pb.CompactionTask
 	small    int           // index of the output in the shared object
 	sharedIn *sharedObject // nil: no output is in a shared object
+	uploads  []*upload     // of the outputs that have their own object
 }
 
 // Run executes tasks of one term and snapshot number, skipping tasks that manifest has made
@@ -53,7 +56,7 @@ type Result struct {
 func (x *Runner) Run(ctx context.Context, manifest *pb.Manifest, tasks []*pb.CompactionTask) []*Result {
 	var done, sharing []*Result
 	var current []*pb.CompactionTask
-	var reads []span
+	var inputs [][]objstate.Ref
 	// Collect the reads of all tasks first, so that nearby ranges can share a request.
 	for _, t := range tasks {
 		// The inputs of an obsolete task may be deleted already. The task still needs a result, or
@@ -63,24 +66,21 @@ func (x *Runner) Run(ctx context.Context, manifest *pb.Manifest, tasks []*pb.Com
 			continue
 		}
 		current = append(current, t)
-		for _, r := range t.Compaction.Inputs {
-			o := t.Objects[r.Object]
-			if !checkpoint.IsInline(o) && r.Length <= (objstate.Compaction{Limit: x.Limit}).ReadSize() {
-				reads = append(reads, span{o.Key, r.Offset, r.Offset + r.Length})
-			}
-		}
+		inputs = append(inputs, Inputs(t))
 	}
 	b := batch{
-		Runner:   x,
-		ctx:      ctx,
-		manifest: manifest,
-		fetch:    newSpanReader(reads, x.Fetch).fetchAll,
-		shared:   map[lifetime]*sharedObject{},
+		Runner:    x,
+		ctx:       ctx,
+		manifest:  manifest,
+		merges:    objstate.NewMerges(ctx, x.Download, inputs, x.readSize()),
+		shared:    map[lifetime]*sharedObject{},
+		uploading: semaphore.NewWeighted(x.target()),
 	}
+	defer b.merges.Close()
 	// A task that succeeds here can still fail in finish. Its result must not be reported before
-	// the shared object with its small output is uploaded.
-	for _, t := range current {
-		d, err := b.run(t)
+	// its outputs are uploaded.
+	for i, t := range current {
+		d, err := b.run(i, t)
 		if err != nil {
 			done = append(done, b.abort(d, err))
 			continue
@@ -90,13 +90,25 @@ func (x *Runner) Run(ctx context.Context, manifest *pb.Manifest, tasks []*pb.Com
 	return append(done, b.finish(sharing)...)
 }
 
+// target returns the size of an output in bytes.
+func (x *Runner) target() int64 { return cmp.Or(x.Output, outputBytes) }
+
+// readSize returns the size up to which a segment is read at once. A task may have dozens of inputs.
+func (x *Runner) readSize() int64 {
+	if x.Limit == 0 {
+		return objstate.CompactReadSize
+	}
+	return min(objstate.CompactReadSize, x.Limit/96)
+}
+
 // batch holds the tasks that run together.
 type batch struct {
 	*Runner
-	ctx      context.Context
-	manifest *pb.Manifest
-	fetch    objstate.Fetch
-	shared   map[lifetime]*sharedObject
+	ctx       context.Context
+	manifest  *pb.Manifest
+	merges    *objstate.Merges
+	shared    map[lifetime]*sharedObject
+	uploading *semaphore.Weighted // bytes
 }
 
 // lifetime groups small outputs that may share an object. They expire or are compacted again at
@@ -108,19 +120,17 @@ type lifetime struct {
 
 // sharedObject is an object under construction that holds small outputs of several tasks.
 type sharedObject struct {
-	body    []byte
-	written *pb.Object
-	err     error
+	body   []byte
+	upload *upload // nil until all tasks have run
 }
 
-func (b *batch) run(t *pb.CompactionTask) (*Result, error) {
+func (b *batch) run(i int, t *pb.CompactionTask) (*Result, error) {
 	// Work on a copy, because outputs are appended here and AddTo renumbers the references.
 	d := &Result{Task: proto.CloneOf(t.Compaction), Inputs: t.Objects, asked: t}
 	m := objstate.Compaction{
 		Inputs: Inputs(t),
 		Bottom: d.Task.Bottom,
-		Target: cmp.Or(b.Output, outputBytes),
-		Limit:  b.Limit,
+		Target: b.target(),
 	}
 	wide := widest(d.Task.Inputs)
 	// Expire by the committed watermark. The lanes may be ahead of it, but a restart rewinds them,
@@ -130,7 +140,7 @@ func (b *batch) run(t *pb.CompactionTask) (*Result, error) {
 		stage := checkpoint.StageOf(b.manifest, d.Task.Stage)
 		m.Clocks = objstate.Clocks{Event: checkpoint.StageWatermark(stage), Wall: b.Now() - slack}
 	}
-	err := objstate.CompactTo(b.fetch, m, func(seg []byte, o objstate.Output) error {
+	err := b.merges.Compact(i, m, func(seg []byte, o objstate.Output) error {
 		ref := &pb.Reference{
 			Table:     wide.Table,
 			Object:    uint32(len(d.Written)),
@@ -156,11 +166,9 @@ func (b *batch) run(t *pb.CompactionTask) (*Result, error) {
 			d.sharedIn.body = append(d.sharedIn.body, seg...)
 			return nil
 		}
-		w, err := b.write(d.Task, seg)
-		if err == nil {
-			d.Written = append(d.Written, w)
-		}
-		return err
+		u := b.upload(d.Task, seg)
+		d.Written, d.uploads = append(d.Written, u.object), append(d.uploads, u)
+		return b.ctx.Err()
 	})
 	return d, err
 }
@@ -182,38 +190,71 @@ func (b *batch) sharedObjectFor(l lifetime) *sharedObject {
 	return b.shared[l]
 }
 
-// finish writes the shared objects, and returns the results of the tasks.
+// finish writes the shared objects, waits for all uploads, and returns the results of the tasks.
 func (b *batch) finish(tasks []*Result) (done []*Result) {
 	for _, d := range tasks {
+		if s := d.sharedIn; s != nil && s.upload == nil {
+			s.upload = b.upload(d.Task, s.body)
+		}
+	}
+	for _, d := range tasks {
+		err := waitFor(d.uploads...)
 		if s := d.sharedIn; s != nil {
-			if s.written == nil && s.err == nil {
-				s.written, s.err = b.write(d.Task, s.body)
+			if err = cmp.Or(err, waitFor(s.upload)); err == nil {
+				d.Task.Outputs[d.small].Object = uint32(len(d.Written))
+				d.Written = append(d.Written, s.upload.object)
 			}
-			if s.err != nil {
-				done = append(done, b.abort(d, s.err))
-				continue
-			}
-			d.Task.Outputs[d.small].Object = uint32(len(d.Written))
-			d.Written = append(d.Written, s.written)
+		}
+		if err != nil {
+			d = b.abort(d, err)
 		}
 		done = append(done, d)
 	}
 	return done
 }
 
-// write stores an object under a new name of the task's term and snapshot.
-func (b *batch) write(k *pb.Compaction, body []byte) (*pb.Object, error) {
-	o := &pb.Object{Key: b.Paths.Pack(k.Term, k.Snapshot, b.Random()), Size: int64(len(body))}
-	if err := b.Put(b.ctx, o.Key, body); err != nil {
-		return nil, fmt.Errorf("write %s: %w", o.Key, err)
+// upload is the write of an object.
+type upload struct {
+	object *pb.Object
+	done   chan struct{} // closed when err is set
+	err    error
+}
+
+// upload begins to store an object under a new name of the task's term and snapshot. It blocks while earlier
+// uploads hold as many bytes as a full output.
+func (b *batch) upload(k *pb.Compaction, body []byte) *upload {
+	key := b.Paths.Pack(k.Term, k.Snapshot, b.Random())
+	u := &upload{object: &pb.Object{Key: key, Size: int64(len(body))}, done: make(chan struct{})}
+	held := min(u.object.Size, b.target())
+	if u.err = b.uploading.Acquire(b.ctx, held); u.err != nil {
+		close(u.done)
+		return u
 	}
-	return o, nil
+	go func() {
+		defer close(u.done)
+		defer b.uploading.Release(held)
+		if err := b.Put(b.ctx, key, body); err != nil {
+			u.err = fmt.Errorf("write %s: %w", key, err)
+		}
+	}()
+	return u
+}
+
+// waitFor waits for uploads to end, and returns their first error.
+func waitFor(uploads ...*upload) (err error) {
+	for _, u := range uploads {
+		<-u.done
+		err = cmp.Or(err, u.err)
+	}
+	return err
 }
 
 // abort deletes the unshared outputs of a failed task and returns its result.
 func (b *batch) abort(d *Result, err error) *Result {
-	for _, o := range d.Written {
-		b.Delete(b.ctx, o.Key)
+	for _, u := range d.uploads {
+		if waitFor(u) == nil {
+			b.Delete(b.ctx, u.object.Key)
+		}
 	}
 	b.Failed(d.asked, err)
 	return Failed(d.asked)

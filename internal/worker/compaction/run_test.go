@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -21,6 +22,7 @@ import (
 
 // fixture has a bucket with one object of segments, a manifest that names them, and a Runner.
 type fixture struct {
+	mu       sync.Mutex // guards objects and lost during a run
 	objects  map[string][]byte
 	manifest *pb.Manifest
 	runner   Runner
@@ -68,7 +70,9 @@ func newFixture(t *testing.T, rows ...int) *fixture {
 	b.runner = Runner{
 		Paths:  checkpoint.NewPaths("job"),
 		Random: func() string { names++; return fmt.Sprint("r", names) },
-		Fetch: func(spans []objstate.Span) ([][]byte, error) {
+		Download: func(_ context.Context, spans []objstate.Span) ([][]byte, error) {
+			b.mu.Lock()
+			defer b.mu.Unlock()
 			out := make([][]byte, len(spans))
 			for i, s := range spans {
 				out[i] = b.objects[s.Object][s.Off : s.Off+s.N]
@@ -76,6 +80,8 @@ func newFixture(t *testing.T, rows ...int) *fixture {
 			return out, nil
 		},
 		Put: func(_ context.Context, key string, body []byte) error {
+			b.mu.Lock()
+			defer b.mu.Unlock()
 			if b.lost == 0 {
 				return errors.New("the bucket is full")
 			}
@@ -83,7 +89,11 @@ func newFixture(t *testing.T, rows ...int) *fixture {
 			b.objects[key] = slices.Clone(body)
 			return nil
 		},
-		Delete: func(_ context.Context, key string) { delete(b.objects, key) },
+		Delete: func(_ context.Context, key string) {
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			delete(b.objects, key)
+		},
 		Now:    func() base.Time { return 0 },
 		Failed: func(_ *pb.CompactionTask, err error) { b.failed = append(b.failed, err) },
 	}

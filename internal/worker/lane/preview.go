@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/objstore/readahead"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstore"
@@ -100,6 +101,8 @@ func (tap) advance(base.Time) error { return nil }
 type noStorage struct{}
 
 func (noStorage) State(context.Context) objstate.Fetch { return nil }
+
+func (noStorage) ReadAhead(context.Context) func() (*readahead.Reader, objstate.Download) { return nil }
 
 func (noStorage) Opener(context.Context) func(string) (objstore.ObjectReader, error) { return nil }
 

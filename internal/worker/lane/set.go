@@ -17,6 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/exchange"
 	"github.com/sabot-stream/sabot/internal/memlimit"
+	"github.com/sabot-stream/sabot/internal/objstore/readahead"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/udf"
@@ -55,6 +56,8 @@ type Options struct {
 type Storage interface {
 	// State returns a reader of keyed state.
 	State(ctx context.Context) objstate.Fetch
+	// ReadAhead returns objstate.Options.ReadAhead, which is nil if reads take no time.
+	ReadAhead(ctx context.Context) func() (*readahead.Reader, objstate.Download)
 	// Opener returns a function that opens objects for point reads, or nil if that saves nothing.
 	Opener(ctx context.Context) func(object string) (objstore.ObjectReader, error)
 }

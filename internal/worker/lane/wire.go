@@ -244,6 +244,7 @@ func (b *builder) state(ctx context.Context, l *lane, watermark base.Time) (*ope
 		Ranges:    l.ranges,
 		Watermark: watermark,
 		Fetch:     b.opt.Storage.State(ctx),
+		ReadAhead: b.opt.Storage.ReadAhead(ctx),
 		Open:      b.opt.Storage.Opener(ctx),
 		KeyFields: b.opt.Graph.Stages[l.stage].KeyFields,
 		Memory:    b.opt.Memory,
