@@ -27,7 +27,7 @@ var layers = []struct {
 	{"data", []string{"arrow", "internal/arrow", "internal/expr", "internal/plan", "internal/sql/parser", "connectors",
 		"internal/changecodec", "internal/mirror"}},
 	{"storage", []string{"checkpoint", "objstate", "objstore", "timers", "formats", "internal/parquet",
-		"internal/formats", "internal/objstore", "internal/deadletter", "internal/viewlog"}},
+		"internal/formats", "internal/objstore", "internal/deadletter", "internal/viewlog", "internal/remotefile"}},
 	{"operators", []string{"internal/planner", "internal/operators", "internal/udf"}},
 	{"runtime", []string{"internal/worker", "internal/coord", "internal/sim", "internal/control", "internal/telemetry",
 		"internal/exchange", "internal/fanout", "internal/startup", "internal/ownership", "internal/node",
