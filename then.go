@@ -318,6 +318,15 @@ func (s sequence) Open(ctx context.Context, req connectors.OpenRequest) (connect
 // route returns the source that has the split of a request, and the request in that source's terms.
 func (s sequence) route(req connectors.OpenRequest) (connectors.Source, connectors.OpenRequest) {
 	id, follows := strings.CutPrefix(string(req.Split.ID), nextPrefix)
+	var upcoming []connectors.Split // of the same source
+	for _, split := range req.Upcoming {
+		if own, ok := strings.CutPrefix(string(split.ID), nextPrefix); ok && follows {
+			upcoming = append(upcoming, withoutPrefix(split, own))
+		} else if !ok && !follows && split.ID != handoff {
+			upcoming = append(upcoming, split)
+		}
+	}
+	req.Upcoming = upcoming
 	if !follows {
 		return s.first, req
 	}

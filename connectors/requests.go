@@ -88,6 +88,9 @@ type OpenRequest struct {
 	Position Position // the reader returns the rows after it
 	MaxRows  int      // maximum number of rows per Chunk; 0: 8192
 	Pace     Pace     // may lower MaxRows
+	// Upcoming lists splits that the same caller will probably open next, in that order. A source may
+	// begin to fetch them into a shared client. It must not modify the list, which may be incomplete.
+	Upcoming []Split
 	// Columns names all columns of the source, including unread columns. It is nil if unknown.
 	Columns []string
 	// Described is the recorded schema with all of Columns, including unread fields. It is nil if unknown.

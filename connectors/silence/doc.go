@@ -18,7 +18,8 @@
 //
 // Any byte, and any answer that the session is working, starts the count over.
 //
-// The engine passes a [Monitor] in the contexts of Open, Read and Publish, and shows its reports as
-// outages. A connector must therefore derive the contexts of its dials and requests from those,
-// with [context.WithoutCancel] if they outlive the call.
+// The engine passes a [Monitor] in the contexts of Open, Read, Discover and Publish, and shows its
+// reports as outages. A connector must therefore derive the contexts of its dials and requests from
+// those, with [context.WithoutCancel] if they outlive the call. A [Wait] reports the calls of a client
+// that has its own deadlines.
 package silence

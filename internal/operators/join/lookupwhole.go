@@ -69,7 +69,8 @@ func (f *wholeFinder) read(ctx context.Context, env connectors.Env, clients conn
 	}
 	r := &tableReader{limit: f.table.MaxBytes, parts: make([][]arrow.Array, f.schema.NumFields())}
 	defer r.release()
-	for _, s := range splits {
+	for i, s := range splits {
+		req.Upcoming = splits[i+1:]
 		if err := r.split(ctx, f.table.Source, req, s); err != nil {
 			return nil, err
 		}

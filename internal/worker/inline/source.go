@@ -110,8 +110,9 @@ func (f *Flow) Load(ctx context.Context) error {
 
 // readAll passes on the rows of a source. Other nodes have no splits.
 func (n *node) readAll() error {
-	for _, split := range n.flow.inputs[n.Spec.Name].splits {
-		if err := n.read(split); err != nil {
+	splits := n.flow.inputs[n.Spec.Name].splits
+	for i, split := range splits {
+		if err := n.read(split, splits[i+1:]); err != nil {
 			return err
 		}
 	}
@@ -131,7 +132,7 @@ func (n *node) predicate() (*connectors.Predicate, error) {
 }
 
 // read passes on the rows of one split of a source.
-func (n *node) read(split connectors.Split) (err error) {
+func (n *node) read(split connectors.Split, upcoming []connectors.Split) (err error) {
 	failed := func(err error) error { return fromSource(n.Spec.Name, err) }
 	switch {
 	case split.Problem != "":
@@ -147,6 +148,7 @@ func (n *node) read(split connectors.Split) (err error) {
 		Schema:       n.Out.Columns,
 		Split:        split,
 		Position:     split.Start,
+		Upcoming:     upcoming,
 		Columns:      operator.RowType{Columns: described}.Names(),
 		Described:    described,
 		Dictionaries: n.Enabled.Has(operator.EmitDictionaries),

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
@@ -65,4 +66,21 @@ func (l *sourceLane) choose(now time.Time) *activeSplit {
 		}
 	}
 	return best
+}
+
+// maxUpcoming limits connectors.OpenRequest.Upcoming.
+const maxUpcoming = 32
+
+// upcoming returns the lane's splits of the same source as s that it has not begun to read. choose
+// picks them in this order.
+func (l *sourceLane) upcoming(s *activeSplit) (splits []connectors.Split) {
+	for _, x := range l.splits {
+		if len(splits) == maxUpcoming {
+			break
+		}
+		if x != s && x.in == s.in && !x.ended && x.lastRead == 0 {
+			splits = append(splits, x.split)
+		}
+	}
+	return splits
 }

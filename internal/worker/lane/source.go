@@ -57,7 +57,9 @@ func (l *sourceLane) nextChunk(ctx context.Context, s *activeSplit) (connectors.
 	}
 	if s.reader == nil {
 		began := l.clock.Now()
-		if err := s.open(ctx, l.request, l.wake); err != nil {
+		req := l.request
+		req.Upcoming = l.upcoming(s)
+		if err := s.open(ctx, req, l.wake); err != nil {
 			return connectors.Chunk{}, err
 		}
 		l.scheduler.opened(began, l.clock.Now())
