@@ -54,7 +54,7 @@ func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- []check
 		if checkpoint.SourceOf(manifest, x.Sources[0]) == nil {
 			return
 		}
-		listings, err := x.List(ctx, manifest)
+		listings, err := d.listOnce(ctx, x, manifest)
 		if errors.Is(err, connectors.ErrReplan) {
 			_ = d.Do(ctx, func(m *Machine, now time.Time) { m.RequestReplan(now) }) // fails only if the machine has ended
 			return

@@ -94,6 +94,7 @@ type Driver struct {
 	calls    chan func(*Machine, time.Time)
 	done     chan struct{}          // closed when Run returns
 	replan   atomic.Pointer[Replan] // as in End
+	listings listingHealth
 
 	listeners atomic.Pointer[map[string]string] // see Listeners
 }
@@ -316,6 +317,7 @@ func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore
 		RetainEvery:       d.opt.RetainEvery,
 		MaxBad:            d.opt.MaxBad,
 		Inline:            DefaultInlineLimits(),
+		ListingOutages:    d.listings.outages,
 		Random:            func() string { return d.opt.Clock.Random(8) },
 	}, d.opt.Clock.Now()), nil
 }

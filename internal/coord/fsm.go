@@ -35,6 +35,9 @@ type Settings struct {
 	Random func() string
 	// TargetEntries overrides checkpoint.TargetEntries if it is not nil.
 	TargetEntries func(lanes int) int
+	// ListingOutages returns the sources that cannot be listed. It is for display only, and may be
+	// nil.
+	ListingOutages func(now time.Time) []ListingOutage
 }
 
 // DefaultInterval returns the checkpoint interval for a number of workers: a second for every eight.

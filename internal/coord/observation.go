@@ -125,9 +125,17 @@ func (m *Machine) splits(now time.Time) []SplitStatus {
 			by[w.group] = w.observed
 		}
 	}
+	unlisted := map[string]bool{}
+	for _, o := range m.listingOutages(now) {
+		unlisted[o.Source] = true
+	}
 	var all []SplitStatus
 	for src, s := range checkpoint.Splits(m.manifest) {
-		all = append(all, splitStatus(src.Name, s, by[s.Group], now))
+		x := splitStatus(src.Name, s, by[s.Group], now)
+		if x.Ended && unlisted[src.Name] { // its zeros would add up to a source that has caught up
+			x.LagRows, x.LagBytes, x.Lag = -1, -1, -1
+		}
+		all = append(all, x)
 	}
 	return all
 }

@@ -28,6 +28,7 @@ type Status struct {
 	// BucketError is the coordinator's current bucket error, if any, and OutageFor its duration.
 	BucketError string
 	OutageFor   time.Duration
+	Unlisted    []ListingOutage
 	HotKeys     []HotKey
 	Bottleneck  scaling.Bottleneck
 	// Uncommitted is set if Manifest may lack rows that have been read. Checkpoints from the number
@@ -75,6 +76,7 @@ type WorkerStatus struct {
 func (m *Machine) Status(now time.Time) Status {
 	s := Status{Manifest: m.manifest, Splits: m.splits(now), HotKeys: m.hotKeys()}
 	s.Backlogs = m.backlogs(now)
+	s.Unlisted = m.listingOutages(now)
 	s.Bottleneck = m.bottleneck(s.HotKeys)
 	s.Uncommitted = m.open != nil || m.commit != nil || m.hasChanges()
 	s.NextCheckpoint, s.Interval = m.next, m.interval()

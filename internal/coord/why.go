@@ -165,6 +165,12 @@ func (e *explanation) bucket() {
 // connectors finds sources and sinks that cannot be reached.
 func (e *explanation) connectors() {
 	var found []string
+	for _, o := range e.Unlisted {
+		if o.Lasts >= minOutage {
+			found = append(found, fmt.Sprintf(
+				"source %q, as the coordinator sees it: %s, for %s", o.Source, o.Error, seconds(o.Lasts)))
+		}
+	}
 	for _, w := range e.Workers {
 		for _, t := range w.Load.GetOutages() {
 			lasts := time.Duration(t.Us)*time.Microsecond + w.LoadAge

@@ -100,6 +100,9 @@ func (m *Monitor) observe(s coord.Status, now time.Time) {
 	}
 	cause, lasts := s.Outage()
 	outage("the bucket", cause, lasts)
+	for _, o := range s.Unlisted {
+		outage(fmt.Sprintf("%q", o.Source), o.Error, o.Lasts)
+	}
 	pending := s.Moving || s.CommitFor > 0
 	for _, w := range s.Workers {
 		stalled = max(stalled, w.OpenFor)

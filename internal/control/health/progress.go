@@ -89,6 +89,11 @@ func (p *progress) readUpTo(s coord.Status, now time.Time) time.Time {
 			all = upTo
 		}
 	}
+	for _, o := range s.Unlisted { // splits may have appeared since
+		if since := now.Add(-o.Lasts); since.Before(all) {
+			all = since
+		}
+	}
 	p.polled, p.splits = now, splits
 	return all
 }
