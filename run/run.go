@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/memlimit"
 	"github.com/sabot-stream/sabot/internal/node"
 	"github.com/sabot-stream/sabot/internal/ownership"
+	"github.com/sabot-stream/sabot/internal/remotefile"
 	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
@@ -224,10 +225,11 @@ func serialized(notice func(string)) func(string) {
 
 const defaultBucket = ".sabot"
 
-// withBuckets returns a context that gives connectors the program's drivers and the job's bucket.
+// withBuckets returns a context that gives connectors the program's drivers, the job's bucket, and
+// a cache for input files.
 func (o *Options) withBuckets(ctx context.Context) context.Context {
 	home := bucketurl.Home{URL: cmp.Or(o.Bucket, defaultBucket), Store: o.Store}
-	return bucketurl.WithHome(bucketurl.With(ctx, o.Buckets...), home)
+	return bucketurl.WithHome(bucketurl.With(remotefile.WithCache(ctx), o.Buckets...), home)
 }
 
 // startEnv returns the environment of a command that only examines a start, without a store.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/internal/remotefile"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
@@ -57,7 +58,7 @@ func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error
 	}
 	ctx, cancel := withTimeout(ctx, s.db.opt.Timeout, s.Settings.Timeout())
 	defer cancel()
-	tag, err := x.runOnJobs(ctx, out)
+	tag, err := x.runOnJobs(remotefile.WithCache(ctx), out)
 	// An output may end a query early, after it has taken some of the rows.
 	if s.Warn != nil && (err == nil || errors.Is(err, errEnough)) {
 		for _, message := range x.warnings {

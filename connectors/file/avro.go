@@ -63,13 +63,10 @@ func (s Source) withAvroIdentity(ctx context.Context, known *connectors.Known, s
 	return connectors.WithIdentity(schema, identity)
 }
 
-// concurrentHeaders is the number of Avro headers that a start reads at once.
-const concurrentHeaders = 16
-
 // avroIdentities returns the distinct identities of the files, in the order of the first file that has each.
 func (s Source) avroIdentities(ctx context.Context, files []connectors.Split) (distinct []connectors.Identity) {
 	s.Schema, s.Like = nil, nil
-	for group := range slices.Chunk(files, concurrentHeaders) {
+	for group := range slices.Chunk(files, maxConcurrentOpens) {
 		found := make([]connectors.Identity, len(group))
 		var reading sync.WaitGroup
 		for i, file := range group {

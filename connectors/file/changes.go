@@ -83,7 +83,7 @@ func (s Source) sampleChanges(ctx context.Context, splits []connectors.Split) er
 		}
 		err := s.checkChanges(f.path, f.format)
 		if err == nil {
-			err = s.inspectHeader(ctx, f, f)
+			err = s.inspectHeader(ctx, f)
 		}
 		if err == nil {
 			files = append(files, f)

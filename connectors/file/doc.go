@@ -17,6 +17,15 @@
 // warning that names the file. docs/input.md lists the cases and limits. With S3
 // notifications, most polls cover only the key ranges around the notified objects.
 //
+// # Buckets
+//
+// A small object is downloaded once. A remotefile.Cache carries it from the poll that fingerprints
+// it, through schema inference, to its reader in the same process. Of a large object, the poll
+// reads only the ends. Opening a file starts the first requests for OpenRequest.Upcoming, and
+// package remotefile reads ahead within a file.
+//
+// A failed request voids the result of the whole call, whatever a decoder has made of the error.
+//
 // # Types
 //
 // The schema of CSV and JSON lines is declared, or inferred once at the run's first start. Inputs

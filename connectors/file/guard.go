@@ -71,13 +71,14 @@ func (s Source) guard(
 func (r *guardedReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	c, err := r.Reader.Read(ctx)
 	r.hashMore(c.Done >= 1)
-	if changed := r.in.changed(); changed != nil {
+	if void := r.checkInput(); void != nil {
 		if c.Rows != nil {
 			c.Rows.Release()
 		}
-		// The job rolls back to its last checkpoint. Open then decides whether the content differs.
-		err = fmt.Errorf("%s was modified while it was read: %w", r.path, &movedError{changed})
-		return connectors.Chunk{}, sabot.WithKind(sabot.Retry, err)
+		return connectors.Chunk{}, void
+	}
+	if err == io.EOF {
+		r.source.bucket.finished(r.path)
 	}
 	// Without Watch, no later poll would notice an edit that restored the mtime.
 	if errors.Is(err, io.EOF) && r.source.Watch <= 0 && r.at != "" && r.ctimeChanged() {
@@ -87,7 +88,18 @@ func (r *guardedReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	if r.sum != "" && c.After != "" {
 		c.After += connectors.Position(sumSeparator + r.sum)
 	}
-	return c, causeOf(r.in, err)
+	return c, err
+}
+
+// checkInput returns an error if the file has changed, or if a request for it has failed. Either
+// voids the last result of the decoder.
+func (r *guardedReader) checkInput() error {
+	if changed := r.in.changed(); changed != nil {
+		// The job rolls back to its last checkpoint. Open then decides whether the content differs.
+		err := fmt.Errorf("%s was modified while it was read: %w", r.path, &movedError{changed})
+		return sabot.WithKind(sabot.Retry, err)
+	}
+	return causeOf(r.in, nil)
 }
 
 // hashMore hashes the next part of the file or, for the last chunk, all the rest.

@@ -34,6 +34,7 @@ func (s Source) identify(ctx context.Context, f listedFile) (version, error) {
 	if !utf8.ValidString(f.path) {
 		return f.stamp, invalidf("the name %q is not valid UTF-8: rename the file", f.path)
 	}
+	s.bucket.expect(f.path, f.stamp)
 	in, err := s.openInput(ctx, f.path)
 	if err != nil {
 		return f.stamp, err
@@ -44,7 +45,7 @@ func (s Source) identify(ctx context.Context, f listedFile) (version, error) {
 	case *localInput:
 		v.born = birthTime(in.File)
 	case *objectInput:
-		v.listed, in.blockSize = f.stamp.listed, 4*endBytes
+		v.listed = f.stamp.listed
 	}
 	if v.ends, err = endsSum(in); err != nil {
 		return f.stamp, fmt.Errorf("read input %s: %w", f.path, err)
@@ -53,6 +54,9 @@ func (s Source) identify(ctx context.Context, f listedFile) (version, error) {
 	v.head = s.headSum(f.path, in, v)
 	if err := in.changed(); err != nil {
 		return f.stamp, fmt.Errorf("read input %s: %w", f.path, &movedError{err})
+	}
+	if err := causeOf(in, nil); err != nil { // headSum takes it for a damaged file
+		return f.stamp, err
 	}
 	return v, nil
 }

@@ -49,9 +49,14 @@ type sampleRange struct {
 
 // infer returns a schema that can represent every sampled value.
 func (s Source) infer(ctx context.Context, req connectors.DescribeRequest, files []*textFile) (*arrow.Schema, error) {
+	if err := concurrently(len(files), func(i int) error { return s.inspectHeader(ctx, files[i]) }); err != nil {
+		return nil, err
+	}
 	for _, f := range files {
-		if err := s.inspectHeader(ctx, f, files[0]); err != nil {
-			return nil, err
+		for _, name := range files[0].names {
+			if !slices.Contains(f.names, name) {
+				return nil, lacksColumn(files[0].path, name, f.path)
+			}
 		}
 	}
 	columns := infer.New()
@@ -95,8 +100,8 @@ func (s Source) infer(ctx context.Context, req connectors.DescribeRequest, files
 	return arrow.NewSchema(fields, nil), nil
 }
 
-// inspectHeader fills in f from the start of the file. A CSV file must have all columns of first.
-func (s Source) inspectHeader(ctx context.Context, f, first *textFile) error {
+// inspectHeader fills in f from the start of the file.
+func (s Source) inspectHeader(ctx context.Context, f *textFile) error {
 	in, err := s.openRecords(ctx, f.path, f.format, 0)
 	if err != nil {
 		return err
@@ -119,11 +124,6 @@ func (s Source) inspectHeader(ctx context.Context, f, first *textFile) error {
 	for i, n := range f.names {
 		if slices.Contains(f.names[:i], n) {
 			return duplicateColumnError(f.path, n)
-		}
-	}
-	for _, n := range first.names {
-		if !slices.Contains(f.names, n) {
-			return lacksColumn(first.path, n, f.path)
 		}
 	}
 	return nil

@@ -17,7 +17,6 @@ import (
 	"github.com/bmatcuk/doublestar/v4"
 	"golang.org/x/sys/unix"
 
-	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
@@ -37,8 +36,9 @@ func statFile(path string) (listedFile, error) {
 // filePattern selects the files of a source.
 type filePattern struct {
 	pattern string
-	folder  bool   // the URL named a folder, which was expanded to a recursive glob
-	format  Format // as set by the user
+	folder  bool        // the URL named a folder, which was expanded to a recursive glob
+	format  Format      // as set by the user
+	bucket  *bucketCall // nil for local files
 	// isLast, if set, is called with every object, selected or not, and ends the listing after it.
 	isLast  func(path string) bool
 	unknown *unknownFiles // counts the files that have no known format; may be nil
@@ -46,7 +46,7 @@ type filePattern struct {
 
 // pattern returns the pattern for the source's URL. A folder includes all its subfolders.
 func (s Source) pattern() filePattern {
-	w := filePattern{pattern: strings.TrimPrefix(s.URL, "file://"), format: s.Format}
+	w := filePattern{pattern: strings.TrimPrefix(s.URL, "file://"), format: s.Format, bucket: s.bucket}
 	if !remote(s.URL) {
 		if st, err := os.Stat(w.pattern); err == nil && st.IsDir() {
 			w.pattern, w.folder = filepath.Join(escapeGlobs(w.pattern), "**", "*"), true
@@ -132,20 +132,15 @@ var errStopped = errors.New("the listing was stopped")
 
 // objects lists the matching objects of a bucket.
 func (w filePattern) objects(ctx context.Context, from string, yield func(listedFile) bool) error {
-	root, pattern := bucketurl.Split(w.pattern)
+	_, pattern := bucketurl.Split(w.pattern)
 	if !doublestar.ValidatePattern(pattern) {
 		return invalidf("%s is not a valid pattern", w.pattern)
 	}
-	b, err := openBucket(ctx, w.pattern)
-	if err != nil {
-		return err
-	}
-	defer b.Close()
-	base, _, _ := strings.Cut(root, "?")
+	b, base := w.bucket, w.bucket.base
 	// Object stores filter only by prefix, so list the literal prefix and match the glob here.
 	prefix := literalPrefix(pattern)
 	tables := bucketTables{bucket: b, base: base, prefix: prefix, literal: prefix == pattern, probed: from != ""}
-	for o, err := range objstore.ListFrom(ctx, b, prefix, strings.TrimPrefix(from, base+"/")) {
+	for o, err := range b.list(ctx, prefix, strings.TrimPrefix(from, base+"/")) {
 		if err != nil {
 			return fmt.Errorf("list %s: %w", base+"/"+prefix, err)
 		}

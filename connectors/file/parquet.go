@@ -42,7 +42,7 @@ func openParquet(
 	if err := checkColumns(path, schema, f.Schema()); err != nil {
 		return nil, err
 	}
-	o := parquet.ScanOptions{StartRow: row, MaxRows: req.MaxRows, Remote: remote(path)}
+	o := parquet.ScanOptions{StartRow: row, MaxRows: req.MaxRows, Remote: remoteFileOf(in)}
 	o.Dictionaries = req.Dictionaries && req.Predicate == nil
 	for _, c := range schema.Fields() {
 		at, t, _ := conform.Find(c, f.Schema()) // checkColumns has found it

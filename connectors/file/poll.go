@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strconv"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 )
@@ -240,18 +238,15 @@ func (p *poll) inspect(ctx context.Context) error {
 	if err := cmp.Or(p.refuseHalfLines(), p.awaitWriters(ctx)); err != nil {
 		return err
 	}
-	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(maxConcurrentOpens)
-	for _, c := range p.candidates {
+	return concurrently(len(p.candidates), func(i int) (err error) {
+		c := p.candidates[i]
 		if c.deferred {
-			continue
+			return nil
 		}
-		all.Go(func() (err error) {
-			c.v, err = p.fingerprint(ctx, c.listedFile)
-			return p.tolerate(c, err)
-		})
-	}
-	return all.Wait()
+		c.v, err = p.fingerprint(ctx, c.listedFile)
+		p.bucket.expect(c.path, c.v)
+		return p.tolerate(c, err)
+	})
 }
 
 // tolerate records an error that affects only one watched file, and returns any other error.

@@ -2,6 +2,7 @@ package file
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 
 	"github.com/sabot-stream/sabot/connectors"
@@ -12,6 +13,7 @@ type prefetcher struct {
 	file    connectors.Reader // owned by the goroutine while a chunk is pending
 	read    func() (connectors.Chunk, error)
 	cancel  context.CancelFunc // cancels the pending read
+	bucket  *bucketCall        // released by Close; may be nil
 	request chan struct{}      // nil until the goroutine starts
 	next    chan readResult
 	pending bool
@@ -25,9 +27,9 @@ type readResult struct {
 	panicked any
 }
 
-func newPrefetcher(ctx context.Context, file connectors.Reader) *prefetcher {
-	// A prefetch outlives the Read call that started it, so only Close may cancel it.
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+// newPrefetcher returns a reader whose prefetches use ctx, because they outlive the call of Read
+// that starts them. Close calls cancel.
+func newPrefetcher(ctx context.Context, cancel context.CancelFunc, file connectors.Reader) *prefetcher {
 	r := &prefetcher{
 		file:   file,
 		read:   func() (connectors.Chunk, error) { return file.Read(ctx) },
@@ -110,5 +112,7 @@ func (r *prefetcher) Close() error {
 		close(r.request)
 		r.request = nil
 	}
-	return r.file.Close()
+	err := errors.Join(r.file.Close(), r.bucket.release())
+	r.bucket = nil
+	return err
 }

@@ -34,7 +34,8 @@ func (c *countdown) Close() error { return nil }
 func TestLagCountsRowsReadAhead(t *testing.T) {
 	file := &countdown{lowered: make(chan struct{}), goOn: make(chan struct{})}
 	file.left.Store(2)
-	r := newPrefetcher(t.Context(), file)
+	ctx, cancel := context.WithCancel(t.Context())
+	r := newPrefetcher(ctx, cancel, file)
 	want := func(when string, n int64) {
 		t.Helper()
 		if got := r.Lag().Rows; got != n {

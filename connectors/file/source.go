@@ -56,6 +56,7 @@ type Source struct {
 	known     []string            // all columns of the run if they were inferred; set by Open
 	described *arrow.Schema       // their types
 	observe   func(record []byte) // takes the sampled records in place of type inference
+	bucket    *bucketCall         // set by connect
 }
 
 // CSVOptions describe the format of CSV files.
@@ -98,6 +99,15 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 
 // Describe implements connectors.Source.
 func (s Source) Describe(ctx context.Context, req connectors.DescribeRequest) (
+	schema *arrow.Schema, splits []connectors.Split, err error) {
+	err = s.connected(ctx, nil, func(s Source) (err error) {
+		schema, splits, err = s.describe(ctx, req)
+		return err
+	})
+	return schema, splits, err
+}
+
+func (s Source) describe(ctx context.Context, req connectors.DescribeRequest) (
 	*arrow.Schema, []connectors.Split, error) {
 	if err := jsonstream.CheckPath(s.Records); err != nil {
 		return nil, nil, invalidf("%w", err)
@@ -124,18 +134,21 @@ func (s Source) columnsOf(ctx context.Context, req connectors.DescribeRequest,
 	}
 	// Collect the text files first, because one schema is inferred for all of them.
 	schemas := make([]*arrow.Schema, len(files)) // nil: to be inferred
+	formatOfFile := make([]Format, len(files))
+	err := concurrently(len(files), func(i int) (err error) {
+		path := string(files[i].ID)
+		if formatOfFile[i], err = formatOf(path, s.Format); err == nil {
+			schemas[i], err = s.schemaOf(ctx, path, formatOfFile[i])
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
 	var textFiles []*textFile
 	for i, split := range files {
-		p := string(split.ID)
-		f, err := formatOf(p, s.Format)
-		if err != nil {
-			return nil, err
-		}
-		if schemas[i], err = s.schemaOf(ctx, p, f); err != nil {
-			return nil, err
-		}
 		if schemas[i] == nil {
-			textFiles = append(textFiles, &textFile{path: p, format: f, size: split.Bytes})
+			textFiles = append(textFiles, &textFile{path: string(split.ID), format: formatOfFile[i], size: split.Bytes})
 		}
 	}
 	var inferred *arrow.Schema
@@ -143,7 +156,6 @@ func (s Source) columnsOf(ctx context.Context, req connectors.DescribeRequest,
 		inferred = s.withoutVirtual(req.Known.Schema) // inference happens once per run
 	}
 	if inferred == nil && len(textFiles) > 0 {
-		var err error
 		if inferred, err = s.infer(ctx, req, textFiles); err != nil {
 			return nil, err
 		}
@@ -226,6 +238,12 @@ func (s Source) schemaOf(ctx context.Context, path string, f Format) (*arrow.Sch
 		return nil, err
 	}
 	defer in.Close()
+	schema, err := s.storedSchema(path, f, in)
+	return schema, causeOf(in, err)
+}
+
+// storedSchema is schemaOf for the formats that store their schema.
+func (s Source) storedSchema(path string, f Format, in input) (*arrow.Schema, error) {
 	if f == Avro {
 		return s.avroSchema(path, in)
 	}
@@ -275,16 +293,44 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 	if strings.HasPrefix(req.Split.Version, streamVersion) {
 		return s.openStream(req)
 	}
-	r, err := s.openSplit(ctx, req)
+	r, err := s.openPrefetched(ctx, req)
 	switch {
 	case err != nil && s.Watch > 0:
 		return nil, setAside(err)
 	case err != nil:
 		return nil, err
 	case s.Watch > 0:
-		return watchedReader{newPrefetcher(ctx, r)}, nil
+		return watchedReader{r}, nil
 	}
-	return newPrefetcher(ctx, r), nil
+	return r, nil
+}
+
+// openPrefetched returns the reader of a file. Its requests end with ctx during this call, and
+// afterwards with Close.
+func (s Source) openPrefetched(ctx context.Context, req connectors.OpenRequest) (*prefetcher, error) {
+	s, err := s.connect(ctx, req.SharedClient)
+	if err != nil {
+		return nil, err
+	}
+	if s.bucket != nil {
+		v, _ := parseVersion(req.Split.Version) // openColumns reports the error
+		s.bucket.reading = true
+		s.bucket.expect(string(req.Split.ID), v)
+		s.requestUpcoming(req)
+	}
+	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, cancel)
+	file, err := s.openSplit(life, req)
+	if !stop() && err == nil {
+		err = errors.Join(ctx.Err(), file.Close())
+	}
+	if err != nil {
+		cancel()
+		return nil, errors.Join(s.bucket.explain(ctx, err), s.bucket.release())
+	}
+	r := newPrefetcher(life, cancel, file)
+	r.bucket = s.bucket
+	return r, nil
 }
 
 // openColumns opens a file that must have all columns of schema.

@@ -13,7 +13,6 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/objstore"
 )
 
 // Table formats keep deleted and uncommitted data files next to live files, and only their logs
@@ -72,7 +71,7 @@ func checkLocalTable(folder string, checked map[string]bool) error {
 
 // bucketTables detects table formats during one bucket listing.
 type bucketTables struct {
-	bucket  objstore.Bucket
+	bucket  *bucketCall
 	base    string // URL of the bucket
 	prefix  string // of the listing
 	literal bool   // the URL names a single object, which may belong to a table
@@ -120,21 +119,34 @@ func (t *bucketTables) check(ctx context.Context, key string) error {
 
 // probe looks for a log outside the listed prefix, as for the pattern table/dt=1/part-*.
 func (t *bucketTables) probe(ctx context.Context) error {
+	type location struct {
+		root string
+		log  tableLog
+	}
+	var possible []location
 	for folder := path.Dir(t.prefix + "x"); ; folder = path.Dir(folder) {
 		for _, l := range tableLogs {
-			prefix := path.Join(folder, l.folder) + "/"
-			if strings.HasPrefix(prefix, t.prefix) || strings.Contains(path.Base(folder), "=") {
-				continue
-			}
-			for o, err := range t.bucket.List(ctx, prefix) {
-				if err == nil && strings.HasSuffix(o.Key, l.suffix) { // access may be limited to the data
-					return l.refuse(t.base + "/" + folder)
-				}
-				break
+			isListed := strings.HasPrefix(path.Join(folder, l.folder)+"/", t.prefix)
+			if !isListed && !strings.Contains(path.Base(folder), "=") {
+				possible = append(possible, location{folder, l})
 			}
 		}
 		if !insideTable(folder) {
-			return nil
+			break
 		}
 	}
+	return concurrently(len(possible), func(i int) error {
+		root, l := possible[i].root, possible[i].log
+		prefix := path.Join(root, l.folder) + "/"
+		for o, err := range t.bucket.list(ctx, prefix, "") {
+			if connectors.IsTransient(err) { // other errors may mean that access is limited to the data
+				return fmt.Errorf("list %s/%s: %w", t.base, prefix, err)
+			}
+			if err == nil && strings.HasSuffix(o.Key, l.suffix) {
+				return l.refuse(t.base + "/" + root)
+			}
+			break
+		}
+		return nil
+	})
 }

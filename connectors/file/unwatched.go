@@ -30,14 +30,17 @@ func (s Source) describeUnwatched(ctx context.Context, req connectors.DescribeRe
 		return s.describeStream(ctx, req, pipe)
 	}
 	var unknown unknownFiles
-	splits, err := s.unwatchedSplits(context.WithoutCancel(ctx), req, &unknown) // the store's timeouts apply
+	splits, err := s.unwatchedSplits(ctx, req, &unknown)
 	if err != nil {
 		return nil, nil, err
 	}
-	present := slices.DeleteFunc(slices.Clone(splits), func(s connectors.Split) bool {
-		v, err := parseVersion(s.Version)
-		return err != nil || v.missing != ""
-	})
+	var present []connectors.Split
+	for _, split := range splits {
+		if v, err := parseVersion(split.Version); err == nil && v.missing == "" {
+			s.bucket.expect(string(split.ID), v)
+			present = append(present, split)
+		}
+	}
 	if len(present) > 0 || req.Known != nil {
 		unknown.report(req.Env)
 	}
@@ -62,27 +65,52 @@ func (s Source) describeUnwatched(ctx context.Context, req connectors.DescribeRe
 }
 
 // Versions lists the files without reading them, so that a caller can notice changes.
-func (s Source) Versions(ctx context.Context) ([]connectors.Split, error) {
-	return s.unwatchedSplits(ctx, connectors.DescribeRequest{Lookup: true}, new(unknownFiles))
+func (s Source) Versions(ctx context.Context) (splits []connectors.Split, err error) {
+	err = s.connected(ctx, nil, func(s Source) (err error) {
+		splits, err = s.listVersions(ctx, new(unknownFiles), func(f listedFile) (version, error) {
+			if s.bucket != nil { // a poll trusts the listing too
+				return f.stamp, nil
+			}
+			return s.versionOf(ctx, f.path)
+		})
+		return err
+	})
+	return splits, err
+}
+
+// listVersions returns a split for each file, sorted by name, and counts the other files in
+// unknown. It calls versionOf concurrently.
+func (s Source) listVersions(ctx context.Context, unknown *unknownFiles,
+	versionOf func(listedFile) (version, error)) ([]connectors.Split, error) {
+	pattern := s.pattern()
+	pattern.unknown = unknown
+	var files []listedFile
+	for f, err := range pattern.list(ctx, "") {
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, f)
+	}
+	splits := make([]connectors.Split, len(files))
+	err := concurrently(len(files), func(i int) error {
+		v, err := versionOf(files[i])
+		splits[i] = splitOf(files[i].path, v)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return splits, nil
 }
 
 // unwatchedSplits returns the splits sorted by name, and counts the other files in unknown.
 func (s Source) unwatchedSplits(ctx context.Context, req connectors.DescribeRequest, unknown *unknownFiles) (
-	splits []connectors.Split, err error) {
+	[]connectors.Split, error) {
 	if req.Lookup { // a lookup table is never resumed, so it needs no fingerprints
-		pattern := s.pattern()
-		pattern.unknown = unknown
-		for f, err := range pattern.list(ctx, "") {
-			if err != nil {
-				return nil, err
-			}
-			v, err := s.versionOf(ctx, f.path)
-			if err != nil {
-				return nil, err
-			}
-			splits = append(splits, splitOf(f.path, v))
-		}
-		return splits, nil
+		return s.listVersions(ctx, unknown, func(f listedFile) (version, error) {
+			s.bucket.expect(f.path, f.stamp)
+			return s.versionOf(ctx, f.path)
+		})
 	}
 	p := &poll{Source: s, req: firstPoll(req), retry: true}
 	if req.Known != nil {

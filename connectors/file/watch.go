@@ -34,8 +34,6 @@ const (
 	maxNewFiles = 10_000
 	// maxSchemaFiles limits the files from which a watched source derives its schema.
 	maxSchemaFiles = 100
-	// maxConcurrentOpens limits the files that are fingerprinted concurrently.
-	maxConcurrentOpens = 16
 	// auditEvery is the interval between polls that list all files and retry unreadable files.
 	auditEvery = 5 * time.Minute
 	// listingPage is the number of objects that one request lists.
@@ -44,6 +42,14 @@ const (
 
 // Discover implements connectors.Discoverer.
 func (s Source) Discover(ctx context.Context, env connectors.DiscoverRequest) (found connectors.Discovery, err error) {
+	err = s.connected(ctx, env.SharedClient, func(s Source) (err error) {
+		found, err = s.discover(ctx, env)
+		return err
+	})
+	return found, err
+}
+
+func (s Source) discover(ctx context.Context, env connectors.DiscoverRequest) (found connectors.Discovery, err error) {
 	if s.Order != "" && s.Order != ByTime && s.Order != ByName {
 		return found, invalidf("unknown order %q: use %s or %s", s.Order, ByTime, ByName)
 	}
@@ -153,7 +159,7 @@ func (s Source) describeWatched(ctx context.Context, req connectors.DescribeRequ
 		schema, err := s.resumedSchema(req.Known)
 		return schema, nil, err
 	}
-	found, err := s.Discover(ctx, firstPoll(req))
+	found, err := s.discover(ctx, firstPoll(req))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -185,32 +191,50 @@ func (s Source) describeWatched(ctx context.Context, req connectors.DescribeRequ
 // readable returns the first files with a readable schema, and the first error of any other file.
 // Unreadable files are set aside later, when they are opened.
 func (s Source) readable(ctx context.Context, splits []connectors.Split) (files []connectors.Split, unreadable error) {
-	for _, split := range splits {
-		if split.Problem != "" && unreadable == nil { // the poll could not open it
-			unreadable = invalidf("%s", split.Problem)
+	for len(splits) > 0 && len(files) < maxSchemaFiles {
+		group := splits[:min(len(splits), maxSchemaFiles-len(files))]
+		splits = splits[len(group):]
+		problems := make([]error, len(group))
+		outage := concurrently(len(group), func(i int) error {
+			problems[i] = s.checkReadable(ctx, group[i])
+			return s.bucket.explain(ctx, nil)
+		})
+		if outage != nil {
+			return nil, outage
 		}
-		if split.Ended || len(files) == maxSchemaFiles {
-			continue
-		}
-		path := string(split.ID)
-		var schema *arrow.Schema
-		f, err := formatOf(path, s.Format)
-		if err == nil {
-			schema, err = s.schemaOf(ctx, path, f)
-		}
-		if err == nil && schema == nil {
-			v, _ := parseVersion(split.Version) // written by this poll
-			text := &textFile{path: path, format: f, growing: v.role == roleGrowing}
-			if err = s.inspectHeader(ctx, text, text); err == nil {
-				_, err = s.inferRange(ctx, sampleRange{text, text.rows.offset, text.rows.offset + 1})
+		for i, split := range group {
+			unreadable = cmp.Or(unreadable, problems[i])
+			if problems[i] == nil && !split.Ended {
+				files = append(files, split)
 			}
-		}
-		unreadable = cmp.Or(unreadable, err)
-		if err == nil {
-			files = append(files, split)
 		}
 	}
 	return files, unreadable
+}
+
+// checkReadable returns the reason why the schema of a new file cannot be read, or nil.
+func (s Source) checkReadable(ctx context.Context, split connectors.Split) error {
+	if split.Problem != "" { // the poll could not open it
+		return invalidf("%s", split.Problem)
+	}
+	if split.Ended {
+		return nil
+	}
+	path := string(split.ID)
+	f, err := formatOf(path, s.Format)
+	if err != nil {
+		return err
+	}
+	if schema, err := s.schemaOf(ctx, path, f); schema != nil || err != nil {
+		return err
+	}
+	v, _ := parseVersion(split.Version) // written by this poll
+	text := &textFile{path: path, format: f, growing: v.role == roleGrowing}
+	if err := s.inspectHeader(ctx, text); err != nil {
+		return err
+	}
+	_, err = s.inferRange(ctx, sampleRange{text, text.rows.offset, text.rows.offset + 1})
+	return err
 }
 
 // resumedSchema returns the schema recorded at the run's first start. For text and Avro files, a

@@ -30,7 +30,7 @@ func TestFilesStayInTheTable(t *testing.T) {
 		s.URL + "/a?endpoint=http://127.0.0.1:1": "question mark",
 	} {
 		_, opened := handle.Storage.Open(t.Context(), location, 0)
-		_, _, scanned := handle.Storage.OpenForScan(t.Context(), location, 0)
+		_, scanned := handle.Storage.OpenForScan(t.Context(), location, 0)
 		for _, err := range []error{opened, scanned} {
 			if !strings.Contains(fmt.Sprint(err), want) {
 				t.Errorf("%s gives the error %v, want %q", location, err, want)

@@ -38,6 +38,8 @@ type reader struct {
 
 	rows   *scan.Rows // of that file; may be nil
 	cancel context.CancelFunc
+
+	downloads *downloads // may be nil
 }
 
 // Open implements connectors.Source.
@@ -182,8 +184,9 @@ func (r *reader) next(ctx context.Context) (b scan.Batch, err error) {
 		}
 	}()
 	if r.rows == nil {
-		r.options.Start = r.row
-		if r.rows, err = r.scanner.Open(fileCtx, r.tasks[r.file], r.options); err != nil {
+		options := r.options
+		options.Start, options.Content = r.row, r.download(ctx)
+		if r.rows, err = r.scanner.Open(fileCtx, r.tasks[r.file], options); err != nil {
 			return b, err
 		}
 	}
@@ -220,5 +223,6 @@ func (r *reader) closeFile() {
 // Close implements connectors.Reader.
 func (r *reader) Close() error {
 	r.closeFile()
+	r.stopDownloads()
 	return nil
 }

@@ -70,12 +70,13 @@ func (g *rowGroup) column(i int) (columnReader, arrow.Field, error) {
 	return assembledColumn{r}, f, err
 }
 
-// verify checks the pages of a column against their checksums.
+// verify checks the pages of a column against their checksums. It precedes all other reads of them.
 func (g *rowGroup) verify(leaf int) error {
 	chunk, err := g.file.raw.MetaData().RowGroup(g.index).ColumnChunk(leaf)
 	if err != nil {
 		return err
 	}
+	g.fetcher.need(leaf)
 	return g.pages.verify(chunk)
 }
 

@@ -13,6 +13,8 @@
 // only for selected rows. Page checksums are verified before any row of a column chunk is returned,
 // decoding has a memory limit, and a malformed file never causes a panic.
 //
+// A scan of a remote file requests the column chunks of later row groups while it decodes.
+//
 // Package columnreader decodes flat columns in the common encodings, and package assembly all other
 // columns. Package columnwriter writes the column types of jobs, and arrow-go any other type.
 //

@@ -13,6 +13,7 @@ import (
 	"github.com/apache/thrift/lib/go/thrift"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/remotefile"
 )
 
 // Field IDs and a page type from parquet.thrift.
@@ -26,39 +27,45 @@ const (
 // pageChecker verifies the checksums of Parquet pages, which arrow-go ignores. It checks a whole
 // column chunk before any of its rows is decoded.
 type pageChecker struct {
-	in       Input
-	remote   bool
-	verified map[int64]bool // by chunk offset; a row group may be reopened
+	in         Input
+	remote     *remotefile.File // as in ScanOptions
+	pieceBytes int64            // as in fetcher
+	verified   map[int64]bool   // by chunk offset; a row group may be reopened
 	// none is set once a data page of a remote file has no checksum. Writers checksum all pages or
 	// none, and reading every header would cost extra requests.
 	none bool
+	some bool // a page has had a checksum
 }
 
 func (p *pageChecker) verify(c *metadata.ColumnChunkMetaData) error {
-	at, size := c.DataPageOffset(), c.TotalCompressedSize()
-	if d := c.DictionaryPageOffset(); c.HasDictionaryPage() && d > 0 && (d < at || at == 0) {
-		at = d
-	}
+	at, size := chunkOffset(c), c.TotalCompressedSize()
 	if at < 0 || size < 0 || size > p.in.Size()-at {
 		return base.WithKind(base.Corrupt, fmt.Errorf("column %q extends beyond the file", c.PathInSchema().String()))
 	}
 	if p.none || p.verified[at] {
 		return nil
 	}
-	if err := p.verifyPages(at, at+size); err != nil {
+	in, span := p.in, remotefile.Span{Offset: at, Length: size + chunkPadding}
+	// Only one piece of a long chunk is in memory at a time, so the check needs a download of its
+	// own.
+	if p.remote != nil && span.Length > p.pieceBytes {
+		fork := p.remote.Fork(at + span.Length)
+		defer fork.Close()
+		if p.some {
+			fork.NewQueue().Add([]remotefile.Span{span}, maxReadBytes)
+		}
+		in = fork
+	}
+	if err := p.verifyPages(in, at, at+size); err != nil {
 		return base.WithKind(base.Corrupt, fmt.Errorf("column %q: %w", c.PathInSchema().String(), err))
 	}
 	p.verified[at] = true
 	return nil
 }
 
-func (p *pageChecker) verifyPages(at, end int64) error {
-	size := int64(512) // enough for most headers
-	if p.remote {
-		size = min(maxReadBytes, end-at)
-	}
-	file := io.NewSectionReader(p.in, 0, p.in.Size())
-	r := bufio.NewReaderSize(file, int(size))
+func (p *pageChecker) verifyPages(in Input, at, end int64) error {
+	file := io.NewSectionReader(in, 0, min(in.Size(), end+chunkPadding))
+	r := bufio.NewReaderSize(file, 512) // enough for most headers
 	headers := thrift.NewTCompactProtocolConf(&thrift.StreamTransport{Reader: r}, nil)
 	var buf []byte
 	// Pages with a checksum are read sequentially. The bodies of other pages are skipped by
@@ -76,6 +83,7 @@ func (p *pageChecker) verifyPages(at, end int64) error {
 		next := read - int64(r.Buffered()) + int64(h.size)
 		seek = !h.hasCRC
 		if h.hasCRC {
+			p.some = true
 			buf = slices.Grow(buf[:0], 64<<10)[:64<<10]
 			sum := crc32.NewIEEE()
 			if _, err := io.CopyBuffer(sum, io.LimitReader(r, int64(h.size)), buf); err != nil {
@@ -85,7 +93,7 @@ func (p *pageChecker) verifyPages(at, end int64) error {
 				return fmt.Errorf("the page at byte %d does not match its checksum: the file is damaged", at)
 			}
 		}
-		at, p.none = next, p.remote && !h.hasCRC && h.kind != dictionaryPage
+		at, p.none = next, p.remote != nil && !h.hasCRC && h.kind != dictionaryPage
 	}
 	return nil
 }

@@ -58,7 +58,7 @@ func (g *rowGroup) open() error {
 		largest = max(largest, c.TotalCompressedSize(), c.TotalUncompressedSize())
 	}
 	g.file.props.BufferedStreamEnabled = compressed > unbufferedBytes || g.at > 0
-	g.file.props.BufferSize = min(maxReadBytes, max(minReadBytes, 8*maxReadBytes/int64(max(1, len(g.leaves)))))
+	g.file.props.BufferSize = g.bufferBytes()
 	// A page may be as large as its column, since a single value may be.
 	g.file.props.MaxCompressedPageSize = min(math.MaxInt32, max(parquet.DefaultMaxCompressedPageSize, largest))
 	g.file.props.MaxUncompressedPageSize = min(math.MaxInt32, max(parquet.DefaultMaxUncompressedPageSize, largest))

@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/parquet/arrowcheck"
 	"github.com/sabot-stream/sabot/internal/parquet/assembly"
+	"github.com/sabot-stream/sabot/internal/remotefile"
 )
 
 const defaultRows = 8192
@@ -22,7 +23,10 @@ type ScanOptions struct {
 	MaxRows      int        // per batch; defaults to 8192
 	Pace         func() int // if not nil, a further limit on the rows of the next batch
 	Dictionaries bool       // string columns may be returned dictionary-encoded
-	Remote       bool       // reads are network requests, so prefer few large reads
+
+	// Remote, if set, is the file behind the Input. The scan plans its column chunks there, until
+	// the caller closes that file.
+	Remote *remotefile.File
 
 	// Types, if set, has the type that the caller needs for each of the Columns. Struct fields that
 	// it lacks are not read. The scan converts nothing, and adds no missing fields.
@@ -39,6 +43,7 @@ type Scanner struct {
 	file     *File
 	opts     ScanOptions
 	pages    pageChecker
+	fetcher  *fetcher         // nil before the first row group, and if the file is local
 	columns  []*assembly.Node // pruned
 	leaves   []int            // their column chunks
 	fallback map[int]bool     // indices of the columns that columnreader cannot decode
@@ -53,7 +58,6 @@ func (f *File) Scan(o ScanOptions) (_ *Scanner, err error) {
 	defer arrowcheck.Recover(f.name, &err)
 	o.MaxRows = cmp.Or(o.MaxRows, defaultRows)
 	s := &Scanner{file: f, opts: o, fallback: map[int]bool{}, skip: o.StartRow}
-	s.pages = pageChecker{in: f.in, remote: o.Remote, verified: map[int64]bool{}}
 	for k, i := range o.Columns {
 		c := f.columns[i]
 		if o.Types != nil {
@@ -61,6 +65,7 @@ func (f *File) Scan(o ScanOptions) (_ *Scanner, err error) {
 		}
 		s.columns, s.leaves = append(s.columns, c), append(s.leaves, c.Leaves()...)
 	}
+	s.pages = pageChecker{in: f.in, remote: o.Remote, pieceBytes: s.bufferBytes(), verified: map[int64]bool{}}
 	var sum int64
 	for i := range f.raw.NumRowGroups() {
 		if sum += f.raw.RowGroup(i).NumRows(); sum <= o.StartRow {
@@ -84,6 +89,10 @@ func (s *Scanner) Next() (rec arrow.RecordBatch, selection []int32, err error) {
 	defer arrowcheck.Recover(s.file.name, &err)
 	for ; s.index < s.file.raw.NumRowGroups(); s.index, s.skip = s.index+1, 0 {
 		if s.group == nil {
+			if s.fetcher == nil && s.opts.Remote != nil {
+				s.fetcher = newFetcher(s)
+			}
+			s.fetcher.enter(s.index)
 			rows := s.file.raw.RowGroup(s.index).NumRows()
 			s.group = &rowGroup{Scanner: s, rows: rows, at: s.skip, step: int64(s.opts.MaxRows)}
 			s.file.mem.limit(0)
@@ -113,6 +122,11 @@ func (s *Scanner) Close() {
 		s.group.close()
 		s.group = nil
 	}
+}
+
+// bufferBytes returns the size of the buffer for each column of a large row group.
+func (s *Scanner) bufferBytes() int64 {
+	return min(maxReadBytes, max(minReadBytes, 8*maxReadBytes/int64(max(1, len(s.leaves)))))
 }
 
 // isLate reports whether scanned column i is decoded after the filter.

@@ -22,6 +22,7 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/awsauth"
+	"github.com/sabot-stream/sabot/internal/remotefile"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/s3"
@@ -248,6 +249,25 @@ func (s *Storage) list(ctx context.Context, prefix string) iter.Seq2[objstore.Ob
 // wholeFileBytes is the size up to which one request for a file is cheaper than several for its parts.
 const wholeFileBytes = 2 << 20
 
+// IsSmallObject reports whether a file of the given size in bytes is in a bucket, and best read
+// with one request.
+func IsSmallObject(location string, size int64) bool {
+	return strings.Contains(canonical(location), "://") && 0 < size && size <= wholeFileBytes
+}
+
+// Get returns all of a file.
+func (s *Storage) Get(ctx context.Context, location string) ([]byte, error) {
+	if err := s.admit(location); err != nil {
+		return nil, err
+	}
+	b, key, err := s.locate(ctx, location, false)
+	if err != nil {
+		return nil, err
+	}
+	body, _, err := b.Get(ctx, key)
+	return body, err
+}
+
 // Open returns the content of a file. If size is not positive, it is looked up. The reader uses ctx.
 func (s *Storage) Open(ctx context.Context, location string, size int64) (*io.SectionReader, error) {
 	if err := s.admit(location); err != nil {
@@ -275,27 +295,46 @@ func (s *Storage) read(ctx context.Context, location string, size int64) (*io.Se
 	}), 0, size), nil
 }
 
-// OpenForScan is like Open, but keeps a large local file open, which saves a copy of all that is read. The caller
-// must call done after its last read.
-func (s *Storage) OpenForScan(ctx context.Context, location string, size int64) (
-	content *io.SectionReader, done func(), err error) {
+// ScanFile is the content of a data or delete file.
+type ScanFile struct {
+	*io.SectionReader
+	Remote *remotefile.File // nil unless reads may send requests
+	Close  func()
+}
+
+// InMemory returns a ScanFile for downloaded content.
+func InMemory(content []byte) ScanFile {
+	whole := io.NewSectionReader(bytes.NewReader(content), 0, int64(len(content)))
+	return ScanFile{SectionReader: whole, Close: func() {}}
+}
+
+// OpenForScan is like Open, but reads ahead in a large object, and keeps a large local file open,
+// which saves a copy of all that is read. The caller must close the file.
+func (s *Storage) OpenForScan(ctx context.Context, location string, size int64) (ScanFile, error) {
+	if size <= wholeFileBytes {
+		content, err := s.Open(ctx, location, size)
+		return ScanFile{SectionReader: content, Close: func() {}}, err
+	}
 	if err := s.admit(location); err != nil {
-		return nil, nil, err
+		return ScanFile{}, err
 	}
 	b, key, err := s.locate(ctx, location, false)
 	if err != nil {
-		return nil, nil, err
+		return ScanFile{}, err
 	}
 	opener := objstore.OpenerOf(b)
-	if opener == nil || size <= wholeFileBytes {
-		content, err = s.Open(ctx, location, size)
-		return content, func() {}, err
+	if opener == nil {
+		file := remotefile.New(ctx, size, func(ctx context.Context, offset, n int64) ([]byte, error) {
+			return b.GetRange(ctx, key, offset, n)
+		})
+		return ScanFile{SectionReader: io.NewSectionReader(file, 0, size), Remote: file, Close: file.Close}, nil
 	}
 	file, err := opener.OpenObject(ctx, key)
 	if err != nil {
-		return nil, nil, err
+		return ScanFile{}, err
 	}
-	return io.NewSectionReader(file, 0, size), func() { _ = file.Close() }, nil // it has only been read
+	closeFile := func() { _ = file.Close() } // it has only been read
+	return ScanFile{SectionReader: io.NewSectionReader(file, 0, size), Close: closeFile}, nil
 }
 
 type readerAt func(p []byte, offset int64) (int, error)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"github.com/apache/arrow-go/v18/arrow"
@@ -42,6 +41,9 @@ type Options struct {
 	Fields []ice.NestedField
 	// Schema, if set, has the names of Fields, and the types to convert them to. It defaults to their ArrowType.
 	Schema *arrow.Schema
+
+	// Content, if not nil, is the result of Download.
+	Content []byte
 
 	Start int64             // the position of the first row
 	Only  *roaring64.Bitmap // if set, the positions of the rows to return
@@ -82,6 +84,11 @@ func (s *Scanner) Open(ctx context.Context, task Task, o Options) (*Rows, error)
 	return s.open(ctx, task.File.DataFile, deleted, o)
 }
 
+// Download returns the content of a task's data file.
+func (s *Scanner) Download(ctx context.Context, task Task) ([]byte, error) {
+	return s.storage.Get(ctx, task.File.FilePath())
+}
+
 // Each passes all batches of a task to use, which may not keep them.
 func (s *Scanner) Each(ctx context.Context, task Task, o Options, use func(arrow.RecordBatch) error) error {
 	rows, err := s.Open(ctx, task, o)
@@ -119,14 +126,16 @@ func (s *Scanner) open(ctx context.Context, f ice.DataFile, deleted *roaring64.B
 		}
 	}
 	r := &Rows{path: f.FilePath(), options: o, deleted: deleted, at: o.Start}
-	content, done, err := s.storage.OpenForScan(ctx, r.path, f.FileSizeBytes())
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", r.path, err)
+	content := lake.InMemory(o.Content)
+	if o.Content == nil {
+		if content, err = s.storage.OpenForScan(ctx, r.path, f.FileSizeBytes()); err != nil {
+			return nil, fmt.Errorf("read %s: %w", r.path, err)
+		}
 	}
-	r.in = &input{SectionReader: content, done: done}
+	r.in = &input{ScanFile: content}
 	defer func() {
 		if err != nil {
-			done()
+			content.Close()
 		}
 	}()
 	file, err := parquet.Open(r.path, r.in)
@@ -162,7 +171,7 @@ func SchemaOf(fields []ice.NestedField) (*arrow.Schema, error) {
 }
 
 func (r *Rows) scanOptions() parquet.ScanOptions {
-	o := parquet.ScanOptions{StartRow: r.at, MaxRows: r.options.MaxRows, Remote: strings.Contains(r.path, "://")}
+	o := parquet.ScanOptions{StartRow: r.at, MaxRows: r.options.MaxRows, Remote: r.in.Remote}
 	o.Pace = r.options.Pace
 	for _, b := range r.bindings {
 		if b.index >= 0 {
@@ -311,24 +320,27 @@ func (r *Rows) Close() {
 	if r.scanner != nil {
 		r.scanner.Close()
 	}
-	r.in.done()
+	r.in.Close()
 }
 
 // explain prefers the storage's error, because package parquet blames the file for any failure.
 func (r *Rows) explain(err error) error {
-	switch failure := r.in.failure; {
+	failure := r.in.failure
+	if r.in.Remote != nil { // the check of a large column chunk does not read through r.in
+		failure = r.in.Remote.Err()
+	}
+	switch {
 	case failure == nil:
 		return err
 	case errors.Is(failure, io.ErrUnexpectedEOF) && base.KindOf(failure) != base.Retry:
 		return invalidf("read %s: it is shorter than the %d bytes in its manifest", r.path, r.in.Size())
 	}
-	return fmt.Errorf("read %s: %w", r.path, r.in.failure)
+	return fmt.Errorf("read %s: %w", r.path, failure)
 }
 
 // input remembers the first error of the storage.
 type input struct {
-	*io.SectionReader
-	done    func()
+	lake.ScanFile
 	failure error
 }
 
