@@ -120,19 +120,23 @@ type SplitStatus struct {
 // splits returns the status of every split.
 func (m *Machine) splits(now time.Time) []SplitStatus {
 	by := map[uint32]observation{}
+	unreachable := map[string]bool{} // sources and sinks, by name
 	for _, w := range m.members {
-		if w.hasGroup {
-			by[w.group] = w.observed
+		if !w.hasGroup {
+			continue
+		}
+		by[w.group] = w.observed
+		for _, o := range w.observed.load.GetOutages() {
+			unreachable[o.Name] = true
 		}
 	}
-	unlisted := map[string]bool{}
 	for _, o := range m.listingOutages(now) {
-		unlisted[o.Source] = true
+		unreachable[o.Source] = true
 	}
 	var all []SplitStatus
 	for src, s := range checkpoint.Splits(m.manifest) {
 		x := splitStatus(src.Name, s, by[s.Group], now)
-		if x.Ended && unlisted[src.Name] { // its zeros would add up to a source that has caught up
+		if x.Ended && unreachable[src.Name] { // its zeros would add up to a source that has caught up
 			x.LagRows, x.LagBytes, x.Lag = -1, -1, -1
 		}
 		all = append(all, x)

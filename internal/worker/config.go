@@ -74,6 +74,7 @@ type resources struct {
 	mirrors map[string]string          // by the sink of a mirrored table: the name of its mirror
 	in, out map[string]*lane.Counter   // by source and by committed sink
 	retries retryTracker
+	reads   lane.ReadFailures
 	// notify triggers an early heartbeat, because there is something new to commit.
 	notify func()
 	// send sends a message to the coordinator.
@@ -158,6 +159,7 @@ func (r *resources) lanes(manifest *pb.Manifest) lane.Options {
 		RowQuota:  r.cfg.RowQuota,
 		Overdue:   r.cfg.Overdue,
 		Journal:   r.cfg.Journal,
+		Reads:     &r.reads,
 		Memory:    r.memory,
 		Transport: transport{r, manifest.Term, manifest.Generation},
 		Flows:     r.in,

@@ -276,6 +276,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 			manifest:     &b.set.manifest,
 			limit:        b.limit,
 			overdue:      b.opt.Overdue,
+			readFailures: b.opt.Reads,
 			align:        b.align,
 			progress:     b.set.progress,
 			snapshots:    b.set.snapshots,

@@ -49,7 +49,9 @@ func (l *Loads) Measure(now time.Time) *pb.Load {
 			if x := l.split(s, now); x != nil {
 				load.Splits = append(load.Splits, x)
 			}
-			recordOutage(outages, s, now)
+			lag, _ := s.lag()
+			recordOutage(outages, s, lag.Outage, now)
+			recordOutage(outages, s, src.readFailures.outage(s, now), now)
 		}
 		load.Lanes = append(load.Lanes, l.lane(&src.lane, now))
 	}
@@ -96,10 +98,8 @@ func (s *Set) RetainedLogs() (logs []*pb.RetainedLog) {
 	return logs
 }
 
-// recordOutage keeps the longest reader outage of each source.
-func recordOutage(longest map[string]*pb.Outage, s *activeSplit, now time.Time) {
-	lag, _ := s.lag()
-	o := lag.Outage
+// recordOutage keeps the longest reader outage of each source. o may be nil.
+func recordOutage(longest map[string]*pb.Outage, s *activeSplit, o *connectors.Outage, now time.Time) {
 	if o == nil {
 		return
 	}

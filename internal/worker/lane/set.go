@@ -39,6 +39,7 @@ type Options struct {
 	Hold      bool                // the sources wait until a snapshot releases them
 	RowQuota  int64               // as in worker.Config
 	Overdue   *atomic.Bool        // set when the run must end soon; may be nil
+	Reads     *ReadFailures       // of the worker; may be nil
 	Journal   *udf.Journal        // as in worker.Config
 	Memory    *objstate.Memory    // bounds the keyed state in memory; nil: unbounded
 	Transport exchange.Transport  // connects the group with others; may be nil if there are none

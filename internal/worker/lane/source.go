@@ -32,6 +32,9 @@ func (l *sourceLane) read(ctx context.Context, s *activeSplit) error {
 	}
 	cohort := s.cohort()
 	chunk, err := l.nextChunk(ctx, cohort[0])
+	if ctx.Err() == nil {
+		l.readFailures.note(cohort[0], chunk, err, l.clock.Now)
+	}
 	if chunk.Rows != nil && s.in.shared != nil {
 		defer chunk.Rows.Release()
 	}

@@ -30,6 +30,7 @@ type sourceLane struct {
 	manifest     *atomic.Pointer[pb.Manifest] // the latest committed one
 	limit        *limiter
 	overdue      *atomic.Bool // see Options.Overdue
+	readFailures *ReadFailures
 	align        *aligner
 	progress     *progress
 	snapshots    *snapshotter
