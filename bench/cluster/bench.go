@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/sabot-stream/sabot"
@@ -17,7 +16,7 @@ import (
 
 // Options configures Run and Soak. Its tags define the flags of sabot-bench.
 type Options struct {
-	Bucket  string `help:"Empty bucket to use: a folder or URL (default: a temporary folder)." placeholder:"URL"`
+	Bucket  string `help:"Empty bucket to use: a folder or URL (default: a model of S3)." placeholder:"URL"`
 	MinIO   string `name:"minio" help:"MinIO binary to start and to use as the bucket." placeholder:"PATH"`
 	JSON    bool   `help:"Print one JSON object per result."`
 	Verbose bool   `help:"Report progress on standard error."`
@@ -32,8 +31,8 @@ type Options struct {
 // Bench holds the state of one run of the benchmark.
 type Bench struct {
 	opt    Options
-	dir    string // folder of logs, samples and the temporary bucket
-	bucket string // URL of the bucket
+	dir    string // folder of logs and samples
+	bucket string // URL of the bucket; empty: each cluster starts a model of S3
 	minio  func() // stops MinIO; nil: it was not started
 	failed error  // errors from writing figures
 }
@@ -62,9 +61,7 @@ func withBench(ctx context.Context, opt Options, f func(*Bench) error) (err erro
 		if b.bucket, b.minio, err = buckets.StartMinIO(ctx, opt.MinIO, dir); err != nil {
 			return err
 		}
-	case opt.Bucket == "":
-		b.bucket = filepath.Join(dir, "bucket")
-	default:
+	case opt.Bucket != "":
 		if err := checkEmpty(ctx, opt.Bucket); err != nil {
 			return err
 		}

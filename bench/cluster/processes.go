@@ -60,7 +60,11 @@ func (b *Bench) cluster(name string, checkpoint time.Duration, params ...string)
 		return nil, err
 	}
 	c.params = append([]string{"--samples", c.samples()}, params...)
-	return c, nil
+	var err error
+	if b.bucket == "" { // the model keeps its objects in memory, so each cluster has its own
+		c.url, c.stopBucket, err = buckets.StartModel(c.dir)
+	}
+	return c, err
 }
 
 func (c *cluster) samples() string { return filepath.Join(c.dir, "samples") }

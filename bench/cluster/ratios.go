@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sabot-stream/sabot/bench/buckets"
 	"github.com/sabot-stream/sabot/bench/report"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -19,33 +18,20 @@ import (
 // two-core machine to the coordinator and the bucket.
 const workerShare = 0.05
 
-// remote is like cluster, but the workers have one CPU each. Unless the user has chosen a bucket,
-// the cluster gets its own, with S3's latency.
-func (b *Bench) remote(name string, checkpoint time.Duration, params ...string) (*cluster, error) {
-	c, err := b.cluster(name, checkpoint, params...)
-	if err != nil {
-		return nil, err
-	}
-	c.oneCPU = true
-	if b.opt.Bucket == "" && b.opt.MinIO == "" {
-		c.url, c.stopBucket, err = buckets.StartDelayed(c.dir)
-	}
-	return c, err
-}
-
 // speedup measures the throughput of several throttled workers relative to one. Throttling gives
 // each worker its own share of the CPU, like a separate slow machine.
 func (b *Bench) speedup(ctx context.Context) error {
+	// The throttle also magnifies the CPU time of each checkpoint, so the interval of a second grows alike.
+	interval := pick(b, 2*time.Second, time.Duration(float64(time.Second)/workerShare))
 	var one float64
 	for _, workers := range []int{1, 2, 4, 16} {
 		b.logf("rows per second, %d throttled workers", workers)
-		c, err := b.remote(fmt.Sprint("speedup-", workers), 2*time.Second,
-			"--kind=visits", "--pace=0", "--cache-size=0")
+		c, err := b.cluster(fmt.Sprint("speedup-", workers), interval, "--kind=visits", "--pace=0", "--cache-size=0")
 		if err != nil {
 			return err
 		}
-		c.share = workerShare
-		rate, err := c.rate(ctx, workers, pick(b, 0, 4*time.Second), pick(b, 2*time.Second, 20*time.Second))
+		c.oneCPU, c.share = true, workerShare
+		rate, err := c.rate(ctx, workers, pick(b, 0, 4*time.Second), pick(b, interval, 3*interval+interval/2))
 		if err != nil {
 			return err
 		}
@@ -124,11 +110,12 @@ func (b *Bench) cpuOf(
 func (b *Bench) shuffleLatency(ctx context.Context) error {
 	var medians []time.Duration
 	for _, workers := range []int{1, 8} {
-		b.logf("latency with S3's delays, %d workers", workers)
-		c, err := b.remote(fmt.Sprint("shuffle-latency-", workers), time.Second, "--pace=400")
+		b.logf("latency with a shuffle, %d workers", workers)
+		c, err := b.cluster(fmt.Sprint("shuffle-latency-", workers), time.Second, "--pace=400")
 		if err != nil {
 			return err
 		}
+		c.oneCPU = true
 		all, err := c.latencies(ctx, workers, pick(b, 3*time.Second, 12*time.Second))
 		if err != nil {
 			return err
@@ -191,12 +178,13 @@ func (b *Bench) recovery(ctx context.Context) error {
 	const workers, interval = 4, time.Second
 	keys := pick[int64](b, 10_000, 1_000_000)
 	b.logf("recovery: filling %d keys", keys)
-	c, err := b.remote("recovery", interval, fmt.Sprint("--keys=", keys), fmt.Sprint("--value=", valueBytes),
+	c, err := b.cluster("recovery", interval, fmt.Sprint("--keys=", keys), fmt.Sprint("--value=", valueBytes),
 		"--emit=20", "--retain=0")
 	if err != nil {
 		return err
 	}
 	defer c.close()
+	c.oneCPU = true
 	if err := c.prepare(ctx, fmt.Sprint("--pace=", min(40_000, keys/4)), 1, workers, keys); err != nil {
 		return err
 	}

@@ -95,7 +95,7 @@ func Run(ctx context.Context, c Case) (r Result, err error) {
 	defer stop()
 	// The source is unbounded, so cancel the job after the last commit.
 	watched := make(chan int64, 1)
-	go func() { watched <- mark.watch(ctx, c.Keys+c.Rows, stop) }()
+	go func() { watched <- await(ctx, mark.done, c.Keys+c.Rows, stop) }()
 	_, err = run.Run(ctx, c.job(&mark, func() { first.CompareAndSwap(0, int64(time.Since(began))) }),
 		run.Options{
 			Store:      log.watch(bucket, 0),

@@ -27,10 +27,11 @@ type LargeCase struct {
 	Burst      int64 // the source waits for a commit after this many rows; 0: never
 	Memory     int64 // memory limit of the process in bytes; 0: none
 	Checkpoint time.Duration
-	Latency    time.Duration // additional latency of each request
-	Cache      string        // folder of the disk cache
-	Began      int64         // start of the process, in ns since 1970
-	Profile    string        // file for a CPU profile; empty: none
+	Remote     bool   // impose the latency and bandwidth of S3
+	Whole      bool   // stop with a final checkpoint as soon as all rows are read
+	Cache      string // folder of the disk cache
+	Began      int64  // start of the process, in ns since 1970
+	Profile    string // file for a CPU profile; empty: none
 }
 
 // LargeResult holds the measurements of a run.
@@ -41,6 +42,7 @@ type LargeResult struct {
 	Chain     int // longest chain of Calls that depend on each other
 	Reads     Sum // reads of open files
 	Snapshots []Snapshot
+	Phases    []map[string]float64 // as in Snapshot, for every checkpoint
 	RSS       int64
 }
 
@@ -142,12 +144,16 @@ func RunLarge(ctx context.Context, c LargeCase) (r LargeResult, err error) {
 	defer stop()
 	watched := make(chan int64, 1)
 	mark.burst = func() { snapshots.committed(mark.delivered.Load(), c.Burst) }
-	go func() { watched <- mark.watch(work, c.Keys+c.Rows, stop) }()
+	progressed := mark.done
+	if c.Whole {
+		progressed = mark.delivered.Load
+	}
+	go func() { watched <- await(work, progressed, c.Keys+c.Rows, stop) }()
 	_, err = run.Run(work, c.job(&mark, func() {
 		first.now(func() { r.Reads = Sum{log.reads.Load(), log.readBytes.Load()} })
 	}, func() { committed.now(nil) }),
 		run.Options{
-			Store:           log.watch(plain, c.Latency),
+			Store:           log.watch(plain, c.Remote),
 			Bucket:          c.Bucket,
 			Memory:          c.Memory,
 			Checkpoint:      c.Checkpoint,
@@ -167,6 +173,7 @@ func RunLarge(ctx context.Context, c LargeCase) (r LargeResult, err error) {
 	}
 	r.Output, r.Committed, r.RSS, r.Snapshots = first.since(c.Began), committed.since(c.Began), process.PeakRSS(),
 		snapshots.whole
+	r.Phases = snapshots.all
 	if at := first.at.Load(); at != 0 {
 		before := log.until(time.Unix(0, at))
 		r.Chain, r.Calls = chain(before), map[metered.Op]Sum{}
@@ -209,6 +216,7 @@ type snapshotLog struct {
 	begun     int   // snapshots started since the last burst was committed
 	delivered int64 // rows delivered up to that commit
 	whole     []Snapshot
+	all       []map[string]float64 // the phases of each snapshot
 }
 
 // phase records the end of a phase of a snapshot.
@@ -219,6 +227,7 @@ func (l *snapshotLog) phase(name string, took time.Duration) {
 	case "align": // the first phase
 		l.begun++
 		l.now, l.barrier = Snapshot{Phases: map[string]float64{}}, time.Now().Add(-took)
+		l.all = append(l.all, l.now.Phases)
 	case "freeze":
 		l.now.Stall = took.Seconds()
 		return

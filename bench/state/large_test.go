@@ -65,6 +65,19 @@ func TestRunLarge(t *testing.T) {
 	}
 }
 
+func TestAWholeRunEndsWithOneCheckpoint(t *testing.T) {
+	tier.Integration(t)
+	c := LargeCase{Bucket: t.TempDir(), Cache: t.TempDir(), Keys: 4000, Value: 100, Checkpoint: time.Hour}
+	c.Whole, c.Remote = true, true
+	r, err := RunLarge(t.Context(), c)
+	if err != nil || len(r.Phases) != 1 || r.Phases[0]["upload"] <= 0 {
+		t.Fatalf("got %+v, %v, want one checkpoint with an upload", r, err)
+	}
+	if has, err := stored(t.Context(), c.Bucket); err != nil || has.rows != c.Keys {
+		t.Errorf("%d rows are committed, %v, want %d", has.rows, err, c.Keys)
+	}
+}
+
 // BenchLarge prints the figures of a single case, and rejects options that cannot be measured.
 func TestBenchLarge(t *testing.T) {
 	tier.Integration(t)
@@ -86,7 +99,7 @@ func TestBenchLarge(t *testing.T) {
 	for _, change := range []func(*LargeOptions){func(o *LargeOptions) { o.Sizes = nil },
 		func(o *LargeOptions) { o.Value = 0 }, func(o *LargeOptions) { o.Starts = 0 },
 		func(o *LargeOptions) { o.Sizes = []int64{15} }, func(o *LargeOptions) { o.Interval = 0 },
-		func(o *LargeOptions) { o.Latency = -1 }} {
+		func(o *LargeOptions) { o.Snapshots = -1 }} {
 		o := o
 		change(&o)
 		if o.validate() == nil {

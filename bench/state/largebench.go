@@ -29,11 +29,11 @@ type LargeOptions struct {
 	Rows      int      // maximum rows per read after a restart; 0: the engine's batch size
 	Memory    int64    // memory limit of the job, except for the measured starts; 0: none
 	Interval  time.Duration
-	Snapshots int           // number of checkpoints to measure with the largest state; 0: none
-	MinIO     string        // path of a MinIO program to start for the bucket; empty: use a folder
-	Latency   time.Duration // additional latency of each request during the measured starts
-	Folder    string        // folder for buckets; empty: a temporary one
-	Profile   string        // folder for profiles of the starts; empty: none
+	Snapshots int    // number of checkpoints to measure with the largest state; 0: none
+	MinIO     string // path of a MinIO program to start for the bucket; empty: use a folder
+	Local     bool   // do not impose the latency and bandwidth of S3 on the measured runs
+	Folder    string // folder for buckets; empty: a temporary one
+	Profile   string // folder for profiles of the starts; empty: none
 	Figures   io.Writer
 	JSON      bool
 	Logf      func(format string, args ...any) // reports progress
@@ -85,8 +85,7 @@ func BenchLarge(ctx context.Context, o LargeOptions) (err error) {
 }
 
 func (o LargeOptions) validate() error {
-	if len(o.Sizes) == 0 || o.Value <= 0 || o.Starts <= 0 || o.Rows < 0 || o.Interval <= 0 || o.Latency < 0 ||
-		o.Snapshots < 0 {
+	if len(o.Sizes) == 0 || o.Value <= 0 || o.Starts <= 0 || o.Rows < 0 || o.Interval <= 0 || o.Snapshots < 0 {
 		return sabot.WithKind(sabot.Invalid,
 			errors.New("sizes, values, starts and checkpoints must be given, and none may be negative"))
 	}
@@ -124,8 +123,8 @@ func (o LargeOptions) size(ctx context.Context, c LargeCase, dir, name string, l
 	for i := range o.Starts {
 		o.Logf("start %d of %d", i+1, o.Starts)
 		start := c
-		start.MaxRows, start.Latency, start.Memory, start.Cache = int64(o.Rows), o.Latency, 0,
-			filepath.Join(dir, "cache")
+		start.MaxRows, start.Memory = int64(o.Rows), 0
+		start.Remote, start.Cache = !o.Local, filepath.Join(dir, "cache")
 		if o.Profile != "" {
 			start.Profile = filepath.Join(o.Profile, fmt.Sprintf("start-%d-%d.pprof", c.Keys, i))
 		}
@@ -151,9 +150,34 @@ func (o LargeOptions) size(ctx context.Context, c LargeCase, dir, name string, l
 	}
 	// Checkpoints come last, because they change the state that the starts are measured with.
 	o.requests(all, figure)
-	if last && o.Snapshots > 0 {
-		return o.snapshots(ctx, c, figure)
+	if !last || o.Snapshots == 0 {
+		return nil
 	}
+	c.Remote, c.Cache = !o.Local, filepath.Join(dir, "cache")
+	if err := cmp.Or(o.snapshots(ctx, c, figure), os.RemoveAll(c.Cache)); err != nil {
+		return err
+	}
+	c.Bucket = filepath.Join(dir, "whole")
+	return cmp.Or(o.whole(ctx, c, figure), os.RemoveAll(c.Cache), os.RemoveAll(c.Bucket))
+}
+
+// whole measures the checkpoint after a new job has written every key. A job whose changes exceed its memory
+// uploads most of them before the barrier, and may begin checkpoints early.
+func (o LargeOptions) whole(ctx context.Context, c LargeCase, figure func(what, unit string, v float64)) error {
+	o.Logf("a checkpoint of all keys")
+	c.Rows, c.Whole, c.Checkpoint = 0, true, 24*time.Hour
+	began := time.Now()
+	r, err := o.run(ctx, c)
+	if err != nil {
+		return err
+	}
+	longest := 0.0
+	for _, phases := range r.Phases {
+		longest = max(longest, phases["align"]+phases["encode"]+phases["upload"])
+	}
+	figure("all keys changed, checkpoints", "checkpoints", float64(len(r.Phases)))
+	figure("all keys changed, barrier to last upload, slowest", "s", longest)
+	figure("all keys changed, whole run", "s", time.Since(began).Seconds())
 	return nil
 }
 
@@ -191,7 +215,7 @@ func (o LargeOptions) snapshots(ctx context.Context, c LargeCase, figure func(wh
 	c.Burst = max(2, c.Keys/dirtyRatio/2*2)
 	// The source counts bursts from the first row of the job.
 	c.Rows = c.Rows + c.Burst - c.Rows%c.Burst + int64(o.Snapshots)*c.Burst
-	c.Checkpoint, c.Latency = betweenSnapshots, o.Latency
+	c.Checkpoint = betweenSnapshots
 	if o.Profile != "" {
 		c.Profile = filepath.Join(o.Profile, fmt.Sprintf("snapshots-%d.pprof", c.Keys))
 	}

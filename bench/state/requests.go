@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/objstore/metered"
 	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/fault"
 )
 
 // request is a finished call to the bucket.
@@ -29,10 +30,13 @@ type requests struct {
 	readBytes atomic.Int64 // bytes read from open files
 }
 
-// watch returns b with all calls logged and delayed by latency.
-func (r *requests) watch(b objstore.Bucket, latency time.Duration) objstore.Bucket {
-	if latency > 0 {
-		b = delayed{b, latency}
+// watch returns b with all calls logged, and behind a model of S3 if remote is set.
+func (r *requests) watch(b objstore.Bucket, remote bool) objstore.Bucket {
+	if remote {
+		// The model is above the client here, which therefore could not repeat a failed request.
+		model := fault.S3()
+		model.Late, model.Throttled, model.Unanswered = 0, 0, 0
+		b = fault.NewNetwork(model).Bucket(b)
 	}
 	b = metered.Wrap(b, clock.Real(), r.record, nil)
 	if o := objstore.OpenerOf(b); o != nil {
@@ -68,54 +72,6 @@ func chain(of []request) (n int) {
 		}
 	}
 	return n
-}
-
-// delayed is a bucket that delays each call.
-type delayed struct {
-	objstore.Bucket
-	by time.Duration
-}
-
-// Get implements objstore.Bucket.
-func (d delayed) Get(ctx context.Context, key string) ([]byte, objstore.Version, error) {
-	if err := clock.Real().Sleep(ctx, d.by); err != nil {
-		return nil, "", err
-	}
-	return d.Bucket.Get(ctx, key)
-}
-
-// GetRange implements objstore.Bucket.
-func (d delayed) GetRange(ctx context.Context, key string, off, n int64) ([]byte, error) {
-	if err := clock.Real().Sleep(ctx, d.by); err != nil {
-		return nil, err
-	}
-	return d.Bucket.GetRange(ctx, key, off, n)
-}
-
-// Put implements objstore.Bucket.
-func (d delayed) Put(ctx context.Context, key string, body []byte) error {
-	if err := clock.Real().Sleep(ctx, d.by); err != nil {
-		return err
-	}
-	return d.Bucket.Put(ctx, key, body)
-}
-
-// PutIf implements objstore.Bucket.
-func (d delayed) PutIf(
-	ctx context.Context, key string, body []byte, expected objstore.Version,
-) (objstore.Version, error) {
-	if err := clock.Real().Sleep(ctx, d.by); err != nil {
-		return "", err
-	}
-	return d.Bucket.PutIf(ctx, key, body, expected)
-}
-
-// Delete implements objstore.Bucket.
-func (d delayed) Delete(ctx context.Context, key string) error {
-	if err := clock.Real().Sleep(ctx, d.by); err != nil {
-		return err
-	}
-	return d.Bucket.Delete(ctx, key)
 }
 
 // opened is a bucket that supports opening files, and counts reads of them.

@@ -59,12 +59,12 @@ func (p *progress) done() (n int64) {
 // all reports whether all delivered rows are committed.
 func (p *progress) all() bool { return p.done() == p.before.Load()+p.delivered.Load() }
 
-// watch calls stop once the given number of rows is committed. It returns that time in Unix
+// await calls stop once count has reached the given number of rows. It returns that time in Unix
 // nanoseconds, or 0 if ctx is canceled first.
-func (p *progress) watch(ctx context.Context, rows int64, stop func()) int64 {
+func await(ctx context.Context, count func() int64, rows int64, stop func()) int64 {
 	defer stop()
 	for ctx.Err() == nil {
-		if p.done() >= rows {
+		if count() >= rows {
 			return time.Now().UnixNano()
 		}
 		time.Sleep(2 * time.Millisecond)

@@ -105,11 +105,11 @@ type resumeCmd struct {
 	Value     int           `help:"Incompressible bytes of state per key (default ${default})." default:"1000" placeholder:"N"`
 	Rows      amount.Count  `help:"Rows that each of the two splits returns per read after a start (default ${default}); 0: no limit." default:"100" placeholder:"N"`
 	Starts    int           `help:"Number of starts for each size (default ${default})." default:"5" placeholder:"N"`
-	Snapshots int           `name:"cuts" help:"Number of checkpoints to measure with the largest state, each with changes to 1 % of the keys (default ${default}); 0: none." default:"5" placeholder:"N"`
+	Snapshots int           `name:"cuts" help:"Number of checkpoints to measure with the largest state, each with changes to 1 % of the keys, before one with all keys (default ${default}); 0: none." default:"5" placeholder:"N"`
 	Every     time.Duration `name:"checkpoint" help:"Checkpoint interval (default ${default})." default:"1s" placeholder:"DURATION"`
 	Memory    int           `help:"Memory limit in MiB while state is created and checkpoints are measured (default ${default})." default:"2048" placeholder:"N"`
 	MinIO     string        `name:"minio" help:"MinIO binary to start and to use instead of a folder." placeholder:"PATH"`
-	Latency   time.Duration `help:"Latency to add to each request after a start (default ${default})." default:"0s" placeholder:"DURATION"`
+	Local     bool          `help:"Do not impose the latency and bandwidth of S3."`
 	Folder    string        `help:"Folder for the state, which later runs with the same sizes reuse (default: a temporary folder)." placeholder:"FOLDER"`
 	Profile   string        `name:"cpuprofile" help:"Folder for CPU profiles, one for each start." placeholder:"FOLDER"`
 	Quick     bool          `help:"Use little state, as a smoke test."`
@@ -127,7 +127,7 @@ func (c resumeCmd) Run(ctx context.Context, w io.Writer, self executable) error 
 		Interval:  c.Every,
 		Snapshots: c.Snapshots,
 		MinIO:     c.MinIO,
-		Latency:   c.Latency,
+		Local:     c.Local,
 		Folder:    c.Folder,
 		Profile:   c.Profile,
 		Figures:   w,

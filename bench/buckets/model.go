@@ -5,44 +5,26 @@ import (
 	"errors"
 	"io"
 	"log"
-	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/objstore/fault"
 )
 
-// Typical latencies of S3 Standard.
-const (
-	getLatency = 30 * time.Millisecond // also of every other request
-	putLatency = 80 * time.Millisecond
-)
-
-// StartDelayed serves an in-memory S3 bucket with S3's latency, and returns its URL. It exports
+// StartModel serves an in-memory bucket behind the model fault.S3, and returns its URL. It exports
 // credentials and a certificate, which it stores in dir, to this process's environment.
 //
 // It uses TLS because over plain HTTP the client would sign every byte, which it does not on S3.
-func StartDelayed(dir string) (bucket string, stop func(), err error) {
+func StartModel(dir string) (bucket string, stop func(), err error) {
 	objects := s3mem.New()
 	if err := objects.CreateBucket(bucketName); err != nil {
 		return "", nil, err
 	}
-	store := gofakes3.New(objects).Server()
-	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		latency := getLatency
-		if r.Method == http.MethodPut {
-			latency = putLatency
-		}
-		if clock.Real().Sleep(r.Context(), latency) != nil {
-			panic(http.ErrAbortHandler) // returning would answer with 200
-		}
-		store.ServeHTTP(w, r)
-	}))
+	server := httptest.NewUnstartedServer(fault.NewNetwork(fault.S3()).Handler(gofakes3.New(objects).Server()))
 	server.Config.ErrorLog = log.New(io.Discard, "", 0) // killed processes break their connections
 	server.StartTLS()
 	path := filepath.Join(dir, "certificate.pem")
@@ -55,5 +37,9 @@ func StartDelayed(dir string) (bucket string, stop func(), err error) {
 		server.Close()
 		return "", nil, err
 	}
-	return urlOf(server.URL), server.Close, nil
+	stop = func() {
+		server.CloseClientConnections() // ends the requests that the model never answers
+		server.Close()
+	}
+	return urlOf(server.URL), stop, nil
 }
