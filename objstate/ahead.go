@@ -21,7 +21,7 @@ type aheadInput struct {
 	ahead    *readahead.Reader
 	download Download
 	runBytes int64
-	requests segment.Requests  // those that are not planned yet
+	requests segment.Requests  // not planned yet
 	planned  []*readahead.Read // in the order in which the cursor takes them
 	taken    int
 }

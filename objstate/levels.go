@@ -155,7 +155,7 @@ func (s *Store) openAll(p *part, refs []Ref, segs map[segmentID]*openSegment) er
 	return nil
 }
 
-// openTail opens a segment from its last bytes, and fetches what they lack.
+// openTail opens a segment from its last bytes, and fetches the index if they lack it.
 func (r Ref) openTail(tail []byte, fetch Fetch) (*segment.Reader, error) {
 	from, source := r.Length-int64(len(tail)), r.source(fetch)
 	seg, err := segment.Open(func(off, n int64) ([]byte, error) {

@@ -28,7 +28,7 @@ type Merges struct {
 	fetch    Fetch // for reads that were not foreseen
 	readSize int64
 	merges   []plannedMerge
-	waves    []*wave // those that have not been opened
+	waves    []*wave // not opened yet
 	finished int     // number of merges whose requests have been dropped
 }
 

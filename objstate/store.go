@@ -35,10 +35,14 @@ func (r Ref) tail() int64 { return cmp.Or(r.Tail, segment.TailBytes(r.Length)) }
 
 // open verifies and opens a segment that has been read in full.
 func (r Ref) open(b []byte) (*segment.Reader, error) {
-	if got := segment.Checksum(b); got != r.CRC {
-		return nil, base.Damaged(fmt.Errorf("the checksum is %08x, want %08x", got, r.CRC))
+	seg, err := segment.OpenBytes(b)
+	if err == nil {
+		err = seg.Identify(r.IndexCRC) // the checksum cannot tell damage from another segment
 	}
-	return segment.OpenBytes(b)
+	if got := segment.Checksum(b); err == nil && got != r.CRC {
+		err = base.Damaged(fmt.Errorf("the checksum is %08x, want %08x", got, r.CRC))
+	}
+	return seg, err
 }
 
 // StorageError reports that state could not be read. It unwinds the operator's call as a panic. The

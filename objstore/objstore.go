@@ -76,7 +76,7 @@ type Bucket interface {
 
 type uniqueKeysKey struct{}
 
-// WithUniqueKeys returns a context for writes of keys that nobody ever writes with other content. A bucket
+// WithUniqueKeys returns a context for writes of keys that never get other content. A bucket
 // may send such a write twice at once, to avoid waiting for a slow request. The second copy may arrive after
 // the object has been deleted, and create it again.
 func WithUniqueKeys(ctx context.Context) context.Context {

@@ -21,7 +21,7 @@ func stateMemory(limit int64) int64 {
 	return max(1, int64(stateFraction*float64(max(limit/2, limit-programBytes))))
 }
 
-// readAheadMemory returns the budget in bytes for what is read ahead.
+// readAheadMemory returns the budget in bytes for reading ahead.
 func readAheadMemory(limit int64) int64 {
 	if limit <= 0 {
 		return readahead.DefaultBudget

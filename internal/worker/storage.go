@@ -102,7 +102,7 @@ func (s *storage) State(ctx context.Context) objstate.Fetch {
 	return s.download(s.fetcher.Fetch).In(ctx)
 }
 
-// scan returns a reader for what will not be read again and need not be cached.
+// scan returns a reader for bytes that will not be read again and need not be cached.
 func (s *storage) scan(ctx context.Context) objstate.Fetch { return s.download(s.fetcher.Scan).In(ctx) }
 
 // ReadAhead implements lane.Storage.

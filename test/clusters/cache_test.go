@@ -91,6 +91,25 @@ func (b stoppedMeters) resume(t *testing.T, dir string, change func(*run.Options
 	return st
 }
 
+// refill caches all objects of the stopped job in dir. A run may have evicted some as garbage, but each
+// resumed copy of the job needs them again.
+func (b stoppedMeters) refill(t *testing.T, dir string) {
+	t.Helper()
+	c, err := diskcache.Open(dir, diskcache.Options{Bytes: 32 << 20, Bucket: node.CacheIdentity(".sabot")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	f := fetch.New(b.bucket, fetch.Options{Cache: c})
+	defer f.Close()
+	for o, err := range b.bucket.List(t.Context(), "meters/packs/") {
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.Warm(t.Context(), []fetch.Range{{Object: o.Key, N: o.Size, Size: o.Size}})
+	}
+}
+
 // cached returns the files called name in the caches below dir.
 func cached(t *testing.T, dir, name string) []string {
 	t.Helper()
@@ -113,6 +132,7 @@ func TestDiskCacheFullCorruptWiped(t *testing.T) {
 		if st := b.resume(t, dir, nil); st.Put == 0 || st.Gets == 0 {
 			t.Fatalf("the first run with a cache: %+v", st)
 		}
+		b.refill(t, dir)
 		return dir
 	}
 	t.Run("intact", func(t *testing.T) {
@@ -174,16 +194,11 @@ func TestDiskCacheFullCorruptWiped(t *testing.T) {
 func TestDiskCacheDropsCorruptPages(t *testing.T) {
 	b := stopMeters(t)
 	dir := t.TempDir()
-	b.resume(t, dir, nil)
+	b.refill(t, dir)
 	// Store changed bytes with a valid cache checksum, as a bit flipped on the way from the bucket
 	// would.
-	c, err := diskcache.Open(dir, diskcache.Options{Bytes: 32 << 20, Bucket: ".sabot"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = c.Close()
 	id := node.CacheIdentity(".sabot")
-	c, err = diskcache.Open(dir, diskcache.Options{Bytes: 32 << 20, Bucket: id})
+	c, err := diskcache.Open(dir, diskcache.Options{Bytes: 32 << 20, Bucket: id})
 	if err != nil || c.Stats().Found == 0 {
 		t.Fatalf("open the cache of the run: %v, %+v", err, c.Stats())
 	}

@@ -73,7 +73,7 @@ func (f *Fetcher) Warm(ctx context.Context, ranges []Range) {
 	requests.SetLimit(warmRequests)
 	for _, get := range rules.plan(missing) {
 		requests.Go(func() error {
-			// The queue of Fetch drops what the disk cannot take at once, whereas this waits for the disk.
+			// Fetch would drop pages if the disk fell behind.
 			if body, err := f.Scan(ctx, []Range{get}); err == nil {
 				f.putPieces(get.Object, get.Off/f.rules.page, body)
 			}

@@ -1,8 +1,8 @@
 // Package readahead sends the reads of a sequential consumer before the consumer needs them.
 //
 // An object store takes tens of milliseconds for a request, but serves hundreds at once. A consumer
-// that knows what it will read, such as a scan, a compaction or a file source, therefore plans its
-// reads in order, and takes each result when it gets there:
+// that knows its next reads, such as a scan, a compaction or a file source, therefore plans
+// them in order, and takes each result when it gets there:
 //
 //	r := readahead.New(ctx)
 //	defer r.Close()
@@ -81,7 +81,7 @@ type Reader struct {
 	goroutines sync.WaitGroup
 
 	mu      sync.Mutex
-	queue   []*Read // reads that have not started; advance skips those that are claimed
+	queue   []*Read // reads that have not started; advance skips claimed reads
 	window  int64   // limit of ahead
 	ahead   int64   // bytes that are charged to the budget
 	full    bool    // the window had no room for the next read
@@ -182,7 +182,7 @@ func (x *Read) Take() ([]byte, error) {
 func (x *Read) Drop() {
 	if x.claim(0) {
 		x.cancel()
-		_, _ = x.collect() // nobody wants the result
+		_, _ = x.collect() // the result is discarded
 	}
 }
 

@@ -48,7 +48,7 @@ func (b *body) ReadAt(dst []byte, off int64) (n int, err error) {
 	return n, nil
 }
 
-// close returns the pieces to their owner. Package http may go on reading the body of an abandoned
+// close returns the pieces to their owner. Package http may keep reading the body of an abandoned
 // request, and could then complete it with memory that the owner has reused.
 func (b *body) close() {
 	b.mu.Lock()

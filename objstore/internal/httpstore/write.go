@@ -52,7 +52,7 @@ func (b *Bucket) PutPieces(ctx context.Context, key string, pieces objstore.Piec
 	return nil
 }
 
-// write sends one write, and tells the pacer how it went.
+// write sends one write, and reports the outcome to the pacer.
 func (b *Bucket) write(
 	ctx context.Context, key string, body *body, expected *objstore.Version,
 ) (objstore.Version, error) {
