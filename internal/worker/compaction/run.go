@@ -74,7 +74,7 @@ func (x *Runner) Run(ctx context.Context, manifest *pb.Manifest, tasks []*pb.Com
 		manifest:  manifest,
 		merges:    objstate.NewMerges(ctx, x.Download, inputs, x.readSize()),
 		shared:    map[lifetime]*sharedObject{},
-		uploading: semaphore.NewWeighted(x.target()),
+		uploading: semaphore.NewWeighted(x.uploadBytes()),
 	}
 	defer b.merges.Close()
 	// A task that succeeds here can still fail in finish. Its result must not be reported before
@@ -92,6 +92,16 @@ func (x *Runner) Run(ctx context.Context, manifest *pb.Manifest, tasks []*pb.Com
 
 // target returns the size of an output in bytes.
 func (x *Runner) target() int64 { return cmp.Or(x.Output, outputBytes) }
+
+// uploadBytes returns the memory for uploads. Merging an output takes a fraction of the time of its upload, so
+// several must be under way.
+func (x *Runner) uploadBytes() int64 {
+	most := 4 * x.target()
+	if x.Limit == 0 {
+		return most
+	}
+	return min(max(x.target(), x.Limit-x.target()), most)
+}
 
 // readSize returns the size up to which a segment is read at once. A task may have dozens of inputs.
 func (x *Runner) readSize() int64 {
@@ -221,11 +231,11 @@ type upload struct {
 }
 
 // upload begins to store an object under a new name of the task's term and snapshot. It blocks while earlier
-// uploads hold as many bytes as a full output.
+// uploads hold too much memory.
 func (b *batch) upload(k *pb.Compaction, body []byte) *upload {
 	key := b.Paths.Pack(k.Term, k.Snapshot, b.Random())
 	u := &upload{object: &pb.Object{Key: key, Size: int64(len(body))}, done: make(chan struct{})}
-	held := min(u.object.Size, b.target())
+	held := min(u.object.Size, b.uploadBytes())
 	if u.err = b.uploading.Acquire(b.ctx, held); u.err != nil {
 		close(u.done)
 		return u

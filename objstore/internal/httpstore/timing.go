@@ -16,7 +16,7 @@ const (
 	// minHedgeDelay keeps a busy machine from hedging the requests to a store that answers at once.
 	minHedgeDelay = 200 * time.Millisecond
 	// slowRate, in bytes per second, is assumed for a body until durations for its size are known.
-	slowRate = 20e6
+	slowRate = 40e6
 
 	// A class remembers its last maxSamples durations. With fewer than minSamples, its percentile is
 	// a guess.
@@ -84,9 +84,9 @@ func (t *timing) limits(r request) (deadline, hedgeDelay time.Duration) {
 	deadline = minDeadline
 	if r.kind == writing {
 		// The last megabytes of an upload leave the socket's buffer, and reach the store's disks, unseen.
-		deadline += transfer
+		deadline = max(deadline, time.Second+transfer)
 	}
-	deadline = min(max(deadline, 3*h.p95, 2*h.expired), silence.Limit)
+	deadline = min(max(deadline, 3*h.p95, 2*h.expired), silence.Limit).Round(10 * time.Millisecond)
 	hedgeDelay = max(minHedgeDelay, 2*h.p95)
 	if len(h.samples) < minSamples {
 		hedgeDelay = max(hedgeDelay, minDeadline/2+transfer)
