@@ -44,7 +44,7 @@ func (p *publisher) nextDead(ctx context.Context) {
 			continue
 		}
 		p.letters[key] = false
-		p.work(ctx, deadSink, false, func() error { return p.writeDead(ctx, manifest, d, id) }, func() {
+		p.work(ctx, p.turnOf(deadSink), func() error { return p.writeDead(ctx, manifest, d, id) }, func() {
 			p.letters[key] = true
 			p.written = append(p.written, &pb.DeadKey{Snapshot: d.Snapshot, Index: d.Index})
 			if ordered {

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -112,7 +114,7 @@ func (g *group) initReporting(manifest *pb.Manifest) {
 		clock:    cfg.Clock,
 		log:      cfg.Log,
 		sections: sections,
-		slots:    map[string]chan struct{}{},
+		queues:   map[string]*semaphore.Weighted{},
 		parallel: publications(cfg.Lanes, len(g.res.sinks), memory),
 		fail:     g.fail,
 		notify:   g.res.notify,
@@ -124,7 +126,8 @@ func (g *group) initReporting(manifest *pb.Manifest) {
 		health:   map[string]*sinkHealth{},
 		ordered:  orderedOf(g.res.sinks),
 
-		attempted: closedOutputs(manifest),
+		attempted:    closedOutputs(manifest),
+		mirrorMemory: mirrorMemory(g.res.mirrors, memory),
 	}
 	g.compactor = &compactor{
 		manifest: g.manifest.Load,

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -12,11 +13,38 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
+	"github.com/sabot-stream/sabot/objstate"
 )
 
-// mirrorPublications is the number of tables of a mirror that are published at once. Together, they may have
-// far more outputs than the memory or the destination could take.
-const mirrorPublications = 4
+// The tables of a mirror are published together, because a commit mostly waits for its destination.
+// They may have far more rows than fit into memory, so their publications share a budget of bytes.
+// A destination that has few connections limits its calls further.
+const (
+	// maxMirrorMemory is the budget of a mirror, unless the memory limit allows less.
+	maxMirrorMemory = 256 << 20
+	// publicationBytes is the memory for the buffers and the metadata of one publication.
+	publicationBytes = 1 << 20
+	// rowCopies allows for the rows being decoded, converted and encoded again.
+	rowCopies = 4
+	// largeOutputs is how many outputs of any size fit the budget. A sink that streams holds only a
+	// part of its output, and the outputs of other sinks are divided; see buffering.
+	largeOutputs = 4
+)
+
+// mirrorMemory returns the bytes that the publications of each mirror may take. memory may be nil.
+func mirrorMemory(mirrors map[string]string, memory *objstate.Memory) int64 {
+	if memory == nil {
+		return maxMirrorMemory
+	}
+	count := len(slices.Compact(slices.Sorted(maps.Values(mirrors))))
+	return max(largeOutputs, min(maxMirrorMemory, memory.Limit()/2/int64(max(1, count))))
+}
+
+// mirrorWeight returns the bytes of a mirror's budget that the publication of an output takes.
+func mirrorWeight(o *pb.Output, budget int64) int64 {
+	_, bytes := checkpoint.SizeOf(o)
+	return min(publicationBytes+rowCopies*bytes, budget/largeOutputs)
+}
 
 // reject records a permanent error if it stems from the sink of a mirrored table, and reports whether it has.
 // Such an error must not stop the other tables.

@@ -3,7 +3,12 @@ package worker
 import (
 	"context"
 	"errors"
+	"fmt"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
@@ -45,6 +50,43 @@ func TestFailedFence(t *testing.T) {
 			if len(got) != 1 || got[0].Sink != "out" || got[0].Cause != pb.Rejection_DESTINATION ||
 				got[0].Error != errFenceDenied.Error() {
 				t.Errorf("the rejections are %v, want one of the destination with the error of Fence", got)
+			}
+		})
+	}
+}
+
+// The bytes of their outputs decide how many tables of a mirror are published at once.
+func TestMirrorPublishesByBytes(t *testing.T) {
+	const tables = 50
+	for _, c := range []struct {
+		memory, output int64
+		want           int32
+	}{
+		{memory: 256 << 20, output: 1 << 10, want: tables},
+		{memory: 256 << 20, output: 4 << 20, want: 15},
+		{memory: 256 << 20, output: 10 << 30, want: largeOutputs},
+		{memory: 8 << 20, output: 0, want: 8},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p := &publisher{mirrors: map[string]string{}, mirrorMemory: c.memory, notify: func() {},
+				queues: map[string]*semaphore.Weighted{}, storage: &storage{retries: &retryTracker{}}}
+			var begun atomic.Int32
+			commit := make(chan struct{})
+			for i := range tables {
+				o := &pb.Output{Sink: fmt.Sprint("t", i), Sections: []*pb.Section{{Length: c.output}}}
+				p.mirrors[o.Sink] = "shop"
+				p.work(t.Context(), p.turnOfOutput(o), func() error {
+					begun.Add(1)
+					<-commit
+					return nil
+				}, func() {})
+			}
+			synctest.Wait()
+			atOnce := begun.Load()
+			close(commit)
+			p.wg.Wait()
+			if atOnce != c.want || begun.Load() != tables {
+				t.Errorf("%+v: %d outputs were published, %d of them at once", c, begun.Load(), atOnce)
 			}
 		})
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -45,17 +46,18 @@ type publisher struct {
 	failBad  bool            // a refused row ends the job
 	notify   func()          // called when there is something to report
 
-	toleratesAll bool // as in pb.Assignment
+	toleratesAll bool  // as in pb.Assignment
+	mirrorMemory int64 // bytes for the publications of each mirror
 
 	mu        sync.Mutex
 	wg        sync.WaitGroup
-	manifest  *pb.Manifest             // the latest committed manifest
-	congested []string                 // see checkpoint.Congested
-	slots     map[string]chan struct{} // a semaphore for each sink, so that no sink waits for another
-	begun     map[string]bool          // one-time actions that have started
-	known     map[outputKey]bool       // outputs of the manifest that have been started; true: published
-	attempted map[outputKey]bool       // outputs that may have dead letters before they are started
-	letters   map[deadKey]bool         // like known, for dead letters
+	manifest  *pb.Manifest                   // the latest committed manifest
+	congested []string                       // see checkpoint.Congested
+	queues    map[string]*semaphore.Weighted // by sink or mirror, so that none waits for another
+	begun     map[string]bool                // one-time actions that have started
+	known     map[outputKey]bool             // outputs of the manifest that have been started; true: published
+	attempted map[outputKey]bool             // outputs that may have dead letters before they are started
+	letters   map[deadKey]bool               // like known, for dead letters
 	done      []*pb.OutputKey
 	refused   map[string]refusals    // by sink: rows of the outputs in done
 	health    map[string]*sinkHealth // by sink
@@ -105,7 +107,7 @@ func buffering(sinks map[string]connectors.Sink, mirrors map[string]string) (n i
 	ofMirror := map[string]int{}
 	for name, s := range sinks {
 		mirror, isMirrored := mirrors[name]
-		if s.Capabilities().Streams || (isMirrored && ofMirror[mirror] == mirrorPublications) {
+		if s.Capabilities().Streams || (isMirrored && ofMirror[mirror] == largeOutputs) {
 			continue
 		}
 		ofMirror[mirror]++
@@ -131,7 +133,7 @@ func (p *publisher) start(ctx context.Context, manifest *pb.Manifest) {
 	// Sweep again at the end of input, in case a zombie of an old run has published since.
 	last := manifest.Ended
 	if checkpoint.SweepDue(manifest) && checkpoint.FirstGroup(manifest) == p.group && p.begin(fmt.Sprint("sweep/", last)) {
-		p.work(ctx, sweepQueue, false, func() error { return p.sweep(ctx, manifest) }, func() {
+		p.work(ctx, p.turnOf(sweepQueue), func() error { return p.sweep(ctx, manifest) }, func() {
 			p.swept, p.last = true, p.last || last
 		})
 	}
@@ -160,7 +162,7 @@ func (p *publisher) launch(ctx context.Context, manifest *pb.Manifest, o *pb.Out
 	a.mayHaveLetters = p.attempted[keyOf(o)]
 	health.running++
 	var suspect *rejectedError
-	p.work(ctx, o.Sink, p.ordered[o.Sink], func() error {
+	p.work(ctx, p.turnOfOutput(o), func() error {
 		err := p.publish(ctx, manifest, o, a)
 		if suspect, _ = errors.AsType[*rejectedError](err); suspect != nil {
 			return nil
@@ -199,25 +201,47 @@ func (p *publisher) begin(what string) bool {
 // sweepQueue stands for the sink of a sweep, which concerns all sinks.
 const sweepQueue = ""
 
-// work retries do in the background, in one of a sink's slots, and then calls note under the lock.
-// Permanent errors end the job. The caller holds the lock.
-func (p *publisher) work(ctx context.Context, sink string, yield bool, do func() error, note func()) {
-	queue, size := sink, p.parallel
-	if mirror, ok := p.mirrors[sink]; ok {
-		queue, size = mirror, mirrorPublications
+// turn is the part of a queue's capacity that one piece of work takes.
+type turn struct {
+	queue  *semaphore.Weighted
+	weight int64
+	// yields frees the turn between attempts, because the destination may be waiting for the rows of another
+	// range. Only ordered outputs yield, since their number is bounded.
+	yields bool
+}
+
+// queueOf returns a queue, which it creates if necessary. The caller holds the lock.
+func (p *publisher) queueOf(name string, capacity int64) *semaphore.Weighted {
+	if p.queues[name] == nil {
+		p.queues[name] = semaphore.NewWeighted(capacity)
 	}
-	if p.slots[queue] == nil {
-		p.slots[queue] = make(chan struct{}, size)
+	return p.queues[name]
+}
+
+// turnOf returns one of the turns of a sink that is not mirrored. The caller holds the lock.
+func (p *publisher) turnOf(sink string) turn {
+	return turn{queue: p.queueOf(sink, int64(p.parallel)), weight: 1, yields: p.ordered[sink]}
+}
+
+// turnOfOutput returns the turn in which an output is published. The caller holds the lock.
+func (p *publisher) turnOfOutput(o *pb.Output) turn {
+	mirror, isMirrored := p.mirrors[o.Sink]
+	if !isMirrored {
+		return p.turnOf(o.Sink)
 	}
-	slots := p.slots[queue]
+	weight := mirrorWeight(o, p.mirrorMemory)
+	return turn{queue: p.queueOf(mirror, p.mirrorMemory), weight: weight, yields: p.ordered[o.Sink]}
+}
+
+// work retries do in the background, in its turn, and then calls note under the lock. Permanent errors
+// end the job.
+func (p *publisher) work(ctx context.Context, in turn, do func() error, note func()) {
 	p.wg.Go(func() {
-		select {
-		case slots <- struct{}{}:
-		case <-ctx.Done():
+		if in.queue.Acquire(ctx, in.weight) != nil {
 			return
 		}
-		defer func() { <-slots }()
-		if err := p.retry(ctx, slots, yield, do); err != nil {
+		defer in.queue.Release(in.weight)
+		if err := p.retry(ctx, in, do); err != nil {
 			if ctx.Err() == nil && !p.reject(err) {
 				p.fail(err)
 			}
@@ -230,10 +254,8 @@ func (p *publisher) work(ctx context.Context, sink string, yield bool, do func()
 	})
 }
 
-// retry calls do with exponential backoff. With yield, it frees its slot between attempts, because
-// the destination may be waiting for the rows of another range. Only ordered outputs yield, since
-// their number is bounded.
-func (p *publisher) retry(ctx context.Context, slots chan struct{}, yield bool, do func() error) error {
+// retry calls do with exponential backoff. The caller has the turn, before and afterwards.
+func (p *publisher) retry(ctx context.Context, in turn, do func() error) error {
 	t := retryState{of: p.storage.retries}
 	defer t.over()
 	var retries connectors.Retries
@@ -250,12 +272,12 @@ func (p *publisher) retry(ctx context.Context, slots chan struct{}, yield bool, 
 		}
 		t.failed(p.clock.Now(), err)
 		p.log.Warn("publishing failed, retrying", "wait", wait, "error", err)
-		if yield {
-			<-slots
+		if in.yields {
+			in.queue.Release(in.weight)
 		}
 		err = p.clock.Sleep(ctx, wait)
-		if yield {
-			slots <- struct{}{} // all holders return once the context has ended
+		if in.yields { // this cannot fail, and all holders return once ctx has ended
+			_ = in.queue.Acquire(context.WithoutCancel(ctx), in.weight)
 		}
 		if err != nil {
 			return err
