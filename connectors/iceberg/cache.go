@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"sync"
+	"sync/atomic"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	ice "github.com/apache/iceberg-go"
@@ -16,6 +17,8 @@ import (
 
 // fileCache keeps what a sink has read from files, which are immutable. It is safe for concurrent use.
 type fileCache struct {
+	shared *atomic.Int64 // the bytes that several caches have left for keys; nil if there is only this one
+
 	mu       sync.Mutex
 	key      string // describes the key columns
 	keys     map[string][]rowkey.Column
@@ -23,8 +26,10 @@ type fileCache struct {
 	deletes  map[string]map[string]*roaring64.Bitmap // by delete file and data file; never modified
 }
 
+// useKey empties the cache, unless it is for the same key.
 func (c *fileCache) useKey(key string) {
 	if c.key != key {
+		c.retain(nil)
 		c.key, c.keys, c.keyBytes = key, map[string][]rowkey.Column{}, map[string]int64{}
 		c.deletes = map[string]map[string]*roaring64.Bitmap{}
 	}
@@ -37,8 +42,20 @@ func (c *fileCache) retain(files []lake.File) {
 		live[f.FilePath()] = true
 	}
 	maps.DeleteFunc(c.keys, func(file string, _ []rowkey.Column) bool { return !live[file] })
-	maps.DeleteFunc(c.keyBytes, func(file string, _ int64) bool { return !live[file] })
+	for file, size := range c.keyBytes {
+		if !live[file] {
+			delete(c.keyBytes, file)
+			c.share(size)
+		}
+	}
 	maps.DeleteFunc(c.deletes, func(file string, _ map[string]*roaring64.Bitmap) bool { return !live[file] })
+}
+
+// has reports whether the cache has the keys of a data file, or the positions of a delete file.
+func (c *fileCache) has(f lake.File) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.keys[f.FilePath()] != nil || c.deletes[f.FilePath()] != nil
 }
 
 // scanKeys passes the keys of a file to use. It caches them if they fit: every commit scans all files, so
@@ -47,9 +64,8 @@ func (c *fileCache) scanKeys(f ice.DataFile, room int64, use func(rowkey.Column)
 	read func(func(rowkey.Column)) error) error {
 	c.mu.Lock()
 	cached := c.keys[f.FilePath()]
-	for _, size := range c.keyBytes {
-		room -= size
-	}
+	// Other searches may be collecting keys too.
+	most := c.roomLeft(room) / largeSearches
 	c.mu.Unlock()
 	if cached != nil {
 		for _, keys := range cached {
@@ -57,11 +73,10 @@ func (c *fileCache) scanKeys(f ice.DataFile, room int64, use func(rowkey.Column)
 		}
 		return nil
 	}
-	room /= searchers
 	size := int64(0)
 	err := read(func(keys rowkey.Column) {
 		use(keys)
-		if size += int64(cap(keys.Bytes) + 4*cap(keys.Offsets)); size <= room {
+		if size += int64(cap(keys.Bytes) + 4*cap(keys.Offsets)); size <= most {
 			cached = append(cached, keys)
 		} else {
 			cached = nil
@@ -70,9 +85,31 @@ func (c *fileCache) scanKeys(f ice.DataFile, room int64, use func(rowkey.Column)
 	if err == nil && cached != nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.keys[f.FilePath()], c.keyBytes[f.FilePath()] = cached, size
+		if size <= c.roomLeft(room) {
+			c.keys[f.FilePath()], c.keyBytes[f.FilePath()] = cached, size
+			c.share(-size)
+		}
 	}
 	return err
+}
+
+// roomLeft returns how many more bytes of keys fit, if the cache may have room in all. The caller
+// holds the lock.
+func (c *fileCache) roomLeft(room int64) int64 {
+	for _, size := range c.keyBytes {
+		room -= size
+	}
+	if c.shared != nil {
+		room = min(room, c.shared.Load())
+	}
+	return room
+}
+
+// share leaves more bytes to the other caches, or fewer.
+func (c *fileCache) share(bytes int64) {
+	if c.shared != nil {
+		c.shared.Add(bytes)
+	}
 }
 
 // positions returns the content of a file of position deletes, by data file.

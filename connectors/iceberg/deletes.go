@@ -57,9 +57,9 @@ func mayDeleteFrom(deletes, data lake.File) bool {
 	return data.IsCommitted() && data.Sequence() <= deletes.Sequence() && inBounds
 }
 
-// writeDeletes writes a file of position deletes for one data file.
-func writeDeletes(ctx context.Context, t *lake.Table, tag string, data ice.DataFile, positions *roaring64.Bitmap) (
-	ice.DataFile, error) {
+// writeDeletes writes a file of position deletes for one data file. uploads may be nil.
+func writeDeletes(ctx context.Context, t *lake.Table, tag string, uploads *lake.Uploads, data ice.DataFile,
+	positions *roaring64.Bitmap) (ice.DataFile, error) {
 	schema, err := table.SchemaToArrowSchema(ice.PositionalDeleteSchema, nil, true, false)
 	if err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func writeDeletes(ctx context.Context, t *lake.Table, tag string, data ice.DataF
 	for all := positions.ManyIterator(); err == nil; {
 		n := all.NextMany(buffer)
 		if n == 0 {
-			return f.upload(ctx, t, tag, table.DataFileArgs{
+			return f.upload(ctx, t, tag, uploads, table.DataFileArgs{
 				Schema:             ice.PositionalDeleteSchema,
 				Content:            ice.EntryContentPosDeletes,
 				ReferencedDataFile: new(data.FilePath()),

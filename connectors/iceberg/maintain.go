@@ -157,6 +157,7 @@ type stagedCompaction struct {
 	deletes  deleteIndex // of the snapshot that was read
 	copied   rowDigest   // the rows that were read from it
 	written  []ice.DataFile
+	release  func() // its memory
 }
 
 // compact commits one snapshot that rewrites small files, and files with many deleted rows.
@@ -165,10 +166,12 @@ func (s *Sink) compact(ctx context.Context, t *lake.Table) error {
 	if c == nil {
 		return err
 	}
+	defer c.release()
 	return c.commit(ctx, t)
 }
 
 // stageCompaction writes the files of the compaction that is due. It returns nil if there is none.
+// The caller must release the result.
 func (s *Sink) stageCompaction(ctx context.Context, t *lake.Table) (*stagedCompaction, error) {
 	files, err := t.Files(ctx, maxListedFiles)
 	if err != nil {
@@ -180,7 +183,16 @@ func (s *Sink) stageCompaction(ctx context.Context, t *lake.Table) (*stagedCompa
 	}
 	c := &stagedCompaction{table: t.TableUUID().String(), schema: t.CurrentSchema().ID, replaced: slices.Concat(merges...),
 		deletes: newDeleteIndex(files)}
+	if c.release, err = s.budgets().reading.reserveCompaction(ctx, bytesIn(c.replaced)); err != nil {
+		return nil, err
+	}
+	var inputs []lake.File
+	for _, f := range c.replaced {
+		inputs = append(append(inputs, c.deletes.of(f)...), f)
+	}
+	defer t.Storage.ReadAhead(ctx, inputs)()
 	if c.written, err = s.rewrite(ctx, t, merges, scan.NewDeleteIndex(t, files), &c.copied); err != nil {
+		c.release()
 		return nil, err
 	}
 	return c, nil

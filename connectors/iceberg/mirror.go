@@ -15,7 +15,7 @@ import (
 
 // Mirroring implements connectors.MirrorSink. URL, Name and PartitionBy may have placeholders.
 func (s *Sink) Mirroring(target connectors.MirrorTarget) connectors.Sink {
-	s.mirrorOnce.Do(func() { s.mirror = mirroring.NewPool[*Sink](busyTables, openTables) })
+	s.mirrorOnce.Do(func() { s.mirror = newTablePool(s) })
 	at := Table{URL: target.Expand(s.URL), Catalog: s.Catalog, Name: target.Expand(s.Name), Locations: s.Locations}
 	if _, isREST := s.Catalog.(REST); !isREST { // Glue folds names to lower case, and S3 Tables requires that
 		at.Name = strings.ToLower(at.Name)
@@ -45,7 +45,7 @@ func (m *mirrored) configure(s *Sink) {
 	s.Table, s.Key = m.table, m.target.Key
 	s.RollAge, s.RollBytes = o.RollAge, o.RollBytes
 	s.Maintain, s.KeepSnapshots = o.Maintain, o.KeepSnapshots
-	s.memory, s.pooled = o.memory, true
+	s.memory = o.memory
 	s.PartitionBy = nil
 	for _, term := range o.PartitionBy {
 		s.PartitionBy = append(s.PartitionBy, m.target.Expand(term))
@@ -59,7 +59,7 @@ func (m *mirrored) Close() error { return m.options.mirror.Close() }
 func (m *mirrored) borrow(ctx context.Context, use func(*Sink) error) error {
 	return m.options.mirror.With(ctx, m.table.location(), func(lent **Sink, isOwn bool) error {
 		if *lent == nil {
-			*lent = &Sink{}
+			*lent = m.options.mirror.newSink()
 		}
 		s := *lent
 		m.configure(s)
@@ -68,7 +68,8 @@ func (m *mirrored) borrow(ctx context.Context, use func(*Sink) error) error {
 			if err != nil {
 				return s.explain(errors.Join(err, s.disconnect()))
 			}
-			s.handle, s.cache = next, fileCache{}
+			s.handle = next
+			s.cache.useKey("")
 		}
 		return use(s)
 	})

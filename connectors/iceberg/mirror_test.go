@@ -99,7 +99,7 @@ func TestMirrorInCatalog(t *testing.T) {
 			options.Create = false
 			first, second := schemaOf(t, "_op string; id int32; a string"), schemaOf(t, "_op string; a int64; b string")
 			// The last tables take over the connections of the first.
-			for i := range openTables + 2 {
+			for i := range minOpenTables + 2 {
 				s := mirrorOf(t, options, fmt.Sprint("t", i), "id")
 				must(t, checkMirror(t, s, first))
 				must(t, s.Publish(t.Context(), connectors.NewOutput(output(1), batchOf(t, first, "insert|1|x"))))
@@ -108,7 +108,7 @@ func TestMirrorInCatalog(t *testing.T) {
 			copied := batchOf(t, second, "truncate|~|~", "insert|7|y")
 			must(t, s.Publish(t.Context(), connectors.NewOutput(output(2), copied)))
 			must(t, s.Publish(t.Context(), connectors.NewOutput(output(3), batchOf(t, second, "update|7|z"))))
-			expect(t, Table{Catalog: c.Catalog, Name: fmt.Sprint("shop.t", openTables)}, "1|x")
+			expect(t, Table{Catalog: c.Catalog, Name: fmt.Sprint("shop.t", minOpenTables)}, "1|x")
 			expect(t, Table{Catalog: c.Catalog, Name: "shop.t0"}, "~|7|z")
 		})
 	}

@@ -79,7 +79,7 @@ func writeFile(t *testing.T, at *lake.Table, p partition, args table.DataFileArg
 	must(t, err)
 	f, err := startFile(p, schema)
 	must(t, errors.Join(err, f.Write(stored)))
-	written, err := f.upload(t.Context(), at, "other", args)
+	written, err := f.upload(t.Context(), at, "other", nil, args)
 	must(t, err)
 	return written
 }
@@ -125,7 +125,7 @@ func (e *otherEngine) isLive(r storedRow) bool { return e.rows[r.k] == r.v }
 type deleteStyle func(e *otherEngine, f ice.DataFile, positions []uint64, c *lake.Change)
 
 func byPosition(e *otherEngine, f ice.DataFile, positions []uint64, c *lake.Change) {
-	deletes, err := writeDeletes(e.t.Context(), e.table, "other", f, roaring64.BitmapOf(positions...))
+	deletes, err := writeDeletes(e.t.Context(), e.table, "other", nil, f, roaring64.BitmapOf(positions...))
 	must(e.t, err)
 	c.Added = append(c.Added, deletes)
 }

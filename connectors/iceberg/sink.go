@@ -1,11 +1,9 @@
 package iceberg
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -17,7 +15,6 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
-	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
@@ -50,15 +47,16 @@ type Sink struct {
 	// too. Without either, the age is 24 hours if Sabot has created the table, and otherwise five days.
 	KeepSnapshots time.Duration
 
-	memory int64 // replaces the memory limit of the process in tests
-	pooled bool  // the sink belongs to a mirror's pool, whose sinks share the memory limit
+	memory int64      // replaces the memory limit of the process in tests
+	pool   *tablePool // that the sink belongs to; nil unless it serves a mirror
 
 	mirrorOnce sync.Once
-	mirror     *mirroring.Pool[*Sink]
+	mirror     *tablePool
 
-	mu     sync.Mutex
-	handle *lake.Table
-	cache  fileCache
+	mu      sync.Mutex
+	handle  *lake.Table
+	cache   fileCache
+	reading readingBudget
 }
 
 // Capabilities implements connectors.Sink.
@@ -89,7 +87,7 @@ func (s *Sink) Close() error {
 func (s *Sink) disconnect() error {
 	t := s.handle
 	s.handle = nil
-	s.cache = fileCache{}
+	s.cache.useKey("")
 	if t == nil {
 		return nil
 	}
@@ -305,20 +303,6 @@ func rowsIn[F ice.DataFile](files []F) (rows int64) {
 	return rows
 }
 
-func (s *Sink) budgets() budgets {
-	memory := cmp.Or(s.memory, debug.SetMemoryLimit(-1)) // the engine derives that limit from --memory
-	cached := min(memory/16, 128<<20)
-	if s.pooled { // an idle sink keeps only its cache
-		memory, cached = memory/busyTables, 2*cached/openTables
-	}
-	return budgets{
-		file:        min(memory/8, cmp.Or(s.RollBytes, 128<<20)),
-		chunk:       min(memory/20, 48<<20),
-		pendingKeys: min(memory/12, 128<<20),
-		cachedKeys:  cached,
-	}
-}
-
 // Audit implements connectors.Auditor.
 func (s *Sink) Audit(ctx context.Context, job, run string) error {
 	var found audit
@@ -331,9 +315,3 @@ func (s *Sink) Audit(ctx context.Context, job, run string) error {
 	}
 	return found.err()
 }
-
-// A mirror works on a few tables at a time, and keeps the metadata and the cached keys of some more.
-const (
-	busyTables = 4
-	openTables = 16
-)

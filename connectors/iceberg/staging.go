@@ -34,6 +34,7 @@ type staging struct {
 	partitions partitioner
 	op         int     // the index of connectors.OpColumn, or -1
 	upsert     *upsert // nil without a key
+	uploads    lake.Uploads
 	started    time.Time
 	tableID    string // the UUID of the table whose field IDs the files have
 
@@ -51,7 +52,7 @@ const (
 	skipRow
 )
 
-// stage uploads the rows of an output, for which c has been bound.
+// stage writes the rows of an output, for which c has been bound. Small files wait for the commit.
 func (s *Sink) stage(ctx context.Context, t *lake.Table, c *converter, out connectors.Output, tag string) (
 	*staging, error) {
 	st, err := s.newStaging(t, c, out.Rows.Schema(), tag)
@@ -76,11 +77,11 @@ func (s *Sink) newStaging(t *lake.Table, c *converter, rows *arrow.Schema, tag s
 	for _, name := range s.Key {
 		key = append(key, slices.Index(c.columns, rows.FieldIndices(name)[0]))
 	}
-	st.upsert, err = s.newUpsert(t, c, key, tag)
+	st.upsert, err = s.newUpsert(t, c, key, tag, &st.uploads)
 	return st, err
 }
 
-// write uploads all rows.
+// write writes all rows.
 func (s *staging) write(ctx context.Context, rows array.RecordReader, reject connectors.RejectFunc) error {
 	defer s.dropChunk()
 	for offset := 0; rows.Next(); {
@@ -92,6 +93,7 @@ func (s *staging) write(ctx context.Context, rows array.RecordReader, reject con
 	if err := cmp.Or(rows.Err(), ctx.Err()); err != nil {
 		return err
 	}
+	s.files.uploads = &s.uploads // no later chunk will search the remaining files
 	if err := s.writeChunk(ctx); err != nil {
 		return err
 	}
@@ -369,7 +371,7 @@ func (s *staging) change(ctx context.Context) (lake.Change, error) {
 		return lake.Change{}, errRestage
 	}
 	if s.upsert == nil {
-		return lake.Change{Added: s.files.done}, nil
+		return lake.Change{Added: s.files.done, Uploads: &s.uploads}, nil
 	}
 	return s.upsert.change(ctx, s.files.done)
 }

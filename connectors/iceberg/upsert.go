@@ -24,6 +24,7 @@ import (
 type upsert struct {
 	table   *lake.Table
 	tag     string
+	uploads *lake.Uploads
 	cache   *fileCache
 	budgets budgets
 	columns []int         // of the key, among those of the converter
@@ -42,8 +43,9 @@ type upsert struct {
 	hits map[string]*roaring64.Bitmap // the positions of the keys, by data file
 }
 
-func (s *Sink) newUpsert(t *lake.Table, c *converter, columns []int, tag string) (*upsert, error) {
-	u := &upsert{table: t, tag: tag, cache: &s.cache, budgets: s.budgets(), columns: columns,
+func (s *Sink) newUpsert(t *lake.Table, c *converter, columns []int, tag string, uploads *lake.Uploads) (
+	*upsert, error) {
+	u := &upsert{table: t, tag: tag, uploads: uploads, cache: &s.cache, budgets: s.budgets(), columns: columns,
 		searched: map[string]bool{}, hits: map[string]*roaring64.Bitmap{}}
 	var fields []arrow.Field
 	for _, k := range columns {
@@ -141,12 +143,9 @@ func (u *upsert) searchTable(ctx context.Context, files []lake.File) error {
 	return u.search(ctx, u.pending, unseen)
 }
 
-// searchers is less than lake.Concurrency, because each holds the key columns of a row group.
-const searchers = 4
-
 func (u *upsert) search(ctx context.Context, sets []keySet, files []ice.DataFile) error {
 	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(searchers)
+	all.SetLimit(lake.Concurrency)
 	for _, f := range files {
 		sets := slices.DeleteFunc(slices.Clone(sets), func(s keySet) bool { return !s.overlaps(f, u.bounded) })
 		if len(sets) > 0 {
@@ -184,6 +183,11 @@ func (u *upsert) searchFile(ctx context.Context, sets []keySet, f ice.DataFile) 
 
 // readKeys yields the keys of all rows of a file, including the deleted ones.
 func (u *upsert) readKeys(ctx context.Context, f ice.DataFile, yield func(rowkey.Column)) error {
+	release, err := u.budgets.reading.reserveSearch(ctx, f)
+	if err != nil {
+		return err
+	}
+	defer release()
 	options := scan.Options{Fields: u.fields, Schema: u.key}
 	return scan.New(u.table, nil).Each(ctx, scan.Whole(f), options, func(key arrow.RecordBatch) error {
 		yield(u.encode(key.Columns()))
@@ -197,10 +201,14 @@ func (u *upsert) change(ctx context.Context, staged []ice.DataFile) (c lake.Chan
 	if err != nil {
 		return c, err
 	}
+	c.Uploads = u.uploads
 	if u.truncated {
 		c.Removed, files = files, nil
-	} else if err := u.searchTable(ctx, files); err != nil {
-		return c, err
+	} else {
+		defer u.table.Storage.ReadAhead(ctx, u.likelyDeletes(files))()
+		if err := u.searchTable(ctx, files); err != nil {
+			return c, err
+		}
 	}
 	u.cache.retain(files)
 	for _, f := range staged {
@@ -241,6 +249,22 @@ func (u *upsert) change(ctx context.Context, staged []ice.DataFile) (c lake.Chan
 	return c, err
 }
 
+// likelyDeletes returns the delete files that are worth reading together with the keys of their
+// data files. They are needed only if those have a pending key, which would cost another round trip
+// to find out.
+func (u *upsert) likelyDeletes(files []lake.File) (likely []lake.File) {
+	deletes := newDeleteIndex(files)
+	for _, f := range files {
+		mayHave := func(s keySet) bool { return s.overlaps(f.DataFile, u.bounded) }
+		own := deletes.exclusive[f.FilePath()]
+		if len(own) > 0 && !u.cache.has(f) && slices.ContainsFunc(u.pending, mayHave) {
+			likely = append(likely, own...)
+		}
+	}
+	likely = slices.DeleteFunc(likely, u.cache.has)
+	return likely[:min(len(likely), lake.Concurrency)]
+}
+
 // The delete files of a data file are replaced by one if they are small or many.
 const (
 	smallDeletes   = 10_000 // positions
@@ -267,7 +291,7 @@ func (u *upsert) deleteFrom(ctx context.Context, f lake.File, earlier, own []lak
 	if len(own) >= maxDeleteFiles || rowsIn(own) < smallDeletes {
 		c.Removed, positions = own, all
 	}
-	written, err := writeDeletes(ctx, u.table, u.tag, f.DataFile, positions)
+	written, err := writeDeletes(ctx, u.table, u.tag, u.uploads, f.DataFile, positions)
 	if err != nil {
 		return c, false, err
 	}

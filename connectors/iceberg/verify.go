@@ -54,6 +54,11 @@ func (d *rowDigest) add(stored arrow.RecordBatch) error {
 // files. A comparison with the copied rows finds bugs in the writer. A bug in the reader would
 // affect both sides, so the rows are also checked against the manifests and the delete files.
 func (c *stagedCompaction) verify(ctx context.Context, t *lake.Table) error {
+	var deletes []lake.File
+	for _, f := range c.replaced {
+		deletes = append(deletes, c.deletes.of(f)...)
+	}
+	defer t.Storage.ReadAhead(ctx, deletes)()
 	stored, err := digestOf(ctx, t, c.written)
 	if err != nil {
 		return fmt.Errorf("read the new files back: %w", err)

@@ -18,9 +18,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/parquet"
 )
 
-// budgets has the bytes of a sink's buffers.
-type budgets struct{ file, chunk, pendingKeys, cachedKeys int64 }
-
 // fileWriter writes data files, one for each partition at a time. Files are in memory until they are
 // complete, so it completes them all when they exceed the limit together.
 type fileWriter struct {
@@ -28,6 +25,9 @@ type fileWriter struct {
 	schema *arrow.Schema // with field IDs
 	tag    string
 	limit  int64 // encoded bytes
+	// uploads may hold complete files back until their commit, so nothing can read them. It may be
+	// nil.
+	uploads *lake.Uploads
 
 	open map[string]*newFile
 	done []ice.DataFile
@@ -85,7 +85,7 @@ func (w *fileWriter) flush(ctx context.Context) error {
 	for i, key := range slices.Sorted(maps.Keys(w.open)) {
 		f := w.open[key]
 		all.Go(func() (err error) {
-			files[i], err = f.upload(ctx, w.table, w.tag, table.DataFileArgs{Schema: w.table.CurrentSchema()})
+			files[i], err = f.upload(ctx, w.table, w.tag, w.uploads, table.DataFileArgs{Schema: w.table.CurrentSchema()})
 			return err
 		})
 	}
@@ -98,8 +98,9 @@ func (w *fileWriter) flush(ctx context.Context) error {
 }
 
 // upload completes the file, and returns its entry for a manifest. args has its schema and content.
-func (f *newFile) upload(ctx context.Context, t *lake.Table, tag string, args table.DataFileArgs) (
-	ice.DataFile, error) {
+// uploads may be nil.
+func (f *newFile) upload(ctx context.Context, t *lake.Table, tag string, uploads *lake.Uploads,
+	args table.DataFileArgs) (ice.DataFile, error) {
 	if err := f.Close(); err != nil {
 		return nil, err
 	}
@@ -116,7 +117,7 @@ func (f *newFile) upload(ctx context.Context, t *lake.Table, tag string, args ta
 	if err != nil {
 		return nil, errors.Join(errors.New("describe a new file"), err)
 	}
-	return entry, t.Storage.Put(ctx, args.FilePath, f.body.List())
+	return entry, uploads.Add(ctx, t.Storage, args.FilePath, f.body.List())
 }
 
 // tail returns a copy of the last n bytes.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/table"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
@@ -20,6 +21,7 @@ import (
 // Change describes a snapshot. Even an empty one moves the branch, and so makes concurrent commits fail.
 type Change struct {
 	Added      []iceberg.DataFile
+	Uploads    *Uploads           // the files of Added that are not written yet; may be nil
 	Removed    []File             // from Table.Files
 	Rewrites   bool               // the rows of the table stay the same
 	Summary    iceberg.Properties // of the snapshot
@@ -65,6 +67,9 @@ func (t *Table) Commit(ctx context.Context, c Change) error {
 	if parent != nil {
 		s.ParentSnapshotID = &parent.SnapshotID
 	}
+	if c.Uploads == nil {
+		c.Uploads = new(Uploads)
+	}
 	manifests, err := t.writeManifests(ctx, c, parent, s.SnapshotID)
 	if err != nil {
 		return err
@@ -75,10 +80,13 @@ func (t *Table) Commit(ctx context.Context, c Change) error {
 	var list bytes.Buffer
 	err = iceberg.WriteManifestList(2, &list, s.SnapshotID, s.ParentSnapshotID, &s.SequenceNumber, 0, manifests)
 	if err == nil {
-		err = t.Storage.Put(ctx, s.ManifestList, objstore.Pieces{list.Bytes()})
+		err = c.Uploads.Add(ctx, t.Storage, s.ManifestList, objstore.Pieces{list.Bytes()})
 	}
 	if err != nil {
 		return fmt.Errorf("write a manifest list: %w", err)
+	}
+	if err := c.Uploads.flush(ctx, t.Storage); err != nil {
+		return fmt.Errorf("write the files of a snapshot: %w", err)
 	}
 	ref := t.mainRef()
 	updates := []table.Update{table.NewAddSnapshotUpdate(s), table.NewSetSnapshotRefUpdate(table.MainBranch,
@@ -217,7 +225,7 @@ func (t *Table) writeManifests(ctx context.Context, c Change, parent *table.Snap
 			small[manifestKind{m.ManifestContent(), m.PartitionSpecID()}]++
 		}
 	}
-	var kept, replaced, written []iceberg.ManifestFile
+	var kept, replaced []iceberg.ManifestFile
 	for _, m := range old {
 		kind := manifestKind{m.ManifestContent(), m.PartitionSpecID()}
 		if affected[m.FilePath()] || (liveFiles(m) < smallManifestFiles && small[kind] >= mergedManifests) {
@@ -241,20 +249,34 @@ func (t *Table) writeManifests(ctx context.Context, c Change, parent *table.Snap
 		}
 		byKind[kind] = append(byKind[kind], f)
 	}
+	var written []*iceberg.ManifestFile
+	all, ctx := errgroup.WithContext(ctx)
+	all.SetLimit(manifestWriters)
 	for kind, files := range byKind {
 		for part := range slices.Chunk(files, 4*smallManifestFiles) {
-			m, err := t.writeManifest(ctx, kind, snapshot, part, removed)
-			if err != nil {
-				return nil, fmt.Errorf("write a manifest: %w", err)
-			}
+			m := new(iceberg.ManifestFile)
 			written = append(written, m)
+			all.Go(func() (err error) {
+				*m, err = t.writeManifest(ctx, kind, snapshot, part, removed, c.Uploads)
+				return err
+			})
 		}
 	}
-	return append(written, kept...), nil
+	if err := all.Wait(); err != nil {
+		return nil, fmt.Errorf("write a manifest: %w", err)
+	}
+	manifests := make([]iceberg.ManifestFile, len(written))
+	for i, m := range written {
+		manifests[i] = *m
+	}
+	return append(manifests, kept...), nil
 }
 
+// manifestWriters is less than Concurrency, because each holds a whole manifest.
+const manifestWriters = 4
+
 func (t *Table) writeManifest(ctx context.Context, kind manifestKind, snapshot int64, files []File,
-	removed map[string]bool) (iceberg.ManifestFile, error) {
+	removed map[string]bool, uploads *Uploads) (iceberg.ManifestFile, error) {
 	var body bytes.Buffer
 	w, err := iceberg.NewManifestWriter(2, &body, withAvroNames(t.PartitionSpecByID(int(kind.spec))),
 		t.CurrentSchema(), snapshot, iceberg.WithManifestWriterContent(kind.content))
@@ -273,7 +295,7 @@ func (t *Table) writeManifest(ctx context.Context, kind manifestKind, snapshot i
 	}
 	location := t.newManifestLocation("manifest")
 	if err == nil {
-		err = t.Storage.Put(ctx, location, objstore.Pieces{body.Bytes()})
+		err = uploads.Add(ctx, t.Storage, location, objstore.Pieces{body.Bytes()})
 	}
 	if err != nil {
 		return nil, err

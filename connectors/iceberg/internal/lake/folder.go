@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/apache/iceberg-go"
 	iceio "github.com/apache/iceberg-go/io"
@@ -34,7 +35,24 @@ type folder struct {
 
 var versionName = regexp.MustCompile(`^v(\d+)(\.gz)?\.metadata\.json$`)
 
+// knownVersion is a metadata file whose content need not be read while a listing shows the same tag
+// for it.
+type knownVersion struct {
+	key, tag string
+	metadata table.Metadata
+}
+
+func (k knownVersion) is(listed objstore.Object) bool {
+	return listed.Tag != "" && listed.Key == k.key && strings.Trim(listed.Tag, `"`) == strings.Trim(k.tag, `"`)
+}
+
 func (f *folder) load(ctx context.Context) (table.Metadata, error) {
+	was := f.versions[f.version]
+	return f.loadUnless(ctx, knownVersion{was.Key, was.Tag, f.metadata})
+}
+
+// loadUnless finds the latest version, and reads it unless it is the known one.
+func (f *folder) loadUnless(ctx context.Context, known knownVersion) (table.Metadata, error) {
 	versions, latest := map[int]objstore.Object{}, 0
 	for o, err := range f.storage.list(ctx, f.location+"/metadata/v") {
 		if err != nil {
@@ -48,15 +66,15 @@ func (f *folder) load(ctx context.Context) (table.Metadata, error) {
 	if latest == 0 {
 		return nil, f.explainAbsence(ctx)
 	}
-	if now, was := versions[latest], f.versions[f.version]; now.Tag == "" || now.Key != was.Key || now.Tag != was.Tag {
-		metadata, err := readMetadata(ctx, f.storage, now.Key)
-		if err != nil {
+	metadata := known.metadata
+	if now := versions[latest]; !known.is(now) {
+		var err error
+		if metadata, err = readMetadata(ctx, f.storage, now.Key); err != nil {
 			return nil, err
 		}
-		f.metadata = metadata
 	}
-	f.versions, f.version = versions, latest
-	return f.metadata, nil
+	f.versions, f.version, f.metadata = versions, latest, metadata
+	return metadata, nil
 }
 
 // explainAbsence returns ErrNoTable, unless the folder has the table of another catalog. The names of its
@@ -105,22 +123,43 @@ func (f *folder) commit(ctx context.Context, base table.Metadata, _ []table.Requ
 	return f.write(ctx, f.version+1, next)
 }
 
+// write creates a version, and returns the latest one. It takes two round trips.
+//
+// If the effect of the write is unknown, so is that of the commit, and it may yet take effect. The
+// caller must load the table again. Its next commit then finds this one, or races it for the same
+// version.
 func (f *folder) write(ctx context.Context, version int, metadata table.Metadata) (table.Metadata, error) {
 	body, err := json.Marshal(metadata)
 	if err != nil {
 		return nil, err
 	}
+	if metadata, err = table.ParseMetadataBytes(body); err != nil { // as a load would return it
+		return nil, err
+	}
 	location := fmt.Sprintf("%s/metadata/v%d.metadata.json", f.location, version)
 	b, key, err := f.storage.locate(ctx, location, true)
-	if err == nil {
-		_, err = b.PutIf(ctx, key, body, objstore.Absent)
+	if err != nil {
+		return nil, err
 	}
+	var seen hint
+	var hintErr error
+	var hinting sync.WaitGroup
+	hinting.Go(func() { seen, hintErr = f.readHint(ctx) })
+	written, err := b.PutIf(ctx, key, body, objstore.Absent)
+	hinting.Wait()
 	if lostRace(err) {
 		return nil, fmt.Errorf("%w: version %d exists", ErrConflict, version)
 	}
-	if err == nil {
-		metadata, err = f.load(ctx)
+	if err != nil {
+		return nil, err
 	}
+	// If the version turns out to be obsolete, later commits have raised the hint above it.
+	if hintErr == nil {
+		hinting.Go(func() { hintErr = f.raiseHintFrom(ctx, seen, version) })
+	}
+	// A store whose versions differ from the tags of its listings costs one more read.
+	metadata, err = f.loadUnless(ctx, knownVersion{location, string(written), metadata})
+	hinting.Wait()
 	if err != nil {
 		return nil, err
 	}
@@ -136,34 +175,60 @@ func (f *folder) write(ctx context.Context, version int, metadata table.Metadata
 			_ = f.storage.remove(ctx, o.Key) // the next commit tries again
 		}
 	}
-	return metadata, f.raiseHint(ctx)
+	return metadata, hintErr
 }
 
 func lostRace(err error) bool {
 	return errors.Is(err, objstore.ErrPrecondition) || errors.Is(err, objstore.ErrConflict)
 }
 
+// hint is the content of version-hint.text, by which some readers find the latest version.
+type hint struct {
+	version int // 0 if it is missing
+	stored  objstore.Version
+}
+
+func (f *folder) locateHint(ctx context.Context) (objstore.Bucket, string, error) {
+	return f.storage.locate(ctx, f.location+"/metadata/version-hint.text", true)
+}
+
+func (f *folder) readHint(ctx context.Context) (hint, error) {
+	b, key, err := f.locateHint(ctx)
+	if err != nil {
+		return hint{}, err
+	}
+	body, stored, err := b.Get(ctx, key)
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+		return hint{}, err
+	}
+	version, _ := strconv.Atoi(strings.TrimSpace(string(body))) // a damaged hint is replaced
+	return hint{version, stored}, nil
+}
+
 // raiseHint makes the version hint name at least the loaded version.
 func (f *folder) raiseHint(ctx context.Context) error {
-	b, key, err := f.storage.locate(ctx, f.location+"/metadata/version-hint.text", true)
+	seen, err := f.readHint(ctx)
 	if err != nil {
 		return err
 	}
-	for range 10 {
-		var body []byte
-		var stored objstore.Version
-		if body, stored, err = b.Get(ctx, key); err != nil && !errors.Is(err, objstore.ErrNotFound) {
-			return err
-		}
-		if hint, _ := strconv.Atoi(strings.TrimSpace(string(body))); hint >= f.version {
-			return nil
-		}
-		if _, err = b.PutIf(ctx, key, []byte(strconv.Itoa(f.version)), stored); !lostRace(err) {
+	return f.raiseHintFrom(ctx, seen, f.version)
+}
+
+// raiseHintFrom makes the version hint name at least a version. Its writes are conditional, so not
+// even a late one can lower the hint.
+func (f *folder) raiseHintFrom(ctx context.Context, seen hint, version int) error {
+	b, key, err := f.locateHint(ctx)
+	for attempt := 1; err == nil && seen.version < version; attempt++ {
+		_, err = b.PutIf(ctx, key, []byte(strconv.Itoa(version)), seen.stored)
+		if !lostRace(err) || attempt == hintAttempts {
 			break
 		}
+		seen, err = f.readHint(ctx)
 	}
 	return err
 }
+
+const hintAttempts = 10
 
 // pinned is one version of a table, which can only be read.
 type pinned struct {

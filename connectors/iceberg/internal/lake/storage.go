@@ -22,6 +22,7 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/awsauth"
+	"github.com/sabot-stream/sabot/internal/objstore/readahead"
 	"github.com/sabot-stream/sabot/internal/remotefile"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
@@ -37,6 +38,8 @@ type Storage struct {
 	others  []string // further folders that may have its files
 	vended  vendedAccess
 	buckets map[bucketKey]objstore.Bucket
+	recent  map[string][]byte          // by location: small files of the last commit; see Uploads
+	ahead   map[string]*readahead.Read // by location; see ReadAhead
 }
 
 type bucketKey struct {
@@ -277,6 +280,18 @@ func (s *Storage) Open(ctx context.Context, location string, size int64) (*io.Se
 }
 
 func (s *Storage) read(ctx context.Context, location string, size int64) (*io.SectionReader, error) {
+	s.mu.Lock()
+	recent, isRecent := s.recent[location]
+	ahead := s.ahead[location]
+	delete(s.ahead, location)
+	s.mu.Unlock()
+	switch {
+	case ahead != nil:
+		body, err := ahead.Take()
+		return readerOf(body), err
+	case isRecent:
+		return readerOf(recent), nil
+	}
 	b, key, err := s.locate(ctx, location, false)
 	isMetadata := strings.HasSuffix(key, ".avro") || strings.HasSuffix(key, ".json")
 	if err == nil && size <= 0 && !isMetadata {
@@ -287,12 +302,37 @@ func (s *Storage) read(ctx context.Context, location string, size int64) (*io.Se
 	}
 	if size <= wholeFileBytes {
 		body, _, err := b.Get(ctx, key)
-		return io.NewSectionReader(bytes.NewReader(body), 0, int64(len(body))), err
+		return readerOf(body), err
 	}
 	return io.NewSectionReader(readerAt(func(p []byte, offset int64) (int, error) {
 		body, err := b.GetRange(ctx, key, offset, int64(len(p)))
 		return copy(p, body), err
 	}), 0, size), nil
+}
+
+func readerOf(body []byte) *io.SectionReader {
+	return io.NewSectionReader(bytes.NewReader(body), 0, int64(len(body)))
+}
+
+// ReadAhead begins to read the small files in a list, for the next Open of each. They should be
+// opened in that order. The caller must call stop before it calls ReadAhead again.
+func (s *Storage) ReadAhead(ctx context.Context, files []File) (stop func()) {
+	reader, ahead := readahead.New(ctx), map[string]*readahead.Read{}
+	for _, f := range files {
+		location, size := f.FilePath(), f.FileSizeBytes()
+		if IsSmallObject(location, size) && ahead[location] == nil {
+			ahead[location] = reader.Plan(size, func(ctx context.Context) ([]byte, error) { return s.Get(ctx, location) })
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ahead = ahead
+	return func() {
+		reader.Close()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.ahead = nil
+	}
 }
 
 // ScanFile is the content of a data or delete file.
@@ -304,8 +344,7 @@ type ScanFile struct {
 
 // InMemory returns a ScanFile for downloaded content.
 func InMemory(content []byte) ScanFile {
-	whole := io.NewSectionReader(bytes.NewReader(content), 0, int64(len(content)))
-	return ScanFile{SectionReader: whole, Close: func() {}}
+	return ScanFile{SectionReader: readerOf(content), Close: func() {}}
 }
 
 // OpenForScan is like Open, but reads ahead in a large object, and keeps a large local file open,
