@@ -1,6 +1,7 @@
 package file_test
 
 import (
+	"context"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
@@ -16,6 +17,10 @@ import (
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/bucketurl"
+	"github.com/sabot-stream/sabot/objstore/fault"
+	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
 var formats = []file.Format{file.Parquet, file.Arrow, file.CSV, file.JSONL}
@@ -213,4 +218,45 @@ func TestPublishIsRefused(t *testing.T) {
 			t.Errorf("error is %v, want an Invalid one that names %s", err, dir)
 		}
 	})
+}
+
+// The bucket gives up on a conditional write that takes too long, which may take effect before or
+// after the retry.
+func TestPublishWithUnknownOutcome(t *testing.T) {
+	for _, arrivesFirst := range []bool{true, false} {
+		objects, writes := mem.New(), 0
+		b := fault.Wrap(objects, func(c fault.Call) (f fault.Fault) {
+			if c.Op == fault.PutIf {
+				if writes++; writes == 1 {
+					f.Late = objstore.ErrAmbiguous
+				}
+			}
+			return f
+		})
+		ctx := bucketurl.With(t.Context(), objstore.Scheme{Name: "test",
+			Open: func(context.Context, objstore.Location) (objstore.Bucket, error) { return b, nil }})
+		publish := func() error {
+			return file.Sink{URL: "test://out", Format: file.CSV}.Publish(ctx, connectors.NewOutput(outputID(1), small(t)))
+		}
+		if err := publish(); !objstore.IsTransient(err) {
+			t.Fatalf("the error is %v, want one that is retried", err)
+		}
+		if arrivesFirst {
+			b.ApplyLate()
+		}
+		if err := publish(); err != nil {
+			t.Fatal(err)
+		}
+		b.ApplyLate()
+		var keys []string
+		for o, err := range objects.List(ctx, "") {
+			if err != nil {
+				t.Fatal(err)
+			}
+			keys = append(keys, o.Key)
+		}
+		if len(keys) != 1 || keys[0] != outputID(1).String()+".csv" {
+			t.Errorf("the folder has %q, want one output", keys)
+		}
+	}
 }
