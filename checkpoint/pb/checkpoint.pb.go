@@ -8279,11 +8279,13 @@ type Load struct {
 	// Progress of the open snapshot: align, encode or upload; empty: no snapshot is open.
 	SnapshotPhase string `protobuf:"bytes,3,opt,name=snapshot_phase,json=snapshotPhase,proto3" json:"snapshot_phase,omitempty"`
 	// A storage request that is being retried, and its last error; empty: none.
-	Outage        string         `protobuf:"bytes,4,opt,name=outage,proto3" json:"outage,omitempty"`
-	OutageUs      int64          `protobuf:"varint,5,opt,name=outage_us,json=outageUs,proto3" json:"outage_us,omitempty"`      // time since the first failure
-	Outages       []*Outage      `protobuf:"bytes,6,rep,name=outages,proto3" json:"outages,omitempty"`                         // of sources and sinks
-	KeySamples    []*KeySample   `protobuf:"bytes,7,rep,name=key_samples,json=keySamples,proto3" json:"key_samples,omitempty"` // only if the job has several groups
-	RetainedLogs  []*RetainedLog `protobuf:"bytes,510,rep,name=retained_logs,json=retainedLogs,proto3" json:"retained_logs,omitempty"`
+	Outage       string         `protobuf:"bytes,4,opt,name=outage,proto3" json:"outage,omitempty"`
+	OutageUs     int64          `protobuf:"varint,5,opt,name=outage_us,json=outageUs,proto3" json:"outage_us,omitempty"`      // time since the first failure
+	Outages      []*Outage      `protobuf:"bytes,6,rep,name=outages,proto3" json:"outages,omitempty"`                         // of sources and sinks
+	KeySamples   []*KeySample   `protobuf:"bytes,7,rep,name=key_samples,json=keySamples,proto3" json:"key_samples,omitempty"` // only if the job has several groups
+	RetainedLogs []*RetainedLog `protobuf:"bytes,510,rep,name=retained_logs,json=retainedLogs,proto3" json:"retained_logs,omitempty"`
+	// Since its previous Load, the group has processed rows, read or written state, or published rows.
+	Advanced      bool `protobuf:"varint,8,opt,name=advanced,proto3" json:"advanced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8372,6 +8374,13 @@ func (x *Load) GetRetainedLogs() []*RetainedLog {
 		return x.RetainedLogs
 	}
 	return nil
+}
+
+func (x *Load) GetAdvanced() bool {
+	if x != nil {
+		return x.Advanced
+	}
+	return false
 }
 
 // RetainedLog is a connectors.RetainedLog.
@@ -9763,7 +9772,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05Cause\x12\x0f\n" +
 	"\vDESTINATION\x10\x00\x12\x17\n" +
 	"\x13CHANGED_DESTINATION\x10\x01\x12\a\n" +
-	"\x03ROW\x10\x02\"\x8f\x03\n" +
+	"\x03ROW\x10\x02\"\xab\x03\n" +
 	"\x04Load\x126\n" +
 	"\x06splits\x18\x01 \x03(\v2\x1e.sabot.checkpoint.v1.SplitLoadR\x06splits\x123\n" +
 	"\x05lanes\x18\x02 \x03(\v2\x1d.sabot.checkpoint.v1.LaneLoadR\x05lanes\x12%\n" +
@@ -9773,7 +9782,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\aoutages\x18\x06 \x03(\v2\x1b.sabot.checkpoint.v1.OutageR\aoutages\x12?\n" +
 	"\vkey_samples\x18\a \x03(\v2\x1e.sabot.checkpoint.v1.KeySampleR\n" +
 	"keySamples\x12F\n" +
-	"\rretained_logs\x18\xfe\x03 \x03(\v2 .sabot.checkpoint.v1.RetainedLogR\fretainedLogs\"i\n" +
+	"\rretained_logs\x18\xfe\x03 \x03(\v2 .sabot.checkpoint.v1.RetainedLogR\fretainedLogs\x12\x1a\n" +
+	"\badvanced\x18\b \x01(\bR\badvanced\"i\n" +
 	"\vRetainedLog\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06holder\x18\x02 \x01(\tR\x06holder\x12\x14\n" +

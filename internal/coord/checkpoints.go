@@ -15,7 +15,7 @@ import (
 type openCheckpoint struct {
 	n       uint64
 	since   time.Time
-	active  time.Time             // when it was requested, or a worker last spilled into it
+	active  time.Time             // when it was requested, or last extended; see updateProgress
 	reports map[uint32]*pb.Report // by group
 }
 

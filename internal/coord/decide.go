@@ -83,7 +83,12 @@ func publishTime(manifest *pb.Manifest) time.Duration {
 func (m *Machine) stopTimedOut() {
 	err := errors.New("stopped before the last checkpoint was committed, because it took too long; " +
 		"the job will resume from the previous checkpoint")
-	if m.draining {
+	switch {
+	case m.idleStop:
+		err = fmt.Errorf("the job has read its input, but stopped before all results were committed and published, "+
+			"because it made no progress for %s; check that its sinks and functions respond, and run it again: it "+
+			"resumes from its last checkpoint", m.set.UntilIdle)
+	case m.draining:
 		err = errors.New("stopped before everything was drained, because it took too long; continue with --drain")
 	}
 	m.finish(&End{Err: base.WithKind(base.Retry, err)}, "stop")

@@ -179,3 +179,55 @@ func TestShortRunCatchesUpAfterRestart(t *testing.T) {
 	r.progress(&pb.Progress{})
 	r.want("assign gen=1", "snapshot 1 gen=1", "commit epoch=0 floor=2 gen=2", "assign gen=2")
 }
+
+// caughtUp returns a rig whose short run has begun its last checkpoint, and may go two minutes
+// without progress.
+func caughtUp(t *testing.T) (r *rig, heartbeat func(advanced bool)) {
+	r = newRig(t)
+	r.m.set.UntilIdle, r.m.set.SnapshotTimeout = 2*time.Minute, 5*time.Minute
+	r.register()
+	heartbeat = func(advanced bool) {
+		all := checkpoint.Discoveries(r.m.manifest) + 1
+		r.progress(&pb.Progress{Rows: 10, CaughtUp: all, Load: &pb.Load{Advanced: advanced}})
+	}
+	heartbeat(false)
+	r.want("assign gen=1", "snapshot 1 gen=1")
+	return r, heartbeat
+}
+
+func TestProgressExtendsAShortRun(t *testing.T) {
+	r, heartbeat := caughtUp(t)
+	for range 60 {
+		r.wait(time.Minute)
+		heartbeat(true)
+	}
+	r.want()
+	r.report(r.fit(1, 10))
+	if r.end == nil || r.end.Err != nil {
+		t.Errorf("the run ends with %+v", r.end)
+	}
+}
+
+func TestShortRunEndsWithoutProgress(t *testing.T) {
+	r, heartbeat := caughtUp(t)
+	r.wait(time.Minute)
+	heartbeat(true)
+	r.wait(119 * time.Second)
+	heartbeat(false)
+	r.want()
+	r.wait(time.Second)
+	if r.end == nil || r.end.Err == nil || !strings.Contains(r.end.Err.Error(), "made no progress for 2m0s") {
+		t.Errorf("the run ends with %+v", r.end)
+	}
+}
+
+func TestProgressDoesNotExtendARequestedStop(t *testing.T) {
+	r, heartbeat := caughtUp(t)
+	r.m.RequestStop(r.now, r.now.Add(2*time.Minute))
+	r.wait(time.Minute)
+	heartbeat(true)
+	r.wait(time.Minute)
+	if r.end == nil || r.end.Err == nil || !strings.Contains(r.end.Err.Error(), "took too long") {
+		t.Errorf("the stop ends with %+v", r.end)
+	}
+}

@@ -26,7 +26,8 @@ type Settings struct {
 	RetainEvery       time.Duration // time between retained checkpoints
 	MaxBad            float64
 	SkipLost          map[string]bool // sources that may lose rows
-	// If UntilIdle is not 0, the job drains once it has caught up, with this timeout.
+	// If UntilIdle is not 0, the job drains once it has caught up. The drain fails after this long
+	// without progress.
 	UntilIdle time.Duration
 	Flow      checkpoint.Flow                  // the inputs of the job's stages
 	Rolls     map[string]connectors.RollPolicy // by sink, for UntilIdle
@@ -258,12 +259,12 @@ func (m *Machine) Step(from WorkerID, in *pb.FromWorker, now time.Time) {
 // heartbeat.
 func (m *Machine) updateProgress(w *member, p *pb.Progress, now time.Time) {
 	// A snapshot that keeps spilling is slow, not stuck. A restart would only repeat the same work.
-	if m.open != nil && p.Spills > w.progress.GetSpills() {
-		// Unlike a requested stop, the stop of an idle run can wait.
-		if later := now.Add(m.set.UntilIdle); m.idleStop && later.After(m.stopBy) {
-			m.stopBy = later
-		}
+	spilled := m.open != nil && p.Spills > w.progress.GetSpills()
+	if spilled {
 		m.open.active = now
+	}
+	if m.set.UntilIdle > 0 && (spilled || p.Load.GetAdvanced()) {
+		m.extendDeadlines(now)
 	}
 	w.progress = p
 	if p.Load != nil {
@@ -274,6 +275,18 @@ func (m *Machine) updateProgress(w *member, p *pb.Progress, now time.Time) {
 	}
 	if p.Replan || len(p.Rejections) > 0 {
 		m.RequestReplan(now, p.Rejections...)
+	}
+}
+
+// extendDeadlines gives a run that has made progress more time to catch up and to stop. If it
+// failed, the next run would be just as slow. A requested stop keeps its deadline.
+func (m *Machine) extendDeadlines(now time.Time) {
+	if m.open != nil {
+		m.open.active = now
+	}
+	isRequested := !m.idleStop && m.replan == nil
+	if later := now.Add(m.set.UntilIdle); !isRequested && later.After(m.stopBy) {
+		m.stopBy, m.extended = later, false
 	}
 }
 

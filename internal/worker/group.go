@@ -30,6 +30,7 @@ type group struct {
 	manifest   atomic.Pointer[pb.Manifest] // the latest committed manifest
 	lanes      *lane.Set
 	loads      *lane.Loads
+	lastWork   int64 // the result of work at the last load
 	phases     phases
 	reporter   *reporter
 	outputs    *outputs
@@ -271,9 +272,19 @@ func (g *group) load(now time.Time) *pb.Load {
 	}
 	l := g.loads.Measure(now)
 	l.SnapshotPhase = g.phases.current()
+	work := g.work()
+	l.Advanced, g.lastWork = work != g.lastWork, work
 	l.Outage, l.OutageUs = g.res.outage(now)
 	l.Outages = append(l.Outages, g.res.retries.sinks(now)...)
 	return l
+}
+
+// work returns a number that grows while the group makes progress, and stands still while it waits
+// or retries. It has no unit.
+func (g *group) work() int64 {
+	read := g.res.cfg.Fetch.Stats()
+	state := read.BytesFetched + read.Hits + g.res.storage.written.Load()
+	return g.lanes.Batches() + state + g.publisher.advances.Load()
 }
 
 // stats returns the state of the job for status displays.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -48,6 +49,8 @@ type publisher struct {
 
 	toleratesAll bool  // as in pb.Assignment
 	mirrorMemory int64 // bytes for the publications of each mirror
+
+	advances atomic.Int64 // grows whenever an output gets further than before
 
 	mu        sync.Mutex
 	wg        sync.WaitGroup
@@ -180,6 +183,7 @@ func (p *publisher) launch(ctx context.Context, manifest *pb.Manifest, o *pb.Out
 			k.Rejected = int64(a.refused)
 		}
 		p.known[keyOf(o)] = true
+		p.advances.Add(1)
 		p.refused[o.Sink] += a.refused
 		p.done = append(p.done, k)
 		p.notePublished(k)
@@ -205,8 +209,8 @@ const sweepQueue = ""
 type turn struct {
 	queue  *semaphore.Weighted
 	weight int64
-	// yields frees the turn between attempts, because the destination may be waiting for the rows of another
-	// range. Only ordered outputs yield, since their number is bounded.
+	// yields frees the turn between attempts, because the destination may be waiting for the rows
+	// of another range. Only ordered outputs yield, since their number is bounded.
 	yields bool
 }
 
@@ -233,8 +237,8 @@ func (p *publisher) turnOfOutput(o *pb.Output) turn {
 	return turn{queue: p.queueOf(mirror, p.mirrorMemory), weight: weight, yields: p.ordered[o.Sink]}
 }
 
-// work retries do in the background, in its turn, and then calls note under the lock. Permanent errors
-// end the job.
+// work retries do in the background, in its turn, and then calls note under the lock. Permanent
+// errors end the job.
 func (p *publisher) work(ctx context.Context, in turn, do func() error, note func()) {
 	p.wg.Go(func() {
 		if in.queue.Acquire(ctx, in.weight) != nil {
@@ -299,6 +303,7 @@ func guarded(do func() error) (err error) {
 // attempts holds the state that all attempts to publish one output share.
 type attempts struct {
 	progress  int      // see connectors.Output.Progress
+	furthest  int64    // the most rows that one attempt has read
 	tolerated int64    // see publisher.tolerance
 	refused   refusals // by the last attempt
 	accepted  bool     // as in pb.OutputKey
@@ -346,7 +351,7 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 			return fmt.Errorf("publish %s: %w", id, err)
 		}
 	}
-	parts := partsOf(sink, o.Sections)
+	parts, rows := partsOf(sink, o.Sections), int64(0)
 	for part, sections := range parts {
 		next, err := p.parts(ctx, manifest, o, sink, sections, part == 0)
 		if err != nil {
@@ -357,7 +362,7 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 		out.Progress, out.RunReplaced = &a.progress, p.replaced
 		out.Guarded = o.Guarded
 		out.Identity = RecordedIdentity(manifest, o.Sink, sink.Capabilities())
-		sent, err := deliver(ctx, sink, out, next, filter, part == len(parts)-1)
+		sent, err := deliver(ctx, sink, out, p.counted(next, &rows, a), filter, part == len(parts)-1)
 		if err != nil {
 			return sink.Capabilities().Advise(err)
 		}
@@ -376,6 +381,22 @@ func (p *publisher) publish(ctx context.Context, manifest *pb.Manifest, o *pb.Ou
 	}
 	p.sections.forget(manifest, o.Sections)
 	return nil
+}
+
+// counted returns a reader that adds the number of its rows to the count of the current attempt.
+// Rows that an earlier attempt has read do not count as progress.
+func (p *publisher) counted(next readPart, rows *int64, a *attempts) readPart {
+	return func() ([]arrow.RecordBatch, bool, error) {
+		recs, more, err := next()
+		for _, rec := range recs {
+			*rows += rec.NumRows()
+		}
+		if *rows > a.furthest {
+			a.furthest = *rows
+			p.advances.Add(1)
+		}
+		return recs, more, err
+	}
 }
 
 // deliver streams one output part to a sink, as the rows of out. filter may be nil. If no row

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -28,6 +29,7 @@ type storage struct {
 	clock   clock.Clock
 	log     *slog.Logger
 	retries *retryTracker
+	written atomic.Int64 // bytes
 }
 
 // newPack returns the key of a new pack for checkpoint n.
@@ -49,6 +51,7 @@ func (s *storage) put(ctx context.Context, key string, body objstore.Pieces) err
 		err := objstore.PutPieces(ctx, s.bucket, key, body)
 		switch {
 		case err == nil:
+			s.written.Add(int64(body.Len()))
 			return nil
 		case ctx.Err() != nil:
 			return context.Cause(ctx)

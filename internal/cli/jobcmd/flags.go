@@ -20,7 +20,7 @@ type Flags struct {
 	Resnapshot     []string        `help:"Take a new snapshot of a captured source's table and correct the results, for example after a schema change or a lost replication slot. May be repeated." placeholder:"SOURCE"`
 	Claim          bool            `help:"Take over the replication slots and other objects that seem to belong to another copy of the job, as after its bucket has been moved."`
 	Forget         []string        `help:"Stop keeping track of an object in another system that the job cannot remove. May be repeated." placeholder:"NAME"`
-	UntilIdle      bool            `help:"Read the available input, publish all final results, then stop. Incomplete windows stay open for the next run."`
+	UntilIdle      bool            `help:"Read the available input, publish all final results, then stop. There is no time limit while the job makes progress. Incomplete windows stay open for the next run."`
 	Relist         time.Duration   `help:"For functions that receive S3 notifications: list watched S3 folders in full only this often." placeholder:"DURATION"`
 	Drain          bool            `help:"Read no new input: process and publish everything committed, then stop. A changed job can then resume."`
 	Checkpoint     time.Duration   `help:"Checkpoint interval (default 1s; in a large cluster, 1s for every eight workers)." placeholder:"DURATION"`

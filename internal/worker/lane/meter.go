@@ -22,6 +22,7 @@ type meter struct {
 	clock     clock.Clock
 	watermark atomic.Int64    // the lane's watermark
 	rows      atomic.Int64    // of input
+	batches   atomic.Int64    // that its operators and sinks have begun to process
 	spent     [4]atomic.Int64 // nanoseconds of finished waits, by reason
 	kind      atomic.Int32    // reason of the current wait; 0: none
 	since     atomic.Int64    // start of the current wait

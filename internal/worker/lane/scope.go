@@ -37,6 +37,9 @@ func (s *scope) enter(c call) (leave func()) {
 	before := s.now
 	s.now = c
 	s.meter.work(c.time)
+	if c.rows != nil {
+		s.meter.batches.Add(1)
+	}
 	return func() {
 		s.now = before
 		s.meter.work(before.time)

@@ -259,6 +259,14 @@ func (s *Set) Rows() int64 { return s.progress.rows.Load() }
 // their batches of external calls. While it rises, a snapshot does not time out.
 func (s *Set) Spills() uint64 { return s.progress.spills.Load() }
 
+// Batches returns how many batches the operators and sinks have begun to process.
+func (s *Set) Batches() (n int64) {
+	for _, l := range s.lanes {
+		n += l.meter.batches.Load()
+	}
+	return n
+}
+
 // Unsent returns the bytes of rows for other groups that have not been sent yet.
 func (s *Set) Unsent() int64 {
 	if s.exchange == nil {
