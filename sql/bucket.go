@@ -28,7 +28,11 @@ func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation,
 	}
 	x.watch(always)
 	type jobNames struct{}
-	names, err := fetch(x, jobNames{}, func() ([]string, error) { return x.jobs.Names(ctx) })
+	names, err := fetch(x, jobNames{}, func() ([]string, error) {
+		names, err := x.jobs.Names(ctx)
+		x.jobs.OpenAll(ctx, names)
+		return names, err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -58,9 +62,7 @@ func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.
 	if v == nil {
 		return nil, err
 	}
-	if err := x.warnOfView(ctx, job, v); err != nil {
-		return nil, err
-	}
+	x.warnOfView(ctx, job, v)
 	if x.subscription != nil {
 		return x.subscription.table(job, v)
 	}
@@ -104,7 +106,7 @@ func (x *execution) findJobView(ctx context.Context, name []parser.Ident) (strin
 }
 
 // warnOfView notes all that the reader of a view's current rows must know. The caller holds the lock.
-func (x *execution) warnOfView(ctx context.Context, job string, v *view.Materialized) error {
+func (x *execution) warnOfView(ctx context.Context, job string, v *view.Materialized) {
 	x.warnOfOmissions(job, v)
 	x.warnOfClock(job, v)
 	switch {
@@ -116,7 +118,7 @@ func (x *execution) warnOfView(ctx context.Context, job string, v *view.Material
 		x.warn(fmt.Sprintf("view %s.%s has the rows of its earlier definition as of %s, until the new one is built (%s)",
 			job, v.Name, v.Earlier.Committed.UTC().Format(time.RFC3339), v.Building))
 	}
-	return x.warnOfFailure(ctx, job, v.Name)
+	x.checkForFailure(ctx, job, v.Name)
 }
 
 // warnOfOmissions notes that the statement reads a view which lacks some rows.

@@ -218,9 +218,13 @@ func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err 
 			x.memory = new(*memory)
 		}
 		clear(x.fetched)
-		x.warnings = nil
+		x.warnings, x.failureChecks = nil, nil
 		held := &heldOutput{Output: out, jobs: x.jobs}
-		if tag, err = x.run(ctx, held); err == nil {
+		tag, err = x.run(ctx, held)
+		if err == nil || errors.Is(err, errEnough) {
+			x.warnOfFailures()
+		}
+		if err == nil {
 			return tag, held.release()
 		}
 		if !errors.Is(err, view.ErrStale) {

@@ -21,21 +21,51 @@ func (x *execution) warnOfClock(job string, v *view.Materialized) {
 	}
 }
 
-// warnOfFailure notes that the statement reads a view whose job has failed. The caller holds the lock.
-func (x *execution) warnOfFailure(ctx context.Context, job, name string) error {
-	type failureOfJob string
-	failure, err := fetch(x, failureOfJob(job), func() (string, error) {
-		return x.db.cache.Failure(ctx, x.jobs.View(job))
-	})
-	switch {
-	case x.outdated, ctx.Err() != nil:
-		return err
-	case err != nil: // the rows may be readable all the same
-		x.warn(x.withhold(fmt.Sprintf("cannot tell whether job %s has failed", job), err))
-	case failure != "":
-		summary, _, _ := strings.Cut(x.visibleCause(job, failure), "\n")
-		x.warn(fmt.Sprintf("view %s.%s may be out of date, because its job has failed: %s", job, name,
-			strings.TrimSuffix(summary, ":")))
+// failureCheck finds out whether a job has failed, while the statement reads its views.
+type failureCheck struct {
+	job   string
+	views []string
+
+	done  chan struct{} // closed when cause and err are set
+	cause string
+	err   error
+}
+
+// checkForFailure begins to find out whether the job of a view that the statement reads has failed.
+func (x *execution) checkForFailure(ctx context.Context, job, name string) {
+	if x.isPreparing { // Prepare reports no warnings
+		return
 	}
-	return nil
+	for _, c := range x.failureChecks {
+		if c.job == job {
+			c.views = append(c.views, name)
+			return
+		}
+	}
+	c := &failureCheck{job: job, views: []string{name}, done: make(chan struct{})}
+	x.failureChecks = append(x.failureChecks, c)
+	commit := x.jobs.View(job)
+	x.background.Go(func() {
+		defer close(c.done)
+		c.cause, c.err = x.db.cache.Failure(ctx, commit)
+	})
+}
+
+// warnOfFailures waits for the checks of checkForFailure, and notes the views whose jobs have
+// failed.
+func (x *execution) warnOfFailures() {
+	for _, c := range x.failureChecks {
+		<-c.done
+		switch {
+		case c.err != nil: // the rows may be readable all the same
+			x.warn(x.withhold(fmt.Sprintf("cannot tell whether job %s has failed", c.job), c.err))
+		case c.cause != "":
+			summary, _, _ := strings.Cut(x.visibleCause(c.job, c.cause), "\n")
+			for _, name := range c.views {
+				x.warn(fmt.Sprintf("view %s.%s may be out of date, because its job has failed: %s", c.job, name,
+					strings.TrimSuffix(summary, ":")))
+			}
+		}
+	}
+	x.failureChecks = nil
 }

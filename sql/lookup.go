@@ -122,7 +122,8 @@ func (x *execution) viewToLookUp(ctx context.Context, name []parser.Ident) (
 		if job, m, err = x.findJobView(ctx, name); m == nil {
 			return err
 		}
-		return x.warnOfView(ctx, job, m)
+		x.warnOfView(ctx, job, m)
+		return nil
 	})
 	return m, version, m != nil && err == nil
 }

@@ -61,6 +61,7 @@ const maxParameters = 65535
 func (s *Session) Prepare(ctx context.Context, st Statement, declared []arrow.DataType) (
 	parameters []arrow.DataType, columns []Column, err error) {
 	x := s.begin(st)
+	x.isPreparing = true
 	defer x.finish(&err)
 	if err := x.admit(); err != nil {
 		return nil, nil, err

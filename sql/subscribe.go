@@ -83,6 +83,7 @@ func (x *execution) subscribe(ctx context.Context, n *parser.Subscribe, out Outp
 		s := &subscription{execution: x, out: live}
 		x.subscription, x.memory = s, x.db.budget()
 		clear(x.fetched)
+		x.failureChecks = nil
 		err := s.run(ctx, n)
 		switch {
 		case errors.Is(err, view.ErrNoHistory):
@@ -117,7 +118,13 @@ func (s *subscription) table(job string, m *view.Materialized) (*algebra.Table, 
 // run returns view.ErrStale only before it has sent anything.
 func (s *subscription) run(ctx context.Context, n *parser.Subscribe) error {
 	defer s.close()
-	err := s.withinTimeout(ctx, func(ctx context.Context) error { return s.start(ctx, n) })
+	err := s.withinTimeout(ctx, func(ctx context.Context) error {
+		err := s.start(ctx, n)
+		if err == nil {
+			s.warnOfFailures() // their checks end with ctx
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -341,6 +348,7 @@ func (s *subscription) push(ctx context.Context, v *subscribedView, rows arrow.R
 
 func (s *subscription) begin() error {
 	s.hasBegun = true
+	s.warnOfFailures()
 	for i := 0; s.Warn != nil && i < len(s.warnings); i++ {
 		s.Warn(s.warnings[i])
 	}

@@ -38,6 +38,7 @@ func (x *execution) withhold(what string, cause error) string {
 // removes what the author of the statement may not see.
 func (x *execution) finish(err *error) {
 	*err = x.locate(recovered(recover(), *err))
+	x.background.Wait()
 	e, failed := errors.AsType[*Error](*err)
 	if !failed {
 		return

@@ -39,9 +39,9 @@ type Freshness struct {
 	Error string
 }
 
-// Freshness returns how up to date the view's materialized views are. It takes three small requests.
-// The job's progress is known only for its newest checkpoint, so call Refresh first if the view has been
-// open for long.
+// Freshness returns how up to date the view's materialized views are. It sends three small requests
+// at once. The job's progress is known only for its newest checkpoint, so call Refresh first if the
+// view has been open for long.
 func (v *View) Freshness(ctx context.Context) (Freshness, error) {
 	s := v.current()
 	f := Freshness{Job: s.manifest.Job, Checkpoint: s.manifest.Epoch, Committed: time.UnixMicro(s.manifest.CommittedUs)}

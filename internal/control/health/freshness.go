@@ -1,7 +1,9 @@
 package health
 
 import (
+	"cmp"
 	"context"
+	"sync"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -35,13 +37,13 @@ type Freshness struct {
 
 // Freshness combines a manifest with the job's stored failures, its lease and its pulse.
 func (l Log) Freshness(ctx context.Context, manifest *pb.Manifest) (Freshness, error) {
-	leader, leaseErr := l.Leader(ctx)
-	report, err := l.report(ctx, manifest, leader)
-	if err != nil {
-		return Freshness{}, err
-	}
-	p, err := l.readPulse(ctx, manifest)
-	if err != nil {
+	var p pulse
+	var pulseErr error
+	var reading sync.WaitGroup
+	reading.Go(func() { p, pulseErr = l.readPulse(ctx, manifest) })
+	report, leader, err := l.report(ctx, manifest)
+	reading.Wait()
+	if err := cmp.Or(err, pulseErr); err != nil {
 		return Freshness{}, err
 	}
 	f := Freshness{Failure: report.Failure}
@@ -50,10 +52,10 @@ func (l Log) Freshness(ctx context.Context, manifest *pb.Manifest) (Freshness, e
 		f.State = Failed
 	case manifest.FinishedUs != 0:
 		f.State = Finished
-	case leaseErr != nil:
+	case leader == nil:
 		f.State = Unknown
 	default:
-		f.State = l.activity(manifest, leader, p)
+		f.State = l.activity(manifest, *leader, p)
 	}
 	f.Lag = lagOf(manifest, f.State, p, l.Store.Clock.Now())
 	return f, nil

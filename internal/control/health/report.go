@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -76,8 +77,7 @@ func (l Log) Leader(ctx context.Context) (objstore.Leader, error) {
 
 // Report combines the job's current manifest with its stored failures and its lease.
 func (l Log) Report(ctx context.Context, manifest *pb.Manifest) (Report, error) {
-	leader, _ := l.Leader(ctx) // an unreadable lease must not hide the failures
-	r, err := l.report(ctx, manifest, leader)
+	r, _, err := l.report(ctx, manifest)
 	now := l.Store.Clock.Now()
 	if store := objstore.TimekeeperOf(l.Store.Bucket); store != nil {
 		if t, known := store.Time(); known { // this machine's clock may be the wrong one
@@ -106,11 +106,26 @@ func (r Report) withMirrors(manifest *pb.Manifest) Report {
 	return r
 }
 
-func (l Log) report(ctx context.Context, manifest *pb.Manifest, leader objstore.Leader) (Report, error) {
+// report reads the job's failures and its leader. The latter is nil if the lease is unreadable,
+// which must not hide the failures.
+func (l Log) report(ctx context.Context, manifest *pb.Manifest) (Report, *objstore.Leader, error) {
+	var leader objstore.Leader
+	var leaseErr error
+	var reading sync.WaitGroup
+	reading.Go(func() { leader, leaseErr = l.Leader(ctx) })
 	list, _, err := l.read(ctx)
-	if err != nil {
-		return Report{}, err
+	reading.Wait()
+	switch {
+	case err != nil:
+		return Report{}, nil, err
+	case leaseErr != nil:
+		return l.combine(manifest, list, leader), nil, nil
 	}
+	return l.combine(manifest, list, leader), &leader, nil
+}
+
+// combine returns the report for a manifest, the content of FAILURES, and a leader.
+func (l Log) combine(manifest *pb.Manifest, list []*pb.Incident, leader objstore.Leader) Report {
 	failure := unresolved(manifest, list)
 	switch died := leader.Died; {
 	case died != nil && died.Seen.Add(time.Minute).UnixMicro() > manifest.CommittedUs && manifest.FinishedUs == 0:
@@ -121,7 +136,7 @@ func (l Log) report(ctx context.Context, manifest *pb.Manifest, leader objstore.
 	}
 	// FAILURES has the original of any failure in the manifest.
 	all := append(slices.DeleteFunc(slices.Clone(manifest.Incidents), isFailure), list...)
-	return assess(manifest, all, failure, l.Store.Clock.Now()), nil
+	return assess(manifest, all, failure, l.Store.Clock.Now())
 }
 
 // Assess returns the health that follows from a manifest, without I/O. It does not set

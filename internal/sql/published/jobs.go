@@ -19,6 +19,7 @@ import (
 	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -56,7 +57,7 @@ func (j *Jobs) Names(ctx context.Context) ([]string, error) {
 
 // Views returns the views of a job, and reports whether the job exists.
 func (j *Jobs) Views(ctx context.Context, job string) (views []*view.Materialized, exists bool, err error) {
-	if j.Bucket == nil || (j.Only != "" && job != j.Only) || checkpoint.CheckName(job) != nil || !j.Grants.mentions(job) {
+	if !j.mayRead(job) {
 		return nil, false, nil
 	}
 	v, known := j.opened[job]
@@ -65,10 +66,7 @@ func (j *Jobs) Views(ctx context.Context, job string) (views []*view.Materialize
 		if err != nil {
 			return nil, false, err
 		}
-		if j.opened == nil {
-			j.opened = map[string]*view.View{}
-		}
-		j.opened[job] = v
+		j.remember(job, v)
 	}
 	if v == nil {
 		return nil, false, nil
@@ -78,6 +76,42 @@ func (j *Jobs) Views(ctx context.Context, job string) (views []*view.Materialize
 		views = slices.DeleteFunc(slices.Clone(views), func(m *view.Materialized) bool { return !j.Grants.Allows(job, m.Name) })
 	}
 	return views, true, err
+}
+
+func (j *Jobs) mayRead(job string) bool {
+	return j.Bucket != nil && (j.Only == "" || job == j.Only) && checkpoint.CheckName(job) == nil && j.Grants.mentions(job)
+}
+
+func (j *Jobs) remember(job string, v *view.View) {
+	if j.opened == nil {
+		j.opened = map[string]*view.View{}
+	}
+	j.opened[job] = v
+}
+
+// opensAtOnce limits the requests of OpenAll.
+const opensAtOnce = 16
+
+// OpenAll reads the commits of several jobs together, for later calls of Views. Those report any
+// errors.
+func (j *Jobs) OpenAll(ctx context.Context, jobs []string) {
+	found := make([]*view.View, len(jobs))
+	var reads errgroup.Group
+	reads.SetLimit(opensAtOnce)
+	for i, job := range jobs {
+		if _, known := j.opened[job]; !known && j.mayRead(job) {
+			reads.Go(func() (err error) {
+				found[i], err = j.open(ctx, job)
+				return err
+			})
+		}
+	}
+	_ = reads.Wait() // Views tries again
+	for i, v := range found {
+		if v != nil {
+			j.remember(jobs[i], v)
+		}
+	}
 }
 
 // Pins holds the commits that several statements share. The zero value is ready to use. It is safe for
