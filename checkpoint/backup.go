@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -84,22 +85,38 @@ var errOutdated = errors.New(isOutdated)
 // older copy of CURRENT in its place. A job that resumed from it would use output numbers a second
 // time, and its sinks would skip those outputs as duplicates.
 func (s Store) FindNewest(ctx context.Context) (*pb.Manifest, objstore.Version, error) {
-	// A backup follows its commit, so in this order, a running job cannot put it ahead of CURRENT.
-	backup, err := s.readBareBackup(ctx)
-	if err != nil {
-		return nil, objstore.Absent, err
-	}
+	var backup *pb.Manifest
+	var backupErr error
+	var reading sync.WaitGroup
+	reading.Go(func() { backup, backupErr = s.readBareBackup(ctx) })
 	manifest, version, err := s.Find(ctx)
-	found := manifest
-	if lost, ok := errors.AsType[*LostPlanError](err); ok { // an outdated copy may name a collected definition
-		found = lost.Manifest
+	reading.Wait()
+	if backupErr != nil {
+		return nil, objstore.Absent, backupErr
 	}
-	if found != nil && backup != nil && compareSequence(backup, found) > 0 {
+	if outdatedBy(backup, manifest, err) != nil {
+		// A running job may have committed between the two reads. A backup follows its commit, so
+		// it cannot be ahead of a CURRENT that is read after it.
+		manifest, version, err = s.Find(ctx)
+	}
+	if found := outdatedBy(backup, manifest, err); found != nil {
 		return nil, version, base.Damaged(fmt.Errorf("%s %w: it has checkpoint %d of term %d, but %s has a later commit, "+
 			"with checkpoint %d of term %d", s.Paths.Current(), errOutdated, found.Epoch, found.Term,
 			s.Paths.Backup(), backup.Epoch, backup.Term))
 	}
 	return manifest, version, err
+}
+
+// outdatedBy returns the manifest in a result of Find if backup, which may be nil, is ahead of it.
+// Otherwise it returns nil.
+func outdatedBy(backup, found *pb.Manifest, findErr error) *pb.Manifest {
+	if lost, ok := errors.AsType[*LostPlanError](findErr); ok { // an outdated copy may name a collected definition
+		found = lost.Manifest
+	}
+	if found == nil || backup == nil || compareSequence(backup, found) <= 0 {
+		return nil
+	}
+	return found
 }
 
 // CheckNewest makes the check of FindNewest later, for a manifest that Find has returned. It usually

@@ -19,12 +19,8 @@ func (d *Driver) commitWith(ctx context.Context, body *pb.Manifest, pack *checkp
 
 // commit commits body on top of the previous commit.
 func (d *Driver) commit(ctx context.Context, body *pb.Manifest) error {
-	if !d.claimed && d.opt.Unchecked != nil {
-		backup, err := d.store.CheckNewest(ctx, d.opt.Unchecked)
-		if err != nil {
-			return err
-		}
-		d.backup = backup
+	if err := d.checkNewest(ctx); err != nil {
+		return err
 	}
 	if d.list {
 		body.ListedUs = d.opt.Clock.Now().UnixMicro()
@@ -45,6 +41,17 @@ func (d *Driver) commit(ctx context.Context, body *pb.Manifest) error {
 		d.sweepOnce()
 	}
 	return nil
+}
+
+// checkNewest compares Options.Unchecked with BACKUP, once. It must have returned before the first
+// commit, which would overwrite the evidence of an outdated CURRENT. It is safe for concurrent use.
+func (d *Driver) checkNewest(ctx context.Context) error {
+	d.checked.Do(func() {
+		if d.opt.Unchecked != nil {
+			d.backup, d.checkErr = d.store.CheckNewest(ctx, d.opt.Unchecked)
+		}
+	})
+	return d.checkErr
 }
 
 // needsBackup reports whether body, which has just been committed, must be copied to BACKUP.

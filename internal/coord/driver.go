@@ -41,6 +41,7 @@ type Options struct {
 	// MaxBad is the fraction of bad records above which the job stops; 0: no limit.
 	MaxBad float64
 	// UntilIdle ends the job once it has caught up with its input and published the due outputs.
+	// That may take any time, as long as the job never goes for StopTimeout without progress.
 	UntilIdle bool
 	Flow      checkpoint.Flow                  // the inputs of the job's stages
 	Rolls     map[string]connectors.RollPolicy // by sink, for UntilIdle
@@ -48,7 +49,8 @@ type Options struct {
 	// together with its first checkpoint, and does not list the bucket for garbage each time.
 	Invocation bool
 	// Unchecked is the manifest that this term follows, if it was read without comparing it with
-	// BACKUP. The first commit then does so, which saves an idle invocation the request.
+	// BACKUP. That then happens during the first checkpoint, which saves an idle invocation the
+	// request.
 	Unchecked *pb.Manifest
 	// Discoveries find the splits of live sources.
 	Discoveries []Discovery
@@ -90,6 +92,8 @@ type Driver struct {
 	sequence uint64       // of the last commit; used by one commit at a time
 	sweep    func()       // lists the bucket for garbage, in the background
 	once     sync.Once
+	checked  sync.Once // see checkNewest
+	checkErr error
 	arrived  chan connection
 	calls    chan func(*Machine, time.Time)
 	done     chan struct{}          // closed when Run returns
@@ -227,6 +231,9 @@ func (d *Driver) Run(ctx context.Context, body *pb.Manifest, expected objstore.V
 	l.begin = func(manifest *pb.Manifest, pack *checkpoint.Pack) {
 		goroutines.Go(func() { l.commits <- d.commitWith(inner, manifest, pack) })
 	}
+	l.expectCommit = sync.OnceFunc(func() {
+		goroutines.Go(func() { _ = d.checkNewest(inner) }) // the commit gets the error
+	})
 	l.copy = func(c Copy) {
 		goroutines.Go(func() {
 			err := d.store.WriteCopy(inner, c.Manifest, c.Pin)
@@ -286,7 +293,8 @@ func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore
 	d.version = expected
 	// This commit fences the previous coordinator, whose version of CURRENT becomes stale. An
 	// invocation saves the write: its first checkpoint is conditional on the same version. A
-	// finished job takes no further checkpoint, so it must commit now.
+	// finished job takes no further checkpoint, so it must commit now. Workers start only after the
+	// commit and its backup, because they publish the outputs of their first manifest at once.
 	if d.opt.Invocation && !ends {
 		d.manifest.Store(body)
 	} else if err := d.commit(ctx, body); err != nil {
@@ -355,6 +363,8 @@ type loop struct {
 	begin   func(*pb.Manifest, *checkpoint.Pack)
 	copy    func(Copy)
 	listen  func(connection)
+
+	expectCommit func() // begins the reads that the first commit needs
 }
 
 // copied is the result of writing the copy for a pin.
@@ -468,6 +478,9 @@ func (l *loop) act(ctx context.Context, r Ready) *End {
 	for _, msg := range r.Messages {
 		if c := l.conns[msg.To]; c != nil {
 			c.Send(msg.Body)
+		}
+		if msg.Body.GetSnapshot() != nil {
+			l.expectCommit()
 		}
 	}
 	if len(r.Committed) > 0 && l.opt.Committed != nil {

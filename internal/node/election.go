@@ -59,6 +59,7 @@ func (c candidate) lead(ctx context.Context) (t tenure, err error) {
 	if locker == nil {
 		locker = &lease.Locker{Bucket: h.store.Bucket, Clock: h.Clock, Ping: c.probe, Alive: c.standby.leaderAlive,
 			Log: h.Log}
+		defer h.fetchPlan(ctx)()
 	}
 	if c.TakeOver {
 		if err := c.rehearse(ctx); err != nil {
@@ -109,6 +110,35 @@ func (c candidate) lead(ctx context.Context) (t tenure, err error) {
 	}
 	return t, nil
 }
+
+// fetchPlan begins to read the job's plan into the store's cache, while the process waits for the
+// lease. The caller must call wait.
+//
+// The manifest itself must be read again once the lease is held, because the previous leader may
+// commit until then. Its plan seldom changes, and the cache serves only the one that a manifest
+// names.
+func (h *host) fetchPlan(ctx context.Context) (wait func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_, _, _ = h.store.Read(ctx) // the start reports errors
+	}()
+	return func() {
+		// If the read has not ended by now, it probably needs less time than a new one.
+		timer := h.Clock.NewTimer(planGrace)
+		defer timer.Stop()
+		select {
+		case <-done:
+		case <-timer.C:
+		}
+		cancel()
+		<-done
+	}
+}
+
+// planGrace bounds the time that fetchPlan adds to an election.
+const planGrace = 200 * time.Millisecond
 
 // standby holds the status that a coordinator reports while it is not the leader. The zero value is
 // ready, and it is safe for concurrent use.

@@ -37,11 +37,13 @@ func (a *applier) replacedTables() (deletions []removal) {
 func (a *applier) prepareTables(ctx context.Context) error {
 	sinks := a.copiedTables()
 	records := make([]connectors.Identity, len(sinks))
-	err := forEach(len(sinks), func(i int) error {
+	errs := make([]error, len(sinks))
+	forEach(len(sinks), func(i int) {
 		n := sinks[i]
 		found, err := checkTable(ctx, a.env, a.d.Manifest.Run, n)
 		if base.KindOf(err) == base.Retry || ctx.Err() != nil { // without a record, a replacement would go unnoticed
-			return fmt.Errorf("sink %q: %w", n.Name, cmp.Or(err, context.Cause(ctx)))
+			errs[i] = fmt.Errorf("sink %q: %w", n.Name, cmp.Or(err, context.Cause(ctx)))
+			return
 		}
 		if err != nil {
 			a.env.Log.Warn("cannot prepare the destination of a mirrored table", "sink", n.Name, "error", err)
@@ -50,10 +52,9 @@ func (a *applier) prepareTables(ctx context.Context) error {
 		if found.LastOutput != nil {
 			records[i].LastOutput = new(uint64(0))
 		}
-		return nil
 	})
 	for i, n := range sinks {
 		a.sinks.inspected[n.Name] = inspection{record: records[i], accepted: true}
 	}
-	return err
+	return cmp.Or(errs...)
 }

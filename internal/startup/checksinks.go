@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -23,9 +24,11 @@ import (
 // compares their identities with the records of the resumed run.
 type sinkChecker struct {
 	basis
-	env       *Env
-	graph     *planner.Graph
-	manifest  *pb.Manifest          // the first of this start
+	env      *Env
+	graph    *planner.Graph
+	manifest *pb.Manifest // the first of this start
+
+	mu        sync.Mutex            // guards inspected while checks run
 	inspected map[string]inspection // by sink: what the checks so far have found
 }
 
@@ -66,8 +69,31 @@ func hasMoved(old *pb.Manifest, sink *plan.Node) bool {
 	return n == nil || n.Sink == nil || n.Sink.Identity != sink.Sink.Identity
 }
 
+// sinkCheck is the check of one sink.
+type sinkCheck struct {
+	run   func(context.Context) error
+	group string // the checks of one group must not run together
+}
+
+// groupOf returns the sinkCheck.group of a sink. Destinations that consist of files are independent
+// of one another. Other sinks may share things that a check creates or fences, such as a
+// transactional id.
+func groupOf(sink any) string {
+	if _, isOwned := sink.(connectors.OwnedSink); isOwned {
+		return connectors.OfSink(sink).Location
+	}
+	return ""
+}
+
+// runChecks calls do for each check, and returns the errors in the order of the checks.
+func runChecks(checks []sinkCheck, do func(sinkCheck) error) error {
+	errs := make([]error, len(checks))
+	forEachInGroups(len(checks), func(i int) string { return checks[i].group }, func(i int) { errs[i] = do(checks[i]) })
+	return errors.Join(errs...)
+}
+
 // checks returns the checks for the named sinks, or for all sinks if names is nil.
-func (c *sinkChecker) checks(names map[string]bool) (all []func(context.Context) error) {
+func (c *sinkChecker) checks(names map[string]bool) (all []sinkCheck) {
 	if c.env.DryRun { // the check command reports each sink separately
 		return nil
 	}
@@ -78,7 +104,7 @@ func (c *sinkChecker) checks(names map[string]bool) (all []func(context.Context)
 		if !ok || n.Spec.Sink == nil || n.Spec.IsMirrored() || (names != nil && !names[n.Spec.Name]) {
 			continue
 		}
-		all = append(all, func(ctx context.Context) error {
+		all = append(all, sinkCheck{group: groupOf(n.Spec.Impl), run: func(ctx context.Context) error {
 			req := connectors.CheckRequest{
 				Env:            env,
 				Schema:         n.In[0].Columns,
@@ -91,27 +117,31 @@ func (c *sinkChecker) checks(names map[string]bool) (all []func(context.Context)
 				return fmt.Errorf("sink %q (%s): %w", n.Spec.Name, n.Spec.At, c.suggestFresh(ctx, n.Spec, req, err))
 			}
 			if !dryrun.Active(ctx) {
+				c.mu.Lock()
+				defer c.mu.Unlock()
 				c.inspected[n.Spec.Name] = found
 			}
 			return nil
-		})
+		}})
 	}
 	if sink, ok := c.env.Job.DeadLetters.(connectors.Checker); ok && names == nil {
-		all = append(all, func(ctx context.Context) error {
+		all = append(all, sinkCheck{group: groupOf(sink), run: func(ctx context.Context) error {
 			if _, err := sink.Check(ctx, connectors.CheckRequest{Env: env, Schema: worker.DeadSchema}); err != nil {
 				return fmt.Errorf("the dead-letter sink: %w", err)
 			}
 			return nil
-		})
+		}})
 	}
 	return all
 }
 
 // check validates the named sinks, or all sinks if names is nil, before their first use.
 func (c *sinkChecker) check(ctx context.Context, names map[string]bool) error {
+	// These checks may create their destinations, and the namespaces that those share, so they run
+	// in turn.
 	var errs []error
 	for _, check := range c.checks(names) {
-		errs = append(errs, check(ctx))
+		errs = append(errs, check.run(ctx))
 	}
 	return errors.Join(errs...)
 }
@@ -132,9 +162,8 @@ func (c *sinkChecker) recheck(ctx context.Context) error {
 	// All sinks share one deadline, so an outage delays startup by at most recheckTimeout.
 	within, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()
-	var errs []error
-	for _, check := range c.checks(nil) {
-		err := check(within)
+	err := runChecks(c.checks(nil), func(check sinkCheck) error {
+		err := check.run(within)
 		// Confirm an Invalid error, because a restarting server may not have loaded its catalog
 		// yet.
 		for range rechecks - 1 {
@@ -142,21 +171,21 @@ func (c *sinkChecker) recheck(ctx context.Context) error {
 			if changed || base.KindOf(err) != base.Invalid || c.env.Clock.Sleep(within, recheckPause) != nil {
 				break
 			}
-			err = check(within)
+			err = check.run(within)
 		}
-		switch {
-		case err == nil:
-		case ctx.Err() != nil:
-			return context.Cause(ctx)
 		// After the deadline, any error may be a side effect of the cancellation, so it is not
 		// fatal.
-		case within.Err() == nil && base.KindOf(err) != base.Retry:
-			errs = append(errs, err)
-		default:
-			c.env.Notice(fmt.Sprintf("Cannot be reached yet, so its rows wait in the bucket: %v", err))
+		isFatal := within.Err() == nil && base.KindOf(err) != base.Retry
+		if err == nil || ctx.Err() != nil || isFatal {
+			return err
 		}
+		c.env.Notice(fmt.Sprintf("Cannot be reached yet, so its rows wait in the bucket: %v", err))
+		return nil
+	})
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
 	}
-	return errors.Join(errs...)
+	return err
 }
 
 // try runs the checks of a changed job without changing a destination.

@@ -119,8 +119,11 @@ func claim(ctx context.Context, env *Env, flags Flags, p *plan.Plan, old, manife
 	// Examine all destinations before changing any, so that nothing is deleted if a claim fails or
 	// the user declines.
 	var todo []destination
-	for _, d := range destinations(p, env.Job.DeadLetters) {
-		v, _, err := c.examine(ctx, d)
+	all := destinations(p, env.Job.DeadLetters)
+	verdicts, errs := make([]verdict, len(all)), make([]error, len(all))
+	forEach(len(all), func(i int) { verdicts[i], _, errs[i] = c.examine(ctx, all[i]) })
+	for i, d := range all {
+		v, err := verdicts[i], errs[i]
 		if v.settled || c.canDefer(env, d, err) {
 			continue
 		}

@@ -39,8 +39,7 @@ func describe(ctx context.Context, env *Env, r describeInput, inferred func(stri
 		return in
 	}
 	defer d.twins.Close() // they have served their purpose, whether or not that fails
-	var errs []error
-	var missing []*plan.Node // sources that have no input yet
+	var asked []description
 	for _, n := range r.plan.Nodes {
 		if n.Source == nil {
 			continue
@@ -54,13 +53,22 @@ func describe(ctx context.Context, env *Env, r describeInput, inferred func(stri
 			in.Sources[n.Name] = Source{Schema: known.Schema, Splits: known.Splits}
 			continue
 		}
-		source, err := d.source(ctx, n, known)
+		asked = append(asked, description{node: n, request: d.request(n, known)})
+	}
+	forEachInGroups(len(asked), func(i int) string { return asked[i].group() }, func(i int) {
+		x := &asked[i]
+		x.source, x.err = d.source(ctx, x.node, x.request)
+	})
+	var errs []error
+	var missing []*plan.Node // sources that have no input yet
+	for _, x := range asked {
+		n, err := x.node, x.err
 		if err == nil {
-			in.Sources[n.Name] = source
+			in.Sources[n.Name] = x.source
 			continue
 		}
 		// Waiting for a source that an edit has added would silently pause the other sources.
-		if errors.Is(err, connectors.ErrNoInput) && (r.known == nil || known != nil) {
+		if errors.Is(err, connectors.ErrNoInput) && (r.known == nil || x.request.Known != nil) {
 			missing = append(missing, n)
 		}
 		errs = append(errs, fmt.Errorf("source %q (%s): %w", n.Name, n.At, connectors.OfSource(n.Impl).Advise(err, n.Name)))
@@ -77,6 +85,27 @@ func describe(ctx context.Context, env *Env, r describeInput, inferred func(stri
 		in.Err = errors.Join(errs...)
 	}
 	return in
+}
+
+// description is one call of Describe.
+type description struct {
+	node    *plan.Node
+	request connectors.DescribeRequest
+	source  Source
+	err     error
+}
+
+// group names the descriptions that must not run together with this one.
+func (x description) group() string {
+	switch {
+	case x.request.Known == nil, x.node.Source.Capture != nil:
+		// A new source may create things, and shows its columns in the order of the job. Captured
+		// tables share a replication slot.
+		return ""
+	case x.request.Twins != nil: // they share a client, and are compared in order
+		return "table " + x.node.Source.Table
+	}
+	return "source " + x.node.Name
 }
 
 // inputDescriber answers one describeInput.
@@ -130,7 +159,8 @@ func knownWithArchive(ctx context.Context, store *checkpoint.Store, manifest *pb
 	return known
 }
 
-func (d *inputDescriber) source(ctx context.Context, n *plan.Node, known *connectors.Known) (Source, error) {
+// request returns the request that describes a source. known may be nil.
+func (d *inputDescriber) request(n *plan.Node, known *connectors.Known) connectors.DescribeRequest {
 	d.req.Starting, d.req.SkipLost, d.req.Warn = true, n.Source.SkipLost, d.env.warnOf(n.Name)
 	d.req.Source = n.Name
 	req := d.req
@@ -138,6 +168,12 @@ func (d *inputDescriber) source(ctx context.Context, n *plan.Node, known *connec
 	if len(twinsOf(d.plan, n)) > 1 {
 		req.Twins = d.twins.Of(n.Source.Table)
 	}
+	return req
+}
+
+// source describes a source. It is safe for concurrent use.
+func (d *inputDescriber) source(ctx context.Context, n *plan.Node, req connectors.DescribeRequest) (Source, error) {
+	known := req.Known
 	schema, splits, err := n.Impl.(connectors.Source).Describe(ctx, req)
 	if err != nil {
 		switch {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -20,18 +19,8 @@ import (
 // A mirror may have thousands of destinations, so a start checks only those to which it begins a copy. The
 // others are compared with their records when they next get rows, or in turns; see lostDestinations.
 
-// parallelChecks is the number of destinations that are examined at once.
-const parallelChecks = 16
-
-// forEach calls do for the indexes below n, a few at a time, and returns the first error.
-func forEach(n int, do func(i int) error) error {
-	var calls errgroup.Group
-	calls.SetLimit(parallelChecks)
-	for i := range n {
-		calls.Go(func() error { return do(i) })
-	}
-	return calls.Wait()
-}
+// triedTables is the number of destinations that must fail before a whole mirror counts as broken.
+const triedTables = 16
 
 // checkTable calls Check for the sink of a mirrored table, without any record of its destination.
 func checkTable(ctx context.Context, env *Env, run string, sink *plan.Node) (connectors.Identity, error) {
@@ -65,7 +54,7 @@ func (p *mirrorPlanner) checkRejections(ctx context.Context, facts mirror.Facts,
 	}
 	// One migration may well have made several destinations fail.
 	tried := 0
-	for i := 0; i < len(tables) && tried < parallelChecks; i++ {
+	for i := 0; i < len(tables) && tried < triedTables; i++ {
 		if t := &tables[i]; t.Active() && !t.Unclaimed {
 			if _, err := p.try(ctx, t); err == nil || base.KindOf(err) == base.Retry {
 				return err
@@ -82,11 +71,10 @@ func (p *mirrorPlanner) checkRejections(ctx context.Context, facts mirror.Facts,
 // without any table, because its options are then probably wrong.
 func (p *mirrorPlanner) admit(ctx context.Context, facts mirror.Facts, tables []mirror.Table) error {
 	refusals := make([]error, len(tables))
-	_ = forEach(len(tables), func(i int) error { // refusals has the errors
+	forEach(len(tables), func(i int) {
 		if t := &tables[i]; t.Unclaimed {
 			refusals[i] = p.examine(ctx, t, facts.Named[t.Source])
 		}
-		return nil
 	})
 	if ctx.Err() != nil {
 		return context.Cause(ctx)

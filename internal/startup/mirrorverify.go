@@ -69,10 +69,7 @@ func (p *mirrorPlanner) lostDestinations(ctx context.Context, m *mirror.Mirror) 
 		defer cancel()
 	}
 	errs := make([]error, len(due))
-	_ = forEach(len(due), func(i int) error { // errors are collected in errs
-		errs[i] = verify(ctx, p.last, due[i], m.SinkOf(due[i]))
-		return nil
-	})
+	forEach(len(due), func(i int) { errs[i] = verify(ctx, p.last, due[i], m.SinkOf(due[i])) })
 	var again []string
 	for i, t := range due {
 		if change, ok := errors.AsType[*connectors.ChangeError](errs[i]); ok {

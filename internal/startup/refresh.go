@@ -33,10 +33,23 @@ func (r *refresher) refresh(ctx context.Context) error {
 	for _, src := range manifest.Sources {
 		src.Live = r.flags.live(r.Plan.Node(src.Name))
 	}
-	for _, twins := range checkpoint.Twins(manifest) {
+	all := checkpoint.Twins(manifest)
+	for _, twins := range all {
+		if r.input.discovers(twins[0]) {
+			r.applySuccessors(twins)
+		}
+	}
+	// The listings only read the manifest, so they can run together, as they do while the job runs.
+	listings, errs := make([][]checkpoint.Listing, len(all)), make([]error, len(all))
+	forEach(len(all), func(i int) {
+		if r.input.discovers(all[i][0]) {
+			listings[i], errs[i] = r.listTwins(ctx, manifest, all[i], true)
+		}
+	})
+	for i, twins := range all {
 		var err error
 		if r.input.discovers(twins[0]) {
-			err = r.discover(ctx, twins)
+			err = r.applyDiscovered(ctx, twins, listings[i], errs[i])
 		} else {
 			err = r.applyDescribed(twins)
 		}
@@ -65,10 +78,10 @@ func (r *refresher) applyDescribed(twins []string) error {
 	return nil
 }
 
-// discover updates a source with discovery, and its twins.
-func (r *refresher) discover(ctx context.Context, twins []string) error {
+// applySuccessors updates the fixed part of a hybrid source, such as files that precede a topic.
+// Only Describe checks it.
+func (r *refresher) applySuccessors(twins []string) {
 	manifest := r.manifest
-	// Only Describe checks the fixed part of a hybrid source, such as files that precede a topic.
 	for _, name := range twins {
 		src := checkpoint.SourceOf(manifest, name)
 		l := r.listingOf(manifest, src)
@@ -76,7 +89,12 @@ func (r *refresher) discover(ctx context.Context, twins []string) error {
 			r.applyListing(src, l)
 		}
 	}
-	listings, err := r.listTwins(ctx, manifest, twins, true)
+}
+
+// applyDiscovered updates a source with discovery, and its twins, with the results of listTwins.
+func (r *refresher) applyDiscovered(ctx context.Context, twins []string, listings []checkpoint.Listing,
+	err error) error {
+	manifest := r.manifest
 	abandoned := false
 	for _, l := range listings {
 		abandoned = r.abandonReplaced(checkpoint.SourceOf(manifest, l.Source), l) || abandoned

@@ -32,7 +32,9 @@ func (c *sinkChecker) inspect(ctx context.Context, p *plan.Plan, n *plan.Node, r
 		return inspection{outgrown: outgrown}, err
 	}
 	// A sink may be checked twice in one start, and the first check may have changed its destination.
+	c.mu.Lock()
 	earlier, again := c.inspected[n.Name]
+	c.mu.Unlock()
 	if again {
 		req.Identity, req.Published = earlier.record, req.Published && !earlier.accepted
 	}

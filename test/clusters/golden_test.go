@@ -93,10 +93,11 @@ func (s *script) step(name string, do func()) {
 		lines = append(lines, randomParts.ReplaceAllString(op+" "+c.Key, "$1-ID"))
 	}
 	s.seen = len(calls)
-	// A start looks for a repair while it reads the manifest, which may take several requests.
-	const repair = "GET meters/REPAIR"
-	if i := slices.Index(lines, repair); i >= 0 {
-		lines = slices.Insert(slices.Delete(lines, i, i+1), 0, repair)
+	// A start reads these objects while it reads the manifest, which may take several requests.
+	for _, read := range []string{"GET meters/REPAIR", "GET meters/BACKUP"} {
+		if i := slices.Index(lines, read); i >= 0 {
+			lines = slices.Insert(slices.Delete(lines, i, i+1), 0, read)
+		}
 	}
 	// Workers read state and write packs concurrently, so these count as one kind of request.
 	op := func(line string) string {
