@@ -188,7 +188,8 @@ func TestNoHedgesWhileTheStoreThrottles(t *testing.T) {
 			}
 			return usual, http.StatusOK
 		})
-		if repeat(t, b, 101, get); store.requests != 102 {
+		repeat(t, b, 101, get)
+		if store.requests != 102 {
 			t.Errorf("%d requests were sent, want one retry and no hedge", store.requests)
 		}
 	})
