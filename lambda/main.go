@@ -97,6 +97,9 @@ func (f *function) prepare() error {
 	if f.opt.CacheDir == "" {
 		f.opt.CacheDir = filepath.Join(os.TempDir(), "sabot") // only /tmp is writable, and HOME is not set
 	}
+	if f.opt.CacheSize == 0 {
+		f.opt.CacheSize = cacheSize(f.opt.CacheDir)
+	}
 	megabytes, _ := strconv.Atoi(os.Getenv("AWS_LAMBDA_FUNCTION_MEMORY_SIZE")) // 0: unknown
 	if f.opt.Memory == 0 {
 		f.opt.Memory = int64(megabytes) << 20

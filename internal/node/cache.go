@@ -33,11 +33,11 @@ func openCache(p Process, e Execution, bucket objstore.Bucket) *diskcache.Cache 
 		dir = filepath.Join(base, "sabot")
 	}
 	if size == 0 {
-		free, err := diskcache.DefaultSize(dir)
+		free, err := diskcache.Available(dir)
 		if err != nil {
 			return without(err)
 		}
-		size = min(maxCache, free)
+		size = min(maxCache, free/4)
 	}
 	// Cached pages outlive the process. The bucket's identity keeps them apart from the pages of
 	// other buckets, whose objects may have the same names.

@@ -44,7 +44,7 @@ func TestModulesMatch(t *testing.T) {
 		want          any
 	}{
 		{lambdaModule, variable("memory"), lambdaMiB},
-		{lambdaModule, variable("disk"), 512}, // the free amount
+		{lambdaModule, variable("state_size"), 0},
 		{lambdaModule, variable("architecture"), "arm64"},
 		{lambdaModule, variable("every"), d.Interval.Minutes()},
 		{lambdaModule, variable("notifications"), d.Notifications},

@@ -432,13 +432,13 @@ func TestTogether(t *testing.T) {
 	}
 }
 
-func TestDefaultSize(t *testing.T) {
+func TestAvailable(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "not", "there")
-	before, err := DefaultSize(dir)
+	before, err := Available(dir)
 	if err != nil || before <= 0 {
 		t.Fatalf("%d, %v", before, err)
 	}
 	if _, err := os.Stat(dir); err == nil {
-		t.Error("DefaultSize created the folder")
+		t.Error("Available created the folder")
 	}
 }

@@ -94,8 +94,8 @@ func lastUsed(path string) (t time.Time) {
 	return t
 }
 
-// DefaultSize returns a quarter of the free space under dir, counting existing caches as free.
-func DefaultSize(dir string) (int64, error) {
+// Available returns the free bytes under dir, counting existing caches as free.
+func Available(dir string) (int64, error) {
 	at := dir
 	var st unix.Statfs_t
 	for {
@@ -117,5 +117,5 @@ func DefaultSize(dir string) (int64, error) {
 			free += st.Blocks * 512
 		}
 	}
-	return free / 4, nil
+	return free, nil
 }

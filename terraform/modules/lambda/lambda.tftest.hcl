@@ -97,3 +97,53 @@ run "works_alone" {
     error_message = "the function would invoke tasks"
   }
 }
+
+run "disk_is_free_by_default" {
+  command = plan
+  assert {
+    condition     = alltrue([for f in [aws_lambda_function.job, aws_lambda_function.task[0]] : f.ephemeral_storage[0].size == 512])
+    error_message = "a function has a disk of another size"
+  }
+}
+
+run "disk_follows_the_state" {
+  command = plan
+  variables {
+    state_size = 1170.2
+  }
+  assert {
+    condition     = alltrue([for f in [aws_lambda_function.job, aws_lambda_function.task[0]] : f.ephemeral_storage[0].size == 2341])
+    error_message = "a function has a disk of another size"
+  }
+}
+
+run "disk_has_a_limit" {
+  command = plan
+  variables {
+    state_size = 50000
+  }
+  assert {
+    condition     = alltrue([for f in [aws_lambda_function.job, aws_lambda_function.task[0]] : f.ephemeral_storage[0].size == 10240])
+    error_message = "a function has a disk of another size"
+  }
+}
+
+run "disk_can_be_set" {
+  command = plan
+  variables {
+    state_size = 1170
+    disk       = 600
+  }
+  assert {
+    condition     = alltrue([for f in [aws_lambda_function.job, aws_lambda_function.task[0]] : f.ephemeral_storage[0].size == 600])
+    error_message = "a function has a disk of another size"
+  }
+}
+
+run "disk_must_exist" {
+  command = plan
+  variables {
+    disk = 100
+  }
+  expect_failures = [var.disk]
+}

@@ -17,6 +17,9 @@ locals {
   task_name = "${local.name}_task" # a job's name has no underscore
   secrets   = merge(var.secrets, module.files.secrets)
 
+  # The cache takes three quarters of the disk, and holds the outputs of compactions beside their inputs.
+  disk = coalesce(var.disk, min(10240, max(512, ceil(2 * var.state_size))))
+
   environment = merge(
     { SABOT_CACHE_DIR = "/tmp/sabot" },
     length(var.job_file_parameters) == 0 ? {} : {
@@ -95,7 +98,7 @@ resource "aws_lambda_function" "job" {
   reserved_concurrent_executions = var.reserve ? 1 : -1
 
   ephemeral_storage {
-    size = var.disk
+    size = local.disk
   }
 
   dynamic "vpc_config" {

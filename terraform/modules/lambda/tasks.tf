@@ -23,7 +23,7 @@ resource "aws_lambda_function" "task" {
   kms_key_arn      = var.kms_key
 
   ephemeral_storage {
-    size = var.disk
+    size = local.disk
   }
 
   dynamic "vpc_config" {

@@ -98,10 +98,25 @@ variable "max_workers" {
   }
 }
 
-variable "disk" {
-  description = "Size of the disk for cached state in MB. The first 512 MB are free of charge."
+variable "state_size" {
+  description = "Expected size of the job's state in MB, as sabot cost JOB reports it. It determines the default of disk."
   type        = number
-  default     = 512
+  default     = 0
+  nullable    = false
+  validation {
+    condition     = var.state_size >= 0
+    error_message = "state_size must not be negative."
+  }
+}
+
+variable "disk" {
+  description = "Size of the disk for cached state in MB. The default is twice state_size, from 512, which is free of charge, to 10240."
+  type        = number
+  default     = null
+  validation {
+    condition     = var.disk == null ? true : var.disk >= 512 && var.disk <= 10240 && floor(var.disk) == var.disk
+    error_message = "disk must be a whole number from 512 to 10240."
+  }
 }
 
 variable "timeout" {
