@@ -5,8 +5,8 @@ import "github.com/sabot-stream/sabot/internal/objstore/diskcache"
 // maxDisk is the largest disk of a function. Only an emulator has more.
 const maxDisk = 10 << 30
 
-// cacheSize returns the default size of the disk cache in dir. A function has its disk to itself, so
-// the cache takes three quarters. The rest is for temporary files, such as decompressed input.
+// cacheSize returns the default size of the disk cache in dir. A function has its disk to itself,
+// so the cache takes three quarters. The rest is for temporary files, such as decompressed input.
 func cacheSize(dir string) int64 {
 	free, err := diskcache.Available(dir)
 	if err != nil {

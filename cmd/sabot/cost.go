@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,7 +17,11 @@ import (
 )
 
 type costCmd struct {
-	Rate          amount.Rate   `name:"event-rate" help:"Events per second." required:"" placeholder:"N"`
+	target        `embed:""`
+	Rate          *amount.Rate  `name:"event-rate" help:"Events, or changed rows, per second (default: as in the last hour of the job in the bucket)." placeholder:"N"`
+	StateSize     string        `help:"Size of the job's state, such as 2GB (default: that of the job, or too small to matter)." placeholder:"SIZE"`
+	RowSize       string        `help:"Bytes of state that an event rewrites, in all tables together (default: as in the job, or 1kB with --state-size)." placeholder:"SIZE"`
+	Disk          amount.Count  `help:"Size of the Lambda function's disk in MB (default: twice the state, from 512 to 10240)." env:"-" placeholder:"MB"`
 	On            string        `help:"Platform: lambda, ecs or kubernetes (default: all)." enum:",lambda,ecs,kubernetes" default:"" placeholder:"NAME"`
 	PerCPU        amount.Rate   `name:"per-cpu" help:"Events per second per vCPU (default ${default}). Measure this with your own job." default:"200k" placeholder:"N"`
 	Every         time.Duration `name:"invoke-every" help:"Time between Lambda invocations (default ${default})." default:"1m" placeholder:"DURATION"`
@@ -30,11 +35,22 @@ type costCmd struct {
 	PublicIP      bool          `name:"public-ip" help:"ECS tasks have public IP addresses."`
 	KMS           bool          `name:"kms" help:"The job has its own KMS key."`
 	Secrets       amount.Count  `help:"Number of the job's own secrets in Secrets Manager." env:"-" placeholder:"N"`
+	SQLServers    amount.Count  `group:"SQL server" name:"sql-servers" help:"Number of SQL servers (default: none)." env:"-" placeholder:"N"`
+	QueryRate     amount.Rate   `group:"SQL server" help:"Queries of small views per second." env:"-" placeholder:"N"`
+	Subscribed    bool          `group:"SQL server" help:"Clients subscribe to the job's views all the time." env:"-"`
+	Metrics       []string      `group:"Measurement" help:"Count the requests of the running process with this --http address. May be repeated." env:"-" placeholder:"HOST:PORT"`
+	MeasureFor    time.Duration `group:"Measurement" help:"How long to count them (default ${default})." default:"1m" env:"-" placeholder:"DURATION"`
+	TokenFile     string        `group:"Measurement" name:"http-token-file" help:"File with the bearer token for these addresses (default: the token itself in $SABOT_HTTP_TOKEN)." placeholder:"FILE"`
 	From          string        `group:"Mirror" help:"The job mirrors the database at this URL to Iceberg. Its catalog gives --tables and --size." env:"-" xor:"tables,size" placeholder:"URL"`
 	Tables        amount.Count  `group:"Mirror" help:"The job mirrors this many tables to Iceberg. Its events are changed rows." env:"-" xor:"tables" placeholder:"N"`
 	Size          string        `group:"Mirror" help:"Size of these tables in the database, such as 20GB." env:"-" xor:"size" placeholder:"SIZE"`
 	BusyTables    amount.Count  `group:"Mirror" help:"Number of tables that change all the time (default: a tenth, but at least three)." env:"-" placeholder:"N"`
 	JSON          bool          `name:"json" help:"Print JSON."`
+}
+
+// Help explains where the load comes from.
+func (costCmd) Help() string {
+	return "With a job, or without --event-rate, the size of the state and the rate come from the bucket."
 }
 
 // estimate is the cost of a job on one platform.
@@ -46,11 +62,17 @@ type estimate struct {
 	// FirstCopy is the one-time cost of a mirror's first copy on Lambda. Dollars does not include
 	// it.
 	FirstCopy float64 `json:"first_copy_dollars,omitempty"`
+	DiskMB    float64 `json:"disk_mb,omitempty"` // of the Lambda function
+	// Measured has the requests per second that --metrics has counted, and MeasuredDollars their
+	// price per month. Dollars does not include it.
+	Measured        *cost.Requests `json:"measured_per_second,omitempty"`
+	MeasuredDollars float64        `json:"measured_dollars,omitempty"`
 }
 
-func (c costCmd) job() cost.Job {
-	return cost.Job{
-		Rate:          float64(c.Rate),
+// job returns the job that the flags describe, without its mirror.
+func (c costCmd) job() (cost.Job, error) {
+	job := cost.Job{
+		DiskMB:        float64(c.Disk),
 		PerCPU:        float64(c.PerCPU),
 		Interval:      c.Every,
 		Checkpoint:    c.Checkpoint,
@@ -64,6 +86,22 @@ func (c costCmd) job() cost.Job {
 		KMS:           c.KMS,
 		Secrets:       float64(c.Secrets),
 	}
+	job.Servers = cost.Servers{Count: float64(c.SQLServers), Queries: float64(c.QueryRate), Subscribed: c.Subscribed}
+	if c.Rate != nil {
+		job.Rate = float64(*c.Rate)
+	}
+	state, stateErr := humanize.ParseBytes(cmp.Or(c.StateSize, "0"))
+	row, rowErr := humanize.ParseBytes(cmp.Or(c.RowSize, "0"))
+	job.State = cost.State{Bytes: float64(state), RowBytes: float64(row)}
+	switch {
+	case stateErr != nil || rowErr != nil:
+		return job, usageError("--state-size and --row-size need a size such as 2GB or 500B")
+	case c.Disk != 0 && (c.Disk < 512 || c.Disk > 10240):
+		return job, usageError("--disk must be between 512 and 10240")
+	case c.SQLServers == 0 && (c.QueryRate > 0 || c.Subscribed):
+		return job, usageError("--query-rate and --subscribed need --sql-servers")
+	}
+	return job, nil
 }
 
 // mirror returns the mirror that the flags describe, or nil.
@@ -92,19 +130,37 @@ func (c costCmd) mirror(ctx context.Context) (*cost.Mirror, error) {
 
 // Run prints a job's estimated monthly cost.
 func (c costCmd) Run(ctx context.Context, w io.Writer) error {
-	if c.PerCPU <= 0 || c.Every < time.Minute || c.Checkpoint < 0 || min(c.Watch, c.Relist) <= 0 {
-		return errors.New("--per-cpu, --checkpoint, --list-every and --relist must be positive, " +
+	if c.PerCPU <= 0 || c.Every < time.Minute || c.Checkpoint < 0 || min(c.Watch, c.Relist, c.MeasureFor) <= 0 {
+		return errors.New("--per-cpu, --checkpoint, --list-every, --relist and --measure-for must be positive, " +
 			"and --invoke-every must be at least 1m")
 	}
-	job := c.job()
-	var err error
+	job, err := c.job()
+	if err != nil {
+		return err
+	}
+	var observed string
+	if c.Arg != "" || c.Rate == nil {
+		if observed, err = c.observe(ctx, &job); err != nil {
+			return err
+		}
+	}
+	var measured *cost.Requests
+	if len(c.Metrics) > 0 {
+		if measured, err = c.measure(ctx); err != nil {
+			return err
+		}
+	}
 	if job.Mirror, err = c.mirror(ctx); err != nil {
 		return err
 	}
 	if job.Mirror != nil { // it reads no folder, and the URL of its database is a secret
 		job.Files, job.Notifications, job.Secrets = 0, false, max(1, job.Secrets)
 	}
-	all := []estimate{{On: "lambda"}, {On: "ecs", Items: job.ECS()}, {On: "kubernetes", Items: job.Kubernetes()}}
+	all := []estimate{
+		{On: "lambda", DiskMB: job.Disk()},
+		{On: "ecs", Items: job.ECS()},
+		{On: "kubernetes", Items: job.Kubernetes()},
+	}
 	// A job that does not fit Lambda is not an error, because the other estimates still apply.
 	if all[0].Items, err = job.Lambda(); err != nil {
 		all[0].Cannot = err.Error()
@@ -116,6 +172,9 @@ func (c costCmd) Run(ctx context.Context, w io.Writer) error {
 	var chosen []estimate
 	for _, e := range all {
 		e.Dollars = cost.Total(e.Items)
+		if measured != nil {
+			e.Measured, e.MeasuredDollars = measured, measured.Dollars()
+		}
 		if c.On == "" || c.On == e.On {
 			chosen = append(chosen, e)
 		}
@@ -123,8 +182,37 @@ func (c costCmd) Run(ctx context.Context, w io.Writer) error {
 	if c.JSON {
 		return json.NewEncoder(w).Encode(chosen)
 	}
+	if observed != "" {
+		printWrapped(w, "", observed)
+	}
+	if err := printEstimates(w, chosen, copyTime); err != nil {
+		return err
+	}
+	if measured != nil {
+		printWrapped(w, "", fmt.Sprintf("Measured: %.1f reads and %.1f writes per second, which cost $%.2f a month.",
+			measured.Reads, measured.Writes, measured.Dollars()))
+	}
+	if job.State.Bytes > 0 && job.Disk() > 512 && chosen[0].On == "lambda" {
+		printWrapped(w, "", fmt.Sprintf("Assumes that the function has a disk of %.0f MB "+
+			"(disk = %.0[1]f in Terraform), and that events change random rows.", job.Disk()))
+	}
+	excluded := "sources, sinks"
+	if job.Mirror != nil {
+		printWrapped(w, "", job.Mirror.Assumptions())
+		excluded = "the database"
+	}
+	if job.State.Bytes == 0 {
+		excluded += ", large state (--state-size)"
+	}
+	_, err = fmt.Fprintf(w, "Excludes %s, NAT, data transfer and free tiers. See docs/cost.md.\n", excluded)
+	return err
+}
+
+// printEstimates prints a table of the line items. copyTime is the duration of a mirror's first
+// copy.
+func printEstimates(w io.Writer, estimates []estimate, copyTime time.Duration) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	for _, e := range chosen {
+	for _, e := range estimates {
 		if e.Cannot != "" {
 			fmt.Fprintf(t, "%s\t-\t%s\n", e.On, e.Cannot)
 			continue
@@ -138,14 +226,5 @@ func (c costCmd) Run(ctx context.Context, w io.Writer) error {
 				formatSeconds(copyTime.Seconds()))
 		}
 	}
-	if err := t.Flush(); err != nil {
-		return err
-	}
-	excluded := "sources, sinks, storage"
-	if job.Mirror != nil {
-		printWrapped(w, "", job.Mirror.Assumptions())
-		excluded = "the database, the state of views"
-	}
-	_, err = fmt.Fprintf(w, "Excludes %s, NAT, data transfer and free tiers. See docs/cost.md.\n", excluded)
-	return err
+	return t.Flush()
 }

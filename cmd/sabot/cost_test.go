@@ -3,11 +3,21 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/cli/command"
 	"github.com/sabot-stream/sabot/internal/cli/cost"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/objstore/metered"
+	"github.com/sabot-stream/sabot/internal/telemetry"
 )
 
 func TestCost(t *testing.T) {
@@ -23,6 +33,11 @@ func TestCost(t *testing.T) {
 		{"--event-rate 1 --notifications --public-ip --kms --secrets 5", 0, []string{"SQS", "IPv4", "KMS", "$2.80"}},
 		{"--event-rate 10 --tables 50 --size 20GB", 0, []string{"commits of Iceberg", "storage of", "5 of 50 tables"}},
 		{"--event-rate 10 --tables 50 --on lambda --json", 0, []string{`"first_copy_dollars"`}},
+		{"--event-rate 10 --state-size 1.2GB", 0, []string{"a disk of 2400 MB", "compactions", "of the state"}},
+		{"--event-rate 10 --state-size much", 2, []string{"such as 2GB"}},
+		{"--event-rate 10 --disk 100", 2, []string{"between 512 and 10240"}},
+		{"--event-rate 0 --sql-servers 2 --query-rate 1", 0, []string{"2 SQL servers", "requests of the SQL server"}},
+		{"--event-rate 0 --subscribed", 2, []string{"need --sql-servers"}},
 		{"--event-rate 10 --size 20GB", 2, []string{"needs --tables"}},
 		{"--event-rate 1 --list-every 0s", 1, []string{"must be positive"}},
 		{"--event-rate=-1", 2, []string{"--event-rate: \"-1\" is not a number per second"}},
@@ -43,7 +58,83 @@ func TestCost(t *testing.T) {
 func TestCostDefaults(t *testing.T) {
 	var c costCmd
 	command.Parse(&c, []string{"--event-rate=0"}, t.Output(), t.Output())
-	if c.job() != cost.Default() {
-		t.Errorf("the flags default to %+v, want %+v", c.job(), cost.Default())
+	if job, err := c.job(); err != nil || job != cost.Default() {
+		t.Errorf("the flags default to %+v, %v, want %+v", job, err, cost.Default())
+	}
+}
+
+func TestCostOfAJob(t *testing.T) {
+	t.Chdir(t.TempDir())
+	script := `CREATE TABLE t (k int) WITH (connector = 'file', url = '*.csv', watch = '1s');
+		CREATE MATERIALIZED VIEW v AS SELECT k, count(*) FROM t GROUP BY k;`
+	write := func(name, text string) {
+		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect := func(line string, code int, want string) {
+		t.Helper()
+		out, got := callProgram(t, line)
+		if got != code || !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
+			t.Fatalf("sabot %s exited with %d, want %d and %q:\n%s", line, got, code, want, out)
+		}
+	}
+	expect("cost", 2, "expected --event-rate, or a job")
+	write("shop.sql", script)
+	write("1.csv", "k\n1\n2\n")
+	expect("run shop.sql --until-idle", 0, "")
+	expect("cost shop --event-rate 5", 0, "Job shop has")
+	expect("cost shop --event-rate 5 --state-size 2GB", 0, "disk = 4000")
+
+	// The rate comes from the history, which would take a real job too long to fill.
+	store := checkpoint.Store{Paths: checkpoint.NewPaths("shop"), Clock: clock.Real()}
+	var err error
+	if store.Bucket, err = openBucket(t.Context(), ".sabot"); err != nil {
+		t.Fatal(err)
+	}
+	defer store.Bucket.Close()
+	for _, c := range []struct {
+		samples []*pb.Sample
+		code    int
+		want    string
+	}{
+		{[]*pb.Sample{{ToUs: 1e6}}, 2, "too few checkpoints"},
+		{[]*pb.Sample{{ToUs: 1e6}, {FromUs: 60e6, ToUs: 61e6, RowsIn: 600}}, 0, "10 events per second"},
+	} {
+		manifest, version, err := store.Read(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		manifest.History.Samples = c.samples
+		manifest.Nonce = ""
+		if _, err := store.Commit(t.Context(), manifest, version); err != nil {
+			t.Fatal(err)
+		}
+		expect("cost", c.code, c.want)
+	}
+}
+
+func TestCostMeasuresRequests(t *testing.T) {
+	process := telemetry.New("shop", clock.Real(), func() telemetry.State { return telemetry.State{} }, nil)
+	metrics := process.Handler(false, nil)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		for _, op := range append(slices.Clone(metered.Ops), metered.GetRange, metered.GetRange, metered.GetRange) {
+			process.Observe(metered.Call{Op: op, Outcome: metered.OK})
+		}
+		metrics.ServeHTTP(w, r)
+	}))
+	defer server.Close()
+	out, code := callProgram(t, "cost --event-rate 1 --on ecs --json --measure-for 1ms --metrics "+server.URL)
+	var got []estimate
+	if err := json.Unmarshal([]byte(out), &got); err != nil || code != 0 {
+		t.Fatalf("exit code %d, %v:\n%s", code, err, out)
+	}
+	r := got[0].Measured
+	if r == nil || r.Writes == 0 || r.Reads != 2*r.Writes || got[0].MeasuredDollars != r.Dollars() {
+		t.Errorf("got %s, want the price of six reads for every three writes", out)
+	}
+	out, code = callProgram(t, "cost --event-rate 1 --metrics "+server.URL+"/x")
+	if code != 1 || !strings.Contains(out, "404") {
+		t.Errorf("a wrong address gives the exit code %d:\n%s", code, out)
 	}
 }

@@ -68,7 +68,7 @@ func New(job string, c clock.Clock, state func() State, ready func() error) *Pro
 // newProcess returns the metrics that all processes have: those of the runtime and the bucket.
 func newProcess(labels prometheus.Labels, c clock.Clock, ready func() error) *Process {
 	p := &Process{registry: prometheus.NewRegistry(), ready: ready, clock: c, labels: labels}
-	p.ops = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "sabot_storage_operations_total",
+	p.ops = prometheus.NewCounterVec(prometheus.CounterOpts{Name: callsMetric,
 		Help: "Calls to the bucket.", ConstLabels: labels}, []string{"op", "outcome"})
 	p.seconds = prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:        "sabot_storage_seconds",

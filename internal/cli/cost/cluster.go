@@ -18,6 +18,10 @@ const (
 	// small enough to be inline, each worker writes a pack at the share smallPacks of them.
 	segmentBytes = 64 << 10
 	smallPacks   = 0.2
+	// The bytes of state that a worker keeps in memory, and in a quarter of the 20 GB of a Fargate
+	// task.
+	workerMemtables = 0.2 * workerGiB * (1 << 30)
+	workerCache     = 5e9
 )
 
 func (j Job) checkpoint(workers float64) time.Duration {
@@ -29,16 +33,44 @@ func (j Job) checkpoint(workers float64) time.Duration {
 func (j Job) clusterRequests(workers float64) []Item {
 	interval := j.checkpoint(workers)
 	checkpoints := min(perMonth(interval), j.events())
+	lookups, compactions := j.workerState(workers)
 	sent := j.Rate * interval.Seconds() * rowBytes / workers * (workers - 1) / workers
 	packs := workers
-	if workers*segmentBytes+j.Rate*interval.Seconds()*rowBytes <= float64(coord.DefaultInlineLimits().Checkpoint) {
+	if j.isInline(workers) {
 		packs *= smallPacks
 	}
+	requests := (packs+1)*writeRequest + workers*lookups.dollars()
 	return append([]Item{
-		{"S3: requests for state", checkpoints*(packs+1)*writeRequest + leaseReads*month.Hours()*readRequest},
+		{"S3: requests for state", checkpoints*requests + leaseReads*month.Hours()*readRequest},
 		{"S3: shuffle objects", checkpoints * workers * shuffleObjects(sent, workers) * shuffleObjectPrice(workers)},
+		{"S3: compactions", checkpoints * workers * compactions.dollars()},
 		{"S3: listing the input", perMonth(j.Watch) * j.pages() * writeRequest},
 	}, j.Mirror.items(j.Mirror.commits(j.Rate, rollAge))...)
+}
+
+// isInline reports whether the checkpoints of a cluster are small enough to be stored in the
+// manifest.
+func (j Job) isInline(workers float64) bool {
+	changed := j.State.changed(j.Rate * j.checkpoint(workers).Seconds())
+	return workers*segmentBytes+changed <= float64(coord.DefaultInlineLimits().Checkpoint)
+}
+
+// workerState returns the work that state causes in one worker during a checkpoint. Its caches are
+// warm.
+func (j Job) workerState(workers float64) (lookups, compactions traffic) {
+	if j.Rate == 0 {
+		return traffic{}, traffic{}
+	}
+	state := j.State.share(workers)
+	events := max(1, j.Rate*j.checkpoint(workers).Seconds()) / workers
+	evicted := events * lookupsPerEvent * state.misses(workerMemtables)
+	lookups = state.fetch(evicted * state.misses(workerCache))
+	lookups.cpu += evicted * lookupSeconds
+	compactions, shared := state.compact(events, workerCache)
+	if !j.isInline(workers) { // otherwise smallPacks counts them
+		compactions.writes += shared
+	}
+	return lookups, compactions
 }
 
 // shuffleObjects returns the number of objects in which a worker sends some bytes during one

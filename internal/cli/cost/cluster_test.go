@@ -31,7 +31,7 @@ func TestDocumentedClusters(t *testing.T) {
 	for _, n := range []int64{16, 64, 256} {
 		workers := float64(n)
 		dollars := Total(j.clusterRequests(workers)) - leaseReads*month.Hours()*readRequest
-		row := fmt.Sprintf("| %d | %.0f s | %d | %s | $%s | $%.4f |", n, j.checkpoint(workers).Seconds(), 2*n+1,
+		row := fmt.Sprintf("| %d | %.0f s | %d | %s | $%s | $%.4f |", n, j.checkpoint(workers).Seconds(), 3*n+1,
 			humanize.Comma(n*(n-1)), humanize.Comma(int64(math.Round(dollars))),
 			(1<<30)/fullShuffleObject(workers)*shuffleObjectPrice(workers))
 		if !strings.Contains(doc, row) {

@@ -32,6 +32,8 @@ const (
 	// checkpoint.
 	minTasks  = 4
 	taskRound = 20 * time.Second
+	// maxWorkers ends the search for the size of a cluster.
+	maxWorkers = 1024
 	// keysPerListing is the page size of S3.
 	keysPerListing = 1000
 	// listingTime is the assumed latency of a page, which Lambda bills.
@@ -53,6 +55,10 @@ type Job struct {
 	Interval   time.Duration // time between Lambda invocations
 	Checkpoint time.Duration // checkpoint interval; 0: the default for the number of workers
 	MaxWorkers float64       // Lambda tasks that may run at the same time
+	DiskMB     float64       // of the Lambda function; 0: enough for the state
+
+	State   State
+	Servers Servers
 
 	Files         float64       // files in the watched S3 folder; 0 if the job watches none
 	NewFiles      float64       // files that arrive per hour, unless Rate is 0
@@ -87,7 +93,10 @@ func perMonth(interval time.Duration) float64 { return month.Seconds() / interva
 // Lambda returns the cost of terraform/modules/lambda, or an error if it cannot keep up. A job that
 // needs more than one vCPU fans out or, if MaxWorkers is too low for that, gets more memory.
 func (j Job) Lambda() ([]Item, error) {
-	cpus := j.Rate / j.PerCPU / targetUtilization
+	// A function that waits for its state falls behind just like one that lacks CPU time.
+	scheduled := perMonth(j.Interval)
+	busy := min(scheduled, j.events())
+	cpus := (j.Rate/j.PerCPU + busy*j.invoke(busy).seconds/month.Seconds()) / targetUtilization
 	tasks := max(minTasks, math.Ceil(shuffleFactor*cpus))
 	fansOut := cpus > 1 && tasks <= j.MaxWorkers
 	if cpus > lambdaMaxCPUs && !fansOut {
@@ -95,8 +104,7 @@ func (j Job) Lambda() ([]Item, error) {
 			"they need --max-workers %.0f", j.Rate, lambdaMaxCPUs, tasks)
 	}
 	j.Checkpoint = j.checkpoint(1)
-	scheduled := perMonth(j.Interval)
-	invocations, listings, busy := scheduled, scheduled, min(scheduled, j.events())
+	invocations, listings := scheduled, scheduled
 	var notifications float64
 	if j.Notifications {
 		// Batches of notifications now bring the input, and the scheduled invocations are idle.
@@ -109,6 +117,8 @@ func (j Job) Lambda() ([]Item, error) {
 	}
 	pages, work := listings*j.pages(), j.events()/j.PerCPU
 	seconds := work + invocations*invocationStart.Seconds() + pages*listingTime.Seconds()
+	state := j.invoke(busy)
+	seconds += busy * state.seconds
 	commits := j.Mirror.commits(j.Rate, j.Interval)
 	seconds += j.Mirror.seconds(invocations, commits)
 	folderChecks := invocations
@@ -119,18 +129,23 @@ func (j Job) Lambda() ([]Item, error) {
 		(invocations-busy)*IdleReads*readRequest
 	// Long invocations also write a pack and a manifest at each checkpoint before their last.
 	requests += max(0, min(work, month.Seconds())/j.Checkpoint.Seconds()-busy) * 2 * writeRequest
+	requests += busy * state.lookups.dollars()
+	compactions := busy * state.compactions.dollars()
 	var taskItems []Item
 	if fansOut { // the function then runs all the time, and the tasks write the checkpoints
-		seconds, requests, taskItems = month.Seconds(), invocations*IdleReads*readRequest, j.tasks(tasks)
+		seconds, taskItems = month.Seconds(), j.tasks(tasks)
+		requests, compactions = invocations*IdleReads*readRequest, 0
 	}
 	return j.bill([]Item{
-		{"Lambda: duration", seconds * lambdaMiB / 1024 * lambdaGBSecond},
+		{"Lambda: duration", seconds * lambdaSecond()},
+		{fmt.Sprintf("Lambda: a disk of %.0f MB", j.Disk()), seconds * j.diskSecond()},
 		{"Lambda: invocations and schedule", invocations*lambdaCall + scheduled*bridgeEvent},
 		{"S3: requests for state", requests},
+		{"S3: compactions", compactions},
 		{"S3: listing the input", pages * writeRequest},
 		{"S3: checking the output folder", folderChecks * (writeRequest + readRequest)},
 		{"EventBridge and SQS: notifications", notifications},
-	}, j.Mirror.items(commits), taskItems,
+	}, j.Mirror.items(commits), taskItems, j.sqlOnECS(),
 		cloudWatch(healthMetrics, healthMetrics+invocationAlarmMetrics, invocations)), nil
 }
 
@@ -139,10 +154,13 @@ func (j Job) Lambda() ([]Item, error) {
 func (j Job) tasks(n float64) []Item {
 	rounds := perMonth(taskRound)
 	calls := rounds * 2 * n
-	seconds := shuffleFactor*j.events()/j.PerCPU + calls*invocationStart.Seconds()
+	// A task may get another range of keys in each round, so its cache is of no use.
+	state, _ := j.State.share(n).invoke(j.Rate*taskRound.Seconds()/n, 0, 0)
+	seconds := shuffleFactor*j.events()/j.PerCPU + calls*invocationStart.Seconds() + rounds*n*state.seconds
 	return []Item{
-		{fmt.Sprintf("Lambda: %.0f tasks", n), seconds*lambdaMiB/1024*lambdaGBSecond + calls*lambdaCall},
-		{"S3: requests of tasks", rounds * ((2*n+1)*writeRequest + n*(n+1)*readRequest)},
+		{fmt.Sprintf("Lambda: %.0f tasks", n), seconds*(lambdaSecond()+j.diskSecond()) + calls*lambdaCall},
+		{"S3: requests of tasks", rounds * ((2*n+1)*writeRequest + n*(n+1)*readRequest + n*state.lookups.dollars())},
+		{"S3: compactions", rounds * n * state.compactions.dollars()},
 	}
 }
 
@@ -160,7 +178,7 @@ func (j Job) ECS() []Item {
 		items = append(items, Item{"VPC: public IPv4 addresses", (coordinators + workers) * hours * addressHour})
 	}
 	j.Secrets += ecsTokens
-	return j.bill(items, j.clusterRequests(workers),
+	return j.bill(items, j.clusterRequests(workers), j.sqlOnECS(),
 		cloudWatch(healthMetrics+scalingMetrics, healthMetrics+2*scalingMetrics, perMonth(reportInterval)))
 }
 
@@ -171,7 +189,7 @@ func (j Job) Kubernetes() []Item {
 		{"EKS: the cluster, which other programs may share", hours * clusterHour},
 		{fmt.Sprintf("EC2: %d coordinators and %.0f workers", coordinators, workers),
 			(coordinators*coordinatorPodCPU + workers*workerCPU) * hours * nodeCPU},
-	}, j.clusterRequests(workers))
+	}, j.clusterRequests(workers), j.Servers.onKubernetes())
 }
 
 // events returns the number of events per month.
@@ -180,8 +198,16 @@ func (j Job) events() float64 { return j.Rate * month.Seconds() }
 // pages returns the number of requests in a full listing.
 func (j Job) pages() float64 { return math.Ceil(j.Files / keysPerListing) }
 
+// workers returns the size of a cluster that has the CPU time for the events and their state.
 func (j Job) workers(minimum float64) float64 {
-	return max(minimum, math.Ceil(j.Rate/j.PerCPU/workerCPU/targetUtilization))
+	n := max(minimum, math.Ceil(j.Rate/j.PerCPU/workerCPU/targetUtilization))
+	for ; n < maxWorkers; n++ {
+		lookups, compactions := j.workerState(n)
+		if j.Rate/j.PerCPU/n+(lookups.cpu+compactions.cpu)/j.checkpoint(n).Seconds() <= workerCPU*targetUtilization {
+			break
+		}
+	}
+	return n
 }
 
 func cloudWatch(metrics, alarmMetrics, reports float64) []Item {
@@ -194,7 +220,7 @@ func cloudWatch(metrics, alarmMetrics, reports float64) []Item {
 
 // bill adds the items that all platforms share, and omits the free ones.
 func (j Job) bill(parts ...[]Item) []Item {
-	items := append(slices.Concat(parts...), Item{"Secrets Manager: secrets", j.Secrets * secretMonth})
+	items := append(slices.Concat(parts...), j.State.storage(), Item{"Secrets Manager: secrets", j.Secrets * secretMonth})
 	if j.KMS {
 		items = append(items, Item{"KMS: key", keyMonth})
 	}

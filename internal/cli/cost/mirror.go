@@ -83,7 +83,7 @@ func (m *Mirror) items(commits float64) []Item {
 func (m *Mirror) FirstCopy() (dollars float64, takes time.Duration) {
 	commits := 2*m.Tables + m.Bytes*compression/copyPart // the first one creates the table
 	seconds := m.Bytes/copyRate + commits*commitTime.Seconds()/parallelCommits
-	return seconds*lambdaMiB/1024*lambdaGBSecond + commits*commitPrice, time.Duration(seconds) * time.Second
+	return seconds*lambdaSecond() + commits*commitPrice, time.Duration(seconds) * time.Second
 }
 
 // Assumptions describes the model for the reader of an estimate.

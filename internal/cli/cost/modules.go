@@ -8,6 +8,16 @@ const (
 	lambdaMiB   = 1769 // comes with one vCPU
 	batchWindow = 20 * time.Second
 
+	freeDiskMB   = 512
+	maxDiskMB    = 10240
+	diskPerState = 2
+	cacheShare   = 0.75 // of the disk
+
+	serverCPU     = 1.0
+	serverGiB     = 2.0
+	serverPodCPU  = 0.5
+	serverSecrets = 3 // the passwords, the certificate and its key
+
 	coordinators      = 2
 	minWorkers        = 1
 	workerPods        = 2 // the chart does not autoscale by default

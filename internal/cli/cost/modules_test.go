@@ -32,6 +32,7 @@ func source(t *testing.T, glob string) string {
 const (
 	lambdaModule = "terraform/modules/lambda/*.tf"
 	ecsModule    = "terraform/modules/ecs/*.tf"
+	serverModule = "terraform/modules/ecs-sql/*.tf"
 	allTerraform = "terraform/[me]*/*/*.tf" // modules and examples
 	chartValues  = "deploy/helm/sabot/values.yaml"
 )
@@ -45,6 +46,25 @@ func TestModulesMatch(t *testing.T) {
 	}{
 		{lambdaModule, variable("memory"), lambdaMiB},
 		{lambdaModule, variable("state_size"), 0},
+		{lambdaModule, `coalesce\(var.disk, min\((\d+)`, maxDiskMB},
+		{lambdaModule, `coalesce\(var.disk, min\(\d+, max\((\d+)`, freeDiskMB},
+		{lambdaModule, `(\d+) \* var.state_size`, diskPerState},
+		{"lambda/disk.go", `/ 4 \* (\d+)`, 4 * cacheShare},
+		{serverModule, ` cpu = optional\(number, (\d+)`, serverCPU * 1024},
+		{serverModule, ` memory = optional\(number, (\d+)`, serverGiB * 1024},
+		{chartValues, ` sql: enabled: .*?cpu: (\d+)m`, serverPodCPU * 1000},
+		{"internal/sql/published/polls.go", `pollInterval = (\d+) \* time.Millisecond`, 1000 / pollsPerSecond},
+		{"internal/objstore/fetch/fetch.go", `remoteGap = (\d+) << 10`, bridgedGap >> 10},
+		{"internal/objstore/fetch/fetch.go", `remoteMaxBytes = (\d+) << 20`, maxGet >> 20},
+		{"objstate/spill.go", `firstStep, maxStep = (\d+)`, firstStep},
+		{"objstate/memory.go", `maxPreloadBytes = (\d+) << 20`, preloadBytes >> 20},
+		{"internal/coord/policy.go", `p.SmallBytes, (\d+)<<10`, smallRun >> 10},
+		{"internal/coord/policy.go", `cmp.Or\(p.Level0, (\d+)`, smallFanIn},
+		{"internal/coord/policy.go", `cmp.Or\(p.Ratio, (\d+)`, tierFanIn},
+		{"internal/coord/policy.go", `cmp.Or\(p.Bottom, (\d+)`, fullShare},
+		{"internal/coord/policy.go", `cmp.Or\(p.BudgetDivisor, (\d+)`, budgetShare},
+		{"objstore/internal/httpstore/write.go", `minPartedBytes = (\d+) << 20`, partedBytes >> 20},
+		{"objstore/internal/httpstore/write.go", ` partBytes = (\d+) << 20`, partBytes >> 20},
 		{lambdaModule, variable("architecture"), "arm64"},
 		{lambdaModule, variable("every"), d.Interval.Minutes()},
 		{lambdaModule, variable("notifications"), d.Notifications},
@@ -111,7 +131,7 @@ func TestEveryResourceIsPricedOrFree(t *testing.T) {
 		cloudwatch_log_group cloudwatch_metric_alarm cloudwatch_metric_alarm cloudwatch_metric_alarm ecs_service ecs_service
 		lambda_event_source_mapping lambda_function lambda_function
 		scheduler_schedule secretsmanager_secret service_discovery_private_dns_namespace sqs_queue`)
-	// The module ecs-sql serves all jobs of a bucket, so it is not part of any job's estimate.
+	// These are from the module ecs-sql.
 	priced = append(priced, "cloudwatch_log_group", "ecs_service", "service_discovery_private_dns_namespace")
 	slices.Sort(priced)
 	free := regexp.MustCompile(`^(iam_|s3_bucket|s3_object|ecs_cluster|ecs_task_definition|eks_pod_identity|` +

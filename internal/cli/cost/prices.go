@@ -11,7 +11,8 @@ const (
 
 // Prices that have not been checked against the price lists.
 const (
-	spot         = 0.31 // Fargate Spot, as a fraction of the on-demand price
+	spot         = 0.31         // Fargate Spot, as a fraction of the on-demand price
+	diskGBSecond = 0.0000000309 // Lambda's ephemeral storage beyond 512 MB
 	lambdaCall   = 0.20 / 1e6
 	bridgeEvent  = 1.00 / 1e6 // a scheduled invocation or an S3 event
 	queueRequest = 0.40 / 1e6
