@@ -13,10 +13,11 @@ const (
 )
 
 const (
-	// commitTime is the assumed latency of these requests, of which a mirror has parallelCommits
-	// under way.
-	commitTime      = time.Second
-	parallelCommits = 4
+	// commitTime is the assumed latency of these requests. Through a catalog, a mirror has
+	// parallelCommits small commits under way, or parallelCopies large ones.
+	commitTime      = 10 * tripTime
+	parallelCommits = 16
+	parallelCopies  = 4
 	// rollAge is the default time between the commits of a table in a long-running job.
 	rollAge = time.Minute
 	// An invocation connects to the database, and then spends some time on each table, even an idle
@@ -82,7 +83,7 @@ func (m *Mirror) items(commits float64) []Item {
 // pays for its workers anyway.
 func (m *Mirror) FirstCopy() (dollars float64, takes time.Duration) {
 	commits := 2*m.Tables + m.Bytes*compression/copyPart // the first one creates the table
-	seconds := m.Bytes/copyRate + commits*commitTime.Seconds()/parallelCommits
+	seconds := m.Bytes/copyRate + commits*commitTime.Seconds()/parallelCopies
 	return seconds*lambdaSecond() + commits*commitPrice, time.Duration(seconds) * time.Second
 }
 
