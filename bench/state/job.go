@@ -98,7 +98,7 @@ func Run(ctx context.Context, c Case) (r Result, err error) {
 	go func() { watched <- await(ctx, mark.done, c.Keys+c.Rows, stop) }()
 	_, err = run.Run(ctx, c.job(&mark, func() { first.CompareAndSwap(0, int64(time.Since(began))) }),
 		run.Options{
-			Store:      log.watch(bucket, 0),
+			Store:      log.watch(bucket, false),
 			Bucket:     c.Bucket,
 			Memory:     c.Memory,
 			Checkpoint: c.Checkpoint,
