@@ -36,7 +36,8 @@ func TestStatusOfAFrozenBucket(t *testing.T) {
 		return strings.Contains(status(), "held to --rate")
 	})
 
-	// Both processes have a pending request now. The status must name one of them.
+	// Both processes have a pending request now. The status must name one of them. The coordinator
+	// soon abandons its commit, and tries to read it back.
 	m.Freeze()
 	thawed := false
 	t.Cleanup(func() {
@@ -47,7 +48,7 @@ func TestStatusOfAFrozenBucket(t *testing.T) {
 	c.until("the status to name the bucket", func() bool {
 		s := status()
 		return strings.Contains(s, "stuck: bucket, as worker-0 sees it: put of clicks/packs/") ||
-			strings.Contains(s, "stuck: bucket, as the coordinator sees it: put_if of")
+			strings.Contains(s, "stuck: bucket, as the coordinator sees it: get of clicks/CURRENT")
 	})
 	seen := map[string]string{"status": status("--details"), "status --json": status("--json")}
 	for what, text := range seen {
