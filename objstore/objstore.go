@@ -47,8 +47,9 @@ type Object struct {
 }
 
 // Bucket is an object store. Keys must pass CheckKey, and no key may be a parent folder of another,
-// because a file system cannot store both. All methods are safe for concurrent use. Implementations
-// must not retry conditional writes, because the first attempt may have taken effect.
+// because a file system cannot store both. All methods are safe for concurrent use. If an
+// implementation retries a conditional write, it must report a failure of the retry as ErrAmbiguous,
+// because the first attempt may have taken effect.
 type Bucket interface {
 	// Get returns an object and its version.
 	Get(ctx context.Context, key string) ([]byte, Version, error)

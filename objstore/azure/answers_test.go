@@ -59,7 +59,7 @@ func answering(t *testing.T, answers ...answer) (b *azure.Bucket, requests *atom
 	return open(t, azure.Options{Container: "container", Endpoint: srv.URL + "/" + account}), requests
 }
 
-// A conditional write is sent once, regardless of the response. A blind retry could fail because of
+// A conditional write is sent once, unless the store throttles. A blind retry could fail because of
 // its own first attempt and mistake it for a conflict.
 func TestConditionalWritesAreSentOnce(t *testing.T) {
 	tier.Integration(t)
@@ -67,8 +67,7 @@ func TestConditionalWritesAreSentOnce(t *testing.T) {
 		answer
 		want error
 	}{
-		{answer{503, "ServerBusy"}, objstore.ErrAmbiguous}, {answer{500, "OperationTimedOut"}, objstore.ErrAmbiguous},
-		{answer{429, ""}, objstore.ErrAmbiguous},
+		{answer{500, "OperationTimedOut"}, objstore.ErrAmbiguous},
 		{answer{408, ""}, objstore.ErrAmbiguous}, {answer{0, ""}, objstore.ErrAmbiguous},
 		{answer{409, "OperationInProgress"}, objstore.ErrConflict},
 		{answer{409, "BlobAlreadyExists"}, objstore.ErrPrecondition},

@@ -65,14 +65,14 @@ const (
 	unpacked
 )
 
-// A conditional write is sent once, regardless of the response. A blind retry could fail because of
+// A conditional write is sent once, unless the store throttles. A blind retry could fail because of
 // its own first attempt and mistake it for a conflict.
 func TestConditionalWritesAreSentOnce(t *testing.T) {
 	tier.Integration(t)
 	for _, c := range []struct {
 		status int
 		want   error
-	}{{503, objstore.ErrAmbiguous}, {500, objstore.ErrAmbiguous}, {429, objstore.ErrAmbiguous},
+	}{{500, objstore.ErrAmbiguous},
 		{408, objstore.ErrAmbiguous}, {0, objstore.ErrAmbiguous},
 		{409, objstore.ErrConflict}, {412, objstore.ErrPrecondition}, {200, nil}} {
 		for _, expected := range []objstore.Version{objstore.Absent, "7"} {

@@ -5,9 +5,9 @@
 // Versions are ETags. An ETag may be a hash of the content, so two writes of the same bytes may
 // have the same version: a caller that relies on versions must make each body unique.
 //
-// Reads, unconditional writes and deletes are retried. A conditional write is sent only once: an
-// attempt that seems to have failed may have taken effect, which the caller finds out by reading
-// the object back. A large unconditional write is a multipart upload.
+// Reads, unconditional writes and deletes are retried. A conditional write is retried only if the
+// store throttles: an attempt that seems to have failed may have taken effect, which the caller finds
+// out by reading the object back. A large unconditional write is a multipart upload.
 package s3
 
 import (
@@ -74,7 +74,7 @@ func Open(o Options) (*Bucket, error) {
 	opt := &minio.Options{
 		Creds:      o.Credentials,
 		Secure:     secure,
-		Transport:  transport,
+		Transport:  listingCheck{transport},
 		Region:     o.Region,
 		MaxRetries: 1, // counts the first attempt
 	}

@@ -10,10 +10,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/clock"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
 	"github.com/sabot-stream/sabot/objstore"
@@ -84,7 +86,7 @@ func TestPermanentErrorsGiveAdvice(t *testing.T) {
 func store(t *testing.T, answers ...int) (b *s3.Bucket, requests *atomic.Int64) {
 	t.Helper()
 	requests = new(atomic.Int64)
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return serve(t, func(w http.ResponseWriter, r *http.Request) {
 		n := int(requests.Add(1))
 		status := answers[min(n, len(answers))-1]
 		if status == 0 { // the answer is lost
@@ -96,7 +98,13 @@ func store(t *testing.T, answers ...int) (b *s3.Bucket, requests *atomic.Int64) 
 			status = http.StatusNoContent
 		}
 		w.WriteHeader(status)
-	}))
+	}), requests
+}
+
+// serve returns a bucket on a server with the given handler.
+func serve(t *testing.T, handler http.HandlerFunc) *s3.Bucket {
+	t.Helper()
+	srv := httptest.NewServer(handler)
 	t.Cleanup(srv.Close)
 	b, err := s3.Open(s3.Options{
 		Bucket:      "bucket",
@@ -107,16 +115,16 @@ func store(t *testing.T, answers ...int) (b *s3.Bucket, requests *atomic.Int64) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	return b, requests
+	return b
 }
 
-// A conditional write is sent once, regardless of the response. A blind retry could fail because of
+// A conditional write is sent once, unless the store throttles. A blind retry could fail because of
 // its own first attempt and mistake it for a conflict.
 func TestConditionalWritesAreSentOnce(t *testing.T) {
 	for _, c := range []struct {
 		status int
 		want   error
-	}{{503, objstore.ErrAmbiguous}, {500, objstore.ErrAmbiguous}, {429, objstore.ErrAmbiguous},
+	}{{500, objstore.ErrAmbiguous},
 		{0, objstore.ErrAmbiguous}, {409, objstore.ErrConflict},
 		{412, objstore.ErrPrecondition}, {404, objstore.ErrPrecondition}, {200, nil}} {
 		b, requests := store(t, c.status)
@@ -126,6 +134,48 @@ func TestConditionalWritesAreSentOnce(t *testing.T) {
 		if n := requests.Load(); n != 1 {
 			t.Errorf("status %d: %d requests were sent, want 1", c.status, n)
 		}
+	}
+}
+
+func TestThrottledConditionalWritesAreRepeated(t *testing.T) {
+	for status, want := range map[int]error{200: nil, 412: objstore.ErrAmbiguous, 500: objstore.ErrAmbiguous} {
+		b, requests := store(t, 503, 429, status)
+		if _, err := b.PutIf(t.Context(), "k", []byte("x"), "tag"); !errors.Is(err, want) || requests.Load() != 3 {
+			t.Errorf("status %d: %v after %d requests, want %v after 3", status, err, requests.Load(), want)
+		}
+	}
+}
+
+func TestAnotherDocumentIsNotAnEmptyListing(t *testing.T) {
+	b := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, "<Error><Code>InternalError</Code></Error>")
+	})
+	var err error
+	for _, err = range b.List(t.Context(), "") {
+	}
+	if !objstore.IsTransient(err) {
+		t.Errorf("the listing ended with %v, want a transient error", err)
+	}
+}
+
+func TestATricklingResponseIsAbandoned(t *testing.T) {
+	t.Parallel()
+	var requests atomic.Int64
+	const size = 100_000
+	b := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Last-Modified", "Mon, 02 Jan 2006 15:04:05 GMT")
+		w.Header().Set("Content-Length", fmt.Sprint(size))
+		if requests.Add(1) > 1 {
+			_, _ = w.Write(make([]byte, size))
+			return
+		}
+		for clock.Real().Sleep(r.Context(), 100*time.Millisecond) == nil {
+			fmt.Fprint(w, "x")
+			w.(http.Flusher).Flush()
+		}
+	})
+	if body, _, err := b.Get(t.Context(), "k"); err != nil || len(body) != size {
+		t.Errorf("got %d bytes, %v", len(body), err)
 	}
 }
 

@@ -1,7 +1,7 @@
 // Package gocloud implements httpstore.Driver on gocloud.dev/blob, for the gcs and azure drivers. A
 // driver supplies the connection, error classification and conditional requests.
 //
-// The retries of the store's client must be disabled, so that a conditional write is never sent twice.
+// The retries of the store's client must be disabled, so that it never repeats a conditional write.
 // Google's client still resumes interrupted reads, which is harmless.
 package gocloud
 

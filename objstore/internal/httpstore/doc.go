@@ -5,10 +5,10 @@
 // can take:
 //
 //   - All buckets of a process share one pool of connections.
-//   - A request that makes no progress is abandoned, also in the middle of a body. The deadline is
-//     1.5 seconds, and longer on a store that has recently been slow.
-//   - Reads, unconditional writes and deletes are retried. A conditional write is sent once, because a
-//     retry could fail on the effect of its own first attempt.
+//   - A request that makes no progress is abandoned, also in the middle of a body, and so is a
+//     response that only trickles. The deadline is 1.5 seconds, and longer on a store that has recently been slow.
+//   - Reads, unconditional writes and deletes are retried. A conditional write is retried only if the
+//     store throttles. A retry could fail on the effect of its own first attempt, so its failure is ambiguous.
 //   - A slow read, or a slow write of a unique key, is hedged: a second copy races it on another
 //     connection (Dean and Barroso, "The Tail at Scale", 2013). Hedges are at most 5% of all requests,
 //     and stop while the store throttles.

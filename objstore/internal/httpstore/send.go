@@ -24,12 +24,18 @@ type request struct {
 	bytes int64 // of the body that is read or written; 0 if unknown
 	// hedge is set if two attempts may overlap. The loser may take effect at any later time.
 	hedge bool
+	// conditional is set if the request may be repeated only after the store has refused it.
+	conditional bool
+	written     string // the key that it writes, if any
 }
 
-// send repeats an idempotent request until it gets a final response, or has used up its attempts.
+// send repeats a request until it gets a final response, or has used up its attempts.
 func send[T any](ctx context.Context, b *Bucket, r request, do func(context.Context) (T, error)) (T, error) {
 	failures, refusals := 0, 0
 	for pause := minPause; ; pause = min(2*pause, maxPause) {
+		if err := b.pacer.wait(ctx, r.written); err != nil {
+			return *new(T), err
+		}
 		result, err := race(ctx, b, r, do)
 		if b.isFinal(err) || ctx.Err() != nil {
 			return result, err
@@ -39,7 +45,7 @@ func send[T any](ctx context.Context, b *Bucket, r request, do func(context.Cont
 		} else {
 			failures++
 		}
-		if failures == maxFailures || refusals == maxRefusals {
+		if failures == maxFailures || refusals == maxRefusals || (r.conditional && failures > 0) {
 			return result, err
 		}
 		// The jitter keeps requests that were refused together from returning together.

@@ -214,19 +214,15 @@ func TestTheWriteIntervalIsLearned(t *testing.T) {
 	for _, limit := range []time.Duration{time.Second, 2 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			var last time.Time
-			b, _ := newScripted(func(int) (time.Duration, int) {
+			b, store := newScripted(func(int) (time.Duration, int) {
 				if time.Since(last) < limit {
 					return usual, http.StatusTooManyRequests
 				}
 				last = time.Now()
 				return usual, http.StatusOK
 			})
-			refused := 0
-			for range 100 {
-				if putIf(t.Context(), b) != nil {
-					refused++
-				}
-			}
+			repeat(t, b, 100, putIf)
+			refused := store.requests - 100
 			if got := b.Limits().WriteInterval; got != limit || refused != int(limit/time.Second) {
 				t.Errorf("learned %v from %d refusals, want %v", got, refused, limit)
 			}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -47,7 +49,28 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if isThrottling(response.StatusCode) {
 		t.throttled.Store(&now)
 	}
+	if deadline > 0 {
+		response.Body = &pacedBody{ReadCloser: response.Body, due: now.Add(deadline)}
+	}
 	return response, nil
+}
+
+// minBytesPerSecond is the rate below which a response counts as stalled. No working link is that slow.
+const minBytesPerSecond = 1 << 10
+
+// pacedBody fails a response that trickles, and would therefore never miss a deadline on progress.
+type pacedBody struct {
+	io.ReadCloser
+	due time.Time // when more bytes must have arrived
+}
+
+func (p *pacedBody) Read(b []byte) (int, error) {
+	n, err := p.ReadCloser.Read(b)
+	p.due = p.due.Add(time.Duration(n) * time.Second / minBytesPerSecond)
+	if err == nil && time.Now().After(p.due) {
+		return n, errors.New("the response arrives too slowly")
+	}
+	return n, err
 }
 
 // time returns the store's current time, or false if no response has had a date.

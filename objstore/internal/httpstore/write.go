@@ -39,13 +39,8 @@ func (b *Bucket) PutPieces(ctx context.Context, key string, pieces objstore.Piec
 	if parts, ok := b.driver.(PartWriter); ok && body.size >= minPartedBytes && b.putParts(ctx, parts, k, body) == nil {
 		return nil
 	}
-	r := request{kind: writing, bytes: body.size, hedge: objstore.HasUniqueKeys(ctx)}
-	err = b.pacer.wait(ctx, k)
-	if err == nil {
-		_, err = send(ctx, b, r, func(ctx context.Context) (objstore.Version, error) {
-			return b.write(ctx, k, body, nil)
-		})
-	}
+	r := request{kind: writing, bytes: body.size, hedge: objstore.HasUniqueKeys(ctx), written: k}
+	_, err = send(ctx, b, r, func(ctx context.Context) (objstore.Version, error) { return b.write(ctx, k, body, nil) })
 	if err != nil {
 		return b.explain("write "+key, err)
 	}
@@ -114,22 +109,23 @@ func (b *Bucket) PutPiecesIf(
 	ctx context.Context, key string, pieces objstore.Pieces, expected objstore.Version,
 ) (objstore.Version, error) {
 	k, err := b.key(ctx, key)
-	if err == nil {
-		err = b.pacer.wait(ctx, k)
-	}
 	if err != nil {
 		return "", err
 	}
 	body := newBody(pieces)
 	defer body.close()
-	// Never retry: if the first attempt succeeded but its response was lost, the retry would fail
-	// its precondition and hide the success.
-	v, err := attempt(ctx, b, request{kind: writing, bytes: body.size},
-		func(ctx context.Context) (objstore.Version, error) { return b.write(ctx, k, body, &expected) })
+	r, attempts := request{kind: writing, bytes: body.size, conditional: true, written: k}, 0
+	v, err := send(ctx, b, r, func(ctx context.Context) (objstore.Version, error) {
+		attempts++
+		return b.write(ctx, k, body, &expected)
+	})
 	if err == nil {
 		return v, nil
 	}
 	switch a := b.driver.Classify(err); {
+	case attempts > 1 && a.Advice == "":
+		// A proxy may answer 503 after it has passed a request on. The retry then fails on the effect of
+		// the first attempt, which must not look like a lost race.
 	case a.Status == http.StatusPreconditionFailed:
 		return "", fmt.Errorf("write %s: %w", key, objstore.ErrPrecondition)
 	case a.Status == http.StatusNotFound && a.Advice == "" && expected != objstore.Absent:
