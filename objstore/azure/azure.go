@@ -99,6 +99,7 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 	}
 	bucket := httpstore.New(httpstore.Config{
 		Name:      "Azure container " + o.Container,
+		Address:   "azblob " + string(at) + " " + o.Container,
 		Prefix:    o.Prefix,
 		Driver:    driver{gocloud.Driver{Store: store{client}, Blobs: blobs}, store{client}.blob},
 		Transport: transport,

@@ -91,6 +91,7 @@ func Open(ctx context.Context, o Options) (*Bucket, error) {
 	c.SetRetry(storage.WithPolicy(storage.RetryNever)) // package httpstore does the retries
 	config := httpstore.Config{
 		Name:      "GCS bucket " + o.Bucket,
+		Address:   "gs " + o.Endpoint + " " + o.Bucket,
 		Prefix:    o.Prefix,
 		Driver:    gocloud.Driver{Store: store{blobs}, Blobs: blobs},
 		Transport: transport,

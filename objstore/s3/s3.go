@@ -84,7 +84,13 @@ func Open(o Options) (*Bucket, error) {
 	if d.core, err = minio.NewCore(host, opt); err != nil {
 		return nil, base.WithKind(base.Invalid, fmt.Errorf("open S3 bucket %s: %w", o.Bucket, err))
 	}
-	config := httpstore.Config{Name: "S3 bucket " + o.Bucket, Prefix: o.Prefix, Driver: d, Transport: transport}
+	config := httpstore.Config{
+		Name:      "S3 bucket " + o.Bucket,
+		Address:   "s3 " + host + " " + o.Bucket,
+		Prefix:    o.Prefix,
+		Driver:    d,
+		Transport: transport,
+	}
 	return &Bucket{httpstore.New(config), d}, nil
 }
 

@@ -158,6 +158,16 @@ func TestAnotherDocumentIsNotAnEmptyListing(t *testing.T) {
 	}
 }
 
+func TestAnIgnoredRangeIsNamed(t *testing.T) {
+	b := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Last-Modified", "Mon, 02 Jan 2006 15:04:05 GMT")
+		fmt.Fprint(w, "all of the object")
+	})
+	if _, err := b.GetRange(t.Context(), "k", 1, 2); !strings.Contains(fmt.Sprint(err), "ignores the Range header") {
+		t.Errorf("got the error %v", err)
+	}
+}
+
 func TestATricklingResponseIsAbandoned(t *testing.T) {
 	t.Parallel()
 	var requests atomic.Int64

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/base"
@@ -15,7 +16,9 @@ import (
 
 // Config describes a bucket.
 type Config struct {
-	Name      string // for errors: "GCS bucket logs"
+	Name string // for errors: "GCS bucket logs"
+	// Address identifies the bucket among those of all stores. If it is empty, the bucket learns alone.
+	Address   string
 	Prefix    string // of all keys
 	Driver    Driver
 	Transport *Transport // through which the driver sends its requests
@@ -29,10 +32,28 @@ type Bucket struct {
 	prefix    string
 	driver    Driver
 	transport *Transport
-	timing    timing
-	pacer     pacer
+	*experience
 	// foreign is set if any key is valid. Unlike a file system, the store gives no name a special meaning.
 	foreign bool
+}
+
+// experience is what a process has learned about a bucket.
+type experience struct {
+	timing timing
+	pacer  pacer
+}
+
+// experiences outlive their Buckets, by Config.Address. Sinks and functions open a bucket for a few requests,
+// and would otherwise never find the deadline that a slow store needs.
+var experiences sync.Map // of *experience
+
+func experienceOf(c Config) *experience {
+	fresh := &experience{pacer: pacer{known: c.WriteInterval}}
+	if c.Address == "" {
+		return fresh
+	}
+	shared, _ := experiences.LoadOrStore(c.Address, fresh)
+	return shared.(*experience)
 }
 
 // New returns the part of a bucket under a prefix.
@@ -42,11 +63,11 @@ func New(c Config) *Bucket {
 		prefix += "/"
 	}
 	return &Bucket{
-		name:      c.Name,
-		prefix:    prefix,
-		driver:    c.Driver,
-		transport: c.Transport,
-		pacer:     pacer{known: c.WriteInterval},
+		name:       c.Name,
+		prefix:     prefix,
+		driver:     c.Driver,
+		transport:  c.Transport,
+		experience: experienceOf(c),
 	}
 }
 
@@ -157,6 +178,9 @@ func (b *Bucket) getRange(ctx context.Context, key string, off, n int64, expecte
 		return nil, b.explain("read "+key, err)
 	case expected != nil && v != *expected:
 		return nil, replaced
+	case int64(len(body)) > n:
+		return nil, base.WithKind(base.Invalid, fmt.Errorf(
+			"read %s in %s: the store, or a proxy before it, ignores the Range header", key, b.name))
 	case int64(len(body)) != n:
 		return nil, short(fmt.Sprintf(", got %d", len(body)))
 	}

@@ -155,6 +155,16 @@ func TestTheDeadlineAdaptsToASlowStore(t *testing.T) {
 	})
 }
 
+func TestLaterBucketsAndWritesProfitFromSlowReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, store := newScripted(func(int) (time.Duration, int) { return 4 * time.Second, http.StatusOK })
+		config := Config{Address: t.Name(), Driver: store, Transport: &store.transport}
+		defer experiences.Delete(config.Address)
+		repeat(t, New(config), 1, get)
+		repeat(t, New(config), 1, putIf)
+	})
+}
+
 func TestHedgesAreAtMostFivePercent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		// Each run of slow responses begins far above the percentile of the earlier ones.

@@ -86,7 +86,9 @@ func (t *timing) limits(r request) (deadline, hedgeDelay time.Duration) {
 		// The last megabytes of an upload leave the socket's buffer, and reach the store's disks, unseen.
 		deadline = max(deadline, time.Second+transfer)
 	}
-	deadline = min(max(deadline, 3*h.p95, 2*h.expired), silence.Limit).Round(10 * time.Millisecond)
+	// A start reads first, so small reads reveal a slow store before its first write.
+	usual := max(h.p95, t.historyOf(request{kind: reading}).p95)
+	deadline = min(max(deadline, 3*usual, 2*h.expired), silence.Limit).Round(10 * time.Millisecond)
 	hedgeDelay = max(minHedgeDelay, 2*h.p95)
 	if len(h.samples) < minSamples {
 		hedgeDelay = max(hedgeDelay, minDeadline/2+transfer)
