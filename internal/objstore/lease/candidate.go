@@ -24,9 +24,13 @@ func (h *Holder) acquire(ctx context.Context, force bool) error {
 		}
 	}
 	h.version = v
-	err = h.renew(ctx, idlePoll)
+	err = h.renewPersistently(ctx, idlePoll)
 	if errors.Is(err, objstore.ErrPrecondition) { // another candidate was faster
-		now, _, readErr := h.read(ctx)
+		now, at, readErr := h.read(ctx)
+		if readErr == nil && !now.Free && now.Nonce == h.rec.Nonce { // or an abandoned attempt has arrived after all
+			h.version = at
+			return nil
+		}
 		return errors.Join(readErr, held(now))
 	}
 	return err

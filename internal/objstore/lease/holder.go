@@ -189,7 +189,7 @@ func (h *Holder) Release() error {
 		h.rec.Free = true
 		ctx, cancel := context.WithTimeout(context.Background(), idlePoll)
 		defer cancel()
-		if err = h.renew(ctx, 0); errors.Is(err, objstore.ErrPrecondition) {
+		if err = h.renewPersistently(ctx, 0); errors.Is(err, objstore.ErrPrecondition) {
 			err = nil // another process has the lease
 		}
 	})

@@ -198,6 +198,18 @@ func (h *Holder) Predecessor() string {
 	return owner
 }
 
+// renewPersistently is renew with a few retries. Another process would wait out a lease that was not released,
+// and a candidate that has waited would have to wait again.
+func (h *Holder) renewPersistently(ctx context.Context, every time.Duration) error {
+	const attempts = 3
+	for attempt := 1; ; attempt++ {
+		err := h.renew(ctx, every)
+		if attempt == attempts || !objstore.IsTransient(err) || ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
 // renew writes the lease if it is still at the version that this process saw last.
 func (h *Holder) renew(ctx context.Context, every time.Duration) error {
 	h.rec.Renewed++

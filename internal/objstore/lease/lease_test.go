@@ -269,3 +269,28 @@ func TestLeaseIsCheapAfterATakeover(t *testing.T) {
 		})
 	}
 }
+
+func TestAFailedWriteOfTheLeaseIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		writes := 0
+		b := fault.Wrap(mem.New(), func(c fault.Call) fault.Fault {
+			if c.Op != fault.PutIf {
+				return fault.Fault{}
+			}
+			if writes++; writes%2 == 1 {
+				return fault.Fault{Before: objstore.ErrAmbiguous}
+			}
+			return fault.Fault{}
+		})
+		held, err := (&lease.Locker{Bucket: b, Clock: clock.Real()}).Lead(t.Context(), "job", time.Second, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := held.Release(); err != nil {
+			t.Fatal(err)
+		}
+		if leader, err := lease.Leader(t.Context(), b, "job"); err != nil || leader.Owner != "" {
+			t.Errorf("the lease belongs to %q, %v, want it released", leader.Owner, err)
+		}
+	})
+}

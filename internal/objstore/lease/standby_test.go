@@ -366,10 +366,9 @@ func TestEarlyRegistrationCausesNoRenewals(t *testing.T) {
 // candidate recognizes the lease as its own instead of waiting for a leader that does not exist.
 func TestLateEffectOfAnAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		first := true
+		delayed := true
 		b := fault.Wrap(mem.New(), func(c fault.Call) (f fault.Fault) {
-			if c.Op == fault.PutIf && first {
-				first = false
+			if c.Op == fault.PutIf && delayed {
 				f.Late = objstore.ErrAmbiguous
 			}
 			return f
@@ -378,6 +377,7 @@ func TestLateEffectOfAnAttempt(t *testing.T) {
 		if _, err := leadBy(t, l, false); !errors.Is(err, objstore.ErrAmbiguous) {
 			t.Fatalf("%v, want an ambiguous answer", err)
 		}
+		delayed = false
 		b.ApplyLate()
 		began := time.Now()
 		held, err := leadBy(t, l, false)

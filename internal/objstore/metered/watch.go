@@ -65,8 +65,8 @@ func (w *Watch) end(ctx context.Context, c *pendingCall, now time.Time, err erro
 	case ctx.Err() != nil:
 	default:
 		f := w.failing[c.op]
-		if f.times == 0 {
-			f.since = c.began
+		if f.times == 0 || c.began.Sub(f.last) > recent { // it does not continue an earlier outage
+			f = failing{since: c.began}
 		}
 		f.times++
 		f.last, f.key, f.err = now, c.key, err

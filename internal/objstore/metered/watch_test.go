@@ -67,6 +67,9 @@ func TestWatchReportsOutage(t *testing.T) {
 		below.err = errors.New("once")
 		put()
 		says("one failure after a success", "", 0)
+		time.Sleep(time.Minute)
+		put()
+		says("another failure a minute later", "", 0)
 
 		ctx, cancel := context.WithCancel(t.Context())
 		below.takes, below.err = time.Hour, nil
