@@ -93,12 +93,15 @@ func TestRemedyForASlowDrain(t *testing.T) {
 			_, err := jobrun.Run(t.Context(), job, options)
 			return err
 		}
+		if err := start(); !strings.Contains(fmt.Sprint(err), "made no progress") {
+			t.Fatalf("the first run ends with %v", err)
+		}
+		options.UntilIdle, options.Drain = false, true
 		const advice = "stopped before everything was drained, because it took too long; continue with --drain"
 		if err := start(); !strings.Contains(fmt.Sprint(err), advice) {
 			t.Fatalf("got %v, want %q", err, advice)
 		}
 		isUp.Store(true)
-		options.UntilIdle, options.Drain = false, true
 		if err := start(); err != nil || published.Load() != 1 {
 			t.Errorf("the drain publishes %d rows and ends with %v, want 1 row", published.Load(), err)
 		}
