@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore"
@@ -41,12 +39,12 @@ func (s Store) storeDefinition(ctx context.Context, manifest *pb.Manifest) error
 	// to delete the old ones.
 	ref := &pb.DefinitionRef{Size: int64(len(body)), Digest: digestOf(body)}
 	ref.Keys = s.Paths.Definition(manifest.Term, manifest.Floor, s.Clock.Random(8))
-	var writes errgroup.Group
+	// Concurrent writes would save one trip for each edit, but the simulation runs this code, and must stay
+	// deterministic.
 	for _, key := range ref.Keys {
-		writes.Go(func() error { return s.put(ctx, key, body, manifest) })
-	}
-	if err := writes.Wait(); err != nil {
-		return err
+		if err := s.put(ctx, key, body, manifest); err != nil {
+			return err
+		}
 	}
 	manifest.Definition = ref
 	s.Cache.put(manifest.Job, body)
