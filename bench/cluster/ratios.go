@@ -31,7 +31,7 @@ func (b *Bench) speedup(ctx context.Context) error {
 			return err
 		}
 		c.oneCPU, c.share = true, workerShare
-		rate, err := c.rate(ctx, workers, pick(b, 0, 4*time.Second), pick(b, interval, 3*interval+interval/2))
+		rate, err := c.rate(ctx, workers, pick(b, 0, 4*time.Second), pick(b, interval, 2*interval+interval/2))
 		if err != nil {
 			return err
 		}
