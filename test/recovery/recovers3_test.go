@@ -47,7 +47,8 @@ func TestRecoveryOnS3(t *testing.T) {
 				from, rows = "from savepoint good", 8 // the second file repeats
 			}
 			w.Expect("check", 2, "sabot recover")
-			w.Expect("run --until-idle", 1, "sabot recover")
+			// The disk cache still has the lost pack. With it, the job would only warn.
+			w.Expect("run --until-idle --cache-size 0", 1, "sabot recover")
 			w.Expect("recover --yes", 0, from, "Recovered job j")
 			w.Expect("run --until-idle", 0)
 			wantTotals(w, "a=111", "b=202", "c=20")
