@@ -42,8 +42,9 @@ type LargeOptions struct {
 // One in dirtyRatio keys changes in each measured checkpoint.
 const dirtyRatio = 100
 
-// betweenSnapshots is the interval between the measured checkpoints. A burst must be read within it.
-const betweenSnapshots = 8 * time.Second
+// A burst must be read within the interval between the measured checkpoints. That interval is
+// betweenSnapshots, or timePerRow for each row of a large burst, whose lookups miss the cache.
+const betweenSnapshots, timePerRow = 8 * time.Second, time.Millisecond
 
 // BenchLarge measures, for each state size, the time and the requests from a restart to the first
 // output. With the largest size, it also measures the duration and stall of incremental
@@ -215,7 +216,7 @@ func (o LargeOptions) snapshots(ctx context.Context, c LargeCase, figure func(wh
 	c.Burst = max(2, c.Keys/dirtyRatio/2*2)
 	// The source counts bursts from the first row of the job.
 	c.Rows = c.Rows + c.Burst - c.Rows%c.Burst + int64(o.Snapshots)*c.Burst
-	c.Checkpoint = betweenSnapshots
+	c.Checkpoint = max(betweenSnapshots, time.Duration(c.Burst)*timePerRow)
 	if o.Profile != "" {
 		c.Profile = filepath.Join(o.Profile, fmt.Sprintf("snapshots-%d.pprof", c.Keys))
 	}
@@ -226,7 +227,7 @@ func (o LargeOptions) snapshots(ctx context.Context, c LargeCase, figure func(wh
 	}
 	if len(r.Snapshots) == 0 {
 		return fmt.Errorf("no checkpoint contained a whole burst of %d rows: reading one took longer than %s", c.Burst,
-			betweenSnapshots)
+			c.Checkpoint)
 	}
 	for _, snapshot := range r.Snapshots {
 		o.Logf("a checkpoint: %+v", snapshot)

@@ -40,7 +40,6 @@ var sections = []section{
 	{"fanout", "env SABOT_TIER=integration bin/bench-fanout -test.run TestSpeedup", ""},
 	{"state", "bin/sabot-bench state --json --rows 6M --memory 224", "--keys 100k --rows 200k"},
 	{"resume", "bin/sabot-bench resume --json --sizes 10,1000 --starts 3 --cuts 0", "--quick"},
-	{"checkpoints", "bin/sabot-bench resume --json --sizes 10000 --starts 1 --cuts 3", "--quick"},
 	{"pebble", "bin/bench-pebble -json", "-quick"},
 	{"edits", "bin/sabot-bench edits --json", "--rows 100000"},
 	{"iceberg", "bin/sabot-bench iceberg --json", "--appends 100000 --rows 100000 --upserts 1000"},
