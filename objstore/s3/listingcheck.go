@@ -24,8 +24,8 @@ func (c listingCheck) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Stores differ in the name of the root element, but every listing has this field.
-	if !bytes.Contains(body, []byte("IsTruncated>")) {
+	// Compatible stores may give the root element another name, or omit fields that are false.
+	if !bytes.Contains(body, []byte("<ListBucketResult")) && !bytes.Contains(body, []byte("IsTruncated>")) {
 		return nil, errors.New("the response is not a listing")
 	}
 	response.Body = io.NopCloser(bytes.NewReader(body))
