@@ -62,6 +62,7 @@ const largeJob = "large"
 type state struct {
 	Key   int64
 	Count int64
+	Began int64 // LargeCase.Began of the run that has read the last of them
 }
 
 // payload fills buf with the value that a key stores after its nth row.
@@ -99,7 +100,7 @@ func (c LargeCase) job(mark *progress, output, committed func()) *sabot.Job {
 			count.Put(n + 1)
 			bytes.Put(string(payload(buf, e.Key, n+1)))
 			if n > 0 {
-				p.Emit(state{e.Key, n + 1})
+				p.Emit(state{e.Key, n + 1, c.Began})
 			}
 			return nil
 		})
@@ -108,8 +109,11 @@ func (c LargeCase) job(mark *progress, output, committed func()) *sabot.Job {
 		output()
 		return nil
 	}))
-	seen.Sink("committed", prompt{callback.Committed(func(context.Context, connectors.OutputID, []state) error {
-		committed()
+	seen.Sink("committed", prompt{callback.Committed(func(_ context.Context, _ connectors.OutputID, rows []state) error {
+		// A start first publishes the last output of the previous run again.
+		if len(rows) > 0 && rows[len(rows)-1].Began == c.Began {
+			committed()
+		}
 		return nil
 	})})
 	return job

@@ -103,14 +103,13 @@ func (o LargeOptions) validate() error {
 // size creates a state of one size and measures it.
 func (o LargeOptions) size(ctx context.Context, c LargeCase, dir, name string, last bool) error {
 	o.Logf("loading %s of state: %d keys of %d bytes", name, c.Keys, c.Value)
-	made, err := o.run(ctx, c)
-	if err != nil {
-		return err
-	}
 	figure := func(what, unit string, v float64) {
 		Options{Figures: o.Figures, JSON: o.JSON}.figure(name+": "+what, unit, v)
 	}
-	figure("peak RSS while loading", "bytes", float64(made.RSS))
+	measuresCheckpoints := last && o.Snapshots > 0
+	if err := o.load(ctx, c, measuresCheckpoints, figure); err != nil {
+		return err
+	}
 	has, err := stored(ctx, c.Bucket)
 	if err != nil {
 		return err
@@ -151,26 +150,28 @@ func (o LargeOptions) size(ctx context.Context, c LargeCase, dir, name string, l
 	}
 	// Checkpoints come last, because they change the state that the starts are measured with.
 	o.requests(all, figure)
-	if !last || o.Snapshots == 0 {
+	if !measuresCheckpoints {
 		return nil
 	}
 	c.Remote, c.Cache = !o.Local, filepath.Join(dir, "cache")
-	if err := cmp.Or(o.snapshots(ctx, c, figure), os.RemoveAll(c.Cache)); err != nil {
-		return err
-	}
-	c.Bucket = filepath.Join(dir, "whole")
-	return cmp.Or(o.whole(ctx, c, figure), os.RemoveAll(c.Cache), os.RemoveAll(c.Bucket))
+	return cmp.Or(o.snapshots(ctx, c, figure), os.RemoveAll(c.Cache))
 }
 
-// whole measures the checkpoint after a new job has written every key. A job whose changes exceed its memory
-// uploads most of them before the barrier, and may begin checkpoints early.
-func (o LargeOptions) whole(ctx context.Context, c LargeCase, figure func(what, unit string, v float64)) error {
-	o.Logf("a checkpoint of all keys")
-	c.Rows, c.Whole, c.Checkpoint = 0, true, 24*time.Hour
+// load writes every key once. If whole is set, it does so without periodic checkpoints, and measures those that
+// the job takes anyway: a job whose changes exceed its memory uploads most of them before the barrier, and may
+// begin checkpoints early.
+func (o LargeOptions) load(ctx context.Context, c LargeCase, whole bool, figure func(what, unit string, v float64)) error {
+	if whole {
+		c.Whole, c.Remote, c.Checkpoint = true, !o.Local, 24*time.Hour
+	}
 	began := time.Now()
 	r, err := o.run(ctx, c)
 	if err != nil {
 		return err
+	}
+	figure("peak RSS while loading", "bytes", float64(r.RSS))
+	if !whole {
+		return nil
 	}
 	longest := 0.0
 	for _, phases := range r.Phases {

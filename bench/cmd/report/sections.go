@@ -15,7 +15,7 @@ const (
 )
 
 // onRequest lists the sections that take too long to run unless they are named.
-var onRequest = []string{"iceberg", "edits"}
+var onRequest = []string{"iceberg", "edits", "checkpoints"}
 
 // sections are sized so that a default run takes about 45 minutes on two cores.
 var sections = []section{
@@ -40,6 +40,7 @@ var sections = []section{
 	{"fanout", "env SABOT_TIER=integration bin/bench-fanout -test.run TestSpeedup", ""},
 	{"state", "bin/sabot-bench state --json --rows 6M --memory 224", "--keys 100k --rows 200k"},
 	{"resume", "bin/sabot-bench resume --json --sizes 10,1000 --starts 3 --cuts 0", "--quick"},
+	{"checkpoints", "bin/sabot-bench resume --json --sizes 10000 --starts 1 --cuts 1", "--quick"},
 	{"pebble", "bin/bench-pebble -json", "-quick"},
 	{"edits", "bin/sabot-bench edits --json", "--rows 100000"},
 	{"iceberg", "bin/sabot-bench iceberg --json", "--appends 100000 --rows 100000 --upserts 1000"},

@@ -105,7 +105,7 @@ type resumeCmd struct {
 	Value     int           `help:"Incompressible bytes of state per key (default ${default})." default:"1000" placeholder:"N"`
 	Rows      amount.Count  `help:"Rows that each of the two splits returns per read after a start (default ${default}); 0: no limit." default:"100" placeholder:"N"`
 	Starts    int           `help:"Number of starts for each size (default ${default})." default:"5" placeholder:"N"`
-	Snapshots int           `name:"cuts" help:"Number of checkpoints to measure with the largest state, each with changes to 1 % of the keys, before one with all keys (default ${default}); 0: none." default:"5" placeholder:"N"`
+	Snapshots int           `name:"cuts" help:"Number of checkpoints to measure with the largest state, each with changes to 1 % of the keys, after one with all keys (default ${default}); 0: none." default:"5" placeholder:"N"`
 	Every     time.Duration `name:"checkpoint" help:"Checkpoint interval (default ${default})." default:"1s" placeholder:"DURATION"`
 	Memory    int           `help:"Memory limit in MiB while state is created and checkpoints are measured (default ${default})." default:"2048" placeholder:"N"`
 	MinIO     string        `name:"minio" help:"MinIO binary to start and to use instead of a folder." placeholder:"PATH"`
