@@ -5,13 +5,17 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
@@ -176,6 +180,24 @@ func TestSweep(t *testing.T) {
 	if r, err := Fsck(ctx, b, "job"); err != nil || !r.OK() {
 		t.Errorf("%+v, %v", r, err)
 	}
+}
+
+func TestSweepDeletesConcurrently(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, manifest := stored(t)
+		p := NewPaths("job")
+		for n := range 2 * MaxDeletes {
+			if err := b.Put(t.Context(), p.Pack(1, 9, fmt.Sprint("x", n)), nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		network := fault.NewNetwork(fault.Fixed(time.Second))
+		_, got, err := Store{Bucket: network.Bucket(b), Paths: p}.Sweep(t.Context(), func() *pb.Manifest { return manifest })
+		if trips := network.Stats().Trips; err != nil || len(got) != 2*MaxDeletes || trips != 3 {
+			t.Errorf("deleted %d objects in %d trips, %v; want %d in a listing and two rounds", len(got), trips, err,
+				2*MaxDeletes)
+		}
+	})
 }
 
 func TestInspect(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
@@ -84,6 +86,9 @@ func objectSet(manifest *pb.Manifest) map[string]bool {
 	return set
 }
 
+// MaxDeletes is the number of objects that a process deletes at the same time.
+const MaxDeletes = 16
+
 // Sweep lists a job's objects and deletes the orphans of crashed processes, if they are collectable.
 // It continues after a failed delete, and returns the deleted keys along with all errors. The
 // inventory is nil if the listing has failed.
@@ -95,17 +100,27 @@ func (s Store) Sweep(ctx context.Context, committed func() *pb.Manifest) (*Inven
 	if err != nil {
 		return nil, nil, err
 	}
+	garbage := Collectable(committed(), slices.Sorted(maps.Keys(inventory.sizes)))
+	failures := make([]error, len(garbage))
+	var deletes errgroup.Group
+	deletes.SetLimit(MaxDeletes)
+	for i, key := range garbage {
+		deletes.Go(func() error {
+			if failures[i] = ctx.Err(); failures[i] == nil {
+				failures[i] = s.Bucket.Delete(ctx, key)
+			}
+			return nil
+		})
+	}
+	_ = deletes.Wait() // failures has the errors
 	var deleted []string
 	var errs []error
-	for _, k := range Collectable(committed(), slices.Sorted(maps.Keys(inventory.sizes))) {
-		if err := s.Bucket.Delete(ctx, k); err != nil {
-			errs = append(errs, fmt.Errorf("delete %s: %w", k, err))
-			if ctx.Err() != nil {
-				break
-			}
-			continue
+	for i, key := range garbage {
+		if failures[i] == nil {
+			deleted = append(deleted, key)
+		} else if ctx.Err() == nil || errs == nil { // one error is enough to report a cancellation
+			errs = append(errs, fmt.Errorf("delete %s: %w", key, failures[i]))
 		}
-		deleted = append(deleted, k)
 	}
 	return inventory, deleted, errors.Join(errs...)
 }

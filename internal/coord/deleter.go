@@ -17,8 +17,6 @@ import (
 )
 
 const (
-	// maxDeletes is the maximum number of concurrent delete requests.
-	maxDeletes = 4
 	// maxPause is the clock gap after which the process must recheck its leadership.
 	maxPause = 10 * time.Second
 	// drainTimeout is how long a clean stop waits for the remaining deletes.
@@ -193,7 +191,7 @@ func (b *batch) work(ctx context.Context, list bool) (failed []string, err error
 	}
 	var mu sync.Mutex
 	var g errgroup.Group
-	g.SetLimit(maxDeletes)
+	g.SetLimit(checkpoint.MaxDeletes)
 	// Check before each delete, since the process can be suspended at any point.
 	for i, k := range b.keys {
 		if err = b.leads(ctx); err != nil {

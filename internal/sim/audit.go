@@ -295,9 +295,11 @@ func (j *job) final() {
 	read := j.covered(j.current)
 	j.complete(read)
 	a.outputs(read)
-	s := checkpoint.Store{Bucket: faultyBucket{j.bucket, j}, Paths: j.paths}
-	if _, _, err := s.Sweep(context.Background(), func() *pb.Manifest { return j.current }); err != nil {
-		j.fail("sweep: %v", err)
+	// Store.Sweep deletes concurrently, which the simulation does not allow.
+	for _, key := range checkpoint.Collectable(j.current, j.orphans()) {
+		if err := j.bucket.Delete(context.Background(), key); err != nil {
+			j.fail("sweep: %v", err)
+		}
 	}
 	left := slices.DeleteFunc(j.orphans(), func(k string) bool {
 		if term, _, ok := j.paths.ParseDefinition(k); ok {
