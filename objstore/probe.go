@@ -1,6 +1,7 @@
 package objstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,24 +37,18 @@ func Probe(ctx context.Context, b Bucket, prefix string, c clock.Clock) error {
 	if err != nil {
 		return err
 	}
-	if err := p.retry(func() error { return p.refused("replace at an old version", first) }); err != nil {
-		return err
-	}
-	if err := p.retry(func() error { return p.refused("create an existing object", Absent) }); err != nil {
-		return err
-	}
 	var body []byte
-	err = p.retry(func() (err error) {
-		body, err = p.read(second)
-		return err
-	})
+	err = p.together(
+		func() error { return p.refused("replace at an old version", first) },
+		func() error { return p.refused("create an existing object", Absent) },
+		func() (err error) {
+			body, err = p.read(second)
+			return err
+		})
 	if err != nil {
 		return err
 	}
-	if err := p.retry(func() error { return p.readRange(body) }); err != nil {
-		return err
-	}
-	return p.retry(func() error { return p.list(body) })
+	return p.together(func() error { return p.readRange(body) }, func() error { return p.list(body) })
 }
 
 type prober struct {
@@ -71,6 +66,18 @@ func (p prober) retry(step func() error) error {
 			return err
 		}
 	}
+}
+
+// together runs independent steps concurrently, with retries. It returns the error of the first step in the list
+// that has failed, because a write that is wrongly accepted also makes a later read fail.
+func (p prober) together(steps ...func() error) error {
+	errs := make([]error, len(steps))
+	var wg sync.WaitGroup
+	for i, step := range steps {
+		wg.Go(func() { errs[i] = p.retry(step) })
+	}
+	wg.Wait()
+	return cmp.Or(errs...)
 }
 
 func (p prober) refuse(operation, what string) error {

@@ -173,3 +173,13 @@ func TestProbeGivesUpDuringAnOutage(t *testing.T) {
 		}
 	})
 }
+
+func TestProbeTakesFiveTrips(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := fault.NewNetwork(fault.Fixed(time.Second))
+		err := objstore.Probe(t.Context(), network.Bucket(mem.New()), "probe", clock.Real())
+		if trips := network.Stats().Trips; err != nil || trips != 5 {
+			t.Errorf("the probe took %d trips, %v; want 5", trips, err)
+		}
+	})
+}
