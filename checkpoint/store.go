@@ -70,6 +70,9 @@ func (s Store) ReadBare(ctx context.Context) (*pb.Manifest, objstore.Version, er
 // read returns the manifest with the given key as it is stored, like ReadBare.
 func (s Store) read(ctx context.Context, key string) (*pb.Manifest, objstore.Version, error) {
 	b, v, err := s.Bucket.Get(ctx, key)
+	if errors.Is(err, objstore.ErrNotFound) { // the drivers name the key too
+		err = objstore.ErrNotFound
+	}
 	if err != nil {
 		return nil, objstore.Absent, fmt.Errorf("read %s: %w", key, err)
 	}
