@@ -66,7 +66,12 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 	case r.stream != nil:
 		c.tables[key], err = c.streamTable(r)
 	default:
-		c.tables[key], err = c.sourceTable(source, r.source, r.table, ref)
+		if r.inserts == nil && !r.takesLateRows {
+			err = r.table.CheckReadOnly()
+		}
+		if err == nil {
+			c.tables[key], err = c.sourceTable(source, r.source, r.table, ref)
+		}
 	}
 	return binder.Entry{Table: c.tables[key]}, err
 }

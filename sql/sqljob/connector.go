@@ -190,6 +190,7 @@ func (s *Script) publishLateTable(src *source, id parser.Ident) error {
 	}
 	r := &relation{name: id.Normalized(), source: src, offset: id.Start, table: target.table}
 	r.definition = target.definition
+	target.takesLateRows = true
 	s.job.At(r.place(r.offset))
 	defer s.job.At("")
 	addSink(s.later(r, func(c *compiler, r *relation) (*sabot.Stream, error) { return c.lateRows(r, sink) }), r, sink)

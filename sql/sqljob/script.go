@@ -94,7 +94,8 @@ type relation struct {
 	comments []comment
 	follows  reference // of a table that stands for the view of another job, or belongs to a mirror
 
-	mustAppend bool // it is a sink that takes no retractions
+	mustAppend    bool // it is a sink that takes no retractions
+	takesLateRows bool // a window names it with late => table
 }
 
 func (r *relation) isMaterialized() bool { return r.view != nil && r.view.Materialized }

@@ -217,16 +217,42 @@ func (s Sink) Upserts() bool {
 	return s.Immediate == nil && len(connectors.OfSink(s.Committed).Key) > 0
 }
 
-// Sink decodes the options for writing.
-func (t *Table) Sink() (s Sink, err error) {
-	o, n := t.decoder(), *t.options
+// takeSinkOptions removes and decodes the options that every sink has, and no source. It returns a Sink without
+// a connector.
+func takeSinkOptions(o *Options, n *option.Node) (s Sink) {
 	for _, mode := range []string{"final", "changes"} {
-		if flag := take(&n, mode); flag != nil && o.Value(mode, flag).Bool() {
+		if flag := take(n, mode); flag != nil && o.Value(mode, flag).Bool() {
 			s.Modes = append(s.Modes, mode)
 		}
 	}
-	begin := take(&n, "begin")
+	begin := take(n, "begin")
 	s.BeginsNow = begin != nil && o.Value("begin", begin).OneOf("earliest", "now") == "now"
+	return s
+}
+
+// CheckReadOnly returns an error if a table that nothing writes has an option of sinks. Its author expects the
+// option to affect how the table is read.
+func (t *Table) CheckReadOnly() error {
+	o := t.decoder()
+	for _, name := range []string{"final", "changes", "begin"} {
+		value := find(t.options, name)
+		if value == nil {
+			continue
+		}
+		hint := ""
+		if name == "changes" {
+			hint = ". To read a file or topic of Debezium's change events, write debezium = true"
+		}
+		o.Value("", value).Errorf("the option %s applies to a table that INSERT writes, but the job does not write %q: "+
+			"remove the option%s", name, t.Name, hint)
+	}
+	return o.Err
+}
+
+// Sink decodes the options for writing.
+func (t *Table) Sink() (Sink, error) {
+	o, n := t.decoder(), *t.options
+	s := takeSinkOptions(o, &n)
 	if t.Tree.Infers {
 		o.Fail(t.Tree.Start, "a table that INSERT writes cannot have * among its columns: remove the list, and cast "+
 			"the column in the query")
@@ -238,7 +264,7 @@ func (t *Table) Sink() (s Sink, err error) {
 	s.Sink = o.Destination(n)
 	holdsResult := o.Err == nil && ((s.Upserts() && s.Modes == nil) || slices.Contains(s.Modes, "final"))
 	if s.BeginsNow && holdsResult {
-		o.Value("begin", begin).Errorf("a table with a key or with final = true holds the whole result of its query, " +
+		o.Value("begin", find(t.options, "begin")).Errorf("a table with a key or with final = true holds the whole result of its query, " +
 			"so it cannot begin now: remove begin, and select the rows that you want with WHERE")
 	}
 	if o.Err == nil && t.Fakes != nil {
@@ -261,9 +287,7 @@ type Source struct {
 // Source decodes the options for reading.
 func (t *Table) Source() (*Source, error) {
 	s, o, n := &Source{Table: t, unique: t.key}, t.decoder(), *t.options
-	for _, mode := range []string{"final", "changes", "begin"} { // the table may also be written
-		take(&n, mode)
-	}
+	takeSinkOptions(o, &n) // the table may also be written
 	if unique := find(&n, "unique"); unique != nil {
 		s.unique = o.Value("unique", take(&n, "unique")).Strings()
 	}
