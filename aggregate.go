@@ -14,16 +14,38 @@ func (k *Keyed) Aggregate(name string, aggs ...Agg) *Stream { return k.aggregate
 // changelog, in which a key is retracted with its last row. The name identifies the operator's state.
 func (k *Keyed) Distinct(name string) *Stream {
 	out, n := k.stream.then(plan.KindAggregate, name, nil)
-	out.job.requireName(n, "Distinct")
+	out.job().requireName(n, "Distinct")
 	n.Aggregate = &plan.AggregateSpec{}
 	return out
 }
 
 func (k *Keyed) aggregate(name string, aggs []Agg, global bool) *Stream {
 	out, n := k.stream.then(plan.KindAggregate, name, nil)
-	list := out.job.aggregates(n, name, aggs)
-	n.Aggregate = &plan.AggregateSpec{Aggs: list.calls, Global: global}
-	return list.project(out)
+	list := out.job().aggregates(n, name, aggs)
+	n.Aggregate = &plan.AggregateSpec{Aggs: list.Calls, Global: global}
+	return out.results(list)
+}
+
+// aggregates validates and splits a node's aggregates.
+func (j *Job) aggregates(n *plan.Node, name string, aggs []Agg) *plan.AggregateList {
+	j.requireName(n, "Aggregate")
+	list := plan.SplitAggregates(aggs)
+	for _, err := range list.Check(name) {
+		j.problem(n.At, "%v", err)
+	}
+	return list
+}
+
+// results adds the projection that computes expressions from aggregates, if the operator of s needs one. The
+// columns in last stay behind the results.
+func (s *Stream) results(list *plan.AggregateList, last ...Expr) *Stream {
+	projection, isNeeded := list.Projection(last...)
+	if !isNeeded {
+		return s
+	}
+	out := s.step(projection)
+	out.endsOperator(s.Late)
+	return out
 }
 
 // Agg is a call of an aggregate function. Use As to name its output column, and Where to filter its

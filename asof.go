@@ -25,7 +25,7 @@ func (k *Keyed) LeftAsOfJoin(name string, other *Keyed, opts ...JoinOption) *Str
 
 func (k *Keyed) asOf(how plan.JoinKind, name string, other *Keyed, opts []JoinOption) *Stream {
 	out := k.join(how, name, other, opts)
-	n, j := out.node, out.job
+	n, j := out.node(), out.job()
 	n.Kind = plan.KindAsOf
 	s := n.Join
 	if s.Where != nil || s.Window != nil || s.Keep != 0 {

@@ -2,10 +2,8 @@ package sabot
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -29,7 +27,7 @@ func (s *Stream) Changes() *Stream {
 // published rows, which stops the job if the sink is append-only.
 func (s *Stream) Final(name string) *Stream {
 	out, n := s.then(plan.KindFinal, name, nil)
-	s.job.requireName(n, "Final")
+	s.job().requireName(n, "Final")
 	return out
 }
 
@@ -43,7 +41,14 @@ func (s *Stream) Final(name string) *Stream {
 //
 // A view may have the name of an operator, because its own operator gets the suffix ".view".
 func (s *Stream) View(name string, key ...string) *View {
-	return &View{s.job, s.view(plan.ViewSpec{Name: name}, name+".view", key).node}
+	if len(key) > 0 {
+		s = s.KeyBy(key...).stream
+	} else {
+		s = s.step(plan.KeyBySpec{})
+	}
+	_, n := s.then(plan.KindView, name+".view", nil)
+	n.View = &plan.ViewSpec{Name: name}
+	return &View{s.job(), n}
 }
 
 // View is a materialized view of a job.
@@ -60,46 +65,4 @@ func (v *View) History(d time.Duration) {
 		v.job.Problem(v.node.At, fmt.Errorf("the history of view %q cannot be negative", v.node.View.Name))
 	}
 	v.node.View.History = d
-}
-
-func (s *Stream) view(spec plan.ViewSpec, operator string, key []string) *Stream {
-	if len(key) > 0 {
-		s = s.KeyBy(key...).stream
-	} else {
-		s, _ = s.then(plan.KindKeyBy, "", nil)
-	}
-	out, n := s.then(plan.KindView, operator, nil)
-	n.View = &spec
-	return out
-}
-
-// mayRetract conservatively reports whether s is a changelog, based only on the operator kinds.
-func (s *Stream) mayRetract() bool {
-	var change func(n *plan.Node) bool
-	change = func(n *plan.Node) bool {
-		switch n.Kind {
-		case plan.KindSource:
-			return connectors.OfSource(n.Impl).IsChangelog()
-		case plan.KindAggregate, plan.KindTop, plan.KindOver, plan.KindMatch, plan.KindDuring, plan.KindRevise:
-			return true
-		case plan.KindWindow, plan.KindSession, plan.KindProcess, plan.KindChanges, plan.KindFinal, plan.KindDeferred:
-			return false
-		case plan.KindJoin, plan.KindSharedJoin:
-			if n.Join.Current {
-				return false
-			}
-			if n.Join.How != plan.InnerJoin && n.Join.How != plan.SemiJoin {
-				return true
-			}
-		}
-		return slices.ContainsFunc(n.Inputs, func(in int) bool { return change(s.job.nodes[in]) })
-	}
-	return change(s.node)
-}
-
-// upserts compacts a changelog to one upsert or delete per key and checkpoint.
-func (s *Stream) upserts(key []string) *Stream {
-	out, n := s.KeyBy(key...).stream.then(plan.KindChanges, "", nil)
-	n.Changes = &plan.ChangesSpec{Op: connectors.OpColumn, Key: slices.Clone(key)}
-	return out
 }

@@ -4,10 +4,14 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/sabottest"
 )
@@ -27,6 +31,12 @@ func TestSinkWithKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	schema := arrow.NewSchema([]arrow.Field{{Name: "shop", Type: types.String}, {Name: "cents", Type: types.Int64}}, nil)
+	graph, err := planner.Bind(p, map[string]*arrow.Schema{"sales": schema})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p = graph.Plan
 	var changes []string
 	for _, n := range p.Nodes {
 		if n.Kind == plan.KindChanges {

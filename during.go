@@ -15,14 +15,8 @@ func (k *Keyed) During(name, from, until string) *Stream {
 	spec := plan.DuringSpec{Stamp: stamp, Watches: []plan.Watch{{Value: begun}, {Value: unfinished}}}
 	spec.Where = new(plan.Coalesce(begun, true).And(plan.Coalesce(unfinished, true)))
 	rows := k.stream.Add(plan.Cast(nil, types.TimestampTZ).As(stamp))
-	return Stamp(name, rows.KeyBy(k.columns()...), spec).Drop(stamp)
-}
-
-// Stamp is the general form of Keyed.During, which plan.DuringSpec describes. It is intended for front ends
-// such as SQL. The result has the columns of rows.
-func Stamp(name string, rows *Keyed, spec plan.DuringSpec) *Stream {
-	out, n := rows.stream.then(plan.KindDuring, name, nil)
+	out, n := rows.KeyBy(k.columns()...).stream.then(plan.KindDuring, name, nil)
 	n.During = &spec
-	out.job.requireName(n, "During")
-	return out
+	out.job().requireName(n, "During")
+	return out.Drop(stamp)
 }

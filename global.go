@@ -1,8 +1,6 @@
 package sabot
 
 import (
-	"slices"
-
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -10,7 +8,7 @@ import (
 // SQL, the row exists even for empty input: counts are then 0, and sums are null.
 func (s *Stream) Aggregate(name string, aggs ...Agg) *Stream {
 	keyed := s.globalInputs(aggs).KeyBy(plan.GlobalKey)
-	return keyed.aggregate(name, aggs, true).Select(splitAggregates(aggs).columns()...).Label(name)
+	return keyed.aggregate(name, aggs, true).Select(plan.SplitAggregates(aggs).Columns()...).Label(name)
 }
 
 // Top is [Keyed.Top] over the whole stream. It runs on a single lane.
@@ -22,7 +20,7 @@ func (s *Stream) Top(name string, n int, options ...TopOption) *Stream {
 func (s *Stream) Over(name string, f Frame, aggs ...Agg) *Stream {
 	keyed := s.global().Over(name, f, aggs...)
 	out := keyed.Drop(plan.GlobalKey)
-	s.job.lateRows[out.node] = func() *Stream { return keyed.Late().Drop(plan.GlobalKey) }
+	out.endsOperator(func() *Stream { return keyed.Late().Drop(plan.GlobalKey) })
 	return out
 }
 
@@ -35,28 +33,19 @@ func (w *Windowed) aggregateGlobal(name string, aggs []Agg) *Aggregated {
 	inputs := w.global.globalInputs(aggs)
 	out := inputs.KeyBy(plan.GlobalKey).Window(w.w).Aggregate(name, aggs...)
 	columns := []Expr{Col("window_start"), Col("window_end")}
-	columns = append(columns, splitAggregates(aggs).columns()...)
+	columns = append(columns, plan.SplitAggregates(aggs).Columns()...)
 	if w.w.spec.Lateness > 0 {
 		columns = append(columns, Col("pane"))
 	}
 	results := out.Select(columns...)
-	out.job.lateRows[results.node] = func() *Stream {
-		inputs.node.Others = &plan.OthersSpec{} // late rows keep all their columns
+	results.endsOperator(func() *Stream {
+		inputs.node().Others = &plan.OthersSpec{} // late rows keep all their columns
 		return out.Late().Drop(plan.GlobalKey)
-	}
+	})
 	return &Aggregated{results}
 }
 
 // globalInputs projects the aggregates' input columns and plan.GlobalKey.
 func (s *Stream) globalInputs(aggs []Agg) *Stream {
-	var reads []string
-	for _, a := range splitAggregates(aggs).calls {
-		reads = append(reads, a.Columns()...)
-	}
-	slices.Sort(reads)
-	columns := []Expr{Lit(0).As(plan.GlobalKey)}
-	for _, c := range slices.Compact(reads) {
-		columns = append(columns, Expr{Op: plan.OpCol, Column: c, KeepName: true})
-	}
-	return s.Select(columns...)
+	return s.Select(plan.SplitAggregates(aggs).GlobalInputs()...)
 }

@@ -56,12 +56,12 @@ func (k *Keyed) AntiJoin(name string, other *Keyed, opts ...JoinOption) *Stream 
 type JoinOption func(*Job, *plan.Node)
 
 func (k *Keyed) join(how plan.JoinKind, name string, other *Keyed, opts []JoinOption) *Stream {
-	j := k.stream.job
+	j := k.stream.job()
 	var right *Stream
 	if other != nil {
 		right = other.stream
 	}
-	n := j.add(plan.KindJoin, name, nil, k.stream, right)
+	out, n := j.add(plan.KindJoin, name, nil, k.stream, right)
 	n.Join = &plan.JoinSpec{How: how, Names: [2]string{j.nameOf(k.stream), j.nameOf(right)}}
 	j.requireName(n, "a join")
 	for _, o := range opts {
@@ -70,7 +70,7 @@ func (k *Keyed) join(how plan.JoinKind, name string, other *Keyed, opts []JoinOp
 	if s := n.Join; s.Within != nil && s.Window != nil {
 		j.problem(n.At, "the join %q has both Within and InWindow: use one of them", name)
 	}
-	return &Stream{j, n}
+	return out
 }
 
 // nameOf returns the name of the nearest explicitly named operator at or upstream of s.
@@ -78,9 +78,9 @@ func (j *Job) nameOf(s *Stream) string {
 	if s == nil {
 		return ""
 	}
-	n := s.node
-	for j.automatic[n] && len(n.Inputs) > 0 {
-		n = j.nodes[n.Inputs[0]]
+	n := s.node()
+	for j.outline().IsUnnamed(n) && len(n.Inputs) > 0 {
+		n = j.outline().FirstInput(n)
 	}
 	return n.Name
 }
@@ -137,7 +137,7 @@ func Between(before, after time.Duration) JoinOption {
 func InWindow(w Window) JoinOption {
 	return func(j *Job, n *plan.Node) {
 		why := w.check()
-		if why == "" && (w.node != plan.KindWindow || w.spec.Kind == plan.CumulatingWindow || w.spec.Lateness > 0) {
+		if why == "" && (w.spec.NodeKind() != plan.KindWindow || w.spec.Kind == plan.CumulatingWindow || w.spec.Lateness > 0) {
 			why = "must be tumbling or hopping, without a lateness"
 		}
 		if why != "" {

@@ -25,7 +25,7 @@ func (s *Stream) LeftLookup(name string, table connectors.Table, opts ...JoinOpt
 }
 
 func (s *Stream) lookup(how plan.JoinKind, name string, table connectors.Table, opts []JoinOption) *Stream {
-	j := s.job
+	j := s.job()
 	out, n := s.then(plan.KindLookup, name, table)
 	n.Lookup = &plan.LookupSpec{How: how}
 	n.Join = &plan.JoinSpec{How: how, Names: [2]string{j.nameOf(s), n.Name}}
@@ -62,8 +62,6 @@ func On(column, ofTable string) JoinOption {
 	}
 }
 
-const defaultTableLimit = 256 << 20
-
 // TableOption configures [TableOf].
 type TableOption func(*connectors.WholeTable)
 
@@ -76,7 +74,7 @@ func TableLimit(bytes int64) TableOption {
 // TableOf turns a bounded source into a lookup table. Each process loads the columns that it needs
 // into memory at the first lookup. Changes to the source take effect when the job restarts.
 func TableOf(s connectors.Source, opts ...TableOption) connectors.Table {
-	t := connectors.WholeTable{Source: s, MaxBytes: defaultTableLimit}
+	t := connectors.WholeTable{Source: s, MaxBytes: connectors.DefaultTableBytes}
 	for _, o := range opts {
 		o(&t)
 	}

@@ -1,6 +1,7 @@
 package sabot
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
@@ -29,34 +30,8 @@ type MirrorOptions struct {
 func (j *Job) Mirror(name string, from connectors.Database, to connectors.MirrorSink, options MirrorOptions) {
 	m, err := mirror.New(name, from, to, mirror.Options(options))
 	if err != nil {
-		j.partial = true
-		j.problem(j.here(), "mirror %q: %v", name, err)
+		j.Problem(j.here(), fmt.Errorf("mirror %q: %v", name, err))
 		return
 	}
-	j.Source(name, m).node.Mirror = &plan.MirrorSpec{Name: name, Role: plan.MirrorCatalog}
+	j.Source(name, m).node().Mirror = &plan.MirrorSpec{Name: name, Role: plan.MirrorCatalog}
 }
-
-// mirrors returns the job's mirrors by name.
-func (j *Job) mirrors() map[string]*mirror.Mirror {
-	all := map[string]*mirror.Mirror{}
-	for _, n := range j.nodes {
-		if n.IsMirrorCatalog() {
-			all[n.Name] = n.Impl.(*mirror.Mirror)
-		}
-	}
-	return all
-}
-
-// MirroredTable returns a source from which a deferred part can read a table of a mirror, and the spec that
-// its node needs; see SetMirror. The schema may be empty if the name of the table suffices.
-func (x *Expansion) MirroredTable(name, schema, table string) (connectors.Source, *plan.MirrorSpec, error) {
-	t, err := mirror.Find((&plan.Plan{Mirrors: x.Mirrors}).MirrorOf(name), schema, table)
-	if err != nil {
-		return nil, nil, err
-	}
-	spec := &plan.MirrorSpec{Name: name, Role: plan.MirrorQuery, Schema: t.Schema, Table: t.Table}
-	return x.mirrors[name].SourceOf(t, plan.MirrorQuery), spec, nil
-}
-
-// SetMirror sets plan.Node.Mirror for a stream from Job.Source.
-func (x *Expansion) SetMirror(source *Stream, spec *plan.MirrorSpec) { source.node.Mirror = spec }

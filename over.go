@@ -113,14 +113,14 @@ func (f Frame) Changelog() Frame {
 // A sum that overflows is null.
 func (k *Keyed) Over(name string, f Frame, aggs ...Agg) *Stream {
 	out, n := k.stream.then(plan.KindOver, name, nil)
-	list := out.job.aggregates(n, name, aggs)
-	f.spec.Aggs, f.spec.Lookahead = list.calls, out.job.nonNegative(n, "Lookahead", f.spec.Lookahead)
+	list := out.job().aggregates(n, name, aggs)
+	f.spec.Aggs, f.spec.Lookahead = list.Calls, out.job().nonNegative(n, "Lookahead", f.spec.Lookahead)
 	if f.empty { // in the plan, 0 means unbounded
-		out.job.problem(n.At, "the frame of %q has no rows before the current one: RowsBefore and TimeBefore need a "+
+		out.job().problem(n.At, "the frame of %q has no rows before the current one: RowsBefore and TimeBefore need a "+
 			"positive limit, and AllBefore has none", name)
 	}
 	n.Over = &f.spec
-	return list.project(out)
+	return out.results(list)
 }
 
 // Lag returns the column's value n rows before the current row, or null if there is no such row;

@@ -57,8 +57,8 @@ func Process[K, In, Out any](k *Keyed, name string, setup func(*Proc[K, In, Out]
 	for _, o := range opts {
 		o(n.Process)
 	}
-	out.job.requireFunc(n, setup != nil)
-	out.job.requireName(n, "Process")
+	out.job().requireFunc(n, setup != nil)
+	out.job().requireName(n, "Process")
 	return out
 }
 

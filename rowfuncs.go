@@ -37,7 +37,7 @@ func Map[In, Out any](s *Stream, name string, f func(In) (Out, error)) *Stream {
 func FlatMap[In, Out any](s *Stream, name string, f func(in In, emit func(Out)) error) *Stream {
 	out, n := s.then(plan.KindFunc, name, rowFunc[In, Out]{f: f})
 	n.Func = &plan.FuncSpec{}
-	s.job.requireFunc(n, f != nil)
+	s.job().requireFunc(n, f != nil)
 	return out
 }
 
@@ -48,7 +48,7 @@ func FlatMap[In, Out any](s *Stream, name string, f func(in In, emit func(Out)) 
 func FilterFunc[In any](s *Stream, name string, f func(In) (bool, error)) *Stream {
 	out, n := s.then(plan.KindFunc, name, filterFunc[In]{f: f})
 	n.Func = &plan.FuncSpec{}
-	s.job.requireFunc(n, f != nil)
+	s.job().requireFunc(n, f != nil)
 	return out
 }
 
@@ -60,9 +60,9 @@ func FilterFunc[In any](s *Stream, name string, f func(In) (bool, error)) *Strea
 func MapBatch(s *Stream, name string, out *arrow.Schema, f func(arrow.RecordBatch) (arrow.RecordBatch, error)) *Stream {
 	st, n := s.then(plan.KindFunc, name, batchFunc{out, f})
 	n.Func = &plan.FuncSpec{}
-	s.job.requireFunc(n, f != nil)
+	s.job().requireFunc(n, f != nil)
 	if out == nil {
-		s.job.problem(n.At, "MapBatch %q has no output schema", n.Name)
+		s.job().problem(n.At, "MapBatch %q has no output schema", n.Name)
 	}
 	return st
 }

@@ -1,89 +1,95 @@
 package sabot
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/outline"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 // Stream is the output of one operator: rows with named columns.
-type Stream struct {
-	job  *Job
-	node *plan.Node
-}
+type Stream outline.Stream
+
+func (s *Stream) outline() *outline.Stream { return (*outline.Stream)(s) }
+func (s *Stream) job() *Job                { return (*Job)(s.outline().Job()) }
+func (s *Stream) node() *plan.Node         { return s.outline().Node() }
 
 // Name returns the name of the operator that produces the stream.
-func (s *Stream) Name() string { return s.node.Name }
+func (s *Stream) Name() string { return s.node().Name }
 
+// then adds a node without options.
 func (s *Stream) then(kind plan.NodeKind, name string, impl any) (*Stream, *plan.Node) {
-	n := s.job.add(kind, name, impl, s)
-	return &Stream{s.job, n}, n
+	return s.job().add(kind, name, impl, s)
+}
+
+// step adds an unnamed operator.
+func (s *Stream) step(spec plan.Spec) *Stream { return (*Stream)(s.outline().Then(spec)) }
+
+// endsOperator declares that s is a projection that belongs to the operator before it, whose late rows late returns.
+func (s *Stream) endsOperator(late func() *Stream) {
+	s.outline().EndsOperator(func() *outline.Stream { return late().outline() })
+}
+
+// Label names the unnamed steps that lead to s, such as [Stream.Filter] and [Stream.Select], and
+// returns s. The web page, errors and dead letters show these steps as one operator. Without a label,
+// they appear as part of the named operator or sink that they feed. Labels can change freely,
+// because no state is stored under them.
+func (s *Stream) Label(name string) *Stream {
+	s.job().outline().Label(s.node(), name)
+	return s
 }
 
 // Filter keeps the rows for which e is true. Rows for which it is false or null are dropped.
-func (s *Stream) Filter(e Expr) *Stream {
-	s, lifted, answers := s.withoutCalls(e)
-	out, n := s.then(plan.KindFilter, "", nil)
-	n.Filter = &lifted[0]
-	return out.dropAny(answers)
-}
+func (s *Stream) Filter(e Expr) *Stream { return s.step(plan.FilterSpec{Condition: e}) }
 
 // Select projects the stream to the given columns. Computed columns must be named with As.
 func (s *Stream) Select(columns ...Expr) *Stream {
-	s, columns, _ = s.withoutCalls(columns...)
-	return s.project("Select", columns)
+	return s.step(plan.ProjectSpec{Columns: s.job().namedColumns("Select", columns)})
 }
 
 // Add appends computed columns. A column with an existing name replaces that column.
 //
 //	orders.Add(sabot.Col("price").Mul(sabot.Col("items")).As("total"))
 func (s *Stream) Add(columns ...Expr) *Stream {
-	s, columns, answers := s.withoutCalls(columns...)
-	out := s.project("Add", columns)
-	out.node.Others = &plan.OthersSpec{}
-	return out.dropAny(answers)
+	return s.step(plan.AddColumns(s.job().namedColumns("Add", columns)...))
 }
 
 // Drop removes the given columns.
 func (s *Stream) Drop(columns ...string) *Stream {
-	out, n := s.then(plan.KindProject, "", nil)
 	if len(columns) == 0 {
-		s.job.problem(n.At, "Drop has no columns")
+		s.job().problem(s.job().here(), "Drop has no columns")
 	}
-	n.Others = &plan.OthersSpec{Without: slices.Clone(columns)}
-	return out
+	return s.step(plan.DropColumns(slices.Clone(columns)...))
 }
 
-// project adds a projection. method names the caller in errors.
-func (s *Stream) project(method string, columns []Expr) *Stream {
-	out, n := s.then(plan.KindProject, "", nil)
+// namedColumns returns the columns of a projection, each with its name. method names the caller in errors.
+func (j *Job) namedColumns(method string, columns []Expr) (named []Expr) {
 	if len(columns) == 0 {
-		s.job.problem(n.At, "%s has no columns", method)
+		j.problem(j.here(), "%s has no columns", method)
 	}
 	seen := map[string]bool{}
 	for _, e := range columns {
+		e.Name = cmp.Or(e.Name, e.Column)
 		if e.Name == "" {
-			e.Name = e.Column
-		}
-		if e.Name == "" {
-			s.job.problem(n.At, "a column of %s has no name: add .As(name)", method)
+			j.problem(j.here(), "a column of %s has no name: add .As(name)", method)
 		}
 		if seen[e.Name] {
-			s.job.problem(n.At, "%s has two columns %q", method, e.Name)
+			j.problem(j.here(), "%s has two columns %q", method, e.Name)
 		}
 		seen[e.Name] = true
-		n.Project = append(n.Project, e)
+		named = append(named, e)
 	}
-	return out
+	return named
 }
 
 // Union merges streams with the same columns, like UNION ALL in SQL. Streams downstream of a KeyBy
 // can be merged only if their keys have the same types; otherwise use [Keyed.Union]. The result has an
 // event time only if all streams have one.
 func (s *Stream) Union(others ...*Stream) *Stream {
-	n := s.job.add(plan.KindUnion, "", nil, append([]*Stream{s}, others...)...)
-	return &Stream{s.job, n}
+	out, _ := s.job().add(plan.KindUnion, "", nil, append([]*Stream{s}, others...)...)
+	return out
 }
 
 // Sink publishes the rows after they are committed. Delivery is exactly-once if the sink is
@@ -92,19 +98,11 @@ func (s *Stream) Union(others ...*Stream) *Stream {
 // A changelog needs a sink with a key, such as a Postgres or Iceberg table or a compacted topic. For
 // other sinks, convert it with [Stream.Changes] or [Stream.Final].
 func (s *Stream) Sink(name string, sink connectors.Sink) {
-	_, n := s.forSink(sink).then(plan.KindSink, name, sink)
+	_, n := s.then(plan.KindSink, name, sink)
 	n.Sink = &plan.SinkSpec{Identity: connectors.OfSink(sink).Location}
 	if sink == nil {
-		s.job.problem(n.At, "sink %q is nil", name)
+		s.job().problem(n.At, "sink %q is nil", name)
 	}
-}
-
-// forSink returns upserts if s may be a changelog and the sink has a key, and otherwise s.
-func (s *Stream) forSink(sink any) *Stream {
-	if key := connectors.OfSink(sink).Key; len(key) > 0 && s.mayRetract() {
-		return s.upserts(key)
-	}
-	return s
 }
 
 // Immediate writes rows as soon as they are produced, before they are committed. Delivery is
@@ -113,7 +111,7 @@ func (s *Stream) Immediate(name string, sink connectors.ImmediateSink) {
 	_, n := s.then(plan.KindSinkNow, name, sink)
 	n.Sink = &plan.SinkSpec{Identity: connectors.OfSink(sink).Location}
 	if sink == nil {
-		s.job.problem(n.At, "sink %q is nil", name)
+		s.job().problem(n.At, "sink %q is nil", name)
 	}
 }
 
@@ -130,21 +128,21 @@ func (s *Stream) KeyBy(columns ...string) *Keyed {
 	seen := map[string]bool{}
 	for _, c := range columns {
 		if c == "" || seen[c] {
-			s.job.problem(n.At, "the column %q of KeyBy is empty or repeated", c)
+			s.job().problem(n.At, "the column %q of KeyBy is empty or repeated", c)
 		}
 		seen[c] = true
 	}
 	if len(columns) == 0 {
-		s.job.problem(n.At, "KeyBy has no columns")
+		s.job().problem(n.At, "KeyBy has no columns")
 	}
 	return &Keyed{out}
 }
 
 // columns returns the names of the key.
 func (k *Keyed) columns() []string {
-	n := k.stream.node
+	n := k.stream.node()
 	for n.Kind == plan.KindUnion {
-		n = k.stream.job.nodes[n.Inputs[0]]
+		n = k.stream.job().outline().FirstInput(n)
 	}
 	return n.Key
 }
@@ -166,10 +164,4 @@ func (k *Keyed) Union(others ...*Keyed) *Keyed {
 // Late returns the side output of late rows of the operator that produces s: rows that missed all
 // their windows, or arrived behind the watermark at [Keyed.Over] or at a process function with
 // [InTimeOrder]. It has the columns of the operator's input.
-func (s *Stream) Late() *Stream {
-	if late := s.job.lateRows[s.node]; late != nil {
-		return late()
-	}
-	out, _ := s.then(plan.KindLateRows, "", nil)
-	return out
-}
+func (s *Stream) Late() *Stream { return (*Stream)(s.outline().Late()) }

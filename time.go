@@ -17,12 +17,3 @@ const (
 	ByEventTime      = plan.ByEventTime
 	ByProcessingTime = plan.ByProcessingTime
 )
-
-// Retime moves the event time of rows by a bounded distance, for example back to that of the first
-// input of an interval join. It serves SQL, whose planner derives the bounds. A row that violates them
-// may be late.
-func (s *Stream) Retime(spec plan.RetimeSpec) *Stream {
-	out, n := s.then(plan.KindRetime, "", nil)
-	n.Retime = &spec
-	return out
-}

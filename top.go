@@ -67,12 +67,12 @@ func (k *Keyed) Top(name string, n int, options ...TopOption) *Stream {
 	for _, o := range options {
 		o.top(node.Top)
 	}
-	out.job.requireName(node, "Top")
+	out.job().requireName(node, "Top")
 	if node.Top.Ties && node.Top.By == nil {
-		out.job.problem(node.At, "Ties of %q needs a sort column, such as Desc(\"amount\")", name)
+		out.job().problem(node.At, "Ties of %q needs a sort column, such as Desc(\"amount\")", name)
 	}
 	if n < 1 {
-		out.job.problem(node.At, "Top of %q has a limit of %d rows, but needs at least 1", name, n)
+		out.job().problem(node.At, "Top of %q has a limit of %d rows, but needs at least 1", name, n)
 	}
 	return out
 }
@@ -86,8 +86,8 @@ func (k *Keyed) Top(name string, n int, options ...TopOption) *Stream {
 // again. Without event time, the first row to arrive wins, and within must be 0.
 func (k *Keyed) KeepFirst(name string, within time.Duration) *Stream {
 	out, node := k.stream.then(plan.KindTop, name, nil)
-	node.Top = &plan.TopSpec{N: 1, Within: out.job.nonNegative(node, "the time limit", within)}
-	out.job.requireName(node, "KeepFirst")
+	node.Top = &plan.TopSpec{N: 1, Within: out.job().nonNegative(node, "the time limit", within)}
+	out.job().requireName(node, "KeepFirst")
 	return out
 }
 
@@ -101,7 +101,7 @@ func (k *Keyed) KeepFirst(name string, within time.Duration) *Stream {
 // it: both stay in the result.
 func (k *Keyed) KeepLast(name string, within time.Duration) *Stream {
 	out, node := k.stream.then(plan.KindTop, name, nil)
-	node.Top = &plan.TopSpec{N: 1, Latest: true, Within: out.job.nonNegative(node, "the time limit", within)}
-	out.job.requireName(node, "KeepLast")
+	node.Top = &plan.TopSpec{N: 1, Latest: true, Within: out.job().nonNegative(node, "the time limit", within)}
+	out.job().requireName(node, "KeepLast")
 	return out
 }

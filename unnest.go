@@ -2,7 +2,6 @@ package sabot
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/sabot-stream/sabot/internal/plan"
 )
@@ -21,17 +20,12 @@ func (s *Stream) Unnest(list Expr, opts ...UnnestOption) *Stream {
 	for _, o := range append([]UnnestOption{Zip(list)}, opts...) {
 		o(spec)
 	}
-	s, lists, answers := s.withoutCalls(spec.Lists...)
-	spec.Lists = lists
-	out, n := s.then(plan.KindUnnest, "", nil)
-	n.Unnest = spec
-	for _, e := range n.Unnest.Lists {
-		answers = slices.DeleteFunc(answers, func(c string) bool { return c == e.Column }) // the operator drops it
+	for _, e := range spec.Lists {
 		if e.Name == "" {
-			s.job.problem(n.At, "the elements of Unnest have no name: add .As(name)")
+			s.job().problem(s.job().here(), "the elements of Unnest have no name: add .As(name)")
 		}
 	}
-	return out.dropAny(answers)
+	return s.step(*spec)
 }
 
 // Position adds an int64 column with the position of the element, starting at 1.
@@ -52,6 +46,6 @@ func Zip(list Expr) UnnestOption {
 func (s *Stream) EventTime(e Expr, opts ...TimeOption) *Stream {
 	out, n := s.then(plan.KindEventTime, "", nil)
 	n.Time = &plan.TimeSpec{TimeExpr: &e}
-	s.job.eventTime(n, opts)
+	s.job().eventTime(n, opts)
 	return out
 }

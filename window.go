@@ -1,11 +1,9 @@
 package sabot
 
 import (
-	"fmt"
-	"strings"
+	"cmp"
 	"time"
 
-	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -15,7 +13,6 @@ func (k *Keyed) Window(w Window) *Windowed { return &Windowed{keyed: k, w: w} }
 // Window is a window assigner; see [Tumbling], [Hopping], [Cumulating], [Session] and
 // [CountWindow]. Durations must be positive multiples of a microsecond.
 type Window struct {
-	node    plan.NodeKind
 	spec    plan.WindowSpec
 	invalid string // set by an inapplicable option
 }
@@ -45,15 +42,12 @@ type Period struct {
 	weeks    bool
 }
 
-// maxPeriodDays limits a Period to 200 years, which a time.Duration can hold.
-const maxPeriodDays = 73_050
-
 // PeriodOf returns a period of d on the local clock. Such periods count from 1970-01-01.
 func PeriodOf(d time.Duration) Period { return Period{duration: d} }
 
 // Days returns a period of n days, which count from 1970-01-01.
 func Days(n int) Period {
-	return PeriodOf(time.Duration(max(0, min(n, maxPeriodDays+1))) * 24 * time.Hour)
+	return PeriodOf(time.Duration(max(0, min(n, plan.MaxWindowDays+1))) * 24 * time.Hour)
 }
 
 // Weeks returns a period of n weeks, which count from Monday, 2000-01-03.
@@ -78,7 +72,7 @@ func CalendarCumulating(size, step Period) Window {
 }
 
 func fixedWindow(kind plan.WindowKind, size, slide Period) Window {
-	return Window{node: plan.KindWindow, spec: plan.WindowSpec{
+	return Window{spec: plan.WindowSpec{
 		Kind:        kind,
 		Size:        size.duration,
 		Slide:       slide.duration,
@@ -92,17 +86,7 @@ func fixedWindow(kind plan.WindowKind, size, slide Period) Window {
 // hours is then a local day, which may last 23 or 25 hours. The bounds remain instants. An unknown
 // name is reported when the job starts.
 func (w Window) TimeZone(name string) Window {
-	switch zone, err := calendar.LoadZone(name); {
-	case err != nil:
-		w.invalid = "have an " + err.Error()
-	case calendar.IsAmbiguous(name): // the bounds would disagree with AT TIME ZONE in summer
-		w.invalid = "have the ambiguous time zone " + name + ": use a city, such as Europe/Paris, " +
-			"or a zone without summer time, such as Etc/GMT-1"
-	case strings.EqualFold(name, "UTC"): // spelling out the default must not discard state
-		w.spec.TimeZone, w.spec.ZoneRules = "", 0
-	default:
-		w.spec.TimeZone, w.spec.ZoneRules = name, zone.Checksum()
-	}
+	w.invalid = cmp.Or(w.spec.SetTimeZone(name), w.invalid)
 	return w
 }
 
@@ -116,14 +100,14 @@ func (w Window) Offset(d time.Duration) Window {
 // CountWindow groups each key's rows into windows of n rows, in arrival order. An incomplete window
 // fires at the end of input. window_start and window_end are its earliest and latest event times.
 func CountWindow(n int) Window {
-	return Window{node: plan.KindCount, spec: plan.WindowSpec{Kind: plan.CountWindow, Rows: int64(n)}}
+	return Window{spec: plan.WindowSpec{Kind: plan.CountWindow, Rows: int64(n)}}
 }
 
 // Session returns windows that close after a gap of inactivity for the key. Rows exactly gap apart
 // share a session. window_start is the first row's time, and window_end is the last row's time plus
 // gap.
 func Session(gap time.Duration) Window {
-	return Window{node: plan.KindSession, spec: plan.WindowSpec{Kind: plan.SessionWindow, Gap: gap}}
+	return Window{spec: plan.WindowSpec{Kind: plan.SessionWindow, Gap: gap}}
 }
 
 // ByClock makes tumbling windows use processing time. No row is ever late, but results are not
@@ -132,7 +116,7 @@ func (w Window) ByClock() Window {
 	if w.spec.Kind != plan.TumblingWindow {
 		w.invalid = "are not tumbling, so they cannot use processing time"
 	}
-	w.node, w.spec.Kind = plan.KindClock, plan.ClockWindow
+	w.spec.Kind = plan.ClockWindow
 	return w
 }
 
@@ -144,76 +128,8 @@ func (w Window) Lateness(d time.Duration) Window {
 	return w
 }
 
-// WindowOf returns the windows that a plan describes, without its aggregates. The error says why they
-// are invalid.
-func WindowOf(spec plan.WindowSpec) (Window, error) {
-	w := Window{node: plan.KindWindow, spec: spec}
-	switch spec.Kind {
-	case plan.SessionWindow:
-		w.node, w.spec.Size, w.spec.Slide = plan.KindSession, 0, 0
-	case plan.CountWindow:
-		w.node = plan.KindCount
-	case plan.ClockWindow:
-		w.node = plan.KindClock
-	case plan.TumblingWindow:
-		w.spec.Slide, w.spec.SlideMonths = spec.Size, spec.SizeMonths
-	}
-	if spec.TimeZone != "" {
-		w = w.TimeZone(spec.TimeZone)
-	}
-	if why := w.check(); why != "" {
-		return w, fmt.Errorf("the windows %s", why)
-	}
-	return w, nil
-}
-
 // check returns why the window is invalid, or "".
-func (w Window) check() string {
-	s := w.spec
-	switch {
-	case w.invalid != "":
-		return w.invalid
-	case s.Lateness > 0 && (s.Kind == plan.CountWindow || s.Kind == plan.ClockWindow):
-		return "have a lateness, which applies only to event-time windows"
-	case (s.TimeZone != "" || s.Offset != 0) && (s.Kind == plan.CountWindow || s.Kind == plan.SessionWindow):
-		return "have a time zone or an offset, which do not apply to sessions and count windows"
-	case s.Kind == plan.CountWindow && s.Rows <= 0:
-		return fmt.Sprintf("have %d rows, which must be positive", s.Rows)
-	case s.Kind == plan.CountWindow:
-		return ""
-	case s.Kind == plan.SessionWindow && s.Gap <= 0:
-		return fmt.Sprintf("have gap %s, which must be positive", s.Gap)
-	case s.Size%time.Microsecond != 0 || s.Slide%time.Microsecond != 0 || s.Gap%time.Microsecond != 0 ||
-		s.Offset%time.Microsecond != 0:
-		return "are not multiples of a microsecond"
-	case s.Kind == plan.SessionWindow:
-		return ""
-	}
-	return w.checkLengths()
-}
-
-// checkLengths is the part of check for windows with a size and a slide.
-func (w Window) checkLengths() string {
-	size, slide := w.spec.Lengths()
-	sizeName, slideName := w.spec.LengthNames()
-	switch {
-	case max(size.Months, slide.Months) > 200*12 || size.Micros > maxPeriodDays*calendar.Day:
-		return "are longer than 200 years"
-	case max(size.Months, size.Micros) <= 0 || max(slide.Months, slide.Micros) <= 0:
-		return fmt.Sprintf("have size %s and slide %s; both must be positive", sizeName, slideName)
-	case size.Months > 0 && slide.Months == 0 && w.spec.Kind == plan.CumulatingWindow:
-		if calendar.Day%slide.Micros != 0 {
-			return fmt.Sprintf("have size %s and step %s; the step must be in months or divide a day",
-				sizeName, slideName)
-		}
-	case (size.Months > 0) != (slide.Months > 0):
-		return fmt.Sprintf("have size %s and slide %s; months vary in length, so use them for both or neither",
-			sizeName, slideName)
-	case size.Nominal()%slide.Nominal() != 0:
-		return fmt.Sprintf("have size %s, which is not a multiple of their slide %s", sizeName, slideName)
-	}
-	return ""
-}
+func (w Window) check() string { return cmp.Or(w.invalid, w.spec.Problem()) }
 
 // Windowed is a stream divided into windows.
 type Windowed struct {
@@ -232,16 +148,16 @@ func (w *Windowed) Aggregate(name string, aggs ...Agg) *Aggregated {
 	if w.global != nil {
 		return w.aggregateGlobal(name, aggs)
 	}
-	out, n := w.keyed.stream.then(w.w.node, name, nil)
-	j, spec := out.job, w.w.spec
+	out, n := w.keyed.stream.then(w.w.spec.NodeKind(), name, nil)
+	j, spec := out.job(), w.w.spec
 	spec.Lateness = j.nonNegative(n, "Lateness", spec.Lateness)
 	if why := w.w.check(); why != "" {
 		j.problem(n.At, "the windows of %q %s", name, why)
 	}
 	list := j.aggregates(n, name, aggs)
-	spec.Aggs, n.Window = list.calls, &spec
+	spec.Aggs, n.Window = list.Calls, &spec
 	if spec.Lateness > 0 {
-		return &Aggregated{list.project(out, Col("pane").As("pane"))}
+		return &Aggregated{out.results(list, Col("pane").As("pane"))}
 	}
-	return &Aggregated{list.project(out)}
+	return &Aggregated{out.results(list)}
 }

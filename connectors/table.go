@@ -16,6 +16,9 @@ type Table interface {
 	Describe(context.Context, DescribeRequest) (columns *arrow.Schema, version string, err error)
 }
 
+// DefaultTableBytes is the WholeTable.MaxBytes of a job that sets no limit.
+const DefaultTableBytes = 256 << 20
+
 // WholeTable is a Table that is cached in memory in full. Each process loads it at the first
 // lookup, and shares it among its lanes.
 type WholeTable struct {

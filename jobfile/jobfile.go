@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/frontend"
+	"github.com/sabot-stream/sabot/internal/outline"
 	"github.com/sabot-stream/sabot/sql/sqljob"
 )
 
@@ -69,7 +70,7 @@ func (r *reader) read(doc *yaml.Node, params map[string]string) {
 		}
 	}
 	r.findUses(top)
-	defer r.job.At("")
+	defer (*outline.Job)(r.job).At("")
 	// Sections are compiled in dependency order, regardless of their order in the file.
 	for _, section := range []struct {
 		key  string
@@ -80,7 +81,7 @@ func (r *reader) read(doc *yaml.Node, params map[string]string) {
 			continue
 		}
 		for _, e := range r.entries(n, section.key) {
-			r.job.At(r.place(e.at))
+			(*outline.Job)(r.job).At(r.place(e.at))
 			section.each(e)
 			if s := r.streams[e.key]; s != nil {
 				s.Label(e.key)
@@ -92,7 +93,7 @@ func (r *reader) read(doc *yaml.Node, params map[string]string) {
 	}
 	if n := find(top, "mirrors"); n != nil {
 		for _, e := range r.entries(n, "mirrors") {
-			r.job.At(r.place(e.at))
+			(*outline.Job)(r.job).At(r.place(e.at))
 			r.mirror(e)
 		}
 	}
@@ -100,7 +101,7 @@ func (r *reader) read(doc *yaml.Node, params map[string]string) {
 		r.deadLetters(n)
 	}
 	if n := find(top, "max_bad"); n != nil {
-		r.job.At(r.place(n))
+		(*outline.Job)(r.job).At(r.place(n))
 		r.job.MaxBad(frontend.Percentage(r.value(n, "a percentage")))
 	}
 }

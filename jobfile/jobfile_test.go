@@ -19,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/stdout"
 	"github.com/sabot-stream/sabot/examples"
+	"github.com/sabot-stream/sabot/internal/outline"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/objstore"
@@ -114,10 +115,10 @@ func TestEverything(t *testing.T) {
 	if sink := all.Node("out").Impl.(file.Sink); sink.RollBytes != 1000 || sink.RollAge != 90*time.Second {
 		t.Errorf("sink %+v", sink)
 	}
-	if dead, ok := got.DeadLetterSink().(file.Sink); !ok || dead.URL != "dead" {
-		t.Errorf("dead letters go to %+v", got.DeadLetterSink())
+	if dead, ok := (*outline.Job)(got).Settings().DeadLetters.(file.Sink); !ok || dead.URL != "dead" {
+		t.Errorf("dead letters go to %+v", (*outline.Job)(got).Settings().DeadLetters)
 	}
-	if s := got.MaxBadFraction(); s != 0.025 {
+	if s := (*outline.Job)(got).Settings().MaxBad; s != 0.025 {
 		t.Errorf("the job accepts a share of %v bad records, want 0.025", s)
 	}
 }

@@ -9,13 +9,14 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/internal/frontend"
+	"github.com/sabot-stream/sabot/internal/mirror"
 )
 
 func (r *reader) mirror(e entry) {
 	var (
 		from    connectors.Database
 		to      connectors.MirrorSink
-		options sabot.MirrorOptions
+		options mirror.Options
 	)
 	fields := frontend.MirrorFields(&options)
 	maps.Copy(fields, option.Fields{
@@ -37,7 +38,7 @@ func (r *reader) mirror(e entry) {
 			`to: {iceberg: "lake/{schema}/{table}"}}`, e.key)
 	}
 	if from != nil && to != nil {
-		r.job.Mirror(e.key, from, to, options)
+		r.job.Mirror(e.key, from, to, sabot.MirrorOptions(options))
 	}
 }
 

@@ -224,7 +224,8 @@ func (r *reader) stateless(s *sabot.Stream, es []entry) *sabot.Stream {
 	}
 	if n := find(es, "event_time"); n != nil {
 		t := frontend.DecodeEventTime(r.value(n, "event_time"))
-		s = s.EventTime(t.Expr, t.Options...)
+		t.IsColumn = false // only a source resolves the name of a column itself
+		s = s.EventTime(t.Expr, func(_ *sabot.Job, n *plan.Node) { n.Time = new(t.Spec()) })
 	}
 	if n := find(es, "drop"); n != nil {
 		s = s.Drop(r.list(n, "drop")...)

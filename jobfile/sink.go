@@ -9,6 +9,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/internal/frontend"
+	"github.com/sabot-stream/sabot/internal/outline"
 )
 
 func (r *reader) sink(e entry) {
@@ -91,7 +92,7 @@ func (r *reader) applyEmitMode(in *sabot.Stream, name string, es []entry) *sabot
 			if mode := frontend.EmitModes[o.key]; mode == nil {
 				rest.Content = append(rest.Content, o.at, o.value)
 			} else if r.flag(o.value, o.key) {
-				in = mode(in, name)
+				in = (*sabot.Stream)((*outline.Stream)(in).Then(mode(name)))
 			}
 		}
 		es[i].value = &rest

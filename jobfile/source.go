@@ -6,17 +6,18 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/frontend"
+	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 func (r *reader) source(e entry) {
 	keys := append([]string{"then", "event_time", "on_loss", "unique"}, r.connectors.SourceNames()...)
 	es := r.entries(e.value, "source "+e.key, keys...)
-	var opts []sabot.SourceOption
+	var options plan.SourceSpec
 	for _, o := range es {
 		if o.key == "event_time" {
-			opts = append(opts, frontend.DecodeEventTime(r.value(o.value, o.key)).SourceOption())
+			options.TimeSpec = frontend.DecodeEventTime(r.value(o.value, o.key)).Spec()
 		} else if decode := frontend.SourceOptions[o.key]; decode != nil {
-			opts = append(opts, decode(r.value(o.value, o.key))...)
+			decode(r.value(o.value, o.key), &options)
 		}
 	}
 	in := r.input(e, es)
@@ -29,7 +30,10 @@ func (r *reader) source(e entry) {
 			return
 		}
 	}
-	r.streams[e.key] = r.job.Source(e.key, in, opts...)
+	r.streams[e.key] = r.job.Source(e.key, in, func(_ *sabot.Job, n *plan.Node) {
+		options.Identity = n.Source.Identity
+		n.Source = &options
+	})
 }
 
 // input decodes a source's connector and any successors under "then". It returns nil if the

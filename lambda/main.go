@@ -93,6 +93,10 @@ func (f *function) prepare() error {
 			"remove it, and request a single snapshot with sabot repair JOB --resnapshot "+
 			strings.Join(f.opt.Resnapshot, ",")))
 	}
+	if len(f.opt.Rebuild) > 0 {
+		return sabot.WithKind(sabot.Invalid, errors.New("SABOT_REBUILD would build the view again at each invocation: "+
+			"remove it, and request a single build with sabot repair JOB --rebuild "+strings.Join(f.opt.Rebuild, ",")))
+	}
 	f.opt.Plans = &f.plans
 	if f.opt.CacheDir == "" {
 		f.opt.CacheDir = filepath.Join(os.TempDir(), "sabot") // only /tmp is writable, and HOME is not set

@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 	"github.com/sabot-stream/sabot/internal/cli/letters"
+	"github.com/sabot-stream/sabot/internal/outline"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/startup"
 )
@@ -40,7 +41,7 @@ func executeDeadLetters(ctx context.Context, command jobcmd.Command, o Options, 
 	}
 	if was, err := startup.CommittedPlan(s.Manifest); err != nil {
 		return err
-	} else if resolved, err := job.Attach(was); err == nil { // otherwise the job has changed, and Run decides
+	} else if resolved, err := (*outline.Job)(job).Attach(was); err == nil { // otherwise the job has changed, and Run decides
 		p = resolved
 	}
 	// A job with bounded input runs to its end, so that it emits its final results.

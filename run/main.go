@@ -247,6 +247,7 @@ func optionsOf(f jobcmd.Flags, stdout, stderr io.Writer, buckets []objstore.Sche
 		Existing:        f.ExistingOutput,
 		Confirm:         confirmation{prompt.NewUser(stdout, f.Yes)}.confirm,
 		Resnapshot:      f.Resnapshot,
+		Rebuild:         f.Rebuild,
 		Claim:           f.Claim,
 		Forget:          f.Forget,
 		AllowStateLoss:  f.AllowStateLoss,

@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/cli/removal"
 	"github.com/sabot-stream/sabot/internal/control/repair"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
+	"github.com/sabot-stream/sabot/internal/outline"
 	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
@@ -74,8 +75,8 @@ func executeRemove(ctx context.Context, f removal.Flags, o Options, user prompt.
 		c := removal.Command{Flags: f, Store: store, Home: o.home(), Claim: o.Claim, Forget: o.Forget,
 			Reconnectors: o.Reconnectors, User: user}
 		if job != nil {
-			c.Attach = job.Attach
-			c.DeadLetters = job.DeadLetterSink()
+			c.Attach = (*outline.Job)(job).Attach
+			c.DeadLetters = settingsOf(job).DeadLetters
 		}
 		return c.Run(o.withBuckets(ctx))
 	}
@@ -87,7 +88,7 @@ func executeRemove(ctx context.Context, f removal.Flags, o Options, user prompt.
 
 // executeRepair runs the repair subcommand. The job is nil if o.As is its name.
 func executeRepair(ctx context.Context, f recovery.RepairFlags, o Options, user prompt.User, job *sabot.Job) error {
-	request := repair.Request{Fresh: o.Fresh, Resnapshot: o.Resnapshot, AllowStateLoss: o.AllowStateLoss}
+	request := repair.Request{Fresh: o.Fresh, Resnapshot: o.Resnapshot, Rebuild: o.Rebuild, AllowStateLoss: o.AllowStateLoss}
 	if o.Existing != startup.RefuseExisting {
 		request.Existing = o.Existing
 	}

@@ -120,7 +120,7 @@ func (o *Options) coordination(job *sabot.Job) node.Coordination {
 		Checkpoint:   o.Checkpoint,
 		Retain:       o.Retain,
 		RetainEvery:  o.RetainEvery,
-		MaxBad:       cmp.Or(o.MaxBad, job.MaxBadFraction(), defaultMaxBad),
+		MaxBad:       cmp.Or(o.MaxBad, settingsOf(job).MaxBad, defaultMaxBad),
 	}
 }
 
@@ -132,6 +132,7 @@ func (o *Options) startFlags() startup.Flags {
 		AllowStateLoss: o.AllowStateLoss,
 		UntilIdle:      o.UntilIdle,
 		Resnapshot:     o.Resnapshot,
+		Rebuild:        o.Rebuild,
 		Claim:          o.Claim,
 		Forget:         o.Forget,
 		Existing:       o.Existing,

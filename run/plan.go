@@ -58,7 +58,7 @@ func showPlan(ctx context.Context, f jobcmd.Plan, o Options, stdout io.Writer, j
 	if err == nil {
 		fmt.Fprint(stdout, graph.Describe())
 	}
-	if err == nil && job.Deferred() { // SQL does not show which operators it needs
+	if err == nil && planner.IsDeferred(j.Outline) { // SQL does not show which operators it needs
 		fmt.Fprint(stdout, graph.StateNotes())
 	}
 	return exitDone, err

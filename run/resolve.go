@@ -6,37 +6,22 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/outline"
 	"github.com/sabot-stream/sabot/internal/planner"
-	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	"github.com/sabot-stream/sabot/internal/startup"
 )
 
+func settingsOf(job *sabot.Job) *outline.Settings { return (*outline.Job)(job).Settings() }
+
 // startupJob returns a job as package startup sees it. If as is not empty, it replaces the job's name.
 func startupJob(job *sabot.Job, as string) (startup.Job, error) {
-	outline, err := job.Plan()
+	written, err := job.Plan()
 	if err != nil {
 		return startup.Job{}, err
 	}
-	outline.Job = cmp.Or(as, outline.Job)
-	outline.Program = outline.Digest()
-	j := startup.Job{Outline: outline, DeadLetters: job.DeadLetterSink()}
-	if job.Deferred() {
-		j.Resolve = func(req startup.ResolveRequest) (*plan.Plan, error) { return resolve(job, req) }
-	}
-	return j, nil
-}
-
-// resolve returns the plan of a job with deferred parts, such as SQL.
-func resolve(job *sabot.Job, req startup.ResolveRequest) (*plan.Plan, error) {
-	start := sabot.Start{Earlier: req.Was.Decisions, Describe: req.Describe, Resnapshot: req.Resnapshot,
-		SourceBytes: req.SourceBytes, DisabledRules: req.DisabledRules, Mirrors: req.Mirrors}
-	if req.Last != nil {
-		start.Stored = upgrade.StoredTables(req.Last, req.Was)
-		start.Joinable = upgrade.JoinableArrangements(req.Last)
-		start.CanReread = req.CanReread
-	}
-	return job.Resolve(start)
+	written.Job = cmp.Or(as, written.Job)
+	written.Program = written.Digest()
+	return startup.Job{Outline: written, DeadLetters: settingsOf(job).DeadLetters}, nil
 }
 
 // openStored returns the graph of a manifest, with the connectors and functions of job. It does no I/O.
@@ -49,7 +34,7 @@ func openStored(job *sabot.Job, manifest *pb.Manifest, disabledRules []string) (
 	if err != nil {
 		return nil, err
 	}
-	if p, err = job.Attach(p); err != nil {
+	if p, err = (*outline.Job)(job).Attach(p); err != nil {
 		return nil, err
 	}
 	graph, err := planner.Open(p, schemas, disabledRules...)

@@ -127,7 +127,7 @@ func (r *Result) addMirrors(planned []plan.Mirror, manifest *pb.Manifest) {
 
 // deadLettersAt returns the location of a run's dead letters for messages.
 func deadLettersAt(job *sabot.Job, bucket string, manifest *pb.Manifest) string {
-	switch s := job.DeadLetterSink().(type) {
+	switch s := settingsOf(job).DeadLetters.(type) {
 	case nil:
 		root, _, _ := strings.Cut(bucket, "?")
 		return strings.TrimSuffix(root, "/") + "/" + checkpoint.NewPaths(manifest.Job).DeadOf(manifest.Run)

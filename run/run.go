@@ -43,6 +43,8 @@ type Options struct {
 	// Resnapshot names CDC sources that must read their tables again. The results are corrected to
 	// match.
 	Resnapshot []string
+	// Rebuild names materialized views in SQL that are planned anew and built again, although they have not changed.
+	Rebuild []string
 	// Claim takes over replication slots and other resources that seem to belong to another copy of the
 	// job, as after its bucket has been moved.
 	Claim bool

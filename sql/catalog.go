@@ -11,13 +11,13 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
@@ -69,8 +69,9 @@ type snapshot struct {
 	// numbered is the reference whose rows get the column rowID; it may be nil.
 	numbered *parser.TableRef
 
-	pgCatalog *pgcatalog.Catalog // nil until it is needed
-	asJob     bool               // tables with connectors are sources that do not end
+	pgCatalog     *pgcatalog.Catalog // nil until it is needed
+	asJob         bool               // tables with connectors are sources that do not end
+	followsTables bool               // the query gets the changes of the session's tables
 }
 
 func (x *execution) snapshot(ctx context.Context) *snapshot {
@@ -145,9 +146,9 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 	t := algebra.Constant(rows)
 	t.Name, t.Key, t.Rows = r.name, key, max(1, t.Rows)
 	t.OID = s.oidOf("public", r.name)
-	t.Source = func(name string, job *sabot.Job) *sabot.Stream {
+	t.Source = func(name string) []plan.Spec {
 		s.scans[name] = r
-		return job.Source(name, rows)
+		return []plan.Spec{algebra.SourceSpec(name, rows, plan.SourceSpec{Retracts: s.followsTables})}
 	}
 	return binder.Entry{Table: t}, nil
 }
@@ -177,9 +178,9 @@ func (s *snapshot) File(name binder.FileName) (*algebra.Table, error) {
 		return nil, s.inputFailed(input, err)
 	}
 	own := *t
-	own.Source = func(name string, job *sabot.Job) *sabot.Stream {
+	own.Source = func(name string) []plan.Spec {
 		s.inputs[name] = input
-		return t.Source(name, job)
+		return t.Source(name)
 	}
 	return &own, nil
 }
@@ -204,7 +205,7 @@ func (s *snapshot) describeFile(grant fileGrant) (*algebra.Table, error) {
 	t := &algebra.Table{Name: strings.ToLower(name), Schema: batch.NormalizeSchema(schema), Rows: 1}
 	files := describedFiles{source, description{schema: schema, splits: splits}}
 	t.Rows = max(1, files.rows(s.ctx, req.Env))
-	t.Source = func(name string, job *sabot.Job) *sabot.Stream { return job.Source(name, files) }
+	t.Source = algebra.ReadFrom(files)
 	return t, nil
 }
 
@@ -369,15 +370,15 @@ func (s *snapshot) bindExternal(input string, t *declared.Table, key any) (*alge
 		return nil, s.inputFailed(input, err)
 	}
 	if !s.asJob {
-		rows.Rows, rows.EventTime, rows.Options = 1, "", nil
+		rows.Rows, rows.EventTime, rows.Options = 1, "", plan.SourceSpec{}
 		rows.SetKey(described.key)
 		for _, split := range splits {
 			rows.Rows += float64(split.Bytes / bytesPerTableRow)
 		}
 	}
-	rows.Source = func(name string, job *sabot.Job) *sabot.Stream {
+	rows.Source = func(name string) []plan.Spec {
 		s.inputs[name] = input
-		return rows.Convert(job.Source(name, source.Input, rows.Options...))
+		return append([]plan.Spec{algebra.SourceSpec(name, source.Input, rows.Options)}, rows.Conversions()...)
 	}
 	return &rows.Table, nil
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
@@ -45,7 +44,7 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 		return x.errorAt(e.Statement, sqlstate.Unsupported, "EXPLAIN takes a query, CREATE VIEW or INSERT")
 	}
 	catalog := x.snapshot(ctx)
-	catalog.asJob = true
+	catalog.asJob, catalog.followsTables = true, true
 	b := catalog.binderFor(env)
 	r, err := b.Query(q)
 	if x.jobs.InUse() && !view {
@@ -60,25 +59,21 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 		return problem(sqlstate.InsufficientPrivilege, "permission denied: the plan would show the variables from which "+
 			"the table %q computes its columns", x.secretTable)
 	}
-	job := sabot.NewJob("query")
-	job.At(x.File)
-	x.db.functions.DeclareIn(job)
 	root := b.Optimize(r.Node, r.Columns(), x.optimizations())
 	described := explanation{NodeType: "Result"}
 	if e.Costs {
 		described.estimate = estimateOf(root, columnsOf(b, r))
 	}
-	rows := b.Build(job, "query", root)
+	steps := changesTo(&resultSink{})
 	if view {
-		rows.View("result")
-	} else {
-		rows.Changes().Immediate("result", &resultSink{})
+		steps = []plan.Spec{plan.KeyBySpec{}, plan.Named{Name: resultName, Spec: plan.ViewSpec{Name: resultName}}}
 	}
-	p, err := x.plan(job)
-	if err != nil {
+	builder := planner.NewBuilder(catalog.describeSource)
+	builder.Limit = func(bytes int64) error { return x.memory.Check(ctx, bytes) }
+	if err := x.lower(builder, b, root, steps); err != nil {
 		return err
 	}
-	graph, err := catalog.bindPlan(p)
+	graph, err := builder.Graph(queryName)
 	if err != nil {
 		return err
 	}
@@ -160,25 +155,11 @@ func (e explanation) writeJSON(out Output) error {
 	return out.Rows(result.record())
 }
 
-// bindPlan describes the inputs of a plan, without reading or changing them, and binds it.
-func (s *snapshot) bindPlan(p *plan.Plan) (_ *planner.Graph, err error) {
-	ctx, schemas := dryrun.With(s.ctx, nil), map[string]*arrow.Schema{}
-	for i, n := range p.Nodes {
-		var schema *arrow.Schema
-		if n.Lookup != nil {
-			if schema, _, err = n.Impl.(connectors.Table).Describe(ctx,
-				connectors.DescribeRequest{Env: s.env()}); err != nil {
-				return nil, s.inputFailed("a lookup table", err)
-			}
-			p.Nodes[i] = planner.WithTable(n, planner.TableColumns(schema), "")
-		} else if n.Source != nil {
-			if schema, _, err = n.Impl.(connectors.Source).Describe(ctx,
-				connectors.DescribeRequest{Env: s.env()}); err != nil {
-				return nil, s.inputFailed(cmp.Or(s.inputs[n.Name], "an input"), err)
-			}
-			schemas[n.Name] = connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema)
-			n.Source.Retracts = s.scans[n.Name] != nil
-		}
+// describeSource returns the columns of a source, without reading or changing its input.
+func (s *snapshot) describeSource(n *plan.Node) (*arrow.Schema, error) {
+	schema, _, err := n.Impl.(connectors.Source).Describe(dryrun.With(s.ctx, nil), connectors.DescribeRequest{Env: s.env()})
+	if err != nil {
+		return nil, s.inputFailed(cmp.Or(s.inputs[n.Name], "an input"), err)
 	}
-	return planner.BindWithin(func(bytes int64) error { return s.memory.Check(s.ctx, bytes) }, p, schemas)
+	return connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema), nil
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/connectors"
@@ -113,8 +112,6 @@ func (db *DB) describeIceberg(ctx context.Context, env connectors.Env, name, url
 	for _, split := range splits {
 		t.Rows += float64(split.Bytes / defaultRowBytes)
 	}
-	t.Source = func(name string, job *sabot.Job) *sabot.Stream {
-		return job.Source(name, describedIceberg{source, description{schema: schema, splits: splits}})
-	}
+	t.Source = algebra.ReadFrom(describedIceberg{source, description{schema: schema, splits: splits}})
 	return t, nil
 }

@@ -1,43 +1,59 @@
 package sql
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
+	"github.com/sabot-stream/sabot/internal/sql/lower"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 )
 
-// open starts the job of a query. prepare adjusts its plan.
+// open starts the job of a query. If it is bounded, it runs once, to the end of its input.
 func (x *execution) open(ctx context.Context, b *binder.Binder, r binder.Relation, sink *resultSink,
-	prepare func(*plan.Plan)) (*inline.Flow, error) {
+	bounded bool) (*inline.Flow, error) {
 	if b.Recursions != nil { // a query that runs once has computed them
 		return nil, problem(sqlstate.Unsupported, "a recursive query cannot be kept up to date: run it once")
 	}
-	job := sabot.NewJob("query")
-	job.At(x.File)
-	x.db.functions.DeclareIn(job)
-	rows := b.Build(job, "query", b.Optimize(r.Node, sink.columns, x.optimizations()))
+	root := b.Optimize(r.Node, sink.columns, x.optimizations())
 	selected := []plan.Expr{b.Define("result", plan.Lit(true))} // there may be no other column
-	for _, c := range slices.Compact(slices.Sorted(slices.Values(sink.columns))) {
-		selected = append(selected, plan.Col(c).As(c))
-	}
-	rows.Select(selected...).Changes().Immediate("result", sink)
-	p, err := x.plan(job)
-	if err != nil {
-		return nil, err
-	}
-	prepare(p)
-	flow, err := inline.Open(ctx, p, x.db.opt.Now)
+	selected = append(selected, algebra.Refs(slices.Compact(slices.Sorted(slices.Values(sink.columns))))...)
+	flow, err := inline.Open(ctx, queryName, x.db.opt.Now, func(builder *planner.Builder) error {
+		builder.Bounded = bounded
+		return x.lower(builder, b, root, append([]plan.Spec{plan.ProjectSpec{Columns: selected}}, changesTo(sink)...))
+	})
 	if err != nil {
 		return nil, err
 	}
 	x.charge(flow, sink)
 	return flow, nil
+}
+
+// The names of the job of a statement, and of its last operator.
+const queryName, resultName = "query", "result"
+
+// changesTo returns the steps that write the changes of a query's result to a sink.
+func changesTo(sink *resultSink) []plan.Spec {
+	return []plan.Spec{plan.ChangesSpec{Op: "op"}, plan.Named{Name: resultName, Spec: plan.ImmediateSinkSpec{}, Impl: sink}}
+}
+
+// lower adds the operators of an optimized query to a builder, and then some more steps.
+func (x *execution) lower(builder *planner.Builder, b *binder.Binder, root *algebra.Node, steps []plan.Spec) error {
+	defer builder.Enter(planner.Scope{Prefix: queryName, Label: queryName, At: cmp.Or(x.File, queryName)})()
+	target := lower.Target{Builder: builder, Function: x.db.functions.InPlan, Admit: x.admission()}
+	lowered := target.Lower(lower.Query{Columns: b.Columns, Root: root, Prefix: queryName})
+	if _, err := lowered.Rows.Then(steps...).Node(); err != nil {
+		return err
+	}
+	for n, t := range lowered.Connectors {
+		n.Owner = cmp.Or(t.Name, n.Owner)
+	}
+	return nil
 }
 
 // optimizations returns the options of the optimizer for the statement.

@@ -2,9 +2,7 @@ package sql
 
 import (
 	"context"
-	"slices"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
@@ -30,16 +28,20 @@ const (
 	maxOperatorColumns = 5000
 )
 
-// plan returns the plan of a statement's job.
-func (x *execution) plan(job *sabot.Job) (*plan.Plan, error) {
-	p, err := job.Plan()
-	isWide := func(n *plan.Node) bool { return len(n.Project) > maxOperatorColumns }
-	limited := err == nil && !x.access.isOwner()
-	if limited && (len(p.Nodes) > maxOperators || slices.ContainsFunc(p.Nodes, isWide)) {
-		err = problem(sqlstate.TooComplex, "the statement needs more than %d operators, or one with more than %d "+
-			"columns: store a part of it with CREATE TABLE AS", maxOperators, maxOperatorColumns)
+// admission returns the function that limits the operators of a statement, or nil if there is no limit.
+func (x *execution) admission() func(plan.Spec) error {
+	if x.access.isOwner() {
+		return nil
 	}
-	return p, err
+	operators := 0
+	return func(spec plan.Spec) error {
+		projection, _ := spec.(plan.ProjectSpec)
+		if operators++; operators > maxOperators || len(projection.Columns) > maxOperatorColumns {
+			return problem(sqlstate.TooComplex, "the statement needs more than %d operators, or one with more than %d "+
+				"columns: store a part of it with CREATE TABLE AS", maxOperators, maxOperatorColumns)
+		}
+		return nil
+	}
 }
 
 // checkLimits abandons the statement if it has been canceled, or has no room for that many more bytes.

@@ -137,11 +137,7 @@ func (x *execution) openOnce(ctx context.Context, b *binder.Binder, r binder.Rel
 		columns = append(columns, o.Column)
 	}
 	sink := newResultSink(b, columns)
-	flow, err := x.open(ctx, b, r, sink, func(p *plan.Plan) {
-		if !x.db.opt.incremental {
-			b.Bound(p)
-		}
-	})
+	flow, err := x.open(ctx, b, r, sink, !x.db.opt.incremental)
 	return flow, flowEnd{sink, len(r.Outputs), r.Order}, err
 }
 

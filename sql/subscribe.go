@@ -9,7 +9,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
@@ -104,13 +103,13 @@ func (s *subscription) table(job string, m *view.Materialized) (*algebra.Table, 
 		return nil, s.checkFollowable("a second job")
 	}
 	s.job = job
-	source := func(name string, job *sabot.Job) *sabot.Stream {
+	source := func(name string) []plan.Spec {
 		i := slices.IndexFunc(s.views, func(v *subscribedView) bool { return v.Name == m.Name })
 		if i < 0 {
 			i, s.views = len(s.views), append(s.views, &subscribedView{Materialized: m})
 		}
 		s.views[i].sources = append(s.views[i].sources, name)
-		return job.Source(name, algebra.Records{Schema: m.Schema})
+		return []plan.Spec{algebra.SourceSpec(name, algebra.Records{Schema: m.Schema}, plan.SourceSpec{Retracts: true})}
 	}
 	return &algebra.Table{Name: m.Name, Schema: m.Schema, Rows: float64(max(1, m.Rows)), Source: source}, nil
 }
@@ -212,13 +211,7 @@ func (s *subscription) openFlow(ctx context.Context, q *parser.Query) error {
 	sink := newResultSink(b, query.Columns())
 	s.columns, s.changes = changeColumns(columnsOf(b, query)), s.newBag(sink.schema)
 	sink.write = func(rows arrow.RecordBatch, signs []int8) error { return s.changes.add(rows, signs) }
-	s.flow, err = s.open(ctx, b, query, sink, func(p *plan.Plan) {
-		for _, v := range s.views {
-			for _, source := range v.sources {
-				p.Node(source).Source.Retracts = true
-			}
-		}
-	})
+	s.flow, err = s.open(ctx, b, query, sink, false)
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
@@ -47,6 +46,7 @@ func (x *execution) createView(ctx context.Context, c *parser.CreateView) (tag s
 		return "", err
 	}
 	if c.Materialized {
+		catalog.followsTables = true
 		r.view, r.materialized = nil, &materializedView{query: c.Query.In(x.Source), scans: catalog.scans}
 	}
 	tag = "CREATE " + strings.ToUpper(r.kind())
@@ -88,11 +88,7 @@ func (x *execution) materialize(ctx context.Context, b *binder.Binder, query bin
 	v := r.materialized
 	v.rows, v.sink = newBag(r.schema), newResultSink(b, query.Columns())
 	v.sink.write, v.rows.memory = v.rows.add, x.memory
-	v.flow, err = x.open(ctx, b, query, v.sink, func(p *plan.Plan) {
-		for name := range v.scans {
-			p.Node(name).Source.Retracts = true
-		}
-	})
+	v.flow, err = x.open(ctx, b, query, v.sink, false)
 	if err != nil {
 		return err
 	}

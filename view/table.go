@@ -11,11 +11,11 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -192,7 +192,7 @@ func (s sourceModifiers) of(manifest *pb.Manifest, view *table) map[string]int32
 	modifiers := map[string]int32{}
 	for column, origin := range view.origins {
 		if _, cached := s[origin.Source]; !cached {
-			schema, err := pack.DecodeSchema(checkpoint.SourceOf(manifest, origin.Source).GetSchema())
+			schema, err := schemacodec.Decode(checkpoint.SourceOf(manifest, origin.Source).GetSchema())
 			if err != nil { // the optimizer may have removed the source
 				continue
 			}

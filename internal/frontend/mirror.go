@@ -1,13 +1,13 @@
 package frontend
 
 import (
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/option"
+	"github.com/sabot-stream/sabot/internal/mirror"
 )
 
 // MirrorFields returns the options of a mirror, apart from its database and its destination.
-func MirrorFields(o *sabot.MirrorOptions) option.Fields {
+func MirrorFields(o *mirror.Options) option.Fields {
 	return option.Fields{
 		// Patterns of the form schema.table. Defaults to all tables.
 		"tables": &o.Tables,

@@ -3,55 +3,65 @@
 package frontend
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // SourceOptions decodes the options of any source, except for event_time and then.
-var SourceOptions = map[string]func(option.Value) []sabot.SourceOption{
+var SourceOptions = map[string]func(option.Value, *plan.SourceSpec){
 	// What to do if input was deleted before the job read it.
-	"on_loss": func(v option.Value) []sabot.SourceOption {
-		if v.OneOf("stop", "skip") == "skip" {
-			return []sabot.SourceOption{sabot.SkipLost()}
-		}
-		return nil
-	},
+	"on_loss": func(v option.Value, s *plan.SourceSpec) { s.SkipLost = v.OneOf("stop", "skip") == "skip" },
 	// Declares that these columns form a unique key, which lets joins keep less state.
-	"unique": func(v option.Value) []sabot.SourceOption { return []sabot.SourceOption{sabot.Unique(v.Strings()...)} },
+	"unique": func(v option.Value, s *plan.SourceSpec) {
+		if s.Unique = v.Strings(); len(s.Unique) == 0 {
+			v.Errorf("unique needs at least one column")
+		}
+	},
 }
 
 // EmitModes has the options of any sink that make a changelog append-only. The name identifies their state.
-var EmitModes = map[string]func(in *sabot.Stream, name string) *sabot.Stream{
+var EmitModes = map[string]func(name string) plan.Spec{
 	// Writes every change of the result as a row, with insert or delete in the column op.
-	"changes": func(in *sabot.Stream, _ string) *sabot.Stream { return in.Changes() },
+	"changes": func(string) plan.Spec { return plan.ChangesSpec{Op: "op"} },
 	// Writes only the final result, when the input has ended.
-	"final": func(in *sabot.Stream, name string) *sabot.Stream { return in.Final(name + ".final") },
+	"final": func(name string) plan.Spec { return plan.Named{Name: name + ".final", Spec: plan.FinalSpec{}} },
 }
 
 // EventTime is the option event_time.
 type EventTime struct {
 	Expr     plan.Expr
-	IsColumn bool
-	Options  []sabot.TimeOption
+	IsColumn bool // Expr is the exact name of a column
+
+	unit, format string        // at most one is set
+	watermarks   plan.TimeSpec // without the event time
 }
 
-// SourceOption returns the option that assigns the event time in a source.
-func (t EventTime) SourceOption() sabot.SourceOption {
-	if t.IsColumn {
-		return sabot.EventTime(t.Expr.Column, t.Options...)
+// Spec returns the options of a source or an operator that assigns the event time.
+func (t EventTime) Spec() plan.TimeSpec {
+	spec := t.watermarks
+	switch {
+	case t.unit != "":
+		spec.TimeExpr = new(plan.Call("to_timestamp", t.Expr, t.unit))
+	case t.format != "":
+		spec.TimeExpr = new(plan.Call("parse_time", t.Expr, t.format))
+	case t.IsColumn:
+		spec.TimeCol = t.Expr.Column
+	default:
+		spec.TimeExpr = &t.Expr
 	}
-	return sabot.EventTimeOf(t.Expr, t.Options...)
+	return spec
 }
 
 // DecodeEventTime decodes the option event_time.
 func DecodeEventTime(v option.Value) (t EventTime) {
 	v, t.Expr = v.Shorthand("column"), plan.Lit(nil)
+	t.watermarks.MaxFuture = plan.DefaultMaxFuture
 	v.Decode(option.Fields{
 		// The column with the time. Set either this or `expr`.
 		"column": func(v option.Value) { t.Expr, t.IsColumn = plan.Col(v.Text()), true },
@@ -65,23 +75,29 @@ func DecodeEventTime(v option.Value) (t EventTime) {
 		},
 		// The unit of a numeric time since 1970: s, ms, us or ns.
 		"unit": func(v option.Value) {
-			if unit, ok := timeUnits[v.Text()]; ok {
-				t.Options = append(t.Options, sabot.TimeUnit(unit))
-			} else {
+			if t.unit = v.Text(); !slices.Contains([]string{"s", "ms", "us", "ns"}, t.unit) {
 				v.Errorf("unknown unit %q: use s, ms, us or ns", v.Text())
 			}
 		},
 		// The strftime format of a time in a string, such as %Y-%m-%d.
-		"format": func(v option.Value) { t.Options = append(t.Options, sabot.TimeFormat(v.Text())) },
+		"format": &t.format,
 		// How far the watermark trails the latest event time.
-		"max_delay": t.duration(sabot.MaxDelay),
+		"max_delay": nonNegative(&t.watermarks.MaxDelay),
 		// A row whose time is further ahead of the clock is a dead letter. Defaults to 24h.
-		"max_future": t.duration(sabot.MaxFuture),
+		"max_future": nonNegative(&t.watermarks.MaxFuture),
 		// After this long without rows, a split no longer holds back the watermark.
-		"idle": t.duration(sabot.IdleAfter),
+		"idle": nonNegative(&t.watermarks.Idle),
 		// Like `idle`, but while all splits are idle, the watermark follows the clock, so that windows close.
-		"clock_after": t.duration(sabot.ClockAfter),
+		"clock_after": func(v option.Value) {
+			if t.watermarks.Idle, t.watermarks.FollowsClock = v.Duration(), true; t.watermarks.Idle <= 0 {
+				v.Errorf("clock_after is %s, but must be positive", t.watermarks.Idle)
+			}
+		},
 	})
+	isConverted := t.Expr.Func == "to_timestamp" || t.Expr.Func == "parse_time"
+	if (t.unit != "" && t.format != "") || (isConverted && t.unit+t.format != "") {
+		v.Errorf("the event time has more than one format: convert it only once")
+	}
 	if v.Has("idle") && v.Has("clock_after") {
 		v.Errorf("clock_after includes idle: set only one of them")
 	}
@@ -93,16 +109,13 @@ func DecodeEventTime(v option.Value) (t EventTime) {
 	return t
 }
 
-func (t *EventTime) duration(as func(time.Duration) sabot.TimeOption) func(option.Value) {
-	return func(v option.Value) { t.Options = append(t.Options, as(v.Duration())) }
-}
-
-// timeUnits are the units of numeric event times, which count from 1970.
-var timeUnits = map[string]time.Duration{
-	"s":  time.Second,
-	"ms": time.Millisecond,
-	"us": time.Microsecond,
-	"ns": time.Nanosecond,
+// nonNegative returns the decoder of a duration.
+func nonNegative(d *time.Duration) func(option.Value) {
+	return func(v option.Value) {
+		if *d = v.Duration(); *d < 0 {
+			v.Errorf("%s is negative: %s", v.Name, *d)
+		}
+	}
 }
 
 // Time parses a point in time.

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
 
@@ -44,6 +45,56 @@ func (e Expr) ExternalParts() (id, result string, arguments Expr) {
 // CallsExternal reports whether any part of e calls an external function.
 func (e Expr) CallsExternal() bool {
 	return e.Func == External || slices.ContainsFunc(e.Args, Expr.CallsExternal)
+}
+
+// Function is the implementation of an external function, and whether it is immutable; see CallSpec.
+type Function struct {
+	Impl      any // nil: the function is unknown
+	Immutable bool
+}
+
+// LiftCalls returns the steps that replace a filter, a projection or an unnest whose expressions call external
+// functions: an operator for each call, the spec itself over their answers, and the removal of these. It returns
+// any other spec as the only step. The error names a function that find does not know.
+func LiftCalls(spec Spec, find func(id string) Function) (steps []Spec, err error) {
+	var answers []string
+	lifter := CallLifter{Define: func(call Expr) string {
+		id, result, arguments := call.ExternalParts()
+		column, f := fmt.Sprint("_call_", len(answers)+1), find(id)
+		if f.Impl == nil {
+			err = fmt.Errorf("the function %s has been replaced or dropped", id)
+		}
+		answers = append(answers, column)
+		steps = append(steps, AddColumns(arguments.As(column)),
+			Named{Spec: CallSpec{Function: id, Column: column, Type: result, Immutable: f.Immutable}, Impl: f.Impl})
+		return column
+	}}
+	lift := func(exprs []Expr) (lifted []Expr) {
+		for _, e := range exprs {
+			lifted = append(lifted, lifter.Lift(e))
+		}
+		return lifted
+	}
+	switch s := spec.(type) {
+	case FilterSpec:
+		spec = FilterSpec{lifter.Lift(s.Condition)}
+	case ProjectSpec:
+		spec = ProjectSpec{Columns: lift(s.Columns), Others: s.Others}
+		if s.Others == nil { // it drops the answers itself
+			answers = nil
+		}
+	case UnnestSpec:
+		s.Lists = lift(s.Lists)
+		for _, e := range s.Lists { // the operator drops a list that is a plain column
+			answers = slices.DeleteFunc(answers, func(c string) bool { return c == e.Column })
+		}
+		spec = s
+	}
+	steps = append(steps, spec)
+	if len(answers) > 0 {
+		steps = append(steps, DropColumns(answers...))
+	}
+	return steps, err
 }
 
 // CallLifter moves the external calls out of expressions over the same rows. Equal calls share a

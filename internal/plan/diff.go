@@ -46,13 +46,20 @@ func (p *Plan) Digest() string {
 	return hex.EncodeToString(sum[:])
 }
 
-// options returns the node as JSON, without the columns and version of a lookup table, which may
-// change.
+// SameOptions reports whether two nodes have the same kind and options, whatever their names and inputs.
+func SameOptions(a, b *Node) bool {
+	options := func(n *Node) []byte { return NewNode(Named{Spec: n}).options() }
+	return bytes.Equal(options(a), options(b))
+}
+
+// options returns the node as JSON. It omits the output columns, and the columns and version of a lookup table,
+// which may change.
 func (n *Node) options() []byte {
+	n = new(*n)
+	n.Columns = nil
 	if n.Lookup != nil {
-		node, lookup := *n, *n.Lookup
-		lookup.Columns, lookup.Version = nil, ""
-		node.Lookup, n = &lookup, &node
+		n.Lookup = new(*n.Lookup)
+		n.Lookup.Columns, n.Lookup.Version = nil, ""
 	}
 	b, err := json.Marshal(n)
 	if err != nil { // unreachable: plans consist of strings, numbers and lists

@@ -17,6 +17,9 @@ type TimeSpec struct {
 	FollowsClock bool `json:"follows_clock,omitzero"`
 }
 
+// DefaultMaxFuture is the TimeSpec.MaxFuture of a job that sets none.
+const DefaultMaxFuture = 24 * time.Hour
+
 // RetimeSpec replaces the event time of rows by a time that is at most Delay earlier. Unlike a TimeSpec,
 // it derives its watermark from that of its input, so it may follow stateful operators.
 type RetimeSpec struct {

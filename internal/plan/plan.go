@@ -22,9 +22,15 @@ type Plan struct {
 	// Layouts maps StateDecl.Shape to a description of the Go type. Programs without that type
 	// use it to show state that is stored as bytes.
 	Layouts map[string]string `json:"layouts,omitempty"`
-	// Decisions records what the deferred parts of the job were built from, so that the next start
-	// builds them alike. It is not part of the fingerprint.
-	Decisions map[string]string `json:"decisions,omitempty"`
+	// Queries lists the compiled SQL statements. Like the next three fields, it is not part of the fingerprint.
+	Queries []*Query `json:"queries,omitempty"`
+	// Generation is the highest Query.Generation that the job has ever had.
+	Generation int `json:"generation,omitempty"`
+	// Inputs has the sources and lookup tables to which the queries are bound, by the name of their node. The plan
+	// lacks that node if no query needs its rows.
+	Inputs map[string]*Input `json:"inputs,omitempty"`
+	// Connectors has an entry for each source and lookup that a query has added, by the name of its node.
+	Connectors map[string]Connector `json:"connectors,omitempty"`
 	// Script is empty unless the job is written in SQL. It is not part of the fingerprint either.
 	Script Script `json:"script,omitempty"`
 	// Relations describes the tables, views and sinks of Script, and is not part of the fingerprint.
@@ -196,6 +202,11 @@ type Node struct {
 	Index     *IndexSpec     `json:"index,omitempty"`
 	Carry     []string       `json:"carry,omitempty"` // the columns whose invalid values do not fail a row here
 
+	// Columns lists the output columns that the job uses. It is nil for a sink, and before the plan is bound.
+	Columns []Column `json:"columns,omitempty"`
+	// Groups is set for a KeyBy of an outline whose rows are aggregated, so that its key appears in a result.
+	Groups bool `json:"-"`
+
 	// Bounded promises that the node runs once, to the end of its input, in an inline flow. An aggregation
 	// then emits only final results, and a join may read one input after the other.
 	Bounded bool `json:"-"`
@@ -210,6 +221,11 @@ type Node struct {
 
 // Label returns the name by which the user knows the node. Several nodes may share a label.
 func (n *Node) Label() string { return cmp.Or(n.Owner, n.Name) }
+
+// ColumnIndex returns the position of an output column in Columns, or -1.
+func (n *Node) ColumnIndex(name string) int {
+	return slices.IndexFunc(n.Columns, func(c Column) bool { return c.Name == name })
+}
 
 // HasGeneratedName reports whether the name has the form of those that unnamed operators get, such as
 // filter-2. Their numbers shift when the job changes.
@@ -451,8 +467,8 @@ func (l *Literal) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// KindDeferred stands for operators that are built once the columns of the sources are known. It occurs only
-// in the outline of a job, which cannot be bound.
+// KindDeferred stands for the operators of a SQL statement, which are built once the columns of the sources are
+// known. It occurs only in the outline of a job. Its Impl is a planner.Part.
 const KindDeferred NodeKind = "deferred"
 
 // Identifier is one part of a dotted name. Unless it is quoted, it also matches a name that differs

@@ -2,6 +2,8 @@ package planner
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -9,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/join"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -61,15 +64,60 @@ func (u uses) prune(s *arrow.Schema) []arrow.Field {
 	return slices.DeleteFunc(u.pruneFields(s), func(f arrow.Field) bool { return u[f.Name].by == nil })
 }
 
-// bindPruned binds n. In the second pass, it removes from unions and unnests the data that is read
-// only upstream.
-func (b *binder) bindPruned(kind operator.Kind, n *Node) (operator.RowType, error) {
-	if b.live == nil {
-		return kind.Bind(n.Spec, n.In)
+// pruneColumns returns the nodes of the builder with only the columns and nested fields that are in use. It derives
+// their types again, because an operator may store or emit less if its input has fewer columns. A preview keeps all
+// columns of the sources in wide, which may be nil.
+func (b *Builder) pruneColumns(p *plan.Plan, wide map[string]bool) ([]*Node, error) {
+	full := make([]*Node, len(b.nodes))
+	for i, n := range b.nodes {
+		full[i] = &n.Node
 	}
-	live, in := b.live[n.Spec.ID], slices.Clone(n.In)
+	isNarrow := func(source *plan.Node) bool { return !wide[source.Name] }
+	live := liveColumns(full, func(n *Node) bool {
+		return wide != nil && n.Out.Columns != nil && !slices.ContainsFunc(p.SourcesOf(n.Spec), isNarrow)
+	})
+	schemas, err := inputColumns(full, live)
+	if err != nil {
+		return nil, err
+	}
+	keyByWholeRows(p, b.schemas, schemas)
+	pruned := make([]*Node, len(full))
+	for id, before := range full {
+		if err := b.Limit.Check(0); err != nil {
+			return nil, err
+		}
+		n := &Node{Node: operator.Node{Spec: before.Spec}}
+		var inputs []*Node
+		for _, in := range n.Spec.Inputs {
+			inputs = append(inputs, pruned[in])
+			pruned[in].Consumers = append(pruned[in].Consumers, n)
+		}
+		if err := n.bindPruned(before, inputs, schemas[n.Spec.Name], live[id]); err != nil { // a bug in the planner
+			return nil, base.WithKind(base.Internal, fmt.Errorf("bind the columns in use: %v", err))
+		}
+		pruned[id] = n
+	}
+	recordUses(pruned)
+	return pruned, nil
+}
+
+// bindPruned sets the types of n from its pruned inputs. before is the same node with all columns, and schema has
+// the live columns of its source or lookup table. From unions and unnests, it removes the data that is read only
+// upstream.
+func (n *Node) bindPruned(before *Node, inputs []*Node, schema *arrow.Schema, live uses) error {
+	if err := n.setInputs(inputs, schema); err != nil {
+		return err
+	}
+	// Names must resolve the same way after pruning, so All keeps the unpruned columns.
+	if n.Spec.Source != nil {
+		n.In[0].All = before.In[0].All
+	}
+	if n.Spec.Lookup != nil {
+		n.In[1].Columns = schema
+	}
+	in := slices.Clone(n.In)
 	if n.Spec.Kind == plan.KindUnion { // its inputs must agree, whichever fields each has kept
-		common := arrow.NewSchema(live.pruneFields(b.before[n.Spec.ID].Out.Columns), nil)
+		common := arrow.NewSchema(live.pruneFields(before.Out.Columns), nil)
 		for i := range in {
 			fields := in[i].Columns.Fields()
 			for k, f := range fields {
@@ -80,25 +128,30 @@ func (b *binder) bindPruned(kind operator.Kind, n *Node) (operator.RowType, erro
 			in[i].Columns = arrow.NewSchema(fields, nil)
 		}
 	}
-	out, err := kind.Bind(n.Spec, in)
-	if err == nil && n.Spec.Unnest != nil { // repeating a list for each of its elements is quadratic
+	if err := n.setOutput(in); err != nil {
+		return err
+	}
+	out := &n.Out
+	out.All = before.Out.All
+	if n.Spec.Unnest != nil { // repeating a list for each of its elements is quadratic
 		live.add(n.Spec.Unnest.Lists[0].Name, use{by: n}) // a batch needs a column
 		out.Columns = arrow.NewSchema(live.prune(out.Columns), nil)
 		out.Time = slices.DeleteFunc(out.Time, func(c string) bool { return !out.Columns.HasField(c) })
 	}
-	return out, err
+	return nil
 }
 
-// used returns, for each node, the output columns that are read downstream. This is a backward
-// liveness analysis: a column is live if a node reads it, or passes it on to a live column.
-func (b *binder) used() []uses {
-	used, late := make([]uses, len(b.nodes)), make([]uses, len(b.nodes)) // late: for late outputs
+// liveColumns returns, for each node, the output columns that are read downstream. This is a backward
+// liveness analysis: a column is live if a node reads it, or passes it on to a live column. All columns
+// of the nodes that keepsAll selects are live.
+func liveColumns(nodes []*Node, keepsAll func(*Node) bool) []uses {
+	used, late := make([]uses, len(nodes)), make([]uses, len(nodes)) // late: for late outputs
 	for i := range used {
 		used[i], late[i] = uses{}, uses{}
 	}
-	for _, n := range slices.Backward(b.nodes) {
+	for _, n := range slices.Backward(nodes) {
 		id := n.Spec.ID
-		if b.keepsAll(n) {
+		if keepsAll(n) {
 			for _, f := range n.Out.Columns.Fields() {
 				if batch.Supported(f.Type) {
 					used[id].add(f.Name, use{n, wholeValue})
@@ -121,9 +174,9 @@ func (b *binder) used() []uses {
 }
 
 // recordUses sets Node.Uses.
-func (b *binder) recordUses() {
-	used := b.used()
-	for _, n := range b.nodes {
+func recordUses(nodes []*Node) {
+	used := liveColumns(nodes, func(*Node) bool { return false })
+	for _, n := range nodes {
 		for i := range n.Spec.Inputs {
 			of := uses{}
 			of.addInput(n, i, used[n.Spec.ID])
@@ -133,12 +186,6 @@ func (b *binder) recordUses() {
 			n.Uses = append(n.Uses, slices.Sorted(maps.Keys(of)))
 		}
 	}
-}
-
-// keepsAll reports whether a preview shows all columns of a node.
-func (b *binder) keepsAll(n *Node) bool {
-	narrow := func(source *plan.Node) bool { return !b.wide[source.Name] }
-	return b.wide != nil && n.Out.Columns != nil && !slices.ContainsFunc(b.plan.SourcesOf(n.Spec), narrow)
 }
 
 // ofTable returns the table columns that a lookup needs, given its live output columns.
@@ -160,11 +207,12 @@ func WithTable(n *plan.Node, columns []plan.Column, version string) *plan.Node {
 	return &node
 }
 
-// projected returns the live columns of each source and lookup table, by name. A live column of an
+// inputColumns returns the live columns of each source and lookup table, by name. A live column of an
 // unsupported type is reported as an error of the node that reads it.
-func (b *binder) projected(used []uses) map[string]*arrow.Schema {
+func inputColumns(nodes []*Node, used []uses) (map[string]*arrow.Schema, error) {
 	out := map[string]*arrow.Schema{}
-	for _, n := range b.nodes {
+	var bad []error
+	for _, n := range nodes {
 		if n.Spec.Lookup != nil {
 			out[n.Spec.Name] = n.ofTable(used[n.Spec.ID])
 		}
@@ -178,20 +226,20 @@ func (b *binder) projected(used []uses) map[string]*arrow.Schema {
 		for _, f := range fields {
 			by := in[f.Name].by
 			if !batch.Supported(f.Type) {
-				b.problem(by.Spec, "it reads all columns, but column %q of source %q has type %s, "+
+				bad = append(bad, mistake(by.Spec, fmt.Errorf("it reads all columns, but column %q of source %q has type %s, "+
 					"which jobs do not support: remove it with drop, or select the columns that are needed, before it",
-					f.Name, n.Spec.Name, types.Name(f.Type))
+					f.Name, n.Spec.Name, types.Name(f.Type))))
 			}
 		}
 		if len(fields) == 0 { // the job only counts rows, and a batch needs at least one column
 			i := slices.IndexFunc(n.Out.Columns.Fields(), func(f arrow.Field) bool { return batch.Supported(f.Type) })
 			if i < 0 {
-				b.problem(n.Spec, "jobs do not support the type of any of its columns: %s", n.Out)
+				bad = append(bad, mistake(n.Spec, fmt.Errorf("jobs do not support the type of any of its columns: %s", n.Out)))
 				continue
 			}
 			fields = in.pruneFields(n.Out.Columns)[i : i+1]
 		}
 		out[n.Spec.Name] = arrow.NewSchema(fields, nil)
 	}
-	return out
+	return out, base.WithKind(base.Invalid, errors.Join(bad...))
 }

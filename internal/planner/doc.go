@@ -1,13 +1,15 @@
-// Package planner turns a logical plan into the physical Graph that lanes execute. Bind runs these
-// phases:
+// Package planner builds the typed plan of a job, and turns it into the Graph that lanes execute.
 //
-//  1. capture.go   insert the operators that turn a captured table's upserts into a changelog
-//  2. bind.go      resolve names and infer types and traits, by asking each operator.Kind
-//  3. columns.go   prune unused columns, and bind again
-//  4. stages.go    split the graph into stages at its shuffles
-//  5. rules.go     apply the optimization rules
+// A [Builder] creates all nodes, from the sources down. It resolves the names of each operator, and asks its
+// operator.Kind for the columns and traits of its result. SQL is lowered straight to a builder, in [Compile]. [Bind]
+// passes the operators that a Go program or a job file has written to one. These passes then run over the typed plan:
 //
-// The first four determine the stored state and always run. A rule only sets operator.Hints, so it
+//  1. plaincopy.go  remove the state of the captured tables that are only copied
+//  2. columns.go    prune the columns and nested fields that nothing reads
+//  3. stages.go     split the graph into stages at its shuffles
+//  4. rules.go      apply the optimization rules
+//
+// The first three determine the stored state and always run. A rule only sets operator.Hints, so it
 // may be disabled for any run. Rules match on the shape of the plan; there is no cost model.
 //
 // Stage 0 holds the nodes before any KeyBy. A KeyBy belongs to the stage that produces its rows,

@@ -15,10 +15,21 @@ import (
 )
 
 // scope lists the columns that a node's expressions can name.
-type scope []arrow.Field
+type scope struct {
+	fields []arrow.Field
+	exact  map[string]arrow.Field // the first with each name
+}
 
-// scopeOf returns the input columns of n. A join has each both with and without a qualifier.
-func scopeOf(n *Node) (s scope) {
+func newScope(fields []arrow.Field) scope {
+	s := scope{fields: fields, exact: make(map[string]arrow.Field, len(fields))}
+	for _, f := range slices.Backward(fields) {
+		s.exact[f.Name] = f
+	}
+	return s
+}
+
+// fieldsInScope returns the input columns of n. A join has each both with and without a qualifier.
+func fieldsInScope(n *Node) (s []arrow.Field) {
 	var inputs [2]string
 	switch {
 	case n.Spec.Join != nil:
@@ -43,7 +54,7 @@ func scopeOf(n *Node) (s scope) {
 }
 
 func (s scope) names() (names []string) {
-	for _, f := range s {
+	for _, f := range s.fields {
 		names = append(names, f.Name)
 	}
 	return names
@@ -53,14 +64,18 @@ func (s scope) names() (names []string) {
 // lower-case one as in Postgres, and then any other if it is the only one.
 func (s scope) find(parts []plan.Identifier) (arrow.Field, bool) {
 	name := plan.ColumnPath(parts...).Column
-	found := slices.DeleteFunc(slices.Clone(s), func(f arrow.Field) bool { return !spells(parts, f.Name) })
-	names := found.names()
 	for _, spelling := range []string{name, strings.ToLower(name)} {
-		if i := slices.Index(names, spelling); i >= 0 {
-			return found[i], true
+		if f, ok := s.exact[spelling]; ok && spells(parts, spelling) {
+			return f, true
 		}
 	}
-	if len(slices.Compact(names)) != 1 {
+	var found []arrow.Field
+	for _, f := range s.fields {
+		if spells(parts, f.Name) && (found == nil || found[0].Name != f.Name) {
+			found = append(found, f)
+		}
+	}
+	if len(found) != 1 {
 		return arrow.Field{}, false
 	}
 	return found[0], true
@@ -95,7 +110,7 @@ func (s scope) column(e plan.Expr) (plan.Expr, bool) {
 			fields, _ := t.(*arrow.StructType)
 			t = nil
 			if fields != nil {
-				if f, ok := scope(fields.Fields()).find([]plan.Identifier{id}); ok {
+				if f, ok := newScope(fields.Fields()).find([]plan.Identifier{id}); ok {
 					id, t = plan.Identifier{Name: f.Name, Quoted: true}, f.Type
 				}
 			}
@@ -132,7 +147,7 @@ func (s scope) resolve(e plan.Expr) (plan.Expr, error) {
 
 // typeOf returns the type of a resolved expression, or the null type if it is invalid.
 func (s scope) typeOf(e plan.Expr) arrow.DataType {
-	p, err := kernel.Compile(e, arrow.NewSchema(s, nil))
+	p, err := kernel.Compile(e, arrow.NewSchema(s.fields, nil))
 	if err != nil {
 		return arrow.Null
 	}
@@ -170,13 +185,20 @@ func (s scope) resolveExprs(exprs []*plan.Expr) error {
 // arguments of aggregates must be columns, so it returns those that have yet to be computed.
 func resolveNames(n *Node) (missing []plan.Expr, err error) {
 	spec, refs := n.Spec.Editable()
-	s := scopeOf(n)
+	if err := checkLifted(refs.Exprs); err != nil {
+		return nil, err
+	}
+	if len(refs.Exprs)+len(refs.Columns)+len(refs.Orders) == 0 && spec.Source == nil {
+		n.Spec = spec
+		return nil, nil
+	}
+	s := newScope(fieldsInScope(n))
 	n.Spec, err = spec, s.resolveExprs(refs.Exprs)
 	if spec.Lookup != nil {
-		s = n.In[0].Columns.Fields()
+		s = newScope(n.In[0].Columns.Fields())
 	}
 	bind := func(name *string, e plan.Expr) {
-		if *name == "" || slices.Contains(s.names(), *name) {
+		if _, isExact := s.exact[*name]; isExact || *name == "" {
 			return
 		}
 		e, bad := s.resolve(e)
@@ -197,7 +219,7 @@ func resolveNames(n *Node) (missing []plan.Expr, err error) {
 			bind(&o.Column, plan.Col(o.Column))
 		}
 		// Without nulls both placements are the same order, and should share their state.
-		if i := slices.Index(s.names(), o.Column); i >= 0 && !s[i].Nullable {
+		if f, ok := s.exact[o.Column]; ok && !f.Nullable {
 			o.NullsFirst = false
 		}
 	}

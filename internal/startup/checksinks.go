@@ -11,13 +11,13 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	"github.com/sabot-stream/sabot/internal/worker"
-	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
 // sinkChecker validates the destinations of a job's sinks before rows are written to them, and
@@ -206,12 +206,12 @@ func (c *sinkChecker) findUndrained(ctx context.Context) (*upgrade.Item, error) 
 		if !ok || !n.Spec.Publishes() || n.Spec.IsMirrored() {
 			continue
 		}
-		checked := pack.EncodeSchema(n.In[0].Columns)
+		checked := schemacodec.Encode(n.In[0].Columns)
 		for _, o := range c.manifest.Outputs {
 			if o.Sink != n.Spec.Name || o.Destination != "" || bytes.Equal(o.Schema, checked) {
 				continue
 			}
-			columns, err := pack.DecodeSchema(o.Schema)
+			columns, err := schemacodec.Decode(o.Schema)
 			checked = o.Schema
 			if err != nil {
 				return nil, err

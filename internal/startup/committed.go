@@ -12,10 +12,10 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
-	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
 // CommittedPlan returns the plan of a manifest. It has no connectors and no functions.
@@ -31,7 +31,7 @@ func CommittedPlan(manifest *pb.Manifest) (*plan.Plan, error) {
 func CommittedSchemas(manifest *pb.Manifest) (map[string]*arrow.Schema, error) {
 	out := map[string]*arrow.Schema{}
 	for _, s := range manifest.Sources {
-		schema, err := pack.DecodeSchema(s.Schema)
+		schema, err := schemacodec.Decode(s.Schema)
 		if err != nil {
 			return nil, fmt.Errorf("source %q: %w", s.Name, err)
 		}
@@ -50,7 +50,7 @@ func knownOf(manifest *pb.Manifest, source string) *connectors.Known {
 		return nil
 	}
 	known := &connectors.Known{}
-	if schema, err := pack.DecodeSchema(s.Schema); err == nil { // CommittedSchemas reports the error
+	if schema, err := schemacodec.Decode(s.Schema); err == nil { // CommittedSchemas reports the error
 		known.Schema = schema
 	}
 	for _, sp := range s.Splits {

@@ -72,6 +72,9 @@ func decideFlags(facts *Facts, flags Flags) (d Decision, err error) {
 		}
 		d.Plan = facts.Resolved
 	}
+	if err := d.Flags.checkRebuild(d.Plan); err != nil {
+		return d, err
+	}
 	if d.Flags.Resnapshot, err = d.Flags.sourcesToResnapshot(d.Plan, last); err != nil {
 		return d, err
 	}

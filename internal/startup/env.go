@@ -8,8 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
@@ -24,22 +22,6 @@ type Job struct {
 	// Outline is the plan as it was written, with its digest and the name that the job has in the bucket.
 	Outline     *plan.Plan
 	DeadLetters connectors.Sink // may be nil
-	// Resolve builds the deferred parts of Outline, such as SQL. It is nil if there are none.
-	Resolve func(ResolveRequest) (*plan.Plan, error)
-}
-
-// ResolveRequest holds the facts from which the deferred parts of a job are built.
-type ResolveRequest struct {
-	Last *pb.Manifest // the manifest to continue from; nil if all parts are built anew
-	Was  *plan.Plan   // the plan of Last; empty if that is nil
-	// Describe returns the columns of a source or a lookup table.
-	Describe      func(*plan.Node) (*arrow.Schema, error)
-	SourceBytes   map[string]int64 // Describe adds the total size of a source's splits, under its name
-	Resnapshot    []string
-	DisabledRules []string
-	Mirrors       []plan.Mirror
-	// CanReread reports whether a result over the input of a source could be built again without any loss. It needs Last.
-	CanReread func(source *plan.Node) bool
 }
 
 // Env is what the I/O of a start works with. It serves all starts of one process, and is safe for

@@ -10,9 +10,9 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
-	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
 // Facts are all that Decide knows of the world. A fact that is nil has not been gathered yet.
@@ -83,7 +83,7 @@ func (in *Input) entries(flags Flags) (out []*pb.Source) {
 		}
 		source := &pb.Source{
 			Name:   n.Name,
-			Schema: pack.EncodeSchema(in.Sources[n.Name].Schema),
+			Schema: schemacodec.Encode(in.Sources[n.Name].Schema),
 			Splits: storedSplits(in.Sources[n.Name].Splits),
 			Live:   flags.live(n),
 		}

@@ -31,6 +31,7 @@ type Flags struct {
 	Claim        bool
 	Forget       []string
 	Resnapshot   []string
+	Rebuild      []string
 	Existing     string // empty, RefuseExisting, AdoptExisting or ReplaceExisting
 	Partitions   int    // 0: the default, or the committed count
 	Lanes        int
@@ -50,7 +51,7 @@ type Flags struct {
 
 // Applied returns the flags for a later start in the same process, without the one-time actions.
 func (f Flags) Applied() Flags {
-	f.Fresh, f.Resnapshot, f.Rejections = false, nil, nil
+	f.Fresh, f.Resnapshot, f.Rebuild, f.Rejections = false, nil, nil, nil
 	return f
 }
 
@@ -110,7 +111,28 @@ func (f Flags) afterStandby(last *pb.Manifest) (flags Flags, notices []string) {
 		notices = append(notices, "Ignoring --resnapshot: another coordinator ran the job while this one was a standby.")
 		f.Resnapshot = nil
 	}
+	if len(f.Rebuild) > 0 {
+		notices = append(notices, "Ignoring --rebuild: another coordinator ran the job while this one was a standby.")
+		f.Rebuild = nil
+	}
 	return f, notices
+}
+
+// checkRebuild returns an error if --rebuild names anything but a materialized view in SQL.
+func (f Flags) checkRebuild(p *plan.Plan) error {
+	var views []string
+	for _, q := range p.Queries {
+		if q.IsView && !q.IsCopy {
+			views = append(views, q.Name)
+		}
+	}
+	for _, name := range f.Rebuild {
+		if !slices.Contains(views, name) {
+			return base.WithKind(base.Invalid, fmt.Errorf("--rebuild %s: the job's SQL has no materialized view of this "+
+				"name; it has %s", name, cmp.Or(strings.Join(views, ", "), "none")))
+		}
+	}
+	return nil
 }
 
 // sourcesOfTables replaces the name of each table by those of its sources, which edits may have renamed.

@@ -3,7 +3,6 @@ package startup
 import (
 	"context"
 	"slices"
-	"sync"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -51,27 +50,6 @@ func progressOf(ctx context.Context, env *Env, old *pb.Manifest, source *plan.No
 	progress.Archived = env.Store.Archived(ctx, old, progress.Source)
 	progress.Whole = slices.Contains(old.GetBuild().GetWhole(), source.Name)
 	return progress
-}
-
-// canReread reports whether a new reader of the input of n would get all rows that any source of was, the plan of
-// old, has read from it. If in doubt, it returns false.
-func canReread(ctx context.Context, env *Env, old *pb.Manifest, was *plan.Plan, n *plan.Node) bool {
-	if c := connectors.OfSource(n.Impl); c.Transient || c.StartsAtEnd {
-		return false
-	}
-	list := sync.OnceValue(func() *upgrade.Listing { return listAll(ctx, env, was, n) })
-	return !slices.ContainsFunc(was.Nodes, func(source *plan.Node) bool {
-		if source.Source == nil || source.Source.Identity != n.Source.Identity {
-			return false
-		}
-		progress := progressOf(ctx, env, old, source)
-		gap, err := upgrade.Gap(source, progress, nil)
-		if gap != "" { // a table that has a snapshot needs no listing
-			gap, err = upgrade.Gap(source, progress, list())
-		}
-		// A record that a replay has accepted might be rejected again.
-		return gap != "" || err != nil || checkpoint.OperatorOf(old, source.Name).GetReplayed() > 0
-	})
 }
 
 // listAll returns the splits that a new run would read from a source, or nil if it cannot tell.

@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/deadletter"
 	"github.com/sabot-stream/sabot/internal/operators/evolve"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker/rewrite"
 )
 
@@ -20,7 +21,7 @@ func Prepare(ctx context.Context, env *Env, flags Flags, last checkpoint.Head) (
 	env.Identify(last.Manifest)
 	facts := Facts{
 		Outline:  env.Job.Outline,
-		Deferred: env.Job.Resolve != nil,
+		Deferred: planner.IsDeferred(env.Job.Outline),
 		Bucket:   env.Bucket,
 		Last:     last,
 		NewRun:   env.Clock.Random(4),

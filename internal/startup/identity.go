@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/worker/pack"
+	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 )
 
 // Every start compares the connectors' identities with the recorded ones; see connectors.Identity.
@@ -60,7 +60,7 @@ func isReplaced(err error) bool {
 
 // recordSource updates the parts of a committed schema that may change within a run.
 func (a *attempt) recordSource(source *pb.Source, identity connectors.Identity, modifiers map[string]int32) error {
-	recorded, err := pack.DecodeSchema(source.Schema)
+	recorded, err := schemacodec.Decode(source.Schema)
 	if err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (a *attempt) recordSource(source *pb.Source, identity connectors.Identity, 
 		schema = connectors.WithTypeModifiers(schema, modifiers)
 	}
 	if schema != recorded {
-		source.Schema, a.MustCommit = pack.EncodeSchema(schema), true
+		source.Schema, a.MustCommit = schemacodec.Encode(schema), true
 	}
 	return nil
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
-	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
 // reconciler makes upsert destinations consistent with the state of a new or restored run. It only
@@ -113,7 +113,7 @@ func (c *reconciler) changed(n *planner.Node) error {
 	}
 	if c.flags.Existing == AdoptExisting {
 		result.Exclusive = false // the destination may have rows of others now
-		checkpoint.Reconcile(c.manifest, name, pack.EncodeSchema(n.In[0].Columns), false)
+		checkpoint.Reconcile(c.manifest, name, schemacodec.Encode(n.In[0].Columns), false)
 		return nil
 	}
 	if obstacle := c.truncateBlocker(n); obstacle != "" {
@@ -143,7 +143,7 @@ func (c *reconciler) cloned(ctx context.Context, n *planner.Node) error {
 			"earlier rows.", name, placeOf(n.Spec)))
 		return nil
 	}
-	checkpoint.Reconcile(c.manifest, name, pack.EncodeSchema(n.In[0].Columns), false)
+	checkpoint.Reconcile(c.manifest, name, schemacodec.Encode(n.In[0].Columns), false)
 	return c.added(ctx, n)
 }
 
@@ -190,7 +190,7 @@ func (c *reconciler) restored(n *planner.Node) error {
 	case result == nil && c.old.Recovery != nil: // the user has accepted that rows overwrite their keys
 		return nil
 	case c.flags.Existing == AdoptExisting:
-		checkpoint.Reconcile(c.manifest, name, pack.EncodeSchema(n.In[0].Columns), false)
+		checkpoint.Reconcile(c.manifest, name, schemacodec.Encode(n.In[0].Columns), false)
 		return nil
 	case obstacle != "":
 	case result.GetComplete() || checkpoint.RowsInto(c.manifest, name) == 0:
@@ -226,7 +226,7 @@ func (c *reconciler) startedOver(n *planner.Node) {
 			placeOf(n.Spec)))
 		return
 	}
-	checkpoint.Replace(c.manifest, name, pack.EncodeSchema(n.In[0].Columns), false)
+	checkpoint.Replace(c.manifest, name, schemacodec.Encode(n.In[0].Columns), false)
 	if !c.copiesTable(n) && !ownedDestination(c.old, n.Spec) {
 		c.deletions = append(c.deletions, removal{place: placeOf(n.Spec)})
 	}
@@ -284,7 +284,7 @@ func (c *reconciler) truncateBlocker(n *planner.Node) string {
 
 // replace schedules the replacement of all rows in a sink's destination.
 func (c *reconciler) replace(n *planner.Node, ask bool) {
-	checkpoint.Reconcile(c.manifest, n.Spec.Name, pack.EncodeSchema(n.In[0].Columns), true)
+	checkpoint.Reconcile(c.manifest, n.Spec.Name, schemacodec.Encode(n.In[0].Columns), true)
 	if ask {
 		c.deletions = append(c.deletions, removal{place: placeOf(n.Spec)})
 	} else if c.old.GetRun() == c.manifest.Run {
@@ -296,7 +296,7 @@ func (c *reconciler) replace(n *planner.Node, ask bool) {
 // differences from the job's state, which would not repair a destination that has lost or rejected
 // rows.
 func (c *reconciler) rewrite(n *planner.Node) {
-	name, schema := n.Spec.Name, pack.EncodeSchema(n.In[0].Columns)
+	name, schema := n.Spec.Name, schemacodec.Encode(n.In[0].Columns)
 	result := checkpoint.ResultOf(c.manifest, name)
 	ownsAllRows := result.GetComplete() && result.GetExclusive()
 	if c.copiesTable(n) || (ownsAllRows && c.truncateBlocker(n) == "") {

@@ -42,17 +42,21 @@ func ReadStart(ctx context.Context, env *Env, flags Flags) (checkpoint.Head, Fla
 	return head, requested, nil
 }
 
-// CheckResnapshots returns the error with which a start of the committed job would refuse the arguments of
-// --resnapshot. It needs neither the job's program nor its sources.
-func CheckResnapshots(names []string, last *pb.Manifest) error {
-	if len(names) == 0 {
+// CheckRepair returns the error with which a start of the committed job would refuse the sources and views that a
+// request names. It needs neither the job's program nor its sources.
+func CheckRepair(r repair.Request, last *pb.Manifest) error {
+	if len(r.Resnapshot)+len(r.Rebuild) == 0 {
 		return nil
 	}
 	committed, err := CommittedPlan(last)
 	if err != nil {
 		return err
 	}
-	if names, err = resolveResnapshots(names, committed, last); err != nil {
+	if err := (Flags{Rebuild: r.Rebuild}).checkRebuild(committed); err != nil {
+		return err
+	}
+	names, err := resolveResnapshots(r.Resnapshot, committed, last)
+	if err != nil {
 		return err
 	}
 	_, err = Flags{Resnapshot: sourcesOfTables(names, last)}.sourcesToResnapshot(committed, last)
@@ -69,6 +73,7 @@ func (f Flags) with(r *repair.Request) Flags {
 	f.Fresh = f.Fresh || r.Fresh
 	f.AllowStateLoss = f.AllowStateLoss || r.AllowStateLoss
 	f.Resnapshot = slices.Concat(f.Resnapshot, r.Resnapshot)
+	f.Rebuild = slices.Concat(f.Rebuild, r.Rebuild)
 	if r.Existing != "" {
 		f.Existing = r.Existing
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 )
 
 // Resolve returns the plan of the job with its deferred parts. A run that has progress continues from
@@ -23,7 +24,7 @@ import (
 // With an error, it returns the outline. With a NoInputError, that includes the source without input.
 func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*plan.Plan, error) {
 	job := env.Job
-	if job.Resolve == nil {
+	if !planner.IsDeferred(job.Outline) {
 		return job.Outline, nil
 	}
 	mirrors, err := planMirrors(ctx, env, flags, last)
@@ -39,19 +40,16 @@ func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*pl
 		d.old, d.was = last, was
 	}
 	d.req = connectors.DescribeRequest{Env: env.ForConnectors(d.old.GetRun()), Starting: true, ColumnsOnly: true}
-	req := ResolveRequest{Last: d.old, Was: d.was, Describe: d.describe, Resnapshot: flags.Resnapshot,
+	req := planner.Start{Earlier: d.was, Describe: d.describe, Resnapshot: flags.Resnapshot, Rebuild: flags.Rebuild,
 		SourceBytes: d.bytes, DisabledRules: flags.DisableRules, Mirrors: describeMirrors(mirrors)}
-	rereadable := map[string]bool{} // by source; many results may read the same one
-	req.CanReread = func(n *plan.Node) bool {
-		if _, known := rereadable[n.Name]; !known {
-			rereadable[n.Name] = canReread(ctx, env, d.old, d.was, n)
-		}
-		return rereadable[n.Name]
+	if d.old != nil {
+		req.Stored = upgrade.StoredTables(d.old, d.was)
+		req.Joinable = upgrade.JoinableArrangements(d.old)
 	}
-	p, err := job.Resolve(req)
+	p, err := planner.Compile(job.Outline, req)
 	if err == nil { // the use of JSON operators decides which types are inferred
 		if d.req.Schemaless, d.req.JSONMembers = planner.Schemaless(p); len(d.req.Schemaless)+len(d.req.JSONMembers) > 0 {
-			p, err = job.Resolve(req)
+			p, err = planner.Compile(job.Outline, req)
 		}
 	}
 	switch {
@@ -59,7 +57,7 @@ func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*pl
 		if err := checkQueriedTables(p, mirrors); err != nil {
 			return job.Outline, err
 		}
-		p.Job, p.Program = job.Outline.Job, job.Outline.Program
+		p.Program = job.Outline.Program
 		return withMirrors(p, mirrors), nil
 	case ctx.Err() != nil:
 		return job.Outline, context.Cause(ctx)
@@ -83,8 +81,8 @@ func explainRenames(job Job, d describer, mirrors []plan.Mirror, err error) erro
 	defer cancel()
 	d.ctx = ctx
 	d.req.ColumnsOnly = false // renames show in the identity
-	// Without its earlier decisions, the job asks for all sources again. Only their columns matter here.
-	_, _ = job.Resolve(ResolveRequest{Was: &plan.Plan{}, Mirrors: mirrors, Describe: func(n *plan.Node) (*arrow.Schema, error) {
+	// Without its earlier plan, the job asks for all sources again. Only their columns matter here.
+	describe := func(n *plan.Node) (*arrow.Schema, error) {
 		now, failure := d.describe(n)
 		known := knownOf(d.old, n.Name)
 		if failure != nil || known == nil || known.Schema == nil {
@@ -101,7 +99,8 @@ func explainRenames(job Job, d describer, mirrors []plan.Mirror, err error) erro
 			}
 		}
 		return now, nil
-	}})
+	}
+	_, _ = planner.Compile(job.Outline, planner.Start{Earlier: &plan.Plan{}, Mirrors: mirrors, Describe: describe})
 	return err
 }
 
@@ -112,7 +111,7 @@ type describer struct {
 	old *pb.Manifest // nil in a new run
 	was *plan.Plan
 
-	bytes map[string]int64 // as in ResolveRequest.SourceBytes
+	bytes map[string]int64 // as in planner.Start.SourceBytes
 
 	failed  *plan.Node // the first input that could not be described
 	failure error

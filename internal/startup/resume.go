@@ -7,10 +7,10 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
-	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
 // resume continues old, with the same graph or a changed one.
@@ -184,7 +184,7 @@ func (a *attempt) resnapshot() {
 			continue // the upgrade has rewound it
 		}
 		source := checkpoint.SourceOf(a.Manifest, name)
-		source.Schema = pack.EncodeSchema(a.input.Sources[name].Schema)
+		source.Schema = schemacodec.Encode(a.input.Sources[name].Schema)
 		split := source.Splits[0]
 		if split.Position == "" { // the first snapshot has yet to begin
 			continue

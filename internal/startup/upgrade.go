@@ -7,11 +7,11 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
-	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
 // upgrade continues old under a changed graph. If the change is incompatible, or drops state without
@@ -144,7 +144,6 @@ func (a *attempt) upgradeJob(graph *planner.Graph) (upgrade.Job, error) {
 		Discovers:  map[string]bool{},
 		Sinks:      map[string][]byte{},
 		Partitions: a.flags.partitions(),
-		Described:  graph.Described(),
 		Resnapshot: a.flags.Resnapshot,
 		Damaged:    a.isDamaged(),
 		Nodes:      map[string]*operator.Node{},
@@ -157,7 +156,7 @@ func (a *attempt) upgradeJob(graph *planner.Graph) (upgrade.Job, error) {
 	for _, n := range graph.Nodes {
 		job.Nodes[n.Spec.Name] = &n.Node
 		if n.Spec.Publishes() {
-			job.Sinks[n.Spec.Name] = pack.EncodeSchema(n.In[0].Columns)
+			job.Sinks[n.Spec.Name] = schemacodec.Encode(n.In[0].Columns)
 		}
 	}
 	for _, st := range graph.Stages {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
+
+	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 // External is a function that may block, so that an operator calls it instead of an expression.
@@ -19,6 +21,14 @@ type External struct {
 	// Concurrency is the number of rows that take no longer than a single row. Zero means 1.
 	Concurrency int
 	Caller
+}
+
+// InPlan returns the function as a plan needs it. f may be nil, which stands for an unknown function.
+func (f *External) InPlan() plan.Function {
+	if f == nil {
+		return plan.Function{}
+	}
+	return plan.Function{Impl: f, Immutable: f.Immutable}
 }
 
 // Caller runs an external function. It is safe for concurrent use.

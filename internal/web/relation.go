@@ -11,10 +11,10 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/expr/strfunc"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -77,7 +77,7 @@ func (s *Server) details(r *http.Request) (any, error) {
 		}
 	case n.Source != nil && found.Columns == nil:
 		// A recovery leaves a manifest without schemas.
-		if schema, err := pack.DecodeSchema(checkpoint.SourceOf(v.Manifest(), n.Name).GetSchema()); err == nil {
+		if schema, err := schemacodec.Decode(checkpoint.SourceOf(v.Manifest(), n.Name).GetSchema()); err == nil {
 			out.Columns = sqlColumns(schema)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate"
 )
@@ -76,7 +77,7 @@ func (p *publisher) rejections() []*pb.Rejection {
 // withoutRows returns the reader of an output that only brings the columns of a mirrored table to its destination.
 func withoutRows(encoded []byte) readPart {
 	return func() ([]arrow.RecordBatch, bool, error) {
-		schema, err := pack.DecodeSchema(encoded)
+		schema, err := schemacodec.Decode(encoded)
 		if err != nil {
 			return nil, false, err
 		}

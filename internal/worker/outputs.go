@@ -9,6 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
@@ -124,7 +125,7 @@ func (o *outputs) report(
 		// No two checkpoints share a number, so the number makes the output's name unique.
 		if open[at] == nil {
 			open[at] = &openOutput{rng: at.Range, number: r.Snapshot, opened: now}
-			entryOf(r, at, open[at]).Schema = pack.EncodeSchema(s.Schema)
+			entryOf(r, at, open[at]).Schema = schemacodec.Encode(s.Schema)
 		}
 		x, sec := open[at], s.Section(p)
 		sec.Signs = s.Signs

@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
@@ -451,7 +452,7 @@ func (p *publisher) parts(
 	}
 	rest := p.sections.all(ctx, manifest, sections)
 	if o.Merged || o.Provisional {
-		schema, err := pack.DecodeSchema(o.Schema)
+		schema, err := schemacodec.Decode(o.Schema)
 		if err != nil {
 			return nil, err
 		}

@@ -13,16 +13,16 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/operators/changelog"
 	"github.com/sabot-stream/sabot/internal/worker/compaction"
-	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
 // reconciliation returns the reader of an output that checkpoint.Reconcile has added: a truncate,
 // if the output has one, and then the rows of the result table.
 func (p *publisher) reconciliation(ctx context.Context, manifest *pb.Manifest, o *pb.Output) (readPart, error) {
-	schema, err := pack.DecodeSchema(o.Schema)
+	schema, err := schemacodec.Decode(o.Schema)
 	if err != nil {
 		return nil, err
 	}

@@ -6,9 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
+	"github.com/sabot-stream/sabot/internal/sql/lower"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
@@ -17,7 +18,7 @@ import (
 
 // tableOf returns the table of an arrangement that q uses, in the arrangement's generation. It returns nil if
 // the table no longer has all columns that the arrangement reads, even if q does not need them.
-func (c *compiler) tableOf(q *query, a *algebra.Arrangement) *algebra.Table {
+func (c *compiler) tableOf(q *query, a *plan.Arrangement) *algebra.Table {
 	t := q.tables[a.Table]
 	source := c.sources[t]
 	if source == nil { // a view is the same in all generations, and keeps its stored columns
@@ -33,8 +34,8 @@ func (c *compiler) tableOf(q *query, a *algebra.Arrangement) *algebra.Table {
 			return nil
 		}
 	}
-	for name, was := range narrowed(c.Earlier, a).Reads() {
-		if now, _ := t.Arranged(name); now != was {
+	for name, was := range a.Reads() {
+		if now, _ := t.StoredColumn(name); now != was {
 			return nil
 		}
 	}
@@ -42,62 +43,68 @@ func (c *compiler) tableOf(q *query, a *algebra.Arrangement) *algebra.Table {
 }
 
 // canBuild reports whether the tables of q still fit some arrangements.
-func (c *compiler) canBuild(q *query, all []*algebra.Arrangement) bool {
-	return !slices.ContainsFunc(all, func(a *algebra.Arrangement) bool { return a.Join == nil && c.tableOf(q, a) == nil })
+func (c *compiler) canBuild(q *query, all []*plan.Arrangement) bool {
+	return !slices.ContainsFunc(all, func(a *plan.Arrangement) bool { return a.Join == nil && c.tableOf(q, a) == nil })
 }
 
 // sharedJoin returns the rows of a join for the operators of a generation. If these are newer than its
 // arrangements, they begin with a replay.
-func (c *compiler) sharedJoin(q *result, j *algebra.SharedJoin, generation int) (_ *sabot.Stream, err error) {
+func (c *compiler) sharedJoin(q *result, j *plan.SharedJoin, generation int) (_ *plan.Node, err error) {
 	name := j.Name()
-	var inputs [2]*sabot.Stream
+	var inputs [2]lower.Stream
 	for i, a := range j.Inputs {
 		if inputs[i], err = c.arrange(q, a); err != nil {
 			return nil, err
 		}
 	}
 	label := labelOf(j.Inputs[0]) + "." + labelOf(j.Inputs[1])
-	if c.streams[name] == nil {
-		restore := c.Own(name, label, q.place(q.offset))
-		c.streams[name] = c.JoinArranged(j.Kind, name, inputs, j.Outputs())
-		restore()
-	}
-	return c.backfill(c.streams[name], name, label, q.in(generation, nil)), nil
-}
-
-// in returns a stand-in for q that reads its tables in another generation. shares is as in statement.
-func (q *result) in(generation int, shares map[string]string) *result {
-	return &result{query: q.query, statement: &statement{Generation: generation, Shares: shares}}
-}
-
-// labelOf returns the name of an arrangement without its digest.
-func labelOf(a *algebra.Arrangement) string { return a.Name[:strings.LastIndexByte(a.Name, '.')] }
-
-// arrange returns the changes of an arrangement, and adds its operators unless the job has them.
-func (c *compiler) arrange(q *result, a *algebra.Arrangement) (rows *sabot.Stream, err error) {
-	if c.streams[a.Name] != nil {
-		return c.streams[a.Name], nil
-	}
-	t, reader := &algebra.Table{}, q.in(a.Generation, map[string]string{a.Table: a.Source})
-	if a.Join != nil {
-		rows, err = c.sharedJoin(q, a.Join, a.Generation)
-	} else if t, err = c.connect(reader, c.tableOf(q.query, a)); err == nil {
-		rows = t.Source("", c.Job)
+	if c.nodes[name] == nil {
+		leave := c.Enter(planner.Scope{Prefix: name, Label: label, At: q.place(q.offset)})
+		c.nodes[name], err = c.target.JoinArranged(j, inputs).Node()
+		leave()
 	}
 	if err != nil {
 		return nil, err
 	}
-	defer c.Own(a.Name, labelOf(a), q.place(q.offset))()
-	c.streams[a.Name] = a.Build(c.Expansion, rows, t.Complete)
-	return c.streams[a.Name], nil
+	return c.backfill(c.nodes[name], name, label, q.in(generation, nil))
+}
+
+// in returns a stand-in for q that reads its tables in another generation. shares is as in plan.Query.
+func (q *result) in(generation int, shares map[string]string) *result {
+	return &result{query: q.query, Query: &plan.Query{Generation: generation, Shares: shares}}
+}
+
+// labelOf returns the name of an arrangement without its digest.
+func labelOf(a *plan.Arrangement) string { return a.Name[:strings.LastIndexByte(a.Name, '.')] }
+
+// arrange returns the changes of an arrangement, and adds its operators unless the job has them.
+func (c *compiler) arrange(q *result, a *plan.Arrangement) (_ lower.Stream, err error) {
+	if arranged, ok := c.arranged[a.Name]; ok {
+		return arranged.Rows, nil
+	}
+	var rows *plan.Node
+	t := &algebra.Table{}
+	if a.Join != nil {
+		rows, err = c.sharedJoin(q, a.Join, a.Generation)
+	} else {
+		t = c.tableOf(q.query, a)
+		c.keepColumns(t)
+		rows, err = c.connect(q.in(a.Generation, map[string]string{a.Table: a.Source}), t)
+	}
+	if err != nil {
+		return lower.Stream{}, err
+	}
+	defer c.Enter(planner.Scope{Prefix: a.Name, Label: labelOf(a), At: q.place(q.offset)})()
+	c.arranged[a.Name] = lower.Arrange(a, c.target.Of(rows), t.Complete)
+	return c.arranged[a.Name].Rows, nil
 }
 
 // demand holds the arrangements that the results of a script could use, by result and shape.
-type demand map[*relation]map[string][]*algebra.Arrangement
+type demand map[*relation]map[string][]*plan.Arrangement
 
 // set replaces the demand of a result.
-func (d demand) set(r *relation, wanted []*algebra.Arrangement) {
-	d[r] = map[string][]*algebra.Arrangement{}
+func (d demand) set(r *relation, wanted []*plan.Arrangement) {
+	d[r] = map[string][]*plan.Arrangement{}
 	for _, a := range wanted {
 		shape := a.Shape()
 		d[r][shape] = append(d[r][shape], a)
@@ -105,7 +112,7 @@ func (d demand) set(r *relation, wanted []*algebra.Arrangement) {
 }
 
 // of returns the arrangements with the given shape, in no order.
-func (d demand) of(shape string) (all []*algebra.Arrangement) {
+func (d demand) of(shape string) (all []*plan.Arrangement) {
 	for _, wanted := range d {
 		all = append(all, wanted[shape]...)
 	}
@@ -119,8 +126,8 @@ type survey struct {
 	of                   *relation
 }
 
-func (s survey) Announce(wanted []*algebra.Arrangement) { s.demand.set(s.of, wanted) }
-func (survey) Users(*algebra.Arrangement) int           { return 0 }
+func (s survey) Announce(wanted []*plan.Arrangement) { s.demand.set(s.of, wanted) }
+func (survey) Users(*plan.Arrangement) int           { return 0 }
 
 // surveyResults adds the results of the script to the demand. It skips a result that reads a view without
 // operators, which may depend on the decision that is being made. A later call adds that result.
@@ -131,8 +138,8 @@ func (c *compiler) surveyResults() {
 		if _, known := c.demand[r]; known {
 			continue
 		}
-		generation := c.newest + 1
-		if earlier, _ := c.earlier(resultKey + r.name); earlier != nil {
+		generation := c.Earlier.Generation + 1
+		if earlier := c.earlier[queryKey{name: r.name}]; earlier != nil {
 			generation = earlier.Generation
 		}
 		q, err := c.bind(r, generation, nil)
@@ -153,13 +160,13 @@ type provider struct {
 }
 
 // Announce implements algebra.Arrangements.
-func (p provider) Announce(wanted []*algebra.Arrangement) {
+func (p provider) Announce(wanted []*plan.Arrangement) {
 	p.demand.set(p.q.relation, wanted)
 	p.surveyResults()
 }
 
 // Users implements algebra.Arrangements.
-func (p provider) Users(wanted *algebra.Arrangement) int {
+func (p provider) Users(wanted *plan.Arrangement) int {
 	users := len(p.demand.of(wanted.Shape()))
 	if p.existing(wanted) != nil { // its other users may have been removed, but it saves reading the table
 		return max(2, users)
@@ -168,7 +175,7 @@ func (p provider) Users(wanted *algebra.Arrangement) int {
 }
 
 // Provide implements algebra.Arrangements.
-func (p provider) Provide(wanted *algebra.SharedJoin) *algebra.SharedJoin {
+func (p provider) Provide(wanted *plan.SharedJoin) *plan.SharedJoin {
 	j := *wanted
 	for i, a := range wanted.Inputs {
 		if j.Inputs[i] = p.existing(a); j.Inputs[i] == nil {
@@ -179,18 +186,18 @@ func (p provider) Provide(wanted *algebra.SharedJoin) *algebra.SharedJoin {
 }
 
 // existing returns the newest arrangement that covers the wanted one, or nil.
-func (p provider) existing(wanted *algebra.Arrangement) *algebra.Arrangement {
+func (p provider) existing(wanted *plan.Arrangement) *plan.Arrangement {
 	if p.arrangements == nil {
 		p.compiler.arrangements = p.storedArrangements()
 	}
-	newestFirst := func(a, b *algebra.Arrangement) int {
+	newestFirst := func(a, b *plan.Arrangement) int {
 		return cmp.Or(cmp.Compare(b.Generation, a.Generation), cmp.Compare(a.Name, b.Name))
 	}
 	for _, a := range slices.SortedFunc(maps.Values(p.arrangements), newestFirst) {
-		if !narrowed(p.Earlier, a).Covers(wanted) {
+		if !a.Covers(wanted) {
 			continue
 		}
-		inputs := []*algebra.Arrangement{a}
+		inputs := []*plan.Arrangement{a}
 		if a.Join != nil {
 			inputs = a.Join.Arrangements()
 		}
@@ -202,19 +209,14 @@ func (p provider) existing(wanted *algebra.Arrangement) *algebra.Arrangement {
 }
 
 // storedArrangements returns the arrangements of the last checkpoint that new statements may join, by name.
-func (c *compiler) storedArrangements() map[string]*algebra.Arrangement {
-	all := map[string]*algebra.Arrangement{}
-	for key := range c.Earlier {
-		// A start that reads tables again may give their columns other types.
-		if !strings.HasPrefix(key, resultKey) || len(c.Resnapshot) > 0 {
-			continue
-		}
-		s, err := c.earlier(key)
-		if err != nil { // decide reports it, if the result still exists
-			continue
-		}
-		for _, a := range s.Plan.Arrangements() {
-			if slices.Contains(c.Joinable, a.Name) && !slices.Contains(c.Obsolete, a.Name) {
+func (c *compiler) storedArrangements() map[string]*plan.Arrangement {
+	all := map[string]*plan.Arrangement{}
+	if len(c.Resnapshot) > 0 { // a start that reads tables again may give their columns other types
+		return all
+	}
+	for _, q := range c.Earlier.Queries {
+		for _, a := range q.Arrangements() {
+			if slices.Contains(c.Joinable, a.Name) {
 				all[a.Name] = a
 			}
 		}
@@ -223,7 +225,7 @@ func (c *compiler) storedArrangements() map[string]*algebra.Arrangement {
 }
 
 // create returns a new arrangement. It also has the columns that other results want, so that they can use it.
-func (p provider) create(wanted *algebra.Arrangement) *algebra.Arrangement {
+func (p provider) create(wanted *plan.Arrangement) *plan.Arrangement {
 	a := *wanted
 	a.Generation, a.Columns = p.q.generation, maps.Clone(a.Columns)
 	for _, other := range p.demand.of(a.Shape()) {
@@ -240,46 +242,47 @@ func (p provider) create(wanted *algebra.Arrangement) *algebra.Arrangement {
 	} else {
 		a.Join = p.Provide(withColumns(a.Join, a.Reads()))
 	}
-	a.Name = operatorName(input+"_by_"+strings.Join(a.KeyOperands(), "_")) + "." + algebra.Hash(a)
+	a.Name = operatorName(input+"_by_"+strings.Join(a.KeyOperands(), "_")) + "." + plan.Hash(a)
 	p.arrangements[a.Name] = &a
 	return &a
 }
 
 // columnOf returns a column of the input of an arrangement, or the zero value if there is none.
-func (p provider) columnOf(a *algebra.Arrangement, name string) algebra.ArrangedColumn {
+func (p provider) columnOf(a *plan.Arrangement, name string) plan.TableColumn {
 	table, name := a.Origin(name)
 	if table == "" { // all users of the arrangement have its key
-		return algebra.ArrangedColumn{}
+		return plan.TableColumn{}
 	}
-	column, _ := p.q.tables[table].Arranged(name)
+	column, _ := p.q.tables[table].StoredColumn(name)
 	return column
 }
 
 // withColumns returns a copy of a wanted join whose result has some more columns.
-func withColumns(wanted *algebra.SharedJoin, columns map[string]algebra.ArrangedColumn) *algebra.SharedJoin {
+func withColumns(wanted *plan.SharedJoin, columns map[string]plan.TableColumn) *plan.SharedJoin {
 	j := *wanted
 	for i, a := range j.Inputs {
 		j.Inputs[i] = new(*a)
 		j.Inputs[i].Columns = maps.Clone(a.Columns)
 	}
 	for joined, column := range columns {
-		side, name := algebra.CutJoinedName(joined)
+		side, name := plan.CutJoinedName(joined)
 		j.Inputs[side].Columns[name] = column
 	}
 	return &j
 }
 
-// depthOf returns the most shared joins on any path through a plan.
-func depthOf(p *plan.Plan) (deepest int) {
-	depths := make([]int, len(p.Nodes))
-	for i, n := range p.Nodes {
-		for _, in := range n.Inputs {
-			depths[i] = max(depths[i], depths[in])
-		}
-		if n.Kind == plan.KindSharedJoin {
-			depths[i]++
-		}
-		deepest = max(deepest, depths[i])
+// depthOf returns the most shared joins on any path to a node.
+func (c *compiler) depthOf(n *plan.Node) int {
+	depth, isKnown := c.depths[n]
+	if isKnown {
+		return depth
 	}
-	return deepest
+	for i := range n.Inputs {
+		depth = max(depth, c.depthOf(c.Input(n, i)))
+	}
+	if n.Kind == plan.KindSharedJoin {
+		depth++
+	}
+	c.depths[n] = depth
+	return depth
 }

@@ -3,6 +3,8 @@ package sqljob
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 )
@@ -14,7 +16,7 @@ import (
 const beginsWithView = "create a materialized view with the query and let the job build it; then add the INSERT, " +
 	"and select from that view"
 
-// inputKey identifies a table or a view in statement.Follows.
+// inputKey identifies a table or a view in plan.Query.Follows.
 func (c *compiler) inputKey(t *algebra.Table) string {
 	if s := c.sources[t]; s != nil {
 		return s.table
@@ -31,9 +33,9 @@ func (c *compiler) continuesWith(q *result, t *algebra.Table) bool {
 // has not read stays as it is, and the start decides whether that is acceptable.
 func (c *compiler) beginNow(q *result) (*result, error) {
 	follows := map[string]int{}
-	for _, n := range q.Plan.Nodes {
-		t := q.tables[n.TableID]
-		if t == nil || q.Plan.OnlyLooksUp(t.ID) {
+	for _, s := range q.Scans {
+		t := q.tables[s.Table]
+		if t == nil || q.OnlyLooksUp(t.ID) {
 			continue
 		}
 		switch source := c.sources[t]; {
@@ -43,14 +45,14 @@ func (c *compiler) beginNow(q *result) (*result, error) {
 		case t.Changing:
 			// A change names the row that it replaces, which the job must have stored.
 			stored, isStored := c.Stored[q.Shares[t.ID]]
-			if !isStored || !source.isStoredIn(stored, algebra.ColumnsOf(n.Exprs...), false) {
+			if !isStored || !source.isStoredIn(stored, slices.Collect(maps.Keys(s.Columns)), false) {
 				return nil, fmt.Errorf("the INSERT into %q cannot begin now, because the job does not store the columns "+
 					"that it reads from %q: %s", q.name, t.Name, beginsWithView)
 			}
 			follows[source.table] = q.generation
 		default:
-			for generation := c.newest; generation > 0; generation-- { // the oldest is the least likely to be behind
-				if c.Earlier[sourceKey+sourceName(source.table, generation)] == t.ID {
+			for generation := c.Earlier.Generation; generation > 0; generation-- { // the oldest is the least likely to be behind
+				if c.EarlierInput(sourceName(source.table, generation)).Table == t.ID {
 					follows[source.table] = generation
 				}
 			}
@@ -61,21 +63,24 @@ func (c *compiler) beginNow(q *result) (*result, error) {
 		return nil, fmt.Errorf("%w\nAn INSERT that begins now has the columns with which the job began to read its "+
 			"tables. To use a newer column, declare it", err)
 	}
-	q = c.plan(&result{query: again}, nil)
+	q = c.plan(again, nil, false)
 	q.Follows = follows
 	return q, nil
 }
 
 // checkBeginning refuses an INSERT that has skipped rows without which its results would be wrong.
 func (c *compiler) checkBeginning(q *result) error {
+	if q.optimized == nil { // the start that planned it has checked it
+		return nil
+	}
 	skipsChanges := false
 	for _, t := range q.tables {
 		skipsChanges = skipsChanges || (t.Changing && c.continuesWith(q, t))
 	}
-	keepsRows := q.Plan.Has(algebra.AggregateOp, algebra.TopOp, algebra.WindowOp, algebra.TimeWindowOp, algebra.DuringOp,
-		algebra.MatchOp, algebra.LookupOp)
+	keepsRows := algebra.Contains(q.optimized, algebra.AggregateOp, algebra.TopOp, algebra.WindowOp, algebra.TimeWindowOp,
+		algebra.DuringOp, algebra.MatchOp, algebra.LookupOp)
 	switch {
-	case len(q.Follows) > 0 && q.Plan.Has(algebra.JoinOp, algebra.DeltaJoinOp, algebra.AsOfOp):
+	case len(q.Follows) > 0 && algebra.Contains(q.optimized, algebra.JoinOp, algebra.DeltaJoinOp, algebra.AsOfOp):
 		return errors.New("this INSERT begins now, so its join would lack the earlier rows of its inputs: look the " +
 			"table up with FOR SYSTEM_TIME AS OF proctime(), or " + beginsWithView)
 	case skipsChanges && keepsRows:

@@ -2,7 +2,6 @@ package sqljob
 
 import (
 	"cmp"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,24 +9,22 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/connectors/stdout"
+	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
-	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
 // catalog is the binder.Catalog of one generation.
 type catalog struct {
 	*compiler
 	generation int
-	follows    map[string]int // as in statement
+	follows    map[string]int // as in plan.Query
 }
 
 // maxInlined ends the recursion of a view that reads itself.
@@ -95,7 +92,7 @@ func (c catalog) lookup(name []parser.Ident) (*relation, error) {
 		return nil, fmt.Errorf("the source for %s.%s needs the name %q: rename the table or view that has it", job,
 			view, r.name)
 	}
-	r.follows = reference{Job: job, View: view}
+	r.follows = plan.TableName{Job: job, View: view}
 	var err error
 	r.table, err = declared.JobView(c.script.connectors, r.text, parser.Span{Start: r.offset}, job, view)
 	return r, err
@@ -109,11 +106,11 @@ func (c catalog) File(file binder.FileName) (_ *algebra.Table, err error) {
 	if err != nil {
 		return nil, err
 	}
-	name := fmt.Sprintf("%s.%.6s", operatorName(cmp.Or(strings.Trim(t.Name, "*"), "file")), algebra.Hash(url))
+	name := fmt.Sprintf("%s.%.6s", operatorName(cmp.Or(strings.Trim(t.Name, "*"), "file")), plan.Hash(url))
 	c.generation = cmp.Or(c.follows[name], c.generation)
 	key := instance{"'" + url, c.generation}
 	if c.tables[key] == nil {
-		if c.tables[key], err = c.sourceTable(name, r.source, t, reference{File: algebra.Hash(url)}); err != nil {
+		if c.tables[key], err = c.sourceTable(name, r.source, t, plan.TableName{File: plan.Hash(url)}); err != nil {
 			return nil, err
 		}
 	}
@@ -126,7 +123,7 @@ type tableSource struct {
 	table     string        // its name without the generation
 	inferred  *arrow.Schema // see declared.Table.WithInferred; nil unless the table needs it
 	input     connectors.Source
-	reference reference
+	reference plan.TableName
 	described *arrow.Schema
 	rows      *declared.Rows
 	isOpen    bool // its declaration lists no columns
@@ -135,6 +132,15 @@ type tableSource struct {
 func (s *tableSource) node() *plan.Node {
 	spec := &plan.SourceSpec{Identity: s.input.Capabilities().Location}
 	return &plan.Node{Name: s.name, Kind: plan.KindSource, Source: spec, Impl: s.input, At: s.at}
+}
+
+// connector returns what a worker needs to find the source's connector.
+func (s *tableSource) connector() plan.Connector {
+	connector := plan.Connector{TableName: s.reference}
+	if s.inferred != nil {
+		connector.Inferred = schemacodec.Encode(s.inferred)
+	}
+	return connector
 }
 
 // definition returns a column of the table in terms of the connector's columns.
@@ -174,7 +180,7 @@ func sourceName(table string, generation int) string {
 	return table
 }
 
-func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref reference) (*algebra.Table, error) {
+func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref plan.TableName) (*algebra.Table, error) {
 	declaration, err := c.script.sourceOf(t, ref)
 	if err != nil {
 		return nil, err
@@ -182,7 +188,7 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref re
 	s := &tableSource{name: sourceName(name, c.generation), table: name, at: src.place(t.Tree.Start),
 		input: declaration.Input, reference: ref, isOpen: t.Columns == nil}
 	if t.NeedsInference() {
-		if s.inferred, err = c.columnsUnder(inferredKey+s.name, s.node(), ""); err != nil {
+		if s.inferred, err = c.InferredColumnsOf(s.node()); err != nil {
 			return nil, err
 		}
 		t = t.WithInferred(s.inferred)
@@ -191,86 +197,17 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref re
 		}
 		s.input = declaration.Input
 	}
-	if s.described, err = c.columnsOf(s.node(), algebra.Hash(fmt.Sprint(t.Columns))); err != nil {
+	if s.described, err = c.ColumnsOf(s.node(), plan.Hash(fmt.Sprint(t.Columns))); err != nil {
 		return nil, err
 	}
 	if s.rows, err = declaration.Bind(s.described, binder.Env{Catalog: c, Zone: src.zone}); err != nil {
 		return nil, err
 	}
 	table := &s.rows.Table
-	table.ID = algebra.Hash(t.Name, s.node().Source.Identity, s.rows.Time, s.rows.Checks)
-	table.ColumnID = func(column string) string { return algebra.Hash(column, s.definition(column)) }
-	table.Partitioned, table.Shareable, c.sources[table] = table.Changing, true, s
+	table.ID = plan.Hash(t.Name, s.node().Source.Identity, s.rows.Time, s.rows.Checks)
+	table.ColumnID = func(column string) string { return plan.Hash(column, s.definition(column)) }
+	table.Shareable, c.sources[table] = true, s
 	return table, nil
-}
-
-// columnsOf returns the columns of a source or a lookup table. They stay as they were first described,
-// until the input or its declaration changes, or a captured table is read again. An empty declaration
-// matches any other.
-func (c *compiler) columnsOf(n *plan.Node, declaration string) (*arrow.Schema, error) {
-	return c.columnsUnder(columnsKey+n.Name, n, declaration)
-}
-
-// columnsUnder is columnsOf for the decision with the given key.
-func (c *compiler) columnsUnder(key string, n *plan.Node, declaration string) (*arrow.Schema, error) {
-	identity := algebra.Hash(cmp.Or(n.Source, &plan.SourceSpec{}).Identity, cmp.Or(n.Lookup, &plan.LookupSpec{}).Identity)
-	stored := cmp.Or(c.Decisions[key], c.Earlier[key])
-	was := strings.Split(stored, " ")
-	sameSource := len(was) == 3 && was[0] == identity
-	record := func(declaration string, schema *arrow.Schema) {
-		encoded := base64.StdEncoding.EncodeToString(pack.EncodeSchema(schema))
-		c.Decisions[key] = identity + " " + declaration + " " + encoded
-	}
-	if !sameSource || (declaration != "" && declaration != was[1]) {
-		schema, err := c.Describe(n)
-		if err == nil {
-			record(declaration, schema)
-		}
-		return schema, err
-	}
-	c.Decisions[key] = stored
-	encoded, err := base64.StdEncoding.DecodeString(was[2])
-	if err != nil {
-		return nil, err
-	}
-	schema, err := pack.DecodeSchema(encoded)
-	// A later generation may read the stored rows of a source, and so has the same types.
-	isResnapshotted := func(name string) bool {
-		return plan.WithoutGeneration(name) == plan.WithoutGeneration(n.Name)
-	}
-	if err != nil || !slices.ContainsFunc(c.Resnapshot, isResnapshotted) {
-		return schema, err
-	}
-	now, err := c.Describe(n)
-	if err != nil {
-		return nil, err
-	}
-	if !isRereadWhole(n.Impl) {
-		now = withCurrentOrders(withoutLostColumns(schema, now), now)
-	}
-	record(was[1], now)
-	return now, nil
-}
-
-// withoutLostColumns returns a recorded schema without the columns that its table no longer has. A plan
-// refers to all columns of a table, so it could not be bound even if no query used the lost ones.
-func withoutLostColumns(recorded, now *arrow.Schema) *arrow.Schema {
-	fields := slices.DeleteFunc(recorded.Fields(), func(f arrow.Field) bool { return !now.HasField(f.Name) })
-	return arrow.NewSchema(fields, new(recorded.Metadata()))
-}
-
-// withCurrentOrders returns a recorded schema with the enums and collations that its columns have now. A
-// plan has copies of both in its casts and literals, which would otherwise keep an outdated order.
-func withCurrentOrders(recorded, now *arrow.Schema) *arrow.Schema {
-	hasOwnOrder := func(t arrow.DataType) bool { return types.IsEnum(t) || types.Collation(t) != "" }
-	fields := recorded.Fields()
-	for i, f := range fields {
-		current, ok := now.FieldsByName(f.Name)
-		if ok && (types.Contains(f.Type, hasOwnOrder) || types.Contains(current[0].Type, hasOwnOrder)) {
-			fields[i].Type = current[0].Type
-		}
-	}
-	return arrow.NewSchema(fields, new(recorded.Metadata()))
 }
 
 // viewTable returns a materialized view as a table, which is the same in all generations.
@@ -282,10 +219,7 @@ func (c *compiler) viewTable(r *relation) (*algebra.Table, error) {
 	if v.table != nil {
 		return v.table, nil
 	}
-	t, err := c.inspect(v.computed)
-	if err != nil {
-		return nil, err
-	}
+	t := c.tableFor(v.computed)
 	t.Name, t.ID, t.Schema, t.EventTime, t.StoredNames = r.name, v.Prefix, v.schema, "", map[string]string{}
 	t.Shareable = true
 	if v.Revision > 0 { // its readers start over, because a changed value may fail for other rows
@@ -303,80 +237,24 @@ func (c *compiler) viewTable(r *relation) (*algebra.Table, error) {
 }
 
 func (c catalog) streamTable(r *relation) (*algebra.Table, error) {
-	rows := c.Stream(r.stream)
+	rows := c.Built(r.stream.Node())
 	if rows == nil {
 		return nil, errors.New("the table must be added before the statements that read it")
 	}
-	t, err := c.inspect(rows)
-	if err == nil {
-		t.Name, t.ID = r.name, algebra.Hash(r.name)
-	}
-	return t, err
-}
-
-// withFields appends the fields whose names a schema lacks.
-func withFields(schema *arrow.Schema, more []arrow.Field) *arrow.Schema {
-	for _, f := range more {
-		if !schema.HasField(f.Name) {
-			schema = arrow.NewSchema(append(schema.Fields(), f), new(schema.Metadata()))
-		}
-	}
-	return schema
-}
-
-// inspect asks the planner about a stream, and returns it as a table.
-func (c *compiler) inspect(rows *sabot.Stream) (*algebra.Table, error) {
-	p, schemas := c.Upstream(rows), map[string]*arrow.Schema{}
-	for i, n := range p.Nodes {
-		if n.Source == nil && n.Lookup == nil {
-			continue
-		}
-		schema, err := c.columnsOf(n, "")
-		if err != nil {
-			return nil, err
-		} else if n.Lookup != nil {
-			p.Nodes[i] = planner.WithTable(n, planner.TableColumns(schema), "")
-		} else {
-			schemas[n.Name] = withFields(schema, c.gained[n.Name])
-		}
-	}
-	// The sink makes the planner keep all columns, and the step before it accepts a changelog.
-	const probe = "_probe"
-	last := len(p.Nodes) - 1
-	t := &algebra.Table{EventTime: eventTimeOf(p, p.Nodes[last]), Source: func(string, *sabot.Job) *sabot.Stream { return rows }}
-	t.Depth = depthOf(p)
-	p.Nodes = append(p.Nodes,
-		&plan.Node{ID: last + 1, Name: probe, Kind: plan.KindChanges, Inputs: []int{last}, Changes: &plan.ChangesSpec{Op: probe}},
-		&plan.Node{ID: last + 2, Name: "_sink", Kind: plan.KindSinkNow, Inputs: []int{last + 1}, Sink: &plan.SinkSpec{}, Impl: stdout.Sink{}})
-	graph, err := planner.Bind(p, schemas)
-	if err != nil {
-		return nil, err
-	}
-	n := graph.Nodes[graph.Plan.Node(probe).ID]
-	t.Schema, t.Changing, t.Partitioned = n.In[0].Columns, n.In[0].Changelog, n.Stage > 0
+	t := c.tableFor(rows)
+	t.Name, t.ID = r.name, plan.Hash(r.name)
+	c.nodes[streamKey+r.name] = rows
 	return t, nil
 }
 
-// eventTimeOf returns the column of a stream of the Go program that is its event time, or "".
-func eventTimeOf(p *plan.Plan, n *plan.Node) string {
-	switch n.Kind {
-	case plan.KindSource, plan.KindEventTime:
-		if e, ok := n.TimeSpec().EventTime(); ok && e.Op == plan.OpCol {
-			return e.Column
-		}
-	case plan.KindFilter, plan.KindKeyBy:
-		return eventTimeOf(p, p.Nodes[n.Inputs[0]])
-	case plan.KindProject:
-		column := eventTimeOf(p, p.Nodes[n.Inputs[0]])
-		if i := slices.IndexFunc(n.Project, func(e plan.Expr) bool { return e.Op == plan.OpCol && e.Column == column }); i >= 0 {
-			return n.Project[i].Name
-		}
-		replaced := slices.ContainsFunc(n.Project, func(e plan.Expr) bool { return e.Name == column })
-		if n.Others != nil && !replaced && !slices.Contains(n.Others.Without, column) {
-			return column
-		}
+// tableFor returns the rows of a node as a table without a name.
+func (c *compiler) tableFor(rows *plan.Node) *algebra.Table {
+	typ := c.TypeOf(rows)
+	t := &algebra.Table{Schema: typ.Columns, Changing: typ.Changelog, Depth: c.depthOf(rows)}
+	if typ.Timed && len(typ.Time) > 0 {
+		t.EventTime = typ.Time[0]
 	}
-	return ""
+	return t
 }
 
 // mention is a table, view or file that the text of a query names.
@@ -385,7 +263,7 @@ type mention struct {
 	table    *algebra.Table // nil for a plain view
 }
 
-// mentionRecorder is a catalog that fills in query.mentions. Unlike a walk of the syntax tree, it
+// mentionRecorder is a catalog that fills in query.mentions and query.resolved. Unlike a walk of the syntax tree, it
 // never mistakes the name of a WITH query for a table.
 type mentionRecorder struct {
 	catalog
@@ -395,6 +273,7 @@ type mentionRecorder struct {
 // Relation implements binder.Catalog.
 func (m mentionRecorder) Relation(name []parser.Ident) (binder.Entry, error) {
 	entry, err := m.catalog.Relation(name)
+	m.q.resolved = append(m.q.resolved, entry.Table)
 	last := name[len(name)-1]
 	if err != nil || !m.q.spells(last.Span, last.Name) {
 		return entry, err
@@ -407,6 +286,7 @@ func (m mentionRecorder) Relation(name []parser.Ident) (binder.Entry, error) {
 // File implements binder.Catalog.
 func (m mentionRecorder) File(file binder.FileName) (*algebra.Table, error) {
 	t, err := m.catalog.File(file)
+	m.q.resolved = append(m.q.resolved, t)
 	if err == nil && m.q.spells(*file.At, "'") { // the URL itself may come from a parameter
 		m.q.mentions = append(m.q.mentions, mention{table: t})
 	}
@@ -426,16 +306,15 @@ func (r *relation) spells(at parser.Span, word string) bool {
 // planRelation returns the entry of plan.Plan.Relations with a name, and adds it if there is none.
 func (c *compiler) planRelation(kind plan.RelationKind, name string) *plan.Relation {
 	id := kind.ID(name)
-	if i := slices.IndexFunc(c.Relations, func(r *plan.Relation) bool { return r.ID == id }); i >= 0 {
-		return c.Relations[i]
+	if c.relations[id] == nil {
+		c.relations[id] = &plan.Relation{ID: id, Kind: kind, Name: name}
+		c.Plan.Relations = append(c.Plan.Relations, c.relations[id])
 	}
-	r := &plan.Relation{ID: id, Kind: kind, Name: name}
-	c.Relations = append(c.Relations, r)
-	return r
+	return c.relations[id]
 }
 
 // tableRelation is planRelation for the table to which a reference leads.
-func (c *compiler) tableRelation(ref reference) *plan.Relation {
+func (c *compiler) tableRelation(ref plan.TableName) *plan.Relation {
 	switch {
 	case ref.File != "":
 		r := c.planRelation(plan.TableRelation, ref.File)
@@ -450,9 +329,9 @@ func (c *compiler) tableRelation(ref reference) *plan.Relation {
 }
 
 // describeQuery adds a view or a sink to the plan's relations, with all that it reads.
-func (c *compiler) describeQuery(kind plan.RelationKind, q *query, nodes ...string) {
+func (c *compiler) describeQuery(kind plan.RelationKind, q *result, nodes ...string) {
 	r := c.planRelation(kind, q.name)
-	r.SQL, r.Columns, r.Nodes = q.definition, planColumns(q.schema), nodes
+	r.SQL, r.Columns, r.Nodes = q.definition, planner.PlanColumns(q.schema), nodes
 	if kind != plan.PlainViewRelation { // the statements that read it decide which columns they need
 		r.Stars = c.starsOf(q)
 	}
@@ -471,7 +350,7 @@ func (c *compiler) describeMention(m mention, generation int) string {
 	case source != nil:
 		r := c.tableRelation(source.reference)
 		if m.table.Schema.NumFields() > len(r.Columns) { // a later generation may know more columns
-			r.Columns = planColumns(m.table.Schema)
+			r.Columns = planner.PlanColumns(m.table.Schema)
 		}
 		if m.relation != nil {
 			r.SQL = m.relation.definition
@@ -487,17 +366,10 @@ func (c *compiler) describeMention(m mention, generation int) string {
 		r.SQL = m.relation.definition
 		// A view that repeats a column name can be read, but not bound on its own.
 		if q, err := c.bind(m.relation, generation, nil); err == nil {
-			c.describeQuery(plan.PlainViewRelation, q)
+			c.describeQuery(plan.PlainViewRelation, &result{query: q})
 		}
 	}
 	return r.ID
-}
-
-func planColumns(schema *arrow.Schema) (columns []plan.Column) {
-	for _, f := range schema.Fields() {
-		columns = append(columns, plan.Column{Name: f.Name, Type: types.ArrowName(f.Type)})
-	}
-	return columns
 }
 
 // originsOf traces the columns of a view to captured tables, also through other views.

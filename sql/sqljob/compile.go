@@ -5,42 +5,47 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/frontend"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
+	"github.com/sabot-stream/sabot/internal/sql/lower"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
-// compiler builds the operators of a script, for one expansion of its job.
+// compiler builds the operators of a script, for one compilation of its job.
 type compiler struct {
-	*sabot.Expansion
+	*planner.Compilation
 	script *Script
-	newest int // the latest generation of the earlier decisions; 0 in a new run
+	target lower.Target
+
+	stored  map[string]*plan.Node    // the nodes of the earlier plan, by name
+	earlier map[queryKey]*plan.Query // its queries
 
 	tables     map[instance]*algebra.Table
 	sources    map[*algebra.Table]*tableSource // of the tables that have a connector
 	viewTables map[*algebra.Table]*view        // of the tables that are materialized views
 	views      map[*relation]*view
-	streams    map[string]*sabot.Stream // of sources, backfills and copies of views, by name
-	gained     map[string][]arrow.Field // by source: the columns that later generations know of its table
-	claimed    map[string]bool          // the keys of the earlier statements that renamed views have taken
-	binding    []*relation              // the views that are being bound
-	results    []*result                // that have been decided, without copies
-	late       []lateOutput             // of the results that have been built
-	inlined    int                      // plain views in the current statement
+	nodes      map[string]*plan.Node // the rows of sources, backfills, shared joins and copies of views, by name
+	connectors map[*plan.Node]plan.Connector
+	relations  map[string]*plan.Relation // of the plan, by ID
+	depths     map[*plan.Node]int        // see depthOf
+	claimed    map[*plan.Query]bool      // the earlier queries that renamed views have taken
+	binding    []*relation               // the views that are being bound
+	results    []*result                 // that have been decided
+	inlined    int                       // plain views in the current statement
 
 	demand       demand
-	surveying    bool                            // binding must not build views
-	arrangements map[string]*algebra.Arrangement // that new statements may use, by name; nil until one wants any
+	surveying    bool                         // binding must not build views
+	arrangements map[string]*plan.Arrangement // that new statements may use, by name; nil until one wants any
+	arranged     map[string]lower.Arranged    // the operators of the arrangements in use, by name
 }
 
 // instance is a table or a file in one generation.
@@ -49,33 +54,68 @@ type instance struct {
 	generation int
 }
 
-// view is a materialized view whose operators the job has. Its streams have the stored columns.
+// view is a materialized view whose operators the job has. Its nodes have the stored columns.
 type view struct {
 	*result
-	computed *sabot.Stream  // its changes, for the statements of its own generation
-	stored   *sabot.Stream  // its operator, for backfills
+	computed *plan.Node     // its changes, for the statements of its own generation
+	stored   *plan.Node     // its operator, for backfills
 	table    *algebra.Table // nil until a statement reads it
 }
 
-func compilerOf(s *Script, x *sabot.Expansion) *compiler {
-	if x.Shared[s] == nil {
-		c := &compiler{
-			Expansion:  x,
-			script:     s,
-			tables:     map[instance]*algebra.Table{},
-			sources:    map[*algebra.Table]*tableSource{},
-			viewTables: map[*algebra.Table]*view{},
-			views:      map[*relation]*view{},
-			streams:    map[string]*sabot.Stream{},
-			claimed:    map[string]bool{},
-			gained:     map[string][]arrow.Field{},
-			demand:     demand{},
-		}
-		c.newest, _ = strconv.Atoi(x.Earlier[newestKey])
-		x.Shared[s] = c
-		x.Review(c.findMoves)
+func compilerOf(s *Script, x *planner.Compilation) *compiler {
+	if c, ok := x.Shared[s].(*compiler); ok {
+		return c
 	}
-	return x.Shared[s].(*compiler)
+	c := &compiler{
+		Compilation: x,
+		script:      s,
+		target:      lower.Target{Builder: x.Builder, Function: s.outline().Function},
+		stored:      map[string]*plan.Node{},
+		earlier:     map[queryKey]*plan.Query{},
+		tables:      map[instance]*algebra.Table{},
+		sources:     map[*algebra.Table]*tableSource{},
+		viewTables:  map[*algebra.Table]*view{},
+		views:       map[*relation]*view{},
+		nodes:       map[string]*plan.Node{},
+		connectors:  map[*plan.Node]plan.Connector{},
+		relations:   map[string]*plan.Relation{},
+		depths:      map[*plan.Node]int{},
+		claimed:     map[*plan.Query]bool{},
+		demand:      demand{},
+		arranged:    map[string]lower.Arranged{},
+	}
+	// An operator that has emitted a changelog keeps doing so, which the statements that read it must know.
+	x.Earlier = x.Earlier.KeepChangelogs(x.Earlier)
+	for _, n := range x.Earlier.Nodes {
+		c.stored[n.Name] = n
+	}
+	for _, q := range x.Earlier.Queries {
+		c.earlier[keyOf(q)] = q
+	}
+	x.Shared[s] = c
+	x.AtEnd(c.complete)
+	return c
+}
+
+// complete adds the queries and connectors of the script to the plan.
+func (c *compiler) complete() {
+	c.narrowArrangements()
+	for _, q := range c.results {
+		q.nameNodes()
+		c.Plan.Queries = append(c.Plan.Queries, q.Query)
+		c.Plan.Generation = max(c.Plan.Generation, c.Earlier.Generation, q.Generation)
+	}
+	for _, n := range c.Plan.Nodes {
+		connector, ok := c.connectors[n]
+		if !ok {
+			continue
+		}
+		c.Plan.Connectors[n.Name] = connector
+		if connector.Rows == nil {
+			table := c.tableRelation(connector.TableName)
+			table.Nodes = append(table.Nodes, n.Name)
+		}
+	}
 }
 
 // bind binds a result in a generation. key is as in role.
@@ -112,7 +152,7 @@ func (c catalog) bindQuery(r *relation, key []string) (q *query, err error) {
 		fields = append(fields, b.Field(o))
 	}
 	q.schema, q.identity = arrow.NewSchema(fields, nil), b.Identify(q.bound.Node, q.bound.Columns())
-	q.identity.Rows = algebra.Hash(q.identity.Rows, key)
+	q.identity.Rows = plan.Hash(q.identity.Rows, key)
 	for _, n := range algebra.Scans(q.bound.Node) {
 		q.tables[n.Table.ID] = n.Table
 	}
@@ -152,58 +192,8 @@ func bindInserts(b *binder.Binder, r *relation) (all binder.Relation, err error)
 	return all, nil
 }
 
-// own attributes the operators that are added to a result, until the returned function is called.
-func (c *compiler) own(q *result) (restore func()) {
-	label := operatorName(q.name)
-	if q.isCopy { // it is not a change of the view
-		label = fmt.Sprint(label, ".", q.Generation)
-	}
-	return c.Own(q.Prefix, label, q.place(q.offset))
-}
-
-// build adds the operators of a result. Its stream has the given outputs, under their names.
-func (c *compiler) build(q *result, outputs []output) (*sabot.Stream, error) {
-	isCaptured := func(id string) bool { return c.sources[q.tables[id]] != nil && q.tables[id].Changing }
-	tables := map[string]*algebra.Table{}
-	for _, n := range q.Plan.Nodes {
-		if n.Shared != nil {
-			recordReads(c.Decisions, n.Shared, algebra.ColumnsOf(n.Exprs...), isCaptured)
-			rows, err := c.sharedJoin(q, narrowedJoin(c.Earlier, n.Shared), q.Generation)
-			if err != nil {
-				return nil, err
-			}
-			source := func(string, *sabot.Job) *sabot.Stream { return rows }
-			tables[n.TableID] = &algebra.Table{Source: source, Partitioned: true}
-		} else if t := q.tables[n.TableID]; t != nil && tables[t.ID] == nil {
-			var err error
-			if tables[t.ID], err = c.connect(q, t); err != nil {
-				return nil, err
-			}
-		}
-	}
-	root, columns, err := q.Plan.Load(tables)
-	if err == nil {
-		err = cmp.Or(algebra.CheckClock(root), q.binder.CheckLateness())
-	}
-	if err != nil {
-		return nil, err
-	}
-	var selected []plan.Expr
-	for _, o := range outputs {
-		selected = append(selected, plan.Col(o.Column).As(o.Name))
-	}
-	defer c.own(q)()
-	rows := columns.Build(c.Job, q.Prefix, root).Select(selected...)
-	for _, late := range columns.LateRows() {
-		if !q.isCopy { // the view itself publishes them
-			c.late = append(c.late, lateOutput{late, q})
-		}
-	}
-	return rows, nil
-}
-
 // named returns the outputs of a result under the names that its query has now.
-func (q *result) named() []output {
+func (q *result) named() []plan.Output {
 	outputs := slices.Clone(q.published)
 	for k := range outputs {
 		outputs[k].Name = q.schema.Field(k).Name
@@ -211,107 +201,108 @@ func (q *result) named() []output {
 	return outputs
 }
 
-// connect returns a table with the Source from which a result reads it.
-func (c *compiler) connect(q *result, t *algebra.Table) (_ *algebra.Table, err error) {
-	var rows func() *sabot.Stream // a lookup does not call it
+// connect returns the node from which a result reads a table.
+func (c *compiler) connect(q *result, t *algebra.Table) (*plan.Node, error) {
 	// An edited INSERT keeps its generation, but its new lookups need all rows of their tables again.
-	continues := !slices.Contains(c.script.rebuildable, q.relation)
-	replaysAlone := continues && q.Plan.OnlyLooksUp(t.ID) && !q.needsTime(t)
-	backfill := func(stored *sabot.Stream, prefix, label string) *sabot.Stream {
+	replaysAlone := !q.mayStartOver && q.OnlyLooksUp(t.ID) && !q.needsTime(t)
+	backfill := func(stored *plan.Node, prefix, label string) (*plan.Node, error) {
 		if c.continuesWith(q, t) {
-			return stored
+			return stored, nil
 		}
 		if replaysAlone {
-			prefix = fmt.Sprintf("%s.%.6s", q.Prefix, algebra.Hash(prefix))
+			prefix = fmt.Sprintf("%s.%.6s", q.Prefix, plan.Hash(prefix))
 		}
 		return c.backfill(stored, prefix, label, q)
 	}
-	switch source, v := c.sources[t], c.viewTables[t]; {
-	case source != nil && c.backfills(q, t):
-		shared := *source
-		shared.name = q.Shares[t.ID]
-		c.gained[shared.name] = append(c.gained[shared.name], source.described.Fields()...)
-		_, err = c.columnsOf(shared.node(), "") // keeps that decision, although no statement may bind to it
-		rows = func() *sabot.Stream { return backfill(c.read(&shared), shared.name, shared.name) }
-	case source != nil && replaysAlone && t.Changing && t.Key != nil:
-		rows = func() *sabot.Stream { return backfill(c.read(source), source.name, source.name) }
-	case source != nil:
-		rows = func() *sabot.Stream { return c.read(source) }
-	case t.Constant != nil:
-		return c.connectConstant(t)
-	case v == nil: // a stream of the Go program
-		return t, nil
-	case c.continuesWith(q, t):
-		rows = func() *sabot.Stream { return v.computed }
-	case c.backfills(q, t) || replaysAlone:
-		rows = func() *sabot.Stream { return backfill(v.stored, v.Prefix, operatorName(v.name)) }
-	case v.Generation == q.Generation:
-		rows = func() *sabot.Stream { return v.computed }
-	default:
-		var copied *sabot.Stream
-		copied, err = c.copyOf(v, q.Generation)
-		rows = func() *sabot.Stream { return copied }
-	}
-	connected := *t
-	connected.Source = func(string, *sabot.Job) *sabot.Stream { return rows() }
-	if t.Lookup != nil {
-		connected.Lookup = func(name string) connectors.Table {
-			c.referToSource(name, c.sources[t])
-			return t.Lookup(name)
+	if source := c.sources[t]; source != nil {
+		if c.backfills(q, t) {
+			source = new(*source)
+			source.name = q.Shares[t.ID]
+			if err := c.WidenSource(source.name, source.described); err != nil {
+				return nil, err
+			}
 		}
+		rows, err := c.read(source)
+		if err == nil && (c.backfills(q, t) || (replaysAlone && t.Changing && t.Key != nil)) {
+			return backfill(rows, source.name, source.name)
+		}
+		return rows, err
 	}
-	connected.Partitioned = t.Partitioned || c.backfills(q, t) || replaysAlone
-	return &connected, err
+	switch v := c.viewTables[t]; {
+	case v == nil:
+		return c.nodes[streamKey+t.Name], nil
+	case c.continuesWith(q, t):
+		return v.computed, nil
+	case c.backfills(q, t) || replaysAlone:
+		return backfill(v.stored, v.Prefix, operatorName(v.name))
+	case v.Generation == q.Generation:
+		return v.computed, nil
+	default:
+		return c.copyOf(v, q.Generation)
+	}
 }
+
+// streamKey and the name of a table that is a stream of the Go program is its key in compiler.nodes.
+const streamKey = "stream "
 
 // read returns the rows of a source.
-func (c *compiler) read(s *tableSource) *sabot.Stream {
-	if c.streams[s.name] == nil {
-		defer c.Own(s.name, s.name, s.at)()
-		rows := c.Job.Source(s.name, s.input, s.rows.Options...)
-		c.SetTable(rows, algebra.Hash(s.reference))
-		if s.reference.Mirrored.Name != "" {
-			c.SetMirror(rows, &s.reference.Mirrored)
-		}
-		c.streams[s.name] = s.rows.Convert(rows)
-		c.Decisions[sourceKey+s.name] = s.rows.ID
-		c.referToSource(s.name, s)
+func (c *compiler) read(s *tableSource) (_ *plan.Node, err error) {
+	if c.nodes[s.name] != nil {
+		return c.nodes[s.name], nil
 	}
-	return c.streams[s.name]
+	defer c.Enter(planner.Scope{Prefix: s.name, Label: s.name, At: s.at})()
+	options := s.rows.Options
+	options.Table = plan.Hash(s.reference)
+	spec := plan.NewNode(algebra.SourceSpec(s.name, s.input, options))
+	if s.reference.Mirrored.Name != "" {
+		spec.Mirror = &s.reference.Mirrored
+	}
+	if c.nodes[s.name], err = c.target.Add(spec).Then(s.rows.Conversions()...).Node(); err != nil {
+		return nil, err
+	}
+	source := c.nodes[s.name]
+	for source.Source == nil {
+		source = c.Input(source, 0)
+	}
+	c.connectors[source] = s.connector()
+	c.RecordedInput(s.name).Table = s.rows.ID
+	return c.nodes[s.name], nil
 }
 
-// backfill returns stored rows and their changes. The statements of a generation share one replay.
-func (c *compiler) backfill(stored *sabot.Stream, prefix, label string, q *result) *sabot.Stream {
+// backfill returns stored rows and their changes, without their event times. If an edit has added the operator, it
+// begins with the rows that are stored. The statements of a generation share one scan of these.
+func (c *compiler) backfill(stored *plan.Node, prefix, label string, q *result) (_ *plan.Node, err error) {
 	name := fmt.Sprint(prefix, ".backfill-", q.Generation)
-	if c.streams[name] == nil {
-		defer c.Own(name, fmt.Sprint(label, ".backfill-", q.Generation), q.place(q.offset))()
-		c.streams[name] = c.Backfill(stored, name)
+	if c.nodes[name] == nil {
+		label = fmt.Sprint(label, ".backfill-", q.Generation)
+		defer c.Enter(planner.Scope{Prefix: name, Label: label, At: q.place(q.offset)})()
+		c.nodes[name], err = c.Add(plan.Named{Name: name, Spec: plan.BackfillSpec{}}, stored)
 	}
-	return c.streams[name]
+	return c.nodes[name], err
 }
 
 // copyOf computes a view again from the sources of another generation, so that its rows have event times.
-func (c *compiler) copyOf(v *view, generation int) (_ *sabot.Stream, err error) {
+func (c *compiler) copyOf(v *view, generation int) (_ *plan.Node, err error) {
 	name := fmt.Sprint(v.Prefix, ".copy-", generation)
-	if c.streams[name] != nil {
-		return c.streams[name], nil
+	if c.nodes[name] != nil {
+		return c.nodes[name], nil
 	}
 	q, err := c.decideCopy(v.relation, generation)
 	if err != nil {
 		return nil, err
 	}
-	var outputs []output
+	var outputs []plan.Output
 	for k, o := range q.published {
 		o.Name = v.published[k].Name
-		if !slices.ContainsFunc(outputs, func(other output) bool { return other.Name == o.Name }) {
+		if !slices.ContainsFunc(outputs, func(other plan.Output) bool { return other.Name == o.Name }) {
 			outputs = append(outputs, o)
 		}
 	}
-	c.streams[name], err = c.build(q, outputs)
-	return c.streams[name], err
+	c.nodes[name], err = c.build(q, outputs)
+	return c.nodes[name], err
 }
 
-func (c *compiler) query(r *relation) (*sabot.Stream, error) {
+func (c *compiler) query(r *relation) (*plan.Node, error) {
 	q, err := c.decide(r, role{continues: true})
 	if err != nil {
 		return nil, err
@@ -319,20 +310,12 @@ func (c *compiler) query(r *relation) (*sabot.Stream, error) {
 	return c.build(q, q.named())
 }
 
-func (c *compiler) materialize(r *relation) (*sabot.Stream, error) {
+func (c *compiler) materialize(r *relation) (*plan.Node, error) {
 	v, err := c.view(r)
 	if err != nil {
 		return nil, err
 	}
-	indexed := indexedView{prefix: v.Prefix, rows: v.stored, schema: v.schema}
-	for _, o := range v.Outputs {
-		indexed.stored = append(indexed.stored, o.Name)
-	}
-	for _, o := range v.published {
-		indexed.published = append(indexed.published, o.Name)
-	}
-	buildIndexes(c.Expansion, indexed, r.indexes)
-	return nil, nil
+	return nil, c.buildIndexes(v)
 }
 
 // view adds the operators of a materialized view, unless the job has them.
@@ -349,15 +332,12 @@ func (c *compiler) view(r *relation) (*view, error) {
 	}
 	for _, comment := range r.comments {
 		if err := declared.CheckComment(comment.text, comment.tree, r.kind(), q.schema); err != nil {
-			comment.report(c.Job, comment.tree.Start, err)
+			comment.report(c, comment.tree.Start, err)
 		}
 	}
 	v := &view{result: q}
 	if v.computed, err = c.build(q, q.Outputs); err != nil {
 		return nil, err
-	}
-	if q.Aggregates != nil && endsInAggregation(c.Upstream(v.computed)) {
-		c.Decisions[replaysKey+q.Prefix] = "true"
 	}
 	spec := plan.ViewSpec{Name: r.name, History: r.options.History}
 	if !slices.Equal(q.named(), q.Outputs) {
@@ -366,39 +346,33 @@ func (c *compiler) view(r *relation) (*view, error) {
 		}
 	}
 	defer c.own(q)()
-	v.stored, c.views[r] = c.View(v.computed, spec, q.Prefix+".view"), v
-	c.describeQuery(plan.MaterializedRelation, q.query, q.Prefix+".view")
+	key := plan.Named{Name: q.Prefix + ".key", Spec: plan.KeyBySpec{}}
+	if v.stored, err = c.target.Of(v.computed).Then(key, plan.Named{Name: q.Prefix + ".view", Spec: spec}).Node(); err != nil {
+		return nil, err
+	}
+	c.views[r] = v
+	c.describeQuery(plan.MaterializedRelation, q, v.stored.Name)
 	c.planRelation(plan.MaterializedRelation, q.name).Origins = c.originsOf(q)
 	return v, nil
-}
-
-// endsInAggregation reports whether only steps without state follow the last aggregation of a plan.
-func endsInAggregation(p *plan.Plan) bool {
-	n := p.Nodes[len(p.Nodes)-1]
-	for n.Kind == plan.KindProject || n.Kind == plan.KindFilter {
-		n = p.Nodes[n.Inputs[0]]
-	}
-	return n.Aggregate != nil
 }
 
 // checkInputs refuses an INSERT that continues at its position, but has gained an input that the job has
 // read before: it would miss the earlier rows. A captured table is exempt, because it is read again.
 func (c *compiler) checkInputs(q *result) (err error) {
-	key := "sql inputs " + q.name
-	earlier, resumes := c.Earlier[key]
-	before, inputs := strings.Fields(earlier), []string(nil)
-	for _, n := range q.Plan.Nodes {
-		t := q.tables[n.TableID]
+	before := slices.Clone(cmp.Or(c.earlier[keyOf(q.Query)], &plan.Query{}).Continues)
+	resumes, inputs := before != nil, []string{}
+	for _, s := range q.Scans {
+		t := q.tables[s.Table]
 		if t == nil || t.Constant != nil {
 			continue
 		}
-		input, source := algebra.Hash(t.ID, c.backfills(q, t)), c.sources[t]
+		input, source := plan.Hash(t.ID, c.backfills(q, t)), c.sources[t]
 		if source != nil {
-			input = algebra.Hash(source.name)
+			input = plan.Hash(source.name)
 		}
 		inputs = append(inputs, input)
-		wasRead := source == nil || (!t.Changing && c.Earlier[columnsKey+source.name] != "")
-		if c.viewTables[t] != nil && q.Plan.OnlyLooksUp(t.ID) && !q.needsTime(t) { // connect replays its rows
+		wasRead := source == nil || (!t.Changing && c.EarlierInput(source.name).Columns.Schema != nil)
+		if c.viewTables[t] != nil && q.OnlyLooksUp(t.ID) && !q.needsTime(t) { // connect replays its rows
 			wasRead = false
 		}
 		if i := slices.Index(before, input); i >= 0 {
@@ -410,14 +384,14 @@ func (c *compiler) checkInputs(q *result) (err error) {
 		}
 	}
 	slices.Sort(inputs)
-	c.Decisions[key] = strings.Join(inputs, " ")
+	q.Continues = inputs
 	return err
 }
 
 // isRebuildable reports whether a sink holds exactly the rows of its query, so that the query may start over.
 func isRebuildable(sink declared.Sink) bool { return sink.Upserts() && sink.Modes == nil }
 
-func (c *compiler) insert(r *relation, sink declared.Sink) (*sabot.Stream, error) {
+func (c *compiler) insert(r *relation, sink declared.Sink) (*plan.Node, error) {
 	as := role{continues: true, beginsNow: sink.BeginsNow}
 	if isRebuildable(sink) {
 		as = role{key: connectors.OfSink(sink.Committed).Key}
@@ -433,25 +407,39 @@ func (c *compiler) insert(r *relation, sink declared.Sink) (*sabot.Stream, error
 	if err != nil {
 		return nil, err
 	}
-	c.describeQuery(plan.SinkRelation, q.query, operatorName(r.name))
-	if !as.continues {
-		c.DescribeSink(rows, plan.SinkSpec{Generation: q.Generation})
-	}
-	if r.mustAppend {
-		if t, err := c.inspect(rows); err != nil {
-			return nil, err
-		} else if t.Changing {
-			return nil, c.errChanging(q)
-		}
+	c.describeQuery(plan.SinkRelation, q, operatorName(r.name))
+	if r.mustAppend && c.TypeOf(rows).Changelog && !c.readsOnlyChanges(q) {
+		return nil, c.errChanging(q)
 	}
 	defer c.own(q)()
-	for _, mode := range sink.Modes {
-		rows = frontend.EmitModes[mode](rows, q.Prefix)
+	if rows, err = c.emit(rows, sink, q.Prefix); err != nil {
+		return nil, err
 	}
-	if as.beginsNow {
-		c.DescribeSink(rows, plan.SinkSpec{BeginsNow: true})
+	spec := plan.SinkSpec{BeginsNow: as.beginsNow}
+	if !as.continues {
+		spec.Generation = q.Generation
 	}
+	c.DescribeSink(rows, spec)
 	return rows, nil
+}
+
+// emit adds the steps that make a changelog append-only for a sink, if it asks for any.
+func (c *compiler) emit(rows *plan.Node, sink declared.Sink, prefix string) (*plan.Node, error) {
+	out := c.target.Of(rows)
+	for _, mode := range sink.Modes {
+		out = out.Then(plan.Named{Name: prefix + "." + mode, Spec: frontend.EmitModes[mode](prefix)})
+	}
+	return out.Node()
+}
+
+// readsOnlyChanges reports whether a result reads a table with changes_only. The planner explains what that allows.
+func (c *compiler) readsOnlyChanges(q *result) bool {
+	for _, t := range q.tables {
+		if s := c.sources[t]; s != nil && cmp.Or(s.input.Capabilities().Capture, &connectors.Capture{}).ChangesOnly {
+			return true
+		}
+	}
+	return false
 }
 
 // errChanging returns the error for a changing result whose sink can only append rows.
@@ -461,31 +449,26 @@ func (c *compiler) errChanging(q *result) error {
 		"write each insert and delete, or use a postgres, iceberg or compacted kafka table with a PRIMARY KEY"
 	var changing []string
 	readsStream := false
-	for _, n := range q.Plan.Nodes {
-		switch t := q.tables[n.TableID]; {
-		case t == nil || t.Constant != nil || q.Plan.OnlyLooksUp(t.ID): // it makes no difference
+	for _, s := range q.Scans {
+		switch t := q.tables[s.Table]; {
+		case t == nil || t.Constant != nil || q.OnlyLooksUp(t.ID): // it makes no difference
 		case !t.Changing:
 			readsStream = true
 		case !slices.Contains(changing, t.Name):
 			changing = append(changing, t.Name)
 		}
 	}
-	changesAnyway := q.Plan.Has(algebra.AggregateOp) && !q.Plan.Has(algebra.TimeWindowOp)
-	if !readsStream || changing == nil || !q.Plan.Has(algebra.JoinOp) || changesAnyway {
+	root := cmp.Or(q.optimized, q.bound.Node) // only the options of the table may have changed
+	changesAnyway := algebra.Contains(root, algebra.AggregateOp) && !algebra.Contains(root, algebra.TimeWindowOp)
+	if !readsStream || changing == nil || !algebra.Contains(root, algebra.JoinOp) || changesAnyway {
 		return errors.New(problem + remedies)
 	}
 	return fmt.Errorf("%sto join each row once, with what %s has at that time, write JOIN %s FOR SYSTEM_TIME AS OF "+
 		"proctime(), followed by its alias. Otherwise %s", problem, strings.Join(changing, " and "), changing[0], remedies)
 }
 
-// isRereadWhole reports whether --resnapshot replaces all that a job has read from a source.
-func isRereadWhole(source any) bool {
-	c := connectors.OfSource(source).Capture
-	return c != nil && !c.ChangesOnly && !c.InsertsOnly
-}
-
 // starsOf returns plan.Relation.Stars. A * counts only if all columns of the table reach the result.
-func (c *compiler) starsOf(q *query) (stars map[string][]string) {
+func (c *compiler) starsOf(q *result) (stars map[string][]string) {
 	if q.binder == nil || !q.binder.HasStar { // a sink of late rows has no query of its own
 		return nil
 	}
@@ -499,13 +482,10 @@ func (c *compiler) starsOf(q *query) (stars map[string][]string) {
 	}
 	for t, columns := range selected {
 		source := c.sources[t]
-		if source == nil || !source.isOpen || !isRereadWhole(source.input) || len(columns) < t.Schema.NumFields() {
+		if source == nil || !source.isOpen || !planner.IsRereadWhole(source.input) || len(columns) < t.Schema.NumFields() {
 			continue
 		}
-		name := source.name
-		if i := slices.IndexFunc(c.results, func(r *result) bool { return r.query == q }); i >= 0 {
-			name = cmp.Or(c.results[i].Shares[t.ID], name)
-		}
+		name := cmp.Or(q.Shares[t.ID], source.name)
 		if stars == nil {
 			stars = map[string][]string{}
 		}

@@ -4,21 +4,21 @@
 //	script.Table("orders", orders)
 //	totals := script.Query("totals", "SELECT city, sum(amount) AS total FROM orders GROUP BY city")
 //
-// Binding needs the columns of the sources, so each result is a deferred part of the job (see
-// sabot.Job.Defer). The columns that it was bound to are stored with the plan.
+// Binding needs the columns of the sources, so each result is a deferred part of the job's outline (see
+// planner.Part). The columns that it was bound to are stored with the plan.
 //
 // # Edits
 //
-// A statement is identified by what it computes; see algebra.Identity. While that stays the same, it keeps
-// the optimized plan of its first start, and so its operators and their state. Their names contain a digest
+// A statement is identified by what it computes; see algebra.Identity. While that stays the same, each start
+// copies its operators from the stored plan, so they keep their state. Their names contain a digest
 // of the identity, so state never gets another meaning.
 //
 // Statements that started together form a generation, and share their sources and the views that they read.
 // An added or changed statement starts a new generation, which leaves the others alone. It replays the
 // stored rows of the views and captured tables that it reads, and reads any other input from the beginning.
 //
-// Arrangements are the exception: statements of any generation may share one. See algebra.Arrangement.
-// An unchanged view starts over with an edit if it can then share the edit's arrangements, and loses nothing.
+// Arrangements are the exception: statements of any generation may share one. See plan.Arrangement.
+// An unchanged view keeps those that it has, until the user asks to rebuild it.
 //
 // # Rationale
 //

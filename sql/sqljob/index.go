@@ -6,11 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/sql/algebra"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
@@ -36,35 +33,39 @@ func newIndexName(view string, c *parser.CreateIndex, isTaken func(string) bool)
 	return name
 }
 
-// indexedView is a materialized view whose operators the job has.
-type indexedView struct {
-	prefix    string        // of its operators
-	rows      *sabot.Stream // its operator
-	stored    []string      // the columns of rows
-	schema    *arrow.Schema // the columns that its readers see
-	published []string      // the stored name of each of these
-}
-
 // buildIndexes adds the operators of a view's indexes. These are named after the stored columns, so an index
 // keeps its state if it, its view or a column gets another name.
-func buildIndexes(e *sabot.Expansion, v indexedView, indexes []*index) {
+func (c *compiler) buildIndexes(v *view) error {
+	key := plan.GlobalKey
+	for c.TypeOf(v.computed).Columns.HasField(key) {
+		key += "_"
+	}
 	copies := map[string]int{} // of each order
 	byName := func(x, y *index) int { return strings.Compare(x.name, y.name) }
-	for _, x := range slices.SortedFunc(slices.Values(indexes), byName) {
+	for _, x := range slices.SortedFunc(slices.Values(v.indexes), byName) {
 		by, err := declared.IndexOrder(x.text, x.tree, v.schema)
 		if err != nil {
-			x.report(e.Job, x.tree.Start, err)
+			x.report(c, x.tree.Start, err)
 			continue
 		}
 		for i, o := range by {
-			by[i].Column = v.published[v.schema.FieldIndices(o.Column)[0]]
+			by[i].Column = v.published[v.schema.FieldIndices(o.Column)[0]].Name
 		}
-		order := algebra.Hash(v.prefix, by)
-		name := fmt.Sprintf("%.40s.index-%.6s", v.prefix, algebra.Hash(order, copies[order]))
+		order := plan.Hash(v.Prefix, by)
+		name := fmt.Sprintf("%.40s.index-%.6s", v.Prefix, plan.Hash(order, copies[order]))
 		copies[order]++
 		spec := plan.IndexSpec{Name: x.name, By: by, Key: int64(crc32.ChecksumIEEE([]byte(name)))}
-		restore := e.Own(name, operatorName(x.name), x.place(x.tree.Start))
-		e.Index(v.rows, v.stored, spec, name)
-		restore()
+		leave := c.Enter(planner.Scope{Prefix: name, Label: operatorName(x.name), At: x.place(x.tree.Start)})
+		_, err = c.target.Of(v.stored).Then(
+			plan.Named{Name: name + ".backfill", Spec: plan.BackfillSpec{}},
+			plan.AddColumns(plan.Lit(spec.Key).As(key)),
+			plan.KeyBySpec{Columns: []string{key}},
+			plan.Named{Name: name, Spec: spec},
+		).Node()
+		leave()
+		if err != nil {
+			return err
+		}
 	}
+	return nil
 }

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/sabot-stream/sabot/internal/sql/algebra"
+	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 var notAllowed = regexp.MustCompile(`[^-\w]|^[-_]`)
@@ -20,5 +20,5 @@ func operatorName(name string) string {
 			return 'x'
 		}
 		return r
-	}, name), algebra.Hash(name))
+	}, name), plan.Hash(name))
 }

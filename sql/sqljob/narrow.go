@@ -1,57 +1,65 @@
 package sqljob
 
 import (
-	"encoding/json"
 	"maps"
 	"slices"
 
-	"github.com/sabot-stream/sabot/internal/sql/algebra"
+	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// An arrangement loses a column of a captured table when none of its users reads that any longer, so that the
-// column takes no space, and can be dropped at its origin. An expansion knows all users only at its end, but
-// sabot.Job.Resolve then repeats it.
-
-// arrangedKey and the name of an arrangement is the key of a decision: the columns that it still has, in JSON.
-const arrangedKey = "sql arranged "
-
-// arrangedColumns returns that decision, or nil if there is none.
-func arrangedColumns(decisions map[string]string, a *algebra.Arrangement) (columns []string) {
-	_ = json.Unmarshal([]byte(decisions[arrangedKey+a.Name]), &columns) // it fails only if there is none
-	return columns
+// narrowArrangements removes from each arrangement the columns of captured tables that none of its users reads, so
+// that they take no space, and can be dropped at their origin. All users are known only at the end of a compilation.
+func (c *compiler) narrowArrangements() {
+	read := columnsRead{}
+	for _, q := range c.results {
+		isCaptured := func(id string) bool { return c.sources[q.tables[id]] != nil && q.tables[id].Changing }
+		for _, s := range q.Scans {
+			if s.Join != nil {
+				read.add(s.Join, slices.Collect(maps.Keys(s.Columns)), isCaptured)
+			}
+		}
+	}
+	for _, q := range c.results {
+		for i, s := range q.Scans {
+			if s.Join != nil {
+				q.Scans[i].Join = c.narrow(s.Join, read)
+			}
+		}
+	}
 }
 
-// recordReads records that a statement reads some columns of the result of a join. isCaptured gets the ID of a table.
-func recordReads(decisions map[string]string, j *algebra.SharedJoin, joined []string, isCaptured func(string) bool) {
+// columnsRead holds the columns that each arrangement must store, by its name.
+type columnsRead map[string][]string
+
+// add records that a statement reads some columns of the result of a join. isCaptured gets the ID of a table.
+func (r columnsRead) add(j *plan.SharedJoin, joined []string, isCaptured func(string) bool) {
 	for side, a := range j.Inputs {
-		read := slices.AppendSeq(arrangedColumns(decisions, a), maps.Keys(a.Strict))
+		read := slices.Collect(maps.Keys(a.Strict))
 		for name := range a.Columns {
-			if table, _ := a.Origin(name); !isCaptured(table) || slices.Contains(joined, algebra.JoinedName(side, name)) {
+			if table, _ := a.Origin(name); !isCaptured(table) || slices.Contains(joined, plan.JoinedName(side, name)) {
 				read = append(read, name)
 			}
 		}
-		text, _ := json.Marshal(slices.Compact(slices.Sorted(slices.Values(read)))) // it has only strings
-		decisions[arrangedKey+a.Name] = string(text)
+		r[a.Name] = slices.Compact(slices.Sorted(slices.Values(append(r[a.Name], read...))))
 		if a.Join != nil {
-			recordReads(decisions, a.Join, read, isCaptured)
+			r.add(a.Join, read, isCaptured)
 		}
 	}
 }
 
-// narrowed returns a copy of an arrangement and its inputs, with only the columns that the earlier decisions list.
-func narrowed(earlier map[string]string, defined *algebra.Arrangement) *algebra.Arrangement {
-	a := *defined
-	if a.Join != nil {
-		a.Join = narrowedJoin(earlier, a.Join)
-	}
-	if kept := arrangedColumns(earlier, &a); kept != nil { // otherwise it is new
+// narrow returns a copy of a join with only the columns that are read, and applies that to its nodes.
+func (c *compiler) narrow(wide *plan.SharedJoin, read columnsRead) *plan.SharedJoin {
+	j := &plan.SharedJoin{Kind: wide.Kind}
+	for side, in := range wide.Inputs {
+		a := new(*in)
+		if a.Join != nil {
+			a.Join = c.narrow(a.Join, read)
+		}
 		a.Columns = maps.Clone(a.Columns)
-		maps.DeleteFunc(a.Columns, func(name string, _ algebra.ArrangedColumn) bool { return !slices.Contains(kept, name) })
+		maps.DeleteFunc(a.Columns, func(name string, _ plan.TableColumn) bool { return !slices.Contains(read[a.Name], name) })
+		c.arranged[a.Name].Narrow(a)
+		j.Inputs[side] = a
 	}
-	return &a
-}
-
-func narrowedJoin(earlier map[string]string, j *algebra.SharedJoin) *algebra.SharedJoin {
-	inputs := [2]*algebra.Arrangement{narrowed(earlier, j.Inputs[0]), narrowed(earlier, j.Inputs[1])}
-	return &algebra.SharedJoin{Kind: j.Kind, Inputs: inputs}
+	c.nodes[j.Name()].Join.Select = j.Outputs()
+	return j
 }

@@ -14,6 +14,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/expr/kernel"
 	"github.com/sabot-stream/sabot/internal/frontend"
+	"github.com/sabot-stream/sabot/internal/outline"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
@@ -41,7 +44,7 @@ func parseJob(src *source, params map[string]string, connectors []option.Connect
 		}
 	}
 	job := sabot.NewJob(name)
-	job.AddStatements(storedText(text)...)
+	(*outline.Job)(job).AddStatements(storedText(text)...)
 	if err != nil {
 		src.report(job, 0, err)
 	} else if New(job, connectors...).add(src, statements) == 0 {
@@ -56,10 +59,11 @@ type Script struct {
 	job        *sabot.Job
 	connectors frontend.Connectors
 	relations  []*relation
-	streams    []*sabot.Stream // of Table
-	mirrors    []string        // their names
-	files      []string        // the URLs that its queries name
-	fakes      declared.Fakes  // nil except in a test
+	named      map[string]*relation // the same by name
+	streams    []*outline.Stream    // of Table
+	mirrors    []string             // their names
+	files      []string             // the URLs that its queries name
+	fakes      declared.Fakes       // nil except in a test
 	types      parser.UserTypes
 	functions  declared.Functions
 
@@ -72,10 +76,10 @@ type Script struct {
 // connectors file, stdout, tick, view and nexmark are built in. To read or write Avro files, pass
 // file.Connector(avro.Files{}), which replaces the built-in one.
 func New(job *sabot.Job, connectors ...option.Connector) *Script {
-	s := &Script{job: job, connectors: declared.ConnectorsOf(connectors)}
-	job.Connect(s.connector)
-	return s
+	return &Script{job: job, connectors: declared.ConnectorsOf(connectors), named: map[string]*relation{}}
 }
+
+func (s *Script) outline() *outline.Job { return (*outline.Job)(s.job) }
 
 // relation is a name in a script. Exactly one of table, view and stream is set.
 type relation struct {
@@ -87,14 +91,15 @@ type relation struct {
 	table   *declared.Table
 	inserts []*parser.Insert
 	view    *parser.CreateView
-	stream  *sabot.Stream
+	stream  *outline.Stream
 
 	options  declared.ViewOptions // of a materialized view
 	indexes  []*index             // of a materialized view
 	comments []comment
-	follows  reference // of a table that stands for the view of another job, or belongs to a mirror
+	follows  plan.TableName // of a table that stands for the view of another job, or belongs to a mirror
 
 	mustAppend    bool // it is a sink that takes no retractions
+	mayStartOver  bool // it is one of Script.rebuildable
 	takesLateRows bool // a window names it with late => table
 }
 
@@ -102,14 +107,15 @@ func (r *relation) isMaterialized() bool { return r.view != nil && r.view.Materi
 
 // Table makes a stream of the job available to later statements.
 func (s *Script) Table(name string, rows *sabot.Stream) {
-	if s.declare(&relation{name: name, source: &source{file: name}, stream: rows}, false) {
-		s.streams = append(s.streams, rows)
+	r := &relation{name: name, source: &source{file: name}, stream: (*outline.Stream)(rows)}
+	if s.declare(r, false) {
+		s.streams = append(s.streams, r.stream)
 	}
 }
 
 // Exec adds statements, as in a .sql job. The file names them in errors.
 func (s *Script) Exec(file, text string) {
-	s.job.AddStatements(storedFragment(text)...)
+	s.outline().AddStatements(storedFragment(text)...)
 	src := &source{file: file, text: text}
 	if statements, err := src.parse(nil); err != nil {
 		src.report(s.job, 0, err)
@@ -121,7 +127,7 @@ func (s *Script) Exec(file, text string) {
 // Query returns the result of a query as a stream, which is a changelog if its rows can change. The name
 // identifies its state.
 func (s *Script) Query(name, query string) *sabot.Stream {
-	s.job.AddStatements(storedFragment(fmt.Sprintf("-- The stream %q\n%s", name, query))...)
+	s.outline().AddStatements(storedFragment(fmt.Sprintf("-- The stream %q\n%s", name, query))...)
 	r := &relation{name: name, source: &source{file: name, text: query}}
 	statements, err := r.parse(nil)
 	if len(statements) == 1 {
@@ -143,20 +149,36 @@ func (s *Script) Query(name, query string) *sabot.Stream {
 }
 
 // later defers the operators of a statement until the job starts.
-func (s *Script) later(r *relation, build func(*compiler, *relation) (*sabot.Stream, error)) *sabot.Stream {
-	return s.job.Defer(func(x *sabot.Expansion) *sabot.Stream {
-		rows, err := build(compilerOf(s, x), r)
-		if err != nil {
-			r.report(x.Job, r.offset, err)
-			return nil
-		}
-		return rows
-	}, s.streams...)
+func (s *Script) later(r *relation, build func(*compiler, *relation) (*plan.Node, error)) *sabot.Stream {
+	return (*sabot.Stream)(s.outline().Add(&plan.Node{Kind: plan.KindDeferred, Impl: part{s, r, build}}, s.streams...))
+}
+
+// part is a statement in the outline of its job.
+type part struct {
+	script   *Script
+	relation *relation
+	build    func(*compiler, *relation) (*plan.Node, error)
+}
+
+// Build implements planner.Part.
+func (p part) Build(x *planner.Compilation) *plan.Node {
+	rows, err := p.build(compilerOf(p.script, x), p.relation)
+	if _, isLocated := errors.AsType[*planner.NodeError](err); isLocated {
+		x.Report(err)
+	} else if err != nil {
+		p.relation.report(x, p.relation.offset, err)
+	}
+	return rows
+}
+
+// Connector implements outline.Connectors.
+func (p part) Connector(stored *plan.Plan, n *plan.Node) (any, error) {
+	return p.script.connector(stored, n)
 }
 
 func (s *Script) declare(r *relation, ifNotExists bool) bool {
-	if !slices.ContainsFunc(s.relations, func(other *relation) bool { return other.name == r.name }) {
-		s.relations = append(s.relations, r)
+	if s.named[r.name] == nil {
+		s.relations, s.named[r.name] = append(s.relations, r), r
 		return true
 	}
 	if !ifNotExists {
@@ -379,10 +401,10 @@ func (s *Script) isTaken(name string) bool {
 
 // publish adds a materialized view, or the sink of a table.
 func (s *Script) publish(r *relation) {
-	s.job.At(r.place(r.offset))
-	defer s.job.At("")
+	s.outline().At(r.place(r.offset))
+	defer s.outline().At("")
 	if r.view != nil {
-		s.rebuildable = append(s.rebuildable, r)
+		s.rebuildable, r.mayStartOver = append(s.rebuildable, r), true
 		s.later(r, (*compiler).materialize)
 		return
 	}
@@ -393,9 +415,9 @@ func (s *Script) publish(r *relation) {
 	}
 	r.mustAppend = !sink.Upserts() && sink.Modes == nil
 	if isRebuildable(sink) {
-		s.rebuildable = append(s.rebuildable, r)
+		s.rebuildable, r.mayStartOver = append(s.rebuildable, r), true
 	}
-	rows := s.later(r, func(c *compiler, r *relation) (*sabot.Stream, error) { return c.insert(r, sink) })
+	rows := s.later(r, func(c *compiler, r *relation) (*plan.Node, error) { return c.insert(r, sink) })
 	addSink(rows, r, sink)
 }
 
@@ -468,7 +490,7 @@ func (s *Script) addFunction(f *binder.Function) error {
 	old, err := s.functions.Replaced(f.CreateFunction)
 	if err == nil {
 		s.functions.Swap(old, f)
-		s.functions.DeclareIn(s.job)
+		s.functions.DeclareIn(s.outline())
 	}
 	return err
 }

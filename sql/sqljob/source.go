@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
@@ -27,8 +26,13 @@ func (s *source) place(offset int) string {
 	return fmt.Sprintf("%s:%d:%d", s.file, line, column)
 }
 
+// problems receives the errors of a job: the job itself, or a compilation of it.
+type problems interface {
+	Problem(location string, err error)
+}
+
 // report adds an error to a job. The offset applies unless the error has a position.
-func (s *source) report(job *sabot.Job, offset int, err error) {
+func (s *source) report(job problems, offset int, err error) {
 	at, message := parser.Error{Source: s.text, Offset: offset}, err.Error()
 	if located, ok := errors.AsType[*parser.Error](err); ok {
 		message = located.Message

@@ -1,60 +1,28 @@
 package sqljob
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 )
 
-// The keys of decisions.
-const (
-	newestKey    = "sql generation"
-	resultKey    = "sql result "    // and the name of a view or table: its statement
-	copyKey      = "sql copy "      // and a generation and the name of a view: the statement of its copy
-	columnsKey   = "sql columns "   // and the name of a source
-	inferredKey  = "sql inferred "  // and the name of a source with * among its columns: those of its input
-	mergedKey    = "sql merged "    // and the name of a source or a lookup: the same, for a worker
-	sourceKey    = "sql source "    // and the name of a source: the ID of its table
-	replaysKey   = "sql replays "   // and the prefix of a view: set if its rows follow from the state of an aggregation
-	connectorKey = "sql connector " // and the name of a source or a lookup: a reference
-)
-
-// statement is what a job has decided for a result. It is stored as JSON, and stays the same for as long
-// as the text computes the same rows.
-type statement struct {
-	Generation int
-	Prefix     string // of its operators
-	IsView     bool   `json:",omitzero"`
-	Rows       string // as in algebra.Identity
-	Outputs    []output
-	EventTime  string `json:",omitzero"` // the name of the output that is the event time of its rows
-	// Shares names the sources of earlier generations whose stored rows it reads, by the ID of their table.
-	Shares map[string]string `json:",omitzero"`
-	// Follows is set for an INSERT that an edit has added with begin = 'now'. It has the
-	// generations whose rows the INSERT has joined at their current positions, by
-	// compiler.inputKey.
-	Follows map[string]int `json:",omitzero"`
-	Plan    algebra.Stored
-
-	Aggregates algebra.Aggregates `json:",omitzero"`
-	Revision   int                `json:",omitzero"` // counts the edits that have derived other outputs from them
+// queryKey identifies a plan.Query among those of its job.
+type queryKey struct {
+	name   string
+	copyIn int // the generation of a copy of a view; 0: it is no copy
 }
 
-// output is a column that the operators of a statement compute.
-type output struct {
-	algebra.Value
-	Column string // in the plan
-	Name   string // the name that it had at first, under which a view stores it
+func keyOf(q *plan.Query) queryKey {
+	if q.IsCopy {
+		return queryKey{q.Name, q.Generation}
+	}
+	return queryKey{name: q.Name}
 }
 
 // query is the current text of a result, bound in some generation.
@@ -67,14 +35,20 @@ type query struct {
 	schema     *arrow.Schema
 	tables     map[string]*algebra.Table // by ID
 	mentions   []mention
+	resolved   []*algebra.Table // all tables that the binder has asked for; nil for a plain view
 }
 
-// result is a query with the statement that computes it.
+// result is the text of a statement with the plan.Query that computes it.
 type result struct {
 	*query
-	*statement
-	published []output // for each column of the query
-	isCopy    bool     // it computes a view again, for the statements of another generation
+	*plan.Query
+	operators
+	published []plan.Output // for each column of the text
+
+	optimized *algebra.Node // nil if its nodes are copied from the stored plan
+	continued *plan.Query   // the earlier query of an edited INSERT that continues; may be nil
+	// derived has the columns of a new last projection, if an edit computes other outputs from stored aggregates.
+	derived []plan.Expr
 }
 
 // role says how an edit affects a result.
@@ -86,156 +60,138 @@ type role struct {
 	key       []string // of a sink that holds exactly the result's rows
 }
 
-// decide returns the statement of a result. The earlier one stays if it computes the same rows. Otherwise
+// decide returns how a result is computed. Its earlier query stays if it computes the same rows. Otherwise
 // the result starts over in a new generation, unless it continues.
 func (c *compiler) decide(r *relation, as role) (*result, error) {
-	earlier, err := c.earlier(resultKey + r.name)
-	if err != nil {
-		return nil, err
-	}
-	if earlier == nil && r.isMaterialized() {
-		if renamed, err := c.findRenamed(r); renamed != nil || err != nil {
-			return renamed, err
+	earlier := c.earlier[queryKey{name: r.name}]
+	switch {
+	case r.isMaterialized() && slices.Contains(c.Rebuild, r.name):
+		earlier = nil
+	case r.isMaterialized() && earlier == nil:
+		if renamed := c.findRenamed(r); renamed != nil {
+			return c.record(renamed), nil
 		}
 	}
-	if earlier != nil && !slices.Contains(c.Obsolete, resultKey+r.name) {
+	if earlier != nil {
 		q, err := catalog{c, earlier.Generation, earlier.Follows}.bindQuery(r, as.key)
 		if err != nil && as.continues {
 			return nil, err
 		}
 		if err == nil {
 			if kept := c.keep(earlier, q, as); kept != nil {
-				return c.record(resultKey+r.name, kept), nil
+				return c.record(kept), nil
 			}
 			if derived := c.derive(earlier, q); derived != nil {
-				return c.record(resultKey+r.name, derived), nil
+				return c.record(derived), nil
 			}
 		}
 		if as.continues { // it reads its tables where it did before
-			return c.record(resultKey+r.name, c.plan(&result{query: q}, earlier)), nil
+			return c.record(c.plan(q, earlier, false)), nil
 		}
 	}
-	q, err := c.bind(r, c.newest+1, as.key)
+	q, err := c.bind(r, c.Earlier.Generation+1, as.key)
 	if err != nil {
 		return nil, err
 	}
-	planned := c.plan(&result{query: q}, nil)
-	if as.beginsNow && c.newest > 0 { // a new run has read nothing, so there is nothing to skip
+	planned := c.plan(q, nil, false)
+	if as.beginsNow && c.Earlier.Generation > 0 { // a new run has read nothing, so there is nothing to skip
 		if planned, err = c.beginNow(planned); err != nil {
 			return nil, err
 		}
 	}
-	return c.record(resultKey+r.name, planned), nil
+	return c.record(planned), nil
 }
 
-// findRenamed returns the result of a new view if it computes the rows of one that the script has lost.
-func (c *compiler) findRenamed(r *relation) (*result, error) {
-	for _, key := range slices.Sorted(maps.Keys(c.Earlier)) {
-		name, isResult := strings.CutPrefix(key, resultKey)
-		exists := func(other *relation) bool { return other.name == name && other.isMaterialized() }
-		if !isResult || c.claimed[key] || slices.ContainsFunc(c.script.relations, exists) {
-			continue
-		}
-		earlier, err := c.earlier(key)
-		if err != nil {
-			return nil, err
-		}
-		if !earlier.IsView {
+// findRenamed returns the result of a new view if it computes the rows of one that the script has lost, or nil.
+func (c *compiler) findRenamed(r *relation) *result {
+	for _, earlier := range c.Earlier.Queries {
+		namesake := c.script.named[earlier.Name]
+		if !earlier.IsView || earlier.IsCopy || c.claimed[earlier] || (namesake != nil && namesake.isMaterialized()) {
 			continue
 		}
 		if q, err := c.bind(r, earlier.Generation, nil); err == nil { // the caller reports an error
 			if kept := c.keep(earlier, q, role{}); kept != nil {
-				c.claimed[key] = true
-				return c.record(resultKey+r.name, kept), nil
+				c.claimed[earlier] = true
+				return kept
 			}
 		}
 	}
-	return nil, nil
+	return nil
 }
 
-// decideCopy returns the statement that computes a view again in another generation.
+// decideCopy returns the result that computes a view again in another generation.
 func (c *compiler) decideCopy(r *relation, generation int) (*result, error) {
-	key := fmt.Sprint(copyKey, generation, " ", r.name)
-	earlier, err := c.earlier(key)
-	if err != nil {
-		return nil, err
-	}
 	q, err := c.bind(r, generation, nil)
 	if err != nil {
 		return nil, err
 	}
-	if earlier != nil {
-		if published, _ := earlier.match(q); published != nil {
-			return c.record(key, &result{q, earlier, published, true}), nil
+	if earlier := c.earlier[queryKey{r.name, generation}]; earlier != nil {
+		if published, _ := match(earlier, q); published != nil {
+			return c.record(keeping(earlier, q, published)), nil
 		}
 	}
-	return c.record(key, c.plan(&result{query: q, isCopy: true}, nil)), nil
+	return c.record(c.plan(q, nil, true)), nil
 }
 
-// earlier returns the statement that the last checkpoint has under a key, or nil.
-func (c *compiler) earlier(key string) (*statement, error) {
-	if c.Earlier[key] == "" {
-		return nil, nil
+// record adds a result to the plan, with the columns of the tables to which the next start will bind it.
+func (c *compiler) record(q *result) *result {
+	for _, t := range q.resolved {
+		c.keepColumns(t)
 	}
-	s := &statement{}
-	if err := json.Unmarshal([]byte(c.Earlier[key]), s); err != nil {
-		return nil, fmt.Errorf("decode the stored statement: %w", err)
-	}
-	return s, nil
-}
-
-// record stores the statement of a result. The result continues with the decoded copy, so that its first
-// start builds the same operators as every later one.
-func (c *compiler) record(key string, q *result) *result {
-	encoded, err := json.Marshal(q.statement)
-	if err == nil {
-		q.statement = &statement{}
-		err = json.Unmarshal(encoded, q.statement)
-	}
-	if err != nil {
-		panic(fmt.Sprint("encode a statement: ", err))
-	}
-	newest, _ := strconv.Atoi(c.Decisions[newestKey])
-	c.Decisions[newestKey] = strconv.Itoa(max(newest, c.newest, q.Generation))
-	c.Decisions[key] = string(encoded)
-	if !q.isCopy {
-		c.results = append(c.results, q)
-	}
+	c.results = append(c.results, q)
 	return q
 }
 
-// match returns the output for each column of a query, and the other outputs. It returns nil unless the
-// statement computes all these columns, over the same rows.
-func (s *statement) match(q *query) (published, dropped []output) {
-	if s.Rows != q.identity.Rows || !s.fits(q.tables) {
-		return nil, nil
+// keepColumns stores the columns of a table with the plan, if it has a connector.
+func (c *compiler) keepColumns(t *algebra.Table) {
+	if source := c.sources[t]; source != nil {
+		c.KeepInput(source.name)
 	}
-	for k, column := range q.identity.Columns {
-		// Of several equal outputs, a column keeps its own.
-		i := slices.IndexFunc(s.Outputs, func(o output) bool { return o.ID == column.ID && o.Name == q.schema.Field(k).Name })
-		if i < 0 {
-			i = slices.IndexFunc(s.Outputs, func(o output) bool { return o.ID == column.ID })
-		}
-		if i < 0 {
-			return nil, nil
-		}
-		published = append(published, s.Outputs[i])
-	}
-	return published, slices.DeleteFunc(slices.Clone(s.Outputs), func(o output) bool { return slices.Contains(published, o) })
 }
 
-// fits reports whether the tables still have all columns that the plan reads, also for dropped outputs.
-func (s *statement) fits(tables map[string]*algebra.Table) bool {
-	for _, n := range s.Plan.Nodes {
-		t := tables[n.TableID]
-		if n.Op != algebra.ScanOp || n.Shared != nil || (t != nil && t.StoredNames != nil) { // a view keeps its stored columns
+// keeping returns the result of a text that an earlier query computes. It has its own copy of that query.
+func keeping(earlier *plan.Query, q *query, published []plan.Output) *result {
+	kept := *earlier
+	kept.Name = q.name
+	kept.Scans, kept.Late = slices.Clone(kept.Scans), slices.Clone(kept.Late)
+	return &result{query: q, Query: &kept, published: published}
+}
+
+// match returns the output of an earlier query for each column of a text, and its other outputs. It returns nil
+// unless the query computes all these columns, over the same rows.
+func match(earlier *plan.Query, q *query) (published, dropped []plan.Output) {
+	if earlier.Rows != q.identity.Rows || !fits(earlier, q.tables) {
+		return nil, nil
+	}
+	withID := map[string][]plan.Output{}
+	for _, o := range earlier.Outputs {
+		withID[o.ID] = append(withID[o.ID], o)
+	}
+	isPublished := map[plan.Output]bool{}
+	for k, column := range q.identity.Columns {
+		equal := withID[column.ID]
+		if equal == nil {
+			return nil, nil
+		}
+		// Of several equal outputs, a column keeps its own.
+		o := equal[max(0, slices.IndexFunc(equal, func(o plan.Output) bool { return o.Name == q.schema.Field(k).Name }))]
+		published, isPublished[o] = append(published, o), true
+	}
+	return published, slices.DeleteFunc(slices.Clone(earlier.Outputs), func(o plan.Output) bool { return isPublished[o] })
+}
+
+// fits reports whether the tables still have all columns that a query reads, also for dropped outputs.
+func fits(earlier *plan.Query, tables map[string]*algebra.Table) bool {
+	for _, s := range earlier.Scans {
+		t := tables[s.Table]
+		if s.Join != nil || (t != nil && t.StoredNames != nil) { // a view keeps its stored columns
 			continue
 		}
 		if t == nil {
 			return false
 		}
-		for _, e := range n.Exprs {
-			if f, ok := t.Schema.FieldsByName(e.Column); !ok || types.ArrowName(f[0].Type) != s.Plan.Types[e.Name] {
+		for name, was := range s.Columns {
+			if now, _ := t.StoredColumn(name); now != was {
 				return false
 			}
 		}
@@ -243,13 +199,13 @@ func (s *statement) fits(tables map[string]*algebra.Table) bool {
 	return true
 }
 
-// keep returns a query with its earlier statement, or nil if that does not compute it.
-func (c *compiler) keep(earlier *statement, q *query, as role) *result {
-	published, dropped := earlier.match(q)
+// keep returns the result of a text with its earlier query, or nil if that does not compute it.
+func (c *compiler) keep(earlier *plan.Query, q *query, as role) *result {
+	published, dropped := match(earlier, q)
 	if published == nil || earlier.IsView != q.isMaterialized() || (len(dropped) > 0 && !c.mayHide(q, dropped)) {
 		return nil
 	}
-	if !c.canBuild(q, earlier.Plan.Arrangements()) {
+	if !c.canBuild(q, earlier.Arrangements()) {
 		return nil
 	}
 	for k, o := range published {
@@ -257,13 +213,18 @@ func (c *compiler) keep(earlier *statement, q *query, as role) *result {
 			return nil
 		}
 	}
-	return &result{query: q, statement: earlier, published: published}
+	if !c.canCopy(earlier) {
+		lowered := c.plan(q, earlier, false)
+		lowered.Prefix = earlier.Prefix
+		return lowered
+	}
+	return keeping(earlier, q, published)
 }
 
 // mayHide reports whether a view should keep computing the columns that it has dropped. A value that fails
 // would still omit its row.
-func (c *compiler) mayHide(q *query, dropped []output) bool {
-	return c.viewsStream(q) && !slices.ContainsFunc(dropped, func(o output) bool { return o.MayFail })
+func (c *compiler) mayHide(q *query, dropped []plan.Output) bool {
+	return c.viewsStream(q) && !slices.ContainsFunc(dropped, func(o plan.Output) bool { return o.MayFail })
 }
 
 // viewsStream reports whether q is a view whose state is worth keeping even if it computes more than is needed.
@@ -280,66 +241,65 @@ func (c *compiler) viewsStream(q *query) bool {
 	return readsStream && q.isMaterialized()
 }
 
-// derive returns a view whose columns are computed from the aggregates that its earlier statement has, or nil
+// derive returns a view whose columns are computed from the aggregates that its earlier query has, or nil
 // if it needs others. The start then computes the view's rows from the state of the aggregation.
-func (c *compiler) derive(earlier *statement, q *query) *result {
-	hasSameRows := earlier.IsView && earlier.Rows == q.identity.Rows && earlier.fits(q.tables)
-	if !hasSameRows || !c.viewsStream(q) || c.Earlier[replaysKey+earlier.Prefix] == "" {
+func (c *compiler) derive(earlier *plan.Query, q *query) *result {
+	hasSameRows := earlier.IsView && earlier.Rows == q.identity.Rows && fits(earlier, q.tables)
+	if !hasSameRows || !c.viewsStream(q) || earlier.Aggregation == "" || !q.identity.Tolerates(earlier.Aggregates) {
 		return nil
 	}
-	if !q.identity.Tolerates(earlier.Aggregates) {
-		return nil
-	}
-	s := *earlier
-	s.Revision++
-	s.Outputs = slices.DeleteFunc(slices.Clone(s.Outputs), func(o output) bool {
+	revised := *earlier
+	revised.Revision++
+	revised.Outputs = slices.DeleteFunc(slices.Clone(revised.Outputs), func(o plan.Output) bool {
 		return o.MayFail && !slices.Contains(q.identity.Columns, o.Value)
 	})
-	var keep []string
-	for _, o := range s.Outputs {
-		if !slices.Contains(keep, o.Column) {
-			keep = append(keep, o.Column)
+	var kept []string
+	for _, o := range revised.Outputs {
+		if !slices.Contains(kept, o.Column) {
+			kept = append(kept, o.Column)
 		}
 	}
-	var added []algebra.Derived
+	columns := algebra.Refs(kept)
 	for k, value := range q.identity.Columns {
-		if slices.ContainsFunc(s.Outputs, func(o output) bool { return o.ID == value.ID }) {
+		if slices.ContainsFunc(revised.Outputs, func(o plan.Output) bool { return o.ID == value.ID }) {
 			continue
 		}
-		column := q.bound.Outputs[k].Column
-		e, ok := q.identity.Derive(q.bound.Node, column, s.Aggregates)
+		e, ok := q.identity.Derive(q.bound.Node, q.bound.Outputs[k].Column, revised.Aggregates)
 		if !ok {
 			return nil
 		}
-		name := fmt.Sprintf("%s.%d.%d", q.schema.Field(k).Name, s.Revision, k)
-		added = append(added, algebra.Derived{Expr: e.As(name), Type: q.binder.Type(column)})
-		s.Outputs = append(s.Outputs, output{value, name, name})
+		name := fmt.Sprintf("%s.%d.%d", q.schema.Field(k).Name, revised.Revision, k)
+		columns = append(columns, e.As(name))
+		revised.Outputs = append(revised.Outputs, plan.Output{Value: value, Column: name, Name: name})
 	}
-	s.Plan = s.Plan.Extend(keep, added)
-	return c.keep(&s, q, role{})
+	derived := c.keep(&revised, q, role{})
+	if derived != nil {
+		derived.derived = columns
+	}
+	return derived
 }
 
-// plan gives a result a new statement. earlier is the statement that it continues, or nil.
-func (c *compiler) plan(q *result, earlier *statement) *result {
-	options := c.optionsFor(q.query)
-	options.MustAppend = q.mustAppend
-	if !q.isCopy && slices.Contains(c.script.rebuildable, q.relation) {
-		options.Arrangements, options.HasCheckpoints = provider{c, q.query}, true
+// plan optimizes a text, and gives it a new query. continued is the query that it continues, or nil.
+func (c *compiler) plan(text *query, continued *plan.Query, isCopy bool) *result {
+	options := c.optionsFor(text)
+	options.MustAppend = text.mustAppend
+	if text.mayStartOver && !isCopy {
+		options.Arrangements, options.HasCheckpoints = provider{c, text}, true
 	}
-	root := q.binder.Optimize(q.bound.Node, q.bound.Columns(), options)
-	q.statement = &statement{
-		Generation: q.generation,
-		Prefix:     fmt.Sprintf("%.40s.%.6s", operatorName(q.name), algebra.Hash(q.identity, q.schema.String(), q.generation)),
-		IsView:     q.isMaterialized(),
-		Rows:       q.identity.Rows,
-		Plan:       q.binder.Store(root),
-		Aggregates: q.identity.StoredAggregates(root),
+	root := text.binder.Optimize(text.bound.Node, text.bound.Columns(), options)
+	q := &result{query: text, optimized: root, continued: continued}
+	q.Query = &plan.Query{
+		Name:          q.name,
+		IsView:        q.isMaterialized(),
+		IsCopy:        isCopy,
+		Generation:    q.generation,
+		Prefix:        fmt.Sprintf("%.40s.%.6s", operatorName(q.name), plan.Hash(q.identity, q.schema.String(), q.generation)),
+		Rows:          q.identity.Rows,
+		Scans:         q.binder.DescribeScans(root),
+		UsesEventTime: algebra.UsesEventTime(root),
 	}
-	if earlier != nil {
-		q.Shares, q.Follows = earlier.Shares, earlier.Follows
-		if q.mustAppend { // another threshold for an alert must not cost the open windows
-			q.Plan.InheritState(earlier.Plan, earlier.Prefix, q.tables)
-		}
+	if continued != nil {
+		q.Shares, q.Follows = continued.Shares, continued.Follows
 	} else {
 		q.Shares = c.findShares(q, root)
 	}
@@ -347,7 +307,7 @@ func (c *compiler) plan(q *result, earlier *statement) *result {
 		return n.Table.EventTime != "" && c.backfills(q, n.Table)
 	})
 	for k, o := range q.bound.Outputs {
-		q.Outputs = append(q.Outputs, output{q.identity.Columns[k], o.Column, o.Name})
+		q.Outputs = append(q.Outputs, plan.Output{Value: q.identity.Columns[k], Column: o.Column, Name: o.Name})
 		if q.EventTime == "" && !losesTime && isEventTime(root, o.Column) {
 			q.EventTime = o.Name
 		}
@@ -368,7 +328,7 @@ func (c *compiler) optionsFor(q *query) algebra.Options {
 
 // needsTime reports whether a result needs the event times of a table, which stored rows lack.
 func (q *result) needsTime(t *algebra.Table) bool {
-	return t.EventTime != "" && (q.isCopy || q.Plan.UsesEventTime())
+	return t.EventTime != "" && (q.IsCopy || q.UsesEventTime)
 }
 
 // backfills reports whether a result reads the stored rows of a table.
@@ -379,7 +339,7 @@ func (c *compiler) backfills(q *result, t *algebra.Table) bool {
 	return q.Shares[t.ID] != ""
 }
 
-// findShares returns statement.Shares: the captured tables of which the job stores, or can store, all columns
+// findShares returns plan.Query.Shares: the captured tables of which the job stores, or can store, all columns
 // in use.
 func (c *compiler) findShares(q *result, root *algebra.Node) (shares map[string]string) {
 	// A captured stream could not wait for a table that first reads more columns from the same log.
@@ -387,7 +347,7 @@ func (c *compiler) findShares(q *result, root *algebra.Node) (shares map[string]
 		s := c.sources[n.Table]
 		return s != nil && !n.Table.Changing && s.input.Capabilities().Capture != nil
 	}
-	if q.Plan.HasLookups() && slices.ContainsFunc(algebra.Scans(root), isCapturedStream) {
+	if algebra.Contains(root, algebra.LookupOp) && slices.ContainsFunc(algebra.Scans(root), isCapturedStream) {
 		return nil
 	}
 	used := map[*algebra.Table][]string{}
@@ -416,7 +376,7 @@ func (c *compiler) storedSource(t *algebra.Table, columns []string) string {
 	}
 	extends := len(c.Resnapshot) == 0 // a start that reads tables again converts no stored rows
 	for _, name := range slices.Sorted(maps.Keys(c.Stored)) {
-		isSame := c.Earlier[sourceKey+name] == t.ID && !slices.Contains(c.Resnapshot, name)
+		isSame := c.EarlierInput(name).Table == t.ID && !slices.Contains(c.Resnapshot, name)
 		if isSame && c.sources[t].isStoredIn(c.Stored[name], columns, extends) {
 			return name
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/testutil/kindtest"
 )
 
 const jobName = "types"
@@ -105,7 +106,7 @@ func aggregations(in, table *sabot.Stream, by order) []*sabot.Stream {
 		keyed.Over("over", sabot.RowsBefore(2), untimed...),
 		keyed.Over("neighbors", sabot.AllBefore().By(sabot.Asc("id")), sabot.Lag("v", 1), sabot.FirstValue("w")),
 		keyed.Match("pattern", notFalling(by, nil)),
-		table.KeyBy("g").Match("changing_pattern", notFalling(by, []plan.Order{{Column: "id"}})),
+		kindtest.AddMatch(table.KeyBy("g"), "changing_pattern", notFalling(by, []plan.Order{{Column: "id"}})),
 	}
 }
 

@@ -25,10 +25,10 @@ var layers = []struct {
 	{"base", []string{"internal/base", "internal/clock", "internal/memlimit", "internal/redirect", "docs",
 		"connectors/silence"}},
 	{"data", []string{"arrow", "internal/arrow", "internal/expr", "internal/plan", "internal/sql/parser", "connectors",
-		"internal/changecodec", "internal/mirror"}},
+		"internal/changecodec", "internal/mirror", "internal/hybrid"}},
 	{"storage", []string{"checkpoint", "objstate", "objstore", "timers", "formats", "internal/parquet",
 		"internal/formats", "internal/objstore", "internal/deadletter", "internal/viewlog", "internal/remotefile"}},
-	{"operators", []string{"internal/planner", "internal/operators", "internal/udf"}},
+	{"operators", []string{"internal/planner", "internal/operators", "internal/udf", "internal/outline"}},
 	{"runtime", []string{"internal/worker", "internal/coord", "internal/sim", "internal/control", "internal/telemetry",
 		"internal/exchange", "internal/fanout", "internal/startup", "internal/ownership", "internal/node",
 		"internal/web", "view"}},
@@ -46,7 +46,8 @@ var restricted = map[string][]string{
 	// An oracle that shared code with the engine would also share its bugs.
 	"internal/testutil/oracle": {"internal/testutil/oracle"},
 	// The job builder does not link the engine.
-	"": {"arrow", "internal/plan", "connectors", "internal/base", "internal/udf", "internal/mirror"},
+	"": {"arrow", "internal/plan", "connectors", "internal/base", "internal/udf", "internal/mirror",
+		"internal/outline", "internal/hybrid"},
 }
 
 // operatorLibraries are the only packages in internal/operators that their siblings may import.

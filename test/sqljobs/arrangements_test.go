@@ -14,6 +14,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/outline"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/startup"
@@ -161,7 +162,7 @@ func (w *warehouse) describe() string {
 	if err := errors.Join(errPlan, errSchemas); err != nil {
 		w.Fatal(err)
 	}
-	attached, err := sqljob.Parse("shop.sql", w.script(), nil).Attach(stored)
+	attached, err := (*outline.Job)(sqljob.Parse("shop.sql", w.script(), nil)).Attach(stored)
 	if err != nil {
 		w.Fatal(err)
 	}

@@ -88,5 +88,5 @@ func checkRepair(ctx context.Context, store *checkpoint.Store, head checkpoint.H
 		return base.WithKind(base.Invalid, fmt.Errorf("job %q has lost its manifest: run sabot recover first",
 			head.Manifest.Job))
 	}
-	return startup.CheckResnapshots(r.Resnapshot, head.Manifest)
+	return startup.CheckRepair(r, head.Manifest)
 }

@@ -30,6 +30,7 @@ type Request struct {
 
 	Fresh          bool     `json:"fresh,omitempty"`
 	Resnapshot     []string `json:"resnapshot,omitempty"`
+	Rebuild        []string `json:"rebuild,omitempty"`
 	Existing       string   `json:"existing_output,omitempty"`
 	AllowStateLoss bool     `json:"allow_state_loss,omitempty"`
 	// Confirmed means that the user has agreed to the deletion of published output.
@@ -44,6 +45,9 @@ func (r *Request) String() string {
 	}
 	for _, source := range r.Resnapshot {
 		flags = append(flags, "--resnapshot "+source)
+	}
+	for _, view := range r.Rebuild {
+		flags = append(flags, "--rebuild "+view)
 	}
 	if r.Existing != "" {
 		flags = append(flags, "--existing-output="+r.Existing)

@@ -78,7 +78,7 @@ func (d *decider) source(was, n *plan.Node) {
 		case d.extended[n.Name] != nil:
 			d.extend(n, kept.Splits[0])
 		default:
-			d.connector(was, n, was.Name, n.Name)
+			d.connector(was, n, was, n)
 		}
 		return
 	}
@@ -122,22 +122,29 @@ func keepsTimes(was, now *plan.Node) bool {
 	return text(before) == text(after) || (after.Op == plan.OpCoalesce && text(before) == text(after.Args[0]))
 }
 
-// connector reports a source or sink that continues. before and after name the nodes with its columns.
-func (d *decider) connector(was, n *plan.Node, before, after string) {
-	from, to := columnsOf(d.manifest.Described, before), columnsOf(d.now.Described, after)
-	if from == to || from == "" {
+// connector reports a source or sink that continues. before and after are the nodes with its columns.
+func (d *decider) connector(was, n *plan.Node, before, after *plan.Node) {
+	if slices.Equal(before.Columns, after.Columns) {
 		d.stateless(was, n)
 		return
 	}
 	note := ""
 	if n.Sink != nil {
-		gained := func(c string) bool { return d.position(d.was.Node(before), c) < 0 }
-		if slices.ContainsFunc(d.now.Nodes[after].Out.Names(), gained) {
+		gained := func(c plan.Column) bool { return before.ColumnIndex(c.Name) < 0 }
+		if slices.ContainsFunc(after.Columns, gained) {
 			note = d.resend(n)
 		}
 		note = cmp.Or(note, "; earlier rows, published or waiting, keep the old columns")
 	}
-	d.report(n.Name, "", Changed, "its columns were (%s) and are (%s)%s", from, to, note)
+	d.report(n.Name, "", Changed, "its columns were (%s) and are (%s)%s", listColumns(before), listColumns(after), note)
+}
+
+func listColumns(n *plan.Node) string {
+	all := make([]string, len(n.Columns))
+	for i, c := range n.Columns {
+		all[i] = c.Name + " " + c.Type
+	}
+	return strings.Join(all, ", ")
 }
 
 // resume removes and returns the progress of a source or sink that an earlier plan had, or nil.
@@ -240,7 +247,7 @@ func (d *decider) sink(was, n *plan.Node) {
 			return
 		}
 		before, after := d.input(was, n, 0)
-		d.connector(was, n, before.Name, after.Name)
+		d.connector(was, n, before, after)
 	}
 }
 
@@ -351,15 +358,11 @@ func ChangedColumns(manifest *pb.Manifest, sink string, columns *arrow.Schema) (
 	if json.Unmarshal(manifest.GetPlan(), &was) != nil || was.Node(sink) == nil || was.Node(sink).Sink == nil {
 		return nil
 	}
-	before := columnsOf(manifest.Described, was.Nodes[was.Node(sink).Inputs[0]].Name)
+	before := was.Nodes[was.Node(sink).Inputs[0]].Columns
 	for _, f := range columns.Fields() {
-		if before != "" && !listsColumn(before, f) {
+		if !slices.Contains(before, plan.Column{Name: f.Name, Type: types.ArrowName(f.Type)}) {
 			changed = append(changed, f.Name)
 		}
 	}
 	return changed
-}
-
-func listsColumn(described string, f arrow.Field) bool {
-	return strings.Contains(", "+described+", ", ", "+f.Name+" "+types.ArrowName(f.Type)+", ")
 }

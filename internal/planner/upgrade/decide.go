@@ -59,8 +59,8 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 	if err := json.Unmarshal(manifest.Plan, &d.was); err != nil {
 		return Decision{}, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of the last checkpoint: %w", err))
 	}
-	d.before = d.definitionsOf(&d.was, manifest.Described, manifest.Sources)
-	d.after = d.definitionsOf(now.Plan, now.Described, now.Sources)
+	d.before = d.definitionsOf(&d.was, manifest.Sources)
+	d.after = d.definitionsOf(now.Plan, now.Sources)
 	d.job()
 	d.edit.Suspended = proto.CloneOf(&pb.Manifest{Suspended: manifest.Suspended}).Suspended
 	// Rebuilds are planned first, because they override the decisions on individual operators.

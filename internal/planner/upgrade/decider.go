@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -76,7 +75,6 @@ type Job struct {
 	Sinks      map[string][]byte         // columns of each committed sink, encoded as in pb.Output
 	Partitions int                       // partitions per stage, for a job without keyed stages so far
 	Nodes      map[string]*operator.Node // the bound nodes, by name
-	Described  []*pb.Described           // the columns of each node
 	Resnapshot []string                  // sources that are read again
 	// Damaged is set if state cannot be read. The results of the tables in Resnapshot are then rebuilt
 	// instead of corrected.
@@ -217,15 +215,6 @@ func (d *decider) input(was, n *plan.Node, i int) (old, now *plan.Node) {
 	return d.was.Nodes[was.Inputs[i]], d.now.Plan.Nodes[n.Inputs[i]]
 }
 
-// position returns a number that orders the output columns of a node of the old plan, or -1 if it
-// had no such column. It returns 0 if the manifest does not describe the node.
-func (d *decider) position(was *plan.Node, column string) int {
-	if columns := columnsOf(d.manifest.Described, was.Name); columns != "" {
-		return strings.Index(", "+columns, ", "+column+" ")
-	}
-	return 0
-}
-
 // since names the point in the input at which the new plan takes effect.
 func (d *decider) since() string {
 	at := time.UnixMicro(d.manifest.CommittedUs).UTC().Format(time.RFC3339)
@@ -272,13 +261,6 @@ type storedColumn struct {
 	path     string
 }
 
-func columnsOf(nodes []*pb.Described, name string) string {
-	if i := slices.IndexFunc(nodes, func(n *pb.Described) bool { return n.Name == name }); i >= 0 {
-		return nodes[i].Columns
-	}
-	return ""
-}
-
 // mirrors reports whether n is a source that can read its whole table again.
 func mirrors(n *plan.Node) bool {
 	return n.Source != nil && n.Source.Capture != nil && !n.Source.Capture.ChangesOnly
@@ -319,7 +301,6 @@ type relation struct {
 type definitions struct {
 	d         *decider
 	plan      *plan.Plan
-	described []*pb.Described
 	sources   []*pb.Source
 	relations map[*plan.Node]relation
 	columns   map[storedColumn]definition // of outputs

@@ -43,8 +43,8 @@ func (x definition) needing(state ...storedColumn) definition {
 
 func byDigest(a, b definition) int { return strings.Compare(a.digest, b.digest) }
 
-func (d *decider) definitionsOf(p *plan.Plan, described []*pb.Described, sources []*pb.Source) *definitions {
-	return &definitions{d, p, described, sources, map[*plan.Node]relation{}, map[storedColumn]definition{}}
+func (d *decider) definitionsOf(p *plan.Plan, sources []*pb.Source) *definitions {
+	return &definitions{d, p, sources, map[*plan.Node]relation{}, map[storedColumn]definition{}}
 }
 
 func (f *definitions) input(n *plan.Node, i int) *plan.Node { return f.plan.Nodes[n.Inputs[i]] }
@@ -162,7 +162,8 @@ func (f *definitions) operator(n *plan.Node) definition {
 func rowOptions(n *plan.Node) *plan.Node {
 	name := codeName(n)
 	n, _ = withoutTableVersion(n).Editable()
-	n.ID, n.Name, n.Inputs, n.View, n.Carry = 0, name, nil, nil, nil
+	n = plan.NewNode(plan.Named{Name: name, Spec: n})
+	n.View, n.Carry = nil, nil
 	switch {
 	case n.Aggregate != nil:
 		n.Aggregate.Aggs = nil
@@ -356,7 +357,7 @@ func (f *definitions) resolve(n *plan.Node, name string) (side int, column strin
 			if separator != "" {
 				column, ok = strings.CutPrefix(name, names[i]+separator)
 			}
-			if ok && strings.Contains(", "+columnsOf(f.described, f.input(n, i).Name), ", "+column+" ") {
+			if ok && f.input(n, i).ColumnIndex(column) >= 0 {
 				return i, column
 			}
 		}

@@ -68,7 +68,7 @@ func (d *decider) planExtensions() {
 			continue
 		}
 		for _, f := range d.now.Nodes[source.Name].Out.Columns.Fields() {
-			if d.position(was, f.Name) < 0 {
+			if was.ColumnIndex(f.Name) < 0 {
 				d.extended[source.Name] = append(d.extended[source.Name], f.Name)
 			}
 		}

@@ -3,7 +3,6 @@ package upgrade
 import (
 	"slices"
 
-	"github.com/apache/arrow-go/v18/arrow"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -179,13 +178,14 @@ func (d *decider) intactOnce(was, n *plan.Node, seen map[[2]*plan.Node]bool) boo
 
 // hasColumns reports whether the earlier rows of a captured table had the columns that are read now, or get them.
 func (d *decider) hasColumns(n *plan.Node) bool {
-	was := columnsOf(d.manifest.Described, n.Name)
-	if was == columnsOf(d.now.Described, n.Name) {
+	was := d.was.Node(n.Name).Columns
+	if slices.Equal(was, n.Columns) {
 		return true
 	}
-	isNew := func(f arrow.Field) bool { return !listsColumn(was, f) && !slices.Contains(d.extended[n.Name], f.Name) }
-	return d.avoidRebuild && n.Source.Capture.Normalized &&
-		!slices.ContainsFunc(d.now.Nodes[n.Name].Out.Columns.Fields(), isNew)
+	isNew := func(c plan.Column) bool {
+		return !slices.Contains(was, c) && !slices.Contains(d.extended[n.Name], c.Name)
+	}
+	return d.avoidRebuild && n.Source.Capture.Normalized && !slices.ContainsFunc(n.Columns, isNew)
 }
 
 // rebuild decides on a node that reads a rebuilt table.

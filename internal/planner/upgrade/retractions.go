@@ -41,7 +41,7 @@ func (d *decider) breaksRetractions(was, n *plan.Node) string {
 		return changed
 	}
 	for _, c := range d.now.Nodes[n.Name].Out.Names() {
-		if d.position(was, c) >= 0 && !d.repeats(was, n, plan.Col(c), plan.Col(c), false) {
+		if was.ColumnIndex(c) >= 0 && !d.repeats(was, n, plan.Col(c), plan.Col(c), false) {
 			for n.Kind == plan.KindKeyBy {
 				n = d.now.Plan.Nodes[n.Inputs[0]]
 			}

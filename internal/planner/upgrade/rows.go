@@ -60,7 +60,7 @@ func (d *decider) evolveRows(was, n *plan.Node, old, t *pb.Table) error {
 	}
 	// The description of a table does not show how strings and numbers alternate, but hashes do.
 	moved := !slices.IsSortedFunc(rows.Names(), func(a, b string) int {
-		return d.position(before, a) - d.position(before, b)
+		return before.ColumnIndex(a) - before.ColumnIndex(b)
 	})
 	dependsOnOrder := c.Hashed || c.Untied != nil
 	gainsFingerprints := c.Fingerprinted && !rowstore.IsFingerprinted(old) // its input has become a changelog
@@ -185,7 +185,7 @@ func (d *decider) tieBreakers(before, n *plan.Node, stored []arrow.Field) []int 
 			old = append(old, f.Name)
 		}
 	}
-	slices.SortStableFunc(old, func(a, b string) int { return d.position(before, a) - d.position(before, b) })
+	slices.SortStableFunc(old, func(a, b string) int { return before.ColumnIndex(a) - before.ColumnIndex(b) })
 	now := slices.DeleteFunc(in.Names(), func(c string) bool { return !slices.Contains(old, c) })
 	for ; len(now) > 0 && now[0] == old[0]; old, now = old[1:], now[1:] {
 		decisive = append(decisive, now[0])

@@ -51,6 +51,7 @@ func sameOptions(was, n *plan.Node) bool {
 		x.View, y.View = &plan.ViewSpec{Columns: x.View.Columns}, &plan.ViewSpec{Columns: y.View.Columns}
 	}
 	x.ID, y.ID, x.Name, y.Name, x.Inputs, y.Inputs, x.Sink, y.Sink = 0, 0, "", "", nil, nil, nil, nil
+	x.Columns, y.Columns = nil, nil
 	if x.Source != nil && y.Source != nil {
 		s := *x.Source
 		s.Identity = y.Source.Identity

@@ -157,7 +157,7 @@ func pullUp(right *Node, outer map[string]bool, on []plan.Expr) (*Node, []plan.E
 		case right.Op == FilterOp:
 			on = slices.Concat(right.Exprs, on)
 		case right.Op == ProjectOp:
-			on = substitute(on, definitionsOf(right))
+			on = Substitute(on, definitionsOf(right))
 		case right.Op == AggregateOp && len(right.Keys) > 0 && len(right.Aggs) == 0: // duplicates do not matter
 		default:
 			return right, on

@@ -20,7 +20,7 @@ func (n *Node) Calls(id string) bool {
 		}
 		return slices.ContainsFunc(e.Args, calls)
 	}
-	return slices.ContainsFunc(postorder(n), func(n *Node) bool { return slices.ContainsFunc(n.Exprs, calls) })
+	return slices.ContainsFunc(Postorder(n), func(n *Node) bool { return slices.ContainsFunc(n.Exprs, calls) })
 }
 
 // liftCalls moves the external calls of a node into projections below it.

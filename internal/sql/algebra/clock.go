@@ -1,6 +1,7 @@
 package algebra
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/types"
@@ -23,7 +24,7 @@ func (o *optimizer) stampRows(root *Node, keep []string) *Node {
 	}
 	// A column that nothing reads must neither be refused, nor turn a stream into a changelog.
 	live := map[string]bool{}
-	for _, n := range postorder(prune(root, keep)) {
+	for _, n := range Postorder(prune(root, keep)) {
 		for _, name := range n.defines() {
 			live[name] = true
 		}
@@ -60,10 +61,10 @@ func (c *Columns) stamp(n *Node, exprs []plan.Expr) (_ *Node, stamped []plan.Exp
 	atStamp := map[string]plan.Expr{Now: plan.Col(column.Name)}
 	spec := &plan.DuringSpec{Stamp: column.Name}
 	for _, w := range watches {
-		w.Value, w.Offsets = substitute([]plan.Expr{w.Value}, atStamp)[0], substitute(w.Offsets, atStamp)
+		w.Value, w.Offsets = Substitute([]plan.Expr{w.Value}, atStamp)[0], Substitute(w.Offsets, atStamp)
 		spec.Watches = append(spec.Watches, w)
 	}
-	return &Node{Op: DuringOp, Inputs: []*Node{n.Extend(column)}, During: spec}, substitute(exprs, atStamp), true
+	return &Node{Op: DuringOp, Inputs: []*Node{n.Extend(column)}, During: spec}, Substitute(exprs, atStamp), true
 }
 
 // filterByClock applies the other conditions first, so that fewer rows are stored, unless a condition on the clock
@@ -165,7 +166,7 @@ func (c *Columns) stampedSide(join *Node, condition plan.Expr) (side int, ok boo
 // keyStampedRows chooses the keys of each DuringOp of a pruned plan. A timer reads all rows of its key, so
 // few rows may share one.
 func (c *Columns) keyStampedRows(root *Node) {
-	for _, n := range postorder(root) {
+	for _, n := range Postorder(root) {
 		if n.Op != DuringOp {
 			continue
 		}
@@ -177,4 +178,18 @@ func (c *Columns) keyStampedRows(root *Node) {
 			return column != n.During.Stamp && types.CheckComparable(c.Type(column)) == nil
 		})
 	}
+}
+
+// CheckClock returns an error if an optimized plan uses the clock in a way that cannot be kept up to date.
+func CheckClock(root *Node) error {
+	switch free := root.Free(); {
+	case free[Now]:
+		return errors.New("now() may change the result of this query all the time: compare it with a column, " +
+			"round it as in date_trunc('hour', now()), or advance the clock in steps with " +
+			"CREATE MATERIALIZED VIEW name WITH (clock = '1m')")
+	case free[ProcTime]:
+		return errors.New("proctime() can only be the time of tumbling windows that are aggregated, or follow " +
+			"FOR SYSTEM_TIME AS OF")
+	}
+	return nil
 }

@@ -20,7 +20,7 @@ func (c *Columns) hoistClock(root *Node) *Node {
 		return root
 	}
 	results := map[*Node]hoisted{}
-	for _, n := range postorder(root) {
+	for _, n := range Postorder(root) {
 		var inputs []hoisted
 		for _, in := range n.Inputs {
 			inputs = append(inputs, results[in])
@@ -38,7 +38,7 @@ func (h hoisted) with(columns []string) *Node {
 	if h.definitions == nil {
 		return h.node
 	}
-	return h.node.Project(substitute(Refs(columns), h.definitions)...)
+	return h.node.Project(Substitute(Refs(columns), h.definitions)...)
 }
 
 func (c *Columns) hoistThrough(original *Node, inputs []hoisted) hoisted {
@@ -46,9 +46,9 @@ func (c *Columns) hoistThrough(original *Node, inputs []hoisted) hoisted {
 	n := original.with(in.node)
 	switch n.Op {
 	case ProjectOp:
-		return c.hoistProjection(in.node, substitute(n.Exprs, in.definitions))
+		return c.hoistProjection(in.node, Substitute(n.Exprs, in.definitions))
 	case FilterOp, UnnestOp:
-		n.Exprs = substitute(n.Exprs, in.definitions)
+		n.Exprs = Substitute(n.Exprs, in.definitions)
 		return hoisted{n, in.definitions}
 	case JoinOp:
 		return c.hoistJoin(original, inputs[0], inputs[1])
@@ -56,7 +56,7 @@ func (c *Columns) hoistThrough(original *Node, inputs []hoisted) hoisted {
 		n.Aggs = slices.Clone(n.Aggs)
 		for i, a := range n.Aggs {
 			if a.Filter != nil {
-				n.Aggs[i].Filter = &substitute([]plan.Expr{*a.Filter}, in.definitions)[0]
+				n.Aggs[i].Filter = &Substitute([]plan.Expr{*a.Filter}, in.definitions)[0]
 			}
 		}
 		isHoisted := func(column string) bool { _, ok := in.definitions[column]; return ok }
@@ -65,7 +65,7 @@ func (c *Columns) hoistThrough(original *Node, inputs []hoisted) hoisted {
 		}
 		// Keys and arguments must be columns. That is harmless if they are pruned.
 		needed := slices.Sorted(maps.Keys(in.definitions))
-		n.Inputs[0] = in.node.Extend(substitute(Refs(needed), in.definitions)...)
+		n.Inputs[0] = in.node.Extend(Substitute(Refs(needed), in.definitions)...)
 		return hoisted{node: n}
 	}
 	n.Inputs = nil
@@ -88,7 +88,7 @@ func (c *Columns) hoistProjection(in *Node, exprs []plan.Expr) hoisted {
 			copies[column] = plan.Col(kept[len(kept)-1].Name)
 		}
 	}
-	for _, e := range substitute(moving, copies) {
+	for _, e := range Substitute(moving, copies) {
 		definitions[e.Name] = e
 	}
 	if kept == nil && in.Table == unit { // a join then drops this input
@@ -98,7 +98,7 @@ func (c *Columns) hoistProjection(in *Node, exprs []plan.Expr) hoisted {
 }
 
 func (c *Columns) hoistJoin(original *Node, left, right hoisted) hoisted {
-	on := substitute(substitute(original.Exprs, left.definitions), right.definitions)
+	on := Substitute(Substitute(original.Exprs, left.definitions), right.definitions)
 	switch original.Kind {
 	case plan.FullJoin:
 		left, right = c.nullIfPadded(left), c.nullIfPadded(right)

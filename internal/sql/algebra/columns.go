@@ -9,7 +9,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/expr/kernel"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -35,8 +34,6 @@ type Columns struct {
 	enums   []arrow.DataType
 	taken   map[string]int // by name in lower case: the last suffix that was tried for it
 
-	smaller   map[string]int // by name of a join that Build has added: its input with fewer rows
-	late      []LateRows     // that Build has added
 	estimates *estimator
 	derived   map[derivation]unnested
 
@@ -45,7 +42,7 @@ type Columns struct {
 
 // NewColumns returns a set without columns.
 func NewColumns() *Columns {
-	c := &Columns{types: map[string]arrow.DataType{}, taken: map[string]int{}, smaller: map[string]int{}}
+	c := &Columns{types: map[string]arrow.DataType{}, taken: map[string]int{}}
 	c.estimates, c.derived = newEstimator(), map[derivation]unnested{}
 	for _, name := range []string{"_all", "_op", "op", "pane", "window_start", "window_end"} { // operators add these
 		c.taken[name] = 1
@@ -65,11 +62,6 @@ func (c *Columns) New(hint string, t arrow.DataType) string {
 		c.taken[lower]++
 		name = fmt.Sprintf("%s_%d", hint, c.taken[lower])
 	}
-	c.declare(name, t)
-	return name
-}
-
-func (c *Columns) declare(name string, t arrow.DataType) {
 	c.types[name], c.taken[strings.ToLower(name)] = t, 1
 	types.Contains(t, func(leaf arrow.DataType) bool {
 		if types.IsEnum(leaf) && !slices.Contains(c.enums, leaf) {
@@ -77,6 +69,7 @@ func (c *Columns) declare(name string, t arrow.DataType) {
 		}
 		return false
 	})
+	return name
 }
 
 // Enums returns the enumerated types of the columns so far, at any depth.
@@ -191,8 +184,8 @@ func Rewrite(e plan.Expr, replace func(plan.Expr) (plan.Expr, bool)) plan.Expr {
 	return e
 }
 
-// substitute replaces columns with their definitions.
-func substitute(exprs []plan.Expr, definitions map[string]plan.Expr) []plan.Expr {
+// Substitute replaces columns with their definitions.
+func Substitute(exprs []plan.Expr, definitions map[string]plan.Expr) []plan.Expr {
 	out := make([]plan.Expr, len(exprs))
 	for i, e := range exprs {
 		out[i] = Rewrite(e, func(e plan.Expr) (plan.Expr, bool) {
@@ -237,6 +230,9 @@ func operands(op plan.ExprOp, exprs ...plan.Expr) (all []plan.Expr) {
 	}
 	return all
 }
+
+// And returns the conjunction of at least one condition.
+func And(conditions []plan.Expr) plan.Expr { return combine(plan.OpAnd, conditions) }
 
 // combine is the inverse of operands. It needs at least one operand.
 func combine(op plan.ExprOp, exprs []plan.Expr) plan.Expr {
@@ -311,12 +307,6 @@ type derivation struct {
 	origin  *Node  // of the outer values
 	columns string // the outer columns
 	pushed  *Node  // nil for the domain itself
-}
-
-// LateRows is a LateOutput in a job.
-type LateRows struct {
-	Table  string
-	Stream func() *sabot.Stream // adds the output to the job
 }
 
 func readsClock(e plan.Expr) bool { return slices.Contains(e.Columns(), Now) }

@@ -8,7 +8,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
@@ -67,9 +66,10 @@ func Unit() *Node { return &Node{Op: ScanOp, Table: unit} }
 
 // Constant returns a table with rows that are part of the statement.
 func Constant(r Records) *Table {
-	t := &Table{Name: "values", ID: r.ID, Constant: &r, Schema: r.Schema, Source: func(name string, job *sabot.Job) *sabot.Stream {
-		return job.Source(name, r, func(_ *sabot.Job, n *plan.Node) { n.Source.Constant = true })
-	}}
+	t := &Table{Name: "values", ID: r.ID, Constant: &r, Schema: r.Schema}
+	t.Source = func(name string) []plan.Spec {
+		return []plan.Spec{SourceSpec(name, r, plan.SourceSpec{Constant: true})}
+	}
 	for _, b := range r.Batches {
 		t.Rows += float64(b.NumRows())
 	}

@@ -78,7 +78,7 @@ func (d *decorrelator) rewrite(u unnested, exprs []plan.Expr) []plan.Expr {
 	for outer, b := range u.bindings {
 		definitions[outer] = d.valueOf(outer, b.column)
 	}
-	return substitute(exprs, definitions)
+	return Substitute(exprs, definitions)
 }
 
 // matches returns the conditions under which u and other have the same bindings.

@@ -1,12 +1,12 @@
 // Package algebra is the logical plan of SQL: relational algebra over bags, with the rewrites that need a
 // view of the whole query.
 //
-//	binder ──> Node ──> Optimize ──> Build ──> calls of the job builder
+//	binder ──> Node ──> Optimize ──> package lower
 //
 // The binder removes each subquery as soon as it has bound it, with [Columns.Apply]. [Optimize] then
 // pushes predicates down, orders joins, turns nested loops into hash joins, shares joins with other
-// statements, aggregates before joins and prunes columns. [Build] adds the result to a job, so SQL runs on the
-// same planner, operators and functions as any other job.
+// statements, aggregates before joins and prunes columns. Package lower adds the result to a plan, so SQL runs
+// on the same planner, operators and functions as any other job.
 //
 // # Invariants
 //

@@ -10,12 +10,9 @@ import (
 // If the value is not needed afterwards, only the rows between its old and its new position change. The join
 // operator then runs as a dynamic filter; see plan.JoinSpec.DynamicFilter.
 
-// joinInputNames qualify the columns of the inputs of a join.
-var joinInputNames = []string{"left", "right"}
-
 // markDynamicFilters sets Node.Moving in a pruned plan.
 func markDynamicFilters(root *Node, parents map[*Node][]*Node) {
-	for _, n := range postorder(root) {
+	for _, n := range Postorder(root) {
 		if n.Op != JoinOp || n.Within != nil || n.Kind == plan.FullJoin || !onlyCompares(n) {
 			continue
 		}
@@ -23,9 +20,9 @@ func markDynamicFilters(root *Node, parents map[*Node][]*Node) {
 		leftMayMove := n.Kind == plan.InnerJoin && mayMove(0)
 		switch rightMayMove := mayMove(1); {
 		case leftMayMove && (!rightMayMove || n.Inputs[0].AtMostOneRow()):
-			n.Moving = joinInputNames[0]
+			n.Moving = plan.SideNames[0]
 		case rightMayMove:
-			n.Moving = joinInputNames[1]
+			n.Moving = plan.SideNames[1]
 		}
 	}
 }

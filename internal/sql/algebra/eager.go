@@ -67,7 +67,7 @@ func (o *optimizer) joinBelow(aggregation *Node) (join *Node, inputs []plan.Expr
 		if slices.ContainsFunc(inputs, func(e plan.Expr) bool { return !isCheapToRepeat(e, definitions) }) {
 			return nil, nil
 		}
-		inputs = substitute(inputs, definitions)
+		inputs = Substitute(inputs, definitions)
 	}
 	changesType := func(e plan.Expr) bool { // a literal adapts to the expression into which it has moved
 		t, err := o.TypeOf(e)
@@ -88,7 +88,7 @@ func (e eagerAggregation) padsFacts() bool { return e.join.Kind == plan.LeftJoin
 
 // sourcesOf returns the columns of the join on which columns of the aggregation's input depend.
 func (e eagerAggregation) sourcesOf(columns []string) []string {
-	return ColumnsOf(substitute(Refs(columns), e.definitions)...)
+	return ColumnsOf(Substitute(Refs(columns), e.definitions)...)
 }
 
 // partialKeys returns the columns by which the facts are grouped.
@@ -195,7 +195,7 @@ func (e eagerAggregation) split() *Node {
 		above.Exprs, final.Aggs, results = append(above.Exprs, value), append(final.Aggs, second), append(results, result)
 	}
 	kept = slices.Compact(slices.Sorted(slices.Values(kept)))
-	above.Exprs = append(above.Exprs, substitute(Refs(kept), e.definitions)...)
+	above.Exprs = append(above.Exprs, Substitute(Refs(kept), e.definitions)...)
 	return final.Project(results...)
 }
 
@@ -212,7 +212,7 @@ func (e eagerAggregation) partialOf(a plan.Agg) (partial plan.Agg, arguments []p
 		result = aggfunc.ResultType(partial, e.Type(value.Name))
 	}
 	if a.Filter != nil {
-		filter := e.Define("filter", substitute([]plan.Expr{*a.Filter}, e.definitions)[0])
+		filter := e.Define("filter", Substitute([]plan.Expr{*a.Filter}, e.definitions)[0])
 		partial.Filter, arguments = new(plan.Col(filter.Name)), append(arguments, filter)
 	}
 	partial.Name = e.New("partial_"+string(a.Func), result)

@@ -194,3 +194,8 @@ func joinKeys(n *Node) (keys []joinKey, residual []plan.Expr) {
 func equatesColumns(e plan.Expr) bool {
 	return e.Op == plan.OpEq && e.Args[0].Op == plan.OpCol && e.Args[1].Op == plan.OpCol
 }
+
+// IsSmaller reports whether a node of an optimized plan is expected to have no more rows than another.
+func (c *Columns) IsSmaller(n, other *Node) bool {
+	return c.estimates.rows(n) <= c.estimates.rows(other)
+}

@@ -24,7 +24,7 @@ func (o *optimizer) hoist(join *Node) *Node {
 			continue
 		}
 		below := join.with(slices.Clone(join.Inputs)...)
-		below.Inputs[side], below.Exprs = source, substitute(join.Exprs, definitions)
+		below.Inputs[side], below.Exprs = source, Substitute(join.Exprs, definitions)
 		o.Spend(len(other) + len(project.Exprs))
 		switch {
 		case join.testsExistence():

@@ -2,10 +2,6 @@ package algebra
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -17,22 +13,15 @@ import (
 // Names, the order of the outputs and the order of conditions that cannot fail do not count.
 type Identity struct {
 	Rows    string // does not depend on which columns are selected
-	Columns []Value
+	Columns []plan.Value
 
 	aggregated values // the columns of the aggregation in which the query ends, if any
-}
-
-// Value identifies a column among those of the queries with the same Identity.Rows.
-type Value struct {
-	ID string
-	// MayFail is set if the value is computed, so that a row may be missing because of it.
-	MayFail bool `json:",omitzero"`
 }
 
 // Identify returns the identity of some columns of a plan that is not correlated.
 func (c *Columns) Identify(root *Node, columns []string) Identity {
 	of := map[*Node]identified{}
-	for _, n := range postorder(root) {
+	for _, n := range Postorder(root) {
 		c.Spend(len(n.Columns()))
 		of[n] = c.identify(n, of)
 	}
@@ -46,16 +35,6 @@ func (c *Columns) Identify(root *Node, columns []string) Identity {
 	return id
 }
 
-// Hash returns a short digest of the JSON forms of values.
-func Hash(values ...any) string {
-	encoded, err := json.Marshal(values)
-	if err != nil {
-		panic(fmt.Sprint("encode a plan: ", err))
-	}
-	sum := sha256.Sum256(encoded)
-	return hex.EncodeToString(sum[:8])
-}
-
 // identified is the identity of a node.
 type identified struct {
 	rows   string
@@ -63,7 +42,7 @@ type identified struct {
 }
 
 // values holds the identities of columns, by name.
-type values map[string]Value
+type values map[string]plan.Value
 
 func (c *Columns) identify(n *Node, of map[*Node]identified) identified {
 	switch n.Op {
@@ -90,7 +69,7 @@ func (c *Columns) identify(n *Node, of map[*Node]identified) identified {
 		return out
 	}
 	// The operation describes the operator without the columns that it defines.
-	operation := Hash(in.rows, c.canonical(n, in.values))
+	operation := plan.Hash(in.rows, c.canonical(n, in.values))
 	out.rows = operation
 	if n.Op == WindowOp { // it only adds columns
 		out.rows = in.rows
@@ -109,7 +88,7 @@ func (c *Columns) identify(n *Node, of map[*Node]identified) identified {
 	}
 	for i, name := range added {
 		if name != "" {
-			out.values[name] = Value{ID: Hash(operation, i)}
+			out.values[name] = plan.Value{ID: plan.Hash(operation, i)}
 		}
 	}
 	return out
@@ -122,7 +101,7 @@ func (c *Columns) identifyScan(n *Node) identified {
 		if n.Table.ColumnID != nil {
 			id = n.Table.ColumnID(e.Column)
 		}
-		out.values[e.Name] = Value{ID: Hash(id, types.ArrowName(c.Type(e.Name)))}
+		out.values[e.Name] = plan.Value{ID: plan.Hash(id, types.ArrowName(c.Type(e.Name)))}
 	}
 	return out
 }
@@ -130,10 +109,10 @@ func (c *Columns) identifyScan(n *Node) identified {
 func identifyUnion(n *Node, of map[*Node]identified) identified {
 	out := identified{values: values{}}
 	for _, in := range n.Inputs {
-		out.rows = Hash(out.rows, of[in].rows)
+		out.rows = plan.Hash(out.rows, of[in].rows)
 		for _, name := range n.Columns() {
 			all, next := out.values[name], of[in].values[name]
-			out.values[name] = Value{Hash(all.ID, next.ID), all.MayFail || next.MayFail}
+			out.values[name] = plan.Value{ID: plan.Hash(all.ID, next.ID), MayFail: all.MayFail || next.MayFail}
 		}
 	}
 	return out
@@ -141,10 +120,10 @@ func identifyUnion(n *Node, of map[*Node]identified) identified {
 
 // sideBySide combines the inputs of a join, whose columns differ even if they come from the same table.
 func sideBySide(left, right identified) identified {
-	both := identified{Hash(left.rows, right.rows), values{}}
+	both := identified{plan.Hash(left.rows, right.rows), values{}}
 	for side, in := range []identified{left, right} {
 		for name, v := range in.values {
-			both.values[name] = Value{Hash(side, v.ID), v.MayFail}
+			both.values[name] = plan.Value{ID: plan.Hash(side, v.ID), MayFail: v.MayFail}
 		}
 	}
 	return both
@@ -186,9 +165,9 @@ func (c *Columns) mayFailAnywhere(e plan.Expr) bool {
 // id returns the identity of a column. The clock stands for itself.
 func (in values) id(column string) string { return cmp.Or(in[column].ID, column) }
 
-func (in values) of(e plan.Expr) Value {
+func (in values) of(e plan.Expr) plan.Value {
 	if e.Op == plan.OpCol {
-		return Value{in.id(e.Column), in[e.Column].MayFail}
+		return plan.Value{ID: in.id(e.Column), MayFail: in[e.Column].MayFail}
 	}
 	var args []string
 	for _, a := range e.Args {
@@ -198,7 +177,7 @@ func (in values) of(e plan.Expr) Value {
 		slices.Sort(args)
 	}
 	e.Args, e.Name = nil, ""
-	return Value{Hash(e, args), e.Op != plan.OpLit}
+	return plan.Value{ID: plan.Hash(e, args), MayFail: e.Op != plan.OpLit}
 }
 
 func (in values) ofOrder(order []plan.Order) []plan.Order {
@@ -209,13 +188,13 @@ func (in values) ofOrder(order []plan.Order) []plan.Order {
 	return order
 }
 
-func (in values) ofAggregate(operation string, a plan.Agg) Value {
+func (in values) ofAggregate(operation string, a plan.Agg) plan.Value {
 	mayFail := slices.ContainsFunc(a.Columns(), func(column string) bool { return in[column].MayFail })
 	a.Name, a.Column, a.By, a.OrderBy = "", in.id(a.Column), in.id(a.By), in.ofOrder(a.OrderBy)
 	if a.Filter != nil {
 		a.Filter = new(plan.Col(in.of(*a.Filter).ID))
 	}
-	return Value{Hash(operation, a), mayFail}
+	return plan.Value{ID: plan.Hash(operation, a), MayFail: mayFail}
 }
 
 // identifyMatch returns the identity of a MatchOp. Its rows depend on its measures, because these may
@@ -223,26 +202,26 @@ func (in values) ofAggregate(operation string, a plan.Agg) Value {
 func identifyMatch(n *Node, in identified) identified {
 	spec, known := n.Match, maps.Clone(in.values)
 	parts := []any{in.rows, known.ofOrder(spec.By), spec.Pattern, spec.Within, spec.Skip, spec.SkipVariable}
-	for _, c := range slices.Concat(n.Keys, []string{""}, matchInputs(n)) {
+	for _, c := range slices.Concat(n.Keys, []string{""}, n.MatchInputs()) {
 		parts = append(parts, known.id(c))
 	}
 	for _, v := range slices.Concat(spec.Operands, spec.Measures) {
 		for _, arg := range v.Args {
 			known[arg.Name] = known.of(arg)
 		}
-		known[v.Name] = known.ofAggregate(Hash(v.Variable, v.Prev), v.Agg)
+		known[v.Name] = known.ofAggregate(plan.Hash(v.Variable, v.Prev), v.Agg)
 	}
 	var unordered []string
 	for _, e := range spec.Define {
-		unordered = append(unordered, Hash(e.Name, known.of(e).ID))
+		unordered = append(unordered, plan.Hash(e.Name, known.of(e).ID))
 	}
 	for _, m := range spec.Measures {
 		unordered = append(unordered, known.id(m.Name))
 	}
 	slices.Sort(unordered)
-	out := identified{Hash(parts, unordered), values{}}
+	out := identified{plan.Hash(parts, unordered), values{}}
 	for _, c := range n.Columns() {
-		out.values[c] = Value{ID: Hash(out.rows, known.id(c))}
+		out.values[c] = plan.Value{ID: plan.Hash(out.rows, known.id(c))}
 	}
 	return out
 }

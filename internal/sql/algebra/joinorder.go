@@ -146,7 +146,7 @@ func (o *optimizer) placeExistenceJoin(left *Node, kind plan.JoinKind, right *No
 	shared := slices.Collect(maps.Values(o.shared))
 	for n := left; !slices.Contains(shared, n); {
 		if n.Op == ProjectOp {
-			on = substitute(on, definitionsOf(n))
+			on = Substitute(on, definitionsOf(n))
 		} else if n.Op != JoinOp || n.Kind != plan.InnerJoin {
 			break
 		}

@@ -43,7 +43,7 @@ type operand struct {
 }
 
 func (o *optimizer) newOperand(n *Node) operand {
-	nodes := postorder(n)
+	nodes := Postorder(n)
 	o.Spend(len(nodes))
 	in := operand{Node: n, hasTime: hasEventTime(n), weight: 1}
 	for _, scan := range nodes {

@@ -14,7 +14,7 @@ import (
 // use the names of that table or join.
 type lifted struct {
 	table      *Table
-	join       *SharedJoin
+	join       *plan.SharedJoin
 	depth      int // as in Table.Depth
 	changing   bool
 	conditions [][]plan.Expr     // lists of conjuncts; an earlier one may guard a later one
@@ -23,7 +23,7 @@ type lifted struct {
 }
 
 type liftedColumn struct {
-	ArrangedColumn
+	plan.TableColumn
 	typ      arrow.DataType
 	computed bool // it is not Table.Plain
 	// value defines a column that the table or join lacks. Only the key of an arrangement can compute it.
@@ -40,10 +40,10 @@ func (l *lifted) define(e plan.Expr, t arrow.DataType) (_ *lifted, name string) 
 		return nil, ""
 	}
 	value := renamed([]plan.Expr{e}, l.names)[0].As("")
-	name = "key_" + Hash(value)
+	name = "key_" + plan.Hash(value)
 	out := *l
 	out.columns = maps.Clone(l.columns)
-	out.columns[name] = liftedColumn{ArrangedColumn: ArrangedColumn{name, types.ArrowName(t)}, typ: t, value: &value}
+	out.columns[name] = liftedColumn{TableColumn: plan.TableColumn{name, types.ArrowName(t)}, typ: t, value: &value}
 	return &out, name
 }
 
@@ -83,23 +83,29 @@ func renamed(exprs []plan.Expr, names map[string]string) []plan.Expr {
 	for from, to := range names {
 		definitions[from] = plan.Col(to)
 	}
-	return substitute(exprs, definitions)
+	return Substitute(exprs, definitions)
 }
 
 // unarranged returns an arrangement with only the input of l.
-func (l *lifted) unarranged() *Arrangement {
+func (l *lifted) unarranged() *plan.Arrangement {
 	if l.join != nil {
-		return &Arrangement{Join: l.join}
+		return &plan.Arrangement{Join: l.join}
 	}
-	return &Arrangement{Table: l.table.ID}
+	return &plan.Arrangement{Table: l.table.ID}
 }
 
-func (l *lifted) identity() string { return l.unarranged().input() }
+// identity identifies the rows of the input of l.
+func (l *lifted) identity() string {
+	if l.join == nil {
+		return l.table.ID
+	}
+	return l.unarranged().Shape()
+}
 
 // arrangement returns the arrangement by a key that has the columns of l.
-func (l *lifted) arrangement(key []string, level int, keepsFilter, isOptional bool) *Arrangement {
+func (l *lifted) arrangement(key []string, level int, keepsFilter, isOptional bool) *plan.Arrangement {
 	a := l.unarranged()
-	a.Key, a.Level, a.Strict, a.Columns = key, level, map[string]ArrangedColumn{}, map[string]ArrangedColumn{}
+	a.Key, a.Level, a.Strict, a.Columns = key, level, map[string]plan.TableColumn{}, map[string]plan.TableColumn{}
 	conditions := slices.Concat(l.conditions...)
 	stored, strict := slices.Concat(key, slices.Collect(maps.Values(l.names))), slices.Clone(key)
 	for _, name := range key {
@@ -113,13 +119,13 @@ func (l *lifted) arrangement(key []string, level int, keepsFilter, isOptional bo
 		stored = append(stored, ColumnsOf(conditions...)...)
 	}
 	for _, name := range stored {
-		a.Columns[name] = l.columns[name].ArrangedColumn
+		a.Columns[name] = l.columns[name].TableColumn
 		if isOptional || l.columns[name].computed {
 			strict = append(strict, name)
 		}
 	}
 	for _, name := range strict {
-		a.Strict[name] = l.columns[name].ArrangedColumn
+		a.Strict[name] = l.columns[name].TableColumn
 	}
 	return a
 }
@@ -128,7 +134,7 @@ func (l *lifted) arrangement(key []string, level int, keepsFilter, isOptional bo
 func (l *lifted) add(side int, in *lifted, keepsFilter bool) {
 	joined := map[string]string{}
 	for name, column := range in.columns {
-		joined[name] = JoinedName(side, name)
+		joined[name] = plan.JoinedName(side, name)
 		column.computed, column.value = false, nil // the arrangement has stored it
 		l.columns[joined[name]] = column
 	}

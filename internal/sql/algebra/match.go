@@ -3,23 +3,14 @@ package algebra
 import (
 	"slices"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// matchInputs returns the columns that a MatchOp stores, in the order in which they break ties.
-func matchInputs(n *Node) []string {
+// MatchInputs returns the columns that a MatchOp stores, in the order in which they break ties.
+func (n *Node) MatchInputs() []string {
 	reads := setOf(n.reads())
 	columns, _ := partition(n.Inputs[0].Columns(), func(c string) bool { return reads[c] })
 	return columns
-}
-
-func (b *builder) match(in *sabot.Stream, n *Node) *sabot.Stream {
-	columns, keys := Refs(matchInputs(n)), n.Keys
-	if len(keys) == 0 { // errors do not mention this key
-		columns, keys = append(columns, plan.Lit(0).As(plan.GlobalKey)), []string{plan.GlobalKey}
-	}
-	return b.project(b.project(in, columns).KeyBy(keys...).Match(b.name("match"), *n.Match), Refs(n.Columns()))
 }
 
 // selectsPartitions returns a predicate for the conditions that keep or remove whole partitions of a

@@ -31,7 +31,7 @@ func (w narrower) narrow(scan *Node, d Demand) *Node {
 		return scan
 	}
 	d = d.below(scan)
-	d.Conditions = substitute(d.Conditions, definitionsOf(scan))
+	d.Conditions = Substitute(d.Conditions, definitionsOf(scan))
 	d.UsesIndexes = w.usesIndexes
 	return &Node{Op: ScanOp, Exprs: scan.Exprs, Table: scan.Table.Narrow(d)}
 }
@@ -111,5 +111,5 @@ func ScanConditions(n *Node) (conditions []plan.Expr, ok bool) {
 	if n.Op != ScanOp {
 		return nil, false
 	}
-	return substitute(conditions, definitionsOf(n)), true
+	return Substitute(conditions, definitionsOf(n)), true
 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
@@ -39,7 +38,7 @@ const (
 	RetimeOp // moves the event time as Retime says; only the time planner creates it
 )
 
-// Node is an operator with its inputs. Jobs store its fields and the numbers of the operators; see Stored.
+// Node is an operator with its inputs. The JSON form of its fields is part of an Identity, which jobs store.
 type Node struct {
 	Op     Op
 	Inputs []*Node      `json:"-"`
@@ -67,13 +66,11 @@ type Node struct {
 
 	During *plan.DuringSpec `json:",omitzero"`
 
-	Moving string          `json:",omitzero"` // of a join: the name of the input for plan.JoinSpec.DynamicFilter
-	Shared *SharedJoin     `json:",omitzero"` // the join whose result a scan reads
-	Kinds  []plan.JoinKind `json:",omitzero"` // of a delta join, by dimension
+	Moving string           `json:",omitzero"` // of a join: the name of the input for plan.JoinSpec.DynamicFilter
+	Shared *plan.SharedJoin `json:",omitzero"` // the join whose result a scan reads
+	Kinds  []plan.JoinKind  `json:",omitzero"` // of a delta join, by dimension
 
 	Match *plan.MatchSpec `json:",omitzero"`
-
-	Prefix string `json:",omitzero"` // replaces the prefix of Build; see Stored.InheritState
 
 	decorrelated bool // it groups by the outer values of a subquery
 
@@ -102,8 +99,6 @@ type Table struct {
 	Collation string
 	// Rows estimates the number of rows. It is 0 if that is unknown; see also Options.Rows.
 	Rows float64
-	// Partitioned is set if the stream may have passed a shuffle.
-	Partitioned bool
 	// Shareable is set if ID also identifies the rows of the table in other statements; see Arrangement.
 	Shareable bool
 	// Depth is the most shared joins that a change passes on its way to the table.
@@ -113,17 +108,18 @@ type Table struct {
 	Changing  bool   // rows may be retracted
 	EventTime string // the column of the watermark; empty: none
 	ProcTime  string // a column of Schema that is declared AS PROCTIME(), which Source lacks
-	// Lookup returns the connector for a lookup with the given name. It is nil if the connector has no lookups.
-	Lookup func(name string) connectors.Table
+	// Lookup is the connector for lookups. It is nil if the table has none.
+	Lookup connectors.Table
 
 	// Narrow returns a table that has the rows of a demand, and may lack the others. It may be nil.
 	Narrow func(Demand) *Table
 
-	// Source returns the rows in a job. Build calls it for each scan, with an unused operator name.
-	Source func(name string, job *sabot.Job) *sabot.Stream
-	// Complete computes and checks those of the given columns that Source leaves to each scan, so that a
-	// value on which this fails affects only the statements that use it. It may be nil.
-	Complete func(rows *sabot.Stream, columns []string) *sabot.Stream
+	// Source returns the operators that produce the rows: a source with the given name, and then any conversions.
+	// It is called for each scan. It is nil if a job provides the rows itself; see lower.Query.
+	Source func(name string) []plan.Spec
+	// Complete returns the steps that compute and check those of the given columns that Source leaves to each
+	// scan, so that a value on which this fails affects only the statements that use it. It may be nil.
+	Complete func(columns []string) []plan.Spec
 	// Plain reports whether Complete neither computes a column nor reads it to compute another. It then returns
 	// the checks that Complete would apply. It is nil if Complete is.
 	Plain func(column string) (checks []plan.Expr, ok bool)
@@ -322,8 +318,8 @@ func (n *Node) atMostOneRow() bool {
 	return n.Inputs[0].AtMostOneRow()
 }
 
-// postorder returns each node of a plan once, after its inputs.
-func postorder(root *Node) (all []*Node) {
+// Postorder returns each node of a plan once, after its inputs.
+func Postorder(root *Node) (all []*Node) {
 	seen := map[*Node]bool{}
 	var visit func(*Node)
 	visit = func(n *Node) {
@@ -351,9 +347,10 @@ type TimeWindow struct {
 // readsOnly reports whether e reads some columns of n, and no others.
 func readsOnly(e plan.Expr, n *Node) bool { return len(e.Columns()) > 0 && n.Has(e.Columns()...) }
 
-func parentsOf(root *Node) map[*Node][]*Node {
+// ParentsOf returns the nodes that read each node of a plan.
+func ParentsOf(root *Node) map[*Node][]*Node {
 	parents := map[*Node][]*Node{}
-	for _, n := range postorder(root) {
+	for _, n := range Postorder(root) {
 		for _, in := range n.Inputs {
 			parents[in] = append(parents[in], n)
 		}
@@ -382,5 +379,5 @@ func isBranch(e plan.Expr) bool { return e.Op == plan.OpIf || e.Op == plan.OpCoa
 
 // Scans returns the scans of a plan.
 func Scans(root *Node) []*Node {
-	return slices.DeleteFunc(postorder(root), func(n *Node) bool { return n.Op != ScanOp })
+	return slices.DeleteFunc(Postorder(root), func(n *Node) bool { return n.Op != ScanOp })
 }

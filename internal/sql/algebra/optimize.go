@@ -23,7 +23,7 @@ func (o Options) applies(rule string) bool { return !slices.Contains(o.DisabledR
 
 func countParents(root *Node) map[*Node]int {
 	parents := map[*Node]int{}
-	for _, n := range postorder(root) {
+	for _, n := range Postorder(root) {
 		for _, in := range n.Inputs {
 			parents[in]++
 		}
@@ -35,7 +35,7 @@ func countParents(root *Node) map[*Node]int {
 // and may modify it. Each result takes over the count of its parents.
 func (o *optimizer) transform(root *Node, rewrite func(*Node) *Node) *Node {
 	rewritten, parents := map[*Node]*Node{}, countParents(root)
-	for _, original := range postorder(root) {
+	for _, original := range Postorder(root) {
 		n := original.with()
 		for _, in := range original.Inputs {
 			n.Inputs = append(n.Inputs, rewritten[in])
@@ -146,7 +146,7 @@ func (o *optimizer) pushInto(n *Node, conditions []plan.Expr) *Node {
 	case ProjectOp:
 		definitions := definitionsOf(n)
 		below, above = partition(conditions, func(e plan.Expr) bool { return isCheapToRepeat(e, definitions) })
-		below = substitute(below, definitions)
+		below = Substitute(below, definitions)
 	case UnnestOp:
 		below, above = partition(conditions, over(n.Inputs[0].Columns()))
 	case AsOfOp, LookupOp:
@@ -281,7 +281,7 @@ func factor(or plan.Expr) []plan.Expr {
 
 // prune removes the columns that nothing reads. An expression that is not needed must not fail a query.
 func prune(root *Node, keep []string) *Node {
-	nodes, needed := postorder(root), map[*Node]map[string]bool{root: setOf(keep)}
+	nodes, needed := Postorder(root), map[*Node]map[string]bool{root: setOf(keep)}
 	own := map[*Node]*Node{}
 	for _, n := range slices.Backward(nodes) {
 		wanted, cut := needed[n], n.with()

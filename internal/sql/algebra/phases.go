@@ -12,7 +12,7 @@ func (c *Columns) Optimize(root *Node, keep []string, options Options) *Node {
 	root = c.hoistClock(root)
 	o := &optimizer{Columns: c, Options: options, parents: countParents(root), shared: map[*Node]*Node{}}
 	root = o.push(root, nil)
-	if slices.ContainsFunc(postorder(root), callsExternal) {
+	if slices.ContainsFunc(Postorder(root), callsExternal) {
 		root = o.transform(o.transform(root, o.postponeCalls), o.liftCalls)
 	}
 	root = o.transform(root, o.narrower().pushLimit)
@@ -23,7 +23,7 @@ func (c *Columns) Optimize(root *Node, keep []string, options Options) *Node {
 	root = prune(o.transform(root, c.preserveKeys), keep)
 	c.keyStampedRows(root)
 	if o.applies(plan.DynamicFilterRule) {
-		markDynamicFilters(root, parentsOf(root))
+		markDynamicFilters(root, ParentsOf(root))
 	}
 	return root
 }

@@ -111,7 +111,7 @@ func parse(t *testing.T, source string) parser.Statement {
 func (c catalog) declare(t *testing.T, d *datadriven.TestData) {
 	create := parse(t, d.Input).(*parser.CreateTable)
 	// Planning only asks whether a table has lookups.
-	table := &algebra.Table{Name: create.Name[0].Normalized(), Lookup: func(string) connectors.Table { return nil }}
+	table := &algebra.Table{Name: create.Name[0].Normalized(), Lookup: connectors.WholeTable{}}
 	var fields []arrow.Field
 	for _, column := range create.Columns {
 		typ, err := column.Type.Type()

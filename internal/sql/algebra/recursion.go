@@ -27,7 +27,7 @@ func (c *Columns) FailUnlessEmpty(n, excess *Node, message string) *Node {
 // IsRowWise reports whether no operator between input and n combines or ranks several rows.
 func IsRowWise(n, input *Node) bool {
 	reads := map[*Node]bool{input: true}
-	for _, n := range postorder(n) {
+	for _, n := range Postorder(n) {
 		if !slices.ContainsFunc(n.Inputs, func(in *Node) bool { return reads[in] }) {
 			continue
 		}

@@ -15,8 +15,8 @@ import (
 type sharing struct {
 	*optimizer
 	// users is Arrangements.Users, or nil while wanted is being collected.
-	users  func(*Arrangement) int
-	wanted []*Arrangement
+	users  func(*plan.Arrangement) int
+	wanted []*plan.Arrangement
 	lifted map[*Node]*lifted
 	facts  map[*Node]int // for the joins to which eager aggregation applies: the input that it would aggregate
 
@@ -33,8 +33,8 @@ func (o *optimizer) share(root *Node, keep []string) *Node {
 	o.parents = countParents(pruned)
 	defer func() { o.parents = parents }()
 	s := &sharing{optimizer: o, lifted: map[*Node]*lifted{}, facts: map[*Node]int{}}
-	nodes := postorder(pruned)
-	s.readers, s.timed = parentsOf(pruned), needEventTime(nodes)
+	nodes := Postorder(pruned)
+	s.readers, s.timed = ParentsOf(pruned), needEventTime(nodes)
 	for _, n := range nodes {
 		s.lift(n)
 		if e, ok := o.planEagerAggregation(n); ok {
@@ -98,7 +98,7 @@ func (s *sharing) liftScan(n *Node) *lifted {
 	var checks []plan.Expr
 	for _, e := range n.Exprs {
 		name := cmp.Or(t.StoredNames[e.Column], e.Column)
-		column := liftedColumn{ArrangedColumn: t.arranged(e.Column, s.Type(e.Name)), typ: s.Type(e.Name)}
+		column := liftedColumn{TableColumn: t.identify(e.Column, s.Type(e.Name)), typ: s.Type(e.Name)}
 		if t.Plain != nil {
 			own, isPlain := t.Plain(e.Column)
 			column.computed, checks = !isPlain, append(checks, own...)
@@ -163,7 +163,7 @@ func (s *sharing) liftJoin(n *Node) *lifted {
 		return nil
 	}
 	level := max(in[0].depth, in[1].depth)
-	l := &lifted{join: &SharedJoin{Kind: n.Kind}, depth: level + 1}
+	l := &lifted{join: &plan.SharedJoin{Kind: n.Kind}, depth: level + 1}
 	l.changing = in[0].changing || in[1].changing || (n.Kind != plan.InnerJoin && n.Kind != plan.SemiJoin)
 	l.names, l.columns = map[string]string{}, map[string]liftedColumn{}
 
@@ -171,7 +171,7 @@ func (s *sharing) liftJoin(n *Node) *lifted {
 	// They must also precede a key that may fail. An append-only input keeps its filter too, or else it would store
 	// its whole history.
 	var isOptional, keepsFilter [2]bool
-	var wanted [2]*Arrangement
+	var wanted [2]*plan.Arrangement
 	for side, i := range order {
 		isOptional[i] = n.Kind == plan.FullJoin || (side == 1 && n.Kind != plan.InnerJoin)
 		keepsFilter[i] = isOptional[i] || in[i].keyMayFail || !in[i].changing
@@ -197,7 +197,7 @@ func (s *sharing) liftJoin(n *Node) *lifted {
 
 // countUsers returns the users of the arrangements of a join. It gives both sides of a self-join the same columns.
 // If such a join has conditions, its sides count as one user, because by itself it had better apply them first.
-func (s *sharing) countUsers(wanted [2]*Arrangement, hasConditions bool) [2]int {
+func (s *sharing) countUsers(wanted [2]*plan.Arrangement, hasConditions bool) [2]int {
 	isSelfJoin := wanted[0].Shape() == wanted[1].Shape()
 	if isSelfJoin {
 		maps.Copy(wanted[0].Columns, wanted[1].Columns)
@@ -211,7 +211,7 @@ func (s *sharing) countUsers(wanted [2]*Arrangement, hasConditions bool) [2]int 
 }
 
 // count returns the users of an arrangement. While they are unknown, it records it, and returns enough.
-func (s *sharing) count(a *Arrangement) int {
+func (s *sharing) count(a *plan.Arrangement) int {
 	if s.users == nil {
 		s.wanted = append(s.wanted, a)
 		return 2
@@ -266,7 +266,7 @@ func (s *sharing) addKeys(n *Node, in *[2]sharedInput, first int) (residual []pl
 		}
 	}
 	slices.SortStableFunc(pairs, func(a, b [2]string) int { return cmp.Compare(a[first], b[first]) })
-	needed := slices.Concat(columnsInUse(n, s.readers[n]), ColumnsOf(residual...))
+	needed := slices.Concat(ColumnsInUse(n, s.readers[n]), ColumnsOf(residual...))
 	for i := range in {
 		for _, pair := range pairs {
 			if slices.Contains(in[i].key, pair[i]) {
@@ -294,7 +294,7 @@ func (c *Columns) equatesKeyColumns(k joinKey) bool {
 func (s *sharing) scan(n *Node) *Node {
 	l := s.lift(n)
 	join := s.Arrangements.Provide(l.join)
-	t := &Table{ID: join.Name(), Rows: s.estimates.rows(n), Changing: l.changing, Partitioned: true}
+	t := &Table{ID: join.Name(), Rows: s.estimates.rows(n), Changing: l.changing}
 	out, scanned := &Node{Op: ScanOp, Table: t, Shared: join}, map[string]string{}
 	read := append(ColumnsOf(slices.Concat(l.conditions...)...), slices.Collect(maps.Values(l.names))...)
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(read))) {

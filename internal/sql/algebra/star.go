@@ -50,7 +50,7 @@ func (o *optimizer) findStars(root *Node) map[*Node]*star {
 		}
 		return stars[in]
 	}
-	for _, n := range postorder(root) {
+	for _, n := range Postorder(root) {
 		o.Spend(len(n.Columns()))
 		stars[n] = o.starOf(n, below)
 	}
@@ -61,7 +61,7 @@ func (o *optimizer) findStars(root *Node) map[*Node]*star {
 // prefersDeltaJoin reports whether a plan has a star whose delta joins, one for each statement that has it, take
 // less space than one shared chain of joins. Each takes about two copies of the facts, and the chain takes one
 // for each dimension. wanted has the arrangements of the plan.
-func (o *optimizer) prefersDeltaJoin(root *Node, wanted []*Arrangement) bool {
+func (o *optimizer) prefersDeltaJoin(root *Node, wanted []*plan.Arrangement) bool {
 	users, level := 1, 0
 	for _, a := range wanted {
 		if a.Join != nil && a.Level > level {

@@ -8,9 +8,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// LateRows returns the late outputs of the plans that Build has added.
-func (c *Columns) LateRows() []LateRows { return c.late }
-
 // CheckLateness returns an error if Optimize has planned windows over a stream that would accept rows beyond their
 // allowed lateness. Only a window operator enforces that limit.
 func (c *Columns) CheckLateness() error {
@@ -37,7 +34,7 @@ func (l LateOutput) carriedBy(step *Node) *Node {
 // keeps its late rows, so their subqueries must too.
 func belowLateness(root *Node, mustAppend bool) map[*Node]bool {
 	below := map[*Node]bool{}
-	for _, n := range slices.Backward(postorder(root)) {
+	for _, n := range slices.Backward(Postorder(root)) {
 		hasLateness := n.Op == TimeWindowOp && n.Window.Lateness > 0
 		if below[n] || hasLateness || (n.decorrelated && !mustAppend) {
 			for _, in := range n.Inputs {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -134,7 +133,7 @@ const recursionRows = 100
 // scanRecords reads the rows of recordsFor that belong to the current row of the enclosing query.
 func (b *Binder) scanRecords(rows *algebra.Records, like Relation, correlated []string) (r Relation) {
 	r.Node = b.Scan(&algebra.Table{Name: "recursion", Schema: rows.Schema, Rows: recursionRows,
-		Source: func(name string, job *sabot.Job) *sabot.Stream { return job.Source(name, *rows) }})
+		Source: func(name string) []plan.Spec { return algebra.ReadFrom(*rows)(name) }})
 	columns := r.Node.Columns()
 	for i, o := range like.Outputs {
 		r.Outputs = append(r.Outputs, Output{Name: o.Name, Column: columns[i]})

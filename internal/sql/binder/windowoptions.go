@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -56,7 +55,7 @@ func (k *block) windowLength(tree parser.Expr) (months int, fixed time.Duration)
 }
 
 func (k *block) checkWindows(at node, w plan.WindowSpec) {
-	_, err := sabot.WindowOf(w)
+	_, err := w.Normalized()
 	k.check(at, sqlstate.InvalidParameter, err)
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/backend"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
@@ -139,7 +140,7 @@ func runJobFile(ctx context.Context, text []byte, input *backend.Result, sink *a
 	}
 	job.Node("input").Impl = source
 	job.Node("output").Impl = sink
-	flow, err := inline.Open(ctx, job, time.Now)
+	flow, err := inline.Open(ctx, job.Job, time.Now, func(b *planner.Builder) error { return b.AddPlan(job) })
 	if err != nil {
 		return err
 	}

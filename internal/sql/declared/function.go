@@ -11,11 +11,11 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors/option"
-	"github.com/sabot-stream/sabot/internal/sql/algebra"
+	"github.com/sabot-stream/sabot/internal/outline"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
 	"github.com/sabot-stream/sabot/internal/udf"
@@ -74,13 +74,25 @@ func (fs *Functions) Swap(removed, added *binder.Function) {
 	}
 }
 
+// InPlan returns the external function with an ID, or the zero value.
+func (fs *Functions) InPlan(id string) plan.Function {
+	fs.mu.RLock()
+	defer fs.mu.RUnlock()
+	for _, f := range fs.all {
+		if f.External != nil && f.External.ID == id {
+			return f.External.InPlan()
+		}
+	}
+	return plan.Function{}
+}
+
 // DeclareIn lets a job call the functions that are not inlined.
-func (fs *Functions) DeclareIn(job *sabot.Job) {
+func (fs *Functions) DeclareIn(job *outline.Job) {
 	fs.mu.RLock()
 	defer fs.mu.RUnlock()
 	for _, f := range fs.all {
 		if f.External != nil {
-			job.DeclareExternal(f.External)
+			job.DeclareFunction(f.External)
 		}
 	}
 }
@@ -125,7 +137,7 @@ func (fs *Functions) New(source string, c *parser.CreateFunction) (*binder.Funct
 // Externalize sets f.External, without its Caller. The ID covers only what determines the answers, so another URL
 // or rate keeps the state of a job.
 func Externalize(f *binder.Function, version string) {
-	digest := algebra.Hash(f.Signature(), f.Language, f.Code, f.ParseJSON, f.Immutable, version,
+	digest := plan.Hash(f.Signature(), f.Language, f.Code, f.ParseJSON, f.Immutable, version,
 		types.ArrowName(f.Arguments), types.ArrowName(f.Result))
 	f.External = &udf.External{Name: f.Name.Name, ID: f.Name.Name + "@" + digest, Immutable: f.Immutable}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
@@ -19,7 +18,7 @@ type Mirror struct {
 	Name    string
 	From    connectors.Database
 	To      connectors.MirrorSink
-	Options sabot.MirrorOptions
+	Options mirror.Options
 }
 
 // NewMirror decodes the options of a mirror. An error has the type *parser.Error. fakes is nil
@@ -59,7 +58,7 @@ func SplitMirrored(name []parser.Ident) (mirror string, table connectors.TableNa
 // ListTable finds a table in the mirror's database, for a query outside of a job. It does I/O, but
 // changes nothing.
 func (m *Mirror) ListTable(ctx context.Context, env connectors.Env, name connectors.TableName) (*Table, error) {
-	planner, err := mirror.New(m.Name, m.From, m.To, mirror.Options(m.Options))
+	planner, err := mirror.New(m.Name, m.From, m.To, m.Options)
 	if err != nil {
 		return nil, err
 	}

@@ -9,13 +9,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/nexmark"
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/frontend"
+	"github.com/sabot-stream/sabot/internal/hybrid"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
@@ -186,7 +186,7 @@ func (o *Options) input(n option.Node, columns *option.Node) (in connectors.Sour
 	if at := take(&rest, "from"); at != nil {
 		from = frontend.Time(o.Value("from", at))
 	}
-	return sabot.ThenAt(from, in, o.input(rest, columns))
+	return hybrid.Chain(from, in, o.input(rest, columns))
 }
 
 // Destination decodes the connector of a sink.

@@ -7,11 +7,11 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/hybrid"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
@@ -20,11 +20,11 @@ import (
 
 // Rows is a source whose connector has described its columns.
 type Rows struct {
-	algebra.Table             // without Source
-	Columns       []plan.Expr // in terms of the connector's columns; without ProcTime
-	Time          plan.Expr   // the event time in the same terms, if there is one
-	Checks        []plan.Expr // the constraints, in terms of Columns; they fail a row, and are never false
-	Options       []sabot.SourceOption
+	algebra.Table                 // without Source
+	Columns       []plan.Expr     // in terms of the connector's columns; without ProcTime
+	Time          plan.Expr       // the event time in the same terms, if there is one
+	Checks        []plan.Expr     // the constraints, in terms of Columns; they fail a row, and are never false
+	Options       plan.SourceSpec // without the identity
 
 	computed []string // the names of the computed columns
 }
@@ -32,7 +32,7 @@ type Rows struct {
 // Bind derives the columns of the table from those of its connector.
 func (s *Source) Bind(described *arrow.Schema, env binder.Env) (*Rows, error) {
 	o := &Options{Source: s.Text}
-	r := &Rows{Options: slices.Clone(s.sourceOptions)}
+	r := &Rows{Options: s.sourceOptions}
 	r.Name, r.Changing = s.Name, connectors.OfSource(s.Input).IsChangelog()
 	r.Collation = connectors.DefaultCollation(described)
 	fields, columns := s.storedColumns(o, described.Fields())
@@ -43,7 +43,7 @@ func (s *Source) Bind(described *arrow.Schema, env binder.Env) (*Rows, error) {
 		return nil, err
 	}
 	if len(r.added()) == 0 && !r.Changing {
-		r.Lookup = func(string) connectors.Table { return sabot.TableOf(s.Input) }
+		r.Lookup = s.LookupTable()
 	}
 	for i := range s.stored {
 		r.Checks = append(r.Checks, s.checks(i)...)
@@ -51,10 +51,18 @@ func (s *Source) Bind(described *arrow.Schema, env binder.Env) (*Rows, error) {
 	r.Complete, r.Plain = r.complete, r.plain
 	s.setKey(r, described)
 	s.setEventTime(o, r)
+	if err := hybrid.CheckEventTime(s.Name, s.Input, &r.Options); err != nil {
+		o.Fail(s.Tree.Start, "%v", err)
+	}
 	if s.Fakes != nil {
 		s.Fakes.Bound(r)
 	}
 	return r, o.Err
+}
+
+// LookupTable returns the source as the table of a lookup.
+func (s *Source) LookupTable() connectors.Table {
+	return connectors.WholeTable{Source: s.Input, MaxBytes: connectors.DefaultTableBytes}
 }
 
 // checks returns the constraints of a stored column.
@@ -73,12 +81,12 @@ func (t *Table) checks(column int) (checks []plan.Expr) {
 	return checks
 }
 
-// Convert applies the conversions and constraints that all scans of the table share. The Table's
+// Conversions returns the steps for the conversions and constraints that all scans of the table share. The Table's
 // Complete applies the others.
-func (r *Rows) Convert(s *sabot.Stream) *sabot.Stream { return r.convert(s, r.shared) }
+func (r *Rows) Conversions() []plan.Spec { return r.convert(r.shared) }
 
-func (r *Rows) complete(s *sabot.Stream, columns []string) *sabot.Stream {
-	return r.convert(s, func(column string) bool { return !r.shared(column) && slices.Contains(columns, column) })
+func (r *Rows) complete(columns []string) []plan.Spec {
+	return r.convert(func(column string) bool { return !r.shared(column) && slices.Contains(columns, column) })
 }
 
 func (r *Rows) plain(column string) (checks []plan.Expr, ok bool) {
@@ -102,24 +110,25 @@ func (r *Rows) shared(column string) bool {
 	return !r.Changing && (column == r.EventTime || !slices.Contains(r.computed, column))
 }
 
-// convert adds those of the selected columns that s lacks or has with other types, and checks them.
-func (r *Rows) convert(s *sabot.Stream, selected func(column string) bool) *sabot.Stream {
+// convert returns the steps that compute those of the selected columns that the connector lacks or has with other types,
+// and check them.
+func (r *Rows) convert(selected func(column string) bool) (steps []plan.Spec) {
 	added := slices.DeleteFunc(r.added(), func(e plan.Expr) bool { return !selected(e.Name) })
 	for i, e := range added {
 		added[i].IsTime = r.EventTime != "" && e.Name == r.EventTime && !r.Changing
 	}
 	if len(added) > 0 {
-		s = s.Add(added...)
+		steps = append(steps, plan.AddColumns(added...))
 	}
 	checks := slices.DeleteFunc(slices.Clone(r.Checks), func(e plan.Expr) bool { return !selected(e.Columns()[0]) })
 	if len(checks) == 0 {
-		return s
+		return steps
 	}
 	all := checks[0]
 	for _, check := range checks[1:] {
 		all = all.And(check)
 	}
-	return s.Filter(all)
+	return append(steps, plan.FilterSpec{Condition: all})
 }
 
 func (r *Rows) added() []plan.Expr {
@@ -215,9 +224,7 @@ func (s *Source) compute(r *Rows, stored []arrow.Field, columns []plan.Expr, env
 func (s *Source) setKey(r *Rows, described *arrow.Schema) {
 	key, _ := connectors.ChangeKey(described)
 	if !r.Changing {
-		if key = s.unique; key != nil {
-			r.Options = append(r.Options, sabot.Unique(key...))
-		}
+		key, r.Options.Unique = s.unique, s.unique
 	}
 	r.SetKey(key)
 }
@@ -260,7 +267,7 @@ func (s *Source) setEventTime(o *Options, r *Rows) {
 		s.checkWatermarkType(o, typ)
 		t.Expr, t.IsColumn = r.Columns[i].As(""), r.Columns[i].Op == plan.OpCol
 	}
-	r.Time, r.Options = t.Expr, append(r.Options, t.SourceOption())
+	r.Time, r.Options.TimeSpec = t.Expr, t.Spec()
 }
 
 // checkWatermarkType refuses a watermark on a number or a string. The engine would advise the options

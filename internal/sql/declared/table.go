@@ -13,12 +13,12 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/frontend"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
@@ -278,7 +278,7 @@ type Source struct {
 	*Table
 	Input connectors.Source
 
-	sourceOptions []sabot.SourceOption
+	sourceOptions plan.SourceSpec
 	unique        []string
 	time          *frontend.EventTime // may be nil
 	changelog     connectors.Source   // a captured table, whose Input Once has replaced; otherwise nil
@@ -298,7 +298,7 @@ func (t *Table) Source() (*Source, error) {
 	}
 	for name, decode := range frontend.SourceOptions {
 		if value := take(&n, name); value != nil {
-			s.sourceOptions = append(s.sourceOptions, decode(o.Value(name, value))...)
+			decode(o.Value(name, value), &s.sourceOptions)
 		}
 	}
 	if eventTime := t.eventTime(o, take(&n, "event_time")); eventTime != nil {

@@ -21,7 +21,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
@@ -221,7 +220,7 @@ func (s source) table(rows int64) *algebra.Table {
 		Schema:        s.view.Schema,
 		TypeModifiers: s.view.TypeModifiers,
 		Rows:          float64(max(1, rows)),
-		Source:        func(name string, job *sabot.Job) *sabot.Stream { return job.Source(name, s) },
+		Source:        algebra.ReadFrom(s),
 	}
 }
 

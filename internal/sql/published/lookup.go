@@ -9,7 +9,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
@@ -51,7 +50,7 @@ func NewLookup(v *view.Materialized) *Lookup {
 func (l *Lookup) Table(name string) *algebra.Table {
 	var narrow func(algebra.Demand) *algebra.Table
 	narrow = func(d algebra.Demand) *algebra.Table {
-		source := func(name string, job *sabot.Job) *sabot.Stream { return job.Source(name, &lookupSource{l, d}) }
+		source := func(name string) []plan.Spec { return algebra.ReadFrom(&lookupSource{l, d})(name) }
 		return &algebra.Table{Name: name, Schema: l.schema, Rows: 1, Source: source, Narrow: narrow,
 			TypeModifiers: l.modifiers}
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/outline"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -38,7 +39,7 @@ func rises(rows []Row) (out []rise) {
 // matchSample searches backward in time, so new rows revise its matches.
 var matchSample = withLargeKey(withResults(Sample{
 	Add: func(rows *sabot.Stream) *sabot.Stream {
-		return rows.KeyBy("key").Match(Operator, risesBy(plan.Order{Column: "at", Descending: true})).Final("final")
+		return AddMatch(rows.KeyBy("key"), Operator, risesBy(plan.Order{Column: "at", Descending: true})).Final("final")
 	},
 	Late:   true,
 	Table:  Operator,
@@ -75,8 +76,13 @@ func withLargeKey(inner Sample) Sample {
 // appendOnlyMatchSample always has an undecided match for each key.
 var appendOnlyMatchSample = withResults(Sample{
 	Name:   " with append-only output",
-	Add:    func(rows *sabot.Stream) *sabot.Stream { return rows.KeyBy("key").Match(Operator, risesBy()) },
+	Add:    func(rows *sabot.Stream) *sabot.Stream { return AddMatch(rows.KeyBy("key"), Operator, risesBy()) },
 	Table:  Operator + ".keys",
 	Column: "received",
 	Stored: appendOnlyOverSample.Stored,
 }, func(rows []Row) []rise { return rises(inTotalOrder(rows)) }, nil)
+
+// AddMatch adds the operator of MATCH_RECOGNIZE, for which package sabot has no method.
+func AddMatch(rows *sabot.Keyed, name string, spec plan.MatchSpec) *sabot.Stream {
+	return (*sabot.Stream)((*outline.Stream)(rows.Stream()).Then(plan.Named{Name: name, Spec: spec}))
+}

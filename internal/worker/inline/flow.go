@@ -32,7 +32,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/exchange"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
-	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/objstate"
 )
@@ -66,19 +65,21 @@ func rowError(reason error) *RowError {
 	return &RowError{Reason: reason.Error(), State: sqlstate.Of(reason, sqlstate.DataException)}
 }
 
-// Open describes the sources of a plan, binds it and opens its operators. The caller must close the flow.
-func Open(ctx context.Context, p *plan.Plan, now func() time.Time) (f *Flow, err error) {
+// Open calls build to add the operators of a plan, describes its sources, and opens its operators. The caller must
+// close the flow.
+func Open(ctx context.Context, job string, now func() time.Time, build func(*planner.Builder) error) (f *Flow, err error) {
 	f = &Flow{
 		ctx:      ctx,
-		env:      connectors.Env{Job: p.Job, Log: slog.New(slog.DiscardHandler), Now: now},
+		env:      connectors.Env{Job: job, Log: slog.New(slog.DiscardHandler), Now: now},
 		inputs:   map[string]input{},
 		rejected: map[RowError]int64{},
 	}
-	schemas, err := f.describe(ctx, p)
-	if err != nil {
+	b := planner.NewBuilder(f.describe)
+	b.Limit = f.limit
+	if err := build(b); err != nil {
 		return nil, err
 	}
-	if f.Graph, err = planner.BindWithin(f.limit, p, schemas); err != nil {
+	if f.Graph, err = b.Graph(job); err != nil {
 		return nil, err
 	}
 	return f.start()

@@ -43,20 +43,14 @@ func fromSource(source string, err error) error {
 	return &SourceError{source, err}
 }
 
-func (f *Flow) describe(ctx context.Context, p *plan.Plan) (map[string]*arrow.Schema, error) {
-	schemas := map[string]*arrow.Schema{}
-	for _, n := range p.Nodes {
-		if n.Source == nil {
-			continue
-		}
-		schema, splits, err := n.Impl.(connectors.Source).Describe(ctx, connectors.DescribeRequest{Env: f.env})
-		if err != nil {
-			return nil, fromSource(n.Name, err)
-		}
-		schemas[n.Name] = connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema)
-		f.inputs[n.Name] = input{schemas[n.Name], splits}
+func (f *Flow) describe(n *plan.Node) (*arrow.Schema, error) {
+	schema, splits, err := n.Impl.(connectors.Source).Describe(f.ctx, connectors.DescribeRequest{Env: f.env})
+	if err != nil {
+		return nil, fromSource(n.Name, err)
 	}
-	return schemas, nil
+	schema = connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema)
+	f.inputs[n.Name] = input{schema, splits}
+	return schema, nil
 }
 
 // Run reads all sources to their end, and finishes the operators. The flow takes no input afterwards.

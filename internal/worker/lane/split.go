@@ -16,12 +16,12 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/silence"
+	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/changecodec"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/internal/worker/pushdown"
 	"github.com/sabot-stream/sabot/timers"
 )
@@ -99,7 +99,7 @@ func (in *sourceInput) setColumns(schema []byte) error {
 	if len(schema) == 0 {
 		return nil
 	}
-	all, err := pack.DecodeSchema(schema)
+	all, err := schemacodec.Decode(schema)
 	if err != nil {
 		return fmt.Errorf("source %q: %w", in.name, err)
 	}

@@ -11,12 +11,12 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
-	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
@@ -54,7 +54,7 @@ func (w *Rewriter) backfill(ctx context.Context, b upgrade.Backfill) error {
 	}
 	if result := checkpoint.ResultOf(w.manifest, target.Spec.Name); result != nil {
 		exclusive := result.Exclusive // the keys are the same as before
-		checkpoint.Reconcile(w.manifest, result.Name, pack.EncodeSchema(target.In[0].Columns), false)
+		checkpoint.Reconcile(w.manifest, result.Name, schemacodec.Encode(target.In[0].Columns), false)
 		result.Exclusive = exclusive
 	}
 	return nil
@@ -117,7 +117,7 @@ func (w *Rewriter) seed(ctx context.Context, b upgrade.Backfill) error {
 	if err := write(); err != nil || len(sections) == 0 {
 		return err
 	}
-	checkpoint.Seed(w.manifest, sink.Spec.Name, pack.EncodeSchema(sink.In[0].Columns), sections)
+	checkpoint.Seed(w.manifest, sink.Spec.Name, schemacodec.Encode(sink.In[0].Columns), sections)
 	return nil
 }
 

@@ -1,4 +1,4 @@
-package sabot
+package outline
 
 import (
 	"slices"
@@ -6,18 +6,14 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// Label names the unnamed steps that lead to s, such as [Stream.Filter] and [Stream.Select], and
-// returns s. The web page, errors and dead letters show these steps as one operator. Without a label,
-// they appear as part of the named operator or sink that they feed. Labels can change freely,
-// because no state is stored under them.
-func (s *Stream) Label(name string) *Stream {
-	if n := s.node; s.job.automatic[n] && n.Owner == "" && !s.job.endsOperator(n) {
-		n.Owner = name
+// Label attributes a node to a label, with the unnamed steps that lead to it, unless it has a name or a label.
+func (j *Job) Label(n *plan.Node, label string) {
+	if j.automatic[n] && n.Owner == "" && !j.endsOperator(n) {
+		n.Owner = label
 		for _, in := range n.Inputs {
-			(&Stream{s.job, s.job.nodes[in]}).Label(name)
+			j.Label(j.nodes[in], label)
 		}
 	}
-	return s
 }
 
 // endsOperator reports whether an unnamed node is an output of the operator that precedes it.

@@ -1,4 +1,5 @@
-package pack
+// Package schemacodec encodes Arrow schemas for manifests and plans.
+package schemacodec
 
 import (
 	"bytes"
@@ -13,8 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// EncodeSchema encodes a schema for the manifest, as an Arrow IPC stream without rows.
-func EncodeSchema(s *arrow.Schema) []byte {
+// Encode encodes a schema as an Arrow IPC stream without rows.
+func Encode(s *arrow.Schema) []byte {
 	p := ipc.GetSchemaPayload(s, memory.DefaultAllocator)
 	defer p.Release()
 	var buf bytes.Buffer
@@ -22,8 +23,8 @@ func EncodeSchema(s *arrow.Schema) []byte {
 	return buf.Bytes()
 }
 
-// DecodeSchema decodes the result of EncodeSchema.
-func DecodeSchema(b []byte) (*arrow.Schema, error) {
+// Decode decodes the result of Encode.
+func Decode(b []byte) (*arrow.Schema, error) {
 	r, err := ipc.NewReader(bytes.NewReader(b))
 	if err != nil {
 		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode columns: %w", err))

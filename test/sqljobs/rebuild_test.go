@@ -1,19 +1,15 @@
 package sqljobs_test
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
@@ -38,7 +34,15 @@ func (w *warehouse) expectState(arrangements, joins int) {
 	}
 }
 
-func TestAViewMovesToTheArrangementsOfAnEdit(t *testing.T) {
+// rebuild is a step with --rebuild.
+func (w *warehouse) rebuild(r *rand.Rand, views ...string) {
+	w.Helper()
+	w.options.Rebuild = views
+	w.step(r)
+	w.options.Rebuild = nil
+}
+
+func TestARebuiltViewMovesToNewerArrangements(t *testing.T) {
 	tier.Integration(t)
 	for _, facts := range []string{"f", "log"} {
 		t.Run(facts, func(t *testing.T) {
@@ -48,98 +52,50 @@ func TestAViewMovesToTheArrangementsOfAnEdit(t *testing.T) {
 			w.views["reader"] = "select s, max(v) v from first group by 1"
 			w.views["unrelated"] = "select e.v from e join g on g.id = e.a"
 			w.step(r)
-			w.expectState(0, 2)
 			before := w.tables(plan.KindJoin)
 
 			w.views["second"] = "select t.v + 1 v" + from
 			w.step(r)
+			w.expectState(2, 2)
+			w.rebuild(r, "first")
 			w.expectState(2, 1)
 			if after := w.tables(plan.KindJoin); !slices.Contains(before, after[0]) {
 				t.Errorf("the unrelated view had one of the tables %q, and has %q", before, after)
 			}
 
-			// The arrangement of the facts lacks this column, so a wider one replaces it.
+			// The arrangement of the facts lacks this column, so a wider one joins it, and later replaces it.
 			w.views["third"] = "select t.c" + from
 			w.step(r)
+			w.expectState(3, 1)
+			w.rebuild(r, "first", "second")
 			w.expectState(2, 1)
-
-			// Nothing is left to gain.
-			views := w.tables(plan.KindView)
-			w.views["fourth"] = "select t.c, d.s" + from
-			w.step(r)
-			for _, name := range views {
-				if !slices.Contains(w.tables(plan.KindView), name) {
-					t.Errorf("the view %s has started over", name)
-				}
-			}
 		})
 	}
 }
 
 // A rule that comes back stands for a better optimizer.
-func TestOnlyAnEditOfAJoinMovesAView(t *testing.T) {
+func TestAnUnchangedViewKeepsItsOperators(t *testing.T) {
 	w, r := newWarehouse(t), rand.New(rand.NewPCG(5, 0))
 	w.views["first"] = "select f.v from f join d on d.id = f.a"
 	w.views["second"] = "select d.v from f join d on d.id = f.a"
 	w.options.DisableRules = []string{plan.SharedIndexRule}
 	w.step(r)
 	w.options.DisableRules = nil
-	w.step(r)
-	w.expectState(0, 2)
-	w.views["count"] = "select count(*) n from f"
-	w.step(r)
-	w.expectState(0, 2)
+	views := w.tables(plan.KindView)
 	w.views["third"] = "select f.v, d.v w from f join d on d.id = f.a"
 	w.step(r)
+	w.expectState(2, 2)
+	for _, name := range views {
+		if !slices.Contains(w.tables(plan.KindView), name) {
+			t.Errorf("the view %s has started over", name)
+		}
+	}
+	w.rebuild(r, "first", "second")
 	w.expectState(2, 0)
 }
 
-func TestAViewThatWouldLoseSomethingKeepsItsPlan(t *testing.T) {
-	tier.Integration(t)
-	const (
-		tables = `create table t with (connector = 'file', url = 't*.jsonl', watch = '1s');
-			create table u (k text, w int) with (connector = 'file', url = 'u*.jsonl', watch = '1s');`
-		joined = " from t join u using (k);"
-		first  = "create materialized view first as select v, w" + joined
-		added  = "create materialized view added as select v + w n" + joined
-		out    = "create table out with (connector = 'file', url = 'out', format = 'csv'); insert into out select * from "
-	)
-	for name, c := range map[string]struct {
-		before, after string // after is empty if it is the same
-		expires       bool
-		moves         bool
-	}{
-		"nothing":        {before: first, moves: true},
-		"expired input":  {before: first, expires: true},
-		"its history":    {before: strings.Replace(first, " as ", " with (history = '1h') as ", 1)},
-		"its columns":    {before: strings.Replace(first, "v, w", "*", 1)},
-		"its name":       {before: strings.Replace(first, "first", "earlier", 1), after: first},
-		"appended rows":  {before: first + out + "first;"},
-		"a later reader": {before: first + "create materialized view reader as select v from first;" + out + "reader;"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Chdir(t.TempDir())
-			write(t, "t1.jsonl", `{"k":"a","v":1}`+"\n")
-			write(t, "u1.jsonl", `{"k":"a","w":10}`+"\n")
-			play(t, tables+c.before)
-			if c.expires {
-				if err := os.Remove("t1.jsonl"); err != nil {
-					t.Fatal(err)
-				}
-			}
-			write(t, "t2.jsonl", `{"k":"a","v":2,"more":true}`+"\n")
-			play(t, tables+cmp.Or(c.after, c.before)+added)
-			expect(t, "first", "v w", "1,10 2,10")
-			isPrivate := func(table *pb.Table) bool { return table.Kind == string(plan.KindJoin) }
-			if stays := slices.ContainsFunc(open(t).Manifest().Tables, isPrivate); stays == c.moves {
-				t.Errorf("the view has kept its join: %t, want %t", stays, !c.moves)
-			}
-		})
-	}
-}
-
 // The job is stopped after each few commits of the build. The input does not change meanwhile.
-func TestAMovingViewIsWholeAtEveryStop(t *testing.T) {
+func TestARebuiltViewIsWholeAtEveryStop(t *testing.T) {
 	tier.Integration(t)
 	w, r := newWarehouse(t), rand.New(rand.NewPCG(6, 0))
 	const from = " from log join d on d.id = log.a"
@@ -152,6 +108,7 @@ func TestAMovingViewIsWholeAtEveryStop(t *testing.T) {
 
 	w.views["second"] = "select log.id" + from
 	options := w.options
+	options.Rebuild = []string{"first"}
 	options.UntilIdle, options.Rate, options.Checkpoint = false, 500, 5*time.Millisecond
 	for stops := 0; stops == 0 || w.manifest().Build != nil; stops++ {
 		options.Lanes = 1 + stops%3
@@ -172,6 +129,7 @@ func TestAMovingViewIsWholeAtEveryStop(t *testing.T) {
 		if err := <-stopped; !errors.Is(err, context.Canceled) {
 			t.Fatal(err)
 		}
+		options.Rebuild = nil
 	}
 	w.step(r)
 	w.expectState(2, 0)

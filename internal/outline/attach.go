@@ -1,4 +1,4 @@
-package sabot
+package outline
 
 import (
 	"errors"
@@ -6,11 +6,17 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/mirror"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// Connect tells Attach how to find the connectors of deferred parts. It is intended for front ends.
-func (j *Job) Connect(find ConnectFunc) { j.connects = append(j.connects, find) }
+// Connectors is the Impl of a deferred node, as far as Attach needs it.
+type Connectors interface {
+	// Connector returns the connector of a source or a lookup that SQL has added to a stored plan, or nil if it
+	// knows none. It does no I/O.
+	Connector(stored *plan.Plan, n *plan.Node) (any, error)
+}
 
 // Attach returns a copy of a stored plan that can run: its nodes have the connectors and functions that the
 // job has under their names. It builds no deferred parts, and does no I/O. The error is of kind Invalid
@@ -21,15 +27,13 @@ func (j *Job) Attach(stored *plan.Plan) (*plan.Plan, error) {
 		return nil, err
 	}
 	if outline.Digest() != stored.Program {
-		return nil, WithKind(Invalid, errors.New("its operators or its script are not those of the stored plan"))
-	}
-	written := map[string]*plan.Node{}
-	for _, n := range outline.Nodes {
-		written[n.Name] = n
+		return nil, base.WithKind(base.Invalid, errors.New("its operators or its script are not those of the stored plan"))
 	}
 	inMirror := map[string]func(*plan.Node) (any, error){}
-	for name, m := range j.mirrors() {
-		inMirror[name] = m.Connectors(stored)
+	for _, n := range j.nodes {
+		if n.IsMirrorCatalog() {
+			inMirror[n.Name] = n.Impl.(*mirror.Mirror).Connectors(stored)
+		}
 	}
 	p := *stored
 	p.Nodes = make([]*plan.Node, len(stored.Nodes))
@@ -37,17 +41,17 @@ func (j *Job) Attach(stored *plan.Plan) (*plan.Plan, error) {
 		n, _ := original.Editable()
 		origin := stored.Origins[n.Name]
 		n.Owner, n.At, p.Nodes[i] = origin.Owner, origin.At, n
-		if own := written[n.Name]; own != nil {
+		if own := j.named[n.Name]; own != nil {
 			attachCode(n, own)
 		} else if n.Mirror != nil {
 			if n.Impl, err = inMirror[n.Mirror.Name](n); err != nil {
-				return nil, WithKind(Invalid, fmt.Errorf("%s %q: %w", n.Kind, n.Name, err))
+				return nil, base.WithKind(base.Invalid, fmt.Errorf("%s %q: %w", n.Kind, n.Name, err))
 			}
 		} else if n.Call != nil {
-			n.Impl = j.externals[n.Call.Function]
+			n.Impl = j.functions[n.Call.Function]
 		} else if n.Source != nil || n.Lookup != nil {
 			if n.Impl, err = j.connectorOf(stored, n); err != nil {
-				return nil, WithKind(Invalid, fmt.Errorf("source %q: %w", n.Label(), err))
+				return nil, base.WithKind(base.Invalid, fmt.Errorf("source %q: %w", n.Label(), err))
 			}
 		}
 	}
@@ -68,10 +72,14 @@ func attachCode(n, written *plan.Node) {
 	}
 }
 
-// connectorOf asks the front ends for a connector. A parameter of the job may have given it another location.
+// connectorOf asks the deferred parts for a connector. A parameter of the job may have given it another location.
 func (j *Job) connectorOf(stored *plan.Plan, n *plan.Node) (any, error) {
-	for _, find := range j.connects {
-		impl, err := find(stored, n)
+	for _, part := range j.nodes {
+		script, ok := part.Impl.(Connectors)
+		if !ok {
+			continue
+		}
+		impl, err := script.Connector(stored, n)
 		if err != nil {
 			return nil, err
 		}

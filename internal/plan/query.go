@@ -1,0 +1,147 @@
+package plan
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+)
+
+// Query is a compiled SQL statement: a materialized view, the INSERT statements of one table, or a stream that
+// a Go program reads. While its text computes the same rows, each start copies its nodes from the stored plan,
+// so that a change of the optimizer cannot affect its state.
+//
+// Its nodes are Root and all nodes upstream, up to the nodes that its Scans read.
+type Query struct {
+	Name   string `json:"name"` // of the view, the table or the stream
+	IsView bool   `json:"view,omitzero"`
+	// IsCopy is set if it computes a view again for the queries of a later generation, which need the event times
+	// that the stored rows of the view lack.
+	IsCopy bool `json:"copy,omitzero"`
+	// Generation numbers the start that has added it, from 1. The queries of a generation share their sources.
+	Generation int    `json:"generation"`
+	Prefix     string `json:"prefix"` // of the names of its nodes
+
+	Rows      string   `json:"rows"` // identifies its rows before optimization; see algebra.Identity
+	Outputs   []Output `json:"outputs"`
+	EventTime string   `json:"event_time,omitzero"` // the name of the output that is the event time of its rows
+
+	Root          string     `json:"root"` // the node that has the columns of Outputs
+	Scans         []Scan     `json:"scans"`
+	Late          []LateRows `json:"late,omitzero"`
+	UsesEventTime bool       `json:"uses_event_time,omitzero"`
+
+	// Shares names the sources of earlier generations whose stored rows it reads, by the ID of their table.
+	Shares map[string]string `json:"shares,omitzero"`
+	// Follows is set for an INSERT that an edit has added with begin = 'now'. It has the generations whose rows the
+	// INSERT has joined at their current positions, by the name of a table or the ID of a view.
+	Follows map[string]int `json:"follows,omitzero"`
+	// Continues identifies the inputs of an INSERT that continues at its position after an edit, in sorted order.
+	Continues []string `json:"continues,omitzero"`
+
+	// Aggregation is set if only filters and projections follow an aggregation without windows. It is the node
+	// that has the Aggregates.
+	Aggregation string           `json:"aggregation,omitzero"`
+	Aggregates  map[string]Value `json:"aggregates,omitzero"` // the keys and aggregates, by column
+	Revision    int              `json:"revision,omitzero"`   // counts the edits that have derived other outputs from them
+}
+
+// OnlyLooksUp reports whether all scans of a table lead to the right inputs of lookups.
+func (q *Query) OnlyLooksUp(table string) bool {
+	for _, s := range q.Scans {
+		if s.Table == table && !s.LookedUp {
+			return false
+		}
+	}
+	return true
+}
+
+// Arrangements returns the arrangements that the shared joins of the query need.
+func (q *Query) Arrangements() (all []*Arrangement) {
+	for _, s := range q.Scans {
+		if s.Join != nil {
+			all = append(all, s.Join.Arrangements()...)
+		}
+	}
+	return all
+}
+
+// Value identifies a column among those of the queries with the same Query.Rows.
+type Value struct {
+	ID string `json:"id"`
+	// MayFail is set if the value is computed, so that a row may be missing because of it.
+	MayFail bool `json:"may_fail,omitzero"`
+}
+
+// Output is a column that a query computes.
+type Output struct {
+	Value
+	Column string `json:"column"` // of Query.Root
+	Name   string `json:"name"`   // the name that it had at first, under which a view stores it
+}
+
+// Scan is one read of a table by a query.
+type Scan struct {
+	Table string      `json:"table"`         // identifies the rows of the table in all queries
+	Join  *SharedJoin `json:"join,omitzero"` // set if the table is the result of a shared join
+	// Columns has the columns that the query reads. Those of a shared join are zero.
+	Columns map[string]TableColumn `json:"columns,omitzero"`
+	// IsOwn is set if the query has its own node for the table: a constant, or a lookup that asks a connector.
+	IsOwn bool   `json:"own,omitzero"`
+	Node  string `json:"node,omitzero"` // otherwise, the node that provides the rows
+	// LookedUp is set if the rows reach only the right inputs of lookups.
+	LookedUp bool `json:"looked_up,omitzero"`
+}
+
+// TableColumn identifies the values of a column of a table, and spells its type as types.ArrowName does.
+type TableColumn struct{ ID, Type string }
+
+// LateRows says where a window operator of a query sends the rows that have missed all their windows.
+type LateRows struct {
+	Table   string `json:"table"`
+	Node    string `json:"node"`    // the window operator
+	Columns []Expr `json:"columns"` // of its input, under their names in the table
+}
+
+// Input is a source or a lookup table as the queries of a job know it. Its columns stay as they were first
+// described, so that SELECT * keeps its meaning.
+type Input struct {
+	Columns Description `json:"columns,omitzero"`
+	// Inferred is set if the table declares some of its columns, and takes the others from its input.
+	Inferred Description `json:"inferred,omitzero"`
+	Table    string      `json:"table,omitzero"` // as in Scan; empty unless a query reads it as a stream
+}
+
+// Description holds the columns that a connector has reported.
+type Description struct {
+	Location    string `json:"location"`             // a hash of the connector's location
+	Declaration string `json:"declaration,omitzero"` // a hash of the declared columns
+	Schema      []byte `json:"schema"`               // in Arrow's IPC format
+}
+
+// Connector tells a worker which table of its script a source or a lookup reads, so that it need not bind any
+// query. It holds no options, which may be secret: the worker takes them from its own script.
+type Connector struct {
+	TableName
+	Inferred []byte `json:"inferred,omitzero"` // the schema of Input.Inferred
+	Rows     []byte `json:"rows,omitzero"`     // of a constant, as package pack encodes them
+}
+
+// TableName identifies a table that a script reads. At most one of Table, File, View and Mirrored is set.
+type TableName struct {
+	Table    string     `json:"table,omitzero"` // a table that the script declares
+	File     string     `json:"file,omitzero"`  // the hash of a URL that a query names
+	Job      string     `json:"job,omitzero"`   // with View: a view of another job
+	View     string     `json:"view,omitzero"`
+	Mirrored MirrorSpec `json:"mirrored,omitzero"` // a table of a mirror
+}
+
+// Hash returns a short digest of the JSON forms of values.
+func Hash(values ...any) string {
+	encoded, err := json.Marshal(values)
+	if err != nil {
+		panic(fmt.Sprint("encode a plan: ", err))
+	}
+	sum := sha256.Sum256(encoded)
+	return hex.EncodeToString(sum[:8])
+}

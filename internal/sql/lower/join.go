@@ -1,0 +1,154 @@
+package lower
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/sql/algebra"
+)
+
+// joinInputs partitions the inputs of a join by its equalities. The spec has the rest of its condition, and its columns.
+func (l *lowering) joinInputs(n *algebra.Node) (plan.JoinSpec, []Stream) {
+	var columns [2][]string
+	var computed [2][]plan.Expr
+	keys, residual := l.Columns.SplitJoinCondition(n)
+	for _, sides := range keys {
+		for i, e := range sides {
+			if e.Op != plan.OpCol || slices.Contains(columns[i], e.Column) {
+				e = l.Columns.Define("key", e)
+				computed[i], e.Column = append(computed[i], e), e.Name
+			}
+			columns[i] = append(columns[i], e.Column)
+		}
+	}
+	inputs := make([]Stream, 2)
+	for i, in := range n.Inputs {
+		inputs[i] = l.keyBy(l.streams[in].extend(computed[i]...), columns[i])
+	}
+	emitted := n.Columns()
+	if moving := slices.Index(plan.SideNames[:], n.Moving); moving >= 0 {
+		emitted = n.Inputs[1-moving].Columns()
+	}
+	// The operator stores every column that it emits, so omit the key columns that nothing reads.
+	inUse := algebra.ColumnsInUse(n, l.parents[n])
+	emitted = slices.DeleteFunc(slices.Clone(emitted), func(c string) bool { return !slices.Contains(inUse, c) })
+	spec := plan.JoinSpec{How: n.Kind, Names: plan.SideNames, DynamicFilter: n.Moving}
+	spec.Select = l.atLeastOne(algebra.Refs(emitted))
+	if residual != nil {
+		spec.Where = new(algebra.And(residual))
+	}
+	return spec, inputs
+}
+
+func (l *lowering) join(n *algebra.Node) Stream {
+	spec, inputs := l.joinInputs(n)
+	if n.Within != nil {
+		spec.Within = new(*n.Within)
+		if n.Within.Before+n.Within.After < 0 {
+			return inputs[0].failing(errors.New("no rows can match in this join, because the bounds on their times exclude " +
+				"each other"))
+		}
+	}
+	if l.Columns.IsSmaller(n.Inputs[1], n.Inputs[0]) {
+		spec.Smaller = 1
+	}
+	return l.Add(named(l.name("join"), spec), inputs...)
+}
+
+// innerOrLeft returns the kind of an as-of join or a lookup.
+func innerOrLeft(n *algebra.Node) plan.JoinKind {
+	if n.KeepEmpty {
+		return plan.LeftJoin
+	}
+	return plan.InnerJoin
+}
+
+func (l *lowering) asOf(n *algebra.Node) Stream {
+	spec, inputs := l.joinInputs(n)
+	spec.How = innerOrLeft(n)
+	if spec.Where != nil {
+		return inputs[0].failing(errors.New("apart from the comparison of the times, the condition of an as-of join can only " +
+			"have equalities between its inputs"))
+	}
+	return l.Add(named(l.name("asof"), plan.AsOfSpec(spec)), inputs...)
+}
+
+func (l *lowering) lookup(n *algebra.Node) Stream {
+	scan := n.Inputs[1]
+	if !scan.Lookup { // the job stores the table itself
+		spec, inputs := l.joinInputs(n)
+		spec.How, spec.Current = innerOrLeft(n), true
+		return l.Add(named(l.name("lookup"), spec), inputs...)
+	}
+	fields := map[string]plan.Expr{}
+	for _, e := range scan.Exprs {
+		fields[e.Name] = plan.Col(plan.SideNames[1] + "." + e.Column)
+	}
+	for _, c := range n.Inputs[0].Columns() {
+		fields[c] = plan.Col(plan.SideNames[0] + "." + c)
+	}
+	spec := plan.LookupSpec{How: innerOrLeft(n), Names: plan.SideNames, Columns: planner.TableColumns(scan.Table.Schema)}
+	spec.Select = l.atLeastOne(algebra.Substitute(algebra.Refs(n.Columns()), fields))
+	in := l.streams[n.Inputs[0]]
+	keys, residual := n.SplitLookupCondition()
+	if len(keys) == 0 {
+		return in.failing(fmt.Errorf("a lookup in %q needs an equality with one of its columns in ON, without a cast or "+
+			"a function around that column", scan.Table.Name))
+	}
+	for _, sides := range keys {
+		key := l.Columns.Define("key", sides[0])
+		in, spec.On = in.extend(key), append(spec.On, plan.On{Column: key.Name, Table: sides[1].Column})
+	}
+	if residual != nil {
+		spec.Where = new(algebra.And(algebra.Substitute(residual, fields)))
+	}
+	table := scan.Table.Lookup
+	if whole, ok := table.(connectors.WholeTable); ok {
+		spec.Identity = connectors.OfSource(whole.Source).Location
+	}
+	out := in.Then(plan.Named{Name: l.name("lookup"), Spec: spec, Impl: table})
+	l.result.Connectors[out.node] = scan.Table
+	return out
+}
+
+// deltaJoin joins facts with their dimensions, and stores no intermediate results. Its state consists of the facts by
+// their id, of each dimension, and of the ids that refer to each of its keys. A change of a dimension takes effect with
+// the next checkpoint.
+func (l *lowering) deltaJoin(n *algebra.Node) Stream {
+	// The operators store all columns of their inputs.
+	rows := make([]Stream, len(n.Inputs))
+	for i, in := range n.Inputs {
+		rows[i] = l.streams[in].Select(algebra.Refs(in.Columns())...)
+	}
+	name, facts, id := l.name("star"), rows[0], n.Keys
+	revised := []Stream{facts.keyBy(id...)}
+	for i := 1; i < len(rows); i++ {
+		references, key := n.DimensionKey(i)
+		indexed := slices.Compact(slices.Sorted(slices.Values(slices.Concat(references, id))))
+		referrers := l.Add(named(fmt.Sprint(name, ".referrers-", i), plan.ReferrersSpec{Columns: algebra.Refs(id)}),
+			facts.Select(algebra.Refs(indexed)...).keyBy(references...), rows[i].keyBy(key...))
+		revised = append(revised, referrers.keyBy(id...))
+	}
+	joined := l.Add(named(name, plan.ReviseSpec{}), revised...)
+	columns := append(slices.Clip(n.Inputs[0].Columns()), plan.RevisedColumn)
+	for i := 1; i < len(rows); i++ {
+		spec := plan.DeltaJoinSpec{How: n.Kinds[i-1], Names: plan.SideNames}
+		added := n.Inputs[i].Columns()
+		if spec.How == plan.SemiJoin || spec.How == plan.AntiJoin {
+			added = nil
+		}
+		for side, names := range [][]string{columns, added} {
+			for _, column := range names {
+				spec.Select = append(spec.Select, plan.Col(plan.SideNames[side]+"."+column).As(column))
+			}
+		}
+		references, key := n.DimensionKey(i)
+		joined = l.Add(named(fmt.Sprint(name, ".join-", i), spec), joined.keyBy(references...), rows[i].keyBy(key...))
+		columns = slices.Concat(columns, added)
+	}
+	return joined
+}

@@ -1,0 +1,84 @@
+package lower
+
+import (
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
+)
+
+// Target is the plan to which statements are lowered.
+type Target struct {
+	Builder *planner.Builder
+	// Function returns the external function with an ID, or the zero value.
+	Function func(id string) plan.Function
+	// Admit may refuse an operator before it is added. It may be nil.
+	Admit func(plan.Spec) error
+}
+
+// Stream is a node of the target, or the first error on the way to it. A step after an error adds nothing.
+type Stream struct {
+	target Target
+	node   *plan.Node
+	err    error
+}
+
+// Of returns the stream of a node that the builder has created.
+func (t Target) Of(n *plan.Node) Stream { return Stream{target: t, node: n} }
+
+// Add adds an operator whose expressions call no external function.
+func (t Target) Add(spec plan.Spec, inputs ...Stream) Stream {
+	nodes := make([]*plan.Node, len(inputs))
+	for i, in := range inputs {
+		if in.err != nil {
+			return in
+		}
+		nodes[i] = in.node
+	}
+	if t.Admit != nil {
+		if err := t.Admit(spec); err != nil {
+			return Stream{target: t, err: err}
+		}
+	}
+	n, err := t.Builder.Add(spec, nodes...)
+	return Stream{t, n, err}
+}
+
+// Node returns the node that has the rows of s.
+func (s Stream) Node() (*plan.Node, error) { return s.node, s.err }
+
+// Then adds operators one after the other, and those for the external functions that they call.
+func (s Stream) Then(specs ...plan.Spec) Stream {
+	for _, spec := range specs {
+		steps, err := plan.LiftCalls(spec, s.target.Function)
+		s = s.failing(err)
+		for _, step := range steps {
+			s = s.target.Add(step, s)
+		}
+	}
+	return s
+}
+
+// failing returns s with an error, unless it has one already. err may be nil.
+func (s Stream) failing(err error) Stream {
+	if s.err == nil && err != nil {
+		return Stream{target: s.target, err: base.WithKind(base.Invalid, err)}
+	}
+	return s
+}
+
+// Select projects s to some named expressions.
+func (s Stream) Select(columns ...plan.Expr) Stream {
+	return s.Then(plan.ProjectSpec{Columns: columns})
+}
+
+// extend appends named expressions, if there are any.
+func (s Stream) extend(columns ...plan.Expr) Stream {
+	if len(columns) == 0 {
+		return s
+	}
+	return s.Then(plan.AddColumns(columns...))
+}
+
+func (s Stream) keyBy(columns ...string) Stream { return s.Then(plan.KeyBySpec{Columns: columns}) }
+
+func named(name string, spec plan.Spec) plan.Spec { return plan.Named{Name: name, Spec: spec} }

@@ -1,0 +1,69 @@
+package sqljob
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/mirror"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/sql/declared"
+	"github.com/sabot-stream/sabot/internal/sql/parser"
+)
+
+// createMirror adds a mirror to the job. Its name then serves as a schema.
+func (s *Script) createMirror(src *source, c *parser.CreateMirror) error {
+	m, err := declared.NewMirror(s.connectors, src.text, c, src.fakes)
+	if err != nil {
+		return err
+	}
+	if m.Name == "public" || operatorName(m.Name) != m.Name {
+		return fmt.Errorf("a mirror cannot be named %q: use up to 40 letters, digits and underscores, but not public", m.Name)
+	}
+	if slices.Contains(s.mirrors, m.Name) {
+		return fmt.Errorf("there is already a mirror %q", m.Name)
+	}
+	s.mirrors = append(s.mirrors, m.Name)
+	s.outline().At(src.place(c.Start))
+	defer s.outline().At("")
+	s.job.Mirror(m.Name, m.From, m.To, sabot.MirrorOptions(m.Options))
+	return nil
+}
+
+// isMirrored reports whether the first part of a qualified name is a mirror.
+func (s *Script) isMirrored(name []parser.Ident) bool {
+	mirrorName, _, ok := declared.SplitMirrored(name)
+	return ok && slices.Contains(s.mirrors, mirrorName)
+}
+
+// mirroredTable returns the relation for mirror.table or mirror.schema.table. It has a source of its own, on the
+// same change log, because a query needs the previous version of each row, and a copy does not.
+func (c catalog) mirroredTable(name []parser.Ident) (*relation, error) {
+	mirrorName, table, _ := declared.SplitMirrored(name)
+	input, spec, err := c.mirroredSource(mirrorName, table.Schema, table.Table)
+	if err != nil && c.script.fakes != nil {
+		return nil, fmt.Errorf("%w: begin the test with CREATE TABLE %s.%s (..., PRIMARY KEY (...))", err, mirrorName,
+			strings.TrimPrefix(table.String(), "."))
+	}
+	if err != nil {
+		return nil, err
+	}
+	reader := c.binding[len(c.binding)-1]
+	r := &relation{name: mirrorName + "-" + spec.Schema + "-" + spec.Table, source: reader.source, offset: reader.offset}
+	r.follows = plan.TableName{Mirrored: *spec}
+	r.table, err = declared.MirroredTable(r.text, parser.Span{Start: r.offset}, spec.Table, input)
+	return r, err
+}
+
+// mirroredSource returns a source from which a query can read a table of a mirror, and the spec that its node needs.
+// The schema may be empty if the name of the table suffices.
+func (c *compiler) mirroredSource(name, schema, table string) (connectors.Source, *plan.MirrorSpec, error) {
+	t, err := mirror.Find((&plan.Plan{Mirrors: c.Mirrors}).MirrorOf(name), schema, table)
+	if err != nil {
+		return nil, nil, err
+	}
+	spec := &plan.MirrorSpec{Name: name, Role: plan.MirrorQuery, Schema: t.Schema, Table: t.Table}
+	return c.Outline.Node(name).Impl.(*mirror.Mirror).SourceOf(t, plan.MirrorQuery), spec, nil
+}

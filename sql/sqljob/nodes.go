@@ -1,0 +1,279 @@
+package sqljob
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/sql/algebra"
+	"github.com/sabot-stream/sabot/internal/sql/lower"
+)
+
+// A new or changed statement is lowered. An unchanged one copies its nodes from the stored plan. Either way, its
+// inputs are added first, and its own nodes follow in the same order, so that the next start arrives at the same plan.
+
+// operators holds the nodes of a result that its plan.Query names.
+type operators struct {
+	root        *plan.Node
+	inputs      []*plan.Node // by scan; nil if the result has its own node
+	windows     []*plan.Node // by late output
+	aggregation *plan.Node   // may be nil
+}
+
+// own attributes the operators that are added to a result, until the returned function is called.
+func (c *compiler) own(q *result) (leave func()) {
+	label := operatorName(q.name)
+	if q.IsCopy { // it is not a change of the view
+		label = fmt.Sprint(label, ".", q.Generation)
+	}
+	return c.Enter(planner.Scope{Prefix: q.Prefix, Label: label, At: q.place(q.offset)})
+}
+
+// build adds the operators of a result. The returned node has the given outputs, under their names.
+func (c *compiler) build(q *result, outputs []plan.Output) (_ *plan.Node, err error) {
+	q.operators = operators{inputs: make([]*plan.Node, len(q.Scans))}
+	for i, s := range q.Scans {
+		switch {
+		case s.Join != nil:
+			q.inputs[i], err = c.sharedJoin(q, s.Join, q.Generation)
+		case !s.IsOwn:
+			q.inputs[i], err = c.connect(q, q.tables[s.Table])
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	defer c.own(q)()
+	if q.optimized != nil {
+		err = c.lower(q)
+	} else {
+		err = c.copyNodes(q)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var selected plan.ProjectSpec
+	for _, o := range outputs {
+		selected.Columns = append(selected.Columns, plan.Col(o.Column).As(o.Name))
+	}
+	return c.Add(plan.Named{Name: q.Prefix + ".select", Spec: selected}, q.root)
+}
+
+// nameNodes completes the plan.Query of a result, once its nodes have their final names.
+func (q *result) nameNodes() {
+	q.Root = q.root.Name
+	for i, n := range q.inputs {
+		if n != nil {
+			q.Scans[i].Node = n.Name
+		}
+	}
+	for i, n := range q.windows {
+		q.Late[i].Node = n.Name
+	}
+	if q.aggregation != nil {
+		q.Aggregation = q.aggregation.Name
+	}
+}
+
+// lower adds the operators of a result's optimized plan.
+func (c *compiler) lower(q *result) (err error) {
+	if err := cmp.Or(algebra.CheckClock(q.optimized), q.binder.CheckLateness()); err != nil {
+		return err
+	}
+	inputs := map[string]*plan.Node{}
+	for i, s := range q.Scans {
+		if !s.IsOwn {
+			inputs[s.Table] = q.inputs[i]
+		}
+	}
+	lowered := c.target.Lower(lower.Query{Columns: q.binder.Columns, Root: q.optimized, Prefix: q.Prefix, Inputs: inputs})
+	if q.root, err = lowered.Rows.Node(); err != nil {
+		return err
+	}
+	for n, t := range lowered.Connectors {
+		if c.connectors[n], err = c.connectorOf(t); err != nil {
+			return err
+		}
+	}
+	for _, late := range lowered.Late {
+		q.Late = append(q.Late, plan.LateRows{Table: late.Table, Columns: late.Columns})
+		q.windows = append(q.windows, late.Window)
+	}
+	aggregates, aggregation := q.identity.StoredAggregates(q.optimized)
+	if aggregation != nil && c.endsInAggregation(q.root) {
+		q.Aggregates, q.aggregation = aggregates, lowered.Nodes[aggregation]
+	}
+	if q.continued != nil && q.mustAppend && q.UsesEventTime {
+		c.continueState(q)
+	}
+	return nil
+}
+
+// endsInAggregation reports whether only filters and projections lead from an aggregation to a node.
+func (c *compiler) endsInAggregation(n *plan.Node) bool {
+	for n.Kind == plan.KindProject || n.Kind == plan.KindFilter {
+		n = c.Input(n, 0)
+	}
+	return n.Aggregate != nil
+}
+
+// canCopy reports whether the stored plan has the nodes of a statement as they were lowered. It does not if the
+// planner has made the statement a plain copy of a captured table, which has no state.
+func (c *compiler) canCopy(earlier *plan.Query) bool {
+	for _, s := range earlier.Scans {
+		if !s.IsOwn && c.stored[s.Node] == nil {
+			return false
+		}
+	}
+	return true
+}
+
+// copyNodes adds the operators that the stored plan has for a result.
+func (c *compiler) copyNodes(q *result) (err error) {
+	copies := map[*plan.Node]*plan.Node{}
+	for i, s := range q.Scans {
+		if !s.IsOwn {
+			copies[c.stored[s.Node]] = q.inputs[i]
+		}
+	}
+	revised := c.reviseProjections(q)
+	for _, n := range c.storedNodes(c.stored[q.Root], copies) {
+		var inputs []*plan.Node
+		for _, id := range n.Inputs {
+			inputs = append(inputs, copies[c.Earlier.Nodes[id]])
+		}
+		spec := plan.Named{Name: n.Name, Spec: cmp.Or(revised[n], n)}
+		if spec.Impl, err = c.implOf(n); err != nil {
+			return err
+		}
+		if copies[n], err = c.Add(spec, inputs...); err != nil {
+			return err
+		}
+		if n.Source != nil || n.Lookup != nil {
+			c.connectors[copies[n]] = c.Earlier.Connectors[n.Name]
+		}
+	}
+	q.root, q.aggregation = copies[c.stored[q.Root]], copies[c.stored[q.Aggregation]]
+	for _, late := range q.Late {
+		q.windows = append(q.windows, copies[c.stored[late.Node]])
+	}
+	if q.derived != nil {
+		name := fmt.Sprint(q.Prefix, ".revision-", q.Revision)
+		q.root, err = c.Add(plan.Named{Name: name, Spec: plan.ProjectSpec{Columns: q.derived}}, q.root)
+	}
+	return err
+}
+
+// storedNodes returns a node of the stored plan and those upstream, up to some inputs, in the order of that plan.
+func (c *compiler) storedNodes(root *plan.Node, inputs map[*plan.Node]*plan.Node) []*plan.Node {
+	own := map[*plan.Node]bool{}
+	for queue := []*plan.Node{root}; len(queue) > 0; queue = queue[1:] {
+		n := queue[0]
+		if own[n] || inputs[n] != nil {
+			continue
+		}
+		own[n] = true
+		for _, id := range n.Inputs {
+			queue = append(queue, c.Earlier.Nodes[id])
+		}
+	}
+	return slices.SortedFunc(maps.Keys(own), func(a, b *plan.Node) int { return a.ID - b.ID })
+}
+
+// implOf returns the connector or the function of a node of the stored plan, or nil if it needs none.
+func (c *compiler) implOf(n *plan.Node) (impl any, err error) {
+	switch {
+	case n.Call != nil:
+		impl = c.target.Function(n.Call.Function).Impl
+	case n.Source != nil, n.Lookup != nil:
+		impl, err = c.script.connector(c.Earlier, n)
+	default:
+		return nil, nil
+	}
+	if impl == nil && err == nil { // the identity of a statement covers its functions and tables
+		err = fmt.Errorf("the script lacks the %s of the stored operator %q", n.Kind, n.Name)
+	}
+	return impl, err
+}
+
+// reviseProjections returns the stored projections that an edit changes by deriving columns, each with its new form.
+// These pass on what is needed now, and compute nothing else, because that could fail.
+func (c *compiler) reviseProjections(q *result) map[*plan.Node]*plan.Node {
+	if q.derived == nil {
+		return nil
+	}
+	revised := map[*plan.Node]*plan.Node{}
+	needed := algebra.ColumnsOf(q.derived...)
+	for n := c.stored[q.Root]; n.Name != q.Aggregation; n = c.Earlier.Nodes[n.Inputs[0]] {
+		if n.Filter != nil {
+			needed = append(needed, n.Filter.Columns()...)
+			continue
+		}
+		var columns []plan.Expr
+		for _, name := range slices.Compact(slices.Sorted(slices.Values(needed))) {
+			i := slices.IndexFunc(n.Project, func(e plan.Expr) bool { return e.Name == name })
+			if i < 0 { // an aggregate that the projection used to drop
+				columns = append(columns, plan.Col(name).As(name))
+			} else {
+				columns = append(columns, n.Project[i])
+			}
+		}
+		if columns == nil { // the view has only constants, but a batch needs a column
+			continue
+		}
+		revised[n], needed = plan.NewNode(plan.ProjectSpec{Columns: columns}), algebra.ColumnsOf(columns...)
+	}
+	return revised
+}
+
+// continueState gives the operators before the last filters, projections and lookups of an edited INSERT the names that
+// they have in the stored plan, and so their state, if they are all the same. Another threshold for an alert then does
+// not cost the open windows. The result must be append-only, because a retraction would not match the row that the
+// earlier plan wrote.
+func (c *compiler) continueState(q *result) {
+	tables := map[*plan.Node]string{} // of the inputs in both plans
+	for i, s := range q.Scans {
+		tables[q.inputs[i]] = s.Table
+	}
+	for _, s := range q.continued.Scans {
+		tables[c.stored[s.Node]] = s.Table
+	}
+	storedInput := func(n *plan.Node, i int) *plan.Node { return c.Earlier.Nodes[n.Inputs[i]] }
+	skipLastSteps := func(n *plan.Node, input func(*plan.Node, int) *plan.Node) *plan.Node {
+		steps := []plan.NodeKind{plan.KindFilter, plan.KindProject, plan.KindCall, plan.KindLookup, plan.KindKeyBy}
+		for tables[n] == "" && (slices.Contains(steps, n.Kind) || n.JoinsCurrentRows()) {
+			n = input(n, 0)
+		}
+		return n
+	}
+	earlier := map[*plan.Node]*plan.Node{}
+	var isSame func(n, was *plan.Node) bool
+	isSame = func(n, was *plan.Node) bool {
+		switch {
+		case tables[n] != "" || tables[was] != "": // a captured table insists on rebuilding its readers
+			return tables[n] == tables[was] && !c.TypeOf(n).Changelog
+		case earlier[n] != nil:
+			return earlier[n] == was
+		case n.Lookup != nil || n.JoinsCurrentRows(): // an edit reads their tables again
+			return false
+		case len(n.Inputs) != len(was.Inputs) || !plan.SameOptions(n, was):
+			return false
+		}
+		earlier[n] = was
+		for i := range n.Inputs {
+			if !isSame(c.Input(n, i), storedInput(was, i)) {
+				return false
+			}
+		}
+		return true
+	}
+	if !c.canCopy(q.continued) || !isSame(skipLastSteps(q.root, c.Input), skipLastSteps(c.stored[q.continued.Root], storedInput)) {
+		return
+	}
+	for n, was := range earlier {
+		n.Name = was.Name
+	}
+}
