@@ -39,8 +39,9 @@ func (u uses) addAll(others uses) {
 // addInput adds the columns of one input that n reads, or copies to its live output columns.
 func (u uses) addInput(n *Node, input int, live uses) {
 	if n.Out.Reads != nil {
+		maskOf := n.readMasks(input, live)
 		for _, c := range n.Out.Reads[input] {
-			u.add(c, use{n, n.readMask(input, c, live)})
+			u.add(c, use{n, maskOf(c)})
 		}
 	}
 	for _, c := range n.Out.Copies {

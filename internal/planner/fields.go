@@ -133,9 +133,9 @@ func pathMask(path string) fieldMask {
 	return m
 }
 
-// readMask returns the parts of a column of the given input that n itself reads. used holds the
-// live parts of n's output.
-func (n *Node) readMask(input int, column string, used uses) fieldMask {
+// readMasks returns a function that yields the parts of a column of the given input that n itself reads. used
+// holds the live parts of n's output.
+func (n *Node) readMasks(input int, used uses) func(column string) fieldMask {
 	spec, masks := n.Spec, fieldMasks{}
 	results := spec.Project
 	switch {
@@ -161,13 +161,15 @@ func (n *Node) readMask(input int, column string, used uses) fieldMask {
 	for _, e := range results {
 		masks.add(e, used[e.Name].fields)
 	}
-	if spec.Join != nil {
-		if m, ok := masks[spec.Join.Names[input]+"."+column]; ok {
-			return m.union(masks[column])
+	return func(column string) fieldMask {
+		if spec.Join != nil {
+			if m, ok := masks[spec.Join.Names[input]+"."+column]; ok {
+				return m.union(masks[column])
+			}
 		}
+		if m, ok := masks[column]; ok {
+			return m
+		}
+		return wholeValue
 	}
-	if m, ok := masks[column]; ok {
-		return m
-	}
-	return wholeValue
 }

@@ -78,6 +78,9 @@ func (a *attempt) noticeAddedColumns(manifest *pb.Manifest) {
 		return // resume has already reported this error
 	}
 	now := a.input.Schemas()
+	if !hasAddedColumns(was, now) {
+		return
+	}
 	graph, err := a.bind(now)
 	if err != nil {
 		return // the input has lost a column that the run still reads
@@ -170,4 +173,16 @@ func explainKeptColumns(p *plan.Plan, err error) error {
 		}
 	}
 	return err
+}
+
+// hasAddedColumns reports whether a source that a run has read has a column now that it did not have then.
+func hasAddedColumns(was, now map[string]*arrow.Schema) bool {
+	for name, schema := range now {
+		for _, f := range schema.Fields() {
+			if was[name] != nil && !was[name].HasField(f.Name) {
+				return true
+			}
+		}
+	}
+	return false
 }

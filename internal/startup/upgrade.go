@@ -211,8 +211,9 @@ func (a *attempt) checkUpgrade(d upgrade.Decision) error {
 
 // changes describes the items of d that have one of the given outcomes.
 func changes(d upgrade.Decision, of ...upgrade.Outcome) (lines []string) {
+	items := upgrade.ByOperator(d.Items)
 	for _, o := range of {
-		for _, i := range upgrade.ByOperator(d.Items) {
+		for _, i := range items {
 			if i.Outcome == o {
 				lines = append(lines, strings.TrimSuffix(i.String(), ": "))
 			}

@@ -64,13 +64,9 @@ func (p scope) qualified(c pairColumn) string {
 
 // find resolves a qualified or unqualified column name.
 func (p scope) find(name string) (pairColumn, error) {
-	var all []string
 	for i, in := range p.in {
 		if c, ok := strings.CutPrefix(name, p.names[i]+"."); ok && slices.Contains(in.All, c) {
 			return p.visible(pairColumn{i, c})
-		}
-		for _, c := range in.All {
-			all = append(all, p.names[i]+"."+c)
 		}
 	}
 	if p.bounds && (name == startColumn || name == endColumn) {
@@ -91,6 +87,12 @@ func (p scope) find(name string) (pairColumn, error) {
 		return pairColumn{0, name}, nil
 	case second:
 		return p.visible(pairColumn{1, name})
+	}
+	var all []string
+	for i, in := range p.in {
+		for _, c := range in.All {
+			all = append(all, p.names[i]+"."+c)
+		}
 	}
 	return pairColumn{}, fmt.Errorf("there is no column %q among %s%s", name, strings.Join(all, ", "),
 		base.DidYouMean(name, all))

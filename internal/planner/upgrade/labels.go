@@ -37,18 +37,24 @@ func (i Item) label() string { return cmp.Or(i.Label, i.Operator) }
 func ByOperator(items []Item) []Item {
 	merged, mirrored := []Item{}, byMirror(items)
 	items = slices.DeleteFunc(slices.Clone(items), func(i Item) bool { return i.table != nil })
+	byLabel := map[string][]Item{}
 	for _, i := range items {
-		isSummarized := slices.ContainsFunc(items, func(other Item) bool { return other.summary && other.label() == i.label() })
+		byLabel[i.label()] = append(byLabel[i.label()], i)
+	}
+	shown := map[Item]bool{}
+	for _, i := range items {
+		steps := byLabel[i.label()]
+		isSummarized := slices.ContainsFunc(steps, func(other Item) bool { return other.summary })
 		if i.summary || (isSummarized && i.Outcome >= Dropped) {
 			merged = append(merged, Item{Operator: i.label(), Part: i.Part, Outcome: i.Outcome, Reason: i.Reason})
 		}
 		if isSummarized {
 			continue
 		}
-		mixed := i.Part == "" && slices.ContainsFunc(items, func(other Item) bool {
-			return other.label() == i.label() && other.Operator != i.Operator && other.Part == "" && other.Outcome != i.Outcome
+		mixed := i.Part == "" && slices.ContainsFunc(steps, func(other Item) bool {
+			return other.Operator != i.Operator && other.Part == "" && other.Outcome != i.Outcome
 		})
-		addedOrRemoved := slices.ContainsFunc(items, func(owner Item) bool {
+		addedOrRemoved := slices.ContainsFunc(steps, func(owner Item) bool {
 			isOwner := owner.Operator == i.label() && owner.Part == ""
 			return isOwner && (owner.Outcome == New || owner.Outcome == Removed)
 		})
@@ -59,8 +65,8 @@ func ByOperator(items []Item) []Item {
 			i.Outcome, i.Reason = Changed, stepsChanged
 		}
 		i.Operator, i.Label = i.label(), ""
-		if !slices.Contains(merged, i) {
-			merged = append(merged, i)
+		if !shown[i] {
+			merged, shown[i] = append(merged, i), true
 		}
 	}
 	return append(merged, mirrored...)

@@ -86,8 +86,11 @@ func (d *decider) hasFailures(n *plan.Node) bool {
 		return mirrors(source) && slices.Contains(d.now.Plan.SourcesOf(n), d.now.Plan.Node(source.Name))
 	}
 	return slices.ContainsFunc(d.manifest.Operators, func(o *pb.OperatorCounts) bool {
+		if o.Failures == nil {
+			return false
+		}
 		was := d.was.Node(o.Name)
-		return o.Failures != nil && was != nil && slices.ContainsFunc(d.was.SourcesOf(was), feedsN)
+		return was != nil && slices.ContainsFunc(d.was.SourcesOf(was), feedsN)
 	})
 }
 
