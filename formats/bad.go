@@ -83,13 +83,10 @@ func BadValue(column, format string, args ...any) *Bad {
 
 // invalidText says that a value cannot be parsed as type t.
 func invalidText(t arrow.DataType, value []byte) string {
-	switch {
-	case t.ID() == arrow.BINARY:
-		return fmt.Sprintf("%.60q is not valid base64, the format of binary values", value)
-	case types.IsNested(t) || t.ID() == arrow.EXTENSION:
-		return fmt.Sprintf("%.60q is not a valid %.200s", value, types.Name(t))
+	if t.ID() == arrow.BINARY {
+		return fmt.Sprintf("%.60q is not valid base64, the format of bytea values", value)
 	}
-	return fmt.Sprintf("%.60q is not a valid %s", value, t)
+	return fmt.Sprintf("%.60q is not a valid %.200s", value, types.Name(t))
 }
 
 // valueError is a bad value in a JSON record. It collects its path while the decoder unwinds, so

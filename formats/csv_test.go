@@ -19,7 +19,7 @@ func TestCSV(t *testing.T) {
 	rows, bad := decode(t, f, topic, `1;"a;""b""";0.5`, `2;;NA`, `3;"";""`, `"4";NA;1`, tombstone, `5;x`, `x;y;1`, `6;"y;1`)
 	defer rows.Release()
 	wantLines(t, "rows", rowsOf(rows), `1|a;"b"|0.5`, "2|(null)|(null)", "3||(null)", "4|(null)|1", "(null)|(null)|(null)")
-	wantLines(t, "bad messages", bad, "it has 2 fields, but there are 3 columns", `column "id": "x" is not a valid int64`,
+	wantLines(t, "bad messages", bad, "it has 2 fields, but there are 3 columns", `column "id": "x" is not a valid bigint`,
 		"a quote is not closed")
 	wantLines(t, "messages", encode(t, f, topic, rows), `1;"a;""b""";0.5`, `2;;`, `3;"";`, `4;;1`, `;;`)
 

@@ -134,7 +134,7 @@ func TestJSON(t *testing.T) {
 		`2|{"name":"a/\n"}|(null)|(null)|(null)|(null)`,
 		`(null)|(null)|(null)|(null)|(null)|(null)`,
 		`(null)|(null)|(null)|(null)|(null)|(null)`)
-	if len(bad) != 5 || bad[0] != `column "id": "3" is not a valid int64` || !strings.Contains(bad[3], "not valid JSON") {
+	if len(bad) != 5 || bad[0] != `column "id": "3" is not a valid bigint` || !strings.Contains(bad[3], "not valid JSON") {
 		t.Errorf("bad messages: %q", bad)
 	}
 	wantLines(t, "messages", encode(t, formats.JSON{}, topic, rows)[:2],

@@ -53,9 +53,9 @@ func TestNestedJSON(t *testing.T) {
 		`{"a":{"l":[],"m":{},"j":"1"}}`,
 		`{"a":null}`)
 	wantLines(t, "bad messages", bad,
-		`column "a.l[2].n": "two" is not a valid int64`,
-		`column "a.m['1'][2]": "0" is not a valid bool`,
-		`column "a.m": the key "x" is not a valid int64`,
+		`column "a.l[2].n": "two" is not a valid bigint`,
+		`column "a.m['1'][2]": "0" is not a valid boolean`,
+		`column "a.m": the key "x" is not a valid bigint`,
 		`it is not valid JSON: unexpected "]}}" at byte 14`,
 		`it is nested more than 300 levels deep at byte 309`)
 }

@@ -54,7 +54,7 @@ func (d rawDecoder) Decode(_ context.Context, to *batch.Builder, message []byte)
 		case id == arrow.BINARY:
 			to.AppendBytes(c.At, message)
 		case !text.ValidUTF8(message):
-			return &Bad{Reason: "it is not valid UTF-8", Column: c.Name, Remedy: "declare the column as binary"}
+			return &Bad{Reason: "it is not valid UTF-8", Column: c.Name, Remedy: "declare the column as bytea"}
 		default:
 			return AppendText(to, c, message)
 		}

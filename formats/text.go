@@ -31,7 +31,7 @@ func AppendText(to *batch.Builder, c *Column, raw []byte) error {
 		to.Append(c.At, v)
 		return nil
 	case types.LayoutOf(c.Type) == types.Unknown:
-		return BadValue(c.Name, "column %q has type %s, which cannot be read from text", c.Name, c.Type)
+		return BadValue(c.Name, "column %q has type %s, which cannot be read from text", c.Name, types.Name(c.Type))
 	}
 	return BadValue(c.Name, "column %q: %s", c.Name, invalidText(c.Type, raw))
 }

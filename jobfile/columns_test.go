@@ -76,7 +76,7 @@ func TestUnusedColumnsOfAnyType(t *testing.T) {
 			f.check(head+name+"}}}\noperators: {few: {from: in, select: {id: id, n: n}}}\nsinks: {out: {from: few, file: {url: DIR/out, format: jsonl}}}",
 				`{"id":"0f3b1c9e-1111-2222-3333-444455556666","n":1}`, `{"id":null,"n":2}`)
 			for text, want := range map[string]string{
-				"sinks: {out: {from: in, file: {url: DIR/all, format: jsonl}}}": `job.yaml:3: sink "out": it reads all columns, but column "at" of source "in" has type int64[][]`,
+				"sinks: {out: {from: in, file: {url: DIR/all, format: jsonl}}}": `job.yaml:3: sink "out": it reads all columns, but column "at" of source "in" has type bigint[][]`,
 				"operators: {few: {from: in, select: {at: at}}}\nsinks: {out: {from: few, file: {url: DIR/all, format: jsonl}}}": `job.yaml:3: the columns of "few": ` +
 					`column "at" has type ` + types.Name(tooDeep) + `, which jobs do not support`,
 			} {

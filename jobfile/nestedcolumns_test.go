@@ -11,7 +11,7 @@ import (
 )
 
 func TestNestedColumnsInFlowMappings(t *testing.T) {
-	const want = "struct(n int64, m map(string, int64), tags string[][])[]"
+	const want = "struct(n bigint, m map(text, bigint), tags text[][])[]"
 	for _, declared := range []string{
 		want,
 		"[{n: int64, m: map(string, int64), tags: [[string]]}]",

@@ -59,7 +59,7 @@ func TestUnreadableEventTimes(t *testing.T) {
 func TestEventTimeMistakes(t *testing.T) {
 	f := newFolder(t, map[string]string{"in.csv": "at,day\n1700000000000,14/11/2023\n"})
 	for spec, want := range map[string]string{
-		"column: at":                          `the event time "at" is int64: name its unit, as in event_time.unit = 'ms'`,
+		"column: at":                          `the event time "at" is bigint: name its unit, as in event_time.unit = 'ms'`,
 		"column: day":                         `the event time "day" is a string: name its format`,
 		"column: at, unit: h":                 `unknown unit "h": use s, ms, us or ns`,
 		"column: at, expr: at":                "event_time needs either a column or an expr",
@@ -67,7 +67,7 @@ func TestEventTimeMistakes(t *testing.T) {
 		`column: day, format: "%d %Z"`:        "use %z",
 		`column: day, format: "%d", unit: ms`: "has more than one format",
 		"column: when":                        `there is no column "when" among at, day`,
-		`expr: "at > 1"`:                      `the event time "at" is bool, not a timestamp`,
+		`expr: "at > 1"`:                      `the event time "at" is boolean, not a timestamp`,
 	} {
 		_, err := f.run("job: j\nsources: {in: {file: {url: DIR/in.csv}, event_time: {" + spec + "}}}\nsinks: {out: {from: in, stdout: {}}}")
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -48,7 +48,7 @@ func TestUnnest(t *testing.T) {
 func TestUnnestMistakes(t *testing.T) {
 	f := newFolder(t, map[string]string{"in.jsonl": nestedRows})
 	for operators, want := range map[string]string{
-		`o: {from: in, unnest: {x: id}}`:  "it must be a list, a map or a JSON array",
+		`o: {from: in, unnest: {x: id}}`:  "it must be an array, a map or JSON",
 		`o: {from: in, unnest: {id: xs}}`: `there already is a column "id"`,
 		`o: {from: in, position: n}`:      "options of unnest",
 		`t: {from: in, aggregate: {n: count()}}, o: {from: t, event_time: {column: n, unit: s}}`: "before the first stateful operator",

@@ -79,11 +79,11 @@ func (t Table) badKey(format string, args ...any) error {
 func (t Table) keyText() string {
 	var all []string
 	for _, f := range t.Key {
-		all = append(all, f.Name+" "+types.ArrowName(f.Type))
+		all = append(all, f.Name+" "+types.Name(f.Type))
 	}
 	text := strings.Join(all, ", ")
 	for _, f := range t.More {
-		text += ", and optionally " + f.Name + " " + types.ArrowName(f.Type)
+		text += ", and optionally " + f.Name + " " + types.Name(f.Type)
 	}
 	return text
 }

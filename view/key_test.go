@@ -89,13 +89,13 @@ func TestBadKeys(t *testing.T) {
 		{Name: "b", Type: timestampUS}},
 		More: []arrow.Field{{Name: "entry", Type: arrow.BinaryTypes.String}}}}
 	for want, key := range map[string][]any{
-		"has 1 values, want a tinyint, b timestamp, and optionally entry utf8": {1},
+		"has 1 values, want a tinyint, b timestamp, and optionally entry text": {1},
 		"has 4 values": {1, time.Time{}, "x", "y"},
 		`column "a": 128 (int) is not of type tinyint`:      {128, time.Time{}},
 		`column "a": x (string) is not of type tinyint`:     {"x", time.Time{}},
 		`column "b": 1.5 (float64) is not of type`:          {1, 1.5},
 		`column "entry": must not be null`:                  {1, time.Time{}, nil},
-		`column "entry": 7 (int) is not of type string`:     {1, time.Time{}, 7},
+		`column "entry": 7 (int) is not of type text`:       {1, time.Time{}, 7},
 		`column "a": -129 (int64) is not of type tinyint`:   {int64(-129), time.Time{}},
 		`column "a": 18446744073709551615 (uint64) is not `: {uint64(math.MaxUint64), time.Time{}},
 	} {

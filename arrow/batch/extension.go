@@ -16,7 +16,7 @@ import (
 func convertUUIDs(c array.ExtensionArray) (arrow.Array, error) {
 	ids, ok := c.Storage().(*array.FixedSizeBinary)
 	if !ok || ids.DataType().(*arrow.FixedSizeBinaryType).ByteWidth != types.UUIDSize {
-		return nil, base.WithKind(base.Corrupt, fmt.Errorf("a UUID is stored as %s", c.Storage().DataType()))
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf("a UUID is stored as %s", types.Name(c.Storage().DataType())))
 	}
 	out := vector.Vector{Type: types.UUID, Len: c.Len(), Nulls: vector.Nulls(c), Offsets: make([]int32, c.Len()+1)}
 	out.Data = make([]byte, 0, c.Len()*types.UUIDSize)
@@ -40,7 +40,8 @@ func convertWideDecimals(c *array.Decimal256, to arrow.DataType) (arrow.Array, e
 		text := numeric.FromBig(c.Value(i).BigInt(), types.MaxScale(to)).String()
 		v, ok := types.Parse(to, text)
 		if !ok {
-			return nil, base.WithKind(base.Invalid, fmt.Errorf("%s exceeds the precision of %s", text, c.DataType()))
+			return nil, base.WithKind(base.Invalid, fmt.Errorf("%s exceeds the precision of %s",
+				text, types.Name(c.DataType())))
 		}
 		out.Append(0, v)
 	}

@@ -140,7 +140,7 @@ func ParseJSON(storage arrow.Array) (arrow.Array, error) {
 			var ok bool
 			if out.Data, ok = jsontext.AppendCanonical(out.Data, in.Bytes(i)); !ok {
 				return nil, base.WithKind(base.Invalid,
-					fmt.Errorf("%.60q is not valid JSON: declare the column as string", in.Bytes(i)))
+					fmt.Errorf("%.60q is not valid JSON: declare the column as text", in.Bytes(i)))
 			}
 		}
 		out.Offsets[i+1] = int32(len(out.Data))

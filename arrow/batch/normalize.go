@@ -100,7 +100,7 @@ func normalize(rec arrow.RecordBatch, keepDictionaries bool) (arrow.RecordBatch,
 		}
 		if t == nil {
 			return nil, base.WithKind(base.Invalid,
-				fmt.Errorf("column %q has type %s, which jobs do not support", f.Name, f.Type))
+				fmt.Errorf("column %q has type %s, which jobs do not support", f.Name, types.Name(f.Type)))
 		}
 		same = same && arrow.TypeEqual(t, f.Type) && !types.IsNested(t) && !isForeignJSON(rec.Column(i).DataType())
 	}
@@ -199,7 +199,7 @@ func convert(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 		case *array.Float16:
 			b.(*array.Float32Builder).Append(c.Value(i).Float32())
 		default:
-			return nil, fmt.Errorf("cannot convert %s to %s", c.DataType(), to)
+			return nil, fmt.Errorf("cannot convert %s to %s", types.Name(c.DataType()), types.Name(to))
 		}
 	}
 	return b.NewArray(), nil

@@ -2,7 +2,7 @@
 //
 // The code that detects a fault chooses its class, and all callers pass the error on as a value:
 //
-//	err := sqlstate.OutOfRange.Errorf("%d does not fit into int16", n)
+//	err := sqlstate.OutOfRange.Errorf("%d does not fit into smallint", n)
 //	code := sqlstate.Of(fmt.Errorf("abs: %w", err), sqlstate.DataException) // OutOfRange
 package sqlstate
 

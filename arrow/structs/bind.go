@@ -158,12 +158,8 @@ func (b *binding) plain(f field, t arrow.DataType, at location) binder {
 		at.nested && arrow.IsInteger(from) && types.Describe(f.arrow).Numeric:
 		return b.throughJSON(f, at)
 	}
-	name := t.String()
-	if types.IsNested(t) {
-		name = types.Name(t)
-	}
 	b.problems = append(b.problems,
-		fmt.Sprintf("%s has type %s, but column %q has type %s", b.goName(at), f.typ, at.column, name))
+		fmt.Sprintf("%s has type %s, but column %q has type %s", b.goName(at), f.typ, at.column, types.Name(t)))
 	return nil
 }
 

@@ -135,9 +135,9 @@ func TestNestedConversions(t *testing.T) {
 			decodeText[[]lineItem](t, "struct(skus string, n int32)[]")),
 		`[[]] column "c[].sku" is null, but field C[].SKU of`: show(
 			decodeText[[]lineItem](t, "struct(sku string, n int32)[]", `[{}]`, `[]`)),
-		`c[].n is "many", which is not a valid int32`: show(decodeText[[]lineItem](t, "json", `[{"sku":"a","n":"many"}]`)),
-		`[[1]] column "c[]" does not fit`:             show(decodeText[[]int8](t, "int64[]", `[300]`, `[1]`)),
-		`column "c" has 3 elements`:                   show(decodeText[[2]int](t, "int64[]", `[1,2,3]`)),
+		`c[].n is "many", which is not a valid integer`: show(decodeText[[]lineItem](t, "json", `[{"sku":"a","n":"many"}]`)),
+		`[[1]] column "c[]" does not fit`:               show(decodeText[[]int8](t, "int64[]", `[300]`, `[1]`)),
+		`column "c" has 3 elements`:                     show(decodeText[[2]int](t, "int64[]", `[1,2,3]`)),
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("got %s, want %s", got, want)

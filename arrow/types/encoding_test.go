@@ -46,13 +46,31 @@ func TestNestedNames(t *testing.T) {
 		`map(text, decimal(10,2)[])[]`:              `map(string, decimal(10, 2)[])[]`,
 		`struct("a, ""b"")" jsonb, "" struct())`:    `struct("a, ""b"")" jsonb, "" struct())`,
 	} {
-		if typ := Named(text); typ == nil || Name(typ) != want || !arrow.TypeEqual(Named(want), typ) {
+		if typ := Named(text); typ == nil || ArrowName(typ) != want || !arrow.TypeEqual(Named(want), typ) {
 			t.Errorf("%s is %v, want %s", text, typ, want)
 		}
 	}
 	for _, text := range []string{"struct(a)", "struct(a int, a int)", "map(int)", "list()", "[]", "struct(a int"} {
 		if typ := Named(text); typ != nil {
 			t.Errorf("%s is accepted as %s", text, typ)
+		}
+	}
+}
+
+// Messages use SQL's names, which must not reach the names that are stored.
+func TestNamesInMessages(t *testing.T) {
+	for stored, want := range map[string]string{
+		"utf8":                         "text",
+		"date32":                       "date",
+		"uint32":                       "uint32",
+		"decimal(10, 2)":               "numeric(10, 2)",
+		`string collate "C"`:           `text collate "C"`,
+		"struct(string int64, b bool)": "struct(string bigint, b boolean)",
+		"map(string, float64[])":       "map(text, double precision[])",
+	} {
+		typ := Named(stored)
+		if NameOfStored(stored) != want || ArrowName(typ) != stored || !arrow.TypeEqual(Named(want), typ) {
+			t.Errorf("%s is called %s, and stored as %s; want the name %s", stored, Name(typ), ArrowName(typ), want)
 		}
 	}
 }

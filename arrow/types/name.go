@@ -1,6 +1,7 @@
 package types
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -11,8 +12,26 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Name returns the name of t in job files and messages, such as "string" for Arrow's utf8.
+// Name returns the name of t in messages, which is SQL's, such as "text" for Arrow's utf8. Named
+// accepts it. Unlike SQLName, it distinguishes the types that PostgreSQL lacks, such as uint32, and
+// includes collations and labels. Fingerprints and stored formats must use ArrowName instead.
 func Name(t arrow.DataType) string {
+	if dictionary, ok := t.(*arrow.DictionaryType); ok {
+		t = dictionary.ValueType
+	}
+	return spell(t, inSQL)
+}
+
+// NameOfStored translates a result of ArrowName for a message. It returns an unknown name unchanged.
+func NameOfStored(stored string) string {
+	if t := Named(stored); t != nil {
+		return Name(t)
+	}
+	return stored
+}
+
+// spell names t, passing the table's name of each scalar type in it through rename.
+func spell(t arrow.DataType, rename func(string) string) string {
 	switch t := t.(type) {
 	case *arrow.StructType:
 		fields := make([]string, t.NumFields())
@@ -20,20 +39,35 @@ func Name(t arrow.DataType) string {
 			if !plainName.MatchString(f.Name) {
 				f.Name = quote(f.Name)
 			}
-			fields[i] = f.Name + " " + Name(f.Type)
+			fields[i] = f.Name + " " + spell(f.Type, rename)
 		}
 		return "struct(" + strings.Join(fields, ", ") + ")"
 	case *arrow.MapType:
-		return "map(" + Name(t.KeyType()) + ", " + Name(t.ItemType()) + ")"
+		return "map(" + spell(t.KeyType(), rename) + ", " + spell(t.ItemType(), rename) + ")"
 	case *arrow.ListType:
-		return Name(t.Elem()) + "[]"
+		return spell(t.Elem(), rename) + "[]"
 	case *Extension:
-		return t.String()
+		return rename(t.String())
 	}
 	if d := Describe(t); d.Name != "" && d.instantiate == nil && t.ID() != arrow.DICTIONARY {
-		return d.Name
+		return rename(d.Name)
 	}
-	return t.String()
+	return rename(t.String())
+}
+
+// sqlSpellings maps names in the table to the aliases that SQL prefers.
+var sqlSpellings = map[string]string{
+	"bool": "boolean", "int16": "smallint", "int32": "integer", "int64": "bigint", "float32": "real",
+	"float64": "double precision", "decimal": "numeric", "string": "text", "binary": "bytea",
+}
+
+// inSQL translates a name in the table, which may be followed by parameters or a collation.
+func inSQL(name string) string {
+	end := strings.IndexAny(name, "( ")
+	if end < 0 {
+		end = len(name)
+	}
+	return cmp.Or(sqlSpellings[name[:end]], name[:end]) + name[end:]
 }
 
 var (
@@ -42,7 +76,7 @@ var (
 	constructor = regexp.MustCompile(`(?is)^(struct|row|map|list|array)\s*[(<](.*)[)>]$`)
 )
 
-// Names joins the names of types for a message, as in "int64 and string".
+// Names joins the names of types for a message, as in "bigint and text".
 func Names(list []arrow.DataType) string {
 	names := make([]string, len(list))
 	for i, t := range list {
@@ -55,7 +89,7 @@ func Names(list []arrow.DataType) string {
 func AllNames() string {
 	names := make([]string, len(table))
 	for i, d := range table {
-		names[i] = d.Name
+		names[i] = inSQL(d.Name)
 	}
 	return strings.Join(names, ", ")
 }
@@ -125,7 +159,7 @@ func scalarNamed(name string) arrow.DataType {
 // and its timestamps have units.
 func ArrowName(t arrow.DataType) string {
 	if IsNested(t) || IsJSON(t) || t.ID() == arrow.INT8 || t.ID() == arrow.TIMESTAMP {
-		return Name(t)
+		return spell(t, func(name string) string { return name })
 	}
 	return t.String()
 }

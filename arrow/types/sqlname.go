@@ -8,14 +8,14 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 )
 
-var sqlNames = map[string]string{
-	"bool": "boolean", "tinyint": "smallint", "int16": "smallint", "int32": "integer", "int64": "bigint",
-	"uint8": "smallint", "uint16": "integer", "uint32": "bigint", "uint64": "numeric",
-	"float32": "real", "float64": "double precision", "string": "text", "binary": "bytea",
+// postgresNames maps results of Name to the type that PostgreSQL's clients see, where that differs.
+var postgresNames = map[string]string{
+	"tinyint": "smallint", "uint8": "smallint", "uint16": "integer", "uint32": "bigint", "uint64": "numeric",
 	"time": "time without time zone",
 }
 
-// SQLName returns the name of a column type in SQL.
+// SQLName returns the name of the PostgreSQL type that represents a column type. Several column types
+// may share it, so a message that contrasts two types needs Name.
 func SQLName(t arrow.DataType) string {
 	switch t := t.(type) {
 	case *arrow.MapType:
@@ -38,10 +38,8 @@ func SQLName(t arrow.DataType) string {
 		}
 		return "timestamp without time zone"
 	}
-	if name := sqlNames[Name(t)]; name != "" {
-		return name
-	}
-	return Name(t)
+	name := Name(t)
+	return cmp.Or(postgresNames[name], name)
 }
 
 // extensionSQLName omits what Postgres does not count as part of a type: collations, labels and
@@ -59,6 +57,5 @@ func extensionSQLName(t arrow.DataType) string {
 	case Is(t, SystemChar):
 		return `"char"`
 	}
-	name := strings.TrimPrefix(strings.TrimSuffix(Describe(t).Name, collatedSuffix), systemPrefix)
-	return cmp.Or(sqlNames[name], name)
+	return inSQL(strings.TrimPrefix(strings.TrimSuffix(Describe(t).Name, collatedSuffix), systemPrefix))
 }

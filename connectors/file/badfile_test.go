@@ -72,7 +72,7 @@ func TestRefusedInput(t *testing.T) {
 			`1.parquet has a column "b"`},
 		{"another type in another file",
 			file.Source{URL: filepath.Join(dir, "{1.parquet,"+filepath.Base(put("3.csv", "a,b\nx,y\n"))+"}")},
-			`column "a" is int64 in`},
+			`column "a" is bigint in`},
 		{"a Like that is not a struct", file.Source{URL: filepath.Join(dir, "x.csv"), Like: 7}, "int is not a struct"},
 		{"a comma of two bytes", file.Source{URL: filepath.Join(dir, "x.csv"), CSV: file.CSVOptions{Comma: 'ä'}},
 			"cannot separate fields"},

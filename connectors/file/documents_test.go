@@ -35,7 +35,7 @@ func TestBadElements(t *testing.T) {
 	path := write(t, "in.json", []byte("{\"R\":[{\"a\":1},{\"a\":x},\n{\"a\":true},{\"a\":4}]}\n{}"))
 	checkRead(t, file.Source{URL: path, Records: "R", Schema: cols("a:int")}, []string{"1", "4"}, []badRecord{
 		{"line 1, byte 14", `{"a":x}`, "not valid JSON"},
-		{"line 2, byte 23", `{"a":true}`, "not a valid int64"},
+		{"line 2, byte 23", `{"a":true}`, "not a valid bigint"},
 		{"line 3, byte 44", `{}`, `no array "R"`},
 	})
 }

@@ -243,7 +243,7 @@ func TestMetadataOfTheWrongTypeIsRefused(t *testing.T) {
 		dir := t.TempDir()
 		deliver(t, dir, format)
 		_, err := tryColumns(t, file.Source{URL: dir, Avro: avro.Files{}, Schema: declare("n int64", "_row string")}, 1, "n")
-		if want := `"_row" has type string, but must be int64`; err == nil || !strings.Contains(err.Error(), want) {
+		if want := `"_row" has type text, but must be bigint`; err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got the error %v, want %s", format, err, want)
 		}
 	}

@@ -95,7 +95,8 @@ func (s Source) infer(ctx context.Context, req connectors.DescribeRequest, files
 			"and pretty-printed documents, or, %s", first.path, declare)
 	case n > infer.MaxColumns && first.format != CSV: // the keys are data rather than names
 		return nil, invalidf("read %s: its records have more than %d different fields, such as %q; "+
-			"give the source a Schema of the columns that the job needs", first.path, infer.MaxColumns, fields[n-1].Name)
+			"declare the table's columns, with only those that the job needs",
+			first.path, infer.MaxColumns, fields[n-1].Name)
 	}
 	return arrow.NewSchema(fields, nil), nil
 }

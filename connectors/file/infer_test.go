@@ -169,7 +169,7 @@ func TestInferenceNotice(t *testing.T) {
 		}}}); err != nil {
 		t.Fatal(err)
 	}
-	if d := cmp.Diff([]string{"Types inferred from " + s.URL + ", and kept for this run: zip: string, n: int64."},
+	if d := cmp.Diff([]string{"Types inferred from " + s.URL + ", and kept for this run: zip: text, n: bigint."},
 		told); d != "" {
 		t.Error(d)
 	}

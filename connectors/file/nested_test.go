@@ -158,7 +158,7 @@ func TestNestedSchemasEvolve(t *testing.T) {
 		expectLines(t, s, oneColumn(types.Named("struct(note string)")), "",
 			`{"c0":{"note":null}}`, `{"c0":null}`, `{"c0":{"note":null}}`, `{"c0":{"note":"x"}}`)
 		_, err := scanLines(t, s, oneColumn(types.Named("struct(items struct(n int32)[])")), "")
-		if err == nil || !strings.Contains(err.Error(), "field n: is float64, and a value does not fit") {
+		if err == nil || !strings.Contains(err.Error(), "field n: is double precision, and a value does not fit") {
 			t.Errorf("%s: narrowing 1.5 gave %v", f, err)
 		}
 	}
@@ -174,7 +174,7 @@ func TestJSONColumnsOfFiles(t *testing.T) {
 		expectLines(t, s, oneColumn(types.String), "", `{"c0":"{\"b\": 1, \"a\": 2}"}`)
 
 		s = source(types.JSON, `[{"c0": "{"}]`)
-		if _, err := scanLines(t, s, nil, ""); err == nil || !strings.Contains(err.Error(), "declare the column as string") {
+		if _, err := scanLines(t, s, nil, ""); err == nil || !strings.Contains(err.Error(), "declare the column as text") {
 			t.Errorf("%s: malformed JSON gave %v", f, err)
 		}
 		s.Schema = oneColumn(types.String)

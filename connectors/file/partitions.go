@@ -12,6 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 )
@@ -57,7 +58,8 @@ func (s Source) withVirtual(file string, schema *arrow.Schema) (*arrow.Schema, e
 			return nil, invalidf("column %q is in %s and also a partition column: "+
 				"remove it from the partitions to read it from the files", f.Name, file)
 		case !isFlat(f.Type):
-			return nil, invalidf("partition %q has type %s, which cannot be read from a folder name", f.Name, f.Type)
+			return nil, invalidf("partition %q has type %s, which cannot be read from a folder name",
+				f.Name, types.Name(f.Type))
 		}
 		f.Nullable = true
 		fields = append(fields, f)

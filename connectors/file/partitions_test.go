@@ -84,7 +84,7 @@ func TestPartitionProblems(t *testing.T) {
 		want       string
 	}{
 		{"a.csv", "n\n1\n", file.Source{Partitions: dt}, "is not in a folder dt=VALUE; move the file"},
-		{"dt=x/a.csv", "n\n1\n", file.Source{Partitions: dt}, `column "dt": "x" is not a valid int64; rename the folder`},
+		{"dt=x/a.csv", "n\n1\n", file.Source{Partitions: dt}, `column "dt": "x" is not a valid bigint; rename the folder`},
 		{"dt=1/a.csv", "n,dt\n1,2\n", file.Source{Partitions: dt}, "remove it from the partitions to read it from the files"},
 		{"dt=1/a.csv", "n\n1\n", file.Source{Partitions: arrow.NewSchema([]arrow.Field{{Name: "dt",
 			Type: arrow.ListOf(arrow.PrimitiveTypes.Int64)}}, nil)}, "cannot be read from"},

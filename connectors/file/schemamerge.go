@@ -27,7 +27,8 @@ type missingColumnsError struct {
 }
 
 func (e *missingColumnsError) Error() string {
-	return fmt.Sprintf("read %s: it has no column %q of type %s", e.path, e.fields[0].Name, e.fields[0].Type)
+	return fmt.Sprintf("read %s: it has no column %q of type %s",
+		e.path, e.fields[0].Name, types.Name(e.fields[0].Type))
 }
 
 // checkColumns returns a missingColumnsError unless the file schema has all wanted columns.
@@ -113,7 +114,7 @@ func (s Source) mergeSchemas(files []connectors.Split, schemas []*arrow.Schema) 
 			case isFlat(f.Type) && conform.Merge(fields[k].Type, f.Type) == nil:
 				return nil, invalidf("column %q is %s in %s and %s in %s; if the files are CSV or JSON lines, "+
 					"declare the table's columns",
-					f.Name, fields[k].Type, from[f.Name], f.Type, file)
+					f.Name, types.Name(fields[k].Type), from[f.Name], types.Name(f.Type), file)
 			default:
 				fields[k].Type = cmp.Or(conform.Merge(fields[k].Type, f.Type), fields[k].Type)
 				fields[k].Nullable = fields[k].Nullable || f.Nullable

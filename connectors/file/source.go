@@ -209,7 +209,8 @@ func (s Source) declaration() (*arrow.Schema, error) {
 	if s.Schema != nil {
 		for _, f := range s.Schema.Fields() {
 			if !batch.Supported(f.Type) {
-				return nil, invalidf("column %q has type %s, which cannot be read from text", f.Name, f.Type)
+				return nil, invalidf("column %q has type %s, which cannot be read from text",
+					f.Name, types.Name(f.Type))
 			}
 		}
 		return formats.Marked(batch.NormalizeSchema(s.Schema), s.Schema), nil

@@ -222,7 +222,7 @@ func TestRefusals(t *testing.T) {
 	i := open(t, sabothttp.Source{Like: order{}, TokenFile: token, MaxBody: 500})
 	auth := []string{"Authorization", "Bearer 0123456789abcdef"}
 	i.want(i.post(`{}`), "401")
-	i.want(i.post(`{"shop":"a","cents":"many"}`, auth...), `400 object 1: column "cents": "many" is not a valid int64`)
+	i.want(i.post(`{"shop":"a","cents":"many"}`, auth...), `400 object 1: column "cents": "many" is not a valid bigint`)
 	i.want(i.post(`[{"shop":"a","cents":1},7]`, auth...), "400 object 2: it is not a JSON object")
 	i.want(i.post(`{"shop":`, auth...), "400 object 1: it is not valid JSON")
 	i.want(i.post(``, auth...), "400 the body is empty")

@@ -177,7 +177,8 @@ func evolve(ctx context.Context, t *lake.Table, rows []arrow.Field, allowed, dry
 				"binary column instead", f.Name, was.Type))
 		case !ok:
 			problems = append(problems, invalidf("column %q is %s, which cannot hold the job's %s: cast it "+
-				"in the job, give it another name, or write to a new table", f.Name, was.Type, f.Type))
+				"in the job, give it another name, or write to a new table",
+				f.Name, was.Type, types.Name(scan.ArrowType(f.Type))))
 		case allowed || wide.Equals(&ice.StructType{FieldList: fields}):
 			fields = wide.FieldList
 		default:

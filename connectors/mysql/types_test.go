@@ -136,8 +136,12 @@ func TestTypes(t *testing.T) {
 			}
 			for i, c := range cases {
 				name := fmt.Sprint("c", i)
-				if got := types.Name(r.Schema.Field(i + 1).Type); !strings.HasPrefix(got, c.name) {
-					t.Errorf("%s is read as %s, want %s", c.sql, got, c.name)
+				want := c.name
+				if whole := types.Named(want); whole != nil {
+					want = types.Name(whole)
+				}
+				if got := types.Name(r.Schema.Field(i + 1).Type); !strings.HasPrefix(got, want) {
+					t.Errorf("%s is read as %s, want %s", c.sql, got, want)
 				}
 				for key, row := range r.rows {
 					got, isValid := row[name]

@@ -63,16 +63,16 @@ func (s Source) check() error {
 			bad = append(bad, fmt.Errorf("nexmark: "+format, args...))
 		}
 	}
-	reject(columnsOf[s.Table] == nil, "Table is %q; it must be %s, %s or %s", s.Table, Persons, Auctions, Bids)
-	reject(s.Events < 0 || s.Events > maxEvents, "Events is %d; it must be 0 (unbounded) to %d", s.Events,
+	reject(columnsOf[s.Table] == nil, "table is %q; it must be %s, %s or %s", s.Table, Persons, Auctions, Bids)
+	reject(s.Events < 0 || s.Events > maxEvents, "events is %d; it must be 0 (unbounded) to %d", s.Events,
 		int64(maxEvents))
-	reject(s.Splits < 0 || s.Splits > 1<<16, "Splits is %d; it must be 0 to 65536", s.Splits)
+	reject(s.Splits < 0 || s.Splits > 1<<16, "splits is %d; it must be 0 to 65536", s.Splits)
 	reject(!(s.Rate >= 1e-4 && s.Rate <= 1e6),
-		"Rate is %v events per second; it must be 0.0001 to 1000000, so that event times are unique", s.Rate)
+		"rate is %v events per second; it must be 0.0001 to 1000000, so that event times are unique", s.Rate)
 	if len(bad) == 0 && s.Events > 0 {
 		span := float64(s.Events) / s.Rate
 		reject(span > 100*365*86400,
-			"%d events at %v per second take more than a hundred years of event time; use a higher Rate",
+			"%d events at %v per second take more than a hundred years of event time; use a higher rate",
 			s.Events, s.Rate)
 	}
 	return sabot.WithKind(sabot.Invalid, errors.Join(bad...))

@@ -165,7 +165,7 @@ func (v Value) dataType(path string) arrow.DataType {
 	case len(n.Items) == 1:
 		return types.ListOf(v.child(v.Name, n.Items[0]).dataType(path + "[]"))
 	case n.Kind == List || n.Kind == Mapping:
-		v.Errorf("column %q: write a list with one type, as in [string], and a struct as in {id: int64}", path)
+		v.Errorf("column %q needs one type, such as 'text[]' or 'struct(id bigint)'", path)
 	case types.Named(n.Text) != nil:
 		return types.Named(n.Text)
 	default:

@@ -26,7 +26,7 @@ func typeFor(t arrow.DataType) string {
 	case types.IsPadded(t):
 		return "bpchar"
 	case types.IsExtension(t) && !isWrittenAsText(t): // such as uuid and interval
-		return types.Name(t)
+		return types.ArrowName(t)
 	case types.IsLocalTimestamp(t):
 		return "timestamp without time zone"
 	case nestedOrJSON(t):

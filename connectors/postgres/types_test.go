@@ -25,8 +25,8 @@ var typeSamples = [][4]string{
 	{"char(4)", "char(4)", "é", ""},
 	{"bpchar", "bpchar", "a  ", " "},
 	{"varchar(4)", "character varying", "a ", `\`},
-	{`text collate "en-US-x-icu"`, `string collate "en-US-x-icu"`, "a", "B"},
-	{"text collate numbers", `string collate "en-u-kn-x-icu"`, "9", "10"},
+	{`text collate "en-US-x-icu"`, `text collate "en-US-x-icu"`, "a", "B"},
+	{"text collate numbers", `text collate "en-u-kn-x-icu"`, "9", "10"},
 	{"text collate caseless", `opaque("text collate public.caseless")`, "Go", "go"},
 	{"citext", "citext", "Ann", "ANN"},
 	{"inet", "inet", "10.0.0.9/8", "::ffff:1.2.3.4"},
@@ -39,7 +39,7 @@ var typeSamples = [][4]string{
 	{"tstzrange", "tstzrange", "(2024-02-29 12:00:00.5+02,infinity]", "(,1970-01-01 00:00+00]"},
 	{"numeric", "numeric", "1.500", "-Infinity"},
 	{"numeric(40, 15)", "numeric(40, 15)", "5e-15", "NaN"},
-	{"numeric(3, -2)", "decimal(5, 0)", "99900", "0"},
+	{"numeric(3, -2)", "numeric(5, 0)", "99900", "0"},
 	{"numeric(2, 4)", "numeric(2, 4)", "0.0099", "0"},
 	{"bit(4)", `opaque("bit(4)")`, "1010", "0000"},
 	{"ltree", `opaque("public.ltree")`, "eu.de", ""},
@@ -157,7 +157,7 @@ func TestDefaultCollation(t *testing.T) {
 	s.Exec(fmt.Sprintf("create database icu_%s template template0 locale_provider icu icu_locale 'en-US'", s.Name))
 	const table = `create table accounts (id int primary key, a text, b text collate "C", c char(2) collate "POSIX")`
 	s.Exec(table)
-	want := []string{"string", `string collate "C"`, `char(2) collate "C"`}
+	want := []string{"text", `text collate "C"`, `char(2) collate "C"`}
 	if got := s.typesOf("accounts")[1:]; !slices.Equal(got, want) {
 		t.Errorf("with byte order as the default, the types are %s", got)
 	}
@@ -165,7 +165,7 @@ func TestDefaultCollation(t *testing.T) {
 	icu.URL = strings.Replace(s.URL, s.Name, "icu_"+s.Name, 1)
 	icu.Exec(table)
 	s.source.URL = icu.URL
-	want[0] = `string collate "en-US-x-icu"`
+	want[0] = `text collate "en-US-x-icu"`
 	if got := s.typesOf("accounts")[1:]; !slices.Equal(got, want) {
 		t.Errorf("the types are %s, want %s", got, want)
 	}

@@ -150,7 +150,7 @@ func integerReader(c *formats.Column) read {
 	return func(to *batch.Builder, in *input) {
 		v := in.long()
 		if v < lo || v > hi {
-			in.fail(formats.BadValue(c.Name, "column %q: %d is not a valid %s", c.Name, v, c.Type))
+			in.fail(formats.BadValue(c.Name, "column %q: %d is not a valid %s", c.Name, v, types.Name(c.Type)))
 		}
 		to.AppendInt(c.At, v)
 	}
@@ -190,7 +190,7 @@ func decimalReader(s *schema, c *formats.Column) read {
 			ok = ok && (exact || formats.IsSQL(c.Field)) && decimal.Fits(v, t.Precision)
 		}
 		if !ok {
-			in.fail(formats.BadValue(c.Name, "column %q: the value does not fit %s", c.Name, t))
+			in.fail(formats.BadValue(c.Name, "column %q: the value does not fit %s", c.Name, types.Name(t)))
 		}
 		to.AppendDecimal(c.At, v)
 	}

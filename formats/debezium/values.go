@@ -242,7 +242,7 @@ func (c converter) appendTime(dst, v []byte, t arrow.DataType, s *Schema) ([]byt
 		n *= factor
 	}
 	if isTimeOfDay(t) && (n < 0 || n > (24*time.Hour).Microseconds()) {
-		return dst, errors.New("is not a time of day: declare the column as int64")
+		return dst, errors.New("is not a time of day: declare the column as bigint")
 	}
 	return types.AppendJSON(dst, t, types.Value{Int: n}), nil
 }

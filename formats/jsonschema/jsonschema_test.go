@@ -35,7 +35,7 @@ func TestColumns(t *testing.T) {
 	for _, f := range columns.Fields() {
 		got = append(got, f.Name+" "+types.Name(f.Type))
 	}
-	nestedtest.Equal(t, got, []string{"id int64", "day date", "either jsonb", "items struct(ok bool, next jsonb)[]"})
+	nestedtest.Equal(t, got, []string{"id bigint", "day date", "either jsonb", "items struct(ok boolean, next jsonb)[]"})
 }
 
 func TestSinkFollowsTheSchema(t *testing.T) {

@@ -109,7 +109,7 @@ func TestGivenSchema(t *testing.T) {
 		{"jsonb[]", `[1,"a",{"b":[]}]`, ``},
 	} {
 		column := schema.Field(i)
-		if got := types.Name(column.Type); got != c.typ {
+		if got := types.Name(column.Type); got != types.Name(types.Named(c.typ)) {
 			t.Errorf("%s is %s, want %s", column.Name, got, c.typ)
 		}
 		for _, v := range strings.Split(c.good, " ") {

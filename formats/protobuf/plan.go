@@ -61,7 +61,7 @@ func newPlan(m protoreflect.MessageDescriptor, columns []formats.Column, s scope
 	}
 	if s.topic.Whole && len(names) == 1 {
 		if m.Fields().Len() != 1 {
-			return nil, formats.BadValue(names[0], "column %q cannot hold all fields of %s: declare it as binary",
+			return nil, formats.BadValue(names[0], "column %q cannot hold all fields of %s: declare it as bytea",
 				names[0], m.FullName())
 		}
 		names[0] = string(m.Fields().Get(0).Name())

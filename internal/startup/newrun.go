@@ -103,7 +103,7 @@ func (a *attempt) warnUnbounded(graph *planner.Graph) {
 		}
 		if n.Spec.Kind == plan.KindFinal && n.In[0].Changelog && unbounded[i] != "" {
 			a.thenNotice("Warning: the rows of %q are emitted only when the input ends, but %s. To get results "+
-				"earlier, replace final with changes = true and start over with --fresh, or use a table or a "+
+				"earlier, replace final = true with changes = true and start over with --fresh, or use a table or a "+
 				"compacted topic with a key.",
 				n.Spec.Name, unbounded[i])
 		}

@@ -84,7 +84,7 @@ func TestFailures(t *testing.T) {
 
 	all := start(t, dir, filepath.Join(bin, "sabot"), "ui", "--listen", "127.0.0.1:0", "--no-open")
 	b = open(t, all.page, 1400, 900, false)
-	b.wait("Failed", `"free" is not a valid int64`, "What to do")
+	b.wait("Failed", `"free" is not a valid bigint`, "What to do")
 	b.picture("real-failed")
 	b.do(chromedp.Navigate(all.page + "#/shop/incidents"))
 	b.wait("The job failed", `"orders" rejected 1 record`)

@@ -55,7 +55,7 @@ func TestTooManyBadRecords(t *testing.T) {
 	if sabot.KindOf(err) != sabot.Invalid {
 		t.Fatalf("the job ended with %v, want an error of kind invalid", err)
 	}
-	for _, part := range []string{`records of source "flights" are bad`, `column "delay"`, "is not a valid int64",
+	for _, part := range []string{`records of source "flights" are bad`, `column "delay"`, "is not a valid bigint",
 		"with a type that fits", "--max-bad 100%"} {
 		if !strings.Contains(err.Error(), part) {
 			t.Errorf("the error does not contain %q:\n%v", part, err)

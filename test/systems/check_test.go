@@ -40,7 +40,7 @@ sinks:
 2020-01-01T00:20:00Z,a,x,
 2020-01-01T00:30:00Z,a,22,
 `})
-	w.Expect("preview", 0, "n: int64", "a 20 shown", "rejected:", "line 3", `operator "hourly": 1 row`, " 42 ", "+ a 84",
+	w.Expect("preview", 0, "n: bigint", "a 20 shown", "rejected:", "line 3", `operator "hourly": 1 row`, " 42 ", "+ a 84",
 		`sink "db": 1 row`, "no records")
 	w.WantEntries(1)
 }

@@ -293,9 +293,9 @@ func TestErrors(t *testing.T) {
 		"table": {"al.words", []any{"user 1", nil}, `job seen has no table "al.words" among ["`},
 		"near":  {"al.words", []any{"user 1", nil}, `(did you mean "all.words"?)`},
 		"short": {"all.words", []any{"user 1"},
-			`key of table "all.words": has 1 values, want user utf8, region int64, and optionally entry utf8`},
+			`key of table "all.words": has 1 values, want user text, region bigint, and optionally entry text`},
 		"type": {"all.words", []any{"user 1", "x"},
-			`key of table "all.words": column "region": x (string) is not of type int64`},
+			`key of table "all.words": column "region": x (string) is not of type bigint`},
 	} {
 		if _, err := v.Get(t.Context(), c.table, c.key...); base.KindOf(err) != base.Invalid ||
 			!strings.Contains(err.Error(), c.want) {

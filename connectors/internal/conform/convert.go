@@ -82,7 +82,7 @@ func nestedLeaf(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 func leaf(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 	from := batch.Canonical(c.DataType())
 	if from == nil {
-		return nil, fmt.Errorf("has type %s, which jobs do not support", c.DataType())
+		return nil, fmt.Errorf("has type %s, which jobs do not support", types.Name(c.DataType()))
 	}
 	if e, ok := c.(array.ExtensionArray); ok && types.IsJSON(from) {
 		if types.IsJSON(to) {
@@ -122,7 +122,8 @@ func leaf(c arrow.Array, to arrow.DataType) (arrow.Array, error) {
 	}
 	cast, err := compute.CastArray(context.Background(), c, compute.SafeCastOptions(to))
 	if err != nil {
-		return nil, fmt.Errorf("is %s, and a value does not fit the job's type %s: %w", from, to, err)
+		return nil, fmt.Errorf("is %s, and a value does not fit the job's type %s: %w",
+			types.Name(from), types.Name(to), err)
 	}
 	return cast, nil
 }

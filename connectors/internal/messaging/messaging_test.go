@@ -122,7 +122,7 @@ func TestMetadataOfTheWrongTypeIsRefused(t *testing.T) {
 		ID   int64 `json:"_id"`
 	}
 	_, err := Input{Format: formats.JSON{}, Like: row{}, Metadata: testMetadata}.Describe(t.Context(), nil)
-	if want := `the metadata column "_id" has type int64, but must be string`; err == nil || err.Error() != want {
+	if want := `the metadata column "_id" has type bigint, but must be text`; err == nil || err.Error() != want {
 		t.Errorf("got the error %v, want %s", err, want)
 	}
 }

@@ -114,7 +114,7 @@ func RecordedType(t formats.Topic, subject string) string {
 func OtherType(name, expected string) error {
 	return &formats.Bad{
 		Reason: fmt.Sprintf("it has the type %s, but the source reads %s", name, expected),
-		Remedy: "to read all types, declare the string column " + formats.TypeColumn + ", and filter on it",
+		Remedy: "to read all types, declare the text column " + formats.TypeColumn + ", and filter on it",
 	}
 }
 

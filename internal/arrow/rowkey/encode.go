@@ -71,7 +71,7 @@ func NewEncoder(fields []arrow.Field) (*Encoder, error) {
 	for _, f := range fields {
 		if types.LayoutOf(f.Type) == types.Unknown {
 			return nil, base.WithKind(base.Invalid,
-				fmt.Errorf("column %q cannot be a key: its type is %s", f.Name, f.Type))
+				fmt.Errorf("column %q cannot be a key: its type is %s", f.Name, types.Name(f.Type)))
 		}
 	}
 	return &Encoder{fields, make([]vector.Vector, len(fields))}, nil

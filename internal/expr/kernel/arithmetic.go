@@ -28,7 +28,7 @@ type intArithmetic struct {
 	a, b node
 }
 
-var errOverflow = sqlstate.OutOfRange.Errorf("the result overflows int64")
+var errOverflow = sqlstate.OutOfRange.Errorf("the result overflows bigint")
 
 func (o *intArithmetic) eval(f *frame) *result {
 	// Only 0 and -1 can make a division fail, so other constants have a cheaper loop.
@@ -189,6 +189,6 @@ func (o *floatArithmetic) check(f *frame, i int, x, y, r float64) {
 		f.fail(i, numeric.ErrDivisionByZero)
 	case x == 0 || y == 0 || !isFinite(x) || !isFinite(y):
 	case r != 0 || o.op == plan.OpMul || o.op == plan.OpDiv:
-		f.fail(i, sqlstate.OutOfRange.Errorf("the result is out of range for float64"))
+		f.fail(i, sqlstate.OutOfRange.Errorf("the result is out of range for double precision"))
 	}
 }

@@ -113,7 +113,7 @@ func (o *floatToInt) eval(f *frame) *result {
 			continue
 		}
 		if !(x >= -(1<<63) && x < 1<<63) {
-			f.fail(i, sqlstate.OutOfRange.Errorf("%v does not fit into int64", x))
+			f.fail(i, sqlstate.OutOfRange.Errorf("%v does not fit into bigint", x))
 			continue
 		}
 		out.Ints[i] = int64(math.RoundToEven(x))
@@ -149,7 +149,8 @@ func castTo(n node, t, u arrow.DataType) (node, arrow.DataType, error) {
 		return n, u, err
 	}
 	if u.ID() == arrow.UINT64 && !arrow.TypeEqual(t, u) {
-		return nil, nil, fmt.Errorf("cannot cast to %q: expressions compute in int64, float64 or numeric", types.Name(u))
+		return nil, nil, fmt.Errorf("cannot cast to %q: expressions compute in bigint, double precision or numeric",
+			types.Name(u))
 	}
 	if isExtended(t) || isExtended(u) {
 		n, err := castExtended(n, t, u)
@@ -218,7 +219,7 @@ func narrow(n node, to arrow.DataType) node {
 			if r := float64(float32(x)); isFinite(r) == isFinite(x) && (r == 0) == (x == 0) {
 				return r, nil
 			}
-			return 0, sqlstate.OutOfRange.Errorf("%v does not fit into float32", x)
+			return 0, sqlstate.OutOfRange.Errorf("%v does not fit into real", x)
 		})
 	}
 	lowest := int64(-1) << (bits - 1)

@@ -167,6 +167,6 @@ var functionHints = map[string]string{
 	"sum":   aggregateInstead,
 }
 
-const unnestInstead = "the operator's option unnest: {item: LIST}, or Unnest in Go"
+const unnestInstead = "unnest(a) in SQL, the option unnest: {item: LIST} in a job file, or Unnest in Go"
 
 const aggregateInstead = "an aggregate, because expressions see one row at a time"

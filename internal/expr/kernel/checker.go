@@ -192,7 +192,7 @@ func (c *Checker) caseOf(e *term) (node, arrow.DataType, error) {
 			return nil, nil, err
 		}
 		if !isBool(t) && !isNull(t) {
-			return nil, nil, sqlstate.DatatypeMismatch.Errorf("a condition of case must be a bool, not %s",
+			return nil, nil, sqlstate.DatatypeMismatch.Errorf("a condition of case must be a boolean, not %s",
 				types.Name(t))
 		}
 		conditions, branches = append(conditions, n), append(branches, e.operands[1])
@@ -221,7 +221,8 @@ func (c *Checker) operands(op plan.ExprOp, terms []*term) ([]node, []arrow.DataT
 			return nil, nil, err
 		}
 		if a.Op == plan.OpCol && types.LayoutOf(t) == types.Unknown {
-			return nil, nil, fmt.Errorf("%s: a column of type %s can only be selected, not used in expressions", op, t)
+			return nil, nil, fmt.Errorf("%s: a column of type %s can only be selected, not used in expressions",
+				op, types.Name(t))
 		}
 		args[i], argTypes[i] = n, t
 	}

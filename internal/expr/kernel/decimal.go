@@ -259,7 +259,7 @@ func (o *rescale) eval(f *frame) *result {
 	for i, x := range a.Decimals {
 		v, _, ok := decimal.Rescale(x, o.from, o.to.Scale)
 		if !(ok && decimal.Fits(v, o.to.Precision)) && !out.IsNull(i) {
-			f.fail(i, sqlstate.OutOfRange.Errorf("%s does not fit %s", decimal.Format(x, o.from), o.to))
+			f.fail(i, sqlstate.OutOfRange.Errorf("%s does not fit %s", decimal.Format(x, o.from), types.Name(o.to)))
 		}
 		out.Decimals[i] = v
 	}
@@ -284,7 +284,7 @@ func (o *decimalToInt) eval(f *frame) *result {
 		if v := int64(whole.LowBits()); whole == decimal128.FromI64(v) {
 			out.Ints[i] = v
 		} else if !out.IsNull(i) {
-			f.fail(i, sqlstate.OutOfRange.Errorf("%s does not fit into int64", decimal.Format(x, o.scale)))
+			f.fail(i, sqlstate.OutOfRange.Errorf("%s does not fit into bigint", decimal.Format(x, o.scale)))
 		}
 	}
 	return out

@@ -238,11 +238,11 @@ func checkExact(t *testing.T, what string, got arrow.Array, i int, want *big.Rat
 func TestDecimalErrors(t *testing.T) {
 	p, r := sabot.Col("p"), sabot.Col("r")
 	for want, e := range map[string]sabot.Expr{
-		"> does not compare decimal(10, 2) with string":                               p.Gt(sabot.Col("s")),
-		"+ does not take decimal(10, 2) and string: cast(a as TYPE) converts a value": p.Add(sabot.Col("s")),
-		"bool cannot be cast to decimal(10, 2)":                                       sabot.Cast(true, moneySchema.Field(0).Type),
-		"decimal(38, 5) cannot be cast to timestamptz":                                sabot.Cast(r, types.TimestampTZ),
-		"coalesce cannot return decimal(10, 2) in one row and string in another":      sabot.Coalesce(p, sabot.Col("s")),
+		"> does not compare numeric(10, 2) with text":                               p.Gt(sabot.Col("s")),
+		"+ does not take numeric(10, 2) and text: cast(a as TYPE) converts a value": p.Add(sabot.Col("s")),
+		"boolean cannot be cast to numeric(10, 2)":                                  sabot.Cast(true, moneySchema.Field(0).Type),
+		"numeric(38, 5) cannot be cast to timestamptz":                              sabot.Cast(r, types.TimestampTZ),
+		"coalesce cannot return numeric(10, 2) in one row and text in another":      sabot.Coalesce(p, sabot.Col("s")),
 	} {
 		if _, err := Compile(e, moneySchema); err == nil || err.Error() != want {
 			t.Errorf("error %v, want %s", err, want)

@@ -245,8 +245,8 @@ func (f *frame) operand(v *result) *result {
 	case types.Uint:
 		for i, x := range v.Ints {
 			if x < 0 && !v.IsNull(i) {
-				f.fail(i, sqlstate.OutOfRange.Errorf("the value does not fit into int64, in which expressions compute integers: "+
-					"use cast(a as decimal(20, 0))"))
+				f.fail(i, sqlstate.OutOfRange.Errorf("the value does not fit into bigint, in which expressions "+
+					"compute integers: use cast(a as numeric(20, 0))"))
 			}
 		}
 	}

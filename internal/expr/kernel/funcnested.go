@@ -138,7 +138,8 @@ func predicateNamed(symbol string) binder {
 				return n, t, err
 			}
 		}
-		return nil, nil, sqlstate.WrongObjectType.Errorf("the operator must return a bool, which %s does not", symbol)
+		return nil, nil, sqlstate.WrongObjectType.Errorf("the operator must return a boolean, which %s does not",
+			symbol)
 	}
 }
 

@@ -17,7 +17,7 @@ func subscriptsOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType,
 	operands := []node{length}
 	if len(args) == 3 {
 		if id := argTypes[2].ID(); id != arrow.BOOL && id != arrow.NULL {
-			return nil, nil, errors.New("the third argument must be a bool, which reverses the order")
+			return nil, nil, errors.New("the third argument must be a boolean, which reverses the order")
 		}
 		operands = append(operands, args[2])
 	}

@@ -107,7 +107,7 @@ func temporalArithmetic(op plan.ExprOp, args []node, argTypes []arrow.DataType) 
 	return nil, nil, operandTypeError(op, argTypes)
 }
 
-const intervalHint = "extract(epoch from v) converts an interval to seconds, and cast(v as int64) to microseconds"
+const intervalHint = "extract(epoch from v) converts an interval to seconds, and cast(v as bigint) to microseconds"
 
 // vectorized replaces the two operations that are common in filters and join conditions.
 func vectorized(op plan.ExprOp, o overload, c *timeCall) node {

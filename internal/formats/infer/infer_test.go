@@ -60,7 +60,7 @@ var cases = map[string]string{
 
 func TestNestedTypes(t *testing.T) {
 	for values, want := range cases {
-		if got := types.Name(inferred(t, values)); got != want {
+		if got := types.Name(inferred(t, values)); got != types.Name(types.Named(want)) {
 			t.Errorf("%.100s: %.200s, want %s", values, got, want)
 		}
 	}

@@ -113,7 +113,8 @@ func argumentKeys(was, now *pb.Aggregate, timed bool) (*evolve.Keys, error) {
 	f := plan.AggFunc(now.Function)
 	distinct := now.Distinct && functions[f].distinct
 	if distinct && (dependsOnSpelling(f, from[len(from)-1].Type) || dependsOnSpelling(f, to[len(to)-1].Type)) {
-		return nil, fmt.Errorf("its distinct values of type %s cannot be converted to %s", was.Type, now.Type)
+		return nil, fmt.Errorf("its distinct values of type %s cannot be converted to %s",
+			types.NameOfStored(was.Type), types.NameOfStored(now.Type))
 	}
 	keys.Verbatim = !distinct && !functions[f].equates
 	return keys, nil
@@ -161,7 +162,8 @@ func retype(r *evolve.Rewrite, from, k int) (step, error) {
 			return s, nil
 		}
 	}
-	return nil, fmt.Errorf("its state for %s cannot be converted to its new form for %s", was.Type, now.Type)
+	return nil, fmt.Errorf("its state for %s cannot be converted to its new form for %s",
+		types.NameOfStored(was.Type), types.NameOfStored(now.Type))
 }
 
 // retypeKeys converts an accumulator that is one key, or a valueList of keys.

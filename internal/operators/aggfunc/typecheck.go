@@ -52,7 +52,7 @@ func aggregateType(a plan.Agg, in operator.RowType) (arrow.DataType, error) {
 	if a.Filter != nil {
 		t, _, err := in.TypeOf(*a.Filter)
 		if err == nil && !types.IsPredicate(t) {
-			err = fmt.Errorf("it has type %s, but must be bool", types.Name(t))
+			err = fmt.Errorf("it has type %s, but must be boolean", types.Name(t))
 		}
 		if err != nil {
 			return nil, fmt.Errorf("the condition of aggregate %q: %w", a.Name, err)

@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -129,7 +130,7 @@ func columnsOfTable(schema *arrow.Schema, rec arrow.RecordBatch) ([]arrow.Array,
 		if got := rec.Column(i).DataType(); !arrow.TypeEqual(got, f.Type) {
 			return nil, base.WithKind(base.Invalid, fmt.Errorf(
 				"the table returned column %q of type %s, but had declared %s",
-				f.Name, got, f.Type))
+				f.Name, types.Name(got), types.Name(f.Type)))
 		}
 		var err error
 		out[i], err = array.Concatenate([]arrow.Array{rec.Column(i), null}, memory.DefaultAllocator)

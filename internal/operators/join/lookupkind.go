@@ -75,7 +75,7 @@ func planLookup(n *plan.Node, in []operator.RowType) (*lookupPlan, error) {
 		b, errB := in[1].Field(on.Table)
 		if errA == nil && errB == nil && !canLookUp(n, a.Type, b.Type) {
 			errA = fmt.Errorf("column %q has type %s, but column %q of the table has type %s: cast one of them",
-				a.Name, a.Type, b.Name, b.Type)
+				a.Name, types.Name(a.Type), b.Name, types.Name(b.Type))
 		}
 		if errA == nil {
 			errA = operator.CheckComparable(a)

@@ -246,7 +246,8 @@ func (p scope) output(columns []plan.Expr, only int) (out pairOutput, err error)
 			of, _ := schema.FieldsByName(r.Column)
 			f.Nullable = of[0].Nullable
 			if !batch.Supported(f.Type) {
-				bad = append(bad, fmt.Errorf("column %q has type %s, which jobs do not support", r.Name, f.Type))
+				bad = append(bad, fmt.Errorf("column %q has type %s, which jobs do not support",
+					r.Name, types.Name(f.Type)))
 			}
 		}
 		out.exprs, out.fields = append(out.exprs, r), append(out.fields, f)

@@ -314,7 +314,7 @@ func (p *program) compileConjunction(conjuncts []plan.Expr) (*expression, error)
 	}
 	e, err := p.compile(all, schemaOf(p.operands))
 	if err == nil && !types.IsPredicate(e.Type()) {
-		err = fmt.Errorf("it has type %s, but must be bool", types.Name(e.Type()))
+		err = fmt.Errorf("it has type %s, but must be boolean", types.Name(e.Type()))
 	}
 	return e, err
 }

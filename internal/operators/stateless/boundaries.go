@@ -52,7 +52,7 @@ func EventTime(spec *plan.TimeSpec, columns *arrow.Schema) (*kernel.Program, err
 		return kernel.Compile(plan.Cast(e, types.TimestampTZ), columns)
 	case types.IsNumeric(t):
 		return nil, fmt.Errorf("the event time %s is %s: name its unit, as in "+
-			"event_time.unit = 'ms'", TimeName(spec), t)
+			"event_time.unit = 'ms'", TimeName(spec), types.Name(t))
 	case types.IsText(t):
 		return nil, fmt.Errorf("the event time %s is a string: name its format, as in event_time.format = "+
 			"'%%Y-%%m-%%d %%H:%%M'; for ISO 8601, declare the column as timestamptz", TimeName(spec))

@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/udf"
@@ -198,8 +199,9 @@ func checkRecord(rec arrow.RecordBatch, schema *arrow.Schema) error {
 		g := got.Field(i)
 		switch {
 		case g.Name != f.Name || !arrow.TypeEqual(g.Type, f.Type):
-			return fmt.Errorf("it returned column %q of type %s, but declared %q of type %s", g.Name, g.Type,
-				f.Name, f.Type)
+			return fmt.Errorf("it returned column %q of type %s, but declared %q of type %s",
+				g.Name, types.Name(g.Type),
+				f.Name, types.Name(f.Type))
 		case !f.Nullable && rec.Column(i).NullN() > 0:
 			return fmt.Errorf("it returned nulls in column %q, which it declared as not nullable", f.Name)
 		}

@@ -22,7 +22,7 @@ type FilterKind struct{ operator.Stateless }
 func (FilterKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	t, reads, err := in[0].TypeOf(*n.Filter)
 	if err == nil && !types.IsPredicate(t) {
-		err = fmt.Errorf("the expression has type %s, but must be bool", types.Name(t))
+		err = fmt.Errorf("the expression has type %s, but must be boolean", types.Name(t))
 	}
 	out := operator.RowType{
 		Columns: in[0].Columns,

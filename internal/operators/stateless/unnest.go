@@ -65,7 +65,7 @@ func compileList(e plan.Expr, in operator.RowType) (*kernel.Program, error) {
 	case types.IsJSON(t) || types.IsText(t):
 		e = plan.Call("jsonb_array_elements", plan.Call("nullif", plan.Cast(e, types.JSON), plan.Cast("null", types.JSON)))
 	case vector.ElementType(t) == nil:
-		return nil, fmt.Errorf("cannot take the elements %q of a value of type %s: it must be a list, a map or a JSON array",
+		return nil, fmt.Errorf("cannot take the elements %q of a value of type %s: it must be an array, a map or JSON",
 			e.Name, types.Name(t))
 	}
 	return kernel.Compile(e, in.Columns)

@@ -29,7 +29,7 @@ func (k *block) in(c clause, tree parser.Expr) plan.Expr {
 func (k *block) condition(c clause, tree parser.Expr) plan.Expr {
 	e := k.in(c, tree)
 	if t := k.MustTypeOf(e); t.ID() != arrow.BOOL && !isUntyped(e) && t.ID() != arrow.NULL {
-		k.fail(tree, sqlstate.DatatypeMismatch, "the condition of %s must be a bool, not %s", c.name, types.Name(t))
+		k.fail(tree, sqlstate.DatatypeMismatch, "the condition of %s must be a boolean, not %s", c.name, types.Name(t))
 	}
 	return k.cast(tree, e, types.Boolean)
 }

@@ -259,7 +259,7 @@ func (in input) check(t *testing.T, want answer) {
 			got = errorAnswer
 		}
 		// Our decimals have at most 38 digits and no NaN.
-		exempt := strings.Contains(why, "38 digits") || strings.Contains(why, `"NaN" is not a valid decimal`)
+		exempt := strings.Contains(why, "38 digits") || strings.Contains(why, `"NaN" is not a valid numeric`)
 		// Postgres simplifies "a or true" without evaluating a.
 		exempt = exempt ||
 			(why != "" && want.Type == "boolean" && len(slices.Compact(slices.Clone(want.Values))) == 1 &&

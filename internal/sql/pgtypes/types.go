@@ -97,7 +97,7 @@ func Of(t arrow.DataType) (element Type, isArray bool) {
 	if types.IsExtension(t) {
 		return ofExtension(t), isArray
 	}
-	name := byColumnName[types.Name(t)]
+	name := byColumnName[types.Describe(t).Name]
 	switch _, isDecimal := t.(arrow.DecimalType); {
 	case name != "":
 	case isDecimal:

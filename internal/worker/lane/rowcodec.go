@@ -31,7 +31,7 @@ func (c *rowCodec) save(l *deadletter.Letter, record deadletter.Record, rows arr
 	}
 	record.Types = map[string]string{}
 	for _, f := range c.columns.Fields() {
-		record.Types[f.Name] = types.Name(f.Type)
+		record.Types[f.Name] = types.ArrowName(f.Type)
 	}
 	l.Record = &record
 }
@@ -76,10 +76,10 @@ func (c *rowCodec) decode(to *batch.Builder, row string) (err error) {
 // or empty strings. The stored type is empty if the row lacks the column.
 func (c *rowCodec) misfit(stored *deadletter.Record) (column, was, now string) {
 	for _, f := range c.columns.Fields() {
-		was, now := stored.Types[f.Name], types.Name(f.Type)
-		old := types.Named(was)
+		name := stored.Types[f.Name]
+		old := types.Named(name)
 		widens := types.IsNumeric(f.Type) && old != nil && types.IsInteger(old)
-		if was != now && !widens {
+		if was, now := types.NameOfStored(name), types.Name(f.Type); was != now && !widens {
 			return f.Name, was, now
 		}
 	}

@@ -8,6 +8,6 @@ settings() {
 	run shop.sql
 	expect query "select reason from 'bad/*.parquet'" <<-'END'
 		reason
-		"column ""id"": ""NA"" is not a valid int32"
+		"column ""id"": ""NA"" is not a valid integer"
 	END
 }

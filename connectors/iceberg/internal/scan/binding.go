@@ -142,7 +142,7 @@ func (b binder) stored(f ice.NestedField, index int, stored arrow.Field, mapping
 		return out, nil
 	}
 	if ArrowType(f.Type).ID() != stored.Type.ID() {
-		return nil, invalidf("the column %q is %s, but is stored as %s", f.Name, f.Type, stored.Type)
+		return nil, invalidf("the column %q is %s, but is stored as %s", f.Name, f.Type, types.Name(stored.Type))
 	}
 	if s, isStruct := stored.Type.(*arrow.StructType); isStruct {
 		out.children, err = b.fields(nested.Fields(), s.Fields(), mapping)
