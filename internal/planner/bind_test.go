@@ -147,9 +147,9 @@ func TestBindErrors(t *testing.T) {
 		"unknown column, other case": {func(s *stream) *stream { return s.Filter(col("PAIDD")) },
 			`@: the filter of "end": there is no column "PAIDD" among ` + all + ` (did you mean "paid"?)`},
 		"filter that is not bool": {func(s *stream) *stream { return s.Filter(col("amount").Add(1)) },
-			`@: the filter of "end": the expression has type int64, but must be bool`},
+			`@: the filter of "end": the expression has type bigint, but must be boolean`},
 		"clashing types": {func(s *stream) *stream { return s.Filter(col("user").Gt(1)) },
-			`@: the filter of "end": > does not compare string with int64`},
+			`@: the filter of "end": > does not compare text with bigint`},
 		"constant of unknown type": {func(s *stream) *stream { return s.Filter(col("amount").Eq(uint64(1))) },
 			`@: the filter of "end": a constant of unknown type uint64 is not supported: use nil, a bool, a number, a string or a time`},
 		"empty expression": {func(s *stream) *stream { return s.Filter(sabot.Expr{}) },
@@ -157,7 +157,7 @@ func TestBindErrors(t *testing.T) {
 		"cast to nil": {func(s *stream) *stream { return s.Select(sabot.Cast(col("user"), nil).As("x")) },
 			`@: the columns of "end": cannot cast to ""`},
 		"select with clashing types": {func(s *stream) *stream { return s.Select(col("user").Add(1).As("x")) },
-			`@: the columns of "end": + does not take string and int64: cast(a as TYPE) converts a value`},
+			`@: the columns of "end": + does not take text and bigint: cast(a as TYPE) converts a value`},
 		"truncation to zero": {func(s *stream) *stream { return s.Select(sabot.TruncateTime(col("t"), 0).As("x")) },
 			`@: the columns of "end": truncate: the width 0s is not positive`},
 		"unknown part": {func(s *stream) *stream { return s.Select(sabot.Extract("age", col("t")).As("x")) },
@@ -175,7 +175,7 @@ func TestBindErrors(t *testing.T) {
 		"sum of text": {func(s *stream) *stream {
 			return s.KeyBy("user").Window(hour).Aggregate("w", sabot.Sum("user")).Stream
 		},
-			`@: window "w": sum does not support column "user" of type string`},
+			`@: window "w": sum does not support column "user" of type text`},
 		"mean of time": {func(s *stream) *stream {
 			return s.KeyBy("user").Window(hour).Aggregate("w", sabot.Avg("t")).Stream
 		},
@@ -209,18 +209,18 @@ func TestBindErrors(t *testing.T) {
 			return s.KeyBy("user").SemiJoin("j", s.KeyBy("user"), sabot.Names("a", "b"), sabot.Columns(col("t"), col("b.paid")))
 		}, `@: join "j": the result has only the rows of a, and not the column "paid" of b: use an inner or left join`},
 		"union of other columns": {func(s *stream) *stream { return s.Union(s.Select(col("t"), col("user"))) },
-			`@: the union of "end": the streams have different columns: "lists" has t timestamptz, user string, amount int64, price float64, paid bool, ` +
-				`list sparse_union<>, but "lists" has t timestamptz, user string`},
+			`@: the union of "end": the streams have different columns: "lists" has t timestamptz, user text, amount bigint, price double precision, paid boolean, ` +
+				`list sparse_union<>, but "lists" has t timestamptz, user text`},
 		"union of other order": {func(s *stream) *stream {
 			return s.Select(col("t"), col("user")).Union(s.Select(col("user"), col("t")))
 		},
-			`@: the union of "end": the streams have different columns: "lists" has t timestamptz, user string, but "lists" has user string, t timestamptz`},
+			`@: the union of "end": the streams have different columns: "lists" has t timestamptz, user text, but "lists" has user text, t timestamptz`},
 		"field of another type": {func(s *stream) *stream { return sabot.Map(s, "m", as[order, deal]) },
-			`@: func "m": field Amount of planner.deal has type float64, but column "amount" has type int64`},
+			`@: func "m": field Amount of planner.deal has type float64, but column "amount" has type bigint`},
 		"field without a column": {func(s *stream) *stream { return sabot.Map(s, "m", as[order, typo]) },
 			`@: func "m": field Amuont of planner.typo needs column "amuont", but the columns are ` + all + ` (did you mean "amount"?)`},
 		"two fields of other types": {func(s *stream) *stream { return sabot.Map(s, "m", as[order, many]) },
-			`@: func "m": field User of planner.many has type int64, but column "user" has type utf8; field Paid of planner.many has type int64, but column "paid" has type bool`},
+			`@: func "m": field User of planner.many has type int64, but column "user" has type text; field Paid of planner.many has type int64, but column "paid" has type boolean`},
 		"rows that are not structs": {func(s *stream) *stream { return sabot.Map(s, "m", as[order, int64]) },
 			`@: func "m": int64 is not a struct: the type of a row must have one field per column`},
 		"output that is not a struct": {func(s *stream) *stream { return sabot.Map(s, "m", as[int64, order]) },

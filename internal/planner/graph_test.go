@@ -151,7 +151,7 @@ func TestBindErrorsAllAtOnce(t *testing.T) {
 		l7 + `: process "p": field In of planner.nested has type []planner.nested, which cannot be a column: ` +
 			`the type is recursive or too deep; use json.RawMessage`,
 		l7 + `: process "p": the key column "user" has type utf8, which does not fit the function's key type int64`,
-		l8 + `: window "w2": sum does not support column "user" of type string`,
+		l8 + `: window "w2": sum does not support column "user" of type text`,
 		l8 + `: window "w2": there is no column "prices" among ` + all + ` (did you mean "price"?)`,
 	}
 	_, err := bound(t, j)
@@ -232,7 +232,7 @@ func TestNullsInUnions(t *testing.T) {
 // Streams that are partitioned in different ways cannot be united.
 func TestUnionAcrossKeys(t *testing.T) {
 	for want, build := range map[string]func(s *stream) *stream{
-		`unites streams that are partitioned in different ways, by user string and by amount int64`: func(s *stream) *stream {
+		`unites streams that are partitioned in different ways, by user text and by amount bigint`: func(s *stream) *stream {
 			return keyed[string](s, "p", "user").Union(keyed[int64](s, "q", "amount"))
 		},
 		`unites rows that are partitioned by key with others that are not`: func(s *stream) *stream {
@@ -242,7 +242,7 @@ func TestUnionAcrossKeys(t *testing.T) {
 			p := keyed[string](s, "p", "user")
 			return p.Union(keyed[string](p, "q", "user"))
 		},
-		`"both" joins streams that are partitioned in different ways, by user string and by amount int64: the columns of both keys`: func(s *stream) *stream {
+		`"both" joins streams that are partitioned in different ways, by user text and by amount bigint: the columns of both keys`: func(s *stream) *stream {
 			return s.KeyBy("user").Join("both", s.KeyBy("amount"), sabot.Names("x", "y"))
 		},
 		`its streams have different keys: user and list`: func(s *stream) *stream {
