@@ -1,8 +1,10 @@
 package repo
 
 import (
+	"cmp"
 	"go/ast"
 	"go/token"
+	"go/types"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -20,6 +22,8 @@ const (
 
 	// notInSQL is the heading in adviceList of the messages that may be spelled for job files or Go.
 	notInSQL = "only job files or Go can cause these"
+	// sqlFirst is the heading of the messages that any job can cause, and that give each spelling.
+	sqlFirst = "SQL comes first, followed by the spelling for job files or Go"
 	// notAdvice is the heading of the strings that only resemble advice.
 	notAdvice = "not advice"
 )
@@ -48,12 +52,32 @@ var (
 	// otherSpelling matches the syntax of job files, and references to them or to the Go builder.
 	otherSpelling = regexp.MustCompile(`\b[iI]n Go[),;.]|\bin Go$|in a job file|\{[a-z_]+: |\bby: \[|` +
 		`\b[a-z_]{2,}: (?:(?:true|false|skip|follow|\d+[smh])\b|\[)`)
+
+	// belowSQL matches the files whose messages are about the arguments of Go functions, or about storage.
+	belowSQL = regexp.MustCompile(`^(?:\w+\.go$|(?:arrow/structs|connectors/(?:callback|channel|datagen)|` +
+		`internal/(?:operators/process|parquet|planner/upgrade)|objstate|objstore)/)`)
+	// capitalized matches a word that may be a Go identifier: it is in mixed case, in the middle of a
+	// sentence, or the subject of a complaint about a value.
+	capitalized = regexp.MustCompile(`\b([A-Z][a-z]+[A-Z]\w+)|[a-z,] ([A-Z][a-z]+)\b|^([A-Z][a-z]+) is %`)
+	// properNoun matches the names from other systems that are Go identifiers too.
+	properNoun = regexp.MustCompile(`^(?:Arrow|Avro|Debezium|Glue|Iceberg|Kafka|Lambda|MariaDB|MySQL|Parquet|` +
+		`Protobuf|Python|Records|TimeZone|User)$`)
+	// arrowTypeName matches the names of types that SQL spells differently.
+	arrowTypeName = regexp.MustCompile(`(?:^|[^'\w])(?:int(?:16|32|64)|float(?:32|64)|utf8)\b|\b(?:a|be) bool\b|` +
+		`\b(?:column|it) as (?:binary|string)\b`)
+	// arrowTypeValue matches the arguments of a message that print such a name.
+	arrowTypeValue = regexp.MustCompile(`^types\.ArrowName\(|\.DataType\(\)$|\.Type$`)
+	// sentence distinguishes a message from the format of a fingerprint.
+	sentence = regexp.MustCompile(`(?:\b[a-z]{2,}\b.*){3}`)
+	// foreignTypes matches the files in which a field Type holds the type of another system.
+	foreignTypes = regexp.MustCompile(`^(?:connectors/(?:iceberg|mysql|postgres)|formats/(?:avro|jsonschema|protobuf))/`)
 )
 
 // message is a string in the product's code, with %v for the parts that are not constant.
 type message struct {
 	text string
 	at   token.Position
+	args []ast.Expr // the values that it formats
 }
 
 // A message must name only what exists, in the spelling of SQL, and survive the redaction of secrets.
@@ -62,8 +86,10 @@ func TestMessagesAreSpelledForSQL(t *testing.T) {
 	options := matchesIn(t, "docs/reference/connectors.md", optionRow)
 	options = append(options, "connector", "begin") // only SQL has them
 	commands := matchesIn(t, "docs/reference/cli.md", commandHeading)
-	exempt := readAdviceList(t)[notInSQL]
+	listed := readAdviceList(t)
+	exempt := slices.Concat(listed[notInSQL], listed[sqlFirst])
 	redact := secret.Redactor()
+	identifiers := have.publicIdentifiers()
 	for _, m := range have.messages() {
 		own := foreignCommand.ReplaceAllString(m.text, "")
 		for _, flag := range flagName.FindAllStringSubmatch(own, -1) {
@@ -86,13 +112,59 @@ func TestMessagesAreSpelledForSQL(t *testing.T) {
 			}
 		}
 		isExempt := slices.ContainsFunc(exempt, func(phrase string) bool { return strings.Contains(m.text, phrase) })
-		if found := otherSpelling.FindString(own); found != "" && !isExempt {
+		if found := cmp.Or(otherSpelling.FindString(own), goSpelling(m, identifiers)); found != "" && !isExempt {
 			t.Errorf("%s: %q is not SQL. If SQL cannot cause the message, list it in %s", m.at, found, adviceList)
 		}
 		if shown := redact(m.text); shown != m.text {
 			t.Errorf("%s: the user would see the message as %q", m.at, shown)
 		}
 	}
+}
+
+// goSpelling returns a Go identifier or an Arrow type that a message names, or "".
+func goSpelling(m message, identifiers map[string]bool) string {
+	file := filepath.ToSlash(m.at.Filename)
+	if belowSQL.MatchString(file) {
+		return ""
+	}
+	for _, groups := range capitalized.FindAllStringSubmatch(m.text, -1) {
+		if word := cmp.Or(groups[1:]...); identifiers[word] && !properNoun.MatchString(word) {
+			return word
+		}
+	}
+	for _, arg := range m.args {
+		text := types.ExprString(arg)
+		isForeign := strings.HasSuffix(text, ".Type") && foreignTypes.MatchString(file)
+		if arrowTypeValue.MatchString(text) && !isForeign && sentence.MatchString(m.text) {
+			return text + " without types.Name"
+		}
+	}
+	return arrowTypeName.FindString(m.text)
+}
+
+// publicIdentifiers returns the names of the functions and fields with which Go programs define jobs.
+func (n named) publicIdentifiers() map[string]bool {
+	public := regexp.MustCompile(`^(?:(?:connectors|formats|run)/(?:\w+/)?)?\w+\.go$`)
+	names := map[string]bool{}
+	for _, file := range n.files {
+		path := filepath.ToSlash(n.fset.Position(file.Pos()).Filename)
+		if !public.MatchString(path) || withoutMessages.MatchString(path) {
+			continue
+		}
+		ast.Inspect(file, func(node ast.Node) bool {
+			switch node := node.(type) {
+			case *ast.FuncDecl:
+				names[node.Name.Name] = true
+				return false
+			case *ast.Field:
+				for _, name := range node.Names {
+					names[name.Name] = true
+				}
+			}
+			return true
+		})
+	}
+	return names
 }
 
 // Each piece of advice needs a test that follows it, or an entry that says why it has none.
@@ -145,13 +217,19 @@ func (n named) messages() (all []message) {
 		if withoutMessages.MatchString(filepath.ToSlash(n.fset.Position(file.Pos()).Filename)) {
 			continue
 		}
+		argsAfter := map[ast.Node][]ast.Expr{}
 		ast.Inspect(file, func(node ast.Node) bool {
+			if call, isCall := node.(*ast.CallExpr); isCall {
+				for i, arg := range call.Args {
+					argsAfter[arg] = call.Args[i+1:]
+				}
+			}
 			if _, isField := node.(*ast.Field); isField { // its tag has the text of --help
 				return false
 			}
 			text, isString := concatenation(node)
 			if isString && len(strings.Fields(text)) > 2 && !statement.MatchString(text) {
-				all = append(all, message{text, n.fset.Position(node.Pos())})
+				all = append(all, message{text, n.fset.Position(node.Pos()), argsAfter[node]})
 			}
 			return !isString
 		})
@@ -199,7 +277,7 @@ func readAdviceList(t *testing.T) map[string][]string {
 			continue
 		}
 		heading = line
-		isReason := heading == notInSQL || heading == notAdvice || strings.HasPrefix(heading, "untested: ")
+		isReason := slices.Contains([]string{notInSQL, sqlFirst, notAdvice}, heading) || strings.HasPrefix(heading, "untested: ")
 		if !isReason && testName.FindString(heading) != heading {
 			t.Errorf("%s: the heading %q is neither a test nor a reason", adviceList, heading)
 		}
