@@ -49,7 +49,7 @@ func TestCommandsOfAJob(t *testing.T) {
 		{"run copy.yaml --job-file copy.yaml", 2, "both select a job"},
 		{"plan --diff copy.yaml --bucket .", 0, "starts with empty state"},
 		{"check copy.yaml", 0, "records are bad"},
-		{"preview --job-file copy.yaml --rows 1", 0, "int64"},
+		{"preview --job-file copy.yaml --rows 1", 0, "bigint"},
 		{"run --lanes 1 copy.yaml", 0, `Job "copy" ended`},
 		{"run copy.yaml --as twin --bucket elsewhere --existing-output adopt", 0, `Job "twin" ended`},
 		{"plan --config config.yaml", 0, "no checkpoint in bucket elsewhere"},

@@ -273,7 +273,7 @@ func TestCheckNamesTheRemedy(t *testing.T) {
 	db.Exec("create table old (shop text, cents timestamptz, at date not null)", createOutputs("public"))
 	old := &Sink{URL: db.URL, Table: "old", Key: []string{"shop"}}
 	text = problem(old)
-	for _, want := range []string{`column "cents" of table old is timestamp with time zone, which cannot hold the rows' int64`,
+	for _, want := range []string{`column "cents" of table old is timestamp with time zone, which cannot hold the rows' bigint`,
 		"alter table public.old alter column at drop not null", "create unique index on public.old (shop)",
 		"alter table public.old alter column shop set not null"} {
 		if !strings.Contains(text, want) {

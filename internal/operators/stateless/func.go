@@ -200,8 +200,7 @@ func checkRecord(rec arrow.RecordBatch, schema *arrow.Schema) error {
 		switch {
 		case g.Name != f.Name || !arrow.TypeEqual(g.Type, f.Type):
 			return fmt.Errorf("it returned column %q of type %s, but declared %q of type %s",
-				g.Name, types.Name(g.Type),
-				f.Name, types.Name(f.Type))
+				g.Name, types.Name(g.Type), f.Name, types.Name(f.Type))
 		case !f.Nullable && rec.Column(i).NullN() > 0:
 			return fmt.Errorf("it returned nulls in column %q, which it declared as not nullable", f.Name)
 		}

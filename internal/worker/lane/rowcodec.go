@@ -77,6 +77,9 @@ func (c *rowCodec) decode(to *batch.Builder, row string) (err error) {
 func (c *rowCodec) misfit(stored *deadletter.Record) (column, was, now string) {
 	for _, f := range c.columns.Fields() {
 		name := stored.Types[f.Name]
+		if name == types.ArrowName(f.Type) {
+			continue
+		}
 		old := types.Named(name)
 		widens := types.IsNumeric(f.Type) && old != nil && types.IsInteger(old)
 		if was, now := types.NameOfStored(name), types.Name(f.Type); was != now && !widens {
