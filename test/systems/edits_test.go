@@ -26,9 +26,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql/sqljob"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -94,9 +94,49 @@ const maxEditPartitions = 8
 
 var editCount = flag.Int("edits", 0, "number of edits in TestRandomEdits; 0: that of the tier")
 
-// editTrial edits a SQL job while its tables change, and compares all that it shows with Postgres.
+// editLanguage is a language in which TestRandomEdits writes its job.
+type editLanguage struct {
+	name                string // also the extension of its files
+	shortTrial          int    // the number of edits in the integration tier
+	alwaysComparesState bool   // the integration tier compares the size of the state too
+	// canEditTo reports whether an edit may give a result the query.
+	canEditTo func(result, query string) bool
+	// write returns the job for the current queries. Its events are in the folder.
+	write func(versions map[string]string, folder string) string
+}
+
+var sqlEdits = editLanguage{
+	name:                "sql",
+	shortTrial:          16,
+	alwaysComparesState: true,
+	canEditTo:           func(string, string) bool { return true },
+	write:               writeScript,
+}
+
+func writeScript(versions map[string]string, folder string) string {
+	const captured = "create table %s with (connector = 'postgres', url = '${PGURL}', table = '%[1]s', create = true);\n"
+	text := fmt.Sprintf(captured, "orders") + fmt.Sprintf(captured, "kinds") + fmt.Sprintf(captured, "writes") +
+		"create table sink (k bigint primary key, s bigint) with (connector = 'postgres', url = '${PGURL}', table = 'sink', create = true);\n" +
+		"create table events (k int) with (connector = 'file', url = '" + folder + "/*.csv', watch = '50ms');\n"
+	for _, name := range slices.Sorted(maps.Keys(versions)) {
+		switch query := versions[name]; {
+		case query == "":
+			continue
+		case name == "sink":
+			text += "insert into sink " + query + ";\n"
+		case name == "pairs":
+			text += "create materialized view pairs with (history = '1h') as " + query + ";\n"
+		default:
+			text += "create materialized view " + name + " as " + query + ";\n"
+		}
+	}
+	return text
+}
+
+// editTrial edits a job while its tables change, and compares all that it shows with Postgres.
 type editTrial struct {
 	*capturedTrial
+	language editLanguage
 	versions map[string]string          // the current query of each result; empty: it is absent
 	allowed  map[string]map[string]bool // the answers that each result may show
 	shown    map[string][]string        // the queries whose answers it may show, in terms of the tables
@@ -115,16 +155,24 @@ type editTrial struct {
 // little more state than a fresh start has.
 func TestRandomEdits(t *testing.T) {
 	tier.Integration(t)
-	server, edits := servertest.StartPostgres(t), 16
-	if tier.IsFull() {
-		edits = 200
-	}
-	c := newEditTrial(t, server.Database(t), *runtest.FirstSeed)
-	c.play(cmp.Or(*editCount, edits))
-	c.compareWithFreshStart()
-	c.counts["tasks"] = int(c.tasks.Load())
-	for _, event := range slices.Sorted(maps.Keys(c.counts)) {
-		t.Logf("%s: %d", event, c.counts[event])
+	server := servertest.StartPostgres(t)
+	for _, language := range []editLanguage{sqlEdits, jobFileEdits} {
+		t.Run(language.name, func(t *testing.T) {
+			edits := language.shortTrial
+			if tier.IsFull() {
+				edits = 200
+			}
+			c := newEditTrial(t, server.Database(t), *runtest.FirstSeed)
+			c.language = language
+			c.play(cmp.Or(*editCount, edits))
+			if language.alwaysComparesState || tier.IsFull() {
+				c.compareWithFreshStart()
+			}
+			c.counts["tasks"] = int(c.tasks.Load())
+			for _, event := range slices.Sorted(maps.Keys(c.counts)) {
+				t.Logf("%s: %d", event, c.counts[event])
+			}
+		})
 	}
 }
 
@@ -162,7 +210,12 @@ func (c *editTrial) play(edits int) {
 	modes, names := []string{"process", "short", "cluster", "invocation"}, slices.Sorted(maps.Keys(editable))
 	for i := range edits {
 		name := names[c.r.IntN(len(names))]
-		others := slices.DeleteFunc(slices.Clone(editable[name]), func(q string) bool { return q == c.versions[name] })
+		var others []string
+		for _, query := range editable[name] {
+			if query != c.versions[name] && c.language.canEditTo(name, query) {
+				others = append(others, query)
+			}
+		}
 		c.versions[name] = others[c.r.IntN(len(others))]
 		c.deploy(modes[i%len(modes)])
 		c.T.Logf("edit %d (%s, %d lanes, rate %d, memory %d) of %s: %s", i, c.mode, c.Opt.Lanes, c.Opt.Rate, c.Opt.Memory,
@@ -210,27 +263,17 @@ func (c *editTrial) deploy(mode string) {
 	if mode == "invocation" && c.Opt.Rate > 0 { // a backlog makes it fan out, and no query selects these events
 		c.addEvents(fmt.Sprint("backlog-", c.IDs.Add(1)), -1, 8000)
 	}
-	const captured = "create table %s with (connector = 'postgres', url = '${PGURL}', table = '%[1]s', create = true);\n"
-	text := fmt.Sprintf(captured, "orders") + fmt.Sprintf(captured, "kinds") + fmt.Sprintf(captured, "writes") +
-		"create table sink (k bigint primary key, s bigint) with (connector = 'postgres', url = '${PGURL}', table = 'sink', create = true);\n" +
-		"create table events (k int) with (connector = 'file', url = '" + c.folder + "/*.csv', watch = '50ms');\n"
-	for _, name := range slices.Sorted(maps.Keys(c.versions)) {
-		switch query := c.versions[name]; {
-		case query == "":
-			continue
-		case name == "sink":
-			text += "insert into sink " + query + ";\n"
-		case name == "pairs":
-			text += "create materialized view pairs with (history = '1h') as " + query + ";\n"
-		default:
-			text += "create materialized view " + name + " as " + query + ";\n"
+	text := c.language.write(c.versions, c.folder)
+	for name, query := range c.versions {
+		if query != "" {
+			c.shown[name] = append(c.shown[name], c.expanded(name))
 		}
-		c.shown[name] = append(c.shown[name], c.expanded(name))
 	}
 	c.recordAnswers()
 	c.recordEarlierAnswers()
 	c.Job = func() *sabot.Job {
-		return sqljob.Parse("meters.sql", text, map[string]string{"PGURL": c.db.URL}, all.Connectors()...)
+		params := map[string]string{"PGURL": c.db.URL}
+		return jobfile.Parse("meters."+c.language.name, []byte(text), params, all.Connectors()...)
 	}
 	c.term = c.Manifest().GetTerm()
 	c.start()
