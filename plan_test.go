@@ -75,7 +75,7 @@ func TestPlanThroughJSON(t *testing.T) {
 	if err := json.Unmarshal(b, &got); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(p, &got, cmpopts.IgnoreFields(plan.Node{}, "At", "Impl", "Owner", "Groups")); diff != "" {
+	if diff := cmp.Diff(p, &got, cmpopts.IgnoreFields(plan.Node{}, "At", "Impl", "Owner", "Notes")); diff != "" {
 		t.Errorf("the decoded plan differs (-want +got):\n%s", diff)
 	}
 }

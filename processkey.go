@@ -91,7 +91,7 @@ func (b *keyBinding) setter(v reflect.Value, i int, what string) (func(), error)
 	case v.CanSet() && structs.Fits(c.Type, t):
 		return keySetter(v, c.Type, i, b.host), nil
 	case !v.CanSet() || (!isDocument(c.Type) && !isByteArray && !types.IsExtension(c.Type)):
-		return nil, fmt.Errorf("the key column %q has type %s, which does not fit %s", c.Name, c.Type, what)
+		return nil, fmt.Errorf("the key column %q has type %s, which does not fit %s", c.Name, types.Name(c.Type), what)
 	}
 	decode, err := structs.NewKeyDecoder(c.Type, c.Name, v)
 	return func() {

@@ -73,3 +73,12 @@ func TestOneTimeFlagsBecomeRepairs(t *testing.T) {
 		})
 	}
 }
+
+func TestARebuildAtEachInvocationIsRefused(t *testing.T) {
+	f := startFunction(t, "AWS_LAMBDA_FUNCTION_NAME=events", "SABOT_REBUILD=v")
+	const advice = "SABOT_REBUILD would build the view again at each invocation: remove it, and request a single build " +
+		"with sabot repair JOB --rebuild v"
+	if got, _ := f.invoke("{}", time.Minute); !strings.Contains(got.failed.Message, advice) {
+		t.Errorf("the error is %+v, want %q", got.failed, advice)
+	}
+}

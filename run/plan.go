@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	"github.com/sabot-stream/sabot/internal/startup"
@@ -55,13 +57,18 @@ func showPlan(ctx context.Context, f jobcmd.Plan, o Options, stdout io.Writer, j
 		return showDiff(ctx, f, o, env, stdout)
 	}
 	graph, err := bindToInput(ctx, env, o.startFlags())
-	if err == nil {
+	if err != nil {
+		return exitDone, err
+	}
+	if planner.IsSQL(graph.Plan) && !f.Operators {
+		fmt.Fprint(stdout, graph.Summary())
+	} else {
 		fmt.Fprint(stdout, graph.Describe())
 	}
-	if err == nil && planner.IsDeferred(j.Outline) { // SQL does not show which operators it needs
+	if planner.IsDeferred(j.Outline) { // SQL does not show which operators it needs
 		fmt.Fprint(stdout, graph.StateNotes())
 	}
-	return exitDone, err
+	return exitDone, nil
 }
 
 // bindToInput binds the job as a new run would.
@@ -85,8 +92,9 @@ func compare(ctx context.Context, env *startup.Env, flags startup.Flags, manifes
 	if changed != nil {
 		d = *changed
 	} else if err == nil {
-		for _, n := range env.Job.Outline.Nodes {
-			d.Items = append(d.Items, upgrade.Unchanged(manifest, n))
+		var stored *plan.Plan
+		if stored, err = startup.CommittedPlan(manifest); err == nil {
+			d = upgrade.Unchanged(manifest, stored)
 		}
 	}
 	refused, ok := errors.AsType[*startup.ResumeError](err)
@@ -125,9 +133,12 @@ func showDiff(ctx context.Context, f jobcmd.Plan, o Options, env *startup.Env, s
 		Job:      outline.Job,
 		Bucket:   o.Bucket,
 		Epoch:    manifest.GetEpoch(),
-		Items:    upgrade.ByOperator(d.Items),
+		Items:    d.Summary(),
 		decision: d,
 		none:     manifest == nil,
+	}
+	if f.Operators {
+		diff.Items = upgrade.ByOperator(d.Items)
 	}
 	diff.Verdict, diff.code, diff.help = diff.verdict()
 	if diff.code == exitCannot && diff.decision.Verdict() == upgrade.Refused {
@@ -190,10 +201,19 @@ func (p planDiff) print(w io.Writer) error {
 	if len(p.Items) > 0 {
 		var text bytes.Buffer
 		t := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-		fmt.Fprintln(t, "OPERATOR\tSTATE\tOUTCOME\tREASON")
+		namesRelations := slices.ContainsFunc(p.Items, func(i upgrade.Item) bool { return i.Kind != "" })
+		if namesRelations {
+			fmt.Fprintln(t, "KIND\tNAME\tOUTCOME\tREASON")
+		} else {
+			fmt.Fprintln(t, "OPERATOR\tSTATE\tOUTCOME\tREASON")
+		}
 		for _, i := range p.Items {
-			operator := cmp.Or(i.Operator, "(the job)")
-			fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", operator, i.Part, i.Outcome, i.Reason)
+			name := cmp.Or(i.Operator, "(the job)")
+			if namesRelations {
+				fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", i.Kind, name, i.Outcome, strings.TrimPrefix(i.Part+": "+i.Reason, ": "))
+			} else {
+				fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", name, i.Part, i.Outcome, i.Reason)
+			}
 		}
 		if err := t.Flush(); err != nil {
 			return err

@@ -136,12 +136,9 @@ func TestTypes(t *testing.T) {
 			}
 			for i, c := range cases {
 				name := fmt.Sprint("c", i)
-				want := c.name
-				if whole := types.Named(want); whole != nil {
-					want = types.Name(whole)
-				}
-				if got := types.Name(r.Schema.Field(i + 1).Type); !strings.HasPrefix(got, want) {
-					t.Errorf("%s is read as %s, want %s", c.sql, got, want)
+				typeName := types.NameOfStored(c.name)
+				if got := types.Name(r.Schema.Field(i + 1).Type); !strings.HasPrefix(got, typeName) {
+					t.Errorf("%s is read as %s, want %s", c.sql, got, typeName)
 				}
 				for key, row := range r.rows {
 					got, isValid := row[name]

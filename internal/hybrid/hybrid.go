@@ -14,6 +14,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -184,7 +185,7 @@ func commonColumns(first, next *arrow.Schema) (schema *arrow.Schema, omitted []s
 			omitted = append(omitted, fmt.Sprintf("%q is missing from the next input", f.Name))
 		case !arrow.TypeEqual(f.Type, g[0].Type):
 			omitted = append(omitted, fmt.Sprintf("%q is %s in the first input and %s in the next",
-				f.Name, f.Type, g[0].Type))
+				f.Name, types.Name(f.Type), types.Name(g[0].Type)))
 		default:
 			f.Nullable = f.Nullable || g[0].Nullable
 			fields = append(fields, f)

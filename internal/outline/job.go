@@ -201,10 +201,10 @@ func (j *Job) Plan() (*plan.Plan, error) {
 	return &plan.Plan{Job: j.name, Nodes: j.nodes, Script: j.statements}, nil
 }
 
-// markGrouping sets plan.Node.Groups for the input of an aggregation, which is a KeyBy or a union of them.
+// markGrouping sets plan.Notes.Groups for the input of an aggregation, which is a KeyBy or a union of them.
 func (j *Job) markGrouping(n *plan.Node) {
-	if n.Kind == plan.KindKeyBy && !n.Groups { // later calls of Plan may be concurrent, and must not write
-		n.Groups = true
+	if n.Kind == plan.KindKeyBy && !n.Notes.Groups { // later calls of Plan may be concurrent, and must not write
+		n.Notes.Groups = true
 	}
 	for i := 0; n.Kind == plan.KindUnion && i < len(n.Inputs); i++ {
 		j.markGrouping(j.nodes[n.Inputs[i]])

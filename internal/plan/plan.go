@@ -204,8 +204,8 @@ type Node struct {
 
 	// Columns lists the output columns that the job uses. It is nil for a sink, and before the plan is bound.
 	Columns []Column `json:"columns,omitempty"`
-	// Groups is set for a KeyBy of an outline whose rows are aggregated, so that its key appears in a result.
-	Groups bool `json:"-"`
+	// Notes are needed only until the plan is bound.
+	Notes Notes `json:"-"`
 
 	// Bounded promises that the node runs once, to the end of its input, in an inline flow. An aggregation
 	// then emits only final results, and a join may read one input after the other.
@@ -217,6 +217,16 @@ type Node struct {
 
 	At   string `json:"-"` // file:line of the user's call, for messages
 	Impl any    `json:"-"` // connector or function; nil if the plan was read from a checkpoint
+}
+
+// Notes tell the planner why a node exists.
+type Notes struct {
+	Groups    bool // for a KeyBy: its rows are aggregated, so its key appears in a result
+	ChosenKey bool // for a KeyBy: the planner has chosen its key, and the job does not name these columns
+	// Temporary is set for a projection that adds its columns only for the next operator.
+	Temporary bool
+	// DropsTemporary is set for a projection that only removes such columns from the result of that operator.
+	DropsTemporary bool
 }
 
 // Label returns the name by which the user knows the node. Several nodes may share a label.

@@ -89,6 +89,8 @@ type Scan struct {
 	// IsOwn is set if the query has its own node for the table: a constant, or a lookup that asks a connector.
 	IsOwn bool   `json:"own,omitzero"`
 	Node  string `json:"node,omitzero"` // otherwise, the node that provides the rows
+	// Shuffled is set if the rows of Node have passed a KeyBy.
+	Shuffled bool `json:"shuffled,omitzero"`
 	// LookedUp is set if the rows reach only the right inputs of lookups.
 	LookedUp bool `json:"looked_up,omitzero"`
 }

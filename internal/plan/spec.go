@@ -1,7 +1,7 @@
 package plan
 
-// Spec describes an operator without its inputs. Each kind of node has one type of spec. A *Node is
-// also a Spec, which describes a copy of that node.
+// Spec describes an operator without its inputs. A *Node is also a Spec, which describes a copy of
+// that node. The operators that only Go programs have are added that way.
 type Spec interface {
 	// describe sets the kind and the options of a node.
 	describe(n *Node)

@@ -32,7 +32,7 @@ func BindPreview(p *plan.Plan, schemas map[string]*arrow.Schema, wide map[string
 }
 
 // Open returns the graph of a plan that Bind has produced, that has been stored, and whose nodes have their
-// connectors and functions again. It resolves no names and adds no nodes.
+// connectors and functions again. It resolves no names and adds no nodes. It takes ownership of the plan.
 //
 // Workers open the stored plan instead of planning the job themselves, because a worker with a
 // newer optimizer could disagree with its coordinator.
@@ -99,7 +99,7 @@ func (b *Builder) addNodes(p *plan.Plan, skips func(*plan.Node) bool) error {
 		var err error
 		switch {
 		case skips(n), slices.Contains(inputs, nil): // its errors would only be consequences
-		case normalizes(p, n): // adding its source has repeated it, with the key that the table has now
+		case normalizes(p, n), n.Notes.DropsTemporary: // adding its input has repeated it
 			added[id] = inputs[0]
 		default:
 			added[id], err = b.Add(n, inputs...)

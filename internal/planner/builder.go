@@ -50,9 +50,7 @@ type typedNode struct {
 	// passesRetractions is set if it retracts a row only when a captured table does.
 	passesRetractions bool
 
-	generated bool     // the builder has chosen its name, and may change that to avoid a collision
-	temporary []string // the columns that it adds only for the next operator; see computed.go
-	dropsOnly bool     // it only drops such columns from the result of its input
+	generated bool // the builder has chosen its name, and may change that to avoid a collision
 }
 
 // NewBuilder returns a builder without nodes. It calls describe once for each source, and for each lookup that
@@ -143,8 +141,8 @@ func (b *Builder) add(n *plan.Node, inputs []*typedNode) (_ *typedNode, err erro
 			n = WithTable(n, TableColumns(columns), "")
 		}
 	case n.Kind == plan.KindKeyBy && n.Key == nil:
-		n.Key = viewKey(inputs[0].Out)
-	case n.Kind == plan.KindLateRows && inputs[0].dropsOnly:
+		n.Key, n.Notes.ChosenKey = viewKey(inputs[0].Out), true
+	case n.Kind == plan.KindLateRows && inputs[0].Spec.Notes.DropsTemporary:
 		inputs = inputs[0].inputs
 	case n.Kind == plan.KindCall && !n.Call.Immutable && inputs[0].Out.Changelog:
 		// A retraction must get the answer that the insert got, so the operator stores the answers by their arguments.
@@ -165,7 +163,7 @@ func (b *Builder) add(n *plan.Node, inputs []*typedNode) (_ *typedNode, err erro
 func (b *Builder) addStep(of *plan.Node, suffix string, spec plan.Spec, input *typedNode) (*typedNode, error) {
 	n := plan.NewNode(spec)
 	n.Name, n.Owner = of.Name+suffix, of.Label()
-	n.At = of.At
+	n.At, n.Notes.ChosenKey = of.At, n.Kind == plan.KindKeyBy
 	step, err := b.resolveAndBind(n, []*typedNode{input})
 	if err == nil {
 		step.generated = true

@@ -62,8 +62,9 @@ func IsDeferred(outline *plan.Plan) bool {
 // Compile returns the logical plan of an outline, with the operators of its deferred parts. It modifies neither the
 // outline nor the earlier plan. An error of kind Invalid lists the mistakes of all parts.
 //
-// It describes only the sources that the parts read. The operators of the outline that no part reads stay as they are
-// written, until Bind checks them against the columns that their sources have by then.
+// It describes only the sources that the parts read, and uses the columns that the earlier plan records for them. The
+// operators of the outline that no part reads stay as they are written. Bind then adds all nodes to another builder,
+// which checks them against the columns that the sources really have.
 func Compile(outline *plan.Plan, start Start) (*plan.Plan, error) {
 	c := &Compilation{
 		Start:   start,
@@ -75,6 +76,8 @@ func Compile(outline *plan.Plan, start Start) (*plan.Plan, error) {
 		inputs:  newInputs(),
 	}
 	c.Builder = NewBuilder(c.knownColumns)
+	// An operator that has emitted a changelog keeps doing so, which the statements that read it must know.
+	c.Earlier = c.Earlier.KeepChangelogs(c.Earlier)
 	isRead := make([]bool, len(outline.Nodes))
 	for id, n := range slices.Backward(outline.Nodes) {
 		for _, in := range n.Inputs {

@@ -44,7 +44,7 @@ func (b *Builder) compute(n *typedNode, columns []plan.Expr) (inputs []*typedNod
 			return nil, mistake(n.Spec, err)
 		}
 		// A grouping key appears in the result, so it is named like a selected field.
-		if k := slices.Index(n.Spec.Key, e.Name); k >= 0 && n.Spec.Groups {
+		if k := slices.Index(n.Spec.Key, e.Name); k >= 0 && n.Spec.Notes.Groups {
 			leaf := leafName(e)
 			hasSameLeaf := func(other plan.Expr) bool { return other.Name != e.Name && leafName(other) == leaf }
 			if !slices.ContainsFunc(columns, hasSameLeaf) && !n.In[0].Columns.HasField(leaf) {
@@ -54,12 +54,12 @@ func (b *Builder) compute(n *typedNode, columns []plan.Expr) (inputs []*typedNod
 	}
 	project := func(rows *typedNode, consumer *plan.Node) (*typedNode, error) {
 		all := columns
-		if rows.temporary != nil { // one projection adds all temporary columns
+		if rows.Spec.Notes.Temporary { // one projection adds all temporary columns
 			all, rows = slices.Concat(rows.Spec.Project, columns), rows.inputs[0]
 		}
 		step, err := b.addStep(consumer, ".fields", plan.AddColumns(all...), rows)
-		for i := 0; err == nil && i < len(all); i++ {
-			step.temporary = append(step.temporary, all[i].Name)
+		if err == nil {
+			step.Spec.Notes.Temporary = true
 		}
 		return step, err
 	}
@@ -117,7 +117,7 @@ func (b *Builder) dropTemporary(n *typedNode) (*typedNode, error) {
 	}
 	result, err := b.addStep(n.Spec, ".result", plan.DropColumns(drop...), n)
 	if err == nil {
-		result.dropsOnly = true
+		result.Spec.Notes.DropsTemporary = true
 	}
 	return result, err
 }
@@ -132,7 +132,9 @@ func passesColumns(n *plan.Node) bool {
 // temporaryInputs returns the temporary columns that reach n.
 func (n *typedNode) temporaryInputs() (names []string) {
 	for _, in := range n.inputs {
-		names = append(names, in.temporary...)
+		for i := 0; in.Spec.Notes.Temporary && i < len(in.Spec.Project); i++ {
+			names = append(names, in.Spec.Project[i].Name)
+		}
 		if in.partitions() || n.Spec.Kind == plan.KindLateRows {
 			names = append(names, in.temporaryInputs()...)
 		}

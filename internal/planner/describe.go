@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/secret"
@@ -128,7 +129,7 @@ func visible(t operator.RowType) string {
 	t.Columns = arrow.NewSchema(slices.DeleteFunc(t.Columns.Fields(), func(f arrow.Field) bool {
 		return f.Name == plan.GlobalKey
 	}), nil)
-	return t.String()
+	return t.ColumnsWith(types.Name)
 }
 
 // Described describes the nodes for the manifest, so that tools can show the graph without the

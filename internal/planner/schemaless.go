@@ -30,6 +30,9 @@ func accessOf(e plan.Expr) kernel.Access {
 func Schemaless(p *plan.Plan) (names []string, members map[string]map[string]bool) {
 	u := jsonUses{origins: map[string][]string{}, members: map[string]map[string]bool{}}
 	for _, n := range p.Nodes {
+		if n.Notes.ChosenKey { // any type will do
+			continue
+		}
 		_, refs := n.Editable()
 		for _, e := range refs.Exprs {
 			passed := n.Unnest == nil && e.Op == plan.OpCol && (e.Name == "" || e.Name == e.Column)

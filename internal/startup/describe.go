@@ -98,7 +98,7 @@ type description struct {
 // group names the descriptions that must not run together with this one.
 func (x description) group() string {
 	switch {
-	case x.request.Known == nil, x.node.Source.Capture != nil:
+	case x.request.Known == nil, connectors.OfSource(x.node.Impl).Capture != nil:
 		// A new source may create things, and shows its columns in the order of the job. Captured
 		// tables share a replication slot.
 		return ""

@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
 )
 
 // defaultPartitions is the number of keyed partitions of a new run.
@@ -91,8 +92,7 @@ func (f Flags) rereads(n *plan.Node) bool {
 // resnapshots reports whether n is downstream of a table that is being resnapshotted.
 func (f Flags) resnapshots(p *plan.Plan, n *plan.Node) bool {
 	return slices.ContainsFunc(p.SourcesOf(n), func(s *plan.Node) bool {
-		c := s.Source.Capture
-		return slices.Contains(f.Resnapshot, s.Name) && c != nil && !c.ChangesOnly && !c.Events
+		return slices.Contains(f.Resnapshot, s.Name) && planner.IsRereadWhole(s.Impl)
 	})
 }
 

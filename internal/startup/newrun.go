@@ -72,7 +72,7 @@ func (a *attempt) startOver(manifest *pb.Manifest) {
 	// A new snapshot counts as one transaction, so readers of a keyed sink never see a partial table.
 	for _, n := range a.Plan.Nodes {
 		impl, ok := connectors.AsCapture(n.Impl)
-		if ok && n.Source != nil && n.Source.Capture != nil && !n.Source.Capture.ChangesOnly {
+		if ok && n.Source != nil && planner.IsRereadWhole(impl) {
 			checkpoint.SourceOf(manifest, n.Name).Splits[0].Position = string(impl.Resnapshot(""))
 		}
 	}

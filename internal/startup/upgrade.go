@@ -59,7 +59,7 @@ func (a *attempt) upgrade(old *pb.Manifest) error {
 	}
 	convert.Notices = []string{fmt.Sprintf("Resuming job %q from checkpoint %d with a changed graph: %s read so far.",
 		a.Plan.Job, old.Epoch, plural(checkpoint.RowsRead(old), "row"))}
-	for _, text := range changes(d, upgrade.Changed, upgrade.New, upgrade.Removed, upgrade.Dropped) {
+	for _, text := range changes(d, upgrade.Kept, upgrade.Changed, upgrade.New, upgrade.Removed, upgrade.Dropped) {
 		convert.Notices = append(convert.Notices, "  "+text)
 	}
 	a.Actions = append(a.Actions, convert)
@@ -209,12 +209,12 @@ func (a *attempt) checkUpgrade(d upgrade.Decision) error {
 	return nil
 }
 
-// changes describes the items of d that have one of the given outcomes.
+// changes describes the items of d that have one of the given outcomes. It omits those that only say Kept.
 func changes(d upgrade.Decision, of ...upgrade.Outcome) (lines []string) {
-	items := upgrade.ByOperator(d.Items)
+	items := d.Summary()
 	for _, o := range of {
 		for _, i := range items {
-			if i.Outcome == o {
+			if i.Outcome == o && (o != upgrade.Kept || i.Reason != "") {
 				lines = append(lines, strings.TrimSuffix(i.String(), ": "))
 			}
 		}

@@ -88,7 +88,7 @@ func (c catalog) lookup(name []parser.Ident) (*relation, error) {
 	if strings.Contains(view, "-") { // the name must tell where that of the job ends
 		r.name = job + "/" + view
 	}
-	if slices.ContainsFunc(c.script.relations, func(other *relation) bool { return other.name == r.name }) {
+	if c.script.named[r.name] != nil {
 		return nil, fmt.Errorf("the source for %s.%s needs the name %q: rename the table or view that has it", job,
 			view, r.name)
 	}
@@ -243,7 +243,7 @@ func (c catalog) streamTable(r *relation) (*algebra.Table, error) {
 	}
 	t := c.tableFor(rows)
 	t.Name, t.ID = r.name, plan.Hash(r.name)
-	c.nodes[streamKey+r.name] = rows
+	c.streams[t] = rows
 	return t, nil
 }
 

@@ -32,6 +32,7 @@ type compiler struct {
 	tables     map[instance]*algebra.Table
 	sources    map[*algebra.Table]*tableSource // of the tables that have a connector
 	viewTables map[*algebra.Table]*view        // of the tables that are materialized views
+	streams    map[*algebra.Table]*plan.Node   // of the tables that are streams of the Go program
 	views      map[*relation]*view
 	nodes      map[string]*plan.Node // the rows of sources, backfills, shared joins and copies of views, by name
 	connectors map[*plan.Node]plan.Connector
@@ -75,6 +76,7 @@ func compilerOf(s *Script, x *planner.Compilation) *compiler {
 		tables:      map[instance]*algebra.Table{},
 		sources:     map[*algebra.Table]*tableSource{},
 		viewTables:  map[*algebra.Table]*view{},
+		streams:     map[*algebra.Table]*plan.Node{},
 		views:       map[*relation]*view{},
 		nodes:       map[string]*plan.Node{},
 		connectors:  map[*plan.Node]plan.Connector{},
@@ -84,8 +86,6 @@ func compilerOf(s *Script, x *planner.Compilation) *compiler {
 		demand:      demand{},
 		arranged:    map[string]lower.Arranged{},
 	}
-	// An operator that has emitted a changelog keeps doing so, which the statements that read it must know.
-	x.Earlier = x.Earlier.KeepChangelogs(x.Earlier)
 	for _, n := range x.Earlier.Nodes {
 		c.stored[n.Name] = n
 	}
@@ -230,7 +230,7 @@ func (c *compiler) connect(q *result, t *algebra.Table) (*plan.Node, error) {
 	}
 	switch v := c.viewTables[t]; {
 	case v == nil:
-		return c.nodes[streamKey+t.Name], nil
+		return c.streams[t], nil
 	case c.continuesWith(q, t):
 		return v.computed, nil
 	case c.backfills(q, t) || replaysAlone:
@@ -241,9 +241,6 @@ func (c *compiler) connect(q *result, t *algebra.Table) (*plan.Node, error) {
 		return c.copyOf(v, q.Generation)
 	}
 }
-
-// streamKey and the name of a table that is a stream of the Go program is its key in compiler.nodes.
-const streamKey = "stream "
 
 // read returns the rows of a source.
 func (c *compiler) read(s *tableSource) (_ *plan.Node, err error) {

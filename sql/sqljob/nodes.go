@@ -45,6 +45,7 @@ func (c *compiler) build(q *result, outputs []plan.Output) (_ *plan.Node, err er
 		if err != nil {
 			return nil, err
 		}
+		q.Scans[i].Shuffled = !s.IsOwn && c.IsShuffled(q.inputs[i])
 	}
 	defer c.own(q)()
 	if q.optimized != nil {
@@ -120,15 +121,39 @@ func (c *compiler) endsInAggregation(n *plan.Node) bool {
 	return n.Aggregate != nil
 }
 
-// canCopy reports whether the stored plan has the nodes of a statement as they were lowered. It does not if the
-// planner has made the statement a plain copy of a captured table, which has no state.
-func (c *compiler) canCopy(earlier *plan.Query) bool {
+// canCopy reports whether the stored plan has the nodes of a query as they were lowered, and whether they still fit
+// their inputs.
+func (c *compiler) canCopy(earlier *plan.Query, q *query) bool {
+	streams := map[string]*plan.Node{} // of the Go program, by the node that the query has read
 	for _, s := range earlier.Scans {
-		if !s.IsOwn && c.stored[s.Node] == nil {
+		if s.IsOwn {
+			continue
+		}
+		if c.isPlainCopy(s) {
 			return false
+		}
+		// An edit of the program may have shuffled a stream, or separated two tables that were the same stream.
+		if rows := c.streams[q.tables[s.Table]]; rows != nil {
+			if c.IsShuffled(rows) != s.Shuffled || cmp.Or(streams[s.Node], rows) != rows {
+				return false
+			}
+			streams[s.Node] = rows
 		}
 	}
 	return true
+}
+
+// isPlainCopy reports whether a scan of the stored plan reads a captured table that has no state. The planner has then
+// changed the projections, so that they pass upserts.
+func (c *compiler) isPlainCopy(s plan.Scan) bool {
+	n := c.stored[s.Node]
+	if n == nil { // it was the operator that normalizes the table
+		return true
+	}
+	for n.Kind == plan.KindProject {
+		n = c.Earlier.Nodes[n.Inputs[0]]
+	}
+	return n.Source != nil && n.Source.Capture != nil
 }
 
 // copyNodes adds the operators that the stored plan has for a result.
@@ -146,6 +171,13 @@ func (c *compiler) copyNodes(q *result) (err error) {
 			inputs = append(inputs, copies[c.Earlier.Nodes[id]])
 		}
 		spec := plan.Named{Name: n.Name, Spec: cmp.Or(revised[n], n)}
+		if n.Window != nil && n.Window.TimeZone != "" { // the rules of the zone may have changed
+			windows, err := n.Window.Normalized()
+			if err != nil {
+				return err
+			}
+			spec.Spec = windows
+		}
 		if spec.Impl, err = c.implOf(n); err != nil {
 			return err
 		}
@@ -222,7 +254,7 @@ func (c *compiler) reviseProjections(q *result) map[*plan.Node]*plan.Node {
 			}
 		}
 		if columns == nil { // the view has only constants, but a batch needs a column
-			continue
+			columns = []plan.Expr{plan.Lit(0).As(plan.GlobalKey)}
 		}
 		revised[n], needed = plan.NewNode(plan.ProjectSpec{Columns: columns}), algebra.ColumnsOf(columns...)
 	}
@@ -239,6 +271,9 @@ func (c *compiler) continueState(q *result) {
 		tables[q.inputs[i]] = s.Table
 	}
 	for _, s := range q.continued.Scans {
+		if !s.IsOwn && c.isPlainCopy(s) { // it has no state
+			return
+		}
 		tables[c.stored[s.Node]] = s.Table
 	}
 	storedInput := func(n *plan.Node, i int) *plan.Node { return c.Earlier.Nodes[n.Inputs[i]] }
@@ -259,7 +294,7 @@ func (c *compiler) continueState(q *result) {
 			return earlier[n] == was
 		case n.Lookup != nil || n.JoinsCurrentRows(): // an edit reads their tables again
 			return false
-		case len(n.Inputs) != len(was.Inputs) || !plan.SameOptions(n, was):
+		case len(n.Inputs) != len(was.Inputs) || !plan.SameOptions(withoutSelection(n), withoutSelection(was)):
 			return false
 		}
 		earlier[n] = was
@@ -270,10 +305,21 @@ func (c *compiler) continueState(q *result) {
 		}
 		return true
 	}
-	if !c.canCopy(q.continued) || !isSame(skipLastSteps(q.root, c.Input), skipLastSteps(c.stored[q.continued.Root], storedInput)) {
+	if !isSame(skipLastSteps(q.root, c.Input), skipLastSteps(c.stored[q.continued.Root], storedInput)) {
 		return
 	}
 	for n, was := range earlier {
 		n.Name = was.Name
 	}
+}
+
+// withoutSelection returns a join without its output columns, which follow from the steps after it. It returns any
+// other node as it is.
+func withoutSelection(n *plan.Node) *plan.Node {
+	if n.Join == nil {
+		return n
+	}
+	n, _ = n.Editable()
+	n.Join.Select = nil
+	return n
 }

@@ -213,7 +213,7 @@ func (c *compiler) keep(earlier *plan.Query, q *query, as role) *result {
 			return nil
 		}
 	}
-	if !c.canCopy(earlier) {
+	if !c.canCopy(earlier, q) {
 		lowered := c.plan(q, earlier, false)
 		lowered.Prefix = earlier.Prefix
 		return lowered
@@ -273,9 +273,10 @@ func (c *compiler) derive(earlier *plan.Query, q *query) *result {
 		revised.Outputs = append(revised.Outputs, plan.Output{Value: value, Column: name, Name: name})
 	}
 	derived := c.keep(&revised, q, role{})
-	if derived != nil {
-		derived.derived = columns
+	if derived == nil || derived.optimized != nil {
+		return nil
 	}
+	derived.derived = columns
 	return derived
 }
 

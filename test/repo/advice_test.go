@@ -55,7 +55,7 @@ var (
 
 	// belowSQL matches the files whose messages are about the arguments of Go functions, or about storage.
 	belowSQL = regexp.MustCompile(`^(?:\w+\.go$|(?:arrow/structs|connectors/(?:callback|channel|datagen)|` +
-		`internal/(?:operators/process|parquet|planner/upgrade)|objstate|objstore)/)`)
+		`internal/(?:operators/process|parquet)|objstate|objstore)/)`)
 	// capitalized matches a word that may be a Go identifier: it is in mixed case, in the middle of a
 	// sentence, or the subject of a complaint about a value.
 	capitalized = regexp.MustCompile(`\b([A-Z][a-z]+[A-Z]\w+)|[a-z,] ([A-Z][a-z]+)\b|^([A-Z][a-z]+) is %`)

@@ -139,7 +139,8 @@ func (d *decider) reportAggregates(c aggfunc.Change, old, t *pb.Table, backfills
 			if a.Func == plan.CollectAgg { // its text depends on the type
 				d.fates[result] = unknown
 			}
-			d.report(t.Operator, part, Changed, "its input was %s and is %s: it keeps its values", was.Type, now.Type)
+			d.report(t.Operator, part, Changed, "its input was %s and is %s: it keeps its values", types.NameOfStored(was.Type),
+				types.NameOfStored(now.Type))
 		case c.Was[c.From[k]].Name != a.Name:
 			d.report(t.Operator, part, Changed, "it continues from the state of %q", c.Was[c.From[k]].Name)
 		}

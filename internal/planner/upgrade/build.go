@@ -143,7 +143,7 @@ func (d *decider) planBuild() {
 			continue
 		}
 		if stillBuilding && !d.startsHidden(n) {
-			d.items = append(d.items, Unchanged(d.manifest, n))
+			d.items = append(d.items, unchangedItem(d.manifest, n))
 		}
 		d.build.Results = append(d.build.Results, n.Name)
 		for _, source := range d.now.Plan.SourcesOf(n) {
@@ -166,8 +166,8 @@ func (d *decider) planBuild() {
 	}
 }
 
-// Unchanged returns the item for a node that continues as it is, perhaps in a build.
-func Unchanged(manifest *pb.Manifest, n *plan.Node) Item {
+// unchangedItem returns the item for a node that continues as it is, perhaps in a build.
+func unchangedItem(manifest *pb.Manifest, n *plan.Node) Item {
 	i := Item{Operator: n.Name, Label: n.Label()}
 	if checkpoint.Building(manifest, n.Name) {
 		i.Reason, i.summary = fmt.Sprintf("it is still being built (%s)", checkpoint.DescribeBuild(manifest)), true

@@ -142,7 +142,7 @@ func (d *decider) connector(was, n *plan.Node, before, after *plan.Node) {
 func listColumns(n *plan.Node) string {
 	all := make([]string, len(n.Columns))
 	for i, c := range n.Columns {
-		all[i] = c.Name + " " + c.Type
+		all[i] = c.Name + " " + types.NameOfStored(c.Type)
 	}
 	return strings.Join(all, ", ")
 }

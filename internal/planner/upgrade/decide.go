@@ -106,7 +106,21 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 		}
 	}
 	out.Items, out.edit = d.items, d.edit
+	out.subjects = subjectsOf(now.Plan, &d.was)
 	return out, nil
+}
+
+// Unchanged returns the decision for a job whose plan is still p, the plan of a manifest. It serves only for display.
+func Unchanged(manifest *pb.Manifest, p *plan.Plan) Decision {
+	d := Decision{subjects: subjectsOf(p)}
+	for _, n := range p.Nodes {
+		if !n.IsMirrored() {
+			i := unchangedItem(manifest, n)
+			i.Label = p.Origins[n.Name].Owner
+			d.Items = append(d.Items, i)
+		}
+	}
+	return d
 }
 
 // job checks the conditions that concern the job as a whole.

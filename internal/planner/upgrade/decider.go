@@ -38,6 +38,7 @@ func (o Outcome) MarshalText() ([]byte, error) { return []byte(o.String()), nil 
 
 // Item is the decision on one operator, or on a part of its state.
 type Item struct {
+	Kind     string  `json:"kind,omitempty"` // set by Decision.Summary for a job in SQL, whose names Operator then has
 	Operator string  `json:"operator"`       // name of the operator; empty: the whole job
 	Part     string  `json:"part,omitempty"` // a handle or an aggregate, for example; empty: the whole operator
 	Outcome  Outcome `json:"outcome"`
@@ -111,6 +112,7 @@ type Decision struct {
 	replaced []replacement
 	altered  []replacement
 	starts   map[string]bool
+	subjects map[string]subject // by label; nil unless the job is written in SQL
 }
 
 // Verdict returns the most severe outcome, or Kept if there are no items.

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
@@ -290,8 +291,8 @@ func (d *decider) values(was, t *pb.Table) {
 			d.report(t.Operator, "value "+c.Name, Dropped, "it was removed")
 		case is.Type != c.Type || is.Shape != c.Shape:
 			d.report(t.Operator, "value "+c.Name, Refused,
-				"it was %s and is %s: give the new value another name, and drop the old one", cmp.Or(c.Shape, c.Type),
-				cmp.Or(is.Shape, is.Type))
+				"it was %s and is %s: give the new value another name, and drop the old one", cmp.Or(c.Shape, types.NameOfStored(c.Type)),
+				cmp.Or(is.Shape, types.NameOfStored(is.Type)))
 		}
 	}
 	// Added columns.
@@ -323,7 +324,7 @@ func aggregateList(columns []*pb.Column) string {
 	for _, c := range columns {
 		text := c.Aggregate.GetFunction()
 		if a := c.Aggregate; a.GetColumn() != "" {
-			text += " of " + a.Column + " " + a.Type
+			text += " of " + a.Column + " " + types.NameOfStored(a.Type)
 		}
 		if !slices.Contains(all, text) {
 			all = append(all, text)
@@ -358,7 +359,7 @@ func columnList(columns []*pb.Column) string {
 	var all []string
 	for _, c := range columns {
 		if c.Name != plan.GlobalKey {
-			all = append(all, c.Name+" "+c.Type)
+			all = append(all, c.Name+" "+types.NameOfStored(c.Type))
 		}
 	}
 	return cmp.Or(strings.Join(all, ", "), "empty")
