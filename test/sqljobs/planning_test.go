@@ -1,4 +1,4 @@
-package sqljobs
+package sqljobs_test
 
 import (
 	"bytes"
@@ -130,7 +130,7 @@ func TestOnlyTheSameProgramCanAttachToAStoredPlan(t *testing.T) {
 	}
 }
 
-func runUntilIdle(b *testing.B, script string) {
+func benchmarkStart(b *testing.B, script string) {
 	b.Helper()
 	if _, err := run.Run(b.Context(), sqljob.Parse("j.sql", script, nil), run.Options{Bucket: "bucket", UntilIdle: true}); err != nil {
 		b.Fatal(err)
@@ -152,9 +152,9 @@ func BenchmarkEditBesideViews(b *testing.B) {
 			for i := range views {
 				script += view(fmt.Sprint("v", i), i)
 			}
-			runUntilIdle(b, script)
+			benchmarkStart(b, script)
 			for i := 0; b.Loop(); i++ {
-				runUntilIdle(b, script+view("edited", views+i))
+				benchmarkStart(b, script+view("edited", views+i))
 			}
 		})
 	}
@@ -177,9 +177,9 @@ func BenchmarkStartWithColumns(b *testing.B) {
 				create table u (c2 int, c3 int) with (connector = 'file', url = 't*.csv', watch = '1s');
 				create materialized view v as select * from t where c1 > 0;
 				create materialized view joined as select v.*, u.c3 as other from v join u using (c2);`
-			runUntilIdle(b, script)
+			benchmarkStart(b, script)
 			for b.Loop() {
-				runUntilIdle(b, script)
+				benchmarkStart(b, script)
 			}
 		})
 	}
