@@ -63,5 +63,5 @@ func holdCopies(manifest *pb.Manifest, before map[string]pb.TableCopy, partial b
 // NewRejection returns a rejection whose text may be stored.
 func NewRejection(sink string, cause pb.Rejection_Cause, text string) *pb.Rejection {
 	text = strings.ToValidUTF8(secret.Redact(text), "\uFFFD")
-	return &pb.Rejection{Sink: sink, Cause: cause, Error: fmt.Sprintf("%.1000s", text)}
+	return &pb.Rejection{Operator: sink, Cause: cause, Error: fmt.Sprintf("%.1000s", text)}
 }

@@ -31,7 +31,7 @@ func (m *Machine) RequestReplan(now time.Time, rejections ...*pb.Rejection) {
 		m.replan, m.draining, m.idleStop = &Replan{}, false, false
 	}
 	for _, r := range rejections {
-		if !slices.ContainsFunc(m.replan.Rejections, func(known *pb.Rejection) bool { return known.Sink == r.Sink }) {
+		if !slices.ContainsFunc(m.replan.Rejections, func(known *pb.Rejection) bool { return known.Operator == r.Operator }) {
 			m.replan.Rejections = append(m.replan.Rejections, r)
 		}
 	}

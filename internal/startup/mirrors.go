@@ -188,8 +188,8 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 		}
 	}
 	for _, r := range p.flags.Rejections {
-		facts.Rejections[r.Sink] = mirror.Rejection{Error: r.Error, Changed: r.Cause == pb.Rejection_CHANGED_DESTINATION,
-			OfRow: r.Cause == pb.Rejection_ROW}
+		facts.Rejections[r.Operator] = mirror.Rejection{Error: r.Error,
+			Changed: r.Cause == pb.Rejection_CHANGED_DESTINATION, OfRow: r.Cause == pb.Rejection_ROW}
 	}
 	tables := m.Decide(facts)
 	if p.env.Store == nil { // without a bucket, the job's own destinations would seem to belong to another run

@@ -47,7 +47,7 @@ func TestFailedFence(t *testing.T) {
 				t.Fatal("the failure of a mirrored table ends the job")
 			}
 			got := p.rejections()
-			if len(got) != 1 || got[0].Sink != "out" || got[0].Cause != pb.Rejection_DESTINATION ||
+			if len(got) != 1 || got[0].Operator != "out" || got[0].Cause != pb.Rejection_DESTINATION ||
 				got[0].Error != errFenceDenied.Error() {
 				t.Errorf("the rejections are %v, want one of the destination with the error of Fence", got)
 			}

@@ -96,7 +96,7 @@ type ValueTable struct {
 // Describe returns the manifest entry of the table, given its operator and the table of the accumulators.
 func (v ValueTable) Describe(n *operator.Node, accumulators *pb.Table) *pb.Table {
 	t := operator.TableOf(n, v.Kind, v.Part, v.Label)
-	t.Evolution, t.Needs = pb.Evolution_POSITIONAL, accumulators.Name
+	t.Evolution, t.Needs = pb.Evolution_AGGREGATES, accumulators.Name
 	t.Columns = operator.ColumnsOf(v.Schema)
 	for i, a := range v.Aggregates {
 		t.Columns[i].Aggregate = a

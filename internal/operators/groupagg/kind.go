@@ -35,7 +35,7 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 		return nil, err
 	}
 	t := operator.TableOf(n, aggfunc.GroupsTable, "", "groups")
-	t.Evolution = pb.Evolution_POSITIONAL
+	t.Evolution = pb.Evolution_AGGREGATES
 	t.Columns = append(g.Columns(), operator.ColumnsOf(groupColumns())...)
 	all := []*pb.Table{t}
 	for _, v := range g.ValueTables() {

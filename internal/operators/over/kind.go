@@ -111,7 +111,7 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 		return []*pb.Table{rows, marks}, nil
 	}
 	keys := operator.TableOf(n, keysPart, keysPart, "frames")
-	keys.Evolution, keys.Columns, keys.Terms = pb.Evolution_POSITIONAL, operator.ColumnsOf(counterFields()), w.terms()
+	keys.Evolution, keys.Columns, keys.Terms = pb.Evolution_AGGREGATES, operator.ColumnsOf(counterFields()), w.terms()
 	if g != nil && w.running {
 		keys.Columns = append(keys.Columns, g.list.Columns()...)
 	}

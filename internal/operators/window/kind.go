@@ -96,7 +96,7 @@ func windowTable(n *operator.Node, kind, label string, extra []arrow.Field) (*pb
 	if err != nil {
 		return t, nil, err
 	}
-	t.Evolution, t.Columns = pb.Evolution_POSITIONAL, append(aggs.Columns(), operator.ColumnsOf(extra)...)
+	t.Evolution, t.Columns = pb.Evolution_AGGREGATES, append(aggs.Columns(), operator.ColumnsOf(extra)...)
 	for _, c := range t.Columns {
 		if c.Name == firingColumn.Name {
 			c.Role = pb.Role_FIRING

@@ -43,7 +43,7 @@ func windowTable(name string, stage uint32) *pb.Table {
 		Key:       []*pb.Column{{Name: "user", Type: "utf8"}},
 		Terms:     []*pb.Term{{Name: "size", Value: "1h0m0s"}},
 		Columns:   []*pb.Column{{Name: "0.n", Type: "int64", Aggregate: &pb.Aggregate{Function: "count"}}},
-		Evolution: pb.Evolution_POSITIONAL,
+		Evolution: pb.Evolution_AGGREGATES,
 		Label:     "windows",
 	}
 }

@@ -265,7 +265,7 @@ func (d *decider) columns(before, n *plan.Node, was, t *pb.Table) error {
 			d.values(was, t)
 		}
 	case isValueTable(t): // its aggregates are unchanged
-	case t.Evolution == pb.Evolution_POSITIONAL:
+	case t.Evolution == pb.Evolution_AGGREGATES:
 		return d.evolveAggregates(before, n, was, t)
 	case holdsRows(n, t):
 		return d.evolveRows(before, n, was, t)
