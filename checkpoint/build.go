@@ -59,6 +59,7 @@ func ReplaceView(manifest *pb.Manifest, name string, node []byte, t *pb.Table) *
 		return nil
 	}
 	v := &pb.ReplacedView{Name: name, Node: node, Table: t, Epoch: manifest.Epoch, CommittedUs: manifest.CommittedUs}
+	v.Id = RecordOf(manifest, t.Operator).GetId()
 	if manifest.Held != nil {
 		v.Epoch, v.CommittedUs = manifest.Held.Epoch, manifest.Held.CommittedUs
 	}

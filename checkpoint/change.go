@@ -1,6 +1,8 @@
 package checkpoint
 
 import (
+	"slices"
+
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -20,10 +22,13 @@ type Change struct {
 	Destinations []string
 	Build        *pb.Build
 	Renamed      []string // the tables of views that keep their rows, but publish other columns
+	// Kept has the names of the tables that keep their rows. Any other table starts empty, even
+	// under an old name.
+	Kept map[string]bool
 }
 
 // Changed returns the manifest that upgrades a job to a new plan. It starts a new term and restarts
-// every group.
+// every group. The caller must complete it with RecordResults.
 func Changed(old *pb.Manifest, c Change) *pb.Manifest {
 	manifest := proto.CloneOf(old)
 	manifest.Term++
@@ -37,10 +42,11 @@ func Changed(old *pb.Manifest, c Change) *pb.Manifest {
 	}
 	manifest = proto.CloneOf(manifest) // objects are renumbered below
 	forgetOperators(manifest.History)
-	endReplacedLogs(old, manifest)
-	for _, table := range c.Renamed {
-		if l := ViewLogOf(manifest, table); l != nil { // a subscriber's rows have the old columns
-			l.Epoch = manifest.Epoch
+	endResults(old, manifest, c.Kept)
+	endReplacedLogs(manifest, c.Kept)
+	for _, t := range manifest.Tables {
+		if slices.Contains(c.Renamed, t.Name) { // a subscriber's rows have the old columns
+			refuseEarlierCursors(manifest, t.Operator)
 		}
 	}
 	BumpGeneration(manifest)

@@ -15,7 +15,7 @@ func Project(manifest *pb.Manifest, group uint32) *pb.Manifest {
 	s.out.Plan, s.out.Tables, s.out.Pins, s.out.Objects = nil, nil, nil, nil
 	s.out.Described, s.out.History, s.out.Suspended = nil, nil, nil
 	s.out.Incidents, s.out.Latest, s.out.Destinations, s.out.Held = nil, nil, nil, nil
-	s.out.Definition = nil
+	s.out.Definition, s.out.Results = nil, nil
 	if manifest.Instance != nil {
 		s.out.Instance = &pb.Instance{Id: manifest.Instance.Id}
 	}

@@ -2,7 +2,6 @@ package checkpoint
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -115,30 +114,23 @@ func endUnservedLogs(manifest *pb.Manifest) {
 	})
 }
 
-// endReplacedLogs removes the logs of the views whose rows a new plan has not kept. Both manifests
-// must have the same objects.
-func endReplacedLogs(old, next *pb.Manifest) {
-	segmentsOf := func(manifest *pb.Manifest, table string) map[[2]int64]bool {
-		segments := map[[2]int64]bool{}
-		for _, r := range References(manifest) {
-			if r.Table == table {
-				segments[[2]int64{int64(r.Object), r.Offset}] = true
-			}
+// endReplacedLogs removes the logs of the views whose tables a new plan has not kept.
+func endReplacedLogs(manifest *pb.Manifest, kept map[string]bool) {
+	manifest.ViewLogs = slices.DeleteFunc(manifest.ViewLogs, func(l *pb.ViewLog) bool { return !kept[l.Table] })
+	endUnservedLogs(manifest)
+}
+
+// refuseEarlierCursors keeps subscriptions to the view of an operator from resuming at the
+// checkpoints so far. They present only a name and a number, which have stood for other rows.
+func refuseEarlierCursors(manifest *pb.Manifest, operator string) {
+	for _, t := range manifest.Tables {
+		if t.Operator != operator {
+			continue
 		}
-		return segments
-	}
-	columnsOf := func(manifest *pb.Manifest, table string) *pb.Table {
-		t := find(manifest.Tables, func(t *pb.Table) bool { return t.Name == table })
-		return &pb.Table{Key: t.GetKey(), Columns: t.GetColumns()}
-	}
-	for _, l := range old.ViewLogs {
-		// A view without segments may still have pieces, whose rows have the old columns.
-		sameColumns := proto.Equal(columnsOf(old, l.Table), columnsOf(next, l.Table))
-		if !sameColumns || !maps.Equal(segmentsOf(old, l.Table), segmentsOf(next, l.Table)) {
-			EndViewLog(next, l.Table)
+		if l := ViewLogOf(manifest, t.Name); l != nil {
+			l.Epoch = manifest.Epoch
 		}
 	}
-	endUnservedLogs(next)
 }
 
 // withoutHistory returns a manifest as a pin or BACKUP keeps it. A restore begins new logs, so a

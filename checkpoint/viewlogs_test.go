@@ -170,7 +170,7 @@ func TestLogTimesNeverFall(t *testing.T) {
 func TestLogEndsWithTheRowsOfItsView(t *testing.T) {
 	j := newLogged(t, time.Hour)
 	j.checkpoint(nil)
-	same := Change{Stages: j.manifest.Stages, Tables: j.manifest.Tables}
+	same := Change{Stages: j.manifest.Stages, Tables: j.manifest.Tables, Kept: map[string]bool{"t": true}}
 	emptied := Change{Stages: twoGroups().Stages, Tables: j.manifest.Tables}
 	for name, c := range map[string]struct {
 		next      *pb.Manifest

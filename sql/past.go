@@ -2,6 +2,7 @@ package sql
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
@@ -47,10 +48,20 @@ func (s *snapshot) Saved(name []parser.Ident, savepoint string) (*algebra.Table,
 	if err != nil {
 		return nil, problem(sqlstate.SystemError, "read savepoint %q of job %s: %v", savepoint, job, err)
 	}
-	m, err := saved.Find(current.Name)
+	m, err := saved.Counterpart(current)
 	if err != nil {
 		return nil, problem(sqlstate.UndefinedTable, "in savepoint %q, %v", savepoint, s.withoutHiddenViews(err))
 	}
+	// An earlier query may have selected columns or rows that an edit has removed to hide them.
+	if s.grants != nil && !current.Covers(m) {
+		return nil, problem(sqlstate.InsufficientPrivilege, "view %s had another definition in savepoint %q, and "+
+			"grants cover only the current one", current.QualifiedName(), savepoint)
+	}
+	if m.ID != current.ID {
+		s.warn(fmt.Sprintf("view %s had another definition in savepoint %q", current.QualifiedName(), savepoint))
+	}
+	m = new(*m)
+	m.Name = current.Name // a grant need not cover its earlier name
 	s.warnOfOmissions(job, m)
 	s.warnOfClock(job, m)
 	return published.Table(m), nil

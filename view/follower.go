@@ -41,6 +41,26 @@ func (v *View) Find(name string) (*Materialized, error) {
 	}
 }
 
+// Counterpart returns the view that has the ID of a view of another checkpoint, under any name. If
+// there is none, it is like Find for that view's name.
+func (v *View) Counterpart(of *Materialized) (*Materialized, error) {
+	all, err := v.Materialized()
+	if err != nil {
+		return nil, err
+	}
+	var renamed *Materialized
+	for _, m := range all {
+		// During a build, the earlier rows of one name may also be the current rows of another.
+		if m.ID == of.ID && (renamed == nil || m.Name == of.Name) {
+			renamed = m
+		}
+	}
+	if renamed != nil {
+		return renamed, nil
+	}
+	return v.Find(of.Name)
+}
+
 // MissingError reports that a job has no materialized view with a name.
 type MissingError struct {
 	Job, Name string

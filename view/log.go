@@ -25,10 +25,13 @@ func (m *Materialized) QualifiedName() string { return m.snap.manifest.Job + "."
 
 // log returns the view's log. The error is of kind Retry if the view has no rows for readers yet.
 func (m *Materialized) log() (*pb.ViewLog, error) {
-	if l := checkpoint.ViewLogOf(m.snap.manifest, m.table.Name); l != nil && !m.snap.manifest.ViewsEmpty {
-		return l, nil
+	l := checkpoint.ViewLogOf(m.snap.manifest, m.table.Name)
+	// The table of an earlier definition has no log, but another view may have a table of that
+	// name.
+	if l == nil || m.table.replaced != nil || m.snap.manifest.ViewsEmpty {
+		return nil, m.notBuilt()
 	}
-	return nil, m.notBuilt()
+	return l, nil
 }
 
 // logDecoder builds batches from logged rows, with the columns that readers know.

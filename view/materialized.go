@@ -27,7 +27,10 @@ import (
 // Materialized is a stream that a job has published with Stream.View, as of one checkpoint. Its rows
 // always reflect whole source transactions. It is valid until its View is closed.
 type Materialized struct {
-	Name   string
+	Name string
+	// ID identifies the definition that has computed the rows. It stays the same if an edit renames
+	// the view, or renames or drops columns, and changes when the view has been built again.
+	ID     uint64
 	Schema *arrow.Schema // the columns of the stream, all nullable
 	Key    []arrow.Field // the columns by which rows can be looked up
 	// Rows is the number of stored rows. It includes old versions, and counts duplicates once.
@@ -74,11 +77,16 @@ func (v *View) Materialized() ([]*Materialized, error) {
 func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 	sizes := checkpoint.TableSizes(s.manifest)
 	modifiers := sourceModifiers{}
+	ids := map[string]uint64{}
+	for _, r := range s.manifest.Results {
+		ids[r.Operator] = r.Id
+	}
 	for _, t := range s.tables {
 		if t.published == nil {
 			continue
 		}
 		m := &Materialized{Name: t.published.Name, Query: t.query, Comments: t.comments, view: v, snap: s}
+		m.ID = ids[t.Operator]
 		size := sizes[t.Name]
 		if checkpoint.Building(s.manifest, t.Operator) {
 			m.Building = checkpoint.DescribeBuild(s.manifest)
@@ -89,6 +97,7 @@ func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 			if t, err = replacedTable(earlier); err != nil {
 				return nil, err
 			}
+			m.ID = earlier.Id
 			m.Earlier = &Earlier{earlier.Epoch, time.UnixMicro(earlier.CommittedUs), true}
 			size = checkpoint.TableSizes(&pb.Manifest{Stages: []*pb.Stage{earlier.Stage}})[t.Name]
 		}
@@ -161,6 +170,21 @@ func (m *Materialized) partitions() ([]*pb.Partition, error) {
 		return nil, m.notBuilt()
 	}
 	return checkpoint.ViewPartitions(m.snap.manifest, m.table.stage)
+}
+
+// Covers reports whether another checkpoint's view has the definition of m, and no column that m
+// has dropped. Whoever may read m then learns nothing from it but earlier values.
+func (m *Materialized) Covers(other *Materialized) bool {
+	isVisible := map[string]bool{}
+	for _, c := range m.table.published.Visible() {
+		isVisible[c.Stored] = true
+	}
+	for _, c := range other.table.published.Visible() {
+		if !isVisible[c.Stored] {
+			return false
+		}
+	}
+	return m.ID == other.ID
 }
 
 // storedName returns the name under which a column is stored.

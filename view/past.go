@@ -37,7 +37,7 @@ func (m *Materialized) AtCheckpoint(n uint64) (*Past, Cursor, error) {
 		return nil, Cursor{}, err
 	}
 	first, last := l.Since, checkpoint.WholeEpoch(m.snap.manifest)
-	if l.Epoch > 0 { // before a restore or a new definition, this number stood for other rows
+	if l.Epoch > 0 { // before a restore, a new definition or a new name, this number stood for other rows
 		first = max(first, l.Epoch+1)
 	}
 	switch {

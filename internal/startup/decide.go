@@ -192,6 +192,7 @@ func (a *attempt) complete() {
 	if a.flags.AllowStateLoss && manifest.Build != nil {
 		manifest.Build.Whole = nil
 	}
+	a.recordResults()
 	// This start does what a recovery has asked for, and the next one must not do it again.
 	manifest.Recovery = nil
 	recovers := last.GetRecovery() != nil || a.isDamaged()

@@ -87,6 +87,10 @@ func decide(manifest *pb.Manifest, now Job, avoidRebuild bool) (Decision, error)
 	d.stages()
 	d.outputs()
 	d.edit.Tables, d.edit.Destinations = d.tables, d.destinations()
+	d.edit.Kept = map[string]bool{}
+	for name, t := range d.kept {
+		d.edit.Kept[name] = t != nil
+	}
 	for _, o := range manifest.Operators {
 		n := now.Plan.Node(o.Name)
 		if n == nil {

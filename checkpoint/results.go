@@ -1,0 +1,60 @@
+package checkpoint
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/plan"
+)
+
+// Each view and sink has a record in the manifest. Its id stands for the rows of one definition,
+// whatever their name. Changed removes the records of the results that start empty, and
+// RecordResults adds the missing ones.
+
+// RecordOf returns the record of the view or sink with an operator of the manifest's plan, or nil.
+func RecordOf(manifest *pb.Manifest, operator string) *pb.Result {
+	return find(manifest.GetResults(), func(r *pb.Result) bool { return r.Operator == operator })
+}
+
+// RecordResults gives each view and sink of p a record in the first manifest of a term. p must be
+// its plan.
+func RecordResults(manifest *pb.Manifest, p *plan.Plan) {
+	known := map[string]*pb.Result{}
+	for _, r := range manifest.Results {
+		known[r.Operator] = r
+	}
+	names := p.ResultNames()
+	manifest.Results = nil
+	for _, n := range p.Nodes {
+		name, isResult := names[n.Name]
+		if !isResult {
+			continue
+		}
+		r := known[n.Name]
+		if r == nil {
+			// A clone counts its terms from 1 again, but has another run.
+			id := xxh3.HashString(fmt.Sprint(manifest.Run, "/", manifest.Term, "/", n.Name))
+			r = &pb.Result{Id: id, Name: name, Operator: n.Name, Sink: n.Sink != nil}
+		}
+		if r.Name != name { // a subscriber of this name has had the rows of another view
+			refuseEarlierCursors(manifest, n.Name)
+			r.Name = name
+		}
+		manifest.Results = append(manifest.Results, r)
+	}
+}
+
+// endResults removes the records of the results whose rows a new plan has not kept.
+func endResults(old, next *pb.Manifest, kept map[string]bool) {
+	startsEmpty := map[string]bool{}
+	for _, t := range slices.Concat(old.Tables, next.Tables) {
+		startsEmpty[t.Operator] = startsEmpty[t.Operator] || !kept[t.Name]
+	}
+	for _, operator := range next.Build.GetResults() { // a sink may have no table
+		startsEmpty[operator] = startsEmpty[operator] || !Building(old, operator)
+	}
+	next.Results = slices.DeleteFunc(next.Results, func(r *pb.Result) bool { return startsEmpty[r.Operator] })
+}
