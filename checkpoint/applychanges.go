@@ -14,10 +14,7 @@ import (
 // applyAll changes the manifest. It cannot fail, because everything has been checked before.
 func applyAll(manifest *pb.Manifest, all []*applier) {
 	index := newObjectIndex(manifest)
-	// Twins may differ during a build. A group may not have learned yet that the build has ended.
-	partial := slices.ContainsFunc(all, func(f *applier) bool {
-		return f.r.Partial || (f.r.TwinsDiffer && manifest.Build == nil)
-	})
+	partial := slices.ContainsFunc(all, func(f *applier) bool { return f.r.Partial || f.showsDifferingTwins() })
 	holdViews(manifest, partial)
 	copies := copiesBySink(manifest)
 	ended := !slices.ContainsFunc(manifest.Sources, (*pb.Source).GetLive)
@@ -46,7 +43,7 @@ func applyAll(manifest *pb.Manifest, all []*applier) {
 	recordCaughtUp(manifest, all)
 	manifest.Ended = manifest.Ended || ended
 	behind := slices.ContainsFunc(all, func(f *applier) bool { return f.r.Behind })
-	settleBuild(manifest, partial, behind)
+	settleBuild(manifest, all, partial, behind)
 	settleFill(manifest, all, partial)
 	holdCopies(manifest, copies, partial)
 	closeOutputs(manifest, all, partial)

@@ -12,7 +12,7 @@ import (
 
 // An edit starts its added and changed results from empty state, beside the others, which keep running.
 // While they catch up, readers see the last rows of each replaced view, and the outputs of the sinks stay
-// open. One commit ends the build: it shows the new views, lets the outputs close, and drops the old rows.
+// open. The commit of a swap shows its new views, lets its outputs close, and drops the old rows.
 
 // Building reports whether the operator of a view, an index or a sink has yet to catch up after an edit.
 func Building(manifest *pb.Manifest, operator string) bool {
@@ -116,9 +116,10 @@ func subtract(ranges []*pb.HashRange, cut *pb.HashRange) (left []*pb.HashRange) 
 	return left
 }
 
-// settleBuild ends the build at the first checkpoint at which its results are complete. Inside a source
-// transaction, they may lack rows although every source has caught up before.
-func settleBuild(manifest *pb.Manifest, partial, behind bool) {
+// settleBuild ends each swap at the first checkpoint at which its results are complete, and the
+// build once nothing is left. Inside a source transaction, results may lack rows although every
+// source has caught up before.
+func settleBuild(manifest *pb.Manifest, all []*applier, partial, behind bool) {
 	b := manifest.Build
 	if b == nil {
 		return
@@ -127,37 +128,67 @@ func settleBuild(manifest *pb.Manifest, partial, behind bool) {
 	for _, x := range b.Backfills {
 		x.Waits = x.Waits && behind
 	}
+	isBehind := map[string]bool{}
+	for _, f := range all {
+		for _, source := range slices.Concat(f.r.BehindSources, f.r.DifferingTwins) {
+			isBehind[source] = !manifest.Ended
+		}
+	}
+	settleSwaps(manifest, partial, isBehind)
 	awaitsSources := len(b.Sources) > 0 && behind && !manifest.Ended
-	if len(b.Backfills) == 0 && !partial && !awaitsSources {
+	if len(b.Swaps)+len(b.Backfills) == 0 && !partial && !awaitsSources {
 		manifest.Build = nil
 	}
+}
+
+// showsDifferingTwins reports whether visible results depend on a source that differs from its
+// twins. Its group may not have learned yet that the source has left the build.
+func (f *applier) showsDifferingTwins() bool {
+	for _, source := range f.r.DifferingTwins {
+		if !slices.Contains(f.manifest.Build.GetSources(), source) {
+			return true
+		}
+	}
+	return false
 }
 
 // CheckBuild returns an error of kind Invalid if the next manifest shows that input has vanished which the
 // build of the last one needs, so that it would shorten a result.
 func CheckBuild(last, next *pb.Manifest) error {
 	for _, name := range last.GetBuild().GetWhole() {
-		if warnings := SourceOf(next, name).GetWarnings(); len(warnings) > 0 {
-			return base.WithKind(base.Invalid, fmt.Errorf("the new rows of %s may lack input that the earlier ones have: "+
-				"source %q: %s\nReaders still see the earlier rows. Restore a savepoint from before the edit, or start the job "+
-				"with --allow-state-loss", strings.Join(SummarizeBuild(last).Results, ", "), name, warnings[0]))
+		warnings := SourceOf(next, name).GetWarnings()
+		if len(warnings) == 0 {
+			continue
 		}
+		var affected []string
+		for _, operator := range last.Build.Results {
+			if slices.Contains(swapOf(last.Build, operator).Sources, name) {
+				affected = append(affected, LabelOf(last, operator))
+			}
+		}
+		return base.WithKind(base.Invalid, fmt.Errorf("the new rows of %s may lack input that the earlier ones have: "+
+			"source %q: %s\nReaders still see the earlier rows. Restore a savepoint from before the edit, or start the job "+
+			"with --allow-state-loss", strings.Join(affected, ", "), name, warnings[0]))
 	}
 	return nil
 }
 
-// BuildProgress returns the fraction of its input that a build has read. It returns false if it cannot
-// tell, because a source has no known size.
-func BuildProgress(manifest *pb.Manifest) (done float64, known bool) {
-	done, known = 1, !BackfillWaits(manifest)
-	for _, b := range manifest.GetBuild().GetBackfills() {
+// WholeBuild stands for all results in calls of BuildProgress and DescribeBuild.
+const WholeBuild = ""
+
+// BuildProgress returns the fraction of its input that the build of a result has read, given its
+// operator. It returns false if it cannot tell, because a source has no known size.
+func BuildProgress(manifest *pb.Manifest, operator string) (done float64, known bool) {
+	swap := swapOf(manifest.GetBuild(), operator)
+	done, known = 1, !awaitsColumns(manifest, swap)
+	for _, name := range swap.Backfills {
 		left := uint64(0)
-		for _, r := range b.Ranges {
+		for _, r := range BackfillOf(manifest, name).GetRanges() {
 			left += r.Hi - r.Lo
 		}
 		done = min(done, 1-float64(left)/float64(HashSpace))
 	}
-	for _, name := range manifest.GetBuild().GetSources() {
+	for _, name := range swap.Sources {
 		var read, total float64
 		for _, s := range SourceOf(manifest, name).GetSplits() {
 			size := float64(max(1, s.Bytes))
@@ -175,16 +206,23 @@ func BuildProgress(manifest *pb.Manifest) (done float64, known bool) {
 	return done, known
 }
 
-// DescribeBuild says how far a build is, as in "40% done".
-func DescribeBuild(manifest *pb.Manifest) string {
-	if done, known := BuildProgress(manifest); known {
+// awaitsColumns reports whether a backfill of a swap waits for its source to send the stored rows
+// again.
+func awaitsColumns(manifest *pb.Manifest, swap *pb.Swap) bool {
+	return slices.ContainsFunc(swap.Backfills, func(name string) bool { return BackfillOf(manifest, name).GetWaits() })
+}
+
+// DescribeBuild says how far the build of a result is, given its operator, as in "40% done".
+func DescribeBuild(manifest *pb.Manifest, operator string) string {
+	if done, known := BuildProgress(manifest, operator); known {
 		return fmt.Sprintf("%d%% done", min(99, int(100*done)))
 	}
-	if BackfillWaits(manifest) {
-		return "reading more columns of " + strings.Join(manifest.Build.Sources, ", ")
+	swap := swapOf(manifest.GetBuild(), operator)
+	if awaitsColumns(manifest, swap) {
+		return "reading more columns of " + strings.Join(swap.Sources, ", ")
 	}
 	rows := int64(0)
-	for _, name := range manifest.GetBuild().GetSources() {
+	for _, name := range swap.Sources {
 		for _, s := range SourceOf(manifest, name).GetSplits() {
 			rows += s.Rows
 		}
@@ -200,9 +238,9 @@ type BuildSummary struct {
 
 // SummarizeBuild returns nil unless some results are being built.
 func SummarizeBuild(manifest *pb.Manifest) *BuildSummary {
-	operators, describe := slices.Clone(manifest.GetBuild().GetResults()), DescribeBuild
+	operators, progress := slices.Clone(manifest.GetBuild().GetResults()), DescribeBuild(manifest, WholeBuild)
 	if Filling(manifest) {
-		describe = DescribeFill
+		progress = DescribeFill(manifest)
 		for _, t := range manifest.Tables {
 			if t.Kind == ViewKind && !slices.Contains(operators, t.Operator) {
 				operators = append(operators, t.Operator)
@@ -212,7 +250,7 @@ func SummarizeBuild(manifest *pb.Manifest) *BuildSummary {
 	if len(operators) == 0 {
 		return nil
 	}
-	s := &BuildSummary{Progress: describe(manifest)}
+	s := &BuildSummary{Progress: progress}
 	for _, operator := range operators {
 		s.Results = append(s.Results, LabelOf(manifest, operator))
 	}

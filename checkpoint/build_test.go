@@ -1,9 +1,11 @@
 package checkpoint
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 func TestABuildEndsWhenItsResultsAreComplete(t *testing.T) {
@@ -47,5 +49,56 @@ func TestABuildEndsWhenItsResultsAreComplete(t *testing.T) {
 		if building && !objectSet(manifest)[pack] {
 			t.Fatalf("%q: the earlier rows of the view are garbage", step.why)
 		}
+	}
+}
+
+func TestEachResultSwapsWithItsReaders(t *testing.T) {
+	p := &plan.Plan{}
+	add := func(name string, view bool, inputs ...int) int {
+		n := &plan.Node{ID: len(p.Nodes), Name: name, Inputs: inputs}
+		if view {
+			n.View = &plan.ViewSpec{Name: name}
+		}
+		p.Nodes = append(p.Nodes, n)
+		return n.ID
+	}
+	src, stored := add("src", false), add("stored", false)
+	add("quick", true, add("quick.rows", false, src))
+	rows := add("changed.rows", false, src)
+	add("changed", true, rows)
+	add("reader", true, add("reader.rows", false, rows, add("replay", false, stored)))
+	add("slow", true, add("slow.rows", false, add("other", false)))
+
+	manifest := twoGroups()
+	manifest.Build = &pb.Build{Results: []string{"quick", "changed", "reader", "slow"}, Sources: []string{"src", "other"},
+		Whole: []string{"src"}, Backfills: []*pb.Backfill{NewBackfill("replay")},
+		Replaced: []*pb.ReplacedView{{Name: "quick", Stage: &pb.Stage{}}, {Name: "changed", Stage: &pb.Stage{}}}}
+	RecordResults(manifest, p)
+	PlanSwaps(manifest, p)
+	replayed := []*pb.Backfill{NewBackfill("replay")}
+	for _, step := range []struct {
+		behind, differing []string
+		replayed          []*pb.Backfill
+		want              string // the results that are left, the replaced views, and whether views are held
+	}{
+		{behind: []string{"src", "other"}, want: "[quick changed reader slow] 2 false"},
+		{behind: []string{"other"}, differing: []string{"src"}, want: "[quick changed reader slow] 2 false"},
+		{behind: []string{"other"}, want: "[changed reader slow] 1 false"},
+		// The group has yet to learn that a visible view reads this source.
+		{behind: []string{"other"}, differing: []string{"src"}, replayed: replayed, want: "[changed reader slow] 1 true"},
+		{behind: []string{"other", "src"}, want: "[slow] 0 false"},
+		{want: "[] 0 false"},
+	} {
+		a, b := nextReports(manifest)
+		a.Behind, a.BehindSources, a.DifferingTwins = step.behind != nil, step.behind, step.differing
+		b.Backfills = step.replayed
+		mustApply(t, manifest, a, b)
+		build := manifest.Build
+		if got := fmt.Sprint(build.GetResults(), len(build.GetReplaced()), manifest.Held != nil); got != step.want {
+			t.Fatalf("got %s, want %s", got, step.want)
+		}
+	}
+	if manifest.Build != nil {
+		t.Errorf("the build continues: %v", manifest.Build)
 	}
 }

@@ -22,7 +22,7 @@ func Project(manifest *pb.Manifest, group uint32) *pb.Manifest {
 	s.out.Congested = Congested(manifest)
 	if manifest.Build != nil {
 		s.out.Build = shallow(manifest.Build)
-		s.out.Build.Replaced = nil
+		s.out.Build.Replaced, s.out.Build.Swaps = nil, nil
 	}
 	s.index = newObjectIndex(s.out)
 	s.sources()

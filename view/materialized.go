@@ -89,7 +89,7 @@ func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 		m.ID = ids[t.Operator]
 		size := sizes[t.Name]
 		if checkpoint.Building(s.manifest, t.Operator) {
-			m.Building = checkpoint.DescribeBuild(s.manifest)
+			m.Building = checkpoint.DescribeBuild(s.manifest, t.Operator)
 		} else if checkpoint.Filling(s.manifest) {
 			m.Building, m.Earlier = checkpoint.DescribeFill(s.manifest), beforeCopy(s.manifest)
 		}

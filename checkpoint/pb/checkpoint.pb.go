@@ -5789,7 +5789,6 @@ type Report struct {
 	TimersDropped int64 `protobuf:"varint,22,opt,name=timers_dropped,json=timersDropped,proto3" json:"timers_dropped,omitempty"`
 	// The barrier fell inside a source transaction, so job-wide outputs must stay open.
 	Partial            bool                 `protobuf:"varint,27,opt,name=partial,proto3" json:"partial,omitempty"`
-	TwinsDiffer        bool                 `protobuf:"varint,28,opt,name=twins_differ,json=twinsDiffer,proto3" json:"twins_differ,omitempty"`          // twin sources have read different input
 	DifferingTwins     []string             `protobuf:"bytes,520,rep,name=differing_twins,json=differingTwins,proto3" json:"differing_twins,omitempty"` // the sources of a build that have read other input than their twins
 	BehindSources      []string             `protobuf:"bytes,521,rep,name=behind_sources,json=behindSources,proto3" json:"behind_sources,omitempty"`    // the sources of a build that have not caught up
 	Behind             bool                 `protobuf:"varint,230,opt,name=behind,proto3" json:"behind,omitempty"`                                      // a source has not caught up with its input since the worker started
@@ -5984,13 +5983,6 @@ func (x *Report) GetTimersDropped() int64 {
 func (x *Report) GetPartial() bool {
 	if x != nil {
 		return x.Partial
-	}
-	return false
-}
-
-func (x *Report) GetTwinsDiffer() bool {
-	if x != nil {
-		return x.TwinsDiffer
 	}
 	return false
 }
@@ -9883,7 +9875,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\aexample\x18\x04 \x01(\tR\aexample\"<\n" +
 	"\fUnknownField\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
-	"\arecords\x18\x02 \x01(\x03R\arecords\"\xeb\r\n" +
+	"\arecords\x18\x02 \x01(\x03R\arecords\"\xce\r\n" +
 	"\x06Report\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1e\n" +
@@ -9910,8 +9902,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\fdead_written\x18\x14 \x03(\v2\x1c.sabot.checkpoint.v1.DeadKeyR\vdeadWritten\x12\x14\n" +
 	"\x05swept\x18\x15 \x01(\bR\x05swept\x12%\n" +
 	"\x0etimers_dropped\x18\x16 \x01(\x03R\rtimersDropped\x12\x18\n" +
-	"\apartial\x18\x1b \x01(\bR\apartial\x12!\n" +
-	"\ftwins_differ\x18\x1c \x01(\bR\vtwinsDiffer\x12(\n" +
+	"\apartial\x18\x1b \x01(\bR\apartial\x12(\n" +
 	"\x0fdiffering_twins\x18\x88\x04 \x03(\tR\x0edifferingTwins\x12&\n" +
 	"\x0ebehind_sources\x18\x89\x04 \x03(\tR\rbehindSources\x12\x17\n" +
 	"\x06behind\x18\xe6\x01 \x01(\bR\x06behind\x12\x18\n" +
@@ -9933,7 +9924,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"log_merges\x18\x91\x03 \x03(\v2\x1d.sabot.checkpoint.v1.LogMergeR\tlogMerges\x1a;\n" +
 	"\rCaughtUpEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01\"z\n" +
+	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01J\x04\b\x1c\x10\x1d\"z\n" +
 	"\tReportLog\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x1d\n" +
 	"\n" +

@@ -22,3 +22,30 @@ func (p *Plan) ResultNames() map[string]string {
 	}
 	return names
 }
+
+// RowsOfView returns the node whose output a view stores. Other results may read that node instead
+// of the view.
+func (p *Plan) RowsOfView(view *Node) *Node {
+	rows := p.Nodes[view.Inputs[0]]
+	if rows.Kind == KindKeyBy {
+		return p.Nodes[rows.Inputs[0]]
+	}
+	return rows
+}
+
+// WalkUpstream visits n and the nodes upstream once each. It skips the inputs of a node if visit
+// returns false.
+func (p *Plan) WalkUpstream(n *Node, visit func(*Node) bool) {
+	seen := map[int]bool{}
+	for queue := []*Node{n}; len(queue) > 0; queue = queue[1:] {
+		if !visit(queue[0]) {
+			continue
+		}
+		for _, in := range queue[0].Inputs {
+			if !seen[in] {
+				seen[in] = true
+				queue = append(queue, p.Nodes[in])
+			}
+		}
+	}
+}

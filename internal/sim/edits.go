@@ -186,8 +186,8 @@ func (a auditor) checkReleased(v shownView) {
 
 // checkBuilding checks a commit in the middle of a build: it loses no progress, and publishes nothing.
 func (a auditor) checkBuilding(old *pb.Manifest, d definition) {
-	before, _ := checkpoint.BuildProgress(&pb.Manifest{Build: old.Build})
-	after, _ := checkpoint.BuildProgress(&pb.Manifest{Build: a.manifest.Build})
+	before, _ := checkpoint.BuildProgress(&pb.Manifest{Build: old.Build}, d.name())
+	after, _ := checkpoint.BuildProgress(&pb.Manifest{Build: a.manifest.Build}, d.name())
 	if after < before {
 		a.j.fail("the build of %s goes back from %v to %v", d.name(), before, after)
 	}

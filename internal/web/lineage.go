@@ -127,10 +127,7 @@ func (l *lineage) assignOwners(anchored map[string]*relation) {
 		}
 		named[l.label(n)] = r
 		if n.View != nil {
-			rows := nodes[n.Inputs[0]]
-			if rows.Kind == plan.KindKeyBy {
-				rows = nodes[rows.Inputs[0]]
-			}
+			rows := l.plan.RowsOfView(n)
 			publishers[rows.ID] = append(publishers[rows.ID], r)
 		}
 	}

@@ -115,8 +115,8 @@ func (x *Relation) addAnchor(j *jobSnapshot, n *plan.Node, u usage) {
 		}
 	}
 	if checkpoint.Building(j.manifest, n.Name) {
-		x.Build = &Build{Progress: checkpoint.DescribeBuild(j.manifest)}
-		if done, known := checkpoint.BuildProgress(j.manifest); known {
+		x.Build = &Build{Progress: checkpoint.DescribeBuild(j.manifest, n.Name)}
+		if done, known := checkpoint.BuildProgress(j.manifest, n.Name); known {
 			x.Build.Done = &done
 		}
 	} else if n.View != nil && checkpoint.Filling(j.manifest) {

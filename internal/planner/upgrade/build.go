@@ -170,7 +170,8 @@ func (d *decider) planBuild() {
 func unchangedItem(manifest *pb.Manifest, n *plan.Node) Item {
 	i := Item{Operator: n.Name, Label: n.Label()}
 	if checkpoint.Building(manifest, n.Name) {
-		i.Reason, i.summary = fmt.Sprintf("it is still being built (%s)", checkpoint.DescribeBuild(manifest)), true
+		i.Reason = fmt.Sprintf("it is still being built (%s)", checkpoint.DescribeBuild(manifest, n.Name))
+		i.summary = true
 	}
 	return i
 }

@@ -78,6 +78,17 @@ func (l *keyedLane) backfill(hasInput bool) (stepped bool, err error) {
 	return true, nil
 }
 
+// behindSources returns the lane's entries of pb.Report.BehindSources.
+func (l *sourceLane) behindSources() (names []string) {
+	for _, name := range l.manifest.Load().GetBuild().GetSources() {
+		isBehind := func(s *activeSplit) bool { return s.in.name == name && s.isBehind() }
+		if l.replaying() || slices.ContainsFunc(l.splits, isBehind) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // onlyBuilds reports whether all results of a source are hidden until it has caught up.
 func onlyBuilds(manifest *pb.Manifest, p *plan.Plan, source *plan.Node) bool {
 	isVisible := func(n *plan.Node) bool {

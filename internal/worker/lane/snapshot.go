@@ -60,9 +60,11 @@ type part struct {
 	ended        bool
 	partial      bool // the barrier fell inside a source transaction
 	behind       bool // as in pb.Report
-	twinsDiffer  bool // as in pb.Report
-	backfills    []*pb.Backfill
-	spilled      spilled
+
+	behindSources, differingTwins []string // as in pb.Report
+
+	backfills []*pb.Backfill
+	spilled   spilled
 }
 
 // copy copies up to about n changed rows of each operator, and reports whether all are copied.
@@ -272,7 +274,8 @@ func (e *Encoded) AddTo(r *pb.Report, p *pack.Writer) {
 		}
 		r.Ended, r.Partial = r.Ended && x.ended, r.Partial || x.partial
 		reportCaughtUp(r, x.caughtUp)
-		r.TwinsDiffer = r.TwinsDiffer || x.twinsDiffer
+		r.BehindSources = append(r.BehindSources, x.behindSources...)
+		r.DifferingTwins = append(r.DifferingTwins, x.differingTwins...)
 		r.Behind, r.FailOnBad = r.Behind || x.behind, r.FailOnBad || x.failOnBad
 	}
 	reportCounts(r, ops, why)

@@ -229,6 +229,9 @@ func (l *sourceLane) caught(s *activeSplit) {
 	}
 	s.caught = true
 	l.behind--
+	if slices.Contains(l.manifest.Load().GetBuild().GetSources(), s.in.name) {
+		l.dirty.Store(true) // a swap may wait only for this split
+	}
 }
 
 // noteCaughtUp notifies the worker if all splits have caught up, once their watermark has been
@@ -359,6 +362,7 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 	p.partial = l.openTransaction() != nil ||
 		slices.ContainsFunc(l.splits, func(s *activeSplit) bool { return s.truncating != nil })
 	p.behind = l.caughtUp.Load() != l.found+1
+	p.behindSources = l.behindSources()
 	if err := l.noteTwins(p); err != nil {
 		return err
 	}
@@ -409,7 +413,13 @@ func (l *sourceLane) noteTwins(p *part) error {
 		return nil
 	}
 	building := l.manifest.Load().GetBuild().GetSources()
-	p.behind, p.twinsDiffer = true, true
+	p.behind = true
+	for _, in := range l.inputs {
+		isTwin := func(other *sourceInput) bool { return other.twins == in.twins }
+		if slices.Contains(building, in.name) && !twinsAgree(l.inputs, l.splits, isTwin) {
+			p.differingTwins = append(p.differingTwins, in.name)
+		}
+	}
 	isVisible := func(in *sourceInput) bool { return !slices.Contains(building, in.name) }
 	p.partial = p.partial || !twinsAgree(l.inputs, l.splits, isVisible)
 	l.dirty.Store(true) // an empty poll may make them agree
