@@ -69,7 +69,8 @@ func References(manifest *pb.Manifest) iter.Seq2[*pb.Partition, *pb.Reference] {
 	}
 }
 
-// segments iterates over the references of all partitions, outputs, and held or replaced views.
+// segments iterates over the references of all partitions, outputs, and held, replaced or failed
+// views.
 func segments(manifest *pb.Manifest) iter.Seq[*pb.Reference] {
 	return func(yield func(*pb.Reference) bool) {
 		for _, r := range References(manifest) {

@@ -88,6 +88,11 @@ func frozenStages(manifest *pb.Manifest) []*pb.Stage {
 	for _, v := range manifest.Build.GetReplaced() {
 		stages = append(stages, v.Stage)
 	}
+	for _, r := range manifest.Results {
+		if st := r.Failure.GetRows().GetStage(); st != nil {
+			stages = append(stages, st)
+		}
+	}
 	return stages
 }
 

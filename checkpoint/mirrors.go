@@ -61,7 +61,11 @@ func holdCopies(manifest *pb.Manifest, before map[string]pb.TableCopy, partial b
 }
 
 // NewRejection returns a rejection whose text may be stored.
-func NewRejection(sink string, cause pb.Rejection_Cause, text string) *pb.Rejection {
+func NewRejection(operator string, cause pb.Rejection_Cause, text string) *pb.Rejection {
 	text = strings.ToValidUTF8(secret.Redact(text), "\uFFFD")
-	return &pb.Rejection{Operator: sink, Cause: cause, Error: fmt.Sprintf("%.1000s", text)}
+	limit := 1000 // a mirror may have thousands of tables
+	if cause == pb.Rejection_OPERATOR {
+		limit = maxFailureText
+	}
+	return &pb.Rejection{Operator: operator, Cause: cause, Error: fmt.Sprintf("%.*s", limit, text)}
 }

@@ -16,15 +16,17 @@ import (
 
 // RecordOf returns the record of the view or sink with an operator of the manifest's plan, or nil.
 func RecordOf(manifest *pb.Manifest, operator string) *pb.Result {
-	return find(manifest.GetResults(), func(r *pb.Result) bool { return r.Operator == operator })
+	return find(manifest.GetResults(), func(r *pb.Result) bool { return r.Operator == operator && !hasFailed(r) })
 }
 
-// RecordResults gives each view and sink of p a record in the first manifest of a term. p must be
-// its plan.
+// RecordResults gives each view and sink of p a record in the first manifest of a term, and removes
+// all others. p must be its plan.
 func RecordResults(manifest *pb.Manifest, p *plan.Plan) {
 	known := map[string]*pb.Result{}
 	for _, r := range manifest.Results {
-		known[r.Operator] = r
+		if !hasFailed(r) {
+			known[r.Operator] = r
+		}
 	}
 	names := p.ResultNames()
 	manifest.Results = nil
@@ -56,5 +58,7 @@ func endResults(old, next *pb.Manifest, kept map[string]bool) {
 	for _, operator := range next.Build.GetResults() { // a sink may have no table
 		startsEmpty[operator] = startsEmpty[operator] || !Building(old, operator)
 	}
-	next.Results = slices.DeleteFunc(next.Results, func(r *pb.Result) bool { return startsEmpty[r.Operator] })
+	next.Results = slices.DeleteFunc(next.Results, func(r *pb.Result) bool {
+		return startsEmpty[r.Operator] || hasFailed(r) // see RecordFailures
+	})
 }

@@ -149,7 +149,12 @@ func settleSwaps(manifest *pb.Manifest, partial bool, isBehind map[string]bool) 
 func endSwap(manifest *pb.Manifest, s *pb.Swap) {
 	build := manifest.Build
 	for _, operator := range s.Results {
-		if r := RecordOf(manifest, operator); r != nil && !r.Sink {
+		r := RecordOf(manifest, operator)
+		if r == nil { // an index
+			continue
+		}
+		r.Failures = 0
+		if !r.Sink {
 			build.Replaced = slices.DeleteFunc(build.Replaced, func(v *pb.ReplacedView) bool { return v.Name == r.Name })
 		}
 	}

@@ -30,6 +30,9 @@ type Reply struct {
 	TablesSetAside  int `json:"tables_set_aside,omitempty"`
 	TablesFollowing int `json:"tables_following,omitempty"` // mirrored tables whose copy is complete
 	TablesCopying   int `json:"tables_copying,omitempty"`
+	// FailedResults counts the views and sinks that the job has set aside. Warnings has the
+	// reasons.
+	FailedResults int `json:"failed_results,omitempty"`
 	// DamagedObjects counts the objects that were missing or truncated when they were last verified.
 	DamagedObjects int64 `json:"damaged_objects,omitempty"`
 	// StalledSeconds is how long invocations have been missing their final checkpoint.
@@ -87,6 +90,7 @@ func replyOf(res run.Result) Reply {
 		FilesSetAside:  res.FilesSetAside,
 		TablesSetAside: res.TablesSetAside,
 		FailingRows:    res.Failing,
+		FailedResults:  len(res.FailedResults),
 		DamagedObjects: res.DamagedObjects,
 		StalledSeconds: res.Stalled.Seconds(),
 		Warnings:       res.Warnings(),
@@ -120,7 +124,7 @@ func (r Reply) record(to io.Writer, job string, slowSinks map[string]time.Durati
 			FilesSetAside:  r.FilesSetAside,
 			TablesSetAside: r.TablesSetAside,
 			FailingRows:    r.FailingRows,
-			Failed:         failure != nil,
+			Failed:         failure != nil || r.FailedResults > 0,
 			SlowSinks:      slowSinks,
 			Stalled:        time.Duration(r.StalledSeconds * float64(time.Second)),
 			DamagedObjects: r.DamagedObjects,

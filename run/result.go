@@ -67,6 +67,8 @@ type Result struct {
 	InputWarnings  []string
 	FilesSetAside  int // input files that are currently skipped as unreadable
 	TablesSetAside int // tables that mirrors currently cannot keep up to date
+	// FailedResults has the reason for each view or sink that the job has set aside, by its name.
+	FailedResults map[string]string
 	// DamagedObjects counts the objects of the job and its savepoints that were missing or truncated
 	// when they were last verified.
 	DamagedObjects int64
@@ -149,6 +151,12 @@ func summarize(manifest *pb.Manifest) Result {
 		Failing: checkpoint.FailingRows(manifest), Started: time.UnixMicro(manifest.StartedUs)}
 	r.InputWarnings, r.FilesSetAside = checkpoint.InputWarnings(manifest), checkpoint.FilesSetAside(manifest)
 	r.DamagedObjects, r.damage = manifest.Damage.GetObjects(), checkpoint.DamageWarning(manifest)
+	for _, failed := range checkpoint.FailedResults(manifest) {
+		if r.FailedResults == nil {
+			r.FailedResults = map[string]string{}
+		}
+		r.FailedResults[failed.Name] = checkpoint.FailureReason(failed)
+	}
 	// Zero means unset, and must map to the zero time rather than to 1970.
 	if manifest.CommittedUs != 0 {
 		r.Committed = time.UnixMicro(manifest.CommittedUs)
@@ -237,6 +245,9 @@ func (r Result) Warnings() string {
 	}
 	for _, w := range r.InputWarnings {
 		fmt.Fprintf(&b, "Warning: %s\n", w)
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.FailedResults)) {
+		fmt.Fprintf(&b, "Warning: %q has failed, and is not kept up to date: %s\n", name, r.FailedResults[name])
 	}
 	if r.damage != "" {
 		fmt.Fprintf(&b, "Warning: %s\n", r.damage)

@@ -252,6 +252,9 @@ func (o *Options) home() string {
 // Run runs a job in this process until its input has ended and all output is published. If ctx is
 // canceled first, Run takes a final checkpoint and returns context.Cause(ctx). Even after an error,
 // the Result describes any known progress. Use sabot.KindOf to classify errors.
+//
+// If only some results fail, the job may continue without them; see Result.FailedResults. A run
+// that ends by itself then commits the others, and returns an error of kind Invalid.
 func Run(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 	return runStandalone(ctx, job, o, nil)
 }

@@ -3,6 +3,7 @@ package sql
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -62,6 +63,9 @@ func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.
 	if v == nil {
 		return nil, err
 	}
+	if err := x.checkHasServed(job, v); err != nil {
+		return nil, err
+	}
 	x.warnOfView(ctx, job, v)
 	if x.subscription != nil {
 		return x.subscription.table(job, v)
@@ -105,12 +109,25 @@ func (x *execution) findJobView(ctx context.Context, name []parser.Ident) (strin
 	return "", nil, missing
 }
 
+// checkHasServed refuses to read a view that has failed without rows.
+func (x *execution) checkHasServed(job string, v *view.Materialized) error {
+	if v.Failure == "" || v.Earlier != nil {
+		return nil
+	}
+	return problem(outsideHistory, "view %s.%s has failed before it was built: %s", job, v.Name,
+		x.visibleCause(job, v.Failure))
+}
+
 // warnOfView notes all that the reader of a view's current rows must know. The caller holds the lock.
 func (x *execution) warnOfView(ctx context.Context, job string, v *view.Materialized) {
 	x.warnOfOmissions(job, v)
 	x.warnOfClock(job, v)
 	switch {
 	case v.Earlier == nil: // its rows are current
+	case v.Failure != "":
+		reason, _, _ := strings.Cut(x.visibleCause(job, v.Failure), "\n")
+		x.warn(fmt.Sprintf("view %s.%s has failed, and has its rows as of %s until it is built again: %s",
+			job, v.Name, v.Earlier.Committed.UTC().Format(time.RFC3339), reason))
 	case !v.Earlier.Redefined:
 		x.warn(fmt.Sprintf("view %s.%s is still being built (%s), and has its rows as of %s until then",
 			job, v.Name, v.Building, v.Earlier.Committed.UTC().Format(time.RFC3339)))

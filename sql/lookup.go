@@ -123,7 +123,7 @@ func (x *execution) viewToLookUp(ctx context.Context, name []parser.Ident) (
 			return err
 		}
 		x.warnOfView(ctx, job, m)
-		return nil
+		return x.checkHasServed(job, m)
 	})
 	return m, version, m != nil && err == nil
 }

@@ -62,6 +62,9 @@ func (s *snapshot) Saved(name []parser.Ident, savepoint string) (*algebra.Table,
 	}
 	m = new(*m)
 	m.Name = current.Name // a grant need not cover its earlier name
+	if err := s.checkHasServed(job, m); err != nil {
+		return nil, err
+	}
 	s.warnOfOmissions(job, m)
 	s.warnOfClock(job, m)
 	return published.Table(m), nil

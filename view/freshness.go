@@ -61,7 +61,7 @@ func (v *View) Freshness(ctx context.Context) (Freshness, error) {
 }
 
 // Of returns the freshness of one of the checkpoint's views, which differs from that of its job only while the
-// view is being built. Its lag is then unknown, unless it has earlier rows.
+// view is being built, or has failed. Its lag is then unknown, unless it has earlier rows.
 func (f Freshness) Of(m *Materialized) Freshness {
 	switch {
 	case m.Earlier != nil:
@@ -69,7 +69,7 @@ func (f Freshness) Of(m *Materialized) Freshness {
 		if f.State != Retained {
 			f.Lag = max(f.Lag, m.view.store.Clock.Now().Sub(f.Committed))
 		}
-	case m.Building != "":
+	case m.Building != "", m.Failure != "":
 		f.Lag = -1
 	}
 	return f

@@ -43,9 +43,9 @@ type IndexRange struct {
 }
 
 // Indexes returns the secondary indexes of the view, in the order of their names. It returns none while the
-// view is being built.
+// view is being built, or has failed.
 func (m *Materialized) Indexes() (all []*Index) {
-	if m.Building != "" {
+	if m.Building != "" || m.Failure != "" {
 		return nil
 	}
 	visible := m.table.published.Visible()

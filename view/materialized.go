@@ -52,7 +52,11 @@ type Materialized struct {
 	// table is copied. Meanwhile it has the last rows from before the edit or the copy. If there
 	// are none, it cannot be read.
 	Building string
-	// Earlier is set while the view has these earlier rows, which no longer advance.
+	// Failure is the error for which the job has set the view aside, and is empty if there is none.
+	// It may quote rows of the view's input. The view then has its last rows. If there are none, it
+	// cannot be read.
+	Failure string
+	// Earlier is set while the view has such earlier rows, which no longer advance.
 	Earlier *Earlier
 
 	view  *View
@@ -60,15 +64,15 @@ type Materialized struct {
 	table *table
 }
 
-// Earlier identifies the checkpoint whose rows a view has while it is being built.
+// Earlier identifies the checkpoint whose rows a view has while it is being built, or has failed.
 type Earlier struct {
 	Checkpoint uint64
 	Committed  time.Time
 	Redefined  bool // the rows stem from an earlier definition, rather than from an earlier copy of a table
 }
 
-// Materialized returns the job's materialized views, in the order of its graph. A later Refresh does
-// not affect them. All callers share them, so they must not be modified.
+// Materialized returns the job's materialized views in the order of its graph, and then the failed
+// ones. A later Refresh does not affect them. All callers share them, so they must not be modified.
 func (v *View) Materialized() ([]*Materialized, error) {
 	all, err := v.current().materialized()
 	return slices.Clone(all), err
@@ -79,7 +83,9 @@ func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 	modifiers := sourceModifiers{}
 	ids := map[string]uint64{}
 	for _, r := range s.manifest.Results {
-		ids[r.Operator] = r.Id
+		if r.Failure == nil {
+			ids[r.Operator] = r.Id
+		}
 	}
 	for _, t := range s.tables {
 		if t.published == nil {
@@ -106,7 +112,11 @@ func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 		m.use(t)
 		all = append(all, m)
 	}
-	return all, s.err
+	if s.err != nil {
+		return all, s.err
+	}
+	failed, err := v.failedViews(s)
+	return append(all, failed...), err
 }
 
 // beforeCopy returns the checkpoint whose rows the views have while a table is copied, or nil.
@@ -157,6 +167,10 @@ func (t *table) typeOf(column string) arrow.DataType {
 }
 
 func (m *Materialized) notBuilt() error {
+	if m.Failure != "" { // not every reader may see the reason
+		return base.WithKind(base.Retry, fmt.Errorf("view %q of job %s has failed, and has no changes until it is built "+
+			"again", m.Name, m.snap.manifest.Job))
+	}
 	return base.WithKind(base.Retry, fmt.Errorf("view %q of job %s is still being built (%s): let the job run, and try "+
 		"again later", m.Name, m.snap.manifest.Job, m.Building))
 }
@@ -164,6 +178,9 @@ func (m *Materialized) notBuilt() error {
 // partitions returns the partitions from which readers take the rows.
 func (m *Materialized) partitions() ([]*pb.Partition, error) {
 	switch {
+	case m.Failure != "" && m.Earlier == nil:
+		return nil, base.WithKind(base.Invalid, fmt.Errorf("view %q of job %s has failed before it was built: %s",
+			m.Name, m.snap.manifest.Job, m.Failure))
 	case m.table.replaced != nil:
 		return m.table.replaced.Stage.Partitions, nil
 	case m.Building != "" && m.Earlier == nil:

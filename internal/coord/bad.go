@@ -110,7 +110,7 @@ func (m *Machine) tooManyBad(manifest *pb.Manifest, reports ...*pb.Report) error
 		}
 		b.WriteString("\nAfter you fix the job or the input, the next start reads the uncommitted records again. " +
 			"To continue without them, run once with --max-bad 100% (SABOT_MAX_BAD=100%); they are then kept as dead letters.")
-		return base.WithKind(base.Invalid, errors.New(b.String()))
+		return operatorError{o.Name, base.WithKind(base.Invalid, errors.New(b.String()))}
 	}
 	return nil
 }

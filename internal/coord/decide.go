@@ -175,7 +175,7 @@ func (m *Machine) applyCheckpoint(body *pb.Manifest, c *commitInFlight) {
 		reports = append(reports, m.open.reports[g.Id])
 	}
 	out := m.apply(body, reports...)
-	if m.tooManyFailing(body, reports) != nil && awaitsRepair(body, reports) {
+	if err := m.tooManyFailing(body, reports); err != nil && awaitsRepair(body, reports) && !m.failsOnlyBuild(err) {
 		out = m.applyAsPartial(body, reports)
 	}
 	if out.Reason != checkpoint.Applied {
@@ -196,7 +196,7 @@ func (m *Machine) applyCheckpoint(body *pb.Manifest, c *commitInFlight) {
 	}
 	// Nothing is committed in this case, so that a corrected job reads these records again.
 	if err := cmp.Or(m.tooManyBad(body, reports...), m.tooManyFailing(body, reports)); err != nil {
-		m.finish(&End{Err: err}, "too many bad records")
+		m.fail(err, "too many bad records")
 	} else if err := vanishedColumn(body); err != nil {
 		m.finish(&End{Err: err}, "a column has vanished")
 	} else if err := checkpoint.CheckBuild(m.manifest, body); err != nil {

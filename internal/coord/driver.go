@@ -40,6 +40,9 @@ type Options struct {
 	RetainEvery time.Duration // time between retained checkpoints [5 min]
 	// MaxBad is the fraction of bad records above which the job stops; 0: no limit.
 	MaxBad float64
+	// Containment lets the term end for a new plan if an error concerns only some results. It may
+	// be nil.
+	Containment Containment
 	// UntilIdle ends the job once it has caught up with its input and published the due outputs.
 	// That may take any time, as long as the job never goes for StopTimeout without progress.
 	UntilIdle bool
@@ -324,6 +327,7 @@ func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore
 		Retain:            d.opt.Retain,
 		RetainEvery:       d.opt.RetainEvery,
 		MaxBad:            d.opt.MaxBad,
+		Containment:       d.opt.Containment,
 		Inline:            DefaultInlineLimits(),
 		ListingOutages:    d.listings.outages,
 		Random:            func() string { return d.opt.Clock.Random(8) },
@@ -396,6 +400,15 @@ func (l *loop) run(ctx context.Context) error {
 		// Act before waiting, because the next input may be the result of one of these actions.
 		if end := l.act(ctx, l.m.Ready()); end != nil {
 			l.replan.Store(end.Replan)
+			if end.Replan != nil && l.m.commit != nil {
+				// A canceled write might take effect later, and so fence off the next term.
+				select {
+				case err := <-l.commits:
+					return err
+				case <-ctx.Done():
+					return context.Cause(ctx)
+				}
+			}
 			return end.Err
 		}
 		if addresses := l.m.listeners(); !maps.Equal(addresses, l.Listeners()) {

@@ -28,19 +28,20 @@ func (m *Machine) tooManyFailing(manifest *pb.Manifest, reports []*pb.Report) er
 		if failing == 0 { // which saves looking the operator up
 			continue
 		}
-		if before, _ := checkpoint.Failing(checkpoint.OperatorOf(m.manifest, o.Name)); failing <= before {
+		if !m.showsNewFailures(manifest, o.Name, failing) {
 			continue
 		}
+		refuse := func(err error) error { return operatorError{o.Name, base.WithKind(base.Invalid, err)} }
 		label := checkpoint.LabelOf(manifest, o.Name)
 		rows := max(failing, o.RowsIn-o.RowsGone) // a join may fail on more pairs than it has rows
 		fraction := float64(failing) / float64(rows)
 		var problem, alternative string
 		switch {
 		case publishes(manifest, o.Name): // omitting either row would make the destination arbitrary
-			return base.WithKind(base.Invalid, fmt.Errorf("sink %q, at %s: %s\nUse a key that identifies the rows, or "+
+			return refuse(fmt.Errorf("sink %q, at %s: %s\nUse a key that identifies the rows, or "+
 				"correct them at their source, and start the job again", label, cause.Example, cause.Reason))
 		case asserts(manifest, o.Name): // the result would lack an unknown number of rows
-			return base.WithKind(base.Invalid, fmt.Errorf("%q: %s", label, cause.Reason))
+			return refuse(fmt.Errorf("%q: %s", label, cause.Reason))
 		case failOnBad:
 			problem = fmt.Sprintf("operator %q fails on %s (stopped by --on-bad-record fail)",
 				label, english.Plural(int(failing), "row", ""))
@@ -52,12 +53,23 @@ func (m *Machine) tooManyFailing(manifest *pb.Manifest, reports []*pb.Report) er
 		default:
 			continue
 		}
-		return base.WithKind(base.Invalid, errors.New(problem+
-			"\nThe most frequent cause, as in "+cause.Example+": "+cause.Reason+
-			"\nCorrect the rows at their source or fix the job, and start it again. To continue without these rows, "+
-			alternative+"; they are then listed as dead letters until they are corrected."))
+		return refuse(errors.New(problem +
+			"\nThe most frequent cause, as in " + cause.Example + ": " + cause.Reason +
+			"\nCorrect the rows at their source or fix the job, and start it again. To continue without these rows, " +
+			alternative + "; they are then listed as dead letters until they are corrected."))
 	}
 	return nil
+}
+
+// showsNewFailures reports whether readers of the next manifest would lack more rows of an
+// operator. The failures of a build count only when it ends. It may read their repair until then,
+// without holding back the other results.
+func (m *Machine) showsNewFailures(next *pb.Manifest, operator string, failing int64) bool {
+	if hidden := m.hiddenResultsOf(operator); hidden != nil {
+		return endsBuild(next, hidden)
+	}
+	before, _ := checkpoint.Failing(checkpoint.OperatorOf(m.manifest, operator))
+	return failing > before
 }
 
 // vanishedColumn returns an error if a column has vanished from a source of change events. No reader

@@ -25,6 +25,7 @@ type Settings struct {
 	Retain            int           // number of retained checkpoints
 	RetainEvery       time.Duration // time between retained checkpoints
 	MaxBad            float64
+	Containment       Containment     // nil: every error stops the job
 	SkipLost          map[string]bool // sources that may lose rows
 	// If UntilIdle is not 0, the job drains once it has caught up. The drain fails after this long
 	// without progress.

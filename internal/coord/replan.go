@@ -11,7 +11,7 @@ import (
 
 // Replan is the outcome of a term that has ended so that the job can continue with another plan.
 type Replan struct {
-	Rejections []*pb.Rejection // at most one for each sink
+	Rejections []*pb.Rejection // at most one for each operator
 }
 
 // RequestReplan stops the job gracefully, but tells the workers to come back. A stop that the user has
@@ -20,7 +20,7 @@ func (m *Machine) RequestReplan(now time.Time, rejections ...*pb.Rejection) {
 	if m.end != nil {
 		return
 	}
-	if m.stopping && !m.idleStop && m.replan == nil {
+	if m.stopsOnRequest() {
 		if m.draining && len(rejections) > 0 { // it would wait for that output in vain
 			m.finish(&End{Err: base.WithKind(base.Invalid, errors.New(rejections[0].Error))}, "an output is rejected")
 		}

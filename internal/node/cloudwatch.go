@@ -29,6 +29,7 @@ func reportMetrics(ctx context.Context, h *host, to io.Writer, d *coord.Driver, 
 		report.TablesSetAside = mirrors.CountSetAside(planned)
 		if manifest := d.Manifest(); manifest != nil {
 			report.DeadLetters, report.LateRows = manifest.Dead-last.dead, manifest.Late-last.late
+			report.Failed = report.Failed || checkpoint.HasFailedResults(manifest)
 			report.FilesSetAside = checkpoint.FilesSetAside(manifest)
 			report.FailingRows = checkpoint.FailingRows(manifest)
 			report.DamagedObjects = manifest.Damage.GetObjects()

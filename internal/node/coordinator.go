@@ -81,9 +81,10 @@ func (c Coordinator) Run(ctx context.Context) (Outcome, error) {
 
 	l := &leader{Coordination: c.Coordination, host: h, starter: starter, tenure: tenure}
 	recorder := recorder{host: h, starter: starter, flags: flags}
-	return recorder.record(ctx, func() (Outcome, error) {
+	outcome, err := recorder.record(ctx, func() (Outcome, error) {
 		return l.replanning(ctx, flags, func(flags startup.Flags) (Outcome, error) { return c.runTerm(ctx, l, flags) })
 	})
+	return outcome, outcome.withFailedResults(flags, err)
 }
 
 func (c Coordinator) runTerm(ctx context.Context, l *leader, flags startup.Flags) (Outcome, error) {

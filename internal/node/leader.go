@@ -55,6 +55,9 @@ func (l *leader) newTerm(flags startup.Flags, start startup.Start, tune func(*co
 		Outage:      h.activity.watch.Outage,
 		Requests:    h.activity.watch.Calls,
 	}
+	if !flags.Drain { // it cannot change the plan
+		opt.Containment = startup.Containment{Plan: start.Graph.Plan}
+	}
 	if flags.Invocation {
 		opt.Invocation, opt.Unchecked = start.Resumes() && !start.MustCommit, start.Last.Manifest
 	}

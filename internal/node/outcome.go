@@ -1,13 +1,16 @@
 package node
 
 import (
+	"errors"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/startup"
 )
 
 // Outcome is what a process that has coordinated a job knows at its end, even after an error.
@@ -33,6 +36,21 @@ type Outcome struct {
 
 // finished reports whether the input has ended and all output is published.
 func (o Outcome) finished() bool { return o.Manifest.GetFinishedUs() != 0 }
+
+// withFailedResults returns the error of a run, or else one for the failed results of a run that
+// has ended by itself. Whoever has started it must learn of them. The job as a whole has not
+// failed, so this is not recorded.
+func (o Outcome) withFailedResults(flags startup.Flags, err error) error {
+	endedByItself := o.finished() || (flags.UntilIdle && !o.StopRequested)
+	if err != nil || !endedByItself {
+		return err
+	}
+	var errs []error
+	for _, r := range checkpoint.FailedResults(o.Manifest) {
+		errs = append(errs, errors.New(checkpoint.FailureWarning(r)))
+	}
+	return base.WithKind(base.Invalid, errors.Join(errs...))
+}
 
 // counts are the totals of a run at one checkpoint.
 type counts struct {

@@ -41,6 +41,9 @@ func (p *phases) run(ctx context.Context, flags startup.Flags) (Outcome, error) 
 		if outcome, err = p.fanOut(ctx, flags, *backlog); err != nil || outcome.finished() {
 			return outcome, err
 		}
+		if outcome.replan != nil {
+			flags = flags.ForReplan(outcome.replan.Rejections)
+		}
 		if p.taskError != nil {
 			notice("The invocation continues without tasks: " + p.taskError.Error())
 			return p.runToEnd(ctx, flags)

@@ -35,10 +35,14 @@ func (l *leader) replanning(ctx context.Context, flags startup.Flags,
 			return outcome, base.WithKind(base.Retry, errors.New("the tables of a mirror keep changing, so the job cannot "+
 				"catch up; nothing is lost, and the next run continues from the last checkpoint"))
 		}
-		if err := l.pause(ctx, min(firstReplanWait<<min(futile, 4), lastReplanWait)); err != nil {
+		flags = flags.ForReplan(outcome.replan.Rejections)
+		wait := min(firstReplanWait<<min(futile, 4), lastReplanWait)
+		if flags.OperatorErrors() != nil && futile == 0 { // the other results must not wait
+			wait = 0
+		}
+		if err := l.pause(ctx, wait); err != nil {
 			return outcome, err
 		}
-		flags = flags.ForReplan(outcome.replan.Rejections)
 	}
 }
 

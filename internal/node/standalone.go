@@ -64,7 +64,8 @@ func (s Standalone) Run(ctx context.Context) (_ Outcome, err error) {
 		socket:   local,
 	}
 	recorder := recorder{host: h, starter: starter, flags: s.Flags}
-	return recorder.record(ctx, func() (Outcome, error) { return pair.runToEnd(ctx, s.Flags) })
+	outcome, err := recorder.record(ctx, func() (Outcome, error) { return pair.runToEnd(ctx, s.Flags) })
+	return outcome, outcome.withFailedResults(s.Flags, err)
 }
 
 // localPair is a coordinator and a worker that are connected in memory.

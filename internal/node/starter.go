@@ -31,7 +31,8 @@ type starter struct {
 	host    *host
 	env     *startup.Env
 	retrier *retrier
-	overlap *overlap  // nil unless the process is an invocation
+	overlap *overlap // nil unless the process is an invocation
+	maxBad  float64
 	metrics io.Writer // receives CloudWatch metrics while the job waits for input; may be nil
 
 	first        *counts   // at the first start that succeeded; nil until then
@@ -44,7 +45,7 @@ type starter struct {
 func newStarter(h *host, c Coordination, p patience) *starter {
 	env := &startup.Env{Job: h.program, Bucket: h.Bucket, Store: h.store, Relist: c.Relist, Clock: h.Clock, Log: h.Log,
 		Notice: h.Notice, Confirm: c.Confirm, Home: c.Home, Reconnectors: c.Reconnectors}
-	return &starter{host: h, env: env, retrier: &retrier{patience: p, process: h.Process}}
+	return &starter{host: h, env: env, maxBad: c.MaxBad, retrier: &retrier{patience: p, process: h.Process}}
 }
 
 func (s *starter) close() {
@@ -127,7 +128,7 @@ func (s *starter) try(ctx context.Context, flags startup.Flags) (start startup.S
 	if us := last.GetFailingSinceUs(); us != 0 {
 		s.failingSince = time.UnixMicro(us)
 	}
-	d, err := startup.Prepare(ctx, s.env, flags, head)
+	d, err := s.prepare(ctx, flags, head)
 	s.continuesRun = !d.Flags.Fresh
 	if err != nil {
 		err = &startup.ConnectorError{Err: err, First: last == nil}
@@ -153,6 +154,29 @@ func (s *starter) try(ctx context.Context, flags startup.Flags) (start startup.S
 			"sabot repair --cancel", err)
 	}
 	return start, s.outcome(d.Plan, last), err
+}
+
+// prepare decides on a start. The first one of a process builds the failed results again that are
+// due.
+func (s *starter) prepare(ctx context.Context, flags startup.Flags, head checkpoint.Head) (startup.Decision, error) {
+	flags.MaxBad = s.maxBad
+	if s.first == nil {
+		flags.Retry = startup.DueForRetry(flags, head.Manifest, s.host.Clock.Now())
+	}
+	previous := s.host.activity.driver.Load()
+	if previous != nil && head.Manifest.GetTerm() > previous.Manifest().GetTerm() {
+		flags.Rejections = nil // another invocation has run since, perhaps with another plan
+	}
+	d, err := startup.Prepare(ctx, s.env, flags, head)
+	if err != nil && flags.Retry != nil && ctx.Err() == nil { // nobody has asked for them, so they must not stop the job
+		s.host.Log.Warn("could not build the failed results again", "results", flags.Retry, "error", err)
+		flags.Retry = nil
+		d, err = startup.Prepare(ctx, s.env, flags, head)
+	}
+	if causes := flags.OperatorErrors(); causes != nil && base.KindOf(err) == base.Invalid {
+		err = fmt.Errorf("%s\nThe job cannot continue without the results that this concerns: %w", causes[0].Error, err)
+	}
+	return d, err
 }
 
 // outcome returns the Outcome of a committed manifest, which may be nil.

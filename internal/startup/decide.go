@@ -72,7 +72,7 @@ func decideFlags(facts *Facts, flags Flags) (d Decision, err error) {
 		}
 		d.Plan = facts.Resolved
 	}
-	if err := d.Flags.checkRebuild(d.Plan); err != nil {
+	if err := d.Flags.checkRebuild(d.Plan, last); err != nil {
 		return d, err
 	}
 	if d.Flags.Resnapshot, err = d.Flags.sourcesToResnapshot(d.Plan, last); err != nil {
@@ -125,6 +125,9 @@ func (a *attempt) build() error {
 	}
 	if a.Course == Finished {
 		return a.keepScript()
+	}
+	if err := a.recordResults(); err != nil {
+		return err
 	}
 	a.complete()
 	return nil
@@ -192,7 +195,6 @@ func (a *attempt) complete() {
 	if a.flags.AllowStateLoss && manifest.Build != nil {
 		manifest.Build.Whole = nil
 	}
-	a.recordResults()
 	// This start does what a recovery has asked for, and the next one must not do it again.
 	manifest.Recovery = nil
 	recovers := last.GetRecovery() != nil || a.isDamaged()

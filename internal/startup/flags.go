@@ -36,6 +36,7 @@ type Flags struct {
 	Existing     string // empty, RefuseExisting, AdoptExisting or ReplaceExisting
 	Partitions   int    // 0: the default, or the committed count
 	Lanes        int
+	MaxBad       float64
 	DisableRules []string
 
 	Cluster    bool // the process coordinates workers in other processes
@@ -43,8 +44,12 @@ type Flags struct {
 	// StandbyOf is the fingerprint of the committed graph when the process became a standby. It is
 	// empty if the process has not been one.
 	StandbyOf string
-	// Rejections has the errors with which sinks of mirrored tables have ended the previous term.
+	// Rejections has the errors with which mirrored tables or operators have ended the previous
+	// term.
 	Rejections []*pb.Rejection
+	// Retry names the failed results that the start builds again, although the user has not named
+	// them.
+	Retry []string
 
 	Repair    string // the id of the requested repair that this start carries out; empty if there is none
 	Confirmed bool   // its author has agreed to the deletion of published output
@@ -53,11 +58,13 @@ type Flags struct {
 // Applied returns the flags for a later start in the same process, without the one-time actions.
 func (f Flags) Applied() Flags {
 	f.Fresh, f.Resnapshot, f.Rebuild, f.Rejections = false, nil, nil, nil
+	f.Retry = nil
 	return f
 }
 
-// ForReplan returns the flags for a start that a change of a mirror has caused. The user cannot confirm
-// a loss then, so it may drop only the state of mirrored tables.
+// ForReplan returns the flags for a start that a change of a mirror or a rejection has caused. The
+// user cannot confirm a loss then, so it may drop only the state of mirrored tables and failed
+// results.
 func (f Flags) ForReplan(rejections []*pb.Rejection) Flags {
 	f = f.Applied()
 	f.AllowStateLoss, f.Existing, f.Rejections = false, "", rejections
@@ -118,13 +125,17 @@ func (f Flags) afterStandby(last *pb.Manifest) (flags Flags, notices []string) {
 	return f, notices
 }
 
-// checkRebuild returns an error if --rebuild names anything but a materialized view in SQL.
-func (f Flags) checkRebuild(p *plan.Plan) error {
+// checkRebuild returns an error if --rebuild names anything but a materialized view in SQL, or a
+// failed result of last, which may be nil.
+func (f Flags) checkRebuild(p *plan.Plan, last *pb.Manifest) error {
 	var views []string
 	for _, q := range p.Queries {
 		if q.IsView && !q.IsCopy {
 			views = append(views, q.Name)
 		}
+	}
+	for _, r := range checkpoint.FailedResults(last) {
+		views = append(views, r.Name)
 	}
 	for _, name := range f.Rebuild {
 		if !slices.Contains(views, name) {

@@ -21,7 +21,7 @@ func Prepare(ctx context.Context, env *Env, flags Flags, last checkpoint.Head) (
 	env.Identify(last.Manifest)
 	facts := Facts{
 		Outline:  env.Job.Outline,
-		Deferred: planner.IsDeferred(env.Job.Outline),
+		Deferred: planner.IsDeferred(env.Job.Outline) || flags.continuesFailures(last.Manifest),
 		Bucket:   env.Bucket,
 		Last:     last,
 		NewRun:   env.Clock.Random(4),

@@ -18,14 +18,16 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 )
 
-// Resolve returns the plan of the job with its deferred parts. A run that has progress continues from
-// the plan of last, which may be nil, so only the sources that an edit has added are described.
+// Resolve returns the plan of the job with its deferred parts, and without its failed results. A
+// run that has progress continues from the plan of last, which may be nil, so only the sources that
+// an edit has added are described.
 //
 // With an error, it returns the outline. With a NoInputError, that includes the source without input.
 func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*plan.Plan, error) {
 	job := env.Job
-	if !planner.IsDeferred(job.Outline) {
-		return job.Outline, nil
+	outline, err := withoutFailedResults(job.Outline, flags, last)
+	if err != nil || !planner.IsDeferred(outline) {
+		return job.Outline, err
 	}
 	mirrors, err := planMirrors(ctx, env, flags, last)
 	if err != nil {
@@ -46,10 +48,10 @@ func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*pl
 		req.Stored = upgrade.StoredTables(d.old, d.was)
 		req.Joinable = upgrade.JoinableArrangements(d.old)
 	}
-	p, err := planner.Compile(job.Outline, req)
+	p, err := planner.Compile(outline, req)
 	if err == nil { // the use of JSON operators decides which types are inferred
 		if d.req.Schemaless, d.req.JSONMembers = planner.Schemaless(p); len(d.req.Schemaless)+len(d.req.JSONMembers) > 0 {
-			p, err = planner.Compile(job.Outline, req)
+			p, err = planner.Compile(outline, req)
 		}
 	}
 	switch {

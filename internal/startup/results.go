@@ -1,9 +1,85 @@
 package startup
 
-import "github.com/sabot-stream/sabot/checkpoint"
+import (
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/plan"
+)
 
 // recordResults brings the records of the views and sinks in the first manifest up to date.
-func (a *attempt) recordResults() {
+func (a *attempt) recordResults() error {
 	checkpoint.RecordResults(a.Manifest, a.Graph.Plan)
 	checkpoint.PlanSwaps(a.Manifest, a.Graph.Plan)
+	last := a.facts.Last.Manifest
+	if !a.flags.continuesFailures(last) {
+		return nil
+	}
+	failed, err := newFailures(a.flags, last, a.facts.Now)
+	if err != nil {
+		return err
+	}
+	for _, r := range failed {
+		a.thenNotice("%s", checkpoint.FailureWarning(r))
+	}
+	for _, r := range checkpoint.FailedResults(last) {
+		n := a.successorOf(r)
+		if n == nil && isRedefined(r, a.facts.Outline) {
+			continue // an edit has removed it
+		}
+		if err := a.requireInputs(r, n); err != nil {
+			return err
+		}
+		if a.isDamaged() && r.Failure.Rows != nil {
+			r = proto.CloneOf(r)
+			r.Failure.Rows.Stage = nil
+		}
+		failed = append(failed, r)
+	}
+	checkpoint.RecordFailures(a.Manifest, last, failed)
+	return nil
+}
+
+// successorOf returns the view or sink of the plan that has the name of a failed one, or nil.
+func (a *attempt) successorOf(failed *pb.Result) *plan.Node {
+	for _, r := range a.Manifest.Results {
+		if r.Name == failed.Name && r.Sink == failed.Sink {
+			return a.Graph.Plan.Node(r.Operator)
+		}
+	}
+	return nil
+}
+
+// requireInputs refuses to build a failed result again as n, which may be nil, if input of its
+// earlier rows has vanished since the failure. Otherwise the build goes on to watch that input.
+func (a *attempt) requireInputs(failed *pb.Result, n *plan.Node) error {
+	if n == nil || a.flags.AllowStateLoss {
+		return nil
+	}
+	build := a.Manifest.Build
+	for _, source := range a.Graph.Plan.SourcesOf(n) {
+		isSame := func(in *pb.RequiredInput) bool { return in.Location == plan.Hash(source.Source.Identity) }
+		i := slices.IndexFunc(failed.Failure.Inputs, isSame)
+		if i < 0 || !slices.Contains(build.GetSources(), source.Name) {
+			continue
+		}
+		isListed := map[string]bool{}
+		for _, s := range checkpoint.SourceOf(a.Manifest, source.Name).GetSplits() {
+			isListed[s.Id] = true
+		}
+		for _, id := range failed.Failure.Inputs[i].Splits {
+			if !isListed[id] {
+				return a.facts.cannotResume([]string{fmt.Sprintf("the %s %q is built again, and may lack the rows of %s, "+
+					"which is no longer among its inputs", checkpoint.KindOfResult(failed), failed.Name, id)}, LossHelp)
+			}
+		}
+		if !slices.Contains(build.Whole, source.Name) {
+			build.Whole = append(build.Whole, source.Name)
+		}
+	}
+	return nil
 }

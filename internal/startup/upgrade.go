@@ -91,7 +91,8 @@ func (a *attempt) checkStaleStandby(old *pb.Manifest) error {
 	if err != nil {
 		return err
 	}
-	if len(a.Plan.Mirrors) > 0 && was.Program == a.Plan.Program { // only their tables have changed
+	replans := len(a.Plan.Mirrors) > 0 || checkpoint.HasFailedResults(old)
+	if replans && was.Program == a.Plan.Program { // the leader has changed the plan on its own
 		return nil
 	}
 	why := plan.Diff(was, a.Plan)
@@ -107,6 +108,9 @@ func (a *attempt) checkStaleStandby(old *pb.Manifest) error {
 func (a *attempt) compareState(old *pb.Manifest, graph *planner.Graph) (upgrade.Decision, error) {
 	job, err := a.upgradeJob(graph)
 	if err != nil {
+		return upgrade.Decision{}, err
+	}
+	if job.SetAside, err = setAside(a.flags, old); err != nil {
 		return upgrade.Decision{}, err
 	}
 	if job.Gaps == nil {

@@ -28,7 +28,7 @@ type Coordinator struct {
 	Wanted   int                           // number of workers that the job needs; 0: unknown
 	Stuck    int                           // number of reasons why the job makes no progress
 	Lag      map[string]Lag                // lag of each source
-	Failed   bool                          // the job or a worker has failed within the last minute
+	Failed   bool                          // a result has failed, or the job or a worker within the last minute
 	Stalled  time.Duration                 // age of uncommitted work
 	Sinks    map[string]checkpoint.Backlog // of every committed sink
 	Shuffled int64                         // bytes of shuffle objects that some reader has not consumed

@@ -172,13 +172,18 @@ func (g *group) stop() {
 // outOfMemory returns the error that ends the job when the guard has stopped the group.
 func (g *group) outOfMemory(err *memlimit.ExceededError) error {
 	cause := "most of it is in the buffers of sources and sinks, or in user code"
-	if name, bytes := g.lanes.Largest(); bytes >= 1<<20 {
+	name, bytes := g.lanes.Largest()
+	if bytes >= 1<<20 {
 		cause = fmt.Sprintf(
 			"operator %q holds the most, about %d MiB (the state of one key must fit several times over)",
 			name, bytes>>20)
 	}
-	return base.WithKind(base.Invalid, fmt.Errorf(
+	failure := base.WithKind(base.Invalid, fmt.Errorf(
 		"%w: %s; start the job again with a larger --memory, and it resumes from its last checkpoint", err, cause))
+	if bytes >= err.Limit/4 { // without a smaller operator, the job would probably fail again
+		return lane.InOperator(name, failure)
+	}
+	return failure
 }
 
 // fail records the group's first failure.

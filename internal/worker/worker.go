@@ -76,15 +76,49 @@ func (w *Worker) Serve(ctx context.Context, conn Coordinator) error {
 	defer cancel()
 	w.conn.Store(&conn)
 	defer w.conn.Store(nil)
-	err := w.serve(inner, conn)
+	inbox, recvErr := receive(inner, conn)
+	err := w.serve(inner, inbox, recvErr)
 	w.stopGroup()
 	// Report only the worker's own errors. In particular, a refused worker must not end the job.
 	own := !errors.Is(err, ErrRefused) && !errors.Is(err, ErrLost) && !errors.Is(err, ErrJobFailed)
 	if err != nil && ctx.Err() == nil && own {
 		failed := &pb.Failed{Error: secret.Redact(err.Error()), Kind: base.KindOf(err).String()}
-		_ = w.send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Failed{Failed: failed}})
+		if base.KindOf(err) == base.Invalid {
+			failed.Operator = lane.OperatorOf(err)
+		}
+		sendErr := w.send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Failed{Failed: failed}})
+		if sendErr == nil && failed.Operator != "" {
+			return w.awaitVerdict(ctx, inbox, recvErr, err)
+		}
 	}
 	return err
+}
+
+// verdictTimeout limits the wait for a coordinator that has been told of an operator's error.
+const verdictTimeout = 5 * time.Second
+
+// awaitVerdict returns the error of an operator, unless the job continues without its results. The
+// worker then ends its session like the others, and so serves the next plan.
+func (w *Worker) awaitVerdict(ctx context.Context, inbox <-chan *pb.ToWorker, recvErr <-chan error, cause error) error {
+	timeout := w.cfg.Clock.NewTimer(verdictTimeout)
+	defer timeout.Stop()
+	for {
+		select {
+		case m := <-inbox:
+			if m.GetStop().GetReconnect() {
+				_, err := w.handle(ctx, m)
+				return err
+			} else if m.GetStop() != nil {
+				return cause
+			}
+		case <-recvErr:
+			return cause
+		case <-timeout.C:
+			return cause
+		case <-ctx.Done():
+			return cause
+		}
+	}
 }
 
 // Close stops the worker's group and closes the connections of sinks.
@@ -136,8 +170,7 @@ func lost(err error) error {
 }
 
 // serve serves one connection.
-func (w *Worker) serve(ctx context.Context, conn Coordinator) error {
-	inbox, recvErr := receive(ctx, conn)
+func (w *Worker) serve(ctx context.Context, inbox <-chan *pb.ToWorker, recvErr <-chan error) error {
 	w.lastProgress = nil
 	if err := w.register(ctx, 0); err != nil {
 		return err

@@ -164,6 +164,9 @@ func assess(manifest *pb.Manifest, all []*pb.Incident, failure *pb.Incident, now
 			r.Problems = append(r.Problems, d.Summary+". "+d.Remedy)
 		}
 	}
+	for _, failed := range checkpoint.FailedResults(manifest) {
+		r.Problems = append(r.Problems, lineBreaks.Replace(checkpoint.FailureWarning(failed)))
+	}
 	if manifest.Damage != nil {
 		r.Problems = append(r.Problems, checkpoint.DamageWarning(manifest))
 	}
@@ -186,6 +189,9 @@ func assess(manifest *pb.Manifest, all []*pb.Incident, failure *pb.Incident, now
 	}
 	return r
 }
+
+// lineBreaks turns the lines of an error into the sentences of one paragraph.
+var lineBreaks = strings.NewReplacer(".\n", ". ", "\n  ", " ", "\n", ". ")
 
 func degrades(x *pb.Incident, manifest *pb.Manifest) bool {
 	switch x.Kind {

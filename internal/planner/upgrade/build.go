@@ -253,7 +253,7 @@ func (d *decider) planEnds() {
 		if was.IsResult() {
 			successor, ends := d.successorOf(was)
 			needed[was.ID] = needed[was.ID] || !ends
-			if ends {
+			if ends && !slices.Contains(d.now.SetAside, was.Name) {
 				d.checkLoss(was, successor)
 			}
 		}

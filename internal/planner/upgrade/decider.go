@@ -80,6 +80,9 @@ type Job struct {
 	// Damaged is set if state cannot be read. The results of the tables in Resnapshot are then rebuilt
 	// instead of corrected.
 	Damaged bool
+	// SetAside names the failed views and sinks of the old plan, by their nodes. Their removal is
+	// no loss.
+	SetAside []string
 	// Gaps holds the result of Gap for each source of the old plan.
 	Gaps map[string]string
 	// Lossy holds the reason for each operator whose stored values have failed to convert.

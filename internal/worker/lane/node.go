@@ -69,7 +69,7 @@ func (n *node) process(in int, b *batch.Batch) error {
 	err := n.op.Batch(in, b, n)
 	b.Release()
 	leave()
-	return err
+	return InOperator(n.name, err)
 }
 
 // retractions counts the selected rows of b that are retractions.

@@ -1,0 +1,163 @@
+package startup
+
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/plan"
+)
+
+// maxRequiredSplits bounds the splits that a manifest lists for each input of a failed result.
+const maxRequiredSplits = 1000
+
+// Containment decides which results an error of an operator fails, and whether the job can continue
+// without them. Its methods take the name or the label of that operator, and do no I/O.
+type Containment struct {
+	Plan *plan.Plan // bound, and with its connectors
+}
+
+// ResultsOf returns the operators of the views and sinks that an error fails.
+func (c Containment) ResultsOf(operator string) (names []string) {
+	for _, n := range resultsAfter(c.Plan, operator) {
+		names = append(names, n.Name)
+	}
+	return names
+}
+
+// CanSetAside reports whether the job of a manifest can continue without the results that an error
+// fails.
+func (c Containment) CanSetAside(manifest *pb.Manifest, operator string) bool {
+	failed := resultsAfter(c.Plan, operator)
+	for _, n := range failed {
+		if checkpoint.RecordOf(manifest, n.Name) == nil || !c.canBuildLater(manifest, n, failed) {
+			return false
+		}
+	}
+	// A job whose input ends takes no further edit, so nothing could build the results again.
+	isEndless := func(source *plan.Node) bool {
+		src := checkpoint.SourceOf(manifest, source.Name)
+		return src.GetLive() || slices.ContainsFunc(src.GetSplits(), func(s *pb.Split) bool { return !s.Bounded && !s.Ended })
+	}
+	for _, n := range c.Plan.Nodes {
+		remains := (n.IsResult() || n.IsMirrorCatalog()) && !slices.Contains(failed, n)
+		if remains && slices.ContainsFunc(c.Plan.SourcesOf(n), isEndless) {
+			return len(failed) > 0
+		}
+	}
+	return false
+}
+
+// canBuildLater reports whether a result has never served, or can be built again without loss.
+func (c Containment) canBuildLater(manifest *pb.Manifest, n *plan.Node, failed []*plan.Node) bool {
+	isBuilding := checkpoint.Building(manifest, n.Name)
+	switch {
+	case !c.startsOver(n) && (!isBuilding || n.View == nil):
+		return false // it would miss the rows in between
+	case isBuilding:
+		_, areListed := requiredInputs(manifest, c.Plan, n)
+		return areListed
+	case !manifest.Checkpointed || (n.View != nil && manifest.ViewsEmpty):
+		isTransient := func(source *plan.Node) bool { return connectors.OfSource(source.Impl).Transient }
+		return !slices.ContainsFunc(c.Plan.SourcesOf(n), isTransient)
+	case n.Sink != nil && (!connectors.OfSink(n.Impl).Truncates || c.Plan.SharesDestination(n) != nil):
+		return false // its destination would keep the rows that are deleted in between
+	}
+	return c.hasRepeatableInput(n, failed)
+}
+
+// startsOver reports whether a result gets all of its input when an edit adds it.
+func (c Containment) startsOver(n *plan.Node) bool {
+	if n.Sink != nil {
+		return n.Sink.Generation > 0
+	}
+	return c.queryOf(n) != nil
+}
+
+// queryOf returns the SQL statement of a result, or nil.
+func (c Containment) queryOf(n *plan.Node) *plan.Query {
+	name := c.Plan.ResultNames()[n.Name]
+	for _, q := range c.Plan.Queries {
+		if q.Name == name && q.IsView == (n.View != nil) && !q.IsCopy {
+			return q
+		}
+	}
+	return nil
+}
+
+// hasRepeatableInput reports whether a result reads only constants, tables that can be copied
+// again, and views that stay. A stream may expire while the result is set aside.
+func (c Containment) hasRepeatableInput(n *plan.Node, failed []*plan.Node) bool {
+	isStored := map[*plan.Node]bool{}
+	if q := c.queryOf(n); q != nil && !q.UsesEventTime { // stored rows have no event time
+		for _, v := range c.Plan.Nodes {
+			if v.View != nil && !slices.Contains(failed, v) {
+				isStored[v], isStored[c.Plan.RowsOfView(v)] = true, true
+			}
+		}
+	}
+	isRepeatable := true
+	c.Plan.WalkUpstream(n, func(x *plan.Node) bool {
+		if s := x.Source; s != nil && !s.Constant && !isStored[x] {
+			isRepeatable = isRepeatable && s.Capture != nil && !s.Capture.ChangesOnly && !s.Capture.Events
+		}
+		return !isStored[x]
+	})
+	return isRepeatable
+}
+
+// resultsAfter returns the views and sinks downstream of the nodes with a name or a label, and
+// their readers.
+func resultsAfter(p *plan.Plan, operator string) (results []*plan.Node) {
+	consumers := make([][]*plan.Node, len(p.Nodes))
+	var queue []*plan.Node
+	for _, n := range p.Nodes {
+		for _, in := range n.Inputs {
+			consumers[in] = append(consumers[in], n)
+		}
+		if n.Name == operator || n.Owner == operator || p.Origins[n.Name].Owner == operator {
+			queue = append(queue, n)
+		}
+	}
+	seen := make([]bool, len(p.Nodes))
+	for ; len(queue) > 0; queue = queue[1:] {
+		n := queue[0]
+		if seen[n.ID] {
+			continue
+		}
+		seen[n.ID] = true
+		queue = append(queue, consumers[n.ID]...)
+		if n.View != nil { // its readers may take its rows before they are stored
+			queue = append(queue, p.RowsOfView(n))
+		}
+		if n.IsResult() {
+			results = append(results, n)
+		}
+	}
+	return results
+}
+
+// requiredInputs lists the splits from which the earlier rows of a result were computed, if its
+// build has yet to replace these. It returns false if the manifest does not have them all, or they
+// are too many to keep.
+func requiredInputs(manifest *pb.Manifest, p *plan.Plan, n *plan.Node) (inputs []*pb.RequiredInput, ok bool) {
+	for _, source := range p.SourcesOf(n) {
+		if !slices.Contains(manifest.GetBuild().GetWhole(), source.Name) {
+			continue
+		}
+		src := checkpoint.SourceOf(manifest, source.Name)
+		if src.PastSplits > 0 || len(src.Splits) > maxRequiredSplits {
+			return nil, false
+		}
+		input := &pb.RequiredInput{Location: plan.Hash(source.Source.Identity)}
+		for _, s := range src.Splits {
+			if !s.Bounded { // its oldest records may expire
+				return nil, false
+			}
+			input.Splits = append(input.Splits, s.Id)
+		}
+		inputs = append(inputs, input)
+	}
+	return inputs, true
+}

@@ -1,0 +1,140 @@
+package sqlqueries_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/view"
+)
+
+const (
+	counted = "counted as select count(*) n from sales"
+	// The names of the shops are no numbers.
+	faulty = "faulty as select sum(shop::int) n from sales"
+)
+
+// manyRows are enough for the limit on bad records to apply.
+var manyRows = strings.TrimSpace(strings.Repeat("secret,1\n", 1000))
+
+func (s *till) mustHear(query, want string, grants ...string) {
+	s.t.Helper()
+	if got := s.hear(query, grants...); !strings.Contains(got, want) {
+		s.t.Fatalf("%s: got %q, want %q in it", query, got, want)
+	}
+}
+
+// mustFail is like edit, and checks that the run ends with exactly the given failed results. It
+// returns how often the first has failed.
+func (s *till) mustFail(o run.Options, failed string, views ...string) (failures uint32) {
+	s.t.Helper()
+	err := s.edit(o, "1,1", views...)
+	state, openErr := view.Open(s.t.Context(), s.bucket, "shop")
+	if openErr != nil {
+		s.t.Fatal(openErr)
+	}
+	defer state.Close()
+	var names []string
+	records := checkpoint.FailedResults(state.Manifest())
+	for _, r := range records {
+		names = append(names, r.Name)
+	}
+	if strings.Join(names, " ") != failed || sabot.KindOf(err) != sabot.Invalid {
+		s.t.Fatalf("the results %q have failed, with the error %v, want %q", names, err, failed)
+	}
+	return records[0].Failures
+}
+
+func TestAFaultyNewViewFailsAloneWithItsReaders(t *testing.T) {
+	const reader = "reader as select n + 1 m from faulty"
+	shop := newTill(t)
+	shop.mustEdit(manyRows, counted)
+	shop.mustFail(run.Options{}, "faulty reader", counted, faulty, reader)
+	shop.mustHear("table shop.counted", "n 1001")
+	shop.mustHear("table shop.reader", `has failed before it was built: 1000 of 1001 rows of operator "faulty" are bad`)
+	for _, query := range []string{"table shop.faulty", "subscribe shop.faulty", "table sabot_views",
+		"select * from shop.faulty for system_time as of now()"} {
+		if got := shop.hear(query, "shop.faulty"); strings.Contains(got, "secret") {
+			t.Errorf("%s: a user with a grant for the view gets %q", query, got)
+		}
+	}
+
+	// Short runs try once more, and then wait. The edit of another view is no reason to try.
+	for i, c := range []struct {
+		options  run.Options
+		failures uint32
+	}{{run.Options{}, 2}, {run.Options{}, 2}, {run.Options{Rebuild: []string{"faulty"}}, 3}} {
+		other := fmt.Sprintf("other%d as table counted", i)
+		if got := shop.mustFail(c.options, "faulty reader", counted, faulty, reader, other); got != c.failures {
+			t.Fatalf("after run %d, the view has failed %d times, want %d", i, got, c.failures)
+		}
+	}
+	shop.mustEdit("1,1", counted, strings.Replace(faulty, "shop::int", "cents", 1), reader)
+	shop.mustHear("table shop.reader", "m 1006")
+}
+
+func TestAFaultyViewOfANewJobFailsAlone(t *testing.T) {
+	shop := newTill(t)
+	if err := os.WriteFile(filepath.Join(shop.folder, "0.csv"), []byte("shop,cents\nb,1\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	shop.mustFail(run.Options{FailOnBadRecord: true}, "faulty", counted, faulty) // a worker finds this error
+	shop.mustHear("table shop.counted", "n 2")
+	shop.mustEdit("1,1", counted, faulty)
+	shop.mustHear("table shop.faulty", "n 2")
+}
+
+func TestAChangedViewThatFailsKeepsItsRows(t *testing.T) {
+	good := strings.Replace(faulty, "shop::int", "cents", 1)
+	shop := newTill(t)
+	shop.mustEdit(manyRows, counted, good)
+	for range 3 {
+		shop.mustFail(run.Options{}, "faulty", counted, faulty)
+		shop.mustHear("table shop.faulty", "n 1000 WARNING view shop.faulty has failed")
+	}
+	// These rows come from a file that vanishes while the job does not read it for the view.
+	if err := os.Remove(filepath.Join(shop.folder, "1.csv")); err != nil {
+		t.Fatal(err)
+	}
+	if err := shop.edit(run.Options{}, "1,1", counted, good); !strings.Contains(fmt.Sprint(err), "--allow-state-loss") {
+		t.Fatalf("got the error %v, want a request for the flag", err)
+	}
+	shop.mustFail(run.Options{MaxBad: 0.5}, "faulty", counted, faulty) // nor does a retry lose them
+	shop.mustHear("table shop.faulty", "n 1000 WARNING")
+	if err := shop.edit(run.Options{AllowStateLoss: true}, "1,1", counted, good); err != nil {
+		t.Fatal(err)
+	}
+	shop.mustHear("table shop.faulty", "n 6")
+}
+
+func TestAServingViewFailsAloneIfItCanBeBuiltAgain(t *testing.T) {
+	const copied = "copied as select shop, cents, count(*) n from sales group by shop, cents"
+	const ofCopy = "faulty as select sum(shop::int) n from copied"
+	var rows []string
+	for i := range 1000 {
+		rows = append(rows, fmt.Sprint("a,", i))
+	}
+	shop := newTill(t)
+	shop.mustEdit("7,1", copied, ofCopy)
+	_ = shop.edit(run.Options{}, strings.Join(rows, "\n"), copied, ofCopy) // the next run has the same error
+	shop.mustFail(run.Options{}, "faulty", copied, ofCopy)
+	shop.mustHear("table shop.faulty", "n 7 WARNING view shop.faulty has failed")
+	shop.mustHear("select count(*) from shop.copied", "count 1002")
+	if err := shop.edit(run.Options{MaxBad: 1}, "2,1", copied, ofCopy); err != nil {
+		t.Fatal(err)
+	}
+	shop.mustHear("table shop.faulty", "n 10 WARNING view shop.faulty omits 1,000 rows")
+
+	// The files of a view might be deleted while it is set aside.
+	shop = newTill(t)
+	shop.mustEdit("7,1", counted, faulty)
+	if err := shop.edit(run.Options{}, manyRows, counted, faulty); sabot.KindOf(err) != sabot.Invalid {
+		t.Fatalf("got the error %v, want the job to stop", err)
+	}
+	shop.mustHear("table shop.counted", "n 1 WARNING view shop.counted may be out of date")
+}

@@ -1,0 +1,43 @@
+package view
+
+import (
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/plan"
+)
+
+// failedViews returns the views that the job has set aside. Its plan lacks their operators.
+func (v *View) failedViews(s *version) (all []*Materialized, _ error) {
+	if !checkpoint.HasFailedResults(s.manifest) {
+		return nil, nil
+	}
+	var job plan.Plan
+	if err := json.Unmarshal(s.manifest.Plan, &job); err != nil {
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of job %s: %w", s.manifest.Job, err))
+	}
+	for _, r := range checkpoint.FailedResults(s.manifest) {
+		if r.Sink {
+			continue
+		}
+		rows := r.Failure.Rows
+		t, err := replacedTable(rows)
+		if err != nil {
+			return nil, err
+		}
+		m := &Materialized{Name: r.Name, ID: rows.Id, Failure: r.Failure.Error, view: v, snap: s}
+		m.Query, m.Comments = job.Script.QueryOf(r.Name), job.Script.CommentsOn(r.Name)
+		if rows.Stage != nil {
+			m.Earlier = &Earlier{rows.Epoch, time.UnixMicro(rows.CommittedUs), rows.Id != r.Id}
+			size := checkpoint.TableSizes(&pb.Manifest{Stages: []*pb.Stage{rows.Stage}})[t.Name]
+			m.Rows, m.Bytes = size.Rows, size.Bytes
+		}
+		m.use(t)
+		all = append(all, m)
+	}
+	return all, nil
+}
