@@ -85,6 +85,26 @@ func TestStatusText(t *testing.T) {
 		"\n"):strings.Count(brief.String(), "\n")+26], ""))
 }
 
+func TestStatusHasALineForEachResult(t *testing.T) {
+	r := reply()
+	r.Manifest.Results = []*pb.Result{
+		{Name: "export", Operator: "export", Sink: true},
+		{Name: "totals", Operator: "totals.view"},
+		{Name: "faulty", Failure: &pb.ResultFailure{Error: "its rows are bad\nFor example, this one."}},
+	}
+	r.Manifest.Build = &pb.Build{Results: []string{"totals.view"}, Backfills: []*pb.Backfill{checkpoint.NewBackfill("b")}}
+	var text bytes.Buffer
+	printStatus(&text, status.Of(r), false)
+	for _, want := range []string{
+		"view faulty  failed: its rows are bad\nview totals  building: 0% done\nsink export  serving\n",
+		`degraded: The view "faulty" has failed`,
+	} {
+		if !strings.Contains(text.String(), want) {
+			t.Errorf("the status lacks %q:\n%s", want, text.String())
+		}
+	}
+}
+
 func TestStatusShowsARetainedLog(t *testing.T) {
 	r := reply()
 	r.Workers[0].Load.RetainedLogs = []*pb.RetainedLog{

@@ -11,13 +11,15 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/control/status"
 )
 
 // statusWidth is the maximum width of the status in columns.
 const statusWidth = 100
 
-// printStatus prints a summary with one line per worker. allTables is as for printMirrors.
+// printStatus prints a summary with one line for each view, sink and worker. allTables is as for
+// printMirrors.
 func printStatus(w io.Writer, s *status.Job, allTables bool) {
 	defer printHealth(w, s.Report)
 	if s.FromBucket && s.Term == 0 {
@@ -35,6 +37,7 @@ func printStatus(w io.Writer, s *status.Job, allTables bool) {
 	}
 	fmt.Fprintf(w, "%d rows read, %d late, %d dead%s; watermark %s\n\n", s.RowsRead, s.RowsLate, s.RowsDead, missing,
 		orDash(s.Watermark))
+	printResults(w, s.Results)
 	t := narrowTable(w)
 	t.AppendHeader(table.Row{"worker", "splits", "parts", "lag rows", "lag", "busy", "blocked", "queue", "state",
 		"activity"})
@@ -53,7 +56,7 @@ func printStatus(w io.Writer, s *status.Job, allTables bool) {
 		fmt.Fprintf(w, "%s in transit between workers\n", size(s.ExchangeBytes))
 	}
 	printMirrors(w, s.Mirrors, allTables)
-	if s.Building != nil {
+	if s.Building != nil && len(s.Building.Results) > countBuilding(s.Results) { // an index has no line above
 		printWrapped(w, "build: ", s.Building.String())
 	}
 	for _, log := range s.RetainedLogs {
@@ -75,6 +78,33 @@ func printStatus(w io.Writer, s *status.Job, allTables bool) {
 	for _, warning := range s.Warnings {
 		printWrapped(w, "input: ", warning)
 	}
+}
+
+// printResults prints the state of each view and sink.
+func printResults(w io.Writer, results []checkpoint.ResultSummary) {
+	width := 0
+	for _, r := range results {
+		width = max(width, text.StringWidthWithoutEscSequences(r.Name))
+	}
+	for _, r := range results {
+		state := string(r.State)
+		if detail := cmp.Or(r.Progress, r.Reason); detail != "" {
+			state += ": " + detail
+		}
+		fmt.Fprintf(w, "%s %s  %s\n", r.Kind, text.Pad(r.Name, width, ' '), state)
+	}
+	if len(results) > 0 {
+		fmt.Fprintln(w)
+	}
+}
+
+func countBuilding(results []checkpoint.ResultSummary) (n int) {
+	for _, r := range results {
+		if r.State == checkpoint.ResultBuilding {
+			n++
+		}
+	}
+	return n
 }
 
 // printAssignments lists every split and partition with its worker, except for the tables of

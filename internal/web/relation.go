@@ -50,6 +50,11 @@ func (s *Server) details(r *http.Request) (any, error) {
 		return nil, err
 	}
 	found := l.find(r.PathValue("id"))
+	for _, failed := range checkpoint.FailedResults(j.manifest) {
+		if relationKindOf(failed).ID(failed.Name) == r.PathValue("id") { // it has no operators
+			found = &relation{Relation: plan.Relation{SQL: l.plan.Script.QueryOf(failed.Name)}}
+		}
+	}
 	if found == nil {
 		return nil, notFound("job %s has no relation %q", job, r.PathValue("id"))
 	}

@@ -39,6 +39,9 @@ type Relation struct {
 	LagSeconds *float64 `json:"lag_seconds"`
 	Build      *Build   `json:"build,omitempty"`
 
+	State   checkpoint.ResultState `json:"state,omitempty"`   // of a materialized view or a sink
+	Failure string                 `json:"failure,omitempty"` // why the job continues without it
+
 	Tables map[mirrors.State]int `json:"tables,omitzero"` // of a mirror, by state
 }
 
@@ -78,7 +81,19 @@ func (s *Server) relations(r *http.Request) (any, error) {
 		x.addSteps(l, r, usage)
 		out.Relations = append(out.Relations, x)
 	}
+	for _, r := range checkpoint.FailedResults(j.manifest) { // the plan lacks them
+		kind := relationKindOf(r)
+		out.Relations = append(out.Relations, Relation{ID: kind.ID(r.Name), Name: r.Name, Kind: kind, Inputs: []string{},
+			State: checkpoint.ResultFailed, Failure: r.Failure.Error})
+	}
 	return out, nil
+}
+
+func relationKindOf(r *pb.Result) plan.RelationKind {
+	if r.Sink {
+		return plan.SinkRelation
+	}
+	return plan.MaterializedRelation
 }
 
 // bucketOf returns the URL of a bucket as plan.ViewAddress has it.
@@ -113,6 +128,9 @@ func (x *Relation) addAnchor(j *jobSnapshot, n *plan.Node, u usage) {
 			_, at := checkpoint.LastChange(log)
 			x.ChangedAt = checkpoint.Instant(at)
 		}
+	}
+	if r := checkpoint.RecordOf(j.manifest, n.Name); r != nil {
+		x.State = checkpoint.SummarizeResult(j.manifest, r).State
 	}
 	if checkpoint.Building(j.manifest, n.Name) {
 		x.Build = &Build{Progress: checkpoint.DescribeBuild(j.manifest, n.Name)}

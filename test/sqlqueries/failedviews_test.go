@@ -56,6 +56,8 @@ func TestAFaultyNewViewFailsAloneWithItsReaders(t *testing.T) {
 	shop.mustEdit(manyRows, counted)
 	shop.mustFail(run.Options{}, "faulty reader", counted, faulty, reader)
 	shop.mustHear("table shop.counted", "n 1001")
+	shop.mustHear("select name, view_state, failed, error like '%bad%' from sabot_views order by 1",
+		"counted,serving,f, faulty,failed,t,t reader,failed,t,t")
 	shop.mustHear("table shop.reader", `has failed before it was built: 1000 of 1001 rows of operator "faulty" are bad`)
 	for _, query := range []string{"table shop.faulty", "subscribe shop.faulty", "table sabot_views",
 		"select * from shop.faulty for system_time as of now()"} {

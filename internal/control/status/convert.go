@@ -114,6 +114,7 @@ func convert(r *controlpb.StatusReply, lags map[string]float64) *Job {
 		HotKeys:        r.HotKeys,
 		Warnings:       append(sum.Warnings, mirrors.Warnings(mirrored)...),
 		Mirrors:        mirrored,
+		Results:        checkpoint.SummarizeResults(r.Manifest),
 		Building:       sum.Building,
 		Workers:        []Worker{},
 		Splits:         []Split{},

@@ -9,31 +9,32 @@ import (
 
 // Job is the status of a job. Durations are in seconds, and unknown numbers are null.
 type Job struct {
-	Job            string                   `json:"job"`
-	Run            string                   `json:"run"`
-	Term           uint64                   `json:"term"`
-	Epoch          uint64                   `json:"epoch"`
-	CommitAge      float64                  `json:"commit_age_seconds"`
-	CommitInFlight float64                  `json:"commit_under_way_seconds"` // 0: no commit is in flight
-	RowsRead       int64                    `json:"rows_read"`                // as of the last checkpoint, like the next five
-	RowsLate       int64                    `json:"rows_late"`
-	RowsDead       int64                    `json:"rows_dead"`
-	RowsLost       int64                    `json:"rows_lost,omitempty"`
-	RowsFailing    int64                    `json:"rows_failing,omitempty"`
-	Watermark      *string                  `json:"watermark"`
-	Ended          bool                     `json:"ended"`
-	ExchangeBytes  int64                    `json:"bytes_between_workers"`
-	Moving         bool                     `json:"moving"` // splits and partitions are being reassigned
-	Stuck          []string                 `json:"stuck"`
-	Slow           []string                 `json:"slow"`
-	HotKeys        []string                 `json:"hot_keys,omitempty"`
-	Warnings       []string                 `json:"warnings,omitempty"` // about input files and mirrored tables
-	Mirrors        []mirrors.Mirror         `json:"mirrors,omitempty"`
-	Building       *checkpoint.BuildSummary `json:"building,omitempty"`
-	RetainedLogs   []RetainedLog            `json:"retained_logs,omitempty"`
-	Workers        []Worker                 `json:"workers"`
-	Splits         []Split                  `json:"splits"`
-	Partitions     []Partition              `json:"partitions"`
+	Job            string                     `json:"job"`
+	Run            string                     `json:"run"`
+	Term           uint64                     `json:"term"`
+	Epoch          uint64                     `json:"epoch"`
+	CommitAge      float64                    `json:"commit_age_seconds"`
+	CommitInFlight float64                    `json:"commit_under_way_seconds"` // 0: no commit is in flight
+	RowsRead       int64                      `json:"rows_read"`                // as of the last checkpoint, like the next five
+	RowsLate       int64                      `json:"rows_late"`
+	RowsDead       int64                      `json:"rows_dead"`
+	RowsLost       int64                      `json:"rows_lost,omitempty"`
+	RowsFailing    int64                      `json:"rows_failing,omitempty"`
+	Watermark      *string                    `json:"watermark"`
+	Ended          bool                       `json:"ended"`
+	ExchangeBytes  int64                      `json:"bytes_between_workers"`
+	Moving         bool                       `json:"moving"` // splits and partitions are being reassigned
+	Stuck          []string                   `json:"stuck"`
+	Slow           []string                   `json:"slow"`
+	HotKeys        []string                   `json:"hot_keys,omitempty"`
+	Warnings       []string                   `json:"warnings,omitempty"` // about input files and mirrored tables
+	Mirrors        []mirrors.Mirror           `json:"mirrors,omitempty"`
+	Results        []checkpoint.ResultSummary `json:"results,omitempty"`
+	Building       *checkpoint.BuildSummary   `json:"building,omitempty"`
+	RetainedLogs   []RetainedLog              `json:"retained_logs,omitempty"`
+	Workers        []Worker                   `json:"workers"`
+	Splits         []Split                    `json:"splits"`
+	Partitions     []Partition                `json:"partitions"`
 
 	health.Report
 	FromBucket bool `json:"from_bucket,omitempty"` // no coordinator has responded

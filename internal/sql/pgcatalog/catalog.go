@@ -33,6 +33,7 @@ type Relation struct {
 	Rows         int64             // an estimate; unknown if Bytes is nil
 	Writable     bool              // the user may change its rows
 	Building     string            // as in view.Materialized
+	Failure      string            // likewise, as far as the user may see it
 	Indexes      []*view.Index     // of the view of a job
 	// Freshness reads the bucket. It is nil unless the relation is the view of a job.
 	Freshness func() (view.Freshness, error)

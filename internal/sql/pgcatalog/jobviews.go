@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -25,6 +26,14 @@ func (c *Catalog) jobViews() (rows []row, _ error) {
 		}
 		if f.State == view.Failed {
 			v["error"] = f.Error
+		}
+		switch {
+		case r.Failure != "":
+			v["view_state"], v["failed"], v["error"] = checkpoint.ResultFailed, true, r.Failure
+		case r.Building != "":
+			v["view_state"] = checkpoint.ResultBuilding
+		default:
+			v["view_state"] = checkpoint.ResultServing
 		}
 		rows = append(rows, v)
 	}

@@ -143,6 +143,7 @@ function trouble(page, relations) {
   const build = relations.find((r) => r.build)?.build;
   const lag = Math.max(...relations.map((r) => r.lag_seconds ?? 0));
   if (states[state]?.tone === "bad") return h("span", { class: "bad" }, `${states[state].mark} job ${state}`);
+  if (relations.some((r) => r.failure)) return h("span", { class: "bad" }, "■ failed");
   if (failing > 0) return h("span", { class: "bad" }, `✕ ${count(failing)} failing`);
   const setAside = sumOfTables(relations, "set aside");
   const copying = sumOfTables(relations, "copying") + sumOfTables(relations, "copying again");

@@ -84,6 +84,7 @@ function links(address, r, hasOperators, inOperators) {
 function notes(r, data, error) {
   return [
     error && h("p", { class: "bad", role: "alert" }, `■ ${error.message}`),
+    r.failure && h("p", { class: "bad" }, `■ It has failed, and the job continues without it: ${r.failure}`),
     r.build &&
       h(
         "p",
@@ -98,7 +99,7 @@ function notes(r, data, error) {
 }
 
 function facts(r, data) {
-  if (r.kind === "view") return null;
+  if (r.kind === "view" || r.failure) return null;
   const fact = (name, value) => h("div", null, h("dt", null, name), h("dd", null, value));
   const isView = r.kind === "materialized";
   const changed = r.changed_at ?? data?.latest?.at;
@@ -171,6 +172,6 @@ function recent(address, r, { latest }) {
   if (latest?.texts.length) {
     return h("div", { key: "latest", class: "part whole" }, h("h3", null, "Latest rows"), changeTable(latest));
   }
-  if (r.kind !== "materialized" || r.build || address.query.at) return null;
+  if (r.kind !== "materialized" || r.build || r.failure || address.query.at) return null;
   return h("div", { key: "changes", class: "part whole changes", widget: changes, data: r });
 }
