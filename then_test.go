@@ -212,7 +212,7 @@ func TestThenDescribesMistakes(t *testing.T) {
 	if err != nil || schema.NumFields() != 1 || schema.Field(0).Name != "shop" {
 		t.Errorf("the source has the columns %v, want only the one that both inputs have: %v", schema, err)
 	}
-	if want := `"n" is int64 in the first input and utf8 in the next`; !strings.Contains(notice, want) {
+	if want := `"n" is bigint in the first input and text in the next`; !strings.Contains(notice, want) {
 		t.Errorf("notice is %q, want it to say %q", notice, want)
 	}
 

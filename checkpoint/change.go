@@ -27,7 +27,7 @@ type Change struct {
 	Kept map[string]bool
 }
 
-// Changed returns the manifest that upgrades a job to a new plan. It starts a new term and restarts
+// Changed returns the manifest that gives a job a new plan. It starts a new term and restarts
 // every group. The caller must complete it with RecordResults.
 func Changed(old *pb.Manifest, c Change) *pb.Manifest {
 	manifest := proto.CloneOf(old)
@@ -53,14 +53,6 @@ func Changed(old *pb.Manifest, c Change) *pb.Manifest {
 	DropPins(manifest, func(p *pb.Pin) bool { return !p.Written })
 	dropUnreferenced(manifest)
 	return manifest
-}
-
-// AddPack lists a new pack in the first manifest of a term, and returns its index. The caller must
-// upload the pack before the commit. Earlier terms never collect it.
-func AddPack(manifest *pb.Manifest, size int, random string) uint32 {
-	key := NewPaths(manifest.Job).Pack(manifest.Term, manifest.Floor, random)
-	manifest.Objects = append(manifest.Objects, &pb.Object{Key: key, Size: int64(size)})
-	return uint32(len(manifest.Objects) - 1)
 }
 
 // DropUnreferenced removes the objects that an edited manifest no longer uses, and renumbers the rest.

@@ -24,11 +24,11 @@ func Bare(manifest *pb.Manifest) *pb.Manifest {
 		src.Schema = nil
 		bare.Sources = append(bare.Sources, src)
 	}
-	// These fields depend on what the run has found in its destinations, and on its earlier plans.
-	// Without them, a program can arrive at the same definition again.
+	// These fields depend on what the run has found in its destinations. Without them, a program can
+	// arrive at the same definition again.
 	for _, t := range manifest.Tables {
-		if t.Complete || t.Exclusive || len(t.Flaws) > 0 {
-			flags := &pb.Table{Name: t.Name, Kind: t.Kind, Complete: t.Complete, Exclusive: t.Exclusive, Flaws: t.Flaws}
+		if t.Complete || t.Exclusive {
+			flags := &pb.Table{Name: t.Name, Kind: t.Kind, Complete: t.Complete, Exclusive: t.Exclusive}
 			bare.Tables = append(bare.Tables, flags)
 		}
 	}
@@ -43,7 +43,7 @@ func encodeDefinition(manifest *pb.Manifest) ([]byte, error) {
 	}
 	for _, t := range manifest.Tables {
 		t = shallow(t)
-		t.Complete, t.Exclusive, t.Flaws = false, false, nil
+		t.Complete, t.Exclusive = false, false
 		d.Tables = append(d.Tables, t)
 	}
 	body, err := proto.MarshalOptions{Deterministic: true}.Marshal(d)
@@ -64,7 +64,7 @@ func addDefinition(manifest *pb.Manifest, body []byte) error {
 	}
 	for _, flags := range manifest.Tables {
 		if t := find(d.Tables, func(t *pb.Table) bool { return t.Name == flags.Name }); t != nil {
-			t.Complete, t.Exclusive, t.Flaws = flags.Complete, flags.Exclusive, flags.Flaws
+			t.Complete, t.Exclusive = flags.Complete, flags.Exclusive
 		}
 	}
 	manifest.Plan, manifest.Tables, manifest.Described = d.Plan, d.Tables, d.Described

@@ -45,7 +45,6 @@ func newDefinedJob(t *testing.T) *definedJob {
 	j.Store = Store{Bucket: j.calls, Paths: NewPaths("job"), Clock: clock.Real()}
 	first := definedManifest("1")
 	first.Tables[0].Exclusive = true
-	first.Tables[0].Flaws = []*pb.Flaw{{Reason: "an earlier edit"}}
 	j.commit(first)
 	return j
 }

@@ -97,21 +97,6 @@ func Rebuilt(o *pb.OperatorCounts) *pb.OperatorCounts {
 	return o
 }
 
-// Recount sets the number of an operator's current input rows, and the failures among them. These
-// have no dead letters, unless the operator has failed on the same rows before.
-func Recount(manifest *pb.Manifest, operator string, rows int64, failures []*pb.FailureCause) {
-	o := OperatorOf(manifest, operator)
-	if o == nil {
-		o = &pb.OperatorCounts{Name: operator}
-		manifest.Operators = append(manifest.Operators, o)
-	}
-	since := cmp.Or(o.Failures.GetSince(), manifest.Epoch+1)
-	o.RowsGone, o.Failures = o.RowsIn-rows, nil
-	if len(failures) > 0 {
-		o.Failures = &pb.FailingRows{Since: since, Current: failures}
-	}
-}
-
 // HeldSections returns the number of sections of failures that have not been released.
 func HeldSections(manifest *pb.Manifest) (n int) {
 	for _, d := range manifest.DeadSections {

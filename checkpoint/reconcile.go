@@ -61,10 +61,10 @@ func Reconcile(manifest *pb.Manifest, sink string, schema []byte, truncate bool)
 	dropUnreferenced(manifest)
 }
 
-// Seed adds an output to the next manifest that publishes sections before a sink's future rows.
-func Seed(manifest *pb.Manifest, sink string, schema []byte, sections []*pb.Section) {
+// AddEmptyOutput adds an output without rows to the next manifest. It brings a sink's columns to its destination.
+func AddEmptyOutput(manifest *pb.Manifest, sink string, schema []byte) {
 	out := nextOutput(manifest, sink, schema)
-	out.Sections, out.Closed = sections, true
+	out.Closed = true
 	addOutput(manifest, out)
 }
 

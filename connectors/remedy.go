@@ -8,8 +8,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// rebuildsInSQL qualifies the advice to edit a job, so that the next start's refusal is no surprise.
-const rebuildsInSQL = " (in SQL, a view or keyed table is then built again, which needs --allow-state-loss)"
+// rebuildsResults qualifies the advice to edit a job, so that the next start's refusal is no surprise.
+const rebuildsResults = " (a view or keyed table is then built again, which may need --allow-state-loss)"
 
 // advisedError is an error that has its remedy already.
 type advisedError struct {
@@ -52,9 +52,9 @@ func (c SourceCapabilities) Advise(err error, names ...string) error {
 	}
 	switch change.Kind {
 	case Dropped:
-		remedy = "remove the column from the job" + rebuildsInSQL + "; or, if it is needed and exists again, " + remedy
+		remedy = "remove the column from the job" + rebuildsResults + "; or, if no query uses it or it exists again, " + remedy
 	case Renamed:
-		remedy = "use the new name in the job" + rebuildsInSQL + ", and " + remedy + "; or remove the column from the job"
+		remedy = "use the new name in the job" + rebuildsResults + ", and " + remedy + "; or remove the column from the job"
 	}
 	return advisedError{err, remedy}
 }
@@ -79,9 +79,9 @@ func (c SinkCapabilities) Advise(err error) error {
 	case Replaced, Diverged:
 		remedy += "; or write all rows again with --fresh"
 	case Dropped:
-		remedy = "remove the column from the sink's rows" + rebuildsInSQL + "; or, " + remedy
+		remedy = "remove the column from the sink's rows" + rebuildsResults + "; or, " + remedy
 	case Renamed:
-		remedy = "rename it back; or use the new name in the sink's rows, or remove the column from them" + rebuildsInSQL
+		remedy = "rename it back; or use the new name in the sink's rows, or remove the column from them" + rebuildsResults
 	case Retyped:
 		remedy = "change the type back, or cast the column in the job"
 	}

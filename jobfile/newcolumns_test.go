@@ -24,8 +24,8 @@ func TestColumnsDeclaredLater(t *testing.T) {
 		notice string
 	}{
 		"selected":     {[]string{"int64}", "int64, name: string}", "sinks: {out: {from: in,", selected}, `{"id":2,"name":"b"}`, ""},
-		"all columns":  {[]string{"int64}", "int64, name: string}"}, `{"id":2,"name":"b"}`, "id int64, name"},
-		"another type": {[]string{"int64}", "string}"}, `{"id":"2"}`, "its columns were (id int64)"},
+		"all columns":  {[]string{"int64}", "int64, name: string}"}, `{"id":2,"name":"b"}`, "id bigint, name"},
+		"another type": {[]string{"int64}", "string}"}, `{"id":"2"}`, "its columns were (id bigint)"},
 		"no change":    {nil, `{"id":2}`, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

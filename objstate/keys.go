@@ -59,9 +59,7 @@ func (k *Keys) Values(spec Spec) {
 			k.content = append(k.content, i)
 		}
 	}
-	// A column may have been added to the job, in which case older segments lack it.
-	spec.Schema = nullable(spec.Schema)
-	spec.SingleRow = true
+	spec.GainsColumns, spec.SingleRow = true, true
 	k.parts = append(k.parts, k.s.register(spec, (*valuePart)(k)))
 }
 

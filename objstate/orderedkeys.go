@@ -19,22 +19,30 @@ func (s *Store) Ranges() []rowkey.Range { return s.o.Ranges }
 //
 // CollectKeys panics with a *StorageError if segments cannot be read.
 func (o *Ordered) CollectKeys(lo, hi uint64, to *Table) (end uint64) {
-	k := o.k
+	return o.k.collectKeys(o.h, func(slot uint32) bool { return !o.sorted.isEmpty(slot) }, lo, hi, to)
+}
+
+// CollectKeys is like Ordered.CollectKeys, for the first table of values or entries that was added to k.
+func (k *Keys) CollectKeys(lo, hi uint64, to *Table) (end uint64) {
+	return k.collectKeys(k.parts[0], func(slot uint32) bool { return !k.isEmpty(slot) }, lo, hi, to)
+}
+
+// Admit calls Store.Admit.
+func (k *Keys) Admit(n int) int { return k.s.Admit(n) }
+
+// collectKeys implements CollectKeys, given a table's segments and a test for its rows in memory.
+func (k *Keys) collectKeys(h handle, hasRows func(slot uint32) bool, lo, hi uint64, to *Table) (end uint64) {
 	k.begin()
-	var owned uint64
-	for _, r := range k.s.o.Ranges {
-		owned += r.Hi - r.Lo
-	}
-	end = min(hi, lo+max(1, owned/uint64(1+k.limit()/sliceKeys)))
+	end = k.s.sliceEnd(lo, hi, k.limit())
 	var hashes []uint64
 	var keys rowkey.Column
 	if k.partial {
-		end, keys = o.storedKeys(lo, end)
+		end, keys = h.storedKeys(lo, end)
 		hashes = rowkey.Hash(keys, nil)
 	}
 	within := rowkey.Range{Lo: lo, Hi: end}
 	for slot := range uint32(k.limit()) {
-		if k.inUse(slot) && !o.sorted.isEmpty(slot) && within.Contains(rowkey.Hash32(k.Hash(slot))) {
+		if k.inUse(slot) && hasRows(slot) && within.Contains(rowkey.Hash32(k.Hash(slot))) {
 			hashes, keys = k.AppendKey(slot, hashes, keys)
 		}
 	}
@@ -45,12 +53,12 @@ func (o *Ordered) CollectKeys(lo, hi uint64, to *Table) (end uint64) {
 }
 
 // storedKeys returns the distinct keys that the segments have in [lo,end), where end is at most hi.
-func (o *Ordered) storedKeys(lo, hi uint64) (end uint64, keys rowkey.Column) {
-	o.h.retryRead(func() error {
+func (h handle) storedKeys(lo, hi uint64) (end uint64, keys rowkey.Column) {
+	h.retryRead(func() error {
 		// A retry reads the range from its start.
 		end, keys = hi, rowkey.Column{Offsets: []int32{0}}
 		read := 0
-		err := o.h.merge(rowkey.Range{Lo: lo, Hi: hi}, base.NoTime, base.NoTime, func(rows *segment.Rows, i int) error {
+		err := h.merge(rowkey.Range{Lo: lo, Hi: hi}, base.NoTime, base.NoTime, func(rows *segment.Rows, i int) error {
 			hash, rest := uint64(binary.BigEndian.Uint32(rows.Key(i))), rows.Key(i)[4:]
 			if hash >= end {
 				return errStopScan
@@ -62,7 +70,7 @@ func (o *Ordered) storedKeys(lo, hi uint64) (end uint64, keys rowkey.Column) {
 			if n := keys.Len(); rows.Ops[i] == segment.Delete || (n > 0 && bytes.HasPrefix(rest, keys.At(n-1))) {
 				return nil
 			}
-			n, err := o.k.s.decoder.Len(rest)
+			n, err := h.s.decoder.Len(rest)
 			keys.Bytes = append(keys.Bytes, rest[:n]...)
 			keys.Offsets = append(keys.Offsets, int32(len(keys.Bytes)))
 			return err

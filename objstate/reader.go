@@ -18,8 +18,10 @@ type Reader struct {
 }
 
 // Reader returns a reader for a table. It searches all periods, so spec need not describe them.
+// Spec.GainsColumns is implied.
 func (s *Store) Reader(spec Spec) *Reader {
 	r := &Reader{}
+	spec.GainsColumns = true
 	r.h = s.register(spec, (*readerPart)(r))
 	return r
 }

@@ -115,6 +115,9 @@ type Spec struct {
 	Earliest func() base.Time
 	// Time extracts a row's time from its suffix. Tables with periods must set it.
 	Time func(suffix []byte) (t base.Time)
+	// GainsColumns declares that older segments may lack any column. It then reads as null, or as zero
+	// if it is not nullable. Keys.Values implies this.
+	GainsColumns bool
 	// SingleRow declares that the table has one row per key, no suffixes and no periods. A lookup
 	// can then stop at the newest version.
 	SingleRow bool
@@ -200,6 +203,9 @@ type handle struct {
 
 // register adds an inactive part.
 func (s *Store) register(spec Spec, p Part) handle {
+	if spec.GainsColumns {
+		spec.Schema = nullable(spec.Schema)
+	}
 	x := &part{Spec: spec, Part: p, live: make([][]Period, len(s.o.Ranges))}
 	s.parts = append(s.parts, x)
 	return handle{s, x}

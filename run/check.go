@@ -70,9 +70,9 @@ func executePreview(ctx context.Context, f preflight.PreviewFlags, o Options, st
 		return err
 	}
 	p, inputs := withoutCopies(described.Plan), map[string]preflight.Input{}
-	for _, n := range p.Nodes {
-		if s, ok := described.Sources[n.Name]; ok {
-			inputs[n.Name] = preflight.Input{Source: n.Impl.(connectors.Source), Schema: s.Schema, Splits: s.Splits}
+	for _, s := range described.Sources {
+		if !s.Node.IsMirrored() {
+			inputs[s.Node.Name] = preflight.Input{Source: s.Node.Impl.(connectors.Source), Schema: s.Schema, Splits: s.Splits}
 		}
 	}
 	return preflight.Preview(ctx, stdout, f, env.ForConnectors(""), p, inputs)

@@ -12,7 +12,7 @@
 //
 //	open      build the plan, report all its errors at once, and open the bucket
 //	lead      win the leader election; otherwise fail or wait as a standby
-//	prepare   read the manifest, and derive the manifest of a new, resumed or upgraded run
+//	prepare   read the manifest, and derive the manifest of a new, resumed or edited run
 //	claim     check the ownership of destinations, and confirm any deletions with the user
 //	commit    commit the manifest with the next term
 //	work      process input until it ends, a signal arrives or a permanent error occurs

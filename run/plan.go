@@ -16,9 +16,8 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
-	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/edit"
 	"github.com/sabot-stream/sabot/internal/planner"
-	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
@@ -81,7 +80,7 @@ func bindToInput(ctx context.Context, env *startup.Env, flags startup.Flags) (*p
 }
 
 // compare returns the decision of a start from manifest, which may be nil.
-func compare(ctx context.Context, env *startup.Env, flags startup.Flags, manifest *pb.Manifest) (d upgrade.Decision,
+func compare(ctx context.Context, env *startup.Env, flags startup.Flags, manifest *pb.Manifest) (d edit.Decision,
 	err error) {
 	if manifest == nil {
 		_, err = bindToInput(ctx, env, flags)
@@ -92,18 +91,15 @@ func compare(ctx context.Context, env *startup.Env, flags startup.Flags, manifes
 	if changed != nil {
 		d = *changed
 	} else if err == nil {
-		var stored *plan.Plan
-		if stored, err = startup.CommittedPlan(manifest); err == nil {
-			d = upgrade.Unchanged(manifest, stored)
-		}
+		d, err = edit.Unchanged(manifest)
 	}
 	refused, ok := errors.AsType[*startup.ResumeError](err)
 	if !ok {
 		return d, err
 	}
-	if d.Verdict() < upgrade.Drain {
+	if d.Verdict() < edit.Drain {
 		for _, why := range refused.Reasons {
-			d.Items = append(d.Items, upgrade.Item{Outcome: upgrade.Refused, Reason: why})
+			d.Items = append(d.Items, edit.Item{Outcome: edit.Refused, Reason: why})
 		}
 	}
 	return d, nil
@@ -133,15 +129,16 @@ func showDiff(ctx context.Context, f jobcmd.Plan, o Options, env *startup.Env, s
 		Job:      outline.Job,
 		Bucket:   o.Bucket,
 		Epoch:    manifest.GetEpoch(),
-		Items:    d.Summary(),
+		Items:    append([]edit.Item{}, d.Items...),
 		decision: d,
 		none:     manifest == nil,
 	}
 	if f.Operators {
-		diff.Items = upgrade.ByOperator(d.Items)
+		losses := slices.DeleteFunc(diff.Items, func(i edit.Item) bool { return i.Outcome < edit.Dropped })
+		diff.Items = slices.Concat(d.Operators, losses)
 	}
 	diff.Verdict, diff.code, diff.help = diff.verdict()
-	if diff.code == exitCannot && diff.decision.Verdict() == upgrade.Refused {
+	if diff.code == exitCannot && diff.decision.Verdict() == edit.Refused {
 		if deletes := startup.FreshDeletes(ctx, env, outline, manifest); deletes != "" {
 			diff.help = strings.TrimSuffix(diff.help, ".") + deletes
 		}
@@ -167,13 +164,13 @@ func committed(ctx context.Context, env *startup.Env, flags startup.Flags) (*pb.
 
 // planDiff is the output of plan --diff.
 type planDiff struct {
-	Job     string         `json:"job"`
-	Bucket  string         `json:"bucket"`
-	Epoch   uint64         `json:"checkpoint"`
-	Verdict string         `json:"verdict"`
-	Items   []upgrade.Item `json:"items"`
+	Job     string      `json:"job"`
+	Bucket  string      `json:"bucket"`
+	Epoch   uint64      `json:"checkpoint"`
+	Verdict string      `json:"verdict"`
+	Items   []edit.Item `json:"items"`
 
-	decision upgrade.Decision
+	decision edit.Decision
 	code     int
 	help     string
 	none     bool // there is no checkpoint
@@ -185,11 +182,11 @@ func (p planDiff) verdict() (name string, code int, help string) {
 			p.Job, p.Bucket)
 	}
 	switch p.decision.Verdict() {
-	case upgrade.Refused:
+	case edit.Refused:
 		return "impossible", exitCannot, "The job cannot resume like this. " + startup.UndoHelp + "."
-	case upgrade.Drain:
+	case edit.Drain:
 		return "drain first", exitCannot, "The job cannot resume yet. " + startup.DrainHelp + "."
-	case upgrade.Dropped:
+	case edit.Dropped:
 		return "loses state", exitLoses,
 			fmt.Sprintf("The job can resume from checkpoint %d only with --allow-state-loss.", p.Epoch)
 	}
@@ -201,19 +198,10 @@ func (p planDiff) print(w io.Writer) error {
 	if len(p.Items) > 0 {
 		var text bytes.Buffer
 		t := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-		namesRelations := slices.ContainsFunc(p.Items, func(i upgrade.Item) bool { return i.Kind != "" })
-		if namesRelations {
-			fmt.Fprintln(t, "KIND\tNAME\tOUTCOME\tREASON")
-		} else {
-			fmt.Fprintln(t, "OPERATOR\tSTATE\tOUTCOME\tREASON")
-		}
+		fmt.Fprintln(t, "KIND\tNAME\tOUTCOME\tREASON")
 		for _, i := range p.Items {
-			name := cmp.Or(i.Operator, "(the job)")
-			if namesRelations {
-				fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", i.Kind, name, i.Outcome, strings.TrimPrefix(i.Part+": "+i.Reason, ": "))
-			} else {
-				fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", name, i.Part, i.Outcome, i.Reason)
-			}
+			reason := strings.Trim(i.Part+": "+i.Reason, ": ")
+			fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", i.Kind, cmp.Or(i.Name, "(the job)"), i.Outcome, reason)
 		}
 		if err := t.Flush(); err != nil {
 			return err

@@ -152,7 +152,7 @@ func (c retireCmd) Run(ctx context.Context, w io.Writer) error {
 
 type stopCmd struct {
 	liveTarget    `embed:""`
-	Drain         bool          `help:"Publish all open outputs first. Some job upgrades require this."`
+	Drain         bool          `help:"Publish all open outputs first. Some edits of a job require this."`
 	Savepoint     bool          `help:"Keep the last checkpoint as a savepoint."`
 	SavepointName string        `help:"Name of that savepoint (default: the current time). Implies --savepoint." placeholder:"NAME"`
 	Timeout       time.Duration `help:"How long to wait until the job has stopped (default ${default}); 0: do not wait." default:"5m" placeholder:"DURATION"`

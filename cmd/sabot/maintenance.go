@@ -47,7 +47,7 @@ type repairCmd struct {
 
 // Help names the flags that a request can have.
 func (repairCmd) Help() string {
-	return "It takes --resnapshot, --fresh, --existing-output and --allow-state-loss, and needs only the bucket. " +
+	return "It takes --resnapshot, --rebuild, --fresh, --existing-output and --allow-state-loss, and needs only the bucket. " +
 		"Without these flags, it shows the pending request."
 }
 

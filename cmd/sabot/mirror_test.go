@@ -74,8 +74,8 @@ func TestMirrorFromInit(t *testing.T) {
 
 	db.Exec("drop table t00, t01, t02, t03, t04, t05", "alter table users drop nickname",
 		"create table fresh (id int primary key)")
-	expectSummary(says(t, 0, words("plan job.sql --diff"), "shop table public.fresh new",
-		"shop 6 tables removed such as public.t00"))
+	expectSummary(says(t, 0, words("plan job.sql --diff"), "table shop.public.fresh new",
+		"table shop.* removed 6 tables, such as public.t00"))
 	says(t, 0, words("run job.sql --until-idle"), "16 tables: 1 set aside, 6 dropped, 9 following")
 	expectSummary(says(t, 1, words("status"), "public.log set aside", "public.t00 dropped",
 		"6 more, which --tables lists", "keeps the dropped columns nickname",

@@ -89,7 +89,8 @@ func DecodeEventTime(v option.Value) (t EventTime) {
 		"idle": nonNegative(&t.watermarks.Idle),
 		// Like `idle`, but while all splits are idle, the watermark follows the clock, so that windows close.
 		"clock_after": func(v option.Value) {
-			if t.watermarks.Idle, t.watermarks.FollowsClock = v.Duration(), true; t.watermarks.Idle <= 0 {
+			t.watermarks.Idle, t.watermarks.FollowsClock = v.Duration(), true
+			if t.watermarks.Idle <= 0 {
 				v.Errorf("clock_after is %s, but must be positive", t.watermarks.Idle)
 			}
 		},

@@ -13,8 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/control/repair"
+	"github.com/sabot-stream/sabot/internal/edit"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -77,7 +77,7 @@ func (s *starter) rehearse(ctx context.Context, flags startup.Flags) error {
 	if !refused && base.KindOf(err) == base.Invalid && !errors.Is(err, connectors.ErrNoInput) && ctx.Err() == nil {
 		return err // as for a script that does not compile
 	}
-	if !refused || d == nil || d.Verdict() == upgrade.Drain {
+	if !refused || d == nil || d.Verdict() == edit.Drain {
 		return nil // the leader may yet be drained
 	}
 	return startup.ExplainFresh(ctx, s.env, s.env.Job.Outline, old, err)

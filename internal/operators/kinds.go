@@ -34,6 +34,7 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindEventTime: stateless.EventTimeKind{},
 	plan.KindRetime:    stateless.RetimeKind{},
 	plan.KindUnion:     stateless.UnionKind{},
+	plan.KindPin:       stateless.PinKind{},
 	plan.KindKeyBy:     stateless.KeyByKind{},
 	plan.KindWindow:    window.Kind{},
 	plan.KindSession:   window.SessionKind{},
@@ -98,7 +99,7 @@ func StatefulKinds() []plan.NodeKind {
 
 // Retention describes which rows an operator stores, and for how long. It returns nil unless the
 // kind is an operator.Retainer.
-func Retention(n *operator.Node) []string {
+func Retention(n *operator.Node) []operator.Retention {
 	kind, err := KindOf(n.Spec)
 	if err != nil {
 		return nil
@@ -112,4 +113,17 @@ func Retention(n *operator.Node) []string {
 		return nil // binding reports it
 	}
 	return all
+}
+
+// CanScan reports whether a backfill can follow a node of a bound plan.
+func CanScan(n *plan.Node) bool {
+	k, ok := kinds[n.Kind].(operator.Scannable)
+	return ok && k.CanScan(n)
+}
+
+// UsesEventTime reports whether the results or the state of an operator depend on the event times of
+// its input rows. A backfill, whose rows have none, cannot feed such an operator.
+func UsesEventTime(n *operator.Node) bool {
+	k, ok := kinds[n.Spec.Kind].(operator.TimeDependent)
+	return ok && slices.ContainsFunc(n.In, func(in operator.RowType) bool { return in.Timed }) && k.UsesEventTime(n)
 }

@@ -1,6 +1,7 @@
 package outline
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -39,9 +40,9 @@ func (j *Job) Attach(stored *plan.Plan) (*plan.Plan, error) {
 	p.Nodes = make([]*plan.Node, len(stored.Nodes))
 	for i, original := range stored.Nodes {
 		n, _ := original.Editable()
-		origin := stored.Origins[n.Name]
-		n.Owner, n.At, p.Nodes[i] = origin.Owner, origin.At, n
-		if own := j.named[n.Name]; own != nil {
+		n.SetOrigin(stored.Origins[n.Name])
+		p.Nodes[i] = n
+		if own := j.named[cmp.Or(n.Written, n.Name)]; own != nil {
 			attachCode(n, own)
 		} else if n.Mirror != nil {
 			if n.Impl, err = inMirror[n.Mirror.Name](n); err != nil {

@@ -77,6 +77,12 @@ type Agg struct {
 	// variance of exact numbers, are numeric, and a sum of reals is a real. Otherwise they are int64 or float64.
 	Exact bool `json:"exact,omitempty"`
 
+	// State names the aggregate's accumulators and value tables; see Node.StateOf. It is either a result of that
+	// method, or a name of letters, digits and '-' that the operator has never used.
+	State string `json:"state,omitzero"`
+	// Partial is set if an edit has added the aggregate to existing groups, so that it lacks their earlier rows.
+	Partial bool `json:"partial,omitzero"`
+
 	// The job builder moves these to a projection, so plans never have them.
 	Result    *Expr  `json:"-"` // an expression over other aggregates, instead of Func
 	Default   *Expr  `json:"-"` // see Or

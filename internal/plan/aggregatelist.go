@@ -65,8 +65,8 @@ func SplitAggregates(aggs []Agg) *AggregateList {
 	for i, e := range list.results {
 		list.results[i] = list.extract(e).As(e.Name)
 	}
-	// Accumulators are stored by position. Sorting lets expressions be reordered or rewritten without
-	// affecting the state, as long as they make the same calls.
+	// Sorting lets expressions be reordered or rewritten without affecting the operator,
+	// as long as they make the same calls.
 	slices.SortStableFunc(list.Calls[named:], func(a, b Agg) int { return cmp.Compare(signature(a), signature(b)) })
 	return list
 }

@@ -52,11 +52,11 @@ func SameOptions(a, b *Node) bool {
 	return bytes.Equal(options(a), options(b))
 }
 
-// options returns the node as JSON. It omits the output columns, and the columns and version of a lookup table,
-// which may change.
+// options returns the node as JSON. It omits the columns and traits of the output, and the columns and version
+// of a lookup table, which may change.
 func (n *Node) options() []byte {
 	n = new(*n)
-	n.Columns = nil
+	n.Columns, n.Changelog, n.Timed = nil, false, false
 	if n.Lookup != nil {
 		n.Lookup = new(*n.Lookup)
 		n.Lookup.Columns, n.Lookup.Version = nil, ""

@@ -40,14 +40,24 @@ type Plan struct {
 	// Program identifies the program that has built the plan. Only the same program has the connectors and
 	// functions of its nodes.
 	Program string `json:"program,omitempty"`
-	// Origins has Node.Owner and Node.At of a stored plan, by node name. Encode fills it in.
+	// Written is the fingerprint of the plan as its program had written it at the last start. After an edit, the
+	// nodes may differ from that plan; see package edit.
+	Written string `json:"written,omitempty"`
+	// Origins has the Origin of each node of a stored plan, by its name. Encode fills it in.
 	Origins map[string]Origin `json:"origins,omitempty"`
 }
 
 // Origin says where in its program a node comes from.
 type Origin struct {
-	Owner string `json:"owner,omitempty"`
-	At    string `json:"at"`
+	Owner   string `json:"owner,omitempty"`
+	At      string `json:"at"`
+	Written string `json:"written,omitempty"`
+}
+
+// SetOrigin restores the fields of a node that a stored plan keeps apart from its options.
+func (n *Node) SetOrigin(o Origin) {
+	n.Owner, n.At = o.Owner, o.At
+	n.Written = o.Written
 }
 
 // Node returns the node with the given name, or nil.
@@ -101,7 +111,7 @@ func (p *Plan) Encode() ([]byte, error) {
 	}
 	full.Origins = map[string]Origin{}
 	for _, n := range p.Nodes {
-		full.Origins[n.Name] = cmp.Or(Origin{n.Owner, n.At}, p.Origins[n.Name])
+		full.Origins[n.Name] = cmp.Or(Origin{n.Owner, n.At, n.Written}, p.Origins[n.Name])
 		if n.Process != nil {
 			for _, d := range n.Process.State {
 				note(d.KeyShape, d.KeyLayout)
@@ -201,9 +211,18 @@ type Node struct {
 	View      *ViewSpec      `json:"view,omitempty"`
 	Index     *IndexSpec     `json:"index,omitempty"`
 	Carry     []string       `json:"carry,omitempty"` // the columns whose invalid values do not fail a row here
+	Pin       []Column       `json:"pin,omitempty"`
+
+	// Inexact is set if the node's state differs from what its definition would have computed from the same input,
+	// because an edit has added or changed it while its input continued.
+	Inexact bool `json:"inexact,omitzero"`
 
 	// Columns lists the output columns that the job uses. It is nil for a sink, and before the plan is bound.
 	Columns []Column `json:"columns,omitempty"`
+	// Changelog and Timed are traits of the output: its rows may be retracted, and they have an event time. Like
+	// Columns, they are set when the plan is bound.
+	Changelog bool `json:"changelog,omitzero"`
+	Timed     bool `json:"timed,omitzero"`
 	// Notes are needed only until the plan is bound.
 	Notes Notes `json:"-"`
 
@@ -214,6 +233,9 @@ type Node struct {
 	// Owner names the user's operator of which this node is a step. It is empty if the user has named
 	// the node itself. It is for display only, and not part of the fingerprint.
 	Owner string `json:"-"`
+
+	// Written is the name that the node has in its program, if an edit has given it another one.
+	Written string `json:"-"`
 
 	At   string `json:"-"` // file:line of the user's call, for messages
 	Impl any    `json:"-"` // connector or function; nil if the plan was read from a checkpoint
@@ -227,6 +249,8 @@ type Notes struct {
 	Temporary bool
 	// DropsTemporary is set for a projection that only removes such columns from the result of that operator.
 	DropsTemporary bool
+	// IsResolved is set if the node has been bound before. It may then drop columns that its input no longer has.
+	IsResolved bool
 }
 
 // Label returns the name by which the user knows the node. Several nodes may share a label.
@@ -271,9 +295,6 @@ type SourceSpec struct {
 	Constant bool         `json:"constant,omitempty"`  // its rows are part of the program
 	// Retracts is set if the rows arrive with signs. Only an inline flow can feed such a source.
 	Retracts bool `json:"-"`
-	// Table is the same in sources that have the same connector and options. Such twins are kept at the same
-	// point of their input. It is not stored with the plan, because the manifest has it.
-	Table string `json:"-"`
 }
 
 // UnnestSpec describes the expansion of lists into rows.
@@ -387,9 +408,13 @@ const (
 // SinkSpec describes a sink.
 type SinkSpec struct {
 	Identity string `json:"identity,omitempty"`
-	// Generation is set for a keyed sink that must hold exactly the rows of a query. It changes when that
-	// query starts over, and the sink's rows are then replaced.
-	Generation int `json:"generation,omitempty"`
+	// Statement is as in ViewSpec.
+	Statement string `json:"statement,omitempty"`
+	// GetsEarlierRows is set if a sink that an edit adds must also get the rows of the input that the job has read.
+	GetsEarlierRows bool `json:"gets_earlier_rows,omitempty"`
+	// EqualsQuery is set for such a sink if it must always hold exactly the rows of its query. These are replaced
+	// when the query changes, even if some of their input may be gone.
+	EqualsQuery bool `json:"equals_query,omitempty"`
 	// BeginsNow is set if the sink must not get the rows that the job had read when the sink was
 	// added.
 	BeginsNow bool `json:"begins_now,omitempty"`

@@ -26,7 +26,9 @@ type Query struct {
 	Outputs   []Output `json:"outputs"`
 	EventTime string   `json:"event_time,omitzero"` // the name of the output that is the event time of its rows
 
-	Root          string     `json:"root"` // the node that has the columns of Outputs
+	// Root is the node that has the columns of Outputs. It is empty if an edit has replaced some of the nodes by
+	// stored ones, in which case each start lowers the statement again.
+	Root          string     `json:"root"`
 	Scans         []Scan     `json:"scans"`
 	Late          []LateRows `json:"late,omitzero"`
 	UsesEventTime bool       `json:"uses_event_time,omitzero"`
@@ -38,12 +40,6 @@ type Query struct {
 	Follows map[string]int `json:"follows,omitzero"`
 	// Continues identifies the inputs of an INSERT that continues at its position after an edit, in sorted order.
 	Continues []string `json:"continues,omitzero"`
-
-	// Aggregation is set if only filters and projections follow an aggregation without windows. It is the node
-	// that has the Aggregates.
-	Aggregation string           `json:"aggregation,omitzero"`
-	Aggregates  map[string]Value `json:"aggregates,omitzero"` // the keys and aggregates, by column
-	Revision    int              `json:"revision,omitzero"`   // counts the edits that have derived other outputs from them
 }
 
 // OnlyLooksUp reports whether all scans of a table lead to the right inputs of lookups.

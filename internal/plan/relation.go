@@ -1,5 +1,10 @@
 package plan
 
+import (
+	"maps"
+	"slices"
+)
+
 // RelationKind is the role of a relation in its job.
 type RelationKind string
 
@@ -34,6 +39,33 @@ type Relation struct {
 	// Stars has the captured tables that a view or a sink selects with *. It maps the name of each source to the
 	// columns that the statement knows of it.
 	Stars map[string][]string `json:"stars,omitempty"`
+}
+
+// Renamed returns a copy of r whose nodes have other names. A node may have got several, or none.
+func (r *Relation) Renamed(names func(node string) []string) *Relation {
+	out := *r
+	out.Nodes, out.Origins = nil, maps.Clone(r.Origins)
+	for _, node := range r.Nodes {
+		for _, name := range names(node) {
+			if !slices.Contains(out.Nodes, name) {
+				out.Nodes = append(out.Nodes, name)
+			}
+		}
+	}
+	for column, o := range r.Origins {
+		if sources := names(o.Source); len(sources) > 0 {
+			out.Origins[column] = ColumnOrigin{sources[0], o.Column}
+		}
+	}
+	if r.Stars != nil {
+		out.Stars = map[string][]string{}
+	}
+	for source, columns := range r.Stars {
+		for _, name := range names(source) {
+			out.Stars[name] = columns
+		}
+	}
+	return &out
 }
 
 // ColumnOrigin is a column of a source.

@@ -32,9 +32,12 @@ const (
 	KindDeltaJoin NodeKind = "delta-join" // Join: such facts with the rows of one dimension
 
 	// The planner adds these for captured tables.
-	KindBackfill  NodeKind = "backfill"  // the stored rows of a view or a normalized table, and then their changes
+	KindBackfill  NodeKind = "backfill"  // the current rows of its input, and then their changes
 	KindNormalize NodeKind = "normalize" // Normalize: upserts as a changelog
 	KindInserts   NodeKind = "inserts"   // a changelog as an append-only stream; a retraction stops the job
+
+	// An edit adds this before an operator that must go on storing the same columns.
+	KindPin NodeKind = "pin" // Pin: exactly these columns of its input
 )
 
 // CarriedColumn describes the invalid values of a row of a captured table, and is null if there are none.
@@ -136,6 +139,9 @@ type ViewSpec struct {
 	Published []PublishedColumn `json:"published,omitempty"`
 	// History is how long the view's changes are kept; 0: they are not logged.
 	History time.Duration `json:"history,omitempty"`
+	// Statement identifies the query and its visible columns before optimization. Results with the same one have
+	// the same rows, even if their nodes differ. It may be empty.
+	Statement string `json:"statement,omitempty"`
 }
 
 // PublishedColumn is a stored column of a view under the name that readers know.
@@ -226,6 +232,17 @@ type NormalizeSpec struct {
 	Duplicates bool   `json:"duplicates,omitempty"` // the table has no key, so equal rows are counted
 	Versioned  bool   `json:"versioned,omitempty"`  // the input has changecodec.VersionColumn
 	ChecksKey  bool   `json:"checks_key,omitempty"` // an insert of a stored key is an error, not an update
+
+	// Stored is the layout of the stored rows; nil: the output columns. It must have a field for each output
+	// column. An edit only appends fields, and sets or clears their Column. Older rows are null in a new field.
+	Stored []StoredField `json:"stored,omitzero"`
+}
+
+// StoredField is a field of the rows that a normalize operator stores.
+type StoredField struct {
+	Name   string `json:"name"`             // unique among the fields
+	Type   string `json:"type"`             // as in Column
+	Column string `json:"column,omitempty"` // the input column that it holds; empty: nothing reads the field
 }
 
 // DuringSpec describes an operator that keeps expressions of the wall clock up to date. It stamps each

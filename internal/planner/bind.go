@@ -46,6 +46,9 @@ func Open(stored *plan.Plan, schemas map[string]*arrow.Schema, disabledRules ...
 			return nil, err
 		}
 	}
+	for _, n := range stored.Nodes {
+		n.Notes.IsResolved = true
+	}
 	p, err := b.retype(stored.KeepChangelogs(stored), nil)
 	if err != nil {
 		return nil, err
@@ -173,6 +176,7 @@ func (b *Builder) complete(p *plan.Plan, wide map[string]bool, disabledRules []s
 		}
 		if n.Out.Columns != nil {
 			n.Spec.Columns = PlanColumns(n.Out.Columns)
+			n.Spec.Changelog, n.Spec.Timed = n.Out.Changelog, n.Out.Timed
 		}
 	}
 	g := &Graph{Plan: p, Nodes: nodes}

@@ -235,13 +235,13 @@ func TestBindErrors(t *testing.T) {
 		"key of another type": {func(s *stream) *stream {
 			return sabot.Process(s.KeyBy("user"), "p", none[int64, order, order])
 		},
-			`@: process "p": the key column "user" has type utf8, which does not fit the function's key type int64`},
+			`@: process "p": the key column "user" has type text, which does not fit the function's key type int64`},
 		"key of fewer columns": {func(s *stream) *stream {
 			return sabot.Process(s.KeyBy("user", "amount"), "p", none[string, order, order])
 		}, `@: process "p": the key has the columns user, amount, so the function's key type string must be a struct with one field for each, in this order`},
 		"key's field": {func(s *stream) *stream {
 			return sabot.Process(s.KeyBy("user", "amount"), "p", none[byTwo, order, order])
-		}, `@: process "p": the key column "amount" has type int64, which does not fit field Amount of planner.byTwo, of type string`},
+		}, `@: process "p": the key column "amount" has type bigint, which does not fit field Amount of planner.byTwo, of type string`},
 		"late rows of a filter": {func(s *stream) *stream { return s.Filter(col("paid")).Late() },
 			`@: the late rows of "end": "lists" has no late rows: only windows, over with append-only output, and process functions with InTimeOrder do`},
 		"map with a reserved name": {func(s *stream) *stream {

@@ -20,7 +20,7 @@ import (
 // Fingerprint hashes the plan and its column types. Rules do not affect it.
 func (g *Graph) Fingerprint() string { return g.Plan.Fingerprint(g.columns()) }
 
-// Matches reports whether a manifest was committed by the same job, so that it needs no upgrade.
+// Matches reports whether a manifest was committed by the same job, so that it needs no edit.
 func (g *Graph) Matches(manifest *pb.Manifest) bool {
 	return manifest.Fingerprint == g.Fingerprint()
 }
@@ -113,8 +113,9 @@ func (g *Graph) StateNotes() string {
 		}
 		oneGroup := n.Spec.Aggregate != nil && len(plan.Visible(g.Stages[n.Stage].keys())) == 0
 		for _, state := range operators.Retention(&n.Node) {
-			if what, _, forever := strings.Cut(state, ", forever"); forever && !oneGroup {
-				fmt.Fprintf(&b, "warning: the state of the %s in %q can grow forever: it keeps %s\n", n.Spec.Kind, n.Spec.Label(), what)
+			if state.Forever && !oneGroup {
+				fmt.Fprintf(&b, "warning: the state of the %s in %q can grow forever: it keeps %s\n",
+					n.Spec.Kind, n.Spec.Label(), state.Rows)
 			}
 		}
 	}
@@ -143,7 +144,7 @@ func (g *Graph) Described() (out []*pb.Described) {
 				Owner:     n.Spec.Owner,
 				Stage:     uint32(st.ID),
 				Key:       st.keys(),
-				Keeps:     operators.Retention(&n.Node),
+				Keeps:     retentionTexts(n),
 				Publishes: n.Spec.Publishes(),
 				Immediate: n.Spec.Kind == plan.KindSinkNow,
 				Asserts:   n.Spec.Filter != nil && n.Spec.Filter.Calls(plan.Assert),
@@ -172,4 +173,11 @@ func (s *Stage) keys() (names []string) {
 		names = append(names, f.Name)
 	}
 	return names
+}
+
+func retentionTexts(n *Node) (texts []string) {
+	for _, state := range operators.Retention(&n.Node) {
+		texts = append(texts, state.String())
+	}
+	return texts
 }

@@ -21,5 +21,5 @@
 // encoding, so that equal keys hash to the same partition.
 //
 // An error lists all mistakes at once, each with the user's file and line. The package does no I/O.
-// Package upgrade decides whether a changed plan may resume from a checkpoint.
+// Package edit decides whether a changed plan may resume from a checkpoint.
 package planner

@@ -77,6 +77,15 @@ func maskOf(t arrow.DataType) (m fieldMask) {
 	return wholeValue
 }
 
+// maskOfNamed is maskOf for a type as a plan stores it.
+func maskOfNamed(name string) fieldMask {
+	t, err := types.FromArrowName(name)
+	if err != nil { // the operator reports it
+		return wholeValue
+	}
+	return maskOf(t)
+}
+
 // fieldMasks holds the masks of columns, by name.
 type fieldMasks map[string]fieldMask
 
@@ -149,6 +158,14 @@ func (n *Node) readMasks(input int, used uses) func(column string) fieldMask {
 			for _, c := range f.Projection(n.In[input].Columns).Fields() {
 				masks[c.Name] = maskOf(c.Type)
 			}
+		}
+	case spec.Pin != nil:
+		for _, c := range spec.Pin {
+			masks[c.Name] = maskOfNamed(c.Type)
+		}
+	case spec.Normalize != nil:
+		for _, f := range spec.Normalize.Stored {
+			masks[f.Column] = maskOfNamed(f.Type)
 		}
 	case spec.Unnest != nil:
 		results = spec.Unnest.Lists

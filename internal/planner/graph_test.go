@@ -150,7 +150,7 @@ func TestBindErrorsAllAtOnce(t *testing.T) {
 		l7 + `: process "p": field Amuont of planner.typo needs column "amuont", but the columns are ` + all + ` (did you mean "amount"?)`,
 		l7 + `: process "p": field In of planner.nested has type []planner.nested, which cannot be a column: ` +
 			`the type is recursive or too deep; use json.RawMessage`,
-		l7 + `: process "p": the key column "user" has type utf8, which does not fit the function's key type int64`,
+		l7 + `: process "p": the key column "user" has type text, which does not fit the function's key type int64`,
 		l8 + `: window "w2": sum does not support column "user" of type text`,
 		l8 + `: window "w2": there is no column "prices" among ` + all + ` (did you mean "price"?)`,
 	}

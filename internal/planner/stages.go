@@ -99,7 +99,11 @@ func (s *stager) unify(n *Node) error {
 // reports whether there was one.
 func (s *stager) forceShuffle(n *Node) bool {
 	for _, in := range n.Spec.Inputs {
-		if k := s.g.Nodes[in]; k.Out.Local {
+		k := s.g.Nodes[in]
+		if k.Spec.Kind == plan.KindPin {
+			k = s.g.Nodes[k.Spec.Inputs[0]]
+		}
+		if k.Out.Local {
 			k.Out.Local = false
 			return true
 		}
@@ -111,7 +115,11 @@ func (s *stager) forceShuffle(n *Node) bool {
 	// of them reads with a stage that follows the other.
 	a, b := s.stage(s.keyedBy[n.Spec.Inputs[0]]), s.stage(s.keyedBy[n.Spec.Inputs[1]])
 	for _, k := range s.g.Nodes[:n.Spec.ID] {
-		if next := k.onlyConsumer(); !k.Out.Local || next == nil || len(next.Spec.Inputs) < 2 {
+		next := k.onlyConsumer()
+		if next != nil && next.Spec.Kind == plan.KindPin {
+			next = next.onlyConsumer()
+		}
+		if !k.Out.Local || next == nil || len(next.Spec.Inputs) < 2 {
 			continue
 		}
 		if m := s.stage(s.keyedBy[k.Spec.ID]); (s.feeds(a, m) && s.feeds(m, b)) || (s.feeds(b, m) && s.feeds(m, a)) {

@@ -82,6 +82,7 @@ func (n *Node) checkKeys() error {
 
 // NodeError is a mistake in an operator.
 type NodeError struct {
+	Node    string // its name; may be empty
 	At      string // as in plan.Node
 	Subject string // the operator as the user knows it
 	Reason  string
@@ -94,7 +95,7 @@ func (e *NodeError) Error() string { return e.At + ": " + e.Subject + ": " + e.R
 func mistake(n *plan.Node, err error) error {
 	all, isJoined := err.(interface{ Unwrap() []error })
 	if !isJoined {
-		return base.WithKind(base.Invalid, &NodeError{At: n.At, Subject: subject(n), Reason: err.Error()})
+		return base.WithKind(base.Invalid, &NodeError{Node: n.Name, At: n.At, Subject: subject(n), Reason: err.Error()})
 	}
 	var lines []error
 	for _, err := range all.Unwrap() {

@@ -32,7 +32,7 @@ func (d definition) table() *pb.Table {
 	return &pb.Table{Name: d.name(), Operator: d.name(), Kind: checkpoint.ViewKind, Stage: 2}
 }
 
-// edit returns the manifest that gives the view a new definition, as package upgrade would.
+// edit returns the manifest that gives the view a new definition, as package edit would.
 func (j *job) edit(old *pb.Manifest) *pb.Manifest {
 	j.edits++
 	was, now, next := definitionOf(old), definition(j.edits), proto.CloneOf(old)

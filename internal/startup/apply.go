@@ -9,7 +9,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
-	"github.com/sabot-stream/sabot/internal/worker/rewrite"
 )
 
 // Start is a decision whose actions have been performed.
@@ -91,10 +90,8 @@ func newApplier(env *Env, d Decision) *applier {
 // prepareJob performs an action on the job's state, sources or sinks, and shows its notices.
 func (a *applier) prepareJob(ctx context.Context, action Action) (err error) {
 	switch action.Kind {
-	case ConvertState:
-		if err = rewrite.New(a.env.Store, a.d.Manifest).Upgrade(ctx, a.d.basis.upgraded, *a.d.Change); err == nil {
-			err = a.sinks.check(ctx, action.Changed)
-		}
+	case CheckChangedSinks:
+		err = a.sinks.check(ctx, action.Changed)
 	case CheckSinks:
 		// A check may create its destination, which would stay behind if another sink were refused.
 		if a.d.last.Manifest == nil && len(a.sinks.checks(nil)) > 1 {

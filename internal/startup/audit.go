@@ -10,20 +10,19 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// auditSink asks for an entry of Input.Audits.
-type auditSink struct {
+// auditSinks asks for more of Input.Audits.
+type auditSinks struct {
 	input *Input
 	old   *pb.Manifest
-	sink  *plan.Node
+	sinks []*plan.Node
 }
 
-func (r auditSink) String() string { return fmt.Sprintf("audit the destination of %q", r.sink.Name) }
+func (auditSinks) String() string { return "audit the destinations whose rows are replaced" }
 
-func (r auditSink) audit(ctx context.Context, env *Env) {
-	if r.input.Audits == nil {
-		r.input.Audits = map[string]*connectors.ForeignRowsError{}
+func (r auditSinks) audit(ctx context.Context, env *Env) {
+	for _, sink := range r.sinks {
+		r.input.Audits[sink.Name] = foreignRows(ctx, env, r.old, sink)
 	}
-	r.input.Audits[r.sink.Name] = foreignRows(ctx, env, r.old, r.sink)
 }
 
 // foreignRows describes the rows in a sink's destination that a manifest's run has not written, or returns nil.

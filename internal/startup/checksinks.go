@@ -14,9 +14,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/edit"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
-	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	"github.com/sabot-stream/sabot/internal/worker"
 )
 
@@ -110,7 +110,7 @@ func (c *sinkChecker) checks(names map[string]bool) (all []sinkCheck) {
 				Schema:         n.In[0].Columns,
 				Published:      hasPublished(c.manifest, n.Spec.Name),
 				Moved:          hasMoved(c.resumed, n.Spec),
-				ChangedColumns: upgrade.ChangedColumns(c.upgraded, n.Spec.Name, n.In[0].Columns),
+				ChangedColumns: edit.ChangedColumns(c.edited, n.Spec.Name, n.In[0].Columns),
 			}
 			found, err := c.inspect(ctx, c.graph.Plan, n.Spec, req)
 			if err != nil {
@@ -200,7 +200,7 @@ func (c *sinkChecker) try(ctx context.Context, changed map[string]bool) (*SinkTr
 
 // findUndrained returns a sink that rejects the older columns of a waiting output, or nil. After the
 // commit, that output would stop the job at every start.
-func (c *sinkChecker) findUndrained(ctx context.Context) (*upgrade.Item, error) {
+func (c *sinkChecker) findUndrained(ctx context.Context) (*edit.Item, error) {
 	for _, n := range c.graph.Nodes {
 		sink, ok := n.Spec.Impl.(connectors.Checker)
 		if !ok || !n.Spec.Publishes() || n.Spec.IsMirrored() {
@@ -227,7 +227,7 @@ func (c *sinkChecker) findUndrained(ctx context.Context) (*upgrade.Item, error) 
 			}
 			if base.KindOf(err) == base.Invalid {
 				reason := fmt.Sprintf("it cannot publish the waiting rows with the old columns: %v", err)
-				return &upgrade.Item{Operator: o.Sink, Outcome: upgrade.Drain, Reason: reason}, nil
+				return &edit.Item{Kind: "sink", Name: o.Sink, Outcome: edit.Drain, Reason: reason}, nil
 			}
 		}
 	}

@@ -61,11 +61,13 @@ func knownOf(manifest *pb.Manifest, source string) *connectors.Known {
 
 // knownTable returns n's counterpart in another plan if it uses the same lookup table, or nil.
 func knownTable(committed *plan.Plan, n *plan.Node) *plan.Node {
-	w := committed.Node(n.Name)
-	if w == nil || w.Lookup == nil || w.Lookup.Identity != n.Lookup.Identity {
-		return nil
+	for _, w := range committed.Nodes {
+		isCounterpart := w.Name == n.Name || committed.Origins[w.Name].Written == n.Name
+		if isCounterpart && w.Lookup != nil && w.Lookup.Identity == n.Lookup.Identity {
+			return w
+		}
 	}
-	return w
+	return nil
 }
 
 // WithTables returns a copy of p with the lookup table schemas from recorded. It does not modify p,

@@ -70,7 +70,7 @@ func (c Containment) canBuildLater(manifest *pb.Manifest, n *plan.Node, failed [
 // startsOver reports whether a result gets all of its input when an edit adds it.
 func (c Containment) startsOver(n *plan.Node) bool {
 	if n.Sink != nil {
-		return n.Sink.Generation > 0
+		return n.Sink.EqualsQuery
 	}
 	return c.queryOf(n) != nil
 }

@@ -2,17 +2,14 @@ package startup
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/edit"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 )
 
 // Decide returns the course of a start, a refusal, or the next fact that it needs. It does no I/O,
@@ -22,38 +19,9 @@ func Decide(facts Facts, flags Flags) Decision {
 	if err != nil {
 		return d.conclude(err)
 	}
-	d.Notices = slices.Clip(d.Notices) // the attempts must not append to the same array
-	asked := attempt{Decision: d, basis: basis{flags: d.Flags, input: facts.Input}, facts: &facts}
-	first := asked.decide()
-	if first.Needs != nil || first.Change == nil || first.Change.Resnapshot == nil || flags.Drain {
-		return first
-	}
-
-	// A rollout cannot pass a flag once, so read the sources again that it needs, if nothing is lost.
-	retry := d.Flags
-	retry.Resnapshot, retry.AllowStateLoss = first.Change.Resnapshot, false
-	// A rebuild that deletes rows of others is proposed only if the edit is otherwise impossible, or on request.
-	mustRebuild := first.Change.Verdict() == upgrade.Refused || d.Flags.Existing == ReplaceExisting
-	unasked := attempt{Decision: d, basis: basis{flags: retry, input: facts.InputForSnapshots}, facts: &facts,
-		forSnapshots: true, mayDropForeignRows: mustRebuild && d.Flags.AllowStateLoss}
-	second := unasked.decide()
-	hasNoInput := errors.Is(second.Refusal, connectors.ErrNoInput)
-	if hasNoInput || (second.Refusal != nil && first.Refusal == nil) {
-		return first
-	}
-	if second.Change == nil {
-		second.Change = first.Change
-		return second
-	}
-	onlyForeignRows := second.Change.DropsOnlyForeignRows()
-	if second.Change.Verdict() < upgrade.Dropped || (onlyForeignRows && mustRebuild) {
-		return second
-	}
-	if onlyForeignRows && first.Refusal != nil {
-		first.notice("To rebuild the results instead, pass --allow-state-loss --existing-output=replace. "+
-			"That loses only this:\n  %s", strings.Join(changes(*second.Change, upgrade.Dropped), "\n  "))
-	}
-	return first
+	a := attempt{Decision: d, basis: basis{flags: d.Flags, input: facts.Input}, facts: &facts}
+	err = a.build()
+	return a.conclude(err)
 }
 
 // decideFlags begins a decision with the resolved plan and the flags that apply to it. It asks for
@@ -66,7 +34,9 @@ func decideFlags(facts *Facts, flags Flags) (d Decision, err error) {
 		if d.Flags.Resnapshot, err = resolveResnapshots(d.Flags.Resnapshot, facts.Outline, last); err != nil {
 			return d, err
 		}
-		d.Flags.Resnapshot = sourcesOfTables(d.Flags.Resnapshot, last)
+	}
+	d.Flags.Resnapshot = sourcesOfTables(d.Flags.Resnapshot, last)
+	if facts.Deferred {
 		if facts.Resolved == nil {
 			return d, need{resolvePlan{d.Flags}}
 		}
@@ -75,7 +45,15 @@ func decideFlags(facts *Facts, flags Flags) (d Decision, err error) {
 	if err := d.Flags.checkRebuild(d.Plan, last); err != nil {
 		return d, err
 	}
-	if d.Flags.Resnapshot, err = d.Flags.sourcesToResnapshot(d.Plan, last); err != nil {
+	withStandIns := d.Plan
+	if hasProgress(last) && !d.Flags.Fresh && !StartsOver(last) {
+		if facts.Stored == nil {
+			return d, need{decodePlan{}}
+		}
+		d.standIns = edit.StandIns(facts.Stored, d.Plan)
+		withStandIns = &plan.Plan{Nodes: slices.Concat(d.Plan.Nodes, d.standIns)}
+	}
+	if d.Flags.Resnapshot, err = d.Flags.sourcesToResnapshot(withStandIns, last); err != nil {
 		return d, err
 	}
 	if last == nil || d.Flags.Fresh {
@@ -96,11 +74,6 @@ func decideFlags(facts *Facts, flags Flags) (d Decision, err error) {
 		}
 	}
 	return d, nil
-}
-
-func (a *attempt) decide() Decision {
-	err := a.build()
-	return a.conclude(err)
 }
 
 func (a *attempt) build() error {
@@ -134,11 +107,12 @@ func (a *attempt) build() error {
 }
 
 func (a *attempt) describeRequest() describeInput {
-	r := describeInput{plan: a.Plan, flags: a.flags, run: a.run, replays: a.replays, forSnapshots: a.forSnapshots}
+	r := describeInput{plan: a.Plan, flags: a.flags, run: a.run, replays: a.replays}
 	// Once a run has committed progress, its schemas and splits are fixed, so we pass them to the
 	// sources. Otherwise the sources infer them again.
 	if hasProgress(a.resumed) {
-		r.known = a.resumed
+		r.known, r.stored = a.resumed, a.facts.Stored
+		r.standIns = a.standIns
 	}
 	return r
 }
@@ -163,7 +137,7 @@ func (a *attempt) chooseCourse() (err error) {
 	}
 	// If the input has changed, a run without progress is replaced by a new run. Any other run
 	// keeps its schemas.
-	columns, err := changedColumnTypes(old, a.input.Schemas())
+	columns, err := changedColumnTypes(old, a.input.described())
 	if err != nil {
 		return err
 	}

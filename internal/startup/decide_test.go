@@ -17,8 +17,8 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/edit"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
@@ -33,7 +33,7 @@ import (
 //	manifest=STATE   see lastManifest
 //	edit=EDIT        see newJob
 //	input=CHANGE     grown, rewritten, retyped or missing; it concerns the source "files"
-//	replay, damaged, lossy, foreign, rejected, undrained   are the answers to the other requests
+//	replay, damaged, foreign, rejected, undrained   are the answers to the other requests
 //
 // To update the expected output, run go test ./internal/startup -run TestDecide -rewrite.
 func TestDecide(t *testing.T) {
@@ -83,7 +83,9 @@ func summary(d Decision) string {
 		return string(d.Course)
 	}
 	text := fmt.Sprintf("%s: run %s, term %d", d.Course, d.Manifest.Run, d.Manifest.Term)
-	if checkpoint.SourceOf(d.Manifest, "table").Splits[0].Position == snapshotPosition {
+	if table := checkpoint.SourceOf(d.Manifest, "table"); table == nil {
+		text += ", twin source"
+	} else if table.Splits[0].Position == snapshotPosition {
 		text += ", new snapshot"
 	}
 	if d.MustCommit {
@@ -194,33 +196,35 @@ func (w *world) answer(request Request, facts *Facts) {
 			facts.Damage.Objects = []checkpoint.BadObject{{Key: "job/packs/a"}}
 		}
 	case describeInput:
-		if r.forSnapshots {
-			facts.InputForSnapshots = inputOf(r.plan, w.arg("input"))
-		} else {
-			facts.Input = inputOf(r.plan, w.arg("input"))
+		facts.Input = inputOf(r.plan, w.arg("input"))
+	case decodePlan:
+		facts.Stored, _ = CommittedPlan(w.last) // lastManifest has encoded it
+	case describeAdded:
+		for _, n := range r.sources {
+			source := r.input.source(n.Written)
+			source.Node = n
+			r.input.Added = append(r.input.Added, source)
 		}
 	case findGaps:
-		r.input.Gaps = map[string]string{}
-	case auditSink:
-		r.input.Audits = map[string]*connectors.ForeignRowsError{r.sink.Name: nil}
-		if w.args.HasArg("foreign") {
-			r.input.Audits[r.sink.Name] = &connectors.ForeignRowsError{Rows: 2}
+		for _, source := range r.sources {
+			r.input.Gaps[source.Name] = ""
 		}
-	case tryConversion:
-		if w.args.HasArg("lossy") && len(r.input.Lossy) == 0 {
-			r.input.Lossy["totals"] = "a value does not fit"
-		} else {
-			r.input.Converts = true
+	case auditSinks:
+		for _, sink := range r.sinks {
+			r.input.Audits[sink.Name] = nil
+			if w.args.HasArg("foreign") {
+				r.input.Audits[sink.Name] = &connectors.ForeignRowsError{Rows: 2}
+			}
 		}
 	case verifyRebuild:
 		r.input.Rebuilds = true
 	case trySinks:
-		r.input.Sinks = &SinkTrial{}
+		r.into.Sinks = &SinkTrial{}
 		if w.args.HasArg("rejected") {
-			r.input.Sinks.Rejection = errors.New("the table lacks a column")
+			r.into.Sinks.Rejection = errors.New("the table lacks a column")
 		}
 		if w.args.HasArg("undrained") {
-			r.input.Sinks.Undrained = &upgrade.Item{Operator: "out", Outcome: upgrade.Drain, Reason: "its rows wait"}
+			r.into.Sinks.Undrained = &edit.Item{Name: "out", Outcome: edit.Drain, Reason: "its rows wait"}
 		}
 	default:
 		w.t.Fatalf("unexpected request to %s", request)
@@ -253,12 +257,12 @@ func (inertSink) Capabilities() connectors.SinkCapabilities {
 // newJob returns a job that aggregates the source "files" and copies the captured "table". The edit may be:
 //
 //	sink        adds a sink
-//	aggregate   moves the aggregates, whose state must be converted
-//	rename      renames the aggregation, which loses its state
+//	aggregate   moves the aggregates, which keep their state
+//	key         groups by another column, which loses the state of the aggregation
 //	column      copies another column of the table
 func newJob(t *testing.T, edit string) *plan.Plan {
 	job := sabot.NewJob("job")
-	name, aggregates := "totals", []sabot.Agg{sabot.Count().As("n"), sabot.Sum("v").As("sum")}
+	key, aggregates := "k", []sabot.Agg{sabot.Count().As("n"), sabot.Sum("v").As("sum")}
 	copied := []sabot.Expr{sabot.Col("k"), sabot.Col("v")}
 	files := job.Source("files", inertSource{})
 	switch edit {
@@ -266,12 +270,13 @@ func newJob(t *testing.T, edit string) *plan.Plan {
 		files.Sink("all", inertSink{})
 	case "aggregate":
 		slices.Reverse(aggregates)
-	case "rename":
-		name = "sums"
+	case "key":
+		key = "w"
 	case "column":
 		copied = append(copied, sabot.Col("w"))
 	}
-	files.KeyBy("k").Aggregate(name, aggregates...).Sink("out", inertSink{})
+	files.KeyBy(key).Aggregate("totals", aggregates...).Select(sabot.Col(key).As("k"), sabot.Col("n"), sabot.Col("sum")).
+		Sink("out", inertSink{})
 	job.Source("table", inertCapture{}).Select(copied...).Sink("copy", inertSink{})
 	p, err := job.Plan()
 	if err != nil {
@@ -288,6 +293,7 @@ func inputOf(p *plan.Plan, change string) *Input {
 	}
 	table := Source{Schema: connectors.ChangeSchema(columns, []string{"k"}), Splits: []connectors.Split{{ID: "table"}}}
 	files := Source{Splits: []connectors.Split{{ID: "a.csv", Version: "1", Bounded: true}}}
+	in := newInput(p)
 	switch change {
 	case "grown":
 		files.Splits = append(files.Splits, connectors.Split{ID: "b.csv", Version: "1", Bounded: true})
@@ -296,10 +302,14 @@ func inputOf(p *plan.Plan, change string) *Input {
 	case "retyped":
 		columns[1].Type = arrow.PrimitiveTypes.Float64
 	case "missing":
-		return &Input{Plan: p, Err: errors.New("there are no files")}
+		in.Err = errors.New("there are no files")
+		return in
 	}
 	files.Schema = arrow.NewSchema(columns, nil)
-	return &Input{Plan: p, Sources: map[string]Source{"files": files, "table": table}, Lossy: map[string]string{}}
+	files.Node, table.Node = p.Node("files"), p.Node("table")
+	in.add(files)
+	in.add(table)
+	return in
 }
 
 // lastManifest returns a manifest of the unedited job in one of these states: none, not-begun, running,

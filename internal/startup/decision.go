@@ -3,15 +3,16 @@ package startup
 import (
 	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/dustin/go-humanize"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/edit"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
-	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 )
 
 // Decision is the result of Decide. Unless it has Needs or a Refusal, it has a Course.
@@ -21,10 +22,10 @@ type Decision struct {
 	Course  Course
 
 	// These are set in any case, as far as they are known.
-	Flags   Flags             // the user's flags, as they apply to this start
-	Plan    *plan.Plan        // resolved and described, but not bound
-	Change  *upgrade.Decision // nil unless the plan has changed
-	Notices []string          // to show at once, even before a refusal
+	Flags   Flags          // the user's flags, as they apply to this start
+	Plan    *plan.Plan     // resolved and described; after an edit, merged with the stored plan
+	Change  *edit.Decision // nil unless the plan has changed
+	Notices []string       // to show at once, even before a refusal
 
 	Graph    *planner.Graph // nil if the course is Finished
 	Manifest *pb.Manifest   // the first to commit, once the actions have completed it; nil like Graph
@@ -32,8 +33,9 @@ type Decision struct {
 	// MustCommit is set if Manifest has changes that even an idle invocation must store.
 	MustCommit bool
 
-	last  checkpoint.Head
-	basis basis
+	last     checkpoint.Head
+	standIns []*plan.Node // see edit.StandIns
+	basis    basis
 }
 
 // Course is the way in which a start goes on.
@@ -44,7 +46,7 @@ const (
 	NewRun    Course = "new run"    // with empty state
 	StartOver Course = "start over" // the same run with empty state, after a recovery
 	Resume    Course = "resume"     // with the same graph
-	Upgrade   Course = "upgrade"    // with a changed graph
+	Edit      Course = "edit"       // with a changed graph
 	Finished  Course = "finished"   // there is nothing to do
 )
 
@@ -52,7 +54,7 @@ const (
 type Action struct {
 	Kind    ActionKind
 	Notices []string        // to show after the step
-	Changed map[string]bool // for ConvertState: the new and changed operators
+	Changed map[string]bool // for CheckChangedSinks: the names of these
 }
 
 // ActionKind says what an Action does.
@@ -60,14 +62,14 @@ type ActionKind string
 
 // The kinds of actions.
 const (
-	Notify         ActionKind = "notify"
-	ConvertState   ActionKind = "convert the state, and check the changed sinks"
-	CheckSinks     ActionKind = "check the sinks"
-	RecheckSinks   ActionKind = "check the sinks that respond"
-	DiscoverSplits ActionKind = "discover splits"
-	CheckBucket    ActionKind = "check the bucket"
-	ClaimOutputs   ActionKind = "reconcile and claim the destinations"
-	StoreScript    ActionKind = "store the script"
+	Notify            ActionKind = "notify"
+	CheckChangedSinks ActionKind = "check the changed sinks"
+	CheckSinks        ActionKind = "check the sinks"
+	RecheckSinks      ActionKind = "check the sinks that respond"
+	DiscoverSplits    ActionKind = "discover splits"
+	CheckBucket       ActionKind = "check the bucket"
+	ClaimOutputs      ActionKind = "reconcile and claim the destinations"
+	StoreScript       ActionKind = "store the script"
 )
 
 func (d *Decision) notice(format string, args ...any) {
@@ -95,18 +97,25 @@ func (d Decision) conclude(err error) Decision {
 	return stopped
 }
 
-// attempt builds a decision from one set of flags and the input that was described for them.
+// attempt builds a decision once the flags are known.
 type attempt struct {
 	Decision
 	basis
-	facts        *Facts
-	forSnapshots bool // it takes snapshots that the user has not asked for
-	// The user accepts the loss of rows that others have written, although flags allow no other loss.
-	mayDropForeignRows bool
+	facts *Facts
 }
 
+// bind binds the program's plan. It must not be called once the start has adopted a merged plan.
 func (a *attempt) bind(schemas map[string]*arrow.Schema) (*planner.Graph, error) {
-	return planner.Bind(a.Plan, schemas, a.flags.DisableRules...)
+	isSame := func(x, y *arrow.Schema) bool { return x == y || (x.Equal(y) && x.Metadata().Equal(y.Metadata())) }
+	for _, b := range a.input.bindings {
+		if maps.EqualFunc(b.schemas, schemas, isSame) {
+			return b.graph, b.err
+		}
+	}
+	b := binding{schemas: maps.Clone(schemas)}
+	b.graph, b.err = planner.Bind(a.Plan, schemas, a.flags.DisableRules...)
+	a.input.bindings = append(a.input.bindings, b)
+	return b.graph, b.err
 }
 
 func (a *attempt) isDamaged() bool { return a.facts.Damage != nil && len(a.facts.Damage.Objects) > 0 }

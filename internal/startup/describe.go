@@ -1,6 +1,7 @@
 package startup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,49 +30,57 @@ func DescribeNew(ctx context.Context, env *Env, flags Flags) (*Input, error) {
 // describe asks each source for its schema and splits, and each lookup table for its schema. It
 // reports all failures at once. Sources that infer their columns report to inferred, which may be nil.
 func describe(ctx context.Context, env *Env, r describeInput, inferred func(string)) *Input {
-	in := &Input{Plan: r.plan, Sources: map[string]Source{}, Lossy: map[string]string{}}
-	d := inputDescriber{describeInput: r, env: env, was: &plan.Plan{}}
+	in := newInput(r.plan)
+	d := inputDescriber{describeInput: r, env: env, was: cmp.Or(r.stored, &plan.Plan{})}
 	d.req = connectors.DescribeRequest{Env: env.ForConnectors(r.run)}
 	d.req.Schemaless, d.req.JSONMembers = planner.Schemaless(r.plan)
 	if r.known == nil {
 		d.req.Notice = inferred
-	} else if d.was, in.Err = CommittedPlan(r.known); in.Err != nil {
-		return in
 	}
 	defer d.twins.Close() // they have served their purpose, whether or not that fails
-	var asked []description
-	for _, n := range r.plan.Nodes {
+	var all []description
+	var asked []int // indexes all
+	for _, n := range slices.Concat(r.plan.Nodes, r.standIns) {
 		if n.Source == nil {
 			continue
 		}
 		if n.IsMirrored() && n.Mirror.Listing != nil {
-			in.Sources[n.Name] = listedSource(n)
+			all = append(all, description{node: n, source: listedSource(n)})
+			continue
+		}
+		if d.isDormant(n) {
+			in.Dormant = append(in.Dormant, n)
 			continue
 		}
 		known := d.committed(ctx, n)
 		if n.IsMirrored() && known != nil { // its database does not respond
-			in.Sources[n.Name] = Source{Schema: known.Schema, Splits: known.Splits}
+			all = append(all, description{node: n, source: Source{Schema: known.Schema, Splits: known.Splits}})
 			continue
 		}
-		asked = append(asked, description{node: n, request: d.request(n, known)})
+		asked = append(asked, len(all))
+		all = append(all, description{node: n, request: d.request(n, known)})
 	}
-	forEachInGroups(len(asked), func(i int) string { return asked[i].group() }, func(i int) {
-		x := &asked[i]
+	forEachInGroups(len(asked), func(i int) string { return all[asked[i]].group() }, func(i int) {
+		x := &all[asked[i]]
 		x.source, x.err = d.source(ctx, x.node, x.request)
 	})
 	var errs []error
 	var missing []*plan.Node // sources that have no input yet
-	for _, x := range asked {
+	for _, x := range all {
 		n, err := x.node, x.err
 		if err == nil {
-			in.Sources[n.Name] = x.source
+			x.source.Node = n
+			in.add(x.source)
+			continue
+		}
+		if d.isDispensable(n) { // the edit may be meant to get rid of it
 			continue
 		}
 		// Waiting for a source that an edit has added would silently pause the other sources.
 		if errors.Is(err, connectors.ErrNoInput) && (r.known == nil || x.request.Known != nil) {
 			missing = append(missing, n)
 		}
-		errs = append(errs, fmt.Errorf("source %q (%s): %w", n.Name, n.At, connectors.OfSource(n.Impl).Advise(err, n.Name)))
+		errs = append(errs, describeError(n, err))
 	}
 	in.Plan = in.Plan.KeepChangelogs(d.was)
 	errs = append(errs, d.tables(ctx, in)...)
@@ -85,6 +94,52 @@ func describe(ctx context.Context, env *Env, r describeInput, inferred func(stri
 		in.Err = errors.Join(errs...)
 	}
 	return in
+}
+
+func describeError(n *plan.Node, err error) error {
+	return fmt.Errorf("source %q (%s): %w", n.Name, n.At, connectors.OfSource(n.Impl).Advise(err, n.Name))
+}
+
+// describe adds sources that an edit reads from the beginning to the input.
+func (r describeAdded) describe(ctx context.Context, env *Env) error {
+	d := inputDescriber{describeInput: describeInput{plan: r.input.Plan}, env: env}
+	d.req = connectors.DescribeRequest{Env: env.ForConnectors(r.run)}
+	d.req.Schemaless, d.req.JSONMembers = planner.Schemaless(r.input.Plan)
+	defer d.twins.Close()
+	for _, n := range r.sources {
+		written := cmp.Or(n.Written, n.Name)
+		source, err := d.source(ctx, n, d.request(n, nil))
+		// A twin must have the columns to which the plan is bound, and needs no input from which to infer them.
+		isTwin := written != n.Name || recordedColumns(r.input.Plan, n) == nil
+		if isTwin && errors.Is(err, connectors.ErrNoInput) && DiscovererOf(n) != nil {
+			err = nil
+		}
+		if err != nil {
+			return describeError(n, err)
+		}
+		if isTwin {
+			source.Schema = r.schemas[written]
+		}
+		source.Node = n
+		r.input.Added = append(r.input.Added, source)
+	}
+	return nil
+}
+
+// isDormant reports whether a source of the program is one of Input.Dormant.
+func (d *inputDescriber) isDormant(n *plan.Node) bool {
+	return !n.IsMirrored() && d.was.Node(n.Name) == nil && slices.ContainsFunc(d.was.Nodes, n.IsTwinOf)
+}
+
+// isDispensable reports whether a source is a stand-in that only changed statements have read.
+func (d *inputDescriber) isDispensable(n *plan.Node) bool {
+	for _, own := range d.plan.Nodes {
+		isNewTwin := d.plan.Inputs[own.Name] != nil && d.was.Inputs[own.Name] == nil
+		if own.IsTwinOf(n) && !isNewTwin {
+			return false
+		}
+	}
+	return true
 }
 
 // description is one call of Describe.
@@ -103,7 +158,7 @@ func (x description) group() string {
 		// tables share a replication slot.
 		return ""
 	case x.request.Twins != nil: // they share a client, and are compared in order
-		return "table " + x.node.Source.Table
+		return "table " + x.node.TableName()
 	}
 	return "source " + x.node.Name
 }
@@ -165,8 +220,8 @@ func (d *inputDescriber) request(n *plan.Node, known *connectors.Known) connecto
 	d.req.Source = n.Name
 	req := d.req
 	req.Known = known
-	if len(twinsOf(d.plan, n)) > 1 {
-		req.Twins = d.twins.Of(n.Source.Table)
+	if len(twinsOf(d.plan, n)) > 1 || slices.ContainsFunc(d.standIns, n.IsTwinOf) {
+		req.Twins = d.twins.Of(n.TableName())
 	}
 	return req
 }

@@ -5,9 +5,9 @@
 // # Deciding
 //
 // [Decide] is a pure function of [Facts] and [Flags]. Which facts it needs depends on what it has
-// concluded so far: SQL must be resolved before its sources are known, and a conversion of state
-// can be tried only once it is planned. If a fact is missing, Decide therefore returns a [Request],
-// and [Gather] adds the answer to the facts. [Prepare] is this loop:
+// concluded so far: SQL must be resolved before its sources are known, and only an edit shows which
+// input must still exist. If a fact is missing, Decide therefore returns a [Request], and [Gather]
+// adds the answer to the facts. [Prepare] is this loop:
 //
 //	d := Decide(facts, flags)
 //	for d.Needs != nil {
@@ -22,7 +22,7 @@
 //
 // A [Decision] lists the actions that must precede the commit. Three functions interpret it:
 //
-//	Apply      performs them: converts state, checks sinks, lists splits and claims destinations
+//	Apply      performs them: checks sinks, lists splits and claims destinations
 //	Check      reports the problems that they would meet, for the check command
 //	Rehearse   only asks whether the job can resume, for plan --diff and before a takeover
 //
@@ -31,6 +31,6 @@
 // # Rationale
 //
 // Decide keeps no state between calls, so it reads from top to bottom, unlike a state machine, and
-// its rules are tested as data, without a bucket. The price is that a changed plan is bound again
-// in each round.
+// its rules are tested as data, without a bucket. Package edit decides what a changed plan
+// does to the state.
 package startup

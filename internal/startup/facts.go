@@ -11,8 +11,9 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
+	"github.com/sabot-stream/sabot/internal/edit"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/planner/upgrade"
+	"github.com/sabot-stream/sabot/internal/planner"
 )
 
 // Facts are all that Decide knows of the world. A fact that is nil has not been gathered yet.
@@ -24,36 +25,59 @@ type Facts struct {
 	NewRun   string          // the id of the run, if the start begins a new one
 	Now      time.Time
 
+	Stored   *plan.Plan // the plan of Last
 	Resolved *plan.Plan
 	Replay   *bool   // whether a replay of dead letters waits for the job to be reopened
 	Damage   *Damage // of the state of Last
 	Input    *Input
-	// InputForSnapshots is the input as it is described for snapshots that the user has not asked for.
-	InputForSnapshots *Input
 }
 
 // Damage lists the state that a resnapshot cannot correct, and so must rebuild.
 type Damage struct{ Objects []checkpoint.BadObject }
 
-// Input is the result of describing the sources and lookup tables, and of any trials of a changed
-// plan with them.
+// Input is the result of describing the sources and lookup tables, and of the questions that an edit raises.
 type Input struct {
-	Plan      *plan.Plan // with the columns and versions of its lookup tables
-	Sources   map[string]Source
+	Plan *plan.Plan // with the columns and versions of its lookup tables
+	// Sources has the sources of Plan that are not dormant, and the stored sources that stand in for the others.
+	Sources []Source
+	byName  map[string]int // indexes Sources
+	// Dormant has the sources of Plan that the job does not run, because it reads their tables through twins. They
+	// are described only if an edit needs them.
+	Dormant   []*plan.Node
 	NewLookup bool  // a resnapshot adopts another version of a lookup table
 	Err       error // why some of the input could not be described
 
-	Gaps     map[string]string // see upgrade.Job
-	Lossy    map[string]string // see upgrade.Job
-	Converts bool              // all state converts, except that of the operators in Lossy
-	Rebuilds bool              // the changed job needs none of the damaged objects
+	Added    []Source                                // that an edit reads from the beginning
+	Gaps     map[string]string                       // see edit.Facts
+	Audits   map[string]*connectors.ForeignRowsError // likewise
+	Rebuilds bool                                    // the edited job needs none of the damaged objects
 	Sinks    *SinkTrial
-	// Audits has an entry for each sink whose rows an edit replaces. It is nil if none are foreign.
-	Audits map[string]*connectors.ForeignRowsError
+
+	// Decide caches its expensive steps here, because it runs again for each fact that it needs.
+	bindings []binding
+	edits    map[bool]edit.Decision // by whether the job has finished
+}
+
+func newInput(p *plan.Plan) *Input {
+	return &Input{
+		Plan:   p,
+		byName: map[string]int{},
+		Gaps:   map[string]string{},
+		Audits: map[string]*connectors.ForeignRowsError{},
+		edits:  map[bool]edit.Decision{},
+	}
+}
+
+// binding is the result of binding Input.Plan.
+type binding struct {
+	schemas map[string]*arrow.Schema
+	graph   *planner.Graph
+	err     error
 }
 
 // Source is the result of a source's Describe.
 type Source struct {
+	Node   *plan.Node
 	Schema *arrow.Schema
 	Splits []connectors.Split
 	// The identity in Schema continues the recorded one. These are the two from which it derives.
@@ -62,41 +86,101 @@ type Source struct {
 
 // SinkTrial is the result of a dry run of the sinks of a changed job.
 type SinkTrial struct {
-	Rejection error         // a new or changed sink does not accept its rows
-	Undrained *upgrade.Item // a sink does not accept the older columns of its waiting rows
+	Rejection error      // a new or changed sink does not accept its rows
+	Undrained *edit.Item // a sink does not accept the older columns of its waiting rows
 }
 
-// Schemas returns the columns of each source.
-func (in *Input) Schemas() map[string]*arrow.Schema {
+// described returns the columns of each source that has been described.
+func (in *Input) described() map[string]*arrow.Schema {
 	schemas := map[string]*arrow.Schema{}
-	for name, s := range in.Sources {
-		schemas[name] = s.Schema
+	for _, s := range in.Sources {
+		schemas[s.Node.Name] = s.Schema
 	}
 	return schemas
 }
 
-// entries returns manifest entries for the sources, at their start positions.
-func (in *Input) entries(flags Flags) (out []*pb.Source) {
-	for _, n := range in.Plan.Nodes {
+// Schemas returns the columns of each source, including the dormant ones.
+func (in *Input) Schemas() map[string]*arrow.Schema { return in.withDormant(in.described()) }
+
+// withDormant adds the dormant sources to some schemas. Each has the columns to which its statements are bound, or
+// else those of its newest twin.
+func (in *Input) withDormant(schemas map[string]*arrow.Schema) map[string]*arrow.Schema {
+	for _, n := range in.Dormant {
+		for _, twin := range in.Sources {
+			if twin.Node.IsTwinOf(n) {
+				schemas[n.Name] = schemas[twin.Node.Name]
+			}
+		}
+		if recorded := recordedColumns(in.Plan, n); recorded != nil {
+			schemas[n.Name] = recorded
+		}
+	}
+	return schemas
+}
+
+// recordedColumns returns the columns of a source to which SQL has bound its statements, or nil.
+func recordedColumns(p *plan.Plan, source *plan.Node) *arrow.Schema {
+	input := p.Inputs[source.Name]
+	if input == nil || input.Columns.Schema == nil {
+		return nil
+	}
+	schema, _ := schemacodec.Decode(input.Columns.Schema) // this start has encoded it
+	return schema
+}
+
+// source returns the description of a source, or the zero value.
+func (in *Input) source(name string) Source {
+	if i, ok := in.byName[name]; ok {
+		return in.Sources[i]
+	}
+	return Source{}
+}
+
+func (in *Input) add(s Source) {
+	in.byName[s.Node.Name] = len(in.Sources)
+	in.Sources = append(in.Sources, s)
+}
+
+// of returns the input of a merged plan.
+func (in *Input) of(merged *plan.Plan) *Input {
+	out := newInput(merged)
+	for _, n := range merged.Nodes {
 		if n.Source == nil {
 			continue
 		}
-		source := &pb.Source{
-			Name:   n.Name,
-			Schema: schemacodec.Encode(in.Sources[n.Name].Schema),
-			Splits: storedSplits(in.Sources[n.Name].Splits),
-			Live:   flags.live(n),
+		s := in.source(n.Name)
+		if i := slices.IndexFunc(in.Added, func(added Source) bool { return added.Node.Name == n.Name }); i >= 0 {
+			s = in.Added[i]
 		}
-		if n.IsMirrored() {
-			source.Splits[0].Copy = firstCopyOf(n)
-		}
-		out = append(out, source)
+		s.Node = n
+		out.add(s)
 	}
 	return out
 }
 
+// entries returns manifest entries for the sources, at their start positions.
+func (in *Input) entries(flags Flags) (out []*pb.Source) {
+	for _, s := range in.Sources {
+		out = append(out, s.entry(flags))
+	}
+	return out
+}
+
+func (s Source) entry(flags Flags) *pb.Source {
+	source := &pb.Source{
+		Name:   s.Node.Name,
+		Schema: schemacodec.Encode(s.Schema),
+		Splits: storedSplits(s.Splits),
+		Live:   flags.live(s.Node),
+	}
+	if s.Node.IsMirrored() {
+		source.Splits[0].Copy = firstCopyOf(s.Node)
+	}
+	return source
+}
+
 // discovers reports whether the splits of a source may change without the job changing.
-func (in *Input) discovers(source string) bool { return DiscovererOf(in.Plan.Node(source)) != nil }
+func (in *Input) discovers(source string) bool { return DiscovererOf(in.source(source).Node) != nil }
 
 // firstCopyOf returns the state in which a new source of a mirrored table begins.
 func firstCopyOf(n *plan.Node) pb.TableCopy {

@@ -8,52 +8,44 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/edit"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
-	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 )
 
-// find returns upgrade.Job.Gaps.
-func (r findGaps) find(ctx context.Context, env *Env) (map[string]string, error) {
-	old, now, p := r.old, r.sources, r.input.Plan
-	was, err := CommittedPlan(old)
-	if err != nil {
-		return nil, err
-	}
-	gaps := map[string]string{}
-	for _, source := range was.Nodes {
-		if source.Source == nil || source.IsMirrored() {
-			continue
-		}
-		progress := progressOf(ctx, env, old, source)
-		readsSame := func(s *pb.Source) bool { return p.Node(s.Name).Source.Identity == source.Source.Identity }
-		isAdded := func(s *pb.Source) bool {
-			resumes := checkpoint.SuspendedOf(old.Suspended, s.Name, source.Source.Identity) != nil
-			return readsSame(s) && ((was.Node(s.Name) == nil && !resumes) || r.flags.rereads(p.Node(s.Name)))
-		}
+// find adds the gaps of some stored sources to the input.
+func (r findGaps) find(ctx context.Context, env *Env) (err error) {
+	p := r.input.Plan
+	listings := map[*plan.Node]*edit.Listing{} // twins share one
+	for _, source := range r.sources {
+		progress := progressOf(ctx, env, r.old, source)
 		// A source that continues lists its input relative to what it has read, so it must be asked anew.
-		var listing *upgrade.Listing
-		if i := slices.IndexFunc(now, isAdded); i >= 0 {
-			listing = listingOf(p.Node(now[i].Name), now[i].Splits)
-		} else if i := slices.IndexFunc(now, readsSame); i >= 0 && upgrade.NeedsListing(was, p, source, progress) {
-			listing = listAll(ctx, env, p, p.Node(now[i].Name))
+		i := slices.IndexFunc(p.Nodes, func(n *plan.Node) bool {
+			return n.Source != nil && n.Source.Identity == source.Source.Identity
+		})
+		var listing *edit.Listing
+		if i >= 0 && !edit.IsRepeatable(source, progress) {
+			if listings[p.Nodes[i]] == nil {
+				listings[p.Nodes[i]] = listAll(ctx, env, p, p.Nodes[i])
+			}
+			listing = listings[p.Nodes[i]]
 		}
-		if gaps[source.Name], err = upgrade.Gap(source, progress, listing); err != nil {
-			return nil, err
+		if r.input.Gaps[source.Name], err = edit.Gap(source, progress, listing); err != nil {
+			return err
 		}
 	}
-	return gaps, context.Cause(ctx)
+	return context.Cause(ctx)
 }
 
-func progressOf(ctx context.Context, env *Env, old *pb.Manifest, source *plan.Node) upgrade.Progress {
-	progress := upgrade.Progress{Source: checkpoint.SourceOf(old, source.Name)}
+func progressOf(ctx context.Context, env *Env, old *pb.Manifest, source *plan.Node) edit.Progress {
+	progress := edit.Progress{Source: checkpoint.SourceOf(old, source.Name)}
 	progress.Archived = env.Store.Archived(ctx, old, progress.Source)
 	progress.Whole = slices.Contains(old.GetBuild().GetWhole(), source.Name)
 	return progress
 }
 
 // listAll returns the splits that a new run would read from a source, or nil if it cannot tell.
-func listAll(ctx context.Context, env *Env, p *plan.Plan, n *plan.Node) *upgrade.Listing {
+func listAll(ctx context.Context, env *Env, p *plan.Plan, n *plan.Node) *edit.Listing {
 	if connectors.OfSource(n.Impl).Transient {
 		return nil
 	}
@@ -63,9 +55,5 @@ func listAll(ctx context.Context, env *Env, p *plan.Plan, n *plan.Node) *upgrade
 	if err != nil {
 		return nil // as when no file is left
 	}
-	return listingOf(n, storedSplits(splits))
-}
-
-func listingOf(source *plan.Node, splits []*pb.Split) *upgrade.Listing {
-	return &upgrade.Listing{Splits: splits, Extends: connectors.OfSource(source.Impl).Extends}
+	return &edit.Listing{Splits: storedSplits(splits), Extends: connectors.OfSource(n.Impl).Extends}
 }

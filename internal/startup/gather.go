@@ -2,16 +2,13 @@ package startup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/deadletter"
-	"github.com/sabot-stream/sabot/internal/operators/evolve"
 	"github.com/sabot-stream/sabot/internal/planner"
-	"github.com/sabot-stream/sabot/internal/worker/rewrite"
 )
 
 // Prepare alternates between Decide and Gather until the start from last is decided, and shows the
@@ -48,27 +45,25 @@ func Gather(ctx context.Context, env *Env, request Request, facts *Facts) (err e
 	switch r := request.(type) {
 	case resolvePlan:
 		facts.Resolved, err = Resolve(ctx, env, r.flags, last)
+	case decodePlan:
+		facts.Stored, err = CommittedPlan(last)
 	case findReplay:
 		facts.Replay, err = hasReplay(ctx, env.Store, last)
 	case verifyState:
 		facts.Damage, err = findDamage(ctx, env.Store, last)
 	case describeInput:
-		if r.forSnapshots {
-			facts.InputForSnapshots = describe(ctx, env, r, env.noticeOnce)
-		} else {
-			facts.Input = describe(ctx, env, r, env.noticeOnce)
-		}
+		facts.Input = describe(ctx, env, r, env.noticeOnce)
+	case describeAdded:
+		err = r.describe(ctx, env)
 	case findGaps:
-		r.input.Gaps, err = r.find(ctx, env)
-	case auditSink:
+		err = r.find(ctx, env)
+	case auditSinks:
 		r.audit(ctx, env)
-	case tryConversion:
-		err = r.try(ctx, env.Store)
 	case verifyRebuild:
 		err = checkRebuilt(ctx, env.Store, r.manifest)
 		r.input.Rebuilds = err == nil
 	case trySinks:
-		r.input.Sinks, err = newSinkChecker(env, r.basis, r.graph, r.manifest).try(ctx, r.changed)
+		r.into.Sinks, err = newSinkChecker(env, r.basis, r.graph, r.manifest).try(ctx, r.changed)
 	default:
 		err = fmt.Errorf("unknown request to %s", request)
 	}
@@ -88,20 +83,6 @@ func findDamage(ctx context.Context, store *checkpoint.Store, last *pb.Manifest)
 	}
 	bad, err = store.StillNeeded(ctx, bad) // a rehearsal runs beside the leader, which collects garbage
 	return &Damage{bad}, err
-}
-
-// try converts the stored values without writing them.
-func (r tryConversion) try(ctx context.Context, store *checkpoint.Store) error {
-	trial := rewrite.New(store, r.change.Manifest(r.old, nil, ""))
-	trial.DryRun = true
-	err := trial.Upgrade(ctx, r.old, r.change)
-	loss, ok := errors.AsType[*evolve.LossError](err)
-	if !ok || r.input.Lossy[loss.Operator] != "" { // a repeated loss would repeat the request forever
-		r.input.Converts = err == nil
-		return err
-	}
-	r.input.Lossy[loss.Operator] = loss.Reason
-	return nil
 }
 
 // checkRebuilt fails if the manifest of a rebuild still needs damaged state.

@@ -35,7 +35,7 @@ func (a *attempt) compareSources() error {
 			continue
 		}
 		name, caps := n.Spec.Name, connectors.OfSource(n.Spec.Impl)
-		info := a.input.Sources[name]
+		info := a.input.source(name)
 		next := connectors.IdentityOf(info.Schema)
 		err := info.recorded.Compare(info.found, n.Out.Columns)
 		// A changelog cannot skip, because its stored rows would stay.

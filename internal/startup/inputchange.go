@@ -13,8 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/edit"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 )
 
 // changedColumnTypes describes each source column whose type differs from the committed schema.
@@ -57,9 +57,9 @@ func readsEvents(committed func() (*plan.Plan, error), source string) bool {
 // noticeKeptTypes shows the changed column types of sources that do not declare their columns. A
 // declared type takes effect as soon as the job uses its column.
 func (a *attempt) noticeKeptTypes(manifest *pb.Manifest) {
-	inferred := a.input.Schemas()
+	inferred := a.input.described()
 	maps.DeleteFunc(inferred, func(source string, _ *arrow.Schema) bool {
-		return connectors.OfSource(a.Plan.Node(source).Impl).Columns == connectors.DeclaredColumns
+		return connectors.OfSource(a.input.source(source).Node.Impl).Columns == connectors.DeclaredColumns
 	})
 	if columns, _ := changedColumnTypes(manifest, inferred); len(columns) > 0 { // the caller has checked the error
 		a.notice("The run keeps its original columns: %s. To use the new types, declare the table's columns.",
@@ -73,7 +73,7 @@ func (a *attempt) noticeAddedColumns(manifest *pb.Manifest) {
 	if !slices.ContainsFunc(a.Plan.Nodes, func(n *plan.Node) bool { return n.Source != nil && n.Mirror == nil }) {
 		return // a mirror follows its columns, and binding all of its tables again would be slow
 	}
-	was, err := CommittedSchemas(manifest)
+	was, err := a.committedSchemas(manifest)
 	if err != nil {
 		return // resume has already reported this error
 	}
@@ -112,7 +112,7 @@ func (a *attempt) noticeAddedColumns(manifest *pb.Manifest) {
 func (a *attempt) recordOmittedColumns() {
 	for _, src := range a.Manifest.Sources {
 		src.OmittedColumns = nil
-		now := a.input.Sources[src.Name].Schema
+		now := a.input.source(src.Name).Schema
 		for _, r := range a.Plan.Relations {
 			known := r.Stars[src.Name]
 			if known == nil || now == nil {
@@ -135,7 +135,7 @@ func (a *attempt) splitsChanged(manifest *pb.Manifest) bool {
 	for _, src := range a.input.entries(a.flags) {
 		was := checkpoint.SourceOf(manifest, src.Name)
 		if was != nil && !a.input.discovers(src.Name) { // a start position is chosen only once
-			if differs, more := upgrade.Splits(was, src); len(differs)+len(more) > 0 {
+			if differs, more := edit.Splits(was, src); len(differs)+len(more) > 0 {
 				return true
 			}
 		}
@@ -146,22 +146,22 @@ func (a *attempt) splitsChanged(manifest *pb.Manifest) bool {
 // redeclared reports whether the job declares other source columns than old has, so that the
 // columns of its operators change. A drain reads no input, and keeps the committed columns.
 func (a *attempt) redeclared(old *pb.Manifest) bool {
-	schemas, err := CommittedSchemas(old)
+	schemas, err := a.committedSchemas(old)
 	if err != nil || old.Ended || a.flags.Drain {
 		return false
 	}
 	differs := false
-	for name, source := range a.input.Sources {
-		declared := connectors.OfSource(a.Plan.Node(name).Impl).Columns == connectors.DeclaredColumns
-		if declared && !source.Schema.Equal(schemas[name]) {
+	for _, source := range a.input.Sources {
+		declared := connectors.OfSource(source.Node.Impl).Columns == connectors.DeclaredColumns
+		if name := source.Node.Name; declared && !source.Schema.Equal(schemas[name]) {
 			schemas[name], differs = source.Schema, true
 		}
 	}
 	if !differs {
 		return false
 	}
-	graph, err := a.bind(schemas)
-	return err != nil || !graph.Matches(old)
+	graph, err := a.bind(a.input.withDormant(schemas))
+	return err != nil || (!graph.Matches(old) && !a.isWrittenAsBefore(graph))
 }
 
 // explainKeptColumns adds the remedy for a missing column to the binding error of a changed job.

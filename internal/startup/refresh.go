@@ -66,7 +66,7 @@ func (r *refresher) applyDescribed(twins []string) error {
 	round := make([]checkpoint.Listing, len(twins))
 	for i, name := range twins {
 		round[i] = r.listingOf(r.manifest, checkpoint.SourceOf(r.manifest, name))
-		round[i].Now = storedSplits(r.input.Sources[name].Splits)
+		round[i].Now = storedSplits(r.input.source(name).Splits)
 	}
 	if id := checkpoint.GrownSplit(round, connectors.OfSource(r.Plan.Node(twins[0]).Impl).Extends); id != "" {
 		return base.WithKind(base.Retry, fmt.Errorf("%s has grown while the job was starting, so its views would "+
@@ -85,7 +85,7 @@ func (r *refresher) applySuccessors(twins []string) {
 	for _, name := range twins {
 		src := checkpoint.SourceOf(manifest, name)
 		l := r.listingOf(manifest, src)
-		if l.Now = withSuccessors(src.Splits, storedSplits(r.input.Sources[name].Splits)); l.Now != nil {
+		if l.Now = withSuccessors(src.Splits, storedSplits(r.input.source(name).Splits)); l.Now != nil {
 			r.applyListing(src, l)
 		}
 	}
@@ -129,7 +129,7 @@ func (r *refresher) applyDiscovered(ctx context.Context, twins []string, listing
 // rows, and reports whether there were any. The coordinator would wait for them to come back, and their
 // readers would fail first.
 func (r *refresher) abandonReplaced(src *pb.Source, l checkpoint.Listing) bool {
-	manifest, info := r.manifest, r.input.Sources[src.Name]
+	manifest, info := r.manifest, r.input.source(src.Name)
 	if !r.Plan.Node(src.Name).Source.SkipLost {
 		return false
 	}
@@ -157,7 +157,7 @@ func (r *refresher) updateUnfinished() {
 	for _, src := range r.manifest.Sources {
 		if !r.input.discovers(src.Name) && slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return !s.Ended }) {
 			l := r.listingOf(r.manifest, src)
-			l.Now = storedSplits(r.input.Sources[src.Name].Splits)
+			l.Now = storedSplits(r.input.source(src.Name).Splits)
 			r.applyListing(src, l)
 		}
 	}

@@ -42,7 +42,10 @@ func TestFailedDiscoveryAtAStart(t *testing.T) {
 			}
 			env := &Env{Job: Job{Outline: &plan.Plan{}}, Clock: clock.Real(), Notice: func(string) {}}
 			r := refresher{Lister: Lister{Env: env, Plan: p}, manifest: manifest}
-			r.flags, r.input = Flags{UntilIdle: untilIdle}, &Input{Plan: p}
+			r.flags, r.input = Flags{UntilIdle: untilIdle}, newInput(p)
+			for _, src := range manifest.Sources {
+				r.input.add(Source{Node: p.Node(src.Name)})
+			}
 
 			err = r.refresh(t.Context())
 			if untilIdle {

@@ -12,13 +12,13 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/edit"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 )
 
 // Rehearse decides like a start from last, but changes nothing and shows no notices. It returns the
 // comparison of a changed job, even with an error, and nil if the job is unchanged.
-func Rehearse(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*upgrade.Decision, error) {
+func Rehearse(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*edit.Decision, error) {
 	ctx = dryrun.With(ctx, nil)
 	quiet := env.Fork(func(string) {})
 	defer quiet.Close()
@@ -47,7 +47,7 @@ func Check(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) error 
 	dryrun.Problem(ctx, err)
 	a := newApplier(env, d)
 	for _, action := range d.Actions {
-		// The conversions have been tried, and the caller tests the bucket and each sink.
+		// The caller tests the bucket and each sink.
 		if action.Kind == Notify || action.Kind == DiscoverSplits {
 			if err := a.prepareJob(quiet, action); err != nil {
 				return err
@@ -88,7 +88,7 @@ func CheckSink(ctx context.Context, env *Env, flags Flags, last *pb.Manifest, p 
 		Schema:         columns,
 		Published:      hasPublished(last, sink.Name),
 		Moved:          hasMoved(last, sink),
-		ChangedColumns: upgrade.ChangedColumns(last, sink.Name, columns),
+		ChangedColumns: edit.ChangedColumns(last, sink.Name, columns),
 	}
 	req.Notice = env.Notice
 	_, err := c.inspect(ctx, p, sink, req)

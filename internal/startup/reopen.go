@@ -4,7 +4,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/planner/upgrade"
+	"github.com/sabot-stream/sabot/internal/edit"
 )
 
 // hasMore reports whether a job that has reached the end of its input has new splits, a live
@@ -15,7 +15,7 @@ func (b basis) hasMore(old *pb.Manifest) bool {
 		if was == nil || src.Live {
 			return true
 		}
-		if _, added := upgrade.Splits(was, src); len(added) > 0 {
+		if _, added := edit.Splits(was, src); len(added) > 0 {
 			return true
 		}
 	}

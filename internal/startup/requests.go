@@ -4,10 +4,11 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
-	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 )
 
 // Request names a fact that Decide needs and Gather provides.
@@ -23,6 +24,11 @@ type resolvePlan struct{ flags Flags }
 
 func (resolvePlan) String() string { return "resolve the plan" }
 
+// decodePlan asks for Facts.Stored.
+type decodePlan struct{}
+
+func (decodePlan) String() string { return "decode the stored plan" }
+
 // findReplay asks for Facts.Replay.
 type findReplay struct{}
 
@@ -33,14 +39,15 @@ type verifyState struct{}
 
 func (verifyState) String() string { return "verify the state" }
 
-// describeInput asks for Facts.Input, or for Facts.InputForSnapshots.
+// describeInput asks for Facts.Input.
 type describeInput struct {
-	plan         *plan.Plan
-	flags        Flags
-	run          string
-	known        *pb.Manifest // fixes the schemas and splits; nil if the sources infer them
-	replays      bool
-	forSnapshots bool
+	plan     *plan.Plan
+	flags    Flags
+	run      string
+	known    *pb.Manifest // fixes the schemas and splits; nil if the sources infer them
+	stored   *plan.Plan   // the plan of known
+	standIns []*plan.Node // see edit.StandIns
+	replays  bool
 }
 
 func (r describeInput) String() string {
@@ -54,24 +61,24 @@ func (r describeInput) String() string {
 	return text
 }
 
-// findGaps asks for Input.Gaps.
+// describeAdded asks for more of Input.Added.
+type describeAdded struct {
+	input   *Input
+	run     string
+	sources []*plan.Node
+	schemas map[string]*arrow.Schema // to which the program's plan is bound
+}
+
+func (describeAdded) String() string { return "describe the sources that the edit adds" }
+
+// findGaps asks for more of Input.Gaps.
 type findGaps struct {
 	input   *Input
-	flags   Flags
 	old     *pb.Manifest
-	sources []*pb.Source // of the new plan
+	sources []*plan.Node // of its plan
 }
 
 func (findGaps) String() string { return "find gaps in the input" }
-
-// tryConversion asks for Input.Converts, or for another entry of Input.Lossy.
-type tryConversion struct {
-	input  *Input
-	old    *pb.Manifest
-	change upgrade.Decision
-}
-
-func (tryConversion) String() string { return "try to convert the state" }
 
 // verifyRebuild asks for Input.Rebuilds.
 type verifyRebuild struct {
@@ -84,21 +91,21 @@ func (verifyRebuild) String() string { return "verify the state that is kept" }
 // trySinks asks for Input.Sinks.
 type trySinks struct {
 	basis
+	into     *Input
 	graph    *planner.Graph
 	manifest *pb.Manifest
-	changed  map[string]bool // the new and changed operators
+	changed  map[string]bool // the new and changed sinks
 }
 
 func (trySinks) String() string { return "try the sinks" }
 
 // basis is what the checks and actions of a start build on.
 type basis struct {
-	// flags include the snapshots that the start takes unasked.
 	flags    Flags
 	input    *Input
 	run      string       // that the connectors are told of
 	replays  bool         // this process reopens the job for a replay of dead letters
 	resumed  *pb.Manifest // the manifest that the start continues; nil in a new run
 	replaced *pb.Manifest // the manifest of the run that --fresh replaces; may be nil
-	upgraded *pb.Manifest // the manifest of the previous plan; nil unless the start changes the job
+	edited   *pb.Manifest // the manifest of the previous plan; nil unless the start changes the job
 }

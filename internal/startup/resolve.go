@@ -13,9 +13,9 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/edit"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
-	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 )
 
 // Resolve returns the plan of the job with its deferred parts, and without its failed results. A
@@ -45,8 +45,8 @@ func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*pl
 	req := planner.Start{Earlier: d.was, Describe: d.describe, Resnapshot: flags.Resnapshot, Rebuild: flags.Rebuild,
 		SourceBytes: d.bytes, DisabledRules: flags.DisableRules, Mirrors: describeMirrors(mirrors)}
 	if d.old != nil {
-		req.Stored = upgrade.StoredTables(d.old, d.was)
-		req.Joinable = upgrade.JoinableArrangements(d.old)
+		req.Stored = edit.StoredTables(d.old, d.was)
+		req.Joinable = edit.JoinableArrangements(d.old)
 	}
 	p, err := planner.Compile(outline, req)
 	if err == nil { // the use of JSON operators decides which types are inferred

@@ -1,27 +1,26 @@
 package startup
 
 import (
+	"cmp"
 	"errors"
 	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
+	"github.com/sabot-stream/sabot/internal/edit"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
-	"github.com/sabot-stream/sabot/internal/planner/upgrade"
 )
 
 // resume continues old, with the same graph or a changed one.
 func (a *attempt) resume(old *pb.Manifest) error {
-	// A resumed run is bound to its committed schemas, since its state was built from them.
-	schemas, err := CommittedSchemas(old)
+	schemas, err := a.committedSchemas(old)
 	if err != nil {
 		return err
-	}
-	for _, name := range a.flags.Resnapshot {
-		schemas[name] = a.input.Sources[name].Schema
 	}
 	graph, bindErr := a.bind(schemas)
 	moved := bindErr == nil && old.Cloned && old.FinishedUs == 0
@@ -30,19 +29,19 @@ func (a *attempt) resume(old *pb.Manifest) error {
 	stillPublishing := old.Ended && old.FinishedUs == 0
 	redirected := bindErr == nil && stillPublishing && !a.flags.wasStandby() && !graph.Matches(old)
 	if moved || redirected {
-		if old, err = relocateSinks(old, a.Plan, graph); err != nil {
+		if old, err = relocateSinks(old, a.Plan, graph, schemas); err != nil {
 			return err
 		}
 	}
 
-	if bindErr != nil || !graph.Matches(old) || a.needsUpgrade(old) {
-		err = a.upgrade(old)
+	if bindErr != nil || !graph.Matches(old) || a.needsEdit(old) {
+		err = a.edit(old, bindErr == nil && a.isWrittenAsBefore(graph))
 	} else {
 		a.noticeAddedColumns(old)
 		err = a.takeOver(old, graph)
-		if moved {
-			a.then(CheckSinks)
-		}
+	}
+	if moved && a.Course != Edit {
+		a.then(CheckSinks)
 	}
 	if err != nil || a.Course == Finished {
 		return err
@@ -50,9 +49,30 @@ func (a *attempt) resume(old *pb.Manifest) error {
 	return a.continueInput()
 }
 
-// needsUpgrade reports whether state must be converted or rebuilt although the graph is the same.
-func (a *attempt) needsUpgrade(old *pb.Manifest) bool {
-	rereads := slices.ContainsFunc(a.Plan.Nodes, a.flags.rereads)
+// committedSchemas returns the columns to which a resumed run is bound, since its state was built from them. A
+// source that is new or read again has its current columns.
+func (a *attempt) committedSchemas(old *pb.Manifest) (map[string]*arrow.Schema, error) {
+	committed, err := CommittedSchemas(old)
+	if err != nil {
+		return nil, err
+	}
+	schemas := a.input.described()
+	for name := range schemas {
+		if committed[name] != nil && !slices.Contains(a.flags.Resnapshot, name) {
+			schemas[name] = committed[name]
+		}
+	}
+	return a.input.withDormant(schemas), nil
+}
+
+// isWrittenAsBefore reports whether the program's graph is the one that the last start has merged.
+func (a *attempt) isWrittenAsBefore(graph *planner.Graph) bool {
+	return a.facts.Stored != nil && a.facts.Stored.Written == graph.Fingerprint()
+}
+
+// needsEdit reports whether state must be built again even if the graph is the same.
+func (a *attempt) needsEdit(old *pb.Manifest) bool {
+	rereads := slices.ContainsFunc(a.input.Sources, func(s Source) bool { return a.flags.rereads(s.Node) })
 	return a.input.NewLookup || rereads || a.redeclared(old) || a.isDamaged()
 }
 
@@ -81,7 +101,7 @@ func (a *attempt) takeOver(old *pb.Manifest, graph *planner.Graph) (err error) {
 	partitions := len(differs)
 	for _, src := range a.input.entries(a.flags) {
 		if was := checkpoint.SourceOf(old, src.Name); was != nil && !a.input.discovers(src.Name) {
-			d, _ := upgrade.Splits(was, src)
+			d, _ := edit.Splits(was, src)
 			differs = append(differs, d...)
 		}
 	}
@@ -118,7 +138,11 @@ func (a *attempt) finishedWithoutInput(old *pb.Manifest, missing error) error {
 	}
 	differs := plan.Diff(was, a.Plan)
 	if schemas, err := CommittedSchemas(old); err == nil { // binding completes a plan, as with the key of a view
-		if graph, err := a.bind(schemas); err == nil && graph.Matches(old) {
+		for _, n := range a.input.Dormant {
+			twin := was.Nodes[slices.IndexFunc(was.Nodes, n.IsTwinOf)]
+			schemas[n.Name] = cmp.Or(recordedColumns(a.Plan, n), schemas[twin.Name])
+		}
+		if graph, err := a.bind(schemas); err == nil && (graph.Matches(old) || a.isWrittenAsBefore(graph)) {
 			differs = nil
 		}
 	}
@@ -134,11 +158,8 @@ func (a *attempt) finishedWithoutInput(old *pb.Manifest, missing error) error {
 
 // relocateSinks returns old with this job's sink destinations. A clone may relocate any sink, other
 // jobs only a relocatable one. If anything else differs, old is returned unchanged.
-func relocateSinks(old *pb.Manifest, p *plan.Plan, graph *planner.Graph) (*pb.Manifest, error) {
-	schemas, err := CommittedSchemas(old)
-	if err != nil {
-		return nil, err
-	}
+func relocateSinks(old *pb.Manifest, p *plan.Plan, graph *planner.Graph,
+	schemas map[string]*arrow.Schema) (*pb.Manifest, error) {
 	was, err := CommittedPlan(old)
 	if err != nil {
 		return nil, err
@@ -181,10 +202,10 @@ func (a *attempt) resnapshot() {
 	for _, name := range a.flags.Resnapshot {
 		impl, ok := connectors.AsCapture(a.Plan.Node(name).Impl)
 		if !ok {
-			continue // the upgrade has rewound it
+			continue // the edit has rewound it
 		}
 		source := checkpoint.SourceOf(a.Manifest, name)
-		source.Schema = schemacodec.Encode(a.input.Sources[name].Schema)
+		source.Schema = schemacodec.Encode(a.input.source(name).Schema)
 		split := source.Splits[0]
 		if split.Position == "" { // the first snapshot has yet to begin
 			continue

@@ -22,7 +22,7 @@ func orderSplits(manifest *pb.Manifest, p *plan.Plan) {
 		if capture := connectors.OfSource(n.Impl).Capture; capture != nil {
 			src.ChangeLog = capture.Log // which keeps its tables at the same point
 		} else if len(twins) > 1 {
-			src.Twins = n.Source.Table
+			src.Twins = n.TableName()
 		}
 		src.TwinsDiffer = src.TwinsDiffer && src.Twins != ""
 	}
@@ -32,7 +32,7 @@ func orderSplits(manifest *pb.Manifest, p *plan.Plan) {
 // twinsOf returns the sources that read the same table as a source, including itself.
 func twinsOf(p *plan.Plan, source *plan.Node) (twins []*plan.Node) {
 	for _, n := range p.Nodes {
-		if n == source || (n.Source != nil && n.Source.Table != "" && n.Source.Table == source.Source.Table) {
+		if n.IsTwinOf(source) {
 			twins = append(twins, n)
 		}
 	}
@@ -58,7 +58,7 @@ func feedsUpserts(p *plan.Plan, from *plan.Node) bool {
 		}
 		switch n.Kind {
 		case plan.KindFilter, plan.KindProject, plan.KindFunc, plan.KindUnion, plan.KindKeyBy, plan.KindLookup,
-			plan.KindChanges, plan.KindUnnest, plan.KindEventTime, plan.KindCall:
+			plan.KindChanges, plan.KindPin, plan.KindUnnest, plan.KindEventTime, plan.KindCall:
 			return feedsUpserts(p, n)
 		case plan.KindJoin:
 			return n.Join.Current && n.Inputs[0] == from.ID && feedsUpserts(p, n)

@@ -103,7 +103,7 @@ func (l *lineage) derive(n *plan.Node) *relation {
 	case n.Lookup != nil:
 		r.Kind, r.Name, r.Columns = plan.TableRelation, l.label(n), n.Lookup.Columns
 	case n.Source != nil && l.label(n) == n.Name: // the source of VALUES is a step of its statement
-		r.Kind, r.Name = plan.TableRelation, n.Name
+		r.Kind, r.Name = plan.TableRelation, n.TableName()
 	default:
 		return nil
 	}

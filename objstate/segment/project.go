@@ -10,8 +10,8 @@ import (
 )
 
 // Project implements schema evolution: it converts rows from schema have to schema want, matching
-// columns by name. It fills missing nullable columns with nulls and drops extra columns. It returns
-// an error if a type differs or a non-nullable column is missing. The result aliases rows.
+// columns by name. It fills missing nullable columns with nulls, whose values are zero, and drops extra
+// columns. It returns an error if a type differs or a non-nullable column is missing. The result aliases rows.
 func Project(rows *Rows, have, want Schema) (*Rows, error) {
 	if sameColumns(have, want) {
 		return rows, nil

@@ -157,16 +157,18 @@ func TestFullDisk(t *testing.T) {
 	if err := b.Put(t.Context(), "job/k", []byte("before")); err != nil {
 		t.Fatal(err)
 	}
-	// Writes fail as on a full disk, except for the errno, if file sizes are limited.
+	// Writes fail as on a full disk, except for the errno, if file sizes are limited. The limit also
+	// applies to the log that go test keeps for its cache, so it must be generous.
+	const limit = 32 << 20
 	var was syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_FSIZE, &was); err != nil {
 		t.Fatal(err)
 	}
-	if err := syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: 1000, Max: was.Max}); err != nil {
+	if err := syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: limit, Max: was.Max}); err != nil {
 		t.Fatal(err)
 	}
-	err := b.Put(t.Context(), "job/k", make([]byte, 5000))
-	_, errIf := b.PutIf(t.Context(), "job/n", make([]byte, 5000), objstore.Absent)
+	err := b.Put(t.Context(), "job/k", make([]byte, limit+1))
+	_, errIf := b.PutIf(t.Context(), "job/n", make([]byte, limit+1), objstore.Absent)
 	if err := syscall.Setrlimit(syscall.RLIMIT_FSIZE, &was); err != nil {
 		t.Fatal(err)
 	}

@@ -80,7 +80,7 @@ func labelOf(a *plan.Arrangement) string { return a.Name[:strings.LastIndexByte(
 // arrange returns the changes of an arrangement, and adds its operators unless the job has them.
 func (c *compiler) arrange(q *result, a *plan.Arrangement) (_ lower.Stream, err error) {
 	if arranged, ok := c.arranged[a.Name]; ok {
-		return arranged.Rows, nil
+		return arranged, nil
 	}
 	var rows *plan.Node
 	t := &algebra.Table{}
@@ -96,7 +96,7 @@ func (c *compiler) arrange(q *result, a *plan.Arrangement) (_ lower.Stream, err 
 	}
 	defer c.Enter(planner.Scope{Prefix: a.Name, Label: labelOf(a), At: q.place(q.offset)})()
 	c.arranged[a.Name] = lower.Arrange(a, c.target.Of(rows), t.Complete)
-	return c.arranged[a.Name].Rows, nil
+	return c.arranged[a.Name], nil
 }
 
 // demand holds the arrangements that the results of a script could use, by result and shape.

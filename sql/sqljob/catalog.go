@@ -222,9 +222,6 @@ func (c *compiler) viewTable(r *relation) (*algebra.Table, error) {
 	t := c.tableFor(v.computed)
 	t.Name, t.ID, t.Schema, t.EventTime, t.StoredNames = r.name, v.Prefix, v.schema, "", map[string]string{}
 	t.Shareable = true
-	if v.Revision > 0 { // its readers start over, because a changed value may fail for other rows
-		t.ID = fmt.Sprint(v.Prefix, " ", v.Revision)
-	}
 	for k, o := range slices.Backward(v.published) {
 		name := v.schema.Field(k).Name
 		t.StoredNames[name] = o.Name

@@ -46,7 +46,7 @@ type compiler struct {
 	demand       demand
 	surveying    bool                         // binding must not build views
 	arrangements map[string]*plan.Arrangement // that new statements may use, by name; nil until one wants any
-	arranged     map[string]lower.Arranged    // the operators of the arrangements in use, by name
+	arranged     map[string]lower.Stream      // the operators of the arrangements in use, by name
 }
 
 // instance is a table or a file in one generation.
@@ -84,7 +84,7 @@ func compilerOf(s *Script, x *planner.Compilation) *compiler {
 		depths:      map[*plan.Node]int{},
 		claimed:     map[*plan.Query]bool{},
 		demand:      demand{},
-		arranged:    map[string]lower.Arranged{},
+		arranged:    map[string]lower.Stream{},
 	}
 	for _, n := range x.Earlier.Nodes {
 		c.stored[n.Name] = n
@@ -99,7 +99,6 @@ func compilerOf(s *Script, x *planner.Compilation) *compiler {
 
 // complete adds the queries and connectors of the script to the plan.
 func (c *compiler) complete() {
-	c.narrowArrangements()
 	for _, q := range c.results {
 		q.nameNodes()
 		c.Plan.Queries = append(c.Plan.Queries, q.Query)
@@ -248,9 +247,7 @@ func (c *compiler) read(s *tableSource) (_ *plan.Node, err error) {
 		return c.nodes[s.name], nil
 	}
 	defer c.Enter(planner.Scope{Prefix: s.name, Label: s.name, At: s.at})()
-	options := s.rows.Options
-	options.Table = plan.Hash(s.reference)
-	spec := plan.NewNode(algebra.SourceSpec(s.name, s.input, options))
+	spec := plan.NewNode(algebra.SourceSpec(s.name, s.input, s.rows.Options))
 	if s.reference.Mirrored.Name != "" {
 		spec.Mirror = &s.reference.Mirrored
 	}
@@ -336,7 +333,7 @@ func (c *compiler) view(r *relation) (*view, error) {
 	if v.computed, err = c.build(q, q.Outputs); err != nil {
 		return nil, err
 	}
-	spec := plan.ViewSpec{Name: r.name, History: r.options.History}
+	spec := plan.ViewSpec{Name: r.name, History: r.options.History, Statement: c.statementOf(q)}
 	if !slices.Equal(q.named(), q.Outputs) {
 		for k, o := range q.published {
 			spec.Published = append(spec.Published, plan.PublishedColumn{Name: q.schema.Field(k).Name, Stored: o.Name})
@@ -412,12 +409,22 @@ func (c *compiler) insert(r *relation, sink declared.Sink) (*plan.Node, error) {
 	if rows, err = c.emit(rows, sink, q.Prefix); err != nil {
 		return nil, err
 	}
-	spec := plan.SinkSpec{BeginsNow: as.beginsNow}
-	if !as.continues {
-		spec.Generation = q.Generation
-	}
-	c.DescribeSink(rows, spec)
+	c.DescribeSink(rows, plan.SinkSpec{
+		Statement:       c.statementOf(q, q.schema.String(), sink.Modes),
+		GetsEarlierRows: !as.beginsNow,
+		EqualsQuery:     !as.continues,
+		BeginsNow:       as.beginsNow,
+	})
 	return rows, nil
+}
+
+// statementOf returns plan.ViewSpec.Statement for a result with some options. The identity of a query does not
+// cover the operators of a Go program, so a script that reads their streams gets none.
+func (c *compiler) statementOf(q *result, options ...any) string {
+	if slices.ContainsFunc(c.script.relations, func(r *relation) bool { return r.stream != nil }) {
+		return ""
+	}
+	return plan.Hash(q.Prefix, q.identity, options)
 }
 
 // emit adds the steps that make a changelog append-only for a sink, if it asks for any.

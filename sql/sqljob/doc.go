@@ -14,8 +14,9 @@
 // of the identity, so state never gets another meaning.
 //
 // Statements that started together form a generation, and share their sources and the views that they read.
-// An added or changed statement starts a new generation, which leaves the others alone. It replays the
-// stored rows of the views and captured tables that it reads, and reads any other input from the beginning.
+// An added or changed statement starts a new generation, which leaves the others alone. It scans the
+// stored rows of the views and captured tables that it reads, and has its own sources for any other input.
+// Package edit then decides which of its nodes are really needed, and which can use stored state.
 //
 // Arrangements are the exception: statements of any generation may share one. See plan.Arrangement.
 // An unchanged view keeps those that it has, until the user asks to rebuild it.

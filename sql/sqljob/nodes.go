@@ -17,10 +17,9 @@ import (
 
 // operators holds the nodes of a result that its plan.Query names.
 type operators struct {
-	root        *plan.Node
-	inputs      []*plan.Node // by scan; nil if the result has its own node
-	windows     []*plan.Node // by late output
-	aggregation *plan.Node   // may be nil
+	root    *plan.Node
+	inputs  []*plan.Node // by scan; nil if the result has its own node
+	windows []*plan.Node // by late output
 }
 
 // own attributes the operators that are added to a result, until the returned function is called.
@@ -74,9 +73,6 @@ func (q *result) nameNodes() {
 	for i, n := range q.windows {
 		q.Late[i].Node = n.Name
 	}
-	if q.aggregation != nil {
-		q.Aggregation = q.aggregation.Name
-	}
 }
 
 // lower adds the operators of a result's optimized plan.
@@ -103,33 +99,24 @@ func (c *compiler) lower(q *result) (err error) {
 		q.Late = append(q.Late, plan.LateRows{Table: late.Table, Columns: late.Columns})
 		q.windows = append(q.windows, late.Window)
 	}
-	aggregates, aggregation := q.identity.StoredAggregates(q.optimized)
-	if aggregation != nil && c.endsInAggregation(q.root) {
-		q.Aggregates, q.aggregation = aggregates, lowered.Nodes[aggregation]
-	}
-	if q.continued != nil && q.mustAppend && q.UsesEventTime {
-		c.continueState(q)
-	}
 	return nil
-}
-
-// endsInAggregation reports whether only filters and projections lead from an aggregation to a node.
-func (c *compiler) endsInAggregation(n *plan.Node) bool {
-	for n.Kind == plan.KindProject || n.Kind == plan.KindFilter {
-		n = c.Input(n, 0)
-	}
-	return n.Aggregate != nil
 }
 
 // canCopy reports whether the stored plan has the nodes of a query as they were lowered, and whether they still fit
 // their inputs.
 func (c *compiler) canCopy(earlier *plan.Query, q *query) bool {
+	if earlier.Root == "" {
+		return false
+	}
 	streams := map[string]*plan.Node{} // of the Go program, by the node that the query has read
 	for _, s := range earlier.Scans {
 		if s.IsOwn {
 			continue
 		}
 		if c.isPlainCopy(s) {
+			return false
+		}
+		if v := c.viewTables[q.tables[s.Table]]; v != nil && v.optimized != nil { // it has lost its hidden columns
 			return false
 		}
 		// An edit of the program may have shuffled a stream, or separated two tables that were the same stream.
@@ -164,13 +151,12 @@ func (c *compiler) copyNodes(q *result) (err error) {
 			copies[c.stored[s.Node]] = q.inputs[i]
 		}
 	}
-	revised := c.reviseProjections(q)
 	for _, n := range c.storedNodes(c.stored[q.Root], copies) {
 		var inputs []*plan.Node
 		for _, id := range n.Inputs {
 			inputs = append(inputs, copies[c.Earlier.Nodes[id]])
 		}
-		spec := plan.Named{Name: n.Name, Spec: cmp.Or(revised[n], n)}
+		spec := plan.Named{Name: n.Name, Spec: n}
 		if n.Window != nil && n.Window.TimeZone != "" { // the rules of the zone may have changed
 			windows, err := n.Window.Normalized()
 			if err != nil {
@@ -188,15 +174,11 @@ func (c *compiler) copyNodes(q *result) (err error) {
 			c.connectors[copies[n]] = c.Earlier.Connectors[n.Name]
 		}
 	}
-	q.root, q.aggregation = copies[c.stored[q.Root]], copies[c.stored[q.Aggregation]]
+	q.root = copies[c.stored[q.Root]]
 	for _, late := range q.Late {
 		q.windows = append(q.windows, copies[c.stored[late.Node]])
 	}
-	if q.derived != nil {
-		name := fmt.Sprint(q.Prefix, ".revision-", q.Revision)
-		q.root, err = c.Add(plan.Named{Name: name, Spec: plan.ProjectSpec{Columns: q.derived}}, q.root)
-	}
-	return err
+	return nil
 }
 
 // storedNodes returns a node of the stored plan and those upstream, up to some inputs, in the order of that plan.
@@ -229,97 +211,4 @@ func (c *compiler) implOf(n *plan.Node) (impl any, err error) {
 		err = fmt.Errorf("the script lacks the %s of the stored operator %q", n.Kind, n.Name)
 	}
 	return impl, err
-}
-
-// reviseProjections returns the stored projections that an edit changes by deriving columns, each with its new form.
-// These pass on what is needed now, and compute nothing else, because that could fail.
-func (c *compiler) reviseProjections(q *result) map[*plan.Node]*plan.Node {
-	if q.derived == nil {
-		return nil
-	}
-	revised := map[*plan.Node]*plan.Node{}
-	needed := algebra.ColumnsOf(q.derived...)
-	for n := c.stored[q.Root]; n.Name != q.Aggregation; n = c.Earlier.Nodes[n.Inputs[0]] {
-		if n.Filter != nil {
-			needed = append(needed, n.Filter.Columns()...)
-			continue
-		}
-		var columns []plan.Expr
-		for _, name := range slices.Compact(slices.Sorted(slices.Values(needed))) {
-			i := slices.IndexFunc(n.Project, func(e plan.Expr) bool { return e.Name == name })
-			if i < 0 { // an aggregate that the projection used to drop
-				columns = append(columns, plan.Col(name).As(name))
-			} else {
-				columns = append(columns, n.Project[i])
-			}
-		}
-		if columns == nil { // the view has only constants, but a batch needs a column
-			columns = []plan.Expr{plan.Lit(0).As(plan.GlobalKey)}
-		}
-		revised[n], needed = plan.NewNode(plan.ProjectSpec{Columns: columns}), algebra.ColumnsOf(columns...)
-	}
-	return revised
-}
-
-// continueState gives the operators before the last filters, projections and lookups of an edited INSERT the names that
-// they have in the stored plan, and so their state, if they are all the same. Another threshold for an alert then does
-// not cost the open windows. The result must be append-only, because a retraction would not match the row that the
-// earlier plan wrote.
-func (c *compiler) continueState(q *result) {
-	tables := map[*plan.Node]string{} // of the inputs in both plans
-	for i, s := range q.Scans {
-		tables[q.inputs[i]] = s.Table
-	}
-	for _, s := range q.continued.Scans {
-		if !s.IsOwn && c.isPlainCopy(s) { // it has no state
-			return
-		}
-		tables[c.stored[s.Node]] = s.Table
-	}
-	storedInput := func(n *plan.Node, i int) *plan.Node { return c.Earlier.Nodes[n.Inputs[i]] }
-	skipLastSteps := func(n *plan.Node, input func(*plan.Node, int) *plan.Node) *plan.Node {
-		steps := []plan.NodeKind{plan.KindFilter, plan.KindProject, plan.KindCall, plan.KindLookup, plan.KindKeyBy}
-		for tables[n] == "" && (slices.Contains(steps, n.Kind) || n.JoinsCurrentRows()) {
-			n = input(n, 0)
-		}
-		return n
-	}
-	earlier := map[*plan.Node]*plan.Node{}
-	var isSame func(n, was *plan.Node) bool
-	isSame = func(n, was *plan.Node) bool {
-		switch {
-		case tables[n] != "" || tables[was] != "": // a captured table insists on rebuilding its readers
-			return tables[n] == tables[was] && !c.TypeOf(n).Changelog
-		case earlier[n] != nil:
-			return earlier[n] == was
-		case n.Lookup != nil || n.JoinsCurrentRows(): // an edit reads their tables again
-			return false
-		case len(n.Inputs) != len(was.Inputs) || !plan.SameOptions(withoutSelection(n), withoutSelection(was)):
-			return false
-		}
-		earlier[n] = was
-		for i := range n.Inputs {
-			if !isSame(c.Input(n, i), storedInput(was, i)) {
-				return false
-			}
-		}
-		return true
-	}
-	if !isSame(skipLastSteps(q.root, c.Input), skipLastSteps(c.stored[q.continued.Root], storedInput)) {
-		return
-	}
-	for n, was := range earlier {
-		n.Name = was.Name
-	}
-}
-
-// withoutSelection returns a join without its output columns, which follow from the steps after it. It returns any
-// other node as it is.
-func withoutSelection(n *plan.Node) *plan.Node {
-	if n.Join == nil {
-		return n
-	}
-	n, _ = n.Editable()
-	n.Join.Select = nil
-	return n
 }

@@ -46,9 +46,6 @@ type result struct {
 	published []plan.Output // for each column of the text
 
 	optimized *algebra.Node // nil if its nodes are copied from the stored plan
-	continued *plan.Query   // the earlier query of an edited INSERT that continues; may be nil
-	// derived has the columns of a new last projection, if an edit computes other outputs from stored aggregates.
-	derived []plan.Expr
 }
 
 // role says how an edit affects a result.
@@ -64,15 +61,8 @@ type role struct {
 // the result starts over in a new generation, unless it continues.
 func (c *compiler) decide(r *relation, as role) (*result, error) {
 	earlier := c.earlier[queryKey{name: r.name}]
-	switch {
-	case r.isMaterialized() && slices.Contains(c.Rebuild, r.name):
-		earlier = nil
-	case r.isMaterialized() && earlier == nil:
-		if renamed := c.findRenamed(r); renamed != nil {
-			return c.record(renamed), nil
-		}
-	}
-	if earlier != nil {
+	isRebuilt := r.isMaterialized() && slices.Contains(c.Rebuild, r.name)
+	if earlier != nil && !isRebuilt {
 		q, err := catalog{c, earlier.Generation, earlier.Follows}.bindQuery(r, as.key)
 		if err != nil && as.continues {
 			return nil, err
@@ -81,12 +71,14 @@ func (c *compiler) decide(r *relation, as role) (*result, error) {
 			if kept := c.keep(earlier, q, as); kept != nil {
 				return c.record(kept), nil
 			}
-			if derived := c.derive(earlier, q); derived != nil {
-				return c.record(derived), nil
-			}
 		}
 		if as.continues { // it reads its tables where it did before
 			return c.record(c.plan(q, earlier, false)), nil
+		}
+	}
+	if r.isMaterialized() && !isRebuilt {
+		if renamed := c.findRenamed(r); renamed != nil {
+			return c.record(renamed), nil
 		}
 	}
 	q, err := c.bind(r, c.Earlier.Generation+1, as.key)
@@ -102,7 +94,7 @@ func (c *compiler) decide(r *relation, as role) (*result, error) {
 	return c.record(planned), nil
 }
 
-// findRenamed returns the result of a new view if it computes the rows of one that the script has lost, or nil.
+// findRenamed returns the result of a view if it computes the rows of one that the script has lost, or nil.
 func (c *compiler) findRenamed(r *relation) *result {
 	for _, earlier := range c.Earlier.Queries {
 		namesake := c.script.named[earlier.Name]
@@ -127,7 +119,7 @@ func (c *compiler) decideCopy(r *relation, generation int) (*result, error) {
 	}
 	if earlier := c.earlier[queryKey{r.name, generation}]; earlier != nil {
 		if published, _ := match(earlier, q); published != nil {
-			return c.record(keeping(earlier, q, published)), nil
+			return c.record(c.copyOrLower(earlier, q, published)), nil
 		}
 	}
 	return c.record(c.plan(q, nil, true)), nil
@@ -147,14 +139,6 @@ func (c *compiler) keepColumns(t *algebra.Table) {
 	if source := c.sources[t]; source != nil {
 		c.KeepInput(source.name)
 	}
-}
-
-// keeping returns the result of a text that an earlier query computes. It has its own copy of that query.
-func keeping(earlier *plan.Query, q *query, published []plan.Output) *result {
-	kept := *earlier
-	kept.Name = q.name
-	kept.Scans, kept.Late = slices.Clone(kept.Scans), slices.Clone(kept.Late)
-	return &result{query: q, Query: &kept, published: published}
 }
 
 // match returns the output of an earlier query for each column of a text, and its other outputs. It returns nil
@@ -213,12 +197,35 @@ func (c *compiler) keep(earlier *plan.Query, q *query, as role) *result {
 			return nil
 		}
 	}
-	if !c.canCopy(earlier, q) {
-		lowered := c.plan(q, earlier, false)
-		lowered.Prefix = earlier.Prefix
+	return c.copyOrLower(earlier, q, published)
+}
+
+// copyOrLower returns the result of a text that an earlier query computes. If the nodes of that query cannot be
+// copied, the text is lowered again under the same names.
+func (c *compiler) copyOrLower(earlier *plan.Query, q *query, published []plan.Output) *result {
+	if c.canCopy(earlier, q) {
+		kept := *earlier
+		kept.Name = q.name
+		kept.Scans, kept.Late = slices.Clone(kept.Scans), slices.Clone(kept.Late)
+		return &result{query: q, Query: &kept, published: published}
+	}
+	lowered := c.plan(q, earlier, earlier.IsCopy)
+	lowered.Prefix = earlier.Prefix
+	names := map[string]bool{}
+	for _, o := range published {
+		names[o.Name] = true
+	}
+	if len(names) < len(published) { // a stored column is shown twice
 		return lowered
 	}
-	return keeping(earlier, q, published)
+	eventTime := lowered.EventTime
+	for k, o := range lowered.Outputs { // readers know the columns of a view by their first names
+		if o.Name == eventTime {
+			lowered.EventTime = published[k].Name
+		}
+		lowered.Outputs[k].Name = published[k].Name
+	}
+	return lowered
 }
 
 // mayHide reports whether a view should keep computing the columns that it has dropped. A value that fails
@@ -241,45 +248,6 @@ func (c *compiler) viewsStream(q *query) bool {
 	return readsStream && q.isMaterialized()
 }
 
-// derive returns a view whose columns are computed from the aggregates that its earlier query has, or nil
-// if it needs others. The start then computes the view's rows from the state of the aggregation.
-func (c *compiler) derive(earlier *plan.Query, q *query) *result {
-	hasSameRows := earlier.IsView && earlier.Rows == q.identity.Rows && fits(earlier, q.tables)
-	if !hasSameRows || !c.viewsStream(q) || earlier.Aggregation == "" || !q.identity.Tolerates(earlier.Aggregates) {
-		return nil
-	}
-	revised := *earlier
-	revised.Revision++
-	revised.Outputs = slices.DeleteFunc(slices.Clone(revised.Outputs), func(o plan.Output) bool {
-		return o.MayFail && !slices.Contains(q.identity.Columns, o.Value)
-	})
-	var kept []string
-	for _, o := range revised.Outputs {
-		if !slices.Contains(kept, o.Column) {
-			kept = append(kept, o.Column)
-		}
-	}
-	columns := algebra.Refs(kept)
-	for k, value := range q.identity.Columns {
-		if slices.ContainsFunc(revised.Outputs, func(o plan.Output) bool { return o.ID == value.ID }) {
-			continue
-		}
-		e, ok := q.identity.Derive(q.bound.Node, q.bound.Outputs[k].Column, revised.Aggregates)
-		if !ok {
-			return nil
-		}
-		name := fmt.Sprintf("%s.%d.%d", q.schema.Field(k).Name, revised.Revision, k)
-		columns = append(columns, e.As(name))
-		revised.Outputs = append(revised.Outputs, plan.Output{Value: value, Column: name, Name: name})
-	}
-	derived := c.keep(&revised, q, role{})
-	if derived == nil || derived.optimized != nil {
-		return nil
-	}
-	derived.derived = columns
-	return derived
-}
-
 // plan optimizes a text, and gives it a new query. continued is the query that it continues, or nil.
 func (c *compiler) plan(text *query, continued *plan.Query, isCopy bool) *result {
 	options := c.optionsFor(text)
@@ -288,7 +256,7 @@ func (c *compiler) plan(text *query, continued *plan.Query, isCopy bool) *result
 		options.Arrangements, options.HasCheckpoints = provider{c, text}, true
 	}
 	root := text.binder.Optimize(text.bound.Node, text.bound.Columns(), options)
-	q := &result{query: text, optimized: root, continued: continued}
+	q := &result{query: text, optimized: root}
 	q.Query = &plan.Query{
 		Name:          q.name,
 		IsView:        q.isMaterialized(),
@@ -375,7 +343,7 @@ func (c *compiler) storedSource(t *algebra.Table, columns []string) string {
 	if c.sources[t] == nil || !t.Changing {
 		return ""
 	}
-	extends := len(c.Resnapshot) == 0 // a start that reads tables again converts no stored rows
+	extends := len(c.Resnapshot) == 0 // a start that reads tables again may give their columns other types
 	for _, name := range slices.Sorted(maps.Keys(c.Stored)) {
 		isSame := c.EarlierInput(name).Table == t.ID && !slices.Contains(c.Resnapshot, name)
 		if isSame && c.sources[t].isStoredIn(c.Stored[name], columns, extends) {

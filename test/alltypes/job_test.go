@@ -105,7 +105,7 @@ func aggregations(in, table *sabot.Stream, by order) []*sabot.Stream {
 		keyed.Window(sabot.Tumbling(1_000_000*time.Hour).ByClock()).Aggregate("clock", untimed...).Stream,
 		keyed.Over("over", sabot.RowsBefore(2), untimed...),
 		keyed.Over("neighbors", sabot.AllBefore().By(sabot.Asc("id")), sabot.Lag("v", 1), sabot.FirstValue("w")),
-		keyed.Match("pattern", notFalling(by, nil)),
+		kindtest.AddMatch(keyed, "pattern", notFalling(by, nil)),
 		kindtest.AddMatch(table.KeyBy("g"), "changing_pattern", notFalling(by, []plan.Order{{Column: "id"}})),
 	}
 }

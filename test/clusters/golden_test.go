@@ -99,8 +99,12 @@ func (s *script) step(name string, do func()) {
 			lines = slices.Insert(slices.Delete(lines, i, i+1), 0, read)
 		}
 	}
-	// Workers read state and write packs concurrently, so these count as one kind of request.
+	// Workers read state and write packs concurrently, so these count as one kind of request. So do the
+	// concurrent requests that test the bucket.
 	op := func(line string) string {
+		if strings.Contains(line, "/probe-") || line == "LIST meters/" {
+			return "probe"
+		}
 		return strings.Replace(line[:strings.Index(line, " ")], "GET-RANGE", "PUT", 1)
 	}
 	for from := 0; from < len(lines); {

@@ -147,26 +147,26 @@ func TestAnEditCannotDropDeferredLookups(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		table, o := tripleLog{available: new(atomic.Int64)}, run.Options{Store: mem.New(), UntilIdle: true, Partitions: 2}
-		play := func(available int64, condition string) error {
+		play := func(available int64, size string) error {
 			table.available.Store(available)
 			job := sabot.NewJob("meters")
 			s := sqljob.New(job)
 			s.Table("t", job.Source("t", table))
 			s.Exec("j.sql", `create table events (k bigint) with (connector = 'file', url = 'e*.csv', watch = '1s');
 				create table out with (connector = 'file', url = 'out', format = 'csv');
-				create materialized view size as select count(*) n from t;
-				insert into out select n from events join size for system_time as of proctime() on `+condition)
+				create materialized view size as select `+size+` n from t;
+				insert into out select n from events join size for system_time as of proctime() on k < n`)
 			_, err := run.Run(t.Context(), job, o)
 			return err
 		}
-		if err := play(1, "k < n"); err != nil {
+		if err := play(1, "count(*)"); err != nil {
 			t.Fatal(err)
 		}
-		if err := play(3, "k <= n"); !strings.Contains(fmt.Sprint(err), "run the previous version") {
+		if err := play(3, "count(*) + 1"); !strings.Contains(fmt.Sprint(err), "run the previous version") {
 			t.Fatalf("got the error %v, want a loss of state", err)
 		}
-		for _, condition := range []string{"k < n", "k <= n"} {
-			if err := play(3, condition); err != nil {
+		for _, size := range []string{"count(*)", "count(*) + 1"} {
+			if err := play(3, size); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -68,7 +68,7 @@ func TestPlanWithTable(t *testing.T) {
 	if code := run.Command(t.Context(), args, &out, &out, func(struct{}) *sabot.Job { return job }); code != 0 {
 		t.Fatalf("exit code %d:\n%s", code, out.String())
 	}
-	if want := "  lookup    areas -> area utf8\n"; !strings.Contains(out.String(), want) {
+	if want := "  lookup    areas -> area text\n"; !strings.Contains(out.String(), want) {
 		t.Errorf("the plan is\n%s\nand should contain\n%s", out.String(), want)
 	}
 }

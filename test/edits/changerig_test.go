@@ -281,7 +281,7 @@ var stored = regexp.MustCompile(`up to \d+ rows`)
 func (r *changeRig) refused(job *sabot.Job, help string, lines ...string) {
 	r.t.Helper()
 	before := r.manifest()
-	ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute) // if accepted, it would wait for rows
+	ctx, cancel := context.WithTimeout(r.t.Context(), 20*time.Second) // if accepted, it would wait for rows
 	defer cancel()
 	_, err := run.Run(ctx, job, r.options(nil))
 	if sabot.KindOf(err) != sabot.Invalid {

@@ -179,9 +179,9 @@ func TestChangedValue(t *testing.T) {
 	r := newChangeRig(t, all)
 	r.until(half, r.watching(handles{count: true}))
 	r.refused(r.watching(handles{count: true, countAs: "text"}), startup.UndoHelp,
-		`refused: "watch", value count: it was int64 and is utf8: give the new value another name, and drop the old one`)
+		`refused: "watch", value count: it was bigint and is text: give the new value another name, and drop the old one`)
 	r.refused(r.watching(handles{count: true, countAs: "int32"}), startup.UndoHelp,
-		`refused: "watch", value count: it was int64 and is int32: give the new value another name, and drop the old one`)
+		`refused: "watch", value count: it was bigint and is int32: give the new value another name, and drop the old one`)
 	r.refused(r.watching(handles{count: true, ttl: time.Hour}), startup.UndoHelp,
 		`refused: "watch", value count: it now has a TTL by a clock for which no last use is stored: give the new value another name, and drop the old one`)
 	r.end(r.watching(handles{count: true}))

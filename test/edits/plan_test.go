@@ -24,7 +24,7 @@ func (r *changeRig) plan(folder string, build func() *sabot.Job, args ...string)
 	code := run.Command(r.t.Context(), append([]string{"job", "plan", "--bucket", folder}, args...), &out, &errs,
 		func(struct{}) *sabot.Job { return build() })
 	text := fmt.Sprintf("$ job plan %s\n%s%s[exit %d]\n", strings.Join(args, " "), out.String(), errs.String(), code)
-	text = regexp.MustCompile(`\d{4}-[\d-]+T[\d:]+Z`).ReplaceAllString(text, "TIME")
+	text = timestamp.ReplaceAllString(text, "TIME")
 	return strings.ReplaceAll(stored.ReplaceAllString(text, "up to N rows"), folder, "BUCKET")
 }
 
@@ -77,7 +77,7 @@ func TestPlanTranscript(t *testing.T) {
 	if err := json.NewDecoder(strings.NewReader(text)).Decode(&plain); err != nil {
 		t.Fatal(err)
 	}
-	want := map[string]string{"operator": "watch", "part": "value greatest", "outcome": "dropped",
+	want := map[string]string{"kind": "operator", "name": "watch", "part": "value greatest", "outcome": "dropped",
 		"reason": "it was removed"}
 	listed := slices.ContainsFunc(plain.Items, func(i map[string]string) bool { return maps.Equal(i, want) })
 	if plain.Verdict != "loses state" || !listed {
@@ -85,4 +85,7 @@ func TestPlanTranscript(t *testing.T) {
 	}
 }
 
-var checkpointNumber = regexp.MustCompile(`checkpoint \d+`)
+var (
+	checkpointNumber = regexp.MustCompile(`checkpoint \d+`)
+	timestamp        = regexp.MustCompile(`\d{4}-[\d-]+T[\d:]+Z`)
+)

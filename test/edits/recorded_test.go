@@ -157,6 +157,7 @@ func (e recordedEdit) play(t *testing.T, input string, out *strings.Builder) {
 			continue
 		}
 		after := job.results()
+		job.drain()
 		var fresh results
 		if len(after.views) > 0 || len(after.tables) > 0 {
 			fresh = e.startAfresh(t, version)

@@ -104,6 +104,15 @@ func (j *recordedJob) accepts(text string, allowStateLoss bool) bool {
 	return true
 }
 
+// drain drains the job that has last started. That fails if the start finds anything left to change.
+func (j *recordedJob) drain() {
+	options := j.options
+	options.Drain = true
+	options.UntilIdle = false
+	options.Resnapshot = nil
+	j.check(j.start(j.deployed, options))
+}
+
 // deploy starts an edited job with the mildest remedy that works, and returns the verdict. It tries
 // the remedies in turn, so that the verdict depends on no message.
 func (j *recordedJob) deploy(text string) string {
@@ -113,11 +122,7 @@ func (j *recordedJob) deploy(text string) string {
 	if j.accepts(text, true) {
 		return "needs --allow-state-loss"
 	}
-	drain := j.options
-	drain.Drain = true
-	drain.UntilIdle = false
-	drain.Resnapshot = nil
-	j.check(j.start(j.deployed, drain))
+	j.drain()
 	if j.accepts(text, false) {
 		return "must drain"
 	}

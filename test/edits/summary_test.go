@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -13,6 +14,9 @@ import (
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql/sqljob"
 )
+
+// nameDigest matches the part of an operator's name that depends on the folder of its input.
+var nameDigest = regexp.MustCompile(`(\.|index-)[0-9a-f]{6}\b`)
 
 // The golden file shows that plan, plan --diff and a start describe a job in SQL with the names of its script.
 func TestPlanTranscriptOfSQL(t *testing.T) {
@@ -39,6 +43,7 @@ func TestPlanTranscriptOfSQL(t *testing.T) {
 		fmt.Fprintf(&transcript, "$ %s\n", strings.Join(args, " "))
 		for line := range strings.Lines(out.String() + errs.String()) {
 			if args[0] != "run" || strings.HasPrefix(line, "  ") { // the others count checkpoints
+				line = nameDigest.ReplaceAllString(line, "${1}DIGEST")
 				transcript.WriteString(checkpointNumber.ReplaceAllString(line, "checkpoint N"))
 			}
 		}
@@ -47,11 +52,11 @@ func TestPlanTranscriptOfSQL(t *testing.T) {
 	call("plan")
 	call("run", "--until-idle")
 	call("plan", "--diff")
+	call("plan", "--diff", "--operators")
 
 	script = strings.NewReplacer("sum(cents) as cents", "max(cents) as cents", "cents > 100", "cents > 200",
 		"counted as select count(*) from orders", "cities as select city from orders join shops s on s.id = shop").Replace(script)
 	call("plan", "--diff")
-	call("plan", "--diff", "--operators")
 	call("run", "--until-idle")
 
 	if err := os.Remove(filepath.Join(dir, "s1.csv")); err != nil {
@@ -59,5 +64,5 @@ func TestPlanTranscriptOfSQL(t *testing.T) {
 	}
 	script = strings.Replace(script, "cities as select city from orders join shops s on s.id = shop", "ids as select id from orders", 1)
 	call("plan", "--diff")
-	golden.Check(t, "testdata/plansql.golden", strings.ReplaceAll(transcript.String(), dir, "DIR"))
+	golden.Check(t, "testdata/plansql.golden", timestamp.ReplaceAllString(strings.ReplaceAll(transcript.String(), dir, "DIR"), "TIME"))
 }

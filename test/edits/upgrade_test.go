@@ -151,7 +151,7 @@ func TestRemovedOperator(t *testing.T) {
 	published(r, "tens", totals(readings(all)[:half], byBy, 10*time.Minute, time.Time{}, readUntil()))
 }
 
-// A renamed operator is a new operator.
+// A renamed operator keeps its state, because it still computes the same rows.
 func TestRenamedOperator(t *testing.T) {
 	r := newChangeRig(t, all)
 	build := func(name string) *sabot.Job {
@@ -161,10 +161,8 @@ func TestRenamedOperator(t *testing.T) {
 		})
 	}
 	r.until(half, build("hourly"))
-	r.refused(build("each-hour"), startup.LossHelp, `dropped: "hourly", windows: the operator was removed (up to N rows)`)
-	r.end(build("each-hour"), lossy)
-	published(r, "hours", append(totals(readings(all)[:half], byKey, time.Hour, time.Time{}, readUntil()),
-		totals(readings(all)[half:], byKey, time.Hour, readUntil(), time.Time{})...))
+	r.end(build("each-hour"))
+	published(r, "hours", allHours())
 }
 
 // If the key of an operator changes, its state is dropped.
@@ -179,7 +177,7 @@ func TestChangedKey(t *testing.T) {
 	}
 	r.until(half, r.hours())
 	r.refused(build("by"), startup.LossHelp,
-		`dropped: "hourly", windows: its key was key int64 and is by int64; it starts empty (up to N rows)`)
+		`dropped: "hourly", windows: its key was key bigint and is by bigint; it starts empty (up to N rows)`)
 	r.end(build("by"), lossy)
 	published(r, "hours", append(totals(readings(all)[:half], byKey, time.Hour, time.Time{}, readUntil()),
 		totals(readings(all)[half:], byBy, time.Hour, readUntil(), time.Time{})...))
@@ -191,15 +189,13 @@ func TestChangedAggregates(t *testing.T) {
 	build := func(aggs ...sabot.Agg) *sabot.Job {
 		return r.job(func(rows *sabot.Stream) {
 			rows.KeyBy("key").Window(sabot.Tumbling(time.Hour)).Aggregate("hourly", aggs...).
-				Select(sabot.Col("key"), sabot.Col("window_start"), sabot.Col("window_end"), sabot.Col("sum")).
 				Sink("hours", keeping[total](r, "hours"))
 		})
 	}
 	sum, most, n := sabot.Sum("v").As("sum"), sabot.Max("v").As("most"), sabot.Count().As("n")
 	r.until(half, build(sum, most))
 	r.refused(build(sum, n.As("most")), startup.LossHelp,
-		`dropped: "hourly", windows: its aggregates were sum of v int64, max of v int64 and are sum of v int64, count; `+
-			`to keep the others, give a changed aggregate a new name; it starts empty (up to N rows)`)
+		`dropped: "hourly", aggregate most: it has another definition, so it starts empty (up to N rows)`)
 	r.until(half+50, build(n, most, sum))
 	r.end(build(sabot.Sum("v").As("sum")))
 	published(r, "hours", allHours())

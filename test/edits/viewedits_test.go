@@ -64,7 +64,7 @@ func rowsOfFreshRun(w *runtest.Workspace) []string {
 	w.Helper()
 	fresh := *w
 	fresh.Remote = w.TempDir()
-	fresh.Expect("run --until-idle", 0)
+	fresh.Expect("run --until-idle --existing-output=adopt", 0)
 	return rowsOfView(&fresh)
 }
 
@@ -109,47 +109,40 @@ func TestEditedViewsEqualAFreshRun(t *testing.T) {
 	for _, c := range []struct {
 		name, operators string
 		edits           []string // pairs of old and new text
-		flaw            string   // empty: the state is still right
-		kept            []string // the rows after consent; nil: not checked
+		rereads         bool     // no state has the rows that the view needs
 	}{
-		{"filter", summed, []string{"n > 0", "n > 1"}, `"last" has the rows of an earlier query`,
-			[]string{"a 14 40", "b 6 30"}},
-		{"removed filter", summed, []string{"filter: n > 0, ", ""}, `"last" has the rows of an earlier query`, nil},
-		{"map", summed, []string{"n * 2", "n * 3"}, `aggregate total of "last" has the values of an earlier query`, nil},
-		{"added aggregate", summed, []string{"max(m)", "max(m), c: count()"}, `aggregate c of "last" lacks the rows`, nil},
-		{"type of a source", summed, []string{"n: int64", "n: float64"}, `"last" has the rows of an`, nil},
-		{"new operator", summed, []string{"  a: {from: in,", "  d: {from: in, dedupe: {by: [k, n]}}\n  a: {from: d,"},
-			`"d" lacks the rows`, nil},
-		{"join condition", joined, []string{"n >= size", "n > size"}, `"j" has the rows of an earlier query`, nil},
-		{"selection of a join", joined, []string{"size: size}", "size: weight}"},
-			`column weight of "j" lacks the values`, nil},
-		{"column after top", ranked, []string{"[k, n]", "[k, n, m]"}, `column m of "top" lacks the values`, nil},
-		{"two aggregations", chained, []string{"sums: {from: in,", "sums: {from: in, filter: n > 1,"},
-			`"sums" has the rows of an earlier query`, nil},
-		{"windows", windowed, []string{"n > 0", "n > 1"}, `"hourly" has the rows of an earlier query`, nil},
-		{"new view", selected, []string{"v: {", "w: {from: a}, v: {"}, `"w" lacks the rows`, nil},
-		{"view without rows", strings.Replace(selected, "n > 0", "n > 3", 1), []string{"n > 3", "n > 2"},
-			`"v" has the rows of an earlier query`, nil},
+		{"filter", summed, []string{"n > 0", "n > 1"}, true},
+		{"removed filter", summed, []string{"filter: n > 0, ", ""}, true},
+		{"map", summed, []string{"n * 2", "n * 3"}, true},
+		{"added aggregate", summed, []string{"max(m)", "max(m), c: count()"}, true},
+		{"type of a source", summed, []string{"n: int64", "n: float64"}, true},
+		{"narrower maximum", strings.Replace(summed, "sum(x)", "count()", 1), []string{"m: int64", "m: int32"}, true},
+		{"new operator", summed, []string{"  a: {from: in,", "  d: {from: in, dedupe: {by: [k, n]}}\n  a: {from: d,"}, true},
+		{"join condition", joined, []string{"n >= size", "n > size"}, true},
+		{"selection of a join", joined, []string{"size: size}", "size: weight}"}, true},
+		{"column after top", ranked, []string{"[k, n]", "[k, n, m]"}, true},
+		{"two aggregations", chained, []string{"sums: {from: in,", "sums: {from: in, filter: n > 1,"}, true},
+		{"windows", windowed, []string{"n > 0", "n > 1"}, true},
+		{"view without rows", strings.Replace(selected, "n > 0", "n > 3", 1), []string{"n > 3", "n > 2"}, true},
 
-		{"reordered filters", summed, []string{"m < 45", "n > 0", "n > 0", "m < 45"}, "", nil},
-		{"merged filters", selected, []string{"filter: m < 45, ", "", "n > 0", "m < 45 and n > 0"}, "", nil},
-		{"renamed step", summed, []string{"  a:", "  z:", "from: a,", "from: z,"}, "", nil},
-		{"dropped aggregate", summed, []string{", most: max(m)", ""}, "", nil},
-		{"renamed aggregate", summed, []string{"total:", "twice:"}, "", nil},
-		{"dropped aggregate of a window", windowed, []string{", most: max(m)", ""}, "", nil},
-		{"unused column", summed, []string{"x: n * 2", "x: n * 2, y: n + m"}, "", nil},
-		{"unused aggregate", chained, []string{"max(m)", "max(m), c: count()"}, "", nil},
-		{"aggregate of a changelog", chained, []string{"sum(total)", "sum(total), top: max(most)"}, "", nil},
-		{"filter after the state", ranked, []string{"from: top,", "from: top, filter: n > 1,"}, "", nil},
-		{"width of an integer", strings.Replace(summed, "sum(x)", "count()", 1), []string{"m: int64", "m: int32"}, "", nil},
+		{"reordered filters", summed, []string{"m < 45", "n > 0", "n > 0", "m < 45"}, false},
+		{"merged filters", selected, []string{"filter: m < 45, ", "", "n > 0", "m < 45 and n > 0"}, false},
+		{"renamed step", summed, []string{"  a:", "  z:", "from: a,", "from: z,"}, false},
+		{"dropped aggregate", summed, []string{", most: max(m)", ""}, false},
+		{"renamed aggregate", summed, []string{"total:", "twice:"}, false},
+		{"dropped aggregate of a window", windowed, []string{", most: max(m)", ""}, false},
+		{"unused column", summed, []string{"x: n * 2", "x: n * 2, y: n + m"}, false},
+		{"unused aggregate", chained, []string{"max(m)", "max(m), c: count()"}, false},
+		{"aggregate of a changelog", chained, []string{"sum(total)", "sum(total), top: max(most)"}, false},
+		{"filter after the state", ranked, []string{"from: top,", "from: top, filter: n > 1,"}, false},
 		{"new branch of a union", summed, []string{"a: {from: in,", "a: {from: [in, more],", "sources:",
-			"sources:\n  more: {file: {url: DIR/more, columns: {k: string, n: int64, m: int64}, watch: 1s}}"}, "", nil},
+			"sources:\n  more: {file: {url: DIR/more, columns: {k: string, n: int64, m: int64}, watch: 1s}}"}, true},
 	} {
 		t.Run(c.name+"/input exists", func(t *testing.T) {
 			w := newViewEdit(t, c.operators)
 			editAll(w, c.edits)
 			said := w.Expect("run --until-idle", 0)
-			if rebuilds := strings.Contains(said, "it is read again"); rebuilds != (c.flaw != "") {
+			if rebuilds := strings.Contains(said, "it is read again"); rebuilds != c.rereads {
 				t.Errorf("rebuilt: %t, want the opposite:\n%s", rebuilds, said)
 			}
 			wantView(w, rowsOfFreshRun(w))
@@ -159,25 +152,23 @@ func TestEditedViewsEqualAFreshRun(t *testing.T) {
 			editAll(w, c.edits)
 			want := rowsOfFreshRun(w)
 			w.Check(os.Remove(w.Dir + "/in/1.csv"))
-			if c.flaw == "" {
+			if !c.rereads {
 				w.Expect("run --until-idle", 0)
 				wantView(w, want)
 				return
 			}
-			w.Expect("run --until-idle", 2, "it would differ from its query", c.flaw, "--allow-state-loss")
-			w.Expect("run --until-idle --allow-state-loss", 0, c.flaw)
+			w.Expect("run --until-idle", 2, "it is built again, and may lack", "--allow-state-loss")
+			w.Expect("run --until-idle --allow-state-loss", 0)
 			w.Edit("watch: 1s}}\nviews", "watch: 1s}}\nsinks: {out: {from: kinds, "+runtest.JSONSink+"}}\nviews")
 			w.Expect("run --until-idle", 0, `new: "out"`)
-			if c.kept != nil {
-				wantView(w, c.kept)
-			}
+			wantView(w, rowsOfFreshRun(w))
 		})
 	}
 }
 
 // An edit applies to new rows only while no view depends on it. A later view must not start from
 // that state.
-func TestAViewDoesNotInheritAFlaw(t *testing.T) {
+func TestAViewDoesNotStartFromInexactState(t *testing.T) {
 	w := newViewEdit(t, summed+"\n  sums: {from: b, key_by: [k], aggregate: {s: sum(n)}}\n"+
 		"sinks: {log: {from: sums, file: {url: DIR/log, format: jsonl, changes: true}}}")
 	for _, edit := range [][]string{

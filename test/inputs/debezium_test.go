@@ -47,7 +47,7 @@ func TestDebeziumFiles(t *testing.T) {
 
 	j.Operators[0] = "r: {from: a, key_by: k, aggregate: {n: max(id)}}"
 	j.Exits(2, "--until-idle")
-	j.Says("--resnapshot a")
-	j.Exits(0, "--until-idle", "--resnapshot", "a", "--allow-state-loss")
+	j.Says("--allow-state-loss")
+	j.Exits(0, "--until-idle", "--allow-state-loss")
 	j.Has(0, "z,32", "z,5") // a log of changes keeps the old job's rows
 }

@@ -39,8 +39,8 @@ func TestShortRunsKeepInputWatermarks(t *testing.T) {
 				j.UntilIdle()
 			}
 			j.Has(0, "1,7")
-			j.Operators[1] = "p: {join: [d, b], on: k, select: {x: d.v, y: b.v}}"
-			j.Operators = append(j.Operators, "r: {from: p, filter: x > 0}")
+			j.Operators[1] = "p: {join: [d, b], on: k, select: {x: d.v, y: b.v, at: d.at}}"
+			j.Operators = append(j.Operators, "r: {from: p, filter: at is not null, select: [x, y]}")
 			j.Add("a", "13:00,z,0")
 			j.Add("b", "00:01,x,8")
 			j.Exits(0, "--until-idle", "--allow-state-loss") // the join starts empty, but d does not

@@ -313,11 +313,11 @@ views: {all: {from: stock}}`
 	c.Text = withRatios
 	c.MustTurn()
 	c.WantView("v", 1, 1, "division by zero")
-	c.Expect("dead-letters ls", 0, "Not listed: 1 failing row")
+	c.Expect("dead-letters ls", 0, `key {"id":1}`)
 	c.Upsert("stock", `"id": 1, "units": 4`)
 	c.MustTurn()
 	c.WantView("v", 2, 0, "")
-	c.WantLetters(0, 0)
+	c.WantLetters(0, 1)
 }
 
 func TestThePageSeparatesFailingRowsFromRepairs(t *testing.T) {

@@ -28,7 +28,7 @@ var layers = []struct {
 		"internal/changecodec", "internal/mirror", "internal/hybrid"}},
 	{"storage", []string{"checkpoint", "objstate", "objstore", "timers", "formats", "internal/parquet",
 		"internal/formats", "internal/objstore", "internal/deadletter", "internal/viewlog", "internal/remotefile"}},
-	{"operators", []string{"internal/planner", "internal/operators", "internal/udf", "internal/outline"}},
+	{"operators", []string{"internal/edit", "internal/planner", "internal/operators", "internal/udf", "internal/outline"}},
 	{"runtime", []string{"internal/worker", "internal/coord", "internal/sim", "internal/control", "internal/telemetry",
 		"internal/exchange", "internal/fanout", "internal/startup", "internal/ownership", "internal/node",
 		"internal/web", "view"}},
@@ -51,7 +51,7 @@ var restricted = map[string][]string{
 }
 
 // operatorLibraries are the only packages in internal/operators that their siblings may import.
-var operatorLibraries = []string{"operator", "evolve", "rowstore", "aggfunc", "stateless"}
+var operatorLibraries = []string{"operator", "rowstore", "aggfunc", "stateless"}
 
 type goPackage struct {
 	ImportPath string
@@ -140,7 +140,7 @@ func TestHeavyImports(t *testing.T) {
 		"github.com/apache/arrow-go/v18/parquet": {"connectors/file", "internal/testutil/oracle", "test/", "examples/", "bench/cmd/moreflights",
 			"internal/parquet", "connectors/iceberg"},
 		"github.com/klauspost/compress": {"formats/avro", "objstate/segment", "formats/compression", "connectors/file", "internal/parquet", "checkpoint"},
-		"google.golang.org/protobuf": {"formats/protobuf", "checkpoint", "internal/planner/upgrade", "internal/coord",
+		"google.golang.org/protobuf": {"formats/protobuf", "checkpoint", "internal/edit", "internal/coord",
 			"internal/worker/compaction", "internal/worker", "internal/control", "internal/control/savepoint", "internal/sim",
 			"internal/fanout", "internal/startup", "internal/testutil/runtest", "cmd/sabot", "connectors/kinesis"},
 		"github.com/jackc/pgx":          {"connectors/postgres", "internal/testutil/servertest", "sql/server", "bench/lookups"},

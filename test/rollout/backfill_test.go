@@ -17,20 +17,23 @@ const latest = "d: {from: in, dedupe: {by: [k], keep: last}}; "
 
 func TestNewLogStartsWithCurrentRows(t *testing.T) {
 	for name, c := range map[string]struct{ operators, want string }{
-		"aggregate": {"z: {from: in, key_by: [k], aggregate: {a: sum(n)}}", "a,3+ b,5+ a,3- a,12+"},
-		"global":    {latest + "z: {from: d, aggregate: {a: min(n)}}", "2+ 2- 5+"},
-		"dedupe":    {latest + "z: {from: d, filter: n < 9, select: [k, n]}", "a,2+ b,5+ a,2-"},
+		"aggregate": {"z: {from: in, key_by: [k], aggregate: {a: sum(n)}}", "a,3+ b,5+ | a,3- a,12+"},
+		"global":    {latest + "z: {from: d, aggregate: {a: min(n)}}", "2+ | 2- 5+"},
+		"dedupe":    {latest + "z: {from: d, filter: n < 9, select: [k, n]}", "a,2+ b,5+ | a,2-"},
 		"top": {"t: {from: in, key_by: [k], top: {n: 2, by: [n desc]}}; z: {from: t, select: [k, n]}",
-			"a,1+ a,2+ b,5+ a,1- a,9+"},
+			"a,1+ a,2+ b,5+ | a,1- a,9+"},
 		"over": {"o: {from: in, key_by: [k], over: {changelog: true}, aggregate: {t: sum(n)}}; " +
-			"z: {from: o, select: [k, t]}", "a,1+ a,3+ b,5+ a,12+"},
+			"z: {from: o, select: [k, t]}", "a,1+ a,3+ b,5+ | a,12+"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, job(c.operators, changes))
 			r.run("a,1,10,1", "a,2,20,2", "b,5,30,3")
 			r.edit("sinks:\n", "sinks:\n  copy: {from: z, file: {url: DIR/copy, format: csv, changes: true}}\n")
+			current, changes, _ := strings.Cut(c.want, " | ")
+			r.run()
+			r.expect("copy", current)
 			r.run("a,9,1,4")
-			r.expect("copy", c.want)
+			r.expect("copy", changes)
 			r.edit("  copy:", "  renamed:")
 			r.run()
 			r.expect("copy", "")
@@ -55,7 +58,7 @@ func TestLogThatMissedChangesIsRefused(t *testing.T) {
 	r.text += sink
 	r.run("a,1,0,1", "b,1,0,1")
 	r.edit("  copy: {from: z", "  renamed: {from: y")
-	r.refused(`has the rows of sink "copy"`)
+	r.refused(`"renamed": rows that it has published may stay`)
 	r.text = without
 	r.run("a,1,0,2")
 	r.text += sink
@@ -64,9 +67,9 @@ func TestLogThatMissedChangesIsRefused(t *testing.T) {
 	r.refused("has missed the changes")
 
 	r.expect("copy", "a,1+ b,1+") // this empties the folder
-	r.add("in", "b,1,0,3")
 	_, err := r.start(run.Options{AllowStateLoss: true})
 	r.must(err)
+	r.run("b,1,0,3")
 	r.expect("copy", "a,2+ b,1+ b,1- b,2+")
 }
 
@@ -93,8 +96,8 @@ func TestFinalResultGainsAColumn(t *testing.T) {
 	r.expect("copy", "10,2,11 30,1,5")
 }
 
-// The operator is rerun in several parts, and one key spans several batches.
-func TestLargeResultIsReplayed(t *testing.T) {
+// The scan takes several steps, and one key spans several batches.
+func TestLargeResultIsScanned(t *testing.T) {
 	tier.Integration(t)
 	r := newRig(t, job("o: {from: in, key_by: [m], over: {changelog: true, by: [n]}, aggregate: {t: count()}}; "+
 		"z: {from: o, filter: t = 2 or t = 40000, select: [t]}", changes))

@@ -25,13 +25,14 @@ func manyKeys(t *testing.T, operators string) *rig {
 	return r
 }
 
-// A retraction finds its row only if the edit has given it the sort key of the new order.
+// The top is built again from the latest rows, so a retraction finds its row in the new order.
 func TestTopOfChangelogChangesItsOrder(t *testing.T) {
 	r := manyKeys(t, "p: {from: d, top: {n: 1, by: [n desc]}}; z: {from: p, select: [k, n, m]}")
 	r.edit("n desc", "m desc")
-	r.add("in", "k0,0,-5,2")
 	_, err := r.start(run.Options{AllowStateLoss: true}) // the log has the result of the old order
 	r.must(err)
+	r.expect("out", "k0,0,0+")
+	r.run("k0,0,-5,2")
 	r.expect("out", "k0,0,0- k1,1,-1+")
 }
 
@@ -43,26 +44,13 @@ func TestRunningSumOfChangelogSurvivesEdits(t *testing.T) {
 	r.edit("{t:", "{u: max(n), t:", "[k, t]", "[k, t, u]")
 	r.run("k199,201,0,3")
 	r.expect("out", "k199,19901,200- k199,19902,201+")
-	r.edit("int32", "float64")
-	r.run("k199,201.5,0,4")
-	r.expect("out", "k199,19902,201- k199,19902.5,201.5+")
 	r.edit("u: max(n)", "u: 'percentile_disc(n, 1)'") // its accumulator is too large for marks
 	r.edit("[k, t, u]", "[k, t]")
 	r.run("k199,202,0,5")
-	r.expect("out", "k199,19902.5- k199,19903+")
+	r.expect("out", "k199,19902- k199,19903+")
 }
 
-func TestPercentileSurvivesEdits(t *testing.T) {
-	r := manyKeys(t, "z: {from: d, aggregate: {a: 'percentile_disc(n, 0.5)'}}")
-	r.edit("int32", "numeric")
-	r.run("k0,99.5,0,2")
-	r.expect("out", "99- 99.5+")
-	r.edit("{a:", "{b: 'percentile_disc(n, 0.25)', a:") // a has the same values, but not the result of b
-	r.run("k1,500,0,3")
-	r.expect("out", "50,99.5- 51,100+")
-}
-
-// The first edit turns the log of an integer set into pages, and the others convert these.
+// Each set of distinct values has a table of its own, which wider integers can read.
 func TestDistinctIntegersSurviveEdits(t *testing.T) {
 	tier.Integration(t)
 	r := newRig(t, job("z: {from: in, key_by: [k], aggregate: {a: count(distinct n)}}", changes))
@@ -74,9 +62,6 @@ func TestDistinctIntegersSurviveEdits(t *testing.T) {
 	r.edit("int32", "int64")
 	r.run("k,-1,1,3", "k,2,1,3", "k,1,0,3")
 	r.expect("out", "k,2,5- k,3,5+")
-	r.edit("n: int64", "n: float64")
-	r.run("k,-1,1,4", "k,700,1,4", "k,1.5,0,4")
-	r.expect("out", "k,3,5- k,4,6+")
 }
 
 // A sum of distinct numerics has a table of its own, and no filter in the table of the counts.

@@ -36,9 +36,10 @@ func TestWatchedParquetGainsAndWidensColumns(t *testing.T) {
 		t.Errorf("got %v, want advice", err)
 	}
 	r.edit("watch: 1s", "watch: 1s, columns: {n: float64, m: int64}")
-	r.run()
-	r.expect("out", "3,- 3.5,7+")
+	_, err := r.start(run.Options{AllowStateLoss: true}) // the stored sum is an integer
+	r.must(err)
+	r.expect("out", "0.5,7+")
 	r.parquet("n\n1\n")
 	r.run()
-	r.expect("out", "3.5,7- 4.5,7+")
+	r.expect("out", "0.5,7- 1.5,7+")
 }

@@ -12,8 +12,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/internal/outline"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
@@ -390,13 +392,21 @@ func TestAColumnThatOnlyARemovedViewReadCanBeDropped(t *testing.T) {
 	script += "create materialized view kept as select count(*) n, sum(o.cents + first.cents) s" + joined
 	play(t, script+"create materialized view notes as select o.note, first.note first"+joined)
 	play(t, script)
-	db.Exec("alter table orders drop note; delete from orders where id > 90; update orders set cents = 2 where id = 1")
-	play(t, script)
-	expect(t, "kept", "n s", "90,226")
 	isArranged := func(table *pb.Table) bool { return table.Kind == string(plan.KindArrange) }
 	if !slices.ContainsFunc(open(t).Manifest().Tables, isArranged) {
 		t.Error("the job has no arrangements")
 	}
+	db.Exec("alter table orders drop note; delete from orders where id > 90; update orders set cents = 2 where id = 1")
+	job := func() *sabot.Job { return sqljob.Parse("shop.sql", script, nil, postgres.Connector()) }
+	// The arrangements still store the column.
+	if err := start(t, job(), false); err == nil || !strings.Contains(err.Error(), "no query uses it") {
+		t.Fatalf("got %v, want the remedy for a dropped column", err)
+	}
+	if _, err := run.Run(t.Context(), job(), run.Options{Bucket: "state", UntilIdle: true, Resnapshot: []string{"orders"},
+		Log: slog.New(slog.DiscardHandler), Notice: func(text string) { t.Log(text) }}); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, "kept", "n s", "90,226")
 }
 
 // Only one arrangement of each join starts empty, so the other one has rows to replay.

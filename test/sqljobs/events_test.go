@@ -144,10 +144,13 @@ func TestAnEditedFilterKeepsOpenSessions(t *testing.T) {
 	play(t, edited)
 	expectOut(t, "concat(id, ':', n)", "2:2")
 
-	err := start(t, sqljob.Parse("shop.sql", strings.Replace(edited, "id > 0", "id > 1", 1), nil, postgres.Connector()), false)
-	if err == nil || !strings.Contains(err.Error(), "dropped") {
-		t.Errorf("an edit before the sessions: got the error %v, want a loss of state", err)
-	}
+	writeEvents(t, 3, "12:10,2")
+	play(t, edited)
+	writeEvents(t, 4, "12:20,2", "14:00,1")
+	play(t, strings.Replace(edited, "id > 0", "id > 1", 1)) // this filter comes before the sessions
+	writeEvents(t, 5, "16:00,2")
+	play(t, strings.Replace(edited, "id > 0", "id > 1", 1))
+	expectOut(t, "concat(id, ':', n)", "2:2 2:2")
 }
 
 func TestAStreamWaitsForItsTable(t *testing.T) {
@@ -298,14 +301,7 @@ func TestEditsOfWindowsAfterALookup(t *testing.T) {
 		writeEvents(t, 1, "10:00,1")
 		play(t, script)
 		writeEvents(t, 2, "10:10,1", "11:00,1", "11:00,1", "11:00,1", "12:00,1")
-		edited := strings.Replace(script, from, to, 1)
-		err := start(t, sqljob.Parse("shop.sql", edited, nil, postgres.Connector()), false)
-		if err == nil || !strings.Contains(err.Error(), "the operator was replaced") {
-			t.Fatalf("%s: got the error %v, want a loss of state", to, err)
-		}
-		if err := start(t, sqljob.Parse("shop.sql", edited, nil, postgres.Connector()), true); err != nil {
-			t.Fatal(err)
-		}
-		expectOut(t, "n", "2 6") // the open window has lost an event, and the table nothing
+		play(t, strings.Replace(script, from, to, 1))
+		expectOut(t, "n", "4 6") // the open window keeps its event
 	}
 }

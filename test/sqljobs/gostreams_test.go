@@ -38,14 +38,14 @@ func TestAViewOverAGoStreamEqualsItsQuery(t *testing.T) {
 	const totals = "create materialized view totals as select k, sum(v) s from t group by k;"
 	for name, c := range map[string]struct {
 		edited     scaled
-		view, flaw string
+		view, loss string
 		rebuilt    string
 		accepted   string // the rows after the input has expired
 	}{
 		"added view": {scaled{"scale", 1, totals + "create materialized view most as select k, max(v) s from t group by k"},
-			"most", `"most" lacks the rows`, "a,100 b,50", "a,1"},
+			"most", "", "a,100 b,50", "a,1"},
 		"renamed function": {scaled{"double", 2, totals},
-			"totals", `"totals" has the rows of an earlier query`, "a,202 b,100", "a,102 b,50"},
+			"totals", "may lack", "a,202 b,100", "a,2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, expires := range []bool{false, true} {
@@ -61,11 +61,14 @@ func TestAViewOverAGoStreamEqualsItsQuery(t *testing.T) {
 					if err := os.Remove("t1.csv"); err != nil {
 						t.Fatal(err)
 					}
-					if err := start(t, c.edited.job(), false); err == nil || !strings.Contains(err.Error(), c.flaw) {
-						t.Fatalf("got %v, want a refusal because %s", err, c.flaw)
+				}
+				isLoss := expires && c.loss != ""
+				if isLoss {
+					if err := start(t, c.edited.job(), false); err == nil || !strings.Contains(err.Error(), c.loss) {
+						t.Fatalf("got %v, want a refusal because it %s rows", err, c.loss)
 					}
 				}
-				for _, allowLoss := range []bool{expires, false} {
+				for _, allowLoss := range []bool{isLoss, false} {
 					if err := start(t, c.edited.job(), allowLoss); err != nil {
 						t.Fatal(err)
 					}

@@ -71,12 +71,12 @@ func TestAnIntervalJoinContinuesWithAnotherProjection(t *testing.T) {
 	write(t, "t1.csv", "k,v,at\na,1,2026-01-01 00:00:00\n")
 	play(t, fmt.Sprintf(script, "(a.v + b.v)::text"))
 	write(t, "t2.csv", "k,v,at\na,2,2026-01-01 00:01:00\n")
-	play(t, fmt.Sprintf(script, "(a.v + b.v)::text || a.k"))
+	play(t, fmt.Sprintf(script, "(a.v + b.v)::text || a.v * b.v"))
 	files, _ := filepath.Glob("out/*.csv") // the pattern is valid
 	if len(files) != 1 {
 		t.Fatalf("got the files %q, want one", files)
 	}
-	if got, err := os.ReadFile(files[0]); string(got) != "s\n3a\n" || err != nil {
+	if got, err := os.ReadFile(files[0]); string(got) != "s\n32\n" || err != nil {
 		t.Errorf("got %q and the error %v, want the match with the stored row", got, err)
 	}
 }
@@ -130,7 +130,7 @@ func TestOnlyTheSameProgramCanAttachToAStoredPlan(t *testing.T) {
 	}
 }
 
-func benchmarkStart(b *testing.B, script string) {
+func runFolder(b *testing.B, script string) {
 	b.Helper()
 	if _, err := run.Run(b.Context(), sqljob.Parse("j.sql", script, nil), run.Options{Bucket: "bucket", UntilIdle: true}); err != nil {
 		b.Fatal(err)
@@ -152,9 +152,9 @@ func BenchmarkEditBesideViews(b *testing.B) {
 			for i := range views {
 				script += view(fmt.Sprint("v", i), i)
 			}
-			benchmarkStart(b, script)
+			runFolder(b, script)
 			for i := 0; b.Loop(); i++ {
-				benchmarkStart(b, script+view("edited", views+i))
+				runFolder(b, script+view("edited", views+i))
 			}
 		})
 	}
@@ -177,9 +177,9 @@ func BenchmarkStartWithColumns(b *testing.B) {
 				create table u (c2 int, c3 int) with (connector = 'file', url = 't*.csv', watch = '1s');
 				create materialized view v as select * from t where c1 > 0;
 				create materialized view joined as select v.*, u.c3 as other from v join u using (c2);`
-			benchmarkStart(b, script)
+			runFolder(b, script)
 			for b.Loop() {
-				benchmarkStart(b, script)
+				runFolder(b, script)
 			}
 		})
 	}

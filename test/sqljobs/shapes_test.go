@@ -10,7 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
-// The first view moves when the second is added, and the third replays the arrangements of both.
+// The second view adds the arrangements. The third replays them, and so does the first when it is rebuilt.
 func TestJoinsOfEachShapeAreShared(t *testing.T) {
 	tier.Integration(t)
 	for name, c := range map[string]struct {
@@ -39,6 +39,10 @@ func TestJoinsOfEachShapeAreShared(t *testing.T) {
 			for i, view := range []string{"first", "second", "third", "third"} {
 				w.views[view] = "select x.v, y.v w from " + c.from
 				w.options.Lanes, w.options.Memory = 1+i%3, int64(i/2*2)
+				w.options.Rebuild = nil
+				if i == 2 {
+					w.options.Rebuild = []string{"first"}
+				}
 				w.step(r)
 			}
 			w.expectState(c.arrangements, 0)

@@ -85,7 +85,7 @@ func TestDryRunsAgreeWithTheStart(t *testing.T) {
 			w.Expect("plan --diff", 0, "can resume")
 			w.Expect("run --until-idle", 0)
 
-			w.Text = copyJob(strings.Replace(runtest.CSVSource, "DIR/in", "DIR/other", 1), runtest.JSONSink)
+			w.Text = strings.ReplaceAll(copyJob(runtest.CSVSource, runtest.JSONSink), "DIR/in", "DIR/other")
 			w.Expect("check", 2, "--allow-state-loss")
 			w.Expect("plan --diff", 1, "--allow-state-loss")
 			w.Expect("run --until-idle", 2, "--allow-state-loss")

@@ -99,8 +99,6 @@ type editLanguage struct {
 	name                string // also the extension of its files
 	shortTrial          int    // the number of edits in the integration tier
 	alwaysComparesState bool   // the integration tier compares the size of the state too
-	// canEditTo reports whether an edit may give a result the query.
-	canEditTo func(result, query string) bool
 	// write returns the job for the current queries. Its events are in the folder.
 	write func(versions map[string]string, folder string) string
 }
@@ -109,7 +107,6 @@ var sqlEdits = editLanguage{
 	name:                "sql",
 	shortTrial:          16,
 	alwaysComparesState: true,
-	canEditTo:           func(string, string) bool { return true },
 	write:               writeScript,
 }
 
@@ -212,11 +209,15 @@ func (c *editTrial) play(edits int) {
 		name := names[c.r.IntN(len(names))]
 		var others []string
 		for _, query := range editable[name] {
-			if query != c.versions[name] && c.language.canEditTo(name, query) {
+			if query != c.versions[name] {
 				others = append(others, query)
 			}
 		}
-		c.versions[name] = others[c.r.IntN(len(others))]
+		query := others[c.r.IntN(len(others))]
+		if name == "sink" && query == "" {
+			c.publishReplacement()
+		}
+		c.versions[name] = query
 		c.deploy(modes[i%len(modes)])
 		c.T.Logf("edit %d (%s, %d lanes, rate %d, memory %d) of %s: %s", i, c.mode, c.Opt.Lanes, c.Opt.Rate, c.Opt.Memory,
 			name, c.versions[name])
@@ -232,6 +233,16 @@ func (c *editTrial) play(edits int) {
 		}
 	}
 	c.settle()
+}
+
+// publishReplacement stops the job, after it has published any finished build of the sink. A sink cannot be
+// removed in between, because its destination may have been emptied already.
+func (c *editTrial) publishReplacement() {
+	c.stop()
+	if slices.ContainsFunc(c.Manifest().Outputs, func(o *pb.Output) bool { return o.Closed && checkpoint.Reconciles(o) }) {
+		c.deploy("process")
+		c.settle()
+	}
 }
 
 // stop kills all processes.

@@ -8,22 +8,7 @@ import (
 )
 
 // jobFileEdits lets TestRandomEdits edit a job file. Postgres still answers the queries in SQL.
-var jobFileEdits = editLanguage{name: "yaml", shortTrial: 3, canEditTo: canEditJobFileTo, write: writeJobFile}
-
-// canEditJobFileTo excludes the edits for which a job file needs --allow-state-loss.
-func canEditJobFileTo(result, query string) bool {
-	if result == "sink" && query == "" {
-		// If the sink were added again, its table would have missed some changes.
-		return false
-	}
-	if result == "pairs" && !strings.Contains(query, "group by") {
-		// The view would be computed from other state, and the loss of its unused aggregation needs
-		// consent.
-		return false
-	}
-	// A rebuild reads all connected sources again, and the files of history expire.
-	return !strings.Contains(query, "history")
-}
+var jobFileEdits = editLanguage{name: "yaml", shortTrial: 3, write: writeJobFile}
 
 // operatorsOf translates each query of TestRandomEdits. The operator OUT has the rows, and stands
 // for the name of the result. The versions of a result share the names of operators, so that edits
@@ -114,6 +99,10 @@ func writeJobFile(versions map[string]string, folder string) string {
 	var text strings.Builder
 	text.WriteString("job: meters\nparams: {PGURL: ''}\nsources:\n")
 	for _, table := range []string{"orders", "kinds", "writes"} {
+		readsTable := func(query string) bool { return strings.Contains(operatorsOf[query], table) }
+		if !slices.ContainsFunc(slices.Collect(maps.Values(versions)), readsTable) { // a job file rejects unused sources
+			continue
+		}
 		fmt.Fprintf(&text, "  %s: {postgres: {url: '${PGURL}', table: %[1]s, create: true}}\n", table)
 	}
 	fmt.Fprintf(&text, "  events: {file: {url: '%s/*.csv', columns: {k: int32}, watch: 50ms}}\noperators:", folder)

@@ -95,7 +95,7 @@ func TestAJobFileIsNotRebuiltOverForeignRows(t *testing.T) {
 	c.Expect("run --until-idle "+remedy, 0, found)
 	wantRows(c, "totals", "total", "1 3")
 	c.Edit("min(n)", "max(n)")
-	c.Expect("run --until-idle", 0, "rows are replaced")
+	c.Expect("run --until-idle", 0, "in its destination are replaced")
 }
 
 // A table that was empty at first may have gained rows of others by the time a savepoint is restored.

@@ -47,7 +47,7 @@ func wantRows(c *runtest.Changing, name, column, want string) {
 func TestAJobFileIsRebuiltFromInputThatStillExists(t *testing.T) {
 	c := newTotals(t)
 	c.Edit("max(n)", "min(n)")
-	c.Expect("plan --diff", 0, "it is built again", "rows are replaced")
+	c.Expect("plan --diff", 0, "it is built again", "are replaced")
 	c.Expect("run --until-idle", 0, "it is read again")
 	wantRows(c, "totals", "total", "1 3")
 
@@ -65,10 +65,6 @@ func TestAJobFileIsNotRebuiltAtALoss(t *testing.T) {
 			c.Check(os.Remove(c.Dir + "/in/1.csv"))
 		},
 		"all files are gone": func(c *runtest.Changing) { c.Check(os.Remove(c.Dir + "/in/1.csv")) },
-		"a sink would repeat its rows": func(c *runtest.Changing) {
-			c.Edit("sinks: {", "sinks: {out: {from: in, "+runtest.JSONSink+"}, ")
-			c.Expect("run --until-idle", 0)
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newTotals(t)
@@ -87,7 +83,7 @@ func TestAKeyedSinkOfAJobFileGetsTheRowsOfItsNewQuery(t *testing.T) {
 		expires   bool
 		said, sum string
 	}{
-		"the input exists":  {false, "its rows are replaced", "5"},
+		"the input exists":  {false, "in its destination are replaced", "5"},
 		"the input is gone": {true, "will not have exactly the rows of the new query", "6"},
 	} {
 		t.Run(name, func(t *testing.T) {

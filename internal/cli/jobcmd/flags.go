@@ -18,7 +18,7 @@ type Flags struct {
 	ExistingOutput string          `help:"Policy for a folder, table or topic that another run or job owns: refuse to start, adopt it and keep its rows, or take it over and replace its files. For a table or compacted topic with a key, adopt keeps its rows after --fresh or a restore, and replace deletes them when a run begins. Both also accept a table or topic that has been replaced or restored." enum:"refuse,adopt,replace" default:"refuse"`
 	AllowStateLoss bool            `help:"Resume a changed job even if that drops state or input positions. By default, the job lists the losses and exits."`
 	Resnapshot     []string        `help:"Take a new snapshot of a captured source's table and correct the results, for example after a schema change or a lost replication slot. May be repeated." placeholder:"SOURCE"`
-	Rebuild        []string        `help:"Plan a materialized view anew and build it again, for example so that it shares the indexes of newer views. May be repeated." placeholder:"VIEW"`
+	Rebuild        []string        `help:"Build a materialized view or a failed result again. The view is planned anew, so it may share the indexes of newer views. May be repeated." placeholder:"VIEW"`
 	Claim          bool            `help:"Take over the replication slots and other objects that seem to belong to another copy of the job, as after its bucket has been moved."`
 	Forget         []string        `help:"Stop keeping track of an object in another system that the job cannot remove. May be repeated." placeholder:"NAME"`
 	UntilIdle      bool            `help:"Read the available input, publish all final results, then stop. There is no time limit while the job makes progress. Incomplete windows stay open for the next run."`

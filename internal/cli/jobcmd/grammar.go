@@ -33,7 +33,7 @@ type Program[P any] struct {
 	Check       Check       `cmd:"" help:"Test the job's connections, permissions and server settings without changing anything. Exit code 2 if there are problems."`
 	Preview     Preview     `cmd:"" help:"Show the types and first rows of each operator. Writes nothing."`
 	Recover     Recover     `cmd:"" help:"Find the newest intact state of a job whose bucket is damaged, and restore it after confirmation or with --yes."`
-	Repair      Repair      `cmd:"" help:"Ask the job's next start or invocation to apply --resnapshot or --fresh once."`
+	Repair      Repair      `cmd:"" help:"Ask the job's next start or invocation to apply --resnapshot, --rebuild or --fresh once."`
 	Remove      Remove      `cmd:"" name:"rm" help:"Remove the job, and what it has created in other systems, after confirmation or with --yes."`
 	DeadLetters struct {
 		Ls     ListLetters   `cmd:"" help:"List the dead letters."`

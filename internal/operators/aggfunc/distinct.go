@@ -74,19 +74,17 @@ func (a *distinctInGroup) emitAll(acc []objstate.Column, slots []uint32, out *ba
 	emitAll(a.aggregate, acc, slots, out, col)
 }
 
-// maxFilters is the number of filters that can share a deduplicator. A run needs the 64th bit.
-const maxFilters = 63
-
 // deduplicator tracks the distinct values of one column for all aggregates over that column. As in
 // Flink, each value is stored once, with a bit or a count for each of the aggregates' filters.
 type deduplicator struct {
 	col     int
-	column  string
+	name    string // see plan.DistinctSlot
 	set     valueSet
 	table   *objstate.Entries // of set
-	filters []*filter
-	users   []int         // index of the first aggregate with each filter
-	prev    *deduplicator // is bound just before this one; may be nil
+	filters []*filter         // by bit
+	used    uint64            // the bits that have an aggregate
+	user    int               // index of the first aggregate
+	prev    *deduplicator     // is bound just before this one; may be nil
 
 	values  arrow.Array // the bound column
 	masks   []uint64    // see filterMasks
@@ -95,13 +93,11 @@ type deduplicator struct {
 	output  []selection // for each filter, the rows that changed the set in the last update
 }
 
-// attach makes d the deduplicator of a, which is aggregate k of its List and has the filter f.
-func (d *deduplicator) attach(a *distinctInGroup, k int, f *filter) {
-	a.dedup, a.first = d, len(d.filters) == 0
-	if !slices.Contains(d.filters, f) {
-		d.filters, d.users, d.output = append(d.filters, f), append(d.users, k), append(d.output, selection{})
-	}
-	a.bit = slices.Index(d.filters, f)
+// attach makes d the deduplicator of a, which has the given bit and the filter f.
+func (d *deduplicator) attach(a *distinctInGroup, bit int, f *filter) {
+	a.dedup, a.bit, a.first = d, bit, d.used == 0
+	d.filters[bit] = f
+	d.used |= 1 << bit
 }
 
 func (d *deduplicator) open(store *objstate.Store, keys *objstate.Keys, spec objstate.Spec) {

@@ -25,7 +25,7 @@ type exactAgg struct {
 }
 
 const (
-	// exactColumn is null in state that an edit of the job has converted, which has only rounded sums.
+	// exactColumn is null in state that was written for append-only input, which has only rounded sums.
 	exactColumn = "exact"
 	// exactBits is enough precision for any sum of squared floats. big.Float allocates on demand.
 	exactBits = 1 << 13
@@ -79,7 +79,7 @@ func (a *exactAgg) add(sum, v *big.Float) {
 	sum.Copy(z.SetPrec(z.MinPrec()))
 }
 
-// at returns the exact sums of a slot. Converted state may have none, so they are seeded
+// at returns the exact sums of a slot. Older state may have none, so they are seeded
 // from the rounded sums. If the rounded sums have overflowed, at returns nil.
 func (a *exactAgg) at(acc []objstate.Column, slot uint32) *exactTotals {
 	c := &acc[a.exact]
@@ -113,7 +113,7 @@ func (a *exactAgg) round(acc []objstate.Column, slot uint32, exact *exactTotals)
 	exact.stale = false
 	n := acc[a.count].Ints[slot]
 	if n == 0 {
-		*exact = exactTotals{} // drops any rounding error inherited from converted state
+		*exact = exactTotals{} // drops any rounding error inherited from such state
 		return
 	}
 	acc[0].Floats[slot], _ = exact.sum.Float64()

@@ -74,7 +74,7 @@ func (g *List) WindowValueTables() (out []ValueTable) {
 		if streamedKeysOf(a) != nil {
 			out = append(out, ValueTable{
 				Kind:       WindowValuesTable,
-				Part:       valuesPart(k),
+				Part:       g.valuesPart(k),
 				Label:      fmt.Sprintf("values of %s", g.specs[k].Name),
 				Schema:     countSchema(),
 				Aggregates: []*pb.Aggregate{g.describe(k)},
@@ -84,7 +84,7 @@ func (g *List) WindowValueTables() (out []ValueTable) {
 	return out
 }
 
-func valuesPart(aggregate int) string { return fmt.Sprintf("%d.values", aggregate) }
+func (g *List) valuesPart(aggregate int) string { return g.names[aggregate] + ".values" }
 
 func countSchema() segment.Schema { return segment.Schema{{Name: RowsColumn, Type: types.Int64}} }
 
@@ -100,7 +100,7 @@ func (g *List) OpenExternalValues(name string, slide, lateness base.Time) *Exter
 		if x.keys == nil {
 			x.keys = g.Store.Keys()
 		}
-		spec := objstate.Spec{Name: name + "." + valuesPart(k), Schema: countSchema()}
+		spec := objstate.Spec{Name: name + "." + g.valuesPart(k), Schema: countSchema()}
 		table := externalTable{aggregate: k, encoder: encoder}
 		if slide == 0 {
 			table.Ordered = x.keys.Ordered(spec)

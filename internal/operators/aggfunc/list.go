@@ -3,7 +3,6 @@ package aggfunc
 import (
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -29,6 +28,7 @@ type List struct {
 
 	// Indexed by aggregate.
 	specs       []plan.Agg
+	names       []string // see plan.StateNames
 	aggs        []aggregate
 	checked     []checked     // nil if the aggregate cannot overflow
 	overflowing []overflowing // nil unless its result can, although it accepts all rows
@@ -53,16 +53,19 @@ func Features(specs []plan.Agg, in *arrow.Schema) operator.Features {
 
 // NewList builds aggregates that ResultFields has accepted.
 func NewList(specs []plan.Agg, in *arrow.Schema, ctx Context) (*List, error) {
-	g := &List{specs: specs, in: in, ctx: ctx}
+	g := &List{specs: specs, names: plan.StateNames(specs), in: in, ctx: ctx}
 	for k, a := range specs {
+		if first := slices.Index(g.names, g.names[k]); first < k {
+			return nil, fmt.Errorf("aggregates %q and %q are both stored as %q", specs[first].Name, a.Name, g.names[k])
+		}
 		if err := g.add(k, ctx); err != nil {
 			return nil, fmt.Errorf("aggregate %q: %w", a.Name, err)
 		}
 	}
-	return g, nil
+	return g, g.disableUnusedBits()
 }
 
-func accumulatorPrefix(k int) string { return strconv.Itoa(k) + "." }
+func accumulatorPrefix(state string) string { return state + "." }
 
 func (g *List) add(k int, ctx Context) error {
 	agg, err := newAggregate(g.specs[k], g.in, ctx)
@@ -74,11 +77,12 @@ func (g *List) add(k int, ctx Context) error {
 		return fmt.Errorf("compile the condition: %w", err)
 	}
 	if a, ok := agg.(*distinctInGroup); ok {
-		d, err := g.deduplicatorFor(g.specs[k].Column, f)
+		slot := plan.DistinctSlotOf(g.names[k])
+		d, err := g.deduplicatorFor(k, slot)
 		if err != nil {
 			return err
 		}
-		d.attach(a, k, f)
+		d.attach(a, slot.Bit, f)
 		f = nil // d applies the filter
 	}
 	c, _ := agg.(checked)
@@ -87,27 +91,52 @@ func (g *List) add(k int, ctx Context) error {
 	g.lists = append(g.lists, functions[g.specs[k].Func].list)
 	g.offsets = append(g.offsets, len(g.Schema))
 	for _, field := range agg.accumulators() {
-		field.Name = accumulatorPrefix(k) + field.Name
+		field.Name = accumulatorPrefix(g.names[k]) + field.Name
 		g.Schema = append(g.Schema, field)
 	}
 	return nil
 }
 
-// deduplicatorFor returns a deduplicator for column that can take the filter f, creating one if
-// necessary.
-func (g *List) deduplicatorFor(column string, f *filter) (*deduplicator, error) {
+// deduplicatorFor returns the deduplicator of the set of aggregate k, creating it if necessary.
+func (g *List) deduplicatorFor(k int, slot plan.DistinctSlot) (*deduplicator, error) {
 	var prev *deduplicator
 	for _, d := range g.distinct {
-		if d.column == column && (len(d.filters) < maxFilters || slices.Contains(d.filters, f)) {
+		if d.name == slot.Set {
 			return d, nil
 		}
 		prev = d
 	}
-	col := g.in.FieldIndices(column)[0]
+	col := g.in.FieldIndices(g.specs[k].Column)[0]
 	set, err := newValueSet(g.in.Field(col), col, g.ctx)
-	d := &deduplicator{col: col, column: column, set: set, prev: prev}
+	d := &deduplicator{name: slot.Set, col: col, user: k, set: set, prev: prev,
+		filters: make([]*filter, slot.Bits), output: make([]selection, slot.Bits)}
 	g.distinct = append(g.distinct, d)
 	return d, err
+}
+
+// disableUnusedBits gives a filter that no row passes to the bits whose aggregates an edit has removed.
+func (g *List) disableUnusedBits() (err error) {
+	for _, d := range g.distinct {
+		for bit := range d.filters {
+			if d.used>>bit&1 != 0 {
+				continue
+			}
+			if d.filters[bit], err = g.filterFor(new(plan.Lit(false)), g.in); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// UsesEventTime reports whether some result depends on the event times of the rows.
+func (g *List) UsesEventTime() bool {
+	for k, a := range g.aggs {
+		if o, ok := a.(*objectAgg); (ok && o.timed) || functions[g.specs[k].Func].byTime {
+			return true
+		}
+	}
+	return false
 }
 
 // Commutative reports whether all results are independent of row order, and can therefore be

@@ -38,9 +38,10 @@ type storedAggregate struct {
 // NewReader returns a Reader for the table of an operator with the given aggregates.
 func NewReader(t *operator.StoredTable, specs []plan.Agg) (*Reader, error) {
 	r := &Reader{Fields: make([]arrow.Field, len(specs)), aggs: make([]storedAggregate, len(specs))}
+	names := plan.StateNames(specs)
 	for i, spec := range specs {
 		var err error
-		if r.Fields[i], err = r.aggs[i].open(t, accumulatorPrefix(i), spec); err != nil {
+		if r.Fields[i], err = r.aggs[i].open(t, accumulatorPrefix(names[i]), spec); err != nil {
 			return nil, fmt.Errorf("read aggregate %q of table %q: %w", spec.Name, t.Name, err)
 		}
 	}

@@ -24,6 +24,11 @@ const (
 // ExternalValues.
 const WindowValuesTable = "window values"
 
+// IsValueTable reports whether a table holds the values of some aggregates, beside their accumulators.
+func IsValueTable(t *pb.Table) bool {
+	return t.Kind == RankedTable || t.Kind == DistinctTable || t.Kind == WindowValuesTable
+}
+
 // RowsColumn names the state column that counts a group's rows.
 const RowsColumn = "rows"
 
@@ -41,7 +46,7 @@ func (g *List) Columns() []*pb.Column {
 	return out
 }
 
-// describe returns the identity of aggregate k. A changed job keeps its state only if this matches.
+// describe returns the description of aggregate k, from which Reader and Incompatibility work.
 func (g *List) describe(k int) *pb.Aggregate {
 	a := g.specs[k]
 	typeOf := func(column string) string {
@@ -104,14 +109,13 @@ func (v ValueTable) Describe(n *operator.Node, accumulators *pb.Table) *pb.Table
 	return t
 }
 
-// ValueTables returns the value tables. Dropping aggregates from the end of the list does not
-// rename the remaining tables.
+// ValueTables returns the value tables. Their names follow from those of the accumulators.
 func (g *List) ValueTables() (out []ValueTable) {
 	for k, a := range g.aggs {
 		if s, ok := a.(*distinctSpellings); ok {
 			out = append(out, ValueTable{
 				Kind:       DistinctTable,
-				Part:       valuesPart(k),
+				Part:       g.valuesPart(k),
 				Label:      fmt.Sprintf("values of %s", g.specs[k].Name),
 				Schema:     spellingsSchema(),
 				Aggregates: []*pb.Aggregate{g.describe(k)},
@@ -121,7 +125,7 @@ func (g *List) ValueTables() (out []ValueTable) {
 		if m := multisetOf(a); m != nil {
 			out = append(out, ValueTable{
 				Kind:       RankedTable,
-				Part:       valuesPart(k),
+				Part:       g.valuesPart(k),
 				Label:      fmt.Sprintf("values of %s", g.specs[k].Name),
 				Schema:     countSchema(),
 				Aggregates: []*pb.Aggregate{g.describe(k)},
@@ -129,26 +133,20 @@ func (g *List) ValueTables() (out []ValueTable) {
 			})
 		}
 	}
-	perColumn := map[string]int{}
+	perColumn := map[int]int{}
 	for _, d := range g.distinct {
 		t := ValueTable{
 			Kind:   DistinctTable,
-			Part:   "distinct." + d.column,
-			Label:  "distinct values of " + d.column,
+			Part:   "distinct." + d.name,
+			Label:  "distinct values of " + g.specs[d.user].Column,
 			Schema: d.set.schema(len(d.filters)),
 			Open:   func(k *objstate.Keys, spec objstate.Spec) { d.open(g.Store, k, spec) },
 		}
-		// Record the aggregate of each column, so that a changed job cannot reuse it for another
-		// filter.
-		for k, c := range t.Schema {
-			if c.Name != changesColumn {
-				t.Aggregates = append(t.Aggregates, g.describe(d.users[k]))
-			}
-		}
-		// A column with more than maxFilters filters has several tables.
-		perColumn[d.column]++
-		if n := perColumn[d.column]; n > 1 {
-			t.Part, t.Label = fmt.Sprintf("%s.%d", t.Part, n), fmt.Sprintf("%s (%d)", t.Label, n)
+		t.Aggregates = []*pb.Aggregate{g.describe(d.user)}
+		// A column has several tables if it has many filters, or if an edit has added an aggregate.
+		perColumn[d.col]++
+		if n := perColumn[d.col]; n > 1 {
+			t.Label = fmt.Sprintf("%s (%d)", t.Label, n)
 		}
 		out = append(out, t)
 	}

@@ -32,8 +32,8 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 }
 
 // Retention implements operator.Retainer.
-func (Kind) Retention(n *operator.Node) ([]string, error) {
-	return []string{describeRows(n.In[0])}, nil
+func (Kind) Retention(n *operator.Node) ([]operator.Retention, error) {
+	return []operator.Retention{retentionOf("", n.In[0])}, nil
 }
 
 // Open implements Kind.

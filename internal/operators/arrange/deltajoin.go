@@ -35,8 +35,8 @@ func (DeltaJoinKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 }
 
 // Retention implements operator.Retainer.
-func (DeltaJoinKind) Retention(n *operator.Node) ([]string, error) {
-	return []string{n.Spec.Join.Names[1] + ": " + describeRows(n.In[1])}, nil
+func (DeltaJoinKind) Retention(n *operator.Node) ([]operator.Retention, error) {
+	return []operator.Retention{retentionOf(n.Spec.Join.Names[1]+": ", n.In[1])}, nil
 }
 
 // Open implements Kind.

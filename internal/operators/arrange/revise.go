@@ -43,10 +43,10 @@ func (ReferrersKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 }
 
 // Retention implements operator.Retainer.
-func (ReferrersKind) Retention(n *operator.Node) ([]string, error) {
+func (ReferrersKind) Retention(n *operator.Node) ([]operator.Retention, error) {
 	stored := n.Out
 	stored.Changelog = n.In[0].Changelog
-	return []string{"the keys of " + describeRows(stored)}, nil
+	return []operator.Retention{retentionOf("the keys of ", stored)}, nil
 }
 
 // Open implements Kind.
@@ -124,8 +124,8 @@ func (ReviseKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 }
 
 // Retention implements operator.Retainer.
-func (ReviseKind) Retention(n *operator.Node) ([]string, error) {
-	return []string{describeRows(n.In[0])}, nil
+func (ReviseKind) Retention(n *operator.Node) ([]operator.Retention, error) {
+	return []operator.Retention{retentionOf("", n.In[0])}, nil
 }
 
 // Open implements Kind.

@@ -196,3 +196,6 @@ func (j *sharedJoin) replayKey(key joinKey, leftSlot, rightSlot uint32, out oper
 		return j.emit(key, pairOf(1, row, nil), copies, out)
 	})
 }
+
+// CanScan implements operator.Scannable.
+func (JoinKind) CanScan(*plan.Node) bool { return true }

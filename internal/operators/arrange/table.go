@@ -30,6 +30,12 @@ func tableOf(n *operator.Node, part, label string, columns []arrow.Field) *pb.Ta
 	return t
 }
 
+// HasColumnsAsTerms reports whether tableOf has described a table, whose terms are then the stored columns.
+func HasColumnsAsTerms(t *pb.Table) bool {
+	kinds := []plan.NodeKind{plan.KindArrange, plan.KindReferrers, plan.KindRevise, plan.KindDeltaJoin}
+	return slices.Contains(kinds, plan.NodeKind(t.Kind))
+}
+
 // openTable opens a table that tableOf has described.
 func openTable(keys *objstate.Keys, t *pb.Table) *objstate.Ordered {
 	return keys.Ordered(objstate.Spec{Name: t.Name, Schema: segment.Schema{operator.CopiesColumn}})
@@ -196,11 +202,11 @@ func (v tableView) Show(b *batch.Builder, col int, suffix []byte, rows *segment.
 	return v.codec.Decode(suffix, b, at)
 }
 
-// describeRows is a line of operator.Retainer for the arrangement of an input.
-func describeRows(in operator.RowType) string {
-	what := "every row, forever"
+// retentionOf describes the arrangement of an input. The description of its rows begins with prefix.
+func retentionOf(prefix string, in operator.RowType) operator.Retention {
+	rows := "every row"
 	if in.Changelog {
-		what = "the current rows"
+		rows = "the current rows"
 	}
-	return what + "; " + operator.SizeOfRow(in.Columns.Fields())
+	return operator.Retention{Rows: prefix + rows, Forever: !in.Changelog, Note: operator.SizeOfRow(in.Columns.Fields())}
 }

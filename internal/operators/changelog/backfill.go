@@ -10,7 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// BackfillKind connects new operators to a view or a normalized table that already has rows. It replays
+// BackfillKind connects new operators to an operator.Replayer that already has rows. It replays
 // these in hash order while the table keeps changing, and passes a change on only if its key has been
 // replayed. The replay of any other key will include the change. RisingWave adds views in the same way.
 //

@@ -37,6 +37,7 @@ func (FinalKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	t := operator.TableOf(n, "final", "", "rows")
 	t.Columns = append(operator.ColumnsOf([]arrow.Field{operator.CopiesColumn}),
 		rowstore.NewColumnar(n.In[0].Columns.Fields(), 1).Columns()...)
+	t.Terms = []*pb.Term{rowstore.FieldOrder(n.In[0])}
 	return []*pb.Table{t}, nil
 }
 

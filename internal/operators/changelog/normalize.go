@@ -29,6 +29,8 @@ type normalize struct {
 	operator.Forward
 	spec     *plan.NormalizeSpec
 	keys     *objstate.Keys
+	columns  []arrow.Field // of the output
+	fieldOf  []int         // by column: its field in rows
 	rows     *rowstore.Rows
 	patched  *rowstore.Rows // like rows, but bound to the row that patch has completed
 	out      *emittedRows
@@ -56,13 +58,19 @@ const warmRows = 128
 // truncateStep is the number of rows that a truncation retracts before it yields to checkpoints.
 const truncateStep = 4096
 
-func newNormalize(n *operator.Node, lane operator.Lane) *normalize {
+func newNormalize(n *operator.Node, lane operator.Lane) (*normalize, error) {
+	layout, err := layoutOf(n)
+	if err != nil {
+		return nil, err
+	}
 	own := normalizedColumns(n.Spec)
 	x := &normalize{
 		spec:    n.Spec.Normalize,
 		keys:    lane.Store.Keys(),
-		rows:    rowstore.NewPacked(n.Out.Columns.Fields(), len(own)),
-		patched: rowstore.NewPacked(n.Out.Columns.Fields(), len(own)),
+		columns: n.Out.Columns.Fields(),
+		fieldOf: layout.fieldOf,
+		rows:    layout.packed(len(own)),
+		patched: layout.packed(len(own)),
 	}
 	x.out = newEmittedRows(x.rows, n.Out)
 	x.keys.Values(x.rows.Spec(n.Spec.Name, own...))
@@ -70,7 +78,7 @@ func newNormalize(n *operator.Node, lane operator.Lane) *normalize {
 		x.keys.Cols[normalizedVersion].UseArena() // saves an allocation for each change
 		x.versions = &versions{keys: x.keys, truncated: lane.Truncations}
 	}
-	return x
+	return x, nil
 }
 
 // Batch implements Operator.
@@ -173,9 +181,9 @@ func (x *normalize) patch(slot uint32, b *batch.Batch, row int32, time int64, ga
 	invalid := gaps.Invalid
 	var stored []arrow.Array
 	if *x.copies(slot) > 0 {
-		stored = x.rows.Take(x.keys.Cols, []uint32{slot})
+		stored = x.rows.TakeFields(x.fieldOf, x.keys.Cols, []uint32{slot})
 	} else {
-		for _, f := range x.rows.Fields {
+		for _, f := range x.columns {
 			stored = append(stored, batch.Nulls(f.Type, 1))
 		}
 	}
@@ -184,7 +192,7 @@ func (x *normalize) patch(slot uint32, b *batch.Batch, row int32, time int64, ga
 	for c := range stored {
 		defer stored[c].Release()
 		if slices.Contains(gaps.Omitted, c) {
-			patched[c], omitted = stored[c], append(omitted, x.rows.Fields[c].Name)
+			patched[c], omitted = stored[c], append(omitted, x.columns[c].Name)
 			continue
 		}
 		patched[c] = array.NewSlice(b.Cols[c], int64(row), int64(row)+1)

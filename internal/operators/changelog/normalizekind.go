@@ -33,6 +33,15 @@ func (NormalizeKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType
 		Reads:   [][]string{hidden},
 		Passes:  true,
 	}
+	for _, f := range n.Normalize.Stored {
+		if f.Column == "" {
+			continue
+		}
+		if _, err := in[0].Field(f.Column); err != nil {
+			return out, err
+		}
+		out.Reads[0] = append(out.Reads[0], f.Column)
+	}
 	if in[0].ExactKey { // equal keys may be in different lanes
 		out.Partitioning = nil
 	}
@@ -44,16 +53,20 @@ func (NormalizeKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType
 
 // Tables implements Kind.
 func (NormalizeKind) Tables(n *operator.Node) ([]*pb.Table, error) {
+	layout, err := layoutOf(n)
+	if err != nil {
+		return nil, err
+	}
 	t := operator.TableOf(n, string(plan.KindNormalize), "", "rows")
 	own := normalizedColumns(n.Spec)
-	rows := rowstore.NewColumnar(n.Out.Columns.Fields(), len(own))
+	rows := rowstore.NewColumnar(layout.fields, len(own))
 	t.Columns = append(operator.ColumnsOf(own), rows.Columns()...)
 	return []*pb.Table{t}, nil
 }
 
 // Open implements Kind.
 func (NormalizeKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
-	return newNormalize(n, lane), nil
+	return newNormalize(n, lane)
 }
 
 // View implements Kind.
@@ -61,17 +74,30 @@ func (NormalizeKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	if t.Kind != string(plan.KindNormalize) {
 		return nil, operator.UnknownTable(n, t)
 	}
-	return rowstore.ViewRows(t, len(normalizedColumns(n)), false)
+	return rowstore.ViewFields(t, len(normalizedColumns(n)), false, func(field string) string {
+		if n.Normalize == nil {
+			return field
+		}
+		for _, f := range n.Normalize.Stored {
+			if f.Name == field {
+				return f.Column
+			}
+		}
+		return field
+	})
 }
 
 // Retention implements operator.Retainer.
-func (NormalizeKind) Retention(n *operator.Node) ([]string, error) {
+func (NormalizeKind) Retention(n *operator.Node) ([]operator.Retention, error) {
 	size := operator.SizeOfRow(n.Out.Columns.Fields())
 	if n.Spec.Normalize.Versioned {
 		size += "; also deleted keys with a log position, to recognize redelivered changes"
 	}
-	return []string{"the current rows of the table, to retract them; " + size}, nil
+	return []operator.Retention{{Rows: "the current rows of the table, to retract them", Note: size}}, nil
 }
+
+// CanScan implements operator.Scannable.
+func (NormalizeKind) CanScan(*plan.Node) bool { return true }
 
 // InsertsKind lets a captured table feed an append-only sink for as long as rows are only inserted.
 type InsertsKind struct{ operator.Stateless }

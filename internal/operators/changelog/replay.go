@@ -16,7 +16,7 @@ type replay struct {
 }
 
 func newReplay(rows *rowstore.Rows, t operator.RowType, out operator.Collector) *replay {
-	return &replay{rows, rowstore.NewColumnar(rows.Fields, rows.First), rowstore.NewChangeBuilder(t), out}
+	return &replay{rows, rows.Columnar(), rowstore.NewChangeBuilder(t), out}
 }
 
 // emit emits copies of a row, or retracts them if their number is negative. A copy with invalid values

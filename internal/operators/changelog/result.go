@@ -1,8 +1,6 @@
 package changelog
 
 import (
-	"slices"
-
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
@@ -91,10 +89,6 @@ type ResultReader struct {
 func NewResultReader(store *objstate.Store, sink string, schema *arrow.Schema) *ResultReader {
 	rows := rowstore.NewColumnar(resultFields(schema), 1)
 	spec := rows.Spec(sink, presentColumn)
-	spec.Schema = slices.Clone(spec.Schema)
-	for i := range spec.Schema {
-		spec.Schema[i].Nullable = true // as Keys.Values stores them
-	}
 	return &ResultReader{schema: schema, rows: rows, table: store.Reader(spec)}
 }
 

@@ -37,6 +37,7 @@ func (ViewKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	t := operator.TableOf(n, string(plan.KindView), "", "rows")
 	t.Columns = append(operator.ColumnsOf([]arrow.Field{operator.CopiesColumn}),
 		rowstore.NewColumnar(n.In[0].Columns.Fields(), 1).Columns()...)
+	t.Terms = []*pb.Term{rowstore.FieldOrder(n.In[0])}
 	if updatesInPlace(n) {
 		t.Terms = []*pb.Term{checkpoint.InPlaceTerm()}
 	}
@@ -81,15 +82,18 @@ func (ViewKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 }
 
 // Retention implements operator.Retainer.
-func (ViewKind) Retention(n *operator.Node) ([]string, error) {
-	rows := "all rows, forever"
+func (ViewKind) Retention(n *operator.Node) ([]operator.Retention, error) {
+	rows := "all rows"
 	if n.In[0].Changelog {
 		rows = "the current rows"
 	}
-	keeps := []string{fmt.Sprintf("%s, for queries by %s; %s", rows, strings.Join(n.In[0].Key, ", "),
-		operator.SizeOfRow(n.In[0].Columns.Fields()))}
+	keeps := []operator.Retention{{
+		Rows:    rows,
+		Forever: !n.In[0].Changelog,
+		Note:    "for queries by " + strings.Join(n.In[0].Key, ", ") + "; " + operator.SizeOfRow(n.In[0].Columns.Fields()),
+	}}
 	if history := n.Spec.View.History; history > 0 {
-		keeps = append(keeps, fmt.Sprintf("the changes of the last %v", history))
+		keeps = append(keeps, operator.Retention{Rows: fmt.Sprintf("the changes of the last %v", history)})
 	}
 	return keeps, nil
 }
@@ -149,3 +153,6 @@ func (v *view) logChange(hash uint64, key, suffix []byte, row int32, sign int64)
 	v.row = v.encoder.Append(v.row[:0], int(row))
 	v.log(v.key, v.row, sign)
 }
+
+// CanScan implements operator.Scannable.
+func (ViewKind) CanScan(*plan.Node) bool { return true }

@@ -97,9 +97,9 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 }
 
 // Retention implements operator.Retainer.
-func (Kind) Retention(n *operator.Node) ([]string, error) {
+func (Kind) Retention(n *operator.Node) ([]operator.Retention, error) {
 	if n.In[0].Changelog && n.Spec.During.Where == nil {
-		return []string{"each row, until it is retracted"}, nil
+		return []operator.Retention{{Rows: "each row, until it is retracted"}}, nil
 	}
-	return []string{"each row, until the clock has passed its period"}, nil
+	return []operator.Retention{{Rows: "each row, until the clock has passed its period"}}, nil
 }

@@ -57,8 +57,8 @@ func (MemoKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 }
 
 // Retention implements operator.Retainer.
-func (MemoKind) Retention(*operator.Node) ([]string, error) {
-	return []string{"each answer, until no row has its arguments"}, nil
+func (MemoKind) Retention(*operator.Node) ([]operator.Retention, error) {
+	return []operator.Retention{{Rows: "each answer, until no row has its arguments"}}, nil
 }
 
 // Open implements Kind.

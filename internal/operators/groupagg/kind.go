@@ -77,11 +77,20 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	return nil, operator.UnknownTable(n, t)
 }
 
-func (Kind) Retention(*operator.Node) ([]string, error) {
-	return []string{"one result for each key, forever"}, nil
+func (Kind) Retention(*operator.Node) ([]operator.Retention, error) {
+	return []operator.Retention{{Rows: "one result for each key", Forever: true}}, nil
 }
 
 // Features implements operator.Optimizable.
 func (Kind) Features(n *operator.Node) operator.Features {
 	return aggfunc.Features(n.Spec.Aggregate.Aggs, n.In[0].Columns)
+}
+
+// CanScan implements operator.Scannable.
+func (Kind) CanScan(n *plan.Node) bool { return n.Changelog }
+
+// UsesEventTime implements operator.TimeDependent.
+func (Kind) UsesEventTime(n *operator.Node) bool {
+	aggs, err := groupAggregates(n)
+	return err != nil || aggs.UsesEventTime()
 }

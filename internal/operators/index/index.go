@@ -64,12 +64,12 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 }
 
 // Retention implements operator.Retainer.
-func (Kind) Retention(n *operator.Node) ([]string, error) {
+func (Kind) Retention(n *operator.Node) ([]operator.Retention, error) {
 	var columns []string
 	for _, o := range n.Spec.Index.By {
 		columns = append(columns, o.Column)
 	}
-	return []string{"the rows of its view, for queries by " + strings.Join(columns, ", ")}, nil
+	return []operator.Retention{{Rows: "the rows of its view, for queries by " + strings.Join(columns, ", ")}}, nil
 }
 
 // index is the operator of Kind.

@@ -103,3 +103,6 @@ func (AsOfKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	}
 	return rowstore.ViewRows(t, 1, t.Kind == timedJoinTable) // the rows follow :count or :time
 }
+
+// UsesEventTime implements operator.TimeDependent.
+func (AsOfKind) UsesEventTime(*operator.Node) bool { return true }

@@ -1,7 +1,6 @@
 package join
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -183,18 +182,19 @@ func (w joinView) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, 
 func (joinView) Suffix(any) []byte { return nil }
 
 // Retention implements operator.Retainer.
-func (Kind) Retention(n *operator.Node) ([]string, error) {
+func (Kind) Retention(n *operator.Node) ([]operator.Retention, error) {
 	j, err := planJoin(n.Spec, n.In)
 	if err != nil {
 		return nil, err
 	}
-	var out []string
+	var out []operator.Retention
 	for i := range j.sides {
-		rows := j.describeRetention(i)
+		r := j.retention(i)
+		r.Rows, r.Note = j.names.names[i]+": "+r.Rows, operator.SizeOfRow(j.sides[i].fields)
 		if j.isSorted(i) {
-			rows += ", sorted for a dynamic filter"
+			r.Note += "; sorted for a dynamic filter"
 		}
-		out = append(out, fmt.Sprintf("%s: %s; %s", j.names.names[i], rows, operator.SizeOfRow(j.sides[i].fields)))
+		out = append(out, r)
 	}
 	return out, nil
 }
@@ -214,4 +214,13 @@ func (Kind) Features(n *operator.Node) operator.Features {
 		f |= operator.EmitDictionaries
 	}
 	return f | operator.MaterializeLate
+}
+
+// UsesEventTime implements operator.TimeDependent.
+func (Kind) UsesEventTime(n *operator.Node) bool {
+	if s := n.Spec.Join; s.Window != nil || s.Within != nil || s.Keep > 0 {
+		return true
+	}
+	j, err := planJoin(n.Spec, n.In) // its condition may bound the times too
+	return err != nil || j.sides[0].expiry.ends() || j.sides[1].expiry.ends()
 }

@@ -250,30 +250,32 @@ func (j *joinPlan) expiry(i int) expiry {
 	return expiry{}
 }
 
-// describeRetention describes the state of side i. Manifests store the text and compare it on
-// restart, so it must not change.
-func (j *joinPlan) describeRetention(i int) string {
+// retention describes the state of side i. Manifests store its text and compare it on restart, so
+// it must not change.
+func (j *joinPlan) retention(i int) operator.Retention {
 	if j.spec.Current {
-		return [2]string{"no rows", "the current rows"}[i]
+		return operator.Retention{Rows: [2]string{"no rows", "the current rows"}[i]}
 	}
-	s, what := &j.sides[i], "every row"
+	s, r := &j.sides[i], operator.Retention{Rows: "every row"}
 	if s.existenceOnly || s.unique {
-		what = "one row for each key"
+		r.Rows = "one row for each key"
 	}
 	if s.uniquePartner {
-		what = "rows that have not met one of " + j.names.names[1-i]
+		r.Rows = "rows that have not met one of " + j.names.names[1-i]
 	}
 	switch e := s.expiry; {
 	case e.window:
-		return what + ", until the end of its window"
+		r.Rows += ", until the end of its window"
 	case e.until != "":
-		return fmt.Sprintf("%s, until %s has passed", what, e.until)
+		r.Rows += fmt.Sprintf(", until %s has passed", e.until)
 	case e.timed && e.after == 0:
-		return what + ", until the watermark has passed it"
+		r.Rows += ", until the watermark has passed it"
 	case e.timed:
-		return fmt.Sprintf("%s, for %s", what, time.Duration(e.after)*time.Microsecond)
+		r.Rows += fmt.Sprintf(", for %s", time.Duration(e.after)*time.Microsecond)
+	default:
+		r.Forever = true
 	}
-	return what + ", forever"
+	return r
 }
 
 // isSorted reports whether the suffixes of side i start with a sort key.

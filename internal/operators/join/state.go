@@ -148,7 +148,7 @@ func isMarker(suffix []byte, timed bool) bool { return len(suffix) == 0 || (time
 
 // withoutMarkers removes, in place, the pairs whose build entry is a marker.
 func (s *joinState) withoutMarkers(pairs []pair) []pair {
-	// An upgrade that removes the unique key of one of two unique sides keeps its table, markers included.
+	// An edit that removes the unique key of one of two unique sides keeps its table, markers included.
 	if s.unique || s.uniquePartner {
 		pairs = slices.DeleteFunc(pairs, func(p pair) bool { return isMarker(s.suffixOf(p.stored), s.expires != nil) })
 	}

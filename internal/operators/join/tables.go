@@ -16,8 +16,8 @@ const (
 	timedJoinTable = "timed join"
 )
 
-// OrderTerm names the term of a table whose suffixes start with a sort key. Its value is the expression.
-const OrderTerm = "sort order"
+// orderTerm names the term of a table whose suffixes start with a sort key. Its value is the expression.
+const orderTerm = "sort order"
 
 // The state columns that precede a side's own columns.
 const (
@@ -60,9 +60,12 @@ func (j *joinPlan) tables(n *operator.Node) (out [2]joinTable) {
 		}
 		t.rows = rowstore.NewColumnar(s.fields, len(t.Columns))
 		t.Columns = append(t.Columns, t.rows.Columns()...)
-		t.Terms = []*pb.Term{{Name: "join", Value: string(j.spec.How)}, {Name: "rule", Value: j.describeRetention(i)}}
+		t.Terms = []*pb.Term{{Name: "join", Value: string(j.spec.How)}, {Name: "rule", Value: j.retention(i).String()}}
+		if j.spec.Window != nil { // stored rows carry the end of their window
+			t.Terms = append(t.Terms, operator.WindowTerms(j.spec.Window)...)
+		}
 		if j.isSorted(i) {
-			t.Terms = append(t.Terms, &pb.Term{Name: OrderTerm, Value: j.dynamic.value.Text()})
+			t.Terms = append(t.Terms, &pb.Term{Name: orderTerm, Value: j.dynamic.value.Text()})
 		}
 		if s.retracts || j.isSorted(i) {
 			t.Terms = append(t.Terms, rowstore.Fingerprinted())

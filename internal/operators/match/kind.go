@@ -123,18 +123,25 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 }
 
 // Retention implements operator.Retainer.
-func (Kind) Retention(n *operator.Node) ([]string, error) {
+func (Kind) Retention(n *operator.Node) ([]operator.Retention, error) {
 	p, err := newProgram(n.Spec.Match, n.In[0], nil)
 	size := operator.SizeOfRow(n.In[0].Columns.Fields())
 	switch {
 	case err != nil:
 		return nil, err
 	case !p.streams:
-		return []string{"all rows, forever; " + size}, nil
+		return []operator.Retention{{Rows: "all rows", Forever: true, Note: size}}, nil
 	case p.within == 0:
-		return []string{"the rows of unfinished matches (WITHIN would limit them), forever; " + size}, nil
+		const rows = "the rows of unfinished matches (WITHIN would limit them)"
+		return []operator.Retention{{Rows: rows, Forever: true, Note: size}}, nil
 	case p.behind > 0:
-		return []string{"the last rows of each key for prev, forever; " + size}, nil
+		return []operator.Retention{{Rows: "the last rows of each key for prev", Forever: true, Note: size}}, nil
 	}
 	return nil, nil // stored rows expire with the watermark
+}
+
+// UsesEventTime implements operator.TimeDependent.
+func (Kind) UsesEventTime(n *operator.Node) bool {
+	p, err := newProgram(n.Spec.Match, n.In[0], nil)
+	return err != nil || p.streams || p.within > 0 || n.Spec.Match.By == nil
 }

@@ -12,7 +12,7 @@ import (
 // be called from any goroutine.
 //
 // A Kind holds everything that is specific to its operator. Its tables declare their columns and
-// terms as data, so upgrades and state queries need no case for it, and cannot overlook its state.
+// terms as data, so edits and state queries need no case for it, and cannot overlook its state.
 type Kind interface {
 	// Bind checks a node against its input types and returns its output type. It reports several
 	// mistakes with errors.Join.
@@ -62,4 +62,17 @@ func (Boundary) IsBoundary() {}
 // Open implements Kind.
 func (Boundary) Open(n *Node, _ Lane) (Operator, error) {
 	return nil, fmt.Errorf("the %s %q is a boundary of its lane, not an operator in it", n.Spec.Kind, n.Spec.Name)
+}
+
+// Scannable is a Kind whose operators may be a Replayer.
+type Scannable interface {
+	// CanScan reports whether the operator of a node of a bound plan is one.
+	CanScan(n *plan.Node) bool
+}
+
+// TimeDependent is a Kind whose operators may depend on the event times of their input rows, other
+// than to break ties or to pass them on.
+type TimeDependent interface {
+	// UsesEventTime reports whether a bound node does. Some input of it has an event time.
+	UsesEventTime(n *Node) bool
 }

@@ -76,10 +76,11 @@ type TwoPhase interface {
 	Finish(out Collector) error
 }
 
-// Replayer is implemented by operators that store exactly the rows that they have emitted and not retracted.
+// Replayer is implemented by operators whose state determines the rows that they have emitted and not retracted.
 type Replayer interface {
 	// Replay emits, as inserts with their keys, the rows whose hash32 lies in [lo,end). It chooses end, at
 	// most hi, so that it returns soon. The range must be within one of the lane's partitions.
+	// If the operator is an EarlyFlusher, FlushEarly must directly precede the call.
 	Replay(lo, hi uint64, out Collector) (end uint64, err error)
 }
 

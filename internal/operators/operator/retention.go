@@ -11,7 +11,25 @@ import (
 // Retainer is a Kind whose state retention is derived by the planner, so plans should show it.
 type Retainer interface {
 	// Retention returns one description per table.
-	Retention(n *Node) ([]string, error)
+	Retention(n *Node) ([]Retention, error)
+}
+
+// Retention describes what a table stores, for display.
+type Retention struct {
+	Rows    string // such as "one result for each key"
+	Forever bool   // rows never expire, so the table may grow without bound
+	Note    string // such as the size of a row; may be empty
+}
+
+func (r Retention) String() string {
+	text := r.Rows
+	if r.Forever {
+		text += ", forever"
+	}
+	if r.Note != "" {
+		text += "; " + r.Note
+	}
+	return text
 }
 
 // rowOverhead is the approximate size of a stored row's index entry and links, in bytes.

@@ -63,7 +63,7 @@ func LastUse(clock plan.TimeDomain) string {
 	return "used"
 }
 
-// EntryTerms returns the properties of a map or list table that must not change in an upgrade.
+// EntryTerms returns the properties of a map or list table that must not change in an edit.
 func EntryTerms(d plan.StateDecl) []*pb.Term {
 	return []*pb.Term{
 		{Name: "kind", Value: string(d.Kind)},

@@ -51,8 +51,10 @@ type step struct {
 func newAggregates(w *window, recomputed bool) (*aggregates, error) {
 	g := &aggregates{schema: w.in.Columns, recomputed: recomputed, perKey: w.AppendOnly && !recomputed}
 	var specs []plan.Agg
+	names := plan.StateNames(w.Aggs)
 	for i, a := range w.Aggs {
 		if isAggregate(a) && w.recomputes(a) == recomputed {
+			a.State = names[i]
 			specs, g.cols = append(specs, a), append(g.cols, g.schema.NumFields()+i)
 			g.fields = append(g.fields, operator.ColumnsAt(g.schema, a.Columns())...)
 		}

@@ -1,6 +1,8 @@
 package over
 
 import (
+	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -100,7 +102,7 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !w.AppendOnly { // all rows are stored, for any order and any functions
+	if !w.AppendOnly { // all rows are stored, for any functions
 		rows.Terms = []*pb.Term{rowstore.SortedOrder(w.in, w.By, false).Term()}
 		schema := w.markSchema(g)
 		if schema == nil {
@@ -108,6 +110,7 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 		}
 		marks := operator.TableOf(n, MarksTable, MarksTable, "running results")
 		marks.Columns, marks.Needs = operator.ColumnsOf(schema), rows.Name
+		marks.Terms = []*pb.Term{rows.Terms[0], w.functionsTerm()}
 		return []*pb.Table{rows, marks}, nil
 	}
 	keys := operator.TableOf(n, keysPart, keysPart, "frames")
@@ -148,6 +151,16 @@ func (w *window) terms() []*pb.Term {
 		{Name: "use of row numbers", Value: fmt.Sprint(w.keepsKeys())},
 		{Name: "use of ranks", Value: fmt.Sprint(w.ranked)},
 	}
+}
+
+// functionsTerm identifies the functions and the frame whose results the marks summarize.
+func (w *window) functionsTerm() *pb.Term {
+	aggs, names := slices.Clone(w.Aggs), plan.StateNames(w.Aggs)
+	for k := range aggs {
+		aggs[k].Name, aggs[k].State, aggs[k].Partial = "", names[k], false
+	}
+	text, _ := json.Marshal([]any{aggs, w.Frame, w.in.String()}) // plans are always valid JSON
+	return &pb.Term{Name: "functions' digest", Value: fmt.Sprintf("%.8x", sha256.Sum256(text))}
 }
 
 // keepsKeys reports whether the streaming operator keeps some state of idle keys.
@@ -193,16 +206,16 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 }
 
 // Retention describes how long state is kept.
-func (Kind) Retention(n *operator.Node) ([]string, error) {
+func (Kind) Retention(n *operator.Node) ([]operator.Retention, error) {
 	w, err := newWindow(n.Spec.Over, n.In[0])
 	size := operator.SizeOfRow(n.In[0].Columns.Fields())
 	switch {
 	case err != nil:
 		return nil, err
 	case !w.AppendOnly, w.fromStart && !w.running:
-		return []string{"all rows, forever; " + size}, nil
+		return []operator.Retention{{Rows: "all rows", Forever: true, Note: size}}, nil
 	case w.keepsKeys() || w.delay() == base.EndOfTime:
-		return []string{"the last frame of each key, forever; " + size}, nil
+		return []operator.Retention{{Rows: "the last frame of each key", Forever: true, Note: size}}, nil
 	}
 	return nil, nil // stored rows expire with the watermark
 }
@@ -213,4 +226,19 @@ func (Kind) Features(n *operator.Node) operator.Features {
 		return 0
 	}
 	return operator.ConsumesDictionaries | operator.EmitDictionaries
+}
+
+// CanScan implements operator.Scannable.
+func (Kind) CanScan(n *plan.Node) bool { return n.Changelog }
+
+// UsesEventTime implements operator.TimeDependent.
+func (Kind) UsesEventTime(n *operator.Node) bool {
+	w, err := newWindow(n.Spec.Over, n.In[0])
+	if err != nil || w.AppendOnly || (w.By == nil && !w.isTotal()) {
+		return true
+	}
+	return slices.ContainsFunc([]bool{false, true}, func(recomputed bool) bool {
+		g, err := newAggregates(w, recomputed)
+		return err != nil || (g != nil && g.list.UsesEventTime())
+	})
 }

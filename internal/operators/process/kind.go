@@ -116,7 +116,7 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	}
 	if n.Spec.Process.InTimeOrder {
 		t := operator.TableOf(n, waitingTable, waitingTable, "waiting rows")
-		// waitingSchema is the same for all inputs. The terms let an upgrade detect changed
+		// waitingSchema is the same for all inputs. The terms let an edit detect changed
 		// columns.
 		for _, c := range n.Spec.Process.Waiting {
 			t.Terms = append(t.Terms, &pb.Term{Name: "column " + c.Name, Value: c.Type})
@@ -171,3 +171,6 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	}
 	return nil, operator.UnknownTable(n, t)
 }
+
+// UsesEventTime implements operator.TimeDependent.
+func (Kind) UsesEventTime(*operator.Node) bool { return true }

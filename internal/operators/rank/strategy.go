@@ -70,8 +70,3 @@ func orderedTable(n *operator.Node, name string, own ...arrow.Field) (*rowstore.
 	order.Position = position
 	return order, rows.Spec(name, own...)
 }
-
-// StoresResult reports whether the table of a top-N holds exactly its current output rows.
-func StoresResult(n *operator.Node) bool {
-	return strategyOf(n.Spec.Top, n.In[0]) == topOneStrategy && n.Spec.Top.Rank == ""
-}

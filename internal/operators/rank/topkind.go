@@ -91,10 +91,13 @@ func (TopKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 		before = []arrow.Field{operator.RunColumn, operator.TimeColumn}
 	default:
 		before = []arrow.Field{operator.TimeColumn, operator.CopiesColumn}
+		if chosen == generalStrategy && spec.Rank != "" { // the ranks of tied rows have been emitted
+			t.Terms = []*pb.Term{rowstore.FieldOrder(n.In[0])}
+		}
 	}
 	t.Columns = tableColumns(n, before...)
 	if n.In[0].Changelog {
-		t.Terms = append(t.Terms, &pb.Term{Name: "input", Value: "changelog"}) // all rows are stored, so the order may change
+		t.Terms = append(t.Terms, &pb.Term{Name: "input", Value: "changelog"}) // all rows are stored, for any N
 		return []*pb.Table{t}, nil
 	}
 	// Rows outside the result were discarded, so the state is valid only for the same order and
@@ -168,7 +171,7 @@ func (TopKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 }
 
 // Retention describes how long state is kept.
-func (TopKind) Retention(n *operator.Node) ([]string, error) {
+func (TopKind) Retention(n *operator.Node) ([]operator.Retention, error) {
 	if !n.Out.Changelog {
 		return nil, nil // stored rows expire with the watermark
 	}
@@ -179,7 +182,7 @@ func (TopKind) Retention(n *operator.Node) ([]string, error) {
 	if n.In[0].Changelog {
 		kept = "all rows, because input rows may be retracted"
 	}
-	return []string{kept + ", forever; " + operator.SizeOfRow(n.In[0].Columns.Fields())}, nil
+	return []operator.Retention{{Rows: kept, Forever: true, Note: operator.SizeOfRow(n.In[0].Columns.Fields())}}, nil
 }
 
 // Features implements operator.Optimizable.
@@ -201,4 +204,13 @@ func (TopKind) Positions(n *operator.Node) (uses, forwards bool) {
 	chosen := strategyOf(n.Spec.Top, n.In[0])
 	uses = n.In[0].Timed && n.Spec.Top.By == nil && chosen != generalStrategy && chosen != windowStrategy
 	return uses, chosen == keepFirstStrategy
+}
+
+// CanScan implements operator.Scannable.
+func (TopKind) CanScan(n *plan.Node) bool { return n.Changelog && n.Top.Within == 0 }
+
+// UsesEventTime implements operator.TimeDependent.
+func (TopKind) UsesEventTime(n *operator.Node) bool {
+	s := n.Spec.Top
+	return s.By == nil || s.Latest || s.Within > 0 || strategyOf(s, n.In[0]) == windowStrategy
 }

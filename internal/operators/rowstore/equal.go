@@ -58,8 +58,12 @@ func equalAt(a *vector.Vector, i int, b *vector.Vector, j int) bool {
 func (s *Rows) Same(cols []objstate.Column, slot uint32, row int32) bool {
 	for w := range s.in.words {
 		in := &s.in.words[w]
+		if in.unused {
+			continue
+		}
+		// Even a field that is not nullable is null in rows that were stored before it was added.
 		v, null := s.layout.word(cols, w, slot)
-		if in.nullable && null != in.isNull(row) {
+		if (in.nullable || null) && null != in.isNull(row) {
 			return false
 		}
 		if !in.isNull(row) && in.canonical(v) != in.canonical(in.values[row]) {
@@ -72,7 +76,7 @@ func (s *Rows) Same(cols []objstate.Column, slot uint32, row int32) bool {
 	encoded := s.storedStrings(cols, slot)
 	for _, f := range s.in.strings {
 		v, null, rest := nextString(encoded)
-		if null != f.IsNull(int(row)) || (!null && v != f.String(int(row))) {
+		if f.column >= 0 && (null != f.IsNull(int(row)) || (!null && v != f.String(int(row)))) {
 			return false
 		}
 		encoded = rest

@@ -7,25 +7,18 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/operators/evolve"
 )
 
 // fingerprintBytes is the size of a hashed fingerprint. A blind write cannot detect a collision, so the
 // hash has 128 bits.
 const fingerprintBytes = 16
 
-// FingerprintTerm names the term of a table whose suffixes are fingerprints. An edit may add or remove it.
+// FingerprintTerm names the term of a table whose suffixes are fingerprints. An edit may remove it.
 const FingerprintTerm = "suffix"
 
 // Fingerprinted returns that term.
 func Fingerprinted() *pb.Term { return &pb.Term{Name: FingerprintTerm, Value: "fingerprint"} }
-
-// IsFingerprinted reports whether a table has that term.
-func IsFingerprinted(t *pb.Table) bool {
-	return slices.ContainsFunc(t.Terms, func(term *pb.Term) bool { return term.Name == FingerprintTerm })
-}
 
 // AppendFingerprint appends between 1 and 16 bytes that identify a row of the bound batch: equal rows have
 // equal fingerprints, and other rows do not. The time counts as a part of the row; pass 0 to ignore it.
@@ -47,38 +40,6 @@ func (s *Rows) AppendFingerprint(dst []byte, row int32, time int64) []byte {
 		from, n := len(dst), s.in.stringsSize(row)
 		dst = slices.Grow(dst, n)[:from+n]
 		s.in.encodeStrings(dst[from:], row)
-	}
-	return shorten(dst, start)
-}
-
-// appendStoredFingerprint is AppendFingerprint for the stored columns of a row.
-func (s *Rows) appendStoredFingerprint(dst []byte, stored []evolve.Cell, time int64) []byte {
-	start := len(dst)
-	dst = appendCompact(dst, uint64(time), false)
-	for i := range s.in.fields {
-		f := &s.in.fields[i]
-		if f.Layout == types.Null || f.Layout == types.Bytes {
-			continue
-		}
-		v := stored[f.index]
-		switch {
-		case v.Null:
-			dst = appendCompact(dst, 0, s.in.words[f.index].nullable)
-		case f.Layout == types.Float:
-			dst = appendCompact(dst, floatBits(v.Float), false)
-		default:
-			dst = appendCompact(dst, uint64(v.Int), false)
-		}
-		if f.Layout == types.Decimal {
-			lower := uint64(stored[f.index+1].Int)
-			if v.Null {
-				lower = 0
-			}
-			dst = appendCompact(dst, lower, false)
-		}
-	}
-	if len(s.in.strings) > 0 {
-		dst = append(dst, stored[len(s.in.words)].Bytes...)
 	}
 	return shorten(dst, start)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 )
@@ -20,7 +21,8 @@ type input struct {
 // field is one column of the bound batch. Its Type and Layout are set even before the first batch.
 type field struct {
 	vector.Vector
-	index int // in input.strings or input.words; a decimal also has the following word
+	index  int // in input.strings or input.words; a decimal also has the following word
+	column int // in batches, or -1; see Rows.MapColumns
 }
 
 // wordVector holds one word of each input row.
@@ -29,6 +31,7 @@ type wordVector struct {
 	nulls    []bool // nil if there are none
 	nullable bool   // false for the lower half of a decimal, which stores no null flag
 	float    bool
+	unused   bool // its field has no column
 }
 
 func (w *wordVector) isNull(row int32) bool { return w.nulls != nil && w.nulls[row] }
@@ -40,6 +43,7 @@ func newInput(fields []arrow.Field) input {
 	for i, f := range fields {
 		x := &in.fields[i]
 		x.Type, x.Layout, x.index = f.Type, types.LayoutOf(f.Type), len(in.words)
+		x.column = i
 		switch x.Layout {
 		case types.Null:
 		case types.Bytes:
@@ -58,7 +62,14 @@ func newInput(fields []arrow.Field) input {
 func (in *input) bind(columns []arrow.Array) {
 	for i := range in.fields {
 		f := &in.fields[i]
-		f.Reset(columns[i])
+		switch {
+		case f.column >= 0:
+			f.Reset(columns[f.column])
+		case f.Len < columns[0].Len():
+			f.Reset(batch.Nulls(f.Type, columns[0].Len())) // serves all batches up to this size
+		default:
+			continue
+		}
 		switch f.Layout {
 		case types.Null, types.Bytes:
 			continue

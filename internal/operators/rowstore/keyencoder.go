@@ -40,7 +40,9 @@ func NewKeyEncoder(in *arrow.Schema, timed bool, cols ...int) (KeyEncoder, error
 	for _, i := range cols {
 		c.Fields = append(c.Fields, in.Field(i))
 	}
-	c.Fields = KeyFields(timed, c.Fields...)
+	if timed {
+		c.Fields = slices.Insert(c.Fields, 0, arrow.Field{Name: "at", Type: types.Int64})
+	}
 	if slices.ContainsFunc(c.Fields, func(f arrow.Field) bool { return types.HasSortKey(f.Type) }) {
 		c.comparators = make([]func(a, b string) int, len(c.Fields))
 		for i, f := range c.Fields {
@@ -55,14 +57,6 @@ func NewKeyEncoder(in *arrow.Schema, timed bool, cols ...int) (KeyEncoder, error
 	}
 	c.Decoder, err = rowkey.NewDecoder(c.Fields)
 	return c, err
-}
-
-// KeyFields returns the fields of the keys that a KeyEncoder produces for the given columns.
-func KeyFields(timed bool, columns ...arrow.Field) []arrow.Field {
-	if timed {
-		return append([]arrow.Field{{Name: "at", Type: types.Int64}}, columns...)
-	}
-	return columns
 }
 
 // Bind encodes all rows of a batch.

@@ -38,6 +38,32 @@ func NewColumnar(fields []arrow.Field, first int) *Rows {
 	return &Rows{Fields: fields, First: first, in: in, layout: &columnar{first, len(in.words)}}
 }
 
+// MapColumns makes field i stand for column columns[i] of the batches that s binds and appends to. A
+// field whose element is -1 is stored as null, and Same ignores it. Take still returns fields.
+func (s *Rows) MapColumns(columns []int) {
+	for i, column := range columns {
+		f := &s.in.fields[i]
+		f.column = column
+		if f.Layout != types.Null && f.Layout != types.Bytes {
+			s.in.words[f.index].unused = column < 0
+		}
+		if f.Layout == types.Decimal {
+			s.in.words[f.index+1].unused = column < 0
+		}
+	}
+}
+
+// Columnar returns the same rows with the columnar layout, in which segments are decoded.
+func (s *Rows) Columnar() *Rows {
+	columns := make([]int, len(s.Fields))
+	for i := range columns {
+		columns[i] = s.in.fields[i].column
+	}
+	rows := NewColumnar(s.Fields, s.First)
+	rows.MapColumns(columns)
+	return rows
+}
+
 // Bind sets the input batch. Columns beyond Fields are ignored. The columns are not retained, so
 // the caller must keep them alive while it refers to their rows.
 func (s *Rows) Bind(columns []arrow.Array) { s.in.bind(columns) }
@@ -62,10 +88,13 @@ func (s *Rows) AppendTo(out *batch.Builder, at int, cols []objstate.Column, slot
 	for chunk := range slices.Chunk(slots, chunkRows) {
 		s.beginRead(cols, chunk, len(s.in.strings) > 0)
 		for i := range s.in.fields {
-			if f := &s.in.fields[i]; f.Layout == types.Bytes {
-				s.appendStrings(out, at+i)
-			} else {
-				s.appendFixed(out, at+i, f, s.readFixed(f, cols, chunk, s.words))
+			switch f := &s.in.fields[i]; {
+			case f.Layout == types.Bytes && f.column < 0:
+				s.readStrings()
+			case f.Layout == types.Bytes:
+				s.appendStrings(out, at+f.column)
+			case f.column >= 0:
+				s.appendFixed(out, at+f.column, f, s.readFixed(f, cols, chunk, s.words))
 			}
 		}
 		s.endRead()
@@ -107,10 +136,12 @@ func (s *Rows) AppendRow(out *batch.Builder, at int, cols []objstate.Column, slo
 				v.Decimal = decimal128.New(v.Int, uint64(lower))
 			}
 		}
-		if null {
-			out.AppendNull(at + i)
-		} else {
-			out.Append(at+i, v)
+		switch {
+		case f.column < 0:
+		case null:
+			out.AppendNull(at + f.column)
+		default:
+			out.Append(at+f.column, v)
 		}
 	}
 }

@@ -118,3 +118,12 @@ func FromColumns(columns []*pb.Column, first int) (*Rows, error) {
 	}
 	return NewColumnar(fields, first), nil
 }
+
+// FieldOrderTerm names the term of a table whose hashes or ties depend on the order of all fields. Its
+// columns do not show how strings and numbers alternate.
+const FieldOrderTerm = "column order"
+
+// FieldOrder returns that term.
+func FieldOrder(rows operator.RowType) *pb.Term {
+	return &pb.Term{Name: FieldOrderTerm, Value: strings.Join(rows.Names(), ", ")}
+}

@@ -67,8 +67,7 @@ func NewExpiringSorted(keys *objstate.Keys, name string, o *Order, width base.Ti
 // Due returns the first watermark that has passed an event time.
 func Due(at int64) base.Time { return min(base.Time(at), operator.LastDue-1) + 1 }
 
-// SortKeyTerm names the term of a table that describes its sort keys. If only this term changes in
-// an upgrade, the rows are kept and sorted again; see Change.Order.
+// SortKeyTerm names the term of a table that describes its sort keys.
 const SortKeyTerm = "sort key"
 
 // Term describes the fields of the order's sort keys.

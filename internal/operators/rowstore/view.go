@@ -18,12 +18,24 @@ import (
 // ViewRows returns the state view of a table whose rows start at column first. If a preceding
 // column is a count of copies, the view includes it. Set timed for an objstate.TimedEntries.
 func ViewRows(t *pb.Table, first int, timed bool) (*operator.View, error) {
+	return ViewFields(t, first, timed, func(field string) string { return field })
+}
+
+// ViewFields is like ViewRows, but shows each field under the name that nameOf returns, unless that is "".
+func ViewFields(t *pb.Table, first int, timed bool, nameOf func(field string) string) (*operator.View, error) {
 	rows, err := FromColumns(t.Columns[first:], first)
 	if err != nil {
 		return nil, err
 	}
 	k := rowView{Rows: rows, copies: columnNamed(t.Columns[:first], operator.CopiesColumn), timed: timed}
-	v := &operator.View{Values: slices.Clone(rows.Fields)}
+	v, columns := &operator.View{}, slices.Repeat([]int{-1}, len(rows.Fields))
+	for i, f := range rows.Fields {
+		if f.Name = nameOf(f.Name); f.Name != "" {
+			columns[i], v.Values = len(v.Values), append(v.Values, f)
+		}
+	}
+	rows.MapColumns(columns)
+	k.shown = len(v.Values)
 	if k.copies >= 0 {
 		v.Values = append(v.Values, arrow.Field{Name: "copies", Type: types.Int64})
 	}
@@ -39,6 +51,7 @@ func columnNamed(columns []*pb.Column, f arrow.Field) int {
 // rowView decodes stored rows for a state view.
 type rowView struct {
 	*Rows
+	shown  int // number of visible fields
 	copies int // column with the count, or -1
 	timed  bool
 }
@@ -66,7 +79,7 @@ func (rowView) Suffix(any) []byte { return nil }
 func (k rowView) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, i int, _ operator.Instant) error {
 	k.AppendRow(b, col, rows.Cols, uint32(i))
 	if k.copies >= 0 {
-		b.AppendInt(col+len(k.Fields), rows.Cols[k.copies].Ints[i])
+		b.AppendInt(col+k.shown, rows.Cols[k.copies].Ints[i])
 	}
 	return nil
 }

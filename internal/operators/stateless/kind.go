@@ -79,7 +79,7 @@ func (ProjectKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 		}
 	}
 	// A dropped column must exist, although pruning may have removed it already.
-	if n.Others != nil {
+	if n.Others != nil && !n.Notes.IsResolved {
 		for _, c := range n.Others.Without {
 			if _, err := in[0].Field(c); err != nil && !slices.Contains(in[0].All, c) {
 				bad = append(bad, err)
@@ -234,21 +234,26 @@ func (UnionKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, er
 
 // Open implements Kind.
 func (UnionKind) Open(n *operator.Node, _ operator.Lane) (operator.Operator, error) {
-	wider := func(t operator.RowType) bool { return t.String() != n.Out.String() || t.Timed != n.Out.Timed }
-	if slices.ContainsFunc(n.In, wider) {
-		return pruningUnion{node: n}, nil
-	}
-	return operator.PassThrough{}, nil
+	return newPruner(n), nil
 }
 
-// pruningUnion is a union whose inputs have more columns or fields than its output, or event times.
-type pruningUnion struct {
+// newPruner returns the operator that removes whatever the inputs of n have beyond its output.
+func newPruner(n *operator.Node) operator.Operator {
+	wider := func(t operator.RowType) bool { return t.String() != n.Out.String() || t.Timed != n.Out.Timed }
+	if slices.ContainsFunc(n.In, wider) {
+		return pruner{node: n}
+	}
+	return operator.PassThrough{}
+}
+
+// pruner is a union or a pin whose inputs have more columns or fields than its output, or event times.
+type pruner struct {
 	operator.Forward
 	node *operator.Node
 }
 
 // Batch implements Operator.
-func (u pruningUnion) Batch(in int, b *batch.Batch, out operator.Collector) error {
+func (u pruner) Batch(in int, b *batch.Batch, out operator.Collector) error {
 	var cols []arrow.Array
 	for _, f := range u.node.Out.Columns.Fields() {
 		c, err := batch.Project(b.Cols[u.node.In[in].Columns.FieldIndices(f.Name)[0]], f.Type)
@@ -257,7 +262,11 @@ func (u pruningUnion) Batch(in int, b *batch.Batch, out operator.Collector) erro
 		}
 		cols = append(cols, c)
 	}
+	invalid := b.Invalid
 	b = batch.Derive(b, u.node.Out.Columns, cols)
+	if u.node.Spec.Kind == plan.KindPin {
+		b.Invalid = invalid
+	}
 	if !u.node.Out.Timed {
 		b.Times = nil
 	}

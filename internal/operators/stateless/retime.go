@@ -59,3 +59,6 @@ func (r retime) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	}
 	return out.Emit(b)
 }
+
+// UsesEventTime implements operator.TimeDependent.
+func (RetimeKind) UsesEventTime(*operator.Node) bool { return true }

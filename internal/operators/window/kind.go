@@ -152,3 +152,6 @@ func (Kind) Features(n *operator.Node) operator.Features {
 	}
 	return f
 }
+
+// UsesEventTime implements operator.TimeDependent.
+func (Kind) UsesEventTime(*operator.Node) bool { return true }

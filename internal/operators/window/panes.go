@@ -16,7 +16,7 @@ import (
 // their windows before every snapshot.
 //
 // Storing panes would write less if windows overlap many times, but lateness, state views and
-// upgrades would then have to know about them.
+// edits would then have to know about them.
 type panes struct {
 	w           *window
 	enabled     bool // windows overlap and all aggregates are commutative

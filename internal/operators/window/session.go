@@ -102,7 +102,8 @@ func newSessions(cfg Config, lane operator.Lane) (operator.Operator, error) {
 		s.firing = s.last + 1
 	}
 	schema := slices.Concat(aggs.Schema, sessionColumns(s.lateness > 0))
-	s.open = s.keys.TimedEntries(objstate.Spec{Name: cfg.Name, Schema: schema}, max(1, s.gap/8), s.lateness)
+	table := objstate.Spec{Name: cfg.Name, Schema: schema, GainsColumns: true}
+	s.open = s.keys.TimedEntries(table, max(1, s.gap/8), s.lateness)
 	s.external = aggs.OpenExternalValues(cfg.Name, 0, 0)
 	s.external.Loaded = s.countOfSameKey
 	return s, nil

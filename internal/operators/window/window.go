@@ -89,7 +89,7 @@ func New(cfg Config, lane operator.Lane) (operator.Operator, error) {
 		w.top = &topFilter{limit: cfg.Limit, aggs: aggs}
 	}
 	slide, lateness := base.Time(bounds.Slide()), base.Time(cfg.Spec.Lateness.Microseconds())
-	w.state = lane.Store.Windows(objstate.Spec{Name: cfg.Name, Schema: schema}, slide, lateness)
+	w.state = lane.Store.Windows(objstate.Spec{Name: cfg.Name, Schema: schema, GainsColumns: true}, slide, lateness)
 	w.external = aggs.OpenExternalValues(cfg.Name, slide, lateness)
 	w.external.Loaded = func(uint32) int { return max(1, len(w.targets)) }
 	if !bounds.EpochAligned() {

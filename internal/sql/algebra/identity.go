@@ -14,8 +14,6 @@ import (
 type Identity struct {
 	Rows    string // does not depend on which columns are selected
 	Columns []plan.Value
-
-	aggregated values // the columns of the aggregation in which the query ends, if any
 }
 
 // Identify returns the identity of some columns of a plan that is not correlated.
@@ -26,9 +24,6 @@ func (c *Columns) Identify(root *Node, columns []string) Identity {
 		of[n] = c.identify(n, of)
 	}
 	id := Identity{Rows: of[root].rows}
-	if aggregation, _ := finalAggregation(root); aggregation != nil {
-		id.aggregated = of[aggregation].values
-	}
 	for _, name := range columns {
 		id.Columns = append(id.Columns, of[root].values[name])
 	}

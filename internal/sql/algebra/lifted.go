@@ -43,7 +43,8 @@ func (l *lifted) define(e plan.Expr, t arrow.DataType) (_ *lifted, name string) 
 	name = "key_" + plan.Hash(value)
 	out := *l
 	out.columns = maps.Clone(l.columns)
-	out.columns[name] = liftedColumn{TableColumn: plan.TableColumn{name, types.ArrowName(t)}, typ: t, value: &value}
+	stored := plan.TableColumn{ID: name, Type: types.ArrowName(t)}
+	out.columns[name] = liftedColumn{TableColumn: stored, typ: t, value: &value}
 	return &out, name
 }
 

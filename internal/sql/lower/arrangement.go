@@ -8,30 +8,15 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 )
 
-// Arranged holds the operators of an arrangement.
-type Arranged struct {
-	Rows Stream // its changes, for any number of shared joins
-
-	carry, selection *plan.Node // the nodes that list its columns
-}
-
-// Arrange adds the operators of an arrangement. rows has its table, or else the result of its join. complete is
-// algebra.Table.Complete, and may be nil.
-func Arrange(a *plan.Arrangement, rows Stream, complete func(columns []string) []plan.Spec) Arranged {
-	carried := rows.Then(plan.CarrySpec{Columns: lenientColumns(a)})
-	rows = carried
+// Arrange adds the operators of an arrangement, and returns its changes, for any number of shared joins. rows has its
+// table, or else the result of its join. complete is algebra.Table.Complete, and may be nil.
+func Arrange(a *plan.Arrangement, rows Stream, complete func(columns []string) []plan.Spec) Stream {
+	rows = rows.Then(plan.CarrySpec{Columns: lenientColumns(a)})
 	if complete != nil {
 		rows = rows.Then(complete(slices.Sorted(maps.Keys(a.Strict)))...)
 	}
 	selected := filter(rows, a.Filter).extend(a.Computed...).Select(storedColumns(a)...)
-	return Arranged{selected.keyBy(a.Key...).Then(named(a.Name, plan.ArrangeSpec{})), carried.node, selected.node}
-}
-
-// Narrow makes the operators store only the columns of a narrower definition. Their types are then out of date, so
-// the builder must have finished.
-func (arranged Arranged) Narrow(a *plan.Arrangement) {
-	arranged.carry.Carry = lenientColumns(a)
-	arranged.selection.Project = storedColumns(a)
+	return selected.keyBy(a.Key...).Then(named(a.Name, plan.ArrangeSpec{}))
 }
 
 // lenientColumns returns the columns in which a bad value fails only the consumers that use it.

@@ -21,8 +21,6 @@ type Query struct {
 // Result describes the operators of a Query.
 type Result struct {
 	Rows Stream // has the columns of Query.Root, and perhaps more
-	// Nodes has the last node of each operator of the algebra.
-	Nodes map[*algebra.Node]*plan.Node
 	// Connectors has the table of each source and lookup that has been added.
 	Connectors map[*plan.Node]*algebra.Table
 	Late       []LateRows
@@ -49,7 +47,7 @@ func (t Target) Lower(q Query) Result {
 	l := &lowering{
 		Target:  t,
 		Query:   q,
-		result:  Result{Nodes: map[*algebra.Node]*plan.Node{}, Connectors: map[*plan.Node]*algebra.Table{}},
+		result:  Result{Connectors: map[*plan.Node]*algebra.Table{}},
 		counts:  map[string]int{},
 		streams: map[*algebra.Node]Stream{},
 		parents: algebra.ParentsOf(q.Root),
@@ -61,7 +59,6 @@ func (t Target) Lower(q Query) Result {
 		q.Columns.Spend(len(n.Columns()))
 		if !n.Lookup { // otherwise its parent asks the connector
 			l.streams[n] = l.node(n)
-			l.result.Nodes[n] = l.streams[n].node
 		}
 	}
 	l.result.Rows = l.streams[q.Root]

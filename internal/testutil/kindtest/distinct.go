@@ -23,7 +23,7 @@ var distinctSample = withResults(Sample{
 			sabot.CountDistinct("value").Where(sabot.Col("note").Lt("note 3")).As("few"),
 		).Changes()
 	},
-	Table:  Operator + ".distinct.value",
+	Table:  Operator + ".distinct.0",
 	Column: "value",
 	Stored: func(rows []Row, _ time.Time) int64 { return distinctValues(rows)[0].Sum },
 }, distinctValues, materialize(func(d *distinctRow) *string { return &d.Op }))

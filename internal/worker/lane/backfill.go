@@ -53,8 +53,13 @@ func (l *keyedLane) backfill(hasInput bool) (stepped bool, err error) {
 		return false, nil
 	}
 	n := l.backfills[i]
+	from := l.nodeNamed(n.of)
+	// The replay shows the state, which is ahead of the emitted rows while changes are buffered.
+	if err := from.flushEarly(); err != nil {
+		return false, err
+	}
 	leave := l.enter(n.call(nil))
-	n.pace.Replayer = l.operator(n.of).(operator.Replayer)
+	n.pace.Replayer = from.op.(operator.Replayer)
 	emitted := n.counts.out
 	err = n.op.(operator.Backfiller).Step(n.pace, n.node)
 	leave()
@@ -98,6 +103,8 @@ func onlyBuilds(manifest *pb.Manifest, p *plan.Plan, source *plan.Node) bool {
 }
 
 // operator returns the lane's operator with the given name, which must exist.
-func (l *lane) operator(name string) operator.Operator {
-	return l.nodes[slices.IndexFunc(l.nodes, func(n *node) bool { return n.name == name })].op
+func (l *lane) operator(name string) operator.Operator { return l.nodeNamed(name).op }
+
+func (l *lane) nodeNamed(name string) *node {
+	return l.nodes[slices.IndexFunc(l.nodes, func(n *node) bool { return n.name == name })]
 }

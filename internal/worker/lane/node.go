@@ -131,6 +131,18 @@ func (n *node) flush(f operator.Flusher) error {
 	return err
 }
 
+// flushEarly calls FlushEarly if the operator has it.
+func (n *node) flushEarly() error {
+	f, ok := n.op.(operator.EarlyFlusher)
+	if !ok {
+		return nil
+	}
+	leave := n.scope.enter(n.call(nil))
+	err := f.FlushEarly(n)
+	leave()
+	return err
+}
+
 func (n *node) flushSome(f operator.Flusher) (more bool, err error) {
 	leave := n.scope.enter(n.call(nil))
 	more, err = f.FlushSome(n)

@@ -96,13 +96,8 @@ func (s *operatorState) spill() error {
 	// Pause the sources until the snapshot is written, since more input would force more spills.
 	l.spiller.backpressure.spilled.Store(true)
 	// Buffered changes point into the state, so they must be emitted before it can be evicted.
-	if f, ok := s.node.op.(operator.EarlyFlusher); ok {
-		leave := l.enter(s.node.call(nil))
-		err := f.FlushEarly(s.node)
-		leave()
-		if err != nil {
-			return err
-		}
+	if err := s.node.flushEarly(); err != nil {
+		return err
 	}
 	p := pack.NewSpill()
 	var segments []segmentBytes

@@ -1,0 +1,111 @@
+package edit
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/plan"
+)
+
+// Accumulators are stored under names that never change; see plan.Agg.State. An aggregate that an edit
+// adds gets a name that no stored row has, and so reads as empty.
+
+// hasAccumulators reports whether a node stores its aggregates. An over computes them from stored rows.
+func hasAccumulators(n *plan.Node) bool { return n.Aggregate != nil || n.Window != nil }
+
+// callOf returns everything that determines the state of an aggregate of n, as one expression.
+func callOf(n *plan.Node, a plan.Agg) plan.Expr {
+	e := plan.Expr{Part: fmt.Sprint(a.Func, a.Distinct, a.Shape)}
+	if n.Aggregate != nil && aggfunc.IsOrderedSet(a.Func) { // a group stores the result for its fraction
+		e.Part += fmt.Sprint(" at ", a.Quantile)
+	}
+	for _, column := range []string{a.Column, a.By} {
+		if column != "" {
+			e.Args = append(e.Args, plan.Col(column))
+		}
+	}
+	for _, o := range a.OrderBy {
+		e.Part = fmt.Sprint(e.Part, o.Descending, o.NullsFirst)
+		e.Args = append(e.Args, plan.Col(o.Column))
+	}
+	if a.Filter != nil {
+		e.Part += " where"
+		e.Args = append(e.Args, *a.Filter)
+	}
+	return e
+}
+
+// aggregateMatch pairs the aggregates of a node with those of the stored node that it continues.
+type aggregateMatch struct {
+	from      []int // by aggregate: the index of the stored aggregate, or -1
+	isInexact bool  // the argument of some aggregate is computed differently now
+}
+
+func (m aggregateMatch) addsAny() bool { return slices.Contains(m.from, -1) }
+
+// matchAggregates pairs aggregates by their digests, so that they may be renamed and reordered.
+func (c *comparison) matchAggregates(n, s *plan.Node) aggregateMatch {
+	m := aggregateMatch{from: slices.Repeat([]int{-1}, len(n.Aggs()))}
+	pair := func(matches func(k, i int) bool) (found bool) {
+		for k := range n.Aggs() {
+			for i := 0; i < len(s.Aggs()) && m.from[k] < 0; i++ {
+				if !slices.Contains(m.from, i) && matches(k, i) {
+					m.from[k], found = i, true
+				}
+			}
+		}
+		return found
+	}
+	sameName := func(k, i int) bool { return n.Aggs()[k].Name == s.Aggs()[i].Name }
+	sameDigest := func(k, i int) bool { return c.next.accumulator(n, k) == c.stored.accumulator(s, i) }
+	pair(func(k, i int) bool { return sameName(k, i) && sameDigest(k, i) })
+	pair(sameDigest)
+	// A changed projection upstream applies to new rows, and does not reset the aggregate.
+	m.isInexact = pair(func(k, i int) bool {
+		return sameName(k, i) && sameJSON(callOf(n, n.Aggs()[k]), callOf(s, s.Aggs()[i]))
+	})
+	return m
+}
+
+// whyNotAggregates explains why the aggregates of a node cannot use the groups of a stored node, or returns "".
+func (c *comparison) whyNotAggregates(n, s *plan.Node, m aggregateMatch) string {
+	switch {
+	case !m.addsAny():
+		return ""
+	case c.next.input(n, 0).Changelog:
+		return "a new aggregate would get retractions of rows that it has not counted"
+	case len(s.Aggs()) > 0 && slices.Max(m.from) < 0:
+		return "none of its aggregates continues"
+	}
+	return ""
+}
+
+// nameAccumulators gives the aggregates of a node the accumulators of the stored node that it continues.
+func (c *comparison) nameAccumulators(node, s *plan.Node, m aggregateMatch) {
+	isSameList := len(m.from) == len(s.Aggs()) && !m.addsAny() && slices.IsSorted(m.from)
+	for k, i := range m.from {
+		a := &node.Aggs()[k]
+		switch {
+		case i < 0:
+			a.State, a.Partial = fmt.Sprintf("e%d-%d-%d", c.manifest.Term, c.manifest.Epoch, k), true
+		case isSameList: // the default names still apply, if they did
+			a.State, a.Partial = s.Aggs()[i].State, s.Aggs()[i].Partial
+		default:
+			a.State, a.Partial = s.StateOf(i), s.Aggs()[i].Partial
+		}
+	}
+}
+
+// isPartial reports whether a column of a node is an aggregate that lacks earlier rows.
+func isPartial(n *plan.Node, column string) bool {
+	return slices.ContainsFunc(n.Aggs(), func(a plan.Agg) bool { return a.Partial && a.Name == column })
+}
+
+func sameJSON(a, b any) bool {
+	x, errA := json.Marshal(a)
+	y, errB := json.Marshal(b)
+	return errA == nil && errB == nil && bytes.Equal(x, y)
+}

@@ -1,0 +1,188 @@
+package edit
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
+)
+
+// comparison holds what is known about both plans before they are merged. It does not change afterwards.
+// Throughout the package, s is a node of the stored plan, and n is a node of the next plan.
+type comparison struct {
+	manifest     *pb.Manifest
+	facts        Facts
+	stored, next *digester
+	typed        []*planner.Node // the nodes of the next plan
+	written      string          // its fingerprint
+
+	storedRows    map[string]int64        // an upper bound, by table
+	storedSources map[digest][]*plan.Node // twins, the oldest first
+	nextSources   map[digest][]*plan.Node
+
+	stale       nodeSet // stored nodes whose state this start gives up, as for --resnapshot
+	retimed     nodeSet // stored nodes whose rows had other event times
+	inexact     nodeSet // stored nodes whose rows differ from their definitions
+	readsStream nodeSet // stored nodes that read input which may expire
+	// hasFailures holds the stored nodes that read a captured table through an operator that has failed on
+	// some of its rows.
+	hasFailures nodeSet
+}
+
+// storedPlan returns the plan of a manifest, with the labels of its nodes.
+func storedPlan(manifest *pb.Manifest) (*graph, error) {
+	var p plan.Plan
+	if err := json.Unmarshal(manifest.Plan, &p); err != nil {
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of the last checkpoint: %w", err))
+	}
+	for _, n := range p.Nodes {
+		n.SetOrigin(p.Origins[n.Name])
+	}
+	return newGraph(&p, manifest.Tables), nil
+}
+
+func compare(manifest *pb.Manifest, next *planner.Graph, facts Facts) (*comparison, error) {
+	stored, err := storedPlan(manifest)
+	if err != nil {
+		return nil, err
+	}
+	tables, err := next.Tables()
+	if err != nil {
+		return nil, err
+	}
+	written := newGraph(next.Plan, tables)
+	c := &comparison{
+		manifest:      manifest,
+		facts:         facts,
+		typed:         next.Nodes,
+		written:       next.Fingerprint(),
+		storedRows:    storedRows(manifest),
+		storedSources: sourcesByDigest(stored),
+		nextSources:   sourcesByDigest(written),
+	}
+	ofStored, ofNext := matchFunctions(stored, written, next.Nodes)
+	options := digester{isRetyped: func(source *plan.Node) bool {
+		isSameTable := func(name string) bool { return plan.WithoutGeneration(name) == source.TableName() }
+		return slices.ContainsFunc(facts.Resnapshot, isSameTable)
+	}}
+	c.stored, c.next = options.with(stored, ofStored), options.with(written, ofNext)
+	rebuilt := written.upstreamOf(func(n *plan.Node) bool { return n.View != nil && slices.Contains(facts.Rebuild, n.View.Name) })
+	c.next.isUnique = func(n *plan.Node) bool {
+		return rebuilt.has(n) && n.Source == nil && stored.named[n.Name] == nil
+	}
+
+	c.stale = stored.downstreamOf(c.isStale)
+	c.retimed = stored.downstreamOf(func(s *plan.Node) bool {
+		return s.Source != nil && c.provider(s) != nil && !keepsTimes(s, c.provider(s))
+	})
+	c.inexact = stored.downstreamOf(func(s *plan.Node) bool { return s.Inexact })
+	c.readsStream = stored.downstreamOf(isStream)
+	failing := map[string]bool{}
+	for _, o := range manifest.Operators {
+		failing[o.Name] = o.Failures != nil
+	}
+	isCaptured := stored.downstreamOf(capturesTable)
+	c.hasFailures = stored.downstreamOf(func(s *plan.Node) bool { return failing[s.Name] && isCaptured.has(s) })
+	return c, nil
+}
+
+func sourcesByDigest(g *graph) map[digest][]*plan.Node {
+	sources := map[digest][]*plan.Node{}
+	for _, n := range g.Nodes {
+		if n.Source != nil && !n.IsMirrored() {
+			sources[sourceDigest(n)] = append(sources[sourceDigest(n)], n)
+		}
+	}
+	return sources
+}
+
+// isStale reports whether the start gives up what a node has read, and so all state downstream.
+func (c *comparison) isStale(s *plan.Node) bool {
+	switch {
+	case s.IsMirrored():
+		return false
+	case s.Source != nil:
+		return c.isReread(s) || (c.provider(s) != nil && c.facts.Sources[s.Name] == nil)
+	case s.Lookup != nil: // only a new snapshot adopts another version of the table
+		n := c.next.named[writtenName(s)]
+		return n != nil && n.Lookup != nil && n.Lookup.Identity == s.Lookup.Identity && n.Lookup.Version != s.Lookup.Version
+	}
+	return false
+}
+
+// isReread reports whether a stored source starts over. A new snapshot is instead compared with the
+// stored rows, if these are intact.
+func (c *comparison) isReread(s *plan.Node) bool {
+	if !slices.Contains(c.facts.Resnapshot, s.Name) || !capturesTable(s) {
+		return false
+	}
+	return s.Source.Capture.Events || c.facts.Damaged
+}
+
+// provider returns the node of the next plan that has the connector or the code of a stored node, or nil.
+func (c *comparison) provider(s *plan.Node) *plan.Node {
+	var serves func(n *plan.Node) bool
+	switch {
+	case s.Source != nil:
+		twins := c.nextSources[sourceDigest(s)]
+		if len(twins) == 0 {
+			return nil
+		}
+		if n := c.next.named[s.Name]; slices.Contains(twins, n) {
+			return n
+		}
+		return twins[len(twins)-1]
+	case runsCode(s):
+		return c.stored.functions[s].next
+	case s.Lookup != nil:
+		serves = func(n *plan.Node) bool { return n.Lookup != nil && n.Lookup.Identity == s.Lookup.Identity }
+	case s.Call != nil:
+		serves = func(n *plan.Node) bool { return n.Call != nil && n.Call.Function == s.Call.Function }
+	default:
+		return nil
+	}
+	if n := c.next.named[writtenName(s)]; n != nil && serves(n) {
+		return n
+	}
+	if i := slices.IndexFunc(c.next.Nodes, serves); i >= 0 {
+		return c.next.Nodes[i]
+	}
+	return nil
+}
+
+// sameRows reports whether a node of the next plan and a stored node emit the same rows.
+func (c *comparison) sameRows(n, s *plan.Node) bool { return c.next.rows(n) == c.stored.rows(s) }
+
+// storedRows returns an upper bound on the rows of each table. A segment that several partitions
+// share after a split counts once.
+func storedRows(manifest *pb.Manifest) map[string]int64 {
+	type place struct {
+		object uint32
+		offset int64
+	}
+	seen := map[place]bool{}
+	rows := map[string]int64{}
+	for _, r := range checkpoint.References(manifest) {
+		if at := (place{r.Object, r.Offset}); !seen[at] {
+			seen[at] = true
+			rows[r.Table] += r.Rows
+		}
+	}
+	return rows
+}
+
+// keepsTimes reports whether now assigns the same event time to every row that was has accepted. It
+// may add a fallback for null times. If was assigns none, no state depends on that.
+func keepsTimes(was, now *plan.Node) bool {
+	before, wasTimed := was.TimeSpec().EventTime()
+	after, _ := now.TimeSpec().EventTime()
+	if !wasTimed || isPlainCopy(now) { // a plain copy ignores the event time that its source has
+		return true
+	}
+	return sameJSON(before, after) || (after.Op == plan.OpCoalesce && sameJSON(before, after.Args[0]))
+}

@@ -1,0 +1,175 @@
+package edit
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
+)
+
+// Facts are all that Decide knows of the world, apart from the two plans.
+type Facts struct {
+	// Schemas has all columns of each source of the next plan, and of each source in Sources.
+	Schemas map[string]*arrow.Schema
+	// Sources has the current splits of each source that has been described, without positions. A stored
+	// source that is missing cannot continue.
+	Sources map[string]*pb.Source
+	// Gaps has the result of Gap for some sources of the stored plan.
+	Gaps map[string]string
+	// Audits has an entry for some sinks whose rows would be replaced. It is nil if no rows are foreign.
+	Audits map[string]*connectors.ForeignRowsError
+
+	Resnapshot []string // the sources that are read again on request
+	Rebuild    []string // the views that are built again on request
+	SetAside   []string // the stored results that have just failed, by node; removing them loses nothing
+	// Damaged is set if state cannot be read. The results of the tables in Resnapshot are then built again
+	// instead of corrected.
+	Damaged bool
+	// ReplacesOutput is set if the user prefers building a sink again to keeping the rows of other writers.
+	ReplacesOutput bool
+	Discovers      func(source *plan.Node) bool // reports whether its splits may change without the job changing
+	Partitions     int                          // of each stage, for a job without keyed stages so far
+	DisabledRules  []string
+}
+
+// Needs lists the facts that Decide lacks.
+type Needs struct {
+	Gaps    []*plan.Node // sources of the stored plan
+	Audits  []*plan.Node // sinks
+	Sources []*plan.Node // new sources, with their connectors
+}
+
+// Any reports whether a fact is missing.
+func (n Needs) Any() bool { return len(n.Gaps)+len(n.Audits)+len(n.Sources) > 0 }
+
+// Decision is the result of Decide.
+type Decision struct {
+	// Needs lists missing facts. If there are any, the other fields are unset, and the caller must decide again.
+	Needs Needs
+
+	Graph *planner.Graph // the merged plan
+	// IsUnchanged is set if Graph is the stored plan, and all of its nodes continue.
+	IsUnchanged bool
+	// Builds is set if the edit builds a result, which a job that has finished can do, too.
+	Builds       bool
+	Items        []Item
+	Operators    []Item          // what happens to each operator, for display on request
+	ChangedSinks map[string]bool // the sinks that are new, or get other rows or another destination
+
+	change  checkpoint.Change
+	outputs []outputChange
+}
+
+// Decide merges the plan of a manifest with the next plan. It modifies neither. It returns an error of
+// kind Corrupt if the stored plan cannot be decoded, and of kind Invalid if the merged plan cannot be bound.
+func Decide(manifest *pb.Manifest, next *planner.Graph, facts Facts) (Decision, error) {
+	c, err := compare(manifest, next, facts)
+	if err != nil {
+		return Decision{}, err
+	}
+	limits := newConstraints()
+	for _, s := range c.stored.Nodes {
+		// Outputs are stored under the name of their sink, so a new sink takes its name from any other node.
+		if n := c.next.named[s.Name]; n != nil && n.Sink != nil && s.Sink == nil {
+			limits.unusable[s], limits.reasons[s] = true, "a sink has taken its name"
+		}
+	}
+	for {
+		before := limits.size()
+		m := merge(c, limits)
+		if limits.size() > before {
+			continue
+		}
+		p := m.assemble()
+		err := m.bind(p)
+		if err != nil {
+			m.constrainFailure(p, err)
+		} else {
+			err = m.verify(p)
+		}
+		if limits.size() > before {
+			continue
+		}
+		if err != nil {
+			return Decision{}, explainFailure(err)
+		}
+		if needs := m.missingFacts(p); needs.Any() {
+			return Decision{Needs: needs}, nil
+		}
+		m.preferContinuing(p)
+		if limits.size() > before {
+			continue
+		}
+		if sources := m.undescribed(p); sources != nil {
+			return Decision{Needs: Needs{Sources: sources}}, nil
+		}
+		return m.report(p), nil
+	}
+}
+
+func explainFailure(err error) error {
+	return base.WithKind(base.Invalid, errors.Join(errors.New("the edited job does not fit the state that it keeps"), err))
+}
+
+// undescribed returns the sources of the merged plan that the facts lack.
+func (m *merger) undescribed(p *merged) (sources []*plan.Node) {
+	for _, n := range p.Nodes {
+		if n.Source != nil && m.facts.Sources[n.Name] == nil {
+			sources = append(sources, n)
+		}
+	}
+	return sources
+}
+
+// Verdict returns the most severe outcome, or Kept if there are no items.
+func (d Decision) Verdict() (worst Outcome) {
+	for _, i := range d.Items {
+		worst = max(worst, i.Outcome)
+	}
+	return worst
+}
+
+// Manifest returns the manifest from which the edited job resumes. The argument must be the manifest that
+// Decide has got, and the verdict must be less severe than Drain.
+func (d Decision) Manifest(manifest *pb.Manifest) (_ *pb.Manifest, err error) {
+	change := d.change
+	change.Fingerprint = d.Graph.Fingerprint()
+	if change.Plan, err = d.Graph.Plan.Encode(); err != nil {
+		return nil, err
+	}
+	manifest = checkpoint.Changed(manifest, change)
+	for _, o := range d.outputs {
+		o.apply(manifest)
+	}
+	return manifest, nil
+}
+
+// StandIns returns the stored sources that a plan lacks, although it reads their tables. Each has the
+// connector that the plan has for its table. The facts of Decide must describe these, too.
+func StandIns(stored, next *plan.Plan) (sources []*plan.Node) {
+	ofTable := map[string][]*plan.Node{}
+	for _, n := range next.Nodes {
+		if n.Source != nil {
+			ofTable[n.TableName()] = append(ofTable[n.TableName()], n)
+		}
+	}
+	for _, s := range stored.Nodes {
+		if s.Source == nil {
+			continue
+		}
+		twins := slices.DeleteFunc(slices.Clone(ofTable[s.TableName()]), func(n *plan.Node) bool { return !n.IsTwinOf(s) })
+		hasNamesake := slices.ContainsFunc(twins, func(n *plan.Node) bool { return n.Name == s.Name })
+		if len(twins) > 0 && !hasNamesake {
+			n := twins[len(twins)-1]
+			sources = append(sources, plan.NewNode(plan.Named{Name: s.Name, Spec: n, Impl: n.Impl}))
+		}
+	}
+	return sources
+}

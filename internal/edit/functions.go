@@ -1,0 +1,88 @@
+package edit
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
+)
+
+// A plan lacks the code of a Go function, so the name of its operator stands for it. A generated name
+// does not do, because its number shifts with each edit, and another function would inherit it. An
+// unnamed function is therefore identified by the path from it to the next named operator.
+
+// function identifies the Go code of a node.
+type function struct {
+	name  string
+	reads []string   // the columns that the code reads in the next plan
+	next  *plan.Node // the node of the next plan that has the code; nil if the program has lost it
+}
+
+func runsCode(n *plan.Node) bool { return n.Func != nil || n.Process != nil }
+
+// matchFunctions identifies the functions of both plans.
+func matchFunctions(stored, next *graph, typed []*planner.Node) (ofStored, ofNext map[*plan.Node]function) {
+	byPath := map[string]string{} // the written names of the stored plan's unnamed functions
+	for _, s := range stored.Nodes {
+		if runsCode(s) && !hasOwnName(s) {
+			for _, path := range pathsToNames(stored, s) {
+				byPath[path] = writtenName(s)
+			}
+		}
+	}
+	isSameProgram := stored.Program == next.Program && next.Program != ""
+	byName := map[string]function{}
+	ofNext = map[*plan.Node]function{}
+	for _, n := range next.Nodes {
+		if !runsCode(n) {
+			continue
+		}
+		f := function{name: n.Name, next: n}
+		f.reads = slices.Sorted(slices.Values(slices.Concat(typed[n.ID].Out.Reads...)))
+		if !hasOwnName(n) && !isSameProgram {
+			f.name = "new " + n.Name
+			for _, path := range pathsToNames(next, n) {
+				if name, ok := byPath[path]; ok && byName[name].next == nil {
+					f.name = name
+					break
+				}
+			}
+		}
+		ofNext[n], byName[f.name] = f, f
+	}
+	ofStored = map[*plan.Node]function{}
+	for _, s := range stored.Nodes {
+		if !runsCode(s) {
+			continue
+		}
+		ofStored[s] = function{name: writtenName(s)}
+		if f := byName[writtenName(s)]; f.next != nil && f.next.Kind == s.Kind {
+			ofStored[s] = f
+		}
+	}
+	return ofStored, ofNext
+}
+
+// pathsToNames describes each way from a node to a named one: the functions that it passes, and the
+// inputs by which it enters nodes that have several.
+func pathsToNames(g *graph, n *plan.Node) (paths []string) {
+	for _, consumer := range g.consumers[n.ID] {
+		step := ""
+		if len(consumer.Inputs) > 1 {
+			step = fmt.Sprint("input ", slices.Index(consumer.Inputs, n.ID), " of ")
+		}
+		if hasOwnName(consumer) || consumer.IsResult() {
+			paths = append(paths, step+writtenName(consumer))
+			continue
+		}
+		if runsCode(consumer) {
+			step += "a function before "
+		}
+		for _, rest := range pathsToNames(g, consumer) {
+			paths = append(paths, step+rest)
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}

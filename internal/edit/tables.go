@@ -1,0 +1,221 @@
+package edit
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/operators"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/operators/join"
+	"github.com/sabot-stream/sabot/internal/operators/over"
+	"github.com/sabot-stream/sabot/internal/plan"
+)
+
+// tables lists the tables of all operators in the change, and reports the state that is added or lost. It
+// returns the stored tables whose rows are kept, by name. The tables of sinks are left to the caller.
+func (r *reporter) tables() (kept map[string]*pb.Table) {
+	kept = map[string]*pb.Table{}
+	for _, n := range r.plan.Nodes {
+		r.change.Tables = append(r.change.Tables, r.plan.tables[n.Name]...)
+		if !r.plan.isStateful(n) {
+			continue
+		}
+		s := r.plan.of(n).stored
+		r.noteOperator(n, s)
+		switch {
+		case s == nil: // it starts empty
+		case n.Process != nil:
+			r.keepHandles(n, s, kept)
+		default:
+			for _, t := range r.plan.tables[n.Name] {
+				was := r.stored.table(s, t.Name)
+				// An over derives its marks from its rows, for the functions that it has.
+				if was != nil && (t.Kind != over.MarksTable || operators.Incompatibility(was, t) == "") {
+					kept[t.Name] = was
+				}
+			}
+		}
+	}
+	for _, s := range r.stored.Nodes {
+		if r.plan.placedAs[s] == nil && r.stored.isStateful(s) && !s.IsTerminal() {
+			r.noteRemoved(s)
+		}
+	}
+	return kept
+}
+
+// noteOperator reports a stateful node of the merged plan. s is the stored node that it continues, or nil.
+func (r *reporter) noteOperator(n, s *plan.Node) {
+	if n.IsTerminal() {
+		return
+	}
+	isShown := r.ofMerged.isShown(r.plan.graph, n)
+	switch {
+	case s != nil && s.Window != nil && s.Window.Lateness < n.Window.Lateness:
+		r.note(n, "", Changed, "its lateness was %s and is %s: a late row starts its window again if the window's state "+
+			"has been removed already", s.Window.Lateness, n.Window.Lateness)
+	case s == nil && n.Inexact && r.continuesIn[n] != nil && (isShown || r.plan.of(r.continuesIn[n]).stored != nil):
+		r.note(n, "", New, "it starts empty and sees only rows from now on")
+	case !isShown: // its result says all that matters
+	case s == nil:
+		r.note(n, "", New, "it gets all rows of its input")
+	case r.redefined[s] && n.Process == nil:
+		r.note(n, "", Changed, "it keeps its state, and the edit applies from %s on", r.since())
+	default:
+		r.note(n, "", Kept, "")
+	}
+	if s != nil && hasAccumulators(n) && r.continuesIn[n] != nil {
+		r.noteAggregates(n, s)
+	}
+}
+
+// noteAggregates reports the aggregates that a node has gained and lost.
+func (r *reporter) noteAggregates(n, s *plan.Node) {
+	// only returns the aggregates of a that b lacks.
+	only := func(a, b *plan.Node) (aggs []plan.Agg) {
+		isShared := map[string]bool{}
+		for k := range b.Aggs() {
+			isShared[b.StateOf(k)] = true
+		}
+		for k, agg := range a.Aggs() {
+			if !isShared[a.StateOf(k)] {
+				aggs = append(aggs, agg)
+			}
+		}
+		return aggs
+	}
+	added, removed := only(n, s), only(s, n)
+	groups := r.plan.tables[n.Name][0]
+	for _, a := range added {
+		r.note(n, r.partOf(a), New, "it counts rows from %s on; existing %s lack their earlier rows", r.since(), groups.Label)
+	}
+	for _, a := range removed {
+		// Without names, any aggregate that is added at the same time may be the new definition of this one.
+		hasNamesake := slices.ContainsFunc(added, func(other plan.Agg) bool { return other.Name == a.Name })
+		isRedefined := added != nil && (hasNamesake || !hasOwnName(n))
+		if isRedefined && r.storedRows[groups.Name] > 0 {
+			r.note(n, r.partOf(a), Dropped, "it has another definition, so it starts empty (up to %d rows)",
+				r.storedRows[groups.Name])
+		} else {
+			r.note(n, r.partOf(a), Removed, "its values are discarded")
+		}
+	}
+}
+
+// partOf names an aggregate in an item. A script does not name its aggregates.
+func (r *reporter) partOf(a plan.Agg) string {
+	if r.ofMerged.isScript {
+		return "aggregate " + string(a.Func)
+	}
+	return "aggregate " + a.Name
+}
+
+// noteRemoved reports a stored node whose state is not kept. That is a loss if a sink that cannot be built
+// again has depended on the state.
+func (r *reporter) noteRemoved(s *plan.Node) {
+	isReplaced := slices.ContainsFunc(r.plan.nodes, func(x *placed) bool { return writtenName(x.node) == writtenName(s) })
+	isRestored := r.stale.has(s) && !r.readsStream.has(s)
+	reported := len(r.items)
+	switch {
+	case r.appendedTo[s] == nil, s.Normalize != nil, isRestored: // its results or its source report any loss
+	case s.JoinsCurrentRows():
+		// Between two source transactions, no rows wait for their lookup.
+		if deferred := r.stored.table(s, join.DeferredTable(s.Name)); r.manifest.Held != nil && deferred != nil {
+			r.noteLost(s, deferred, "its rows wait for the end of a source transaction: run the previous version until it "+
+				"has read that transaction")
+		}
+	default:
+		why := "the operator was removed"
+		if r.reasons[s] != "" {
+			why = r.reasons[s] + "; it starts empty"
+		} else if isReplaced || (r.ofStored.isScript && r.plan.named[r.appendedTo[s].Name] != nil) {
+			why = "the operator was replaced, because its definition has changed"
+		}
+		for _, t := range r.stored.tables[s.Name] {
+			if t.Kind != over.MarksTable && !aggfunc.IsValueTable(t) {
+				r.noteLost(s, t, why)
+			}
+		}
+	}
+	if len(r.items) == reported && !isReplaced && r.ofStored.isShown(r.stored.graph, s) {
+		r.noteStored(s, "", Removed, "")
+	}
+}
+
+// noteLost reports that the rows of a stored table are not kept, if it has any.
+func (r *reporter) noteLost(s *plan.Node, t *pb.Table, why string) {
+	if rows := r.storedRows[t.Name]; rows > 0 {
+		r.noteStored(s, t.Label, Dropped, "%s (up to %d rows)", why, rows)
+	}
+}
+
+// keepHandles decides on the tables of a process function, whose handles are independent of each other.
+func (r *reporter) keepHandles(n, s *plan.Node, kept map[string]*pb.Table) {
+	for _, t := range r.plan.tables[n.Name] {
+		was := r.stored.table(s, t.Name)
+		if was == nil {
+			r.note(n, t.Label, New, "it starts empty")
+			continue
+		}
+		why := operators.Incompatibility(was, t)
+		if t.Needs != "" && kept[t.Needs] == nil {
+			why = "it belongs to the state \"" + t.Needs + "\", which is not kept"
+		}
+		if why != "" {
+			r.noteLost(s, was, why+"; it starts empty")
+			continue
+		}
+		kept[t.Name] = was
+		if t.Evolution == pb.Evolution_FREE && r.storedRows[t.Name] > 0 {
+			r.compareValues(n, was, t)
+		}
+	}
+	for _, was := range r.stored.tables[s.Name] {
+		if r.plan.table(n, was.Name) == nil {
+			r.noteLost(s, was, "it was removed")
+		}
+	}
+}
+
+// compareValues compares the values of a process function, and records the dropped ones in t. The stored rows
+// are kept in any case: a dropped column is no longer read, and a new one is null. Segments may contain a
+// dropped column for a long time, so its name is never used again.
+func (r *reporter) compareValues(n *plan.Node, was, t *pb.Table) {
+	t.Gone = slices.Clone(was.Gone)
+	for _, c := range was.Columns {
+		switch now := columnOf(t.Columns, c.Name); {
+		case now == nil && c.Role == pb.Role_LAST_USE: // the value has lost its TTL, or was dropped itself
+			t.Gone = append(t.Gone, c.Name)
+		case now == nil:
+			t.Gone = append(t.Gone, c.Name)
+			r.note(n, "value "+c.Name, Dropped, "it was removed")
+		case now.Type != c.Type || now.Shape != c.Shape:
+			r.note(n, "value "+c.Name, Refused, "it was %s and is %s: give the new value another name, and drop the old one",
+				cmp.Or(c.Shape, types.NameOfStored(c.Type)), cmp.Or(now.Shape, types.NameOfStored(now.Type)))
+		}
+	}
+	for _, c := range t.Columns {
+		switch {
+		case columnOf(was.Columns, c.Name) != nil: // it has been compared
+		case c.Role == pb.Role_LAST_USE && columnOf(was.Columns, c.Of) != nil:
+			r.note(n, "value "+c.Of, Refused, "it now has a TTL by a clock for which no last use is stored: give the new "+
+				"value another name, and drop the old one")
+		case c.Role == pb.Role_LAST_USE: // its value is new
+		case slices.Contains(was.Gone, c.Name):
+			r.note(n, "value "+c.Name, Refused,
+				"a dropped value had this name, and stored rows may still contain it: give the new value another name")
+		default:
+			r.note(n, "value "+c.Name, New, "it is empty for every key")
+		}
+	}
+}
+
+func columnOf(columns []*pb.Column, name string) *pb.Column {
+	i := slices.IndexFunc(columns, func(c *pb.Column) bool { return c.Name == name })
+	if i < 0 {
+		return nil
+	}
+	return columns[i]
+}

@@ -1,0 +1,198 @@
+package startup
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/edit"
+	"github.com/sabot-stream/sabot/internal/plan"
+)
+
+// edit continues old under a plan that differs from the stored one. If the edit is impossible, or drops state
+// without --allow-state-loss, it returns an Invalid error with all reasons.
+func (a *attempt) edit(old *pb.Manifest, isWrittenAsBefore bool) error {
+	d, err := a.decideEdit(old, isWrittenAsBefore)
+	if err != nil {
+		return err
+	}
+	if d.Builds && old.FinishedUs != 0 {
+		if old, err = reopened(old); err != nil {
+			return err
+		}
+		if d, err = a.decideEdit(old, isWrittenAsBefore); err != nil {
+			return err
+		}
+	}
+	if d.IsUnchanged && !a.needsEdit(old) { // an earlier edit has made the stored plan differ from the program
+		a.noticeAddedColumns(old)
+		a.adopt(d.Graph.Plan)
+		return a.takeOver(old, d.Graph)
+	}
+	if err := a.checkStaleStandby(old); err != nil {
+		return err
+	}
+	a.adopt(d.Graph.Plan)
+	a.edited, a.Change = old, &d
+	// A drain must finish the old graph's state. Reject it before checkEdit, whose advice may be
+	// to use --drain.
+	if a.flags.Drain {
+		all := changes(d, edit.Refused, edit.Drain, edit.Dropped, edit.Changed, edit.New, edit.Removed)
+		if all == nil { // only operators differ
+			all = changes(edit.Decision{Items: d.Operators}, edit.Changed, edit.New, edit.Removed)
+		}
+		return a.facts.cannotResume(all, "Run the previous program with --drain: this program has a different graph")
+	}
+	if other := a.flags.partitionMismatch(old); len(other) > 0 {
+		return a.facts.cannotResume(other, "Omit --partitions: the job keeps its partition count")
+	}
+	if err := a.checkEdit(d); err != nil {
+		return err
+	}
+	if a.Manifest, err = d.Manifest(old); err != nil {
+		return err
+	}
+	a.Course, a.Graph = Edit, d.Graph
+	if a.isDamaged() && !a.facts.Input.Rebuilds {
+		return need{verifyRebuild{a.facts.Input, a.Manifest}}
+	}
+	if err := a.checkSinkTrial(d.ChangedSinks); err != nil {
+		return err
+	}
+	check := Action{Kind: CheckChangedSinks, Changed: d.ChangedSinks}
+	check.Notices = []string{fmt.Sprintf("Resuming job %q from checkpoint %d with a changed graph: %s read so far.",
+		a.Plan.Job, old.Epoch, plural(checkpoint.RowsRead(old), "row"))}
+	for _, text := range changes(d, edit.Kept, edit.Changed, edit.New, edit.Removed, edit.Dropped) {
+		check.Notices = append(check.Notices, "  "+text)
+	}
+	a.Actions = append(a.Actions, check)
+	return nil
+}
+
+// adopt makes the rest of the start work on a merged plan, and on the input of that plan.
+func (a *attempt) adopt(merged *plan.Plan) {
+	a.Plan, a.input = merged, a.input.of(merged)
+	isGone := func(source string) bool { return merged.Node(source) == nil }
+	a.flags.Resnapshot = slices.DeleteFunc(slices.Clone(a.flags.Resnapshot), isGone)
+}
+
+// decideEdit merges the stored plan with the program's. If the program is as it was at the last start, it keeps the
+// committed columns of its sources, like any job that resumes.
+func (a *attempt) decideEdit(old *pb.Manifest, isWrittenAsBefore bool) (d edit.Decision, err error) {
+	in := a.input
+	if known, ok := in.edits[old.FinishedUs != 0]; ok {
+		known.Items = slices.Clip(known.Items)
+		return known, nil
+	}
+	schemas := in.Schemas()
+	if isWrittenAsBefore && !a.needsEdit(old) {
+		if schemas, err = a.committedSchemas(old); err != nil {
+			return d, err
+		}
+	}
+	next, err := a.bind(schemas)
+	if err != nil {
+		return d, explainKeptColumns(a.Plan, err)
+	}
+	facts := edit.Facts{
+		Schemas:        schemas,
+		Sources:        map[string]*pb.Source{},
+		Gaps:           in.Gaps,
+		Audits:         in.Audits,
+		Resnapshot:     a.flags.Resnapshot,
+		Rebuild:        a.flags.Rebuild,
+		Damaged:        a.isDamaged(),
+		ReplacesOutput: a.flags.Existing == ReplaceExisting,
+		Discovers:      func(source *plan.Node) bool { return DiscovererOf(source) != nil },
+		Partitions:     a.flags.partitions(),
+		DisabledRules:  a.flags.DisableRules,
+	}
+	if facts.SetAside, err = setAside(a.flags, old); err != nil {
+		return d, err
+	}
+	for _, source := range slices.Concat(in.Sources, in.Added) {
+		facts.Sources[source.Node.Name] = source.entry(a.flags)
+	}
+	for _, source := range in.Added {
+		facts.Schemas[source.Node.Name] = source.Schema
+	}
+	switch d, err = edit.Decide(old, next, facts); {
+	case err != nil:
+		return d, err
+	case d.Needs.Gaps != nil:
+		return d, need{findGaps{in, old, d.Needs.Gaps}}
+	case d.Needs.Audits != nil:
+		return d, need{auditSinks{in, old, d.Needs.Audits}}
+	case d.Needs.Sources != nil:
+		return d, need{describeAdded{in, a.run, d.Needs.Sources, schemas}}
+	}
+	in.edits[old.FinishedUs != 0] = d
+	return d, nil
+}
+
+// checkSinkTrial fails if a sink would reject its rows. The real check may create or alter a
+// destination, so a dry run of all sinks precedes it.
+func (a *attempt) checkSinkTrial(changed map[string]bool) error {
+	switch trial := a.facts.Input.Sinks; {
+	case trial == nil:
+		return need{trySinks{a.basis, a.facts.Input, a.Graph, a.Manifest, changed}}
+	case trial.Rejection != nil:
+		return &ResumeError{Reasons: []string{trial.Rejection.Error()}, err: trial.Rejection}
+	case trial.Undrained != nil:
+		a.Change.Items = append(a.Change.Items, *trial.Undrained)
+		return a.checkEdit(*a.Change)
+	}
+	return nil
+}
+
+// checkStaleStandby fails if the job was edited while this process was a standby, because its
+// takeover would revert the edit.
+func (a *attempt) checkStaleStandby(old *pb.Manifest) error {
+	if !a.flags.wasStandby() || a.flags.StandbyOf == old.Fingerprint {
+		return nil
+	}
+	was, err := CommittedPlan(old)
+	if err != nil {
+		return err
+	}
+	replans := len(a.Plan.Mirrors) > 0 || checkpoint.HasFailedResults(old)
+	if replans && was.Program == a.Plan.Program { // the leader has changed the plan on its own
+		return nil
+	}
+	why := plan.Diff(was, a.Plan)
+	if len(why) == 0 {
+		why = []string{"the columns or types of an operator differ"}
+	}
+	return a.facts.cannotResume(why, "The job was changed while this process was a standby. "+
+		"To deploy this program's graph, restart it")
+}
+
+// checkEdit fails if a change is incompatible, needs a drain first, or drops state without
+// --allow-state-loss.
+func (a *attempt) checkEdit(d edit.Decision) error {
+	switch d.Verdict() {
+	case edit.Refused:
+		return a.facts.cannotResume(changes(d, edit.Refused, edit.Drain, edit.Dropped), UndoHelp)
+	case edit.Drain:
+		return a.facts.cannotResume(changes(d, edit.Drain, edit.Dropped), DrainHelp)
+	case edit.Dropped:
+		if !a.flags.AllowStateLoss {
+			return a.facts.cannotResume(changes(d, edit.Dropped), LossHelp)
+		}
+	}
+	return nil
+}
+
+// changes describes the items of d that have one of the given outcomes. It omits those that only say Kept.
+func changes(d edit.Decision, of ...edit.Outcome) (lines []string) {
+	for _, o := range of {
+		for _, i := range d.Items {
+			if i.Outcome == o && (o != edit.Kept || i.Reason != "") {
+				lines = append(lines, strings.TrimSuffix(i.String(), ": "))
+			}
+		}
+	}
+	return lines
+}
