@@ -102,27 +102,29 @@ func (c *comparison) isSuspended(n *plan.Node) bool {
 	return checkpoint.SuspendedOf(c.manifest.Suspended, n.Name, n.Source.Identity).GetSource() != nil
 }
 
+// mayContinueAs reports whether a stored node has state that a node of some kind could take over.
+func (c *comparison) mayContinueAs(s *plan.Node, kind plan.NodeKind) bool {
+	return s.Kind == kind && !c.stale.has(s) && c.stored.isStateful(s)
+}
+
 // counterpart returns the stored node whose state a stateful node should continue, or nil.
 func (f *follower) counterpart(n, position *plan.Node) *plan.Node {
-	isCandidate := func(s *plan.Node) bool { return s.Kind == n.Kind && !f.stale.has(s) && f.stored.isStateful(s) }
-	var nearest []*plan.Node
+	isCandidate := func(s *plan.Node) bool { return f.mayContinueAs(s, n.Kind) }
+	var own []*plan.Node
 	if position != nil {
-		nearest = f.stored.upstream(position, isCandidate)
+		own = f.stored.upstream(position, isCandidate)
 	}
-	own := slices.Concat(nearest, f.lineage(isCandidate))
+	own = append(own, f.lineage(isCandidate)...)
 	hasName := func(s *plan.Node) bool { return writtenName(s) == n.Name }
+	isNamed := hasOwnName(n) || n.Normalize != nil // a captured table is identified by its source
 	for _, matches := range []func(*plan.Node) bool{
 		func(s *plan.Node) bool { return hasName(s) && f.sameRows(n, s) },
-		func(s *plan.Node) bool { return f.sameRows(n, s) },
+		func(s *plan.Node) bool { return !isNamed && f.pairs(n.Kind)[n] == s },
+		func(s *plan.Node) bool { return f.sameRows(n, s) && (isNamed || !f.isReserved(s)) },
 		hasName,
 	} {
 		if i := slices.IndexFunc(own, matches); i >= 0 {
 			return own[i]
-		}
-	}
-	if !hasOwnName(n) && n.Normalize == nil {
-		if s := f.mostAlike(n, nearest); s != nil {
-			return s
 		}
 	}
 	// The node may belong to another result, or to one that the edit has removed.
@@ -159,21 +161,6 @@ func (c *comparison) likeness(n, s *plan.Node) likeness {
 		}
 	}
 	return unrelated
-}
-
-// mostAlike returns the first of the stored nodes that are most like n, or nil. It leaves out those that are more
-// like another node of the result, as when n is in a new branch of a union.
-func (f *follower) mostAlike(n *plan.Node, candidates []*plan.Node) (best *plan.Node) {
-	for _, s := range candidates {
-		own, hasRival := f.likeness(n, s), false
-		for other := range f.reads {
-			hasRival = hasRival || (other.Kind == n.Kind && f.likeness(other, s) > own)
-		}
-		if !hasRival && (best == nil || own > f.likeness(n, best)) {
-			best = s
-		}
-	}
-	return best
 }
 
 // continueNode places a stateful node: with the state of its counterpart if possible, and otherwise empty.
@@ -241,6 +228,8 @@ func (f *follower) whyNot(n, s *plan.Node, isSame bool) string {
 		return "it belongs to another table"
 	case n.JoinsCurrentRows() != s.JoinsCurrentRows():
 		return "it belonged to another kind of join"
+	case f.swapsInputs(n, s):
+		return "the tables of its join have changed places"
 	}
 	for i := range n.Inputs {
 		in, was := f.next.input(n, i), f.stored.input(s, i)

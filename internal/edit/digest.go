@@ -239,6 +239,13 @@ func (d *digester) operator(n *plan.Node) digest {
 			}
 		}
 	}
+	options, references := d.options(n)
+	return digestOf(options, append(operands, references...)...)
+}
+
+// options returns the options that determine which rows a node emits, without the names of any columns. It also
+// returns the digests of these columns.
+func (d *digester) options(n *plan.Node) (_ *plan.Node, operands []digest) {
 	options, refs := rowOptions(n).Editable()
 	for _, e := range refs.Exprs {
 		operands = append(operands, d.expression(n, *e))
@@ -259,7 +266,7 @@ func (d *digester) operator(n *plan.Node) digest {
 		operands = append(operands, d.operand(n, name))
 	}
 	options.Name = d.functions[n].name
-	return digestOf(options, operands...)
+	return options, operands
 }
 
 // rowOptions returns a copy of n with only the options that determine which rows it emits.

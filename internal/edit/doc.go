@@ -20,9 +20,9 @@
 //  3. Swap (swap.go). Readers see the earlier rows of such a result until it has caught up. If input
 //     that the earlier rows stem from may be gone, the edit is a loss; see gaps.go.
 //  4. Continue (continue.go). A sink that appends cannot get its input again, so it continues at its
-//     position. Its stateful nodes are matched by name, or by their order if the names are generated.
-//     A node that continues under another definition is marked inexact, and rules 1 and 2 never use
-//     it for a view. A node that cannot continue starts empty, which is a loss.
+//     position. Its stateful nodes are matched by name, or by similarity if the names are generated; see
+//     pairing.go. A node that continues under another definition is marked inexact, and rules 1 and 2
+//     never use it for a view. A node that cannot continue starts empty, which is a loss.
 //
 // A sink with a key is built by rules 2 and 3. Unless it has plan.SinkSpec.EqualsQuery, it continues by
 // rule 4 instead if the build would lose something.

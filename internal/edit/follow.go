@@ -19,10 +19,18 @@ type follower struct {
 	// seeds is set for a new sink that begins with the current rows of its changelog.
 	seeds bool
 	done  map[[2]*plan.Node]*placed
+	// paired caches pairs.
+	paired map[plan.NodeKind]map[*plan.Node]*plan.Node
 }
 
 func (m *merger) newFollower(was *plan.Node, isLenient bool) *follower {
-	return &follower{merger: m, was: was, isLenient: isLenient, done: map[[2]*plan.Node]*placed{}}
+	return &follower{
+		merger:    m,
+		was:       was,
+		isLenient: isLenient,
+		done:      map[[2]*plan.Node]*placed{},
+		paired:    map[plan.NodeKind]map[*plan.Node]*plan.Node{},
+	}
 }
 
 // follow returns a placement with the rows and columns of n. s is the node at the same position of the

@@ -123,13 +123,13 @@ func (r *reporter) sink(n *plan.Node, x *result, waiting []*pb.Output) {
 	case x.rule == built && holdsResult(n):
 		r.builtSink(n, x)
 	case x.was == nil:
-		r.checkDestination(n)
+		r.checkDestination(n, x)
 		r.newSink(n)
 	case x.rule == built:
 		r.checkInput(x.was, x)
 		r.note(n, "", Changed, "its rows are computed again")
 	case hasMoved:
-		r.checkDestination(n)
+		r.checkDestination(n, x)
 		r.movedSink(n, s)
 	default:
 		r.continuedSink(n, x)
@@ -220,14 +220,20 @@ func (r *reporter) repeatsRows(n, s *plan.Node) bool {
 	return false
 }
 
-// checkDestination reports a new or moved sink of a changelog whose destination holds rows that the sink will
-// never retract.
-func (r *reporter) checkDestination(n *plan.Node) {
-	readsChanges := changelogOf(r.plan.graph, n) != nil || isPlainCopy(r.plan.skipSteps(n))
-	isAbandoned := r.stored.SharesDestination(n) == nil || r.predecessor(n) != nil
-	if readsChanges && isAbandoned && slices.Contains(r.manifest.Destinations, n.Sink.Identity) {
+// checkDestination reports a new or moved sink whose destination has rows of an earlier sink. A sink of a changelog
+// would never retract these rows, and a sink that reads its input from the beginning would append them again.
+func (r *reporter) checkDestination(n *plan.Node, x *result) {
+	isAbandoned := r.stored.SharesDestination(n) == nil && slices.Contains(r.manifest.Destinations, n.Sink.Identity)
+	if !isAbandoned && r.predecessor(n) == nil {
+		return
+	}
+	switch {
+	case changelogOf(r.plan.graph, n) != nil || isPlainCopy(r.plan.skipSteps(n)):
 		r.note(n, "", Dropped, "%s has rows from an earlier version of the job, and has missed the changes since: give "+
 			"the sink another destination, or empty this one before you allow the loss", n.Sink.Identity)
+	case x.rule == built && n.Sink.GetsEarlierRows:
+		r.note(n, "", Dropped, "%s has rows from an earlier version of the job, and may get them a second time: give "+
+			"the sink another destination, or add begin = 'now' to its table", n.Sink.Identity)
 	}
 }
 

@@ -51,7 +51,7 @@ func (j *Job) Attach(stored *plan.Plan) (*plan.Plan, error) {
 		} else if n.Call != nil {
 			n.Impl = j.functions[n.Call.Function]
 		} else if n.Source != nil || n.Lookup != nil {
-			if n.Impl, err = j.connectorOf(stored, n); err != nil {
+			if n.Impl, err = ConnectorOf(j.nodes, stored, n); err != nil {
 				return nil, base.WithKind(base.Invalid, fmt.Errorf("source %q: %w", n.Label(), err))
 			}
 		}
@@ -73,9 +73,10 @@ func attachCode(n, written *plan.Node) {
 	}
 }
 
-// connectorOf asks the deferred parts for a connector. A parameter of the job may have given it another location.
-func (j *Job) connectorOf(stored *plan.Plan, n *plan.Node) (any, error) {
-	for _, part := range j.nodes {
+// ConnectorOf asks the deferred parts among the nodes of an outline for the connector of a stored source or lookup. It
+// returns an error if none has it at the stored location, which a parameter of the job may have changed.
+func ConnectorOf(outline []*plan.Node, stored *plan.Plan, n *plan.Node) (any, error) {
+	for _, part := range outline {
 		script, ok := part.Impl.(Connectors)
 		if !ok {
 			continue

@@ -122,7 +122,7 @@ func (a *attempt) decideEdit(old *pb.Manifest, isWrittenAsBefore bool) (d edit.D
 	case err != nil:
 		return d, err
 	case d.Needs.Gaps != nil:
-		return d, need{findGaps{in, old, d.Needs.Gaps}}
+		return d, need{findGaps{in, a.facts.Outline, old, a.facts.Stored, d.Needs.Gaps}}
 	case d.Needs.Audits != nil:
 		return d, need{auditSinks{in, old, d.Needs.Audits}}
 	case d.Needs.Sources != nil:

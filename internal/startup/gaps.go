@@ -9,32 +9,40 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/edit"
+	"github.com/sabot-stream/sabot/internal/outline"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
 // find adds the gaps of some stored sources to the input.
 func (r findGaps) find(ctx context.Context, env *Env) (err error) {
-	p := r.input.Plan
-	listings := map[*plan.Node]*edit.Listing{} // twins share one
+	listings := map[string]*edit.Listing{} // by identity, because twins share one
 	for _, source := range r.sources {
 		progress := progressOf(ctx, env, r.old, source)
-		// A source that continues lists its input relative to what it has read, so it must be asked anew.
-		i := slices.IndexFunc(p.Nodes, func(n *plan.Node) bool {
-			return n.Source != nil && n.Source.Identity == source.Source.Identity
-		})
-		var listing *edit.Listing
-		if i >= 0 && !edit.IsRepeatable(source, progress) {
-			if listings[p.Nodes[i]] == nil {
-				listings[p.Nodes[i]] = listAll(ctx, env, p, p.Nodes[i])
-			}
-			listing = listings[p.Nodes[i]]
+		listing, isKnown := listings[source.Source.Identity]
+		if !isKnown && !edit.IsRepeatable(source, progress) {
+			// A source that continues lists its input relative to what it has read, so it must be asked anew.
+			listing = listAll(ctx, env, r.input.Plan, r.connectorOf(source))
+			listings[source.Source.Identity] = listing
 		}
 		if r.input.Gaps[source.Name], err = edit.Gap(source, progress, listing); err != nil {
 			return err
 		}
 	}
 	return context.Cause(ctx)
+}
+
+// connectorOf returns the connector that the program has for a stored source, or nil. The program may declare a table
+// that none of its results reads any more.
+func (r findGaps) connectorOf(source *plan.Node) connectors.Source {
+	for _, n := range slices.Concat(r.input.Plan.Nodes, r.outline.Nodes) {
+		if n.Source != nil && n.Source.Identity == source.Source.Identity {
+			return n.Impl.(connectors.Source)
+		}
+	}
+	impl, _ := outline.ConnectorOf(r.outline.Nodes, r.stored, source) // without one, the input counts as gone
+	connector, _ := impl.(connectors.Source)
+	return connector
 }
 
 func progressOf(ctx context.Context, env *Env, old *pb.Manifest, source *plan.Node) edit.Progress {
@@ -44,16 +52,16 @@ func progressOf(ctx context.Context, env *Env, old *pb.Manifest, source *plan.No
 	return progress
 }
 
-// listAll returns the splits that a new run would read from a source, or nil if it cannot tell.
-func listAll(ctx context.Context, env *Env, p *plan.Plan, n *plan.Node) *edit.Listing {
-	if connectors.OfSource(n.Impl).Transient {
+// listAll returns the splits that a new run would read from a source, or nil if it cannot tell. source may be nil.
+func listAll(ctx context.Context, env *Env, p *plan.Plan, source connectors.Source) *edit.Listing {
+	if source == nil || source.Capabilities().Transient {
 		return nil
 	}
 	req := connectors.DescribeRequest{Env: env.ForConnectors(""), Starting: true}
 	req.Schemaless, req.JSONMembers = planner.Schemaless(p)
-	_, splits, err := n.Impl.(connectors.Source).Describe(dryrun.With(ctx, nil), req)
+	_, splits, err := source.Describe(dryrun.With(ctx, nil), req)
 	if err != nil {
 		return nil // as when no file is left
 	}
-	return &edit.Listing{Splits: storedSplits(splits), Extends: connectors.OfSource(n.Impl).Extends}
+	return &edit.Listing{Splits: storedSplits(splits), Extends: source.Capabilities().Extends}
 }

@@ -74,8 +74,10 @@ func (describeAdded) String() string { return "describe the sources that the edi
 // findGaps asks for more of Input.Gaps.
 type findGaps struct {
 	input   *Input
+	outline *plan.Plan
 	old     *pb.Manifest
-	sources []*plan.Node // of its plan
+	stored  *plan.Plan   // of old
+	sources []*plan.Node // of stored
 }
 
 func (findGaps) String() string { return "find gaps in the input" }

@@ -95,7 +95,7 @@ const (
   last: {from: top, select: [k, n]}`
 	selected = `  a: {from: in, filter: n > 0}
   last: {from: a, filter: m < 45, select: [k, n]}`
-	windowed = `  a: {from: in, filter: n > 0, add: {at: "to_timestamp(m * 60)"}, event_time: {column: at, max_delay: 1m}}
+	windowed = `  a: {from: in, filter: n > 0, add: {at: "to_timestamp(m * 90)"}, event_time: {column: at, max_delay: 1m}}
   hourly: {from: a, key_by: [k], window: {tumbling: 10m}, aggregate: {total: sum(n), most: max(m)}}
   last: {from: hourly, key_by: [k], aggregate: {all: sum(total)}}`
 	chained = `  sums: {from: in, key_by: [k], aggregate: {total: sum(n), most: max(m)}}
@@ -122,7 +122,7 @@ func TestEditedViewsEqualAFreshRun(t *testing.T) {
 		{"selection of a join", joined, []string{"size: size}", "size: weight}"}, true},
 		{"column after top", ranked, []string{"[k, n]", "[k, n, m]"}, true},
 		{"two aggregations", chained, []string{"sums: {from: in,", "sums: {from: in, filter: n > 1,"}, true},
-		{"windows", windowed, []string{"n > 0", "n > 1"}, true},
+		{"windows", windowed, []string{"n > 0", "n <> 2"}, true},
 		{"view without rows", strings.Replace(selected, "n > 0", "n > 3", 1), []string{"n > 3", "n > 2"}, true},
 
 		{"reordered filters", summed, []string{"m < 45", "n > 0", "n > 0", "m < 45"}, false},

@@ -1,0 +1,169 @@
+package edit
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/sabot-stream/sabot/internal/plan"
+)
+
+// SQL generates the names of its nodes, and its optimizer chooses their order, so neither says which stored node a
+// changed node continues. These nodes are paired by the similarity of their definitions instead. If that is
+// ambiguous, they stay unpaired, and the edit reports a loss: the state of another branch would give wrong rows.
+
+// features is the set of the tables, conditions, keys, options and aggregates that define a node.
+type features map[digest]bool
+
+// features describes a node, and all nodes upstream.
+func (d *digester) features(n *plan.Node) features {
+	all := features{}
+	d.WalkUpstream(n, func(x *plan.Node) bool {
+		for _, condition := range d.conditions(x) {
+			all[condition] = true
+		}
+		for _, name := range x.Key {
+			all[digestOf("key", d.column(x, name))] = true
+		}
+		for k := range x.Aggs() {
+			all[d.accumulator(x, k)] = true
+		}
+		switch {
+		case x.Source != nil:
+			all[digestOf(x.TableName())] = true
+		case d.isStateful(x) && !passesRows(x):
+			options, _ := d.options(x)
+			all[digestOf(options)] = true
+		}
+		return true
+	})
+	// The branches of a union often differ in a constant that labels their rows, and that a later step adds.
+	for x := n; len(d.consumers[x.ID]) == 1 && d.isStep(d.consumers[x.ID][0]); {
+		x = d.consumers[x.ID][0]
+		for _, e := range x.Project {
+			if isConstant(e) {
+				all[d.expression(x, e)] = true
+			}
+		}
+	}
+	return all
+}
+
+func isConstant(e plan.Expr) bool {
+	for _, arg := range e.Args {
+		if !isConstant(arg) {
+			return false
+		}
+	}
+	return e.Op != plan.OpCol
+}
+
+// distance counts the features that only one of two nodes has.
+func distance(a, b features) int {
+	common := 0
+	for feature := range a {
+		if b[feature] {
+			common++
+		}
+	}
+	return len(a) + len(b) - 2*common
+}
+
+// distances has the distance of each node of the next plan from each stored node.
+type distances [][]int
+
+func (c *comparison) distances(next, stored []*plan.Node) distances {
+	ofStored := make([]features, len(stored))
+	for k, s := range stored {
+		ofStored[k] = c.stored.features(s)
+	}
+	all := make(distances, len(next))
+	for i, n := range next {
+		own := c.next.features(n)
+		for k := range stored {
+			all[i] = append(all[i], distance(own, ofStored[k]))
+		}
+	}
+	return all
+}
+
+// pair returns the stored node that each node of the next plan continues. It repeatedly pairs two nodes that are
+// closer to each other than to any other unpaired node. Nodes with equal features are interchangeable, and are paired
+// in order.
+func (c *comparison) pair(next, stored []*plan.Node) map[*plan.Node]*plan.Node {
+	between := c.distances(next, stored)
+	pairs, isTaken := map[*plan.Node]*plan.Node{}, make([]bool, len(stored))
+	areClosest := func(i, k int) bool {
+		for other := range stored {
+			if other != k && !isTaken[other] && between[i][other] <= between[i][k] {
+				return false
+			}
+		}
+		for other, n := range next {
+			if other != i && pairs[n] == nil && between[other][k] <= between[i][k] {
+				return false
+			}
+		}
+		return true
+	}
+	pairAll := func(matches func(i, k int) bool) (found bool) {
+		for i, n := range next {
+			for k, s := range stored {
+				if pairs[n] == nil && !isTaken[k] && matches(i, k) {
+					pairs[n], isTaken[k] = s, true
+					found = true
+				}
+			}
+		}
+		return found
+	}
+	pairAll(func(i, k int) bool { return between[i][k] == 0 && c.sameRows(next[i], stored[k]) })
+	for pairAll(areClosest) {
+		// Each pair removes rivals of the remaining nodes.
+	}
+	return pairs
+}
+
+// pairs returns the stored node that each stateful node of the result continues, for one kind of node.
+func (f *follower) pairs(kind plan.NodeKind) map[*plan.Node]*plan.Node {
+	if f.paired[kind] != nil {
+		return f.paired[kind]
+	}
+	var next []*plan.Node
+	for n := range f.reads {
+		if n.Kind == kind && f.next.isStateful(n) {
+			next = append(next, n)
+		}
+	}
+	stored := f.lineage(func(s *plan.Node) bool { return f.mayContinueAs(s, kind) })
+	byID := func(a, b *plan.Node) int { return a.ID - b.ID }
+	slices.SortFunc(next, byID)
+	slices.SortFunc(stored, byID)
+	f.paired[kind] = f.pair(next, stored)
+	return f.paired[kind]
+}
+
+// isReserved reports whether a stored node is paired with a node that has yet to take its state.
+func (f *follower) isReserved(s *plan.Node) bool {
+	return f.placed[s] == nil && slices.Contains(slices.Collect(maps.Values(f.pairs(s.Kind))), s)
+}
+
+// swapsInputs reports whether an input of a join is closer to another input of the stored join than to the input at
+// its own position. The stored rows would then be on the wrong side.
+func (c *comparison) swapsInputs(n, s *plan.Node) bool {
+	if len(n.Inputs) < 2 || len(n.Inputs) != len(s.Inputs) {
+		return false
+	}
+	var next, stored []*plan.Node
+	for i := range n.Inputs {
+		next, stored = append(next, c.next.input(n, i)), append(stored, c.stored.input(s, i))
+	}
+	between := c.distances(next, stored)
+	for i := range next {
+		for k := range stored {
+			if between[i][k] < between[i][i] && between[i][k] < between[k][k] {
+				return true
+			}
+		}
+	}
+	return false
+}
