@@ -216,9 +216,10 @@ func (r Result) String() string {
 func (r Result) Warnings() string {
 	var b strings.Builder
 	if r.Late > 0 {
+		operators := cmp.Or(strings.Join(r.TooLate, " and "), "an earlier version of the job")
 		fmt.Fprintf(&b, "%s came too late for %s%s, so results may be incomplete. To include such rows, increase the "+
 			"delay of the table's WATERMARK, or the window's lateness.\n",
-			plural(r.Late, "row"), strings.Join(r.TooLate, " and "), inThisRun(r.NewLate, r.Late))
+			plural(r.Late, "row"), operators, inThisRun(r.NewLate, r.Late))
 		if r.Reopened {
 			b.WriteString("The end of earlier input had closed some windows or joins. With --until-idle, they stay " +
 				"open for the next run.\n")

@@ -18,8 +18,10 @@ type comparison struct {
 	manifest     *pb.Manifest
 	facts        Facts
 	stored, next *digester
-	typed        []*planner.Node // the nodes of the next plan
-	written      string          // its fingerprint
+	unrebuilt    *digester                        // like next, but as if Facts.Rebuild were empty
+	formulas     struct{ stored, next *digester } // with digester.ignoresRows
+	typed        []*planner.Node                  // the nodes of the next plan
+	written      string                           // its fingerprint
 
 	storedRows    map[string]int64        // an upper bound, by table
 	storedSources map[digest][]*plan.Node // twins, the oldest first
@@ -71,6 +73,9 @@ func compare(manifest *pb.Manifest, next *planner.Graph, facts Facts) (*comparis
 		return slices.ContainsFunc(facts.Resnapshot, isSameTable)
 	}}
 	c.stored, c.next = options.with(stored, ofStored), options.with(written, ofNext)
+	c.unrebuilt = options.with(written, ofNext)
+	options.ignoresRows = true
+	c.formulas.stored, c.formulas.next = options.with(stored, ofStored), options.with(written, ofNext)
 	rebuilt := written.upstreamOf(func(n *plan.Node) bool { return n.View != nil && slices.Contains(facts.Rebuild, n.View.Name) })
 	c.next.isUnique = func(n *plan.Node) bool {
 		return rebuilt.has(n) && n.Source == nil && stored.named[n.Name] == nil

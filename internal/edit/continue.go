@@ -232,19 +232,29 @@ func (f *follower) whyNot(n, s *plan.Node, isSame bool) string {
 		return "the tables of its join have changed places"
 	}
 	for i := range n.Inputs {
-		in, was := f.next.input(n, i), f.stored.input(s, i)
-		// A projection that computes the key differently applies to new rows, like any other.
-		isSameColumn := func(name, stored string) bool {
-			return name == stored || f.next.column(in, name) == f.stored.column(was, stored)
-		}
-		if n.GroupsByKey() && !slices.EqualFunc(f.next.key(in), f.stored.key(was), isSameColumn) {
-			return "its key was " + listColumns(was, f.stored.key(was)) + " and is " + listColumns(in, f.next.key(in))
+		if why := f.whyNotKey(f.next.input(n, i), f.stored.input(s, i)); why != "" && n.GroupsByKey() {
+			return why
 		}
 	}
 	if hasAccumulators(n) {
 		return f.whyNotAggregates(n, s, f.matchAggregates(n, s))
 	}
 	return ""
+}
+
+// whyNotKey explains why rows that were stored under the key of s cannot be found by the key of n, or returns "".
+func (c *comparison) whyNotKey(n, s *plan.Node) string {
+	key, storedKey := c.next.key(n), c.stored.key(s)
+	isSameColumn := func(name, stored string) bool {
+		return c.formulas.next.column(n, name) == c.formulas.stored.column(s, stored)
+	}
+	switch {
+	case slices.EqualFunc(key, storedKey, isSameColumn):
+		return ""
+	case slices.Equal(key, storedKey):
+		return "its key is computed differently"
+	}
+	return "its key was " + listColumns(s, storedKey) + " and is " + listColumns(n, key)
 }
 
 // isSameTable reports whether a lookup has stored the rows that n would give it.

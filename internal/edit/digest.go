@@ -55,6 +55,9 @@ type digester struct {
 	// fromState makes the state of a node stand for its append-only input. Equal digests then mean that
 	// one plan can retract the rows that the other has emitted.
 	fromState bool
+	// ignoresRows makes the digest of a column cover only its formula, and not the tables and conditions that
+	// determine its rows. Equal digests then mean that two plans compute a key in the same way.
+	ignoresRows bool
 
 	relations map[*plan.Node]relation
 	rowsOf    map[*plan.Node]digest
@@ -319,10 +322,12 @@ func (d *digester) deriveColumn(n *plan.Node, name string) digest {
 	for k, a := range n.Aggs() {
 		if a.Name == name {
 			result := plan.Agg{Quantile: a.Quantile, N: a.N, Exact: a.Exact}
-			return digestOf(result, d.relation(n).operator, d.accumulator(n, k))
+			return digestOf(result, d.producer(n), d.accumulator(n, k))
 		}
 	}
 	switch {
+	case n.Source != nil && d.ignoresRows:
+		return digestOf([]string{name})
 	case n.Source != nil:
 		return digestOf([]string{n.TableName(), name, d.typeClass(n, name)})
 	case n.Kind == plan.KindUnion:
@@ -330,17 +335,31 @@ func (d *digester) deriveColumn(n *plan.Node, name string) digest {
 		for _, in := range d.branches(n) {
 			columns = append(columns, d.column(in, name))
 		}
+		if d.ignoresRows { // a union may gain a branch that has the same formula
+			slices.Sort(columns)
+			if columns = slices.Compact(columns); len(columns) == 1 {
+				return columns[0]
+			}
+		}
 		return digestOf(n.Kind, columns...)
 	case n.Kind == plan.KindLateRows:
 		return d.column(d.input(d.input(n, 0), 0), name)
 	case runsCode(n): // a filter passes the column on, and any other function computes it
-		return digestOf(name, d.relation(n).operator, d.operand(n, name))
+		return digestOf(name, d.producer(n), d.operand(n, name))
 	case n.Top != nil && n.Top.Rank == name:
-		return digestOf("rank", d.relation(n).operator)
+		return digestOf("rank", d.producer(n))
 	case addsColumn(n, name), aggregates(n) && !slices.Contains(d.key(n), name):
-		return digestOf(name, d.relation(n).operator)
+		return digestOf(name, d.producer(n))
 	}
 	return d.operand(n, name)
+}
+
+// producer identifies the operator that computes a column of n.
+func (d *digester) producer(n *plan.Node) digest {
+	if d.ignoresRows {
+		return digestOf(n.Kind)
+	}
+	return d.relation(n).operator
 }
 
 func aggregates(n *plan.Node) bool { return n.Aggregate != nil || n.Window != nil || n.Match != nil }

@@ -220,6 +220,13 @@ func (f *follower) backfill(n, s *plan.Node) *placed {
 	if !f.isLenient {
 		return nil
 	}
+	// A view has been replaced. If the result's own nodes still compute the rows and columns that it reads, it keeps
+	// these nodes, because a scan of the new view would repeat rows.
+	for _, own := range f.lineage(func(x *plan.Node) bool { return f.stored.skipSteps(x) == s }) {
+		if columns := f.keptColumns(n, own); columns != nil {
+			return f.adapt(f.keep(own), n, columnNames(own), columns)
+		}
+	}
 	return f.build(n, needs{})
 }
 

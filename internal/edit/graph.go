@@ -56,6 +56,16 @@ func (g *graph) isStep(n *plan.Node) bool {
 	return len(n.Inputs) == 1 && n.Kind != plan.KindBackfill && !g.isStateful(n)
 }
 
+// yieldsOnlyLateRows reports whether no node reads the results of a window.
+func (g *graph) yieldsOnlyLateRows(n *plan.Node) bool {
+	for _, consumer := range g.consumers[n.ID] {
+		if consumer.Kind != plan.KindLateRows {
+			return false
+		}
+	}
+	return true
+}
+
 // skipSteps returns the nearest node, starting at n, that is not a step. It returns nil for nil.
 func (g *graph) skipSteps(n *plan.Node) *plan.Node {
 	for n != nil && g.isStep(n) {

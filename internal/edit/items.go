@@ -108,6 +108,14 @@ func (s subjects) of(n, result *plan.Node) subject {
 	return subject{"operator", n.Label()}
 }
 
+// pronoun refers to an operator in an item. The items of a script are about the result to which the operator belongs.
+func (s subjects) pronoun(n *plan.Node) string {
+	if s.isScript {
+		return "its " + string(n.Kind)
+	}
+	return "it"
+}
+
 // isShown reports whether a node has an item even if it has not changed.
 func (s subjects) isShown(g *graph, n *plan.Node) bool {
 	switch {

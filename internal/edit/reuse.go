@@ -61,7 +61,8 @@ func (m *merger) unpairReaders() {
 		for _, in := range n.Inputs {
 			m.readsBuiltView[id] = m.readsBuiltView[id] || m.readsBuiltView[in] || (isBuilt[in] && !isOwnKey)
 		}
-		if s := m.unchanged[n]; s != nil && m.readsBuiltView[id] {
+		appends := n.Sink != nil && !holdsResult(n) // it would get the rows of the view a second time
+		if s := m.unchanged[n]; s != nil && m.readsBuiltView[id] && !appends {
 			delete(m.unchanged, n)
 			delete(m.successor, s)
 		}
@@ -145,15 +146,19 @@ func (m *merger) isSameSink(n, s *plan.Node) bool {
 		return true
 	}
 	in, was := m.next.input(n, 0), m.stored.input(s, 0)
-	if !slices.Equal(columnNames(in), columnNames(was)) || !m.sameRows(in, was) {
+	next := m.next
+	if !holdsResult(n) { // a sink that appends cannot be built again together with a view
+		next = m.unrebuilt
+	}
+	if !slices.Equal(columnNames(in), columnNames(was)) || next.rows(in) != m.stored.rows(was) {
 		return false
 	}
 	for i, c := range in.Columns {
-		if m.next.column(in, c.Name) != m.stored.column(was, c.Name) || !sameValues(was.Columns[i].Type, c.Type) {
+		if next.column(in, c.Name) != m.stored.column(was, c.Name) || !sameValues(was.Columns[i].Type, c.Type) {
 			return false
 		}
 	}
-	return slices.Equal(upsertKey(m.next, n), upsertKey(m.stored, s))
+	return slices.Equal(upsertKey(next, n), upsertKey(m.stored, s))
 }
 
 // upsertKey identifies the columns by which a sink gets the upserts of a changelog. It is nil for other sinks.

@@ -206,7 +206,8 @@ func (r *reporter) continuedSink(n *plan.Node, x *result) {
 	}
 }
 
-// repeatsRows reports whether a sink reads input from its beginning that its stored sink has read before.
+// repeatsRows reports whether a sink reads input from its beginning that its stored sink has read before, either from
+// a source or through a view.
 func (r *reporter) repeatsRows(n, s *plan.Node) bool {
 	wasRead := map[digest]bool{}
 	for _, source := range r.stored.mainInputs(s, isSource) {
@@ -217,7 +218,7 @@ func (r *reporter) repeatsRows(n, s *plan.Node) bool {
 			return true
 		}
 	}
-	return false
+	return r.rescansInput(r.plan, n, s)
 }
 
 // checkDestination reports a new or moved sink whose destination has rows of an earlier sink. A sink of a changelog

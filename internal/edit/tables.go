@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators"
@@ -57,7 +59,7 @@ func (r *reporter) noteOperator(n, s *plan.Node) {
 		r.note(n, "", Changed, "its lateness was %s and is %s: a late row starts its window again if the window's state "+
 			"has been removed already", s.Window.Lateness, n.Window.Lateness)
 	case s == nil && n.Inexact && r.continuesIn[n] != nil && (isShown || r.plan.of(r.continuesIn[n]).stored != nil):
-		r.note(n, "", New, "it starts empty and sees only rows from now on")
+		r.note(n, "", New, "%s starts empty and sees only rows from now on", r.ofMerged.pronoun(n))
 	case !isShown: // its result says all that matters
 	case s == nil:
 		r.note(n, "", New, "it gets all rows of its input")
@@ -66,7 +68,7 @@ func (r *reporter) noteOperator(n, s *plan.Node) {
 	default:
 		r.note(n, "", Kept, "")
 	}
-	if s != nil && hasAccumulators(n) && r.continuesIn[n] != nil {
+	if s != nil && hasAccumulators(n) && r.continuesIn[n] != nil && !r.plan.yieldsOnlyLateRows(n) {
 		r.noteAggregates(n, s)
 	}
 }
@@ -96,8 +98,8 @@ func (r *reporter) noteAggregates(n, s *plan.Node) {
 		hasNamesake := slices.ContainsFunc(added, func(other plan.Agg) bool { return other.Name == a.Name })
 		isRedefined := added != nil && (hasNamesake || !hasOwnName(n))
 		if isRedefined && r.storedRows[groups.Name] > 0 {
-			r.note(n, r.partOf(a), Dropped, "it has another definition, so it starts empty (up to %d rows)",
-				r.storedRows[groups.Name])
+			r.note(n, r.partOf(a), Dropped, "it has another definition, so it starts empty (up to %s)",
+				english.Plural(int(r.storedRows[groups.Name]), "row", ""))
 		} else {
 			r.note(n, r.partOf(a), Removed, "its values are discarded")
 		}
@@ -147,7 +149,7 @@ func (r *reporter) noteRemoved(s *plan.Node) {
 // noteLost reports that the rows of a stored table are not kept, if it has any.
 func (r *reporter) noteLost(s *plan.Node, t *pb.Table, why string) {
 	if rows := r.storedRows[t.Name]; rows > 0 {
-		r.noteStored(s, t.Label, Dropped, "%s (up to %d rows)", why, rows)
+		r.noteStored(s, t.Label, Dropped, "%s (up to %s)", why, english.Plural(int(rows), "row", ""))
 	}
 }
 

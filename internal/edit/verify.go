@@ -73,6 +73,9 @@ func (m *merger) verify(p *merged) (err error) {
 		if why == "" && storesChanges && isAffected[id] && !e.retracts(n, x.stored) {
 			why = "its input or its options have changed, and earlier rows could not be retracted"
 		}
+		if why == "" && p.isStateful(n) && isAffected[id] && m.rescansInput(p, n, x.stored) {
+			why = "it gets all rows of a view again"
+		}
 		if why != "" {
 			waits[id] = true
 			m.constrain(p, n, why, isNeeded.has(n))
@@ -80,6 +83,23 @@ func (m *merger) verify(p *merged) (err error) {
 		}
 	}
 	return err
+}
+
+// rescansInput reports whether a node of the merged plan gets all rows of a view whose tables its stored node has read
+// before. That happens to a sink that continues, if the program changes a view that it reads.
+func (m *merger) rescansInput(p *merged, n, s *plan.Node) bool {
+	scansView := func(x *plan.Node) bool {
+		isAddedByProgram := p.of(x).stored == nil && p.of(x).next != nil
+		return x.Kind == plan.KindBackfill && isAddedByProgram && p.scanned(x).View != nil
+	}
+	for _, backfill := range p.mainInputs(n, scansView) {
+		for _, source := range p.mainInputs(backfill, isSource) {
+			if !source.Source.Constant && slices.ContainsFunc(m.stored.mainInputs(s, isSource), source.IsTwinOf) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // constrain adds the mildest constraint that may let a node keep its state.

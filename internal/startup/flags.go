@@ -139,8 +139,8 @@ func (f Flags) checkRebuild(p *plan.Plan, last *pb.Manifest) error {
 	}
 	for _, name := range f.Rebuild {
 		if !slices.Contains(views, name) {
-			return base.WithKind(base.Invalid, fmt.Errorf("--rebuild %s: the job's SQL has no materialized view of this "+
-				"name; it has %s", name, cmp.Or(strings.Join(views, ", "), "none")))
+			return base.WithKind(base.Invalid, fmt.Errorf("--rebuild %s: the job has no failed result, and no materialized "+
+				"view in SQL, of this name; it has %s", name, cmp.Or(strings.Join(views, ", "), "none")))
 		}
 	}
 	return nil

@@ -366,14 +366,15 @@ func (c *compiler) checkInputs(q *result) (err error) {
 		}
 		inputs = append(inputs, input)
 		wasRead := source == nil || (!t.Changing && c.EarlierInput(source.name).Columns.Schema != nil)
-		if c.viewTables[t] != nil && q.OnlyLooksUp(t.ID) && !q.needsTime(t) { // connect replays its rows
+		isScanned := c.backfills(q, t) || (q.OnlyLooksUp(t.ID) && !q.needsTime(t))
+		if c.viewTables[t] != nil && isScanned && !c.continuesWith(q, t) { // connect provides its stored rows
 			wasRead = false
 		}
 		if i := slices.Index(before, input); i >= 0 {
 			before = slices.Delete(before, i, i+1)
 		} else if resumes && wasRead {
 			err = fmt.Errorf("the INSERT into %q continues at its position, so it would miss the earlier rows of "+
-				"%q, which is a new or changed input: insert into a table with another name and destination, "+
+				"%q, which is an additional or changed input: insert into a table with another name and destination, "+
 				"or start over with --fresh", q.name, t.Name)
 		}
 	}
