@@ -22,7 +22,6 @@ type Builder struct {
 // column is a vector that owns its memory and grows.
 type column struct {
 	Vector
-	dict *dictionary // nil unless dictionary encoding is enabled
 
 	// A nested column keeps its values in adjacent child columns, into which the Offsets of a list
 	// or map point. firstChild is 0 for other columns.
@@ -56,11 +55,7 @@ func (c *column) startBatch() {
 	// The next ones are slightly larger, so that appends rarely have to reallocate.
 	c.nextLen, c.nextBytes = c.Len+c.Len/8, len(c.Data)+len(c.Data)/8
 	c.Vector = Vector{Type: c.Type, Layout: c.Layout}
-	switch {
-	case c.Layout != types.Bytes: // an empty column needs no buffer
-	case c.dict != nil && c.dict.startBatch():
-		c.Indices = []int32{}
-	case c.Type.ID() != arrow.STRUCT:
+	if c.Layout == types.Bytes && c.Type.ID() != arrow.STRUCT {
 		c.Offsets = []int32{0}
 	}
 }
@@ -79,8 +74,6 @@ func (b *Builder) Reserve() {
 			c.Floats = append(uncleared.WithCap[float64](n), c.Floats...)
 		case c.Layout == types.Decimal:
 			c.Decimals = append(make([]decimal.Num, 0, n), c.Decimals...)
-		case c.Indices != nil:
-			c.Indices = append(uncleared.WithCap[int32](n+1), c.Indices...)
 		case c.Offsets != nil:
 			c.Offsets = append(uncleared.WithCap[int32](n+1), c.Offsets...)
 			c.Data = append(uncleared.Make(c.nextBytes)[:0], c.Data...)
@@ -166,10 +159,8 @@ func (b *Builder) AppendString(col int, v string) {
 		b.appendNested(col, v)
 		return
 	}
-	if c.Indices == nil || !c.appendIndex(v) {
-		c.Data = append(c.Data, v...)
-		c.Offsets = append(c.Offsets, int32(len(c.Data)))
-	}
+	c.Data = append(c.Data, v...)
+	c.Offsets = append(c.Offsets, int32(len(c.Data)))
 	b.stringBytes += len(v)
 	c.markValid()
 }
@@ -177,7 +168,7 @@ func (b *Builder) AppendString(col int, v string) {
 // AppendStrings appends the n strings values[0], values[stride], values[2*stride] and so on.
 func (b *Builder) AppendStrings(col, n int, values []string, stride int) {
 	c := &b.cols[col]
-	if c.Indices != nil || c.firstChild > 0 {
+	if c.firstChild > 0 {
 		for k := range n {
 			b.AppendString(col, values[k*stride])
 		}
@@ -222,12 +213,7 @@ func (b *Builder) AppendNull(col int) {
 	if c.Nulls == nil {
 		c.Nulls = make([]bool, c.Len, c.Len+16)
 	}
-	if c.Indices != nil { // keep the placeholder out of the dictionary
-		c.Indices = append(c.Indices, 0)
-		c.markValid()
-	} else {
-		b.Append(col, types.Value{})
-	}
+	b.Append(col, types.Value{})
 	c.Nulls[c.Len-1] = true
 }
 
@@ -247,15 +233,11 @@ func (b *Builder) TruncateColumn(col, n int) {
 	if c.Len <= n {
 		return
 	}
-	if c.Indices != nil {
-		for i := n; i < c.Len; i++ {
-			b.stringBytes -= len(c.dictionaryValue(i))
-		}
-	} else if c.Layout == types.Bytes {
+	if c.Layout == types.Bytes {
 		b.stringBytes -= len(c.Data) - int(c.Offsets[n])
 		c.Offsets, c.Data = c.Offsets[:n+1], c.Data[:c.Offsets[n]]
 	}
-	c.Len, c.Nulls, c.Indices = n, prefix(c.Nulls, n), prefix(c.Indices, n)
+	c.Len, c.Nulls = n, prefix(c.Nulls, n)
 	c.Ints, c.Floats = prefix(c.Ints, n), prefix(c.Floats, n)
 	c.Bools, c.Decimals = prefix(c.Bools, n), prefix(c.Decimals, n)
 }
@@ -290,14 +272,8 @@ func (b *Builder) arrays(first, n int) []arrow.Array {
 
 func (b *Builder) array(col int) arrow.Array {
 	c := &b.cols[col]
-	if c.Indices != nil && len(c.dict.index) == 0 { // only nulls, whose index 0 would dangle
-		c.abandonDictionary()
-	}
-	switch {
-	case c.firstChild > 0:
+	if c.firstChild > 0 {
 		return Nest(c.Type, c.Len, c.Nulls, c.Offsets, b.arrays(c.firstChild, c.children))
-	case c.Indices != nil:
-		return c.dictionaryArray()
 	}
 	return c.Array()
 }

@@ -31,24 +31,6 @@ func (m *mixed) Next() bool                     { m.at++; return m.at <= len(m.r
 func (m *mixed) RecordBatch() arrow.RecordBatch { return m.recs[m.at-1] }
 func (m *mixed) Err() error                     { return nil }
 
-// growing returns records in which each dictionary extends the previous dictionary, until it is
-// replaced.
-func growing() (recs []arrow.RecordBatch) {
-	schema := arrow.NewSchema([]arrow.Field{{Name: "s", Type: arrow.BinaryTypes.String}}, nil)
-	for range 2 {
-		b := batch.NewBuilder(schema)
-		b.EnableDictionaries()
-		for i := range 4 {
-			for k := range 2000 {
-				b.AppendString(0, fmt.Sprint("a text that repeats ", k%(100*(i+1))))
-			}
-			cols := b.Build()
-			recs = append(recs, array.NewRecordBatch(batch.SchemaOf(schema, cols), cols, 2000))
-		}
-	}
-	return recs
-}
-
 // Dictionary-encoded input is written to Parquet with a plain string type.
 func TestDictionariesBecomeStrings(t *testing.T) {
 	tier.Integration(t)
@@ -68,7 +50,7 @@ func TestDictionariesBecomeStrings(t *testing.T) {
 	}
 	coded := &arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int32, ValueType: arrow.BinaryTypes.String}
 	first, second := record(coded, "a", "b", "a", "(null)"), record(arrow.BinaryTypes.String, "c", "b")
-	for _, recs := range [][]arrow.RecordBatch{{first, second, first}, {second, first}, growing()} {
+	for _, recs := range [][]arrow.RecordBatch{{first, second, first}, {second, first}, {first, first, record(coded, "c", "a")}} {
 		var body bytes.Buffer
 		if err := file.Write(&body, file.Parquet, &mixed{recs: recs}); err != nil {
 			t.Fatal(err)

@@ -33,7 +33,6 @@ var rules = []rule{
 	{"runtime-filter", pushRuntimeFilter},
 	{"partial-aggregation", preAggregate},
 	{"dictionary-scan", scanDictionaries},
-	{"dictionary-output", outputDictionaries},
 	{"lazy-join-index", func(n *Node) string {
 		return n.enable(operator.IndexLazily, "indexes short-lived rows only when they are probed")
 	}},
@@ -137,30 +136,15 @@ func scanDictionaries(n *Node) string {
 			return "" // the lane computes event times from plain columns
 		}
 	}
-	flow := dictionaryFlow{operators: true}
-	if !flow.accepted(n.Consumers) {
+	if !acceptDictionaries(n.Consumers) {
 		return ""
 	}
 	n.Enabled |= operator.EmitDictionaries
 	return "may keep strings dictionary-encoded"
 }
 
-// outputDictionaries lets an operator encode repeated strings. These dictionaries change with every
-// batch, so they help only sinks.
-func outputDictionaries(n *Node) string {
-	if flow := (dictionaryFlow{}); !flow.accepted(n.Consumers) || !hasStrings(n.Out.Columns.Fields()) {
-		return ""
-	}
-	return n.enable(operator.EmitDictionaries, "emits repeated strings as dictionaries")
-}
-
-// dictionaryFlow follows dictionary-encoded columns downstream.
-type dictionaryFlow struct {
-	operators bool // they may reach shuffles and stateful operators
-}
-
-// accepted reports whether the nodes, and all nodes that they forward to, accept dictionaries.
-func (f *dictionaryFlow) accepted(nodes []*Node) bool {
+// acceptDictionaries reports whether the nodes, and all nodes that they forward to, accept dictionaries.
+func acceptDictionaries(nodes []*Node) bool {
 	for _, n := range nodes {
 		var ok bool
 		switch {
@@ -168,11 +152,11 @@ func (f *dictionaryFlow) accepted(nodes []*Node) bool {
 			ok = !n.In[0].Upserts && connectors.OfSink(n.Spec.Impl).Dictionaries
 		case n.Shuffles(): // only single-column keys can be encoded from a dictionary
 			key := n.Out.KeyFields()
-			ok = f.operators && (len(key) == 1 || !hasStrings(key)) && f.accepted(n.Consumers)
+			ok = (len(key) == 1 || !hasStrings(key)) && acceptDictionaries(n.Consumers)
 		case n.supports(operator.ForwardsDictionaries):
-			ok = f.accepted(n.Consumers)
+			ok = acceptDictionaries(n.Consumers)
 		default: // a late output would forward the input rows
-			ok = f.operators && n.supports(operator.ConsumesDictionaries) && !n.hasLateOutput()
+			ok = n.supports(operator.ConsumesDictionaries) && !n.hasLateOutput()
 		}
 		if !ok {
 			return false

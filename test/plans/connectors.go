@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/testutil/optest"
 )
 
 // row is a row of a source. The pointers may be nil, for null.
@@ -223,7 +224,7 @@ func (r *reader) optimized(rows []row) (_ arrow.RecordBatch, selection []int32) 
 	}
 	for i, c := range cols {
 		if r.req.Dictionaries && operator.IsBytes(c.DataType()) && r.r.IntN(4) > 0 {
-			cols[i] = operator.DictionaryOf(c, operator.Iota(len(rows)))
+			cols[i] = optest.DictionaryOf(c, operator.Iota(len(rows)))
 		}
 	}
 	return array.NewRecordBatch(batch.SchemaOf(r.schema, cols), cols, int64(len(rows))), selection

@@ -36,7 +36,8 @@ func (p *pairColumns) gather(j *join, pairs []pair) []arrow.Array {
 	}
 	j.rows, j.stored = rows, slots
 	// Take all build-side columns in one call, because a stored row's strings are decoded together.
-	kept := j.takeStored(p, slots)
+	build := j.state[1-j.in]
+	kept := build.rows.TakeFields(p.stored(1-j.in), build.cols, slots)
 	cols := make([]arrow.Array, len(p.from))
 	for i, s := range p.from {
 		switch {
@@ -52,54 +53,10 @@ func (p *pairColumns) gather(j *join, pairs []pair) []arrow.Array {
 		case missing:
 			cols[i] = takeOrNull(j.b.Cols[s.column], rows)
 		default:
-			c := operator.Plain(batch.Take(j.b.Cols[s.column], rows))
-			if s.side == p.dictionarySide && operator.IsBytes(c.DataType()) {
-				c = operator.DictionaryOf(c, operator.Iota(len(rows)))
-			}
-			cols[i] = c
+			cols[i] = operator.Plain(batch.Take(j.b.Cols[s.column], rows))
 		}
 	}
 	return cols
-}
-
-// takeStored materializes the build-side columns of p for the given entries.
-func (j *join) takeStored(p *pairColumns, rows []uint32) []arrow.Array {
-	s, fields := j.state[1-j.in], p.stored(1-j.in)
-	if p.dictionarySide != 1-j.in {
-		return s.rows.TakeFields(fields, s.cols, rows)
-	}
-	// Copy the strings of each distinct entry once, as the values of a dictionary.
-	distinct, numbers := j.distinct.Of(rows)
-	var strs, others []int
-	for _, f := range fields {
-		if operator.IsBytes(s.fields[f].Type) {
-			strs = append(strs, f)
-		} else {
-			others = append(others, f)
-		}
-	}
-	values, rest := s.rows.TakeFields(strs, s.cols, distinct), s.rows.TakeFields(others, s.cols, rows)
-	out := make([]arrow.Array, len(fields))
-	for i, f := range fields {
-		if operator.IsBytes(s.fields[f].Type) {
-			out[i], values = operator.DictionaryOf(values[0], numbers), values[1:]
-		} else {
-			out[i], rest = rest[0], rest[1:]
-		}
-	}
-	return out
-}
-
-// encodeStrings makes gather return the strings of one side as dictionaries.
-func (p *pairColumns) encodeStrings(side int) {
-	p.dictionarySide = side
-	fields := slices.Clone(p.schema.Fields())
-	for i, s := range p.from {
-		if s.side == side && operator.IsBytes(fields[i].Type) {
-			fields[i].Type = operator.DictionaryType(fields[i].Type)
-		}
-	}
-	p.schema = arrow.NewSchema(fields, nil)
 }
 
 // windowBounds returns the ends of windows as a timestamp column, or their starts if startOf is not
@@ -183,9 +140,6 @@ func newPairEmitter(j *joinPlan, n *operator.Node, lane operator.Lane) (e *pairE
 	e.columns.schema = n.Out.Columns
 	if lane.Filter != nil {
 		e.filter = newPairFilter(lane.Filter, e.columns)
-	}
-	if n.Enabled.Has(operator.EmitDictionaries) {
-		e.columns.encodeStrings(j.dimension())
 	}
 	return e, nil
 }

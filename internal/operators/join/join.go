@@ -52,7 +52,6 @@ type join struct {
 
 	rows, passed []int32 // scratch
 	stored       []uint32
-	distinct     operator.DistinctRows
 
 	prepared struct{ from, to int }    // the probes whose suffixes are in joinState.next
 	warm     [objstate.WarmRows]uint32 // scratch

@@ -210,9 +210,6 @@ func (Kind) Features(n *operator.Node) operator.Features {
 	if j.computesColumns() {
 		return f
 	}
-	if j.dimension() >= 0 {
-		f |= operator.EmitDictionaries
-	}
 	return f | operator.MaterializeLate
 }
 

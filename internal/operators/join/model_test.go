@@ -44,12 +44,11 @@ type joinRig struct {
 	feeds [2]*optest.Feed
 	op    operator.Operator
 
-	water        base.Time
-	present      [2][]joinRow
-	total        map[string]int // rows in the output
-	every        int64          // distinguishes rows of a unique key
-	ignores      bool           // the next operator ignores rows with v = 1 in the first input
-	dictionaries bool           // the readers take dictionaries
+	water   base.Time
+	present [2][]joinRow
+	total   map[string]int // rows in the output
+	every   int64          // distinguishes rows of a unique key
+	ignores bool           // the next operator ignores rows with v = 1 in the first input
 }
 
 // joinSchema returns the columns of the inputs. The last one has numbers or text.
@@ -81,9 +80,6 @@ func (g *joinRig) Open() {
 	g.node.Enabled = Kind{}.Features(g.node)
 	if g.ignores && g.node.Enabled.Has(operator.MaterializeLate) {
 		lane.Filter = optest.DropOnes{Column: 1, Rest: []int{0, 2}, T: g.t}
-	}
-	if !g.dictionaries {
-		g.node.Enabled &^= operator.EmitDictionaries
 	}
 	var err error
 	if g.op, err = (Kind{}).Open(g.node, lane); err != nil {
@@ -419,7 +415,7 @@ func TestJoinHistoriesWithoutExpiry(t *testing.T) {
 		for i := range in {
 			in[i].Changelog = in[i].Unique == nil && r.IntN(3) > 0
 		}
-		runJoin(t, seed, &joinRig{r: r, dictionaries: r.IntN(2) == 0}, spec, in)
+		runJoin(t, seed, &joinRig{r: r}, spec, in)
 	}
 }
 
@@ -427,29 +423,7 @@ func TestJoinHistories(t *testing.T) {
 	for seed := range optest.Seeds(60) {
 		r := rand.New(rand.NewPCG(seed, 7))
 		spec, in := randomJoin(r)
-		runJoin(t, seed, &joinRig{r: r, ignores: r.IntN(3) == 0, dictionaries: r.IntN(2) == 0}, spec, in)
-	}
-}
-
-// A join emits the strings of its unique side as dictionaries.
-func TestJoinEmitsDictionaries(t *testing.T) {
-	for seed := range optest.Seeds(30) {
-		r := rand.New(rand.NewPCG(seed, 8))
-		spec, in := randomJoin(r)
-		spec.Join.How, spec.Join.Window = plan.InnerJoin, nil
-		spec.Join.Select = nil
-		if r.IntN(2) == 0 {
-			spec.Join.Within = nil
-		}
-		for _, c := range []string{"a.k", "a.v", "a.note", "b.k", "b.v", "b.note"} {
-			spec.Join.Select = append(spec.Join.Select, plan.Col(c).As(c))
-		}
-		unique := r.IntN(2)
-		for i := range in {
-			in[i].Columns, in[i].Changelog, in[i].Unique = joinSchema(arrow.BinaryTypes.Binary), false, nil
-		}
-		in[unique].Unique = [][]string{{"k"}}
-		runJoin(t, seed, &joinRig{r: r, dictionaries: true}, spec, in)
+		runJoin(t, seed, &joinRig{r: r, ignores: r.IntN(3) == 0}, spec, in)
 	}
 }
 

@@ -23,8 +23,6 @@ type pair struct {
 type pairColumns struct {
 	schema *arrow.Schema
 	from   []pairSource
-	// dictionarySide is the side whose strings are emitted as dictionaries, or -1.
-	dictionarySide int
 }
 
 // pairSource locates one column.

@@ -296,14 +296,6 @@ func (j *joinPlan) computesColumns() bool {
 	})
 }
 
-// dimension returns the unique side of a many-to-one inner join, whose values repeat in the output, or -1.
-func (j *joinPlan) dimension() int {
-	if j.spec.How != plan.InnerJoin || j.sides[0].unique == j.sides[1].unique {
-		return -1
-	}
-	return slices.IndexFunc(j.sides[:], func(s joinSide) bool { return s.unique })
-}
-
 // isExistence reports whether this is a semi or anti join, which emits only left rows.
 func (j *joinPlan) isExistence() bool {
 	return j.spec.How == plan.SemiJoin || j.spec.How == plan.AntiJoin
@@ -312,7 +304,7 @@ func (j *joinPlan) isExistence() bool {
 // columnsFor locates the columns that the expressions read. Column names must be qualified.
 func (j *joinPlan) columnsFor(exprs ...plan.Expr) pairColumns {
 	schema, columns := j.names.read(exprs)
-	p := pairColumns{schema: schema, dictionarySide: -1}
+	p := pairColumns{schema: schema}
 	for _, c := range columns {
 		s := pairSource{side: c.side}
 		switch {

@@ -17,7 +17,7 @@ type pairFilter struct {
 }
 
 func newPairFilter(next operator.RuntimeFilter, output pairColumns) *pairFilter {
-	f := &pairFilter{next: next, out: output.schema, columns: pairColumns{dictionarySide: -1}}
+	f := &pairFilter{next: next, out: output.schema}
 	for _, i := range next.FilterColumns() {
 		f.columns.from = append(f.columns.from, output.from[i])
 	}

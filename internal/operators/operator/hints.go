@@ -20,7 +20,7 @@ const (
 
 // Optimizations that a rule may enable in Hints.
 const (
-	EmitDictionaries Features = 1 << (iota + 8) // dictionary-encode strings in the output
+	EmitDictionaries Features = 1 << (iota + 8) // of a source: strings may stay dictionary-encoded
 	MaterializeLate                             // apply Lane.Filter before building output rows
 	IndexLazily                                 // keep short-lived rows in their batches until they are probed
 	SliceWindows                                // aggregate each row into one pane, not into all of its windows

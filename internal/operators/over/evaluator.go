@@ -39,9 +39,6 @@ type function struct {
 
 func newEvaluator(t *table, n *operator.Node, store *objstate.Store) (e *evaluator, err error) {
 	e = &evaluator{table: t, store: store, out: rowstore.NewChangeBuilder(n.Out)}
-	if n.Enabled.Has(operator.EmitDictionaries) {
-		e.out.EnableDictionaries()
-	}
 	for i, a := range t.Aggs {
 		if !isAggregate(a) {
 			f := function{Agg: a, col: len(t.rows.Fields) + i, field: slices.Index(t.in.Names(), a.Column)}

@@ -225,7 +225,7 @@ func (Kind) Features(n *operator.Node) operator.Features {
 	if n.Spec.Over.AppendOnly { // late rows would pass dictionaries on
 		return 0
 	}
-	return operator.ConsumesDictionaries | operator.EmitDictionaries
+	return operator.ConsumesDictionaries
 }
 
 // CanScan implements operator.Scannable.

@@ -15,9 +15,6 @@ type miniBatch[R interface{ ChangedKeys() int }] struct {
 
 func (m *miniBatch[R]) init(n *operator.Node, newRound func() R, flushRound func(R, operator.Collector) error) {
 	m.pending, m.out, m.flushRound = operator.NewRounds(newRound), rowstore.NewChangeBuilder(n.Out), flushRound
-	if n.Enabled.Has(operator.EmitDictionaries) {
-		m.out.EnableDictionaries()
-	}
 }
 
 // endBatch emits the oldest round if too many changes are buffered, given the current round's size.

@@ -187,16 +187,15 @@ func (TopKind) Retention(n *operator.Node) ([]operator.Retention, error) {
 
 // Features implements operator.Optimizable.
 func (TopKind) Features(n *operator.Node) operator.Features {
-	const dictionaries = operator.ConsumesDictionaries | operator.EmitDictionaries
 	switch chosen := strategyOf(n.Spec.Top, n.In[0]); {
 	case chosen == keepFirstStrategy:
 		return 0
 	case chosen == keepLastStrategy || n.In[0].Changelog: // a retraction may promote any row
-		return dictionaries
+		return operator.ConsumesDictionaries
 	case isSorted(n) && chosen != windowStrategy: // tiedTop has no abbreviated keys
-		return dictionaries
+		return operator.ConsumesDictionaries
 	}
-	return dictionaries | operator.Prefilters
+	return operator.ConsumesDictionaries | operator.Prefilters
 }
 
 // Positions implements operator.Positional. Only deduplication by event time uses positions.

@@ -51,9 +51,6 @@ func newWindowTop(n *operator.Node, lane operator.Lane) *windowTop {
 	t.bounds = rankBounds{n: spec.N, dense: spec.Dense, keys: t.keys}
 	t.keys.AddSidecar(&t.bounds)
 	t.rows, t.due = rowstore.NewExpiringSorted(t.keys, n.Spec.Name, SortedOrder(spec, in), periodWidth)
-	if n.Enabled.Has(operator.EmitDictionaries) {
-		t.out.EnableDictionaries()
-	}
 	return t
 }
 

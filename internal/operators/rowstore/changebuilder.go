@@ -83,8 +83,7 @@ func (r *ChangeBuilder) Flush(out operator.Collector) error {
 	if n == 0 {
 		return nil
 	}
-	cols := r.Drain()
-	b := batch.New(batch.SchemaOf(r.Schema, cols), cols, n, nil)
+	b := batch.New(r.Schema, r.Drain(), n, nil)
 	b.Rows = r.data
 	if !r.timed {
 		b.Times = nil

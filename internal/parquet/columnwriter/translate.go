@@ -2,7 +2,6 @@ package columnwriter
 
 import (
 	"slices"
-	"unsafe"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -62,27 +61,20 @@ func (c *column) translate(values arrow.Array) (indices []uint32, ok bool) {
 	if t, ok := c.dictionary.(*stringDictionary); ok {
 		t.limit = inputDictionaryBytes
 	}
-	n := values.Len()
-	if !c.from.sharesBuffers(values) {
-		c.from.release()
+	if c.from.values == values.Data() {
+		return c.from.indices, true
 	}
-	if known := len(c.from.indices); known < n {
-		c.from.indices = slices.Grow(c.from.indices, n-known)[:n]
-		if !c.dictionary.encode(c.values.add(nil, values, known, n-known, nil), c.from.indices[known:]) {
-			c.from.release()
-			return nil, false
-		}
-		if c.from.values != nil {
-			c.from.values.Release()
-		}
-		c.from.values = values.Data()
-		c.from.values.Retain()
+	c.from.release()
+	indices = make([]uint32, values.Len())
+	if !c.dictionary.encode(c.values.add(nil, values, 0, values.Len(), nil), indices) {
+		return nil, false
 	}
-	return c.from.indices[:n], true
+	c.from = translation{values: values.Data(), indices: indices}
+	c.from.values.Retain()
+	return indices, true
 }
 
-// translation caches the result of translate. Consecutive batches often share or extend a
-// dictionary.
+// translation caches the result of translate. Consecutive batches often share a dictionary.
 type translation struct {
 	values  arrow.ArrayData // retained, so that its address cannot be reused; may be nil
 	indices []uint32
@@ -93,20 +85,6 @@ func (s *translation) release() {
 		s.values.Release()
 	}
 	*s = translation{}
-}
-
-// sharesBuffers reports whether values uses the same memory as the cached dictionary.
-func (s *translation) sharesBuffers(values arrow.Array) bool {
-	d := values.Data()
-	if s.values == nil || s.values == d {
-		return true
-	}
-	same := s.values.Offset() == d.Offset()
-	for i := 1; same && i < len(d.Buffers()); i++ {
-		a, b := s.values.Buffers()[i], d.Buffers()[i]
-		same = a != nil && b != nil && unsafe.SliceData(a.Bytes()) == unsafe.SliceData(b.Bytes())
-	}
-	return same
 }
 
 // indexEncoder appends translated dictionary indices to a page.

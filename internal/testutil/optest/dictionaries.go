@@ -4,6 +4,9 @@ import (
 	"math/rand/v2"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/bitutil"
+	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -37,5 +40,28 @@ func asDictionary(c arrow.Array) arrow.Array {
 		}
 		indexes[i] = known[v]
 	}
-	return operator.DictionaryOf(batch.Take(c, rows), indexes)
+	return DictionaryOf(batch.Take(c, rows), indexes)
+}
+
+// DictionaryOf builds a dictionary column. It takes ownership of values.
+func DictionaryOf(values arrow.Array, indexes []int32) arrow.Array {
+	defer values.Release()
+	var valid *memory.Buffer
+	nulls := 0
+	if values.NullN() > 0 { // consumers expect nulls in the indices, not in the dictionary
+		bits := make([]byte, (len(indexes)+7)/8)
+		for k, i := range indexes {
+			if values.IsNull(int(i)) {
+				nulls++
+			} else {
+				bitutil.SetBit(bits, k)
+			}
+		}
+		valid = memory.NewBufferBytes(bits)
+	}
+	typ := &arrow.DictionaryType{IndexType: arrow.PrimitiveTypes.Int32, ValueType: values.DataType()}
+	d := array.NewDataWithDictionary(typ, len(indexes),
+		[]*memory.Buffer{valid, memory.NewBufferBytes(arrow.GetBytes(indexes))}, nulls, 0, values.Data().(*array.Data))
+	defer d.Release()
+	return array.MakeFromData(d)
 }

@@ -1,8 +1,6 @@
 package lane
 
 import (
-	"unsafe"
-
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
@@ -20,24 +18,22 @@ func sameTypes(a, b *batch.Batch) bool {
 	return true
 }
 
-// unifyDictionaries minimizes the dictionaries in a section whose batches have the same types. A
-// dictionary that is a prefix of a later one is replaced by it, so that it is stored once. A column
-// is decoded if its dictionaries are larger than its plain strings.
-func unifyDictionaries(schema *arrow.Schema, batches []*batch.Batch) error {
+// decodeLargeDictionaries decodes each column of a section whose dictionaries are larger than its plain
+// strings, as after a selective filter. The batches must have the same types.
+func decodeLargeDictionaries(schema *arrow.Schema, batches []*batch.Batch) error {
 	for i := range batches[0].Cols {
 		if batches[0].Cols[i].DataType().ID() != arrow.DICTIONARY {
 			continue
 		}
-		var last *array.Dictionary
-		plainBytes, dictionaries := int64(0), int64(0)
-		for k := len(batches) - 1; k >= 0; k-- {
-			c := batches[k].Cols[i].(*array.Dictionary)
-			plainBytes += batch.Bytes(batches[k].Cols[i : i+1])
-			if last != nil && isPrefix(c.Dictionary(), last.Dictionary()) {
-				setColumn(schema, &batches[k], i, withDictionary(c, last))
-				continue
+		var last arrow.ArrayData
+		var plainBytes, dictionaries int64
+		for _, b := range batches {
+			plainBytes += batch.Bytes(b.Cols[i : i+1])
+			// A dictionary that consecutive batches share is stored once.
+			if entries := b.Cols[i].(*array.Dictionary).Dictionary(); entries.Data() != last {
+				last = entries.Data()
+				dictionaries += batch.Bytes([]arrow.Array{entries})
 			}
-			last, dictionaries = c, dictionaries+batch.Bytes([]arrow.Array{c.Dictionary()})
 		}
 		if dictionaries <= plainBytes {
 			continue
@@ -51,32 +47,6 @@ func unifyDictionaries(schema *arrow.Schema, batches []*batch.Batch) error {
 		}
 	}
 	return nil
-}
-
-// isPrefix reports whether a aliases the start of b.
-func isPrefix(a, b arrow.Array) bool {
-	if a.Data() == b.Data() {
-		return true
-	}
-	if a.Len() == 0 || a.Len() > b.Len() || a.Data().Offset() != b.Data().Offset() {
-		return false
-	}
-	for i, x := range a.Data().Buffers()[1:] {
-		y := b.Data().Buffers()[1+i]
-		if x == nil || y == nil || unsafe.SliceData(x.Bytes()) != unsafe.SliceData(y.Bytes()) {
-			return false
-		}
-	}
-	return true
-}
-
-// withDictionary returns the indices of c over the dictionary of from.
-func withDictionary(c, from *array.Dictionary) arrow.Array {
-	d := c.Data()
-	data := array.NewDataWithDictionary(c.DataType(), d.Len(), d.Buffers(), d.NullN(), d.Offset(),
-		from.Dictionary().Data().(*array.Data))
-	defer data.Release()
-	return array.MakeFromData(data)
 }
 
 // setColumn replaces column i of a batch with c, and takes ownership of c.

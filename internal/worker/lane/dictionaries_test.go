@@ -6,45 +6,48 @@ import (
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/testutil/optest"
 )
 
-// A section stores a growing dictionary once, and stores plain strings if they are smaller.
-func TestUnifyDictionaries(t *testing.T) {
+// A section keeps a dictionary that its batches share, unless plain strings are smaller.
+func TestDecodeLargeDictionaries(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{{Name: "s", Type: arrow.BinaryTypes.String}}, nil)
 	build := batch.NewBuilder(schema)
-	build.EnableDictionaries()
+	for i := range 100 {
+		build.AppendString(0, fmt.Sprint(strings.Repeat("text ", 10), i))
+	}
+	entries := build.Build()[0]
+	defer entries.Release()
 	next := func(from, rows int) (*batch.Batch, []string) {
+		var indices []int32
 		var want []string
 		for i := range rows {
-			want = append(want, fmt.Sprint(strings.Repeat("text ", 10), from+i%100))
-			build.AppendString(0, want[i])
+			at := (from + i) % entries.Len()
+			indices, want = append(indices, int32(at)), append(want, entries.ValueStr(at))
 		}
-		cols := build.Build()
+		entries.Retain()
+		cols := []arrow.Array{optest.DictionaryOf(entries, indices)}
 		return batch.New(batch.SchemaOf(schema, cols), cols, rows, nil), want
 	}
 	for _, c := range []struct {
 		rows int
 		want arrow.Type
-	}{{1000, arrow.DICTIONARY}, {1, arrow.STRING}} {
+	}{{50, arrow.DICTIONARY}, {1, arrow.STRING}} {
 		var batches []*batch.Batch
 		var want [][]string
 		for i := range 4 {
 			b, values := next(50*i, c.rows)
 			batches, want = append(batches, b), append(want, values)
 		}
-		if err := unifyDictionaries(schema, batches); err != nil {
+		if err := decodeLargeDictionaries(schema, batches); err != nil {
 			t.Fatal(err)
 		}
 		for k, b := range batches {
 			col := b.Cols[0]
 			if col.DataType().ID() != c.want || b.Schema.Field(0).Type.ID() != c.want {
 				t.Errorf("batches of %d rows have the type %s and the schema %s", c.rows, col.DataType(), b.Schema)
-			}
-			if d, ok := col.(*array.Dictionary); ok && d.Dictionary().Data() != batches[0].Cols[0].(*array.Dictionary).Dictionary().Data() {
-				t.Errorf("batch %d has another dictionary than the first", k)
 			}
 			for i, v := range want[k] {
 				if col.ValueStr(i) != v {

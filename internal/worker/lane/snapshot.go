@@ -213,7 +213,7 @@ func (e *encoded) encode() error {
 		keep := r.bytes <= e.keep // otherwise the publisher reads them back
 		for len(r.batches) > 0 {
 			n, rows := firstSection(r.batches)
-			if err := unifyDictionaries(r.schema, r.batches[:n]); err != nil {
+			if err := decodeLargeDictionaries(r.schema, r.batches[:n]); err != nil {
 				return fmt.Errorf("sink %q: %w", r.slot.Sink, err)
 			}
 			schema, signs := pack.WithSigns(r.schema, r.batches[:n])
