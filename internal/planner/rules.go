@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/internal/operators/window"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
@@ -86,17 +87,49 @@ func pushPredicate(n *Node) string {
 	return "may skip rows rejected by " + names
 }
 
-// pushLimit matches window -> key-by -> top-N, and lets the window drop results that cannot be in the top N.
+// pushLimit matches window -> projections -> key-by -> top-N, and lets the window drop results that cannot be
+// in the top N.
 func pushLimit(n *Node) string {
-	keyBy := n.onlyConsumer()
-	top := keyBy.onlyConsumer()
-	if top == nil || keyBy.Spec.Key == nil || top.Spec.Top == nil {
+	if n.Spec.Kind != plan.KindWindow {
 		return ""
 	}
-	if n.Limit = window.LimitOf(&n.Node, keyBy.Spec.Key, top.Spec.Top); n.Limit == nil {
+	origins := map[string]string{}
+	for _, name := range n.Out.Names() {
+		origins[name] = name
+	}
+	next := n.onlyConsumer()
+	for ; next != nil && next.Spec.Kind == plan.KindProject; next = next.onlyConsumer() {
+		if origins = traceColumns(next, origins); origins == nil {
+			return ""
+		}
+	}
+	top := next.onlyConsumer()
+	if top == nil || next.Spec.Key == nil || top.Spec.Top == nil {
+		return ""
+	}
+	if n.Limit = window.LimitOf(&n.Node, next.Spec.Key, top.Spec.Top, origins); n.Limit == nil {
 		return ""
 	}
 	return "returns only " + n.Limit.String()
+}
+
+// traceColumns maps the output columns of a projection to the columns of a window, given that map for its input.
+// It returns nil if the projection computes a value. That could fail for one of the top N rows, whose successor
+// the window would have dropped.
+func traceColumns(project *Node, origins map[string]string) map[string]string {
+	traced := map[string]string{}
+	for _, e := range stateless.ColumnsOfProject(project.Spec, project.In[0]) {
+		switch {
+		case e.Op == plan.OpCol:
+			traced[e.Name] = origins[e.Column]
+		case e.KeepsTime && slices.Contains([]string{"window_start", "window_end"}, origins[e.Args[0].Column]):
+			// SQL gives the bounds the type of the time column, which may lack a time zone.
+			traced[e.Name] = origins[e.Args[0].Column]
+		default:
+			return nil
+		}
+	}
+	return traced
 }
 
 // pushRuntimeFilter lets a join apply its consumer's runtime filter. The filter may read the consumer's

@@ -55,7 +55,7 @@ func (ProjectKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 	var reads, firings []string
 	var bad []error
 	names := map[string][]string{}
-	columns := columnsOfProject(n, in[0])
+	columns := ColumnsOfProject(n, in[0])
 	for _, e := range columns {
 		f, ok := in[0].Columns.FieldsByName(e.Name)
 		if ok && n.Others != nil && e.Op == plan.OpCol && e.Name == e.Column { // prunable
@@ -111,9 +111,9 @@ func (ProjectKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 	return out, nil
 }
 
-// columnsOfProject expands a projection into one expression per output column. A computed column
+// ColumnsOfProject expands a projection into one expression per output column. A computed column
 // that replaces an input column takes its position.
-func columnsOfProject(n *plan.Node, in operator.RowType) (columns []plan.Expr) {
+func ColumnsOfProject(n *plan.Node, in operator.RowType) (columns []plan.Expr) {
 	if n.Others == nil {
 		return n.Project
 	}
@@ -149,7 +149,7 @@ func (ProjectKind) Features(*operator.Node) operator.Features { return operator.
 
 // Open implements Kind.
 func (ProjectKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
-	op, err := NewProject(columnsOfProject(n.Spec, n.In[0]), n.In[0].Columns, n.Out.Columns, lane.Limit)
+	op, err := NewProject(ColumnsOfProject(n.Spec, n.In[0]), n.In[0].Columns, n.Out.Columns, lane.Limit)
 	if err == nil && n.Spec.Others != nil {
 		op.(*project).lenient = n.Spec.Others.Results && n.In[0].Changelog
 	}

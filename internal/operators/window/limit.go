@@ -14,8 +14,9 @@ import (
 const maxLimit = 64
 
 // LimitOf returns the limit that a downstream top-N, partitioned by key, can push into a window
-// operator. It returns nil if pushdown does not apply.
-func LimitOf(window *operator.Node, key []string, top *plan.TopSpec) *operator.Limit {
+// operator. origins maps the columns of the top-N to those of the window. It returns nil if pushdown
+// does not apply.
+func LimitOf(window *operator.Node, key []string, top *plan.TopSpec, origins map[string]string) *operator.Limit {
 	w := window.Spec.Window
 	if window.Spec.Kind != plan.KindWindow || w.Lateness > 0 || len(top.By) == 0 || top.N > maxLimit || top.Within > 0 {
 		return nil
@@ -24,13 +25,17 @@ func LimitOf(window *operator.Node, key []string, top *plan.TopSpec) *operator.L
 		return nil
 	}
 	for _, c := range key {
-		if !slices.Contains(window.Out.TimeKeys, c) { // one window could span several top-N partitions
+		if !slices.Contains(window.Out.TimeKeys, origins[c]) { // one window could span several top-N partitions
 			return nil
 		}
 	}
 	by := top.By[0]
+	by.Column = origins[by.Column]
 	aggs, err := aggfunc.NewList(w.Aggs, window.In[0].Columns, aggfunc.InWindows)
 	if err != nil || !aggs.Sortable(by.Column) {
+		return nil
+	}
+	if aggs.MayFail() { // a result that overflows must be reported, and must not take the place of another
 		return nil
 	}
 	return &operator.Limit{N: top.N, By: by.Column, Descending: by.Descending, NullsFirst: by.NullsFirst}
