@@ -188,7 +188,7 @@ func (x *execution) planLookup(ctx context.Context, p *lookupPlan, shape *lookup
 func fieldsOf(names binder.Relation, view *arrow.Schema) (fields []arrow.Field) {
 	for _, o := range names.Outputs {
 		scanned := algebra.Scans(names.Node)[0].Exprs
-		i := slices.IndexFunc(scanned, func(e plan.Expr) bool { return e.Name == o.Column })
+		i := plan.IndexOfName(scanned, o.Column)
 		if i < 0 {
 			return nil
 		}

@@ -220,3 +220,14 @@ func (e Expr) Conjuncts() []Expr {
 func (e Expr) IsInequality() bool {
 	return e.Op == OpLt || e.Op == OpLe || e.Op == OpGt || e.Op == OpGe || e.Op == OpNe
 }
+
+// IndexOfName returns the position of the expression with an output name, or -1. Unlike slices.IndexFunc, it
+// copies no expression, which matters for tables with hundreds of columns.
+func IndexOfName(exprs []Expr, name string) int {
+	for i := range exprs {
+		if exprs[i].Name == name {
+			return i
+		}
+	}
+	return -1
+}

@@ -145,7 +145,7 @@ func (s *tableSource) connector() plan.Connector {
 
 // definition returns a column of the table in terms of the connector's columns.
 func (s *tableSource) definition(column string) (e plan.Expr) {
-	if i := slices.IndexFunc(s.rows.Columns, func(e plan.Expr) bool { return e.Name == column }); i >= 0 {
+	if i := plan.IndexOfName(s.rows.Columns, column); i >= 0 {
 		return s.rows.Columns[i]
 	}
 	return e // proctime() has none

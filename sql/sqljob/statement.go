@@ -355,12 +355,13 @@ func (c *compiler) storedSource(t *algebra.Table, columns []string) string {
 
 // isEventTime reports whether a column of n is a copy of the event time of its rows.
 func isEventTime(n *algebra.Node, column string) bool {
-	i := slices.IndexFunc(n.Exprs, func(e plan.Expr) bool { return e.Name == column && e.Op == plan.OpCol })
+	i := plan.IndexOfName(n.Exprs, column)
+	isCopy := i >= 0 && n.Exprs[i].Op == plan.OpCol
 	switch n.Op {
 	case algebra.ScanOp:
-		return i >= 0 && n.Table.EventTime != "" && n.Exprs[i].Column == n.Table.EventTime
+		return isCopy && n.Table.EventTime != "" && n.Exprs[i].Column == n.Table.EventTime
 	case algebra.ProjectOp:
-		return i >= 0 && isEventTime(n.Inputs[0], n.Exprs[i].Column)
+		return isCopy && isEventTime(n.Inputs[0], n.Exprs[i].Column)
 	case algebra.LookupOp:
 		return isEventTime(n.Inputs[0], column)
 	case algebra.AggregateOp:

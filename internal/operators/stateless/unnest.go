@@ -177,7 +177,7 @@ func (x *expansion) bind(lists []arrow.Array) error {
 	for _, f := range x.out.Fields() {
 		var c arrow.Array
 		var err error
-		list := slices.IndexFunc(x.spec.Lists, func(e plan.Expr) bool { return e.Name == f.Name })
+		list := plan.IndexOfName(x.spec.Lists, f.Name)
 		if list >= 0 {
 			c, err = batch.Project(elements[list], f.Type)
 		} else if f.Name != x.spec.Position || f.Name == "" {

@@ -11,7 +11,7 @@ import (
 func (n *Node) Origin(column string) (_ *Table, index int) {
 	for n.Op != UnionOp {
 		if n.Op == ScanOp || n.Op == ProjectOp {
-			i := slices.IndexFunc(n.Exprs, func(e plan.Expr) bool { return e.Name == column })
+			i := plan.IndexOfName(n.Exprs, column)
 			if i < 0 || n.Exprs[i].Op != plan.OpCol {
 				break
 			}

@@ -131,8 +131,13 @@ func (r *Rows) convert(selected func(column string) bool) (steps []plan.Spec) {
 	return append(steps, plan.FilterSpec{Condition: all})
 }
 
-func (r *Rows) added() []plan.Expr {
-	return slices.DeleteFunc(slices.Clone(r.Columns), func(e plan.Expr) bool { return e.Op == plan.OpCol && e.Column == e.Name })
+func (r *Rows) added() (added []plan.Expr) {
+	for i := range r.Columns {
+		if e := &r.Columns[i]; e.Op != plan.OpCol || e.Column != e.Name {
+			added = append(added, *e)
+		}
+	}
+	return added
 }
 
 // storedColumns returns the columns that are not computed. A declared type wins over the connector's.
@@ -145,9 +150,10 @@ func (s *Source) storedColumns(o *Options, stored []arrow.Field) (fields []arrow
 		return stored, columns
 	}
 	fields, columns = s.Table.Columns.Fields(), nil
+	marked := s.marked()
 	for k, c := range s.stored {
 		f := &fields[k]
-		i, err := formats.MatchField(s.marked(k), stored)
+		i, err := formats.MatchField(marked[k], stored)
 		if i < 0 && find(s.options, "then") != nil {
 			err = fmt.Errorf("the inputs do not both have the column %q with the same type: declare it with the "+
 				"type that the files store", f.Name)

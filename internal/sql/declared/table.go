@@ -109,9 +109,10 @@ func (t *Table) WithInferred(inferred *arrow.Schema) *Table {
 		fields = append(fields, arrow.Field{Name: f.Name, Type: f.Type, Nullable: true})
 		whole.stored = append(whole.stored, parser.ColumnDefinition{Name: name})
 	}
+	marked, candidates := declared.marked(), inferred.Fields()
 	for k, f := range declared.Columns.Fields() {
 		// If the name is ambiguous, binding the table reports that.
-		if i, _ := formats.MatchField(declared.marked(k), inferred.Fields()); i >= 0 {
+		if i, _ := formats.MatchField(marked[k], candidates); i >= 0 {
 			fields[i], whole.stored[i] = f, declared.stored[k]
 		} else {
 			fields, whole.stored = append(fields, f), append(whole.stored, declared.stored[k])
@@ -310,9 +311,9 @@ func (t *Table) Source() (*Source, error) {
 	var columns *option.Node
 	if t.Columns != nil {
 		var names []string
-		fields := t.Columns.Fields()
-		for i, f := range fields {
-			names, fields[i] = append(names, f.Name), t.marked(i)
+		fields := t.marked()
+		for _, f := range fields {
+			names = append(names, f.Name)
 		}
 		columns = t.list(names)
 		columns.Schema = arrow.NewSchema(fields, nil)
@@ -337,20 +338,33 @@ func readsChanges(o *Options, n *option.Node) bool {
 	})
 }
 
-// marked returns a stored column for its connector. An unquoted name matches other spellings, unless the
+// marked returns the stored columns for the connector. An unquoted name matches other spellings, unless the
 // declaration itself tells names apart by their case.
-func (t *Table) marked(column int) arrow.Field {
-	f := t.Columns.Field(column)
-	hasTwin := func(f arrow.Field, among []arrow.Field) bool {
-		return slices.ContainsFunc(among, func(g arrow.Field) bool {
-			return g.Name != f.Name && strings.EqualFold(g.Name, f.Name)
+func (t *Table) marked() []arrow.Field {
+	fields := t.Columns.Fields()
+	twins := caseTwins(fields)
+	for i, f := range fields {
+		nestedTwins := types.Contains(f.Type, func(t arrow.DataType) bool {
+			s, ok := t.(*arrow.StructType)
+			return ok && len(caseTwins(s.Fields())) > 0
 		})
+		fields[i] = formats.SQLColumn(f, !t.stored[i].Name.Quoted && !nestedTwins && !twins[f.Name])
 	}
-	nestedTwins := types.Contains(f.Type, func(t arrow.DataType) bool {
-		s, ok := t.(*arrow.StructType)
-		return ok && slices.ContainsFunc(s.Fields(), func(f arrow.Field) bool { return hasTwin(f, s.Fields()) })
-	})
-	return formats.SQLColumn(f, !t.stored[column].Name.Quoted && !nestedTwins && !hasTwin(f, t.Columns.Fields()))
+	return fields
+}
+
+// caseTwins returns the names that differ from another one only in case.
+func caseTwins(fields []arrow.Field) map[string]bool {
+	twins, first := map[string]bool{}, map[string]string{}
+	for _, f := range fields {
+		folded := strings.ToLower(strings.ToUpper(f.Name)) // some letters have two lower-case forms
+		if other, ok := first[folded]; !ok {
+			first[folded] = f.Name
+		} else if other != f.Name {
+			twins[f.Name], twins[other] = true, true
+		}
+	}
+	return twins
 }
 
 // eventTime merges WATERMARK into the option event_time, which may be nil.

@@ -143,6 +143,15 @@ func inWord(r rune) bool {
 	return r == '_' || r == '$' || unicode.In(r, unicode.Letter, unicode.Digit, unicode.Mark)
 }
 
+// match returns the match of an anchored pattern, which begins with one of the bytes in first. The setup of a
+// search takes time for each remaining byte of the source, so most tokens must avoid it.
+func (s *scanner) match(pattern *regexp.Regexp, first string) string {
+	if strings.IndexByte(first, s.source[s.at]) < 0 {
+		return ""
+	}
+	return pattern.FindString(s.rest())
+}
+
 // token consumes the token that follows last.
 func (s *scanner) token(last token) (kind, string) {
 	r, _ := utf8.DecodeRuneInString(s.rest())
@@ -164,13 +173,13 @@ func (s *scanner) token(last token) (kind, string) {
 	case r == '_' || unicode.IsLetter(r) || (adjacent && last.key == "." && inWord(r)):
 		return word, s.takeWhile(inWord)
 	}
-	if digits := numeral.FindString(s.rest()); digits != "" {
+	if digits := s.match(numeral, "0123456789."); digits != "" {
 		return number, s.advance(len(digits))
 	}
-	if n := placeholder.FindString(s.rest()); n != "" {
+	if n := s.match(placeholder, "$"); n != "" {
 		return parameter, s.advance(len(n))
 	}
-	if tag := dollarQuote.FindString(s.rest()); tag != "" {
+	if tag := s.match(dollarQuote, "$"); tag != "" {
 		body, _, closed := strings.Cut(s.rest()[len(tag):], tag)
 		if !closed {
 			failAt(s.source, start, "the quote "+notClosed)
