@@ -3,6 +3,7 @@ package planner
 import (
 	"errors"
 	"slices"
+	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -180,6 +181,7 @@ func (b *Builder) complete(p *plan.Plan, wide map[string]bool, disabledRules []s
 		}
 	}
 	g := &Graph{Plan: p, Nodes: nodes}
+	g.fingerprint = sync.OnceValue(func() string { return p.Fingerprint(g.columns()) })
 	if err := g.divide(); err != nil {
 		return nil, base.WithKind(base.Invalid, err)
 	}
@@ -193,7 +195,8 @@ func (b *Builder) complete(p *plan.Plan, wide map[string]bool, disabledRules []s
 // PlanColumns returns the names and types of some columns, in the form that a plan stores.
 func PlanColumns(schema *arrow.Schema) []plan.Column {
 	columns := make([]plan.Column, schema.NumFields())
-	for i, f := range schema.Fields() {
+	for i := range columns {
+		f := schema.Field(i)
 		columns[i] = plan.Column{Name: f.Name, Type: types.ArrowName(f.Type)}
 	}
 	return columns

@@ -26,7 +26,8 @@ type use struct {
 }
 
 func (u uses) add(column string, x use) {
-	u[column] = use{cmp.Or(u[column].by, x.by), u[column].fields.union(x.fields)}
+	known := u[column]
+	u[column] = use{cmp.Or(known.by, x.by), known.fields.union(x.fields)}
 }
 
 // addAll adds the columns of another set.
@@ -76,7 +77,7 @@ func (b *Builder) pruneColumns(p *plan.Plan, wide map[string]bool) ([]*Node, err
 	isNarrow := func(source *plan.Node) bool { return !wide[source.Name] }
 	live := liveColumns(full, func(n *Node) bool {
 		return wide != nil && n.Out.Columns != nil && !slices.ContainsFunc(p.SourcesOf(n.Spec), isNarrow)
-	})
+	}, nil)
 	schemas, err := inputColumns(full, live)
 	if err != nil {
 		return nil, err
@@ -144,8 +145,9 @@ func (n *Node) bindPruned(before *Node, inputs []*Node, schema *arrow.Schema, li
 
 // liveColumns returns, for each node, the output columns that are read downstream. This is a backward
 // liveness analysis: a column is live if a node reads it, or passes it on to a live column. All columns
-// of the nodes that keepsAll selects are live.
-func liveColumns(nodes []*Node, keepsAll func(*Node) bool) []uses {
+// of the nodes that keepsAll selects are live. If visit is not nil, it is called for each input of each
+// node, with the columns that the node needs from it.
+func liveColumns(nodes []*Node, keepsAll func(*Node) bool, visit func(*Node, uses)) []uses {
 	used, late := make([]uses, len(nodes)), make([]uses, len(nodes)) // late: for late outputs
 	for i := range used {
 		used[i], late[i] = uses{}, uses{}
@@ -160,15 +162,24 @@ func liveColumns(nodes []*Node, keepsAll func(*Node) bool) []uses {
 			}
 		}
 		for i, in := range n.Spec.Inputs {
-			of := used[in]
-			if n.Out.Late {
-				of = late[in]
-			}
-			of.addInput(n, i, used[id])
+			needed := uses{}
+			needed.addInput(n, i, used[id])
 			if n.Out.Passes {
-				of.addAll(used[id])
+				needed.addAll(used[id])
 			}
-			of.addAll(late[id]) // late rows have the columns of the input
+			if visit != nil {
+				visit(n, needed)
+			}
+			needed.addAll(late[id]) // late rows have the columns of the input
+			of := &used[in]
+			if n.Out.Late {
+				of = &late[in]
+			}
+			if len(*of) == 0 { // most nodes have one consumer, so this saves a copy
+				*of = needed
+			} else {
+				of.addAll(needed)
+			}
 		}
 	}
 	return used
@@ -176,17 +187,9 @@ func liveColumns(nodes []*Node, keepsAll func(*Node) bool) []uses {
 
 // recordUses sets Node.Uses.
 func recordUses(nodes []*Node) {
-	used := liveColumns(nodes, func(*Node) bool { return false })
-	for _, n := range nodes {
-		for i := range n.Spec.Inputs {
-			of := uses{}
-			of.addInput(n, i, used[n.Spec.ID])
-			if n.Out.Passes {
-				of.addAll(used[n.Spec.ID])
-			}
-			n.Uses = append(n.Uses, slices.Sorted(maps.Keys(of)))
-		}
-	}
+	liveColumns(nodes, func(*Node) bool { return false }, func(n *Node, needed uses) {
+		n.Uses = append(n.Uses, slices.Sorted(maps.Keys(needed)))
+	})
 }
 
 // ofTable returns the table columns that a lookup needs, given its live output columns.

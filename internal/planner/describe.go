@@ -17,8 +17,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// Fingerprint hashes the plan and its column types. Rules do not affect it.
-func (g *Graph) Fingerprint() string { return g.Plan.Fingerprint(g.columns()) }
+// Fingerprint hashes the plan and its column types. Rules do not affect it. It is computed once, so the
+// nodes must not change after the first call.
+func (g *Graph) Fingerprint() string { return g.fingerprint() }
 
 // Matches reports whether a manifest was committed by the same job, so that it needs no edit.
 func (g *Graph) Matches(manifest *pb.Manifest) bool {

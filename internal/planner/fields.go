@@ -30,6 +30,9 @@ func (m fieldMask) union(other fieldMask) fieldMask {
 	if m.whole || other.whole {
 		return wholeValue
 	}
+	if len(m.fields) == 0 {
+		return other
+	}
 	out := fieldMask{fields: map[string]fieldMask{}}
 	for _, of := range []fieldMask{m, other} {
 		for name, field := range of.fields {

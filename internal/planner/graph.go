@@ -19,6 +19,8 @@ type Graph struct {
 	Plan   *plan.Plan
 	Nodes  []*Node // in the plan's order
 	Stages []*Stage
+
+	fingerprint func() string
 }
 
 // Node is a node of the plan with its place in the graph.

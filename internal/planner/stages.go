@@ -179,18 +179,24 @@ func (s *stager) feeds(a, b int) bool {
 // number sorts the stages topologically, breaking ties by their first KeyBy.
 func (s *stager) number() map[int]int {
 	numbers := map[int]int{unkeyed: 0}
-	for placed := true; placed; {
-		placed = false
-		for _, n := range s.g.Nodes {
-			k := n.Spec.ID
-			if _, done := numbers[k]; done || !n.Shuffles() || s.stage(k) != k {
-				continue
-			}
-			if !slices.ContainsFunc(s.senders(k), func(x int) bool { _, ok := numbers[x]; return !ok }) {
-				numbers[k], placed = len(numbers), true
-				break
+	var waiting []int
+	for id, n := range s.g.Nodes {
+		if n.Shuffles() && s.stage(id) == id {
+			waiting = append(waiting, id)
+		}
+	}
+	isReady := func(stage int) bool {
+		for _, sender := range s.senders(stage) {
+			if _, isNumbered := numbers[sender]; !isNumbered {
+				return false
 			}
 		}
+		return true
+	}
+	for len(waiting) > 0 {
+		i := slices.IndexFunc(waiting, isReady) // unify has ruled out cycles
+		numbers[waiting[i]] = len(numbers)
+		waiting = slices.Delete(waiting, i, i+1)
 	}
 	return numbers
 }

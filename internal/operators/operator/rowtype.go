@@ -89,8 +89,8 @@ func (t RowType) KeyFields() []arrow.Field {
 // Names returns the names of all columns.
 func (t RowType) Names() []string {
 	out := make([]string, t.Columns.NumFields())
-	for i, f := range t.Columns.Fields() {
-		out[i] = f.Name
+	for i := range out {
+		out[i] = t.Columns.Field(i).Name
 	}
 	return out
 }
@@ -103,7 +103,8 @@ func (t RowType) String() string {
 // ColumnsWith lists the columns, formatting their types with name.
 func (t RowType) ColumnsWith(name func(arrow.DataType) string) string {
 	parts := make([]string, t.Columns.NumFields())
-	for i, f := range t.Columns.Fields() {
+	for i := range parts {
+		f := t.Columns.Field(i)
 		parts[i] = f.Name + " " + name(f.Type)
 	}
 	return strings.Join(parts, ", ")
@@ -126,6 +127,13 @@ func (t RowType) Field(name string) (arrow.Field, error) {
 
 // TypeOf returns the type of an expression over the columns, and the columns that it reads.
 func (t RowType) TypeOf(e plan.Expr) (arrow.DataType, []string, error) {
+	if e.Op == plan.OpCol { // most expressions of a plan, which need not be compiled
+		f, err := t.Field(e.Column)
+		if err != nil {
+			return nil, nil, err
+		}
+		return f.Type, []string{e.Column}, nil
+	}
 	cols := e.Columns()
 	var bad []error
 	for _, c := range cols {

@@ -51,11 +51,11 @@ type ProjectKind struct{ operator.Stateless }
 // Bind implements Kind.
 func (ProjectKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	out := operator.RowType{Timed: in[0].Timed}
-	var fields []arrow.Field
 	var reads, firings []string
 	var bad []error
 	names := map[string][]string{}
 	columns := ColumnsOfProject(n, in[0])
+	fields := make([]arrow.Field, 0, len(columns))
 	for _, e := range columns {
 		f, ok := in[0].Columns.FieldsByName(e.Name)
 		if ok && n.Others != nil && e.Op == plan.OpCol && e.Name == e.Column { // prunable
@@ -130,7 +130,7 @@ func ColumnsOfProject(n *plan.Node, in operator.RowType) (columns []plan.Expr) {
 		return e.Op == plan.OpCol && e.Name == e.Column && slices.Contains(in.All, e.Name)
 	})
 	for _, name := range in.All {
-		if i := slices.IndexFunc(rest, func(e plan.Expr) bool { return e.Name == name }); i >= 0 {
+		if i := plan.IndexOfName(rest, name); i >= 0 {
 			columns, rest = append(columns, rest[i]), slices.Delete(rest, i, i+1)
 		} else if in.Columns.HasField(name) && !slices.Contains(n.Others.Without, name) {
 			columns = append(columns, plan.Col(name).As(name))
