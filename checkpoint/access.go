@@ -155,6 +155,15 @@ func OperatorOf(manifest *pb.Manifest, name string) *pb.OperatorCounts {
 	return find(manifest.Operators, func(o *pb.OperatorCounts) bool { return o.Name == name })
 }
 
+// OperatorsByName returns the counts of all operators, for a caller that looks up many of them.
+func OperatorsByName(manifest *pb.Manifest) map[string]*pb.OperatorCounts {
+	counts := make(map[string]*pb.OperatorCounts, len(manifest.Operators))
+	for _, o := range manifest.Operators {
+		counts[o.Name] = o
+	}
+	return counts
+}
+
 // outputOf returns the output with the given key, or nil.
 func outputOf(manifest *pb.Manifest, k *pb.OutputKey) *pb.Output {
 	return find(manifest.Outputs, func(o *pb.Output) bool {

@@ -262,10 +262,12 @@ func (f *applier) applyCounts() {
 	for _, l := range f.r.Latest {
 		f.manifest.Latest = AddLatest(f.manifest.Latest, l)
 	}
+	counts := OperatorsByName(f.manifest)
 	for _, o := range f.r.Operators {
-		c := OperatorOf(f.manifest, o.Name)
+		c := counts[o.Name]
 		if c == nil {
 			c = &pb.OperatorCounts{Name: o.Name}
+			counts[o.Name] = c
 			f.manifest.Operators = append(f.manifest.Operators, c)
 		}
 		c.RowsIn += o.RowsIn

@@ -57,7 +57,7 @@ func TestFlowReopen(t *testing.T) {
 		if window, join := InputWatermark(p, 0), InputWatermark(p); window != want || join != 20 {
 			t.Errorf("the window resumes at %d and the join at %d, want %d and 20", window, join, want)
 		}
-		if ClosedOf(manifest, "window") == nil || ClosedOf(manifest, "join") != nil {
+		if closed := ClosedTimes(manifest); closed["window"] == nil || closed["join"] != nil {
 			t.Errorf("only the window should be closed: %v", manifest.Operators)
 		}
 	}

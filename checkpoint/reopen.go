@@ -111,12 +111,14 @@ func Closing(manifest *pb.Manifest) bool {
 	return false
 }
 
-// ClosedOf returns the event time up to which an earlier end of input closed an operator's windows,
-// or nil if its input has never ended.
-func ClosedOf(manifest *pb.Manifest, operator string) *base.Time {
-	if o := OperatorOf(manifest, operator); o != nil && o.ClosedUs != nil {
-		closed := base.Time(*o.ClosedUs)
-		return &closed
+// ClosedTimes returns the event time up to which an earlier end of input closed the windows of each
+// operator. It omits the operators whose input has never ended.
+func ClosedTimes(manifest *pb.Manifest) map[string]*base.Time {
+	closed := map[string]*base.Time{}
+	for _, o := range manifest.Operators {
+		if o.ClosedUs != nil {
+			closed[o.Name] = new(base.Time(*o.ClosedUs))
+		}
 	}
-	return nil
+	return closed
 }

@@ -62,6 +62,11 @@ func (m *Machine) tooManyBad(manifest *pb.Manifest, reports ...*pb.Report) error
 		counts = append(counts, r.Operators...)
 	}
 	slices.SortStableFunc(counts, func(a, b *pb.OperatorCounts) int { return cmp.Compare(b.Dead, a.Dead) })
+	was, now := checkpoint.OperatorsByName(m.manifest), checkpoint.OperatorsByName(manifest)
+	described := map[string]*pb.Described{}
+	for _, d := range manifest.Described {
+		described[d.Name] = d
+	}
 	seen := map[string]bool{}
 	for _, o := range counts {
 		if seen[o.Name] {
@@ -70,15 +75,15 @@ func (m *Machine) tooManyBad(manifest *pb.Manifest, reports ...*pb.Report) error
 		seen[o.Name] = true
 		// The rows that a sink refuses are already committed, so every restart would stop here
 		// again.
-		if publishes(manifest, o.Name) {
+		if described[o.Name].GetPublishes() {
 			continue
 		}
-		totalBad, total, what := badOf(manifest, o.Name)
-		oldBad, oldTotal, _ := badOf(m.manifest, o.Name)
+		totalBad, total, what := badOf(manifest, o.Name, now[o.Name])
+		oldBad, oldTotal, _ := badOf(m.manifest, o.Name, was[o.Name])
 		newBad := max(0, totalBad-oldBad)
 		newRows := max(newBad, total-oldTotal)
-		bad, all := slideWindow(checkpoint.OperatorOf(m.manifest, o.Name), newBad, newRows, m.set.MaxBad)
-		if c := checkpoint.OperatorOf(manifest, o.Name); c != nil {
+		bad, all := slideWindow(was[o.Name], newBad, newRows, m.set.MaxBad)
+		if c := now[o.Name]; c != nil {
 			c.RecentBad, c.RecentRows = bad, all
 		}
 		// Good input must never stop the job, or repairing the input would not be a way out.
@@ -88,7 +93,7 @@ func (m *Machine) tooManyBad(manifest *pb.Manifest, reports ...*pb.Report) error
 		fraction := bad / float64(max(1, all))
 		// Like a committed sink, an immediate one may refuse a few rows in a row once it has
 		// accepted any.
-		refusesAll := newBad > 0 && newBad == newRows && o.Replayed == 0 && isImmediate(manifest, o.Name) &&
+		refusesAll := newBad > 0 && newBad == newRows && o.Replayed == 0 && described[o.Name].GetImmediate() &&
 			(oldBad == oldTotal || newBad > checkpoint.MaxRejectedInARow)
 		if refusesAll {
 			bad, all, fraction = float64(newBad), newRows, 1
@@ -115,8 +120,9 @@ func (m *Machine) tooManyBad(manifest *pb.Manifest, reports ...*pb.Report) error
 	return nil
 }
 
-// badOf returns the run's bad and total record counts for a source or operator.
-func badOf(manifest *pb.Manifest, name string) (bad, all int64, what string) {
+// badOf returns the run's bad and total record counts for a source or operator. counts is its entry in the
+// manifest, or nil.
+func badOf(manifest *pb.Manifest, name string, counts *pb.OperatorCounts) (bad, all int64, what string) {
 	if src := checkpoint.SourceOf(manifest, name); src != nil {
 		bad, all = src.PastDead, src.PastRows
 		for _, s := range src.Splits {
@@ -124,10 +130,8 @@ func badOf(manifest *pb.Manifest, name string) (bad, all int64, what string) {
 		}
 		return bad, all, "records of source"
 	}
-	for _, o := range manifest.Operators {
-		if o.Name == name {
-			return o.Dead, o.RowsIn, "rows of operator"
-		}
+	if counts != nil {
+		return counts.Dead, counts.RowsIn, "rows of operator"
 	}
 	return 0, 0, ""
 }
@@ -136,9 +140,4 @@ func badOf(manifest *pb.Manifest, name string) (bad, all int64, what string) {
 func ended(manifest *pb.Manifest, source string) bool {
 	src := checkpoint.SourceOf(manifest, source)
 	return src != nil && !slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return !s.Ended })
-}
-
-// isImmediate reports whether an operator is an immediate sink.
-func isImmediate(manifest *pb.Manifest, name string) bool {
-	return slices.ContainsFunc(manifest.Described, func(d *pb.Described) bool { return d.Name == name && d.Immediate })
 }

@@ -96,10 +96,17 @@ func (l *sourceLane) behindSources() (names []string) {
 
 // onlyBuilds reports whether all results of a source are hidden until it has caught up.
 func onlyBuilds(manifest *pb.Manifest, p *plan.Plan, source *plan.Node) bool {
-	isVisible := func(n *plan.Node) bool {
-		return n.IsResult() && !checkpoint.Building(manifest, n.Name) && slices.Contains(p.SourcesOf(n), source)
+	if !slices.Contains(manifest.GetBuild().GetSources(), source.Name) {
+		return false
 	}
-	return slices.Contains(manifest.GetBuild().GetSources(), source.Name) && !slices.ContainsFunc(p.Nodes, isVisible)
+	reads := make([]bool, len(p.Nodes))
+	for id, n := range p.Nodes {
+		reads[id] = n == source || slices.ContainsFunc(n.Inputs, func(in int) bool { return reads[in] })
+		if reads[id] && n.IsResult() && !checkpoint.Building(manifest, n.Name) {
+			return false
+		}
+	}
+	return true
 }
 
 // operator returns the lane's operator with the given name, which must exist.

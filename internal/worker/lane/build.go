@@ -41,6 +41,7 @@ func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) 
 		opt:       opt,
 		set:       s,
 		manifest:  manifest,
+		closed:    checkpoint.ClosedTimes(manifest),
 		allSplits: !checkpoint.Distributed(manifest),
 		stages:    make([]*stageLanes, len(opt.Graph.Stages)),
 	}
@@ -105,6 +106,7 @@ type builder struct {
 	gate      *gate
 	pacer     *callPacer              // nil if the job calls no external function
 	peers     map[string]*sourcePeers // by source
+	closed    map[string]*base.Time   // by operator; see operator.Lane.Closed
 }
 
 // latest implements operator.Lane.Latest. It takes the minimum over the sources, because an

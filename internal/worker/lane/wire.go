@@ -146,7 +146,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		Filter:      newRuntimeFilter(n, node),
 		Store:       state.Store,
 		Now:         now,
-		Closed:      checkpoint.ClosedOf(b.manifest, spec.Name),
+		Closed:      b.closed[spec.Name],
 		Latest:      b.latest,
 		Truncations: truncationsOf(b.manifest, spec),
 		Unreplayed:  unreplayed,
