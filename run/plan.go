@@ -17,6 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 	"github.com/sabot-stream/sabot/internal/edit"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
@@ -91,7 +92,10 @@ func compare(ctx context.Context, env *startup.Env, flags startup.Flags, manifes
 	if changed != nil {
 		d = *changed
 	} else if err == nil {
-		d, err = edit.Unchanged(manifest)
+		var stored *plan.Plan
+		if stored, err = startup.CommittedPlan(manifest); err == nil {
+			d = edit.Unchanged(manifest, stored)
+		}
 	}
 	refused, ok := errors.AsType[*startup.ResumeError](err)
 	if !ok {

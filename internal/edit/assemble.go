@@ -14,11 +14,12 @@ import (
 
 // merged is the plan that runs, with the origin of each node.
 type merged struct {
-	*graph                          // nil until the plan is bound
-	bound    *planner.Graph         // likewise
-	nodes    []*placed              // by ID
-	results  []*result              // in the order of the next plan
-	placedAs map[*plan.Node]*placed // by stored node
+	*graph                            // nil until the plan is bound
+	bound    *planner.Graph           // likewise
+	nodes    []*placed                // by ID
+	results  []*result                // in the order of the next plan
+	placedAs map[*plan.Node]*placed   // by stored node
+	schemas  map[string]*arrow.Schema // of the sources, as they were bound
 	// extended has the columns that captured tables gain, by the name of their source.
 	extended map[string][]string
 }
@@ -157,7 +158,7 @@ func (m *merger) isTwin(p *placed) bool {
 // bind derives the columns, tables and stages of the merged plan.
 func (m *merger) bind(p *merged) (err error) {
 	header := *m.next.Plan
-	header.Nodes, header.Written = nil, m.written
+	header.Nodes, header.Written = nil, m.bound.Fingerprint()
 	schemas := map[string]*arrow.Schema{}
 	for _, x := range p.nodes {
 		header.Nodes = append(header.Nodes, x.node)
@@ -168,6 +169,7 @@ func (m *merger) bind(p *merged) (err error) {
 			schemas[x.node.Name] = m.facts.Schemas[x.next.Name]
 		}
 	}
+	p.schemas = schemas
 	m.updateStatements(&header, p)
 	if p.bound, err = planner.Open(&header, schemas, m.facts.DisabledRules...); err != nil {
 		return err

@@ -1,18 +1,16 @@
 package edit
 
 import (
-	"encoding/json"
-	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
-// comparison holds what is known about both plans before they are merged. It does not change afterwards.
+// comparison holds what is known about both plans before they are merged. Afterwards, only facts may be added.
 // Throughout the package, s is a node of the stored plan, and n is a node of the next plan.
 type comparison struct {
 	manifest     *pb.Manifest
@@ -20,8 +18,8 @@ type comparison struct {
 	stored, next *digester
 	unrebuilt    *digester                        // like next, but as if Facts.Rebuild were empty
 	formulas     struct{ stored, next *digester } // with digester.ignoresRows
-	typed        []*planner.Node                  // the nodes of the next plan
-	written      string                           // its fingerprint
+	bound        *planner.Graph                   // the next plan
+	typed        []*planner.Node                  // its nodes
 
 	storedRows    map[string]int64        // an upper bound, by table
 	storedSources map[digest][]*plan.Node // twins, the oldest first
@@ -36,23 +34,19 @@ type comparison struct {
 	hasFailures nodeSet
 }
 
-// storedPlan returns the plan of a manifest, with the labels of its nodes.
-func storedPlan(manifest *pb.Manifest) (*graph, error) {
-	var p plan.Plan
-	if err := json.Unmarshal(manifest.Plan, &p); err != nil {
-		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of the last checkpoint: %w", err))
+// storedGraph returns a copy of the plan of a manifest, with the labels of its nodes.
+func storedGraph(manifest *pb.Manifest, stored *plan.Plan) *graph {
+	p := *stored
+	p.Nodes = make([]*plan.Node, len(stored.Nodes))
+	for id, n := range stored.Nodes {
+		p.Nodes[id] = new(*n)
+		p.Nodes[id].SetOrigin(p.Origins[n.Name])
 	}
-	for _, n := range p.Nodes {
-		n.SetOrigin(p.Origins[n.Name])
-	}
-	return newGraph(&p, manifest.Tables), nil
+	return newGraph(&p, manifest.Tables)
 }
 
-func compare(manifest *pb.Manifest, next *planner.Graph, facts Facts) (*comparison, error) {
-	stored, err := storedPlan(manifest)
-	if err != nil {
-		return nil, err
-	}
+func compare(manifest *pb.Manifest, storedPlan *plan.Plan, next *planner.Graph, facts Facts) (*comparison, error) {
+	stored := storedGraph(manifest, storedPlan)
 	tables, err := next.Tables()
 	if err != nil {
 		return nil, err
@@ -60,13 +54,13 @@ func compare(manifest *pb.Manifest, next *planner.Graph, facts Facts) (*comparis
 	written := newGraph(next.Plan, tables)
 	c := &comparison{
 		manifest:      manifest,
-		facts:         facts,
+		bound:         next,
 		typed:         next.Nodes,
-		written:       next.Fingerprint(),
 		storedRows:    storedRows(manifest),
 		storedSources: sourcesByDigest(stored),
 		nextSources:   sourcesByDigest(written),
 	}
+	c.setFacts(facts)
 	ofStored, ofNext := matchFunctions(stored, written, next.Nodes)
 	options := digester{isRetyped: func(source *plan.Node) bool {
 		isSameTable := func(name string) bool { return plan.WithoutGeneration(name) == source.TableName() }
@@ -94,6 +88,11 @@ func compare(manifest *pb.Manifest, next *planner.Graph, facts Facts) (*comparis
 	isCaptured := stored.downstreamOf(capturesTable)
 	c.hasFailures = stored.downstreamOf(func(s *plan.Node) bool { return failing[s.Name] && isCaptured.has(s) })
 	return c, nil
+}
+
+func (c *comparison) setFacts(facts Facts) {
+	c.facts = facts
+	c.facts.Sources = maps.Clone(facts.Sources) // Continue must be able to tell which ones the caller has added
 }
 
 func sourcesByDigest(g *graph) map[digest][]*plan.Node {

@@ -51,7 +51,7 @@ func (n Needs) Any() bool { return len(n.Gaps)+len(n.Audits)+len(n.Sources) > 0 
 
 // Decision is the result of Decide.
 type Decision struct {
-	// Needs lists missing facts. If there are any, the other fields are unset, and the caller must decide again.
+	// Needs lists missing facts. If there are any, the other fields are unset, and the caller must call Continue.
 	Needs Needs
 
 	Graph *planner.Graph // the merged plan
@@ -65,12 +65,16 @@ type Decision struct {
 
 	change  checkpoint.Change
 	outputs []outputChange
+
+	// With Needs, these are the merge from which Continue resumes.
+	merger *merger
+	merged *merged
 }
 
-// Decide merges the plan of a manifest with the next plan. It modifies neither. It returns an error of
-// kind Corrupt if the stored plan cannot be decoded, and of kind Invalid if the merged plan cannot be bound.
-func Decide(manifest *pb.Manifest, next *planner.Graph, facts Facts) (Decision, error) {
-	c, err := compare(manifest, next, facts)
+// Decide merges the stored plan, which is that of the manifest, with the next plan. It modifies none of them.
+// It returns an error of kind Invalid if the merged plan cannot be bound.
+func Decide(manifest *pb.Manifest, stored *plan.Plan, next *planner.Graph, facts Facts) (Decision, error) {
+	c, err := compare(manifest, stored, next, facts)
 	if err != nil {
 		return Decision{}, err
 	}
@@ -81,6 +85,40 @@ func Decide(manifest *pb.Manifest, next *planner.Graph, facts Facts) (Decision, 
 			limits.unusable[s], limits.reasons[s] = true, "a sink has taken its name"
 		}
 	}
+	return search(c, limits)
+}
+
+// Continue resumes a decision that has Needs. The facts must be the earlier ones with the answers. The result is
+// what Decide would return for them, and replaces d.
+func (d Decision) Continue(facts Facts) (Decision, error) {
+	m, p := d.merger, d.merged
+	if !m.fits(p, facts) {
+		return Decide(m.manifest, m.stored.Plan, m.bound, facts)
+	}
+	m.setFacts(facts)
+	return m.conclude(p)
+}
+
+// fits reports whether a merge remains valid with more facts. Only conclude reads gaps and audits, but the merge
+// has assumed the columns of the sources that were not described.
+func (m *merger) fits(p *merged, facts Facts) bool {
+	for _, n := range m.undescribed(p) {
+		if facts.Sources[n.Name] == nil {
+			continue // there is no news of it
+		}
+		assumed, found := p.schemas[n.Name], facts.Schemas[n.Name]
+		if !assumed.Equal(found) || !assumed.Metadata().Equal(found.Metadata()) {
+			return false
+		}
+		if m.stored.named[n.Name] != nil { // it was stale for lack of a description
+			return false
+		}
+	}
+	return true
+}
+
+// search repeats the merge with more constraints until the merged plan can use its state.
+func search(c *comparison, limits *constraints) (Decision, error) {
 	for {
 		before := limits.size()
 		m := merge(c, limits)
@@ -100,18 +138,24 @@ func Decide(manifest *pb.Manifest, next *planner.Graph, facts Facts) (Decision, 
 		if err != nil {
 			return Decision{}, explainFailure(err)
 		}
-		if needs := m.missingFacts(p); needs.Any() {
-			return Decision{Needs: needs}, nil
-		}
-		m.preferContinuing(p)
-		if limits.size() > before {
-			continue
-		}
-		if sources := m.undescribed(p); sources != nil {
-			return Decision{Needs: Needs{Sources: sources}}, nil
-		}
-		return m.report(p), nil
+		return m.conclude(p)
 	}
+}
+
+// conclude returns the decision for a merged plan that can use its state, unless the facts favor another merge.
+func (m *merger) conclude(p *merged) (Decision, error) {
+	if needs := m.missingFacts(p); needs.Any() {
+		return Decision{Needs: needs, merger: m, merged: p}, nil
+	}
+	before := m.constraints.size()
+	m.preferContinuing(p)
+	if m.constraints.size() > before {
+		return search(m.comparison, m.constraints)
+	}
+	if sources := m.undescribed(p); sources != nil {
+		return Decision{Needs: Needs{Sources: sources}, merger: m, merged: p}, nil
+	}
+	return m.report(p), nil
 }
 
 func explainFailure(err error) error {

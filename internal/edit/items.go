@@ -128,11 +128,8 @@ func (s subjects) isShown(g *graph, n *plan.Node) bool {
 }
 
 // Unchanged returns the decision for a job whose plan is still that of a manifest. It serves only for display.
-func Unchanged(manifest *pb.Manifest) (Decision, error) {
-	g, err := storedPlan(manifest)
-	if err != nil {
-		return Decision{}, err
-	}
+func Unchanged(manifest *pb.Manifest, stored *plan.Plan) Decision {
+	g := storedGraph(manifest, stored)
 	d, names := Decision{IsUnchanged: true}, subjectsOf(g.Plan)
 	for _, n := range g.Nodes {
 		of := names.of(n, nil)
@@ -144,7 +141,7 @@ func Unchanged(manifest *pb.Manifest) (Decision, error) {
 		}
 	}
 	d.Items = summarize(d.Items)
-	return d, nil
+	return d
 }
 
 // progressOf describes the build of a result that an earlier edit has begun, or returns "".

@@ -163,18 +163,30 @@ func describeSources(facts edit.Facts, nodes []*plan.Node) {
 	}
 }
 
-// decide calls Decide until it has all facts.
+// decide calls Decide, and supplies the facts that it needs.
 func (j *job) decide(program string) edit.Decision {
 	j.t.Helper()
 	next, facts := j.compile(program)
-	manifest, fingerprint := proto.CloneOf(j.manifest), next.Fingerprint()
-	for range 5 {
-		d, err := edit.Decide(j.manifest, next, facts)
+	var stored plan.Plan
+	j.check(json.Unmarshal(j.manifest.Plan, &stored))
+	plans := func() string {
+		encoded, err := json.Marshal([]*plan.Plan{&stored, next.Plan})
 		j.check(err)
-		if !proto.Equal(manifest, j.manifest) || fingerprint != next.Fingerprint() {
+		return string(encoded)
+	}
+	manifest, before := proto.CloneOf(j.manifest), plans()
+	d, err := edit.Decide(j.manifest, &stored, next, facts)
+	for range 5 {
+		j.check(err)
+		if !proto.Equal(manifest, j.manifest) || before != plans() {
 			j.t.Fatal("Decide has modified its arguments")
 		}
 		if !d.Needs.Any() {
+			direct, err := edit.Decide(j.manifest, &stored, next, facts)
+			j.check(err)
+			if !slices.Equal(d.Items, direct.Items) || d.Graph.Fingerprint() != direct.Graph.Fingerprint() {
+				j.t.Fatalf("Continue has decided %v, but Decide with the same facts %v", d.Items, direct.Items)
+			}
 			return d
 		}
 		describeSources(facts, d.Needs.Sources)
@@ -184,6 +196,7 @@ func (j *job) decide(program string) edit.Decision {
 		for _, n := range d.Needs.Audits {
 			facts.Audits[n.Name] = nil
 		}
+		d, err = d.Continue(facts)
 	}
 	j.t.Fatal("Decide keeps asking for facts")
 	return edit.Decision{}

@@ -1,7 +1,6 @@
 package edit
 
 import (
-	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
@@ -320,14 +319,17 @@ func (r *reporter) removedSink(s *plan.Node, waiting []*pb.Output) {
 	}
 }
 
-// ChangedColumns returns the columns that a sink did not have in manifest, or had with another type.
-// It returns nil for a new sink, and if manifest is nil.
-func ChangedColumns(manifest *pb.Manifest, sink string, columns *arrow.Schema) (changed []string) {
-	var was plan.Plan
-	if json.Unmarshal(manifest.GetPlan(), &was) != nil || was.Node(sink) == nil || was.Node(sink).Sink == nil {
+// ChangedColumns returns the columns that a sink did not have in the stored plan, or had with another type.
+// It returns nil for a new sink, and if stored is nil.
+func ChangedColumns(stored *plan.Plan, sink string, columns *arrow.Schema) (changed []string) {
+	if stored == nil {
 		return nil
 	}
-	before := was.Nodes[was.Node(sink).Inputs[0]].Columns
+	s := stored.Node(sink)
+	if s == nil || s.Sink == nil {
+		return nil
+	}
+	before := stored.Nodes[s.Inputs[0]].Columns
 	for _, f := range columns.Fields() {
 		if !slices.Contains(before, plan.Column{Name: f.Name, Type: types.ArrowName(f.Type)}) {
 			changed = append(changed, f.Name)

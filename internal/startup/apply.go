@@ -148,7 +148,7 @@ func (a *applier) recordSinks() {
 
 func (a *applier) reconcile(ctx context.Context) ([]removal, error) {
 	c := reconciler{env: a.env, flags: a.d.Flags, inspected: a.sinks.inspected, graph: a.d.Graph,
-		old: a.d.last.Manifest, manifest: a.d.Manifest}
+		old: a.d.last.Manifest, stored: a.d.basis.stored, manifest: a.d.Manifest}
 	return c.reconcile(ctx)
 }
 

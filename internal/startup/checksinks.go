@@ -56,14 +56,10 @@ func hasPublished(manifest *pb.Manifest, sink string) bool {
 	return rows > 0
 }
 
-// hasMoved reports whether a sink has another destination than in old, which may be nil.
-func hasMoved(old *pb.Manifest, sink *plan.Node) bool {
-	if old == nil {
+// hasMoved reports whether a sink has another destination than in the stored plan, which may be nil.
+func hasMoved(was *plan.Plan, sink *plan.Node) bool {
+	if was == nil {
 		return false
-	}
-	was, err := CommittedPlan(old)
-	if err != nil {
-		return false // the start reports it
 	}
 	n := was.Node(sink.Name)
 	return n == nil || n.Sink == nil || n.Sink.Identity != sink.Sink.Identity
@@ -109,7 +105,7 @@ func (c *sinkChecker) checks(names map[string]bool) (all []sinkCheck) {
 				Env:            env,
 				Schema:         n.In[0].Columns,
 				Published:      hasPublished(c.manifest, n.Spec.Name),
-				Moved:          hasMoved(c.resumed, n.Spec),
+				Moved:          hasMoved(c.stored, n.Spec),
 				ChangedColumns: edit.ChangedColumns(c.edited, n.Spec.Name, n.In[0].Columns),
 			}
 			found, err := c.inspect(ctx, c.graph.Plan, n.Spec, req)

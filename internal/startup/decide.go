@@ -36,6 +36,10 @@ func decideFlags(facts *Facts, flags Flags) (d Decision, err error) {
 		}
 	}
 	d.Flags.Resnapshot = sourcesOfTables(d.Flags.Resnapshot, last)
+	resumes := last != nil && !d.Flags.Fresh && !StartsOver(last)
+	if resumes && facts.Stored == nil {
+		return d, need{decodePlan{}}
+	}
 	if facts.Deferred {
 		if facts.Resolved == nil {
 			return d, need{resolvePlan{d.Flags}}
@@ -46,10 +50,7 @@ func decideFlags(facts *Facts, flags Flags) (d Decision, err error) {
 		return d, err
 	}
 	withStandIns := d.Plan
-	if hasProgress(last) && !d.Flags.Fresh && !StartsOver(last) {
-		if facts.Stored == nil {
-			return d, need{decodePlan{}}
-		}
+	if resumes && hasProgress(last) {
 		d.standIns = edit.StandIns(facts.Stored, d.Plan)
 		withStandIns = &plan.Plan{Nodes: slices.Concat(d.Plan.Nodes, d.standIns)}
 	}
@@ -82,7 +83,7 @@ func (a *attempt) build() error {
 	if last != nil && !a.flags.Fresh {
 		a.run = last.Run
 		if !StartsOver(last) {
-			a.resumed = last
+			a.resumed, a.stored = last, a.facts.Stored
 		}
 	}
 	if a.resumed == nil && a.flags.Drain {
@@ -97,7 +98,8 @@ func (a *attempt) build() error {
 		return err
 	}
 	if a.Course == Finished {
-		return a.keepScript()
+		a.keepScript()
+		return nil
 	}
 	if err := a.recordResults(); err != nil {
 		return err
@@ -111,14 +113,14 @@ func (a *attempt) describeRequest() describeInput {
 	// Once a run has committed progress, its schemas and splits are fixed, so we pass them to the
 	// sources. Otherwise the sources infer them again.
 	if hasProgress(a.resumed) {
-		r.known, r.stored = a.resumed, a.facts.Stored
+		r.known, r.stored = a.resumed, a.stored
 		r.standIns = a.standIns
 	}
 	return r
 }
 
 // chooseCourse decides whether the start continues the last manifest, given the input as it is now.
-func (a *attempt) chooseCourse() (err error) {
+func (a *attempt) chooseCourse() error {
 	old := a.resumed
 	finished := old.GetFinishedUs() != 0
 	switch {
@@ -131,13 +133,11 @@ func (a *attempt) chooseCourse() (err error) {
 	case finished && !a.hasMore(old) && !a.followsClock():
 		return a.resume(old)
 	case finished:
-		if old, err = reopened(old); err != nil {
-			return err
-		}
+		old = reopened(old, a.stored)
 	}
 	// If the input has changed, a run without progress is replaced by a new run. Any other run
 	// keeps its schemas.
-	columns, err := changedColumnTypes(old, a.input.described())
+	columns, err := changedColumnTypes(old, a.stored, a.input.described())
 	if err != nil {
 		return err
 	}
@@ -188,10 +188,8 @@ func (a *attempt) complete() {
 
 // keepScript stores the text of a finished job's SQL if it has changed. Such a run has no coordinator
 // that could commit it.
-func (a *attempt) keepScript() error {
-	was, err := CommittedPlan(a.resumed)
-	if err == nil && !slices.Equal(was.Script, a.Plan.Script) {
+func (a *attempt) keepScript() {
+	if !slices.Equal(a.stored.Script, a.Plan.Script) {
 		a.then(StoreScript)
 	}
-	return err
 }

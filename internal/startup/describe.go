@@ -19,7 +19,7 @@ import (
 
 // DescribeNew returns the input as a new run would see it. It needs no bucket.
 func DescribeNew(ctx context.Context, env *Env, flags Flags) (*Input, error) {
-	p, err := Resolve(ctx, env, flags, nil)
+	p, err := Resolve(ctx, env, flags, nil, nil)
 	if err != nil {
 		return nil, err
 	}

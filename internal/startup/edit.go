@@ -1,6 +1,7 @@
 package startup
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/edit"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
 )
 
 // edit continues old under a plan that differs from the stored one. If the edit is impossible, or drops state
@@ -19,9 +21,7 @@ func (a *attempt) edit(old *pb.Manifest, isWrittenAsBefore bool) error {
 		return err
 	}
 	if d.Builds && old.FinishedUs != 0 {
-		if old, err = reopened(old); err != nil {
-			return err
-		}
+		old = reopened(old, a.stored)
 		if d, err = a.decideEdit(old, isWrittenAsBefore); err != nil {
 			return err
 		}
@@ -35,7 +35,7 @@ func (a *attempt) edit(old *pb.Manifest, isWrittenAsBefore bool) error {
 		return err
 	}
 	a.adopt(d.Graph.Plan)
-	a.edited, a.Change = old, &d
+	a.edited, a.Change = a.stored, &d
 	// A drain must finish the old graph's state. Reject it before checkEdit, whose advice may be
 	// to use --drain.
 	if a.flags.Drain {
@@ -82,7 +82,8 @@ func (a *attempt) adopt(merged *plan.Plan) {
 // committed columns of its sources, like any job that resumes.
 func (a *attempt) decideEdit(old *pb.Manifest, isWrittenAsBefore bool) (d edit.Decision, err error) {
 	in := a.input
-	if known, ok := in.edits[old.FinishedUs != 0]; ok {
+	known, hasBegun := in.edits[old.FinishedUs != 0]
+	if hasBegun && !known.Needs.Any() {
 		known.Items = slices.Clip(known.Items)
 		return known, nil
 	}
@@ -118,9 +119,16 @@ func (a *attempt) decideEdit(old *pb.Manifest, isWrittenAsBefore bool) (d edit.D
 	for _, source := range in.Added {
 		facts.Schemas[source.Node.Name] = source.Schema
 	}
-	switch d, err = edit.Decide(old, next, facts); {
-	case err != nil:
+	if hasBegun {
+		d, err = known.Continue(facts)
+	} else {
+		d, err = a.beginEdit(old, next, facts)
+	}
+	if err != nil {
 		return d, err
+	}
+	in.edits[old.FinishedUs != 0] = d
+	switch {
 	case d.Needs.Gaps != nil:
 		return d, need{findGaps{in, a.facts.Outline, old, a.facts.Stored, d.Needs.Gaps}}
 	case d.Needs.Audits != nil:
@@ -128,8 +136,17 @@ func (a *attempt) decideEdit(old *pb.Manifest, isWrittenAsBefore bool) (d edit.D
 	case d.Needs.Sources != nil:
 		return d, need{describeAdded{in, a.run, d.Needs.Sources, schemas}}
 	}
-	in.edits[old.FinishedUs != 0] = d
 	return d, nil
+}
+
+func (a *attempt) beginEdit(old *pb.Manifest, next *planner.Graph, facts edit.Facts) (_ edit.Decision, err error) {
+	stored := a.stored
+	if !bytes.Equal(old.Plan, a.resumed.Plan) { // relocateSinks has replaced it
+		if stored, err = CommittedPlan(old); err != nil {
+			return edit.Decision{}, err
+		}
+	}
+	return edit.Decide(old, stored, next, facts)
 }
 
 // checkSinkTrial fails if a sink would reject its rows. The real check may create or alter a
@@ -153,10 +170,7 @@ func (a *attempt) checkStaleStandby(old *pb.Manifest) error {
 	if !a.flags.wasStandby() || a.flags.StandbyOf == old.Fingerprint {
 		return nil
 	}
-	was, err := CommittedPlan(old)
-	if err != nil {
-		return err
-	}
+	was := a.stored
 	replans := len(a.Plan.Mirrors) > 0 || checkpoint.HasFailedResults(old)
 	if replans && was.Program == a.Plan.Program { // the leader has changed the plan on its own
 		return nil

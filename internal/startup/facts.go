@@ -25,7 +25,7 @@ type Facts struct {
 	NewRun   string          // the id of the run, if the start begins a new one
 	Now      time.Time
 
-	Stored   *plan.Plan // the plan of Last
+	Stored   *plan.Plan // the plan of Last; nil unless the start continues that run
 	Resolved *plan.Plan
 	Replay   *bool   // whether a replay of dead letters waits for the job to be reopened
 	Damage   *Damage // of the state of Last
@@ -55,7 +55,7 @@ type Input struct {
 
 	// Decide caches its expensive steps here, because it runs again for each fact that it needs.
 	bindings []binding
-	edits    map[bool]edit.Decision // by whether the job has finished
+	edits    map[bool]edit.Decision // by whether the job has finished; they may have Needs
 }
 
 func newInput(p *plan.Plan) *Input {

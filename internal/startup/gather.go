@@ -44,7 +44,7 @@ func Gather(ctx context.Context, env *Env, request Request, facts *Facts) (err e
 	last := facts.Last.Manifest
 	switch r := request.(type) {
 	case resolvePlan:
-		facts.Resolved, err = Resolve(ctx, env, r.flags, last)
+		facts.Resolved, err = Resolve(ctx, env, r.flags, last, facts.Stored)
 	case decodePlan:
 		facts.Stored, err = CommittedPlan(last)
 	case findReplay:

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -18,19 +17,18 @@ import (
 )
 
 // changedColumnTypes describes each source column whose type differs from the committed schema.
-func changedColumnTypes(manifest *pb.Manifest, now map[string]*arrow.Schema) (differ []string, err error) {
+func changedColumnTypes(manifest *pb.Manifest, stored *plan.Plan, now map[string]*arrow.Schema) (
+	differ []string, err error) {
 	was, err := CommittedSchemas(manifest)
 	if err != nil {
 		return nil, err
 	}
-	// Decoding the plan is slow, and most jobs have no captured table.
-	committed := sync.OnceValues(func() (*plan.Plan, error) { return CommittedPlan(manifest) })
 	for _, source := range slices.Sorted(maps.Keys(now)) {
 		if was[source] == nil {
 			continue // a new source is reported as a change of the job
 		}
 		_, captured := connectors.ChangeKey(now[source])
-		if captured && checkpoint.Begun(manifest) && !readsEvents(committed, source) {
+		if captured && checkpoint.Begun(manifest) && !readsEvents(stored, source) {
 			continue // a CDC reader detects type changes itself
 		}
 		for _, f := range was[source].Fields() {
@@ -45,12 +43,8 @@ func changedColumnTypes(manifest *pb.Manifest, now map[string]*arrow.Schema) (di
 }
 
 // readsEvents reports whether a committed source reads change events, rather than a database's log.
-func readsEvents(committed func() (*plan.Plan, error), source string) bool {
-	was, err := committed()
-	if err != nil { // the start reports it
-		return false
-	}
-	n := was.Node(source)
+func readsEvents(stored *plan.Plan, source string) bool {
+	n := stored.Node(source)
 	return n != nil && n.Source != nil && n.Source.Capture != nil && n.Source.Capture.Events
 }
 
@@ -61,7 +55,7 @@ func (a *attempt) noticeKeptTypes(manifest *pb.Manifest) {
 	maps.DeleteFunc(inferred, func(source string, _ *arrow.Schema) bool {
 		return connectors.OfSource(a.input.source(source).Node.Impl).Columns == connectors.DeclaredColumns
 	})
-	if columns, _ := changedColumnTypes(manifest, inferred); len(columns) > 0 { // the caller has checked the error
+	if columns, _ := changedColumnTypes(manifest, a.stored, inferred); len(columns) > 0 { // the caller has checked the error
 		a.notice("The run keeps its original columns: %s. To use the new types, declare the table's columns.",
 			strings.Join(columns, "; "))
 	}

@@ -24,7 +24,8 @@ type reconciler struct {
 	inspected     map[string]inspection // by sink
 	graph         *planner.Graph
 	old, manifest *pb.Manifest
-	deletions     []removal // the user must confirm these
+	stored        *plan.Plan // the plan of old, if its run continues
+	deletions     []removal  // the user must confirm these
 }
 
 // reconcile edits manifest, the successor of old, and returns the deletions to confirm.
@@ -50,7 +51,7 @@ func (c *reconciler) reconcile(ctx context.Context) ([]removal, error) {
 			c.rewrite(n)
 		case c.inspected[n.Spec.Name].accepted:
 			refused = append(refused, c.changed(n))
-		case old.Cloned && hasMoved(old, n.Spec):
+		case old.Cloned && hasMoved(c.stored, n.Spec):
 			refused = append(refused, c.cloned(ctx, n))
 		case checkpoint.ResultOf(old, n.Spec.Name) == nil && result.GetComplete() && !result.Exclusive:
 			refused = append(refused, c.added(ctx, n))

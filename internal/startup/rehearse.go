@@ -83,12 +83,16 @@ func CheckSink(ctx context.Context, env *Env, flags Flags, last *pb.Manifest, p 
 	} else {
 		c.resumed = last
 	}
+	var stored *plan.Plan
+	if last != nil {
+		stored, _ = CommittedPlan(last) // the start reports an error
+	}
 	req := connectors.CheckRequest{
 		Env:            env.ForConnectors(last.GetRun()),
 		Schema:         columns,
 		Published:      hasPublished(last, sink.Name),
-		Moved:          hasMoved(last, sink),
-		ChangedColumns: edit.ChangedColumns(last, sink.Name, columns),
+		Moved:          hasMoved(stored, sink),
+		ChangedColumns: edit.ChangedColumns(stored, sink.Name, columns),
 	}
 	req.Notice = env.Notice
 	_, err := c.inspect(ctx, p, sink, req)

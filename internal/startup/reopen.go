@@ -5,6 +5,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/edit"
+	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 // hasMore reports whether a job that has reached the end of its input has new splits, a live
@@ -22,12 +23,8 @@ func (b basis) hasMore(old *pb.Manifest) bool {
 	return b.replays
 }
 
-// reopened returns a finished job's manifest, prepared to accept more input.
-func reopened(old *pb.Manifest) (*pb.Manifest, error) {
-	was, err := CommittedPlan(old)
-	if err != nil {
-		return nil, err
-	}
+// reopened returns a finished job's manifest, prepared to accept more input. was is its plan.
+func reopened(old *pb.Manifest, was *plan.Plan) *pb.Manifest {
 	// Recover the highest event time by adding the allowed delay back to each split's watermark.
 	latest := base.NoTime
 	for _, n := range was.Nodes {
@@ -40,5 +37,5 @@ func reopened(old *pb.Manifest) (*pb.Manifest, error) {
 			}
 		}
 	}
-	return checkpoint.Reopened(old, latest), nil
+	return checkpoint.Reopened(old, latest)
 }

@@ -108,6 +108,7 @@ type basis struct {
 	run      string       // that the connectors are told of
 	replays  bool         // this process reopens the job for a replay of dead letters
 	resumed  *pb.Manifest // the manifest that the start continues; nil in a new run
+	stored   *plan.Plan   // the plan of resumed; it must not be modified
 	replaced *pb.Manifest // the manifest of the run that --fresh replaces; may be nil
-	edited   *pb.Manifest // the manifest of the previous plan; nil unless the start changes the job
+	edited   *plan.Plan   // the previous plan; nil unless the start changes the job
 }

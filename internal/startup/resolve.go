@@ -20,10 +20,10 @@ import (
 
 // Resolve returns the plan of the job with its deferred parts, and without its failed results. A
 // run that has progress continues from the plan of last, which may be nil, so only the sources that
-// an edit has added are described.
+// an edit has added are described. stored is that plan, or nil if the caller has not decoded it.
 //
 // With an error, it returns the outline. With a NoInputError, that includes the source without input.
-func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*plan.Plan, error) {
+func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest, stored *plan.Plan) (*plan.Plan, error) {
 	job := env.Job
 	outline, err := withoutFailedResults(job.Outline, flags, last)
 	if err != nil || !planner.IsDeferred(outline) {
@@ -35,11 +35,12 @@ func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*pl
 	}
 	d := &describer{ctx: ctx, was: &plan.Plan{}, bytes: map[string]int64{}}
 	if hasProgress(last) && !flags.Fresh {
-		was, err := CommittedPlan(last)
-		if err != nil {
-			return job.Outline, err
+		if stored == nil {
+			if stored, err = CommittedPlan(last); err != nil {
+				return job.Outline, err
+			}
 		}
-		d.old, d.was = last, was
+		d.old, d.was = last, stored
 	}
 	d.req = connectors.DescribeRequest{Env: env.ForConnectors(d.old.GetRun()), Starting: true, ColumnsOnly: true}
 	req := planner.Start{Earlier: d.was, Describe: d.describe, Resnapshot: flags.Resnapshot, Rebuild: flags.Rebuild,

@@ -29,7 +29,7 @@ func (a *attempt) resume(old *pb.Manifest) error {
 	stillPublishing := old.Ended && old.FinishedUs == 0
 	redirected := bindErr == nil && stillPublishing && !a.flags.wasStandby() && !graph.Matches(old)
 	if moved || redirected {
-		if old, err = relocateSinks(old, a.Plan, graph, schemas); err != nil {
+		if old, err = relocateSinks(old, a.stored, a.Plan, graph, schemas); err != nil {
 			return err
 		}
 	}
@@ -67,7 +67,7 @@ func (a *attempt) committedSchemas(old *pb.Manifest) (map[string]*arrow.Schema, 
 
 // isWrittenAsBefore reports whether the program's graph is the one that the last start has merged.
 func (a *attempt) isWrittenAsBefore(graph *planner.Graph) bool {
-	return a.facts.Stored != nil && a.facts.Stored.Written == graph.Fingerprint()
+	return hasProgress(a.resumed) && a.stored.Written == graph.Fingerprint()
 }
 
 // needsEdit reports whether state must be built again even if the graph is the same.
@@ -132,10 +132,7 @@ func (a *attempt) takeOver(old *pb.Manifest, graph *planner.Graph) (err error) {
 // result is still valid. Otherwise the input path may be a typo, and the user must not mistake
 // the old result for a new one.
 func (a *attempt) finishedWithoutInput(old *pb.Manifest, missing error) error {
-	was, err := CommittedPlan(old)
-	if err != nil {
-		return err
-	}
+	was := a.stored
 	differs := plan.Diff(was, a.Plan)
 	if schemas, err := CommittedSchemas(old); err == nil { // binding completes a plan, as with the key of a view
 		for _, n := range a.input.Dormant {
@@ -157,13 +154,9 @@ func (a *attempt) finishedWithoutInput(old *pb.Manifest, missing error) error {
 }
 
 // relocateSinks returns old with this job's sink destinations. A clone may relocate any sink, other
-// jobs only a relocatable one. If anything else differs, old is returned unchanged.
-func relocateSinks(old *pb.Manifest, p *plan.Plan, graph *planner.Graph,
+// jobs only a relocatable one. If anything else differs, old is returned unchanged. was is its plan.
+func relocateSinks(old *pb.Manifest, was, p *plan.Plan, graph *planner.Graph,
 	schemas map[string]*arrow.Schema) (*pb.Manifest, error) {
-	was, err := CommittedPlan(old)
-	if err != nil {
-		return nil, err
-	}
 	place := map[string]string{}
 	for _, n := range was.Nodes {
 		if n.Sink != nil {

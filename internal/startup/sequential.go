@@ -52,17 +52,23 @@ func isSequential(p *plan.Plan, source *plan.Node) bool {
 // feedsUpserts reports whether a node's rows reach an upsert sink without being aggregated. The
 // last write per key then wins, so row order matters.
 func feedsUpserts(p *plan.Plan, from *plan.Node) bool {
-	return slices.ContainsFunc(p.Nodes, func(n *plan.Node) bool {
-		if !slices.Contains(n.Inputs, from.ID) {
-			return false
+	hasRows := make([]bool, len(p.Nodes))
+	hasRows[from.ID] = true
+	for _, n := range p.Nodes[from.ID+1:] {
+		if !slices.ContainsFunc(n.Inputs, func(in int) bool { return hasRows[in] }) {
+			continue
 		}
 		switch n.Kind {
 		case plan.KindFilter, plan.KindProject, plan.KindFunc, plan.KindUnion, plan.KindKeyBy, plan.KindLookup,
 			plan.KindChanges, plan.KindPin, plan.KindUnnest, plan.KindEventTime, plan.KindCall:
-			return feedsUpserts(p, n)
+			hasRows[n.ID] = true
 		case plan.KindJoin:
-			return n.Join.Current && n.Inputs[0] == from.ID && feedsUpserts(p, n)
+			hasRows[n.ID] = n.Join.Current && hasRows[n.Inputs[0]]
+		default:
+			if len(connectors.OfSink(n.Impl).Key) > 0 {
+				return true
+			}
 		}
-		return len(connectors.OfSink(n.Impl).Key) > 0
-	})
+	}
+	return false
 }
