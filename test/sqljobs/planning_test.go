@@ -6,7 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/types"
@@ -137,9 +139,20 @@ func runFolder(b *testing.B, script string) {
 	}
 }
 
+// reportCPU returns a function that reports the CPU time since this call. A short run mostly waits.
+func reportCPU(b *testing.B) (stop func()) {
+	seconds := func() float64 {
+		var usage syscall.Rusage
+		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // the arguments are valid
+		return time.Duration(usage.Utime.Nano() + usage.Stime.Nano()).Seconds()
+	}
+	start := seconds()
+	return func() { b.ReportMetric((seconds()-start)/float64(b.N), "cpu-s/op") }
+}
+
 // Each iteration is a short run that changes one view.
 func BenchmarkEditBesideViews(b *testing.B) {
-	for _, views := range []int{50, 200} {
+	for _, views := range []int{50, 200, 800} {
 		b.Run(fmt.Sprint(views), func(b *testing.B) {
 			b.Chdir(b.TempDir())
 			if err := os.WriteFile("t.csv", []byte("k,a,b\nx,1,9\ny,2,3\n"), 0o644); err != nil {
@@ -153,6 +166,7 @@ func BenchmarkEditBesideViews(b *testing.B) {
 				script += view(fmt.Sprint("v", i), i)
 			}
 			runFolder(b, script)
+			defer reportCPU(b)()
 			for i := 0; b.Loop(); i++ {
 				runFolder(b, script+view("edited", views+i))
 			}
@@ -178,6 +192,7 @@ func BenchmarkStartWithColumns(b *testing.B) {
 				create materialized view v as select * from t where c1 > 0;
 				create materialized view joined as select v.*, u.c3 as other from v join u using (c2);`
 			runFolder(b, script)
+			defer reportCPU(b)()
 			for b.Loop() {
 				runFolder(b, script)
 			}
