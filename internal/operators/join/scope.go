@@ -65,7 +65,7 @@ func (p scope) qualified(c pairColumn) string {
 // find resolves a qualified or unqualified column name.
 func (p scope) find(name string) (pairColumn, error) {
 	for i, in := range p.in {
-		if c, ok := strings.CutPrefix(name, p.names[i]+"."); ok && slices.Contains(in.All, c) {
+		if c, ok := strings.CutPrefix(name, p.names[i]+"."); ok && hasColumn(in, c) {
 			return p.visible(pairColumn{i, c})
 		}
 	}
@@ -73,7 +73,7 @@ func (p scope) find(name string) (pairColumn, error) {
 		return pairColumn{windowBound, name}, nil
 	}
 	// As with SQL's USING, a key column that has the same name on both sides is not ambiguous.
-	first, second := slices.Contains(p.in[0].All, name), slices.Contains(p.in[1].All, name)
+	first, second := hasColumn(p.in[0], name), hasColumn(p.in[1], name)
 	switch {
 	case first && second && p.sameKey(name):
 		if p.optional[0] && !p.optional[1] {
@@ -96,6 +96,11 @@ func (p scope) find(name string) (pairColumn, error) {
 	}
 	return pairColumn{}, fmt.Errorf("there is no column %q among %s%s", name, strings.Join(all, ", "),
 		base.DidYouMean(name, all))
+}
+
+// hasColumn reports whether an input has a column, or had it before pruning. Only the schema has an index.
+func hasColumn(in operator.RowType, name string) bool {
+	return in.Columns.HasField(name) || slices.Contains(in.All, name)
 }
 
 // visible returns an error if c is out of scope.
@@ -236,23 +241,31 @@ func (p scope) output(columns []plan.Expr, only int) (out pairOutput, err error)
 				}
 			}
 		}
-		prog, err := kernel.Compile(r, schema)
+		f, err := outputField(r, schema)
 		if err != nil {
 			bad = append(bad, err)
 			continue
 		}
-		f := arrow.Field{Name: r.Name, Type: stateless.ComputedType(prog.Type()), Nullable: true}
-		if r.Op == plan.OpCol {
-			of, _ := schema.FieldsByName(r.Column)
-			f.Nullable = of[0].Nullable
-			if !batch.Supported(f.Type) {
-				bad = append(bad, fmt.Errorf("column %q has type %s, which jobs do not support",
-					r.Name, types.Name(f.Type)))
-			}
-		}
 		out.exprs, out.fields = append(out.exprs, r), append(out.fields, f)
 	}
 	return out, errors.Join(bad...)
+}
+
+// outputField returns the column that a resolved expression yields.
+func outputField(e plan.Expr, schema *arrow.Schema) (arrow.Field, error) {
+	if e.Op != plan.OpCol {
+		prog, err := kernel.Compile(e, schema)
+		if err != nil {
+			return arrow.Field{}, err
+		}
+		return arrow.Field{Name: e.Name, Type: stateless.ComputedType(prog.Type()), Nullable: true}, nil
+	}
+	of, _ := schema.FieldsByName(e.Column) // the caller has skipped pruned columns
+	f := arrow.Field{Name: e.Name, Type: stateless.ComputedType(of[0].Type), Nullable: of[0].Nullable}
+	if !batch.Supported(f.Type) {
+		return f, fmt.Errorf("column %q has type %s, which jobs do not support", e.Name, types.Name(f.Type))
+	}
+	return f, nil
 }
 
 // read returns the distinct columns that resolved expressions read.
@@ -260,11 +273,13 @@ func (p scope) read(exprs []plan.Expr) (*arrow.Schema, []pairColumn) {
 	all := p.schema()
 	var fields []arrow.Field
 	var columns []pairColumn
+	seen := map[string]bool{}
 	for _, e := range exprs {
 		for _, name := range e.Columns() {
-			if slices.ContainsFunc(fields, func(f arrow.Field) bool { return f.Name == name }) {
+			if seen[name] {
 				continue
 			}
+			seen[name] = true
 			of, _ := all.FieldsByName(name)
 			c, _ := p.find(name) // resolved before
 			fields, columns = append(fields, of[0]), append(columns, c)
