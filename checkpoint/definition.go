@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/zeebo/xxh3"
@@ -19,6 +20,7 @@ func Bare(manifest *pb.Manifest) *pb.Manifest {
 	}
 	bare := shallow(manifest)
 	bare.Plan, bare.Tables, bare.Described, bare.Sources = nil, nil, nil, nil
+	bare.Results = slices.DeleteFunc(slices.Clone(manifest.Results), followsFromPlan)
 	for _, src := range manifest.Sources {
 		src = shallow(src)
 		src.Schema = nil
@@ -35,6 +37,10 @@ func Bare(manifest *pb.Manifest) *pb.Manifest {
 	return bare
 }
 
+// followsFromPlan reports whether the definition stores a record. A mirror may have thousands of
+// tables, so a commit writes only the records of those that have had an error.
+func followsFromPlan(r *pb.Result) bool { return r.Mirror != "" && r.Failures == 0 }
+
 // encodeDefinition returns the body of the objects that hold what Bare removes.
 func encodeDefinition(manifest *pb.Manifest) ([]byte, error) {
 	d := &pb.Definition{Plan: manifest.Plan, Described: manifest.Described, Schemas: map[string][]byte{}}
@@ -45,6 +51,11 @@ func encodeDefinition(manifest *pb.Manifest) ([]byte, error) {
 		t = shallow(t)
 		t.Complete, t.Exclusive = false, false
 		d.Tables = append(d.Tables, t)
+	}
+	for _, r := range manifest.Results {
+		if followsFromPlan(r) {
+			d.Results = append(d.Results, r)
+		}
 	}
 	body, err := proto.MarshalOptions{Deterministic: true}.Marshal(d)
 	if err != nil {
@@ -68,6 +79,7 @@ func addDefinition(manifest *pb.Manifest, body []byte) error {
 		}
 	}
 	manifest.Plan, manifest.Tables, manifest.Described = d.Plan, d.Tables, d.Described
+	manifest.Results = append(manifest.Results, d.Results...)
 	return nil
 }
 

@@ -5,15 +5,45 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 // A failed result has no operators and no state. Only its record stays, with the error and the last
 // rows of a view. Each start decides anew whether to plan it.
+
+const (
+	// Each attempt builds a result from the beginning, so the wait between two attempts doubles.
+	firstRetryWait = time.Minute
+	lastRetryWait  = 6 * time.Hour
+	// forgetFailures is the time without a failure after which the wait is short again.
+	forgetFailures = 24 * time.Hour
+
+	// maxWarnedTables is the number of mirrored tables that get a warning each.
+	maxWarnedTables = 4
+)
+
+// MaxCrashes is the number of processes that may die in a row during a build, without a checkpoint
+// between them, before the build fails.
+const MaxCrashes = 5
+
+// NewRejection returns a rejection whose text may be stored.
+func NewRejection(operator string, cause pb.Rejection_Cause, text string) *pb.Rejection {
+	return &pb.Rejection{Operator: operator, Cause: cause, Error: fmt.Sprintf("%.*s", maxFailureText, storable(text))}
+}
+
+func storable(text string) string { return strings.ToValidUTF8(secret.Redact(text), "\uFFFD") }
+
+// CrashLoop returns the rejection of a build that has reached MaxCrashes.
+func CrashLoop() *pb.Rejection {
+	return &pb.Rejection{Cause: pb.Rejection_CRASHES, Error: fmt.Sprintf("%d processes in a row have ended during its "+
+		"build without a checkpoint, perhaps because they ran out of memory", MaxCrashes)}
+}
 
 // FailedResults returns the records of the results that the job has set aside. The manifest may be
 // nil.
@@ -28,10 +58,14 @@ func FailedResults(manifest *pb.Manifest) (failed []*pb.Result) {
 
 // Failed returns the record that a result of the manifest's plan has after a failure, which it
 // completes with the rows that readers see. These refer to the objects of the manifest.
-func Failed(manifest *pb.Manifest, n *plan.Node, failure *pb.ResultFailure) *pb.Result {
+func Failed(manifest *pb.Manifest, n *plan.Node, failure *pb.ResultFailure, now time.Time) *pb.Result {
 	r := proto.CloneOf(RecordOf(manifest, n.Name))
 	r.Failure = failure
+	if now.Sub(time.UnixMicro(r.FailedUs)) > forgetFailures {
+		r.Failures = 0
+	}
 	r.Failures++
+	r.FailedUs = now.UnixMicro()
 	if n.View == nil {
 		return r
 	}
@@ -48,12 +82,26 @@ func Failed(manifest *pb.Manifest, n *plan.Node, failure *pb.ResultFailure) *pb.
 	return r
 }
 
+// RetryAt returns when the wait after the last failure of a result ends.
+func RetryAt(r *pb.Result) time.Time {
+	return time.UnixMicro(r.FailedUs).Add(min(firstRetryWait<<min(r.Failures-1, 16), lastRetryWait))
+}
+
+// IsDeclined reports whether a failed result is a table that its mirror does not even try to copy,
+// for example because it has no key. Each listing of the tables decides that anew.
+func IsDeclined(r *pb.Result) bool { return r.Mirror != "" && r.Failure.Definition == "" }
+
 // RecordFailures follows RecordResults in the first manifest after last, which may be nil. It adds
 // the failed results that the plan lacks. If the plan builds a failed view again, readers keep its
 // last rows meanwhile. The rows in failed must refer to the objects of last.
 func RecordFailures(manifest, last *pb.Manifest, failed []*pb.Result) {
 	if len(failed) == 0 {
 		return
+	}
+	type key struct{ kind, name string }
+	planned := map[key]*pb.Result{}
+	for _, r := range manifest.Results {
+		planned[key{KindOfResult(r), r.Name}] = r
 	}
 	objects := newObjectIndex(manifest)
 	for _, r := range failed {
@@ -64,12 +112,17 @@ func RecordFailures(manifest, last *pb.Manifest, failed []*pb.Result) {
 				ref.Object = objects.intern(last.Objects[ref.Object])
 			}
 		}
-		again := find(manifest.Results, func(x *pb.Result) bool { return x.Name == r.Name && x.Sink == r.Sink })
+		again := planned[key{KindOfResult(r), r.Name}]
 		if again == nil {
-			manifest.Results = append(manifest.Results, r)
+			if r.Mirror == "" { // otherwise the table has been dropped or excluded
+				manifest.Results = append(manifest.Results, r)
+			}
 			continue
 		}
-		again.Failures = r.Failures
+		again.Failures, again.FailedUs = r.Failures, r.FailedUs
+		if again.Failure.GetError() == r.Failure.Error { // a mirror still sets its table aside for this error
+			again.Failure = r.Failure
+		}
 		if rows.GetStage() != nil && Building(manifest, again.Operator) && ReplacedViewOf(manifest, r.Name) == nil {
 			manifest.Build.Replaced = append(manifest.Build.Replaced, rows)
 		}
@@ -77,18 +130,35 @@ func RecordFailures(manifest, last *pb.Manifest, failed []*pb.Result) {
 	dropUnreferenced(manifest)
 }
 
-// KindOfResult returns "view" or "sink".
+// KindOfResult returns "view", "sink" or, in a mirror, "table".
 func KindOfResult(r *pb.Result) string {
-	if r.Sink {
+	switch {
+	case r.Mirror != "":
+		return "table"
+	case r.Sink:
 		return "sink"
 	}
 	return "view"
 }
 
-// FailureWarning describes a failed result and its remedy. It has several lines if the error has.
-func FailureWarning(r *pb.Result) string {
-	return fmt.Sprintf("The %s %q has failed, and the job continues without it: %s\nTo build it again, change its query, "+
-		"or fix the cause and start the job with --rebuild %s.", KindOfResult(r), r.Name, r.Failure.Error, r.Name)
+// FailureWarnings describes failed results with their remedies. A warning has several lines if its
+// error has. After the first few mirrored tables, it only counts the others.
+func FailureWarnings(failed []*pb.Result) (warnings []string) {
+	tables := 0
+	for _, r := range failed {
+		if r.Mirror == "" {
+			warnings = append(warnings, fmt.Sprintf("The %s %q has failed, and the job continues without it: %s\n"+
+				"To build it again, change its query, or fix the cause and start the job with --rebuild %[2]s.",
+				KindOfResult(r), r.Name, r.Failure.Error))
+		} else if tables++; tables <= maxWarnedTables { // its error ends with the remedy
+			warnings = append(warnings, fmt.Sprintf("The table %q is set aside: %s", r.Name, r.Failure.Error))
+		}
+	}
+	if tables > maxWarnedTables {
+		warnings = append(warnings,
+			fmt.Sprintf("In all, %d tables are set aside. sabot status --tables has the reasons.", tables))
+	}
+	return warnings
 }
 
 // FailureReason returns the first line of the error of a failed result, and "" for any other.

@@ -1,11 +1,7 @@
 package checkpoint
 
 import (
-	"fmt"
-	"strings"
-
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -58,14 +54,4 @@ func holdCopies(manifest *pb.Manifest, before map[string]pb.TableCopy, partial b
 			o.Copying, o.Closed = false, before[o.Sink] != pb.TableCopy_COPIED && !partial
 		}
 	}
-}
-
-// NewRejection returns a rejection whose text may be stored.
-func NewRejection(operator string, cause pb.Rejection_Cause, text string) *pb.Rejection {
-	text = strings.ToValidUTF8(secret.Redact(text), "\uFFFD")
-	limit := 1000 // a mirror may have thousands of tables
-	if cause == pb.Rejection_OPERATOR {
-		limit = maxFailureText
-	}
-	return &pb.Rejection{Operator: operator, Cause: cause, Error: fmt.Sprintf("%.*s", limit, text)}
 }

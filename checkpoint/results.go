@@ -10,17 +10,17 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// Each view and sink has a record in the manifest. Its id stands for the rows of one definition,
-// whatever their name. Changed removes the records of the results that start empty, and
-// RecordResults adds the missing ones.
+// Each view, sink and mirrored table has a record in the manifest. Its id stands for the rows of
+// one definition, whatever their name. Changed removes the records of the results that start empty,
+// and RecordResults adds the missing ones.
 
 // RecordOf returns the record of the view or sink with an operator of the manifest's plan, or nil.
 func RecordOf(manifest *pb.Manifest, operator string) *pb.Result {
 	return find(manifest.GetResults(), func(r *pb.Result) bool { return r.Operator == operator && !hasFailed(r) })
 }
 
-// RecordResults gives each view and sink of p a record in the first manifest of a term, and removes
-// all others. p must be its plan.
+// RecordResults gives each result of p a record in the first manifest of a term, and removes all
+// others. p must be its plan.
 func RecordResults(manifest *pb.Manifest, p *plan.Plan) {
 	known := map[string]*pb.Result{}
 	for _, r := range manifest.Results {
@@ -47,6 +47,25 @@ func RecordResults(manifest *pb.Manifest, p *plan.Plan) {
 		}
 		manifest.Results = append(manifest.Results, r)
 	}
+	for _, m := range p.Mirrors {
+		for _, t := range m.Tables {
+			if !t.Dropped {
+				manifest.Results = append(manifest.Results, tableRecord(m.Name, t, known[t.Sink]))
+			}
+		}
+	}
+}
+
+// tableRecord returns the record of a mirrored table. was is its earlier record, or nil. The id
+// changes with each copy, but not with the run, so that a program can supply a lost definition.
+func tableRecord(mirror string, t plan.MirrorTable, was *pb.Result) *pb.Result {
+	r := &pb.Result{Name: t.Source, Operator: t.Sink, Sink: true, Mirror: mirror}
+	r.Id = xxh3.HashString(fmt.Sprint(t.Sink, "/", t.Copies))
+	r.Failures, r.FailedUs = was.GetFailures(), was.GetFailedUs()
+	if t.Problem != "" {
+		r.Failure = &pb.ResultFailure{Error: storable(t.Problem)}
+	}
+	return r
 }
 
 // endResults removes the records of the results whose rows a new plan has not kept.

@@ -44,7 +44,9 @@ func SummarizeResult(manifest *pb.Manifest, r *pb.Result) ResultSummary {
 // mirrored tables.
 func SummarizeResults(manifest *pb.Manifest) (all []ResultSummary) {
 	for _, r := range manifest.Results {
-		all = append(all, SummarizeResult(manifest, r))
+		if r.Mirror == "" {
+			all = append(all, SummarizeResult(manifest, r))
+		}
 	}
 	slices.SortFunc(all, func(a, b ResultSummary) int {
 		return cmp.Or(cmp.Compare(b.Kind, a.Kind), cmp.Compare(a.Name, b.Name))

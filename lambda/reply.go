@@ -19,19 +19,16 @@ type Reply struct {
 	Finished   bool              `json:"finished"`    // the bounded input is exhausted
 	Why        run.InvocationEnd `json:"why"`         // why the invocation ended
 
-	LateRows       int64 `json:"late_rows"`        // in all invocations
-	DeadLetters    int64 `json:"dead_letters"`     // in all invocations
-	NewLateRows    int64 `json:"new_late_rows"`    // in this invocation
-	NewDeadLetters int64 `json:"new_dead_letters"` // in this invocation
-	FilesSetAside  int   `json:"files_set_aside"`  // currently skipped as unreadable
-	FailingRows    int64 `json:"failing_rows"`     // current rows of changelogs on which an operator fails
-	// TablesSetAside counts the tables that mirrors cannot keep up to date. Warnings has the first
-	// reasons.
-	TablesSetAside  int `json:"tables_set_aside,omitempty"`
-	TablesFollowing int `json:"tables_following,omitempty"` // mirrored tables whose copy is complete
-	TablesCopying   int `json:"tables_copying,omitempty"`
-	// FailedResults counts the views and sinks that the job has set aside. Warnings has the
-	// reasons.
+	LateRows        int64 `json:"late_rows"`                  // in all invocations
+	DeadLetters     int64 `json:"dead_letters"`               // in all invocations
+	NewLateRows     int64 `json:"new_late_rows"`              // in this invocation
+	NewDeadLetters  int64 `json:"new_dead_letters"`           // in this invocation
+	FilesSetAside   int   `json:"files_set_aside"`            // currently skipped as unreadable
+	FailingRows     int64 `json:"failing_rows"`               // current rows of changelogs on which an operator fails
+	TablesFollowing int   `json:"tables_following,omitempty"` // mirrored tables whose copy is complete
+	TablesCopying   int   `json:"tables_copying,omitempty"`
+	// FailedResults counts the views, sinks and mirrored tables that the job has set aside.
+	// Warnings has the reasons.
 	FailedResults int `json:"failed_results,omitempty"`
 	// DamagedObjects counts the objects that were missing or truncated when they were last verified.
 	DamagedObjects int64 `json:"damaged_objects,omitempty"`
@@ -88,7 +85,6 @@ func replyOf(res run.Result) Reply {
 		NewLateRows:    res.NewLate,
 		NewDeadLetters: res.NewDead,
 		FilesSetAside:  res.FilesSetAside,
-		TablesSetAside: res.TablesSetAside,
 		FailingRows:    res.Failing,
 		FailedResults:  len(res.FailedResults),
 		DamagedObjects: res.DamagedObjects,
@@ -122,7 +118,6 @@ func (r Reply) record(to io.Writer, job string, slowSinks map[string]time.Durati
 			DeadLetters:    r.NewDeadLetters,
 			LateRows:       r.NewLateRows,
 			FilesSetAside:  r.FilesSetAside,
-			TablesSetAside: r.TablesSetAside,
 			FailingRows:    r.FailingRows,
 			Failed:         failure != nil || r.FailedResults > 0,
 			SlowSinks:      slowSinks,

@@ -51,14 +51,14 @@ func TestReplyNamesSlowSinks(t *testing.T) {
 	}
 }
 
-func TestReplyCountsTablesSetAside(t *testing.T) {
-	for tables, isReported := range map[int]bool{0: false, 2: true} {
+func TestFailedResultsRaiseTheAlarm(t *testing.T) {
+	for want, failed := range map[string]map[string]string{`"Failed":0`: nil, `"Failed":1`: {"shop.public.a": "no key"}} {
 		var log strings.Builder
-		if err := replyOf(run.Result{TablesSetAside: tables}).record(&log, "job", nil, nil); err != nil {
+		if err := replyOf(run.Result{FailedResults: failed}).record(&log, "job", nil, nil); err != nil {
 			t.Fatal(err)
 		}
-		if strings.Contains(log.String(), `"TablesSetAside":`) != isReported {
-			t.Errorf("with %d tables set aside, the log has %s", tables, &log)
+		if !strings.Contains(log.String(), want) {
+			t.Errorf("with the failed results %v, the log has %s", failed, &log)
 		}
 	}
 }

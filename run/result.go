@@ -64,11 +64,12 @@ type Result struct {
 	NewLate, NewDead int64
 	// InputWarnings describes files that were skipped or whose rows may be missing or duplicated,
 	// and the first few tables that are set aside.
-	InputWarnings  []string
-	FilesSetAside  int // input files that are currently skipped as unreadable
-	TablesSetAside int // tables that mirrors currently cannot keep up to date
-	// FailedResults has the reason for each view or sink that the job has set aside, by its name.
+	InputWarnings []string
+	FilesSetAside int // input files that are currently skipped as unreadable
+	// FailedResults has the reason for each view, sink or mirrored table that the job has set aside,
+	// by its name.
 	FailedResults map[string]string
+	failures      []string // their warnings
 	// DamagedObjects counts the objects of the job and its savepoints that were missing or truncated
 	// when they were last verified.
 	DamagedObjects int64
@@ -123,8 +124,6 @@ func (r *Result) addMirrors(planned []plan.Mirror, manifest *pb.Manifest) {
 		r.Mirrors = append(r.Mirrors, mirrorResultOf(m))
 		r.Sources = slices.DeleteFunc(r.Sources, func(s SourceResult) bool { return owners.Of(s.Name) == m.Name })
 	}
-	r.TablesSetAside = mirrors.CountSetAside(planned)
-	r.InputWarnings = append(r.InputWarnings, mirrors.Warnings(described)...)
 }
 
 // deadLettersAt returns the location of a run's dead letters for messages.
@@ -151,6 +150,7 @@ func summarize(manifest *pb.Manifest) Result {
 		Failing: checkpoint.FailingRows(manifest), Started: time.UnixMicro(manifest.StartedUs)}
 	r.InputWarnings, r.FilesSetAside = checkpoint.InputWarnings(manifest), checkpoint.FilesSetAside(manifest)
 	r.DamagedObjects, r.damage = manifest.Damage.GetObjects(), checkpoint.DamageWarning(manifest)
+	r.failures = checkpoint.FailureWarnings(checkpoint.FailedResults(manifest))
 	for _, failed := range checkpoint.FailedResults(manifest) {
 		if r.FailedResults == nil {
 			r.FailedResults = map[string]string{}
@@ -244,11 +244,8 @@ func (r Result) Warnings() string {
 		b.WriteString(s.unknown())
 		b.WriteString(s.removed())
 	}
-	for _, w := range r.InputWarnings {
+	for _, w := range slices.Concat(r.InputWarnings, r.failures) {
 		fmt.Fprintf(&b, "Warning: %s\n", w)
-	}
-	for _, name := range slices.Sorted(maps.Keys(r.FailedResults)) {
-		fmt.Fprintf(&b, "Warning: %q has failed, and is not kept up to date: %s\n", name, r.FailedResults[name])
 	}
 	if r.damage != "" {
 		fmt.Fprintf(&b, "Warning: %s\n", r.damage)

@@ -218,7 +218,7 @@ func checkAlarms(p *process, all map[string]resource, job string) {
 			p.t.Errorf("the runbook has no heading for %s", address)
 		}
 		// These have no data while the job is healthy, or without a replication slot.
-		silent := []any{"SinkDelaySeconds", "FailingRows", "TablesSetAside", "RetainedLogBytes", "RetainedLogPercent"}
+		silent := []any{"SinkDelaySeconds", "FailingRows", "RetainedLogBytes", "RetainedLogPercent"}
 		if alarm["namespace"] == "Sabot" && !slices.Contains(silent, alarm["metric_name"]) {
 			p.wait("a 0 for "+address, func() bool {
 				value, ok := p.metrics(job)[alarm.text(p.t, "metric_name")]

@@ -294,25 +294,28 @@ func (Incident_Kind) EnumDescriptor() ([]byte, []int) {
 type Rejection_Cause int32
 
 const (
-	Rejection_DESTINATION         Rejection_Cause = 0 // it has refused an output
-	Rejection_CHANGED_DESTINATION Rejection_Cause = 1 // it has been dropped, replaced or restored
-	Rejection_ROW                 Rejection_Cause = 2 // a row cannot be read, or cannot be written
-	Rejection_OPERATOR            Rejection_Cause = 3 // an operator has failed, and with it the results downstream
+	Rejection_OPERATOR            Rejection_Cause = 0 // an operator or a source has failed, and with it the results downstream
+	Rejection_DESTINATION         Rejection_Cause = 1 // the destination of a mirrored table has refused an output
+	Rejection_CHANGED_DESTINATION Rejection_Cause = 2 // it has been dropped, replaced or restored, so the table is copied again
+	Rejection_DROPPED_COLUMN      Rejection_Cause = 3 // a captured table has lost a column, which fails the statements that read it
+	Rejection_CRASHES             Rejection_Cause = 4 // processes keep dying, which fails the results that are being built
 )
 
 // Enum value maps for Rejection_Cause.
 var (
 	Rejection_Cause_name = map[int32]string{
-		0: "DESTINATION",
-		1: "CHANGED_DESTINATION",
-		2: "ROW",
-		3: "OPERATOR",
+		0: "OPERATOR",
+		1: "DESTINATION",
+		2: "CHANGED_DESTINATION",
+		3: "DROPPED_COLUMN",
+		4: "CRASHES",
 	}
 	Rejection_Cause_value = map[string]int32{
-		"DESTINATION":         0,
-		"CHANGED_DESTINATION": 1,
-		"ROW":                 2,
-		"OPERATOR":            3,
+		"OPERATOR":            0,
+		"DESTINATION":         1,
+		"CHANGED_DESTINATION": 2,
+		"DROPPED_COLUMN":      3,
+		"CRASHES":             4,
 	}
 )
 
@@ -421,7 +424,7 @@ type Manifest struct {
 	ViewsEmpty    bool      `protobuf:"varint,95,opt,name=views_empty,json=viewsEmpty,proto3" json:"views_empty,omitempty"`
 	Copying       []string  `protobuf:"bytes,96,rep,name=copying,proto3" json:"copying,omitempty"`    // the captured tables whose snapshots the views wait for
 	Instance      *Instance `protobuf:"bytes,500,opt,name=instance,proto3" json:"instance,omitempty"` // unset until the first start of a clone
-	Results       []*Result `protobuf:"bytes,520,rep,name=results,proto3" json:"results,omitempty"`   // the views and sinks, except for the tables of mirrors
+	Results       []*Result `protobuf:"bytes,520,rep,name=results,proto3" json:"results,omitempty"`   // the views, the sinks and the tables of mirrors
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -877,8 +880,10 @@ type Result struct {
 	Name          string         `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`         // by which the user knows it
 	Operator      string         `protobuf:"bytes,3,opt,name=operator,proto3" json:"operator,omitempty"` // after a failure, the plan no longer has this operator
 	Sink          bool           `protobuf:"varint,4,opt,name=sink,proto3" json:"sink,omitempty"`
-	Failure       *ResultFailure `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`    // unset: it is being built, or it serves
-	Failures      uint32         `protobuf:"varint,6,opt,name=failures,proto3" json:"failures,omitempty"` // since it last completed a build
+	Failure       *ResultFailure `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`                    // unset: it is being built, or it serves
+	Failures      uint32         `protobuf:"varint,6,opt,name=failures,proto3" json:"failures,omitempty"`                 // recent ones, since it last completed a build
+	FailedUs      int64          `protobuf:"varint,7,opt,name=failed_us,json=failedUs,proto3" json:"failed_us,omitempty"` // when the last of them happened
+	Mirror        string         `protobuf:"bytes,8,opt,name=mirror,proto3" json:"mirror,omitempty"`                      // set if it is a table of this mirror
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -955,16 +960,30 @@ func (x *Result) GetFailures() uint32 {
 	return 0
 }
 
+func (x *Result) GetFailedUs() int64 {
+	if x != nil {
+		return x.FailedUs
+	}
+	return 0
+}
+
+func (x *Result) GetMirror() string {
+	if x != nil {
+		return x.Mirror
+	}
+	return ""
+}
+
 // ResultFailure describes a result that the job has set aside.
 type ResultFailure struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Error         string                 `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"` // redacted, but it may quote rows
-	AtUs          int64                  `protobuf:"varint,2,opt,name=at_us,json=atUs,proto3" json:"at_us,omitempty"`
-	Definition    string                 `protobuf:"bytes,3,opt,name=definition,proto3" json:"definition,omitempty"`         // a digest of the parts of the job that may have caused the error
-	Views         []string               `protobuf:"bytes,4,rep,name=views,proto3" json:"views,omitempty"`                   // the SQL views that the digest covers
-	MaxBad        float64                `protobuf:"fixed64,5,opt,name=max_bad,json=maxBad,proto3" json:"max_bad,omitempty"` // the limit on bad records at the time
-	Rows          *ReplacedView          `protobuf:"bytes,6,opt,name=rows,proto3" json:"rows,omitempty"`                     // views only: what readers see. It has no stage if the view has never served
-	Inputs        []*RequiredInput       `protobuf:"bytes,7,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Error string                 `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"` // redacted, but it may quote rows
+	// A digest of the parts of the job that may have caused the error. It is empty if a mirror has declined the table.
+	Definition    string           `protobuf:"bytes,3,opt,name=definition,proto3" json:"definition,omitempty"`
+	Views         []string         `protobuf:"bytes,4,rep,name=views,proto3" json:"views,omitempty"`                   // the SQL views that the digest covers
+	MaxBad        float64          `protobuf:"fixed64,5,opt,name=max_bad,json=maxBad,proto3" json:"max_bad,omitempty"` // the limit on bad records at the time
+	Rows          *ReplacedView    `protobuf:"bytes,6,opt,name=rows,proto3" json:"rows,omitempty"`                     // views only: what readers see. It has no stage if the view has never served
+	Inputs        []*RequiredInput `protobuf:"bytes,7,rep,name=inputs,proto3" json:"inputs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1004,13 +1023,6 @@ func (x *ResultFailure) GetError() string {
 		return x.Error
 	}
 	return ""
-}
-
-func (x *ResultFailure) GetAtUs() int64 {
-	if x != nil {
-		return x.AtUs
-	}
-	return 0
 }
 
 func (x *ResultFailure) GetDefinition() string {
@@ -1291,7 +1303,8 @@ type Build struct {
 	// Those of the sources that had all input of a replaced result at the edit. If one of them loses input, the
 	// job stops instead of ending the build.
 	Whole         []string `protobuf:"bytes,5,rep,name=whole,proto3" json:"whole,omitempty"`
-	Swaps         []*Swap  `protobuf:"bytes,6,rep,name=swaps,proto3" json:"swaps,omitempty"` // a result that none of them lists waits for all sources and backfills
+	Swaps         []*Swap  `protobuf:"bytes,6,rep,name=swaps,proto3" json:"swaps,omitempty"`    // a result that none of them lists waits for all sources and backfills
+	Starts        uint32   `protobuf:"varint,7,opt,name=starts,proto3" json:"starts,omitempty"` // processes that have begun to work on it since the last checkpoint
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1366,6 +1379,13 @@ func (x *Build) GetSwaps() []*Swap {
 		return x.Swaps
 	}
 	return nil
+}
+
+func (x *Build) GetStarts() uint32 {
+	if x != nil {
+		return x.Starts
+	}
+	return 0
 }
 
 // Swap is a part of a Build that ends in one commit: a result, together with the results that read it.
@@ -1648,6 +1668,7 @@ type Definition struct {
 	Tables        []*Table               `protobuf:"bytes,2,rep,name=tables,proto3" json:"tables,omitempty"` // without complete and exclusive, which stay in the manifest
 	Described     []*Described           `protobuf:"bytes,3,rep,name=described,proto3" json:"described,omitempty"`
 	Schemas       map[string][]byte      `protobuf:"bytes,4,rep,name=schemas,proto3" json:"schemas,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // Source.schema, by the name of the source
+	Results       []*Result              `protobuf:"bytes,5,rep,name=results,proto3" json:"results,omitempty"`                                                                           // those of mirrors whose count of failures is zero
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1706,6 +1727,13 @@ func (x *Definition) GetDescribed() []*Described {
 func (x *Definition) GetSchemas() map[string][]byte {
 	if x != nil {
 		return x.Schemas
+	}
+	return nil
+}
+
+func (x *Definition) GetResults() []*Result {
+	if x != nil {
+		return x.Results
 	}
 	return nil
 }
@@ -8345,11 +8373,10 @@ type Progress struct {
 	Urgent     bool                   `protobuf:"varint,7,opt,name=urgent,proto3" json:"urgent,omitempty"` // its memory is full of uncommitted changes: take a snapshot at once
 	// Set once every split of the group has caught up with its input, to 1 plus the number of
 	// discoveries in the manifest that listed the splits. 0: not caught up yet.
-	CaughtUp      uint64       `protobuf:"varint,8,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
-	Compacted     uint32       `protobuf:"varint,9,opt,name=compacted,proto3" json:"compacted,omitempty"` // finished compactions that the next report brings
-	Spills        uint64       `protobuf:"varint,55,opt,name=spills,proto3" json:"spills,omitempty"`      // packs that the group has uploaded ahead of their snapshots
-	Replan        bool         `protobuf:"varint,480,opt,name=replan,proto3" json:"replan,omitempty"`     // a reader has stopped, because a mirrored table has changed
-	Rejections    []*Rejection `protobuf:"bytes,481,rep,name=rejections,proto3" json:"rejections,omitempty"`
+	CaughtUp      uint64 `protobuf:"varint,8,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
+	Compacted     uint32 `protobuf:"varint,9,opt,name=compacted,proto3" json:"compacted,omitempty"` // finished compactions that the next report brings
+	Spills        uint64 `protobuf:"varint,55,opt,name=spills,proto3" json:"spills,omitempty"`      // packs that the group has uploaded ahead of their snapshots
+	Replan        bool   `protobuf:"varint,480,opt,name=replan,proto3" json:"replan,omitempty"`     // a reader has stopped, because a mirrored table has changed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8461,20 +8488,13 @@ func (x *Progress) GetReplan() bool {
 	return false
 }
 
-func (x *Progress) GetRejections() []*Rejection {
-	if x != nil {
-		return x.Rejections
-	}
-	return nil
-}
-
-// Rejection is a permanent error that concerns only a mirrored table or some results. The job must be planned
-// again without them.
+// Rejection is a permanent error that concerns only some results. The job may be planned again without them.
 type Rejection struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Operator      string                 `protobuf:"bytes,1,opt,name=operator,proto3" json:"operator,omitempty"` // the sink of the table, or the name or label of the operator
+	Operator      string                 `protobuf:"bytes,1,opt,name=operator,proto3" json:"operator,omitempty"` // the name or label of the operator, sink or source; empty for CRASHES
 	Error         string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
 	Cause         Rejection_Cause        `protobuf:"varint,3,opt,name=cause,proto3,enum=sabot.checkpoint.v1.Rejection_Cause" json:"cause,omitempty"`
+	Column        string                 `protobuf:"bytes,4,opt,name=column,proto3" json:"column,omitempty"` // for DROPPED_COLUMN; empty until a start has described the table
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8527,7 +8547,14 @@ func (x *Rejection) GetCause() Rejection_Cause {
 	if x != nil {
 		return x.Cause
 	}
-	return Rejection_DESTINATION
+	return Rejection_OPERATOR
+}
+
+func (x *Rejection) GetColumn() string {
+	if x != nil {
+		return x.Column
+	}
+	return ""
 }
 
 // Load describes the throughput of a worker's group. Workers send it about once a second. It serves
@@ -9205,7 +9232,7 @@ type Failed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Error         string                 `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"`
 	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
-	Operator      string                 `protobuf:"bytes,3,opt,name=operator,proto3" json:"operator,omitempty"` // the name or label of the operator that the error concerns; empty: the whole job
+	Rejections    []*Rejection           `protobuf:"bytes,4,rep,name=rejections,proto3" json:"rejections,omitempty"` // empty if the error concerns the whole job
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9254,11 +9281,11 @@ func (x *Failed) GetKind() string {
 	return ""
 }
 
-func (x *Failed) GetOperator() string {
+func (x *Failed) GetRejections() []*Rejection {
 	if x != nil {
-		return x.Operator
+		return x.Rejections
 	}
-	return ""
+	return nil
 }
 
 var File_checkpoint_pb_checkpoint_proto protoreflect.FileDescriptor
@@ -9333,17 +9360,18 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"viewsEmpty\x12\x18\n" +
 	"\acopying\x18` \x03(\tR\acopying\x12:\n" +
 	"\binstance\x18\xf4\x03 \x01(\v2\x1d.sabot.checkpoint.v1.InstanceR\binstance\x126\n" +
-	"\aresults\x18\x88\x04 \x03(\v2\x1b.sabot.checkpoint.v1.ResultR\aresultsJ\x06\b\xb9\x03\x10\xba\x03\"\xb6\x01\n" +
+	"\aresults\x18\x88\x04 \x03(\v2\x1b.sabot.checkpoint.v1.ResultR\aresultsJ\x06\b\xb9\x03\x10\xba\x03\"\xeb\x01\n" +
 	"\x06Result\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
 	"\boperator\x18\x03 \x01(\tR\boperator\x12\x12\n" +
 	"\x04sink\x18\x04 \x01(\bR\x04sink\x12<\n" +
 	"\afailure\x18\x05 \x01(\v2\".sabot.checkpoint.v1.ResultFailureR\afailure\x12\x1a\n" +
-	"\bfailures\x18\x06 \x01(\rR\bfailures\"\xfc\x01\n" +
+	"\bfailures\x18\x06 \x01(\rR\bfailures\x12\x1b\n" +
+	"\tfailed_us\x18\a \x01(\x03R\bfailedUs\x12\x16\n" +
+	"\x06mirror\x18\b \x01(\tR\x06mirror\"\xe7\x01\n" +
 	"\rResultFailure\x12\x14\n" +
-	"\x05error\x18\x01 \x01(\tR\x05error\x12\x13\n" +
-	"\x05at_us\x18\x02 \x01(\x03R\x04atUs\x12\x1e\n" +
+	"\x05error\x18\x01 \x01(\tR\x05error\x12\x1e\n" +
 	"\n" +
 	"definition\x18\x03 \x01(\tR\n" +
 	"definition\x12\x14\n" +
@@ -9369,14 +9397,15 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06access\x18\x05 \x01(\tR\x06access\x12\x18\n" +
 	"\aremoval\x18\x06 \x01(\tR\aremoval\x12\x1a\n" +
 	"\bborrowed\x18\a \x01(\bR\bborrowed\x12\x16\n" +
-	"\x06unused\x18\b \x01(\bR\x06unused\"\xfe\x01\n" +
+	"\x06unused\x18\b \x01(\bR\x06unused\"\x96\x02\n" +
 	"\x05Build\x12\x18\n" +
 	"\aresults\x18\x01 \x03(\tR\aresults\x12\x18\n" +
 	"\asources\x18\x02 \x03(\tR\asources\x12;\n" +
 	"\tbackfills\x18\x03 \x03(\v2\x1d.sabot.checkpoint.v1.BackfillR\tbackfills\x12=\n" +
 	"\breplaced\x18\x04 \x03(\v2!.sabot.checkpoint.v1.ReplacedViewR\breplaced\x12\x14\n" +
 	"\x05whole\x18\x05 \x03(\tR\x05whole\x12/\n" +
-	"\x05swaps\x18\x06 \x03(\v2\x19.sabot.checkpoint.v1.SwapR\x05swaps\"X\n" +
+	"\x05swaps\x18\x06 \x03(\v2\x19.sabot.checkpoint.v1.SwapR\x05swaps\x12\x16\n" +
+	"\x06starts\x18\a \x01(\rR\x06starts\"X\n" +
 	"\x04Swap\x12\x18\n" +
 	"\aresults\x18\x01 \x03(\tR\aresults\x12\x18\n" +
 	"\asources\x18\x02 \x03(\tR\asources\x12\x1c\n" +
@@ -9395,13 +9424,14 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05stage\x18\x04 \x01(\v2\x1a.sabot.checkpoint.v1.StageR\x05stage\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12!\n" +
 	"\fcommitted_us\x18\x06 \x01(\x03R\vcommittedUs\x12\x0e\n" +
-	"\x02id\x18\a \x01(\x06R\x02id\"\x96\x02\n" +
+	"\x02id\x18\a \x01(\x06R\x02id\"\xcd\x02\n" +
 	"\n" +
 	"Definition\x12\x12\n" +
 	"\x04plan\x18\x01 \x01(\fR\x04plan\x122\n" +
 	"\x06tables\x18\x02 \x03(\v2\x1a.sabot.checkpoint.v1.TableR\x06tables\x12<\n" +
 	"\tdescribed\x18\x03 \x03(\v2\x1e.sabot.checkpoint.v1.DescribedR\tdescribed\x12F\n" +
-	"\aschemas\x18\x04 \x03(\v2,.sabot.checkpoint.v1.Definition.SchemasEntryR\aschemas\x1a:\n" +
+	"\aschemas\x18\x04 \x03(\v2,.sabot.checkpoint.v1.Definition.SchemasEntryR\aschemas\x125\n" +
+	"\aresults\x18\x05 \x03(\v2\x1b.sabot.checkpoint.v1.ResultR\aresults\x1a:\n" +
 	"\fSchemasEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"O\n" +
@@ -10038,7 +10068,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\tlisteners\x18\xff\x03 \x03(\v2,.sabot.checkpoint.v1.Register.ListenersEntryR\tlisteners\x1a<\n" +
 	"\x0eListenersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf8\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb7\x02\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -10052,19 +10082,18 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\tcaught_up\x18\b \x01(\x04R\bcaughtUp\x12\x1c\n" +
 	"\tcompacted\x18\t \x01(\rR\tcompacted\x12\x16\n" +
 	"\x06spills\x187 \x01(\x04R\x06spills\x12\x17\n" +
-	"\x06replan\x18\xe0\x03 \x01(\bR\x06replan\x12?\n" +
-	"\n" +
-	"rejections\x18\xe1\x03 \x03(\v2\x1e.sabot.checkpoint.v1.RejectionR\n" +
-	"rejections\"\xc3\x01\n" +
+	"\x06replan\x18\xe0\x03 \x01(\bR\x06replan\"\xf3\x01\n" +
 	"\tRejection\x12\x1a\n" +
 	"\boperator\x18\x01 \x01(\tR\boperator\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12:\n" +
-	"\x05cause\x18\x03 \x01(\x0e2$.sabot.checkpoint.v1.Rejection.CauseR\x05cause\"H\n" +
-	"\x05Cause\x12\x0f\n" +
-	"\vDESTINATION\x10\x00\x12\x17\n" +
-	"\x13CHANGED_DESTINATION\x10\x01\x12\a\n" +
-	"\x03ROW\x10\x02\x12\f\n" +
-	"\bOPERATOR\x10\x03\"\xab\x03\n" +
+	"\x05cause\x18\x03 \x01(\x0e2$.sabot.checkpoint.v1.Rejection.CauseR\x05cause\x12\x16\n" +
+	"\x06column\x18\x04 \x01(\tR\x06column\"`\n" +
+	"\x05Cause\x12\f\n" +
+	"\bOPERATOR\x10\x00\x12\x0f\n" +
+	"\vDESTINATION\x10\x01\x12\x17\n" +
+	"\x13CHANGED_DESTINATION\x10\x02\x12\x12\n" +
+	"\x0eDROPPED_COLUMN\x10\x03\x12\v\n" +
+	"\aCRASHES\x10\x04\"\xab\x03\n" +
 	"\x04Load\x126\n" +
 	"\x06splits\x18\x01 \x03(\v2\x1e.sabot.checkpoint.v1.SplitLoadR\x06splits\x123\n" +
 	"\x05lanes\x18\x02 \x03(\v2\x1d.sabot.checkpoint.v1.LaneLoadR\x05lanes\x12%\n" +
@@ -10120,11 +10149,13 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x0frows_per_second\x18\f \x01(\x01R\rrowsPerSecond\"6\n" +
 	"\fOperatorLoad\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
-	"\x04busy\x18\x02 \x01(\x01R\x04busy\"N\n" +
+	"\x04busy\x18\x02 \x01(\x01R\x04busy\"r\n" +
 	"\x06Failed\x12\x14\n" +
 	"\x05error\x18\x01 \x01(\tR\x05error\x12\x12\n" +
-	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x1a\n" +
-	"\boperator\x18\x03 \x01(\tR\boperator*0\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12>\n" +
+	"\n" +
+	"rejections\x18\x04 \x03(\v2\x1e.sabot.checkpoint.v1.RejectionR\n" +
+	"rejections*0\n" +
 	"\tEvolution\x12\t\n" +
 	"\x05FIXED\x10\x00\x12\b\n" +
 	"\x04FREE\x10\x01\x12\x0e\n" +
@@ -10305,96 +10336,96 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	35,  // 36: sabot.checkpoint.v1.Definition.tables:type_name -> sabot.checkpoint.v1.Table
 	31,  // 37: sabot.checkpoint.v1.Definition.described:type_name -> sabot.checkpoint.v1.Described
 	99,  // 38: sabot.checkpoint.v1.Definition.schemas:type_name -> sabot.checkpoint.v1.Definition.SchemasEntry
-	47,  // 39: sabot.checkpoint.v1.HeldViews.stages:type_name -> sabot.checkpoint.v1.Stage
-	25,  // 40: sabot.checkpoint.v1.ViewLog.pieces:type_name -> sabot.checkpoint.v1.LogPiece
-	52,  // 41: sabot.checkpoint.v1.LogPiece.section:type_name -> sabot.checkpoint.v1.Section
-	42,  // 42: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
-	51,  // 43: sabot.checkpoint.v1.Suspended.outputs:type_name -> sabot.checkpoint.v1.Output
-	4,   // 44: sabot.checkpoint.v1.Incident.kind:type_name -> sabot.checkpoint.v1.Incident.Kind
-	27,  // 45: sabot.checkpoint.v1.Failures.incidents:type_name -> sabot.checkpoint.v1.Incident
-	30,  // 46: sabot.checkpoint.v1.LatestRows.rows:type_name -> sabot.checkpoint.v1.DisplayRow
-	33,  // 47: sabot.checkpoint.v1.History.samples:type_name -> sabot.checkpoint.v1.Sample
-	34,  // 48: sabot.checkpoint.v1.Sample.slowest:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	38,  // 49: sabot.checkpoint.v1.Table.key:type_name -> sabot.checkpoint.v1.Column
-	38,  // 50: sabot.checkpoint.v1.Table.columns:type_name -> sabot.checkpoint.v1.Column
-	36,  // 51: sabot.checkpoint.v1.Table.terms:type_name -> sabot.checkpoint.v1.Term
-	37,  // 52: sabot.checkpoint.v1.Table.timers:type_name -> sabot.checkpoint.v1.Timer
-	0,   // 53: sabot.checkpoint.v1.Table.evolution:type_name -> sabot.checkpoint.v1.Evolution
-	1,   // 54: sabot.checkpoint.v1.Column.role:type_name -> sabot.checkpoint.v1.Role
-	39,  // 55: sabot.checkpoint.v1.Column.aggregate:type_name -> sabot.checkpoint.v1.Aggregate
-	2,   // 56: sabot.checkpoint.v1.Pin.kind:type_name -> sabot.checkpoint.v1.PinKind
-	46,  // 57: sabot.checkpoint.v1.Source.splits:type_name -> sabot.checkpoint.v1.Split
-	45,  // 58: sabot.checkpoint.v1.Source.archive:type_name -> sabot.checkpoint.v1.Archive
-	44,  // 59: sabot.checkpoint.v1.Source.sightings:type_name -> sabot.checkpoint.v1.Sighting
-	43,  // 60: sabot.checkpoint.v1.Source.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
-	52,  // 61: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
-	3,   // 62: sabot.checkpoint.v1.Split.copy:type_name -> sabot.checkpoint.v1.TableCopy
-	48,  // 63: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
-	49,  // 64: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
-	52,  // 65: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
-	49,  // 66: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
-	52,  // 67: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
-	58,  // 68: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
-	56,  // 69: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
-	44,  // 70: sabot.checkpoint.v1.OperatorCounts.sightings:type_name -> sabot.checkpoint.v1.Sighting
-	43,  // 71: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
-	58,  // 72: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
-	55,  // 73: sabot.checkpoint.v1.OperatorCounts.labels:type_name -> sabot.checkpoint.v1.EnumLabel
-	57,  // 74: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
-	57,  // 75: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
-	41,  // 76: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
-	62,  // 77: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
-	63,  // 78: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
-	72,  // 79: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
-	65,  // 80: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
-	67,  // 81: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
-	54,  // 82: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	53,  // 83: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	71,  // 84: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
-	68,  // 85: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
-	68,  // 86: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
-	29,  // 87: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	34,  // 88: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	66,  // 89: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
-	14,  // 90: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
-	100, // 91: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
-	60,  // 92: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
-	61,  // 93: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
-	52,  // 94: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
-	52,  // 95: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
-	49,  // 96: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
-	64,  // 97: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
-	67,  // 98: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
-	52,  // 99: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
-	67,  // 100: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
-	52,  // 101: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
-	49,  // 102: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
-	49,  // 103: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
-	74,  // 104: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
-	75,  // 105: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
-	76,  // 106: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
-	82,  // 107: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
-	83,  // 108: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
-	77,  // 109: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	81,  // 110: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
-	6,   // 111: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	6,   // 112: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	78,  // 113: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
-	79,  // 114: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
-	80,  // 115: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
-	72,  // 116: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
-	41,  // 117: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
-	87,  // 118: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
-	88,  // 119: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
-	59,  // 120: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
-	98,  // 121: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
-	86,  // 122: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
-	85,  // 123: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
-	77,  // 124: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	81,  // 125: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
-	101, // 126: sabot.checkpoint.v1.Register.listeners:type_name -> sabot.checkpoint.v1.Register.ListenersEntry
-	90,  // 127: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
-	89,  // 128: sabot.checkpoint.v1.Progress.rejections:type_name -> sabot.checkpoint.v1.Rejection
+	7,   // 39: sabot.checkpoint.v1.Definition.results:type_name -> sabot.checkpoint.v1.Result
+	47,  // 40: sabot.checkpoint.v1.HeldViews.stages:type_name -> sabot.checkpoint.v1.Stage
+	25,  // 41: sabot.checkpoint.v1.ViewLog.pieces:type_name -> sabot.checkpoint.v1.LogPiece
+	52,  // 42: sabot.checkpoint.v1.LogPiece.section:type_name -> sabot.checkpoint.v1.Section
+	42,  // 43: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
+	51,  // 44: sabot.checkpoint.v1.Suspended.outputs:type_name -> sabot.checkpoint.v1.Output
+	4,   // 45: sabot.checkpoint.v1.Incident.kind:type_name -> sabot.checkpoint.v1.Incident.Kind
+	27,  // 46: sabot.checkpoint.v1.Failures.incidents:type_name -> sabot.checkpoint.v1.Incident
+	30,  // 47: sabot.checkpoint.v1.LatestRows.rows:type_name -> sabot.checkpoint.v1.DisplayRow
+	33,  // 48: sabot.checkpoint.v1.History.samples:type_name -> sabot.checkpoint.v1.Sample
+	34,  // 49: sabot.checkpoint.v1.Sample.slowest:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	38,  // 50: sabot.checkpoint.v1.Table.key:type_name -> sabot.checkpoint.v1.Column
+	38,  // 51: sabot.checkpoint.v1.Table.columns:type_name -> sabot.checkpoint.v1.Column
+	36,  // 52: sabot.checkpoint.v1.Table.terms:type_name -> sabot.checkpoint.v1.Term
+	37,  // 53: sabot.checkpoint.v1.Table.timers:type_name -> sabot.checkpoint.v1.Timer
+	0,   // 54: sabot.checkpoint.v1.Table.evolution:type_name -> sabot.checkpoint.v1.Evolution
+	1,   // 55: sabot.checkpoint.v1.Column.role:type_name -> sabot.checkpoint.v1.Role
+	39,  // 56: sabot.checkpoint.v1.Column.aggregate:type_name -> sabot.checkpoint.v1.Aggregate
+	2,   // 57: sabot.checkpoint.v1.Pin.kind:type_name -> sabot.checkpoint.v1.PinKind
+	46,  // 58: sabot.checkpoint.v1.Source.splits:type_name -> sabot.checkpoint.v1.Split
+	45,  // 59: sabot.checkpoint.v1.Source.archive:type_name -> sabot.checkpoint.v1.Archive
+	44,  // 60: sabot.checkpoint.v1.Source.sightings:type_name -> sabot.checkpoint.v1.Sighting
+	43,  // 61: sabot.checkpoint.v1.Source.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
+	52,  // 62: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
+	3,   // 63: sabot.checkpoint.v1.Split.copy:type_name -> sabot.checkpoint.v1.TableCopy
+	48,  // 64: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
+	49,  // 65: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
+	52,  // 66: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
+	49,  // 67: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
+	52,  // 68: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
+	58,  // 69: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
+	56,  // 70: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
+	44,  // 71: sabot.checkpoint.v1.OperatorCounts.sightings:type_name -> sabot.checkpoint.v1.Sighting
+	43,  // 72: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
+	58,  // 73: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
+	55,  // 74: sabot.checkpoint.v1.OperatorCounts.labels:type_name -> sabot.checkpoint.v1.EnumLabel
+	57,  // 75: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
+	57,  // 76: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
+	41,  // 77: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
+	62,  // 78: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
+	63,  // 79: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
+	72,  // 80: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
+	65,  // 81: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
+	67,  // 82: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
+	54,  // 83: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	53,  // 84: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	71,  // 85: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
+	68,  // 86: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
+	68,  // 87: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
+	29,  // 88: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
+	34,  // 89: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	66,  // 90: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
+	14,  // 91: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
+	100, // 92: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
+	60,  // 93: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
+	61,  // 94: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
+	52,  // 95: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
+	52,  // 96: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
+	49,  // 97: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
+	64,  // 98: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
+	67,  // 99: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
+	52,  // 100: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
+	67,  // 101: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
+	52,  // 102: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
+	49,  // 103: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
+	49,  // 104: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
+	74,  // 105: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
+	75,  // 106: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
+	76,  // 107: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
+	82,  // 108: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
+	83,  // 109: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
+	77,  // 110: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	81,  // 111: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
+	6,   // 112: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	6,   // 113: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	78,  // 114: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
+	79,  // 115: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
+	80,  // 116: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
+	72,  // 117: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
+	41,  // 118: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
+	87,  // 119: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
+	88,  // 120: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
+	59,  // 121: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
+	98,  // 122: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
+	86,  // 123: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
+	85,  // 124: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
+	77,  // 125: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	81,  // 126: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
+	101, // 127: sabot.checkpoint.v1.Register.listeners:type_name -> sabot.checkpoint.v1.Register.ListenersEntry
+	90,  // 128: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
 	5,   // 129: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
 	95,  // 130: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
 	96,  // 131: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
@@ -10403,11 +10434,12 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	91,  // 134: sabot.checkpoint.v1.Load.retained_logs:type_name -> sabot.checkpoint.v1.RetainedLog
 	93,  // 135: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
 	97,  // 136: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
-	137, // [137:137] is the sub-list for method output_type
-	137, // [137:137] is the sub-list for method input_type
-	137, // [137:137] is the sub-list for extension type_name
-	137, // [137:137] is the sub-list for extension extendee
-	0,   // [0:137] is the sub-list for field type_name
+	89,  // 137: sabot.checkpoint.v1.Failed.rejections:type_name -> sabot.checkpoint.v1.Rejection
+	138, // [138:138] is the sub-list for method output_type
+	138, // [138:138] is the sub-list for method input_type
+	138, // [138:138] is the sub-list for extension type_name
+	138, // [138:138] is the sub-list for extension extendee
+	0,   // [0:138] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_pb_checkpoint_proto_init() }

@@ -67,7 +67,7 @@ func TestMirrorFromInit(t *testing.T) {
 	expectSummary(says(t, 0, words("preview job.sql"), `mirror "shop": 14 tables`, "paid"))
 	expectSummary(says(t, 0, words("run job.sql --until-idle"),
 		`Mirror "shop" has 15 tables: 1 set aside, 14 following.`,
-		`Warning: mirror "shop": table public.log is set aside`))
+		`Warning: The table "shop.public.log" is set aside`))
 	says(t, 0, []string{"sql", "--bucket", ".sabot", "--csv", "-c", "select * from shop.orders_by_status order by 1"},
 		"new,2,15.00 paid,1,7.00")
 	expectSummary(says(t, 0, words("plan job.sql"), "mirror shop: 14 tables of postgres", "and 1 set aside"))
@@ -79,9 +79,9 @@ func TestMirrorFromInit(t *testing.T) {
 	says(t, 0, words("run job.sql --until-idle"), "16 tables: 1 set aside, 6 dropped, 9 following")
 	expectSummary(says(t, 1, words("status"), "public.log set aside", "public.t00 dropped",
 		"6 more, which --tables lists", "keeps the dropped columns nickname",
-		`degraded: Mirror "shop" has set aside 1 table`, "add a primary key"))
+		`degraded: The table "shop.public.log" is set aside`, "add a primary key"))
 	says(t, 1, words("status --tables"), "public.orders following 3", "public.t11 following 0")
-	says(t, 1, words("status --details"), "mirror shop: 16 tables", "warning: mirror")
+	says(t, 1, words("status --details"), "mirror shop: 16 tables", "is set aside")
 	var status struct{ Mirrors []mirrors.Mirror }
 	err := json.Unmarshal([]byte(says(t, 1, words("status --json"))), &status)
 	if err != nil || len(status.Mirrors[0].Tables) != 16 || status.Mirrors[0].Tables[0].Problem == "" ||
@@ -140,7 +140,7 @@ func checkPageOfMirror(t *testing.T) {
 	page := web.New(web.Options{Bucket: bucket, Clock: clock.Real()})
 	defer page.Close()
 	for path, phrases := range map[string][]string{
-		"":                       {`"kind":"mirror"`, `"inputs":["shop"]`, `"counts":{`, "has set aside 1 table"},
+		"":                       {`"kind":"mirror"`, `"inputs":["shop"]`, `"counts":{`, "is set aside: table public.log"},
 		"/relations":             {`"id":"mirror:shop"`, `"inputs":["mirror:shop"]`, `"set aside":1`},
 		"/relations/mirror:shop": {`"kind":"mirror"`},
 		"/output":                {`"sinks":[]`},

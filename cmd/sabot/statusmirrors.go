@@ -29,7 +29,7 @@ func printMirrors(w io.Writer, list []mirrors.Mirror, all bool) {
 			fmt.Fprintf(w, " ... and %d more, which --tables lists\n", more)
 		}
 		for _, t := range shown {
-			if all && t.Problem != "" { // the job's warnings have only the first few
+			if all && t.Problem != "" { // the job's problems include only the first few
 				fmt.Fprintf(w, "%s: %s\n", t.Name, t.Problem)
 			}
 			if len(t.DroppedColumns) > 0 {

@@ -141,15 +141,6 @@ groups:
           description: sabot status lists each file with its error.
           runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#files-set-aside
 
-      - alert: SabotTablesSetAside
-        expr: max by (job_name, mirror) (sabot_tables_set_aside) > 0
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: Mirror {{ $labels.mirror }} of job {{ $labels.job_name }} has set aside {{ $value }} tables
-          description: Their copies are out of date. sabot status --tables lists each with its reason and remedy.
-          runbook_url: https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md#tables-set-aside
-
       - alert: SabotBucketDamaged
         expr: max by (job_name) (sabot_damaged_objects) > 0
         labels: {severity: critical}

@@ -48,7 +48,6 @@ tests:
       - {series: 'sabot_failing_rows{job_name="repaired"}', values: 3x18 0x1}
       - {series: 'sabot_rows_late_total{job_name="late"}', values: 0x15 1x5}
       - {series: 'sabot_files_set_aside{job_name="files"}', values: 1x20}
-      - {series: 'sabot_tables_set_aside{job_name="tables", mirror="shop"}', values: 1x20}
       - {series: 'sabot_damaged_objects{job_name="damaged"}', values: 1x20}
       - {series: 'sabot_worker_restarts_total{job_name="restarts"}', values: 0+1x20}
     promql_expr_test:
@@ -72,6 +71,5 @@ tests:
           - {labels: '{alertname="SabotFailingRows", job_name="failing"}', value: 1}
           - {labels: '{alertname="SabotLateRows", job_name="late"}', value: 1}
           - {labels: '{alertname="SabotFilesSetAside", job_name="files"}', value: 1}
-          - {labels: '{alertname="SabotTablesSetAside", job_name="tables"}', value: 1}
           - {labels: '{alertname="SabotBucketDamaged", job_name="damaged"}', value: 1}
           - {labels: '{alertname="SabotWorkersRestart", job_name="restarts"}', value: 1}

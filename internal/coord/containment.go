@@ -8,13 +8,15 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Containment knows the plan of a job. Its methods take the name or the label of an operator that
-// has an error. They run on the machine's goroutine, and must not block.
+// Containment knows the plan of a job. Its methods run on the machine's goroutine, and must not
+// block.
 type Containment interface {
-	// ResultsOf returns the operators of the views and sinks that the error fails.
+	// ResultsOf returns the operators of the results downstream of an operator, given its name or
+	// its label.
 	ResultsOf(operator string) []string
-	// CanSetAside reports whether the job can continue from a manifest without these results.
-	CanSetAside(manifest *pb.Manifest, operator string) bool
+	// CanSetAside reports whether the job can continue from a manifest without the results that
+	// some rejections fail.
+	CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejection) bool
 }
 
 // operatorError is a permanent error that concerns only the results of one operator.
@@ -25,32 +27,40 @@ type operatorError struct {
 
 func (e operatorError) Unwrap() error { return e.error }
 
+// rejectionsOf returns the rejection for an operatorError, and nil for any other error.
+func rejectionsOf(err error) []*pb.Rejection {
+	failed, ok := errors.AsType[operatorError](err)
+	if !ok {
+		return nil
+	}
+	return []*pb.Rejection{checkpoint.NewRejection(failed.operator, pb.Rejection_OPERATOR, err.Error())}
+}
+
 // fail ends the term with an error, or for a new plan if the job can do without the results that it
 // concerns. The groups cannot take a last checkpoint, since it would have the effects of the error.
-func (m *Machine) fail(err error, why string) {
-	failed, ok := errors.AsType[operatorError](err)
-	if !ok || !m.canSetAside(failed.operator) {
+func (m *Machine) fail(err error, rejections []*pb.Rejection, why string) {
+	if m.canSetAside(rejections) {
+		m.setAside(rejections, why)
+	} else {
 		m.finish(&End{Err: err}, why)
-		return
 	}
-	m.log(true, "an operator has failed, planning the job without its results", "operator",
-		checkpoint.LabelOf(m.manifest, failed.operator))
-	if m.replan == nil {
-		m.replan = &Replan{}
-	}
-	rejection := checkpoint.NewRejection(failed.operator, pb.Rejection_OPERATOR, err.Error())
-	m.replan.Rejections = append(m.replan.Rejections, rejection)
+}
+
+func (m *Machine) setAside(rejections []*pb.Rejection, why string) {
+	m.log(true, "planning the job without the results that have failed", "reason", why, "operator",
+		checkpoint.LabelOf(m.manifest, rejections[0].Operator))
+	m.replan = &Replan{Rejections: rejections}
 	m.finish(&End{Replan: m.replan}, why)
 }
 
-func (m *Machine) canSetAside(operator string) bool {
-	if m.set.Containment == nil || operator == "" || m.stopsOnRequest() {
+func (m *Machine) canSetAside(rejections []*pb.Rejection) bool {
+	if m.set.Containment == nil || len(rejections) == 0 || m.stopsOnRequest() {
 		return false
 	}
 	if m.commit != nil { // it may end a build, and the next start follows it
-		return m.set.Containment.CanSetAside(m.commit.body, operator)
+		return m.set.Containment.CanSetAside(m.commit.body, rejections)
 	}
-	return m.set.Containment.CanSetAside(m.manifest, operator)
+	return m.set.Containment.CanSetAside(m.manifest, rejections)
 }
 
 // stopsOnRequest reports whether the user has asked the job to stop, so that no further term may
@@ -82,5 +92,5 @@ func endsBuild(next *pb.Manifest, results []string) bool {
 // built.
 func (m *Machine) failsOnlyBuild(err error) bool {
 	failed, ok := errors.AsType[operatorError](err)
-	return ok && m.hiddenResultsOf(failed.operator) != nil && m.canSetAside(failed.operator)
+	return ok && m.hiddenResultsOf(failed.operator) != nil && m.canSetAside(rejectionsOf(err))
 }

@@ -196,7 +196,7 @@ func (m *Machine) applyCheckpoint(body *pb.Manifest, c *commitInFlight) {
 	}
 	// Nothing is committed in this case, so that a corrected job reads these records again.
 	if err := cmp.Or(m.tooManyBad(body, reports...), m.tooManyFailing(body, reports)); err != nil {
-		m.fail(err, "too many bad records")
+		m.fail(err, rejectionsOf(err), "too many bad records")
 	} else if err := vanishedColumn(body); err != nil {
 		m.finish(&End{Err: err}, "a column has vanished")
 	} else if err := checkpoint.CheckBuild(m.manifest, body); err != nil {

@@ -274,8 +274,8 @@ func (m *Machine) updateProgress(w *member, p *pb.Progress, now time.Time) {
 		w.observed = w.observed.next(p.Load, m.manifest, w.group, now)
 		m.checkSpeed(w, now)
 	}
-	if p.Replan || len(p.Rejections) > 0 {
-		m.RequestReplan(now, p.Rejections...)
+	if p.Replan {
+		m.RequestReplan(now)
 	}
 }
 

@@ -162,7 +162,7 @@ func (m *Machine) failed(w *member, f *pb.Failed, now time.Time) {
 		}
 		return
 	}
-	m.fail(operatorError{f.Operator, base.WithKind(kind, fmt.Errorf("worker: %s", f.Error))}, "the worker failed")
+	m.fail(base.WithKind(kind, fmt.Errorf("worker: %s", f.Error)), f.Rejections, "the worker failed")
 }
 
 // release lets a worker, which may be nil, leave after a last checkpoint.

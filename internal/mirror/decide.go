@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -27,20 +26,13 @@ type Facts struct {
 	Cloned bool
 	// Rewound has the sinks whose destinations may have changes that a restore has undone.
 	Rewound []string
-	// Edited means that the job has changed, which may be the remedy for a rejection.
-	Edited bool
-	// Rejections has the permanent errors of the last term, by the names of the tables' sinks.
-	Rejections map[string]Rejection
+	// Failed has the problems of the tables that stay set aside after an error, by the names of
+	// their sinks. A change of a table's columns may be the remedy, and overrides that.
+	Failed map[string]string
+	// Replaced has the sinks whose destinations have been dropped, replaced or restored.
+	Replaced map[string]bool
 	// Taken has the names of the job's other sinks, by their locations in lower case. Decide adds its own.
 	Taken map[string]string
-	Now   time.Time
-}
-
-// Rejection is a permanent error of a table.
-type Rejection struct {
-	Error   string
-	Changed bool // the destination has been dropped, replaced or restored
-	OfRow   bool // a single row cannot be read or written
 }
 
 // Table is the decision on one table.
@@ -138,18 +130,13 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	t.Key, _ = connectors.ChangeKey(schema)
 	t.Definition = definitionOf(schema, excluded)
 
-	rejection, isRejected := f.Rejections[was.Sink]
-	switch {
-	case isRejected && rejection.Changed: // the destination may now be someone else's
-		t.Destination = ""
-	case isRejected:
-		t.reject(rejection, f.Now)
-		return t
-	case f.Now.Before(was.RetryAt) && !isNamed && !f.Edited && t.Definition == was.Definition:
-		t.Problem = cmp.Or(was.Problem, "its rows have been rejected, and it is tried again later")
+	if problem := f.Failed[was.Sink]; problem != "" && !isNamed && t.Definition == was.Definition {
+		t.Problem = problem
 		return t
 	}
-	t.RetryAt = earliest(t.RetryAt, f.Now)
+	if f.Replaced[was.Sink] { // the destination may now be someone else's
+		t.Destination = ""
+	}
 
 	t.To = m.SinkOf(t.MirrorTable)
 	if location := t.To.Capabilities().Location; location != t.Destination {
@@ -164,35 +151,6 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	}
 	t.Listing = &plan.MirrorListing{Columns: schema, Split: string(listed.Splits[0].ID), Copy: !continues}
 	return t
-}
-
-func earliest(a, b time.Time) time.Time {
-	if a.After(b) {
-		return b
-	}
-	return a
-}
-
-// Each attempt after a rejection copies the table again, so the wait between them grows.
-const (
-	firstRetry = time.Minute
-	lastRetry  = 6 * time.Hour
-	// forgetRejections is the time without a rejection after which the wait is short again.
-	forgetRejections = 24 * time.Hour
-)
-
-func (t *Table) reject(r Rejection, now time.Time) {
-	if now.Sub(t.RetryAt) > forgetRejections {
-		t.Rejections = 0
-	}
-	t.RetryAt = now.Add(min(firstRetry<<min(t.Rejections, 16), lastRetry)).UTC().Truncate(time.Second)
-	t.Rejections++
-	reason := "its destination has rejected its rows"
-	if r.OfRow {
-		reason = "it has a row that cannot be copied"
-	}
-	t.Problem = fmt.Sprintf("%s: %s. Fix the cause; the table is copied again at %s, or at once with --resnapshot %s",
-		reason, r.Error, t.RetryAt.Format(time.RFC3339), t.Source)
 }
 
 // resolveCollisions sets aside the tables whose destination another has. One that is there already stays.

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/cockroachdb/datadriven"
@@ -38,13 +37,12 @@ type history struct {
 	mirror  *Mirror
 	earlier plan.Mirror
 	schemas map[string]*arrow.Schema
-	now     time.Time
 }
 
 // TestDecide runs the files in testdata. The commands are:
 //
 //	mirror [to=TEMPLATE]                     sets the options; the input has lines of "tables P" and "exclude P"
-//	list [named=SOURCE] [all] [after=D]      decides on a listing, which has a table in each line
+//	list [named=SOURCE] [all]                decides on a listing, which has a table in each line
 //	     [rejected=SINK] [replaced=SINK]
 //	keep                                     reports whether a start could do without a listing
 //	find                                     looks up each line as for --resnapshot
@@ -52,7 +50,7 @@ type history struct {
 // A table is written as schema.table[@id]: column[#id] type [key]; ... or as schema.table! problem.
 func TestDecide(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
-		h := &history{schemas: map[string]*arrow.Schema{}, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
+		h := &history{schemas: map[string]*arrow.Schema{}}
 		h.earlier.Name = "shop"
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			switch d.Cmd {
@@ -102,16 +100,14 @@ func (h *history) find(d *datadriven.TestData) string {
 
 func (h *history) list(t *testing.T, d *datadriven.TestData) string {
 	var named, rejected, replaced string
-	var after time.Duration
 	d.MaybeScanArgs(t, "named", &named)
 	d.MaybeScanArgs(t, "rejected", &rejected)
 	d.MaybeScanArgs(t, "replaced", &replaced)
-	d.MaybeScanArgs(t, "after", &after)
-	h.now = h.now.Add(after)
-	f := Facts{Earlier: h.earlier, CopyAll: d.HasArg("all"), Named: map[string]bool{named: true}, Now: h.now,
-		Committed:  func(source string) *arrow.Schema { return h.schemas[source] },
-		Rejections: map[string]Rejection{rejected: {Error: "no"}, replaced: {Error: "gone", Changed: true}},
-		Taken:      map[string]string{"lake/public/totals": "totals"}}
+	f := Facts{Earlier: h.earlier, CopyAll: d.HasArg("all"), Named: map[string]bool{named: true},
+		Committed: func(source string) *arrow.Schema { return h.schemas[source] },
+		Failed:    map[string]string{rejected: "its destination has rejected its rows"},
+		Replaced:  map[string]bool{replaced: true},
+		Taken:     map[string]string{"lake/public/totals": "totals"}}
 	for line := range strings.Lines(d.Input) {
 		if listed := parseTable(t, strings.TrimSpace(line)); h.mirror.Matches(listed.Name) {
 			f.Listed = append(f.Listed, listed)

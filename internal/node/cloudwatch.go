@@ -25,8 +25,6 @@ func reportMetrics(ctx context.Context, h *host, to io.Writer, d *coord.Driver, 
 		running = h.Clock.Sleep(ctx, reportInterval) == nil
 		now := h.Clock.Now()
 		report := cloudwatch.Health{Failed: h.activity.monitor.Failing(), Stalled: h.activity.monitor.Stalled()}
-		planned := mirrors.Planned(d.Manifest())
-		report.TablesSetAside = mirrors.CountSetAside(planned)
 		if manifest := d.Manifest(); manifest != nil {
 			report.DeadLetters, report.LateRows = manifest.Dead-last.dead, manifest.Late-last.late
 			report.Failed = report.Failed || checkpoint.HasFailedResults(manifest)
@@ -36,7 +34,7 @@ func reportMetrics(ctx context.Context, h *host, to io.Writer, d *coord.Driver, 
 			last = countsOf(manifest)
 		}
 		if st, err := statusOf(d); err == nil { // fails once the driver has returned
-			report.SlowSinks = mirrors.Slowest(planned, slowSinks(st.Backlogs))
+			report.SlowSinks = mirrors.Slowest(mirrors.Planned(d.Manifest()), slowSinks(st.Backlogs))
 			report.Retained = cloudwatch.RetainedOf(st.RetainedLogs())
 		}
 		metrics := report.Metrics()

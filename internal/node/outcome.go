@@ -2,6 +2,8 @@ package node
 
 import (
 	"errors"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -39,15 +41,17 @@ func (o Outcome) finished() bool { return o.Manifest.GetFinishedUs() != 0 }
 
 // withFailedResults returns the error of a run, or else one for the failed results of a run that
 // has ended by itself. Whoever has started it must learn of them. The job as a whole has not
-// failed, so this is not recorded.
+// failed, so this is not recorded. A table that a mirror declines has had no error.
 func (o Outcome) withFailedResults(flags startup.Flags, err error) error {
 	endedByItself := o.finished() || (flags.UntilIdle && !o.StopRequested)
 	if err != nil || !endedByItself {
 		return err
 	}
 	var errs []error
-	for _, r := range checkpoint.FailedResults(o.Manifest) {
-		errs = append(errs, errors.New(checkpoint.FailureWarning(r)))
+	failed := slices.DeleteFunc(checkpoint.FailedResults(o.Manifest), checkpoint.IsDeclined)
+	for _, warning := range checkpoint.FailureWarnings(failed) {
+		line, _, _ := strings.Cut(warning, "\n") // the summary of the run has the rest
+		errs = append(errs, errors.New(line))
 	}
 	return base.WithKind(base.Invalid, errors.Join(errs...))
 }

@@ -37,7 +37,7 @@ func (l *leader) replanning(ctx context.Context, flags startup.Flags,
 		}
 		flags = flags.ForReplan(outcome.replan.Rejections)
 		wait := min(firstReplanWait<<min(futile, 4), lastReplanWait)
-		if flags.OperatorErrors() != nil && futile == 0 { // the other results must not wait
+		if flags.Rejections != nil && futile == 0 { // the other results must not wait
 			wait = 0
 		}
 		if err := l.pause(ctx, wait); err != nil {

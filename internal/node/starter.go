@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -173,7 +174,8 @@ func (s *starter) prepare(ctx context.Context, flags startup.Flags, head checkpo
 		flags.Retry = nil
 		d, err = startup.Prepare(ctx, s.env, flags, head)
 	}
-	if causes := flags.OperatorErrors(); causes != nil && base.KindOf(err) == base.Invalid {
+	causes := flags.Rejections
+	if causes != nil && base.KindOf(err) == base.Invalid && !strings.Contains(err.Error(), causes[0].Error) {
 		err = fmt.Errorf("%s\nThe job cannot continue without the results that this concerns: %w", causes[0].Error, err)
 	}
 	return d, err

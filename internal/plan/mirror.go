@@ -3,7 +3,6 @@ package plan
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 )
@@ -60,10 +59,6 @@ type MirrorTable struct {
 	// Definition and Copies are as in MirrorSpec.
 	Definition string `json:"definition,omitempty"`
 	Copies     int    `json:"copies,omitempty"`
-	// Rejections counts the recent times that a row or an output of the table has failed. The table is
-	// set aside until RetryAt.
-	Rejections int       `json:"rejections,omitempty"`
-	RetryAt    time.Time `json:"retry_at,omitzero"`
 }
 
 // Name returns the table's name with its schema.

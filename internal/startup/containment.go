@@ -12,13 +12,13 @@ import (
 // maxRequiredSplits bounds the splits that a manifest lists for each input of a failed result.
 const maxRequiredSplits = 1000
 
-// Containment decides which results an error of an operator fails, and whether the job can continue
-// without them. Its methods take the name or the label of that operator, and do no I/O.
+// Containment decides which results an error fails, and whether the job can continue without them.
+// It does no I/O.
 type Containment struct {
 	Plan *plan.Plan // bound, and with its connectors
 }
 
-// ResultsOf returns the operators of the views and sinks that an error fails.
+// ResultsOf returns the operators of the results downstream of a name or a label.
 func (c Containment) ResultsOf(operator string) (names []string) {
 	for _, n := range resultsAfter(c.Plan, operator) {
 		names = append(names, n.Name)
@@ -26,10 +26,17 @@ func (c Containment) ResultsOf(operator string) (names []string) {
 	return names
 }
 
-// CanSetAside reports whether the job of a manifest can continue without the results that an error
-// fails.
-func (c Containment) CanSetAside(manifest *pb.Manifest, operator string) bool {
-	failed := resultsAfter(c.Plan, operator)
+// CanSetAside reports whether the job of a manifest can continue without the results that some
+// rejections fail.
+func (c Containment) CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejection) bool {
+	var failed []*plan.Node
+	for _, r := range rejections {
+		results := resultsAfter(c.Plan, r.Operator)
+		if len(results) == 0 {
+			return false
+		}
+		failed = append(failed, results...)
+	}
 	for _, n := range failed {
 		if checkpoint.RecordOf(manifest, n.Name) == nil || !c.canBuildLater(manifest, n, failed) {
 			return false
@@ -41,9 +48,9 @@ func (c Containment) CanSetAside(manifest *pb.Manifest, operator string) bool {
 		return src.GetLive() || slices.ContainsFunc(src.GetSplits(), func(s *pb.Split) bool { return !s.Bounded && !s.Ended })
 	}
 	for _, n := range c.Plan.Nodes {
-		remains := (n.IsResult() || n.IsMirrorCatalog()) && !slices.Contains(failed, n)
-		if remains && slices.ContainsFunc(c.Plan.SourcesOf(n), isEndless) {
-			return len(failed) > 0
+		remains := n.IsResult() && !slices.Contains(failed, n)
+		if n.IsMirrorCatalog() || (remains && slices.ContainsFunc(c.Plan.SourcesOf(n), isEndless)) {
+			return true
 		}
 	}
 	return false
@@ -53,6 +60,8 @@ func (c Containment) CanSetAside(manifest *pb.Manifest, operator string) bool {
 func (c Containment) canBuildLater(manifest *pb.Manifest, n *plan.Node, failed []*plan.Node) bool {
 	isBuilding := checkpoint.Building(manifest, n.Name)
 	switch {
+	case n.IsMirrored():
+		return true // another copy replaces all of its rows
 	case !c.startsOver(n) && (!isBuilding || n.View == nil):
 		return false // it would miss the rows in between
 	case isBuilding:

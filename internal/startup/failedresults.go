@@ -1,6 +1,7 @@
 package startup
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,16 +12,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
-// A result fails by ending the term with a pb.Rejection, as a table of a mirror does. The next
-// start compiles the job without it, which is an ordinary edit. Later starts leave it out too,
-// until one has a reason to build it again.
-
-// A short run may be one of thousands a day, so it tries a result that has failed repeatedly only
-// after a wait, which doubles.
-const (
-	firstRetryWait = 10 * time.Minute
-	lastRetryWait  = 24 * time.Hour
-)
+// A view, a sink or a mirrored table fails by ending the term with a pb.Rejection. The next start
+// compiles the job without it, which is an ordinary edit. Later starts leave it out too, until one
+// has a reason to build it again.
 
 // DueForRetry returns Flags.Retry for the first start of a process. The job cannot tell whether a
 // cause such as bad input is gone, but a user who restarts it has probably dealt with that. last
@@ -30,36 +24,30 @@ func DueForRetry(flags Flags, last *pb.Manifest, now time.Time) (names []string)
 		return nil
 	}
 	for _, r := range checkpoint.FailedResults(last) {
-		wait := time.Duration(0)
-		if flags.UntilIdle && r.Failures > 1 {
-			wait = min(firstRetryWait<<min(r.Failures-2, 10), lastRetryWait)
-		}
-		if flags.MaxBad > r.Failure.MaxBad || now.Sub(time.UnixMicro(r.Failure.AtUs)).Abs() >= wait {
+		mustWait := flags.UntilIdle && r.Failures > 1 // a short run may be one of thousands a day
+		if !checkpoint.IsDeclined(r) && (!mustWait || hasWaited(r, now) || flags.MaxBad > r.Failure.MaxBad) {
 			names = append(names, r.Name)
 		}
 	}
 	return names
 }
 
-// OperatorErrors returns the rejections that concern results, as opposed to the tables of mirrors.
-func (f Flags) OperatorErrors() (all []*pb.Rejection) {
-	for _, r := range f.Rejections {
-		if r.Cause == pb.Rejection_OPERATOR {
-			all = append(all, r)
-		}
-	}
-	return all
+// hasWaited reports whether the wait after a failure is over. A failure that is dated far ahead
+// stems from a wrong clock.
+func hasWaited(r *pb.Result, now time.Time) bool {
+	at := time.UnixMicro(r.FailedUs)
+	return now.Sub(at).Abs() >= checkpoint.RetryAt(r).Sub(at)
 }
 
 // continuesFailures reports whether a start from last, which may be nil, has failed results to deal
 // with.
 func (f Flags) continuesFailures(last *pb.Manifest) bool {
-	return last != nil && !f.Fresh && (checkpoint.HasFailedResults(last) || f.OperatorErrors() != nil)
+	return last != nil && !f.Fresh && (checkpoint.HasFailedResults(last) || f.Rejections != nil)
 }
 
-// newFailures returns the records of the results that the errors of the last term have failed.
-func newFailures(flags Flags, last *pb.Manifest, now time.Time) (failed []*pb.Result, _ error) {
-	if flags.OperatorErrors() == nil {
+// newFailures returns the records of the results that the rejections of the last term have failed.
+func newFailures(flags Flags, last *pb.Manifest) (failed []*pb.Result, _ error) {
+	if flags.Rejections == nil {
 		return nil, nil
 	}
 	was, err := CommittedPlan(last)
@@ -67,20 +55,38 @@ func newFailures(flags Flags, last *pb.Manifest, now time.Time) (failed []*pb.Re
 		return nil, err
 	}
 	seen := map[*plan.Node]bool{}
-	for _, rejection := range flags.OperatorErrors() {
+	for _, rejection := range flags.Rejections {
+		if rejection.Cause == pb.Rejection_CHANGED_DESTINATION { // the table is copied again at once
+			continue
+		}
 		for _, n := range resultsAfter(was, rejection.Operator) {
 			if seen[n] || checkpoint.RecordOf(last, n.Name) == nil {
 				continue
 			}
 			seen[n] = true
-			failure := &pb.ResultFailure{Error: rejection.Error, AtUs: now.UnixMicro(), MaxBad: flags.MaxBad}
+			failure := &pb.ResultFailure{Error: rejection.Error, MaxBad: flags.MaxBad}
 			failure.Views = viewsReadBy(was, n)
 			failure.Definition = definitionOf(was, failure.Views)
 			failure.Inputs, _ = requiredInputs(last, was, n) // CanSetAside has checked them
-			failed = append(failed, checkpoint.Failed(last, n, failure))
+			r := checkpoint.Failed(last, n, failure, flags.rejectedAt)
+			if n.IsMirrored() {
+				failure.Error = tableProblem(r, rejection)
+			}
+			failed = append(failed, r)
 		}
 	}
 	return failed, nil
+}
+
+// tableProblem returns the reason and the remedy for a mirrored table that has just failed. It
+// shortens the error, because each commit stores it, perhaps for many tables.
+func tableProblem(r *pb.Result, rejection *pb.Rejection) string {
+	reason := "it has a row that cannot be copied"
+	if rejection.Cause == pb.Rejection_DESTINATION {
+		reason = "its destination has rejected its rows"
+	}
+	return fmt.Sprintf("%s: %.1000s. Fix the cause; the table is copied again at %s, or at once with --resnapshot %s",
+		reason, rejection.Error, checkpoint.RetryAt(r).UTC().Format(time.RFC3339), r.Name)
 }
 
 // viewsReadBy returns the materialized views that the SQL of a result reads, including itself.
@@ -129,49 +135,52 @@ func isRedefined(r *pb.Result, outline *plan.Plan) bool {
 	return r.Failure.Definition != definitionOf(outline, r.Failure.Views)
 }
 
-// stillFailed returns the failed results of last that a start of an outline does not build again.
-func stillFailed(outline *plan.Plan, flags Flags, last *pb.Manifest) (failed []*pb.Result) {
-	if len(flags.Resnapshot) > 0 { // it changes their input
-		return nil
+// LeftOut returns the records of the results that a start of an outline from last does not build,
+// because they have failed. It omits the tables that mirrors decline. last may be nil.
+func LeftOut(outline *plan.Plan, flags Flags, last *pb.Manifest, now time.Time) ([]*pb.Result, error) {
+	if !flags.continuesFailures(last) {
+		return nil, nil
 	}
 	isRetried := map[string]bool{} // by error, which a result shares with its readers
 	for _, r := range checkpoint.FailedResults(last) {
-		if slices.Contains(flags.Rebuild, r.Name) || slices.Contains(flags.Retry, r.Name) {
+		isDue := len(flags.Resnapshot) > 0 // it changes the input
+		if r.Mirror != "" {                // a running job tries it again too, since it lists the tables anyway
+			isDue = checkpoint.IsDeclined(r) || hasWaited(r, now)
+		}
+		if isDue || slices.Contains(flags.Rebuild, r.Name) || slices.Contains(flags.Retry, r.Name) {
 			isRetried[r.Failure.Error] = true
 		}
 	}
+	failed, err := newFailures(flags, last)
 	for _, r := range checkpoint.FailedResults(last) {
 		if !isRetried[r.Failure.Error] && !isRedefined(r, outline) {
 			failed = append(failed, r)
 		}
 	}
-	return failed
+	return failed, err
 }
 
-// withoutFailedResults returns the outline that a start from last compiles. last may be nil.
-func withoutFailedResults(outline *plan.Plan, flags Flags, last *pb.Manifest) (*plan.Plan, error) {
-	if !flags.continuesFailures(last) {
-		return outline, nil
-	}
-	failed, err := newFailures(flags, last, time.Time{})
-	if err != nil {
-		return nil, err
-	}
+// withoutResults returns the outline that a start compiles. It ignores the tables of mirrors, which
+// an outline lacks.
+func withoutResults(outline *plan.Plan, failed []*pb.Result) *plan.Plan {
 	var views, sinks []string
-	for _, r := range append(failed, stillFailed(outline, flags, last)...) {
-		if r.Sink {
-			sinks = append(sinks, r.Operator)
-		} else {
+	for _, r := range failed {
+		if !r.Sink {
 			views = append(views, r.Name)
+		} else if r.Mirror == "" {
+			sinks = append(sinks, r.Operator)
 		}
 	}
-	return planner.WithoutResults(outline, views, sinks), nil
+	if views == nil && sinks == nil {
+		return outline
+	}
+	return planner.WithoutResults(outline, views, sinks)
 }
 
 // setAside returns the operators of the results in the plan of old that have just failed. Their
 // removal is no loss.
 func setAside(flags Flags, old *pb.Manifest) (operators []string, _ error) {
-	failed, err := newFailures(flags, old, time.Time{})
+	failed, err := newFailures(flags, old)
 	for _, r := range failed {
 		operators = append(operators, r.Operator)
 	}

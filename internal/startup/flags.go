@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -44,9 +45,9 @@ type Flags struct {
 	// StandbyOf is the fingerprint of the committed graph when the process became a standby. It is
 	// empty if the process has not been one.
 	StandbyOf string
-	// Rejections has the errors with which mirrored tables or operators have ended the previous
-	// term.
+	// Rejections has the errors with which results have ended the previous term.
 	Rejections []*pb.Rejection
+	rejectedAt time.Time // set by Prepare
 	// Retry names the failed results that the start builds again, although the user has not named
 	// them.
 	Retry []string
@@ -135,7 +136,9 @@ func (f Flags) checkRebuild(p *plan.Plan, last *pb.Manifest) error {
 		}
 	}
 	for _, r := range checkpoint.FailedResults(last) {
-		views = append(views, r.Name)
+		if !checkpoint.IsDeclined(r) {
+			views = append(views, r.Name)
+		}
 	}
 	for _, name := range f.Rebuild {
 		if !slices.Contains(views, name) {

@@ -16,6 +16,7 @@ import (
 // the refusal, or the failure to gather a fact.
 func Prepare(ctx context.Context, env *Env, flags Flags, last checkpoint.Head) (Decision, error) {
 	env.Identify(last.Manifest)
+	flags.rejectedAt = env.Clock.Now()
 	facts := Facts{
 		Outline:  env.Job.Outline,
 		Deferred: planner.IsDeferred(env.Job.Outline) || flags.continuesFailures(last.Manifest),

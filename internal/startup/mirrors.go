@@ -171,14 +171,13 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 			return nil
 		},
 		// After a recovery, the log no longer reaches back to the restored checkpoint.
-		CopyAll:    slices.Contains(p.flags.Resnapshot, m.Name) || p.last.GetRecovery() != nil,
-		Edited:     p.was.Program != p.env.Job.Outline.Program,
-		Named:      map[string]bool{},
-		Rejections: p.lostDestinations(ctx, m),
-		Taken:      p.takenFrom(m.Name),
-		Cloned:     p.last.GetCloned(),
-		Rewound:    p.last.GetRewound(),
-		Now:        p.env.Clock.Now(),
+		CopyAll:  slices.Contains(p.flags.Resnapshot, m.Name) || p.last.GetRecovery() != nil,
+		Failed:   map[string]string{},
+		Named:    map[string]bool{},
+		Replaced: p.lostDestinations(ctx, m),
+		Taken:    p.takenFrom(m.Name),
+		Cloned:   p.last.GetCloned(),
+		Rewound:  p.last.GetRewound(),
 	}
 	for _, name := range p.flags.Resnapshot {
 		if table, ok := strings.CutPrefix(name, m.Name+"."); ok && len(facts.Earlier.Tables) > 0 {
@@ -187,15 +186,23 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 			}
 		}
 	}
+	failed, err := LeftOut(p.env.Job.Outline, p.flags, p.last, p.env.Clock.Now())
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range failed {
+		facts.Failed[r.Operator] = r.Failure.Error
+	}
 	for _, r := range p.flags.Rejections {
-		facts.Rejections[r.Operator] = mirror.Rejection{Error: r.Error,
-			Changed: r.Cause == pb.Rejection_CHANGED_DESTINATION, OfRow: r.Cause == pb.Rejection_ROW}
+		if r.Cause == pb.Rejection_CHANGED_DESTINATION {
+			facts.Replaced[r.Operator] = true
+		}
 	}
 	tables := m.Decide(facts)
 	if p.env.Store == nil { // without a bucket, the job's own destinations would seem to belong to another run
 		return tables, nil
 	}
-	if err := p.checkRejections(ctx, facts, tables); err != nil {
+	if err := p.checkRejections(ctx, tables); err != nil {
 		return nil, err
 	}
 	return tables, p.admit(ctx, facts, tables)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
@@ -44,12 +45,16 @@ func (p *mirrorPlanner) try(ctx context.Context, t *mirror.Table) (connectors.Id
 
 // checkRejections fails unless the destination of some other table works. If all are affected, as by an expired
 // password, setting them aside would only cause needless copies.
-func (p *mirrorPlanner) checkRejections(ctx context.Context, facts mirror.Facts, tables []mirror.Table) error {
+func (p *mirrorPlanner) checkRejections(ctx context.Context, tables []mirror.Table) error {
+	i := slices.IndexFunc(p.flags.Rejections, func(r *pb.Rejection) bool { return r.Cause == pb.Rejection_DESTINATION })
+	if i < 0 {
+		return nil
+	}
+	rejection := p.flags.Rejections[i]
 	rejected := slices.IndexFunc(tables, func(t mirror.Table) bool {
-		r, ok := facts.Rejections[t.Sink]
-		return ok && !r.Changed && !r.OfRow
+		return t.Sink == rejection.Operator && !t.Active()
 	})
-	if rejected < 0 {
+	if rejected < 0 { // it belongs to another mirror, or its new columns may be the remedy
 		return nil
 	}
 	// One migration may well have made several destinations fail.
@@ -64,7 +69,7 @@ func (p *mirrorPlanner) checkRejections(ctx context.Context, facts mirror.Facts,
 	}
 	t := tables[rejected]
 	return base.WithKind(base.Invalid, fmt.Errorf("the destination of table %s has rejected its rows: %s", t.Name(),
-		facts.Rejections[t.Sink].Error))
+		rejection.Error))
 }
 
 // admit sets aside the tables that cannot have their unclaimed destinations. It fails if that leaves a new mirror

@@ -32,10 +32,10 @@ const (
 	verifyTimeout = 5 * time.Second
 )
 
-// lostDestinations returns a rejection for each table that is due for verification and whose
-// destination has been dropped or replaced. The result is keyed by sink name.
-func (p *mirrorPlanner) lostDestinations(ctx context.Context, m *mirror.Mirror) map[string]mirror.Rejection {
-	lost := map[string]mirror.Rejection{}
+// lostDestinations returns the sinks of the tables that are due for verification and whose
+// destination has been dropped or replaced.
+func (p *mirrorPlanner) lostDestinations(ctx context.Context, m *mirror.Mirror) map[string]bool {
+	lost := map[string]bool{}
 	if p.last == nil || p.flags.Fresh || p.last.Cloned || p.last.Recovery != nil { // all tables are copied anyway
 		return lost
 	}
@@ -73,7 +73,7 @@ func (p *mirrorPlanner) lostDestinations(ctx context.Context, m *mirror.Mirror) 
 	var again []string
 	for i, t := range due {
 		if change, ok := errors.AsType[*connectors.ChangeError](errs[i]); ok {
-			lost[t.Sink], again = mirror.Rejection{Error: change.Error(), Changed: true}, append(again, t.Sink)
+			lost[t.Sink], again = true, append(again, t.Sink)
 			p.env.noticeOnce(fmt.Sprintf("Warning: mirror %q: table %s must be copied again: %v.", m.Name, t.Name(), change))
 		} else if errs[i] != nil {
 			p.env.Log.Warn("cannot verify the destination of a mirrored table", "sink", t.Sink, "error", errs[i])

@@ -25,7 +25,8 @@ import (
 // With an error, it returns the outline. With a NoInputError, that includes the source without input.
 func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest, stored *plan.Plan) (*plan.Plan, error) {
 	job := env.Job
-	outline, err := withoutFailedResults(job.Outline, flags, last)
+	failed, err := LeftOut(job.Outline, flags, last, env.Clock.Now())
+	outline := withoutResults(job.Outline, failed)
 	if err != nil || !planner.IsDeferred(outline) {
 		return job.Outline, err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// recordResults brings the records of the views and sinks in the first manifest up to date.
+// recordResults brings the records of the results in the first manifest up to date.
 func (a *attempt) recordResults() error {
 	checkpoint.RecordResults(a.Manifest, a.Graph.Plan)
 	checkpoint.PlanSwaps(a.Manifest, a.Graph.Plan)
@@ -19,14 +19,18 @@ func (a *attempt) recordResults() error {
 	if !a.flags.continuesFailures(last) {
 		return nil
 	}
-	failed, err := newFailures(a.flags, last, a.facts.Now)
+	failed, err := newFailures(a.flags, last)
 	if err != nil {
 		return err
 	}
-	for _, r := range failed {
-		a.thenNotice("%s", checkpoint.FailureWarning(r))
+	for _, text := range checkpoint.FailureWarnings(failed) {
+		a.thenNotice("%s", text)
 	}
 	for _, r := range checkpoint.FailedResults(last) {
+		if r.Mirror != "" { // it has neither rows nor input to keep
+			failed = append(failed, r)
+			continue
+		}
 		n := a.successorOf(r)
 		if n == nil && isRedefined(r, a.facts.Outline) {
 			continue // an edit has removed it

@@ -82,6 +82,9 @@ func (s *Server) relations(r *http.Request) (any, error) {
 		out.Relations = append(out.Relations, x)
 	}
 	for _, r := range checkpoint.FailedResults(j.manifest) { // the plan lacks them
+		if r.Mirror != "" { // its mirror counts it
+			continue
+		}
 		kind := relationKindOf(r)
 		out.Relations = append(out.Relations, Relation{ID: kind.ID(r.Name), Name: r.Name, Kind: kind, Inputs: []string{},
 			State: checkpoint.ResultFailed, Failure: r.Failure.Error})

@@ -3,7 +3,6 @@ package worker
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -258,7 +257,6 @@ func (g *group) progress(now time.Time) *pb.Progress {
 		CaughtUp:   caughtUp,
 		Compacted:  uint32(g.compactor.finished()),
 		Replan:     g.lanes.NeedsReplan(),
-		Rejections: slices.Concat(g.lanes.Rejections(), g.publisher.rejections()),
 	}
 }
 

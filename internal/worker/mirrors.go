@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
+	"github.com/sabot-stream/sabot/internal/worker/lane"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate"
 )
@@ -47,31 +48,20 @@ func mirrorWeight(o *pb.Output, budget int64) int64 {
 	return min(publicationBytes+rowCopies*bytes, budget/largeOutputs)
 }
 
-// reject records a permanent error if it stems from the sink of a mirrored table, and reports whether it has.
-// Such an error must not stop the other tables.
-func (p *publisher) reject(err error) bool {
+// blame attributes a permanent error to a mirrored table if it stems from that table's sink. Such
+// an error must not stop the other tables.
+func (p *publisher) blame(err error) error {
 	of, ok := errors.AsType[*sinkError](err)
 	if !ok || p.mirrors[of.sink] == "" {
-		return false
+		return err
 	}
 	cause := pb.Rejection_DESTINATION
 	if change, ok := errors.AsType[*connectors.ChangeError](err); ok && !change.Kind.ConcernsColumn() {
 		cause = pb.Rejection_CHANGED_DESTINATION
 	} else if errors.Is(err, errRefusedRow) {
-		cause = pb.Rejection_ROW
+		cause = pb.Rejection_OPERATOR
 	}
-	p.mu.Lock()
-	p.rejected = append(p.rejected, checkpoint.NewRejection(of.sink, cause, errors.Unwrap(of.err).Error()))
-	p.mu.Unlock()
-	p.notify()
-	return true
-}
-
-// rejections returns the errors that reject has recorded.
-func (p *publisher) rejections() []*pb.Rejection {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return slices.Clip(p.rejected)
+	return lane.Rejected(err, checkpoint.NewRejection(of.sink, cause, errors.Unwrap(of.err).Error()))
 }
 
 // withoutRows returns the reader of an output that only brings the columns of a mirrored table to its destination.

@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/worker/lane"
 )
 
 var errFenceDenied = base.WithKind(base.Invalid, errors.New("permission denied"))
@@ -38,15 +39,12 @@ func TestFailedFence(t *testing.T) {
 			if !errors.Is(err, errFenceDenied) {
 				t.Fatalf("the error is %v, want that of Fence", err)
 			}
-			if p.reject(err) {
+			if lane.RejectionsOf(p.blame(err)) != nil {
 				t.Fatal("the job continues after the failure of an ordinary sink")
 			}
 
 			p.mirrors = map[string]string{"out": "shop"}
-			if !p.reject(do(t.Context(), p)) {
-				t.Fatal("the failure of a mirrored table ends the job")
-			}
-			got := p.rejections()
+			got := lane.RejectionsOf(p.blame(do(t.Context(), p)))
 			if len(got) != 1 || got[0].Operator != "out" || got[0].Cause != pb.Rejection_DESTINATION ||
 				got[0].Error != errFenceDenied.Error() {
 				t.Errorf("the rejections are %v, want one of the destination with the error of Fence", got)

@@ -65,7 +65,6 @@ type publisher struct {
 	done      []*pb.OutputKey
 	refused   map[string]refusals    // by sink: rows of the outputs in done
 	health    map[string]*sinkHealth // by sink
-	rejected  []*pb.Rejection
 	written   []*pb.DeadKey
 	swept     bool // the outputs of earlier runs have been removed
 	last      bool // they have been removed after the end of input
@@ -247,8 +246,8 @@ func (p *publisher) work(ctx context.Context, in turn, do func() error, note fun
 		}
 		defer in.queue.Release(in.weight)
 		if err := p.retry(ctx, in, do); err != nil {
-			if ctx.Err() == nil && !p.reject(err) {
-				p.fail(err)
+			if ctx.Err() == nil {
+				p.fail(p.blame(err))
 			}
 			return
 		}

@@ -83,11 +83,9 @@ func (w *Worker) Serve(ctx context.Context, conn Coordinator) error {
 	own := !errors.Is(err, ErrRefused) && !errors.Is(err, ErrLost) && !errors.Is(err, ErrJobFailed)
 	if err != nil && ctx.Err() == nil && own {
 		failed := &pb.Failed{Error: secret.Redact(err.Error()), Kind: base.KindOf(err).String()}
-		if base.KindOf(err) == base.Invalid {
-			failed.Operator = lane.OperatorOf(err)
-		}
+		failed.Rejections = lane.RejectionsOf(err)
 		sendErr := w.send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Failed{Failed: failed}})
-		if sendErr == nil && failed.Operator != "" {
+		if sendErr == nil && failed.Rejections != nil {
 			return w.awaitVerdict(ctx, inbox, recvErr, err)
 		}
 	}

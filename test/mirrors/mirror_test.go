@@ -58,6 +58,16 @@ func (r *mirrorRig) expectProblem(table, part string) {
 	}
 }
 
+// runWithFailure runs the job, which must end with an error for a table that it has set aside.
+func (r *mirrorRig) runWithFailure(table, part string) {
+	r.T.Helper()
+	err := r.tryRun()
+	if want := fmt.Sprintf(`The table "shop.%s" is set aside`, table); !strings.Contains(fmt.Sprint(err), want) {
+		r.T.Fatalf("got the error %v, want %s", err, want)
+	}
+	r.expectProblem(table, part)
+}
+
 func testEmptyDatabase(t *testing.T, r *mirrorRig) {
 	r.run()
 	p := r.background(run.Run)
@@ -208,14 +218,21 @@ func testClaimOfLaterMirror(t *testing.T, r *mirrorRig) {
 	}
 }
 
-func testBadRow(_ *testing.T, r *mirrorRig) {
+func testBadRow(t *testing.T, r *mirrorRig) {
 	r.create("app.a", "app.b")
 	r.from.Exec("alter table app.a add d numeric(5, 2)")
 	r.run()
 	r.from.Exec("update app.a set d = 'NaN'; update app.b set s = 'x'")
-	r.run()
+	for _, want := range []uint32{1, 2, 2} { // short runs try once more, and then wait
+		r.runWithFailure("app.a", "NaN")
+		if failed := checkpoint.FailedResults(r.Manifest()); len(failed) != 1 || failed[0].Failures != want {
+			t.Fatalf("the failed results are %v, want one with %d failures", failed, want)
+		}
+	}
+	if all, bare := r.Manifest().Results, checkpoint.Bare(r.Manifest()).Results; len(all) != 2 || len(bare) != 1 {
+		t.Errorf("each commit writes %d of %d records, want only that of the failed table", len(bare), len(all))
+	}
 	r.expectEqual("app.b")
-	r.expectProblem("app.a", "NaN")
 
 	r.from.Exec("update app.a set d = 1")
 	r.run("shop.a")
@@ -223,9 +240,8 @@ func testBadRow(_ *testing.T, r *mirrorRig) {
 
 	r.to.Exec("alter table app.b add check (s <> 'y')")
 	r.from.Exec("update app.a set s = 'y'; update app.b set s = 'y'")
-	r.run()
+	r.runWithFailure("app.b", "check")
 	r.expectEqual("app.a")
-	r.expectProblem("app.b", "check")
 }
 
 func testDroppedDestination(_ *testing.T, r *mirrorRig) {

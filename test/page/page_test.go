@@ -39,7 +39,7 @@ var states = []struct {
 	{"stopped", "returns", []string{"Stopped", "No process runs it."}},
 	{"finished", "flights-2001", []string{"Finished", "It read all its input"}},
 	{"large", "sessions", []string{"Slow", "falls further behind", "Bottleneck", "queue 97 %"}},
-	{"mirror", "lake?show=lineage", []string{"has set aside 1 table", "1,000 tables", "1 set aside"}},
+	{"mirror", "lake?show=lineage", []string{"is set aside: user sabot lacks", "1,000 tables", "1 set aside"}},
 	{"tables", "lake/tables", []string{"996 following", "copying 42 %", "Dropped columns: fax", "grant select"}},
 	{"tables-found", "lake/tables?find=tenant_777&table=tenant_777.items",
 		[]string{"1 of 1,000", "s3://acme-lake/tenant_777"}},

@@ -280,7 +280,8 @@ func lake() *job {
 	j.mirrors = []mirrors.Mirror{m}
 	j.state = func(now time.Time) web.Job {
 		x := s.at(now)
-		x.State, x.Status.Problems, x.Status.Warnings = web.Degraded, []string{m.Problem()}, mirrors.Warnings(j.mirrors)
+		x.State = web.Degraded
+		x.Status.Problems = []string{`The table "shop.public.audit_log" is set aside: ` + m.Tables[0].Problem}
 		x.Status.Mirrors = []mirrors.Mirror{{Name: m.Name, Counts: m.Counts}}
 		return x
 	}

@@ -15,7 +15,6 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	"github.com/sabot-stream/sabot/internal/objstore/lease"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -84,24 +83,13 @@ func (l Log) Report(ctx context.Context, manifest *pb.Manifest) (Report, error) 
 			now = t
 		}
 	}
-	return r.withMirrors(manifest).withClock(manifest, now), err
+	return r.withClock(manifest, now), err
 }
 
 // withClock adds the effects of a clock that was ahead.
 func (r Report) withClock(manifest *pb.Manifest, now time.Time) Report {
 	if warning := checkpoint.ClockWarning(manifest, now); warning != "" {
 		r.Problems = append(r.Problems, warning)
-	}
-	return r
-}
-
-// withMirrors adds the tables that are set aside. It decodes the plan, which would slow down
-// Freshness.
-func (r Report) withMirrors(manifest *pb.Manifest) Report {
-	for _, m := range mirrors.Describe(mirrors.Planned(manifest), manifest, nil) {
-		if problem := m.Problem(); problem != "" {
-			r.Problems = append(r.Problems, problem)
-		}
 	}
 	return r
 }
@@ -142,7 +130,7 @@ func (l Log) combine(manifest *pb.Manifest, list []*pb.Incident, leader objstore
 // Assess returns the health that follows from a manifest, without I/O. It does not set
 // Report.Failure.
 func Assess(manifest *pb.Manifest, now time.Time) Report {
-	return assess(manifest, slices.Clone(manifest.Incidents), nil, now).withMirrors(manifest).withClock(manifest, now)
+	return assess(manifest, slices.Clone(manifest.Incidents), nil, now).withClock(manifest, now)
 }
 
 // assess sorts the incidents, and derives a report from them. Failure is why the job is down, or nil.
@@ -164,8 +152,8 @@ func assess(manifest *pb.Manifest, all []*pb.Incident, failure *pb.Incident, now
 			r.Problems = append(r.Problems, d.Summary+". "+d.Remedy)
 		}
 	}
-	for _, failed := range checkpoint.FailedResults(manifest) {
-		r.Problems = append(r.Problems, lineBreaks.Replace(checkpoint.FailureWarning(failed)))
+	for _, warning := range checkpoint.FailureWarnings(checkpoint.FailedResults(manifest)) {
+		r.Problems = append(r.Problems, lineBreaks.Replace(warning))
 	}
 	if manifest.Damage != nil {
 		r.Problems = append(r.Problems, checkpoint.DamageWarning(manifest))

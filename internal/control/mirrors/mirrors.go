@@ -5,8 +5,8 @@
 // has been read. A mirror may have thousands of tables, so all text here has a bounded length, and
 // [Owners] lets other displays count the nodes of all tables as one.
 //
-// No metric is broken down by table, because time series cost money. An alarm says that some table
-// is set aside, and the status says which.
+// No metric is broken down by table, because time series cost money. The job's alarm says that
+// some result has failed, and the status says which.
 package mirrors
 
 import (
@@ -187,18 +187,6 @@ func (p progress) describe(t plan.MirrorTable) Table {
 		out.State, out.Done = Copying, new(split.GetDone())
 	}
 	return out
-}
-
-// CountSetAside returns the number of tables that the mirrors have set aside.
-func CountSetAside(planned []plan.Mirror) (n int) {
-	for _, m := range planned {
-		for _, t := range m.Tables {
-			if t.Problem != "" {
-				n++
-			}
-		}
-	}
-	return n
 }
 
 // Owners has the name of the mirror for the source and the sink of each table.

@@ -70,26 +70,17 @@ func TestDescribe(t *testing.T) {
 	if diff := cmp.Diff(all, Describe(Planned(manifest), manifest, lags)); diff != "" {
 		t.Errorf("the excerpt has another status (-plan +excerpt):\n%s", diff)
 	}
-	if text := string(manifest.Plan) + fmt.Sprint(Warnings(all)); strings.Contains(text, "swordfish") {
+	if text := string(manifest.Plan) + fmt.Sprint(all); strings.Contains(text, "swordfish") {
 		t.Errorf("the password shows in %s", text)
 	}
 }
 
-func TestTextsStayShort(t *testing.T) {
+func TestSlowest(t *testing.T) {
 	var j job
-	for i := range 1000 {
-		j.add(fmt.Sprint("t", i), plan.MirrorTable{Problem: "it has no key"}, nil)
+	for i := range 3 {
+		j.add(fmt.Sprint("t", i), plan.MirrorTable{}, nil)
 	}
 	planned := Planned(j.manifest(t))
-	all := Describe(planned, &j.Manifest, nil)
-	const want = `Mirror "shop" has set aside 1,000 tables, and does not keep them up to date: ` +
-		"app.t0, app.t1, app.t2, app.t3 and 996 more."
-	if got := all[0].Problem(); got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
-	if lines := Warnings(all); len(lines) != maxNamed+1 || CountSetAside(planned) != 1000 {
-		t.Errorf("%d tables have the warnings %q", CountSetAside(planned), lines)
-	}
 	got := Slowest(planned, map[string]time.Duration{"shop.app.t1.sink": 3, "shop.app.t2.sink": 7, "other": 1})
 	if diff := cmp.Diff(map[string]time.Duration{"shop": 7, "other": 1}, got); diff != "" {
 		t.Errorf("the delays differ (-want +got):\n%s", diff)

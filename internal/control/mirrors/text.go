@@ -9,9 +9,6 @@ import (
 	"github.com/dustin/go-humanize/english"
 )
 
-// maxNamed is the number of tables that a message names. It counts the others.
-const maxNamed = 4
-
 // Census counts the tables by state, as in "30 tables: 1 set aside, 29 following".
 func (m Mirror) Census() string {
 	var parts []string
@@ -37,36 +34,4 @@ func (t Table) Activity() string {
 	}
 	// The fraction comes from the server's estimate, so it may reach 1 before the copy is complete.
 	return fmt.Sprintf("%s %.0f %%", t.State, min(99, math.Floor(100**t.Done)))
-}
-
-// Problem returns a sentence for the job's health, or "" if no table is set aside.
-func (m Mirror) Problem() string {
-	n := m.Counts[SetAside]
-	if n == 0 {
-		return ""
-	}
-	var names []string
-	for _, t := range m.Tables[:min(n, maxNamed)] {
-		names = append(names, t.Name)
-	}
-	if n > maxNamed {
-		names = append(names, humanize.Comma(int64(n-maxNamed))+" more")
-	}
-	return fmt.Sprintf("Mirror %q has set aside %s, and does not keep %s up to date: %s.", m.Name, tables(n),
-		english.PluralWord(n, "it", "them"), english.WordSeries(names, "and"))
-}
-
-// Warnings returns the reasons and remedies for the first few tables that are set aside.
-func Warnings(all []Mirror) (lines []string) {
-	for _, m := range all {
-		n := m.Counts[SetAside]
-		for _, t := range m.Tables[:min(n, maxNamed)] {
-			lines = append(lines, fmt.Sprintf("mirror %q: table %s is set aside: %s", m.Name, t.Name, t.Problem))
-		}
-		if n > maxNamed {
-			lines = append(lines, fmt.Sprintf(
-				"mirror %q: sabot status --tables has the reasons for all %s that are set aside", m.Name, tables(n)))
-		}
-	}
-	return lines
 }

@@ -112,7 +112,7 @@ func convert(r *controlpb.StatusReply, lags map[string]float64) *Job {
 		Stuck:          append([]string{}, r.Stuck...),
 		Slow:           append([]string{}, r.Slow...),
 		HotKeys:        r.HotKeys,
-		Warnings:       append(sum.Warnings, mirrors.Warnings(mirrored)...),
+		Warnings:       sum.Warnings,
 		Mirrors:        mirrored,
 		Results:        checkpoint.SummarizeResults(r.Manifest),
 		Building:       sum.Building,

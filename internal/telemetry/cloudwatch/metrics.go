@@ -26,7 +26,6 @@ type Metric struct {
 type Health struct {
 	DeadLetters, LateRows int64 // new since the last report
 	FilesSetAside         int   // current
-	TablesSetAside        int   // current
 	FailingRows           int64 // current
 	DamagedObjects        int64 // current
 	Failed                bool
@@ -52,9 +51,9 @@ func RetainedOf(logs []*pb.RetainedLog) (r Retained) {
 	return r
 }
 
-// Metrics returns a data point for each field. SlowSinks, TablesSetAside, FailingRows and
-// DamagedObjects have none while the job is healthy, because a metric is billed only for the hours
-// in which it has data. Neither has Retained while it is zero. Damage raises the alarm of Failed.
+// Metrics returns a data point for each field. SlowSinks, FailingRows and DamagedObjects have none
+// while the job is healthy, because a metric is billed only for the hours in which it has data.
+// Neither has Retained while it is zero. Damage raises the alarm of Failed.
 func (h Health) Metrics() []Metric {
 	var slowest time.Duration
 	for _, delay := range h.SlowSinks {
@@ -69,9 +68,6 @@ func (h Health) Metrics() []Metric {
 	}
 	if len(h.SlowSinks) > 0 {
 		metrics = append(metrics, sinkDelay(slowest))
-	}
-	if h.TablesSetAside > 0 {
-		metrics = append(metrics, Metric{"TablesSetAside", "Count", float64(h.TablesSetAside)})
 	}
 	if h.FailingRows > 0 {
 		metrics = append(metrics, Metric{"FailingRows", "Count", float64(h.FailingRows)})

@@ -177,11 +177,8 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 		} else if err != nil {
 			return c.advise(err)
 		}
-		// The chunks stay pending, so that no checkpoint gets past the row before a plan has dealt with it.
-		if rejected := c.rejections(); rejected != nil {
-			l.progress.rejected.Store(&rejected)
-			l.stall(c)
-			return nil
+		if err := c.rejectBadRows(); err != nil {
+			return err
 		}
 		pacerOf(c.splits).read(recordsIn(c.pending...))
 		for i, s := range c.splits {
@@ -215,16 +212,20 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 	return nil
 }
 
-// rejections returns the mirrored tables whose pending chunks have bad records. As dead letters, these would
-// leave a destination that differs from its table.
-func (c *changeLog) rejections() (all []*pb.Rejection) {
+// rejectBadRows fails the mirrored tables whose pending chunks have bad records. As dead letters,
+// these would leave a destination that differs from its table.
+func (c *changeLog) rejectBadRows() error {
+	var all []*pb.Rejection
 	for i, s := range c.splits {
 		if bad := c.pending[i].Bad; len(bad) > 0 && s.in.isMirrored() {
 			text := strings.TrimSuffix(bad[0].Reason+": "+bad[0].Remedy, ": ")
-			all = append(all, checkpoint.NewRejection(plan.MirrorSinkOf(s.in.name), pb.Rejection_ROW, text))
+			all = append(all, checkpoint.NewRejection(s.in.name, pb.Rejection_OPERATOR, text))
 		}
 	}
-	return all
+	if all == nil {
+		return nil
+	}
+	return Rejected(fmt.Errorf("source %q: %s", all[0].Operator, all[0].Error), all...)
 }
 
 // stall stops reading a change log, and asks for a new plan. The other sources continue until the job stops.

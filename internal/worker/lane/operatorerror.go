@@ -3,37 +3,47 @@ package lane
 import (
 	"errors"
 
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// operatorError attributes an error to an operator. It does not change the text.
-type operatorError struct {
-	operator string
+// rejectedError is an error that concerns only some results. It does not change the text.
+type rejectedError struct {
+	rejections []*pb.Rejection
 	error
 }
 
-func (e operatorError) Unwrap() error { return e.error }
+func (e rejectedError) Unwrap() error { return e.error }
+
+// Rejected returns err with the kind Invalid, and lets the job continue if it can do without the
+// results that the rejections concern.
+func Rejected(err error, rejections ...*pb.Rejection) error {
+	return rejectedError{rejections, base.WithKind(base.Invalid, err)}
+}
 
 // InOperator attributes an error of kind Invalid to an operator, unless it already concerns one,
 // which is then downstream. It returns any other error, or nil, unchanged.
 func InOperator(name string, err error) error {
-	if err == nil || base.KindOf(err) != base.Invalid || OperatorOf(err) != "" {
+	if err == nil || base.KindOf(err) != base.Invalid || RejectionsOf(err) != nil {
 		return err
 	}
-	return operatorError{name, err}
+	return Rejected(err, checkpoint.NewRejection(name, pb.Rejection_OPERATOR, err.Error()))
 }
 
-// OperatorOf returns the name or the label of the operator that an error concerns, or "" if it
-// concerns the whole job.
-func OperatorOf(err error) string {
-	if e, ok := errors.AsType[operatorError](err); ok {
-		return e.operator
+// RejectionsOf returns the rejections of an error, or nil if it concerns the whole job.
+func RejectionsOf(err error) []*pb.Rejection {
+	if e, ok := errors.AsType[rejectedError](err); ok {
+		return e.rejections
 	}
+	operator := ""
 	if e, ok := errors.AsType[*PanicError](err); ok {
-		return e.Operator
+		operator = e.Operator
+	} else if e, ok := errors.AsType[*BadRecordError](err); ok {
+		operator = e.Letter.Operator
 	}
-	if e, ok := errors.AsType[*BadRecordError](err); ok {
-		return e.Letter.Operator
+	if operator == "" || base.KindOf(err) != base.Invalid {
+		return nil
 	}
-	return ""
+	return []*pb.Rejection{checkpoint.NewRejection(operator, pb.Rejection_OPERATOR, err.Error())}
 }

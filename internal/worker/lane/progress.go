@@ -3,7 +3,6 @@ package lane
 import (
 	"sync/atomic"
 
-	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/udf"
 )
 
@@ -19,9 +18,8 @@ type progress struct {
 	replan  atomic.Bool   // as in pb.Progress
 	notify  func()        // makes the worker report progress soon
 
-	journal  atomic.Pointer[udf.Journal]     // nil after the first snapshot has begun
-	rejected atomic.Pointer[[]*pb.Rejection] // the mirrored tables for whose rows a log has stopped
-	window   *readWindow                     // may be nil
+	journal atomic.Pointer[udf.Journal] // nil after the first snapshot has begun
+	window  *readWindow                 // may be nil
 }
 
 func newProgress(notify func()) *progress { return &progress{notify: notify} }

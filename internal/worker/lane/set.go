@@ -315,11 +315,3 @@ func (s *Set) Largest() (op string, bytes int64) {
 
 // NeedsReplan reports whether a reader has stopped because a mirrored table has changed.
 func (s *Set) NeedsReplan() bool { return s.progress.replan.Load() }
-
-// Rejections returns the mirrored tables that have a row which cannot be read.
-func (s *Set) Rejections() []*pb.Rejection {
-	if rejected := s.progress.rejected.Load(); rejected != nil {
-		return *rejected
-	}
-	return nil
-}

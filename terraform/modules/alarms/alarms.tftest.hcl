@@ -6,7 +6,7 @@ run "zero_disables_an_alarm" {
     job            = "flights"
     period         = 300
     always_running = true
-    alarms         = { lag = 0, stalled = 60, slow_sink = 0, failed = 1, dead_letters = 0, failing_rows = 0, late_rows = 0, files_set_aside = 0, tables_set_aside = 0, retained_log_bytes = 0, retained_log_percent = 0, actions = [] }
+    alarms         = { lag = 0, stalled = 60, slow_sink = 0, failed = 1, dead_letters = 0, failing_rows = 0, late_rows = 0, files_set_aside = 0, retained_log_bytes = 0, retained_log_percent = 0, actions = [] }
   }
   assert {
     condition = { for a in aws_cloudwatch_metric_alarm.job : a.alarm_name => a.treat_missing_data } == {
@@ -23,7 +23,7 @@ run "an_alarm_names_its_sink" {
     job            = "flights"
     period         = 300
     always_running = true
-    alarms         = { lag = 0, stalled = 0, slow_sink = 60, sinks = ["delays"], failed = 0, dead_letters = 0, failing_rows = 0, late_rows = 0, files_set_aside = 0, tables_set_aside = 0, retained_log_bytes = 0, retained_log_percent = 0, actions = [] }
+    alarms         = { lag = 0, stalled = 0, slow_sink = 60, sinks = ["delays"], failed = 0, dead_letters = 0, failing_rows = 0, late_rows = 0, files_set_aside = 0, retained_log_bytes = 0, retained_log_percent = 0, actions = [] }
   }
   assert {
     condition = { for a in aws_cloudwatch_metric_alarm.sink : a.alarm_name => a.dimensions.Sink } == {
@@ -39,7 +39,7 @@ run "a_retained_log_has_two_alarms" {
     job            = "flights"
     period         = 300
     always_running = true
-    alarms         = { lag = 0, stalled = 0, slow_sink = 0, failed = 0, dead_letters = 0, failing_rows = 0, late_rows = 0, files_set_aside = 0, tables_set_aside = 0, retained_log_bytes = 1000, retained_log_percent = 50, actions = [] }
+    alarms         = { lag = 0, stalled = 0, slow_sink = 0, failed = 0, dead_letters = 0, failing_rows = 0, late_rows = 0, files_set_aside = 0, retained_log_bytes = 1000, retained_log_percent = 50, actions = [] }
   }
   assert {
     condition = { for a in aws_cloudwatch_metric_alarm.job : a.metric_name => a.threshold if endswith(a.alarm_description, "#retained-log") } == {

@@ -19,7 +19,6 @@ locals {
     failing-rows     = { metric = "FailingRows", statistic = "Maximum", text = "fails on some current rows" }
     late-rows        = { metric = "LateRows", statistic = "Sum", text = "has dropped late rows" }
     files-set-aside  = { metric = "FilesSetAside", statistic = "Maximum", text = "cannot read some input files" }
-    tables-set-aside = { metric = "TablesSetAside", statistic = "Maximum", text = "cannot mirror some tables" }
 
     retained-log-bytes   = { metric = "RetainedLogBytes", statistic = "Maximum", text = "makes a database retain a large log", entry = "retained-log" }
     retained-log-percent = { metric = "RetainedLogPercent", statistic = "Maximum", text = "may soon lose its replication slot", entry = "retained-log" }

@@ -25,7 +25,6 @@ variable "alarms" {
     failing_rows         = number
     late_rows            = number
     files_set_aside      = number
-    tables_set_aside     = number
     retained_log_bytes   = number
     retained_log_percent = number
     actions              = list(string)

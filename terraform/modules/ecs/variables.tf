@@ -181,7 +181,6 @@ variable "alarms" {
     failing_rows         = optional(number, 1)
     late_rows            = optional(number, 1)
     files_set_aside      = optional(number, 1)
-    tables_set_aside     = optional(number, 1)
     retained_log_bytes   = optional(number, 5368709120) # 5 GiB
     retained_log_percent = optional(number, 50)
     actions              = optional(list(string), [])

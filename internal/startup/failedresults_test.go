@@ -1,0 +1,50 @@
+package startup
+
+import (
+	"testing"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/plan"
+)
+
+func TestFailedResultsAreTriedAgain(t *testing.T) {
+	failedAt := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	shortRun := Flags{UntilIdle: true}
+	for name, c := range map[string]struct {
+		mirror     string
+		failures   uint32
+		after      time.Duration
+		flags      Flags
+		newProcess bool
+		edited     bool
+		isRetried  bool
+	}{
+		"a table waits":               {mirror: "m", failures: 1, after: 59 * time.Second},
+		"a table has waited":          {mirror: "m", failures: 1, after: time.Minute, isRetried: true},
+		"the wait doubles":            {mirror: "m", failures: 2, after: 119 * time.Second},
+		"the wait has a limit":        {mirror: "m", failures: 99, after: 6 * time.Hour, isRetried: true},
+		"an edit":                     {mirror: "m", failures: 9, edited: true, isRetried: true},
+		"a copy of the other tables":  {mirror: "m", failures: 1, flags: Flags{Resnapshot: []string{"m"}}},
+		"a request":                   {mirror: "m", failures: 9, flags: Flags{Rebuild: []string{"r"}}, isRetried: true},
+		"a sink in a running job":     {failures: 1, after: time.Hour},
+		"a restart":                   {failures: 9, newProcess: true, isRetried: true},
+		"the next short run":          {failures: 1, flags: shortRun, newProcess: true, isRetried: true},
+		"a short run waits":           {failures: 2, after: time.Minute, flags: shortRun, newProcess: true},
+		"a short run that has waited": {failures: 2, after: time.Hour, flags: shortRun, newProcess: true, isRetried: true},
+	} {
+		record := &pb.Result{Name: "r", Sink: true, Mirror: c.mirror, Failures: c.failures, FailedUs: failedAt.UnixMicro()}
+		record.Failure = &pb.ResultFailure{Error: "no", Definition: "first"}
+		last := &pb.Manifest{Results: []*pb.Result{record}}
+		outline, now := &plan.Plan{Program: "first"}, failedAt.Add(c.after)
+		if c.edited {
+			outline.Program = "second"
+		}
+		if c.newProcess {
+			c.flags.Retry = DueForRetry(c.flags, last, now)
+		}
+		if left, err := LeftOut(outline, c.flags, last, now); err != nil || (left == nil) != c.isRetried {
+			t.Errorf("%s: the start leaves out %v, with the error %v", name, left, err)
+		}
+	}
+}
