@@ -1,10 +1,14 @@
 package mysql_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	allconnectors "github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
@@ -146,4 +150,45 @@ func TestExcludedColumnTakesAName(t *testing.T) {
 	if got := tokens(); got != "hunter2,HUNTER2" {
 		t.Errorf("after the user has accepted the column, the lake has %q", got)
 	}
+}
+
+func TestADroppedColumnFailsOnlyItsView(t *testing.T) {
+	db := mySQL.Get(t).Database(t)
+	db.Exec("create table t (id int primary key, a int, b int, n int)", "insert into t values (1, 1, 1, 1)")
+	script := fmt.Sprintf(`create table t with (connector = 'mysql', url = '%s', table = 't');
+		create materialized view of_a as select sum(a) from t;
+		create materialized view of_b as select sum(b) from t;
+		create materialized view total as select sum(n) from t;`, db.URL)
+	store := mem.New()
+	start := func(ctx context.Context, untilIdle bool) (run.Result, error) {
+		options := run.Options{Store: store, UntilIdle: untilIdle, Checkpoint: 20 * time.Millisecond}
+		return run.Run(ctx, sqljob.Parse("shop.sql", script, nil, allconnectors.Connectors()...), options)
+	}
+	has := func(total string) bool {
+		reader := sql.Open(sql.Options{Bucket: store})
+		defer reader.Close()
+		var out strings.Builder
+		must(t, reader.Session().Run(t.Context(), "test.sql", "table shop.total", sql.CSV(&out)))
+		return out.String() == "sum\n"+total+"\n"
+	}
+	_, err := start(t.Context(), true)
+	must(t, err)
+	db.Exec("update t set n = 2", "alter table t drop a", "update t set n = 3")
+	if result, err := start(t.Context(), true); len(result.FailedResults) != 1 || !has("3") {
+		t.Fatalf("between runs: the failed results are %q, with the error %v", result.FailedResults, err)
+	}
+
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer stop()
+	running.Go(func() {
+		if result, err := start(ctx, false); len(result.FailedResults) != 2 || !errors.Is(err, context.Canceled) {
+			t.Errorf("while it runs: the failed results are %q, with the error %v", result.FailedResults, err)
+		}
+	})
+	db.Exec("update t set n = 4")
+	tier.Wait(t, "the job to run", func() bool { return has("4") })
+	db.Exec("alter table t drop b", "update t set n = 5")
+	tier.Wait(t, "the job to continue", func() bool { return has("5") || t.Failed() })
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -173,10 +172,6 @@ func (s *starter) prepare(ctx context.Context, flags startup.Flags, head checkpo
 		s.host.Log.Warn("could not build the failed results again", "results", flags.Retry, "error", err)
 		flags.Retry = nil
 		d, err = startup.Prepare(ctx, s.env, flags, head)
-	}
-	causes := flags.Rejections
-	if causes != nil && base.KindOf(err) == base.Invalid && !strings.Contains(err.Error(), causes[0].Error) {
-		err = fmt.Errorf("%s\nThe job cannot continue without the results that this concerns: %w", causes[0].Error, err)
 	}
 	return d, err
 }

@@ -29,6 +29,9 @@ type Start struct {
 	SourceBytes map[string]int64
 	// Resnapshot names the sources that this start reads again. Their columns may take new types.
 	Resnapshot []string
+	// Dropped has the columns that captured tables have lost, by the names of their sources without
+	// generations. They are removed from the recorded columns.
+	Dropped map[string][]string
 	// Rebuild names the views that are planned anew and built again, although they have not changed.
 	Rebuild []string
 	// Stored has the captured tables whose rows a backfill can scan, by source.

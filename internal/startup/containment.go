@@ -31,8 +31,10 @@ func (c Containment) ResultsOf(operator string) (names []string) {
 func (c Containment) CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejection) bool {
 	var failed []*plan.Node
 	for _, r := range rejections {
-		results := resultsAfter(c.Plan, r.Operator)
-		if len(results) == 0 {
+		results := resultsFailedBy(c.Plan, manifest, r)
+		// Only SQL tells which results read a column, and perhaps none does.
+		isInSQL := r.Cause == pb.Rejection_DROPPED_COLUMN && c.Plan.Inputs[r.Operator] != nil
+		if len(results) == 0 && !isInSQL {
 			return false
 		}
 		failed = append(failed, results...)
@@ -116,16 +118,29 @@ func (c Containment) hasRepeatableInput(n *plan.Node, failed []*plan.Node) bool 
 	return isRepeatable
 }
 
-// resultsAfter returns the views and sinks downstream of the nodes with a name or a label, and
-// their readers.
-func resultsAfter(p *plan.Plan, operator string) (results []*plan.Node) {
+// resultsFailedBy returns the results in the plan of a manifest that a rejection concerns.
+func resultsFailedBy(p *plan.Plan, manifest *pb.Manifest, r *pb.Rejection) []*plan.Node {
+	switch r.Cause {
+	case pb.Rejection_DROPPED_COLUMN:
+		return resultsAfter(p, readersOfColumn(p, manifest, r.Operator, r.Column)...)
+	}
+	return resultsAfter(p, r.Operator)
+}
+
+// resultsAfter returns the results downstream of the nodes with some names or labels, and their
+// readers.
+func resultsAfter(p *plan.Plan, operators ...string) (results []*plan.Node) {
+	isNamed := map[string]bool{}
+	for _, name := range operators {
+		isNamed[name] = name != ""
+	}
 	consumers := make([][]*plan.Node, len(p.Nodes))
 	var queue []*plan.Node
 	for _, n := range p.Nodes {
 		for _, in := range n.Inputs {
 			consumers[in] = append(consumers[in], n)
 		}
-		if n.Name == operator || n.Owner == operator || p.Origins[n.Name].Owner == operator {
+		if isNamed[n.Name] || isNamed[n.Owner] || isNamed[p.Origins[n.Name].Owner] {
 			queue = append(queue, n)
 		}
 	}

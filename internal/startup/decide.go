@@ -94,6 +94,9 @@ func (a *attempt) build() error {
 		return need{a.describeRequest()}
 	}
 	a.Plan = a.input.Plan
+	if err := a.findRejections(); err != nil {
+		return err
+	}
 	if err := a.chooseCourse(); err != nil {
 		return err
 	}

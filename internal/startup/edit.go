@@ -110,7 +110,7 @@ func (a *attempt) decideEdit(old *pb.Manifest, isWrittenAsBefore bool) (d edit.D
 		Partitions:     a.flags.partitions(),
 		DisabledRules:  a.flags.DisableRules,
 	}
-	if facts.SetAside, err = setAside(a.flags, old); err != nil {
+	if facts.SetAside, err = setAside(a.facts.Outline, a.flags, old); err != nil {
 		return d, err
 	}
 	for _, source := range slices.Concat(in.Sources, in.Added) {
@@ -171,8 +171,7 @@ func (a *attempt) checkStaleStandby(old *pb.Manifest) error {
 		return nil
 	}
 	was := a.stored
-	replans := len(a.Plan.Mirrors) > 0 || checkpoint.HasFailedResults(old)
-	if replans && was.Program == a.Plan.Program { // the leader has changed the plan on its own
+	if was.Program != "" && was.Program == a.Plan.Program { // the leader has changed the plan on its own
 		return nil
 	}
 	why := plan.Diff(was, a.Plan)

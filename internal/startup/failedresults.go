@@ -1,13 +1,17 @@
 package startup
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 )
@@ -45,8 +49,58 @@ func (f Flags) continuesFailures(last *pb.Manifest) bool {
 	return last != nil && !f.Fresh && (checkpoint.HasFailedResults(last) || f.Rejections != nil)
 }
 
-// newFailures returns the records of the results that the rejections of the last term have failed.
-func newFailures(flags Flags, last *pb.Manifest) (failed []*pb.Result, _ error) {
+// rejected is the refusal of a start that has found errors of some results. Prepare begins again
+// with these rejections.
+type rejected []*pb.Rejection
+
+func (r rejected) Error() string { return r[0].Error }
+
+// findRejections returns rejected if the start must set further results aside.
+func (a *attempt) findRejections() error {
+	if a.facts.Stored == nil || a.resumed == nil || a.resumed.Ended || a.flags.Drain || a.input.Err != nil {
+		return nil
+	}
+	var known, vague []*pb.Rejection
+	for _, r := range a.flags.Rejections {
+		if r.Cause == pb.Rejection_DROPPED_COLUMN && r.Column == "" {
+			vague = append(vague, r)
+		} else {
+			known = append(known, r)
+		}
+	}
+	all := slices.Clone(known)
+	for _, r := range a.findDroppedColumns() {
+		if !slices.ContainsFunc(known, func(k *pb.Rejection) bool { return proto.Equal(k, r) }) {
+			all = append(all, r)
+		}
+	}
+	if len(all) > len(known) && a.storedContainment().CanSetAside(a.resumed, all) {
+		return rejected(all)
+	}
+	if vague != nil { // the next term would end with the same error
+		return base.WithKind(base.Invalid, errors.New(vague[0].Error))
+	}
+	return nil
+}
+
+// storedContainment returns the Containment of the stored plan, with the connectors of the program.
+func (a *attempt) storedContainment() Containment {
+	connectors := map[string]any{}
+	for _, n := range a.Plan.Nodes {
+		connectors[n.Name] = n.Impl
+	}
+	p := new(*a.facts.Stored)
+	p.Nodes = slices.Clone(p.Nodes)
+	for i, n := range p.Nodes {
+		p.Nodes[i] = new(*n)
+		p.Nodes[i].Impl = connectors[n.Name]
+	}
+	return Containment{Plan: p}
+}
+
+// newFailures returns the records of the results that the rejections fail. It omits those that the
+// outline has changed, perhaps to remedy the error.
+func newFailures(outline *plan.Plan, flags Flags, last *pb.Manifest) (failed []*pb.Result, _ error) {
 	if flags.Rejections == nil {
 		return nil, nil
 	}
@@ -59,7 +113,7 @@ func newFailures(flags Flags, last *pb.Manifest) (failed []*pb.Result, _ error) 
 		if rejection.Cause == pb.Rejection_CHANGED_DESTINATION { // the table is copied again at once
 			continue
 		}
-		for _, n := range resultsAfter(was, rejection.Operator) {
+		for _, n := range resultsFailedBy(was, last, rejection) {
 			if seen[n] || checkpoint.RecordOf(last, n.Name) == nil {
 				continue
 			}
@@ -72,7 +126,9 @@ func newFailures(flags Flags, last *pb.Manifest) (failed []*pb.Result, _ error) 
 			if n.IsMirrored() {
 				failure.Error = tableProblem(r, rejection)
 			}
-			failed = append(failed, r)
+			if !isRedefined(r, outline) {
+				failed = append(failed, r)
+			}
 		}
 	}
 	return failed, nil
@@ -151,7 +207,7 @@ func LeftOut(outline *plan.Plan, flags Flags, last *pb.Manifest, now time.Time) 
 			isRetried[r.Failure.Error] = true
 		}
 	}
-	failed, err := newFailures(flags, last)
+	failed, err := newFailures(outline, flags, last)
 	for _, r := range checkpoint.FailedResults(last) {
 		if !isRetried[r.Failure.Error] && !isRedefined(r, outline) {
 			failed = append(failed, r)
@@ -179,8 +235,8 @@ func withoutResults(outline *plan.Plan, failed []*pb.Result) *plan.Plan {
 
 // setAside returns the operators of the results in the plan of old that have just failed. Their
 // removal is no loss.
-func setAside(flags Flags, old *pb.Manifest) (operators []string, _ error) {
-	failed, err := newFailures(flags, old)
+func setAside(outline *plan.Plan, flags Flags, old *pb.Manifest) (operators []string, _ error) {
+	failed, err := newFailures(outline, flags, old)
 	for _, r := range failed {
 		operators = append(operators, r.Operator)
 	}

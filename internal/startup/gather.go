@@ -2,7 +2,9 @@ package startup
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -17,6 +19,22 @@ import (
 func Prepare(ctx context.Context, env *Env, flags Flags, last checkpoint.Head) (Decision, error) {
 	env.Identify(last.Manifest)
 	flags.rejectedAt = env.Clock.Now()
+	for {
+		d, err := prepare(ctx, env, flags, last)
+		if found, ok := errors.AsType[rejected](err); ok {
+			flags.Rejections = found
+			continue
+		}
+		causes := flags.Rejections
+		if causes != nil && base.KindOf(err) == base.Invalid && !strings.Contains(err.Error(), causes[0].Error) {
+			err = fmt.Errorf("%s\nThe job cannot continue without the results that this concerns: %w",
+				causes[0].Error, err)
+		}
+		return d, err
+	}
+}
+
+func prepare(ctx context.Context, env *Env, flags Flags, last checkpoint.Head) (Decision, error) {
 	facts := Facts{
 		Outline:  env.Job.Outline,
 		Deferred: planner.IsDeferred(env.Job.Outline) || flags.continuesFailures(last.Manifest),

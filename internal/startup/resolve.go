@@ -47,6 +47,7 @@ func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest, stor
 	req := planner.Start{Earlier: d.was, Describe: d.describe, Resnapshot: flags.Resnapshot, Rebuild: flags.Rebuild,
 		SourceBytes: d.bytes, DisabledRules: flags.DisableRules, Mirrors: describeMirrors(mirrors)}
 	if d.old != nil {
+		req.Dropped = flags.droppedColumns()
 		req.Stored = edit.StoredTables(d.old, d.was)
 		req.Joinable = edit.JoinableArrangements(d.old)
 	}

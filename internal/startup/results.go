@@ -19,7 +19,7 @@ func (a *attempt) recordResults() error {
 	if !a.flags.continuesFailures(last) {
 		return nil
 	}
-	failed, err := newFailures(a.flags, last)
+	failed, err := newFailures(a.facts.Outline, a.flags, last)
 	if err != nil {
 		return err
 	}

@@ -12,10 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/internal/outline"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
@@ -397,15 +395,7 @@ func TestAColumnThatOnlyARemovedViewReadCanBeDropped(t *testing.T) {
 		t.Error("the job has no arrangements")
 	}
 	db.Exec("alter table orders drop note; delete from orders where id > 90; update orders set cents = 2 where id = 1")
-	job := func() *sabot.Job { return sqljob.Parse("shop.sql", script, nil, postgres.Connector()) }
-	// The arrangements still store the column.
-	if err := start(t, job(), false); err == nil || !strings.Contains(err.Error(), "no query uses it") {
-		t.Fatalf("got %v, want the remedy for a dropped column", err)
-	}
-	if _, err := run.Run(t.Context(), job(), run.Options{Bucket: "state", UntilIdle: true, Resnapshot: []string{"orders"},
-		Log: slog.New(slog.DiscardHandler), Notice: func(text string) { t.Log(text) }}); err != nil {
-		t.Fatal(err)
-	}
+	play(t, script) // the view leaves the arrangements that still store the column
 	expect(t, "kept", "n s", "90,226")
 }
 

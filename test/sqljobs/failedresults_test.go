@@ -2,10 +2,12 @@ package sqljobs_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/sql/sqljob"
@@ -46,4 +48,51 @@ func TestARunningJobOutlivesAFaultyView(t *testing.T) {
 	tier.Wait(t, "the view to fail", func() bool { return checkpoint.HasFailedResults(open(t).Manifest()) })
 	db.Exec("insert into orders values (0, 5, 0)")
 	await(t, "total", "s", "1005")
+}
+
+func TestADroppedColumnFailsOnlyItsReaders(t *testing.T) {
+	db, script := withOrders(t, "4")
+	db.Exec("alter table orders add a int default 1, add b int default 2, add unused int")
+	const joined = " from orders o join shops on shops.id = o.units join orders first on first.id = shops.id;"
+	script += "create materialized view kept as select sum(o.cents + first.cents) s" + joined +
+		"create materialized view notes as select count(o.note) n" + joined +
+		"create materialized view reader as select n + 1 n from notes;" +
+		"create materialized view of_a as select sum(a) s from orders;" +
+		"create materialized view of_b as select sum(b) s from orders;"
+	play(t, script)
+	failed := func() string {
+		var names []string
+		for _, r := range checkpoint.FailedResults(open(t).Manifest()) {
+			names = append(names, r.Name)
+		}
+		slices.Sort(names)
+		return strings.Join(names, " ")
+	}
+	idOfTotal := func() uint64 {
+		all := open(t).Manifest().Results
+		return all[slices.IndexFunc(all, func(r *pb.Result) bool { return r.Name == "total" })].Id
+	}
+	id := idOfTotal()
+
+	db.Exec("alter table orders drop a, drop b, drop unused; update orders set cents = 2")
+	err := start(t, sqljob.Parse("shop.sql", script, nil, postgres.Connector()), false)
+	if !strings.Contains(fmt.Sprint(err), `column "b" of table "orders" has been dropped`) || failed() != "of_a of_b" {
+		t.Fatalf("got the error %v, and the failed results %q", err, failed())
+	}
+	expect(t, "total", "s", "8")
+	expect(t, "of_a", "s", "4")
+
+	db.Exec("alter table orders add a int default 5, add b int")
+	defer launch(t, script, 0)()
+	await(t, "of_a", "s", "20")
+	db.Exec("alter table orders drop note; update orders set cents = 3")
+	await(t, "total", "s", "12")
+	await(t, "kept", "s", "24")
+	expect(t, "reader", "n", "3")
+	if failed() != "notes reader" {
+		t.Errorf("the failed results are %q", failed())
+	}
+	if idOfTotal() != id {
+		t.Error("a view that has nothing to do with the columns has been built again")
+	}
 }

@@ -141,10 +141,15 @@ func markInvalid(b *batch.Batch, reasons map[int]string) {
 	ops.Release()
 }
 
-// advise adds the remedy to a change that the job cannot follow.
+// advise adds the remedy to a change that the job cannot follow. A dropped column may concern only
+// some results.
 func (c *changeLog) advise(err error) error {
 	var names []string
 	change, _ := errors.AsType[*connectors.ChangeError](err)
+	lostColumn := "" // the source; the loop renames that of a mirror in change
+	if change != nil && change.Kind == connectors.Dropped {
+		lostColumn = change.Source
+	}
 	for _, s := range c.splits {
 		name, m := s.in.name, s.in.mirror
 		if m != nil { // --resnapshot takes it for all of its tables
@@ -160,7 +165,11 @@ func (c *changeLog) advise(err error) error {
 			names = append(names, name)
 		}
 	}
-	return c.splits[0].in.impl.Capabilities().Advise(err, names...)
+	err = c.splits[0].in.impl.Capabilities().Advise(err, names...)
+	if lostColumn != "" {
+		return Rejected(err, checkpoint.NewRejection(lostColumn, pb.Rejection_DROPPED_COLUMN, err.Error()))
+	}
+	return err
 }
 
 // readLog reads one chunk of each table and passes the rows to the operators.

@@ -1,0 +1,114 @@
+package startup
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/plan"
+)
+
+// If a captured table loses a column in use, the statements that read the column fail. The job is
+// compiled without them and without the column, so the other statements leave any arrangement that
+// stores it. A running job only ends its term: the start finds out which columns are gone.
+
+// droppedColumns returns planner.Start.Dropped.
+func (f Flags) droppedColumns() map[string][]string {
+	dropped := map[string][]string{}
+	for _, r := range f.Rejections {
+		if r.Column != "" {
+			table := plan.WithoutGeneration(r.Operator)
+			dropped[table] = append(dropped[table], r.Column)
+		}
+	}
+	return dropped
+}
+
+// findDroppedColumns returns a rejection for each column that a table has lost, if the stored plan
+// reads any of these.
+func (a *attempt) findDroppedColumns() (all []*pb.Rejection) {
+	stored := a.facts.Stored
+	for _, source := range a.input.Sources {
+		name := source.Node.Name
+		isCaptured := connectors.OfSource(source.Node.Impl).Capture != nil
+		if !isCaptured || stored.Inputs[name] == nil || slices.Contains(a.flags.Resnapshot, name) {
+			continue
+		}
+		was, known := stored.Node(name), knownOf(a.resumed, name)
+		if was == nil || known == nil || known.Schema == nil || was.Source.Identity != source.Node.Source.Identity {
+			continue
+		}
+		var lost []*pb.Rejection
+		isInUse := false
+		for _, f := range known.Schema.Fields() {
+			if source.hasLost(f.Name) {
+				text := fmt.Sprintf("column %q of table %q has been dropped", f.Name, source.Node.TableName())
+				r := &pb.Rejection{Operator: name, Cause: pb.Rejection_DROPPED_COLUMN, Column: f.Name, Error: text}
+				lost = append(lost, r)
+				isInUse = isInUse || was.ColumnIndex(f.Name) >= 0
+			}
+		}
+		if isInUse {
+			all = append(all, lost...)
+		}
+	}
+	return all
+}
+
+// hasLost reports whether a committed column is gone, even if another one has its name now.
+func (s Source) hasLost(column string) bool {
+	if _, hasID := s.recorded.IDOf(column); !hasID {
+		return !s.Schema.HasField(column)
+	}
+	only := arrow.NewSchema([]arrow.Field{{Name: column, Type: arrow.Null}}, nil)
+	change, ok := errors.AsType[*connectors.ChangeError](s.recorded.Compare(s.found, only))
+	return ok && change.Kind == connectors.Dropped
+}
+
+// readersOfColumn returns the last operators of the statements that read a column of a source's
+// table.
+func readersOfColumn(p *plan.Plan, manifest *pb.Manifest, source, column string) (operators []string) {
+	for _, q := range p.Queries {
+		if p.Inputs[source] == nil || !readsColumn(q, p.Inputs[source].Table, column) {
+			continue
+		}
+		last := q.Root // other statements may share it, so a result is more precise
+		for _, r := range manifest.Results {
+			if r.Failure == nil && r.Name == q.Name && r.Sink != q.IsView && !q.IsCopy {
+				last = r.Operator
+			}
+		}
+		operators = append(operators, last)
+	}
+	return operators
+}
+
+// readsColumn reports whether a statement needs a column of the table with an ID. A column that an
+// arrangement stores only for other statements does not count.
+func readsColumn(q *plan.Query, table, column string) bool {
+	includes := func(a *plan.Arrangement, names iter.Seq[string]) bool {
+		for name := range names {
+			if t, original := a.Origin(name); t == table && original == column {
+				return true
+			}
+		}
+		return false
+	}
+	for _, s := range q.Scans {
+		if includes(&plan.Arrangement{Table: s.Table, Join: s.Join}, maps.Keys(s.Columns)) {
+			return true
+		}
+	}
+	for _, a := range q.Arrangements() {
+		if includes(a, maps.Keys(a.Strict)) || includes(a, slices.Values(a.KeyOperands())) {
+			return true
+		}
+	}
+	return false
+}
