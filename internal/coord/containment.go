@@ -63,6 +63,26 @@ func (m *Machine) canSetAside(rejections []*pb.Rejection) bool {
 	return m.set.Containment.CanSetAside(m.manifest, rejections)
 }
 
+// countCrash fails the results of a build if workers keep dying during it.
+func (m *Machine) countCrash() {
+	if m.manifest.Build == nil {
+		return
+	}
+	m.crashes++
+	rejections := []*pb.Rejection{checkpoint.CrashLoop()}
+	if m.crashes >= checkpoint.MaxCrashes && m.end == nil && m.canSetAside(rejections) {
+		m.setAside(rejections, "workers keep dying during a build")
+	}
+}
+
+// endCrashes resets the counts of a crash loop, given the manifest of a new checkpoint.
+func (m *Machine) endCrashes(next *pb.Manifest) {
+	m.crashes = 0
+	if next.Build != nil {
+		next.Build.Starts = 0
+	}
+}
+
 // stopsOnRequest reports whether the user has asked the job to stop, so that no further term may
 // follow.
 func (m *Machine) stopsOnRequest() bool { return m.stopping && !m.idleStop && m.replan == nil }

@@ -190,6 +190,7 @@ func (m *Machine) applyCheckpoint(body *pb.Manifest, c *commitInFlight) {
 		return
 	}
 	m.open, m.refusals, c.applied = nil, 0, true
+	m.endCrashes(body)
 	c.small = isSmall(reports)
 	for _, k := range out.Dropped {
 		m.garbage[k] = true

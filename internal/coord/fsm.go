@@ -69,6 +69,7 @@ type Machine struct {
 	clockUs      int64           // the last result of advanceClock
 	finals       int             // checkpoints of this generation since the sources ended
 	refusals     int             // consecutive checkpoints that could not be applied
+	crashes      int             // restarts for lost workers during a build, since the last checkpoint
 	shuffles     shuffles
 	sweepAgain   bool      // list the bucket after the next checkpoint
 	excusedUntil time.Time // see noteIsolation

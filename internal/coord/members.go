@@ -133,13 +133,19 @@ func (m *Machine) Leave(id WorkerID, now time.Time) {
 // lose removes a worker that has failed, and records an incident if it had work.
 func (m *Machine) lose(w *member, kind pb.Incident_Kind, text string, now time.Time) {
 	m.noteIsolation(now)
+	isCrash := false
 	if w.hasGroup && !w.leaving {
 		m.noteIncident(kind, text, now)
 		if !now.Before(m.excusedUntil) {
 			m.quarantine.crashed(w.name, now)
+			// Workers that die together count once: the others report nothing after the restart.
+			isCrash = kind == pb.Incident_KILLED && w.progress != nil
 		}
 	}
 	m.remove(w, now)
+	if isCrash {
+		m.countCrash()
+	}
 }
 
 // remove removes a worker. If it had a group, the others restart at once and take its work.

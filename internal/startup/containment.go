@@ -123,6 +123,8 @@ func resultsFailedBy(p *plan.Plan, manifest *pb.Manifest, r *pb.Rejection) []*pl
 	switch r.Cause {
 	case pb.Rejection_DROPPED_COLUMN:
 		return resultsAfter(p, readersOfColumn(p, manifest, r.Operator, r.Column)...)
+	case pb.Rejection_CRASHES: // nothing shows which of them is the cause
+		return resultsAfter(p, manifest.GetBuild().GetResults()...)
 	}
 	return resultsAfter(p, r.Operator)
 }

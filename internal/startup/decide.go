@@ -107,6 +107,7 @@ func (a *attempt) build() error {
 	if err := a.recordResults(); err != nil {
 		return err
 	}
+	a.countStart()
 	a.complete()
 	return nil
 }

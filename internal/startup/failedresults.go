@@ -69,7 +69,11 @@ func (a *attempt) findRejections() error {
 		}
 	}
 	all := slices.Clone(known)
-	for _, r := range a.findDroppedColumns() {
+	found := a.findDroppedColumns()
+	if a.resumed.Build.GetStarts() >= checkpoint.MaxCrashes && a.flags.Rebuild == nil {
+		found = append(found, checkpoint.CrashLoop())
+	}
+	for _, r := range found {
 		if !slices.ContainsFunc(known, func(k *pb.Rejection) bool { return proto.Equal(k, r) }) {
 			all = append(all, r)
 		}
@@ -81,6 +85,16 @@ func (a *attempt) findRejections() error {
 		return base.WithKind(base.Invalid, errors.New(vague[0].Error))
 	}
 	return nil
+}
+
+// countStart notes in the first manifest of a process that it works on a build. A process that is
+// killed cannot record that, so a crash loop shows only in this count. The coordinator of a cluster
+// runs no operators, and counts the workers that it loses instead.
+func (a *attempt) countStart() {
+	if build := a.Manifest.Build; build != nil && !a.flags.isLaterTerm && !a.flags.Cluster {
+		build.Starts++
+		a.MustCommit = true
+	}
 }
 
 // storedContainment returns the Containment of the stored plan, with the connectors of the program.
@@ -123,6 +137,9 @@ func newFailures(outline *plan.Plan, flags Flags, last *pb.Manifest) (failed []*
 			failure.Definition = definitionOf(was, failure.Views)
 			failure.Inputs, _ = requiredInputs(last, was, n) // CanSetAside has checked them
 			r := checkpoint.Failed(last, n, failure, flags.rejectedAt)
+			if rejection.Cause == pb.Rejection_CRASHES { // each of them has stopped the others, so the wait begins longer
+				r.Failures += checkpoint.MaxCrashes - 1
+			}
 			if n.IsMirrored() {
 				failure.Error = tableProblem(r, rejection)
 			}

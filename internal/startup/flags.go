@@ -52,6 +52,8 @@ type Flags struct {
 	// them.
 	Retry []string
 
+	isLaterTerm bool // the process has started the job before
+
 	Repair    string // the id of the requested repair that this start carries out; empty if there is none
 	Confirmed bool   // its author has agreed to the deletion of published output
 }
@@ -59,7 +61,7 @@ type Flags struct {
 // Applied returns the flags for a later start in the same process, without the one-time actions.
 func (f Flags) Applied() Flags {
 	f.Fresh, f.Resnapshot, f.Rebuild, f.Rejections = false, nil, nil, nil
-	f.Retry = nil
+	f.Retry, f.isLaterTerm = nil, true
 	return f
 }
 

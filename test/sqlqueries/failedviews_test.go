@@ -1,15 +1,20 @@
 package sqlqueries_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sql/sqljob"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -139,4 +144,70 @@ func TestAServingViewFailsAloneIfItCanBeBuiltAgain(t *testing.T) {
 		t.Fatalf("got the error %v, want the job to stop", err)
 	}
 	shop.mustHear("table shop.counted", "n 1 WARNING view shop.counted may be out of date")
+}
+
+// hooks has the functions that the SQL function hooked(name, n) calls, by name.
+var hooks sync.Map
+
+var registerHooked = sync.OnceValue(func() error {
+	return sqljob.Function("hooked", func(name string, n int32) int32 {
+		f, _ := hooks.Load(name)
+		f.(func())()
+		return n
+	})
+})
+
+// hookedView returns a view that calls f for each row.
+func hookedView(t *testing.T, f func()) string {
+	if err := registerHooked(); err != nil {
+		t.Fatal(err)
+	}
+	hooks.Store(t.Name(), f)
+	return fmt.Sprintf("faulty as select sum(hooked('%s', cents)) n from sales", t.Name())
+}
+
+// invoke is like edit, but runs the job as on Lambda.
+func (s *till) invoke(o run.Options, views ...string) (run.Result, error) {
+	s.t.Helper()
+	o.Store, o.Lanes, o.Partitions = abortable{s.bucket, o.Abort}, 1, 2
+	return run.Invoke(s.t.Context(), s.jobWith("1,1", views...), o)
+}
+
+// abortable is the bucket of a process, which commits nothing once it has been aborted.
+type abortable struct {
+	objstore.Bucket
+	abort <-chan struct{}
+}
+
+func (b abortable) PutIf(ctx context.Context, key string, body []byte, v objstore.Version) (objstore.Version, error) {
+	select {
+	case <-b.abort:
+		return "", run.ErrAborted
+	default:
+		return b.Bucket.PutIf(ctx, key, body, v)
+	}
+}
+
+func TestACrashLoopFailsOnlyTheBuild(t *testing.T) {
+	shop := newTill(t)
+	shop.mustEdit("1,1", counted)
+	var kill func()
+	deadly := hookedView(t, func() { kill() })
+	for i := range checkpoint.MaxCrashes + 2 {
+		abort := make(chan struct{})
+		kill = sync.OnceFunc(func() { close(abort) })
+		result, err := shop.invoke(run.Options{Abort: abort}, counted, deadly)
+		if i < checkpoint.MaxCrashes && !errors.Is(err, run.ErrAborted) {
+			t.Fatalf("invocation %d has ended with %v, want a crash", i, err)
+		}
+		if i >= checkpoint.MaxCrashes && (err != nil || !strings.Contains(result.FailedResults["faulty"], "memory")) {
+			t.Fatalf("invocation %d has ended with %v, and the failed results %q", i, err, result.FailedResults)
+		}
+	}
+	shop.mustHear("table shop.counted", "n 8")
+	kill = func() {}
+	if _, err := shop.invoke(run.Options{Rebuild: []string{"faulty"}}, counted, deadly); err != nil {
+		t.Fatal(err)
+	}
+	shop.mustHear("table shop.faulty", "n 9")
 }

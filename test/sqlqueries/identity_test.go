@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/run"
@@ -17,6 +18,14 @@ import (
 // edit lets the job process one more file with some other views, each given as "name as query".
 func (s *till) edit(o run.Options, rows string, views ...string) error {
 	s.t.Helper()
+	o.Store, o.UntilIdle, o.Lanes, o.Partitions = s.bucket, true, 1, 2
+	_, err := run.Run(s.t.Context(), s.jobWith(rows, views...), o)
+	return err
+}
+
+// jobWith adds a file with some rows, and returns a job with some views.
+func (s *till) jobWith(rows string, views ...string) *sabot.Job {
+	s.t.Helper()
 	s.files++
 	path := filepath.Join(s.folder, fmt.Sprint(s.files, ".csv"))
 	if err := os.WriteFile(path, []byte("shop,cents\n"+rows+"\n"), 0o600); err != nil {
@@ -26,9 +35,7 @@ func (s *till) edit(o run.Options, rows string, views ...string) error {
 	for _, v := range views {
 		script += "\ncreate materialized view " + strings.Replace(v, " as ", " with (history = '1h') as ", 1) + ";"
 	}
-	o.Store, o.UntilIdle, o.Lanes, o.Partitions = s.bucket, true, 1, 2
-	_, err := run.Run(s.t.Context(), sqljob.Parse("shop.sql", script, map[string]string{"IN": s.folder}), o)
-	return err
+	return sqljob.Parse("shop.sql", script, map[string]string{"IN": s.folder})
 }
 
 func (s *till) mustEdit(rows string, views ...string) {
