@@ -97,6 +97,9 @@ func compare(ctx context.Context, env *startup.Env, flags startup.Flags, manifes
 			d = edit.Unchanged(manifest, stored)
 		}
 	}
+	if err == nil {
+		d.Items, err = withFailedResults(d.Items, env, flags, manifest)
+	}
 	refused, ok := errors.AsType[*startup.ResumeError](err)
 	if !ok {
 		return d, err
@@ -107,6 +110,17 @@ func compare(ctx context.Context, env *startup.Env, flags startup.Flags, manifes
 		}
 	}
 	return d, nil
+}
+
+// withFailedResults adds an item for each failed result that the job leaves unchanged.
+func withFailedResults(items []edit.Item, env *startup.Env, flags startup.Flags,
+	manifest *pb.Manifest) ([]edit.Item, error) {
+	failed, err := startup.LeftOut(env.Job.Outline, flags, manifest, env.Clock.Now())
+	for _, r := range failed {
+		items = append(items, edit.Item{Kind: checkpoint.KindOfResult(r), Name: r.Name, Outcome: edit.Kept,
+			Reason: "it has failed, and a start may try it again: " + checkpoint.FailureReason(r)})
+	}
+	return items, err
 }
 
 func showDiff(ctx context.Context, f jobcmd.Plan, o Options, env *startup.Env, stdout io.Writer) (int, error) {
