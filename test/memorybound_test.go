@@ -74,6 +74,42 @@ func TestMemoryBound(t *testing.T) {
 	}
 }
 
+// A new view whose only key cannot fit fails alone.
+func TestMemoryOfOneKeyFailsOnlyItsView(t *testing.T) {
+	tier.Full(t)
+	dir := t.TempDir()
+	write := func(name, text string) {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	sabot := func(args ...string) string {
+		cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "sabot"), args...)
+		cmd.Dir = dir
+		out, _ := cmd.CombinedOutput() // it has any error
+		return string(out)
+	}
+	var rows strings.Builder
+	for i := range 400_000 {
+		fmt.Fprintf(&rows, "1,%0400d\n", i)
+	}
+	write("1.csv", "k,v\n"+rows.String())
+	script := `create table s (k int, v text) with (connector = 'file', url = '*.csv', watch = '1s');
+		create materialized view counted as select count(*) n from s;`
+	write("j.sql", script)
+	sabot("run", "j.sql", "--until-idle")
+
+	write("2.csv", "k,v\n2,x\n")
+	write("j.sql", script+"create materialized view big as select length(string_agg(v, ',' order by v)) from s group by k")
+	out := sabot("run", "j.sql", "--until-idle", "--lanes", "2", "--memory", "128MiB")
+	if !strings.Contains(out, `The view "big" has failed, and the job continues without it: out of memory`) {
+		t.Fatalf("the run says %s", out)
+	}
+	if got := sabot("sql", "--bucket", ".sabot", "--csv", "-c", "table j.counted"); !strings.Contains(got, "400001") {
+		t.Errorf("the other view has %s", got)
+	}
+}
+
 // The bound also holds for a job with dozens of operators, none of which has much state.
 func TestMemoryBoundOfManyOperators(t *testing.T) {
 	tier.Full(t)

@@ -137,7 +137,7 @@ func newFailures(outline *plan.Plan, flags Flags, last *pb.Manifest) (failed []*
 			failure.Definition = definitionOf(was, failure.Views)
 			failure.Inputs, _ = requiredInputs(last, was, n) // CanSetAside has checked them
 			r := checkpoint.Failed(last, n, failure, flags.rejectedAt)
-			if rejection.Cause == pb.Rejection_CRASHES { // each of them has stopped the others, so the wait begins longer
+			if rejection.Cause == pb.Rejection_CRASHES { // each attempt stalls the other results, so waits are longer
 				r.Failures += checkpoint.MaxCrashes - 1
 			}
 			if n.IsMirrored() {

@@ -182,7 +182,9 @@ func (g *group) outOfMemory(err *memlimit.ExceededError) error {
 	if bytes >= err.Limit/4 { // without a smaller operator, the job would probably fail again
 		return lane.InOperator(name, failure)
 	}
-	return failure
+	// What an operator computes from one large key is not counted. If there is a build, the job has
+	// fitted into its memory without that.
+	return lane.Rejected(failure, checkpoint.NewRejection("", pb.Rejection_CRASHES, failure.Error()))
 }
 
 // fail records the group's first failure.
