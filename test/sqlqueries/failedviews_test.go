@@ -211,3 +211,30 @@ func TestACrashLoopFailsOnlyTheBuild(t *testing.T) {
 	}
 	shop.mustHear("table shop.faulty", "n 9")
 }
+
+func TestAViewThatPanicsFailsAloneInAnInvocation(t *testing.T) {
+	t.Parallel() // it mostly waits between the restarts after a panic
+	shop := newTill(t)
+	shop.mustEdit("1,1", counted)
+	panics := hookedView(t, func() { panic("out of range") })
+	for range 3 {
+		result, err := shop.invoke(run.Options{}, counted, panics)
+		if err != nil || !strings.Contains(result.FailedResults["faulty"], "out of range") {
+			t.Fatalf("the invocation has ended with %v, and the failed results %q", err, result.FailedResults)
+		}
+	}
+	shop.mustHear("table shop.counted", "n 4")
+}
+
+// The invocation has made no commit of its own when it finds the error.
+func TestAServingViewFailsAloneInAnInvocation(t *testing.T) {
+	const ofCounted = "faulty as select 1 / (n - 2) n from counted"
+	shop := newTill(t)
+	shop.mustEdit("1,1", counted, ofCounted)
+	result, err := shop.invoke(run.Options{FailOnBadRecord: true}, counted, ofCounted)
+	if err != nil || result.FailedResults["faulty"] == "" {
+		t.Fatalf("the invocation has ended with %v, and the failed results %q", err, result.FailedResults)
+	}
+	shop.mustHear("table shop.counted", "n 2")
+	shop.mustHear("table shop.faulty", "n -1 WARNING view shop.faulty has failed")
+}

@@ -187,6 +187,30 @@ func TestRelationsOfGo(t *testing.T) {
 		"materialized:frequent [materialized:counts] rows=0")
 }
 
+func TestRelationsOfAFailedView(t *testing.T) {
+	const query = "SELECT 100 / cents AS r FROM orders"
+	s := newShop(t)
+	script := strings.ReplaceAll(ordersTable, "DIR", s.dir) +
+		"CREATE MATERIALIZED VIEW copied AS TABLE orders; CREATE MATERIALIZED VIEW ratios AS " + query
+	options := run.Options{Store: s.bucket, UntilIdle: true, FailOnBadRecord: true}
+	if result, err := run.Run(t.Context(), sqljob.Parse("shop.sql", script, nil), options); len(result.FailedResults) != 1 {
+		t.Fatalf("the run has ended with %v, want a failed view", err)
+	}
+	states := map[string]string{}
+	for _, r := range get[web.Relations](s, "shop/relations").Relations {
+		states[r.ID] = fmt.Sprint(r.State, " ", strings.Contains(r.Failure, "division by zero"))
+	}
+	if states["materialized:copied"] != "serving false" || states["materialized:ratios"] != "failed true" {
+		t.Errorf("the states, and whether each has the reason, are %q", states)
+	}
+	if got := get[web.Details](s, "shop/relations/materialized:ratios").SQL; !strings.Contains(got, query) {
+		t.Errorf("the failed view has the query %q", got)
+	}
+	if problems := get[web.Job](s, "shop").Status.Problems; !strings.Contains(fmt.Sprint(problems), "--rebuild ratios") {
+		t.Errorf("the job has the problems %q", problems)
+	}
+}
+
 func TestRelationsHideSecrets(t *testing.T) {
 	t.Setenv("HOOK_TOKEN", "swordfish-of-the-environment")
 	s := newShop(t)
