@@ -55,6 +55,11 @@ func (r *recorder) record(ctx context.Context, run func() (Outcome, error)) (Out
 	after, cancel := r.afterRun(ctx)
 	defer cancel()
 	var storeErr error
+	if d := h.activity.driver.Load(); d != nil && d.Manifest().GetBuild().GetStarts() > 0 {
+		if err := log.Survive(after, r.ownTerm()); err != nil {
+			h.Log.Warn("could not record that the process has not crashed", "error", err)
+		}
+	}
 	wasFailing := !r.starter.failingSince.IsZero()
 	if failure := r.failureOf(ctx, err); failure != nil {
 		since := cmp.Or(r.starter.failingSince, began)

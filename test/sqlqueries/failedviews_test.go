@@ -188,6 +188,24 @@ func (b abortable) PutIf(ctx context.Context, key string, body []byte, v objstor
 	}
 }
 
+func TestOrderlyEndsAreNoCrashLoop(t *testing.T) {
+	shop := newTill(t)
+	shop.mustEdit("1,1", counted)
+	// Without another view, the error stops the job before the first checkpoint of the build.
+	const divided = "counted as select 1 / (cents - 1) n from sales"
+	if _, err := shop.invoke(run.Options{FailOnBadRecord: true}, divided); err == nil {
+		t.Fatal("the invocation has succeeded")
+	}
+	state, err := view.Open(t.Context(), shop.bucket, "shop")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer state.Close()
+	if build := state.Manifest().Build; build == nil || build.Starts != 0 {
+		t.Errorf("the build is %v, want one without crashes", build)
+	}
+}
+
 func TestACrashLoopFailsOnlyTheBuild(t *testing.T) {
 	shop := newTill(t)
 	shop.mustEdit("1,1", counted)

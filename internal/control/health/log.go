@@ -116,6 +116,19 @@ func (l Log) Resolve(ctx context.Context, term uint64) error {
 	return l.setMark(ctx, manifest, version, 0)
 }
 
+// Survive records that the process of a term has ended in order. A build that has had no checkpoint
+// meanwhile, as during an outage, must not count that towards a crash loop.
+func (l Log) Survive(ctx context.Context, term uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	manifest, version, err := l.Store.ReadBare(ctx)
+	if err != nil || manifest.Term != term || manifest.Build.GetStarts() == 0 {
+		return err
+	}
+	manifest.Build.Starts = 0
+	return l.setMark(ctx, manifest, version, manifest.FailingSinceUs)
+}
+
 // CopyFailure puts the first line of the last failure into a manifest that a successor is about to
 // commit, because a coordinator's status shows only the manifest. It ignores errors.
 func (l Log) CopyFailure(ctx context.Context, manifest *pb.Manifest) {
