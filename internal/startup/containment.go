@@ -68,7 +68,7 @@ func (c Containment) canBuildLater(manifest *pb.Manifest, n *plan.Node, failed [
 		return false // it would miss the rows in between
 	case isBuilding:
 		_, areListed := requiredInputs(manifest, c.Plan, n)
-		return areListed
+		return areListed && !c.holdsLastCopy(manifest, n, failed)
 	case !manifest.Checkpointed || (n.View != nil && manifest.ViewsEmpty):
 		isTransient := func(source *plan.Node) bool { return connectors.OfSource(source.Impl).Transient }
 		return !slices.ContainsFunc(c.Plan.SourcesOf(n), isTransient)
@@ -76,6 +76,41 @@ func (c Containment) canBuildLater(manifest *pb.Manifest, n *plan.Node, failed [
 		return false // its destination would keep the rows that are deleted in between
 	}
 	return c.hasRepeatableInput(n, failed)
+}
+
+// holdsLastCopy reports whether a result that is being built replaces earlier rows, and is the only
+// holder of state with the effect of a stream. That is the case if it is built from the aggregation
+// of its earlier query. Setting it aside would release that state, and the stream may have expired.
+func (c Containment) holdsLastCopy(manifest *pb.Manifest, n *plan.Node, failed []*plan.Node) bool {
+	isReplacement := func(o *pb.Output) bool { return o.Sink == n.Name && checkpoint.Reconciles(o) }
+	replacesView := n.View != nil && checkpoint.ReplacedViewOf(manifest, n.View.Name) != nil
+	if !replacesView && !slices.ContainsFunc(manifest.Outputs, isReplacement) {
+		return false
+	}
+	stays := map[*plan.Node]bool{}
+	for _, other := range c.Plan.Nodes {
+		if other.IsResult() && !slices.Contains(failed, other) {
+			c.Plan.WalkUpstream(other, func(x *plan.Node) bool {
+				isNew := !stays[x]
+				stays[x] = true
+				return isNew
+			})
+		}
+	}
+	holds := false
+	c.Plan.WalkUpstream(n, func(x *plan.Node) bool {
+		if x.Source != nil && !isRepeatable(x) && !slices.Contains(manifest.Build.Sources, x.Name) {
+			holds = true
+		}
+		return x.Kind != plan.KindBackfill || !stays[c.Plan.Nodes[x.Inputs[0]]]
+	})
+	return holds
+}
+
+// isRepeatable reports whether a source can provide all of its rows again at any later time.
+func isRepeatable(source *plan.Node) bool {
+	s := source.Source
+	return s.Constant || (s.Capture != nil && !s.Capture.ChangesOnly && !s.Capture.Events)
 }
 
 // startsOver reports whether a result gets all of its input when an edit adds it.
@@ -108,14 +143,12 @@ func (c Containment) hasRepeatableInput(n *plan.Node, failed []*plan.Node) bool 
 			}
 		}
 	}
-	isRepeatable := true
+	mayExpire := false
 	c.Plan.WalkUpstream(n, func(x *plan.Node) bool {
-		if s := x.Source; s != nil && !s.Constant && !isStored[x] {
-			isRepeatable = isRepeatable && s.Capture != nil && !s.Capture.ChangesOnly && !s.Capture.Events
-		}
+		mayExpire = mayExpire || (x.Source != nil && !isStored[x] && !isRepeatable(x))
 		return !isStored[x]
 	})
-	return isRepeatable
+	return !mayExpire
 }
 
 // resultsFailedBy returns the results in the plan of a manifest that a rejection concerns.
