@@ -38,7 +38,8 @@ func callOf(n *plan.Node, a plan.Agg) plan.Expr {
 	return e
 }
 
-// aggregateMatch pairs the aggregates of a node with those of the stored node that it continues.
+// aggregateMatch pairs the aggregates of a node with the aggregates of the stored node that it
+// continues.
 type aggregateMatch struct {
 	from      []int // by aggregate: the index of the stored aggregate, or -1
 	isInexact bool  // the argument of some aggregate is computed differently now

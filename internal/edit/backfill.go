@@ -16,7 +16,7 @@ const backfillSuffix = ".backfill"
 
 // needs says why the rows of a node cannot come from a backfill.
 type needs struct {
-	eventTime bool // stored rows have none
+	eventTime bool // stored rows have no event time
 	stage     bool // the consumer must be in the stage that the next plan gives it
 }
 
@@ -46,7 +46,7 @@ func (m *merger) buildResult(n *plan.Node) *placed {
 	return p
 }
 
-// build returns a placement that emits all rows of n, including the earlier ones.
+// build returns a placement that emits all rows of n, including rows from before the edit.
 func (m *merger) build(n *plan.Node, need needs) *placed {
 	key := buildKey{n, need}
 	if m.built[key] == nil {
@@ -103,7 +103,8 @@ func (m *merger) reader(n *plan.Node) *placed {
 	return m.add(n)
 }
 
-// table places a node that a backfill of the next plan scans. It keeps its stored rows if it can.
+// table places a node that a backfill of the next plan scans. The node keeps its stored rows if
+// possible.
 func (m *merger) table(n *plan.Node) *placed {
 	switch {
 	case n.View != nil:
@@ -125,7 +126,7 @@ func (m *merger) table(n *plan.Node) *placed {
 	return m.buildEmpty(n, needs{})
 }
 
-// scan returns a backfill of stored rows that equal those of n, or nil if there are none.
+// scan returns a backfill of a stored node that has the same rows as n, or nil if there is none.
 func (m *merger) scan(n *plan.Node) *placed {
 	backfill := stepOf(n, backfillSuffix, plan.BackfillSpec{})
 	if n.Normalize != nil {
@@ -134,7 +135,7 @@ func (m *merger) scan(n *plan.Node) *placed {
 		}
 		return nil
 	}
-	if m.typed[n.ID].Out.Key != nil { // its consumer needs the shuffle
+	if m.typed[n.ID].Out.Key != nil { // the consumer of n relies on its partitioning, which a backfill lacks
 		return nil
 	}
 	if m.next.skipSteps(n).Kind == plan.KindBackfill { // the next plan scans these rows itself
@@ -170,7 +171,7 @@ func (m *merger) scannersOf(n *plan.Node) []*plan.Node {
 	if m.scanners == nil {
 		m.scanners = map[digest][]*plan.Node{}
 		for _, s := range m.stored.Nodes {
-			if operators.CanScan(s) && s.Kind != plan.KindSharedJoin { // the next plan has the backfills of those
+			if operators.CanScan(s) && s.Kind != plan.KindSharedJoin { // the next plan already scans shared joins
 				m.scanners[m.stored.rows(s)] = append(m.scanners[m.stored.rows(s)], s)
 			}
 		}

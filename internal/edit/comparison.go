@@ -105,7 +105,8 @@ func sourcesByDigest(g *graph) map[digest][]*plan.Node {
 	return sources
 }
 
-// isStale reports whether the start gives up what a node has read, and so all state downstream.
+// isStale reports whether the start discards the input that a stored node has read. All state
+// downstream of that node is then invalid.
 func (c *comparison) isStale(s *plan.Node) bool {
 	switch {
 	case s.IsMirrored():
@@ -180,8 +181,8 @@ func storedRows(manifest *pb.Manifest) map[string]int64 {
 	return rows
 }
 
-// keepsTimes reports whether now assigns the same event time to every row that was has accepted. It
-// may add a fallback for null times. If was assigns none, no state depends on that.
+// keepsTimes reports whether now assigns the same event time to every row that was has accepted.
+// now may add a fallback for null times. If was assigns no event time, no state depends on one.
 func keepsTimes(was, now *plan.Node) bool {
 	before, wasTimed := was.TimeSpec().EventTime()
 	after, _ := now.TimeSpec().EventTime()

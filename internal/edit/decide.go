@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
-// Facts are all that Decide knows of the world, apart from the two plans.
+// Facts are the inputs of Decide other than the two plans. The caller gathers them by I/O.
 type Facts struct {
 	// Schemas has all columns of each source of the next plan, and of each source in Sources.
 	Schemas map[string]*arrow.Schema
@@ -60,7 +60,7 @@ type Decision struct {
 	// Builds is set if the edit builds a result, which a job that has finished can do, too.
 	Builds       bool
 	Items        []Item
-	Operators    []Item          // what happens to each operator, for display on request
+	Operators    []Item          // the outcome of each operator, for display on request
 	ChangedSinks map[string]bool // the sinks that are new, or get other rows or another destination
 
 	change  checkpoint.Change
@@ -172,7 +172,7 @@ func (m *merger) undescribed(p *merged) (sources []*plan.Node) {
 	return sources
 }
 
-// Verdict returns the most severe outcome, or Kept if there are no items.
+// Verdict returns the most severe outcome, or Kept if the decision has no items.
 func (d Decision) Verdict() (worst Outcome) {
 	for _, i := range d.Items {
 		worst = max(worst, i.Outcome)

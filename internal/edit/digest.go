@@ -38,7 +38,7 @@ func digestOf(operation any, operands ...digest) digest {
 	return digest(sum[:])
 }
 
-// relation defines the rows of a node as those of an operator that pass some conditions.
+// relation defines the rows of a node as the output of an operator, filtered by some conditions.
 type relation struct {
 	operator   digest
 	conditions []digest
@@ -50,7 +50,8 @@ type digester struct {
 	functions map[*plan.Node]function // of the nodes that run Go code
 	// isRetyped reports whether a source adopts new types, in which even the labels of an enum count.
 	isRetyped func(source *plan.Node) bool
-	// isUnique reports whether the rows of a node must differ from those of any other plan. It may be nil.
+	// isUnique reports whether the rows of a node must differ from every digest of another plan. It
+	// may be nil.
 	isUnique func(*plan.Node) bool
 	// fromState makes the state of a node stand for its append-only input. Equal digests then mean that
 	// one plan can retract the rows that the other has emitted.
@@ -93,7 +94,7 @@ func (d *digester) rows(n *plan.Node) digest {
 	return rows
 }
 
-// passesRows reports whether a node emits the rows of its input, apart from those that it filters.
+// passesRows reports whether a node emits the rows of its input, possibly filtered.
 func passesRows(n *plan.Node) bool {
 	switch n.Kind {
 	case plan.KindFilter, plan.KindProject, plan.KindKeyBy, plan.KindPin, plan.KindBackfill, plan.KindView,

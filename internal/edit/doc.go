@@ -1,8 +1,8 @@
-// Package edit decides what happens to the state of a job whose plan has changed.
+// Package edit decides which state a job keeps when its plan has changed.
 //
-// [Decide] gets the last manifest and the next plan, which is the job as its program is written now.
-// It merges the stored plan and the next plan into the plan that runs, and lists what the edit does to
-// each table, view and sink. It does no I/O, and does not know which language a plan came from.
+// [Decide] gets the last manifest and the next plan, which is the job as its program is written
+// now. It merges the stored plan and the next plan into the plan that runs, and lists the outcome
+// for each table, view and sink. It does no I/O, and does not know which language a plan came from.
 //
 // Names are labels. State is identified by digests, which say how the rows and columns of a node are
 // computed from the sources; see digest.go. A node keeps the name under which its state was created.
@@ -39,7 +39,7 @@
 //
 // # Invariants
 //
-//   - An unchanged result is not built again, whatever happens to the other results.
+//   - An unchanged result is not built again, regardless of the other results.
 //   - Merging the result of a merge with the same next plan changes nothing.
 //   - A retraction repeats the row that was inserted, or else the decision reports a loss.
 //

@@ -125,8 +125,8 @@ func (f *follower) positions(n, s *plan.Node) []*plan.Node {
 	return positions
 }
 
-// isSameState reports whether a stateful node would store exactly what a stored node does. It may have
-// other aggregates.
+// isSameState reports whether a stateful node would store the same rows and values as a stored
+// node. The two may have different aggregates.
 func (f *follower) isSameState(n, s *plan.Node) bool {
 	if n.Kind != s.Kind || !f.sameRows(n, s) {
 		return false
@@ -163,7 +163,7 @@ func (c *comparison) agreeOnColumns(n, s *plan.Node) bool {
 func (f *follower) claim(n, s *plan.Node) *placed {
 	p := f.placed[s]
 	switch {
-	case p == nil: // it is free
+	case p == nil: // no other node has claimed s
 	case p.next == n && !p.isVerbatim, s.Normalize != nil && f.sameRows(n, s):
 		return p
 	case !p.isVerbatim || !f.isSameState(n, s) || !f.extends(n, s):
@@ -176,7 +176,7 @@ func (f *follower) claim(n, s *plan.Node) *placed {
 	claimed := f.newPlaced(n, inputs...)
 	if p == nil {
 		p = claimed
-	} else { // its verbatim readers cannot tell the difference
+	} else { // n has all columns of s, so the verbatim readers of s are unaffected
 		p.node, p.inputs = claimed.node, inputs
 		p.isVerbatim = false
 	}

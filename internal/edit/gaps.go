@@ -24,8 +24,8 @@ type Listing struct {
 	Extends func(was, now string) bool // as in connectors.SourceCapabilities
 }
 
-// IsRepeatable reports whether a stored source can provide its rows again, whatever has happened to its input.
-// Gap then needs no listing.
+// IsRepeatable reports whether a stored source can provide its rows again even if input has
+// expired. Gap then needs no listing.
 func IsRepeatable(source *plan.Node, progress Progress) bool {
 	isUnread := !hasRows(progress.Source) && !progress.Whole
 	return isUnread || source.Source.Constant || hasSnapshots(source)
@@ -37,7 +37,7 @@ func hasRows(source *pb.Source) bool {
 }
 
 // Gap explains why a source could not provide all rows again that it has read, or returns "" if it
-// could. If in doubt, it sees a gap. listing is nil if it is unknown.
+// could. If that is uncertain, it reports a gap. listing is nil if it is unknown.
 //
 // Gap returns the errors of Progress.Archived.
 func Gap(source *plan.Node, progress Progress, listing *Listing) (string, error) {

@@ -48,7 +48,7 @@ func (g *graph) table(n *plan.Node, name string) *pb.Table {
 }
 
 // isStateful reports whether a node has state from which it computes rows. The table of a sink only
-// records what the sink has published.
+// records the published rows.
 func (g *graph) isStateful(n *plan.Node) bool { return n.Sink == nil && len(g.tables[n.Name]) > 0 }
 
 // isStep reports whether a node has one input, and neither state nor a position.
@@ -74,7 +74,7 @@ func (g *graph) skipSteps(n *plan.Node) *plan.Node {
 	return n
 }
 
-// upstream returns those nodes that match, among n and the nodes upstream. The nearest come first.
+// upstream returns the matching nodes among n and the nodes upstream. The nearest come first.
 func (g *graph) upstream(n *plan.Node, matches func(*plan.Node) bool) (found []*plan.Node) {
 	g.WalkUpstream(n, func(x *plan.Node) bool {
 		if matches(x) {
@@ -158,7 +158,8 @@ func capturesTable(n *plan.Node) bool {
 	return n.Source != nil && n.Source.Capture != nil && !n.Source.Capture.ChangesOnly
 }
 
-// hasSnapshots reports whether n is a source that can read its table again, whatever has expired.
+// hasSnapshots reports whether n is a source that can take another snapshot of its table, even if
+// its log has expired.
 func hasSnapshots(n *plan.Node) bool { return capturesTable(n) && !n.Source.Capture.Events }
 
 // isStream reports whether n is a source whose rows are never retracted.

@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
-// Outcome says what an edit does to something.
+// Outcome is the effect of an edit on a table, view, sink or operator.
 type Outcome uint8
 
 // The outcomes, by increasing severity.
@@ -58,7 +58,7 @@ func (i Item) String() string {
 	return fmt.Sprintf("%s: %s: %s", i.Outcome, name, i.Reason)
 }
 
-// subject is what an item is about. The zero value is the whole job.
+// subject identifies the table, view, sink or operator of an item. The zero value is the whole job.
 type subject struct{ kind, name string }
 
 // kindOrder lists the kinds of subject in the order in which they are shown.

@@ -57,7 +57,7 @@ var inert = option.Connector{
 	},
 }
 
-// columns are those of every source.
+// columns is the schema of every source.
 var columns = arrow.NewSchema([]arrow.Field{
 	{Name: "k", Type: arrow.BinaryTypes.String, Nullable: true},
 	{Name: "n", Type: arrow.PrimitiveTypes.Int64, Nullable: true},
@@ -218,7 +218,7 @@ func (j *job) edit(program string) edit.Decision {
 	return d
 }
 
-// outcomes lists what a decision does to each view and sink, and then the sources that it adds.
+// outcomes lists the outcome of each view and sink, and then the added sources.
 func outcomes(d edit.Decision) string {
 	var all []string
 	for _, i := range d.Items {

@@ -14,13 +14,14 @@ type placed struct {
 	inputs []*placed
 	serial int // counts the nodes in the order in which they were placed
 
-	stored *plan.Node // the stored node that it continues; nil if it starts empty
+	stored *plan.Node // the stored node whose state is kept; nil if the node starts empty
 	next   *plan.Node // the node of the next plan that it stands for; may be nil
-	// isVerbatim is set if it has the definition of stored, and not that of next.
+	// isVerbatim is set if node is a copy of stored instead of next.
 	isVerbatim bool
-	// isWhole is set if it starts empty and gets all rows of its inputs, including the earlier ones.
+	// isWhole is set if the node starts empty and gets all rows of its inputs, including rows from
+	// before the edit.
 	isWhole bool
-	// storedNames maps the columns of next to those of a verbatim view.
+	// storedNames maps each column of next to its stored name, if the node is a verbatim view.
 	storedNames map[string]string
 }
 
@@ -87,7 +88,7 @@ type merger struct {
 	scope // of the result that is being placed
 }
 
-// scope holds what applies to the nodes of one result.
+// scope holds the state of a merge that concerns only one result.
 type scope struct {
 	reads map[*plan.Node]bool // the result, and the nodes upstream
 	built map[buildKey]*placed
@@ -240,8 +241,8 @@ func (m *merger) standFor(p *placed, n *plan.Node) {
 	}
 }
 
-// forgetState removes what a definition says about its stored state. The next plan has that if it has
-// copied the node from the stored plan.
+// forgetState clears the fields of a definition that describe stored state. These fields are set if
+// SQL has copied the node from the stored plan.
 func forgetState(node *plan.Node) {
 	node.Inexact = false
 	for k := range node.Aggs() {
@@ -317,8 +318,8 @@ func (m *merger) findColumns(n *plan.Node, wanted []plan.Column, in described, i
 	return found
 }
 
-// adapt returns a placement that has exactly some columns of p, which stand for those of n. has names
-// all columns of p.
+// adapt returns p, followed by a projection unless columns equals has. columns selects the columns
+// of n from p, and has lists all columns of p.
 func (m *merger) adapt(p *placed, n *plan.Node, has []string, columns []plan.Expr) *placed {
 	isUnchanged := func(e plan.Expr, name string) bool { return e.Name == name && e.Column == name }
 	if slices.EqualFunc(columns, has, isUnchanged) {

@@ -7,9 +7,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// Rule 1: an unchanged result keeps all of its state. If possible, it runs the nodes of the next plan over
-// that state, so that it stops computing what the program has dropped. If these nodes would store other
-// columns, it keeps its stored nodes verbatim.
+// Rule 1: an unchanged result keeps all of its state. If possible, it runs the nodes of the next
+// plan over that state, so that columns which the program has dropped are no longer computed. If
+// these nodes would store other columns, it keeps its stored nodes verbatim.
 
 // findUnchanged pairs the results of the next plan with the stored results that have the same rows.
 func (m *merger) findUnchanged() {
@@ -30,7 +30,7 @@ func (m *merger) findUnchanged() {
 			others = append(others, n)
 		}
 	}
-	// A view may have taken another name, even that of another view.
+	// A view may have been renamed, and two views may have exchanged their names.
 	unpaired := map[digest][]*plan.Node{}
 	for _, s := range m.stored.Nodes {
 		if s.View != nil && m.successor[s] == nil && others != nil {
@@ -82,7 +82,7 @@ func viewsByName(g *graph) map[string]*plan.Node {
 	return views
 }
 
-// isReusable reports whether a stored node still holds what its definition says.
+// isReusable reports whether the state of a stored node is still valid for its definition.
 func (m *merger) isReusable(s *plan.Node) bool {
 	return !m.stale.has(s) && !m.retimed.has(s) && !m.unusable[s]
 }
@@ -282,7 +282,7 @@ func (m *merger) keep(s *plan.Node) *placed {
 		if m.stored.isStateful(s) && !p.isVerbatim && !m.extends(p.next, s) {
 			m.frozen[s] = true
 		}
-		if !m.stored.isStateful(s) && !p.isVerbatim { // it passes on whatever the state upstream now calls its columns
+		if !m.stored.isStateful(s) && !p.isVerbatim { // the state upstream may have renamed its columns
 			for i := range s.Inputs {
 				m.keep(m.stored.input(s, i))
 			}

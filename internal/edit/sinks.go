@@ -46,7 +46,7 @@ func (r *reporter) sinks(recopied map[string]bool, kept map[string]*pb.Table) (c
 
 	destinations := slices.Clone(r.manifest.Destinations)
 	for _, n := range slices.Concat(r.stored.Nodes, r.plan.Nodes) {
-		if n.Sink != nil && n.Sink.Identity != "" && !n.IsMirrored() { // the plan records those of a mirror
+		if n.Sink != nil && n.Sink.Identity != "" && !n.IsMirrored() { // the plan records a mirror's destinations
 			destinations = append(destinations, n.Sink.Identity)
 		}
 	}

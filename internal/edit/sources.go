@@ -21,8 +21,8 @@ func sourcesByName(sources []*pb.Source) map[string]*pb.Source {
 	return byName
 }
 
-// sources lists the sources in the change, and reports those of both plans. It returns the sinks of the
-// mirrored tables whose copies begin anew.
+// sources adds the sources to the change, and reports the sources of both plans. It returns the
+// sinks of the mirrored tables whose copies restart.
 func (r *reporter) sources() (recopied map[string]bool) {
 	recopied = r.mirroredTables()
 	for _, n := range r.plan.Nodes {

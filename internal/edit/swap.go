@@ -17,8 +17,8 @@ import (
 // Rule 3: a result that is built stays hidden until it has caught up, and then replaces its earlier rows;
 // see pb.Build. That loses nothing as long as the input of these rows still exists.
 
-// isGivenUp reports whether the rows of a stored result are deleted, and so must be computable again.
-// A sink that appends keeps what it has published.
+// isGivenUp reports whether the rows of a stored result are deleted, and so must be computable
+// again. A sink that appends keeps its published rows.
 func (m *merger) isGivenUp(p *merged, s *plan.Node) (successor *result, isGivenUp bool) {
 	if (s.View != nil && m.successor[s] != nil) || slices.Contains(m.facts.SetAside, s.Name) {
 		return nil, false
@@ -46,15 +46,15 @@ func (m *merger) neededInput(p *merged, s *plan.Node, successor *result) (source
 			}
 		}
 	}
-	// The rows of a node that stays and can scan them are still there, unless the successor reads the
-	// sources instead.
+	// If a node stays and can scan its rows, its input is not needed, unless the successor reads
+	// that input again.
 	scanners := map[digest][]*plan.Node{}
 	for x := range p.placedAs {
 		if operators.CanScan(x) && !m.redefined[x] && !m.inexact.has(x) {
 			scanners[m.stored.rows(x)] = append(scanners[m.stored.rows(x)], x)
 		}
 	}
-	// So are, in effect, those of a view that the user has replaced with a finished one.
+	// The rows of a view that the user has replaced with a finished view count as available, too.
 	for _, x := range m.stored.Nodes {
 		if x.View == nil || x == s || successor == nil {
 			continue
@@ -199,7 +199,7 @@ func (m *merger) buildLoses(p *merged, r *result) bool {
 		}
 		rereads = rereads || (isStream(n) && m.storedSources[sourceDigest(n)] != nil)
 	}
-	// The results of these depend on when they have seen a row.
+	// The output of these nodes depends on the time at which they process a row.
 	dependsOnTime := func(n *plan.Node) bool {
 		isVolatile := n.Call != nil && !n.Call.Immutable
 		return p.of(n).stored == nil && (n.Process != nil || n.Lookup != nil || n.Kind == plan.KindClock || isVolatile)

@@ -181,9 +181,9 @@ func (r *reporter) keepHandles(n, s *plan.Node, kept map[string]*pb.Table) {
 	}
 }
 
-// compareValues compares the values of a process function, and records the dropped ones in t. The stored rows
-// are kept in any case: a dropped column is no longer read, and a new one is null. Segments may contain a
-// dropped column for a long time, so its name is never used again.
+// compareValues compares the values of a process function, and records the dropped values in t. The
+// stored rows are kept in any case: a dropped column is no longer read, and a new one is null.
+// Segments may contain a dropped column for a long time, so its name is never used again.
 func (r *reporter) compareValues(n *plan.Node, was, t *pb.Table) {
 	t.Gone = slices.Clone(was.Gone)
 	for _, c := range was.Columns {

@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
-// emitted compares which rows the stored plan has emitted with those that the merged plan can retract.
+// emitted checks whether the merged plan can retract the rows that the stored plan has emitted.
 type emitted struct{ stored, merged *digester }
 
 func (m *merger) emitted(p *merged) emitted {
@@ -37,8 +37,8 @@ func (p *merged) startsAnew(n *plan.Node) bool {
 	return hasPast && p.of(n).stored == nil
 }
 
-// retracts reports whether a node of the merged plan can retract the rows that a stored node has emitted.
-// Columns that only one of them has do not count.
+// retracts reports whether a node of the merged plan can retract the rows that a stored node has
+// emitted. It ignores columns that only one of the nodes has.
 func (e emitted) retracts(n, s *plan.Node) bool {
 	if e.merged.rows(n) != e.stored.rows(s) {
 		return false

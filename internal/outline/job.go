@@ -65,7 +65,7 @@ func (j *Job) Settings() *Settings { return &j.settings }
 // restores the default, which is the file and line of the Go caller.
 func (j *Job) At(location string) { j.location = location }
 
-// Here returns the location that At has set, or else that of the caller, which is slow to find.
+// Here returns the location that At has set, or else the caller's location, which is slow to find.
 func (j *Job) Here() string {
 	if j.location != "" {
 		return j.location
@@ -102,8 +102,8 @@ func (j *Job) Problem(location string, err error) {
 	j.Mistake(location, "%s", err)
 }
 
-// AddStatements records SQL from which the job is built, so that the bucket can show it. It does not affect what the
-// job computes.
+// AddStatements records SQL from which the job is built, so that the bucket can show it. It does
+// not affect the results.
 func (j *Job) AddStatements(statements ...plan.Statement) {
 	j.statements = append(j.statements, statements...)
 }

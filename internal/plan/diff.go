@@ -46,7 +46,8 @@ func (p *Plan) Digest() string {
 	return hex.EncodeToString(sum[:])
 }
 
-// SameOptions reports whether two nodes have the same kind and options, whatever their names and inputs.
+// SameOptions reports whether two nodes have the same kind and options, ignoring their names and
+// inputs.
 func SameOptions(a, b *Node) bool {
 	options := func(n *Node) []byte { return NewNode(Named{Spec: n}).options() }
 	return bytes.Equal(options(a), options(b))

@@ -20,8 +20,9 @@ type TimeSpec struct {
 // DefaultMaxFuture is the TimeSpec.MaxFuture of a job that sets none.
 const DefaultMaxFuture = 24 * time.Hour
 
-// RetimeSpec replaces the event time of rows by a time that is at most Delay earlier. Unlike a TimeSpec,
-// it derives its watermark from that of its input, so it may follow stateful operators.
+// RetimeSpec replaces the event time of rows by a time that is at most Delay earlier. Unlike a
+// TimeSpec, it derives its watermark from its input's watermark, so it may follow stateful
+// operators.
 type RetimeSpec struct {
 	Column string `json:"column,omitzero"` // a timestamp that is never null; empty: the event time stays
 	Key    string `json:"key,omitzero"`    // a column of which Column is an increasing function; may be empty
@@ -29,7 +30,7 @@ type RetimeSpec struct {
 	Delay time.Duration `json:"delay,omitzero"`
 }
 
-// WatermarkInputs returns the inputs whose lowest watermark is that of the node.
+// WatermarkInputs returns the inputs whose lowest watermark becomes the node's watermark.
 func (n *Node) WatermarkInputs() []int {
 	if n.JoinsCurrentRows() {
 		return n.Inputs[:1]

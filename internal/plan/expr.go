@@ -186,8 +186,8 @@ func Extract(part string, v any) Expr {
 // the type of its second. The parser rejects it, because arbitrary bytes are not valid values of most types.
 const Reinterpret = "$reinterpret"
 
-// Assert is the function assert for the filters of generated plans. Its failure stops a job, whatever the limit
-// for bad rows.
+// Assert is the function assert for the filters of generated plans. Its failure stops a job,
+// regardless of the limit for bad rows.
 const Assert = "$assert"
 
 // Calls reports whether e or any of its operands calls a function.

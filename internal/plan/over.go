@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The window functions, which only an over operator computes. They mean what they mean in
+// The window functions, which only an over operator computes. They have the same meaning as in
 // PostgreSQL. Only the last three depend on the frame.
 const (
 	RowNumberFunc   AggFunc = "row_number"
@@ -78,7 +78,7 @@ type Frame struct {
 // Exclusion is the EXCLUDE clause of a frame. The zero value excludes no rows.
 type Exclusion string
 
-// The exclusions. Peers are rows that the sort order does not tell apart.
+// The exclusions. Peers are rows that are equal in the sort order.
 const (
 	ExcludeCurrentRow Exclusion = "current row"
 	ExcludeGroup      Exclusion = "group" // the current row and its peers

@@ -213,8 +213,9 @@ type Node struct {
 	Carry     []string       `json:"carry,omitempty"` // the columns whose invalid values do not fail a row here
 	Pin       []Column       `json:"pin,omitempty"`
 
-	// Inexact is set if the node's state differs from what its definition would have computed from the same input,
-	// because an edit has added or changed it while its input continued.
+	// Inexact is set if the node's state differs from the state that its definition would have
+	// computed from the same input, because an edit has added or changed it while its input
+	// continued.
 	Inexact bool `json:"inexact,omitzero"`
 
 	// Columns lists the output columns that the job uses. It is nil for a sink, and before the plan is bound.
@@ -241,7 +242,7 @@ type Node struct {
 	Impl any    `json:"-"` // connector or function; nil if the plan was read from a checkpoint
 }
 
-// Notes tell the planner why a node exists.
+// Notes record why a node exists, for the planner.
 type Notes struct {
 	Groups    bool // for a KeyBy: its rows are aggregated, so its key appears in a result
 	ChosenKey bool // for a KeyBy: the planner has chosen its key, and the job does not name these columns
@@ -261,7 +262,7 @@ func (n *Node) ColumnIndex(name string) int {
 	return slices.IndexFunc(n.Columns, func(c Column) bool { return c.Name == name })
 }
 
-// HasGeneratedName reports whether the name has the form of those that unnamed operators get, such as
+// HasGeneratedName reports whether the name has the form that unnamed operators get, such as
 // filter-2. Their numbers shift when the job changes.
 func (n *Node) HasGeneratedName() bool {
 	stem := strings.TrimRight(n.Name, "0123456789")

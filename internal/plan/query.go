@@ -26,8 +26,8 @@ type Query struct {
 	Outputs   []Output `json:"outputs"`
 	EventTime string   `json:"event_time,omitzero"` // the name of the output that is the event time of its rows
 
-	// Root is the node that has the columns of Outputs. It is empty if an edit has replaced some of the nodes by
-	// stored ones, in which case each start lowers the statement again.
+	// Root is the node that has the columns of Outputs. It is empty if an edit has replaced some of
+	// the nodes by stored nodes, in which case each start lowers the statement again.
 	Root          string     `json:"root"`
 	Scans         []Scan     `json:"scans"`
 	Late          []LateRows `json:"late,omitzero"`
@@ -62,7 +62,7 @@ func (q *Query) Arrangements() (all []*Arrangement) {
 	return all
 }
 
-// Value identifies a column among those of the queries with the same Query.Rows.
+// Value identifies a column across all queries with the same Query.Rows.
 type Value struct {
 	ID string `json:"id"`
 	// MayFail is set if the value is computed, so that a row may be missing because of it.
@@ -117,8 +117,9 @@ type Description struct {
 	Schema      []byte `json:"schema"`               // in Arrow's IPC format
 }
 
-// Connector tells a worker which table of its script a source or a lookup reads, so that it need not bind any
-// query. It holds no options, which may be secret: the worker takes them from its own script.
+// Connector names the table of the script that a source or a lookup reads, so that a worker need
+// not bind any query. It holds no options, which may be secret: the worker takes them from its own
+// script.
 type Connector struct {
 	TableName
 	Inferred []byte `json:"inferred,omitzero"` // the schema of Input.Inferred

@@ -31,8 +31,8 @@ type Relation struct {
 	// Reads has the IDs of the relations that its query names. It is empty if the script also reads
 	// streams of a Go program, whose inputs only the nodes show.
 	Reads []string `json:"reads,omitempty"`
-	// Nodes names its sources and lookups, its view or its sink. The plan may lack those that no
-	// result needs.
+	// Nodes names its sources and lookups, its view or its sink. The plan may lack the nodes that
+	// no result needs.
 	Nodes []string `json:"nodes,omitempty"`
 	// Origins has the columns that a materialized view takes unchanged from captured tables, by name.
 	Origins map[string]ColumnOrigin `json:"origins,omitempty"`

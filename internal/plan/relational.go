@@ -36,7 +36,7 @@ const (
 	KindNormalize NodeKind = "normalize" // Normalize: upserts as a changelog
 	KindInserts   NodeKind = "inserts"   // a changelog as an append-only stream; a retraction stops the job
 
-	// An edit adds this before an operator that must go on storing the same columns.
+	// An edit adds this before an operator that must keep storing the same columns.
 	KindPin NodeKind = "pin" // Pin: exactly these columns of its input
 )
 

@@ -8,7 +8,7 @@ import (
 // ViewAddress is the identity of a source that follows a view of another job.
 type ViewAddress struct {
 	Job, View string
-	Bucket    string // without the query, whose endpoint may change; empty: that of the follower
+	Bucket    string // without the query, whose endpoint may change; empty: the follower's bucket
 }
 
 const viewScheme = "view"

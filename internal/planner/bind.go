@@ -141,8 +141,8 @@ func (b *Builder) finishPlan(header *plan.Plan) (_ *plan.Plan, err error) {
 	return b.retype(p, bypassed)
 }
 
-// retype replaces the nodes of the builder with those of a plan whose names are exact, except for the bypassed ones.
-// It returns that plan with the new nodes.
+// retype replaces the nodes of the builder with the nodes of a plan whose names are exact, and
+// omits the bypassed nodes. It returns that plan with the new nodes.
 func (b *Builder) retype(p *plan.Plan, bypassed map[*plan.Node]bool) (*plan.Plan, error) {
 	out := new(*p)
 	out.Nodes, b.nodes = nil, nil

@@ -40,7 +40,8 @@ type Scope struct {
 	At     string // see plan.Node.At
 }
 
-// typedNode is a node with its types, and with what the builder needs to know about the nodes upstream.
+// typedNode is a node with its types, and with the facts about the nodes upstream that the builder
+// needs.
 type typedNode struct {
 	Node
 	inputs []*typedNode
@@ -96,7 +97,8 @@ func (b *Builder) appendUntyped(spec plan.Spec, inputs ...*plan.Node) *plan.Node
 	return n.Spec
 }
 
-// TypeOf returns the columns and traits of a result of Add. It has all columns, also those that nothing reads.
+// TypeOf returns the columns and traits of a result of Add. It includes the columns that no
+// consumer reads.
 func (b *Builder) TypeOf(n *plan.Node) operator.RowType { return b.nodes[n.ID].Out }
 
 // IsShuffled reports whether the rows of a node have passed a KeyBy, and so have left the stage of the sources.
@@ -231,8 +233,8 @@ func (b *Builder) register(n *typedNode) {
 	b.nodes = append(b.nodes, n)
 }
 
-// finish removes the nodes on which no result depends, and numbers the others anew. The builder must not get more
-// nodes afterwards.
+// finish removes the nodes on which no result depends, and renumbers the others. The builder must
+// not get more nodes afterwards.
 func (b *Builder) finish() ([]*plan.Node, error) {
 	isNeeded := make([]bool, len(b.nodes))
 	for id, n := range slices.Backward(b.nodes) {

@@ -62,7 +62,8 @@ func (b *Builder) addSource(n *plan.Node) (*typedNode, error) {
 	return rows, nil
 }
 
-// describeSource records the columns of a source. A captured table also has those of package changecodec.
+// describeSource records the columns of a source. A captured table also has the columns of package
+// changecodec.
 func (b *Builder) describeSource(n *plan.Node) error {
 	schema, err := b.describe(n)
 	if err != nil {

@@ -21,8 +21,9 @@ type Part interface {
 
 // Start holds the facts from which a job is compiled.
 type Start struct {
-	// Earlier is the plan of the last checkpoint. It is empty for a new run. Whatever the program does not determine,
-	// such as one of the facts below, must be taken from there if possible, and be stored in Compilation.Plan.
+	// Earlier is the plan of the last checkpoint. It is empty for a new run. Any choice that the
+	// program does not determine, such as one of the facts below, must be taken from there if
+	// possible, and be stored in Compilation.Plan.
 	Earlier  *plan.Plan
 	Describe DescribeFunc
 	// SourceBytes has the size of each source that Describe has been called for, by name. It is 0 if unknown.
@@ -32,7 +33,7 @@ type Start struct {
 	// Dropped has the columns that captured tables have lost, by the names of their sources without
 	// generations. They are removed from the recorded columns.
 	Dropped map[string][]string
-	// Rebuild names the views that are planned anew and built again, although they have not changed.
+	// Rebuild names the views that are planned and built again, although they have not changed.
 	Rebuild []string
 	// Stored has the captured tables whose rows a backfill can scan, by source.
 	Stored map[string]plan.StoredTable

@@ -121,8 +121,9 @@ func IsRereadWhole(source any) bool {
 	return c != nil && !c.ChangesOnly && !c.InsertsOnly
 }
 
-// WidenSource gives a source the columns that its table has gained since it was first described, for a statement that
-// reads its stored rows. If the builder has that source already, the nodes downstream get their types anew.
+// WidenSource gives a source the columns that its table has gained since it was first described,
+// for a statement that reads its stored rows. If the builder has that source already, the types of
+// the nodes downstream are derived again.
 func (c *Compilation) WidenSource(name string, columns *arrow.Schema) error {
 	c.inputs.gained[name] = append(c.inputs.gained[name], columns.Fields()...)
 	known := c.schemas[name]
@@ -164,8 +165,9 @@ func withFields(schema *arrow.Schema, more []arrow.Field) *arrow.Schema {
 	return schema
 }
 
-// withoutLostColumns returns a recorded schema without the columns that its table no longer has. A plan
-// refers to all columns of a table, so it could not be bound even if no query used the lost ones.
+// withoutLostColumns returns a recorded schema without the columns that its table no longer has. A
+// plan refers to all columns of a table, so it could not be bound even if no query used the lost
+// columns.
 func withoutLostColumns(recorded, now *arrow.Schema) *arrow.Schema {
 	fields := slices.DeleteFunc(recorded.Fields(), func(f arrow.Field) bool { return !now.HasField(f.Name) })
 	return arrow.NewSchema(fields, new(recorded.Metadata()))

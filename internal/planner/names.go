@@ -182,7 +182,8 @@ func (s scope) resolveExprs(exprs []*plan.Expr) error {
 }
 
 // resolveNames replaces the spec of n with a copy whose names are exact. Keys, sort keys and the
-// arguments of aggregates must be columns, so it returns those that have yet to be computed.
+// arguments of aggregates must be columns, so it returns the arguments that have yet to be
+// computed.
 func resolveNames(n *Node) (missing []plan.Expr, err error) {
 	spec, refs := n.Spec.Editable()
 	if err := checkLifted(refs.Exprs); err != nil {

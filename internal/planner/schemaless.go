@@ -21,8 +21,8 @@ func accessOf(e plan.Expr) kernel.Access {
 	return kernel.TraitsOf(e.Func).Access
 }
 
-// Schemaless describes what the plan reads with JSON operators such as ->>. It runs before types
-// are known, so it goes by name alone.
+// Schemaless describes the columns and members that the plan reads with JSON operators such as ->>.
+// It runs before types are known, so it goes by name alone.
 //
 // names lists, in lower case, the columns and fields that are read in no other way. members maps
 // the lowercase name of any operand to the members that are looked up in it, and each of these to

@@ -27,7 +27,7 @@ func WithoutResults(outline *plan.Plan, views, sinks []string) *plan.Plan {
 			consumers[in]++
 		}
 	}
-	// Parts refer to the nodes of the outline by their positions, so the omitted ones keep their
+	// Parts refer to the nodes of the outline by their positions, so the omitted nodes keep their
 	// places.
 	omit := func(n *plan.Node) {
 		out.Nodes[n.ID] = &plan.Node{ID: n.ID, Name: n.Name, Kind: plan.KindDeferred, Impl: omittedPart{}}
@@ -47,7 +47,7 @@ func WithoutResults(outline *plan.Plan, views, sinks []string) *plan.Plan {
 	return out
 }
 
-// omittedPart stands in for a node that WithoutResults has removed.
+// omittedPart replaces a node that WithoutResults has removed.
 type omittedPart struct{}
 
 // Build implements Part.

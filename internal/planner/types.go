@@ -13,8 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// setInputs sets the input types of n. Sources and lookup tables have no upstream node, so their columns serve
-// as an input. schema has those of a source.
+// setInputs sets the input types of n. Sources and lookup tables have no upstream node, so their
+// columns serve as an input. schema holds the columns of a source.
 func (n *Node) setInputs(inputs []*Node, schema *arrow.Schema) error {
 	n.In = nil
 	for _, in := range inputs {

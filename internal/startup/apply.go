@@ -13,7 +13,7 @@ import (
 
 // Start is a decision whose actions have been performed.
 type Start struct {
-	Last     checkpoint.Head // what the first commit replaces
+	Last     checkpoint.Head // the head that the first commit replaces
 	Plan     *plan.Plan      // as in Decision
 	Graph    *planner.Graph
 	Manifest *pb.Manifest // to commit; nil if the job has finished
@@ -70,7 +70,7 @@ func Apply(ctx context.Context, env *Env, d Decision) (Start, error) {
 	return a.start, nil
 }
 
-// applier carries the results of earlier actions to later ones.
+// applier carries the results of earlier actions to later actions.
 type applier struct {
 	env   *Env
 	d     Decision
@@ -118,8 +118,8 @@ func (a *applier) prepareJob(ctx context.Context, action Action) (err error) {
 	return nil
 }
 
-// claimOutputs records what the checks of the sinks have found, makes their destinations consistent
-// with the state, and takes ownership of them.
+// claimOutputs records the findings of the sink checks, makes their destinations consistent with
+// the state, and takes ownership of them.
 func (a *applier) claimOutputs(ctx context.Context) error {
 	a.recordSinks()
 	deletions, err := a.reconcile(ctx)

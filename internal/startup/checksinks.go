@@ -29,7 +29,7 @@ type sinkChecker struct {
 	manifest *pb.Manifest // the first of this start
 
 	mu        sync.Mutex            // guards inspected while checks run
-	inspected map[string]inspection // by sink: what the checks so far have found
+	inspected map[string]inspection // by sink: the findings of the checks so far
 }
 
 func newSinkChecker(env *Env, b basis, graph *planner.Graph, manifest *pb.Manifest) *sinkChecker {

@@ -164,7 +164,7 @@ func (a *attempt) followsClock() bool {
 	return has(plan.KindDuring) && !has(plan.KindFinal) && !a.flags.wasStandby() && !a.flags.Drain
 }
 
-// complete adds what every course but Finished ends with.
+// complete adds the final actions of every mode except Finished.
 func (a *attempt) complete() {
 	last, manifest := a.facts.Last.Manifest, a.Manifest
 	manifest.Described = a.Graph.Described()
@@ -173,7 +173,7 @@ func (a *attempt) complete() {
 	if a.flags.AllowStateLoss && manifest.Build != nil {
 		manifest.Build.Whole = nil
 	}
-	// This start does what a recovery has asked for, and the next one must not do it again.
+	// This start fulfills the request of a recovery, which the next start must not repeat.
 	manifest.Recovery = nil
 	recovers := last.GetRecovery() != nil || a.isDamaged()
 	// Tasks open the committed plan, which changes even with a comment in the script.

@@ -27,7 +27,7 @@ type Decision struct {
 	Change  *edit.Decision // nil unless the plan has changed
 	Notices []string       // to show at once, even before a refusal
 
-	Graph    *planner.Graph // nil if the course is Finished
+	Graph    *planner.Graph // nil if the mode is Finished
 	Manifest *pb.Manifest   // the first to commit, once the actions have completed it; nil like Graph
 	Actions  []Action       // in order
 	// MustCommit is set if Manifest has changes that even an idle invocation must store.
@@ -38,10 +38,10 @@ type Decision struct {
 	basis    basis
 }
 
-// Course is the way in which a start goes on.
+// Course says whether a start begins, resumes or edits a job.
 type Course string
 
-// The courses of a start.
+// The modes of a start.
 const (
 	NewRun    Course = "new run"    // with empty state
 	StartOver Course = "start over" // the same run with empty state, after a recovery
@@ -57,7 +57,7 @@ type Action struct {
 	Changed map[string]bool // for CheckChangedSinks: the names of these
 }
 
-// ActionKind says what an Action does.
+// ActionKind selects the step that an Action performs.
 type ActionKind string
 
 // The kinds of actions.

@@ -200,8 +200,8 @@ func KnownInput(ctx context.Context, env *Env, flags Flags, last *pb.Manifest, p
 	return knownWithArchive(ctx, env.Store, last, was.Node(source.Name), source)
 }
 
-// knownWithArchive returns what a manifest has of a source, or nil if was, which may be nil, is not
-// the same source.
+// knownWithArchive returns the splits that a manifest records for a source, or nil if was, which
+// may be nil, is not the same source.
 func knownWithArchive(ctx context.Context, store *checkpoint.Store, manifest *pb.Manifest,
 	was, n *plan.Node) *connectors.Known {
 	if was == nil || was.Source == nil || was.Source.Identity != n.Source.Identity {

@@ -4,8 +4,8 @@
 //
 // # Deciding
 //
-// [Decide] is a pure function of [Facts] and [Flags]. Which facts it needs depends on what it has
-// concluded so far: SQL must be resolved before its sources are known, and only an edit shows which
+// [Decide] is a pure function of [Facts] and [Flags]. Which facts it needs depends on its earlier
+// conclusions: SQL must be resolved before its sources are known, and only an edit shows which
 // input must still exist. If a fact is missing, Decide therefore returns a [Request], and [Gather]
 // adds the answer to the facts. [Prepare] is this loop:
 //
@@ -31,6 +31,6 @@
 // # Rationale
 //
 // Decide keeps no state between calls, so it reads from top to bottom, unlike a state machine, and
-// its rules are tested as data, without a bucket. Package edit decides what a changed plan
-// does to the state.
+// its rules are tested as data, without a bucket. Package edit decides which state a changed plan
+// keeps.
 package startup

@@ -198,7 +198,8 @@ func (a *attempt) checkEdit(d edit.Decision) error {
 	return nil
 }
 
-// changes describes the items of d that have one of the given outcomes. It omits those that only say Kept.
+// changes describes the items of d that have one of the given outcomes. It omits kept items that
+// have no reason.
 func changes(d edit.Decision, of ...edit.Outcome) (lines []string) {
 	for _, o := range of {
 		for _, i := range d.Items {

@@ -24,8 +24,8 @@ type Job struct {
 	DeadLetters connectors.Sink // may be nil
 }
 
-// Env is what the I/O of a start works with. It serves all starts of one process, and is safe for
-// concurrent use. Its owner must call Close.
+// Env holds the bucket, clock and connections with which a start does I/O. It serves all starts of
+// one process, and is safe for concurrent use. Its owner must call Close.
 type Env struct {
 	Job    Job
 	Bucket string            // the bucket's URL or folder, as the user has written it

@@ -16,7 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
-// Facts are all that Decide knows of the world. A fact that is nil has not been gathered yet.
+// Facts are the inputs of Decide that require I/O. A fact that is nil has not been gathered yet.
 type Facts struct {
 	Outline  *plan.Plan
 	Deferred bool            // Outline has parts that must be resolved
@@ -38,7 +38,8 @@ type Damage struct{ Objects []checkpoint.BadObject }
 // Input is the result of describing the sources and lookup tables, and of the questions that an edit raises.
 type Input struct {
 	Plan *plan.Plan // with the columns and versions of its lookup tables
-	// Sources has the sources of Plan that are not dormant, and the stored sources that stand in for the others.
+	// Sources has the sources of Plan that are not dormant, and the stored sources that replace the
+	// dormant sources.
 	Sources []Source
 	byName  map[string]int // indexes Sources
 	// Dormant has the sources of Plan that the job does not run, because it reads their tables through twins. They
@@ -99,11 +100,11 @@ func (in *Input) described() map[string]*arrow.Schema {
 	return schemas
 }
 
-// Schemas returns the columns of each source, including the dormant ones.
+// Schemas returns the columns of each source, including the dormant sources.
 func (in *Input) Schemas() map[string]*arrow.Schema { return in.withDormant(in.described()) }
 
-// withDormant adds the dormant sources to some schemas. Each has the columns to which its statements are bound, or
-// else those of its newest twin.
+// withDormant adds the dormant sources to some schemas. Each has the columns to which its
+// statements are bound, or else the columns of its newest twin.
 func (in *Input) withDormant(schemas map[string]*arrow.Schema) map[string]*arrow.Schema {
 	for _, n := range in.Dormant {
 		for _, twin := range in.Sources {

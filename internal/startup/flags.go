@@ -25,8 +25,8 @@ const (
 	ReplaceExisting = "replace" // delete the existing outputs first
 )
 
-// Flags are what the user and the process's role ask of a start. The first fields mean the same as
-// in run.Options.
+// Flags are the options of a start, which the user and the process's role determine. The first
+// fields mean the same as in run.Options.
 type Flags struct {
 	Fresh, Drain, AllowStateLoss, UntilIdle bool
 
@@ -151,7 +151,8 @@ func (f Flags) checkRebuild(p *plan.Plan, last *pb.Manifest) error {
 	return nil
 }
 
-// sourcesOfTables replaces the name of each table by those of its sources, which edits may have renamed.
+// sourcesOfTables replaces the name of each table by the names of its sources, which edits may have
+// renamed.
 func sourcesOfTables(names []string, last *pb.Manifest) (sources []string) {
 	for _, name := range names {
 		before := len(sources)
@@ -168,8 +169,8 @@ func sourcesOfTables(names []string, last *pb.Manifest) (sources []string) {
 }
 
 // sourcesToResnapshot returns the sources that a start from last reads again. It fails if the user
-// has named a source that captures no table. It leaves out those that this start removes, as when an
-// edited SQL query reads its table again under a new name.
+// has named a source that captures no table. It omits the sources that this start removes, as when
+// an edited SQL query reads its table again under a new name.
 func (f Flags) sourcesToResnapshot(p *plan.Plan, last *pb.Manifest) ([]string, error) {
 	asked := slices.DeleteFunc(slices.Clone(f.Resnapshot), func(name string) bool {
 		m, _ := mirrorOf(p, name) // its plan has taken care of that
@@ -227,12 +228,13 @@ func withGenerations(p *plan.Plan, last *pb.Manifest, asked []string) (names []s
 	return names
 }
 
-// resnapshotsOf returns the sources that a start from old must read again: those that the user has
-// asked for and, after a recovery, every captured table. A database releases its log at each commit,
-// so the log no longer reaches back to a restored checkpoint.
+// resnapshotsOf returns the sources that a start from old must read again: the sources that the
+// user has named and, after a recovery, every captured table. A database releases its log at each
+// commit, so the log no longer reaches back to a restored checkpoint.
 func resnapshotsOf(p *plan.Plan, old *pb.Manifest, asked []string) []string {
 	names := slices.Clone(asked)
-	// SQL may read a table once more under a name like orders.2, which needs the snapshot for the same reason.
+	// SQL may read a table a second time under a name like orders.2, which needs the snapshot for
+	// the same reason.
 	for _, n := range p.Nodes {
 		if n.IsMirrored() {
 			continue

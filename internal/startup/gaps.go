@@ -21,7 +21,8 @@ func (r findGaps) find(ctx context.Context, env *Env) (err error) {
 		progress := progressOf(ctx, env, r.old, source)
 		listing, isKnown := listings[source.Source.Identity]
 		if !isKnown && !edit.IsRepeatable(source, progress) {
-			// A source that continues lists its input relative to what it has read, so it must be asked anew.
+			// A source that continues lists its input relative to what it has read, so it must be
+			// listed again from its beginning.
 			listing = listAll(ctx, env, r.input.Plan, r.connectorOf(source))
 			listings[source.Source.Identity] = listing
 		}
@@ -52,7 +53,8 @@ func progressOf(ctx context.Context, env *Env, old *pb.Manifest, source *plan.No
 	return progress
 }
 
-// listAll returns the splits that a new run would read from a source, or nil if it cannot tell. source may be nil.
+// listAll returns the splits that a new run would read from a source, or nil if they are unknown.
+// source may be nil.
 func listAll(ctx context.Context, env *Env, p *plan.Plan, source connectors.Source) *edit.Listing {
 	if source == nil || source.Capabilities().Transient {
 		return nil

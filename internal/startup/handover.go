@@ -14,8 +14,9 @@ import (
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
-// handOver tells the bucket from which a job was copied that this one owns its resources now. The original
-// would otherwise keep using them, and its removal would drop them. It counts as the copy from then on.
+// handOver records, in the bucket from which a job was copied, that this bucket now owns its
+// resources. The original would otherwise keep using them, and its removal would drop them. It
+// counts as the copy from then on.
 func (a *applier) handOver(ctx context.Context) {
 	was := a.d.last.Manifest.GetInstance()
 	if !a.d.Flags.Claim || !ownership.IsElsewhere(was, a.env.Home) {

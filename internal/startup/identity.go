@@ -12,8 +12,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 )
 
-// Every start compares the connectors' identities with the recorded ones; see connectors.Identity.
-// A source's record is part of its schema. A sink's record is a pb.SinkRecord; see sinkChecker.
+// Every start compares the connectors' identities with the recorded identities; see
+// connectors.Identity. A source's record is part of its schema. A sink's record is a pb.SinkRecord;
+// see sinkChecker.
 
 // follow continues a recorded identity with the one that the source has described.
 func (s *Source) follow(recorded connectors.Identity) {

@@ -21,7 +21,8 @@ import (
 // releaseTimeout bounds the time that the removal of unused resources adds to a start.
 const releaseTimeout = 10 * time.Second
 
-// resources are the objects in other systems that a start needs, and those that it stops using.
+// resources are the objects in other systems that a start needs, and the objects that it stops
+// using.
 type resources struct {
 	ownership.Changes
 	needs []ownership.Need

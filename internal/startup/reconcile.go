@@ -301,7 +301,8 @@ func (c *reconciler) rewrite(n *planner.Node) {
 	result := checkpoint.ResultOf(c.manifest, name)
 	ownsAllRows := result.GetComplete() && result.GetExclusive()
 	if c.copiesTable(n) || (ownsAllRows && c.truncateBlocker(n) == "") {
-		// The output may supersede that of an edit, which must still not delete the rows of others.
+		// The output may supersede an edit's output, which must still not delete the rows of
+		// others.
 		guarded := slices.ContainsFunc(c.manifest.Outputs, func(o *pb.Output) bool { return o.Sink == name && o.Guarded })
 		checkpoint.Replace(c.manifest, name, schema, guarded)
 	} else {

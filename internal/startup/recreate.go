@@ -62,7 +62,7 @@ func (c *sinkChecker) outgrownTables() (all []removal) {
 	return all
 }
 
-// recreateTables replaces the outgrown tables, and checks the new ones.
+// recreateTables replaces the outgrown tables, and checks the new tables.
 func (c *sinkChecker) recreateTables(ctx context.Context) error {
 	recreated := map[string]bool{}
 	for _, n := range c.graph.Plan.Nodes {

@@ -22,7 +22,8 @@ type destination struct {
 	connectors.ClaimedSink
 }
 
-// published returns the outputs of some runs as connectors.OwnedSink does, or nil if the sink cannot tell.
+// published returns the outputs of some runs as connectors.OwnedSink does, or nil if the sink
+// cannot list them.
 func (d destination) published(ctx context.Context, runs []connectors.Owner) ([]connectors.Published, error) {
 	if s, ok := d.ClaimedSink.(connectors.OwnedSink); ok {
 		return s.Published(ctx, runs)

@@ -11,8 +11,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/repair"
 )
 
-// ReadStart is like ReadManifest, but also looks for a repair that has been requested through the bucket. It
-// returns the flags with those of a pending request.
+// ReadStart is like ReadManifest, but also looks for a repair that has been requested through the
+// bucket. It returns the flags, combined with the flags of a pending request.
 func ReadStart(ctx context.Context, env *Env, flags Flags) (checkpoint.Head, Flags, error) {
 	var request *repair.Request
 	var requestErr error

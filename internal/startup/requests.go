@@ -101,7 +101,7 @@ type trySinks struct {
 
 func (trySinks) String() string { return "try the sinks" }
 
-// basis is what the checks and actions of a start build on.
+// basis holds the inputs of the checks and actions of a start.
 type basis struct {
 	flags    Flags
 	input    *Input

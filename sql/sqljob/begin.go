@@ -29,8 +29,8 @@ func (c *compiler) continuesWith(q *result, t *algebra.Table) bool {
 	return q.Follows[c.inputKey(t)] > 0
 }
 
-// beginNow plans a new result again, so that it skips what the job has read. A table that the job
-// has not read stays as it is, and the start decides whether that is acceptable.
+// beginNow plans a new result again, so that it skips the rows that the job has read. A table that
+// the job has not read stays as it is, and the start decides whether that is acceptable.
 func (c *compiler) beginNow(q *result) (*result, error) {
 	follows := map[string]int{}
 	for _, s := range q.Scans {

@@ -85,7 +85,7 @@ func (c catalog) lookup(name []parser.Ident) (*relation, error) {
 	job, view := name[0].Normalized(), name[1].Normalized()
 	reader := c.binding[len(c.binding)-1]
 	r := &relation{name: job + "-" + view, source: reader.source, offset: reader.offset}
-	if strings.Contains(view, "-") { // the name must tell where that of the job ends
+	if strings.Contains(view, "-") { // the name must show where the job's name ends
 		r.name = job + "/" + view
 	}
 	if c.script.named[r.name] != nil {
@@ -134,7 +134,7 @@ func (s *tableSource) node() *plan.Node {
 	return &plan.Node{Name: s.name, Kind: plan.KindSource, Source: spec, Impl: s.input, At: s.at}
 }
 
-// connector returns what a worker needs to find the source's connector.
+// connector returns the reference by which a worker finds the source's connector.
 func (s *tableSource) connector() plan.Connector {
 	connector := plan.Connector{TableName: s.reference}
 	if s.inferred != nil {

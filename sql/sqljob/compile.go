@@ -437,7 +437,8 @@ func (c *compiler) emit(rows *plan.Node, sink declared.Sink, prefix string) (*pl
 	return out.Node()
 }
 
-// readsOnlyChanges reports whether a result reads a table with changes_only. The planner explains what that allows.
+// readsOnlyChanges reports whether a result reads a table with changes_only. The planner explains
+// which queries that option allows.
 func (c *compiler) readsOnlyChanges(q *result) bool {
 	for _, t := range q.tables {
 		if s := c.sources[t]; s != nil && cmp.Or(s.input.Capabilities().Capture, &connectors.Capture{}).ChangesOnly {

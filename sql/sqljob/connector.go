@@ -14,7 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
-// connectorOf returns what a worker needs to find the connector of a constant or a lookup table.
+// connectorOf returns the reference by which a worker finds the connector of a constant or a lookup
+// table.
 func (c *compiler) connectorOf(t *algebra.Table) (plan.Connector, error) {
 	if t.Constant == nil {
 		return c.sources[t].connector(), nil

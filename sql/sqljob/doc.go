@@ -9,9 +9,9 @@
 //
 // # Edits
 //
-// A statement is identified by what it computes; see algebra.Identity. While that stays the same, each start
-// copies its operators from the stored plan, so they keep their state. Their names contain a digest
-// of the identity, so state never gets another meaning.
+// A statement is identified by the rows that it computes; see algebra.Identity. While that stays
+// the same, each start copies its operators from the stored plan, so they keep their state. Their
+// names contain a digest of the identity, so state never gets another meaning.
 //
 // Statements that started together form a generation, and share their sources and the views that they read.
 // An added or changed statement starts a new generation, which leaves the others alone. It scans the
@@ -19,7 +19,7 @@
 // Package edit then decides which of its nodes are really needed, and which can use stored state.
 //
 // Arrangements are the exception: statements of any generation may share one. See plan.Arrangement.
-// An unchanged view keeps those that it has, until the user asks to rebuild it.
+// An unchanged view keeps its arrangements, until the user asks to rebuild it.
 //
 // # Rationale
 //

@@ -300,7 +300,8 @@ type comment struct {
 	tree *parser.Comment
 }
 
-// addComments checks what it can of the COMMENT ON statements before the columns are known.
+// addComments attaches the COMMENT ON statements to their relations. Their columns are checked once
+// these are known.
 func (s *Script) addComments(src *source, statements []parser.Statement) {
 	for _, statement := range statements {
 		c, ok := statement.(*parser.Comment)

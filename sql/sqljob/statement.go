@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 )
 
-// queryKey identifies a plan.Query among those of its job.
+// queryKey identifies a plan.Query within its job.
 type queryKey struct {
 	name   string
 	copyIn int // the generation of a copy of a view; 0: it is no copy
@@ -141,8 +141,8 @@ func (c *compiler) keepColumns(t *algebra.Table) {
 	}
 }
 
-// match returns the output of an earlier query for each column of a text, and its other outputs. It returns nil
-// unless the query computes all these columns, over the same rows.
+// match returns the output of an earlier query for each column of a statement, and the remaining
+// outputs. It returns nil unless the query computes all these columns, over the same rows.
 func match(earlier *plan.Query, q *query) (published, dropped []plan.Output) {
 	if earlier.Rows != q.identity.Rows || !fits(earlier, q.tables) {
 		return nil, nil
@@ -183,7 +183,8 @@ func fits(earlier *plan.Query, tables map[string]*algebra.Table) bool {
 	return true
 }
 
-// keep returns the result of a text with its earlier query, or nil if that does not compute it.
+// keep returns the result of a statement with its earlier query, or nil if that query computes
+// other rows.
 func (c *compiler) keep(earlier *plan.Query, q *query, as role) *result {
 	published, dropped := match(earlier, q)
 	if published == nil || earlier.IsView != q.isMaterialized() || (len(dropped) > 0 && !c.mayHide(q, dropped)) {
@@ -200,8 +201,8 @@ func (c *compiler) keep(earlier *plan.Query, q *query, as role) *result {
 	return c.copyOrLower(earlier, q, published)
 }
 
-// copyOrLower returns the result of a text that an earlier query computes. If the nodes of that query cannot be
-// copied, the text is lowered again under the same names.
+// copyOrLower returns the result of a statement that an earlier query computes. If the nodes of
+// that query cannot be copied, the statement is lowered again under the same names.
 func (c *compiler) copyOrLower(earlier *plan.Query, q *query, published []plan.Output) *result {
 	if c.canCopy(earlier, q) {
 		kept := *earlier
@@ -248,7 +249,8 @@ func (c *compiler) viewsStream(q *query) bool {
 	return readsStream && q.isMaterialized()
 }
 
-// plan optimizes a text, and gives it a new query. continued is the query that it continues, or nil.
+// plan optimizes a statement, and gives it a new query. continued is the query that it continues,
+// or nil.
 func (c *compiler) plan(text *query, continued *plan.Query, isCopy bool) *result {
 	options := c.optionsFor(text)
 	options.MustAppend = text.mustAppend

@@ -43,8 +43,8 @@ func storedText(script string) (stored []plan.Statement) {
 	return stored
 }
 
-// storedFragment is like storedText for one of the texts of a Go program. It ends the line, so that
-// the next text does not continue it.
+// storedFragment is like storedText for one of the SQL fragments of a Go program. It ends the line,
+// so that the next fragment starts on a new one.
 func storedFragment(text string) []plan.Statement {
 	stored := storedText(text)
 	if last := len(stored) - 1; last >= 0 && !strings.HasSuffix(stored[last].Text, "\n") {

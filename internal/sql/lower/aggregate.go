@@ -34,8 +34,8 @@ func (l *lowering) aggregatesOf(n *algebra.Node) *plan.AggregateList {
 	return plan.SplitAggregates(n.Aggs)
 }
 
-// results checks the aggregates of the operator with the given name, and computes those that are expressions over
-// its calls. The columns in last stay behind them.
+// results checks the aggregates of the operator with the given name, and computes the aggregates
+// that are expressions over its calls. The columns in last stay behind them.
 func results(operator Stream, name string, list *plan.AggregateList, last ...plan.Expr) Stream {
 	operator = operator.failing(errors.Join(list.Check(name)...))
 	if projection, isNeeded := list.Projection(last...); isNeeded {

@@ -176,7 +176,8 @@ func (l *lowering) keyBy(in Stream, keys []string) Stream {
 	return in.extend(key).keyBy(key.Name)
 }
 
-// union needs its inputs in one stage. Unless all are still in that of the sources, it shuffles them.
+// union needs its inputs in one stage. Unless all inputs are still in the stage of the sources, it
+// shuffles them.
 func (l *lowering) union(n *algebra.Node) Stream {
 	columns := l.atLeastOne(algebra.Refs(n.Columns()))
 	var inputs []Stream
