@@ -294,7 +294,7 @@ func (f *applier) applyCounts() {
 			c.Removed = CountUnknown(c.Removed, u.Name, u.Records)
 		}
 		if src := SourceOf(f.manifest, o.Name); src != nil {
-			src.Sightings = MergeSightings(src.Sightings, o.Sightings...)
+			src.Presences = MergePresences(src.Presences, o.Presences...)
 			src.Schemas = mergeSchemas(src.Schemas, o.Schemas)
 		}
 	}

@@ -20,8 +20,8 @@ type Changes struct {
 	Versions []ChangeVersion
 	// Gaps has the rows that lack some values, by index. A LogReader may use it only as its CapturedTable allows.
 	Gaps map[int]Gaps
-	// Sightings covers at least the events of the chunk. It may be nil.
-	Sightings []Sighting
+	// Presences covers at least the events of the chunk. It may be nil.
+	Presences []ColumnPresence
 }
 
 // Gaps lists the values that a change does not have. They are null in its row.

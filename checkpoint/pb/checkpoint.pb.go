@@ -3821,13 +3821,13 @@ type Source struct {
 	Sequential     bool     `protobuf:"varint,47,opt,name=sequential,proto3" json:"sequential,omitempty"`                              // one lane reads the splits one at a time, in the order listed
 	LastOrdinal    uint64   `protobuf:"varint,48,opt,name=last_ordinal,json=lastOrdinal,proto3" json:"last_ordinal,omitempty"`         // the highest Split.ordinal so far
 	// The latest truncation of each table in a stream of change events, as connectors.ChangeVersion.
-	Truncations [][]byte     `protobuf:"bytes,49,rep,name=truncations,proto3" json:"truncations,omitempty"`
-	ChangeLog   string       `protobuf:"bytes,61,opt,name=change_log,json=changeLog,proto3" json:"change_log,omitempty"`        // sources with the same change log share a reader, and so a group
-	Twins       string       `protobuf:"bytes,62,opt,name=twins,proto3" json:"twins,omitempty"`                                 // the same in all sources that read one table of a SQL job; empty: it has no twin
-	TwinsDiffer bool         `protobuf:"varint,63,opt,name=twins_differ,json=twinsDiffer,proto3" json:"twins_differ,omitempty"` // the last discovery may have given its twins other input
-	ListedUs    int64        `protobuf:"varint,60,opt,name=listed_us,json=listedUs,proto3" json:"listed_us,omitempty"`          // last full listing of a source that relies on notifications; 0: one is due
-	Sightings   []*Sighting  `protobuf:"bytes,300,rep,name=sightings,proto3" json:"sightings,omitempty"`
-	Schemas     []*SchemaUse `protobuf:"bytes,301,rep,name=schemas,proto3" json:"schemas,omitempty"` // the registered schemas that its rows have had, by name
+	Truncations [][]byte          `protobuf:"bytes,49,rep,name=truncations,proto3" json:"truncations,omitempty"`
+	ChangeLog   string            `protobuf:"bytes,61,opt,name=change_log,json=changeLog,proto3" json:"change_log,omitempty"`        // sources with the same change log share a reader, and so a group
+	Twins       string            `protobuf:"bytes,62,opt,name=twins,proto3" json:"twins,omitempty"`                                 // the same in all sources that read one table of a SQL job; empty: it has no twin
+	TwinsDiffer bool              `protobuf:"varint,63,opt,name=twins_differ,json=twinsDiffer,proto3" json:"twins_differ,omitempty"` // the last discovery may have given its twins other input
+	ListedUs    int64             `protobuf:"varint,60,opt,name=listed_us,json=listedUs,proto3" json:"listed_us,omitempty"`          // last full listing of a source that relies on notifications; 0: one is due
+	Presences   []*ColumnPresence `protobuf:"bytes,300,rep,name=presences,proto3" json:"presences,omitempty"`
+	Schemas     []*SchemaUse      `protobuf:"bytes,301,rep,name=schemas,proto3" json:"schemas,omitempty"` // the registered schemas that its rows have had, by name
 	// The last term in which the source has caught up. It is recorded only if streams look its rows up.
 	CaughtUpTerm  uint64 `protobuf:"varint,460,opt,name=caught_up_term,json=caughtUpTerm,proto3" json:"caught_up_term,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4039,9 +4039,9 @@ func (x *Source) GetListedUs() int64 {
 	return 0
 }
 
-func (x *Source) GetSightings() []*Sighting {
+func (x *Source) GetPresences() []*ColumnPresence {
 	if x != nil {
-		return x.Sightings
+		return x.Presences
 	}
 	return nil
 }
@@ -4113,8 +4113,8 @@ func (x *SchemaUse) GetDigest() uint64 {
 	return 0
 }
 
-// Sighting is a connectors.Sighting.
-type Sighting struct {
+// ColumnPresence is a connectors.ColumnPresence.
+type ColumnPresence struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Column        string                 `protobuf:"bytes,1,opt,name=column,proto3" json:"column,omitempty"`
 	Table         uint32                 `protobuf:"varint,2,opt,name=table,proto3" json:"table,omitempty"`
@@ -4124,20 +4124,20 @@ type Sighting struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Sighting) Reset() {
-	*x = Sighting{}
+func (x *ColumnPresence) Reset() {
+	*x = ColumnPresence{}
 	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Sighting) String() string {
+func (x *ColumnPresence) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Sighting) ProtoMessage() {}
+func (*ColumnPresence) ProtoMessage() {}
 
-func (x *Sighting) ProtoReflect() protoreflect.Message {
+func (x *ColumnPresence) ProtoReflect() protoreflect.Message {
 	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -4149,33 +4149,33 @@ func (x *Sighting) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Sighting.ProtoReflect.Descriptor instead.
-func (*Sighting) Descriptor() ([]byte, []int) {
+// Deprecated: Use ColumnPresence.ProtoReflect.Descriptor instead.
+func (*ColumnPresence) Descriptor() ([]byte, []int) {
 	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{38}
 }
 
-func (x *Sighting) GetColumn() string {
+func (x *ColumnPresence) GetColumn() string {
 	if x != nil {
 		return x.Column
 	}
 	return ""
 }
 
-func (x *Sighting) GetTable() uint32 {
+func (x *ColumnPresence) GetTable() uint32 {
 	if x != nil {
 		return x.Table
 	}
 	return 0
 }
 
-func (x *Sighting) GetFirstWithMs() int64 {
+func (x *ColumnPresence) GetFirstWithMs() int64 {
 	if x != nil {
 		return x.FirstWithMs
 	}
 	return 0
 }
 
-func (x *Sighting) GetLastWithoutMs() int64 {
+func (x *ColumnPresence) GetLastWithoutMs() int64 {
 	if x != nil {
 		return x.LastWithoutMs
 	}
@@ -5282,15 +5282,15 @@ type OperatorCounts struct {
 	RecentRows int64   `protobuf:"varint,180,opt,name=recent_rows,json=recentRows,proto3" json:"recent_rows,omitempty"`
 	RecentBad  float64 `protobuf:"fixed64,181,opt,name=recent_bad,json=recentBad,proto3" json:"recent_bad,omitempty"`
 	// The part of rows_in that is no longer current: retractions, and the rows that they have retracted.
-	RowsGone  int64           `protobuf:"varint,230,opt,name=rows_gone,json=rowsGone,proto3" json:"rows_gone,omitempty"`
-	Failures  *FailingRows    `protobuf:"bytes,231,opt,name=failures,proto3" json:"failures,omitempty"`   // unset: no row of a changelog fails here
-	Replayed  int64           `protobuf:"varint,232,opt,name=replayed,proto3" json:"replayed,omitempty"`  // sources and sinks only: dead letters that a replay has accepted
-	Reason    string          `protobuf:"bytes,233,opt,name=reason,proto3" json:"reason,omitempty"`       // of the most recent dead letters that dead counts
-	Stale     int64           `protobuf:"varint,300,opt,name=stale,proto3" json:"stale,omitempty"`        // change events that were skipped as redelivered or out of order
-	Sightings []*Sighting     `protobuf:"bytes,301,rep,name=sightings,proto3" json:"sightings,omitempty"` // reports only: for Source.sightings
-	Schemas   []*SchemaUse    `protobuf:"bytes,302,rep,name=schemas,proto3" json:"schemas,omitempty"`     // reports only: for Source.schemas
-	Removed   []*UnknownField `protobuf:"bytes,303,rep,name=removed,proto3" json:"removed,omitempty"`     // sources only: columns whose fields the records' schema has removed
-	Labels    []*EnumLabel    `protobuf:"bytes,304,rep,name=labels,proto3" json:"labels,omitempty"`       // views only: labels in their rows that the types of the plan lack
+	RowsGone  int64             `protobuf:"varint,230,opt,name=rows_gone,json=rowsGone,proto3" json:"rows_gone,omitempty"`
+	Failures  *FailingRows      `protobuf:"bytes,231,opt,name=failures,proto3" json:"failures,omitempty"`   // unset: no row of a changelog fails here
+	Replayed  int64             `protobuf:"varint,232,opt,name=replayed,proto3" json:"replayed,omitempty"`  // sources and sinks only: dead letters that a replay has accepted
+	Reason    string            `protobuf:"bytes,233,opt,name=reason,proto3" json:"reason,omitempty"`       // of the most recent dead letters that dead counts
+	Stale     int64             `protobuf:"varint,300,opt,name=stale,proto3" json:"stale,omitempty"`        // change events that were skipped as redelivered or out of order
+	Presences []*ColumnPresence `protobuf:"bytes,301,rep,name=presences,proto3" json:"presences,omitempty"` // reports only: for Source.presences
+	Schemas   []*SchemaUse      `protobuf:"bytes,302,rep,name=schemas,proto3" json:"schemas,omitempty"`     // reports only: for Source.schemas
+	Removed   []*UnknownField   `protobuf:"bytes,303,rep,name=removed,proto3" json:"removed,omitempty"`     // sources only: columns whose fields the records' schema has removed
+	Labels    []*EnumLabel      `protobuf:"bytes,304,rep,name=labels,proto3" json:"labels,omitempty"`       // views only: labels in their rows that the types of the plan lack
 	// Manifests only: the rows of the outputs that a sink's destination has rejected entirely since it last
 	// accepted a row. Unset until it has accepted one, and for a sink that cannot reject rows.
 	RejectedInARow *int64 `protobuf:"varint,95,opt,name=rejected_in_a_row,json=rejectedInARow,proto3,oneof" json:"rejected_in_a_row,omitempty"`
@@ -5447,9 +5447,9 @@ func (x *OperatorCounts) GetStale() int64 {
 	return 0
 }
 
-func (x *OperatorCounts) GetSightings() []*Sighting {
+func (x *OperatorCounts) GetPresences() []*ColumnPresence {
 	if x != nil {
-		return x.Sightings
+		return x.Presences
 	}
 	return nil
 }
@@ -9632,7 +9632,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06Object\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x16\n" +
-	"\x06inline\x18\x03 \x01(\fR\x06inline\"\xc8\a\n" +
+	"\x06inline\x18\x03 \x01(\fR\x06inline\"\xce\a\n" +
 	"\x06Source\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06schema\x18\x02 \x01(\fR\x06schema\x122\n" +
@@ -9664,14 +9664,14 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"change_log\x18= \x01(\tR\tchangeLog\x12\x14\n" +
 	"\x05twins\x18> \x01(\tR\x05twins\x12!\n" +
 	"\ftwins_differ\x18? \x01(\bR\vtwinsDiffer\x12\x1b\n" +
-	"\tlisted_us\x18< \x01(\x03R\blistedUs\x12<\n" +
-	"\tsightings\x18\xac\x02 \x03(\v2\x1d.sabot.checkpoint.v1.SightingR\tsightings\x129\n" +
+	"\tlisted_us\x18< \x01(\x03R\blistedUs\x12B\n" +
+	"\tpresences\x18\xac\x02 \x03(\v2#.sabot.checkpoint.v1.ColumnPresenceR\tpresences\x129\n" +
 	"\aschemas\x18\xad\x02 \x03(\v2\x1e.sabot.checkpoint.v1.SchemaUseR\aschemas\x12%\n" +
 	"\x0ecaught_up_term\x18\xcc\x03 \x01(\x04R\fcaughtUpTerm\"7\n" +
 	"\tSchemaUse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06digest\x18\x02 \x01(\x06R\x06digest\"\x84\x01\n" +
-	"\bSighting\x12\x16\n" +
+	"\x06digest\x18\x02 \x01(\x06R\x06digest\"\x8a\x01\n" +
+	"\x0eColumnPresence\x12\x16\n" +
 	"\x06column\x18\x01 \x01(\tR\x06column\x12\x14\n" +
 	"\x05table\x18\x02 \x01(\rR\x05table\x12\"\n" +
 	"\rfirst_with_ms\x18\x03 \x01(\x03R\vfirstWithMs\x12&\n" +
@@ -9784,7 +9784,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05group\x18\x04 \x01(\rR\x05group\x12\x14\n" +
 	"\x05range\x18\x05 \x01(\tR\x05range\x12\x19\n" +
 	"\achanges\x18\xe6\x01 \x01(\bR\achanges\x12\x13\n" +
-	"\x04held\x18\xe7\x01 \x01(\bR\x04held\"\xed\x06\n" +
+	"\x04held\x18\xe7\x01 \x01(\bR\x04held\"\xf3\x06\n" +
 	"\x0eOperatorCounts\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\arows_in\x18\x02 \x01(\x03R\x06rowsIn\x12\x19\n" +
@@ -9805,8 +9805,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\bfailures\x18\xe7\x01 \x01(\v2 .sabot.checkpoint.v1.FailingRowsR\bfailures\x12\x1b\n" +
 	"\breplayed\x18\xe8\x01 \x01(\x03R\breplayed\x12\x17\n" +
 	"\x06reason\x18\xe9\x01 \x01(\tR\x06reason\x12\x15\n" +
-	"\x05stale\x18\xac\x02 \x01(\x03R\x05stale\x12<\n" +
-	"\tsightings\x18\xad\x02 \x03(\v2\x1d.sabot.checkpoint.v1.SightingR\tsightings\x129\n" +
+	"\x05stale\x18\xac\x02 \x01(\x03R\x05stale\x12B\n" +
+	"\tpresences\x18\xad\x02 \x03(\v2#.sabot.checkpoint.v1.ColumnPresenceR\tpresences\x129\n" +
 	"\aschemas\x18\xae\x02 \x03(\v2\x1e.sabot.checkpoint.v1.SchemaUseR\aschemas\x12<\n" +
 	"\aremoved\x18\xaf\x02 \x03(\v2!.sabot.checkpoint.v1.UnknownFieldR\aremoved\x127\n" +
 	"\x06labels\x18\xb0\x02 \x03(\v2\x1e.sabot.checkpoint.v1.EnumLabelR\x06labels\x12.\n" +
@@ -10237,7 +10237,7 @@ var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(*Object)(nil),            // 41: sabot.checkpoint.v1.Object
 	(*Source)(nil),            // 42: sabot.checkpoint.v1.Source
 	(*SchemaUse)(nil),         // 43: sabot.checkpoint.v1.SchemaUse
-	(*Sighting)(nil),          // 44: sabot.checkpoint.v1.Sighting
+	(*ColumnPresence)(nil),    // 44: sabot.checkpoint.v1.ColumnPresence
 	(*Archive)(nil),           // 45: sabot.checkpoint.v1.Archive
 	(*Split)(nil),             // 46: sabot.checkpoint.v1.Split
 	(*Stage)(nil),             // 47: sabot.checkpoint.v1.Stage
@@ -10357,7 +10357,7 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	2,   // 57: sabot.checkpoint.v1.Pin.kind:type_name -> sabot.checkpoint.v1.PinKind
 	46,  // 58: sabot.checkpoint.v1.Source.splits:type_name -> sabot.checkpoint.v1.Split
 	45,  // 59: sabot.checkpoint.v1.Source.archive:type_name -> sabot.checkpoint.v1.Archive
-	44,  // 60: sabot.checkpoint.v1.Source.sightings:type_name -> sabot.checkpoint.v1.Sighting
+	44,  // 60: sabot.checkpoint.v1.Source.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
 	43,  // 61: sabot.checkpoint.v1.Source.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
 	52,  // 62: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
 	3,   // 63: sabot.checkpoint.v1.Split.copy:type_name -> sabot.checkpoint.v1.TableCopy
@@ -10368,7 +10368,7 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	52,  // 68: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
 	58,  // 69: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
 	56,  // 70: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
-	44,  // 71: sabot.checkpoint.v1.OperatorCounts.sightings:type_name -> sabot.checkpoint.v1.Sighting
+	44,  // 71: sabot.checkpoint.v1.OperatorCounts.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
 	43,  // 72: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
 	58,  // 73: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
 	55,  // 74: sabot.checkpoint.v1.OperatorCounts.labels:type_name -> sabot.checkpoint.v1.EnumLabel

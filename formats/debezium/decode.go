@@ -138,7 +138,7 @@ func (d *Decoder) Len() int { return d.changes.Len() }
 func (d *Decoder) TakeChanges(n int) connectors.Changes {
 	taken := d.changes
 	taken.Truncate(n)
-	taken.Sightings = d.sightings()
+	taken.Presences = d.presences()
 	// The next chunk is probably as long.
 	d.changes = connectors.Changes{Ops: make([]string, 0, n), Versions: make([]connectors.ChangeVersion, 0, n)}
 	return taken

@@ -101,7 +101,7 @@ func (o Options) Describe(ctx context.Context, req connectors.DescribeRequest, t
 	var encodings map[string]string
 	var identity connectors.Identity
 	var err error
-	events := &presence{reader: newEventReader(o.Format, t, nil), byTable: map[uint32][]sighting{}}
+	events := &presence{reader: newEventReader(o.Format, t, nil), byTable: map[uint32][]eventColumns{}}
 	resumed := false
 	if req.Known != nil && req.Known.Schema != nil {
 		_, resumed = connectors.ChangeKey(req.Known.Schema)

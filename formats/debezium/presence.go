@@ -18,7 +18,7 @@ import (
 // Debezium's events have every column of their table, but no column ids. An event therefore lacks a
 // column either because it is older than the column, or because the column has been dropped or
 // renamed. To tell these apart, a column's identity has the source time since which it exists, as far
-// as a sample shows. For all other events, the decoder reports a connectors.Sighting.
+// as a sample shows. For all other events, the decoder reports a connectors.ColumnPresence.
 
 // existenceFormat is the connectors.Field.ID of a column, with that time in milliseconds.
 const existenceFormat = "since %d: %s"
@@ -36,13 +36,13 @@ func existsSince(recorded connectors.Identity, column string) (millis int64, ok 
 // presence samples which columns the events have.
 type presence struct {
 	reader  *eventReader
-	byTable map[uint32][]sighting
+	byTable map[uint32][]eventColumns
 	names   []string // of the last event, which the next one usually shares
 	err     error    // a failure of the schema registry
 }
 
-// sighting lists the columns of one event.
-type sighting struct {
+// eventColumns lists the columns of one event.
+type eventColumns struct {
 	millis int64
 	names  []string
 }
@@ -70,14 +70,14 @@ func (p *presence) observe(ctx context.Context, r Record) {
 		}
 	}
 	v := e.version()
-	p.byTable[v.Table] = append(p.byTable[v.Table], sighting{v.Millis, p.names})
+	p.byTable[v.Table] = append(p.byTable[v.Table], eventColumns{v.Millis, p.names})
 }
 
 // identity adds the columns that the sample has to the recorded identity. If the stream is new and
 // empty, all its events are still to come, and must have all columns.
 func (p *presence) identity(recorded connectors.Identity, columns []arrow.Field, isNew bool) connectors.Identity {
 	for _, events := range p.byTable {
-		slices.SortStableFunc(events, func(a, b sighting) int { return cmp.Compare(a.millis, b.millis) })
+		slices.SortStableFunc(events, func(a, b eventColumns) int { return cmp.Compare(a.millis, b.millis) })
 	}
 	for _, c := range columns {
 		if _, known := recorded.IDOf(c.Name); known {
@@ -85,7 +85,7 @@ func (p *presence) identity(recorded connectors.Identity, columns []arrow.Field,
 		}
 		since, found := int64(0), isNew || len(p.byTable) > 0
 		for _, events := range p.byTable { // the shards of a table may differ
-			own, ok := firstSighting(events, c)
+			own, ok := firstPresence(events, c)
 			since, found = max(since, own), found && ok
 		}
 		if found {
@@ -96,8 +96,8 @@ func (p *presence) identity(recorded connectors.Identity, columns []arrow.Field,
 	return recorded
 }
 
-// firstSighting returns the time from which sorted events must have a column, if any of them has it.
-func firstSighting(events []sighting, column arrow.Field) (since int64, ok bool) {
+// firstPresence returns the time from which sorted events must have a column, if any of them has it.
+func firstPresence(events []eventColumns, column arrow.Field) (since int64, ok bool) {
 	had := false
 	for i, e := range events {
 		has := slices.ContainsFunc(e.names, func(name string) bool { return formats.Reads(column, name) })
@@ -117,8 +117,8 @@ func firstSighting(events []sighting, column arrow.Field) (since int64, ok bool)
 // requiredColumn is a column that must not vanish from the events.
 type requiredColumn struct {
 	formats.Column
-	since     int64                           // unsampled if no sample has shown the column
-	sightings map[uint32]*connectors.Sighting // of the events before since, by table
+	since     int64                                 // unsampled if no sample has shown the column
+	presences map[uint32]*connectors.ColumnPresence // of the events before since, by table
 }
 
 // unsampled is later than any event, and differs from optional.
@@ -132,7 +132,7 @@ func requiredColumns(columns []formats.Column, recorded connectors.Identity) (re
 			since = unsampled
 		}
 		if since != optional {
-			required = append(required, requiredColumn{c, since, map[uint32]*connectors.Sighting{}})
+			required = append(required, requiredColumn{c, since, map[uint32]*connectors.ColumnPresence{}})
 		}
 	}
 	return required
@@ -140,10 +140,10 @@ func requiredColumns(columns []formats.Column, recorded connectors.Identity) (re
 
 // note records whether an event has the column, and returns an error if the column has vanished.
 func (c *requiredColumn) note(v connectors.ChangeVersion, has bool) error {
-	s := c.sightings[v.Table]
+	s := c.presences[v.Table]
 	if s == nil {
-		s = new(connectors.NewSighting(c.Name, v.Table))
-		c.sightings[v.Table] = s
+		s = new(connectors.NewColumnPresence(c.Name, v.Table))
+		c.presences[v.Table] = s
 	}
 	if has {
 		s.FirstWith = min(s.FirstWith, v.Millis)
@@ -153,10 +153,10 @@ func (c *requiredColumn) note(v connectors.ChangeVersion, has bool) error {
 	return s.Check()
 }
 
-// sightings returns all that the decoder has noted, in any order.
-func (d *Decoder) sightings() (all []connectors.Sighting) {
+// presences returns all that the decoder has noted, in any order.
+func (d *Decoder) presences() (all []connectors.ColumnPresence) {
 	for _, c := range d.required {
-		for _, s := range c.sightings {
+		for _, s := range c.presences {
 			all = append(all, *s)
 		}
 	}

@@ -133,7 +133,7 @@ func (m *merger) name(all []*placed) {
 		}
 	}
 	for _, p := range others {
-		name, stem := p.node.Name, plan.WithoutGeneration(p.node.Name)
+		name, stem := p.node.Name, plan.TableOfSource(p.node.Name)
 		isTaken := taken[name] || (p.node.Source != nil && m.isTwin(p))
 		for i := 2; isTaken; i++ {
 			name = fmt.Sprint(stem, ".", i)

@@ -10,8 +10,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
-// comparison holds what is known about both plans before they are merged. Afterwards, only facts may be added.
-// Throughout the package, s is a node of the stored plan, and n is a node of the next plan.
+// comparison holds both plans, and the facts that are derived from them before the merge.
+// Afterwards, only facts may be added. Throughout the package, s is a node of the stored plan, and
+// n is a node of the next plan.
 type comparison struct {
 	manifest     *pb.Manifest
 	facts        Facts
@@ -63,7 +64,7 @@ func compare(manifest *pb.Manifest, storedPlan *plan.Plan, next *planner.Graph, 
 	c.setFacts(facts)
 	ofStored, ofNext := matchFunctions(stored, written, next.Nodes)
 	options := digester{isRetyped: func(source *plan.Node) bool {
-		isSameTable := func(name string) bool { return plan.WithoutGeneration(name) == source.TableName() }
+		isSameTable := func(name string) bool { return plan.TableOfSource(name) == source.TableName() }
 		return slices.ContainsFunc(facts.Resnapshot, isSameTable)
 	}}
 	c.stored, c.next = options.with(stored, ofStored), options.with(written, ofNext)

@@ -21,8 +21,8 @@ type Facts struct {
 	// Sources has the current splits of each source that has been described, without positions. A stored
 	// source that is missing cannot continue.
 	Sources map[string]*pb.Source
-	// Gaps has the result of Gap for some sources of the stored plan.
-	Gaps map[string]string
+	// Expired has the result of WhyExpired for some sources of the stored plan.
+	Expired map[string]string
 	// Audits has an entry for some sinks whose rows would be replaced. It is nil if no rows are foreign.
 	Audits map[string]*connectors.ForeignRowsError
 
@@ -41,13 +41,13 @@ type Facts struct {
 
 // Needs lists the facts that Decide lacks.
 type Needs struct {
-	Gaps    []*plan.Node // sources of the stored plan
+	Expired []*plan.Node // sources of the stored plan
 	Audits  []*plan.Node // sinks
 	Sources []*plan.Node // new sources, with their connectors
 }
 
 // Any reports whether a fact is missing.
-func (n Needs) Any() bool { return len(n.Gaps)+len(n.Audits)+len(n.Sources) > 0 }
+func (n Needs) Any() bool { return len(n.Expired)+len(n.Audits)+len(n.Sources) > 0 }
 
 // Decision is the result of Decide.
 type Decision struct {
@@ -88,8 +88,8 @@ func Decide(manifest *pb.Manifest, stored *plan.Plan, next *planner.Graph, facts
 	return search(c, limits)
 }
 
-// Continue resumes a decision that has Needs. The facts must be the earlier ones with the answers. The result is
-// what Decide would return for them, and replaces d.
+// Continue resumes a decision that has Needs. The facts must be the earlier ones with the answers.
+// The result equals Decide's result for these facts, and replaces d.
 func (d Decision) Continue(facts Facts) (Decision, error) {
 	m, p := d.merger, d.merged
 	if !m.fits(p, facts) {
@@ -99,8 +99,8 @@ func (d Decision) Continue(facts Facts) (Decision, error) {
 	return m.conclude(p)
 }
 
-// fits reports whether a merge remains valid with more facts. Only conclude reads gaps and audits, but the merge
-// has assumed the columns of the sources that were not described.
+// fits reports whether a merge remains valid with more facts. Only conclude reads Facts.Expired and
+// Facts.Audits, but the merge has assumed the columns of the sources that were not described.
 func (m *merger) fits(p *merged, facts Facts) bool {
 	for _, n := range m.undescribed(p) {
 		if facts.Sources[n.Name] == nil {

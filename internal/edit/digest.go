@@ -97,7 +97,7 @@ func (d *digester) rows(n *plan.Node) digest {
 // passesRows reports whether a node emits the rows of its input, possibly filtered.
 func passesRows(n *plan.Node) bool {
 	switch n.Kind {
-	case plan.KindFilter, plan.KindProject, plan.KindKeyBy, plan.KindPin, plan.KindBackfill, plan.KindView,
+	case plan.KindFilter, plan.KindProject, plan.KindKeyBy, plan.KindTrim, plan.KindBackfill, plan.KindView,
 		plan.KindNormalize:
 		return true
 	}

@@ -18,7 +18,7 @@
 //     captured table, a shared join, an aggregation, a top-N or an over. Where there is none, a twin
 //     source reads the input again from its beginning.
 //  3. Swap (swap.go). Readers see the earlier rows of such a result until it has caught up. If input
-//     that the earlier rows stem from may be gone, the edit is a loss; see gaps.go.
+//     that the earlier rows stem from may be gone, the edit is a loss; see expiry.go.
 //  4. Continue (continue.go). A sink that appends cannot get its input again, so it continues at its
 //     position. Its stateful nodes are matched by name, or by similarity if the names are generated; see
 //     pairing.go. A node that continues under another definition is marked inexact, and rules 1 and 2

@@ -143,7 +143,7 @@ func (j *job) compile(program string) (*planner.Graph, edit.Facts) {
 	facts := edit.Facts{
 		Schemas:    map[string]*arrow.Schema{},
 		Sources:    map[string]*pb.Source{},
-		Gaps:       map[string]string{},
+		Expired:    map[string]string{},
 		Audits:     map[string]*connectors.ForeignRowsError{},
 		Discovers:  func(*plan.Node) bool { return true },
 		Partitions: 1,
@@ -190,8 +190,8 @@ func (j *job) decide(program string) edit.Decision {
 			return d
 		}
 		describeSources(facts, d.Needs.Sources)
-		for _, n := range d.Needs.Gaps {
-			facts.Gaps[n.Name] = j.gap
+		for _, n := range d.Needs.Expired {
+			facts.Expired[n.Name] = j.gap
 		}
 		for _, n := range d.Needs.Audits {
 			facts.Audits[n.Name] = nil
@@ -235,7 +235,7 @@ func outcomes(d edit.Decision) string {
 	}
 	for _, o := range d.Operators {
 		if o.Kind == string(plan.KindSource) && o.Outcome == edit.New {
-			all = append(all, "reads "+plan.WithoutGeneration(o.Name))
+			all = append(all, "reads "+plan.TableOfSource(o.Name))
 		}
 	}
 	return strings.Join(all, ", ")

@@ -44,7 +44,7 @@ type result struct {
 // constraints restrict a merge, after an earlier merge has turned out to be impossible. They only grow.
 type constraints struct {
 	frozen   map[*plan.Node]bool   // stored nodes that must keep their definitions
-	pinned   map[*plan.Node]bool   // stored nodes whose inputs must be cut to the columns that they had
+	trimmed  map[*plan.Node]bool   // stored nodes whose inputs must be cut to the columns that they had
 	unusable map[*plan.Node]bool   // stored nodes that cannot run with their definitions
 	reasons  map[*plan.Node]string // why a stored node cannot continue under its next definition
 	// continuing has the sinks of the next plan that continue, because building them would lose something.
@@ -54,7 +54,7 @@ type constraints struct {
 func newConstraints() *constraints {
 	return &constraints{
 		frozen:     map[*plan.Node]bool{},
-		pinned:     map[*plan.Node]bool{},
+		trimmed:    map[*plan.Node]bool{},
 		unusable:   map[*plan.Node]bool{},
 		reasons:    map[*plan.Node]string{},
 		continuing: map[*plan.Node]bool{},
@@ -63,7 +63,7 @@ func newConstraints() *constraints {
 
 // size grows with each new constraint.
 func (c *constraints) size() int {
-	return len(c.frozen) + len(c.pinned) + len(c.unusable) + len(c.reasons) + len(c.continuing)
+	return len(c.frozen) + len(c.trimmed) + len(c.unusable) + len(c.reasons) + len(c.continuing)
 }
 
 // merger places the nodes of one merge.

@@ -296,7 +296,7 @@ func (m *merger) keep(s *plan.Node) *placed {
 	p.stored, p.isVerbatim = s, true
 	m.placed[s] = p
 	m.refresh(p)
-	if s.Kind == plan.KindJoin && m.pinned[s] { // its pins hide the columns that it selects in vain
+	if s.Kind == plan.KindJoin && m.trimmed[s] { // its trims hide the columns that it selects in vain
 		isUnused := func(e plan.Expr) bool { return e.Name != "" && s.ColumnIndex(e.Name) < 0 && !m.stored.mayFail(s, e) }
 		if used := slices.DeleteFunc(slices.Clone(s.Join.Select), isUnused); len(used) > 0 {
 			p.node.Join.Select = used
@@ -310,9 +310,9 @@ func (m *merger) keepInputs(s *plan.Node) (inputs []*placed) {
 	for i := range s.Inputs {
 		in := m.stored.input(s, i)
 		p := m.keep(in)
-		if m.pinned[s] && in.Kind != plan.KindPin {
-			pin := stepOf(s, []string{".pin", ".right-pin"}[min(i, 1)], plan.PinSpec{Columns: in.Columns})
-			p = m.add(pin, p)
+		if m.trimmed[s] && in.Kind != plan.KindTrim {
+			trim := stepOf(s, []string{".trim", ".right-trim"}[min(i, 1)], plan.TrimSpec{Columns: in.Columns})
+			p = m.add(trim, p)
 		}
 		inputs = append(inputs, p)
 	}

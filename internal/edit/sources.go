@@ -151,16 +151,16 @@ func (r *reporter) newSource(n *plan.Node) {
 	case slices.Contains(twins, s) && hasSnapshots(n):
 		source.Splits[0].Position = string(n.Impl.(connectors.CaptureSource).Resnapshot(""))
 		r.note(n, "", Changed, "its table is read again, and the results are rebuilt")
-	case slices.Contains(twins, s) && r.gapOfTwins(n) != "":
-		r.note(n, "", Dropped, "the results are rebuilt from the changes that still exist: %s", r.gapOfTwins(n))
+	case slices.Contains(twins, s) && r.expiredOfTwins(n) != "":
+		r.note(n, "", Dropped, "the results are rebuilt from the changes that still exist: %s", r.expiredOfTwins(n))
 	case slices.Contains(twins, s):
 		r.note(n, "", Changed, "its changes are read again, and the results are rebuilt")
 	case hasRead && connectors.OfSource(n.Impl).StartsAtEnd:
 		r.note(n, "", Dropped, "its table starts at the latest record, so the new results would lack all rows that the "+
 			"job has read from it: give the table an earlier start, which its other results ignore, or build on a view of it")
-	case twins != nil && r.gapOfTwins(n) != "":
+	case twins != nil && r.expiredOfTwins(n) != "":
 		r.noteSource(n, Changed, "it is read again for the results that are built, which may lack earlier rows: %s",
-			r.gapOfTwins(n))
+			r.expiredOfTwins(n))
 	case twins != nil:
 		r.noteSource(n, Changed, "it is read again for the results that are built")
 	default:

@@ -40,7 +40,7 @@ func (m *merger) isGivenUp(p *merged, s *plan.Node) (successor *result, isGivenU
 func (m *merger) neededInput(p *merged, s *plan.Node, successor *result) (sources []*plan.Node) {
 	rereads := map[digest]bool{}
 	if successor != nil {
-		for _, n := range p.mainInputs(p.nodeOf(successor.placed), isReadAnew(p)) {
+		for _, n := range p.mainInputs(p.nodeOf(successor.placed), beginsBuild(p)) {
 			if n.Source != nil {
 				rereads[sourceDigest(n)] = true
 			}
@@ -92,8 +92,8 @@ func (m *merger) hasStoredColumns(s, other *plan.Node) bool {
 	return true
 }
 
-// isReadAnew selects the nodes of the merged plan at which the rows of a built result begin.
-func isReadAnew(p *merged) func(*plan.Node) bool {
+// beginsBuild selects the nodes of the merged plan at which the rows of a built result begin.
+func beginsBuild(p *merged) func(*plan.Node) bool {
 	return func(n *plan.Node) bool {
 		return n.Source != nil || (n.Kind == plan.KindBackfill && p.of(p.scanned(n)).stored != nil)
 	}
@@ -102,18 +102,19 @@ func isReadAnew(p *merged) func(*plan.Node) bool {
 // lostInput describes the input of a stored result that may be gone, or returns "".
 func (m *merger) lostInput(p *merged, s *plan.Node, successor *result) string {
 	for _, source := range m.neededInput(p, s, successor) {
-		if why := m.facts.Gaps[source.Name]; why != "" {
+		if why := m.facts.Expired[source.Name]; why != "" {
 			return fmt.Sprintf("the rows that it has read from source %q: %s", source.TableName(), why)
 		}
 	}
 	return ""
 }
 
-// missingFacts returns the gaps and audits that the decision needs.
+// missingFacts returns the sources and sinks that the caller must check before the decision is
+// complete.
 func (m *merger) missingFacts(p *merged) (needs Needs) {
-	askGap := func(source *plan.Node) {
-		if _, isKnown := m.facts.Gaps[source.Name]; !isKnown && !slices.Contains(needs.Gaps, source) {
-			needs.Gaps = append(needs.Gaps, source)
+	askExpired := func(source *plan.Node) {
+		if _, isKnown := m.facts.Expired[source.Name]; !isKnown && !slices.Contains(needs.Expired, source) {
+			needs.Expired = append(needs.Expired, source)
 		}
 	}
 	for _, s := range m.stored.Nodes {
@@ -122,14 +123,14 @@ func (m *merger) missingFacts(p *merged) (needs Needs) {
 		}
 		if successor, isGivenUp := m.isGivenUp(p, s); isGivenUp {
 			for _, source := range m.neededInput(p, s, successor) {
-				askGap(source)
+				askExpired(source)
 			}
 		}
 	}
 	for _, n := range p.Nodes {
 		if n.Source != nil && !n.IsMirrored() && p.of(n).isWhole {
 			for _, twin := range m.storedSources[sourceDigest(n)] {
-				askGap(twin)
+				askExpired(twin)
 			}
 		}
 	}
@@ -190,11 +191,11 @@ func (m *merger) buildLoses(p *merged, r *result) bool {
 		return true
 	}
 	sink, rereads := p.nodeOf(r.placed), false
-	for _, n := range p.mainInputs(sink, isReadAnew(p)) {
+	for _, n := range p.mainInputs(sink, beginsBuild(p)) {
 		if n.Source == nil {
 			continue
 		}
-		if !p.of(n).isWhole || m.gapOfTwins(n) != "" {
+		if !p.of(n).isWhole || m.expiredOfTwins(n) != "" {
 			return true
 		}
 		rereads = rereads || (isStream(n) && m.storedSources[sourceDigest(n)] != nil)
@@ -207,10 +208,10 @@ func (m *merger) buildLoses(p *merged, r *result) bool {
 	return rereads && r.was != nil && p.upstream(sink, dependsOnTime) != nil
 }
 
-// gapOfTwins explains why a new source may lack rows that its stored twins have read, or returns "".
-func (m *merger) gapOfTwins(n *plan.Node) string {
+// expiredOfTwins explains why a new source may lack rows that its stored twins have read, or returns "".
+func (m *merger) expiredOfTwins(n *plan.Node) string {
 	for _, twin := range m.storedSources[sourceDigest(n)] {
-		if why := m.facts.Gaps[twin.Name]; why != "" {
+		if why := m.facts.Expired[twin.Name]; why != "" {
 			return why
 		}
 	}

@@ -27,12 +27,12 @@ func (m *merger) emitted(p *merged) emitted {
 	}
 	options := digester{isRetyped: m.stored.isRetyped, fromState: true}
 	e := emitted{options.with(m.stored.graph, m.stored.functions), options.with(p.graph, functions)}
-	e.merged.isUnique = p.startsAnew
+	e.merged.isUnique = p.startsEmpty
 	return e
 }
 
-// startsAnew reports whether a node has a position or state, and does not continue a stored one.
-func (p *merged) startsAnew(n *plan.Node) bool {
+// startsEmpty reports whether a node has a position or state, and does not continue a stored one.
+func (p *merged) startsEmpty(n *plan.Node) bool {
 	hasPast := n.Source != nil || n.Kind == plan.KindBackfill || p.isStateful(n)
 	return hasPast && p.of(n).stored == nil
 }
@@ -59,7 +59,7 @@ func (m *merger) verify(p *merged) (err error) {
 		r := m.results[p.of(n).next]
 		return r != nil && r.rule != continued
 	})
-	isAffected := p.downstreamOf(func(n *plan.Node) bool { return p.startsAnew(n) || m.redefined[p.of(n).stored] })
+	isAffected := p.downstreamOf(func(n *plan.Node) bool { return p.startsEmpty(n) || m.redefined[p.of(n).stored] })
 	// A node upstream that changes its definition may be the cause, so the nodes downstream must wait.
 	waits := make(nodeSet, len(p.Nodes))
 	for id, n := range p.Nodes {
@@ -112,16 +112,16 @@ func (m *merger) constrain(p *merged, n *plan.Node, why string, isNeeded bool) {
 		if isNeeded || !m.redefined[s] {
 			m.frozen[s] = true
 		}
-	case s.Normalize == nil && !m.pinned[m.pinPoint(s)] && !m.hasStoredInputs(p, n):
-		m.pinned[m.pinPoint(s)] = true
+	case s.Normalize == nil && !m.trimmed[m.trimPoint(s)] && !m.hasStoredInputs(p, n):
+		m.trimmed[m.trimPoint(s)] = true
 	default:
 		m.unusable[s] = true
 	}
 }
 
-// pinPoint returns the node before which the inputs of a stored node are pinned. Nothing may come between a sink
+// trimPoint returns the node before which the inputs of a stored node are trimmed. Nothing may come between a sink
 // and the step that computes its upserts.
-func (m *merger) pinPoint(s *plan.Node) *plan.Node {
+func (m *merger) trimPoint(s *plan.Node) *plan.Node {
 	if in := m.stored.input(s, 0); s.Sink != nil && in.Changes != nil && in.Changes.Key != nil {
 		return in
 	}
@@ -194,16 +194,16 @@ func (m *merger) constrainFailure(p *merged, err error) {
 		if x.node.Name != failed.Node {
 			continue
 		}
-		if x.isVerbatim && x.node.Kind == plan.KindJoin && !m.pinned[x.stored] {
-			m.pinned[x.stored] = true // it may not need the column that is missing; see keep
+		if x.isVerbatim && x.node.Kind == plan.KindJoin && !m.trimmed[x.stored] {
+			m.trimmed[x.stored] = true // it may not need the column that is missing; see keep
 			continue
 		}
-		hasStoredColumns := x.node.Kind == plan.KindPin || x.node.Normalize != nil
+		hasStoredColumns := x.node.Kind == plan.KindTrim || x.node.Normalize != nil
 		if x.stored != nil && (x.isVerbatim || hasStoredColumns) {
 			m.unusable[x.stored] = true
 		}
 		for s, reader := range p.placedAs {
-			if x.node.Kind == plan.KindPin && slices.Contains(reader.inputs, x) {
+			if x.node.Kind == plan.KindTrim && slices.Contains(reader.inputs, x) {
 				m.unusable[s] = true
 			}
 		}

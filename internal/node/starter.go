@@ -140,7 +140,7 @@ func (s *starter) try(ctx context.Context, flags startup.Flags) (start startup.S
 	if lacksState && s.overlap != nil { // another invocation may have deleted it
 		err = s.overlap.checkFenced(ctx, flags, head.Version, last, err)
 	}
-	if d.Course == startup.Finished {
+	if d.Mode == startup.Finished {
 		before = s.outcome(d.Plan, last)
 		before.AlreadyFinished, before.FreshDeletes = true, startup.FreshDeletes(ctx, s.env, d.Plan, last)
 		return start, before, err

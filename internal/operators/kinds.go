@@ -34,7 +34,7 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindEventTime: stateless.EventTimeKind{},
 	plan.KindRetime:    stateless.RetimeKind{},
 	plan.KindUnion:     stateless.UnionKind{},
-	plan.KindPin:       stateless.PinKind{},
+	plan.KindTrim:      stateless.TrimKind{},
 	plan.KindKeyBy:     stateless.KeyByKind{},
 	plan.KindWindow:    window.Kind{},
 	plan.KindSession:   window.SessionKind{},

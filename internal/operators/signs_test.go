@@ -81,7 +81,7 @@ func signedSamples(t *testing.T, in *arrow.Schema) map[plan.NodeKind][]signedSam
 		}},
 		plan.KindEventTime: {{plan.Node{Time: &plan.TimeSpec{TimeExpr: new(sabot.Call("to_timestamp", sabot.Col("n"), "us"))}}, same}},
 		plan.KindRetime:    {{plan.Node{Retime: &plan.RetimeSpec{Delay: time.Hour}}, same}},
-		plan.KindPin:       {{plan.Node{Pin: []plan.Column{{Name: "s", Type: "utf8"}}}, func(_ int64, s string) [][]any { return [][]any{{s}} }}},
+		plan.KindTrim:      {{plan.Node{Trim: []plan.Column{{Name: "s", Type: "utf8"}}}, func(_ int64, s string) [][]any { return [][]any{{s}} }}},
 		plan.KindUnion:     {{plan.Node{}, same}},
 		plan.KindLateRows:  {{plan.Node{}, same}},
 		plan.KindView:      {{plan.Node{View: &plan.ViewSpec{Name: "v"}}, same}},

@@ -26,9 +26,9 @@ type Arrangement struct {
 	Level int `json:",omitzero"`
 
 	// The job sets these when it creates the arrangement.
-	Name       string
-	Generation int
-	Source     string `json:",omitzero"` // the source whose stored rows it was built from; empty: its generation's
+	Name     string
+	Revision int
+	Source   string `json:",omitzero"` // the source whose stored rows it was built from; empty: its revision's
 }
 
 // SharedJoin is an inner, left, full, semi or anti join on the keys of two arrangements, which may be the same.

@@ -24,8 +24,8 @@ type Plan struct {
 	Layouts map[string]string `json:"layouts,omitempty"`
 	// Queries lists the compiled SQL statements. Like the next three fields, it is not part of the fingerprint.
 	Queries []*Query `json:"queries,omitempty"`
-	// Generation is the highest Query.Generation that the job has ever had.
-	Generation int `json:"generation,omitempty"`
+	// Revision is the highest Query.Revision that the job has ever had.
+	Revision int `json:"revision,omitempty"`
 	// Inputs has the sources and lookup tables to which the queries are bound, by the name of their node. The plan
 	// lacks that node if no query needs its rows.
 	Inputs map[string]*Input `json:"inputs,omitempty"`
@@ -211,7 +211,7 @@ type Node struct {
 	View      *ViewSpec      `json:"view,omitempty"`
 	Index     *IndexSpec     `json:"index,omitempty"`
 	Carry     []string       `json:"carry,omitempty"` // the columns whose invalid values do not fail a row here
-	Pin       []Column       `json:"pin,omitempty"`
+	Trim      []Column       `json:"trim,omitempty"`
 
 	// Inexact is set if the node's state differs from the state that its definition would have
 	// computed from the same input, because an edit has added or changed it while its input

@@ -15,12 +15,12 @@ import (
 type Query struct {
 	Name   string `json:"name"` // of the view, the table or the stream
 	IsView bool   `json:"view,omitzero"`
-	// IsCopy is set if it computes a view again for the queries of a later generation, which need the event times
+	// IsRecomputed is set if it computes a view again for the queries of a later revision, which need the event times
 	// that the stored rows of the view lack.
-	IsCopy bool `json:"copy,omitzero"`
-	// Generation numbers the start that has added it, from 1. The queries of a generation share their sources.
-	Generation int    `json:"generation"`
-	Prefix     string `json:"prefix"` // of the names of its nodes
+	IsRecomputed bool `json:"recomputed,omitzero"`
+	// Revision numbers the start that has added it, from 1. The queries of a revision share their sources.
+	Revision int    `json:"revision"`
+	Prefix   string `json:"prefix"` // of the names of its nodes
 
 	Rows      string   `json:"rows"` // identifies its rows before optimization; see algebra.Identity
 	Outputs   []Output `json:"outputs"`
@@ -33,9 +33,9 @@ type Query struct {
 	Late          []LateRows `json:"late,omitzero"`
 	UsesEventTime bool       `json:"uses_event_time,omitzero"`
 
-	// Shares names the sources of earlier generations whose stored rows it reads, by the ID of their table.
+	// Shares names the sources of earlier revisions whose stored rows it reads, by the ID of their table.
 	Shares map[string]string `json:"shares,omitzero"`
-	// Follows is set for an INSERT that an edit has added with begin = 'now'. It has the generations whose rows the
+	// Follows is set for an INSERT that an edit has added with begin = 'now'. It has the revisions whose rows the
 	// INSERT has joined at their current positions, by the name of a table or the ID of a view.
 	Follows map[string]int `json:"follows,omitzero"`
 	// Continues identifies the inputs of an INSERT that continues at its position after an edit, in sorted order.

@@ -37,7 +37,7 @@ const (
 	KindInserts   NodeKind = "inserts"   // a changelog as an append-only stream; a retraction stops the job
 
 	// An edit adds this before an operator that must keep storing the same columns.
-	KindPin NodeKind = "pin" // Pin: exactly these columns of its input
+	KindTrim NodeKind = "trim" // Trim: exactly these columns of its input
 )
 
 // CarriedColumn describes the invalid values of a row of a captured table, and is null if there are none.

@@ -81,9 +81,9 @@ type ImmediateSinkSpec SinkSpec
 // only the consumers that use the column.
 type CarrySpec struct{ Columns []string }
 
-// PinSpec returns exactly the given columns, in their order, and with the nested fields that their types have.
+// TrimSpec returns exactly the given columns, in their order, and with the nested fields that their types have.
 // The types of the leaves follow the input. The key of the input must be among the columns.
-type PinSpec struct{ Columns []Column }
+type TrimSpec struct{ Columns []Column }
 
 // ReferrersSpec stores which facts refer to each row of a dimension.
 type ReferrersSpec struct {
@@ -108,7 +108,7 @@ func (s SharedJoinSpec) describe(n *Node)    { n.Kind, n.Join = KindSharedJoin, 
 func (s DeltaJoinSpec) describe(n *Node)     { n.Kind, n.Join = KindDeltaJoin, new(JoinSpec(s)) }
 func (s LookupSpec) describe(n *Node)        { n.Kind, n.Lookup = KindLookup, &s }
 func (s CarrySpec) describe(n *Node)         { n.Kind, n.Carry = KindCarry, s.Columns }
-func (s PinSpec) describe(n *Node)           { n.Kind, n.Pin = KindPin, s.Columns }
+func (s TrimSpec) describe(n *Node)          { n.Kind, n.Trim = KindTrim, s.Columns }
 func (s ReferrersSpec) describe(n *Node)     { n.Kind, n.Project = KindReferrers, s.Columns }
 func (s NormalizeSpec) describe(n *Node)     { n.Kind, n.Normalize = KindNormalize, &s }
 func (s ChangesSpec) describe(n *Node)       { n.Kind, n.Changes = KindChanges, &s }

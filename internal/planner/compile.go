@@ -31,7 +31,7 @@ type Start struct {
 	// Resnapshot names the sources that this start reads again. Their columns may take new types.
 	Resnapshot []string
 	// Dropped has the columns that captured tables have lost, by the names of their sources without
-	// generations. They are removed from the recorded columns.
+	// revisions. They are removed from the recorded columns.
 	Dropped map[string][]string
 	// Rebuild names the views that are planned and built again, although they have not changed.
 	Rebuild []string

@@ -162,8 +162,8 @@ func (n *Node) readMasks(input int, used uses) func(column string) fieldMask {
 				masks[c.Name] = maskOf(c.Type)
 			}
 		}
-	case spec.Pin != nil:
-		for _, c := range spec.Pin {
+	case spec.Trim != nil:
+		for _, c := range spec.Trim {
 			masks[c.Name] = maskOfNamed(c.Type)
 		}
 	case spec.Normalize != nil:

@@ -100,7 +100,7 @@ func (s *stager) unify(n *Node) error {
 func (s *stager) forceShuffle(n *Node) bool {
 	for _, in := range n.Spec.Inputs {
 		k := s.g.Nodes[in]
-		if k.Spec.Kind == plan.KindPin {
+		if k.Spec.Kind == plan.KindTrim {
 			k = s.g.Nodes[k.Spec.Inputs[0]]
 		}
 		if k.Out.Local {
@@ -116,7 +116,7 @@ func (s *stager) forceShuffle(n *Node) bool {
 	a, b := s.stage(s.keyedBy[n.Spec.Inputs[0]]), s.stage(s.keyedBy[n.Spec.Inputs[1]])
 	for _, k := range s.g.Nodes[:n.Spec.ID] {
 		next := k.onlyConsumer()
-		if next != nil && next.Spec.Kind == plan.KindPin {
+		if next != nil && next.Spec.Kind == plan.KindTrim {
 			next = next.onlyConsumer()
 		}
 		if !k.Out.Local || next == nil || len(next.Spec.Inputs) < 2 {

@@ -82,7 +82,7 @@ func (g *Graph) Summary() string {
 // shownName returns the name of a relation. A file that a query names has none, because its URL may hold secrets.
 func shownName(r *plan.Relation) string {
 	if r.Name == "" && r.Nodes != nil {
-		return plan.WithoutGeneration(r.Nodes[0])
+		return plan.TableOfSource(r.Nodes[0])
 	}
 	return cmp.Or(r.Name, "a file")
 }

@@ -125,7 +125,7 @@ func (c Containment) startsOver(n *plan.Node) bool {
 func (c Containment) queryOf(n *plan.Node) *plan.Query {
 	name := c.Plan.ResultNames()[n.Name]
 	for _, q := range c.Plan.Queries {
-		if q.Name == name && q.IsView == (n.View != nil) && !q.IsCopy {
+		if q.Name == name && q.IsView == (n.View != nil) && !q.IsRecomputed {
 			return q
 		}
 	}

@@ -97,10 +97,10 @@ func (a *attempt) build() error {
 	if err := a.findRejections(); err != nil {
 		return err
 	}
-	if err := a.chooseCourse(); err != nil {
+	if err := a.chooseMode(); err != nil {
 		return err
 	}
-	if a.Course == Finished {
+	if a.Mode == Finished {
 		a.keepScript()
 		return nil
 	}
@@ -123,8 +123,8 @@ func (a *attempt) describeRequest() describeInput {
 	return r
 }
 
-// chooseCourse decides whether the start continues the last manifest, given the input as it is now.
-func (a *attempt) chooseCourse() error {
+// chooseMode decides whether the start continues the last manifest, given the input as it is now.
+func (a *attempt) chooseMode() error {
 	old := a.resumed
 	finished := old.GetFinishedUs() != 0
 	switch {

@@ -80,9 +80,9 @@ func summary(d Decision) string {
 		return "error: " + d.Refusal.Error()
 	}
 	if d.Manifest == nil {
-		return string(d.Course)
+		return string(d.Mode)
 	}
-	text := fmt.Sprintf("%s: run %s, term %d", d.Course, d.Manifest.Run, d.Manifest.Term)
+	text := fmt.Sprintf("%s: run %s, term %d", d.Mode, d.Manifest.Run, d.Manifest.Term)
 	if table := checkpoint.SourceOf(d.Manifest, "table"); table == nil {
 		text += ", twin source"
 	} else if table.Splits[0].Position == snapshotPosition {
@@ -205,9 +205,9 @@ func (w *world) answer(request Request, facts *Facts) {
 			source.Node = n
 			r.input.Added = append(r.input.Added, source)
 		}
-	case findGaps:
+	case findExpired:
 		for _, source := range r.sources {
-			r.input.Gaps[source.Name] = ""
+			r.input.Expired[source.Name] = ""
 		}
 	case auditSinks:
 		for _, sink := range r.sinks {

@@ -15,11 +15,11 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
-// Decision is the result of Decide. Unless it has Needs or a Refusal, it has a Course.
+// Decision is the result of Decide. Unless it has Needs or a Refusal, it has a Mode.
 type Decision struct {
 	Needs   Request // the next fact to gather
 	Refusal error
-	Course  Course
+	Mode    StartMode
 
 	// These are set in any case, as far as they are known.
 	Flags   Flags          // the user's flags, as they apply to this start
@@ -38,16 +38,16 @@ type Decision struct {
 	basis    basis
 }
 
-// Course says whether a start begins, resumes or edits a job.
-type Course string
+// StartMode says whether a start begins, resumes or edits a job.
+type StartMode string
 
 // The modes of a start.
 const (
-	NewRun    Course = "new run"    // with empty state
-	StartOver Course = "start over" // the same run with empty state, after a recovery
-	Resume    Course = "resume"     // with the same graph
-	Edit      Course = "edit"       // with a changed graph
-	Finished  Course = "finished"   // there is nothing to do
+	NewRun    StartMode = "new run"    // with empty state
+	StartOver StartMode = "start over" // the same run with empty state, after a recovery
+	Resume    StartMode = "resume"     // with the same graph
+	Edit      StartMode = "edit"       // with a changed graph
+	Finished  StartMode = "finished"   // there is nothing to do
 )
 
 // Action is a step that must precede the first commit.

@@ -23,7 +23,7 @@ func (f Flags) droppedColumns() map[string][]string {
 	dropped := map[string][]string{}
 	for _, r := range f.Rejections {
 		if r.Column != "" {
-			table := plan.WithoutGeneration(r.Operator)
+			table := plan.TableOfSource(r.Operator)
 			dropped[table] = append(dropped[table], r.Column)
 		}
 	}
@@ -80,7 +80,7 @@ func readersOfColumn(p *plan.Plan, manifest *pb.Manifest, source, column string)
 		}
 		last := q.Root // other statements may share it, so a result is more precise
 		for _, r := range manifest.Results {
-			if r.Failure == nil && r.Name == q.Name && r.Sink != q.IsView && !q.IsCopy {
+			if r.Failure == nil && r.Name == q.Name && r.Sink != q.IsView && !q.IsRecomputed {
 				last = r.Operator
 			}
 		}

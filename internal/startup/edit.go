@@ -54,7 +54,7 @@ func (a *attempt) edit(old *pb.Manifest, isWrittenAsBefore bool) error {
 	if a.Manifest, err = d.Manifest(old); err != nil {
 		return err
 	}
-	a.Course, a.Graph = Edit, d.Graph
+	a.Mode, a.Graph = Edit, d.Graph
 	if a.isDamaged() && !a.facts.Input.Rebuilds {
 		return need{verifyRebuild{a.facts.Input, a.Manifest}}
 	}
@@ -100,7 +100,7 @@ func (a *attempt) decideEdit(old *pb.Manifest, isWrittenAsBefore bool) (d edit.D
 	facts := edit.Facts{
 		Schemas:        schemas,
 		Sources:        map[string]*pb.Source{},
-		Gaps:           in.Gaps,
+		Expired:        in.Expired,
 		Audits:         in.Audits,
 		Resnapshot:     a.flags.Resnapshot,
 		Rebuild:        a.flags.Rebuild,
@@ -129,8 +129,8 @@ func (a *attempt) decideEdit(old *pb.Manifest, isWrittenAsBefore bool) (d edit.D
 	}
 	in.edits[old.FinishedUs != 0] = d
 	switch {
-	case d.Needs.Gaps != nil:
-		return d, need{findGaps{in, a.facts.Outline, old, a.facts.Stored, d.Needs.Gaps}}
+	case d.Needs.Expired != nil:
+		return d, need{findExpired{in, a.facts.Outline, old, a.facts.Stored, d.Needs.Expired}}
 	case d.Needs.Audits != nil:
 		return d, need{auditSinks{in, old, d.Needs.Audits}}
 	case d.Needs.Sources != nil:

@@ -49,7 +49,7 @@ type Input struct {
 	Err       error // why some of the input could not be described
 
 	Added    []Source                                // that an edit reads from the beginning
-	Gaps     map[string]string                       // see edit.Facts
+	Expired  map[string]string                       // see edit.Facts
 	Audits   map[string]*connectors.ForeignRowsError // likewise
 	Rebuilds bool                                    // the edited job needs none of the damaged objects
 	Sinks    *SinkTrial
@@ -61,11 +61,11 @@ type Input struct {
 
 func newInput(p *plan.Plan) *Input {
 	return &Input{
-		Plan:   p,
-		byName: map[string]int{},
-		Gaps:   map[string]string{},
-		Audits: map[string]*connectors.ForeignRowsError{},
-		edits:  map[bool]edit.Decision{},
+		Plan:    p,
+		byName:  map[string]int{},
+		Expired: map[string]string{},
+		Audits:  map[string]*connectors.ForeignRowsError{},
+		edits:   map[bool]edit.Decision{},
 	}
 }
 

@@ -133,7 +133,7 @@ func (f Flags) afterStandby(last *pb.Manifest) (flags Flags, notices []string) {
 func (f Flags) checkRebuild(p *plan.Plan, last *pb.Manifest) error {
 	var views []string
 	for _, q := range p.Queries {
-		if q.IsView && !q.IsCopy {
+		if q.IsView && !q.IsRecomputed {
 			views = append(views, q.Name)
 		}
 	}
@@ -157,7 +157,7 @@ func sourcesOfTables(names []string, last *pb.Manifest) (sources []string) {
 	for _, name := range names {
 		before := len(sources)
 		for _, s := range last.GetSources() {
-			if plan.WithoutGeneration(s.Name) == name {
+			if plan.TableOfSource(s.Name) == name {
 				sources = append(sources, s.Name)
 			}
 		}
@@ -176,7 +176,7 @@ func (f Flags) sourcesToResnapshot(p *plan.Plan, last *pb.Manifest) ([]string, e
 		m, _ := mirrorOf(p, name) // its plan has taken care of that
 		return m != "" || (p.Node(name) == nil && checkpoint.SourceOf(last, name) != nil)
 	})
-	asked = withGenerations(p, last, asked)
+	asked = withTwins(p, last, asked)
 	var names []string
 	for _, n := range p.Nodes {
 		if n.Source == nil || n.IsMirrored() {
@@ -207,13 +207,13 @@ func capturesTable(n *plan.Node, last *pb.Manifest) bool {
 	return isCaptured || connectors.OfSource(n.Impl).Changes
 }
 
-// withGenerations expands the names of SQL tables. If a table no longer has a source of the same
+// withTwins expands the names of SQL tables. If a table no longer has a source of the same
 // name, its name is replaced with the names of its running sources, such as orders.2.
-func withGenerations(p *plan.Plan, last *pb.Manifest, asked []string) (names []string) {
+func withTwins(p *plan.Plan, last *pb.Manifest, asked []string) (names []string) {
 	for _, name := range asked {
 		isReplaced := false
 		for _, n := range p.Nodes {
-			if n.Source == nil || p.Node(name) != nil || plan.WithoutGeneration(n.Name) != name {
+			if n.Source == nil || p.Node(name) != nil || plan.TableOfSource(n.Name) != name {
 				continue
 			}
 			isReplaced = true

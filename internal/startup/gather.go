@@ -74,7 +74,7 @@ func Gather(ctx context.Context, env *Env, request Request, facts *Facts) (err e
 		facts.Input = describe(ctx, env, r, env.noticeOnce)
 	case describeAdded:
 		err = r.describe(ctx, env)
-	case findGaps:
+	case findExpired:
 		err = r.find(ctx, env)
 	case auditSinks:
 		r.audit(ctx, env)

@@ -28,9 +28,9 @@ func (a *attempt) newRun(run string) error {
 	if err != nil {
 		return err
 	}
-	a.Course, a.Graph, a.Manifest = NewRun, graph, manifest
+	a.Mode, a.Graph, a.Manifest = NewRun, graph, manifest
 	if StartsOver(last) && !a.flags.Fresh {
-		a.Course = StartOver
+		a.Mode = StartOver
 		a.startOver(manifest)
 	}
 	setComponents(manifest, a.Plan)

@@ -104,7 +104,7 @@ func (r *refresher) applyDiscovered(ctx context.Context, twins []string, listing
 		listings, err = r.listTwins(ctx, manifest, twins, true)
 	}
 	if err != nil && r.flags.UntilIdle {
-		return fmt.Errorf("list the input of %q: %w", plan.WithoutGeneration(twins[0]), err)
+		return fmt.Errorf("list the input of %q: %w", plan.TableOfSource(twins[0]), err)
 	} else if err != nil { // do not fail the takeover; the coordinator retries
 		r.Env.Notice(fmt.Sprintf("Split discovery for source %q failed and will be retried: %v", twins[0], err))
 		for _, name := range twins { // each may have been described at another time

@@ -39,7 +39,7 @@ func Check(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) error 
 	if err != nil {
 		return err
 	}
-	if d.Course == Finished {
+	if d.Mode == Finished {
 		dryrun.Note(ctx, "the job has finished, and there is no new input")
 		return nil
 	}

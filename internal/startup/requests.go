@@ -71,8 +71,8 @@ type describeAdded struct {
 
 func (describeAdded) String() string { return "describe the sources that the edit adds" }
 
-// findGaps asks for more of Input.Gaps.
-type findGaps struct {
+// findExpired asks for more of Input.Expired.
+type findExpired struct {
 	input   *Input
 	outline *plan.Plan
 	old     *pb.Manifest
@@ -80,7 +80,7 @@ type findGaps struct {
 	sources []*plan.Node // of stored
 }
 
-func (findGaps) String() string { return "find gaps in the input" }
+func (findExpired) String() string { return "find expired input" }
 
 // verifyRebuild asks for Input.Rebuilds.
 type verifyRebuild struct {

@@ -40,10 +40,10 @@ func (a *attempt) resume(old *pb.Manifest) error {
 		a.noticeAddedColumns(old)
 		err = a.takeOver(old, graph)
 	}
-	if moved && a.Course != Edit {
+	if moved && a.Mode != Edit {
 		a.then(CheckSinks)
 	}
-	if err != nil || a.Course == Finished {
+	if err != nil || a.Mode == Finished {
 		return err
 	}
 	return a.continueInput()
@@ -112,7 +112,7 @@ func (a *attempt) takeOver(old *pb.Manifest, graph *planner.Graph) (err error) {
 		return a.facts.cannotResume(differs, UndoHelp)
 	}
 	if old.FinishedUs != 0 && !mustReconcile(a.Plan, old) {
-		a.Course = Finished
+		a.Mode = Finished
 		return nil
 	}
 	// The new term fences the previous leader.
@@ -124,7 +124,7 @@ func (a *attempt) takeOver(old *pb.Manifest, graph *planner.Graph) (err error) {
 	if rows := checkpoint.RowsRead(old); rows > 0 || old.Epoch > 0 {
 		a.notice("Resuming job %q from checkpoint %d: %s read so far.", a.Plan.Job, old.Epoch, plural(rows, "row"))
 	}
-	a.Course, a.Graph, a.Manifest = Resume, graph, manifest
+	a.Mode, a.Graph, a.Manifest = Resume, graph, manifest
 	return nil
 }
 
@@ -147,7 +147,7 @@ func (a *attempt) finishedWithoutInput(old *pb.Manifest, missing error) error {
 		return missing // the input is not missing but unreadable
 	}
 	if len(differs) == 0 {
-		a.Course = Finished
+		a.Mode = Finished
 		return nil
 	}
 	return a.facts.cannotResume(slices.Concat([]string{"the job has ended"}, differs, []string{missing.Error()}), UndoHelp)

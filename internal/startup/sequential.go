@@ -60,7 +60,7 @@ func feedsUpserts(p *plan.Plan, from *plan.Node) bool {
 		}
 		switch n.Kind {
 		case plan.KindFilter, plan.KindProject, plan.KindFunc, plan.KindUnion, plan.KindKeyBy, plan.KindLookup,
-			plan.KindChanges, plan.KindPin, plan.KindUnnest, plan.KindEventTime, plan.KindCall:
+			plan.KindChanges, plan.KindTrim, plan.KindUnnest, plan.KindEventTime, plan.KindCall:
 			hasRows[n.ID] = true
 		case plan.KindJoin:
 			hasRows[n.ID] = n.Join.Current && hasRows[n.Inputs[0]]

@@ -14,22 +14,22 @@ import (
 )
 
 // An arrangement is built like a statement without a result: it reads its table as the statements of its
-// generation do. Its name is a digest of its definition, so it keeps its state while any statement uses it.
+// revision do. Its name is a digest of its definition, so it keeps its state while any statement uses it.
 
-// tableOf returns the table of an arrangement that q uses, in the arrangement's generation. It returns nil if
+// tableOf returns the table of an arrangement that q uses, in the arrangement's revision. It returns nil if
 // the table no longer has all columns that the arrangement reads, even if q does not need them.
 func (c *compiler) tableOf(q *query, a *plan.Arrangement) *algebra.Table {
 	t := q.tables[a.Table]
 	source := c.sources[t]
-	if source == nil { // a view is the same in all generations, and keeps its stored columns
+	if source == nil { // a view is the same in all revisions, and keeps its stored columns
 		return t
 	}
-	if a.Generation != q.generation {
+	if a.Revision != q.revision {
 		if source.reference.File != "" { // only a query can name it
 			return nil
 		}
 		name := parser.Ident{Identifier: plan.Identifier{Name: t.Name, Quoted: true}}
-		entry, err := catalog{compiler: c, generation: a.Generation}.Relation([]parser.Ident{name})
+		entry, err := catalog{compiler: c, revision: a.Revision}.Relation([]parser.Ident{name})
 		if t = entry.Table; err != nil || t == nil || t.ID != a.Table {
 			return nil
 		}
@@ -47,9 +47,9 @@ func (c *compiler) canBuild(q *query, all []*plan.Arrangement) bool {
 	return !slices.ContainsFunc(all, func(a *plan.Arrangement) bool { return a.Join == nil && c.tableOf(q, a) == nil })
 }
 
-// sharedJoin returns the rows of a join for the operators of a generation. If these are newer than its
+// sharedJoin returns the rows of a join for the operators of a revision. If these are newer than its
 // arrangements, they begin with a replay.
-func (c *compiler) sharedJoin(q *result, j *plan.SharedJoin, generation int) (_ *plan.Node, err error) {
+func (c *compiler) sharedJoin(q *result, j *plan.SharedJoin, revision int) (_ *plan.Node, err error) {
 	name := j.Name()
 	var inputs [2]lower.Stream
 	for i, a := range j.Inputs {
@@ -66,12 +66,12 @@ func (c *compiler) sharedJoin(q *result, j *plan.SharedJoin, generation int) (_ 
 	if err != nil {
 		return nil, err
 	}
-	return c.backfill(c.nodes[name], name, label, q.in(generation, nil))
+	return c.backfill(c.nodes[name], name, label, q.in(revision, nil))
 }
 
-// in returns a stand-in for q that reads its tables in another generation. shares is as in plan.Query.
-func (q *result) in(generation int, shares map[string]string) *result {
-	return &result{query: q.query, Query: &plan.Query{Generation: generation, Shares: shares}}
+// in returns a stand-in for q that reads its tables in another revision. shares is as in plan.Query.
+func (q *result) in(revision int, shares map[string]string) *result {
+	return &result{query: q.query, Query: &plan.Query{Revision: revision, Shares: shares}}
 }
 
 // labelOf returns the name of an arrangement without its digest.
@@ -85,11 +85,11 @@ func (c *compiler) arrange(q *result, a *plan.Arrangement) (_ lower.Stream, err 
 	var rows *plan.Node
 	t := &algebra.Table{}
 	if a.Join != nil {
-		rows, err = c.sharedJoin(q, a.Join, a.Generation)
+		rows, err = c.sharedJoin(q, a.Join, a.Revision)
 	} else {
 		t = c.tableOf(q.query, a)
 		c.keepColumns(t)
-		rows, err = c.connect(q.in(a.Generation, map[string]string{a.Table: a.Source}), t)
+		rows, err = c.connect(q.in(a.Revision, map[string]string{a.Table: a.Source}), t)
 	}
 	if err != nil {
 		return lower.Stream{}, err
@@ -138,11 +138,11 @@ func (c *compiler) surveyResults() {
 		if _, known := c.demand[r]; known {
 			continue
 		}
-		generation := c.Earlier.Generation + 1
+		revision := c.Earlier.Revision + 1
 		if earlier := c.earlier[queryKey{name: r.name}]; earlier != nil {
-			generation = earlier.Generation
+			revision = earlier.Revision
 		}
-		q, err := c.bind(r, generation, nil)
+		q, err := c.bind(r, revision, nil)
 		if err != nil { // a mistake is reported when the result is built
 			continue
 		}
@@ -191,7 +191,7 @@ func (p provider) existing(wanted *plan.Arrangement) *plan.Arrangement {
 		p.compiler.arrangements = p.storedArrangements()
 	}
 	newestFirst := func(a, b *plan.Arrangement) int {
-		return cmp.Or(cmp.Compare(b.Generation, a.Generation), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(b.Revision, a.Revision), cmp.Compare(a.Name, b.Name))
 	}
 	for _, a := range slices.SortedFunc(maps.Values(p.arrangements), newestFirst) {
 		if !a.Covers(wanted) {
@@ -227,10 +227,10 @@ func (c *compiler) storedArrangements() map[string]*plan.Arrangement {
 // create returns a new arrangement. It also has the columns that other results want, so that they can use it.
 func (p provider) create(wanted *plan.Arrangement) *plan.Arrangement {
 	a := *wanted
-	a.Generation, a.Columns = p.q.generation, maps.Clone(a.Columns)
+	a.Revision, a.Columns = p.q.revision, maps.Clone(a.Columns)
 	for _, other := range p.demand.of(a.Shape()) {
 		for name, column := range other.Columns {
-			if p.columnOf(&a, name) == column { // another generation may have inferred another type
+			if p.columnOf(&a, name) == column { // another revision may have inferred another type
 				a.Columns[name] = column
 			}
 		}

@@ -40,7 +40,7 @@ func (c *compiler) beginNow(q *result) (*result, error) {
 		}
 		switch source := c.sources[t]; {
 		case c.viewTables[t] != nil:
-			follows[t.ID] = q.generation
+			follows[t.ID] = q.revision
 		case source == nil: // a constant, or a stream of the Go program, which has no history anyway
 		case t.Changing:
 			// A change names the row that it replaces, which the job must have stored.
@@ -49,16 +49,16 @@ func (c *compiler) beginNow(q *result) (*result, error) {
 				return nil, fmt.Errorf("the INSERT into %q cannot begin now, because the job does not store the columns "+
 					"that it reads from %q: %s", q.name, t.Name, beginsWithView)
 			}
-			follows[source.table] = q.generation
+			follows[source.table] = q.revision
 		default:
-			for generation := c.Earlier.Generation; generation > 0; generation-- { // the oldest is the least likely to be behind
-				if c.EarlierInput(sourceName(source.table, generation)).Table == t.ID {
-					follows[source.table] = generation
+			for revision := c.Earlier.Revision; revision > 0; revision-- { // the oldest is the least likely to be behind
+				if c.EarlierInput(sourceName(source.table, revision)).Table == t.ID {
+					follows[source.table] = revision
 				}
 			}
 		}
 	}
-	again, err := catalog{c, q.generation, follows}.bindQuery(q.relation, nil)
+	again, err := catalog{c, q.revision, follows}.bindQuery(q.relation, nil)
 	if err != nil {
 		return nil, fmt.Errorf("%w\nAn INSERT that begins now has the columns with which the job began to read its "+
 			"tables. To use a newer column, declare it", err)

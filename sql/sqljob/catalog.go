@@ -20,11 +20,11 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
-// catalog is the binder.Catalog of one generation.
+// catalog is the binder.Catalog of one revision.
 type catalog struct {
 	*compiler
-	generation int
-	follows    map[string]int // as in plan.Query
+	revision int
+	follows  map[string]int // as in plan.Query
 }
 
 // maxInlined ends the recursion of a view that reads itself.
@@ -47,14 +47,14 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 		return binder.Entry{Table: t}, err
 	}
 	if r.stream != nil || (r.table != nil && r.table.Connector == "http") { // these cannot be read twice
-		c.generation = 1
+		c.revision = 1
 	}
 	source := operatorName(r.name)
 	if r.inserts != nil { // the sink has the table's name
 		source += ".source"
 	}
-	c.generation = cmp.Or(c.follows[source], c.generation)
-	key, ref := instance{r.name, c.generation}, r.follows
+	c.revision = cmp.Or(c.follows[source], c.revision)
+	key, ref := instance{r.name, c.revision}, r.follows
 	if ref.View == "" && ref.Mirrored.Name == "" {
 		ref.Table = r.name
 	}
@@ -107,8 +107,8 @@ func (c catalog) File(file binder.FileName) (_ *algebra.Table, err error) {
 		return nil, err
 	}
 	name := fmt.Sprintf("%s.%.6s", operatorName(cmp.Or(strings.Trim(t.Name, "*"), "file")), plan.Hash(url))
-	c.generation = cmp.Or(c.follows[name], c.generation)
-	key := instance{"'" + url, c.generation}
+	c.revision = cmp.Or(c.follows[name], c.revision)
+	key := instance{"'" + url, c.revision}
 	if c.tables[key] == nil {
 		if c.tables[key], err = c.sourceTable(name, r.source, t, plan.TableName{File: plan.Hash(url)}); err != nil {
 			return nil, err
@@ -117,10 +117,10 @@ func (c catalog) File(file binder.FileName) (_ *algebra.Table, err error) {
 	return c.tables[key], nil
 }
 
-// tableSource is the source of a table in one generation.
+// tableSource is the source of a table in one revision.
 type tableSource struct {
 	name, at  string        // of its operator
-	table     string        // its name without the generation
+	table     string        // its name without the revision
 	inferred  *arrow.Schema // see declared.Table.WithInferred; nil unless the table needs it
 	input     connectors.Source
 	reference plan.TableName
@@ -172,10 +172,10 @@ func (s *tableSource) isStoredIn(stored plan.StoredTable, columns []string, exte
 	return true
 }
 
-// sourceName returns the name of the source from which a generation reads a table.
-func sourceName(table string, generation int) string {
-	if generation > 1 {
-		return fmt.Sprint(table, ".", generation)
+// sourceName returns the name of the source from which a revision reads a table.
+func sourceName(table string, revision int) string {
+	if revision > 1 {
+		return fmt.Sprint(table, ".", revision)
 	}
 	return table
 }
@@ -185,7 +185,7 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref pl
 	if err != nil {
 		return nil, err
 	}
-	s := &tableSource{name: sourceName(name, c.generation), table: name, at: src.place(t.Tree.Start),
+	s := &tableSource{name: sourceName(name, c.revision), table: name, at: src.place(t.Tree.Start),
 		input: declaration.Input, reference: ref, isOpen: t.Columns == nil}
 	if t.NeedsInference() {
 		if s.inferred, err = c.InferredColumnsOf(s.node()); err != nil {
@@ -210,7 +210,7 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref pl
 	return table, nil
 }
 
-// viewTable returns a materialized view as a table, which is the same in all generations.
+// viewTable returns a materialized view as a table, which is the same in all revisions.
 func (c *compiler) viewTable(r *relation) (*algebra.Table, error) {
 	v, err := c.view(r)
 	if err != nil {
@@ -333,7 +333,7 @@ func (c *compiler) describeQuery(kind plan.RelationKind, q *result, nodes ...str
 		r.Stars = c.starsOf(q)
 	}
 	for _, m := range q.mentions {
-		id := c.describeMention(m, q.generation)
+		id := c.describeMention(m, q.revision)
 		if len(c.script.streams) == 0 && !slices.Contains(r.Reads, id) {
 			r.Reads = append(r.Reads, id)
 		}
@@ -342,11 +342,11 @@ func (c *compiler) describeQuery(kind plan.RelationKind, q *result, nodes ...str
 
 // describeMention returns the ID of a relation that a query reads, or "" for a stream of the
 // program.
-func (c *compiler) describeMention(m mention, generation int) string {
+func (c *compiler) describeMention(m mention, revision int) string {
 	switch source := c.sources[m.table]; {
 	case source != nil:
 		r := c.tableRelation(source.reference)
-		if m.table.Schema.NumFields() > len(r.Columns) { // a later generation may know more columns
+		if m.table.Schema.NumFields() > len(r.Columns) { // a later revision may know more columns
 			r.Columns = planner.PlanColumns(m.table.Schema)
 		}
 		if m.relation != nil {
@@ -362,7 +362,7 @@ func (c *compiler) describeMention(m mention, generation int) string {
 	if r.SQL == "" {
 		r.SQL = m.relation.definition
 		// A view that repeats a column name can be read, but not bound on its own.
-		if q, err := c.bind(m.relation, generation, nil); err == nil {
+		if q, err := c.bind(m.relation, revision, nil); err == nil {
 			c.describeQuery(plan.PlainViewRelation, &result{query: q})
 		}
 	}

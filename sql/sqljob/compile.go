@@ -34,7 +34,7 @@ type compiler struct {
 	viewTables map[*algebra.Table]*view        // of the tables that are materialized views
 	streams    map[*algebra.Table]*plan.Node   // of the tables that are streams of the Go program
 	views      map[*relation]*view
-	nodes      map[string]*plan.Node // the rows of sources, backfills, shared joins and copies of views, by name
+	nodes      map[string]*plan.Node // the rows of sources, backfills, shared joins and recomputed views, by name
 	connectors map[*plan.Node]plan.Connector
 	relations  map[string]*plan.Relation // of the plan, by ID
 	depths     map[*plan.Node]int        // see depthOf
@@ -49,16 +49,16 @@ type compiler struct {
 	arranged     map[string]lower.Stream      // the operators of the arrangements in use, by name
 }
 
-// instance is a table or a file in one generation.
+// instance is a table or a file in one revision.
 type instance struct {
-	name       string
-	generation int
+	name     string
+	revision int
 }
 
 // view is a materialized view whose operators the job has. Its nodes have the stored columns.
 type view struct {
 	*result
-	computed *plan.Node     // its changes, for the statements of its own generation
+	computed *plan.Node     // its changes, for the statements of its own revision
 	stored   *plan.Node     // its operator, for backfills
 	table    *algebra.Table // nil until a statement reads it
 }
@@ -102,7 +102,7 @@ func (c *compiler) complete() {
 	for _, q := range c.results {
 		q.nameNodes()
 		c.Plan.Queries = append(c.Plan.Queries, q.Query)
-		c.Plan.Generation = max(c.Plan.Generation, c.Earlier.Generation, q.Generation)
+		c.Plan.Revision = max(c.Plan.Revision, c.Earlier.Revision, q.Revision)
 	}
 	for _, n := range c.Plan.Nodes {
 		connector, ok := c.connectors[n]
@@ -117,9 +117,9 @@ func (c *compiler) complete() {
 	}
 }
 
-// bind binds a result in a generation. key is as in role.
-func (c *compiler) bind(r *relation, generation int, key []string) (*query, error) {
-	return catalog{compiler: c, generation: generation}.bindQuery(r, key)
+// bind binds a result in a revision. key is as in role.
+func (c *compiler) bind(r *relation, revision int, key []string) (*query, error) {
+	return catalog{compiler: c, revision: revision}.bindQuery(r, key)
 }
 
 // bindQuery is bind for the tables of a catalog.
@@ -129,7 +129,7 @@ func (c catalog) bindQuery(r *relation, key []string) (q *query, err error) {
 	}
 	c.binding, c.inlined = append(c.binding, r), 0
 	defer func() { c.binding = c.binding[:len(c.binding)-1] }()
-	q = &query{relation: r, generation: c.generation, tables: map[string]*algebra.Table{}}
+	q = &query{relation: r, revision: c.revision, tables: map[string]*algebra.Table{}}
 	env := binder.Env{Catalog: mentionRecorder{c, q}, Zone: r.zone}
 	env.ClockStep = cmp.Or(r.options.Clock, r.defaults.Clock)
 	env.MaxDepth = cmp.Or(r.options.MaxDepth, r.defaults.MaxDepth)
@@ -202,13 +202,13 @@ func (q *result) named() []plan.Output {
 
 // connect returns the node from which a result reads a table.
 func (c *compiler) connect(q *result, t *algebra.Table) (*plan.Node, error) {
-	// An edited INSERT keeps its generation, but its new lookups need all rows of their tables again.
-	replaysAlone := !q.mayStartOver && q.OnlyLooksUp(t.ID) && !q.needsTime(t)
+	// An edited INSERT keeps its revision, but its new lookups need all rows of their tables again.
+	scansAlone := !q.mayStartOver && q.OnlyLooksUp(t.ID) && !q.needsTime(t)
 	backfill := func(stored *plan.Node, prefix, label string) (*plan.Node, error) {
 		if c.continuesWith(q, t) {
 			return stored, nil
 		}
-		if replaysAlone {
+		if scansAlone {
 			prefix = fmt.Sprintf("%s.%.6s", q.Prefix, plan.Hash(prefix))
 		}
 		return c.backfill(stored, prefix, label, q)
@@ -222,7 +222,7 @@ func (c *compiler) connect(q *result, t *algebra.Table) (*plan.Node, error) {
 			}
 		}
 		rows, err := c.read(source)
-		if err == nil && (c.backfills(q, t) || (replaysAlone && t.Changing && t.Key != nil)) {
+		if err == nil && (c.backfills(q, t) || (scansAlone && t.Changing && t.Key != nil)) {
 			return backfill(rows, source.name, source.name)
 		}
 		return rows, err
@@ -232,12 +232,12 @@ func (c *compiler) connect(q *result, t *algebra.Table) (*plan.Node, error) {
 		return c.streams[t], nil
 	case c.continuesWith(q, t):
 		return v.computed, nil
-	case c.backfills(q, t) || replaysAlone:
+	case c.backfills(q, t) || scansAlone:
 		return backfill(v.stored, v.Prefix, operatorName(v.name))
-	case v.Generation == q.Generation:
+	case v.Revision == q.Revision:
 		return v.computed, nil
 	default:
-		return c.copyOf(v, q.Generation)
+		return c.recompute(v, q.Revision)
 	}
 }
 
@@ -264,24 +264,24 @@ func (c *compiler) read(s *tableSource) (_ *plan.Node, err error) {
 }
 
 // backfill returns stored rows and their changes, without their event times. If an edit has added the operator, it
-// begins with the rows that are stored. The statements of a generation share one scan of these.
+// begins with the rows that are stored. The statements of a revision share one scan of these.
 func (c *compiler) backfill(stored *plan.Node, prefix, label string, q *result) (_ *plan.Node, err error) {
-	name := fmt.Sprint(prefix, ".backfill-", q.Generation)
+	name := fmt.Sprint(prefix, ".backfill-", q.Revision)
 	if c.nodes[name] == nil {
-		label = fmt.Sprint(label, ".backfill-", q.Generation)
+		label = fmt.Sprint(label, ".backfill-", q.Revision)
 		defer c.Enter(planner.Scope{Prefix: name, Label: label, At: q.place(q.offset)})()
 		c.nodes[name], err = c.Add(plan.Named{Name: name, Spec: plan.BackfillSpec{}}, stored)
 	}
 	return c.nodes[name], err
 }
 
-// copyOf computes a view again from the sources of another generation, so that its rows have event times.
-func (c *compiler) copyOf(v *view, generation int) (_ *plan.Node, err error) {
-	name := fmt.Sprint(v.Prefix, ".copy-", generation)
+// recompute computes a view again from the sources of another revision, so that its rows have event times.
+func (c *compiler) recompute(v *view, revision int) (_ *plan.Node, err error) {
+	name := fmt.Sprint(v.Prefix, ".recomputed-", revision)
 	if c.nodes[name] != nil {
 		return c.nodes[name], nil
 	}
-	q, err := c.decideCopy(v.relation, generation)
+	q, err := c.decideRecomputed(v.relation, revision)
 	if err != nil {
 		return nil, err
 	}

@@ -13,12 +13,12 @@
 // the same, each start copies its operators from the stored plan, so they keep their state. Their
 // names contain a digest of the identity, so state never gets another meaning.
 //
-// Statements that started together form a generation, and share their sources and the views that they read.
-// An added or changed statement starts a new generation, which leaves the others alone. It scans the
+// Statements that started together form a revision, and share their sources and the views that they read.
+// An added or changed statement starts a new revision, which leaves the others alone. It scans the
 // stored rows of the views and captured tables that it reads, and has its own sources for any other input.
 // Package edit then decides which of its nodes are really needed, and which can use stored state.
 //
-// Arrangements are the exception: statements of any generation may share one. See plan.Arrangement.
+// Arrangements are the exception: statements of any revision may share one. See plan.Arrangement.
 // An unchanged view keeps its arrangements, until the user asks to rebuild it.
 //
 // # Rationale

@@ -56,7 +56,7 @@ func (c *compiler) lateRows(r *relation, sink declared.Sink) (*plan.Node, error)
 	var columns []plan.Expr
 	for _, other := range c.results {
 		for i, n := range other.windows {
-			if other.IsCopy || other.Late[i].Table != r.name { // the view itself publishes the late rows of a copy
+			if other.IsRecomputed || other.Late[i].Table != r.name { // the view itself publishes these late rows
 				continue
 			}
 			if q != nil {
@@ -84,7 +84,7 @@ func (c *compiler) lateRows(r *relation, sink declared.Sink) (*plan.Node, error)
 	if err != nil {
 		return nil, err
 	}
-	described := &query{relation: r, generation: q.generation, schema: c.TypeOf(rows).Columns, mentions: q.mentions}
+	described := &query{relation: r, revision: q.revision, schema: c.TypeOf(rows).Columns, mentions: q.mentions}
 	c.describeQuery(plan.SinkRelation, &result{query: described}, operatorName(r.name))
 	return c.emit(rows, sink, prefix)
 }

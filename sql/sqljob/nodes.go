@@ -25,8 +25,8 @@ type operators struct {
 // own attributes the operators that are added to a result, until the returned function is called.
 func (c *compiler) own(q *result) (leave func()) {
 	label := operatorName(q.name)
-	if q.IsCopy { // it is not a change of the view
-		label = fmt.Sprint(label, ".", q.Generation)
+	if q.IsRecomputed { // it is not a change of the view
+		label = fmt.Sprint(label, ".", q.Revision)
 	}
 	return c.Enter(planner.Scope{Prefix: q.Prefix, Label: label, At: q.place(q.offset)})
 }
@@ -37,7 +37,7 @@ func (c *compiler) build(q *result, outputs []plan.Output) (_ *plan.Node, err er
 	for i, s := range q.Scans {
 		switch {
 		case s.Join != nil:
-			q.inputs[i], err = c.sharedJoin(q, s.Join, q.Generation)
+			q.inputs[i], err = c.sharedJoin(q, s.Join, q.Revision)
 		case !s.IsOwn:
 			q.inputs[i], err = c.connect(q, q.tables[s.Table])
 		}

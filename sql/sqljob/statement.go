@@ -14,28 +14,28 @@ import (
 
 // queryKey identifies a plan.Query within its job.
 type queryKey struct {
-	name   string
-	copyIn int // the generation of a copy of a view; 0: it is no copy
+	name         string
+	recomputedIn int // the revision that recomputes a view; 0 for any other query
 }
 
 func keyOf(q *plan.Query) queryKey {
-	if q.IsCopy {
-		return queryKey{q.Name, q.Generation}
+	if q.IsRecomputed {
+		return queryKey{q.Name, q.Revision}
 	}
 	return queryKey{name: q.Name}
 }
 
-// query is the current text of a result, bound in some generation.
+// query is the current text of a result, bound in some revision.
 type query struct {
 	*relation
-	generation int
-	binder     *binder.Binder
-	bound      binder.Relation
-	identity   algebra.Identity
-	schema     *arrow.Schema
-	tables     map[string]*algebra.Table // by ID
-	mentions   []mention
-	resolved   []*algebra.Table // all tables that the binder has asked for; nil for a plain view
+	revision int
+	binder   *binder.Binder
+	bound    binder.Relation
+	identity algebra.Identity
+	schema   *arrow.Schema
+	tables   map[string]*algebra.Table // by ID
+	mentions []mention
+	resolved []*algebra.Table // all tables that the binder has asked for; nil for a plain view
 }
 
 // result is the text of a statement with the plan.Query that computes it.
@@ -51,19 +51,19 @@ type result struct {
 // role says how an edit affects a result.
 type role struct {
 	// continues is set if the result must not read its input again, because it would repeat rows that it
-	// has appended. An edit then keeps its generation.
+	// has appended. An edit then keeps its revision.
 	continues bool
 	beginsNow bool     // as in declared.Sink
 	key       []string // of a sink that holds exactly the result's rows
 }
 
 // decide returns how a result is computed. Its earlier query stays if it computes the same rows. Otherwise
-// the result starts over in a new generation, unless it continues.
+// the result starts over in a new revision, unless it continues.
 func (c *compiler) decide(r *relation, as role) (*result, error) {
 	earlier := c.earlier[queryKey{name: r.name}]
 	isRebuilt := r.isMaterialized() && slices.Contains(c.Rebuild, r.name)
 	if earlier != nil && !isRebuilt {
-		q, err := catalog{c, earlier.Generation, earlier.Follows}.bindQuery(r, as.key)
+		q, err := catalog{c, earlier.Revision, earlier.Follows}.bindQuery(r, as.key)
 		if err != nil && as.continues {
 			return nil, err
 		}
@@ -81,12 +81,12 @@ func (c *compiler) decide(r *relation, as role) (*result, error) {
 			return c.record(renamed), nil
 		}
 	}
-	q, err := c.bind(r, c.Earlier.Generation+1, as.key)
+	q, err := c.bind(r, c.Earlier.Revision+1, as.key)
 	if err != nil {
 		return nil, err
 	}
 	planned := c.plan(q, nil, false)
-	if as.beginsNow && c.Earlier.Generation > 0 { // a new run has read nothing, so there is nothing to skip
+	if as.beginsNow && c.Earlier.Revision > 0 { // a new run has read nothing, so there is nothing to skip
 		if planned, err = c.beginNow(planned); err != nil {
 			return nil, err
 		}
@@ -98,10 +98,10 @@ func (c *compiler) decide(r *relation, as role) (*result, error) {
 func (c *compiler) findRenamed(r *relation) *result {
 	for _, earlier := range c.Earlier.Queries {
 		namesake := c.script.named[earlier.Name]
-		if !earlier.IsView || earlier.IsCopy || c.claimed[earlier] || (namesake != nil && namesake.isMaterialized()) {
+		if !earlier.IsView || earlier.IsRecomputed || c.claimed[earlier] || (namesake != nil && namesake.isMaterialized()) {
 			continue
 		}
-		if q, err := c.bind(r, earlier.Generation, nil); err == nil { // the caller reports an error
+		if q, err := c.bind(r, earlier.Revision, nil); err == nil { // the caller reports an error
 			if kept := c.keep(earlier, q, role{}); kept != nil {
 				c.claimed[earlier] = true
 				return kept
@@ -111,13 +111,13 @@ func (c *compiler) findRenamed(r *relation) *result {
 	return nil
 }
 
-// decideCopy returns the result that computes a view again in another generation.
-func (c *compiler) decideCopy(r *relation, generation int) (*result, error) {
-	q, err := c.bind(r, generation, nil)
+// decideRecomputed returns the result that computes a view again in another revision.
+func (c *compiler) decideRecomputed(r *relation, revision int) (*result, error) {
+	q, err := c.bind(r, revision, nil)
 	if err != nil {
 		return nil, err
 	}
-	if earlier := c.earlier[queryKey{r.name, generation}]; earlier != nil {
+	if earlier := c.earlier[queryKey{r.name, revision}]; earlier != nil {
 		if published, _ := match(earlier, q); published != nil {
 			return c.record(c.copyOrLower(earlier, q, published)), nil
 		}
@@ -210,7 +210,7 @@ func (c *compiler) copyOrLower(earlier *plan.Query, q *query, published []plan.O
 		kept.Scans, kept.Late = slices.Clone(kept.Scans), slices.Clone(kept.Late)
 		return &result{query: q, Query: &kept, published: published}
 	}
-	lowered := c.plan(q, earlier, earlier.IsCopy)
+	lowered := c.plan(q, earlier, earlier.IsRecomputed)
 	lowered.Prefix = earlier.Prefix
 	names := map[string]bool{}
 	for _, o := range published {
@@ -251,10 +251,10 @@ func (c *compiler) viewsStream(q *query) bool {
 
 // plan optimizes a statement, and gives it a new query. continued is the query that it continues,
 // or nil.
-func (c *compiler) plan(text *query, continued *plan.Query, isCopy bool) *result {
+func (c *compiler) plan(text *query, continued *plan.Query, isRecomputed bool) *result {
 	options := c.optionsFor(text)
 	options.MustAppend = text.mustAppend
-	if text.mayStartOver && !isCopy {
+	if text.mayStartOver && !isRecomputed {
 		options.Arrangements, options.HasCheckpoints = provider{c, text}, true
 	}
 	root := text.binder.Optimize(text.bound.Node, text.bound.Columns(), options)
@@ -262,9 +262,9 @@ func (c *compiler) plan(text *query, continued *plan.Query, isCopy bool) *result
 	q.Query = &plan.Query{
 		Name:          q.name,
 		IsView:        q.isMaterialized(),
-		IsCopy:        isCopy,
-		Generation:    q.generation,
-		Prefix:        fmt.Sprintf("%.40s.%.6s", operatorName(q.name), plan.Hash(q.identity, q.schema.String(), q.generation)),
+		IsRecomputed:  isRecomputed,
+		Revision:      q.revision,
+		Prefix:        fmt.Sprintf("%.40s.%.6s", operatorName(q.name), plan.Hash(q.identity, q.schema.String(), q.revision)),
 		Rows:          q.identity.Rows,
 		Scans:         q.binder.DescribeScans(root),
 		UsesEventTime: algebra.UsesEventTime(root),
@@ -299,13 +299,13 @@ func (c *compiler) optionsFor(q *query) algebra.Options {
 
 // needsTime reports whether a result needs the event times of a table, which stored rows lack.
 func (q *result) needsTime(t *algebra.Table) bool {
-	return t.EventTime != "" && (q.IsCopy || q.UsesEventTime)
+	return t.EventTime != "" && (q.IsRecomputed || q.UsesEventTime)
 }
 
 // backfills reports whether a result reads the stored rows of a table.
 func (c *compiler) backfills(q *result, t *algebra.Table) bool {
 	if v := c.viewTables[t]; v != nil {
-		return v.Generation != q.Generation && !q.needsTime(t)
+		return v.Revision != q.Revision && !q.needsTime(t)
 	}
 	return q.Shares[t.ID] != ""
 }

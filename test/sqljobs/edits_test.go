@@ -326,7 +326,7 @@ func TestAScriptThatDoesNotCompileTakesNothingOver(t *testing.T) {
 	await(t, "sums", "k s", "a,2")
 }
 
-// A later generation infers the columns again, so its source may have other types than its twin.
+// A later revision infers the columns again, so its source may have other types than its twin.
 func TestTwinSourcesKeepTheirOwnTypes(t *testing.T) {
 	const (
 		table = "create table t with (connector = 'file', url = 't*.jsonl', watch = '1s');"

@@ -246,7 +246,7 @@ func newPruner(n *operator.Node) operator.Operator {
 	return operator.PassThrough{}
 }
 
-// pruner is a union or a pin whose inputs have more columns or fields than its output, or event times.
+// pruner is a union or a trim whose inputs have more columns or fields than its output, or event times.
 type pruner struct {
 	operator.Forward
 	node *operator.Node
@@ -264,7 +264,7 @@ func (u pruner) Batch(in int, b *batch.Batch, out operator.Collector) error {
 	}
 	invalid := b.Invalid
 	b = batch.Derive(b, u.node.Out.Columns, cols)
-	if u.node.Spec.Kind == plan.KindPin {
+	if u.node.Spec.Kind == plan.KindTrim {
 		b.Invalid = invalid
 	}
 	if !u.node.Out.Timed {

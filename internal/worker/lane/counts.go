@@ -20,7 +20,7 @@ type counts struct {
 	label               string // the operator's name in its dead letters, if it is not a source
 	unknown, removed    []*pb.UnknownField
 	labels              []*pb.EnumLabel
-	sightings           []*pb.Sighting
+	presences           []*pb.ColumnPresence
 	schemas             []*pb.SchemaUse
 	failures            []*pb.FailureCause // changes to the failing rows
 	latest              *base.Time         // see operator.Finalizer; nil: no rows
@@ -42,7 +42,7 @@ func (c counts) plus(d counts) counts {
 	}
 	sum.labels = slices.Concat(c.labels, d.labels)
 	sum.schemas = slices.Concat(c.schemas, d.schemas)
-	sum.sightings = checkpoint.MergeSightings(nil, slices.Concat(c.sightings, d.sightings)...)
+	sum.presences = checkpoint.MergePresences(nil, slices.Concat(c.presences, d.presences)...)
 	for _, u := range append(slices.Clone(c.unknown), d.unknown...) {
 		sum.unknown = checkpoint.CountUnknown(sum.unknown, u.Name, u.Records)
 	}
@@ -95,7 +95,7 @@ func reportCounts(r *pb.Report, ops map[string]counts, why causes) {
 			LatestUs: (*int64)(n.latest),
 
 			Labels:    n.labels,
-			Sightings: n.sightings,
+			Presences: n.presences,
 			Schemas:   n.schemas,
 		})
 		r.Late += n.late

@@ -100,8 +100,8 @@ func (l *sourceLane) receive(s *activeSplit, chunk connectors.Chunk, err error) 
 		}
 		return err
 	}
-	for _, seen := range chunk.Changes.Sightings {
-		s.in.counts.sightings = checkpoint.MergeSightings(s.in.counts.sightings, &pb.Sighting{
+	for _, seen := range chunk.Changes.Presences {
+		s.in.counts.presences = checkpoint.MergePresences(s.in.counts.presences, &pb.ColumnPresence{
 			Column: seen.Column, Table: seen.Table, FirstWithMs: seen.FirstWith, LastWithoutMs: seen.LastWithout,
 		})
 	}

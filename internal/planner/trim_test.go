@@ -11,8 +11,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
-// A pin keeps its columns and their fields alive, and withholds those that only others read.
-func TestPinFixesStoredColumns(t *testing.T) {
+// A trim keeps its columns and their fields alive, and withholds those that only others read.
+func TestTrimFixesStoredColumns(t *testing.T) {
 	field := func(name string, t arrow.DataType) arrow.Field {
 		return arrow.Field{Name: name, Type: t, Nullable: true}
 	}
@@ -32,9 +32,9 @@ func TestPinFixesStoredColumns(t *testing.T) {
 	}
 	source := add("in", plan.SourceSpec{})
 	narrow := types.StructOf(field("b", types.Int32))
-	pin := add("pin", plan.PinSpec{Columns: []plan.Column{{Name: "s", Type: types.ArrowName(narrow)},
+	trim := add("trim", plan.TrimSpec{Columns: []plan.Column{{Name: "s", Type: types.ArrowName(narrow)},
 		{Name: "b", Type: "int32"}, {Name: "a", Type: "int64"}}}, add("key", plan.KeyBySpec{Columns: []string{"a"}}, source))
-	view("v", add("top", plan.TopSpec{N: 2, By: []plan.Order{{Column: "a"}}}, pin), plan.Col("a").As("a"))
+	view("v", add("top", plan.TopSpec{N: 2, By: []plan.Order{{Column: "a"}}}, trim), plan.Col("a").As("a"))
 	view("w", source, plan.Col("c").As("c"), plan.Col("s.c").As("d"))
 	g, err := builder.Graph("job")
 	if err != nil {
@@ -48,7 +48,7 @@ func TestPinFixesStoredColumns(t *testing.T) {
 			t.Errorf("%s has the columns %v, want %v", name, got, want)
 		}
 	}
-	if !g.Plan.Node("top").Changelog || g.Plan.Node("pin").Changelog {
+	if !g.Plan.Node("top").Changelog || g.Plan.Node("trim").Changelog {
 		t.Error("the plan does not record which nodes emit changelogs")
 	}
 }

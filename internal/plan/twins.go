@@ -2,14 +2,14 @@ package plan
 
 import "regexp"
 
-var generationSuffix = regexp.MustCompile(`\.\d+$`)
+var twinSuffix = regexp.MustCompile(`\.\d+$`)
 
-// WithoutGeneration returns the name of the table that a source reads. An edit that reads the table again adds a
+// TableOfSource returns the name of the table that a source reads. An edit that reads the table again adds a
 // twin source with a name such as orders.2.
-func WithoutGeneration(source string) string { return generationSuffix.ReplaceAllString(source, "") }
+func TableOfSource(source string) string { return twinSuffix.ReplaceAllString(source, "") }
 
 // TableName returns the name that a source shares with its twins.
-func (n *Node) TableName() string { return WithoutGeneration(n.Name) }
+func (n *Node) TableName() string { return TableOfSource(n.Name) }
 
 // IsTwinOf reports whether two sources read the same table with the same connector. A source is its own twin.
 func (n *Node) IsTwinOf(other *Node) bool {

@@ -14,8 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
-// find adds the gaps of some stored sources to the input.
-func (r findGaps) find(ctx context.Context, env *Env) (err error) {
+// find records in the input whether some stored sources could provide their rows again.
+func (r findExpired) find(ctx context.Context, env *Env) (err error) {
 	listings := map[string]*edit.Listing{} // by identity, because twins share one
 	for _, source := range r.sources {
 		progress := progressOf(ctx, env, r.old, source)
@@ -26,7 +26,7 @@ func (r findGaps) find(ctx context.Context, env *Env) (err error) {
 			listing = listAll(ctx, env, r.input.Plan, r.connectorOf(source))
 			listings[source.Source.Identity] = listing
 		}
-		if r.input.Gaps[source.Name], err = edit.Gap(source, progress, listing); err != nil {
+		if r.input.Expired[source.Name], err = edit.WhyExpired(source, progress, listing); err != nil {
 			return err
 		}
 	}
@@ -35,7 +35,7 @@ func (r findGaps) find(ctx context.Context, env *Env) (err error) {
 
 // connectorOf returns the connector that the program has for a stored source, or nil. The program may declare a table
 // that none of its results reads any more.
-func (r findGaps) connectorOf(source *plan.Node) connectors.Source {
+func (r findExpired) connectorOf(source *plan.Node) connectors.Source {
 	for _, n := range slices.Concat(r.input.Plan.Nodes, r.outline.Nodes) {
 		if n.Source != nil && n.Source.Identity == source.Source.Identity {
 			return n.Impl.(connectors.Source)

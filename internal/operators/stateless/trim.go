@@ -10,17 +10,17 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// PinKind returns a fixed list of columns, so that the operator after it stores the same columns,
+// TrimKind returns a fixed list of columns, so that the operator after it stores the same columns,
 // whatever its consumers and the other consumers of its input read.
-type PinKind struct{ operator.Stateless }
+type TrimKind struct{ operator.Stateless }
 
 // Bind implements Kind.
-func (PinKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+func (TrimKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	rows := in[0]
 	var fields []arrow.Field
 	var names []string
 	isPinned := map[string]bool{}
-	for _, c := range n.Pin {
+	for _, c := range n.Trim {
 		f, err := rows.Field(c.Name)
 		if err != nil {
 			return operator.RowType{}, err
@@ -89,6 +89,6 @@ func withFieldsOf(t, shape arrow.DataType) (_ arrow.DataType, err error) {
 }
 
 // Open implements Kind.
-func (PinKind) Open(n *operator.Node, _ operator.Lane) (operator.Operator, error) {
+func (TrimKind) Open(n *operator.Node, _ operator.Lane) (operator.Operator, error) {
 	return newPruner(n), nil
 }

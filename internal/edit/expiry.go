@@ -25,7 +25,7 @@ type Listing struct {
 }
 
 // IsRepeatable reports whether a stored source can provide its rows again even if input has
-// expired. Gap then needs no listing.
+// expired. WhyExpired then needs no listing.
 func IsRepeatable(source *plan.Node, progress Progress) bool {
 	isUnread := !hasRows(progress.Source) && !progress.Whole
 	return isUnread || source.Source.Constant || hasSnapshots(source)
@@ -36,11 +36,12 @@ func hasRows(source *pb.Source) bool {
 	return source.GetPastRows() > 0 || slices.ContainsFunc(source.GetSplits(), func(s *pb.Split) bool { return s.Rows > 0 })
 }
 
-// Gap explains why a source could not provide all rows again that it has read, or returns "" if it
-// could. If that is uncertain, it reports a gap. listing is nil if it is unknown.
+// WhyExpired explains why a source could not provide all rows again that it has read, or returns ""
+// if it could. If that is uncertain, it assumes that input has expired. listing is nil if it is
+// unknown.
 //
-// Gap returns the errors of Progress.Archived.
-func Gap(source *plan.Node, progress Progress, listing *Listing) (string, error) {
+// WhyExpired returns the errors of Progress.Archived.
+func WhyExpired(source *plan.Node, progress Progress, listing *Listing) (string, error) {
 	switch {
 	case IsRepeatable(source, progress):
 		return "", nil
@@ -60,8 +61,8 @@ func Gap(source *plan.Node, progress Progress, listing *Listing) (string, error)
 		if s.Position == "" && !progress.Whole { // it has not been read
 			continue
 		}
-		if gap := listing.gapIn(source, s, listed[s.Id]); gap != "" {
-			return gap, nil
+		if why := listing.expiredIn(source, s, listed[s.Id]); why != "" {
+			return why, nil
 		}
 	}
 	forgotten := progress.PastSplits
@@ -69,8 +70,8 @@ func Gap(source *plan.Node, progress Progress, listing *Listing) (string, error)
 		if err != nil {
 			return "", err
 		}
-		if gap := listing.gapIn(source, s, listed[s.Id]); gap != "" && s.Position != "" {
-			return gap, nil
+		if why := listing.expiredIn(source, s, listed[s.Id]); why != "" && s.Position != "" {
+			return why, nil
 		}
 		forgotten--
 	}
@@ -80,8 +81,8 @@ func Gap(source *plan.Node, progress Progress, listing *Listing) (string, error)
 	return "", nil
 }
 
-// gapIn is Gap for one split. now is nil if it is no longer listed.
-func (l *Listing) gapIn(source *plan.Node, was, now *pb.Split) string {
+// expiredIn is WhyExpired for one split. now is nil if it is no longer listed.
+func (l *Listing) expiredIn(source *plan.Node, was, now *pb.Split) string {
 	switch {
 	case now == nil:
 		return was.Id + " is no longer among its inputs"

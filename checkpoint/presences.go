@@ -10,10 +10,10 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// MergeSightings merges more into all, which is sorted by column and table. It does not retain more.
-func MergeSightings(all []*pb.Sighting, more ...*pb.Sighting) []*pb.Sighting {
+// MergePresences merges more into all, which is sorted by column and table. It does not retain more.
+func MergePresences(all []*pb.ColumnPresence, more ...*pb.ColumnPresence) []*pb.ColumnPresence {
 	for _, s := range more {
-		i, found := slices.BinarySearchFunc(all, s, func(a, b *pb.Sighting) int {
+		i, found := slices.BinarySearchFunc(all, s, func(a, b *pb.ColumnPresence) int {
 			return cmp.Or(cmp.Compare(a.Column, b.Column), cmp.Compare(a.Table, b.Table))
 		})
 		if !found {
@@ -30,9 +30,9 @@ func MergeSightings(all []*pb.Sighting, more ...*pb.Sighting) []*pb.Sighting {
 // from connectors.Changed. The error is nil if there is no such source.
 func VanishedColumn(manifest *pb.Manifest) (source string, err error) {
 	for _, src := range manifest.Sources {
-		for _, s := range src.Sightings {
-			sighting := connectors.Sighting{Column: s.Column, FirstWith: s.FirstWithMs, LastWithout: s.LastWithoutMs}
-			if err := sighting.Check(); err != nil {
+		for _, s := range src.Presences {
+			seen := connectors.ColumnPresence{Column: s.Column, FirstWith: s.FirstWithMs, LastWithout: s.LastWithoutMs}
+			if err := seen.Check(); err != nil {
 				return src.Name, err
 			}
 		}

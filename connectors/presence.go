@@ -6,25 +6,25 @@ import (
 	"time"
 )
 
-// Sighting says when the change events of one table have had a column, and when they have lacked it. It is
+// ColumnPresence says when the change events of one table have had a column, and when they have lacked it. It is
 // for sources whose columns have no ids, and may be added at any time. Times are the database's, in
 // milliseconds since 1970.
 //
-// The engine merges the sightings of all splits and runs, and stops the job if a column has vanished.
-type Sighting struct {
+// The engine merges the presences of all splits and runs, and stops the job if a column has vanished.
+type ColumnPresence struct {
 	Column      string
 	Table       uint32 // as in ChangeVersion
 	FirstWith   int64  // math.MaxInt64: no event has had the column
 	LastWithout int64  // math.MinInt64: no event has lacked it
 }
 
-// NewSighting returns the sighting of a column before any event.
-func NewSighting(column string, table uint32) Sighting {
-	return Sighting{Column: column, Table: table, FirstWith: math.MaxInt64, LastWithout: math.MinInt64}
+// NewColumnPresence returns the presence of a column before any event.
+func NewColumnPresence(column string, table uint32) ColumnPresence {
+	return ColumnPresence{Column: column, Table: table, FirstWith: math.MaxInt64, LastWithout: math.MinInt64}
 }
 
 // Check returns an error as from Changed if an event has lacked the column after another one had it.
-func (s Sighting) Check() error {
+func (s ColumnPresence) Check() error {
 	if s.LastWithout <= s.FirstWith {
 		return nil
 	}
