@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	// A part that begins with a digit might look like the revision of a SQL source.
+	// A part that begins with a digit might look like the suffix of a twin.
 	plainPart  = regexp.MustCompile(`^[a-zA-Z_]\w*$`)
 	notInNames = regexp.MustCompile(`[^\w.]`)
 )

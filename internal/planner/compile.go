@@ -30,8 +30,8 @@ type Start struct {
 	SourceBytes map[string]int64
 	// Resnapshot names the sources that this start reads again. Their columns may take new types.
 	Resnapshot []string
-	// Dropped has the columns that captured tables have lost, by the names of their sources without
-	// revisions. They are removed from the recorded columns.
+	// Dropped has the columns that captured tables have lost, by table name. They are removed from
+	// the recorded columns.
 	Dropped map[string][]string
 	// Rebuild names the views that are planned and built again, although they have not changed.
 	Rebuild []string

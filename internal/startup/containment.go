@@ -6,6 +6,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -78,15 +79,11 @@ func (c Containment) canBuildLater(manifest *pb.Manifest, n *plan.Node, failed [
 	return c.hasRepeatableInput(n, failed)
 }
 
-// holdsLastCopy reports whether a result that is being built replaces earlier rows, and is the only
-// holder of state with the effect of a stream. That is the case if it is built from the aggregation
-// of its earlier query. Setting it aside would release that state, and the stream may have expired.
+// holdsLastCopy reports whether a result that is being built is the only holder of earlier rows of a
+// stream, which may have expired. That is the case if it scans the aggregation of a changed or
+// removed view, or if it replaces rows of a source that cannot be read twice. Setting the result
+// aside would release these rows.
 func (c Containment) holdsLastCopy(manifest *pb.Manifest, n *plan.Node, failed []*plan.Node) bool {
-	isReplacement := func(o *pb.Output) bool { return o.Sink == n.Name && checkpoint.Reconciles(o) }
-	replacesView := n.View != nil && checkpoint.ReplacedViewOf(manifest, n.View.Name) != nil
-	if !replacesView && !slices.ContainsFunc(manifest.Outputs, isReplacement) {
-		return false
-	}
 	stays := map[*plan.Node]bool{}
 	for _, other := range c.Plan.Nodes {
 		if other.IsResult() && !slices.Contains(failed, other) {
@@ -97,12 +94,24 @@ func (c Containment) holdsLastCopy(manifest *pb.Manifest, n *plan.Node, failed [
 			})
 		}
 	}
+	mayExpire := func(x *plan.Node) bool {
+		return x.Source != nil && !isRepeatable(x) && !slices.Contains(manifest.Build.Sources, x.Name)
+	}
+	isReplacement := func(o *pb.Output) bool { return o.Sink == n.Name && checkpoint.Reconciles(o) }
+	replaces := slices.ContainsFunc(manifest.Outputs, isReplacement) ||
+		(n.View != nil && checkpoint.ReplacedViewOf(manifest, n.View.Name) != nil)
 	holds := false
 	c.Plan.WalkUpstream(n, func(x *plan.Node) bool {
-		if x.Source != nil && !isRepeatable(x) && !slices.Contains(manifest.Build.Sources, x.Name) {
-			holds = true
+		holds = holds || (replaces && mayExpire(x))
+		if x.Kind != plan.KindBackfill {
+			return true
 		}
-		return x.Kind != plan.KindBackfill || !stays[c.Plan.Nodes[x.Inputs[0]]]
+		c.Plan.WalkUpstream(x, func(scanned *plan.Node) bool {
+			holds = holds || mayExpire(scanned)
+			isStored := scanned.Kind == plan.KindArrange || operators.CanScan(scanned)
+			return !isStored || !stays[scanned]
+		})
+		return false
 	})
 	return holds
 }
@@ -164,9 +173,9 @@ func resultsFailedBy(p *plan.Plan, manifest *pb.Manifest, r *pb.Rejection) []*pl
 
 // resultsAfter returns the results downstream of the nodes with some names or labels, and their
 // readers.
-func resultsAfter(p *plan.Plan, operators ...string) (results []*plan.Node) {
+func resultsAfter(p *plan.Plan, names ...string) (results []*plan.Node) {
 	isNamed := map[string]bool{}
-	for _, name := range operators {
+	for _, name := range names {
 		isNamed[name] = name != ""
 	}
 	consumers := make([][]*plan.Node, len(p.Nodes))

@@ -33,6 +33,9 @@ func (f Flags) droppedColumns() map[string][]string {
 // findDroppedColumns returns a rejection for each column that a table has lost, if the stored plan
 // reads any of these.
 func (a *attempt) findDroppedColumns() (all []*pb.Rejection) {
+	if !hasProgress(a.resumed) { // the statements have been bound to the current columns
+		return nil
+	}
 	stored := a.facts.Stored
 	for _, source := range a.input.Sources {
 		name := source.Node.Name

@@ -29,7 +29,10 @@ func DueForRetry(flags Flags, last *pb.Manifest, now time.Time) (names []string)
 	}
 	for _, r := range checkpoint.FailedResults(last) {
 		mustWait := flags.UntilIdle && r.Failures > 1 // a short run may be one of thousands a day
-		if !checkpoint.IsDeclined(r) && (!mustWait || hasWaited(r, now) || flags.MaxBad > r.Failure.MaxBad) {
+		if checkpoint.IsDeclined(r) || r.Failure.Cause == pb.Rejection_DROPPED_COLUMN {
+			continue // its statement would not even compile, which would prevent the other retries
+		}
+		if !mustWait || hasWaited(r, now) || flags.MaxBad > r.Failure.MaxBad {
 			names = append(names, r.Name)
 		}
 	}
@@ -81,7 +84,7 @@ func (a *attempt) findRejections() error {
 	if len(all) > len(known) && a.storedContainment().CanSetAside(a.resumed, all) {
 		return rejected(all)
 	}
-	if vague != nil { // the next term would end with the same error
+	if vague != nil && hasProgress(a.resumed) { // the next term would end with the same error
 		return base.WithKind(base.Invalid, errors.New(vague[0].Error))
 	}
 	return nil
@@ -132,7 +135,7 @@ func newFailures(outline *plan.Plan, flags Flags, last *pb.Manifest) (failed []*
 				continue
 			}
 			seen[n] = true
-			failure := &pb.ResultFailure{Error: rejection.Error, MaxBad: flags.MaxBad}
+			failure := &pb.ResultFailure{Error: rejection.Error, Cause: rejection.Cause, MaxBad: flags.MaxBad}
 			failure.Views = viewsReadBy(was, n)
 			failure.Definition = definitionOf(was, failure.Views)
 			failure.Inputs, _ = requiredInputs(last, was, n) // CanSetAside has checked them
