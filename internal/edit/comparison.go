@@ -69,7 +69,7 @@ func compare(manifest *pb.Manifest, storedPlan *plan.Plan, next *planner.Graph, 
 	}}
 	c.stored, c.next = options.with(stored, ofStored), options.with(written, ofNext)
 	c.unrebuilt = options.with(written, ofNext)
-	options.ignoresRows = true
+	options.ignoresRows, options.isCommonTable = true, commonTables(stored, written)
 	c.formulas.stored, c.formulas.next = options.with(stored, ofStored), options.with(written, ofNext)
 	rebuilt := written.upstreamOf(func(n *plan.Node) bool { return n.View != nil && slices.Contains(facts.Rebuild, n.View.Name) })
 	c.next.isUnique = func(n *plan.Node) bool {
@@ -96,6 +96,20 @@ func (c *comparison) setFacts(facts Facts) {
 	c.facts.Sources = maps.Clone(facts.Sources) // Continue must be able to tell which ones the caller has added
 }
 
+// commonTables returns digester.isCommonTable.
+func commonTables(stored, next *graph) func(name string) bool {
+	var reads [2]map[string]bool
+	for i, g := range []*graph{stored, next} {
+		reads[i] = map[string]bool{}
+		for _, n := range g.Nodes {
+			if n.Source != nil {
+				reads[i][n.TableName()] = true
+			}
+		}
+	}
+	return func(name string) bool { return reads[0][name] && reads[1][name] }
+}
+
 func sourcesByDigest(g *graph) map[digest][]*plan.Node {
 	sources := map[digest][]*plan.Node{}
 	for _, n := range g.Nodes {
@@ -110,7 +124,7 @@ func sourcesByDigest(g *graph) map[digest][]*plan.Node {
 // downstream of that node is then invalid.
 func (c *comparison) isStale(s *plan.Node) bool {
 	switch {
-	case s.IsMirrored():
+	case s.IsMirrored(), s.Source != nil && s.Source.Constant:
 		return false
 	case s.Source != nil:
 		return c.isReread(s) || (c.provider(s) != nil && c.facts.Sources[s.Name] == nil)

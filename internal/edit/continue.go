@@ -79,6 +79,9 @@ func (f *follower) lineage(matches func(*plan.Node) bool) []*plan.Node {
 
 // continueSource places a source. Twins may be at different positions, so the sink must stay with its own.
 func (f *follower) continueSource(n, position *plan.Node) *placed {
+	if n.Source.Constant {
+		return f.continueConstant(n, position)
+	}
 	candidates := slices.Concat([]*plan.Node{position}, f.lineage(isSource), []*plan.Node{f.stored.named[n.Name]},
 		f.storedSources[sourceDigest(n)])
 	for _, s := range candidates {
@@ -93,6 +96,21 @@ func (f *follower) continueSource(n, position *plan.Node) *placed {
 			f.standFor(f.byInputs[key], n)
 		}
 		return f.byInputs[key]
+	}
+	return f.add(n)
+}
+
+// continueConstant places a constant. If the sink has already got the same rows, it must not get them again.
+func (f *follower) continueConstant(n, position *plan.Node) *placed {
+	for _, p := range f.copies[n] {
+		if p.stored != nil {
+			return p
+		}
+	}
+	for _, s := range slices.Concat([]*plan.Node{position}, f.lineage(isSource)) {
+		if s != nil && f.placed[s] == nil && f.continuesSource(n, s) {
+			return f.placeSource(n, s)
+		}
 	}
 	return f.add(n)
 }
@@ -175,7 +193,8 @@ func (f *follower) continueNode(n, position *plan.Node) *placed {
 	var inputs []*placed
 	for i, position := range f.positions(n, position) {
 		in := f.next.input(n, i)
-		if n.JoinsCurrentRows() && i == 1 { // the table needs all of its rows
+		isLookedUp, isConstant := n.JoinsCurrentRows() && i == 1, len(f.next.tablesOf(in)) == 0
+		if isLookedUp || isConstant { // the node needs all rows of such an input
 			inputs = append(inputs, f.build(in, needs{}))
 		} else {
 			inputs = append(inputs, f.current(in, position, false))
@@ -228,8 +247,8 @@ func (f *follower) whyNot(n, s *plan.Node, isSame bool) string {
 		return "it belongs to another table"
 	case n.JoinsCurrentRows() != s.JoinsCurrentRows():
 		return "it belonged to another kind of join"
-	case f.swapsInputs(n, s):
-		return "the tables of its join have changed places"
+	case f.losesTable(n, s) || f.swapsInputs(n, s):
+		return "its join has other tables, or has them in another order"
 	}
 	for i := range n.Inputs {
 		if why := f.whyNotKey(f.next.input(n, i), f.stored.input(s, i)); why != "" && n.GroupsByKey() {

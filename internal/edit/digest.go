@@ -3,6 +3,7 @@ package edit
 import (
 	"crypto/sha256"
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 
@@ -59,6 +60,8 @@ type digester struct {
 	// ignoresRows makes the digest of a column cover only its formula, and not the tables and conditions that
 	// determine its rows. Equal digests then mean that two plans compute a key in the same way.
 	ignoresRows bool
+	// isCommonTable reports whether both plans read a table. Only ignoresRows needs it.
+	isCommonTable func(name string) bool
 
 	relations map[*plan.Node]relation
 	rowsOf    map[*plan.Node]digest
@@ -141,7 +144,15 @@ func sourceDigest(n *plan.Node) digest {
 	if n.Source.Capture != nil {
 		key = n.Source.Capture.Key
 	}
-	return digestOf([]any{n.TableName(), n.Source.Identity, n.Source.Capture != nil, key})
+	return digestOf([]any{tableOf(n), n.Source.Identity, n.Source.Capture != nil, key})
+}
+
+// tableOf identifies the table of a source. A constant has a generated name, so its rows identify it.
+func tableOf(source *plan.Node) string {
+	if source.Source.Constant {
+		return source.Source.Identity
+	}
+	return source.TableName()
 }
 
 // conditions returns the predicates that a row must satisfy to pass a node.
@@ -330,17 +341,13 @@ func (d *digester) deriveColumn(n *plan.Node, name string) digest {
 	case n.Source != nil && d.ignoresRows:
 		return digestOf([]string{name})
 	case n.Source != nil:
-		return digestOf([]string{n.TableName(), name, d.typeClass(n, name)})
+		return digestOf([]string{tableOf(n), name, d.typeClass(n, name)})
+	case n.Kind == plan.KindUnion && d.ignoresRows:
+		return d.formulaOfUnion(n, name)
 	case n.Kind == plan.KindUnion:
 		var columns []digest
 		for _, in := range d.branches(n) {
 			columns = append(columns, d.column(in, name))
-		}
-		if d.ignoresRows { // a union may gain a branch that has the same formula
-			slices.Sort(columns)
-			if columns = slices.Compact(columns); len(columns) == 1 {
-				return columns[0]
-			}
 		}
 		return digestOf(n.Kind, columns...)
 	case n.Kind == plan.KindLateRows:
@@ -353,6 +360,22 @@ func (d *digester) deriveColumn(n *plan.Node, name string) digest {
 		return digestOf(name, d.producer(n))
 	}
 	return d.operand(n, name)
+}
+
+// formulaOfUnion identifies the distinct formulas of a column among the branches of a union. It omits the branches
+// over tables that an edit adds or removes, since these do not change how the other branches compute the column.
+func (d *digester) formulaOfUnion(n *plan.Node, name string) digest {
+	var formulas []digest
+	for _, in := range d.branches(n) {
+		if slices.ContainsFunc(slices.Collect(maps.Keys(d.tablesOf(in))), d.isCommonTable) {
+			formulas = append(formulas, d.column(in, name))
+		}
+	}
+	slices.Sort(formulas)
+	if formulas = slices.Compact(formulas); len(formulas) == 1 {
+		return formulas[0]
+	}
+	return digestOf(n.Kind, formulas...)
 }
 
 // producer identifies the operator that computes a column of n.

@@ -208,6 +208,13 @@ func (m *merger) continuesSource(n, s *plan.Node) bool {
 
 // backfill places a backfill that the next plan has.
 func (f *follower) backfill(n, s *plan.Node) *placed {
+	if s != nil && s.Kind == plan.KindUnion { // the edit has removed the other branches
+		for _, own := range f.stored.mainInputs(s, func(x *plan.Node) bool { return x.Kind == n.Kind }) {
+			if f.sameRows(n, own) {
+				s = own
+			}
+		}
+	}
 	if s != nil && s.Kind == n.Kind && !f.stale.has(s) && f.sameRows(n, s) {
 		table := f.follow(f.next.input(n, 0), f.stored.input(s, 0))
 		if table != nil && table.stored == f.stored.input(s, 0) && table.storedNames == nil {

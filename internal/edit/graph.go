@@ -104,6 +104,18 @@ func (g *graph) mainInputs(n *plan.Node, matches func(*plan.Node) bool) (found [
 	return found
 }
 
+// tablesOf returns the names of the tables from which the rows of a node stem. It omits constants, and the tables that
+// rows only look up.
+func (g *graph) tablesOf(n *plan.Node) map[string]bool {
+	tables := map[string]bool{}
+	for _, source := range g.mainInputs(n, isSource) {
+		if !source.Source.Constant {
+			tables[source.TableName()] = true
+		}
+	}
+	return tables
+}
+
 // nodeSet is a set of the nodes of one graph.
 type nodeSet []bool
 

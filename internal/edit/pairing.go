@@ -29,7 +29,7 @@ func (d *digester) features(n *plan.Node) features {
 		}
 		switch {
 		case x.Source != nil:
-			all[digestOf(x.TableName())] = true
+			all[digestOf(tableOf(x))] = true
 		case d.isStateful(x) && !passesRows(x):
 			options, _ := d.options(x)
 			all[digestOf(options)] = true
@@ -147,8 +147,29 @@ func (f *follower) isReserved(s *plan.Node) bool {
 	return f.placed[s] == nil && slices.Contains(slices.Collect(maps.Values(f.pairs(s.Kind))), s)
 }
 
-// swapsInputs reports whether an input of a join is closer to another input of the stored join than to the input at
-// its own position. The stored rows would then be on the wrong side.
+// losesTable reports whether a join has stored rows for one of its inputs that stem from a table which this input no
+// longer reads. New rows would be joined with these rows.
+func (c *comparison) losesTable(n, s *plan.Node) bool {
+	if len(n.Inputs) < 2 || len(n.Inputs) != len(s.Inputs) || n.JoinsCurrentRows() {
+		return false
+	}
+	for i := range n.Inputs {
+		tables := map[string]bool{}
+		for _, source := range c.next.mainInputs(c.next.input(n, i), isSource) {
+			tables[tableOf(source)] = true
+		}
+		for _, source := range c.stored.mainInputs(c.stored.input(s, i), isSource) {
+			if !tables[tableOf(source)] {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// swapsInputs detects the same fault as losesTable in a self-join. It reports whether an input of a
+// join is closer to another input of the stored join than to the input at its own position. The
+// stored rows would then be on the wrong side.
 func (c *comparison) swapsInputs(n, s *plan.Node) bool {
 	if len(n.Inputs) < 2 || len(n.Inputs) != len(s.Inputs) {
 		return false

@@ -61,8 +61,7 @@ func (m *merger) unpairReaders() {
 		for _, in := range n.Inputs {
 			m.readsBuiltView[id] = m.readsBuiltView[id] || m.readsBuiltView[in] || (isBuilt[in] && !isOwnKey)
 		}
-		appends := n.Sink != nil && !holdsResult(n) // it would get the rows of the view a second time
-		if s := m.unchanged[n]; s != nil && m.readsBuiltView[id] && !appends {
+		if s := m.unchanged[n]; s != nil && m.readsBuiltView[id] && m.followsBuiltView(n) {
 			delete(m.unchanged, n)
 			delete(m.successor, s)
 		}
@@ -70,6 +69,16 @@ func (m *merger) unpairReaders() {
 			isBuilt[id], isBuilt[m.next.input(n, 0).Inputs[0]] = true, true
 		}
 	}
+}
+
+// followsBuiltView reports whether a result switches to the new rows of a view. A sink that appends would get these
+// rows a second time, so it switches only if it looks them up.
+func (m *merger) followsBuiltView(result *plan.Node) bool {
+	if result.Sink == nil || holdsResult(result) {
+		return true
+	}
+	looksUp := func(n *plan.Node) bool { return n.JoinsCurrentRows() && m.readsBuiltView[n.Inputs[1]] }
+	return m.next.upstream(result, looksUp) != nil
 }
 
 func viewsByName(g *graph) map[string]*plan.Node {
@@ -376,7 +385,15 @@ func (m *merger) keepSource(s *plan.Node) *placed {
 	if p := m.placed[s]; p != nil {
 		return p
 	}
-	n := m.provider(s)
+	p := m.placeSource(m.provider(s), s)
+	if s.Source.Constant && p.next.Name != s.Name { // its provider may belong to an unrelated statement
+		p.node.Owner, p.node.At = s.Owner, s.At
+	}
+	return p
+}
+
+// placeSource places a source of the next plan at the position of a stored source.
+func (m *merger) placeSource(n, s *plan.Node) *placed {
 	p := m.newPlaced(n)
 	if isPlainCopy(n) != isPlainCopy(s) { // its readers have been planned for the form that it had
 		*p.node.Source = *s.Source

@@ -177,6 +177,9 @@ func (r *reporter) continuedSink(n *plan.Node, x *result) {
 	switch {
 	case x.rule == continued && r.repeatsRows(n, x.was):
 		r.note(n, "", Dropped, "it gets all rows again as inserts, and no deletes for the rows that it has published")
+	case x.rule == continued && r.plan.newScans(n) != nil: // it may have read that view before an earlier edit
+		r.note(n, "", Dropped, "it gets all rows of %q, even if it has published them before, and no deletes for its "+
+			"earlier rows", r.plan.scanned(r.plan.newScans(n)[0]).View.Name)
 	case !r.retractsPublished(n, x):
 		r.note(n, "", Dropped, "rows that it has published may stay, and deletes may not match them: its query has "+
 			"changed, and can no longer retract them")
@@ -205,8 +208,7 @@ func (r *reporter) continuedSink(n *plan.Node, x *result) {
 	}
 }
 
-// repeatsRows reports whether a sink reads input from its beginning that its stored sink has read before, either from
-// a source or through a view.
+// repeatsRows reports whether a sink reads input from its beginning that its stored sink has read before.
 func (r *reporter) repeatsRows(n, s *plan.Node) bool {
 	wasRead := map[digest]bool{}
 	for _, source := range r.stored.mainInputs(s, isSource) {
@@ -217,7 +219,7 @@ func (r *reporter) repeatsRows(n, s *plan.Node) bool {
 			return true
 		}
 	}
-	return r.rescansInput(r.plan, n, s)
+	return false
 }
 
 // checkDestination reports a new or moved sink whose destination has rows of an earlier sink. A sink of a changelog

@@ -58,6 +58,7 @@ func (r *reporter) noteOperator(n, s *plan.Node) {
 	case s != nil && s.Window != nil && s.Window.Lateness < n.Window.Lateness:
 		r.note(n, "", Changed, "its lateness was %s and is %s: a late row starts its window again if the window's state "+
 			"has been removed already", s.Window.Lateness, n.Window.Lateness)
+	case s == nil && n.JoinsCurrentRows() && !isShown: // it gets all rows of the table that it looks up
 	case s == nil && n.Inexact && r.continuesIn[n] != nil && (isShown || r.plan.of(r.continuesIn[n]).stored != nil):
 		r.note(n, "", New, "%s starts empty and sees only rows from now on", r.ofMerged.pronoun(n))
 	case !isShown: // its result says all that matters

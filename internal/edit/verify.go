@@ -85,16 +85,21 @@ func (m *merger) verify(p *merged) (err error) {
 	return err
 }
 
-// rescansInput reports whether a node of the merged plan gets all rows of a view whose tables its stored node has read
-// before. That happens to a sink that continues, if the program changes a view that it reads.
-func (m *merger) rescansInput(p *merged, n, s *plan.Node) bool {
-	scansView := func(x *plan.Node) bool {
+// newScans returns the backfills of views that the program has added to the input of a node. If the node continues,
+// these belong to views that it did not read before, or that have changed.
+func (p *merged) newScans(n *plan.Node) []*plan.Node {
+	return p.mainInputs(n, func(x *plan.Node) bool {
 		isAddedByProgram := p.of(x).stored == nil && p.of(x).next != nil
 		return x.Kind == plan.KindBackfill && isAddedByProgram && p.scanned(x).View != nil
-	}
-	for _, backfill := range p.mainInputs(n, scansView) {
-		for _, source := range p.mainInputs(backfill, isSource) {
-			if !source.Source.Constant && slices.ContainsFunc(m.stored.mainInputs(s, isSource), source.IsTwinOf) {
+	})
+}
+
+// rescansInput reports whether a node gets all rows of a view over a table that its stored node has read before.
+func (m *merger) rescansInput(p *merged, n, s *plan.Node) bool {
+	for _, backfill := range p.newScans(n) {
+		wasRead := m.stored.tablesOf(s)
+		for table := range p.tablesOf(backfill) {
+			if wasRead[table] {
 				return true
 			}
 		}

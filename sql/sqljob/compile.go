@@ -353,7 +353,8 @@ func (c *compiler) view(r *relation) (*view, error) {
 // checkInputs refuses an INSERT that continues at its position, but has gained an input that the job has
 // read before: it would miss the earlier rows. A captured table is exempt, because it is read again.
 func (c *compiler) checkInputs(q *result) (err error) {
-	before := slices.Clone(cmp.Or(c.earlier[keyOf(q.Query)], &plan.Query{}).Continues)
+	earlier := cmp.Or(c.earlier[keyOf(q.Query)], &plan.Query{})
+	before := slices.Clone(earlier.Continues)
 	resumes, inputs := before != nil, []string{}
 	for _, s := range q.Scans {
 		t := q.tables[s.Table]
@@ -366,8 +367,10 @@ func (c *compiler) checkInputs(q *result) (err error) {
 		}
 		inputs = append(inputs, input)
 		wasRead := source == nil || (!t.Changing && c.EarlierInput(source.name).Columns.Schema != nil)
-		isScanned := c.backfills(q, t) || (q.OnlyLooksUp(t.ID) && !q.needsTime(t))
-		if c.viewTables[t] != nil && isScanned && !c.continuesWith(q, t) { // connect provides its stored rows
+		// connect provides the stored rows of a view. All reads by a statement share one scan, except for lookups.
+		isFirstScan := c.backfills(q, t) && !slices.Contains(earlier.Continues, input)
+		isLookedUp := q.OnlyLooksUp(t.ID) && !q.needsTime(t)
+		if c.viewTables[t] != nil && (isFirstScan || isLookedUp) && !c.continuesWith(q, t) {
 			wasRead = false
 		}
 		if i := slices.Index(before, input); i >= 0 {

@@ -125,7 +125,7 @@ func TestAnAppendingInsertCannotGainInputs(t *testing.T) {
 	for _, c := range []struct{ was, now, refused string }{
 		{"select v from t;", "select v from t; insert into o select 2 * v from t;", `rows of "t"`},
 		{"from t;", "from t join d using (k);", `rows of "d"`},
-		{"count(*)", "2 * count(*)", `rows of "a"`},
+		{"select * from a;", "select * from a union all select k, 2 * n from a;", `rows of "a"`},
 		{"from t;", "from t join unread using (k);", ""},
 		{"select v from t;", "select v + 1 from t where v > 0;", ""},
 	} {
