@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
@@ -13,7 +14,7 @@ import (
 // Accumulators are stored under names that never change; see plan.Agg.State. An aggregate that an edit
 // adds gets a name that no stored row has, and so reads as empty.
 
-// hasAccumulators reports whether a node stores its aggregates. An over computes them from stored rows.
+// hasAccumulators reports whether a node stores its aggregates. For an over, see keepsRunningResults.
 func hasAccumulators(n *plan.Node) bool { return n.Aggregate != nil || n.Window != nil }
 
 // callOf returns everything that determines the state of an aggregate of n, as one expression.
@@ -82,6 +83,35 @@ func (c *comparison) whyNotAggregates(n, s *plan.Node, m aggregateMatch) string 
 		return "none of its aggregates continues"
 	}
 	return ""
+}
+
+// countsBranchesApart reports whether a stored node aggregates literals that tag the branches of a
+// union, as INTERSECT does. Its accumulators would be wrong if two branches had changed places.
+func (c *comparison) countsBranchesApart(s *plan.Node) bool {
+	for k := range s.Aggs() {
+		if c.formulas.stored.isTag[c.formulas.stored.accumulator(s, k)] {
+			return true
+		}
+	}
+	return false
+}
+
+// keepsRunningResults reports whether an over can use the accumulators of a stored over. A frame with an unbounded
+// start has these instead of its rows, and stores them by position.
+func (c *comparison) keepsRunningResults(n, s *plan.Node) bool {
+	isAccumulator := func(column *pb.Column) bool { return column.Aggregate != nil }
+	if !s.Over.AppendOnly || !slices.ContainsFunc(c.stored.tables[s.Name][0].Columns, isAccumulator) {
+		return true
+	}
+	if len(n.Aggs()) != len(s.Aggs()) {
+		return false
+	}
+	for k := range n.Aggs() {
+		if c.formulas.next.accumulator(n, k) != c.formulas.stored.accumulator(s, k) {
+			return false
+		}
+	}
+	return true
 }
 
 // nameAccumulators gives the aggregates of a node the accumulators of the stored node that it continues.

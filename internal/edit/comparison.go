@@ -19,6 +19,7 @@ type comparison struct {
 	stored, next *digester
 	unrebuilt    *digester                        // like next, but as if Facts.Rebuild were empty
 	formulas     struct{ stored, next *digester } // with digester.ignoresRows
+	unsided      struct{ stored, next *digester } // with digester.ignoresSides too
 	bound        *planner.Graph                   // the next plan
 	typed        []*planner.Node                  // its nodes
 
@@ -71,6 +72,8 @@ func compare(manifest *pb.Manifest, storedPlan *plan.Plan, next *planner.Graph, 
 	c.unrebuilt = options.with(written, ofNext)
 	options.ignoresRows, options.isCommonTable = true, commonTables(stored, written)
 	c.formulas.stored, c.formulas.next = options.with(stored, ofStored), options.with(written, ofNext)
+	options.ignoresSides = true
+	c.unsided.stored, c.unsided.next = options.with(stored, ofStored), options.with(written, ofNext)
 	rebuilt := written.upstreamOf(func(n *plan.Node) bool { return n.View != nil && slices.Contains(facts.Rebuild, n.View.Name) })
 	c.next.isUnique = func(n *plan.Node) bool {
 		return rebuilt.has(n) && n.Source == nil && stored.named[n.Name] == nil

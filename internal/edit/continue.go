@@ -247,13 +247,18 @@ func (f *follower) whyNot(n, s *plan.Node, isSame bool) string {
 		return "it belongs to another table"
 	case n.JoinsCurrentRows() != s.JoinsCurrentRows():
 		return "it belonged to another kind of join"
-	case f.losesTable(n, s) || f.swapsInputs(n, s):
+	case f.losesTable(n, s) || f.takesOthersRole(n, s):
 		return "its join has other tables, or has them in another order"
+	case n.Over != nil && !f.keepsRunningResults(n, s):
+		return "its window functions have changed"
 	}
 	for i := range n.Inputs {
 		if why := f.whyNotKey(f.next.input(n, i), f.stored.input(s, i)); why != "" && n.GroupsByKey() {
 			return why
 		}
+	}
+	if hasAccumulators(n) && f.countsBranchesApart(s) {
+		return "it counts the branches of a set operation apart, and these have changed"
 	}
 	if hasAccumulators(n) {
 		return f.whyNotAggregates(n, s, f.matchAggregates(n, s))

@@ -60,12 +60,17 @@ type digester struct {
 	// ignoresRows makes the digest of a column cover only its formula, and not the tables and conditions that
 	// determine its rows. Equal digests then mean that two plans compute a key in the same way.
 	ignoresRows bool
+	// ignoresSides also omits the joins that a column has passed, so that reordering joins does not change it.
+	ignoresSides bool
 	// isCommonTable reports whether both plans read a table. Only ignoresRows needs it.
 	isCommonTable func(name string) bool
 
 	relations map[*plan.Node]relation
 	rowsOf    map[*plan.Node]digest
 	columns   map[nodeColumn]digest
+	isLiteral map[digest]bool // the formulas that read no column
+	// isTag has the formulas that depend on a literal which differs among the branches of a union.
+	isTag map[digest]bool
 }
 
 type nodeColumn struct {
@@ -79,6 +84,8 @@ func (d digester) with(g *graph, functions map[*plan.Node]function) *digester {
 	d.relations = map[*plan.Node]relation{}
 	d.rowsOf = map[*plan.Node]digest{}
 	d.columns = map[nodeColumn]digest{}
+	d.isLiteral = map[digest]bool{}
+	d.isTag = map[digest]bool{}
 	return &d
 }
 
@@ -366,16 +373,26 @@ func (d *digester) deriveColumn(n *plan.Node, name string) digest {
 // over tables that an edit adds or removes, since these do not change how the other branches compute the column.
 func (d *digester) formulaOfUnion(n *plan.Node, name string) digest {
 	var formulas []digest
+	var differs, hasLiteral, hasTag bool
 	for _, in := range d.branches(n) {
+		own := d.column(in, name)
+		differs = differs || own != d.column(d.input(n, 0), name)
+		hasLiteral = hasLiteral || d.isLiteral[own]
+		hasTag = hasTag || d.isTag[own]
 		if slices.ContainsFunc(slices.Collect(maps.Keys(d.tablesOf(in))), d.isCommonTable) {
-			formulas = append(formulas, d.column(in, name))
+			formulas = append(formulas, own)
 		}
 	}
 	slices.Sort(formulas)
-	if formulas = slices.Compact(formulas); len(formulas) == 1 {
-		return formulas[0]
+	formulas = slices.Compact(formulas)
+	formula := digestOf(n.Kind, formulas...)
+	if len(formulas) == 1 {
+		formula = formulas[0]
 	}
-	return digestOf(n.Kind, formulas...)
+	if hasTag || (differs && hasLiteral) {
+		d.isTag[formula] = true
+	}
+	return formula
 }
 
 // producer identifies the operator that computes a column of n.
@@ -446,7 +463,16 @@ func (d *digester) expression(n *plan.Node, e plan.Expr) digest {
 		operands = append(operands, d.expression(n, arg))
 	}
 	e.Args, e.Name = nil, ""
-	return digestOf(e, operands...)
+	result := digestOf(e, operands...)
+	if !d.ignoresRows {
+		return result
+	}
+	d.isLiteral[result] = true
+	for _, operand := range operands {
+		d.isLiteral[result] = d.isLiteral[result] && d.isLiteral[operand]
+		d.isTag[result] = d.isTag[result] || d.isTag[operand]
+	}
+	return result
 }
 
 // operand identifies a column of the input of n.
@@ -465,7 +491,7 @@ func (d *digester) operand(n *plan.Node, name string) digest {
 		return digestOf([]any{n.Name, side, name})
 	}
 	column := d.column(d.input(n, side), name)
-	if n.Join != nil { // both sides may read the same source
+	if n.Join != nil && !d.ignoresSides { // both sides may read the same source
 		return digestOf(side, column)
 	}
 	return column

@@ -24,6 +24,10 @@
 //     pairing.go. A node that continues under another definition is marked inexact, and rules 1 and 2
 //     never use it for a view. A node that cannot continue starts empty, which is a loss.
 //
+// A stateful node continues only if its stored state still means the same. Its kind, its window and the
+// formula of its key must be unchanged. The inputs of a join must keep their tables and their roles, the
+// branches of a set operation their rows, and a running total its functions; see whyNot.
+//
 // A sink with a key is built by rules 2 and 3. Unless it has plan.SinkSpec.EqualsQuery, it continues by
 // rule 4 instead if the build would lose something.
 //

@@ -90,8 +90,9 @@ type merger struct {
 
 // scope holds the state of a merge that concerns only one result.
 type scope struct {
-	reads map[*plan.Node]bool // the result, and the nodes upstream
-	built map[buildKey]*placed
+	result *plan.Node
+	reads  map[*plan.Node]bool // the result, and the nodes upstream
+	built  map[buildKey]*placed
 }
 
 // merge applies the rules to each result. If it has added constraints, the caller must merge again.
@@ -139,7 +140,7 @@ func (m *merger) place(n *plan.Node) *result {
 		return r
 	}
 	defer func(outer scope) { m.scope = outer }(m.scope) // a result may need a view that has yet to be placed
-	m.scope = scope{reads: map[*plan.Node]bool{}, built: map[buildKey]*placed{}}
+	m.scope = scope{result: n, reads: map[*plan.Node]bool{}, built: map[buildKey]*placed{}}
 	m.next.WalkUpstream(n, func(x *plan.Node) bool {
 		m.reads[x] = true
 		return true

@@ -167,24 +167,53 @@ func (c *comparison) losesTable(n, s *plan.Node) bool {
 	return false
 }
 
-// swapsInputs detects the same fault as losesTable in a self-join. It reports whether an input of a
-// join is closer to another input of the stored join than to the input at its own position. The
-// stored rows would then be on the wrong side.
-func (c *comparison) swapsInputs(n, s *plan.Node) bool {
-	if len(n.Inputs) < 2 || len(n.Inputs) != len(s.Inputs) {
+// takesOthersRole detects the fault of losesTable among joins that read the same table. It reports whether the rows
+// that a join has stored may now belong to another input, or to another join.
+func (f *follower) takesOthersRole(n, s *plan.Node) bool {
+	if len(n.Inputs) < 2 || len(n.Inputs) != len(s.Inputs) || n.JoinsCurrentRows() {
 		return false
 	}
-	var next, stored []*plan.Node
+	stored, next := f.unsided.stored, f.unsided.next
+	before, after := stored.countPredicates(f.was), next.countPredicates(f.result)
 	for i := range n.Inputs {
-		next, stored = append(next, c.next.input(n, i)), append(stored, c.stored.input(s, i))
-	}
-	between := c.distances(next, stored)
-	for i := range next {
-		for k := range stored {
-			if between[i][k] < between[i][i] && between[i][k] < between[k][k] {
+		in, was := f.next.input(n, i), f.stored.input(s, i)
+		kept := next.countPredicates(in)
+		for predicate := range stored.countPredicates(was) {
+			if kept[predicate] == 0 && after[predicate] >= before[predicate] { // it has moved, and has not been removed
 				return true
 			}
 		}
 	}
 	return false
+}
+
+// countPredicates counts the nodes, among n and the nodes upstream, that apply each filter or join condition. n may be
+// nil.
+func (d *digester) countPredicates(n *plan.Node) map[digest]int {
+	counts := map[digest]int{}
+	if n == nil {
+		return counts
+	}
+	d.WalkUpstream(n, func(x *plan.Node) bool {
+		for _, predicate := range d.predicates(x) {
+			counts[predicate]++
+		}
+		return true
+	})
+	return counts
+}
+
+// predicates returns the conditions of a filter, or one digest for the options and conditions of a join. Neither
+// depends on the joins that the rows have passed before.
+func (d *digester) predicates(n *plan.Node) []digest {
+	if n.Join == nil {
+		return d.conditions(n)
+	}
+	options, operands := d.options(n)
+	for i := range n.Inputs {
+		for _, name := range d.key(d.input(n, i)) {
+			operands = append(operands, d.column(d.input(n, i), name))
+		}
+	}
+	return []digest{digestOf(options, operands...)}
 }

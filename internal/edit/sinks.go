@@ -177,6 +177,8 @@ func (r *reporter) continuedSink(n *plan.Node, x *result) {
 	switch {
 	case x.rule == continued && r.repeatsRows(n, x.was):
 		r.note(n, "", Dropped, "it gets all rows again as inserts, and no deletes for the rows that it has published")
+	case x.rule == continued && r.replacesConstant(n, x.was):
+		r.note(n, "", Dropped, "it gets all rows of a changed constant, even if it has published them before")
 	case x.rule == continued && r.plan.newScans(n) != nil: // it may have read that view before an earlier edit
 		r.note(n, "", Dropped, "it gets all rows of %q, even if it has published them before, and no deletes for its "+
 			"earlier rows", r.plan.scanned(r.plan.newScans(n)[0]).View.Name)
@@ -220,6 +222,15 @@ func (r *reporter) repeatsRows(n, s *plan.Node) bool {
 		}
 	}
 	return false
+}
+
+// replacesConstant reports whether a sink loses one constant, such as a VALUES list, and gains another.
+func (r *reporter) replacesConstant(n, s *plan.Node) bool {
+	isConstant := func(x *plan.Node) bool { return x.Source != nil && x.Source.Constant }
+	isLost := func(x *plan.Node) bool { return r.plan.placedAs[x] == nil }
+	isNew := func(x *plan.Node) bool { return r.plan.of(x).stored == nil }
+	return slices.ContainsFunc(r.stored.mainInputs(s, isConstant), isLost) &&
+		slices.ContainsFunc(r.plan.mainInputs(n, isConstant), isNew)
 }
 
 // checkDestination reports a new or moved sink whose destination has rows of an earlier sink. A sink of a changelog
