@@ -30,7 +30,7 @@ const (
 	reportInterval    = 30 * time.Second
 
 	healthMetrics          = 6 // each has an alarm
-	problemMetrics         = 5 // these have an alarm too, but no data in a healthy job without a slot
+	problemMetrics         = 4 // these have an alarm too, but no data in a healthy job without a slot
 	scalingMetrics         = 1 // target tracking creates two alarms for it
 	invocationAlarmMetrics = 2
 )
