@@ -137,6 +137,7 @@ type editTrial struct {
 	versions map[string]string          // the current query of each result; empty: it is absent
 	allowed  map[string]map[string]bool // the answers that each result may show
 	shown    map[string][]string        // the queries whose answers it may show, in terms of the tables
+	ids      map[string]uint64          // of the results, since an edit last changed them
 	term     uint64                     // the last one before the current queries were deployed
 	settled  bool                       // the first start has caught up; until then, views may be incomplete
 	writes   int                        // since the job last caught up
@@ -146,10 +147,11 @@ type editTrial struct {
 	tasks    atomic.Int64               // of invocations that have fanned out
 }
 
-// Every state that a view or a keyed sink shows is Postgres' answer to its old or its new definition, and no
-// edit needs a flag. Processes are killed in the middle of builds, and further edits overtake them. Each edit
-// is deployed as one process, as short runs, as a cluster or as invocations. In the end, the edits have left
-// little more state than a fresh start has.
+// Every state that a view or a keyed sink shows is Postgres' answer to its old or its new
+// definition, no edit needs a flag, and none builds a result again that it leaves alone. Processes
+// are killed in the middle of builds, and further edits overtake them. Each edit is deployed as one
+// process, as short runs, as a cluster or as invocations. In the end, the edits have left little
+// more state than a fresh start has.
 func TestRandomEdits(t *testing.T) {
 	tier.Integration(t)
 	server := servertest.StartPostgres(t)
@@ -178,6 +180,7 @@ func newEditTrial(t *testing.T, db *servertest.Database, seed uint64) *editTrial
 	c.versions = map[string]string{"totals": editable["totals"][0], "pairs": editable["pairs"][0], "history": history,
 		"last_write": lastWrite, "joined": editable["joined"][0], "weights": weights, "star": star}
 	c.copies, c.counts = map[string]int{}, map[string]int{}
+	c.ids = map[string]uint64{}
 	c.allowed, c.shown = map[string]map[string]bool{}, map[string][]string{}
 	db.Exec(`create table orders (id int primary key, k int, v int, w int);
 		create table kinds (id int primary key, weight int, size int);
@@ -203,6 +206,7 @@ func (c *editTrial) play(edits int) {
 	c.Opt.Partitions = 4
 	c.deploy("process")
 	c.settle()
+	c.checkIDs()
 	c.Opt.Partitions = 0 // a cluster may change their number
 	modes, names := []string{"process", "short", "cluster", "invocation"}, slices.Sorted(maps.Keys(editable))
 	for i := range edits {
@@ -218,6 +222,7 @@ func (c *editTrial) play(edits int) {
 			c.publishReplacement()
 		}
 		c.versions[name] = query
+		c.forgetIDs(name)
 		c.deploy(modes[i%len(modes)])
 		c.T.Logf("edit %d (%s, %d lanes, rate %d, memory %d) of %s: %s", i, c.mode, c.Opt.Lanes, c.Opt.Rate, c.Opt.Memory,
 			name, c.versions[name])
@@ -225,14 +230,40 @@ func (c *editTrial) play(edits int) {
 		for range c.r.IntN(4) {
 			c.write()
 			c.awaitCheckpoint()
+			c.checkIDs()
 			c.disturb()
 		}
 		if c.r.IntN(3) > 0 {
 			c.settle()
+			c.checkIDs()
 			c.expire()
 		}
 	}
 	c.settle()
+	c.checkIDs()
+}
+
+// forgetIDs allows an edited result and its readers to be built again.
+func (c *editTrial) forgetIDs(edited string) {
+	for name, query := range c.versions {
+		if name == edited || strings.Contains(query, "from "+edited) {
+			delete(c.ids, name)
+		}
+	}
+}
+
+// checkIDs fails if a result has got a new id, and so has been built again, although no edit has changed it. The
+// current queries must have been committed.
+func (c *editTrial) checkIDs() {
+	for _, r := range c.Manifest().Results {
+		id, isKnown := c.ids[r.Name]
+		if isKnown && id != r.Id {
+			c.T.Fatalf("%s has been built again, although the edits have left it alone", r.Name)
+		} else if isKnown {
+			c.counts["checks of untouched results"]++
+		}
+		c.ids[r.Name] = r.Id
+	}
 }
 
 // publishReplacement stops the job, after it has published any finished build of the sink. A sink cannot be
