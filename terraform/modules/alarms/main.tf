@@ -11,14 +11,14 @@ locals {
   runbook = "https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md"
 
   alarms = {
-    lag              = { metric = "LagSeconds", statistic = "Maximum", text = "is behind its input" }
-    stalled          = { metric = "StalledSeconds", statistic = "Maximum", text = "is not committing its work" }
-    slow-sink        = { metric = "SinkDelaySeconds", statistic = "Maximum", text = "has a slow sink, which the field Sink of its log names" }
-    failed           = { metric = "Failed", statistic = "Maximum", text = "has failed, or its bucket is damaged" }
-    dead-letters     = { metric = "DeadLetters", statistic = "Sum", text = "has rejected records" }
-    failing-rows     = { metric = "FailingRows", statistic = "Maximum", text = "fails on some current rows" }
-    late-rows        = { metric = "LateRows", statistic = "Sum", text = "has dropped late rows" }
-    files-set-aside  = { metric = "FilesSetAside", statistic = "Maximum", text = "cannot read some input files" }
+    lag             = { metric = "LagSeconds", statistic = "Maximum", text = "is behind its input" }
+    stalled         = { metric = "StalledSeconds", statistic = "Maximum", text = "is not committing its work" }
+    slow-sink       = { metric = "SinkDelaySeconds", statistic = "Maximum", text = "has a slow sink, which the field Sink of its log names" }
+    failed          = { metric = "Failed", statistic = "Maximum", text = "has failed, or its bucket is damaged" }
+    dead-letters    = { metric = "DeadLetters", statistic = "Sum", text = "has rejected records" }
+    failing-rows    = { metric = "FailingRows", statistic = "Maximum", text = "fails on some current rows" }
+    late-rows       = { metric = "LateRows", statistic = "Sum", text = "has dropped late rows" }
+    files-set-aside = { metric = "FilesSetAside", statistic = "Maximum", text = "cannot read some input files" }
 
     retained-log-bytes   = { metric = "RetainedLogBytes", statistic = "Maximum", text = "makes a database retain a large log", entry = "retained-log" }
     retained-log-percent = { metric = "RetainedLogPercent", statistic = "Maximum", text = "may soon lose its replication slot", entry = "retained-log" }
