@@ -148,11 +148,7 @@ func RunLarge(ctx context.Context, c LargeCase) (r LargeResult, err error) {
 	defer stop()
 	watched := make(chan int64, 1)
 	mark.burst = func() { snapshots.committed(mark.delivered.Load(), c.Burst) }
-	progressed := mark.done
-	if c.Whole {
-		progressed = mark.delivered.Load
-	}
-	go func() { watched <- await(work, progressed, c.Keys+c.Rows, stop) }()
+	go func() { watched <- await(work, mark.done, c.Keys+c.Rows, stop) }()
 	_, err = run.Run(work, c.job(&mark, func() {
 		first.now(func() { r.Reads = Sum{log.reads.Load(), log.readBytes.Load()} })
 	}, func() { committed.now(nil) }),
@@ -161,12 +157,13 @@ func RunLarge(ctx context.Context, c LargeCase) (r LargeResult, err error) {
 			Bucket:          c.Bucket,
 			Memory:          c.Memory,
 			Checkpoint:      c.Checkpoint,
+			UntilIdle:       c.Whole,
 			Retain:          -1,
 			CacheDir:        c.Cache,
 			FailOnBadRecord: true,
 			OnSnapshot:      snapshots.phase,
 		})
-	// The source is unbounded, so cancellation by the watcher is the normal end.
+	// The source is unbounded, so cancellation by the watcher is a normal end.
 	stop()
 	<-watched
 	if errors.Is(err, context.Canceled) && ctx.Err() == nil {
