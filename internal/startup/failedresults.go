@@ -29,8 +29,8 @@ func DueForRetry(flags Flags, last *pb.Manifest, now time.Time) (names []string)
 	}
 	for _, r := range checkpoint.FailedResults(last) {
 		mustWait := flags.UntilIdle && r.Failures > 1 // a short run may be one of thousands a day
-		if checkpoint.IsDeclined(r) || r.Failure.Cause == pb.Rejection_DROPPED_COLUMN {
-			continue // its statement would not even compile, which would prevent the other retries
+		if checkpoint.IsDeclined(r) {
+			continue // each listing of its mirror decides that
 		}
 		if !mustWait || hasWaited(r, now) || flags.MaxBad > r.Failure.MaxBad {
 			names = append(names, r.Name)
