@@ -46,11 +46,16 @@ func (d *Driver) commit(ctx context.Context, body *pb.Manifest) error {
 // checkNewest compares Options.Unchecked with BACKUP, once. It must have returned before the first
 // commit, which would overwrite the evidence of an outdated CURRENT. It is safe for concurrent use.
 func (d *Driver) checkNewest(ctx context.Context) error {
-	d.checked.Do(func() {
+	// Other callers wait on a channel, because a virtual clock stands still while they wait for a lock.
+	isFirst := false
+	d.checked.Do(func() { isFirst, d.checkDone = true, make(chan struct{}) })
+	if isFirst {
 		if d.opt.Unchecked != nil {
 			d.backup, d.checkErr = d.store.CheckNewest(ctx, d.opt.Unchecked)
 		}
-	})
+		close(d.checkDone)
+	}
+	<-d.checkDone
 	return d.checkErr
 }
 

@@ -83,25 +83,26 @@ func (o Options) withDefaults() Options {
 
 // Driver runs one term of a coordinator: a Machine and the I/O around it.
 type Driver struct {
-	store    *checkpoint.Store
-	opt      Options
-	version  objstore.Version // of CURRENT after the last commit; used by one commit at a time
-	manifest atomic.Pointer[pb.Manifest]
-	stop     chan struct{}
-	drain    atomic.Bool  // drain the job before it stops
-	claimed  bool         // this process has committed its term; used by one commit at a time
-	list     bool         // the bucket must be listed for garbage after the next commit
-	backup   *pb.Manifest // the manifest in BACKUP, if this process has read or written it
-	sequence uint64       // of the last commit; used by one commit at a time
-	sweep    func()       // lists the bucket for garbage, in the background
-	once     sync.Once
-	checked  sync.Once // see checkNewest
-	checkErr error
-	arrived  chan connection
-	calls    chan func(*Machine, time.Time)
-	done     chan struct{}          // closed when Run returns
-	replan   atomic.Pointer[Replan] // as in End
-	listings listingHealth
+	store     *checkpoint.Store
+	opt       Options
+	version   objstore.Version // of CURRENT after the last commit; used by one commit at a time
+	manifest  atomic.Pointer[pb.Manifest]
+	stop      chan struct{}
+	drain     atomic.Bool  // drain the job before it stops
+	claimed   bool         // this process has committed its term; used by one commit at a time
+	list      bool         // the bucket must be listed for garbage after the next commit
+	backup    *pb.Manifest // the manifest in BACKUP, if this process has read or written it
+	sequence  uint64       // of the last commit; used by one commit at a time
+	sweep     func()       // lists the bucket for garbage, in the background
+	once      sync.Once
+	checked   sync.Once     // see checkNewest
+	checkDone chan struct{} // closed when that check has ended
+	checkErr  error
+	arrived   chan connection
+	calls     chan func(*Machine, time.Time)
+	done      chan struct{}          // closed when Run returns
+	replan    atomic.Pointer[Replan] // as in End
+	listings  listingHealth
 
 	listeners atomic.Pointer[map[string]string] // see Listeners
 }
