@@ -27,6 +27,7 @@ type Capture struct {
 	Log         string // identifies the change log; it is compared within a process and never stored
 	ChangesOnly bool   // there is no snapshot, so the job never sees the whole table
 	InsertsOnly bool   // the source is an append-only stream of inserted rows, without Changes
+	HasTimes    bool   // the reader supports CapturedTable.NeedsTimes
 	// UnenforcedKey means that the table may violate the key of its ChangeSchema. The source deletes a row
 	// before it inserts the next one with that key, so the job stops at an OpInsert of a key that it has.
 	UnenforcedKey bool
@@ -64,6 +65,10 @@ type CapturedTable struct {
 	// KeepsInvalid is set if the job stores the rows. A row with a value outside its key that cannot be
 	// read is then a change with Gaps.Invalid. Otherwise it is a bad record, and deletes its key.
 	KeepsInvalid bool
+	// NeedsTimes asks for Changes.CommitTimes and Changes.Through. The reader must then return a
+	// chunk with a later Through every few seconds, even if no table changes, and before its lag is
+	// first empty.
+	NeedsTimes bool
 }
 
 // LogReader reads several tables from one change log, in commit order. It is used by one goroutine,

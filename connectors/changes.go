@@ -18,6 +18,13 @@ type Changes struct {
 	// Versions has the version of each change if the source has SourceCapabilities.Changes, and is
 	// otherwise nil.
 	Versions []ChangeVersion
+	// CommitTimes has the time at which the database has committed each change, in microseconds
+	// since 1970. It is 0 for the rows of a snapshot, and may end before Ops. See
+	// CapturedTable.NeedsTimes.
+	CommitTimes []int64
+	// Through promises that all changes with an earlier commit time have been returned, including
+	// this chunk. A chunk without rows may have it, as a heartbeat. It is 0 if unknown.
+	Through int64
 	// Gaps has the rows that lack some values, by index. A LogReader may use it only as its CapturedTable allows.
 	Gaps map[int]Gaps
 	// Presences covers at least the events of the chunk. It may be nil.
@@ -53,12 +60,19 @@ func (c *Changes) Add(op string, gaps Gaps) {
 	c.Ops = append(c.Ops, op)
 }
 
+// SetCommitTime records the commit time of the row that was added last.
+func (c *Changes) SetCommitTime(micros int64) {
+	c.CommitTimes = append(c.CommitTimes, make([]int64, len(c.Ops)-len(c.CommitTimes))...)
+	c.CommitTimes[len(c.Ops)-1] = micros
+}
+
 // Truncate keeps only the first n rows.
 func (c *Changes) Truncate(n int) {
 	for row := n; row < len(c.Ops); row++ {
 		delete(c.Gaps, row)
 	}
 	c.Ops, c.Versions = c.Ops[:min(n, len(c.Ops))], c.Versions[:min(n, len(c.Versions))]
+	c.CommitTimes = c.CommitTimes[:min(n, len(c.CommitTimes))]
 }
 
 // ChangeVersion locates a change in its database's log. Unknown fields are zero.

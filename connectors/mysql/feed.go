@@ -49,6 +49,8 @@ type feed struct {
 	rows, bytes int  // collected and not yet delivered
 	moved       bool // the positions have changed since the last delivery
 	flushed     time.Time
+	through     int64         // as in connectors.Changes
+	heartbeat   time.Time     // when through was last taken from the server's clock
 	before      []column.Cell // buffers for a row
 	after       []column.Cell
 }
@@ -122,8 +124,20 @@ func (f *feed) room() int {
 }
 
 func (f *feed) appendRow(t *table, op string, row []column.Cell) {
+	before := t.changes.Len()
 	f.bytes += t.appendRow(op, row)
 	f.rows++
+	if t.changes.Len() > before { // otherwise it is a bad record
+		f.setCommitTime(t)
+	}
+}
+
+// setCommitTime gives the last change of a table the time of the current transaction, if there is
+// one.
+func (f *feed) setCommitTime(t *table) {
+	if t.NeedsTimes && f.inside {
+		t.changes.SetCommitTime(f.last.Time.UnixMicro())
+	}
 }
 
 // flush delivers the collected rows with the positions after them. If there is nothing new, it only
@@ -159,6 +173,9 @@ func (f *feed) chunks() []connectors.Chunk {
 		c := t.chunk()
 		c.After = joinPosition(log, t.columnsJSON, t.at)
 		c.Unordered, c.Done = t.at.Phase != complete, t.done()
+		if t.NeedsTimes {
+			c.Changes.Through = f.through
+		}
 		chunks[i] = c
 	}
 	return chunks
@@ -172,6 +189,7 @@ func (f *feed) truncate(ctx context.Context, t *table, advance func()) error {
 		return err
 	}
 	t.appendTruncation()
+	f.setCommitTime(t)
 	advance()
 	f.moved = true
 	return f.flush(ctx)

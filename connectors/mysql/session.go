@@ -85,6 +85,10 @@ func (f *feed) round(ctx context.Context) error {
 			return err
 		}
 	}
+	through, err := f.nextHeartbeat()
+	if err != nil {
+		return err
+	}
 	end, err := f.conn.End()
 	if err != nil {
 		return err
@@ -97,6 +101,10 @@ func (f *feed) round(ctx context.Context) error {
 		return err
 	}
 	f.caughtUp = !f.isCopying()
+	if f.caughtUp && through != 0 {
+		f.through, f.heartbeat = through, wall.Now()
+		f.moved = true
+	}
 	if err := f.flush(ctx); err != nil {
 		return err
 	}
@@ -105,6 +113,19 @@ func (f *feed) round(ctx context.Context) error {
 	}
 	next := wall.Now().Add(pollInterval)
 	return f.follow(ctx, func() bool { return !f.caughtUp || wall.Now().After(next) })
+}
+
+// heartbeatInterval is the least time between two heartbeats, each of which costs the job a
+// checkpoint.
+const heartbeatInterval = 3 * time.Second
+
+// nextHeartbeat returns the server's time in microseconds, or 0 unless a heartbeat is due.
+func (f *feed) nextHeartbeat() (int64, error) {
+	timed := f.filter(func(t *table) bool { return t.NeedsTimes })
+	if len(timed) == 0 || wall.Now().Sub(f.heartbeat) < heartbeatInterval {
+		return 0, nil
+	}
+	return f.conn.LoggedThrough()
 }
 
 // passHighMark is called when the log has caught up with the catalog, and with all chunks.

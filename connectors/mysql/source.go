@@ -119,6 +119,7 @@ func (s tableSource) Capabilities() connectors.SourceCapabilities {
 			Log:         s.address.String(),
 			ChangesOnly: s.changesOnly,
 			InsertsOnly: s.insertsOnly,
+			HasTimes:    true,
 			Copying:     isCopying,
 		},
 	}

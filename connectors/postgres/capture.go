@@ -55,6 +55,7 @@ type decoder struct {
 	lsn         lsn // as in position
 	rows, bytes int // decoded and not yet delivered
 	maxRows     int
+	commitTime  int64 // of the transaction that is being decoded, in microseconds; 0: none
 	pace        connectors.Pace
 }
 
@@ -176,8 +177,16 @@ func (d *decoder) appendRow(t *capture, op string, row *tuple) {
 			return
 		}
 	}
-	t.changes.Add(op, gaps)
+	d.addChange(t, op, gaps)
 	d.rows++
+}
+
+// addChange describes the row that has just been appended to a table.
+func (d *decoder) addChange(t *capture, op string, gaps connectors.Gaps) {
+	t.changes.Add(op, gaps)
+	if t.NeedsTimes && d.commitTime != 0 {
+		t.changes.SetCommitTime(d.commitTime)
+	}
 }
 
 // correctRow is the remedy for any bad row.

@@ -33,6 +33,7 @@ func (s *logStream) message(ctx context.Context, m []byte) error {
 		// counts its changes so that a restart inside the transaction can skip the delivered
 		// prefix.
 		s.open, s.xid, s.since, s.until = true, xid, time, max(s.until, at+1)
+		s.commitTime, s.through = c.Time, max(s.through, c.Time)
 		for _, t := range s.stepped {
 			t.step = 0
 		}
@@ -40,6 +41,7 @@ func (s *logStream) message(ctx context.Context, m []byte) error {
 		w.bytes(9) // flags, and the LSN of the commit record
 		end := lsn(w.uint64())
 		s.open, s.skipping = false, false
+		s.commitTime = 0
 		if w.err() == nil {
 			return s.advance(ctx, end)
 		}
@@ -293,7 +295,7 @@ func (f *feed) truncate(ctx context.Context, t *capture, advance func()) error {
 	for i := range t.columns {
 		t.build.AppendNull(i)
 	}
-	t.changes.Add(connectors.OpTruncate, connectors.Gaps{})
+	f.addChange(t, connectors.OpTruncate, connectors.Gaps{})
 	advance()
 	return f.flush(ctx)
 }

@@ -71,6 +71,10 @@ type feed struct {
 	since   time.Time // commit time of the last transaction
 	partial bool      // the last delivery ended inside a transaction
 	flushed time.Time // when positions were last delivered
+
+	needsTimes   bool  // some table does
+	through      int64 // as in connectors.Changes
+	hasHeartbeat bool  // through has reached the time of a verification
 }
 
 func newFeed(req connectors.LogRequest) *feed {
@@ -86,6 +90,7 @@ func newFeed(req connectors.LogRequest) *feed {
 	}
 	for _, t := range tables {
 		f.tables = append(f.tables, newCapture(t, req.Env))
+		f.needsTimes = f.needsTimes || t.NeedsTimes
 	}
 	first := f.tables[0].source
 	f.db, f.slot, f.process = first.database(), first.slot(req.Job), cmp.Or(first.process, process)
@@ -187,6 +192,7 @@ func (f *feed) load() (err error) {
 func (f *feed) rewind() error {
 	f.lsn, f.until, f.rows, f.bytes = 0, 0, 0, 0
 	f.history, f.replay = history{}, nil
+	f.commitTime, f.through = 0, 0
 	for _, t := range f.tables {
 		t.discard()
 		t.at = t.delivered
@@ -255,6 +261,9 @@ func (f *feed) flush(ctx context.Context) error {
 	for i, t := range f.tables {
 		t.at.LSN, t.at.Until, t.at.History = f.lsn, f.until, f.history
 		chunks[i] = t.chunk(shared)
+		if t.NeedsTimes {
+			chunks[i].Changes.Through = f.through
+		}
 	}
 	f.rows, f.bytes, f.partial, f.flushed = 0, 0, f.inTransaction(), wall.Now()
 	if err := f.deliver(ctx, chunks); err != nil {
@@ -275,7 +284,7 @@ func (f *feed) noteAnswer(ctx context.Context) {
 // backpressure it keeps the replication connection alive.
 func (f *feed) deliver(ctx context.Context, chunks []connectors.Chunk) (err error) {
 	d := delivery{chunks: chunks, inTransaction: f.partial, since: f.since}
-	if !f.partial && !f.copying() {
+	if !f.partial && !f.copying() && (f.hasHeartbeat || !f.needsTimes) {
 		d.read = f.lsn
 	}
 	f.noteAnswer(ctx)

@@ -110,7 +110,8 @@ type generator struct {
 }
 
 type waitingRow struct {
-	op string
+	op         string
+	commitTime int64 // as in decoder
 	tuple
 }
 
@@ -143,7 +144,7 @@ func (f *feed) appendLogged(t *capture, op string, row *tuple) {
 		f.appendRow(t, op, row)
 		return
 	}
-	t.generator.waiting = append(t.generator.waiting, waitingRow{op, row.clone()})
+	t.generator.waiting = append(t.generator.waiting, waitingRow{op, f.commitTime, row.clone()})
 	f.rows++
 	for _, v := range row.values {
 		f.bytes += len(v)
@@ -174,10 +175,12 @@ func (f *feed) generate(ctx context.Context, t *capture) error {
 		return fmt.Errorf("compute the generated columns of table %s: %w", t.source.Table, err)
 	}
 	f.rows -= len(g.waiting) // appendRow counts them again
+	current := f.commitTime
 	for i := range g.waiting {
+		f.commitTime = g.waiting[i].commitTime
 		f.appendRow(t, g.waiting[i].op, &g.waiting[i].tuple)
 	}
-	g.waiting = nil
+	g.waiting, f.commitTime = nil, current
 	return nil
 }
 

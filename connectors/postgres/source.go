@@ -55,7 +55,7 @@ func (s Source) database() database {
 func (s Source) Capabilities() connectors.SourceCapabilities {
 	name, address := s.database().names()
 	capture := &connectors.Capture{Log: address + " " + s.Slot, ChangesOnly: s.ChangesOnly, InsertsOnly: s.InsertsOnly}
-	capture.Copying = isCopying
+	capture.Copying, capture.HasTimes = isCopying, true
 	if s.mirror == nil {
 		capture.Refresh = s.refresh
 	}

@@ -53,6 +53,10 @@ type logStream struct {
 	visible            lsn  // the commit that awaitVisible has seen last
 	due                bool // the decoded rows have lingered long enough
 	verifyAt, statusAt time.Time
+
+	// verifiedTime is the server's time just before the log ended at verified. It is 0 once it has
+	// been delivered as a heartbeat, or if no table needs one.
+	verifiedTime int64
 }
 
 // follow reads the log, up to stopAt unless that is 0. Once interrupt is closed, it stops between two
@@ -182,6 +186,11 @@ func (s *logStream) tick(ctx context.Context) error {
 		s.retries.Reset()
 	}
 	s.due = s.open
+	if !s.open && s.lsn >= s.verified && s.verifiedTime != 0 {
+		s.through, s.verifiedTime = max(s.through, s.verifiedTime), 0
+		s.announced, s.hasHeartbeat = s.lsn, true
+		return s.flush(ctx)
+	}
 	if s.open || (s.lsn == s.announced && s.rows == 0) {
 		return nil
 	}
@@ -198,6 +207,10 @@ func (s *logStream) tick(ctx context.Context) error {
 // verifyAll verifies the definitions of all tables. The end of the log is published afterwards, so
 // that a job which has caught up has also noticed all DDL before that point.
 func (s *logStream) verifyAll(ctx context.Context) error {
+	at, err := s.serverTime(ctx)
+	if err != nil {
+		return err
+	}
 	end, err := s.endOfLog(ctx)
 	if err != nil {
 		return err
@@ -210,8 +223,24 @@ func (s *logStream) verifyAll(ctx context.Context) error {
 	// With thousands of tables, the verifications must not keep the server busy.
 	pause := min(max(verifyInterval, 20*wall.Now().Sub(began)), maxVerifyInterval)
 	s.verified, s.verifyAt, s.statusAt = end, wall.Now().Add(pause), time.Time{}
+	s.verifiedTime = at
 	s.end.Store(uint64(end))
 	return nil
+}
+
+// serverTime returns a time before which the server's log has all commits, or 0 if no table needs
+// it. A standby knows only the time of the last commit that it has replayed.
+func (f *feed) serverTime(ctx context.Context) (micros int64, err error) {
+	if !f.needsTimes {
+		return 0, nil
+	}
+	var at time.Time
+	err = f.queries.QueryRow(ctx, `select case when pg_is_in_recovery()
+		then coalesce(pg_last_xact_replay_timestamp(), '2000-01-01Z') else clock_timestamp() end`).Scan(&at)
+	if err != nil {
+		return 0, fmt.Errorf("read the server's clock: %w", err)
+	}
+	return at.UnixMicro(), nil
 }
 
 // sendStatus confirms the committed position, and asks for a keepalive with the server's position.

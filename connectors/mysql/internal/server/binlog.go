@@ -238,8 +238,10 @@ func Begins(e *replication.BinlogEvent) (t Transaction, ok bool) {
 	switch event := e.Event.(type) {
 	case *replication.GTIDEvent:
 		t.GTID = GTID{source: [16]byte(event.SID), number: event.GNO}
+		t.setCommitTime(event.ImmediateCommitTimestamp)
 	case *replication.GtidTaggedLogEvent:
 		t.GTID = GTID{source: [16]byte(event.SID), tag: event.Tag, number: event.GNO}
+		t.setCommitTime(event.ImmediateCommitTimestamp)
 	case *replication.MariadbGTIDEvent:
 		const preparedXA = 64
 		t.GTID, t.Standalone, t.XA = GTID{maria: event.GTID}, event.IsStandalone(), event.Flags&preparedXA != 0
@@ -255,6 +257,14 @@ type Transaction struct {
 	Time       time.Time
 	Standalone bool
 	XA         bool // its rows are only prepared
+}
+
+// setCommitTime replaces the time of the event's header, which has only seconds, if the server has
+// logged another.
+func (t *Transaction) setCommitTime(micros uint64) {
+	if micros != 0 {
+		t.Time = time.UnixMicro(int64(micros))
+	}
 }
 
 // Mode has the parts of a statement's SQL mode that decide on its effect.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -70,6 +71,16 @@ func (c *Conn) End() (Offset, error) {
 		return Offset{}, err
 	}
 	return parseOffset(status[0], status[1]), nil
+}
+
+// LoggedThrough returns the server's time, in microseconds since 1970. A later call of End covers
+// the transactions that have committed before it.
+func (c *Conn) LoggedThrough() (int64, error) {
+	text, err := c.value("select timestampdiff(microsecond, '1970-01-01', utc_timestamp(6))")
+	if err != nil {
+		return 0, err
+	}
+	return strconv.ParseInt(text, 10, 64)
 }
 
 // AwaitVisible waits until queries see the effects of transactions that the server has logged.
