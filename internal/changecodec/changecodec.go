@@ -3,10 +3,13 @@
 // Batches and exchanges transport only columns, so the changes become the last columns of a source's rows:
 // VersionColumn if the changes have versions, and then connectors.OpColumn. A value of the latter is the kind
 // of change, followed by a space and its connectors.Gaps as JSON if it has any. Neither connectors nor jobs see
-// these columns. Only a plain copy passes connectors.OpColumn on to its sink, and its rows have no gaps.
+// these columns. For the history of a table, TimeColumn precedes them.
+//
+// Only a plain copy passes connectors.OpColumn on to its sink, and its rows have no gaps.
 package changecodec
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -18,10 +21,80 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // VersionColumn is the binary column with the encoded connectors.ChangeVersion.
 const VersionColumn = "_change_version"
+
+// TimeColumn has the commit time of each change, or null if that is unknown.
+const TimeColumn = "_change_commit_time"
+
+var timeField = arrow.Field{Name: TimeColumn, Type: types.TimestampTZ, Nullable: true}
+
+// AddTime returns the schema of a table with TimeColumn. AddColumns must follow.
+func AddTime(table *arrow.Schema) *arrow.Schema {
+	return arrow.NewSchema(append(table.Fields(), timeField), new(table.Metadata()))
+}
+
+// AttachTimes appends TimeColumn to the rows of a chunk. Attach must follow. A change without a
+// commit time gets floor, and so does an earlier one. If floor is base.NoTime, the former is null.
+func AttachTimes(chunk *connectors.Chunk, floor base.Time) {
+	rows, c := chunk.Rows, chunk.Changes
+	if rows == nil {
+		return
+	}
+	times := make([]int64, rows.NumRows())
+	for row := range times {
+		var at int64
+		if row < len(c.CommitTimes) {
+			at = c.CommitTimes[row]
+		} else if row < len(c.Versions) {
+			at = c.Versions[row].Millis * 1000
+		}
+		times[row] = int64(floor)
+		if at != 0 {
+			times[row] = max(at, int64(floor))
+		}
+	}
+	column := Times(times)
+	chunk.Rows = array.NewRecordBatch(AddTime(rows.Schema()), append(slices.Clip(rows.Columns()), column),
+		rows.NumRows())
+	rows.Release()
+	column.Release()
+}
+
+// Times returns a TimeColumn, which is null for base.NoTime. The caller releases it.
+func Times(times []int64) arrow.Array {
+	b := batch.NewBuilder(arrow.NewSchema([]arrow.Field{timeField}, nil))
+	for _, at := range times {
+		AppendTime(b, 0, base.Time(at))
+	}
+	return b.Build()[0]
+}
+
+// AppendTime appends a timestamp to a column, or null for base.NoTime.
+func AppendTime(b *batch.Builder, column int, at base.Time) {
+	if at == base.NoTime {
+		b.AppendNull(column)
+	} else {
+		b.AppendInt(column, int64(at))
+	}
+}
+
+// TimeAt is the inverse of AppendTime.
+func TimeAt(column arrow.Array, row int) base.Time {
+	if column.IsNull(row) {
+		return base.NoTime
+	}
+	return base.Time(batch.Int64s(column)[row])
+}
+
+// EncodeTime returns the batch.Batch.TruncateAt of a history whose changes have no versions.
+func EncodeTime(at base.Time) []byte { return binary.BigEndian.AppendUint64(nil, uint64(at)) }
+
+// DecodeTime is the inverse of EncodeTime.
+func DecodeTime(encoded []byte) base.Time { return base.Time(binary.BigEndian.Uint64(encoded)) }
 
 func fields(versioned bool) []arrow.Field {
 	op := arrow.Field{Name: connectors.OpColumn, Type: types.String, Nullable: true}
@@ -43,14 +116,13 @@ func AddColumns(table *arrow.Schema, versioned bool) (*arrow.Schema, error) {
 	return arrow.NewSchema(slices.Concat(table.Fields(), fields(versioned)), new(table.Metadata())), nil
 }
 
-// WithoutColumns is the inverse of AddColumns. It returns any other schema unchanged.
+// WithoutColumns is the inverse of AddColumns and AddTime. It returns any other schema unchanged.
 func WithoutColumns(s *arrow.Schema) *arrow.Schema {
 	all := s.Fields()
-	for _, name := range []string{connectors.OpColumn, VersionColumn} {
-		if len(all) == 0 || all[len(all)-1].Name != name {
-			break
+	for _, name := range []string{connectors.OpColumn, VersionColumn, TimeColumn} {
+		if len(all) > 0 && all[len(all)-1].Name == name {
+			all = all[:len(all)-1]
 		}
-		all = all[:len(all)-1]
 	}
 	return arrow.NewSchema(all, new(s.Metadata()))
 }
@@ -81,7 +153,7 @@ func Attach(chunk *connectors.Chunk, versioned bool) error {
 	columns := b.Build()
 	schema := arrow.NewSchema(slices.Concat(rows.Schema().Fields(), added), nil)
 	chunk.Rows = array.NewRecordBatch(schema, slices.Concat(rows.Columns(), columns), int64(n))
-	chunk.Changes = connectors.Changes{}
+	chunk.Changes = connectors.Changes{Through: c.Through}
 	rows.Release()
 	for _, column := range columns {
 		column.Release()

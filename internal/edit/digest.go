@@ -108,7 +108,7 @@ func (d *digester) rows(n *plan.Node) digest {
 func passesRows(n *plan.Node) bool {
 	switch n.Kind {
 	case plan.KindFilter, plan.KindProject, plan.KindKeyBy, plan.KindTrim, plan.KindBackfill, plan.KindView,
-		plan.KindNormalize:
+		plan.KindNormalize, plan.KindArrival:
 		return true
 	}
 	// A plain copy of a table omits the conversion of upserts to a changelog and back.
@@ -300,6 +300,8 @@ func rowOptions(n *plan.Node) *plan.Node {
 		n.Aggregate.Aggs = nil
 	case n.Window != nil:
 		n.Window.Aggs, n.Window.ZoneRules = nil, 0
+	case n.History != nil: // twins have the same history
+		n.History = &plan.NormalizeSpec{As: n.History.As}
 	case n.Over != nil:
 		n.Over.Aggs = nil
 	case n.Top != nil && n.Top.Rank != "":
@@ -361,6 +363,10 @@ func (d *digester) deriveColumn(n *plan.Node, name string) digest {
 		return d.column(d.input(d.input(n, 0), 0), name)
 	case runsCode(n): // a filter passes the column on, and any other function computes it
 		return digestOf(name, d.producer(n), d.operand(n, name))
+	case n.Arrival != nil && n.Arrival.Time == name:
+		return digestOf("processing time", d.producer(n))
+	case n.Arrival != nil && n.Arrival.Position == name:
+		return digestOf([]any{"position", n.Arrival.Reversed}, d.producer(n))
 	case n.Top != nil && n.Top.Rank == name:
 		return digestOf("rank", d.producer(n))
 	case addsColumn(n, name), aggregates(n) && !slices.Contains(d.key(n), name):

@@ -86,6 +86,8 @@ func (l *Listing) expiredIn(source *plan.Node, was, now *pb.Split) string {
 	switch {
 	case now == nil:
 		return was.Id + " is no longer among its inputs"
+	case !was.Bounded && source.Source.History != "":
+		return "the earlier versions of its rows may be gone"
 	case !was.Bounded && !capturesTable(source): // a reader of change events warns if its log begins late
 		return "the oldest records of " + was.Id + " may have expired"
 	case now.Version != was.Version && (l.Extends == nil || !l.Extends(was.Version, now.Version)):

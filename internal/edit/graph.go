@@ -167,7 +167,7 @@ func isSource(n *plan.Node) bool { return n.Source != nil }
 
 // capturesTable reports whether n is a source that can provide all current rows of a table.
 func capturesTable(n *plan.Node) bool {
-	return n.Source != nil && n.Source.Capture != nil && !n.Source.Capture.ChangesOnly
+	return n.Source != nil && n.Source.Capture != nil && !n.Source.Capture.ChangesOnly && n.Source.History == ""
 }
 
 // hasSnapshots reports whether n is a source that can take another snapshot of its table, even if

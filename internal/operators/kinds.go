@@ -32,6 +32,7 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindFunc:      stateless.FuncKind{},
 	plan.KindUnnest:    stateless.UnnestKind{},
 	plan.KindEventTime: stateless.EventTimeKind{},
+	plan.KindArrival:   stateless.ArrivalKind{},
 	plan.KindRetime:    stateless.RetimeKind{},
 	plan.KindUnion:     stateless.UnionKind{},
 	plan.KindTrim:      stateless.TrimKind{},
@@ -56,9 +57,11 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindTop:       rank.TopKind{},
 	plan.KindAsOf:      join.AsOfKind{},
 	plan.KindLookup:    join.LookupKind{},
+	plan.KindRecall:    join.RecallKind{},
 	plan.KindCall:      external.CallKind{},
 	plan.KindMemo:      external.MemoKind{},
 	plan.KindNormalize: changelog.NormalizeKind{},
+	plan.KindHistory:   changelog.HistoryKind{},
 	plan.KindBackfill:  changelog.BackfillKind{},
 	plan.KindInserts:   changelog.InsertsKind{},
 
@@ -86,7 +89,7 @@ func Kinds() iter.Seq2[plan.NodeKind, operator.Kind] { return maps.All(kinds) }
 // in alphabetical order. Tests run over this list.
 func StatefulKinds() []plan.NodeKind {
 	internal := []plan.NodeKind{plan.KindNormalize, plan.KindView, plan.KindIndex, plan.KindArrange,
-		plan.KindReferrers, plan.KindRevise, plan.KindDeltaJoin, plan.KindMemo}
+		plan.KindReferrers, plan.KindRevise, plan.KindDeltaJoin, plan.KindMemo, plan.KindHistory, plan.KindRecall}
 	return slices.Sorted(func(yield func(plan.NodeKind) bool) {
 		for name, kind := range kinds {
 			_, stateless := kind.(interface{ IsStateless() })

@@ -105,6 +105,7 @@ func signedSamples(t *testing.T, in *arrow.Schema) map[plan.NodeKind][]signedSam
 			Rows: 10,
 			Aggs: []plan.Agg{{Func: plan.SumAgg, Column: "n", Name: "sum"}},
 		}}}},
+		plan.KindArrival: {{spec: plan.Node{Arrival: &plan.ArrivalSpec{Time: "seen"}}}},
 		plan.KindAsOf: {{spec: plan.Node{
 			Inputs: []int{0, 1},
 			Join:   &plan.JoinSpec{How: plan.InnerJoin, Names: [2]string{"a", "b"}},
@@ -120,11 +121,12 @@ func signedSamples(t *testing.T, in *arrow.Schema) map[plan.NodeKind][]signedSam
 
 // modelled are the kinds whose own tests compare them with models, also for rows that are taken back.
 // The operators of captured tables are compared with PostgreSQL in connectors/postgres, and those
-// of package arrange with ordinary joins in sql/sqljob. The tests of external calls are there too.
+// of package arrange with ordinary joins in sql/sqljob. The tests of external calls, histories and
+// lookups from rows that change are there too.
 var modelled = []plan.NodeKind{plan.KindChanges, plan.KindFinal, plan.KindJoin, plan.KindLookup, plan.KindAggregate, plan.KindTop,
 	plan.KindOver, plan.KindDuring, plan.KindNormalize, plan.KindInserts, plan.KindBackfill, plan.KindIndex,
 	plan.KindCarry, plan.KindArrange, plan.KindSharedJoin, plan.KindReferrers, plan.KindRevise, plan.KindDeltaJoin,
-	plan.KindCall, plan.KindMemo, plan.KindMatch}
+	plan.KindCall, plan.KindMemo, plan.KindMatch, plan.KindHistory, plan.KindRecall}
 
 // Operators without state keep the sign of each row, since a retraction that became an insert would
 // count twice instead of not at all. Operators with state that cannot take a row back say so.

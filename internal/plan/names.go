@@ -78,6 +78,12 @@ func (n *Node) Editable() (*Node, References) {
 	if detach(&n.Join) {
 		r.optional(&n.Join.Where)
 		r.Exprs = append(r.Exprs, detachAll(&n.Join.Select)...)
+		if n.Join.Change != "" {
+			r.Columns = append(r.Columns, &n.Join.Change)
+		}
+	}
+	if detach(&n.Recall) {
+		r.Columns = append(r.Columns, &n.Recall.Change, &n.Recall.Time, &n.Recall.Position)
 	}
 	if detach(&n.Lookup) {
 		r.optional(&n.Lookup.Where)

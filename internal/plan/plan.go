@@ -170,6 +170,7 @@ const (
 
 	KindUnnest    NodeKind = "unnest"     // Unnest: one row per element of a list
 	KindEventTime NodeKind = "event-time" // Time: assigns the event time
+	KindArrival   NodeKind = "arrival"    // Arrival: adds when, and in which order, rows have arrived
 	KindRetime    NodeKind = "retime"     // Retime: moves the event time by a bounded distance
 )
 
@@ -190,6 +191,7 @@ type Node struct {
 	Process *ProcessSpec `json:"process,omitempty"`
 	Unnest  *UnnestSpec  `json:"unnest,omitempty"`
 	Retime  *RetimeSpec  `json:"retime,omitzero"`
+	Arrival *ArrivalSpec `json:"arrival,omitzero"`
 
 	// ExactKey keeps apart the values of Key that are equal but written differently, such as 1 mon and 30 days.
 	ExactKey bool      `json:"exact_key,omitempty"`
@@ -207,6 +209,8 @@ type Node struct {
 	Match     *MatchSpec     `json:"match,omitempty"`
 	Changes   *ChangesSpec   `json:"changes,omitempty"`
 	Normalize *NormalizeSpec `json:"normalize,omitempty"`
+	History   *NormalizeSpec `json:"history,omitzero"`
+	Recall    *RecallSpec    `json:"recall,omitzero"`
 	During    *DuringSpec    `json:"during,omitempty"`
 	View      *ViewSpec      `json:"view,omitempty"`
 	Index     *IndexSpec     `json:"index,omitempty"`
@@ -273,7 +277,7 @@ func (n *Node) HasGeneratedName() bool {
 // a key only to distribute or identify rows, for which any type will do.
 func (n *Node) GroupsByKey() bool {
 	return n.Aggregate != nil || n.Window != nil || n.Top != nil || n.Over != nil || n.Join != nil ||
-		n.Process != nil || n.Match != nil
+		n.Process != nil || n.Match != nil || n.Recall != nil
 }
 
 // Publishes reports whether the node is a committed sink, whose outputs are published once their
@@ -294,6 +298,9 @@ type SourceSpec struct {
 	SkipLost bool         `json:"skip_lost,omitempty"` // continue if unread rows have been deleted
 	Capture  *CaptureSpec `json:"capture,omitempty"`   // nil: the source is append-only
 	Constant bool         `json:"constant,omitempty"`  // its rows are part of the program
+	// History makes the rows of a table that changes an append-only stream. Empty: they are a
+	// changelog.
+	History HistoryKind `json:"history,omitzero"`
 	// Retracts is set if the rows arrive with signs. Only an inline flow can feed such a source.
 	Retracts bool `json:"-"`
 }

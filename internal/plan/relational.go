@@ -20,6 +20,7 @@ const (
 	KindView      NodeKind = "view"      // View: the current rows of its input, stored for readers of the bucket
 	KindIndex     NodeKind = "index"     // Index: the rows of a view in another order, for the same readers
 	KindDuring    NodeKind = "during"    // During
+	KindRecall    NodeKind = "recall"    // Recall
 
 	// SQL adds these for joins that share their state.
 	KindCarry      NodeKind = "carry"       // Carry: appends CarriedColumn
@@ -34,6 +35,7 @@ const (
 	// The planner adds these for captured tables.
 	KindBackfill  NodeKind = "backfill"  // the current rows of its input, and then their changes
 	KindNormalize NodeKind = "normalize" // Normalize: upserts as a changelog
+	KindHistory   NodeKind = "history"   // History: upserts as an append-only stream; see HistoryKind
 	KindInserts   NodeKind = "inserts"   // a changelog as an append-only stream; a retraction stops the job
 
 	// An edit adds this before an operator that must keep storing the same columns.
@@ -78,6 +80,10 @@ type JoinSpec struct {
 	// Current joins each row of the first input, which is not stored, with the rows that the second has at
 	// the next checkpoint. Later changes of the second input have no effect on the result.
 	Current bool `json:"current,omitzero"`
+	// Change makes the second input of an as-of join the Versions of a table. It names the input's
+	// ChangeColumn, which Select must have. A delete matches no row, and of several versions with
+	// the same time, the last to arrive counts.
+	Change string `json:"change,omitzero"`
 	// Smaller is the input that is expected to have fewer rows. A bounded join stores only that one.
 	Smaller int `json:"-"`
 }
@@ -101,6 +107,9 @@ type Order struct {
 type TopSpec struct {
 	By []Order `json:"by,omitempty"` // then by event time, then by all columns; nil: by event time alone
 	N  int     `json:"n"`
+	// ByArrival replaces the order by event time with the order of arrival. It requires N = 1, and
+	// no other option.
+	ByArrival bool `json:"by_arrival,omitzero"`
 	// Latest breaks ties in favor of the later row.
 	Latest bool `json:"latest,omitempty"`
 	Ties   bool `json:"ties,omitempty"` // also return rows that tie with the last
@@ -232,6 +241,9 @@ type NormalizeSpec struct {
 	Duplicates bool   `json:"duplicates,omitempty"` // the table has no key, so equal rows are counted
 	Versioned  bool   `json:"versioned,omitempty"`  // the input has changecodec.VersionColumn
 	ChecksKey  bool   `json:"checks_key,omitempty"` // an insert of a stored key is an error, not an update
+
+	// As is set in a node of KindHistory, which has no Duplicates and no Stored.
+	As HistoryKind `json:"as,omitzero"`
 
 	// Stored is the layout of the stored rows; nil: the output columns. It must have a field for each output
 	// column. An edit only appends fields, and sets or clears their Column. Older rows are null in a new field.

@@ -204,7 +204,7 @@ func (b *Builder) bind(n *typedNode) error {
 		return err
 	}
 	isNormalized := n.Spec.Normalize != nil
-	n.shuffled, n.captured = n.Spec.Key != nil, isNormalized
+	n.shuffled, n.captured = n.Spec.Key != nil, n.Spec.Normalization() != nil
 	n.passesRetractions = isNormalized
 	endsRetractions := n.partitions() || n.Spec.Kind == plan.KindChanges || n.Spec.Kind == plan.KindFinal
 	for _, in := range n.inputs {
@@ -267,7 +267,7 @@ func (b *Builder) makeNamesUnique() error {
 		switch {
 		case first == nil:
 			named[second.Name] = second
-		case first.Normalize != nil:
+		case first.Normalization() != nil:
 			bad = append(bad, fmt.Errorf("%s: the name %q is reserved for a captured table: choose another", second.At, second.Name))
 		default:
 			bad = append(bad, fmt.Errorf("%s: the name %q is already used by the %s at %s: choose another, because state is "+

@@ -43,6 +43,9 @@ func (b *Builder) addSource(n *plan.Node) (*typedNode, error) {
 		capture.ChangesOnly = capabilities.Capture.ChangesOnly
 		normalize.ChecksKey = capabilities.Capture.UnenforcedKey && len(key) > 0
 	}
+	if capture.ChangesOnly && n.Source.History != "" {
+		return nil, sourceMistake(n, errChangesOnly)
+	}
 	n.Source = new(*n.Source)
 	n.Source.Capture = capture
 	rows, err := b.resolveAndBind(n, nil)
@@ -55,7 +58,11 @@ func (b *Builder) addSource(n *plan.Node) (*typedNode, error) {
 	if rows, err = b.addStep(n, ".key", plan.KeyBySpec{Columns: key}, rows); err != nil {
 		return nil, err
 	}
-	if rows, err = b.addStep(n, ".rows", normalize, rows); err != nil {
+	var apply plan.Spec = normalize
+	if normalize.As = n.Source.History; normalize.As != "" {
+		apply = plan.HistorySpec(normalize)
+	}
+	if rows, err = b.addStep(n, ".rows", apply, rows); err != nil {
 		return nil, err
 	}
 	rows.generated = false // its state is stored under this name
@@ -70,6 +77,9 @@ func (b *Builder) describeSource(n *plan.Node) error {
 		return err
 	}
 	if isCaptured(n) {
+		if n.Source.History != "" {
+			schema = changecodec.AddTime(schema)
+		}
 		if schema, err = changecodec.AddColumns(schema, connectors.OfSource(n.Impl).Changes); err != nil {
 			return sourceMistake(n, err)
 		}
@@ -85,7 +95,7 @@ func sourceMistake(n *plan.Node, err error) error {
 // normalizes reports whether n is one of the steps that addSource has put after a source of p.
 func normalizes(p *plan.Plan, n *plan.Node) bool {
 	if n.Kind != plan.KindKeyBy {
-		return n.Normalize != nil
+		return n.Normalization() != nil
 	}
 	source := p.Nodes[n.Inputs[0]].Source
 	return source != nil && source.Capture != nil && source.Capture.Normalized

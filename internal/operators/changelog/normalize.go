@@ -29,13 +29,14 @@ type normalize struct {
 	operator.Forward
 	spec     *plan.NormalizeSpec
 	keys     *objstate.Keys
-	columns  []arrow.Field // of the output
+	columns  []arrow.Field // of the table
 	fieldOf  []int         // by column: its field in rows
 	rows     *rowstore.Rows
 	patched  *rowstore.Rows // like rows, but bound to the row that patch has completed
 	out      *emittedRows
 	scan     *objstate.KeyScan // of a truncation in progress
 	versions *versions         // nil if changes arrive exactly once
+	history  *historyWriter    // takes the place of out; nil if the output is a changelog
 
 	sel   []int32
 	slots []uint32
@@ -46,7 +47,7 @@ const normalizedTime = 0
 
 // normalizedColumns returns the table columns that precede the row.
 func normalizedColumns(n *plan.Node) []arrow.Field {
-	if n.Normalize != nil && n.Normalize.Versioned {
+	if spec := n.Normalization(); spec != nil && spec.Versioned {
 		return []arrow.Field{operator.TimeColumn, versionColumn, invalidColumn, operator.CopiesColumn}
 	}
 	return []arrow.Field{operator.TimeColumn, invalidColumn, operator.CopiesColumn}
@@ -65,16 +66,20 @@ func newNormalize(n *operator.Node, lane operator.Lane) (*normalize, error) {
 	}
 	own := normalizedColumns(n.Spec)
 	x := &normalize{
-		spec:    n.Spec.Normalize,
+		spec:    n.Spec.Normalization(),
 		keys:    lane.Store.Keys(),
-		columns: n.Out.Columns.Fields(),
+		columns: tableColumns(n),
 		fieldOf: layout.fieldOf,
 		rows:    layout.packed(len(own)),
 		patched: layout.packed(len(own)),
 	}
-	x.out = newEmittedRows(x.rows, n.Out)
+	if n.Spec.History != nil {
+		x.history = newHistoryWriter(n, x.rows)
+	} else {
+		x.out = newEmittedRows(x.rows, n.Out)
+	}
 	x.keys.Values(x.rows.Spec(n.Spec.Name, own...))
-	if n.Spec.Normalize.Versioned {
+	if x.spec.Versioned {
 		x.keys.Cols[normalizedVersion].UseArena() // saves an allocation for each change
 		x.versions = &versions{keys: x.keys, truncated: lane.Truncations}
 	}
@@ -104,6 +109,9 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 		if x.versions != nil && !x.versions.admit(slot, op, b.Cols[len(b.Cols)-2].(*array.Binary).Value(int(row)), out) {
 			continue
 		}
+		if x.history != nil {
+			time = x.history.begin(b, int(row), op, x.storedTime(slot))
+		}
 		var err error
 		switch {
 		case op == connectors.OpDelete:
@@ -125,7 +133,7 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 			x.remove(slot, row)
 		}
 	}
-	return x.out.flush(out)
+	return x.flush(out)
 }
 
 // remove frees the state of a key without a row, except for a version that is still needed.
@@ -138,6 +146,22 @@ func (x *normalize) remove(slot uint32, row int32) {
 	}
 }
 
+// flush emits the buffered rows, if any.
+func (x *normalize) flush(out operator.Collector) error {
+	if x.history != nil {
+		return x.history.out.Flush(out)
+	}
+	return x.out.flush(out)
+}
+
+// storedTime returns the event time of a key's row, or base.NoTime if it has none.
+func (x *normalize) storedTime(slot uint32) base.Time {
+	if *x.copies(slot) == 0 {
+		return base.NoTime
+	}
+	return base.Time(x.keys.Cols[normalizedTime].Ints[slot])
+}
+
 func (x *normalize) copies(slot uint32) *int64 { return &x.keys.Cols[x.rows.First-1].Ints[slot] }
 
 func (x *normalize) invalid() *objstate.Column { return &x.keys.Cols[x.rows.First-2] }
@@ -148,7 +172,7 @@ func (x *normalize) upsert(in *rowstore.Rows, slot uint32, row int32, time int64
 	copies := x.copies(slot)
 	if *copies > 0 && !x.spec.Duplicates {
 		// Perhaps only columns that the job does not read have changed.
-		if in.Same(x.keys.Cols, slot, row) && x.sameInvalid(slot, invalid) {
+		if x.spec.As != plan.Changes && in.Same(x.keys.Cols, slot, row) && x.sameInvalid(slot, invalid) {
 			return nil
 		}
 		if err := x.retract(slot, nil, out); err != nil {
@@ -234,8 +258,11 @@ func (x *normalize) retract(slot uint32, invalid []connectors.Invalid, out opera
 // truncate retracts the next truncateStep rows, and reports to the source whether more may remain.
 // The scan is not checkpointed: after a restart, the source repeats the truncation.
 func (x *normalize) truncate(b *batch.Batch, out operator.Collector) error {
+	if x.history != nil && b.TruncateAt != nil {
+		x.history.noteTruncation(b.TruncateAt, x.spec.Versioned)
+	}
 	switch {
-	case b.TruncateAt != nil:
+	case b.TruncateAt != nil && x.versions != nil:
 		x.versions.beginTruncation(b.TruncateAt)
 		x.scan = x.keys.Scan()
 	case x.scan != nil:
@@ -256,6 +283,9 @@ func (x *normalize) truncate(b *batch.Batch, out operator.Collector) error {
 		if !x.keys.Has(slot) || (x.versions != nil && x.versions.survives(slot)) {
 			continue
 		}
+		if x.history != nil {
+			x.history.beginTruncated(x.storedTime(slot))
+		}
 		for *x.copies(slot) > 0 {
 			if err := x.retract(slot, nil, out); err != nil {
 				return err
@@ -264,12 +294,15 @@ func (x *normalize) truncate(b *batch.Batch, out operator.Collector) error {
 		x.keys.Delete(slot)
 	}
 	b.Truncate <- x.scan != nil
-	return x.out.flush(out)
+	return x.flush(out)
 }
 
 func (x *normalize) emit(slot uint32, sign int8, invalid []connectors.Invalid, out operator.Collector) error {
+	if x.history != nil {
+		return x.history.emit(x.keys, slot, sign, invalid, out)
+	}
 	if invalid != nil {
-		if err := x.out.flush(out); err != nil { // consumers may rely on the order of a key's changes
+		if err := x.flush(out); err != nil { // consumers may rely on the order of a key's changes
 			return err
 		}
 	}
@@ -278,7 +311,7 @@ func (x *normalize) emit(slot uint32, sign int8, invalid []connectors.Invalid, o
 		return x.out.flush(markInvalid{out, invalid})
 	}
 	if x.out.full() {
-		return x.out.flush(out)
+		return x.flush(out)
 	}
 	return nil
 }

@@ -89,8 +89,8 @@ func (NormalizeKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 
 // Retention implements operator.Retainer.
 func (NormalizeKind) Retention(n *operator.Node) ([]operator.Retention, error) {
-	size := operator.SizeOfRow(n.Out.Columns.Fields())
-	if n.Spec.Normalize.Versioned {
+	size := operator.SizeOfRow(tableColumns(n))
+	if n.Spec.Normalization().Versioned {
 		size += "; also deleted keys with a log position, to recognize redelivered changes"
 	}
 	return []operator.Retention{{Rows: "the current rows of the table, to retract them", Note: size}}, nil

@@ -20,9 +20,17 @@ type storedLayout struct {
 	fieldOf  []int // by column
 }
 
+// tableColumns returns the columns of the table whose upserts a node applies.
+func tableColumns(n *operator.Node) []arrow.Field {
+	if n.Spec.History == nil {
+		return n.Out.Columns.Fields()
+	}
+	return columnsBeforeTime(n.In[0])
+}
+
 // layoutOf resolves plan.NormalizeSpec.Stored. A field that holds a column has that column's type.
 func layoutOf(n *operator.Node) (l storedLayout, err error) {
-	columns, stored := n.Out.Columns.Fields(), n.Spec.Normalize.Stored
+	columns, stored := tableColumns(n), n.Spec.Normalization().Stored
 	if stored == nil {
 		for _, c := range columns {
 			stored = append(stored, plan.StoredField{Name: c.Name, Column: c.Name})

@@ -22,6 +22,8 @@ import (
 //
 // Answering at once would mean retracting results later. Waiting keeps the output append-only, but
 // delays it by the lag of the watermark.
+//
+// See versions.go for a right input that is the history of a table.
 type asOf struct {
 	*joinPlan
 	keys      *objstate.Keys
@@ -31,6 +33,7 @@ type asOf struct {
 	order     *rowstore.Order // breaks ties between versions with the same time
 	age       base.Time       // maximum age of a match; -1: no limit
 	key       []int           // key columns of the right input
+	change    int             // stored field of the right input for plan.JoinSpec.Change; -1: none
 	// reached is the time up to which results are final or versions may have expired. closed is its
 	// value when earlier input ended, or base.NoTime.
 	reached, closed base.Time
@@ -100,6 +103,7 @@ func newAsOf(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 		a.latest.timed.RetainAtEnd()
 		a.latest.entries = a.latest.timed.Entries
 	}
+	a.change = slices.IndexFunc(a.sides[1].fields, func(f arrow.Field) bool { return f.Name == p.spec.Change })
 	a.order = rowstore.NewOrder(nil, t.right.rows, -1, false)
 	a.columns = p.columnsFor(p.out.exprs...)
 	a.project, err = stateless.NewProject(p.out.exprs, a.columns.schema, n.Out.Columns, nil)
@@ -114,6 +118,14 @@ func (a *asOf) Batch(in int, b *batch.Batch, out operator.Collector) error {
 	}
 	a.slots = a.keys.Slots(b.Hashes, b.Keys, b.Sel, a.slots)
 	to := &a.inputs[in]
+	cols := make([]arrow.Array, len(to.input))
+	for i, c := range to.input {
+		cols[i] = b.Cols[c]
+	}
+	if in == 1 && a.change >= 0 {
+		a.addVersions(b, cols, out)
+		return nil
+	}
 	var rows, late []int32
 	var entries []uint32
 	var isNull func(row int32) bool
@@ -138,10 +150,6 @@ func (a *asOf) Batch(in int, b *batch.Batch, out operator.Collector) error {
 			a.reached = max(a.reached, at-1)
 		}
 		rows, entries = append(rows, row), append(entries, to.table.AppendAt(slot, at))
-	}
-	cols := make([]arrow.Array, len(to.input))
-	for i, c := range to.input {
-		cols[i] = b.Cols[c]
 	}
 	to.rows.Bind(cols)
 	to.rows.Put(to.table.Cols, rows, entries)
@@ -181,6 +189,9 @@ func (a *asOf) Watermark(watermark base.Time, out operator.Collector) error {
 	if err == nil {
 		err = a.inputs[1].table.Advance(watermark, func(slot, e uint32) error {
 			a.keepLatest(slot, e)
+			if watermark != base.EndOfTime { // if the input resumes, the delete tells which rows are late
+				a.dropIfDeleted(slot)
+			}
 			return nil
 		})
 	}
@@ -193,13 +204,14 @@ func (a *asOf) Watermark(watermark base.Time, out operator.Collector) error {
 }
 
 // keepLatest makes right row e, which the watermark has passed, the latest version of its key, unless the
-// key has a later one. Ties are broken by value, so that the result does not depend on arrival order.
+// key has a later one. Except in a history, ties are broken by value, so that the order of arrival
+// has no effect.
 func (a *asOf) keepLatest(slot, e uint32) {
 	from, to := a.inputs[1].table, &a.latest
 	at := from.Time(e) - 1
 	if was := to.entries.First(slot); was != objstate.NoSlot {
 		kept, offered := rowstore.Ref{Cols: to.entries.Cols, At: was}, rowstore.Ref{Cols: from.Cols, At: e}
-		if t := a.timeOfLatest(was); t > at || (t == at && a.order.Compare(kept, offered) > 0) {
+		if t := a.timeOfLatest(was); t > at || (t == at && a.change < 0 && a.order.Compare(kept, offered) > 0) {
 			return
 		}
 		if to.timed != nil {
@@ -225,7 +237,7 @@ func (a *asOf) timeOfLatest(e uint32) base.Time { return base.Time(a.latest.entr
 func (a *asOf) versionAt(slot uint32, at base.Time) uint32 {
 	e := a.latest.entries.First(slot)
 	c := a.inputs[1].table.Before(slot, shift(at, 2))
-	if c.Valid() && (e == objstate.NoSlot || c.Time()-1 > a.timeOfLatest(e)) {
+	if c.Valid() && (e == objstate.NoSlot || c.Time()-1 > a.timeOfLatest(e) || a.change >= 0) {
 		for newest := c.Time(); c.Valid() && c.Time() == newest; c.Prev() {
 			a.keepLatest(slot, c.Row())
 			c.Shed()
@@ -233,6 +245,9 @@ func (a *asOf) versionAt(slot uint32, at base.Time) uint32 {
 		e = a.latest.entries.First(slot)
 	}
 	if e != objstate.NoSlot && a.age >= 0 && at-a.timeOfLatest(e) > a.age {
+		return objstate.NoSlot
+	}
+	if e != objstate.NoSlot && a.isLatestDeleted(e) {
 		return objstate.NoSlot
 	}
 	return e

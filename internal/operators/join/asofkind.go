@@ -42,6 +42,9 @@ func (AsOfKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, err
 	for i := range in {
 		out.Reads = append(out.Reads, slices.Concat(in[i].Key, j.out.reads[i]))
 	}
+	if n.Join.Change != "" {
+		out.Reads[1] = append(out.Reads[1], n.Join.Change)
+	}
 	return out, nil
 }
 

@@ -329,8 +329,7 @@ func checkCurrent(s *plan.JoinSpec, stream operator.RowType) error {
 		return errors.New("CurrentRows needs an inner or left join without Within, InWindow or KeepFor")
 	case stream.Changelog: // a retraction would find other rows than its insert did
 		return fmt.Errorf("only append-only rows can look up the current rows of a table, but those of %q can "+
-			"change: join without FOR SYSTEM_TIME AS OF, or aggregate sessions in a subquery "+
-			"before the join", stream.From)
+			"change: join without CurrentRows", stream.From)
 	}
 	return nil
 }

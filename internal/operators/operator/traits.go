@@ -25,6 +25,9 @@ type Traits struct {
 	// TimeField is the path of a nested field that belongs in Time or TimeOrder once it is a column.
 	// It starts with the name of a column.
 	TimeField []string
+	// ProcTime lists the columns that hold the processing time: the job's clock when the row
+	// arrived.
+	ProcTime []string
 	// Partitioning lists, for each column of the stage's key, the columns that equal it.
 	Partitioning [][]string
 	// Firings is set if a window may fire more than once.
@@ -42,6 +45,9 @@ func (t Traits) Project(names func(column string) []string) Traits {
 	}
 	for _, c := range t.Time {
 		out.Time = append(out.Time, names(c)...)
+	}
+	for _, c := range t.ProcTime {
+		out.ProcTime = append(out.ProcTime, names(c)...)
 	}
 	for _, c := range t.TimeKeys {
 		out.TimeKeys = append(out.TimeKeys, names(c)...)

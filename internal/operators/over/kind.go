@@ -58,6 +58,7 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 	}
 	out.Timed, out.LateRows = true, &rows
 	out.Time, out.TimeKeys, out.TimeOrder, out.TimeField = rows.Time, rows.TimeKeys, rows.TimeOrder, rows.TimeField
+	out.ProcTime = rows.ProcTime
 	if out.Delay = w.delay(); out.Delay > 0 {
 		out.Partitioning = nil
 	}

@@ -17,7 +17,8 @@ import (
 //
 // A row is buffered until the watermark passes it, because an earlier row may still arrive. The
 // output is therefore append-only and independent of arrival order. For ties, see
-// rowstore.Order. Without event times, the first row to arrive wins.
+// rowstore.Order. Without event times, or with plan.TopSpec.ByArrival, the first row to arrive
+// wins.
 type keepFirst struct {
 	within    base.Time // 0 means one row per key
 	timed     bool
@@ -34,6 +35,9 @@ type keepFirst struct {
 	slots     []uint32
 }
 
+// waitsForTime reports whether the rows of a node have event times that decide which comes first.
+func waitsForTime(n *operator.Node) bool { return n.In[0].Timed && !n.Spec.Top.ByArrival }
+
 func firstColumns(within base.Time) segment.Schema {
 	if within == 0 {
 		return segment.Schema{operator.LastColumn}
@@ -49,7 +53,7 @@ func firstTables(n *operator.Node) []*pb.Table {
 	if len(last.Columns) > 1 {
 		last.Columns[1].Role, last.Columns[1].Of = pb.Role_LAST_USE, operator.LastColumn.Name
 	}
-	if !n.In[0].Timed {
+	if !waitsForTime(n) {
 		return []*pb.Table{last}
 	}
 	waiting := operator.TableOf(n, waitingPart, waitingPart, "waiting rows")
@@ -68,7 +72,7 @@ const waitingPart = "waiting"
 func newKeepFirst(n *operator.Node, lane operator.Lane) *keepFirst {
 	f := &keepFirst{
 		within:    base.Time(n.Spec.Top.Within.Microseconds()),
-		timed:     n.In[0].Timed,
+		timed:     waitsForTime(n),
 		keys:      lane.Store.Keys(),
 		watermark: lane.Store.Watermark(),
 		swept:     lane.ClosedAt(),

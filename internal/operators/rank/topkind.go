@@ -51,6 +51,7 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 	switch chosen := strategyOf(spec, rows); {
 	case chosen == keepFirstStrategy || chosen == windowStrategy:
 		out.Timed, out.TimeKeys = rows.Timed, rows.TimeKeys
+		out.Time, out.ProcTime = rows.Time, rows.ProcTime
 	default:
 		out.Changelog = true
 	}
@@ -201,7 +202,7 @@ func (TopKind) Features(n *operator.Node) operator.Features {
 // Positions implements operator.Positional. Only deduplication by event time uses positions.
 func (TopKind) Positions(n *operator.Node) (uses, forwards bool) {
 	chosen := strategyOf(n.Spec.Top, n.In[0])
-	uses = n.In[0].Timed && n.Spec.Top.By == nil && chosen != generalStrategy && chosen != windowStrategy
+	uses = waitsForTime(n) && n.Spec.Top.By == nil && chosen != generalStrategy && chosen != windowStrategy
 	return uses, chosen == keepFirstStrategy
 }
 
@@ -211,5 +212,5 @@ func (TopKind) CanScan(n *plan.Node) bool { return n.Changelog && n.Top.Within =
 // UsesEventTime implements operator.TimeDependent.
 func (TopKind) UsesEventTime(n *operator.Node) bool {
 	s := n.Spec.Top
-	return s.By == nil || s.Latest || s.Within > 0 || strategyOf(s, n.In[0]) == windowStrategy
+	return (s.By == nil && !s.ByArrival) || s.Latest || s.Within > 0 || strategyOf(s, n.In[0]) == windowStrategy
 }

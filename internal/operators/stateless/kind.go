@@ -101,6 +101,9 @@ func (ProjectKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 		if e.KeepsTime && slices.Contains(in[0].Time, e.Args[0].Column) {
 			out.Time = append(out.Time, e.Name)
 		}
+		if e.KeepsTime && slices.Contains(in[0].ProcTime, e.Args[0].Column) {
+			out.ProcTime = append(out.ProcTime, e.Name)
+		}
 		if e.KeepsTime && slices.Contains(in[0].TimeKeys, e.Args[0].Column) {
 			out.TimeKeys = append(out.TimeKeys, e.Name)
 		}
@@ -204,8 +207,10 @@ func (UnionKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, er
 		return out, errors.New("no column is read after the union: select one in each of its streams")
 	}
 	out.Changelog = slices.ContainsFunc(in, func(t operator.RowType) bool { return t.Changelog })
+	out.ProcTime = slices.Clone(in[0].ProcTime)
 	for _, t := range in {
 		out.Timed = out.Timed && t.Timed
+		out.ProcTime = slices.DeleteFunc(out.ProcTime, func(c string) bool { return !slices.Contains(t.ProcTime, c) })
 		if t.Firings.Window != "" {
 			out.Firings = t.Firings
 		}

@@ -79,6 +79,7 @@ func (s *activeSplit) capturedTable() connectors.CapturedTable {
 		AtomicSnapshot: s.in.normalized() && !s.in.hidden,
 		KeepsInvalid:   s.in.normalized(),
 		Isolated:       s.in.isMirrored(),
+		NeedsTimes:     s.in.spec.History != "",
 	}
 	if s.in.spec.Capture != nil {
 		t.Key = s.in.spec.Capture.Key
@@ -107,9 +108,13 @@ func (s *activeSplit) inSnapshot() bool {
 }
 
 // attachChanges turns the changes of a chunk into the last columns of its rows, if the source has changes.
-func (in *sourceInput) attachChanges(chunk *connectors.Chunk) error {
+func (s *activeSplit) attachChanges(chunk *connectors.Chunk) error {
+	in := s.in
 	if in.spec.Capture == nil {
 		return nil
+	}
+	if in.spec.History != "" {
+		changecodec.AttachTimes(chunk, s.earliestCommit())
 	}
 	if err := changecodec.Attach(chunk, in.spec.Capture.Events); err != nil {
 		return fmt.Errorf("source %q: %w", in.name, err)
@@ -191,7 +196,7 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 		}
 		pacerOf(c.splits).read(recordsIn(c.pending...))
 		for i, s := range c.splits {
-			if err := s.in.attachChanges(&c.pending[i]); err != nil {
+			if err := s.attachChanges(&c.pending[i]); err != nil {
 				return err
 			}
 		}
@@ -204,7 +209,7 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 			continue
 		}
 		l.dirty.Store(true)
-		if more, err := s.in.to[0].(shuffleNode).Truncate(nil); more || err != nil {
+		if more, err := s.in.to[0].(shuffleNode).Truncate(s.in.timeOfTruncation(rows)); more || err != nil {
 			return err
 		}
 		rows.Release()
@@ -215,6 +220,9 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 	for i, s := range c.splits {
 		if err := l.consume(s, chunks[i]); err != nil {
 			return err
+		}
+		if s.followLog(chunks[i], l.clock.Now()) {
+			l.dirty.Store(true)
 		}
 		s.publishStatus()
 	}
@@ -250,10 +258,10 @@ func (l *sourceLane) stall(c *changeLog) {
 
 // truncationsOf returns the committed truncations that concern a node.
 func truncationsOf(manifest *pb.Manifest, n *plan.Node) connectors.Truncations {
-	if n.Normalize == nil {
+	if n.Normalization() == nil {
 		return nil
 	}
-	return checkpoint.SourceOf(manifest, n.Normalize.Source).GetTruncations()
+	return checkpoint.SourceOf(manifest, n.Normalization().Source).GetTruncations()
 }
 
 // consumeChanges is consume for a source of change events. The truncations of a chunk come first,

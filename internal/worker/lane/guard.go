@@ -30,7 +30,7 @@ func (l *lane) guard(g *planner.Graph, n *planner.Node, input int, t target) tar
 	if from.Kind == plan.KindBackfill {
 		from = g.Nodes[from.Inputs[0]].Spec
 	}
-	hasInvalid := from.Normalize != nil || from.Kind == plan.KindSharedJoin
+	hasInvalid := from.Normalization() != nil || from.Kind == plan.KindSharedJoin
 	if !hasInvalid || n.Spec.Kind == plan.KindBackfill {
 		return t
 	}

@@ -105,7 +105,7 @@ func (l *sourceLane) receive(s *activeSplit, chunk connectors.Chunk, err error) 
 			Column: seen.Column, Table: seen.Table, FirstWithMs: seen.FirstWith, LastWithoutMs: seen.LastWithout,
 		})
 	}
-	if err := s.in.attachChanges(&chunk); err != nil {
+	if err := s.attachChanges(&chunk); err != nil {
 		return err
 	}
 	if s.in.normalized() {
@@ -341,7 +341,9 @@ func (l *sourceLane) times(s *activeSplit, b *batch.Batch, now time.Time) error 
 	}
 	s.in.time.From, s.in.time.Until = s.from, s.until
 	if s.in.normalized() {
-		return timesOfChanges(s.in.time, b, now)
+		err := timesOfChanges(s.in.time, b, now)
+		s.estimateCommitTimes(b)
+		return err
 	}
 	return s.in.time.Assign(b, now, func(i int, reason, remedy string) (keep bool, err error) {
 		if s.in.recorder.retryOf(s.in.name, b, i) == nil {

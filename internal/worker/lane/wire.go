@@ -64,7 +64,7 @@ func (b *builder) wire(ctx context.Context, st *planner.Stage, l *lane) (map[int
 func publishes(n *planner.Node) bool { return n.Spec.Publishes() }
 
 func feedsNormalize(n *planner.Node) bool {
-	return len(n.Consumers) == 1 && n.Consumers[0].Spec.Normalize != nil
+	return len(n.Consumers) == 1 && n.Consumers[0].Spec.Normalization() != nil
 }
 
 // target creates the target that receives the input of node n in this lane, or nil for a source.
