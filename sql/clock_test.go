@@ -117,10 +117,11 @@ func TestADailyClockStepsAtLocalMidnight(t *testing.T) {
 	}
 }
 
-func TestProcessingTimeIsNoColumn(t *testing.T) {
-	err := Open(Options{}).Session().Run(t.Context(), "test", "create materialized view m as select proctime()",
-		CSV(&strings.Builder{}))
-	if e, ok := err.(*Error); !ok || !strings.Contains(e.Message, "proctime() can only") {
-		t.Errorf("got %v, want a refusal", err)
+func TestAViewOfASessionRetractsItsProcessingTimes(t *testing.T) {
+	const script = `create table t (n int); insert into t values (1), (2);
+		create materialized view m as select n, proctime() from t; delete from t where n = 1; select n from m`
+	var out strings.Builder
+	if err := Open(Options{}).Session().Run(t.Context(), "test", script, CSV(&out)); err != nil || out.String() != "n\n2\n" {
+		t.Errorf("got %q and the error %v, want the row 2", out.String(), err)
 	}
 }

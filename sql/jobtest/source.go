@@ -111,7 +111,8 @@ func (*source) OpenLog(req connectors.LogRequest) (connectors.LogReader, error) 
 	var readers logReader
 	for _, t := range req.Tables {
 		s := t.Source.(interface{ fake() *source }).fake()
-		readers = append(readers, &reader{source: s, schema: t.Schema, next: indexOf(t.Position)})
+		r := &reader{source: s, schema: t.Schema, next: indexOf(t.Position), owesHeartbeat: t.NeedsTimes}
+		readers = append(readers, r)
 	}
 	return readers, nil
 }
@@ -137,6 +138,8 @@ type reader struct {
 	schema *arrow.Schema
 	next   int
 	ends   bool
+
+	owesHeartbeat bool
 }
 
 // Read implements connectors.Reader.
@@ -144,6 +147,9 @@ func (r *reader) Read(context.Context) (chunk connectors.Chunk, err error) {
 	if r.next == len(r.source.log) {
 		if r.ends {
 			return chunk, io.EOF
+		}
+		if r.owesHeartbeat { // the engine lowers it to the test's clock, which becomes the time of the next changes
+			chunk.Changes.Through, r.owesHeartbeat = int64(base.EndOfTime), false
 		}
 		return chunk, nil
 	}

@@ -127,6 +127,9 @@ type tableSource struct {
 	described *arrow.Schema
 	rows      *declared.Rows
 	isOpen    bool // its declaration lists no columns
+
+	text        *source
+	declaration *declared.Table
 }
 
 func (s *tableSource) node() *plan.Node {
@@ -186,7 +189,7 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref pl
 		return nil, err
 	}
 	s := &tableSource{name: sourceName(name, c.revision), table: name, at: src.place(t.Tree.Start),
-		input: declaration.Input, reference: ref, isOpen: t.Columns == nil}
+		input: declaration.Input, reference: ref, isOpen: t.Columns == nil, text: src, declaration: t}
 	if t.NeedsInference() {
 		if s.inferred, err = c.InferredColumnsOf(s.node()); err != nil {
 			return nil, err
@@ -400,5 +403,5 @@ func (c *compiler) originOf(q *result, t *algebra.Table, column string) (origin 
 		origin.Source = q.Shares[t.ID]
 	}
 	_, isCaptured := connectors.AsCapture(source.input)
-	return origin, isCaptured && value.Op == plan.OpCol
+	return origin, isCaptured && value.Op == plan.OpCol && source.rows.Options.History == ""
 }

@@ -364,7 +364,7 @@ func isEventTime(n *algebra.Node, column string) bool {
 		return isCopy && n.Table.EventTime != "" && n.Exprs[i].Column == n.Table.EventTime
 	case algebra.ProjectOp:
 		return isCopy && isEventTime(n.Inputs[0], n.Exprs[i].Column)
-	case algebra.LookupOp:
+	case algebra.LookupOp, algebra.AsOfOp, algebra.ArrivalOp:
 		return isEventTime(n.Inputs[0], column)
 	case algebra.AggregateOp:
 		w := n.Window

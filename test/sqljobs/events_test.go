@@ -273,7 +273,6 @@ func TestRefusedEventQueries(t *testing.T) {
 	writeEvents(t, 1, "10:00,1")
 	const views = "create view c as select id, count(*) from events group by 1; create materialized view v as select 1 from "
 	for from, want := range map[string]string{
-		"c join c for system_time as of proctime() d using (id)":       "only append-only rows can look up",
 		"events join c for system_time as of proctime() on at > now()": "cannot follow the clock",
 
 		"tumble(events, '1 hour', late => out)":        "have no late rows",

@@ -182,14 +182,10 @@ func (c *Columns) keyStampedRows(root *Node) {
 
 // CheckClock returns an error if an optimized plan uses the clock in a way that cannot be kept up to date.
 func CheckClock(root *Node) error {
-	switch free := root.Free(); {
-	case free[Now]:
+	if root.Free()[Now] {
 		return errors.New("now() may change the result of this query all the time: compare it with a column, " +
 			"round it as in date_trunc('hour', now()), or advance the clock in steps with " +
 			"CREATE MATERIALIZED VIEW name WITH (clock = '1m')")
-	case free[ProcTime]:
-		return errors.New("proctime() can only be the time of tumbling windows that are aggregated, or follow " +
-			"FOR SYSTEM_TIME AS OF")
 	}
 	return nil
 }

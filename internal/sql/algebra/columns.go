@@ -15,7 +15,7 @@ import (
 )
 
 // These pseudo-columns stand for the clock in a query that is kept up to date. No operator has them, so
-// Optimize must replace every use.
+// Optimize must replace every use; see clock.go and arrival.go.
 const (
 	Now      = "now()"
 	ProcTime = "proctime()"

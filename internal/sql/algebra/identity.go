@@ -128,7 +128,7 @@ func sideBySide(left, right identified) identified {
 func (c *Columns) canonical(n *Node, in values) *Node {
 	own := n.with()
 	own.Exprs, own.Aggs, own.Keys, own.Order, own.Position = nil, nil, nil, in.ofOrder(n.Order), ""
-	own.Preferred = in[n.Preferred].ID
+	own.Preferred, own.Change = in[n.Preferred].ID, in[n.Change].ID
 	for _, key := range n.Keys {
 		own.Keys = append(own.Keys, in.id(key))
 	}

@@ -36,6 +36,8 @@ const (
 
 	MatchOp  // the Keys and the measures of each match of Match, partitioned by Keys
 	RetimeOp // moves the event time as Retime says; only the time planner creates it
+
+	ArrivalOp // appends the processing time as Position; see arrival.go
 )
 
 // Node is an operator with its inputs. The JSON form of its fields is part of an Identity, which jobs store.
@@ -63,6 +65,9 @@ type Node struct {
 	KeepFirst bool             `json:",omitzero"` // the top row is the earliest in event time
 	Greatest  bool             `json:",omitzero"` // the top row has the greatest values in the columns in use, as in the as-of operator
 	Lookup    bool             `json:",omitzero"` // the scan is the right input of a LookupOp
+
+	// Change is set if the right input of an AsOfOp is the history of a table; see VersionJoin.
+	Change string `json:",omitzero"`
 
 	During *plan.DuringSpec `json:",omitzero"`
 
@@ -188,6 +193,9 @@ func (n *Node) reads() (names []string) {
 	}
 	if n.Match != nil {
 		names = append(names, n.Match.Reads()...)
+	}
+	if n.Change != "" {
+		names = append(names, n.Change)
 	}
 	if n.Op == TimeWindowOp {
 		names = append(names, n.Window.Time)

@@ -147,13 +147,13 @@ func (o *optimizer) pushInto(n *Node, conditions []plan.Expr) *Node {
 		definitions := definitionsOf(n)
 		below, above = partition(conditions, func(e plan.Expr) bool { return isCheapToRepeat(e, definitions) })
 		below = Substitute(below, definitions)
-	case UnnestOp:
+	case UnnestOp, ArrivalOp:
 		below, above = partition(conditions, over(n.Inputs[0].Columns()))
 	case AsOfOp, LookupOp:
 		readsLeft := over(n.Inputs[0].Columns())
 		below, above = partition(conditions, func(e plan.Expr) bool {
 			// A temporal filter retracts rows, and a lookup must happen once, when its row arrives.
-			return readsLeft(e) && !(n.Op == LookupOp && readsClock(e))
+			return readsLeft(e) && !((n.Op == LookupOp || n.Change != "") && readsClock(e))
 		})
 		return n.with(o.push(n.Inputs[0], below), o.push(n.Inputs[1], nil)).Filter(above...)
 	case TimeWindowOp:
@@ -321,7 +321,8 @@ func prune(root *Node, keep []string) *Node {
 			}
 			own[n].Inputs = append(own[n].Inputs, input)
 		}
-		if own[n].Op == WindowOp && len(own[n].Aggs) == 0 {
+		addsNothing := len(own[n].defines()) == 0
+		if addsNothing && (n.Op == WindowOp || n.Op == ArrivalOp) {
 			own[n] = own[n].Inputs[0]
 		}
 		own[n] = narrowed(n)

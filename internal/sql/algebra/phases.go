@@ -9,7 +9,7 @@ import (
 // Optimize returns an equivalent plan with only the columns in keep. The plan must not be correlated.
 func (c *Columns) Optimize(root *Node, keep []string, options Options) *Node {
 	c.estimates.sizes = options.Rows
-	root = c.hoistClock(root)
+	root = c.hoistClock(c.stampArrivals(root))
 	o := &optimizer{Columns: c, Options: options, parents: countParents(root), shared: map[*Node]*Node{}}
 	root = o.push(root, nil)
 	if slices.ContainsFunc(Postorder(root), callsExternal) {
@@ -20,6 +20,7 @@ func (c *Columns) Optimize(root *Node, keep []string, options Options) *Node {
 	root = o.transform(root, o.hashMultikey)
 	root = o.share(withoutLastRetime(c.planTime(root, options.MustAppend)), keep)
 	root = o.joinStars(o.transform(root, o.aggregateEagerly))
+	root = o.transform(root, c.identifyLookupRows)
 	root = prune(o.transform(root, c.preserveKeys), keep)
 	c.keyStampedRows(root)
 	if o.applies(plan.DynamicFilterRule) {

@@ -138,6 +138,9 @@ func (p *timePlanner) derive(n *Node) *Node {
 		t = in.projected(n.Exprs)
 	case FilterOp, UnnestOp:
 		t = in
+	case ArrivalOp:
+		t = in
+		t.clock = append(slices.Clip(t.clock), n.Position)
 	case LookupOp:
 		t = in
 		t.keyed = t.keyed || n.joinsCurrentRows()
@@ -191,7 +194,7 @@ func (t traits) projected(columns []plan.Expr) traits {
 		if of, ok := t.periodOf(e); ok {
 			out.periods[e.Name] = of
 		}
-		if shift == 0 && (base.Column == ProcTime || slices.Contains(t.clock, base.Column)) {
+		if shift == 0 && slices.Contains(t.clock, base.Column) {
 			out.clock = append(out.clock, e.Name)
 		}
 	}

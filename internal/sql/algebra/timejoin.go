@@ -77,6 +77,13 @@ func (n *Node) joinsCurrentRows() bool { return n.Op == LookupOp && !n.Inputs[1]
 func (p *timePlanner) asOf(n *Node) *Node {
 	left, right, compare := n.Inputs[0], n.Inputs[1], n.Exprs[0]
 	at, version := compare.Args[0].Column, compare.Args[1].Column
+	if n.Change != "" { // it has no other form, so the lowering refuses inputs that do not suit it
+		if p.traits[left].canBeEventTime(at) {
+			n.Inputs[0] = p.withEventTime(left, at)
+		}
+		p.traits[n] = p.traits[n.Inputs[0]]
+		return n
+	}
 	if compare.Op == plan.OpGe && p.traits[left].canBeEventTime(at) && p.traits[right].canBeEventTime(version) {
 		n.Inputs = []*Node{p.withEventTime(left, at), p.withEventTime(right, version)}
 		p.traits[n] = p.traits[n.Inputs[0]]

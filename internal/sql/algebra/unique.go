@@ -43,7 +43,7 @@ func (s *estimator) deriveKeys(n *Node) (keys [][]string) {
 			keys = append(keys, n.Keys)
 		}
 		return append(keys, s.uniqueKeys(n.Inputs[0])...)
-	case WindowOp, DuringOp, AsOfOp:
+	case WindowOp, DuringOp, AsOfOp, ArrivalOp:
 		return s.uniqueKeys(n.Inputs[0])
 	case RetimeOp:
 		return s.uniqueKeys(n.Inputs[0])

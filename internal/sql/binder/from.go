@@ -48,6 +48,9 @@ func (b *Binder) from(f parser.From, outer, lateral *scope) source {
 		if rows, ok := b.bindUserTable(b, f, lateral); ok {
 			return rows
 		}
+		if f.Name == changesFunction {
+			return b.changes(f)
+		}
 		return b.tableFunction(f, lateral)
 	case *parser.RowsFrom:
 		return b.rowsFrom(f, lateral)
@@ -322,17 +325,24 @@ func (b *Binder) using(j *parser.Join, left, right, both *scope) (on parser.Expr
 	return on, computed
 }
 
+// tableNamed returns the table that an argument of a function names.
+func tableNamed(name *parser.Name) *parser.TableRef {
+	ref := &parser.TableRef{Span: name.Span}
+	for _, part := range name.Parts {
+		ref.Name = append(ref.Name, parser.Ident{Span: name.Span, Identifier: part})
+	}
+	return ref
+}
+
 // windowFunction binds tumble, hop, cumulate or session in FROM.
 func (b *Binder) windowFunction(f *parser.TableFunction, outer *scope) source {
 	args, partition := b.windowArguments(f)
 	var in source
 	switch t := args[0].(type) {
 	case *parser.Name:
-		ref := &parser.TableRef{Span: t.Span}
-		for _, part := range t.Parts {
-			ref.Name = append(ref.Name, parser.Ident{Span: t.Span, Identifier: part})
-		}
-		in = b.from(ref, outer, outer)
+		in = b.from(tableNamed(t), outer, outer)
+	case *parser.Call:
+		in = b.from(&parser.TableFunction{Span: t.Span, Name: t.Name, Args: t.Args, Named: t.Named}, outer, outer)
 	case *parser.Subquery:
 		in = b.from(&parser.DerivedTable{Span: t.Span, Query: t.Query}, outer, outer)
 	case *parser.Literal:

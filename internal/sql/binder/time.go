@@ -179,6 +179,9 @@ func (b *Binder) timeJoin(j *parser.Join, left, right *algebra.Node, on parser.E
 			}
 			return algebra.Lookup(left, right, conditions, j.Kind == "left")
 		}
+		if v, ok := b.versionsOf(ref, right); ok {
+			return b.joinVersions(j, left, at, v, conditions)
+		}
 		i := slices.IndexFunc(right.Columns(), func(c string) bool { return b.eventTimes[c] })
 		if i < 0 {
 			b.fail(ref.AsOf, sqlstate.Unsupported, "FOR SYSTEM_TIME AS OF needs proctime(), or a table with a WATERMARK")

@@ -110,9 +110,7 @@ func (k *block) lateOutput(tree parser.Expr, columns []Output) (out algebra.Late
 	}
 	out.Table = table.Normalized()
 	for _, c := range columns {
-		if !k.procTimes[c.Column] { // it has no value
-			out.Columns = append(out.Columns, plan.Col(c.Column).As(c.Name))
-		}
+		out.Columns = append(out.Columns, plan.Col(c.Column).As(c.Name))
 	}
 	return out
 }

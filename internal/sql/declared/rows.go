@@ -107,7 +107,7 @@ func (r *Rows) plain(column string) (checks []plan.Expr, ok bool) {
 // fit its table is a bad record, which can be replayed because it has had no effect. The rows of a
 // changing table exist at their origin whatever they hold, and need no replay.
 func (r *Rows) shared(column string) bool {
-	return !r.Changing && (column == r.EventTime || !slices.Contains(r.computed, column))
+	return !r.Changing && r.Options.History == "" && (column == r.EventTime || !slices.Contains(r.computed, column))
 }
 
 // convert returns the steps that compute those of the selected columns that the connector lacks or has with other types,

@@ -89,9 +89,17 @@ func (l *lowering) node(n *algebra.Node) Stream {
 	case algebra.DeltaJoinOp:
 		return l.deltaJoin(n)
 	case algebra.AsOfOp:
+		if n.Change != "" {
+			return l.versions(n)
+		}
 		return l.asOf(n)
 	case algebra.LookupOp:
+		if in.traits().Changelog {
+			return l.lookupFromChanges(n)
+		}
 		return l.lookup(n)
+	case algebra.ArrivalOp:
+		return l.stamp(in, n)
 	case algebra.AggregateOp:
 		return l.aggregate(in, n)
 	case algebra.RetimeOp:

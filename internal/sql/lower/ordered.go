@@ -17,6 +17,12 @@ func (l *lowering) ordered(in Stream, n *algebra.Node) (Stream, []plan.Order) {
 			order = append(order, plan.Order{Column: c, Descending: true, NullsFirst: true})
 		}
 	}
+	if isSortColumn := ordersByArrival(in, n); !n.Greatest && (isSortColumn || n.Op == algebra.WindowOp) {
+		var position string
+		if in, position = l.withArrival(in, order); position != "" && isSortColumn {
+			order = append(order, plan.Order{Column: position})
+		}
+	}
 	if len(order) == 0 {
 		peers := l.constant()
 		in, order = in.extend(peers), []plan.Order{{Column: peers.Name}}
@@ -27,6 +33,9 @@ func (l *lowering) ordered(in Stream, n *algebra.Node) (Stream, []plan.Order) {
 func (l *lowering) top(in Stream, n *algebra.Node) Stream {
 	if n.KeepFirst {
 		return l.keyBy(in, n.Keys).Then(named(l.name("first"), plan.TopSpec{N: 1}))
+	}
+	if keepsFirstArrival(in, n) {
+		return l.keyBy(in, n.Keys).Then(named(l.name("first"), plan.TopSpec{N: 1, ByArrival: true}))
 	}
 	keyed, order := l.ordered(in, n)
 	spec := plan.TopSpec{By: order, N: n.Limit, Ties: n.Ties || n.Dense, Dense: n.Dense, Rank: n.Position}
@@ -49,6 +58,7 @@ func (l *lowering) match(in Stream, n *algebra.Node) Stream {
 	if len(keys) == 0 { // errors do not mention this key
 		columns, keys = append(columns, plan.Lit(0).As(plan.GlobalKey)), []string{plan.GlobalKey}
 	}
-	matches := l.project(in, columns).keyBy(keys...).Then(named(l.name("match"), *n.Match))
+	in, _ = l.withArrival(l.project(in, columns), n.Match.By)
+	matches := in.keyBy(keys...).Then(named(l.name("match"), *n.Match))
 	return l.project(matches, algebra.Refs(n.Columns()))
 }

@@ -1,0 +1,76 @@
+package lower
+
+import (
+	"slices"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/sql/algebra"
+)
+
+// traits returns the traits of the rows, or none after an error.
+func (s Stream) traits() operator.Traits {
+	if s.err != nil {
+		return operator.Traits{}
+	}
+	return s.target.Builder.TypeOf(s.node).Traits
+}
+
+// stamp lowers an algebra.ArrivalOp. Rows that can change are stored with their time, for their
+// retractions.
+func (l *lowering) stamp(in Stream, n *algebra.Node) Stream {
+	if !in.traits().Changelog {
+		return in.Then(plan.ArrivalSpec{Time: n.Position})
+	}
+	columns := n.Inputs[0].Columns()
+	keys := slices.DeleteFunc(slices.Clone(columns), func(c string) bool {
+		return types.CheckComparable(l.Columns.Type(c)) != nil
+	})
+	in = in.Select(append(algebra.Refs(columns), plan.Cast(nil, types.TimestampTZ).As(n.Position))...)
+	return l.keyBy(in, keys).Then(named(l.name("proctime"), plan.DuringSpec{Stamp: n.Position}))
+}
+
+// withArrival adds a column that continues an order by arrival, if that order ends with a time.
+// Operators break their ties by that column first. It returns "" if it adds none.
+//
+// Ties in event time are left to the values once a shuffle has mixed the splits, so that the result
+// does not depend on timing. Rows that can change have no position.
+func (l *lowering) withArrival(in Stream, order []plan.Order) (_ Stream, position string) {
+	if len(order) == 0 || in.err != nil || in.traits().Changelog {
+		return in, ""
+	}
+	last := order[len(order)-1]
+	isEventTime := slices.Contains(in.traits().Time, last.Column) && !l.Builder.IsShuffled(in.node)
+	if !isEventTime && !endsWithProcTime(in, order) {
+		return in, ""
+	}
+	position = l.Columns.New("arrival", types.Int64)
+	return in.Then(plan.ArrivalSpec{Position: position, Reversed: last.Descending}), position
+}
+
+func endsWithProcTime(in Stream, order []plan.Order) bool {
+	return len(order) > 0 && slices.Contains(in.traits().ProcTime, order[len(order)-1].Column)
+}
+
+// keepsFirstArrival reports whether a top-N selects the row of each key that arrives first, which
+// never changes.
+func keepsFirstArrival(in Stream, n *algebra.Node) bool {
+	if n.Limit != 1 || n.Position != "" || in.traits().Changelog {
+		return false
+	}
+	isKey := func(o plan.Order) bool { return slices.Contains(n.Keys, o.Column) } // as in DISTINCT ON
+	order := slices.DeleteFunc(slices.Clone(n.Order), isKey)
+	return len(order) == 1 && !order[0].Descending && endsWithProcTime(in, order)
+}
+
+// ordersByArrival reports whether the position from withArrival is one more sort column of n.
+// Otherwise it only orders peers: rows with the same event time share a rank, and a range measures
+// a single column.
+func ordersByArrival(in Stream, n *algebra.Node) bool {
+	if !endsWithProcTime(in, n.Order) {
+		return n.Op == algebra.TopOp && !n.Ties && !n.Dense
+	}
+	isOffset := func(b plan.FrameBound) bool { return b != plan.FrameBound{} && !b.Unbounded }
+	return !n.Frame.Range || (!isOffset(n.Frame.Start) && !isOffset(n.Frame.End))
+}
