@@ -83,6 +83,9 @@
 // ignore rows that have expired at the committed watermark, and the manifest drops an expired
 // period without reading it. Expiry therefore needs neither tombstones nor compaction.
 //
+// State that lives as long as its key is in use cannot be assigned to a period. Keys.PurgeOthers
+// deletes such keys with tombstones.
+//
 // CompactTo merges segments and sums the merge operands of Ordered tables. At the bottom of the tree it
 // drops tombstones and rows past their TTL. The coordinator, not this package, picks compactions and installs new versions.
 //

@@ -49,6 +49,14 @@ func (e *Expiring) AllowLateness(lateness base.Time) {
 	e.lateness, e.passed = lateness, ExpiredAt(e.k.s.Watermark(), lateness)
 }
 
+// UseOwnClock makes rows expire only by calls of Expire, whose times need not be watermarks. It
+// must be called before the first batch. After a restart, Expire must precede the first read.
+func (e *Expiring) UseOwnClock() {
+	e.passed = base.NoTime
+	e.h.p.ExpiredBefore = nil
+	e.h.p.Earliest = func() base.Time { return e.passed }
+}
+
 // AppendAt is like Append, for a row that expires at a time. That time must not have passed.
 func (e *Expiring) AppendAt(slot uint32, at base.Time) (row uint32) {
 	e.suffix = serialSuffix(e.suffix[:0], at, e.Reserve(1))

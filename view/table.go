@@ -75,11 +75,7 @@ func newTable(t *pb.Table, n *plan.Node, layouts map[string]string) (*table, err
 	if out.decoder, err = rowkey.NewDecoder(key); err != nil {
 		return nil, err
 	}
-	kind, err := operators.KindOf(n)
-	if err != nil {
-		return nil, err
-	}
-	v, err := kind.View(n, t)
+	v, err := operators.ViewOf(n, t)
 	if err != nil {
 		return nil, err
 	}

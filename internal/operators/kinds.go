@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/arrange"
 	"github.com/sabot-stream/sabot/internal/operators/changelog"
@@ -82,6 +83,18 @@ func KindOf(n *plan.Node) (operator.Kind, error) {
 		fmt.Errorf("this version of sabot does not know the kind %q of operator %q", n.Kind, n.Name))
 }
 
+// ViewOf returns the decoder for a table of a node; see operator.Kind.View.
+func ViewOf(n *plan.Node, t *pb.Table) (*operator.View, error) {
+	if operator.IsExpiryTable(t) {
+		return operator.ViewExpiry(t), nil
+	}
+	kind, err := KindOf(n)
+	if err != nil {
+		return nil, err
+	}
+	return kind.View(n, t)
+}
+
 // Kinds yields every kind of operator with its name, in no particular order.
 func Kinds() iter.Seq2[plan.NodeKind, operator.Kind] { return maps.All(kinds) }
 
@@ -121,12 +134,15 @@ func Retention(n *operator.Node) []operator.Retention {
 // CanScan reports whether a backfill can follow a node of a bound plan.
 func CanScan(n *plan.Node) bool {
 	k, ok := kinds[n.Kind].(operator.Scannable)
-	return ok && k.CanScan(n)
+	return ok && n.TTL == 0 && k.CanScan(n) // with a TTL, the state lacks rows that were never retracted
 }
 
 // UsesEventTime reports whether the results or the state of an operator depend on the event times of
 // its input rows. A backfill, whose rows have none, cannot feed such an operator.
 func UsesEventTime(n *operator.Node) bool {
+	if !slices.ContainsFunc(n.In, func(in operator.RowType) bool { return in.Timed }) {
+		return false
+	}
 	k, ok := kinds[n.Spec.Kind].(operator.TimeDependent)
-	return ok && slices.ContainsFunc(n.In, func(in operator.RowType) bool { return in.Timed }) && k.UsesEventTime(n)
+	return n.Spec.TTL > 0 || (ok && k.UsesEventTime(n))
 }

@@ -217,6 +217,11 @@ type Node struct {
 	Carry     []string       `json:"carry,omitempty"` // the columns whose invalid values do not fail a row here
 	Trim      []Column       `json:"trim,omitempty"`
 
+	// TTL lets an operator forget the keys, or in a join the rows, that no row has touched for this
+	// long. Forgetting retracts nothing. The time is the watermark if all inputs have an event time,
+	// and otherwise the job's clock. It has no effect on state that expires anyway. 0: no limit.
+	TTL time.Duration `json:"ttl,omitzero"`
+
 	// Inexact is set if the node's state differs from the state that its definition would have
 	// computed from the same input, because an edit has added or changed it while its input
 	// continued.

@@ -1,5 +1,7 @@
 package plan
 
+import "time"
+
 // Spec describes an operator without its inputs. A *Node is also a Spec, which describes a copy of
 // that node. The operators that only Go programs have are added that way.
 type Spec interface {
@@ -24,12 +26,16 @@ func (original *Node) describe(n *Node) {
 type Named struct {
 	Name string // empty: the builder generates one
 	Spec Spec
-	Impl any // may be nil
+	Impl any           // may be nil
+	TTL  time.Duration // see Node.TTL
 }
 
 func (s Named) describe(n *Node) {
 	s.Spec.describe(n)
 	n.Name, n.Impl = s.Name, s.Impl
+	if s.TTL > 0 {
+		n.TTL = s.TTL
+	}
 }
 
 // FilterSpec keeps the rows for which a condition is true.

@@ -73,7 +73,7 @@ func (n *Node) enable(f operator.Features, effect string) string {
 // split. It ignores the hints, because a receiver must read the partial aggregates of earlier runs.
 func (n *Node) NewPreAggregator() *window.PreAggregator {
 	next := n.onlyConsumer()
-	if !n.Shuffles() || next == nil || next.hasLateOutput() {
+	if !n.Shuffles() || next == nil || next.hasLateOutput() || next.Out.ForgetsKeys { // partials have no times
 		return nil
 	}
 	return window.NewPreAggregator(&next.Node)
@@ -135,6 +135,7 @@ func (g *Graph) Tables() ([]*pb.Table, error) {
 		if err != nil {
 			return nil, fmt.Errorf("operator %q (%s): %w", n.Spec.Label(), n.Spec.At, err)
 		}
+		tables = append(tables, operator.ExpiryTables(&n.Node)...)
 		for _, t := range tables {
 			t.Stage = uint32(n.Stage)
 			if len(n.Inputs) < len(g.Stages[n.Stage].Inputs) {

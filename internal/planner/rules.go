@@ -139,7 +139,8 @@ func pushRuntimeFilter(n *Node) string {
 	for next != nil && next.Out.Local {
 		next = next.onlyConsumer()
 	}
-	if next == nil || !next.supports(operator.Prefilters) {
+	// Even a row that the consumer discards restarts the TTL of its key.
+	if next == nil || !next.supports(operator.Prefilters) || next.Out.ForgetsKeys {
 		return ""
 	}
 	return n.enable(operator.MaterializeLate, "builds only the rows that "+next.Spec.Name+" keeps")

@@ -19,6 +19,7 @@ func (n *Node) setInputs(inputs []*Node, schema *arrow.Schema) error {
 	n.In = nil
 	for _, in := range inputs {
 		rows := in.Out
+		rows.ForgetsKeys = false // it describes the operator, and not its rows
 		// Messages describe an operator's input by the upstream operator, not by one of its own steps.
 		if in.Spec.Owner == n.Spec.Label() && len(in.Spec.Inputs) > 0 {
 			rows.From = in.In[0].From

@@ -24,7 +24,8 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 		Columns: arrow.NewSchema(fields, nil),
 		Traits: operator.Traits{Changelog: !n.Bounded, Unique: [][]string{rows.Key}, UpsertKey: rows.Key,
 			Partitioning: operator.PartitionedBy(rows.Key)},
-		Reads: [][]string{append(reads, rows.Key...)},
+		Reads:       [][]string{append(reads, rows.Key...)},
+		ForgetsKeys: n.TTL > 0 && !n.Aggregate.Global, // the result of a global aggregation always exists
 	}, errors.Join(err, aggfunc.CheckUniqueNames(fields))
 }
 

@@ -39,6 +39,7 @@ func (AsOfKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, err
 		Copies:  j.out.copies,
 		Traits:  in[0].Project(j.out.namesOf(0)),
 	}
+	out.ForgetsKeys = n.TTL > 0 && j.age() < 0
 	for i := range in {
 		out.Reads = append(out.Reads, slices.Concat(in[i].Key, j.out.reads[i]))
 	}

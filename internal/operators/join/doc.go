@@ -49,7 +49,7 @@
 //   - After each batch, a stream join has emitted the join of all rows so far, except for deferred
 //     outer rows. Only a dynamic filter holds input back for the checkpoint.
 //   - A row expires only when no row at or after the watermark can match it. An earlier row that may
-//     have missed a match is counted as late.
+//     have missed a match is counted as late. A TTL is the exception; see ttl.go.
 //   - If either input is a changelog, nothing expires, because a retraction may refer to any old row.
 //   - A key that contains a null matches nothing.
 package join

@@ -11,8 +11,9 @@ import (
 // among them.
 func (j *join) Watermark(watermark base.Time, out operator.Collector) error {
 	j.watermark = watermark
+	j.forget()
 	for i, s := range j.state {
-		if s.expires == nil {
+		if !s.expiry.isProven() {
 			continue
 		}
 		if s.log != nil {
@@ -50,7 +51,7 @@ func (j *join) addUnmatched(side int, slot, e uint32, out operator.Collector) er
 // Stored rows expire with the watermark, and all of them expire at the end of the input.
 func (j *join) horizon() base.Time {
 	other := j.sides[1-j.in].expiry
-	if !other.ends() {
+	if !other.isProven() {
 		return base.NoTime
 	}
 	closed := operator.AddSaturating(j.closed, other.after+1)
@@ -64,7 +65,7 @@ func (j *join) horizon() base.Time {
 // probe. These rows still join the partners that remain, but are never emitted as unmatched.
 func (j *join) handleMissedPartners(out operator.Collector) {
 	me, horizon := j.state[j.in], j.horizon()
-	if j.replaying || (me.expires == nil && horizon == base.NoTime) {
+	if j.replaying || (!me.expiry.isProven() && horizon == base.NoTime) {
 		return
 	}
 	latest, until, missed := j.latest, me.expiry.until != "", int64(0)
@@ -91,4 +92,9 @@ func (j *join) handleMissedPartners(out operator.Collector) {
 }
 
 // Latest implements operator.Finalizer.
-func (j *join) Latest() base.Time { return j.latest }
+func (j *join) Latest() base.Time {
+	if j.ttl != nil && j.ttl.clock == nil {
+		return max(j.latest, j.ttl.now)
+	}
+	return j.latest
+}

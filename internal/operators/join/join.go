@@ -30,6 +30,7 @@ type join struct {
 	latest           base.Time // see operator.Finalizer
 
 	limit kernel.Limit
+	ttl   *ttlClock // nil unless a side has a TTL
 
 	// the probe side: 0 or 1
 	in int
@@ -67,6 +68,7 @@ func newJoin(n *operator.Node, lane operator.Lane) (*join, error) {
 	}
 	j := &join{joinPlan: p, keys: lane.Store.Keys(), watermark: lane.Store.Watermark(), timed: n.Out.Timed}
 	j.closed, j.latest, j.limit = lane.ClosedAt(), base.NoTime, lane.Limit
+	j.ttl = newTTLClock(p, lane)
 	for i, t := range p.tables(n) {
 		if j.state[i], err = j.open(t, i, n); err != nil {
 			return nil, err
@@ -93,6 +95,7 @@ func newJoin(n *operator.Node, lane operator.Lane) (*join, error) {
 // Batch implements Operator.
 func (j *join) Batch(in int, b *batch.Batch, out operator.Collector) error {
 	defer b.Release()
+	j.forget()
 	mine, others := j.state[in].log, j.state[1-in].log
 	// Logged rows are invisible to the probe, so index any that this batch may match.
 	if others != nil {
@@ -248,6 +251,9 @@ func (j *join) prepareProbes(out operator.Collector) error {
 		case e.window:
 			j.addWindowProbes(row, slot, null, horizon, out)
 			continue
+		case e.ttl > 0:
+			j.addProbe(row, slot, j.ttl.expiryOf(b, row, e.ttl), null)
+			continue
 		case e.timed:
 			at = base.Time(b.Times[row]) + e.after + 1
 		case e.until != "":
@@ -355,6 +361,9 @@ func (j *join) open(t joinTable, i int, n *operator.Node) (*joinState, error) {
 	case s.expiry.ends():
 		s.expires = j.keys.Expiring(spec, j.periodWidth(s.expiry))
 		s.ordered, s.cols, s.unmatched = s.expires.Ordered, s.expires.Cols, newUnmatchedRows(t.rows)
+		if s.expiry.ttl > 0 {
+			s.expires.UseOwnClock()
+		}
 	case s.isOrdered:
 		s.ordered = j.keys.Ordered(spec)
 		s.cols = s.ordered.Cols
@@ -372,6 +381,8 @@ func (j *join) periodWidth(e expiry) base.Time {
 		return base.Time(j.windows.Slide())
 	case e.timed && e.after > 0:
 		return max(1, e.after/8)
+	case e.ttl > 0:
+		return max(1, e.ttl/8)
 	}
 	return base.Time(1_000_000)
 }

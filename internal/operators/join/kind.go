@@ -122,7 +122,7 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 
 // View implements Kind.
 func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
-	if (t.Kind != joinTableKind && t.Kind != timedJoinTable) || n.Join == nil {
+	if !slices.Contains([]string{joinTableKind, timedJoinTable, ttlJoinTable}, t.Kind) || n.Join == nil {
 		return nil, operator.UnknownTable(n, t)
 	}
 	own := 0
@@ -134,7 +134,7 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		return nil, err
 	}
 	counted := own > 0 && t.Columns[0].Name == countColumn
-	v := &operator.View{Rows: joinView{rows, t.Kind == timedJoinTable, counted}}
+	v := &operator.View{Rows: joinView{rows, t.Kind == timedJoinTable, t.Kind == ttlJoinTable, counted}}
 	v.Values = append(v.Values, rows.Fields...)
 	return v, nil
 }
@@ -143,6 +143,7 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 type joinView struct {
 	rows    *rowstore.Rows
 	timed   bool // each suffix starts with the expiry time
+	hasTTL  bool // the same, but the watermark may not be the clock of that time
 	counted bool // the first column is the number of copies
 }
 
@@ -156,7 +157,7 @@ func (w joinView) ExpiredBefore(at operator.Instant) base.Time {
 
 // Live implements RowView.
 func (w joinView) Live(suffix []byte, _ *segment.Rows, _ int, at operator.Instant) bool {
-	if isMarker(suffix, w.timed) {
+	if isMarker(suffix, w.timed || w.hasTTL) {
 		return false
 	}
 	return !w.timed || (len(suffix) >= 8 && objstate.SuffixTime(suffix) > objstate.ExpiredAt(at.Watermark, 0))

@@ -73,9 +73,15 @@ type expiry struct {
 	timed  bool      // a fixed duration after their event time
 	after  base.Time // that duration
 	until  string    // when the watermark passes the timestamp in this column
+	// ttl is the time after which a row is forgotten, although it could still match. Unlike the other
+	// limits, it does not make rows late, and does not prove that a row has no partner.
+	ttl base.Time
 }
 
-func (e expiry) ends() bool { return e.window || e.timed || e.until != "" }
+func (e expiry) ends() bool { return e.isProven() || e.ttl > 0 }
+
+// isProven reports whether rows are dropped because they cannot match any more.
+func (e expiry) isProven() bool { return e.window || e.timed || e.until != "" }
 
 // planJoin validates a join, resolves its columns and derives the retention of both sides.
 func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
@@ -131,6 +137,7 @@ func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 	// first.
 	for i := range j.sides {
 		j.side(i, outer[i])
+		j.applyTTL(i, n.TTL)
 	}
 	if s.Current {
 		j.planCurrent()
@@ -146,7 +153,7 @@ func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 	// Outer rows can be deferred only if they expire; otherwise they would never be emitted.
 	j.defersOuter = s.Keep == 0
 	for i := range j.sides {
-		j.defersOuter = j.defersOuter && (!outer[i] || j.sides[i].expiry.ends() || j.build >= 0)
+		j.defersOuter = j.defersOuter && (!outer[i] || j.sides[i].expiry.isProven() || j.build >= 0)
 	}
 	return j, nil
 }
@@ -264,6 +271,8 @@ func (j *joinPlan) retention(i int) operator.Retention {
 		r.Rows = "rows that have not met one of " + j.names.names[1-i]
 	}
 	switch e := s.expiry; {
+	case e.ttl > 0: // an edit may change its length
+		r.Rows += ", until its TTL ends"
 	case e.window:
 		r.Rows += ", until the end of its window"
 	case e.until != "":

@@ -202,17 +202,21 @@ func (j *join) probeTime(v int, out operator.Collector) error {
 
 // partnerTimes returns the first and the last expiry time of the build entries that a probe row can match.
 func (j *join) partnerTimes(x *probeRow) (first, last base.Time) {
-	at, other := base.Time(j.b.Times[x.row]), &j.sides[1-j.in].expiry
-	switch {
+	other := &j.sides[1-j.in].expiry
+	if other.ttl > 0 { // any row matches until it is forgotten
+		return base.NoTime, base.EndOfTime
+	}
+	switch at := base.Time(j.b.Times[x.row]); {
 	case other.window:
 		return x.at, x.at
 	case j.bounded:
 		return shift(at, other.after+1-j.reach[1-j.in]), shift(at, other.after+1+j.reach[j.in])
-	case other.timed && j.sides[j.in].expiry.ends():
+	case other.timed && j.sides[j.in].expiry.isProven():
 		// The condition also bounds the time of the entry, by the time at which the probe row expires.
 		return shift(at, 1), x.at
+	default:
+		return shift(at, 1), base.EndOfTime
 	}
-	return shift(at, 1), base.EndOfTime
 }
 
 // shift returns t + d, and saturates in both directions.

@@ -14,6 +14,7 @@ import (
 const (
 	joinTableKind  = "join"
 	timedJoinTable = "timed join"
+	ttlJoinTable   = "join with ttl" // timed, but by a ttlClock
 )
 
 // orderTerm names the term of a table whose suffixes start with a sort key. Its value is the expression.
@@ -40,7 +41,9 @@ func (j *joinPlan) tables(n *operator.Node) (out [2]joinTable) {
 	for i, part := range []string{"left", "right"} {
 		s := &j.sides[i]
 		kind := joinTableKind
-		if s.expiry.ends() {
+		if s.expiry.ttl > 0 {
+			kind = ttlJoinTable
+		} else if s.expiry.ends() {
 			kind = timedJoinTable
 		}
 		t := joinTable{Table: operator.TableOf(n, kind, part, "rows of "+j.names.names[i]), time: -1, degree: -1}

@@ -39,6 +39,7 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 	}
 	out := operator.RowType{Columns: schemaOf(p.results), Reads: [][]string{reads}}
 	out.Changelog = !p.streams
+	out.ForgetsKeys = n.TTL > 0 && (!p.streams || p.within == 0 || p.behind > 0)
 	if p.streams {
 		out.LateRows = &rows
 	}

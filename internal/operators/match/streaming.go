@@ -135,31 +135,56 @@ func (s *streaming) schedule(slot uint32, at base.Time) {
 func (s *streaming) Watermark(watermark base.Time, out operator.Collector) error {
 	s.watermark = watermark
 	for s.loadDue() {
-		s.sorted.Prefetch(s.slots, func(i int) []byte { return s.unread(s.slots[i]) })
-		s.searches = s.searches[:0]
-		budget := min(s.store.RowBudget(), 16*chunkRows)
-		for _, slot := range s.slots {
-			if budget < 0 {
-				s.postpone(slot)
-				continue
-			}
-			search := s.read(slot)
-			s.searches = append(s.searches, search)
-			budget -= int64(search.end() - search.next)
-		}
-		if err := s.advance(s.searches, out); err != nil {
+		if err := s.fireGroup(out); err != nil {
 			return err
-		}
-		for _, search := range s.searches {
-			s.settle(search)
-		}
-		if !s.keys.Complete() {
-			if err := s.keys.Reclaim(); err != nil {
-				return err
-			}
 		}
 	}
 	return nil
+}
+
+// FinishKeys implements operator.KeyFinisher.
+func (s *streaming) FinishKeys(hashes []uint64, keys rowkey.Column, out operator.Collector) error {
+	for _, slot := range s.keys.Slots(hashes, keys, nil, nil) {
+		s.timers.Cancel(timers.Timer{At: base.EndOfTime, Slot: slot}) // any other timer fires in time
+		if *s.counter(slot, receivedCounter) > 0 {
+			s.postpone(slot)
+		}
+	}
+	defer func(watermark base.Time) { s.watermark = watermark }(s.watermark)
+	s.watermark = base.EndOfTime
+	for len(s.unfinishedHashes) > 0 {
+		s.loadDue()
+		if err := s.fireGroup(out); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fireGroup advances the searches of the keys in s.slots, or postpones them.
+func (s *streaming) fireGroup(out operator.Collector) error {
+	s.sorted.Prefetch(s.slots, func(i int) []byte { return s.unread(s.slots[i]) })
+	s.searches = s.searches[:0]
+	budget := min(s.store.RowBudget(), 16*chunkRows)
+	for _, slot := range s.slots {
+		if budget < 0 {
+			s.postpone(slot)
+			continue
+		}
+		search := s.read(slot)
+		s.searches = append(s.searches, search)
+		budget -= int64(search.end() - search.next)
+	}
+	if err := s.advance(s.searches, out); err != nil {
+		return err
+	}
+	for _, search := range s.searches {
+		s.settle(search)
+	}
+	if s.keys.Complete() {
+		return nil
+	}
+	return s.keys.Reclaim()
 }
 
 // postpone puts a key into the next group. A timer behind the watermark would be lost if the timers

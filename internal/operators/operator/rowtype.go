@@ -34,6 +34,8 @@ type RowType struct {
 	// must clear Partitioning. The next stateful operator then begins a new stage.
 	Delay base.Time
 
+	ForgetsKeys bool // the operator's TTL applies to whole keys; see KeyExpiry
+
 	LateRows *RowType // the type of the late output; nil if there is none
 	Late     bool     // the operator reads its input's late output
 

@@ -52,7 +52,9 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 			out.Unique = append(out.Unique, append(slices.Clone(rows.Key), a.Name))
 		}
 	}
-	if spec.AppendOnly = w.streams(); !spec.AppendOnly {
+	spec.AppendOnly = w.streams()
+	out.ForgetsKeys = n.TTL > 0 && (!spec.AppendOnly || w.keepsKeys() || w.delay() == base.EndOfTime)
+	if !spec.AppendOnly {
 		out.Changelog = true
 		return out, nil
 	}

@@ -137,16 +137,8 @@ func (s *streaming) Watermark(watermark base.Time, out operator.Collector) error
 	s.watermark = watermark
 	for more := true; more; {
 		more = s.loadDue()
-		for _, slot := range s.owners {
-			if err := s.fire(slot, out); err != nil {
-				return err
-			}
-		}
-		if err := s.drain(out); err != nil {
+		if err := s.fireGroup(out); err != nil {
 			return err
-		}
-		for _, slot := range s.owners {
-			s.settle(slot)
 		}
 		more = more || len(s.unfinishedHashes) > 0
 		if more && !s.keys.Complete() {
@@ -156,6 +148,44 @@ func (s *streaming) Watermark(watermark base.Time, out operator.Collector) error
 		}
 	}
 	return s.out.Flush(out)
+}
+
+// FinishKeys implements operator.KeyFinisher.
+func (s *streaming) FinishKeys(hashes []uint64, keys rowkey.Column, out operator.Collector) error {
+	for _, slot := range s.keys.Slots(hashes, keys, nil, nil) {
+		s.timers.Cancel(timers.Timer{At: base.EndOfTime, Slot: slot}) // any other timer fires in time
+		if *s.counter(slot, emittedCounter) < *s.counter(slot, receivedCounter) {
+			s.unfinishedHashes, s.unfinishedKeys = s.keys.AppendKey(slot, s.unfinishedHashes, s.unfinishedKeys)
+		}
+	}
+	defer func(watermark base.Time) { s.watermark = watermark }(s.watermark)
+	s.watermark = base.EndOfTime
+	for len(s.unfinishedHashes) > 0 {
+		s.loadDue()
+		if err := s.fireGroup(out); err != nil {
+			return err
+		}
+		if err := s.keys.Reclaim(); err != nil {
+			return err
+		}
+	}
+	return s.out.Flush(out)
+}
+
+// fireGroup fires and settles the keys in s.owners.
+func (s *streaming) fireGroup(out operator.Collector) error {
+	for _, slot := range s.owners {
+		if err := s.fire(slot, out); err != nil {
+			return err
+		}
+	}
+	if err := s.drain(out); err != nil {
+		return err
+	}
+	for _, slot := range s.owners {
+		s.settle(slot)
+	}
+	return nil
 }
 
 // loadDue sets s.owners to the next group of due keys and prefetches their rows. It reports whether more

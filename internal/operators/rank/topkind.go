@@ -55,6 +55,7 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 	default:
 		out.Changelog = true
 	}
+	out.ForgetsKeys = n.TTL > 0 && spec.Within == 0 && strategyOf(spec, rows) != windowStrategy
 	if strategyOf(spec, rows) != keepFirstStrategy {
 		errs = append(errs, rows.Firings.CheckDoubleCounting(reads))
 	}

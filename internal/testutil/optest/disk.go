@@ -249,6 +249,30 @@ func (d *Disk) compact(r *rand.Rand) {
 	d.version++
 }
 
+// LiveRows returns the number of committed rows that a full compaction would leave.
+func (d *Disk) LiveRows() (rows int64) {
+	d.t.Helper()
+	for _, tables := range d.Refs {
+		for _, refs := range tables {
+			byPeriod := map[objstate.Period][]objstate.Ref{}
+			for _, r := range refs {
+				byPeriod[r.Period] = append(byPeriod[r.Period], r)
+			}
+			for _, in := range byPeriod {
+				m := objstate.Compaction{Inputs: in, Bottom: true}
+				err := objstate.CompactTo(d.fetch, m, func(_ []byte, o objstate.Output) error {
+					rows += int64(o.Info.Rows)
+					return nil
+				})
+				if err != nil {
+					d.t.Fatal(err)
+				}
+			}
+		}
+	}
+	return rows
+}
+
 // overlaps reports whether any of refs may hold rows with the same keys as like, within a hash
 // range.
 func overlaps(refs []objstate.Ref, like objstate.Ref, in rowkey.Range) bool {
@@ -258,9 +282,9 @@ func overlaps(refs []objstate.Ref, like objstate.Ref, in rowkey.Range) bool {
 	})
 }
 
-// repartition divides the hash space into n partitions by narrowing the bounds of references. The
+// Repartition divides the hash space into n partitions by narrowing the bounds of references. The
 // operator must be reopened afterwards.
-func (d *Disk) repartition(n int) {
+func (d *Disk) Repartition(n int) {
 	parts := rowkey.Even(n)
 	refs := make([]map[string][]objstate.Ref, n)
 	for i, to := range parts {

@@ -132,7 +132,7 @@ func (h *history) Commit() {
 func (h *history) restart(back func()) {
 	h.pending = nil
 	if h.r.IntN(2) == 0 {
-		h.disk.repartition(1 + h.r.IntN(5))
+		h.disk.Repartition(1 + h.r.IntN(5))
 	}
 	h.limit()
 	h.Open()

@@ -258,7 +258,7 @@ func (l *keyedLane) tick() error {
 	for _, n := range l.tickers {
 		instant, _ := n.now(l.snapshots, l.passed)
 		now := base.TimeOf(instant)
-		if at, ok := n.op.(operator.Ticker).NextTick(); ok && at <= now {
+		if at, ok := n.ticker.NextTick(); ok && at <= now {
 			if err := n.tick(now); err != nil {
 				return err
 			}
@@ -274,7 +274,7 @@ func (l *keyedLane) tick() error {
 // scheduleTick returns the time until an operator's next timer, or false if the lane need not wake up
 // for it. If the timer is due but only a snapshot can advance the time, it asks for one.
 func (l *keyedLane) scheduleTick(n *node) (time.Duration, bool) {
-	at, ok := n.op.(operator.Ticker).NextTick()
+	at, ok := n.ticker.NextTick()
 	if !ok {
 		return 0, false
 	}

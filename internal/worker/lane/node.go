@@ -30,8 +30,10 @@ type node struct {
 	name      string
 	label     string // the user's name, for errors and dead letters
 	op        operator.Operator
-	key       []arrow.Field // partitioning key
-	changelog bool          // rows of an input may be retracted
+	ticker    operator.Ticker     // op or expiry; nil if neither depends on processing time
+	expiry    *operator.KeyExpiry // nil unless the operator forgets keys
+	key       []arrow.Field       // partitioning key
+	changelog bool                // rows of an input may be retracted
 	to        []target
 	late      []target // for late rows; empty: they are counted and dropped
 	counts    counts
@@ -65,6 +67,13 @@ func (n *node) process(in int, b *batch.Batch) error {
 		n.counts.labels = n.labels.appendNew(n.counts.labels, b)
 	}
 	leave := n.scope.enter(n.call(b))
+	if n.expiry != nil {
+		if err := n.expiry.Touch(b, n); err != nil {
+			b.Release()
+			leave()
+			return InOperator(n.name, err)
+		}
+	}
 	b.Retain() // kept for the panic message
 	err := n.op.Batch(in, b, n)
 	b.Release()
@@ -93,6 +102,9 @@ func (n *node) advance(w base.Time) error {
 		n.watermark = w
 		leave := n.scope.enter(n.call(nil))
 		err := n.op.Watermark(w, n)
+		if err == nil && n.expiry != nil {
+			err = n.expiry.Watermark(w, n)
+		}
 		leave()
 		if err != nil {
 			return err
@@ -119,7 +131,7 @@ func advanceAll(to []target, w base.Time) error {
 
 func (n *node) tick(now base.Time) error {
 	leave := n.scope.enter(n.call(nil))
-	err := n.op.(operator.Ticker).Tick(now, n)
+	err := n.ticker.Tick(now, n)
 	leave()
 	return err
 }

@@ -165,11 +165,16 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		return fail(err)
 	}
 	node.op, node.delay = op, n.Out.Delay
+	node.ticker, _ = op.(operator.Ticker)
+	node.expiry = operator.NewKeyExpiry(&n.Node, op, operator.Lane{Store: state.Store, Now: now})
+	if node.expiry != nil && node.expiry.Ticks() {
+		node.ticker = node.expiry
+	}
 	if state.Store != nil && state.InUse() {
 		state.attach(node)
 	}
 	l.nodes, l.times = append(l.nodes, node), append(l.times, operatorTime{node.name, &node.time})
-	if _, ok := op.(operator.Ticker); ok {
+	if node.ticker != nil {
 		l.tickers = append(l.tickers, node)
 	}
 	if len(unreplayed) > 0 {
