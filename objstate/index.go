@@ -33,6 +33,9 @@ func (x *index) size() int { return x.live }
 // limit returns an exclusive upper bound on slot numbers.
 func (x *index) limit() int { return x.keys.n }
 
+// InUse reports whether a slot has a key. It accepts any slot that has ever had one.
+func (x *index) InUse(slot uint32) bool { return int(slot) < x.limit() && x.inUse(slot) }
+
 // inUse reports whether the slot has a key.
 func (x *index) inUse(slot uint32) bool { return x.keys.inUse(slot) }
 

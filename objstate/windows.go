@@ -209,7 +209,7 @@ func (w *Windows) endsOf(c *storedWindows) (ends []base.Time) {
 
 // Advance raises the watermark, calls due for each window whose end it has reached, in window
 // order, and then drops expired windows. The rows of one window may be spread over several calls.
-// The slots are valid only during the call, and due may overwrite the slice.
+// The slots are valid only during the call, and due may overwrite the slice. If due is nil, no rows are read.
 func (w *Windows) Advance(watermark base.Time, due func(end base.Time, t *Table, slots []uint32) error) error {
 	w.begin()
 	was := w.watermark
@@ -225,7 +225,7 @@ func (w *Windows) Advance(watermark base.Time, due func(end base.Time, t *Table,
 	n := 0
 	for ; n < len(w.ends) && w.ends[n] <= watermark; n++ {
 		end := w.ends[n]
-		if was == base.NoTime || end > was { // otherwise it was due at an earlier watermark
+		if due != nil && (was == base.NoTime || end > was) { // otherwise it was due at an earlier watermark
 			if err := w.rows(end, due); err != nil {
 				return err
 			}

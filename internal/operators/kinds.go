@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/over"
 	"github.com/sabot-stream/sabot/internal/operators/process"
 	"github.com/sabot-stream/sabot/internal/operators/rank"
+	"github.com/sabot-stream/sabot/internal/operators/settle"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/internal/operators/window"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -76,7 +77,9 @@ var kinds = map[plan.NodeKind]operator.Kind{
 
 // KindOf returns the kind of a node. The error is Invalid if this version does not know it.
 func KindOf(n *plan.Node) (operator.Kind, error) {
-	if k := kinds[n.Kind]; k != nil {
+	if k := kinds[n.Kind]; k != nil && n.ClosesAt != "" {
+		return settle.Kind{Of: k}, nil
+	} else if k != nil {
 		return k, nil
 	}
 	return nil, base.WithKind(base.Invalid,

@@ -25,7 +25,7 @@ const DefaultMaxFuture = 24 * time.Hour
 // operators.
 type RetimeSpec struct {
 	Column string `json:"column,omitzero"` // a timestamp that is never null; empty: the event time stays
-	Key    string `json:"key,omitzero"`    // a column of which Column is an increasing function; may be empty
+	Key    string `json:"key,omitzero"`    // the column whose deadline Column is; may be empty
 	// Delay holds the watermark back. It must be 0 before the first shuffle.
 	Delay time.Duration `json:"delay,omitzero"`
 }

@@ -53,6 +53,9 @@ func (n *Node) Editable() (*Node, References) {
 	r.optional(&n.Filter)
 	r.Exprs = append(r.Exprs, detachAll(&n.Project)...)
 	r.Columns = detachAll(&n.Key)
+	if n.ClosesAt != "" {
+		r.Columns = append(r.Columns, &n.ClosesAt)
+	}
 	if detach(&n.During) {
 		r.Columns = append(r.Columns, &n.During.Stamp)
 		r.optional(&n.During.Where)

@@ -49,6 +49,8 @@ type OverSpec struct {
 	Lookahead time.Duration `json:"lookahead,omitempty"`
 	// Changelog asks for a changelog even if the output could be append-only.
 	Changelog bool `json:"-"`
+	// IgnoresWatermark is like Changelog, but part of the definition: no row is late, and none waits.
+	IgnoresWatermark bool `json:"ignores_watermark,omitzero"`
 	// AppendOnly is set by binding if rows wait for the watermark and are emitted once.
 	AppendOnly bool `json:"append_only,omitempty"`
 }

@@ -221,6 +221,9 @@ type Node struct {
 	// long. Forgetting retracts nothing. The time is the watermark if all inputs have an event time,
 	// and otherwise the job's clock. It has no effect on state that expires anyway. 0: no limit.
 	TTL time.Duration `json:"ttl,omitzero"`
+	// ClosesAt names a key column of an aggregation, a top-N or an over operator that is the event time of its rows.
+	// A group then closes when the watermark passes that time; see package settle.
+	ClosesAt string `json:"closes_at,omitzero"`
 
 	// Inexact is set if the node's state differs from the state that its definition would have
 	// computed from the same input, because an edit has added or changed it while its input
@@ -352,6 +355,8 @@ type WindowSpec struct {
 	Rows     int64         `json:"rows,omitempty"`
 	Lateness time.Duration `json:"lateness,omitempty"`
 	Aggs     []Agg         `json:"aggs"`
+	// Early makes the result a changelog that also has the open windows, as of each checkpoint. It excludes Lateness.
+	Early bool `json:"early,omitzero"`
 
 	SizeMonths  int           `json:"size_months,omitempty"`  // set instead of Size
 	SlideMonths int           `json:"slide_months,omitempty"` // set instead of Slide

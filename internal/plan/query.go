@@ -18,13 +18,14 @@ type Query struct {
 	// IsRecomputed is set if it computes a view again for the queries of a later revision, which need the event times
 	// that the stored rows of the view lack.
 	IsRecomputed bool `json:"recomputed,omitzero"`
+	// IsFinal is set if its windows emit each result once. A view can be recomputed with and without it.
+	IsFinal bool `json:"final,omitzero"`
 	// Revision numbers the start that has added it, from 1. The queries of a revision share their sources.
 	Revision int    `json:"revision"`
 	Prefix   string `json:"prefix"` // of the names of its nodes
 
-	Rows      string   `json:"rows"` // identifies its rows before optimization; see algebra.Identity
-	Outputs   []Output `json:"outputs"`
-	EventTime string   `json:"event_time,omitzero"` // the name of the output that is the event time of its rows
+	Rows    string   `json:"rows"` // identifies its rows before optimization; see algebra.Identity
+	Outputs []Output `json:"outputs"`
 
 	// Root is the node that has the columns of Outputs. It is empty if an edit has replaced some of
 	// the nodes by stored nodes, in which case each start lowers the statement again.
@@ -50,6 +51,16 @@ func (q *Query) OnlyLooksUp(table string) bool {
 		}
 	}
 	return true
+}
+
+// ReadsFinalRows reports whether some scan of a table has Scan.Final.
+func (q *Query) ReadsFinalRows(table string) bool {
+	for _, s := range q.Scans {
+		if s.Table == table && s.Final {
+			return true
+		}
+	}
+	return false
 }
 
 // Arrangements returns the arrangements that the shared joins of the query need.
@@ -89,6 +100,8 @@ type Scan struct {
 	Shuffled bool `json:"shuffled,omitzero"`
 	// LookedUp is set if the rows reach only the right inputs of lookups.
 	LookedUp bool `json:"looked_up,omitzero"`
+	// Final is set if the query needs the final rows of the table, and not those of its open windows.
+	Final bool `json:"final,omitzero"`
 }
 
 // TableColumn identifies the values of a column of a table, and spells its type as types.ArrowName does.

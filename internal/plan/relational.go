@@ -84,9 +84,24 @@ type JoinSpec struct {
 	// ChangeColumn, which Select must have. A delete matches no row, and of several versions with
 	// the same time, the last to arrive counts.
 	Change string `json:"change,omitzero"`
+	// Early emits an outer row at once, even if it expires, and retracts it when a match arrives. With Within,
+	// the inputs may be changelogs that settle, and so is the result; see eventtime.Trait.
+	Early bool `json:"early,omitzero"`
+	// Expiry restricts the expiry times that the join derives from Where.
+	Expiry JoinExpiry `json:"expiry,omitzero"`
 	// Smaller is the input that is expected to have fewer rows. A bounded join stores only that one.
 	Smaller int `json:"-"`
 }
+
+// JoinExpiry says when a join drops the rows that its condition and the watermark prove useless. Dropping the rows
+// of one input makes rows of the other late. The zero value drops all such rows.
+type JoinExpiry string
+
+// The restrictions.
+const (
+	ExpireBoth JoinExpiry = "both" // only if the rows of both inputs expire, so that the state is bounded in return
+	ExpireNone JoinExpiry = "none"
+)
 
 // Bounds limit the time from a row of the first input to a row of the second: from -Before to After.
 type Bounds struct {

@@ -38,6 +38,17 @@ func (s Named) describe(n *Node) {
 	}
 }
 
+// Closing lets the watermark close the groups of an operator; see Node.ClosesAt.
+type Closing struct {
+	Spec Spec
+	At   string
+}
+
+func (s Closing) describe(n *Node) {
+	s.Spec.describe(n)
+	n.ClosesAt, n.TTL = s.At, time.Microsecond
+}
+
 // FilterSpec keeps the rows for which a condition is true.
 type FilterSpec struct{ Condition Expr }
 

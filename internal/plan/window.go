@@ -57,6 +57,12 @@ func (w *WindowSpec) Call(function string, t Expr) Expr {
 	return Call(function, t, Lit(string(encoded)))
 }
 
+// WindowsOf returns the windows of a result of WindowSpec.Call.
+func WindowsOf(call Expr) (w WindowSpec) {
+	_ = json.Unmarshal([]byte(call.Args[1].Lit.Str), &w) // compiling the call reports an invalid one
+	return w
+}
+
 // MaxWindowDays limits windows to 200 years, which a time.Duration can hold.
 const MaxWindowDays = 73_050
 
@@ -111,6 +117,8 @@ func (w *WindowSpec) Normalized() (WindowSpec, error) {
 // Problem returns why the windows are invalid, as the predicate of a sentence about them, or "".
 func (w *WindowSpec) Problem() string {
 	switch {
+	case w.Early && (w.Lateness > 0 || w.Kind == CountWindow):
+		return "cannot emit early, because they have a lateness or count rows"
 	case w.Lateness > 0 && (w.Kind == CountWindow || w.Kind == ClockWindow):
 		return "have a lateness, which applies only to event-time windows"
 	case (w.TimeZone != "" || w.Offset != 0) && (w.Kind == CountWindow || w.Kind == SessionWindow):

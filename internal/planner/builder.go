@@ -104,6 +104,17 @@ func (b *Builder) TypeOf(n *plan.Node) operator.RowType { return b.nodes[n.ID].O
 // IsShuffled reports whether the rows of a node have passed a KeyBy, and so have left the stage of the sources.
 func (b *Builder) IsShuffled(n *plan.Node) bool { return b.nodes[n.ID].shuffled }
 
+// Reaches reports whether the rows of one node of the builder reach another.
+func (b *Builder) Reaches(from, to *plan.Node) bool {
+	isUpstream := map[int]bool{to.ID: true}
+	for id := to.ID; id > from.ID; id-- {
+		for _, in := range b.nodes[id].Spec.Inputs {
+			isUpstream[in] = isUpstream[in] || isUpstream[id]
+		}
+	}
+	return isUpstream[from.ID]
+}
+
 // Input returns an input of a node that the builder has created.
 func (b *Builder) Input(n *plan.Node, i int) *plan.Node { return b.nodes[n.Inputs[i]].Spec }
 

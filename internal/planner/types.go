@@ -58,6 +58,7 @@ func (n *Node) setOutput(in []operator.RowType) error {
 	if n.Out, err = kind.Bind(spec, in); err != nil {
 		return mistake(spec, err)
 	}
+	n.Out.DropUnfoundedTraits()
 	n.Out.From = spec.Label()
 	if spec.Kind == plan.KindKeyBy {
 		n.Out.From = in[0].From

@@ -94,12 +94,14 @@ func (a *attempt) warnUnbounded(graph *planner.Graph) {
 			unbounded[i] = cmp.Or(unbounded[i], unbounded[in])
 		}
 		if n.Out.Delay == base.EndOfTime && unbounded[i] != "" {
-			remedy := "To limit the wait, add lookahead: 1h to over (Lookahead in Go)"
-			if a.Plan.Script != nil { // SQL has no such limit
-				remedy = "To get results that later rows correct, remove the WATERMARK of its table"
+			if a.Plan.Script == nil {
+				a.thenNotice("Warning: the last row of each key waits in %q for the next row, and windows after it wait for "+
+					"the end of the input, but %s. To limit the wait, add lookahead: 1h to over (Lookahead in Go).",
+					n.Spec.Name, unbounded[i])
+			} else { // SQL has no such limit, and puts no window after it
+				a.thenNotice("Warning: the last row of each key waits in %q for the next row, but %s. To get results that "+
+					"later rows correct, use a materialized view.", n.Spec.Label(), unbounded[i])
 			}
-			a.thenNotice("Warning: the last row of each key waits in %q for the next row, and windows after it "+
-				"wait for the end of the input, but %s. %s.", n.Spec.Name, unbounded[i], remedy)
 		}
 		if n.Spec.Kind == plan.KindFinal && n.In[0].Changelog && unbounded[i] != "" {
 			a.thenNotice("Warning: the rows of %q are emitted only when the input ends, but %s. To get results "+

@@ -135,7 +135,7 @@ func (c *compiler) surveyResults() {
 	c.surveying = true
 	defer func() { c.surveying = false }()
 	for _, r := range c.script.rebuildable {
-		if _, known := c.demand[r]; known {
+		if _, known := c.demand[r]; known || !r.sharesJoins() {
 			continue
 		}
 		revision := c.Earlier.Revision + 1

@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
+	"github.com/sabot-stream/sabot/internal/eventtime"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
@@ -222,16 +223,15 @@ func (c *compiler) viewTable(r *relation) (*algebra.Table, error) {
 	if v.table != nil {
 		return v.table, nil
 	}
-	t := c.tableFor(v.computed)
-	t.Name, t.ID, t.Schema, t.EventTime, t.StoredNames = r.name, v.Prefix, v.schema, "", map[string]string{}
-	t.Shareable = true
-	for k, o := range slices.Backward(v.published) {
-		name := v.schema.Field(k).Name
-		t.StoredNames[name] = o.Name
-		if o.Name == v.EventTime {
-			t.EventTime = name
-		}
+	t, storedAs := c.tableFor(v.computed), map[string]string{}
+	t.Name, t.ID, t.Schema, t.Shareable = r.name, v.Prefix, v.schema, true
+	var names []string
+	for k, o := range v.published {
+		names = append(names, v.schema.Field(k).Name)
+		storedAs[names[k]] = o.Name
 	}
+	t.StoredNames = storedAs
+	t.EventTime, t.TimeColumns = timeColumns(c.TypeOf(v.computed).EventTime, names, storedAs)
 	v.table, c.viewTables[t] = t, v
 	return t, nil
 }
@@ -255,6 +255,19 @@ func (c *compiler) tableFor(rows *plan.Node) *algebra.Table {
 		t.EventTime = typ.Time[0]
 	}
 	return t
+}
+
+// timeColumns returns the first column of a view that is its event time, and all columns that bound the event time.
+func timeColumns(t eventtime.Trait, names []string, storedAs map[string]string) (eventTime string, all []string) {
+	for _, name := range names {
+		if eventTime == "" && t.Equals(storedAs[name]) {
+			eventTime = name
+		}
+		if t.Bounds(storedAs[name]) {
+			all = append(all, name)
+		}
+	}
+	return eventTime, all
 }
 
 // mention is a table, view or file that the text of a query names.

@@ -2,7 +2,6 @@ package sqljob
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -58,9 +57,10 @@ type instance struct {
 // view is a materialized view whose operators the job has. Its nodes have the stored columns.
 type view struct {
 	*result
-	computed *plan.Node     // its changes, for the statements of its own revision
-	stored   *plan.Node     // its operator, for backfills
-	table    *algebra.Table // nil until a statement reads it
+	computed  *plan.Node     // its changes, for the statements of its own revision
+	stored    *plan.Node     // its operator, for backfills
+	table     *algebra.Table // nil until a statement reads it
+	readsTime bool           // see compiler.readsTime
 }
 
 func compilerOf(s *Script, x *planner.Compilation) *compiler {
@@ -155,6 +155,9 @@ func (c catalog) bindQuery(r *relation, key []string) (q *query, err error) {
 	for _, n := range algebra.Scans(q.bound.Node) {
 		q.tables[n.Table.ID] = n.Table
 	}
+	if r.isFinal && c.readsTime(q) {
+		q.identity.Rows = plan.Hash(q.identity.Rows, declared.EmitFinal)
+	}
 	// The optimizer may add this table to any plan.
 	unit := algebra.Unit().Table
 	q.tables[unit.ID] = unit
@@ -171,8 +174,14 @@ func bindInserts(b *binder.Binder, r *relation) (all binder.Relation, err error)
 			return all, fmt.Errorf("the table %q has several INSERT statements, so it needs a list of columns", r.name)
 		}
 		next, err := r.table.BindInsert(b, r.text, insert)
-		if err != nil || len(inserts) == 1 {
+		if err != nil {
 			return next, err
+		}
+		if !r.mayStartOver { // otherwise the table has a key, and its rows have no order
+			next = sorted(next, insert.Query)
+		}
+		if len(inserts) == 1 {
+			return next, nil
 		}
 		var columns []plan.Expr
 		for c, o := range next.Outputs {
@@ -230,6 +239,8 @@ func (c *compiler) connect(q *result, t *algebra.Table) (*plan.Node, error) {
 	switch v := c.viewTables[t]; {
 	case v == nil:
 		return c.streams[t], nil
+	case c.needsFinalRows(q, t):
+		return c.recompute(v, q.Revision, true)
 	case c.continuesWith(q, t):
 		return v.computed, nil
 	case c.backfills(q, t) || scansAlone:
@@ -237,7 +248,7 @@ func (c *compiler) connect(q *result, t *algebra.Table) (*plan.Node, error) {
 	case v.Revision == q.Revision:
 		return v.computed, nil
 	default:
-		return c.recompute(v, q.Revision)
+		return c.recompute(v, q.Revision, v.isFinal)
 	}
 }
 
@@ -275,13 +286,17 @@ func (c *compiler) backfill(stored *plan.Node, prefix, label string, q *result) 
 	return c.nodes[name], err
 }
 
-// recompute computes a view again from the sources of another revision, so that its rows have event times.
-func (c *compiler) recompute(v *view, revision int) (_ *plan.Node, err error) {
-	name := fmt.Sprint(v.Prefix, ".recomputed-", revision)
+// recompute computes a view again from the sources of a revision, so that its rows have event times, or are final.
+func (c *compiler) recompute(v *view, revision int, isFinal bool) (_ *plan.Node, err error) {
+	name, r := fmt.Sprint(v.Prefix, ".recomputed-", revision), v.relation
+	if isFinal && !v.isFinal {
+		name, r = fmt.Sprint(v.Prefix, ".final-", revision), new(*r)
+		r.emission = emission{isFinal: true, mustAppend: true}
+	}
 	if c.nodes[name] != nil {
 		return c.nodes[name], nil
 	}
-	q, err := c.decideRecomputed(v.relation, revision)
+	q, err := c.decideRecomputed(r, revision)
 	if err != nil {
 		return nil, err
 	}
@@ -329,8 +344,11 @@ func (c *compiler) view(r *relation) (*view, error) {
 			comment.report(c, comment.tree.Start, err)
 		}
 	}
-	v := &view{result: q}
+	v := &view{result: q, readsTime: c.readsTime(q.query)}
 	if v.computed, err = c.build(q, q.Outputs); err != nil {
+		return nil, err
+	}
+	if err := c.checkFinal(q, r.options.Emit); err != nil {
 		return nil, err
 	}
 	spec := plan.ViewSpec{Name: r.name, History: r.options.History, Statement: c.statementOf(q)}
@@ -406,8 +424,8 @@ func (c *compiler) insert(r *relation, sink declared.Sink) (*plan.Node, error) {
 		return nil, err
 	}
 	c.describeQuery(plan.SinkRelation, q, operatorName(r.name))
-	if r.mustAppend && c.TypeOf(rows).Changelog && !c.readsOnlyChanges(q) {
-		return nil, c.errChanging(q)
+	if err := c.checkFinal(q, sink.Emit); err != nil {
+		return nil, err
 	}
 	defer c.own(q)()
 	if rows, err = c.emit(rows, sink, q.Prefix); err != nil {
@@ -449,31 +467,6 @@ func (c *compiler) readsOnlyChanges(q *result) bool {
 		}
 	}
 	return false
-}
-
-// errChanging returns the error for a changing result whose sink can only append rows.
-func (c *compiler) errChanging(q *result) error {
-	const problem = "the rows of this query can change, but the table can only append them: "
-	const remedies = "add final = true to its options to write the result when the input ends, or changes = true to " +
-		"write each insert and delete, or use a postgres, iceberg or compacted kafka table with a PRIMARY KEY"
-	var changing []string
-	readsStream := false
-	for _, s := range q.Scans {
-		switch t := q.tables[s.Table]; {
-		case t == nil || t.Constant != nil || q.OnlyLooksUp(t.ID): // it makes no difference
-		case !t.Changing:
-			readsStream = true
-		case !slices.Contains(changing, t.Name):
-			changing = append(changing, t.Name)
-		}
-	}
-	root := cmp.Or(q.optimized, q.bound.Node) // only the options of the table may have changed
-	changesAnyway := algebra.Contains(root, algebra.AggregateOp) && !algebra.Contains(root, algebra.TimeWindowOp)
-	if !readsStream || changing == nil || !algebra.Contains(root, algebra.JoinOp) || changesAnyway {
-		return errors.New(problem + remedies)
-	}
-	return fmt.Errorf("%sto join each row once, with what %s has at that time, write JOIN %s FOR SYSTEM_TIME AS OF "+
-		"proctime(), followed by its alias. Otherwise %s", problem, strings.Join(changing, " and "), changing[0], remedies)
 }
 
 // starsOf returns plan.Relation.Stars. A * counts only if all columns of the table reach the result.

@@ -77,7 +77,7 @@ func (q *result) nameNodes() {
 
 // lower adds the operators of a result's optimized plan.
 func (c *compiler) lower(q *result) (err error) {
-	if err := cmp.Or(algebra.CheckClock(q.optimized), q.binder.CheckLateness()); err != nil {
+	if err := algebra.CheckClock(q.optimized); err != nil {
 		return err
 	}
 	inputs := map[string]*plan.Node{}
@@ -86,7 +86,9 @@ func (c *compiler) lower(q *result) (err error) {
 			inputs[s.Table] = q.inputs[i]
 		}
 	}
-	lowered := c.target.Lower(lower.Query{Columns: q.binder.Columns, Root: q.optimized, Prefix: q.Prefix, Inputs: inputs})
+	lowered := c.target.Lower(lower.Query{Columns: q.binder.Columns, Root: q.optimized, Prefix: q.Prefix, Inputs: inputs,
+		Timing: q.timing()})
+	q.cause = lowered.Rows.Cause()
 	if q.root, err = lowered.Rows.Node(); err != nil {
 		return err
 	}

@@ -98,12 +98,15 @@ type relation struct {
 	comments []comment
 	follows  plan.TableName // of a table that stands for the view of another job, or belongs to a mirror
 
-	mustAppend    bool // it is a sink that takes no retractions
+	emission
 	mayStartOver  bool // it is one of Script.rebuildable
 	takesLateRows bool // a window names it with late => table
 }
 
 func (r *relation) isMaterialized() bool { return r.view != nil && r.view.Materialized }
+
+// sharesJoins reports whether the result may use arrangements and delta joins, whose results are changelogs.
+func (r *relation) sharesJoins() bool { return r.mayStartOver && !r.mustAppend }
 
 // Table makes a stream of the job available to later statements.
 func (s *Script) Table(name string, rows *sabot.Stream) {
@@ -128,7 +131,7 @@ func (s *Script) Exec(file, text string) {
 // identifies its state.
 func (s *Script) Query(name, query string) *sabot.Stream {
 	s.outline().AddStatements(storedFragment(fmt.Sprintf("-- The stream %q\n%s", name, query))...)
-	r := &relation{name: name, source: &source{file: name, text: query}}
+	r := &relation{name: name, source: &source{file: name, text: query}, emission: emission{isFinal: true}}
 	statements, err := r.parse(nil)
 	if len(statements) == 1 {
 		if q, ok := statements[0].(*parser.Query); ok {
@@ -405,6 +408,7 @@ func (s *Script) publish(r *relation) {
 	s.outline().At(r.place(r.offset))
 	defer s.outline().At("")
 	if r.view != nil {
+		r.emission = emissionOf(r.options.Emit, true, false)
 		s.rebuildable, r.mayStartOver = append(s.rebuildable, r), true
 		s.later(r, (*compiler).materialize)
 		return
@@ -414,7 +418,7 @@ func (s *Script) publish(r *relation) {
 		r.report(s.job, r.offset, err)
 		return
 	}
-	r.mustAppend = !sink.Upserts() && sink.Modes == nil
+	r.emission = emissionOf(sink.Emit, isRebuildable(sink), sink.OnlyAppends())
 	if isRebuildable(sink) {
 		s.rebuildable, r.mayStartOver = append(s.rebuildable, r), true
 	}

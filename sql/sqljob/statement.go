@@ -15,12 +15,13 @@ import (
 // queryKey identifies a plan.Query within its job.
 type queryKey struct {
 	name         string
-	recomputedIn int // the revision that recomputes a view; 0 for any other query
+	recomputedIn int  // the revision that recomputes a view; 0 for any other query
+	isFinal      bool // of a recomputed view
 }
 
 func keyOf(q *plan.Query) queryKey {
 	if q.IsRecomputed {
-		return queryKey{q.Name, q.Revision}
+		return queryKey{q.Name, q.Revision, q.IsFinal}
 	}
 	return queryKey{name: q.Name}
 }
@@ -46,6 +47,7 @@ type result struct {
 	published []plan.Output // for each column of the text
 
 	optimized *algebra.Node // nil if its nodes are copied from the stored plan
+	cause     string        // see lower.Stream.Cause
 }
 
 // role says how an edit affects a result.
@@ -117,7 +119,7 @@ func (c *compiler) decideRecomputed(r *relation, revision int) (*result, error) 
 	if err != nil {
 		return nil, err
 	}
-	if earlier := c.earlier[queryKey{r.name, revision}]; earlier != nil {
+	if earlier := c.earlier[queryKey{r.name, revision, r.isFinal}]; earlier != nil {
 		if published, _ := match(earlier, q); published != nil {
 			return c.record(c.copyOrLower(earlier, q, published)), nil
 		}
@@ -219,11 +221,7 @@ func (c *compiler) copyOrLower(earlier *plan.Query, q *query, published []plan.O
 	if len(names) < len(published) { // a stored column is shown twice
 		return lowered
 	}
-	eventTime := lowered.EventTime
-	for k, o := range lowered.Outputs { // readers know the columns of a view by their first names
-		if o.Name == eventTime {
-			lowered.EventTime = published[k].Name
-		}
+	for k := range lowered.Outputs { // readers know the columns of a view by their first names
 		lowered.Outputs[k].Name = published[k].Name
 	}
 	return lowered
@@ -253,8 +251,7 @@ func (c *compiler) viewsStream(q *query) bool {
 // or nil.
 func (c *compiler) plan(text *query, continued *plan.Query, isRecomputed bool) *result {
 	options := c.optionsFor(text)
-	options.MustAppend = text.mustAppend
-	if text.mayStartOver && !isRecomputed {
+	if text.sharesJoins() && !isRecomputed {
 		options.Arrangements, options.HasCheckpoints = provider{c, text}, true
 	}
 	root := text.binder.Optimize(text.bound.Node, text.bound.Columns(), options)
@@ -263,25 +260,20 @@ func (c *compiler) plan(text *query, continued *plan.Query, isRecomputed bool) *
 		Name:          q.name,
 		IsView:        q.isMaterialized(),
 		IsRecomputed:  isRecomputed,
+		IsFinal:       q.isFinal,
 		Revision:      q.revision,
 		Prefix:        fmt.Sprintf("%.40s.%.6s", operatorName(q.name), plan.Hash(q.identity, q.schema.String(), q.revision)),
 		Rows:          q.identity.Rows,
-		Scans:         q.binder.DescribeScans(root),
-		UsesEventTime: algebra.UsesEventTime(root),
+		Scans:         q.binder.DescribeScans(root, options.Timing),
+		UsesEventTime: algebra.UsesEventTime(root, options.Timing),
 	}
 	if continued != nil {
 		q.Shares, q.Follows = continued.Shares, continued.Follows
 	} else {
 		q.Shares = c.findShares(q, root)
 	}
-	losesTime := slices.ContainsFunc(algebra.Scans(root), func(n *algebra.Node) bool {
-		return n.Table.EventTime != "" && c.backfills(q, n.Table)
-	})
 	for k, o := range q.bound.Outputs {
 		q.Outputs = append(q.Outputs, plan.Output{Value: q.identity.Columns[k], Column: o.Column, Name: o.Name})
-		if q.EventTime == "" && !losesTime && isEventTime(root, o.Column) {
-			q.EventTime = o.Name
-		}
 	}
 	q.published = q.Outputs
 	return q
@@ -294,18 +286,20 @@ func (c *compiler) optionsFor(q *query) algebra.Options {
 		}
 		return c.SourceBytes[c.sources[t].name]
 	}
-	return algebra.Options{DisabledRules: c.DisabledRules, Rows: estimateRows(q.tables, bytesOf)}
+	return algebra.Options{DisabledRules: c.DisabledRules, Rows: estimateRows(q.tables, bytesOf), Timing: q.timing()}
 }
 
 // needsTime reports whether a result needs the event times of a table, which stored rows lack.
 func (q *result) needsTime(t *algebra.Table) bool {
-	return t.EventTime != "" && (q.IsRecomputed || q.UsesEventTime)
+	// The stored windows of a view serve a result that may change, which then merely keeps more state.
+	hasTime := t.EventTime != "" || (t.TimeColumns != nil && q.isFinal)
+	return hasTime && (q.IsRecomputed || q.UsesEventTime)
 }
 
 // backfills reports whether a result reads the stored rows of a table.
 func (c *compiler) backfills(q *result, t *algebra.Table) bool {
 	if v := c.viewTables[t]; v != nil {
-		return v.Revision != q.Revision && !q.needsTime(t)
+		return v.Revision != q.Revision && !q.needsTime(t) && !c.needsFinalRows(q, t)
 	}
 	return q.Shares[t.ID] != ""
 }
@@ -353,24 +347,4 @@ func (c *compiler) storedSource(t *algebra.Table, columns []string) string {
 		}
 	}
 	return ""
-}
-
-// isEventTime reports whether a column of n is a copy of the event time of its rows.
-func isEventTime(n *algebra.Node, column string) bool {
-	i := plan.IndexOfName(n.Exprs, column)
-	isCopy := i >= 0 && n.Exprs[i].Op == plan.OpCol
-	switch n.Op {
-	case algebra.ScanOp:
-		return isCopy && n.Table.EventTime != "" && n.Exprs[i].Column == n.Table.EventTime
-	case algebra.ProjectOp:
-		return isCopy && isEventTime(n.Inputs[0], n.Exprs[i].Column)
-	case algebra.LookupOp, algebra.AsOfOp, algebra.ArrivalOp:
-		return isEventTime(n.Inputs[0], column)
-	case algebra.AggregateOp:
-		w := n.Window
-		return w != nil && w.Kind == plan.SessionWindow && w.Lateness == 0 && column == w.End
-	case algebra.FilterOp, algebra.UnionOp, algebra.UnnestOp:
-		return !slices.ContainsFunc(n.Inputs, func(in *algebra.Node) bool { return !isEventTime(in, column) })
-	}
-	return false
 }

@@ -25,7 +25,7 @@ var layers = []struct {
 	{"base", []string{"internal/base", "internal/clock", "internal/memlimit", "internal/redirect", "docs",
 		"connectors/silence"}},
 	{"data", []string{"arrow", "internal/arrow", "internal/expr", "internal/plan", "internal/sql/parser", "connectors",
-		"internal/changecodec", "internal/mirror", "internal/hybrid"}},
+		"internal/changecodec", "internal/eventtime", "internal/mirror", "internal/hybrid"}},
 	{"storage", []string{"checkpoint", "objstate", "objstore", "timers", "formats", "internal/parquet",
 		"internal/formats", "internal/objstore", "internal/deadletter", "internal/viewlog", "internal/remotefile"}},
 	{"operators", []string{"internal/edit", "internal/planner", "internal/operators", "internal/udf", "internal/outline"}},

@@ -217,10 +217,10 @@ func TestAWindowOverAnEarlierView(t *testing.T) {
 	const added = `create materialized view hourly as select sum(v) s from tumble(large, at, interval '1 hour') group by window_start, window_end;
 		create materialized view latest as select max(at) = '2026-01-01T02:10:00Z' is_new from large;`
 	play(t, job+added)
-	expect(t, "hourly", "s", "2")
+	expect(t, "hourly", "s", "2 3")
 	write(t, "t2.csv", "at,v\n2026-01-01T02:10:00Z,4\n")
 	play(t, job+added)
-	expect(t, "hourly", "s", "2 3")
+	expect(t, "hourly", "s", "2 3 4")
 	expect(t, "latest", "is_new", "true")
 }
 

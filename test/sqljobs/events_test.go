@@ -197,8 +197,8 @@ func TestAFunnelIsFinalAnHourAfterItsFirstStep(t *testing.T) {
 
 func TestLateRowsCorrectAWindowOrGoToATable(t *testing.T) {
 	for windows, want := range map[string]string{
-		"tumble(events, '30 minutes'":  "10:00,5 10:30,2",
-		"session(events, '30 minutes'": "10:00,7",
+		"tumble(events, '30 minutes'":  "10:00,5 10:30,2 12:00,100",
+		"session(events, '30 minutes'": "10:00,7 12:00,100",
 	} {
 		t.Run(windows[:6], func(t *testing.T) {
 			t.Chdir(t.TempDir())
@@ -211,7 +211,7 @@ func TestLateRowsCorrectAWindowOrGoToATable(t *testing.T) {
 			writeEvents(t, 2, "10:25,4", "08:00,8")
 			play(t, script)
 			expect(t, "v", "w s", want)
-			expect(t, "total", "s", "7")
+			expect(t, "total", "s", "107")
 			expectOut(t, "concat(at::time, '/', id)", "08:00:00/8")
 		})
 	}
@@ -244,7 +244,7 @@ func TestCalendarWindowsEqualDateTrunc(t *testing.T) {
 func TestTheClockClosesTheWindowsOfAQuietFolder(t *testing.T) {
 	t.Chdir(t.TempDir())
 	script := strings.Replace(eventsTable, "watch", "event_time.clock_after = '1m', watch", 1) +
-		"create materialized view v as select id from session(events, '1 hour', partition => id) group by id, window_end"
+		"create materialized view v with (emit = 'final') as select id from session(events, '1 hour', partition => id) group by id, window_end"
 	writeEvents(t, 1, "23:10,1", "23:50,2")
 	synctest.Test(t, func(t *testing.T) {
 		for _, want := range []string{"", "1", "1 2"} {

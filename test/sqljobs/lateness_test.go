@@ -1,31 +1,29 @@
 package sqljobs_test
 
 import (
-	"fmt"
-	"strings"
 	"testing"
-
-	"github.com/sabot-stream/sabot/sql/sqljob"
 )
 
-func TestLatenessThatCannotBeEnforcedIsRefused(t *testing.T) {
-	const windows = ", '1 hour', lateness => '5 hours')"
+// The operators before and after a window must accept the rows that the window still accepts.
+func TestLatenessAppliesToTheWholeQuery(t *testing.T) {
+	const windows = ", '1 hour', lateness => '2 hours')"
 	for name, from := range map[string]string{
-		"distinct": "tumble((select distinct * from t)" + windows,
-		"join":     "tumble(t" + windows + " join (values (1)) v (k) using (k)",
-		"clock":    "tumble(t" + windows + " where at < now()",
+		"distinct": "tumble((select distinct * from events)" + windows,
+		"first":    "tumble((select distinct on (id) * from events order by id, at)" + windows,
+		"join":     "tumble(events" + windows + " join generate_series(1, 100) v (id) using (id)",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Chdir(t.TempDir())
-			write(t, "t.csv", "k,at\n1,2020-01-01T10:00:00Z\n")
-			script := "create table t (k int, at timestamptz%s) with (connector = 'file', url = 't.csv');" +
-				"create materialized view v as select count(*) n from " + from + " group by window_start"
-			err := start(t, sqljob.Parse("shop.sql", fmt.Sprintf(script, ", watermark for at as at"), nil), false)
-			if !strings.Contains(fmt.Sprint(err), "remove the table's WATERMARK") {
-				t.Fatalf("got the error %v, want a refusal", err)
-			}
-			play(t, fmt.Sprintf(script, ""))
-			expect(t, "v", "n", "1")
+			query := " as select to_char(window_start, 'HH24') h, sum(id)::int s from " + from + " group by window_start;"
+			script := eventsTable + "create materialized view v with (emit = 'final')" + query
+			writeEvents(t, 1, "10:00,1", "12:00,100")
+			play(t, script)
+			writeEvents(t, 2, "10:25,4", "08:00,8")
+			play(t, script)
+			expect(t, "v", "h s", "")
+			writeEvents(t, 3, "13:30,50")
+			play(t, script)
+			expect(t, "v", "h s", "10,5")
 		})
 	}
 }

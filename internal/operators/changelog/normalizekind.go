@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/changecodec"
+	"github.com/sabot-stream/sabot/internal/eventtime"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -104,7 +105,8 @@ type InsertsKind struct{ operator.Stateless }
 
 // Bind implements Kind.
 func (InsertsKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, error) {
-	return operator.RowType{Columns: in[0].Columns, Timed: in[0].Timed, Passes: true}, nil
+	traits := operator.Traits{EventTime: eventtime.Of(in[0].Time...)}
+	return operator.RowType{Columns: in[0].Columns, Timed: in[0].Timed, Traits: traits, Passes: true}, nil
 }
 
 // Open implements Kind.

@@ -30,6 +30,9 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 		Traits:  j.traits(),
 		Copies:  j.out.copies,
 	}
+	if out.Delay = j.delay(); out.Delay > 0 {
+		out.Partitioning = nil
+	}
 	for i := range in {
 		reads := slices.Concat(in[i].Key, j.uses[i], j.out.reads[i])
 		if until := j.sides[i].expiry.until; until != "" {
@@ -51,7 +54,7 @@ func (j *joinPlan) traits() operator.Traits {
 	for i := range j.sides {
 		changes = changes || (j.sides[i].outer && !j.defersOuter)
 	}
-	t := operator.Traits{Changelog: changes}
+	t := operator.Traits{Changelog: changes, EventTime: j.eventTime()}
 	names := j.out.namesOf
 	for i := range in {
 		if j.isExistence() && i == 1 {

@@ -30,6 +30,7 @@ type joinPlan struct {
 	// matchesByKey is set if both sides are ordered, no row expires, and all rows with equal keys match. Whether a
 	// row has a match then follows from its key, and no degrees are stored.
 	matchesByKey bool
+	isSettling   bool // see settles
 	// dynamic is set if the join runs as a dynamicFilter.
 	dynamic *dynamicPlan
 	// build is the input that comes first in a twoPhaseJoin, and -1 in a symmetric join.
@@ -108,6 +109,7 @@ func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 	if err := j.bound(); err != nil {
 		return nil, err
 	}
+	j.isSettling = j.settles()
 	// Padding makes columns nullable, so it must be known before expressions are resolved.
 	outer := map[plan.JoinKind][2]bool{
 		plan.LeftJoin: {true, false}, plan.RightJoin: {false, true}, plan.FullJoin: {true, true}, plan.AntiJoin: {true, false},
@@ -151,7 +153,7 @@ func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 	}
 	j.dynamic = j.planDynamicFilter()
 	// Outer rows can be deferred only if they expire; otherwise they would never be emitted.
-	j.defersOuter = s.Keep == 0
+	j.defersOuter = s.Keep == 0 && !s.Early
 	for i := range j.sides {
 		j.defersOuter = j.defersOuter && (!outer[i] || j.sides[i].expiry.isProven() || j.build >= 0)
 	}
@@ -214,11 +216,12 @@ func (j *joinPlan) side(i int, outer bool) {
 	}
 }
 
-// expiry derives when rows of side i expire, from the options or else from the condition. If a
-// conjunct bounds the other side's event time by a timestamp of this side, a row can no longer
-// match once the watermark has passed that timestamp.
+// expiry derives when rows of side i expire, from the options or else from the condition.
 func (j *joinPlan) expiry(i int) expiry {
 	switch s := j.spec; {
+	case j.isSettling:
+		// A retraction is never behind the watermark, so its row and all partners of that row are still there.
+		return expiry{timed: true, after: max(0, j.reach[i])}
 	case j.names.in[0].Changelog || j.names.in[1].Changelog:
 		// A retraction carries the time of the old row, however far the watermark has advanced. It must
 		// find that row and all of its partners.
@@ -227,9 +230,26 @@ func (j *joinPlan) expiry(i int) expiry {
 		return expiry{window: true}
 	case j.bounded: // with a negative reach, a row would expire before it arrives
 		return expiry{timed: true, after: max(0, j.reach[i])}
-	case s.Where == nil || !j.names.in[0].Timed || !j.names.in[1].Timed:
+	case s.Where == nil || !j.names.in[0].Timed || !j.names.in[1].Timed, s.Expiry == plan.ExpireNone:
+		return expiry{}
+	case s.Expiry == plan.ExpireBoth && !j.expiryByCondition(1-i).ends():
 		return expiry{}
 	}
+	return j.expiryByCondition(i)
+}
+
+// settles reports whether this is an interval join whose inputs and result are changelogs that settle, or append-only.
+func (j *joinPlan) settles() bool {
+	settles := j.spec.Early && j.spec.Within != nil
+	for _, in := range j.names.in {
+		settles = settles && (in.EventTime.Settles || !in.Changelog)
+	}
+	return settles
+}
+
+// expiryByCondition returns the expiry of side i that a conjunct implies. If it bounds the other side's event time by a
+// timestamp of this side, a row can no longer match once the watermark has passed that timestamp.
+func (j *joinPlan) expiryByCondition(i int) expiry {
 	// Look for other.time <= this.column, in either spelling.
 	for _, e := range j.where.Conjuncts() {
 		first, last := e, e
@@ -294,7 +314,8 @@ func (j *joinPlan) isSorted(i int) bool { return j.dynamic != nil && j.dynamic.m
 // not be updated, deleted or looked up by their own side before that.
 func (j *joinPlan) canLog(i int) bool {
 	s := &j.sides[i]
-	return s.expiry.timed && !s.dependsOnMatch && !s.unique && !s.existenceOnly
+	retracts := s.retracts || j.sides[1-i].retracts
+	return s.expiry.timed && !retracts && !s.dependsOnMatch && !s.unique && !s.existenceOnly
 }
 
 // computesColumns reports whether the output needs a projection after the columns are gathered.
@@ -334,8 +355,8 @@ func (j *joinPlan) columnsFor(exprs ...plan.Expr) pairColumns {
 // checkCurrent returns an error if the options or the inputs do not suit such a join.
 func checkCurrent(s *plan.JoinSpec, stream operator.RowType) error {
 	switch {
-	case s.How != plan.InnerJoin && s.How != plan.LeftJoin, s.Within != nil, s.Window != nil, s.Keep > 0:
-		return errors.New("CurrentRows needs an inner or left join without Within, InWindow or KeepFor")
+	case s.How == plan.RightJoin, s.How == plan.FullJoin, s.Within != nil, s.Window != nil, s.Keep > 0:
+		return errors.New("CurrentRows needs an inner, left, semi or anti join without Within, InWindow or KeepFor")
 	case stream.Changelog: // a retraction would find other rows than its insert did
 		return fmt.Errorf("only append-only rows can look up the current rows of a table, but those of %q can "+
 			"change: join without CurrentRows", stream.From)

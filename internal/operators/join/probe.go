@@ -83,17 +83,26 @@ func (j *join) probeOrdered(v int, r keyRange, out operator.Collector) error {
 		}
 		x.keyFound = true
 		if !j.bounded || j.inInterval(x, e) {
-			for i := range table.Count(e) {
-				j.addCandidate(v, x, e).repeat = i > 0
-				if n := len(j.candidates); operator.EstimatesWidth(n) && operator.FullOfPairs(n, j.b, other.width(e)) {
-					if err := j.emitMatches(out); err != nil {
-						return err
-					}
-				}
+			if err := j.pairWithCopies(v, e, out); err != nil {
+				return err
 			}
 		}
 		if c.Overflows() {
 			if err := j.shed(&c, out); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// pairWithCopies pairs probe v with each copy of an entry of an ordered side.
+func (j *join) pairWithCopies(v int, e uint32, out operator.Collector) error {
+	x, other := &j.probes[v], j.state[1-j.in]
+	for i := range other.ordered.Count(e) {
+		j.addCandidate(v, x, e).repeat = i > 0
+		if n := len(j.candidates); operator.EstimatesWidth(n) && operator.FullOfPairs(n, j.b, other.width(e)) {
+			if err := j.emitMatches(out); err != nil {
 				return err
 			}
 		}
@@ -145,7 +154,7 @@ func (j *join) probeTimes(from, to int, out operator.Collector) error {
 			continue
 		}
 		// Most keys have at most one row. Without a cursor, the cache misses of several probes overlap.
-		if e, at, ok := other.expires.Sole(x.slot); ok {
+		if e, at, ok := other.expires.Sole(x.slot); ok && !other.retracts {
 			if e == objstate.NoSlot {
 				continue
 			}
@@ -182,11 +191,8 @@ func (j *join) probeTime(v int, out operator.Collector) error {
 	first, last := j.partnerTimes(x)
 	for c := other.expires.From(x.slot, first); c.Valid() && c.Time() <= last; c.Next() {
 		x.keyFound = true
-		j.addCandidate(v, x, c.Row())
-		if n := len(j.candidates); operator.EstimatesWidth(n) && operator.FullOfPairs(n, j.b, other.width(c.Row())) {
-			if err := j.emitMatches(out); err != nil {
-				return err
-			}
+		if err := j.pairWithCopies(v, c.Row(), out); err != nil {
+			return err
 		}
 		if other.unique {
 			break
@@ -285,12 +291,16 @@ func (j *join) add(p *pair) {
 }
 
 // timeOf returns the event time of a pair: the later of its rows' times, or the last microsecond of
-// their window.
+// their window. If the join settles, a row without a partner has the last time at which a match can change it.
 func (j *join) timeOf(p *pair) int64 {
 	other := j.state[1-j.in]
 	switch {
 	case j.spec.Window != nil:
 		return p.end - 1
+	case j.isSettling && p.stored == objstate.NoSlot:
+		return p.end - 1
+	case j.isSettling && p.row < 0:
+		return int64(other.expires.Time(p.stored)) - 1
 	case p.row >= 0 && (p.stored == objstate.NoSlot || j.sides[j.in].latest):
 		return j.b.Times[p.row]
 	case p.row >= 0:

@@ -48,6 +48,9 @@ func (j *join) store(me *joinState, v int) {
 	var e uint32
 	fresh := true
 	switch {
+	case me.expires != nil && me.retracts:
+		me.suffixes[0] = me.appendFingerprint(objstate.AppendTime(me.suffixes[0][:0], x.at), j.b, x.row)
+		e, fresh = me.ordered.Add(x.slot, me.suffixes[0], int64(j.sign(x.row)))
 	case me.expires != nil:
 		e = me.expires.AppendAt(x.slot, x.at)
 	case me.ordered == nil:
@@ -91,7 +94,7 @@ func (j *join) dropUnchanged(me *joinState) {
 
 // cancelOut reports whether one probe row retracts what the other inserts.
 func (j *join) cancelOut(me *joinState, x, y *probeRow) bool {
-	if x.slot != y.slot || j.sign(x.row) == j.sign(y.row) {
+	if x.slot != y.slot || x.at != y.at || j.sign(x.row) == j.sign(y.row) {
 		return false
 	}
 	me.suffixes[0] = me.appendFingerprint(me.suffixes[0][:0], j.b, x.row)

@@ -53,6 +53,9 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 		if m.IsOfLastRow() && slices.Contains(rows.Time, m.Column) {
 			out.Time = append(out.Time, m.Name)
 		}
+		if c, ok := rows.EventTime.Columns[m.Column]; ok && m.IsOfLastRow() {
+			out.EventTime = out.EventTime.With(m.Name, c)
+		}
 	}
 	return out, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/eventtime"
 	"github.com/sabot-stream/sabot/internal/expr/kernel"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
@@ -74,6 +75,23 @@ func (n *Node) ReadsChangelog() bool {
 		return false
 	}
 	return slices.ContainsFunc(n.In, func(in RowType) bool { return in.Changelog })
+}
+
+// DropUnfoundedTraits removes what a kind has copied from the EventTime of its input, but cannot hold for its result.
+func (t *RowType) DropUnfoundedTraits() {
+	t.EventTime.Settles = t.EventTime.Settles && t.Changelog
+	if !t.Timed || (t.Changelog && !t.EventTime.Settles) {
+		t.EventTime = eventtime.Trait{}
+	}
+}
+
+// TimeScope returns the scope in which expressions over the columns relate to the event time.
+func (t RowType) TimeScope() eventtime.Scope {
+	isInstant := func(e plan.Expr) bool {
+		of, _, err := t.TypeOf(e)
+		return err == nil && arrow.TypeEqual(of, types.TimestampTZ)
+	}
+	return eventtime.Scope{Trait: t.EventTime, IsInstant: isInstant}
 }
 
 // KeyFields returns the fields of the columns in Key.

@@ -3,6 +3,8 @@ package operator
 import (
 	"fmt"
 	"slices"
+
+	"github.com/sabot-stream/sabot/internal/eventtime"
 )
 
 // Traits are properties of a stream that the planner derives bottom-up. They let operators keep
@@ -25,9 +27,10 @@ type Traits struct {
 	// TimeField is the path of a nested field that belongs in Time or TimeOrder once it is a column.
 	// It starts with the name of a column.
 	TimeField []string
-	// ProcTime lists the columns that hold the processing time: the job's clock when the row
-	// arrived.
+	// ProcTime lists the columns that hold the processing time: the job's clock when the row arrived.
 	ProcTime []string
+	// EventTime bounds the distance of columns from the event time, and says when a changelog settles.
+	EventTime eventtime.Trait
 	// Partitioning lists, for each column of the stage's key, the columns that equal it.
 	Partitioning [][]string
 	// Firings is set if a window may fire more than once.
@@ -37,7 +40,7 @@ type Traits struct {
 // Project returns the traits after a projection. names maps an input column to its output names.
 // It drops UpsertKey, because its callers may also repeat, delay or recompute rows.
 func (t Traits) Project(names func(column string) []string) Traits {
-	out := Traits{Changelog: t.Changelog, Firings: t.Firings.project(names)}
+	out := Traits{Changelog: t.Changelog, Firings: t.Firings.project(names), EventTime: t.EventTime.Rename(names)}
 	for _, set := range t.Unique {
 		if now, ok := ProjectKey(set, names); ok {
 			out.Unique = append(out.Unique, now)

@@ -64,6 +64,9 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 	if out.Delay = w.delay(); out.Delay > 0 {
 		out.Partitioning = nil
 	}
+	if out.Delay != base.EndOfTime { // otherwise the watermark stands still, and could close no group
+		out.EventTime = rows.EventTime
+	}
 	return out, nil
 }
 

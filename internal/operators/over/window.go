@@ -127,7 +127,7 @@ func isAggregate(a plan.Agg) bool { return !a.Func.IsRanking() && !a.Func.IsNavi
 
 // streams reports whether the watermark can make results final.
 func (w *window) streams() bool {
-	if w.Changelog || w.whole || w.in.Changelog || !w.in.Timed || w.in.Firings.Window != "" {
+	if w.Changelog || w.IgnoresWatermark || w.whole || w.in.Changelog || !w.in.Timed || w.in.Firings.Window != "" {
 		return false
 	}
 	if len(w.By) == 0 {

@@ -51,7 +51,7 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 	switch chosen := strategyOf(spec, rows); {
 	case chosen == keepFirstStrategy || chosen == windowStrategy:
 		out.Timed, out.TimeKeys = rows.Timed, rows.TimeKeys
-		out.Time, out.ProcTime = rows.Time, rows.ProcTime
+		out.Time, out.ProcTime, out.EventTime = rows.Time, rows.ProcTime, rows.EventTime
 	default:
 		out.Changelog = true
 	}

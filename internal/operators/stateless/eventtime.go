@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/eventtime"
 	"github.com/sabot-stream/sabot/internal/expr/kernel"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -125,7 +126,7 @@ func bindTime(spec *plan.TimeSpec, out operator.RowType) (operator.RowType, erro
 	if e.Func == "to_timestamp" && len(e.Args) > 0 && len(e.Columns()) == 1 {
 		e = e.Args[0]
 	}
-	out.TimeOrder, out.TimeField = nil, nil
+	out.TimeOrder, out.TimeField, out.EventTime = nil, nil, eventtime.Trait{}
 	if path := fieldPath(e); len(path) > 1 {
 		out.TimeField = path
 	} else if f, err := out.Field(e.Column); path != nil && err == nil {
@@ -138,7 +139,7 @@ func bindTime(spec *plan.TimeSpec, out operator.RowType) (operator.RowType, erro
 // addTimeColumn records a column that holds the value from which the event time was read.
 func addTimeColumn(t *operator.Traits, f arrow.Field) {
 	if f.Type.ID() == arrow.TIMESTAMP {
-		t.Time = append(t.Time, f.Name)
+		t.Time, t.EventTime = append(t.Time, f.Name), t.EventTime.With(f.Name, eventtime.Column{})
 	} else if types.IsNumeric(f.Type) || f.Type.ID() == arrow.DATE32 {
 		t.TimeOrder = append(t.TimeOrder, f.Name)
 	}

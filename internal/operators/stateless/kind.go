@@ -31,7 +31,7 @@ func (FilterKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, e
 		Reads:   [][]string{reads},
 		Passes:  true,
 	}
-	out.Firings = out.Firings.After(reads)
+	out.Firings, out.EventTime = out.Firings.After(reads), out.EventTime.WithoutNulls(*n.Filter)
 	return out, err
 }
 
@@ -97,7 +97,11 @@ func (ProjectKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 	out.Traits = in[0].Project(namesOf)
 	out.UpsertKey, _ = operator.ProjectKey(in[0].UpsertKey, namesOf)
 	out.Firings.Columns = append(out.Firings.Columns, firings...)
+	scope := in[0].TimeScope()
 	for i, e := range columns {
+		if c, ok := scope.Describe(e); ok && e.Op != plan.OpCol {
+			out.EventTime = out.EventTime.With(e.Name, c)
+		}
 		if e.KeepsTime && slices.Contains(in[0].Time, e.Args[0].Column) {
 			out.Time = append(out.Time, e.Name)
 		}
@@ -207,10 +211,14 @@ func (UnionKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, er
 		return out, errors.New("no column is read after the union: select one in each of its streams")
 	}
 	out.Changelog = slices.ContainsFunc(in, func(t operator.RowType) bool { return t.Changelog })
-	out.ProcTime = slices.Clone(in[0].ProcTime)
+	out.ProcTime, out.EventTime = slices.Clone(in[0].ProcTime), in[0].EventTime
+	settles := true
 	for _, t := range in {
 		out.Timed = out.Timed && t.Timed
 		out.ProcTime = slices.DeleteFunc(out.ProcTime, func(c string) bool { return !slices.Contains(t.ProcTime, c) })
+		settles = settles && (t.EventTime.Settles || !t.Changelog)
+		out.EventTime = out.EventTime.Union(t.EventTime)
+		out.EventTime.Settles = settles
 		if t.Firings.Window != "" {
 			out.Firings = t.Firings
 		}

@@ -31,8 +31,9 @@ func (RetimeKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, e
 	}
 	out.Reads = [][]string{{spec.Column}}
 	out.Time, out.TimeKeys, out.TimeOrder, out.TimeField = []string{spec.Column}, nil, nil, nil
+	out.EventTime = in[0].EventTime.MovedTo(spec.Column)
 	if spec.Key != "" {
-		out.TimeKeys = []string{spec.Key}
+		out.TimeKeys, out.EventTime = []string{spec.Key}, in[0].EventTime.AtDeadline(spec.Key, spec.Column)
 	}
 	f, err := in[0].Field(spec.Column)
 	if err == nil && f.Type.ID() != arrow.TIMESTAMP {

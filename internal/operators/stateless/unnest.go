@@ -46,6 +46,11 @@ func (UnnestKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, e
 		}
 	}
 	out.Traits = in[0].Project(func(c string) []string { return names[c] })
+	for _, list := range spec.Lists {
+		if c, ok := in[0].TimeScope().DescribeElement(list); ok && len(spec.Lists) == 1 && !spec.KeepEmpty {
+			out.EventTime = out.EventTime.With(list.Name, c)
+		}
+	}
 	// A key of the input identifies an output row only together with the position.
 	if spec.Position == "" {
 		out.Unique = nil

@@ -179,6 +179,9 @@ func (w *window) slots(x *target, b *batch.Batch, rows []int32, dst []uint32) []
 // update aggregates the batch into its targets.
 func (w *window) update(b *batch.Batch, out operator.Collector) error {
 	w.scatter(b)
+	if err := w.withdrawTargets(out); err != nil {
+		return err
+	}
 	// Checked aggregates go first, because a row that they reject must not reach any other
 	// aggregate.
 	all, err := w.updateChecked(b, out)
@@ -203,6 +206,7 @@ func (w *window) markDirty(x *target, slots []uint32) {
 		return
 	}
 	x.t.Touch(slots...)
+	w.noteChanged(x.end, slots)
 	w.external.MoveLarge(x.t.Cols, slots, extentsIn(x.t, x.end))
 	if x.end <= w.watermark {
 		w.markRefired(x.end, slots)

@@ -20,6 +20,8 @@ type clockWindows struct {
 	bounds *calendar.Windows
 	minEnd int64 // lower bound for the end of new windows
 	latest base.Time
+
+	retractions *resultBuilder // nil unless the operator emits early
 }
 
 func newClockWindows(cfg Config, lane operator.Lane) (operator.Operator, error) {
@@ -31,8 +33,12 @@ func newClockWindows(cfg Config, lane operator.Lane) (operator.Operator, error) 
 	if lane.Closed != nil {
 		w.minEnd = bounds.Next(bounds.LastEnd(int64(*lane.Closed)))
 	}
-	w.singleWindow, err = newSingleWindow(cfg, lane, true)
-	return w, err
+	if w.singleWindow, err = newSingleWindow(cfg, lane, true); err != nil || !cfg.Spec.Early {
+		return w, err
+	}
+	w.withdrawn = &slotSet{}
+	w.retractions, err = newRetractionBuilder(cfg, w.aggs)
+	return earlyClockWindows{w}, err
 }
 
 // Batch implements Operator.
@@ -59,6 +65,9 @@ func (w *clockWindows) Batch(_ int, b *batch.Batch, out operator.Collector) erro
 		}
 	}
 	w.keys.Touch(w.slots...)
+	if err := w.withdraw(out); err != nil {
+		return err
+	}
 	_, slots, err := w.aggs.Update(b, w.keys.Cols, rows, w.slots, out)
 	w.external.MoveLarge(w.keys.Cols, slots, w.extentOf)
 	n := w.column(w.rows)

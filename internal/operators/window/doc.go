@@ -11,6 +11,8 @@
 // in the output. Everywhere else, a pane is the partial aggregates of one slice. Package
 // calendar computes all bounds; with months or a time zone, slices differ in length.
 //
+// With plan.WindowSpec.Early, the result is a changelog that also has the open windows; see early.go.
+//
 // Four optimizations reduce the work:
 //
 //   - Panes (Li et al., "No Pane, No Gain", SIGMOD Record 2005). If windows overlap and the

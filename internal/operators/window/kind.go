@@ -8,6 +8,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/eventtime"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -43,7 +44,7 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 	return operator.RowType{
 		Columns:  arrow.NewSchema(fields, nil),
 		Timed:    n.Window.Kind != plan.ClockWindow,
-		Traits:   windowTraits(n, rows.Key),
+		Traits:   windowTraits(n, rows),
 		Reads:    [][]string{append(reads, rows.Key...)},
 		LateRows: &rows,
 	}, errors.Join(err, aggfunc.CheckUniqueNames(fields))
@@ -51,8 +52,8 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 
 // windowTraits returns the traits of the output. With allowed lateness, a window can fire
 // repeatedly and behind the watermark, so the output has neither a unique key nor time keys.
-func windowTraits(n *plan.Node, key []string) (t operator.Traits) {
-	w := n.Window
+func windowTraits(n *plan.Node, in operator.RowType) (t operator.Traits) {
+	w, key := n.Window, in.Key
 	if w.Lateness > 0 {
 		t.Firings = operator.Firings{Window: n.Name, Columns: []string{"pane"}}
 		return t
@@ -65,6 +66,16 @@ func windowTraits(n *plan.Node, key []string) (t operator.Traits) {
 		t.TimeKeys = []string{"window_end", "window_start"}
 	default:
 		t.TimeKeys = []string{"window_end"}
+	}
+	ofKey := in.EventTime.Rename(func(column string) []string {
+		if slices.Contains(key, column) {
+			return []string{column}
+		}
+		return nil
+	})
+	t.EventTime = eventtime.OfResults(*w, ofKey, "window_start", "window_end")
+	if w.Early { // an operator that finds TimeKeys would wait for the watermark
+		t.Changelog, t.EventTime.Settles, t.TimeKeys = true, true, nil
 	}
 	t.Unique = append(t.Unique, append(slices.Clone(key), "window_end"))
 	if w.Kind != plan.CumulatingWindow {

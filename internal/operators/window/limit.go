@@ -18,7 +18,7 @@ const maxLimit = 64
 // does not apply.
 func LimitOf(window *operator.Node, key []string, top *plan.TopSpec, origins map[string]string) *operator.Limit {
 	w := window.Spec.Window
-	if window.Spec.Kind != plan.KindWindow || w.Lateness > 0 || len(top.By) == 0 || top.N > maxLimit || top.Within > 0 {
+	if window.Spec.Kind != plan.KindWindow || w.Lateness > 0 || w.Early || len(top.By) == 0 || top.N > maxLimit || top.Within > 0 {
 		return nil
 	}
 	if top.Dense { // any number of results may share the first N values

@@ -61,15 +61,15 @@ func newPanes(w *window, store *objstate.Store) *panes {
 // begin decides whether the bound batch may use panes. An overflow must be traced to a single row,
 // so a batch with large values updates its windows directly. So do later batches, until these
 // windows have closed.
-func (p *panes) begin() {
+func (p *panes) begin(out operator.Collector) error {
 	if !p.enabled {
-		return
+		return nil
 	}
 	p.beginPartials()
-	p.buffering = p.w.aggs.SmallValues()
-	if !p.buffering {
-		p.flush()
+	if p.buffering = p.w.aggs.SmallValues(); p.buffering {
+		return nil
 	}
+	return p.flush(out)
 }
 
 // beginPartials is like begin for partial aggregates, which are always built from small values.
@@ -109,7 +109,7 @@ func (p *panes) paneAt(from, to int64) *pane {
 }
 
 // end finishes a batch. It flushes the panes if they exceed a memory or work limit.
-func (p *panes) end(targets []target) {
+func (p *panes) end(targets []target, out operator.Collector) error {
 	keys := 0
 	for _, x := range p.all {
 		keys += len(x.slots)
@@ -117,23 +117,29 @@ func (p *panes) end(targets []target) {
 	tooManyMerges := int64(keys)*p.w.bounds.Overlap() > min(maxPaneMerges, p.budget())
 	tooManyRows := p.enabled && len(p.all)*p.keys.t.Limit() > maxPaneRows
 	if len(p.all) > maxPanes || tooManyMerges || tooManyRows {
-		p.flush()
+		if err := p.flush(out); err != nil {
+			return err
+		}
 	}
 	if p.enabled && !p.buffering {
 		for i := range targets {
 			p.directUntil = max(p.directUntil, targets[i].end)
 		}
 	}
+	return nil
 }
 
-// flush merges every pane into its remaining windows and drops it.
-func (p *panes) flush() {
+// flush merges every pane into its remaining windows and drops it. out gets the withdrawn results.
+func (p *panes) flush(out operator.Collector) error {
 	for _, x := range p.all {
 		for ; x.next <= x.last; x.next = p.w.bounds.Next(x.next) {
-			p.merge(x, base.Time(x.next))
+			if err := p.merge(x, base.Time(x.next), out); err != nil {
+				return err
+			}
 		}
 	}
 	p.drop()
+	return nil
 }
 
 // fire handles the windows that the watermark has reached, in order. A window with no rows in state
@@ -163,8 +169,11 @@ func (p *panes) fire(watermark base.Time, out operator.Collector) error {
 				continue
 			}
 			x.next = following
-			if !onlyPanes {
-				p.merge(x, end)
+			if onlyPanes {
+				continue
+			}
+			if err := p.merge(x, end, out); err != nil {
+				return err
 			}
 		}
 	}
@@ -195,7 +204,7 @@ func (p *panes) drop() {
 }
 
 // merge merges x into the state of the window with the given end.
-func (p *panes) merge(x *pane, end base.Time) {
+func (p *panes) merge(x *pane, end base.Time, out operator.Collector) error {
 	if len(x.hashes) == 0 {
 		for _, slot := range x.slots {
 			x.hashes, x.keys = p.keys.t.AppendKey(slot, x.hashes, x.keys)
@@ -203,6 +212,11 @@ func (p *panes) merge(x *pane, end base.Time) {
 	}
 	t := p.w.state.At(end)
 	p.slots = t.Slots(x.hashes, x.keys, p.sel.First(len(x.hashes)), p.slots)
+	if err := p.w.withdraw(end, t, p.slots, out); err != nil {
+		return err
+	}
 	p.w.aggs.MergeAll(t.Cols, p.slots, x.t.Cols)
 	t.Touch(p.slots...)
+	p.w.noteChanged(end, p.slots)
+	return nil
 }

@@ -16,6 +16,9 @@ func (w *window) mergePartials(b *batch.Batch, out operator.Collector) error {
 	from := aggfunc.PartialColumns(b)
 	w.countPartlyLate(from[len(from)-1].Ints, out)
 	w.scatter(b)
+	if err := w.withdrawTargets(out); err != nil {
+		return err
+	}
 	if err := w.mergeChecked(b, from, out); err != nil {
 		return err
 	}
@@ -24,7 +27,9 @@ func (w *window) mergePartials(b *batch.Batch, out operator.Collector) error {
 		w.aggs.MergeUnchecked(x.t.Cols, x.slots, from, x.rows)
 		w.markDirty(x, x.slots)
 	}
-	w.panes.end(w.targets)
+	if err := w.panes.end(w.targets, out); err != nil {
+		return err
+	}
 	late := int64(0)
 	for _, row := range w.late {
 		late += from[len(from)-1].Ints[row]

@@ -1,6 +1,8 @@
 package window
 
 import (
+	"slices"
+
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -15,18 +17,19 @@ import (
 
 // resultBuilder builds output batches with the schema that Kind.Bind returns.
 type resultBuilder struct {
-	aggs    *aggfunc.List
-	firings bool // the output has a firing number
-	untimed bool // the output has no event time
-	schema  *arrow.Schema
-	bounds  int // column index of window_start
-	decoder *rowkey.Decoder
-	out     *batch.Builder
-	rows    batch.Rows // times and keys of the rows in out
-	slot    [1]uint32  // scratch for add
-	firing  [1]int64
-	chunks  operator.ChunkSizer
-	failed  operator.FailedResults
+	aggs     *aggfunc.List
+	firings  bool // the output has a firing number
+	untimed  bool // the output has no event time
+	retracts bool // all rows are retractions
+	schema   *arrow.Schema
+	bounds   int // column index of window_start
+	decoder  *rowkey.Decoder
+	out      *batch.Builder
+	rows     batch.Rows // times and keys of the rows in out
+	slot     [1]uint32  // scratch for add
+	firing   [1]int64
+	chunks   operator.ChunkSizer
+	failed   operator.FailedResults
 }
 
 type windowBounds struct{ start, end base.Time }
@@ -41,7 +44,15 @@ func newResultBuilder(cfg Config, aggs *aggfunc.List) (*resultBuilder, error) {
 		bounds:  len(cfg.KeyFields),
 		decoder: d,
 		out:     batch.NewBuilder(cfg.Out),
+		failed:  operator.FailedResults{Changelog: cfg.Spec.Early},
 	}, err
+}
+
+// newRetractionBuilder returns a builder that retracts its results.
+func newRetractionBuilder(cfg Config, aggs *aggfunc.List) (*resultBuilder, error) {
+	r, err := newResultBuilder(cfg, aggs)
+	r.retracts = true
+	return r, err
 }
 
 // add appends the result for one slot, with event time at, and emits the batch if it is full.
@@ -119,8 +130,11 @@ func (r *resultBuilder) flush(out operator.Collector) error {
 	if r.untimed {
 		b.Times = nil
 	}
+	if r.retracts {
+		b.Signs = slices.Repeat([]int8{-1}, n)
+	}
 	r.rows = r.rows.Preallocate()
-	r.rows.Signs = nil // all results are inserts
+	r.rows.Signs = nil // all rows have the same sign
 	return r.failed.Emit(b, out)
 }
 

@@ -106,7 +106,12 @@ func newSessions(cfg Config, lane operator.Lane) (operator.Operator, error) {
 	s.open = s.keys.TimedEntries(table, max(1, s.gap/8), s.lateness)
 	s.external = aggs.OpenExternalValues(cfg.Name, 0, 0)
 	s.external.Loaded = s.countOfSameKey
-	return s, nil
+	if !cfg.Spec.Early {
+		return s, nil
+	}
+	early := &earlySessions{sessions: s, changed: map[uint32]changedKey{}, inBatch: map[uint32]extent{}}
+	early.retractions, err = newRetractionBuilder(cfg, aggs)
+	return early, err
 }
 
 // sessionColumns returns the state columns that follow the accumulators.
@@ -394,13 +399,18 @@ func (s *sessions) refire(out operator.Collector) error {
 
 // Watermark implements Operator. It fires the sessions whose end the watermark has passed.
 func (s *sessions) Watermark(watermark base.Time, out operator.Collector) error {
+	return s.advance(watermark, out, func(slot, x uint32) error { return s.emit(slot, x, out) })
+}
+
+// advance raises the watermark, and calls fire for each session whose end it has passed.
+func (s *sessions) advance(watermark base.Time, out operator.Collector, fire func(slot, x uint32) error) error {
 	s.watermark = watermark
 	err := s.open.Advance(watermark, func(slot, x uint32) error {
 		if due := s.due(s.open.Cols[s.last].Ints[x]); due > s.open.Time(x) {
 			s.open.Postpone(x, due) // rows have extended the session
 			return nil
 		}
-		return s.emit(slot, x, out)
+		return fire(slot, x)
 	})
 	if err != nil {
 		return err

@@ -24,6 +24,8 @@ type singleWindow struct {
 	results  *resultBuilder
 	slots    []uint32
 	all      operator.Selection
+	// withdrawn has the slots that need a result. It is nil unless the operator emits early; see early.go.
+	withdrawn *slotSet
 
 	// Column indexes of the row count and the window bounds.
 	rows, from, to int
@@ -79,16 +81,23 @@ func (w *singleWindow) column(c int) []int64 { return w.keys.Cols[c].Ints }
 
 // fire emits a key's window and deletes it.
 func (w *singleWindow) fire(slot uint32, out operator.Collector) error {
-	if w.column(w.rows)[slot] > 0 {
-		bounds := windowBounds{base.Time(w.column(w.from)[slot]), base.Time(w.column(w.to)[slot])}
-		w.external.Close(w.keys.Cols, slot, w.extentOf)
-		err := w.results.add(w.keys.Key(slot), w.keys.Hash(slot), bounds, bounds.end, w.keys.Cols, slot, 0, out)
-		if err != nil {
+	w.external.Close(w.keys.Cols, slot, w.extentOf)
+	if w.withdrawn == nil || w.withdrawn.remove(slot) {
+		if err := w.addResult(w.results, slot, out); err != nil {
 			return err
 		}
 	}
 	w.keys.Delete(slot)
 	return nil
+}
+
+// addResult adds the result of a key's window, if that has rows.
+func (w *singleWindow) addResult(to *resultBuilder, slot uint32, out operator.Collector) error {
+	if w.column(w.rows)[slot] == 0 {
+		return nil
+	}
+	bounds := windowBounds{base.Time(w.column(w.from)[slot]), base.Time(w.column(w.to)[slot])}
+	return to.add(w.keys.Key(slot), w.keys.Hash(slot), bounds, bounds.end, w.keys.Cols, slot, 0, out)
 }
 
 // fireDue fires the windows whose timers are due before now.

@@ -45,6 +45,10 @@ type window struct {
 	assignment
 	panes   *panes
 	refired map[base.Time]map[uint32]bool // slots that need a late firing, by window end
+
+	// These are nil unless the operator emits early; see early.go.
+	withdrawn   map[base.Time]*slotSet // by window end
+	retractions *resultBuilder
 }
 
 // firingColumn counts the firings of a result. It is null in segments that were written before the
@@ -95,10 +99,16 @@ func New(cfg Config, lane operator.Lane) (operator.Operator, error) {
 	if !bounds.EpochAligned() {
 		w.state.AllowAnyEnd()
 	}
+	w.panes = newPanes(w, lane.Store)
+	if cfg.Spec.Early { // its flush includes the panes
+		w.withdrawn = map[base.Time]*slotSet{}
+		w.retractions, err = newRetractionBuilder(cfg, aggs)
+		return earlyWindows{w}, err
+	}
 	// Panes are not part of the stored state. Unless they are flushed into their windows first, a
 	// snapshot would commit the positions of their rows without the aggregates.
-	if w.panes = newPanes(w, lane.Store); w.panes.enabled {
-		lane.Store.BeforeFreeze(func() { w.panes.flush() })
+	if w.panes.enabled {
+		lane.Store.BeforeFreeze(func() { _ = w.panes.flush(nil) }) // only withdrawing a result can fail
 	}
 	return w, nil
 }
@@ -118,13 +128,17 @@ func (w *window) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 		return err
 	}
 	w.refired = nil
-	w.panes.begin()
+	if err := w.panes.begin(out); err != nil {
+		return err
+	}
 	w.assign(b)
 	w.countPartlyLate(nil, out)
 	if err := w.update(b, out); err != nil {
 		return err
 	}
-	w.panes.end(w.targets)
+	if err := w.panes.end(w.targets, out); err != nil {
+		return err
+	}
 	// Late firings happen once per batch rather than once per row.
 	if err := w.refire(out); err != nil || len(w.late) == 0 {
 		return err

@@ -61,7 +61,7 @@ type windowRun struct {
 	spec  plan.WindowSpec
 	op    operator.Operator
 	disk  *optest.Disk
-	got   *optest.Recorder
+	got   operator.Collector
 	model bruteForce
 	now   int64 // processing time
 	steps []func(bruteForce) optest.Answer
@@ -144,6 +144,12 @@ func (w *windowRun) Open() {
 		w.Feed.T.Fatal(err)
 	}
 	switch op := op.(type) {
+	case earlyWindows:
+		op.external.MaxBytes = w.maxBytes
+	case *earlySessions:
+		op.external.MaxBytes = w.maxBytes
+	case earlyClockWindows:
+		op.external.MaxBytes = w.maxBytes
 	case *window:
 		op.external.MaxBytes = w.maxBytes
 	case *sessions:
@@ -186,7 +192,10 @@ func (w *windowRun) Watermark(name string, watermark base.Time) {
 func (w *windowRun) both(name string, op func() error, step func(bruteForce) optest.Answer) {
 	t := w.Feed.T
 	t.Helper()
-	w.got = &optest.Recorder{T: t}
+	recorded := &optest.Recorder{T: t}
+	if !w.spec.Early {
+		w.got = recorded
+	}
 	if err := op(); err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
@@ -199,9 +208,12 @@ func (w *windowRun) both(name string, op func() error, step func(bruteForce) opt
 	}
 	want := at(w.model)
 	w.steps = append(w.steps, at)
-	optest.Same(t, name+": late rows", optest.Lines(w.got.LateRows, false), optest.Lines(want.Late, false))
-	optest.Same(t, name+": dead rows", optest.Lines(w.got.DeadRows, true), optest.Lines(want.Dead, true))
-	optest.Same(t, name+": results", optest.Lines(w.got.Rows, true), optest.Lines(want.Rows, true))
+	if w.spec.Early { // earlyRun compares the results at each barrier
+		return
+	}
+	optest.Same(t, name+": late rows", optest.Lines(recorded.LateRows, false), optest.Lines(want.Late, false))
+	optest.Same(t, name+": dead rows", optest.Lines(recorded.DeadRows, true), optest.Lines(want.Dead, true))
+	optest.Same(t, name+": results", optest.Lines(recorded.Rows, true), optest.Lines(want.Rows, true))
 	if w.Feed.Open != 0 {
 		t.Fatalf("%s: %d batches were not released", name, w.Feed.Open)
 	}

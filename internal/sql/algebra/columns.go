@@ -36,8 +36,6 @@ type Columns struct {
 
 	estimates *estimator
 	derived   map[derivation]unnested
-
-	ignoresLateness bool // see CheckLateness
 }
 
 // NewColumns returns a set without columns.

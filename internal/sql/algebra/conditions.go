@@ -56,6 +56,21 @@ func (c *Columns) SplitJoinCondition(join *Node) (keys [][2]plan.Expr, residual 
 	return keys, residual
 }
 
+// Equality is a conjunct of a join that equates a value over each input.
+type Equality struct {
+	Sides    [2]plan.Expr
+	NullSafe bool // it is IS NOT DISTINCT FROM
+}
+
+// Equalities returns the equalities of a join.
+func Equalities(join *Node) (all []Equality) {
+	keys, _ := joinKeys(join)
+	for _, k := range keys {
+		all = append(all, Equality{k.sides, k.nullSafe})
+	}
+	return all
+}
+
 // SplitLookupCondition returns the pairs of a value over the first input of a LookupOp and a column of the table that
 // its connector looks up, and the rest of its condition.
 func (n *Node) SplitLookupCondition() (keys [][2]plan.Expr, residual []plan.Expr) {

@@ -66,7 +66,7 @@ func Unit() *Node { return &Node{Op: ScanOp, Table: unit} }
 
 // Constant returns a table with rows that are part of the statement.
 func Constant(r Records) *Table {
-	t := &Table{Name: "values", ID: r.ID, Constant: &r, Schema: r.Schema}
+	t := &Table{Name: "values", ID: r.ID, Constant: &r, Fixed: true, Schema: r.Schema}
 	t.Source = func(name string) []plan.Spec {
 		return []plan.Spec{SourceSpec(name, r, plan.SourceSpec{Constant: true})}
 	}

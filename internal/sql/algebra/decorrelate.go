@@ -153,7 +153,6 @@ func (d *decorrelator) domain(outer []string) unnested {
 			u.bindings[c] = binding{column: copies[len(copies)-1].Name}
 		}
 		u.node = origin.Project(copies...).Aggregate(u.columns())
-		u.node.decorrelated = true
 		return u
 	})
 }
@@ -206,7 +205,6 @@ func (d *decorrelator) grouped(n *Node) unnested {
 		u.node.Exprs = append(u.node.Exprs, Refs(u.columns())...)
 	case AggregateOp, TopOp, WindowOp, TimeWindowOp, MatchOp:
 		u.node.Keys = slices.Concat(n.Keys, u.columns())
-		u.node.decorrelated = n.decorrelated || len(u.bindings) > 0
 	}
 	return u
 }

@@ -13,7 +13,7 @@ import (
 // markDynamicFilters sets Node.Moving in a pruned plan.
 func markDynamicFilters(root *Node, parents map[*Node][]*Node) {
 	for _, n := range Postorder(root) {
-		if n.Op != JoinOp || n.Within != nil || n.Kind == plan.FullJoin || !onlyCompares(n) {
+		if n.Op != JoinOp || n.Kind == plan.FullJoin || !onlyCompares(n) {
 			continue
 		}
 		mayMove := func(side int) bool { return isScalar(n.Inputs[side]) && !passesOn(n, side, parents[n]) }

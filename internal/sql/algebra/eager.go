@@ -36,7 +36,7 @@ func (o *optimizer) aggregateEagerly(n *Node) *Node {
 
 // planEagerAggregation reports whether n is an aggregation that should be split.
 func (o *optimizer) planEagerAggregation(n *Node) (e eagerAggregation, ok bool) {
-	if n.Op != AggregateOp || n.Window != nil || n.Preferred != "" || !o.applies(plan.EagerAggregationRule) {
+	if n.Op != AggregateOp || n.Preferred != "" || !o.applies(plan.EagerAggregationRule) {
 		return e, false
 	}
 	join, inputs := o.joinBelow(n)
@@ -73,7 +73,7 @@ func (o *optimizer) joinBelow(aggregation *Node) (join *Node, inputs []plan.Expr
 		t, err := o.TypeOf(e)
 		return err != nil || !arrow.TypeEqual(t, o.Type(e.Name))
 	}
-	isJoin := n.Op == JoinOp && (n.Kind == plan.InnerJoin || n.Kind == plan.LeftJoin) && n.Within == nil
+	isJoin := n.Op == JoinOp && (n.Kind == plan.InnerJoin || n.Kind == plan.LeftJoin)
 	if !isJoin || o.parents[n] > 1 || !n.Has(ColumnsOf(inputs...)...) || slices.ContainsFunc(inputs, changesType) {
 		return nil, nil
 	}

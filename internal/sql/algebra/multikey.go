@@ -44,7 +44,7 @@ func (o *optimizer) isMultikey(n *Node) bool {
 	}
 	left, right := n.Inputs[0], n.Inputs[1]
 	isCheap := left.AtMostOneRow() || right.AtMostOneRow()
-	// The time planner must see the join as it is, to bound its state.
+	// The lowering must see the join as it is, to bound its state.
 	usesTime := o.comparesTimes(n.Exprs) && hasEventTime(left) && hasEventTime(right)
 	return !isCheap && !usesTime && (n.Kind == plan.InnerJoin || o.suitsDomain(n))
 }

@@ -24,7 +24,7 @@ const (
 	WindowOp              // appends Aggs over Frame, partitioned by Keys and in Order
 	UnnestOp              // appends the elements of Exprs in step, and perhaps Position
 
-	// These operators use time. Only Optimize creates or removes them.
+	// These operators use time.
 	TimeWindowOp // appends the bounds of Window; sessions are partitioned by Keys
 	AsOfOp       // see AsOf
 	LookupOp     // see Lookup
@@ -34,9 +34,8 @@ const (
 	// and the equalities of all as Exprs.
 	DeltaJoinOp
 
-	MatchOp  // the Keys and the measures of each match of Match, partitioned by Keys
-	RetimeOp // moves the event time as Retime says; only the time planner creates it
-
+	MatchOp   // the Keys and the measures of each match of Match, partitioned by Keys
+	SortOp    // the rows of its input, which a sink must get in Order
 	ArrivalOp // appends the processing time as Position; see arrival.go
 )
 
@@ -59,12 +58,9 @@ type Node struct {
 	KeepEmpty bool          `json:",omitzero"` // a row without elements is padded with nulls
 	Preferred string        `json:",omitzero"` // a bool that the Aggs read: the rows for which it is true decide how keys are written
 
-	Window    *TimeWindow      `json:",omitzero"` // also of an aggregation that is a window operator
-	Within    *plan.Bounds     `json:",omitzero"` // of an interval join
-	Retime    *plan.RetimeSpec `json:",omitzero"`
-	KeepFirst bool             `json:",omitzero"` // the top row is the earliest in event time
-	Greatest  bool             `json:",omitzero"` // the top row has the greatest values in the columns in use, as in the as-of operator
-	Lookup    bool             `json:",omitzero"` // the scan is the right input of a LookupOp
+	Window   *TimeWindow `json:",omitzero"`
+	Greatest bool        `json:",omitzero"` // the top row has the greatest values in the columns in use, as in the as-of operator
+	Lookup   bool        `json:",omitzero"` // the scan is the right input of a LookupOp
 
 	// Change is set if the right input of an AsOfOp is the history of a table; see VersionJoin.
 	Change string `json:",omitzero"`
@@ -76,8 +72,6 @@ type Node struct {
 	Kinds  []plan.JoinKind  `json:",omitzero"` // of a delta join, by dimension
 
 	Match *plan.MatchSpec `json:",omitzero"`
-
-	decorrelated bool // it groups by the outer values of a subquery
 
 	// These caches make derived properties linear in the size of a plan with shared nodes.
 	columns []string
@@ -112,7 +106,10 @@ type Table struct {
 	// The next fields describe the source of a job. A query that runs once ignores time.
 	Changing  bool   // rows may be retracted
 	EventTime string // the column of the watermark; empty: none
-	ProcTime  string // a column of Schema that is declared AS PROCTIME(), which Source lacks
+	// TimeColumns are the columns of a view that bound its event time, as window_end does.
+	TimeColumns []string
+	Fixed       bool   // the job reads it once, and it then ends
+	ProcTime    string // a column of Schema that is declared AS PROCTIME(), which Source lacks
 	// Lookup is the connector for lookups. It is nil if the table has none.
 	Lookup connectors.Table
 
@@ -173,7 +170,7 @@ func (n *Node) defines() (names []string) {
 	if n.Position != "" {
 		names = append(names, n.Position)
 	}
-	if n.Window != nil && n.Window.Start != "" {
+	if n.Window != nil {
 		names = append(names, n.Window.Start, n.Window.End)
 	}
 	return names
@@ -197,14 +194,8 @@ func (n *Node) reads() (names []string) {
 	if n.Change != "" {
 		names = append(names, n.Change)
 	}
-	if n.Op == TimeWindowOp {
-		names = append(names, n.Window.Time)
-	}
 	if n.Window != nil {
-		names = append(names, ColumnsOf(n.Window.Late.Columns...)...)
-	}
-	if n.Retime != nil && n.Retime.Column != "" {
-		names = append(names, n.Retime.Column)
+		names = append(append(names, n.Window.Time), ColumnsOf(n.Window.Late.Columns...)...)
 	}
 	for _, o := range n.Order {
 		names = append(names, o.Column)
@@ -252,6 +243,9 @@ func (n *Node) with(inputs ...*Node) *Node {
 	clone.Inputs, clone.columns, clone.free, clone.single = inputs, nil, nil, nil
 	return &clone
 }
+
+// Over returns a copy of n with another input.
+func (n *Node) Over(input *Node) *Node { return n.with(input) }
 
 // Project returns the given named expressions over the rows of n.
 func (n *Node) Project(columns ...plan.Expr) *Node {
@@ -343,15 +337,6 @@ func Postorder(root *Node) (all []*Node) {
 	return all
 }
 
-// TimeWindow assigns rows to tumbling, hopping, cumulating or session windows. A row appears once for each
-// of its windows, and not at all if its time is null.
-type TimeWindow struct {
-	plan.WindowSpec            // without Aggs
-	Time            string     // the column with the time of a row
-	Start, End      string     // the new columns, which have the type of Time
-	Late            LateOutput `json:",omitzero"`
-}
-
 // readsOnly reports whether e reads some columns of n, and no others.
 func readsOnly(e plan.Expr, n *Node) bool { return len(e.Columns()) > 0 && n.Has(e.Columns()...) }
 
@@ -375,12 +360,6 @@ func callsForPairs(e plan.Expr, left, right *Node) bool {
 	}
 	inOperand := func(arg plan.Expr) bool { return callsForPairs(arg, left, right) }
 	return e.Func == plan.External || isBranch(e) || slices.ContainsFunc(e.Args, inOperand)
-}
-
-// LateOutput says where a window operator sends the rows that have missed all their windows.
-type LateOutput struct {
-	Table   string      // empty: they are only counted
-	Columns []plan.Expr // columns of the operator's input, under their names in the table
 }
 
 func isBranch(e plan.Expr) bool { return e.Op == plan.OpIf || e.Op == plan.OpCoalesce }

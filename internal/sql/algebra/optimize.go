@@ -14,9 +14,7 @@ type Options struct {
 	Arrangements  Arrangements       // of the job; nil: the plan shares no joins
 	// HasCheckpoints is set if the plan may hold changes back until the next checkpoint of its job.
 	HasCheckpoints bool
-	// MustAppend is set if the result cannot be retracted. Groups such as date_trunc('day', at) then wait
-	// for the watermark, whereas a view shows the current day as it grows.
-	MustAppend bool
+	Timing         Timing // of the result
 }
 
 func (o Options) applies(rule string) bool { return !slices.Contains(o.DisabledRules, rule) }

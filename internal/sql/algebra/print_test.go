@@ -13,7 +13,6 @@ var opNames = map[algebra.Op]string{
 	algebra.ScanOp: "scan", algebra.ProjectOp: "project", algebra.FilterOp: "filter", algebra.JoinOp: "join",
 	algebra.AggregateOp: "aggregate", algebra.UnionOp: "union", algebra.TopOp: "top", algebra.WindowOp: "over",
 	algebra.UnnestOp: "unnest", algebra.TimeWindowOp: "time window", algebra.AsOfOp: "as-of join",
-	algebra.RetimeOp: "retime",
 	algebra.LookupOp: "lookup join", algebra.DuringOp: "during", algebra.DeltaJoinOp: "delta join",
 	algebra.MatchOp: "match",
 }
@@ -80,7 +79,6 @@ func describe(n *algebra.Node) string {
 	add(n.Dense, "dense")
 	add(n.Position != "", "numbered as %s", n.Position)
 	add(n.KeepEmpty, "keep empty")
-	add(n.KeepFirst, "keep first")
 	add(n.Moving != "", "as a dynamic filter, %s moves", n.Moving)
 	add(n.Greatest, "keep greatest")
 	if w := n.Window; w != nil {
@@ -90,9 +88,6 @@ func describe(n *algebra.Node) string {
 	}
 	if n.During != nil {
 		add(true, "watches [%s]", list(n.During.Watches, func(w plan.Watch) string { return w.Value.Text() }))
-	}
-	if n.Within != nil {
-		add(true, "within %s before, %s after", n.Within.Before, n.Within.After)
 	}
 	return strings.Join(words, " ")
 }

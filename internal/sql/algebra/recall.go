@@ -11,7 +11,7 @@ import (
 // has found.
 func (c *Columns) identifyLookupRows(n *Node) *Node {
 	mayChange := func(n *Node) bool {
-		return (n.Op == ScanOp && n.Table.Changing) || n.Op == AggregateOp || (n.Op == TopOp && !n.KeepFirst)
+		return (n.Op == ScanOp && n.Table.Changing) || n.Op == AggregateOp || n.Op == TopOp
 	}
 	if n.Op != LookupOp || !slices.ContainsFunc(Postorder(n.Inputs[0]), mayChange) {
 		return n

@@ -29,7 +29,7 @@ func (n *Node) StoredExprs() []plan.Expr {
 }
 
 // DescribeScans returns the scans of an optimized plan as a job stores them, without their nodes.
-func (c *Columns) DescribeScans(root *Node) (scans []plan.Scan) {
+func (c *Columns) DescribeScans(root *Node, timing Timing) (scans []plan.Scan) {
 	// The rows of these nodes reach the root other than through the right input of a lookup.
 	reaches := map[*Node]bool{root: true}
 	nodes := Postorder(root)
@@ -38,11 +38,13 @@ func (c *Columns) DescribeScans(root *Node) (scans []plan.Scan) {
 			reaches[in] = reaches[in] || (reaches[n] && (n.Op != LookupOp || i == 0))
 		}
 	}
+	timings := timingsOf(nodes, timing)
 	for _, n := range nodes {
 		if n.Op != ScanOp {
 			continue
 		}
 		scan := plan.Scan{Table: n.Table.ID, Join: n.Shared, Columns: map[string]plan.TableColumn{}, LookedUp: !reaches[n]}
+		scan.Final = timings[n].Final
 		scan.IsOwn = n.Lookup || n.Table.Constant != nil
 		for _, e := range n.Exprs {
 			column := plan.TableColumn{}
@@ -59,12 +61,4 @@ func (c *Columns) DescribeScans(root *Node) (scans []plan.Scan) {
 // Contains reports whether a plan has any of the given operators.
 func Contains(root *Node, ops ...Op) bool {
 	return slices.ContainsFunc(Postorder(root), func(n *Node) bool { return slices.Contains(ops, n.Op) })
-}
-
-// UsesEventTime reports whether an operator of an optimized plan may depend on the event times of its rows.
-func UsesEventTime(root *Node) bool {
-	return slices.ContainsFunc(Postorder(root), func(n *Node) bool {
-		return n.Window != nil || n.Within != nil || n.KeepFirst || n.Op == AsOfOp || n.Op == WindowOp ||
-			n.Op == MatchOp || n.Retime != nil
-	})
 }

@@ -34,7 +34,7 @@ func (o *optimizer) share(root *Node, keep []string) *Node {
 	defer func() { o.parents = parents }()
 	s := &sharing{optimizer: o, lifted: map[*Node]*lifted{}, facts: map[*Node]int{}}
 	nodes := Postorder(pruned)
-	s.readers, s.timed = ParentsOf(pruned), needEventTime(nodes)
+	s.readers, s.timed = ParentsOf(pruned), needEventTime(nodes, o.Timing)
 	for _, n := range nodes {
 		s.lift(n)
 		if e, ok := o.planEagerAggregation(n); ok {
@@ -141,7 +141,7 @@ type sharedInput struct {
 }
 
 func (s *sharing) liftJoin(n *Node) *lifted {
-	if s.timed[n] || n.Within != nil || slices.Contains(n.reads(), Now) {
+	if s.timed[n] || slices.Contains(n.reads(), Now) {
 		return nil
 	}
 	var in [2]sharedInput

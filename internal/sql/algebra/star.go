@@ -95,7 +95,7 @@ func (o *optimizer) starOf(n *Node, below func(*Node) *star) *star {
 		s := *below(n.Inputs[0])
 		s.filters = append(slices.Clip(s.filters), n.Exprs)
 		return &s
-	case n.Op != JoinOp || n.Kind == plan.FullJoin || n.Within != nil:
+	case n.Op != JoinOp || n.Kind == plan.FullJoin:
 		return nil
 	}
 	// Extending a star is better than beginning another.

@@ -35,17 +35,13 @@ func (s *estimator) deriveKeys(n *Node) (keys [][]string) {
 			keys = append(keys, varying)
 		}
 	case AggregateOp:
-		if n.Window == nil {
-			return [][]string{n.Keys}
-		}
+		return [][]string{n.Keys}
 	case TopOp:
 		if n.Limit == 1 && !n.Ties {
 			keys = append(keys, n.Keys)
 		}
 		return append(keys, s.uniqueKeys(n.Inputs[0])...)
-	case WindowOp, DuringOp, AsOfOp, ArrivalOp:
-		return s.uniqueKeys(n.Inputs[0])
-	case RetimeOp:
+	case WindowOp, DuringOp, AsOfOp, ArrivalOp, SortOp:
 		return s.uniqueKeys(n.Inputs[0])
 	case JoinOp:
 		if n.testsExistence() || (n.Kind != plan.FullJoin && s.joinsOnKeyOf(n, 1)) {

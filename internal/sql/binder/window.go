@@ -210,6 +210,7 @@ func (w *window) followsInput() (follows bool) {
 
 // addWindows builds one operator for each distinct OVER clause.
 func (k *block) addWindows() {
+	var last []*algebra.Node
 	for _, w := range k.windows.all {
 		if w.calls == nil {
 			continue
@@ -227,6 +228,15 @@ func (k *block) addWindows() {
 		for _, c := range w.calls {
 			n.Aggs = append(n.Aggs, k.columnsFor(c))
 		}
-		n.Keys, n.Inputs, k.node = unique(n.Keys), []*algebra.Node{k.node}, n
+		n.Keys = unique(n.Keys)
+		// A row that waits for its successor loses its event time, so these functions follow all others.
+		if n.LooksAhead() {
+			last = append(last, n)
+		} else {
+			n.Inputs, k.node = []*algebra.Node{k.node}, n
+		}
+	}
+	for _, n := range last {
+		n.Inputs, k.node = []*algebra.Node{k.node}, n
 	}
 }

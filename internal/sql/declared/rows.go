@@ -34,6 +34,7 @@ func (s *Source) Bind(described *arrow.Schema, env binder.Env) (*Rows, error) {
 	o := &Options{Source: s.Text}
 	r := &Rows{Options: s.sourceOptions}
 	r.Name, r.Changing = s.Name, connectors.OfSource(s.Input).IsChangelog()
+	r.Fixed = connectors.OfSource(s.Input).Fixed && !r.Changing
 	r.Collation = connectors.DefaultCollation(described)
 	fields, columns := s.storedColumns(o, described.Fields())
 	if o.Err != nil {

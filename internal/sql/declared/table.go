@@ -208,6 +208,7 @@ func (t *Table) list(names []string) *option.Node {
 type Sink struct {
 	option.Sink
 	Modes []string // keys of frontend.EmitModes
+	Emit  Emit
 	// BeginsNow means that an INSERT which an edit adds must skip the rows that the job has already
 	// read.
 	BeginsNow bool
@@ -218,6 +219,9 @@ func (s Sink) Upserts() bool {
 	return s.Immediate == nil && len(connectors.OfSink(s.Committed).Key) > 0
 }
 
+// OnlyAppends reports whether the sink cannot take the retraction of a row in any form.
+func (s Sink) OnlyAppends() bool { return !s.Upserts() && s.Modes == nil }
+
 // takeSinkOptions removes and decodes the options that every sink has, and no source. It returns a Sink without
 // a connector.
 func takeSinkOptions(o *Options, n *option.Node) (s Sink) {
@@ -225,6 +229,9 @@ func takeSinkOptions(o *Options, n *option.Node) (s Sink) {
 		if flag := take(n, mode); flag != nil && o.Value(mode, flag).Bool() {
 			s.Modes = append(s.Modes, mode)
 		}
+	}
+	if emit := take(n, "emit"); emit != nil {
+		s.Emit.Set(o.Value("emit", emit))
 	}
 	begin := take(n, "begin")
 	s.BeginsNow = begin != nil && o.Value("begin", begin).OneOf("earliest", "now") == "now"
@@ -235,7 +242,7 @@ func takeSinkOptions(o *Options, n *option.Node) (s Sink) {
 // option to affect how the table is read.
 func (t *Table) CheckReadOnly() error {
 	o := t.decoder()
-	for _, name := range []string{"final", "changes", "begin"} {
+	for _, name := range []string{"final", "changes", "begin", "emit"} {
 		value := find(t.options, name)
 		if value == nil {
 			continue
@@ -267,6 +274,10 @@ func (t *Table) Sink() (Sink, error) {
 	if s.BeginsNow && holdsResult {
 		o.Value("begin", find(t.options, "begin")).Errorf("a table with a key or with final = true holds the whole result of its query, " +
 			"so it cannot begin now: remove begin, and select the rows that you want with WHERE")
+	}
+	if o.Err == nil && s.Emit == EmitEarly && s.OnlyAppends() {
+		o.Value("emit", find(t.options, "emit")).Errorf("the rows of open windows change, but this table can only append " +
+			"rows: remove emit, or add changes = true to write each insert and delete")
 	}
 	if o.Err == nil && t.Fakes != nil {
 		s.Sink = option.Sink{Committed: t.Fakes.Sink(t, connectors.OfSink(s.Committed))}

@@ -14,12 +14,25 @@ type ViewOptions struct {
 	History  time.Duration // how long its changes are kept
 	Clock    time.Duration // see binder.Env.ClockStep
 	MaxDepth int           // see binder.Env.MaxDepth
+	Emit     Emit
 }
+
+// Emit is the option that says when the rows of a result appear. It is empty if it is not given.
+type Emit string
+
+// The values of the option.
+const (
+	EmitEarly Emit = "early" // each commit has the open windows too
+	EmitFinal Emit = "final" // a row appears once, when it can no longer change
+)
+
+// Set decodes the option. It reports errors through the value.
+func (e *Emit) Set(value option.Value) { *e = Emit(value.OneOf(string(EmitEarly), string(EmitFinal))) }
 
 // OptionsOfView decodes the WITH clause of a view.
 func OptionsOfView(text string, c *parser.CreateView) (v ViewOptions, err error) {
 	o := &Options{Source: text}
-	fields := option.Fields{"history": &v.History, "clock": v.SetClock, "max_depth": v.SetMaxDepth}
+	fields := option.Fields{"history": &v.History, "clock": v.SetClock, "max_depth": v.SetMaxDepth, "emit": v.Emit.Set}
 	o.Value("a materialized view", o.Tree(c.Start, c.Options)).Decode(fields)
 	return v, o.Err
 }

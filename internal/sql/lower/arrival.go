@@ -4,23 +4,14 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 )
 
-// traits returns the traits of the rows, or none after an error.
-func (s Stream) traits() operator.Traits {
-	if s.err != nil {
-		return operator.Traits{}
-	}
-	return s.target.Builder.TypeOf(s.node).Traits
-}
-
 // stamp lowers an algebra.ArrivalOp. Rows that can change are stored with their time, for their
 // retractions.
 func (l *lowering) stamp(in Stream, n *algebra.Node) Stream {
-	if !in.traits().Changelog {
+	if !in.rowType().Changelog {
 		return in.Then(plan.ArrivalSpec{Time: n.Position})
 	}
 	columns := n.Inputs[0].Columns()
@@ -37,11 +28,11 @@ func (l *lowering) stamp(in Stream, n *algebra.Node) Stream {
 // Ties in event time are left to the values once a shuffle has mixed the splits, so that the result
 // does not depend on timing. Rows that can change have no position.
 func (l *lowering) withArrival(in Stream, order []plan.Order) (_ Stream, position string) {
-	if len(order) == 0 || in.err != nil || in.traits().Changelog {
+	if len(order) == 0 || in.err != nil || in.rowType().Changelog {
 		return in, ""
 	}
 	last := order[len(order)-1]
-	isEventTime := slices.Contains(in.traits().Time, last.Column) && !l.Builder.IsShuffled(in.node)
+	isEventTime := slices.Contains(in.rowType().Time, last.Column) && !l.Builder.IsShuffled(in.node)
 	if !isEventTime && !endsWithProcTime(in, order) {
 		return in, ""
 	}
@@ -50,13 +41,13 @@ func (l *lowering) withArrival(in Stream, order []plan.Order) (_ Stream, positio
 }
 
 func endsWithProcTime(in Stream, order []plan.Order) bool {
-	return len(order) > 0 && slices.Contains(in.traits().ProcTime, order[len(order)-1].Column)
+	return len(order) > 0 && slices.Contains(in.rowType().ProcTime, order[len(order)-1].Column)
 }
 
 // keepsFirstArrival reports whether a top-N selects the row of each key that arrives first, which
 // never changes.
 func keepsFirstArrival(in Stream, n *algebra.Node) bool {
-	if n.Limit != 1 || n.Position != "" || in.traits().Changelog {
+	if n.Limit != 1 || n.Position != "" || in.rowType().Changelog {
 		return false
 	}
 	isKey := func(o plan.Order) bool { return slices.Contains(n.Keys, o.Column) } // as in DISTINCT ON

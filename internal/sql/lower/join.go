@@ -1,6 +1,7 @@
 package lower
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,7 +13,7 @@ import (
 )
 
 // joinInputs partitions the inputs of a join by its equalities. The spec has the rest of its condition, and its columns.
-func (l *lowering) joinInputs(n *algebra.Node) (plan.JoinSpec, []Stream) {
+func (l *lowering) joinInputs(n *algebra.Node, rows [2]Stream) (plan.JoinSpec, []Stream) {
 	var columns [2][]string
 	var computed [2][]plan.Expr
 	keys, residual := l.Columns.SplitJoinCondition(n)
@@ -26,8 +27,8 @@ func (l *lowering) joinInputs(n *algebra.Node) (plan.JoinSpec, []Stream) {
 		}
 	}
 	inputs := make([]Stream, 2)
-	for i, in := range n.Inputs {
-		inputs[i] = l.keyBy(l.streams[in].extend(computed[i]...), columns[i])
+	for i, in := range rows {
+		inputs[i] = l.keyBy(in.extend(computed[i]...), columns[i])
 	}
 	emitted := n.Columns()
 	if moving := slices.Index(plan.SideNames[:], n.Moving); moving >= 0 {
@@ -44,14 +45,31 @@ func (l *lowering) joinInputs(n *algebra.Node) (plan.JoinSpec, []Stream) {
 	return spec, inputs
 }
 
-func (l *lowering) join(n *algebra.Node) Stream {
-	spec, inputs := l.joinInputs(n)
-	if n.Within != nil {
-		spec.Within = new(*n.Within)
-		if n.Within.Before+n.Within.After < 0 {
-			return inputs[0].failing(errors.New("no rows can match in this join, because the bounds on their times exclude " +
-				"each other"))
-		}
+// bothInputs returns the operators of the inputs of a join.
+func (l *lowering) bothInputs(n *algebra.Node, d demand) [2]Stream {
+	return [2]Stream{l.input(n, 0, d), l.input(n, 1, d)}
+}
+
+func (l *lowering) join(n *algebra.Node, d demand) Stream {
+	rows := l.bothInputs(n, d)
+	left, right := rows[0].rowType(), rows[1].rowType()
+	hasTimes := len(left.EventTime.Columns) > 0 && len(right.EventTime.Columns) > 0
+	if hasTimes && l.distanceOf(n, rows).IsBounded() {
+		return l.intervalJoin(n, rows, d)
+	}
+	if stream, ok := streamOfFixedJoin(n, rows, d); ok {
+		return l.joinFixed(n, rows, stream)
+	}
+	spec, inputs := l.joinInputs(n, rows)
+	switch {
+	case !left.Timed || !right.Timed || left.Changelog || right.Changelog:
+		// No row expires.
+	case !hasTimes: // a watermark may stand still
+		spec.Expiry = plan.ExpireNone
+	case !d.UsesTime:
+		spec.Expiry, spec.Early = plan.ExpireBoth, hasOuterRows(n)
+	default:
+		spec.Early = !d.Final && hasOuterRows(n)
 	}
 	if l.Columns.IsSmaller(n.Inputs[1], n.Inputs[0]) {
 		spec.Smaller = 1
@@ -67,8 +85,23 @@ func innerOrLeft(n *algebra.Node) plan.JoinKind {
 	return plan.InnerJoin
 }
 
-func (l *lowering) asOf(n *algebra.Node) Stream {
-	spec, inputs := l.joinInputs(n)
+// asOf lowers an as-of join. Its operator needs the event times of both inputs, and finds the latest earlier row.
+func (l *lowering) asOf(n *algebra.Node, d demand) Stream {
+	rows, compare := l.bothInputs(n, d), n.Exprs[0]
+	times := [2]string{compare.Args[0].Column, compare.Args[1].Column}
+	if compare.Op != plan.OpGe || !hasTimeIn(rows[0], times[0]) || !hasTimeIn(rows[1], times[1]) {
+		rows[0].usesTime, rows[1].usesTime = false, false // the relational form revises earlier results instead
+		out := l.rows(l.Columns.ExpandAsOf(n, l.asNode(rows[0], n.Inputs[0]), l.asNode(rows[1], n.Inputs[1])), demand{})
+		out.cause = cmp.Or(rows[0].cause, rows[1].cause)
+		return out
+	}
+	for i, in := range rows {
+		if !in.rowType().EventTime.Equals(times[i]) {
+			rows[i] = l.withEventTime(in, times[i])
+		}
+		rows[i].usesTime = true
+	}
+	spec, inputs := l.joinInputs(n, rows)
 	spec.How = innerOrLeft(n)
 	if spec.Where != nil {
 		return inputs[0].failing(errors.New("apart from the comparison of the times, the condition of an as-of join can only " +
@@ -77,10 +110,10 @@ func (l *lowering) asOf(n *algebra.Node) Stream {
 	return l.Add(named(l.name("asof"), plan.AsOfSpec(spec)), inputs...)
 }
 
-func (l *lowering) lookup(n *algebra.Node) Stream {
+func (l *lowering) lookup(n *algebra.Node, d demand) Stream {
 	scan := n.Inputs[1]
 	if !scan.Lookup { // the job stores the table itself
-		spec, inputs := l.joinInputs(n)
+		spec, inputs := l.joinInputs(n, l.bothInputs(n, d))
 		spec.How, spec.Current = innerOrLeft(n), true
 		return l.Add(named(l.name("lookup"), spec), inputs...)
 	}
@@ -93,7 +126,7 @@ func (l *lowering) lookup(n *algebra.Node) Stream {
 	}
 	spec := plan.LookupSpec{How: innerOrLeft(n), Names: plan.SideNames, Columns: planner.TableColumns(scan.Table.Schema)}
 	spec.Select = l.atLeastOne(algebra.Substitute(algebra.Refs(n.Columns()), fields))
-	in := l.streams[n.Inputs[0]]
+	in := l.input(n, 0, d)
 	keys, residual := n.SplitLookupCondition()
 	if len(keys) == 0 {
 		return in.failing(fmt.Errorf("a lookup in %q needs an equality with one of its columns in ON, without a cast or "+
@@ -118,11 +151,11 @@ func (l *lowering) lookup(n *algebra.Node) Stream {
 // deltaJoin joins facts with their dimensions, and stores no intermediate results. Its state consists of the facts by
 // their id, of each dimension, and of the ids that refer to each of its keys. A change of a dimension takes effect with
 // the next checkpoint.
-func (l *lowering) deltaJoin(n *algebra.Node) Stream {
+func (l *lowering) deltaJoin(n *algebra.Node, d demand) Stream {
 	// The operators store all columns of their inputs.
 	rows := make([]Stream, len(n.Inputs))
 	for i, in := range n.Inputs {
-		rows[i] = l.streams[in].Select(algebra.Refs(in.Columns())...)
+		rows[i] = l.input(n, i, d).Select(algebra.Refs(in.Columns())...)
 	}
 	name, facts, id := l.name("star"), rows[0], n.Keys
 	revised := []Stream{facts.keyBy(id...)}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
@@ -13,7 +14,8 @@ import (
 type Query struct {
 	Columns *algebra.Columns // gets the columns that the operators need in addition
 	Root    *algebra.Node
-	Prefix  string // of the names of its operators
+	Prefix  string         // of the names of its operators
+	Timing  algebra.Timing // of the result
 	// Inputs has the rows of the tables that the plan has already, by their ID. The other tables need a Source.
 	Inputs map[string]*plan.Node
 }
@@ -38,7 +40,10 @@ type lowering struct {
 	Query
 	result  Result
 	counts  map[string]int // operators by kind
-	streams map[*algebra.Node]Stream
+	streams map[request]Stream
+	scans   map[*algebra.Node]Stream
+	timed   map[*algebra.Node]bool   // see readsTime
+	given   map[*algebra.Node]Stream // see asNode
 	parents map[*algebra.Node][]*algebra.Node
 }
 
@@ -49,20 +54,95 @@ func (t Target) Lower(q Query) Result {
 		Query:   q,
 		result:  Result{Connectors: map[*plan.Node]*algebra.Table{}},
 		counts:  map[string]int{},
-		streams: map[*algebra.Node]Stream{},
+		streams: map[request]Stream{},
+		scans:   map[*algebra.Node]Stream{},
+		timed:   map[*algebra.Node]bool{},
+		given:   map[*algebra.Node]Stream{},
 		parents: algebra.ParentsOf(q.Root),
 	}
 	if err := algebra.CheckClock(q.Root); err != nil {
 		return Result{Rows: t.Of(nil).failing(err)}
 	}
-	for _, n := range algebra.Postorder(q.Root) {
-		q.Columns.Spend(len(n.Columns()))
-		if !n.Lookup { // otherwise its parent asks the connector
-			l.streams[n] = l.node(n)
-		}
+	l.result.Rows = l.rows(q.Root, demand{Timing: q.Timing})
+	if l.result.Rows.err == nil && l.result.Late != nil { // an attempt that was given up may have left a window behind
+		l.result.Late = slices.DeleteFunc(l.result.Late, func(late LateRows) bool {
+			return !t.Builder.Reaches(late.Window, l.result.Rows.node)
+		})
 	}
-	l.result.Rows = l.streams[q.Root]
 	return l.result
+}
+
+// demand is what a parent asks of a node.
+type demand struct {
+	algebra.Timing
+	// lateness is the time by which the watermark must trail that of the tables, for the windows downstream.
+	lateness time.Duration
+}
+
+// request is a node with one demand. A node with several parents is lowered once for each of their demands.
+type request struct {
+	*algebra.Node
+	demand
+}
+
+// rows returns the operators of a node.
+func (l *lowering) rows(n *algebra.Node, d demand) Stream {
+	if s, ok := l.given[n]; ok {
+		return s
+	}
+	if !l.readsTime(n) { // all demands get the same operators
+		d = demand{Timing: l.Timing}
+	}
+	s, ok := l.streams[request{n, d}]
+	if !ok {
+		l.Columns.Spend(len(n.Columns()))
+		if s = l.node(n, d); s.cause == "" && s.rowType().Changelog {
+			s.cause = l.causeOfChanges(n, d)
+		}
+		l.streams[request{n, d}] = s
+	}
+	return s
+}
+
+// readsTime reports whether n reads an event time or the processing time.
+func (l *lowering) readsTime(n *algebra.Node) bool {
+	reads, ok := l.timed[n]
+	if ok {
+		return reads
+	}
+	if s, isGiven := l.given[n]; isGiven {
+		reads = s.rowType().Timed || s.rowType().ProcTime != nil
+	} else if n.Op == algebra.ScanOp && l.Inputs[n.Table.ID] != nil {
+		t := l.Builder.TypeOf(l.Inputs[n.Table.ID])
+		reads = t.Timed || t.ProcTime != nil
+	} else {
+		reads = n.Op == algebra.ArrivalOp || slices.ContainsFunc(n.Inputs, l.readsTime)
+	}
+	l.timed[n] = reads
+	return reads
+}
+
+// input returns the operators of an input of n.
+func (l *lowering) input(n *algebra.Node, i int, d demand) Stream {
+	asked := demand{Timing: d.OfInput(n, i), lateness: d.lateness}
+	if n.Op == algebra.TimeWindowOp {
+		asked.lateness = n.Window.Lateness
+	} else if !asked.UsesTime {
+		asked.lateness = 0
+	}
+	in := l.rows(n.Inputs[i], asked)
+	// If the rows have no event time anyway, nothing is gained by waiting for them, or by dropping late ones.
+	if asked.UsesTime && !d.UsesTime && len(in.rowType().EventTime.Columns) == 0 {
+		return l.rows(n.Inputs[i], demand{})
+	}
+	return in
+}
+
+// asNode returns a node that stands for rows which have been lowered, and have the columns of n.
+func (l *lowering) asNode(rows Stream, n *algebra.Node) *algebra.Node {
+	leaf := n.Project(algebra.Refs(n.Columns())...)
+	l.given[leaf] = rows
+	return leaf
 }
 
 // name returns the name of the next operator of a kind.
@@ -71,11 +151,30 @@ func (l *lowering) name(kind string) string {
 	return fmt.Sprintf("%s.%s-%d", l.Prefix, kind, l.counts[kind])
 }
 
-func (l *lowering) node(n *algebra.Node) Stream {
-	if n.Op == algebra.ScanOp {
-		return l.scan(n)
+func (l *lowering) node(n *algebra.Node, d demand) Stream {
+	switch n.Op {
+	case algebra.ScanOp:
+		return l.timedScan(n, d)
+	case algebra.JoinOp:
+		return l.join(n, d)
+	case algebra.DeltaJoinOp:
+		return l.deltaJoin(n, d)
+	case algebra.AsOfOp:
+		if n.Change != "" {
+			return l.versions(n, d)
+		}
+		return l.asOf(n, d)
+	case algebra.LookupOp:
+		if l.input(n, 0, d).rowType().Changelog {
+			return l.lookupFromChanges(n, d)
+		}
+		return l.lookup(n, d)
+	case algebra.AggregateOp:
+		return l.aggregate(n, d)
+	case algebra.UnionOp:
+		return l.union(n, d)
 	}
-	in := l.streams[n.Inputs[0]]
+	in := l.input(n, 0, d)
 	switch n.Op {
 	case algebra.ProjectOp:
 		return l.project(in, n.Exprs)
@@ -84,38 +183,38 @@ func (l *lowering) node(n *algebra.Node) Stream {
 			return in
 		}
 		return filter(in, n.Exprs)
-	case algebra.JoinOp:
-		return l.join(n)
-	case algebra.DeltaJoinOp:
-		return l.deltaJoin(n)
-	case algebra.AsOfOp:
-		if n.Change != "" {
-			return l.versions(n)
-		}
-		return l.asOf(n)
-	case algebra.LookupOp:
-		if in.traits().Changelog {
-			return l.lookupFromChanges(n)
-		}
-		return l.lookup(n)
+	case algebra.TimeWindowOp:
+		return l.expandWindows(in, n)
 	case algebra.ArrivalOp:
 		return l.stamp(in, n)
-	case algebra.AggregateOp:
-		return l.aggregate(in, n)
-	case algebra.RetimeOp:
-		return in.Then(*n.Retime)
 	case algebra.DuringOp:
 		return l.keyBy(in, n.Keys).Then(named(l.name("clock"), *n.During))
-	case algebra.UnionOp:
-		return l.union(n)
 	case algebra.TopOp:
-		return l.top(in, n)
+		return l.top(in, n, d)
 	case algebra.WindowOp:
-		return l.over(in, n)
+		return l.over(in, n, d)
+	case algebra.SortOp:
+		return l.sort(in, n)
 	case algebra.MatchOp:
 		return l.match(in, n)
 	}
 	return l.unnest(in, n)
+}
+
+// timedScan returns the rows of a table, with a watermark that allows for the lateness of windows. Delaying it here
+// keeps the operators before these windows from dropping rows that the windows would accept.
+func (l *lowering) timedScan(n *algebra.Node, d demand) Stream {
+	rows, ok := l.scans[n]
+	if !ok {
+		rows = l.scan(n)
+		t := rows.rowType().EventTime
+		rows.usesTime = t.IsWindowed || t.Settles // it is a view of windows
+		l.scans[n] = rows
+	}
+	if d.lateness == 0 || len(rows.rowType().EventTime.Columns) == 0 {
+		return rows
+	}
+	return l.shuffled(rows).Then(plan.RetimeSpec{Delay: d.lateness})
 }
 
 // scan filters before it renames the columns, so that the planner can push the filter into the source.
@@ -186,12 +285,12 @@ func (l *lowering) keyBy(in Stream, keys []string) Stream {
 
 // union needs its inputs in one stage. Unless all inputs are still in the stage of the sources, it
 // shuffles them.
-func (l *lowering) union(n *algebra.Node) Stream {
+func (l *lowering) union(n *algebra.Node, d demand) Stream {
 	columns := l.atLeastOne(algebra.Refs(n.Columns()))
 	var inputs []Stream
 	shuffles := false
-	for _, in := range n.Inputs {
-		rows := l.streams[in].Select(columns...)
+	for i := range n.Inputs {
+		rows := l.input(n, i, d).Select(columns...)
 		shuffles = shuffles || (rows.err == nil && l.Builder.IsShuffled(rows.node))
 		inputs = append(inputs, rows)
 	}

@@ -13,7 +13,7 @@ import (
 // table, and a retraction takes back what its insert has found:
 //
 //	changes -> arrival -> left lookup -> key-by(the row) -> recall -> drop the padding of an inner join
-func (l *lowering) lookupFromChanges(n *algebra.Node) Stream {
+func (l *lowering) lookupFromChanges(n *algebra.Node, d demand) Stream {
 	left, right := n.Inputs[0], n.Inputs[1]
 	recall := plan.RecallSpec{
 		Change:   l.Columns.New("change", types.String),
@@ -21,21 +21,21 @@ func (l *lowering) lookupFromChanges(n *algebra.Node) Stream {
 		Position: l.Columns.New("arrival", types.Int64),
 	}
 	changes := left.Extend(algebra.Refs([]string{recall.Change, recall.Time, recall.Position})...)
-	l.streams[changes] = l.streams[left].Select(l.atLeastOne(algebra.Refs(left.Columns()))...).
+	l.given[changes] = l.input(n, 0, d).Select(l.atLeastOne(algebra.Refs(left.Columns()))...).
 		Then(plan.ChangesSpec{Op: recall.Change}, plan.ArrivalSpec{Time: recall.Time, Position: recall.Position})
 
 	var found string // a column that is null only in the padding
 	if !right.Lookup {
 		marker := l.Columns.Define("found", plan.Lit(true))
 		marked := right.Extend(marker)
-		l.streams[marked] = l.streams[right].extend(marker)
+		l.given[marked] = l.input(n, 1, d).extend(marker)
 		right, found = marked, marker.Name
 	} else if keys, _ := n.SplitLookupCondition(); len(keys) > 0 { // otherwise the lookup is refused
 		i := slices.IndexFunc(right.Exprs, func(e plan.Expr) bool { return e.Column == keys[0][1].Column })
 		found = right.Exprs[i].Name
 	}
 	rows := l.lookup(&algebra.Node{Op: algebra.LookupOp, Inputs: []*algebra.Node{changes, right}, KeepEmpty: true,
-		Exprs: append(slices.Clip(n.Exprs), plan.Col(recall.Change).Eq(connectors.OpInsert))})
+		Exprs: append(slices.Clip(n.Exprs), plan.Col(recall.Change).Eq(connectors.OpInsert))}, d)
 
 	var keys []string
 	for _, column := range left.Columns() {

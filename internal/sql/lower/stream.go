@@ -2,6 +2,7 @@ package lower
 
 import (
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 )
@@ -20,6 +21,10 @@ type Stream struct {
 	target Target
 	node   *plan.Node
 	err    error
+	// usesTime is set if the rows have passed a construct of event time, which has asked for the watermark.
+	usesTime bool
+	// cause explains why the rows can change. It is empty if they cannot, or if no clause of the statement is known.
+	cause string
 }
 
 // Of returns the stream of a node that the builder has created.
@@ -40,8 +45,26 @@ func (t Target) Add(spec plan.Spec, inputs ...Stream) Stream {
 		}
 	}
 	n, err := t.Builder.Add(spec, nodes...)
-	return Stream{t, n, err}
+	out := Stream{target: t, node: n, err: err}
+	for _, in := range inputs {
+		out.usesTime = out.usesTime || in.usesTime
+		if out.cause == "" && out.rowType().Changelog {
+			out.cause = in.cause
+		}
+	}
+	return out
 }
+
+// rowType returns the columns and traits of s. After an error, it returns the zero value.
+func (s Stream) rowType() operator.RowType {
+	if s.err != nil {
+		return operator.RowType{}
+	}
+	return s.target.Builder.TypeOf(s.node)
+}
+
+// Cause names the clause that lets the rows change, and the nearest spelling that does not. It may be empty.
+func (s Stream) Cause() string { return s.cause }
 
 // Node returns the node that has the rows of s.
 func (s Stream) Node() (*plan.Node, error) { return s.node, s.err }

@@ -9,20 +9,22 @@ import (
 )
 
 // versions lowers an algebra.VersionJoin.
-func (l *lowering) versions(n *algebra.Node) Stream {
-	events, compare := l.streams[n.Inputs[0]], n.Exprs[0]
+func (l *lowering) versions(n *algebra.Node, d demand) Stream {
+	events, versions, compare := l.input(n, 0, d), l.input(n, 1, d), n.Exprs[0]
 	switch {
-	case events.traits().Changelog:
+	case events.rowType().Changelog:
 		return events.failing(errors.New("FOR SYSTEM_TIME AS OF an event time joins each row once, but the rows " +
 			"on its left can change: select from changes(t), and join as of its _change_time"))
-	case !slices.Contains(events.traits().Time, compare.Args[0].Column):
+	case !hasTimeIn(events, compare.Args[0].Column):
 		return events.failing(errors.New("FOR SYSTEM_TIME AS OF needs the event time of the rows on its left: " +
 			"declare a WATERMARK for that column, and name it without any arithmetic"))
 	}
-	if versions := l.streams[n.Inputs[1]]; !slices.Contains(versions.traits().Time, compare.Args[1].Column) {
+	if !slices.Contains(versions.rowType().Time, compare.Args[1].Column) {
 		return versions.failing(errors.New("the rows on the right of FOR SYSTEM_TIME AS OF have lost their event time"))
 	}
-	spec, inputs := l.joinInputs(n)
+	events = l.withEventTime(events, compare.Args[0].Column)
+	events.usesTime = true
+	spec, inputs := l.joinInputs(n, [2]Stream{events, versions})
 	if spec.Where != nil {
 		return events.failing(errors.New("FOR SYSTEM_TIME AS OF cannot look up a key that is compared in this way"))
 	}

@@ -4,7 +4,7 @@ create table u (k int primary key, name text) with (connector='postgres', url='$
 create table o with (connector='http', url='${H}');
 create table late with (connector='http', url='${H}');
 insert into o select kind, name from e join u for system_time as of e.p on u.k=e.k;
-create materialized view w as select window_start, count(*) from tumble(e, '1 hour', late => late) group by window_start;
+create materialized view w with (emit = 'final') as select window_start, count(*) from tumble(e, '1 hour', late => late) group by window_start;
 create materialized view d as select current_date d, count(*) filter (where at::date=current_date) n from e;
 create materialized view s with (clock='1m') as select now();
 create materialized view m as select * from e match_recognize (partition by k order by at measures b.at as t pattern (a b) define a as kind='a', b as kind='b');
