@@ -10,8 +10,9 @@ import "github.com/sabot-stream/sabot/internal/plan"
 // removed. The name identifies the operator's state across restarts.
 func (k *Keyed) Aggregate(name string, aggs ...Agg) *Stream { return k.aggregate(name, aggs, false) }
 
-// Distinct emits each key once, like SELECT DISTINCT in SQL. The output has the key columns. It is a
-// changelog, in which a key is retracted with its last row. The name identifies the operator's state.
+// Distinct emits each key once, like SELECT DISTINCT in SQL. The output has the key columns. If the
+// input is a changelog, a key is retracted with its last row. Otherwise the output is append-only.
+// The name identifies the operator's state.
 func (k *Keyed) Distinct(name string) *Stream {
 	out, n := k.stream.then(plan.KindAggregate, name, nil)
 	out.job().requireName(n, "Distinct")

@@ -90,7 +90,8 @@ func (e *Entries) purgeSome(slots []uint32) (more bool) {
 	// them. A merge does not.
 	purge.left = e.k.s.RowBudget()
 	for _, slot := range slots {
-		if purge.scan(slot); purge.left == 0 {
+		purge.scan(slot)
+		if purge.left == 0 {
 			return true
 		}
 	}

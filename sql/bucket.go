@@ -51,7 +51,7 @@ func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation,
 			all = append(all, pgcatalog.Relation{Schema: job, Name: v.Name, Kind: "materialized view",
 				Columns: v.Schema, Query: v.Query, Building: v.Building, Indexes: v.Indexes(), Freshness: freshness,
 				Key: v.UniqueKey(), Comments: v.Comments, Rows: v.Rows, Bytes: &v.Bytes, Modifiers: v.TypeModifiers,
-				Failure: x.visibleCause(job, v.Failure)})
+				Failure: x.visibleCause(job, v.Failure), StateWarnings: v.StateWarnings})
 		}
 	}
 	return all, nil

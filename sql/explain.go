@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"strings"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -29,6 +30,7 @@ import (
 func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) error {
 	q, _ := e.Statement.(*parser.Query)
 	view, env := false, binder.Env{Parameters: x.Parameters}
+	var ttl time.Duration
 	switch s := e.Statement.(type) {
 	case *parser.CreateView:
 		options, err := declared.OptionsOfView(x.Source, s)
@@ -37,6 +39,7 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 		}
 		q, view = s.Query, s.Materialized
 		env.ClockStep, env.MaxDepth = options.Clock, options.MaxDepth
+		ttl = *cmp.Or(options.StateTTL, &ttl)
 	case *parser.Insert:
 		q = s.Query
 	}
@@ -70,7 +73,7 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 	}
 	builder := planner.NewBuilder(catalog.describeSource)
 	builder.Limit = func(bytes int64) error { return x.memory.Check(ctx, bytes) }
-	if err := x.lower(builder, b, root, steps); err != nil {
+	if err := x.lower(builder, b, root, ttl, steps); err != nil {
 		return err
 	}
 	graph, err := builder.Graph(queryName)

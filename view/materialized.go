@@ -47,6 +47,9 @@ type Materialized struct {
 	// Query is the view's SQL as it was written, with each ${NAME} unexpanded. It is empty if the view
 	// comes from Go or from a job file.
 	Query string
+	// StateWarnings describes the state that can grow forever, of the view itself and of the operators
+	// that compute it.
+	StateWarnings []string
 	// Building says how far the view is built, as in "40% done", and is empty once it is complete.
 	// A view is built after an edit, before the first checkpoint of a run, and while a captured
 	// table is copied. Meanwhile it has the last rows from before the edit or the copy. If there
@@ -92,7 +95,7 @@ func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 			continue
 		}
 		m := &Materialized{Name: t.published.Name, Query: t.query, Comments: t.comments, view: v, snap: s}
-		m.ID = ids[t.Operator]
+		m.ID, m.StateWarnings = ids[t.Operator], t.warnings
 		size := sizes[t.Name]
 		if checkpoint.Building(s.manifest, t.Operator) {
 			m.Building = checkpoint.DescribeBuild(s.manifest, t.Operator)

@@ -53,6 +53,7 @@ type table struct {
 	comments  map[string]string            // of such a view
 	origins   map[string]plan.ColumnOrigin // of such a view
 	query     string                       // of such a view
+	warnings  []string                     // of such a view: see Materialized.StateWarnings
 	// replaced is set if the table holds the earlier rows of a view that is being built.
 	replaced *pb.ReplacedView
 
@@ -160,6 +161,7 @@ func tablesOf(manifest *pb.Manifest) ([]*table, error) {
 			x.query = job.Script.QueryOf(x.View)
 			x.labels = slices.Concat(checkpoint.OperatorOf(manifest, n.Name).GetLabels(), labels)
 			x.comments = job.Script.CommentsOn(x.View)
+			x.warnings = job.StateWarningsOf(n)
 			x.origins = originsOf(&job, x.View)
 		}
 		if n.Index != nil {

@@ -295,6 +295,9 @@ func (d *digester) options(n *plan.Node) (_ *plan.Node, operands []digest) {
 func rowOptions(n *plan.Node) *plan.Node {
 	n, _ = plan.NewNode(n).Editable()
 	n.Carry, n.Inexact = nil, false
+	if n.KeysReturn { // the state is valid for a TTL of any length
+		n.TTL = 0
+	}
 	switch {
 	case n.Aggregate != nil:
 		n.Aggregate.Aggs = nil

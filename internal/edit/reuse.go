@@ -344,6 +344,9 @@ func (m *merger) extends(n, s *plan.Node) bool {
 // refresh gives a verbatim node the code of the next plan, and the options that do not affect its rows.
 func (m *merger) refresh(p *placed) {
 	s, node := p.stored, p.node
+	if n := m.next.named[writtenName(s)]; n != nil && n.KeysReturn && s.KeysReturn {
+		node.TTL = n.TTL
+	}
 	if n := m.next.named[writtenName(s)]; n != nil && plan.SameOptions(n, s) && !runsCode(s) {
 		node.Owner, node.At = n.Owner, n.At
 		m.standFor(p, n)

@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/operators/join"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/over"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
@@ -58,6 +59,8 @@ func (r *reporter) noteOperator(n, s *plan.Node) {
 	case s != nil && s.Window != nil && s.Window.Lateness < n.Window.Lateness:
 		r.note(n, "", Changed, "its lateness was %s and is %s: a late row starts its window again if the window's state "+
 			"has been removed already", s.Window.Lateness, n.Window.Lateness)
+	case s != nil && !s.KeysReturn && n.KeysReturn:
+		r.note(n, "", Changed, "it keeps its state, and state_ttl applies to the keys that get a row from %s on", r.since())
 	case s == nil && n.JoinsCurrentRows() && !isShown: // it gets all rows of the table that it looks up
 	case s == nil && n.Inexact && r.continuesIn[n] != nil && (isShown || r.plan.of(r.continuesIn[n]).stored != nil):
 		r.note(n, "", New, "%s starts empty and sees only rows from now on", r.ofMerged.pronoun(n))
@@ -137,7 +140,7 @@ func (r *reporter) noteRemoved(s *plan.Node) {
 			why = "the operator was replaced, because its definition has changed"
 		}
 		for _, t := range r.stored.tables[s.Name] {
-			if t.Kind != over.MarksTable && !aggfunc.IsValueTable(t) {
+			if t.Kind != over.MarksTable && !aggfunc.IsValueTable(t) && !operator.IsExpiryTable(t) {
 				r.noteLost(s, t, why)
 			}
 		}

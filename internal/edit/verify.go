@@ -8,6 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/over"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
@@ -170,6 +171,7 @@ func (m *merger) incompatibility(p *merged, n *plan.Node) string {
 	for _, was := range m.stored.tables[s.Name] {
 		// The values of an aggregate go with it, and an over derives its marks from its rows.
 		isDispensable := aggfunc.IsValueTable(was) || was.Kind == over.MarksTable || was.Kind == checkpoint.ResultKind
+		isDispensable = isDispensable || operator.IsExpiryTable(was) // an edit may remove the TTL
 		if p.table(n, was.Name) == nil && !isDispensable && m.storedRows[was.Name] > 0 {
 			return fmt.Sprintf("it no longer stores its %s", was.Label)
 		}

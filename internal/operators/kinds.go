@@ -116,24 +116,6 @@ func StatefulKinds() []plan.NodeKind {
 	})
 }
 
-// Retention describes which rows an operator stores, and for how long. It returns nil unless the
-// kind is an operator.Retainer.
-func Retention(n *operator.Node) []operator.Retention {
-	kind, err := KindOf(n.Spec)
-	if err != nil {
-		return nil
-	}
-	k, ok := kind.(operator.Retainer)
-	if !ok {
-		return nil
-	}
-	all, err := k.Retention(n)
-	if err != nil {
-		return nil // binding reports it
-	}
-	return all
-}
-
 // CanScan reports whether a backfill can follow a node of a bound plan.
 func CanScan(n *plan.Node) bool {
 	k, ok := kinds[n.Kind].(operator.Scannable)

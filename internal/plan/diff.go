@@ -58,6 +58,7 @@ func SameOptions(a, b *Node) bool {
 func (n *Node) options() []byte {
 	n = new(*n)
 	n.Columns, n.Changelog, n.Timed = nil, false, false
+	n.Keeps = nil
 	if n.Lookup != nil {
 		n.Lookup = new(*n.Lookup)
 		n.Lookup.Columns, n.Lookup.Version = nil, ""

@@ -221,6 +221,9 @@ type Node struct {
 	// long. Forgetting retracts nothing. The time is the watermark if all inputs have an event time,
 	// and otherwise the job's clock. It has no effect on state that expires anyway. 0: no limit.
 	TTL time.Duration `json:"ttl,omitzero"`
+	// KeysReturn is set if rows may arrive for a key that the TTL has forgotten, as with state_ttl in
+	// SQL. Otherwise the TTL only frees state that no row can need.
+	KeysReturn bool `json:"keys_return,omitzero"`
 	// ClosesAt names a key column of an aggregation, a top-N or an over operator that is the event time of its rows.
 	// A group then closes when the watermark passes that time; see package settle.
 	ClosesAt string `json:"closes_at,omitzero"`
@@ -236,6 +239,8 @@ type Node struct {
 	// Columns, they are set when the plan is bound.
 	Changelog bool `json:"changelog,omitzero"`
 	Timed     bool `json:"timed,omitzero"`
+	// Keeps describes its state, and is set at the same time.
+	Keeps []Retention `json:"keeps,omitzero"`
 	// Notes are needed only until the plan is bound.
 	Notes Notes `json:"-"`
 

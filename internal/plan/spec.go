@@ -20,6 +20,7 @@ func (original *Node) describe(n *Node) {
 	*n = *original
 	n.ID, n.Inputs, n.Columns = 0, nil, nil
 	n.Changelog, n.Timed = false, false
+	n.Keeps = nil
 }
 
 // Named gives a Spec a name, under which its state is stored, and its connector or function.

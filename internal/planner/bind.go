@@ -175,6 +175,7 @@ func (b *Builder) complete(p *plan.Plan, wide map[string]bool, disabledRules []s
 		if n.Spec.Source != nil {
 			n.Watermarks = p.WatermarksOf(n.Spec)
 		}
+		n.Spec.Keeps = n.Out.Keeps
 		if n.Out.Columns != nil {
 			n.Spec.Columns = PlanColumns(n.Out.Columns)
 			n.Spec.Changelog, n.Spec.Timed = n.Out.Changelog, n.Out.Timed

@@ -186,6 +186,9 @@ func (b *Builder) addStep(of *plan.Node, suffix string, spec plan.Spec, input *t
 
 // viewKey returns the key of a view for which the job names none.
 func viewKey(in operator.RowType) []string {
+	if in.Forgets != "" && in.UpsertKey != nil { // a key that returns must replace its row
+		return slices.Clone(in.UpsertKey)
+	}
 	var shortest []string
 	for _, key := range in.Unique {
 		if len(key) > 0 && (shortest == nil || len(key) < len(shortest)) {

@@ -12,7 +12,6 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/secret"
-	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
@@ -60,7 +59,7 @@ func (g *Graph) Describe() string {
 				fmt.Fprintf(&b, " -> %s", shown)
 			}
 			b.WriteByte('\n')
-			for _, state := range operators.Retention(&n.Node) {
+			for _, state := range n.Out.Keeps {
 				fmt.Fprintf(&b, "            keeps %s\n", state)
 			}
 			if n.Spec.Kind == plan.KindArrange || n.Spec.Kind == plan.KindSharedJoin {
@@ -105,20 +104,21 @@ func (g *Graph) resultsOf(n *Node) (labels []string) {
 	return labels
 }
 
-// StateNotes returns a warning for each operator whose state has no time limit, and a note for each window.
+// StateWarnings returns the distinct results of plan.Plan.StateWarning for all nodes.
+func (g *Graph) StateWarnings() (warnings []string) {
+	for _, n := range g.Nodes {
+		if w := g.Plan.StateWarning(n.Spec); w != "" && !slices.Contains(warnings, w) {
+			warnings = append(warnings, w)
+		}
+	}
+	return warnings
+}
+
+// StateNotes returns a line for each of the StateWarnings.
 func (g *Graph) StateNotes() string {
 	var b strings.Builder
-	for _, n := range g.Nodes {
-		if n.Spec.Kind == plan.KindWindow || n.Spec.Kind == plan.KindSession {
-			fmt.Fprintf(&b, "note: %q keeps one result for each key and window, until the watermark passes its end\n", n.Spec.Label())
-		}
-		oneGroup := n.Spec.Aggregate != nil && len(plan.Visible(g.Stages[n.Stage].keys())) == 0
-		for _, state := range operators.Retention(&n.Node) {
-			if state.Forever && !oneGroup {
-				fmt.Fprintf(&b, "warning: the state of the %s in %q can grow forever: it keeps %s\n",
-					n.Spec.Kind, n.Spec.Label(), state.Rows)
-			}
-		}
+	for _, w := range g.StateWarnings() {
+		fmt.Fprintf(&b, "warning: %s\n", w)
 	}
 	return b.String()
 }
@@ -177,7 +177,7 @@ func (s *Stage) keys() (names []string) {
 }
 
 func retentionTexts(n *Node) (texts []string) {
-	for _, state := range operators.Retention(&n.Node) {
+	for _, state := range n.Out.Keeps {
 		texts = append(texts, state.String())
 	}
 	return texts

@@ -37,6 +37,8 @@ type Node struct {
 	Applied []AppliedRule
 
 	Watermarks plan.Watermarks // of a source
+
+	hasOneKey bool // it is a KeyBy whose key is a constant
 }
 
 // AppliedRule records an optimization for Graph.Describe.

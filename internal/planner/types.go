@@ -19,13 +19,15 @@ func (n *Node) setInputs(inputs []*Node, schema *arrow.Schema) error {
 	n.In = nil
 	for _, in := range inputs {
 		rows := in.Out
-		rows.ForgetsKeys = false // it describes the operator, and not its rows
+		rows.Keeps, rows.ForgetsKeys = nil, false // these describe the operator, and not its rows
+		rows.OneKey = in.hasOneKey
 		// Messages describe an operator's input by the upstream operator, not by one of its own steps.
 		if in.Spec.Owner == n.Spec.Label() && len(in.Spec.Inputs) > 0 {
 			rows.From = in.In[0].From
 		}
 		n.In = append(n.In, rows)
 	}
+	n.hasOneKey = n.Spec.Kind == plan.KindKeyBy && hasOneKey(n.Spec, inputs[0].Spec)
 	if n.Spec.Source != nil {
 		rows := operator.RowType{Columns: schema}
 		rows.All = rows.Names()
@@ -59,6 +61,10 @@ func (n *Node) setOutput(in []operator.RowType) error {
 		return mistake(spec, err)
 	}
 	n.Out.DropUnfoundedTraits()
+	n.inheritExtent(in)
+	if err := n.inheritForgetting(in); err != nil {
+		return mistake(spec, err)
+	}
 	n.Out.From = spec.Label()
 	if spec.Kind == plan.KindKeyBy {
 		n.Out.From = in[0].From

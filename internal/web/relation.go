@@ -24,6 +24,8 @@ type Details struct {
 	Columns   []Column  `json:"columns"` // with their types in SQL
 	Operators []Node    `json:"operators"`
 	Latest    *SinkRows `json:"latest,omitempty"` // of a sink
+	// StateWarnings describes the state of its operators that can grow forever.
+	StateWarnings []string `json:"state_warnings,omitempty"`
 
 	// The rest describes a materialized view.
 	Key           []string `json:"key,omitempty"`
@@ -61,6 +63,11 @@ func (s *Server) details(r *http.Request) (any, error) {
 	out := &Details{SQL: found.SQL, Columns: []Column{}, Operators: graphOf(j, l.plan, l.operatorsOf(found))}
 	for _, c := range found.Columns {
 		out.Columns = append(out.Columns, sqlColumn(c.Name, c.Type))
+	}
+	for _, n := range found.steps {
+		if warning := l.plan.StateWarning(n); warning != "" && found.SQL != "" {
+			out.StateWarnings = append(out.StateWarnings, warning)
+		}
 	}
 	if found.anchors == nil || found.Kind == mirrorRelation {
 		return out, nil

@@ -152,6 +152,9 @@ func (c catalog) bindQuery(r *relation, key []string) (q *query, err error) {
 	}
 	q.schema, q.identity = arrow.NewSchema(fields, nil), b.Identify(q.bound.Node, q.bound.Columns())
 	q.identity.Rows = plan.Hash(q.identity.Rows, key)
+	if r.ttl() > 0 { // its length is left out, so that an edit of it keeps the state
+		q.identity.Rows = plan.Hash(q.identity.Rows, "state_ttl")
+	}
 	for _, n := range algebra.Scans(q.bound.Node) {
 		q.tables[n.Table.ID] = n.Table
 	}

@@ -44,6 +44,10 @@ func (c *compiler) buildIndexes(v *view) error {
 	byName := func(x, y *index) int { return strings.Compare(x.name, y.name) }
 	for _, x := range slices.SortedFunc(slices.Values(v.indexes), byName) {
 		by, err := declared.IndexOrder(x.text, x.tree, v.schema)
+		if clause := c.TypeOf(v.stored).Forgets; clause != "" {
+			err = fmt.Errorf("with state_ttl, %s forgets keys without retracting their rows, so an index would keep the old "+
+				"row of a key that returns: remove the index, or turn the TTL off with state_ttl = 'off'", clause)
+		}
 		if err != nil {
 			x.report(c, x.tree.Start, err)
 			continue

@@ -87,7 +87,7 @@ func (c *compiler) lower(q *result) (err error) {
 		}
 	}
 	lowered := c.target.Lower(lower.Query{Columns: q.binder.Columns, Root: q.optimized, Prefix: q.Prefix, Inputs: inputs,
-		Timing: q.timing()})
+		Timing: q.timing(), TTL: q.ttl()})
 	q.cause = lowered.Rows.Cause()
 	if q.root, err = lowered.Rows.Node(); err != nil {
 		return err
@@ -165,6 +165,9 @@ func (c *compiler) copyNodes(q *result) (err error) {
 				return err
 			}
 			spec.Spec = windows
+		}
+		if n.KeysReturn {
+			spec.TTL = q.ttl()
 		}
 		if spec.Impl, err = c.implOf(n); err != nil {
 			return err

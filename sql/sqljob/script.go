@@ -1,6 +1,7 @@
 package sqljob
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -93,7 +94,7 @@ type relation struct {
 	view    *parser.CreateView
 	stream  *outline.Stream
 
-	options  declared.ViewOptions // of a materialized view
+	options  declared.ViewOptions // of a materialized view; a sink has only StateTTL
 	indexes  []*index             // of a materialized view
 	comments []comment
 	follows  plan.TableName // of a table that stands for the view of another job, or belongs to a mirror
@@ -105,8 +106,9 @@ type relation struct {
 
 func (r *relation) isMaterialized() bool { return r.view != nil && r.view.Materialized }
 
-// sharesJoins reports whether the result may use arrangements and delta joins, whose results are changelogs.
-func (r *relation) sharesJoins() bool { return r.mayStartOver && !r.mustAppend }
+// sharesJoins reports whether the result may use arrangements and delta joins, whose results are changelogs, and
+// whose rows no TTL may remove.
+func (r *relation) sharesJoins() bool { return r.mayStartOver && !r.mustAppend && r.ttl() == 0 }
 
 // Table makes a stream of the job available to later statements.
 func (s *Script) Table(name string, rows *sabot.Stream) {
@@ -227,7 +229,9 @@ func (s *Script) add(src *source, statements []parser.Statement) (count int) {
 				continue // its view may follow
 			} else if _, ok := statement.(*parser.Comment); ok {
 				continue // likewise
-			} else if set, ok := statement.(*parser.Set); ok {
+			} else if set, ok := statement.(*parser.Set); ok && set.Name == "state_ttl" {
+				src.setTTL(options, set)
+			} else if ok {
 				options.Set(given, set.Start, set.Name, settingValue(set))
 			} else {
 				err = s.create(src, statement, text, results)
@@ -414,7 +418,8 @@ func (s *Script) publish(r *relation) {
 		return
 	}
 	sink, err := r.table.Sink()
-	if err != nil {
+	r.options.StateTTL = sink.StateTTL
+	if err := cmp.Or(err, r.checkTTLs()); err != nil {
 		r.report(s.job, r.offset, err)
 		return
 	}
@@ -462,6 +467,7 @@ func (s *Script) configure(src *source, o *declared.Options, given *option.Node)
 		"job":          handled,
 		"params":       handled,
 		"dead_letters": handled,
+		"state_ttl":    handled,
 		"max_bad":      func(v option.Value) { s.job.MaxBad(frontend.Percentage(v)) },
 		"clock":        src.defaults.SetClock,
 		"max_depth":    src.defaults.SetMaxDepth,

@@ -18,7 +18,8 @@ type source struct {
 	zone       string // from SET TIME ZONE, for all of them; empty: UTC
 
 	defaults declared.ViewOptions // from SET, also for INSERT statements
-	fakes    declared.Fakes       // nil except in a test
+	ttls     []ttlSetting
+	fakes    declared.Fakes // nil except in a test
 }
 
 func (s *source) place(offset int) string {

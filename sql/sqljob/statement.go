@@ -251,6 +251,9 @@ func (c *compiler) viewsStream(q *query) bool {
 // or nil.
 func (c *compiler) plan(text *query, continued *plan.Query, isRecomputed bool) *result {
 	options := c.optionsFor(text)
+	if text.ttl() > 0 { // a join cannot forget partial aggregates, which change
+		options.DisabledRules = append(slices.Clip(options.DisabledRules), plan.EagerAggregationRule)
+	}
 	if text.sharesJoins() && !isRecomputed {
 		options.Arrangements, options.HasCheckpoints = provider{c, text}, true
 	}
@@ -265,7 +268,7 @@ func (c *compiler) plan(text *query, continued *plan.Query, isRecomputed bool) *
 		Prefix:        fmt.Sprintf("%.40s.%.6s", operatorName(q.name), plan.Hash(q.identity, q.schema.String(), q.revision)),
 		Rows:          q.identity.Rows,
 		Scans:         q.binder.DescribeScans(root, options.Timing),
-		UsesEventTime: algebra.UsesEventTime(root, options.Timing),
+		UsesEventTime: algebra.UsesEventTime(root, options.Timing) || (text.ttl() > 0 && mayForget(root)),
 	}
 	if continued != nil {
 		q.Shares, q.Follows = continued.Shares, continued.Follows

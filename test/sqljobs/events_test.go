@@ -271,7 +271,8 @@ func TestTheClockClosesTheWindowsOfAQuietLog(t *testing.T) {
 func TestRefusedEventQueries(t *testing.T) {
 	t.Chdir(t.TempDir())
 	writeEvents(t, 1, "10:00,1")
-	const views = "create view c as select id, count(*) from events group by 1; create materialized view v as select 1 from "
+	const views = "create view c as select id, count(*) n from events group by 1;" +
+		"create materialized view v as select 1 from "
 	for from, want := range map[string]string{
 		"events join c for system_time as of proctime() on at > now()": "cannot follow the clock",
 

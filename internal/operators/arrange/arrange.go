@@ -23,17 +23,13 @@ func (Kind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, error) 
 		Key:     in[0].Key,
 		Traits:  in[0].Traits,
 		Reads:   [][]string{in[0].Names()},
+		Keeps:   keepsOf("", in[0]),
 	}, nil
 }
 
 // Tables implements Kind.
 func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	return []*pb.Table{tableOf(n, "", "rows", n.In[0].Columns.Fields())}, nil
-}
-
-// Retention implements operator.Retainer.
-func (Kind) Retention(n *operator.Node) ([]operator.Retention, error) {
-	return []operator.Retention{retentionOf("", n.In[0])}, nil
 }
 
 // Open implements Kind.

@@ -24,7 +24,9 @@ func (DeltaJoinKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType
 	if n.Join.How == plan.FullJoin {
 		return operator.RowType{}, errors.New("it cannot be a full join")
 	}
-	return bindJoin(n.Join, in)
+	out, err := bindJoin(n.Join, in)
+	out.Keeps = keepsOf(n.Join.Names[1]+": ", in[1])
+	return out, err
 }
 
 // Tables implements Kind.
@@ -32,11 +34,6 @@ func (DeltaJoinKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	rows := tableOf(n, "", "rows of "+n.Spec.Join.Names[1], n.In[1].Columns.Fields())
 	rows.Key = operator.ColumnsOf(n.In[1].KeyFields())
 	return []*pb.Table{rows, pendingTable(n)}, nil
-}
-
-// Retention implements operator.Retainer.
-func (DeltaJoinKind) Retention(n *operator.Node) ([]operator.Retention, error) {
-	return []operator.Retention{retentionOf(n.Spec.Join.Names[1]+": ", n.In[1])}, nil
 }
 
 // Open implements Kind.

@@ -24,9 +24,12 @@ func (ReferrersKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType
 			return operator.RowType{}, err
 		}
 	}
+	stored := in[0]
+	stored.Columns = arrow.NewSchema(fieldsOf(in[0], idOf(n)), nil)
 	return operator.RowType{
-		Columns: arrow.NewSchema(fieldsOf(in[0], idOf(n)), nil),
+		Columns: stored.Columns,
 		Reads:   [][]string{in[0].Names(), in[1].Names()},
+		Keeps:   keepsOf("the keys of ", stored),
 	}, nil
 }
 
@@ -40,13 +43,6 @@ func idOf(n *plan.Node) (columns []string) {
 // Tables implements Kind.
 func (ReferrersKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	return []*pb.Table{tableOf(n, "", "references", n.Out.Columns.Fields()), pendingTable(n)}, nil
-}
-
-// Retention implements operator.Retainer.
-func (ReferrersKind) Retention(n *operator.Node) ([]operator.Retention, error) {
-	stored := n.Out
-	stored.Changelog = n.In[0].Changelog
-	return []operator.Retention{retentionOf("the keys of ", stored)}, nil
 }
 
 // Open implements Kind.
@@ -111,6 +107,7 @@ func (ReviseKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, e
 	out := operator.RowType{
 		Columns: arrow.NewSchema(append(in[0].Columns.Fields(), revisedField), nil),
 		Traits:  operator.Traits{Changelog: true, Unique: in[0].Unique, Firings: in[0].Firings},
+		Keeps:   keepsOf("", in[0]),
 	}
 	for _, of := range in {
 		out.Reads = append(out.Reads, of.Names())
@@ -121,11 +118,6 @@ func (ReviseKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, e
 // Tables implements Kind.
 func (ReviseKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	return []*pb.Table{tableOf(n, "", "rows", n.In[0].Columns.Fields()), pendingTable(n)}, nil
-}
-
-// Retention implements operator.Retainer.
-func (ReviseKind) Retention(n *operator.Node) ([]operator.Retention, error) {
-	return []operator.Retention{retentionOf("", n.In[0])}, nil
 }
 
 // Open implements Kind.

@@ -202,11 +202,7 @@ func (v tableView) Show(b *batch.Builder, col int, suffix []byte, rows *segment.
 	return v.codec.Decode(suffix, b, at)
 }
 
-// retentionOf describes the arrangement of an input. The description of its rows begins with prefix.
-func retentionOf(prefix string, in operator.RowType) operator.Retention {
-	rows := "every row"
-	if in.Changelog {
-		rows = "the current rows"
-	}
-	return operator.Retention{Rows: prefix + rows, Forever: !in.Changelog, Note: operator.SizeOfRow(in.Columns.Fields())}
+// keepsOf describes the arrangement of an input. The description of its rows begins with prefix.
+func keepsOf(prefix string, in operator.RowType) []plan.Retention {
+	return []plan.Retention{in.Retention(prefix + in.AllRows())}
 }

@@ -27,6 +27,9 @@ func (ChangesKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 	if in[0].Changelog { // a row may be inserted, deleted, and inserted again
 		out.Changelog, out.Unique = false, nil
 	}
+	if n.Changes.Key == nil && in[0].Size() != plan.BoundedByEnd { // even a small table can change forever
+		out.Extent = plan.Unbounded
+	}
 	fields := append(in[0].Columns.Fields(), arrow.Field{Name: op, Type: arrow.BinaryTypes.String})
 	out.Columns = arrow.NewSchema(fields, nil)
 	return out, nil

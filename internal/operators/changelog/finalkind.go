@@ -25,6 +25,7 @@ func (FinalKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, er
 	}
 	if in[0].Changelog {
 		out.Changelog, out.Timed, out.TimeKeys = false, false, nil
+		out.Keeps = []plan.Retention{in[0].Retention("the current rows, until the input ends")}
 	}
 	return out, nil
 }

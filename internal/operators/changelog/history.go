@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/internal/eventtime"
 )
 
 // HistoryKind turns the upserts of a table into an append-only stream; see plan.HistoryKind. Its
@@ -33,7 +34,7 @@ func (HistoryKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 		out.Partitioning = operator.PartitionedBy(in[0].Key)
 	}
 	if out.Timed {
-		out.Time = []string{plan.ChangeTimeColumn}
+		out.Time, out.EventTime = []string{plan.ChangeTimeColumn}, eventtime.Of(plan.ChangeTimeColumn)
 	}
 	fields := append(slices.Clone(table),
 		arrow.Field{Name: plan.ChangeColumn, Type: types.String, Nullable: true},
@@ -45,6 +46,11 @@ func (HistoryKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, 
 		}
 	}
 	out.Columns = arrow.NewSchema(fields, nil)
+	out.Keeps = []plan.Retention{{Rows: "the current rows of the table", Bound: plan.BoundedByTable, Note: operator.SizeOfRow(table)}}
+	out.Extent = plan.Unbounded
+	if n.History.As != plan.Changes { // their only consumer keeps one version of each key
+		out.Extent = plan.BoundedByTable
+	}
 	return out, nil
 }
 

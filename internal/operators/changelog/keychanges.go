@@ -46,6 +46,8 @@ type upsertBuffer struct {
 	// duplicates is set if the resultWriter accepts several rows with the same key. The position of an
 	// update or delete is then the hash of the row that it removes.
 	duplicates bool
+	// replaces is set if an insert may replace a row that was not retracted; see RowType.Forgets.
+	replaces bool
 
 	store *objstate.Store // only for its memory limit
 	bytes int64           // of the changes in memory
@@ -57,6 +59,7 @@ func newUpsertBuffer(n *operator.Node, store *objstate.Store) *upsertBuffer {
 	c.rows = rowstore.NewColumnar(n.In[0].Columns.Fields(), 0)
 	c.buffer = rowstore.NewBuffer(c.rows.Schema())
 	c.keys.Offsets = []int32{0}
+	c.replaces = n.In[0].Forgets != ""
 	for i, f := range c.rows.Fields {
 		if slices.Contains(c.key, f.Name) && types.HasSpellings(f.Type) {
 			c.spelled = append(c.spelled, i)
@@ -155,6 +158,9 @@ func (c *upsertBuffer) compareKeys(a, b uint32) int {
 
 // emitKey emits the net change of one key. Its changes must be sorted by row hash.
 func (c *upsertBuffer) emitKey(changes []uint32, out operator.Collector) error {
+	if c.replaces {
+		return c.emitLast(changes, out)
+	}
 	c.consolidate(changes)
 	removed, added := c.removed, c.added
 	if !c.duplicates {
@@ -180,6 +186,21 @@ func (c *upsertBuffer) emitKey(changes []uint32, out operator.Collector) error {
 		}
 	}
 	return nil
+}
+
+// emitLast is emitKey for changes whose signs need not add up. The key is an upsert key, so they
+// have arrived in order, and the last one decides.
+func (c *upsertBuffer) emitLast(changes []uint32, out operator.Collector) error {
+	first, last := slices.Min(changes), slices.Max(changes)
+	switch {
+	case c.signs[last] < 0:
+		return c.emit(connectors.OpDelete, last, last, out)
+	case c.signs[first] > 0:
+		return c.emit(connectors.OpInsert, last, last, out)
+	case rowstore.SameRow(c.buffer.Cols, first, c.buffer.Cols, last, 0):
+		return nil
+	}
+	return c.emit(connectors.OpUpdate, last, first, out)
 }
 
 // consolidate sums the signs of each distinct row into c.removed and c.added. The key's old row ends

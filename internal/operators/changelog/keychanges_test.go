@@ -1,6 +1,7 @@
 package changelog
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -90,4 +91,33 @@ func TestKeyChanges(t *testing.T) {
 			t.Fatalf("two rows with one key: %v", err)
 		}
 	}
+}
+
+// After a TTL, a key is inserted again without a retraction. The sink must end up with its last row.
+func TestAKeyThatReturnsIsReplaced(t *testing.T) {
+	f := optest.NewFeed(t, optest.ChangeSchema, 0)
+	in := operator.RowType{Columns: optest.ChangeSchema, Key: []string{"key"}, Forgets: "GROUP BY"}
+	in.Changelog = true
+	spec := &plan.Node{Name: "c", Kind: plan.KindChanges, Changes: &plan.ChangesSpec{Op: "_op", Key: in.Key}}
+	out, err := ChangesKind{}.Bind(spec, []operator.RowType{in})
+	if err != nil {
+		t.Fatal(err)
+	}
+	op := newUpsertBuffer(&operator.Node{Spec: spec, In: []operator.RowType{in}, Out: out}, nil)
+	var rows []optest.Row
+	var signs []int8
+	// By key, the values of n. A negative one is retracted.
+	for key, changes := range [][]int64{{7, 2}, {-7, 8, 2}, {7, 2, -2}, {-7, 8, 7}} {
+		for _, n := range changes {
+			rows = append(rows, optest.Row{Vals: []any{int64(key), max(n, -n), 0.0, "s"}})
+			signs = append(signs, int8(n/max(n, -n)))
+		}
+	}
+	b, got := f.Batch(rows, nil), optest.NewTally(t, false)
+	b.Signs, b.Times = signs, nil
+	if err := errors.Join(op.Batch(0, b, got), op.Flush(got)); err != nil {
+		t.Fatal(err)
+	}
+	optest.Same(t, "upserts", got.Text(),
+		[]string{"0 [0 2 0 s insert] x1", "0 [1 2 0 s update] x1", "0 [2 2 0 s delete] x1"})
 }

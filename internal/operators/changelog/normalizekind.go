@@ -43,6 +43,12 @@ func (NormalizeKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType
 		}
 		out.Reads[0] = append(out.Reads[0], f.Column)
 	}
+	kept := out.Retention("the current rows of the table, to retract them")
+	kept.Bound = plan.BoundedByTable
+	if n.Normalize.Versioned {
+		kept.Note += "; also deleted keys with a log position, to recognize redelivered changes"
+	}
+	out.Keeps = []plan.Retention{kept}
 	if in[0].ExactKey { // equal keys may be in different lanes
 		out.Partitioning = nil
 	}
@@ -86,15 +92,6 @@ func (NormalizeKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		}
 		return field
 	})
-}
-
-// Retention implements operator.Retainer.
-func (NormalizeKind) Retention(n *operator.Node) ([]operator.Retention, error) {
-	size := operator.SizeOfRow(tableColumns(n))
-	if n.Spec.Normalization().Versioned {
-		size += "; also deleted keys with a log position, to recognize redelivered changes"
-	}
-	return []operator.Retention{{Rows: "the current rows of the table, to retract them", Note: size}}, nil
 }
 
 // CanScan implements operator.Scannable.

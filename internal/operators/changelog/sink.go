@@ -18,6 +18,9 @@ type SinkKind struct{ operator.Boundary }
 // Bind implements Kind.
 func (SinkKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	out := operator.RowType{Reads: [][]string{in[0].Names()}}
+	if in[0].Upserts {
+		out.Keeps = []plan.Retention{in[0].Retention("a copy of the rows of its table")}
+	}
 	if in[0].Changelog {
 		return out, fmt.Errorf("the result %q changes while rows arrive, and this sink is append-only: write its "+
 			"changes with Changes (changes: true), or the rows at the end of the input with Final (final: true), or "+

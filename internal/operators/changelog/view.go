@@ -23,12 +23,19 @@ import (
 type ViewKind struct{}
 
 // Bind implements Kind. The rows pass through, to a preview or a backfill.
-func (ViewKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, error) {
+func (ViewKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
+	keeps := []plan.Retention{in[0].Retention(in[0].AllRows())}
+	keeps[0].Note = "for queries by " + strings.Join(in[0].Key, ", ") + "; " + keeps[0].Note
+	if n.View.History > 0 {
+		changes := fmt.Sprintf("the changes of the last %v", n.View.History)
+		keeps = append(keeps, plan.Retention{Rows: changes, Bound: plan.BoundedByTime})
+	}
 	return operator.RowType{
 		Columns: in[0].Columns,
 		Timed:   in[0].Timed,
 		Traits:  in[0].Traits,
 		Reads:   [][]string{in[0].Names()},
+		Keeps:   keeps,
 	}, nil
 }
 
@@ -79,23 +86,6 @@ func (ViewKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		return nil, operator.UnknownTable(n, t)
 	}
 	return rowstore.ViewRows(t, 1, false)
-}
-
-// Retention implements operator.Retainer.
-func (ViewKind) Retention(n *operator.Node) ([]operator.Retention, error) {
-	rows := "all rows"
-	if n.In[0].Changelog {
-		rows = "the current rows"
-	}
-	keeps := []operator.Retention{{
-		Rows:    rows,
-		Forever: !n.In[0].Changelog,
-		Note:    "for queries by " + strings.Join(n.In[0].Key, ", ") + "; " + operator.SizeOfRow(n.In[0].Columns.Fields()),
-	}}
-	if history := n.Spec.View.History; history > 0 {
-		keeps = append(keeps, operator.Retention{Rows: fmt.Sprintf("the changes of the last %v", history)})
-	}
-	return keeps, nil
 }
 
 // view is the operator of ViewKind. The first column of its table is the number of copies.

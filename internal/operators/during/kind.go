@@ -41,8 +41,33 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 			return out, err
 		}
 	}
+	kept := plan.Retention{Rows: "each row, until the clock has passed its period", Bound: plan.BoundedByTime}
+	if n.During.Where == nil {
+		kept = plan.Retention{Rows: "each row whose values can still change", Bound: in[0].Size()}
+	}
+	out.Keeps = []plan.Retention{kept}
+	if limitsClock(n.During) {
+		out.Extent = min(in[0].Size(), plan.BoundedByTime)
+	}
 	_, err := newSchedule(n.During, in[0].Columns)
 	return out, err
+}
+
+// limitsClock reports whether the condition has the form that ends each row at some time, as in
+// at > now() - '1 day'.
+func limitsClock(s *plan.DuringSpec) bool {
+	if s.Where == nil {
+		return false
+	}
+	readsClock := func(e plan.Expr) bool { return slices.Contains(e.Columns(), s.Stamp) }
+	for _, e := range s.Where.Conjuncts() {
+		isLess, isGreater := e.Op == plan.OpLt || e.Op == plan.OpLe, e.Op == plan.OpGt || e.Op == plan.OpGe
+		switch {
+		case isLess && readsClock(e.Args[0]), isGreater && readsClock(e.Args[1]), e.Op == plan.OpEq && readsClock(e):
+			return true
+		}
+	}
+	return false
 }
 
 // Tables implements operator.Kind.
@@ -94,12 +119,4 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		return s.ViewTimers(), nil
 	}
 	return nil, operator.UnknownTable(n, t)
-}
-
-// Retention implements operator.Retainer.
-func (Kind) Retention(n *operator.Node) ([]operator.Retention, error) {
-	if n.In[0].Changelog && n.Spec.During.Where == nil {
-		return []operator.Retention{{Rows: "each row, until it is retracted"}}, nil
-	}
-	return []operator.Retention{{Rows: "each row, until the clock has passed its period"}}, nil
 }

@@ -34,7 +34,9 @@ var memoColumns = []arrow.Field{
 
 // Bind implements Kind.
 func (MemoKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
-	return CallKind{}.Bind(n, in)
+	out, err := CallKind{}.Bind(n, in)
+	out.Keeps = []plan.Retention{{Rows: "each answer while a row has its arguments", Bound: in[0].Size()}}
+	return out, err
 }
 
 // Tables implements Kind.
@@ -54,11 +56,6 @@ func (MemoKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		Cols: []int{rowsColumn, answerColumn, failureColumn},
 		TTLs: slices.Repeat([]operator.TTLView{{Col: -1}}, len(memoColumns)),
 	}}, nil
-}
-
-// Retention implements operator.Retainer.
-func (MemoKind) Retention(*operator.Node) ([]operator.Retention, error) {
-	return []operator.Retention{{Rows: "each answer, until no row has its arguments"}}, nil
 }
 
 // Open implements Kind.

@@ -1,6 +1,6 @@
 // Package groupagg implements GROUP BY without windows, as incremental hash aggregation. The input
 // may be append-only or a changelog. The output is a changelog: when a group's result changes, the
-// old row is retracted and the new row inserted.
+// old row is retracted and the new row inserted. DISTINCT over append-only input is append-only.
 //
 // Changes are buffered and consolidated, as in Flink's mini-batch aggregation, so a hot key usually
 // costs one retraction and one insert per checkpoint. Groups are deleted by the counting algorithm

@@ -20,13 +20,30 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 	fields, reads, err := aggfunc.ResultFields(n.Aggregate.Aggs, rows)
 	err = errors.Join(err, rows.Firings.CheckDoubleCounting(append(reads, rows.Key...)))
 	fields = append(rows.KeyFields(), fields...)
-	return operator.RowType{
-		Columns: arrow.NewSchema(fields, nil),
-		Traits: operator.Traits{Changelog: !n.Bounded, Unique: [][]string{rows.Key}, UpsertKey: rows.Key,
-			Partitioning: operator.PartitionedBy(rows.Key)},
-		Reads:       [][]string{append(reads, rows.Key...)},
-		ForgetsKeys: n.TTL > 0 && !n.Aggregate.Global, // the result of a global aggregation always exists
-	}, errors.Join(err, aggfunc.CheckUniqueNames(fields))
+	out := operator.RowType{Columns: arrow.NewSchema(fields, nil), Reads: [][]string{append(reads, rows.Key...)}}
+	out.Unique, out.UpsertKey = [][]string{rows.Key}, rows.Key
+	out.Partitioning = operator.PartitionedBy(rows.Key)
+	// Without aggregates, a result changes only if its group loses all rows.
+	out.Changelog = !n.Bounded && (rows.Changelog || len(n.Aggregate.Aggs) > 0)
+	if err := errors.Join(err, aggfunc.CheckUniqueNames(fields)); err != nil {
+		return out, err
+	}
+	if n.KeysReturn {
+		out.Forgets = n.Clause()
+	}
+	if n.KeysReturn && !out.Changelog {
+		out.Unique = nil
+	}
+	if !n.Aggregate.Global && !rows.OneKey {
+		out.KeepByKey(n, rows, plan.Retention{Rows: "one result for each key", Bound: rows.Size()})
+		return out, nil
+	}
+	out.Extent, out.Keeps = plan.BoundedByEnd, []plan.Retention{{Rows: "one result", Bound: plan.BoundedByEnd}}
+	aggs, err := groupAggregates(&operator.Node{Spec: n, In: in})
+	if err == nil && (aggs.Grows() || len(aggs.ValueTables()) > 0) {
+		out.Keeps[0] = plan.Retention{Rows: "the values of its aggregates", Bound: rows.Size()}
+	}
+	return out, nil // Tables reports the error
 }
 
 // Tables implements operator.Kind.
@@ -78,17 +95,13 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 	return nil, operator.UnknownTable(n, t)
 }
 
-func (Kind) Retention(*operator.Node) ([]operator.Retention, error) {
-	return []operator.Retention{{Rows: "one result for each key", Forever: true}}, nil
-}
-
 // Features implements operator.Optimizable.
 func (Kind) Features(n *operator.Node) operator.Features {
 	return aggfunc.Features(n.Spec.Aggregate.Aggs, n.In[0].Columns)
 }
 
 // CanScan implements operator.Scannable.
-func (Kind) CanScan(n *plan.Node) bool { return n.Changelog }
+func (Kind) CanScan(n *plan.Node) bool { return !n.Bounded }
 
 // UsesEventTime implements operator.TimeDependent.
 func (Kind) UsesEventTime(n *operator.Node) bool {

@@ -26,12 +26,15 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 	if !slices.Equal(in[0].Key, names[len(names)-1:]) {
 		return operator.RowType{}, fmt.Errorf("its key must be its last column, not %s", strings.Join(in[0].Key, ", "))
 	}
+	var by []string
 	for _, o := range n.Index.By {
+		by = append(by, o.Column)
 		if !slices.Contains(names[:len(names)-1], o.Column) {
 			return operator.RowType{}, fmt.Errorf("its view has no column %q", o.Column)
 		}
 	}
-	return operator.RowType{Reads: [][]string{names}}, nil
+	kept := plan.Retention{Rows: "the rows of its view, for queries by " + strings.Join(by, ", "), Bound: in[0].Size()}
+	return operator.RowType{Reads: [][]string{names}, Keeps: []plan.Retention{kept}}, nil
 }
 
 func storedFields(n *operator.Node) []arrow.Field {
@@ -61,15 +64,6 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		return nil, operator.UnknownTable(n, t)
 	}
 	return rowstore.ViewRows(t, 1, false)
-}
-
-// Retention implements operator.Retainer.
-func (Kind) Retention(n *operator.Node) ([]operator.Retention, error) {
-	var columns []string
-	for _, o := range n.Spec.Index.By {
-		columns = append(columns, o.Column)
-	}
-	return []operator.Retention{{Rows: "the rows of its view, for queries by " + strings.Join(columns, ", ")}}, nil
 }
 
 // index is the operator of Kind.

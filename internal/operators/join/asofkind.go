@@ -39,7 +39,14 @@ func (AsOfKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, err
 		Copies:  j.out.copies,
 		Traits:  in[0].Project(j.out.namesOf(0)),
 	}
-	out.ForgetsKeys = n.TTL > 0 && j.age() < 0
+	out.Keeps = []plan.Retention{{Rows: "rows until the watermark has passed them", Bound: plan.BoundedByTime}}
+	latest := plan.Retention{Rows: "the latest version of each key", Bound: in[1].Size()}
+	if j.age() < 0 {
+		out.KeepByKey(n, in[1], latest)
+	} else {
+		latest.Rows, latest.Bound = latest.Rows+", up to its maximum age", plan.BoundedByTime
+		out.Keeps = append(out.Keeps, latest)
+	}
 	for i := range in {
 		out.Reads = append(out.Reads, slices.Concat(in[i].Key, j.out.reads[i]))
 	}

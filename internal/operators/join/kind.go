@@ -39,6 +39,7 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 			reads = append(reads, until)
 		}
 		out.Reads = append(out.Reads, reads)
+		out.Keeps = append(out.Keeps, j.retention(i))
 	}
 	return out, nil
 }
@@ -184,24 +185,6 @@ func (w joinView) Show(b *batch.Builder, col int, _ []byte, rows *segment.Rows, 
 
 // Suffix implements RowView. The view has no subkey.
 func (joinView) Suffix(any) []byte { return nil }
-
-// Retention implements operator.Retainer.
-func (Kind) Retention(n *operator.Node) ([]operator.Retention, error) {
-	j, err := planJoin(n.Spec, n.In)
-	if err != nil {
-		return nil, err
-	}
-	var out []operator.Retention
-	for i := range j.sides {
-		r := j.retention(i)
-		r.Rows, r.Note = j.names.names[i]+": "+r.Rows, operator.SizeOfRow(j.sides[i].fields)
-		if j.isSorted(i) {
-			r.Note += "; sorted for a dynamic filter"
-		}
-		out = append(out, r)
-	}
-	return out, nil
-}
 
 // Features implements operator.Optimizable.
 func (Kind) Features(n *operator.Node) operator.Features {

@@ -277,34 +277,49 @@ func (j *joinPlan) expiryByCondition(i int) expiry {
 	return expiry{}
 }
 
-// retention describes the state of side i. Manifests store its text and compare it on restart, so
-// it must not change.
-func (j *joinPlan) retention(i int) operator.Retention {
-	if j.spec.Current {
-		return operator.Retention{Rows: [2]string{"no rows", "the current rows"}[i]}
+// retention describes the state of side i.
+func (j *joinPlan) retention(i int) plan.Retention {
+	s, in := &j.sides[i], j.names.in
+	r := plan.Retention{Rows: j.names.names[i] + ": " + j.rule(i), Bound: in[i].Size(), Note: operator.SizeOfRow(s.fields)}
+	if s.expiry.ends() || (j.spec.Current && i == 0) {
+		r.Bound = min(r.Bound, plan.BoundedByTime)
 	}
-	s, r := &j.sides[i], operator.Retention{Rows: "every row"}
+	if s.expiry.ttl > 0 {
+		r.Rows += " after " + operator.DescribeTTL(time.Duration(s.expiry.ttl)*time.Microsecond)
+	}
+	if j.isSorted(i) {
+		r.Note += "; sorted for a dynamic filter"
+	}
+	r.Expirable = r.Bound == plan.Unbounded && j.acceptsTTL(i)
+	return r
+}
+
+// rule says which rows side i stores, and until when. Manifests store the text and compare it on
+// restart, so it must not change.
+func (j *joinPlan) rule(i int) string {
+	if j.spec.Current {
+		return [2]string{"no rows", "the current rows"}[i]
+	}
+	s, rows := &j.sides[i], "every row"
 	if s.existenceOnly || s.unique {
-		r.Rows = "one row for each key"
+		rows = "one row for each key"
 	}
 	if s.uniquePartner {
-		r.Rows = "rows that have not met one of " + j.names.names[1-i]
+		rows = "rows that have not met one of " + j.names.names[1-i]
 	}
 	switch e := s.expiry; {
 	case e.ttl > 0: // an edit may change its length
-		r.Rows += ", until its TTL ends"
+		return rows + ", until its TTL ends"
 	case e.window:
-		r.Rows += ", until the end of its window"
+		return rows + ", until the end of its window"
 	case e.until != "":
-		r.Rows += fmt.Sprintf(", until %s has passed", e.until)
+		return rows + fmt.Sprintf(", until %s has passed", e.until)
 	case e.timed && e.after == 0:
-		r.Rows += ", until the watermark has passed it"
+		return rows + ", until the watermark has passed it"
 	case e.timed:
-		r.Rows += fmt.Sprintf(", for %s", time.Duration(e.after)*time.Microsecond)
-	default:
-		r.Forever = true
+		return rows + fmt.Sprintf(", for %s", time.Duration(e.after)*time.Microsecond)
 	}
-	return r
+	return rows
 }
 
 // isSorted reports whether the suffixes of side i start with a sort key.

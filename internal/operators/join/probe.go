@@ -212,7 +212,8 @@ func (j *join) partnerTimes(x *probeRow) (first, last base.Time) {
 	if other.ttl > 0 { // any row matches until it is forgotten
 		return base.NoTime, base.EndOfTime
 	}
-	switch at := base.Time(j.b.Times[x.row]); {
+	at := base.Time(j.b.Times[x.row])
+	switch {
 	case other.window:
 		return x.at, x.at
 	case j.bounded:
@@ -220,9 +221,8 @@ func (j *join) partnerTimes(x *probeRow) (first, last base.Time) {
 	case other.timed && j.sides[j.in].expiry.isProven():
 		// The condition also bounds the time of the entry, by the time at which the probe row expires.
 		return shift(at, 1), x.at
-	default:
-		return shift(at, 1), base.EndOfTime
 	}
+	return shift(at, 1), base.EndOfTime
 }
 
 // shift returns t + d, and saturates in both directions.

@@ -25,6 +25,7 @@ func (RecallKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, e
 	reads := slices.Concat(in[0].Key, []string{n.Recall.Change, n.Recall.Time, n.Recall.Position})
 	out := operator.RowType{Columns: in[0].Columns, Reads: [][]string{reads}, Passes: true}
 	out.Changelog = true
+	out.Keeps = []plan.Retention{in[0].Retention("the current results of the lookup, to retract them")}
 	return out, in[0].AppendOnly()
 }
 
@@ -45,12 +46,6 @@ func (RecallKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		return nil, operator.UnknownTable(n, t)
 	}
 	return rowstore.ViewRows(t, 1, false)
-}
-
-// Retention implements operator.Retainer.
-func (RecallKind) Retention(n *operator.Node) ([]operator.Retention, error) {
-	size := operator.SizeOfRow(n.In[0].Columns.Fields())
-	return []operator.Retention{{Rows: "the current results of the lookup, to retract them", Note: size}}, nil
 }
 
 // Open implements Kind.

@@ -63,7 +63,11 @@ func (j *joinPlan) tables(n *operator.Node) (out [2]joinTable) {
 		}
 		t.rows = rowstore.NewColumnar(s.fields, len(t.Columns))
 		t.Columns = append(t.Columns, t.rows.Columns()...)
-		t.Terms = []*pb.Term{{Name: "join", Value: string(j.spec.How)}, {Name: "rule", Value: j.retention(i).String()}}
+		rule := j.rule(i)
+		if !s.expiry.ends() && !j.spec.Current {
+			rule += ", forever"
+		}
+		t.Terms = []*pb.Term{{Name: "join", Value: string(j.spec.How)}, {Name: "rule", Value: rule}}
 		if j.spec.Window != nil { // stored rows carry the end of their window
 			t.Terms = append(t.Terms, operator.WindowTerms(j.spec.Window)...)
 		}

@@ -9,13 +9,22 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// applyTTL makes the rows of side i expire after a TTL, unless they expire anyway. As with any
-// expiry, neither input may be a changelog.
-func (j *joinPlan) applyTTL(i int, ttl time.Duration) {
+// acceptsTTL reports whether a TTL applies to side i. As with any expiry, neither input may be a
+// changelog. Rows of an input that ends, and those that are looked up, would never be renewed.
+func (j *joinPlan) acceptsTTL(i int) bool {
 	s, in := &j.sides[i], j.names.in
-	if ttl == 0 || s.expiry.ends() || !s.isOrdered || in[0].Changelog || in[1].Changelog {
+	if in[0].Changelog || in[1].Changelog || in[i].Size() == plan.BoundedByEnd {
+		return false
+	}
+	return s.isOrdered && !s.expiry.ends() && !j.spec.Current
+}
+
+// applyTTL makes the rows of side i expire after a TTL, if that is not 0.
+func (j *joinPlan) applyTTL(i int, ttl time.Duration) {
+	if ttl == 0 || !j.acceptsTTL(i) {
 		return
 	}
+	s := &j.sides[i]
 	s.expiry.ttl = base.Time(ttl.Microseconds())
 	s.existenceOnly = false // the first row of a key would take the later ones with it
 }

@@ -39,7 +39,7 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 	}
 	out := operator.RowType{Columns: schemaOf(p.results), Reads: [][]string{reads}}
 	out.Changelog = !p.streams
-	out.ForgetsKeys = n.TTL > 0 && (!p.streams || p.within == 0 || p.behind > 0)
+	p.bindRetention(n, rows, &out)
 	if p.streams {
 		out.LateRows = &rows
 	}
@@ -58,6 +58,22 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 		}
 	}
 	return out, nil
+}
+
+// bindRetention describes the state of a node.
+func (p *program) bindRetention(n *plan.Node, in operator.RowType, out *operator.RowType) {
+	switch {
+	case !p.streams:
+		out.KeepByKey(n, in, in.Retention("all rows"))
+	case p.within == 0:
+		out.KeepByKey(n, in, in.Retention("the rows of unfinished matches (WITHIN would limit them)"))
+	case p.behind > 0 && !in.OneKey:
+		out.KeepByKey(n, in, in.Retention("the last rows of each key for prev"))
+	default:
+		kept := in.Retention("the rows of unfinished matches, until WITHIN has passed")
+		kept.Bound = plan.BoundedByTime
+		out.Keeps = []plan.Retention{kept}
+	}
 }
 
 // Tables implements Kind.
@@ -124,24 +140,6 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		return (&operator.StoredTable{Table: t}).ViewTimers(), nil
 	}
 	return nil, operator.UnknownTable(n, t)
-}
-
-// Retention implements operator.Retainer.
-func (Kind) Retention(n *operator.Node) ([]operator.Retention, error) {
-	p, err := newProgram(n.Spec.Match, n.In[0], nil)
-	size := operator.SizeOfRow(n.In[0].Columns.Fields())
-	switch {
-	case err != nil:
-		return nil, err
-	case !p.streams:
-		return []operator.Retention{{Rows: "all rows", Forever: true, Note: size}}, nil
-	case p.within == 0:
-		const rows = "the rows of unfinished matches (WITHIN would limit them)"
-		return []operator.Retention{{Rows: rows, Forever: true, Note: size}}, nil
-	case p.behind > 0:
-		return []operator.Retention{{Rows: "the last rows of each key for prev", Forever: true, Note: size}}, nil
-	}
-	return nil, nil // stored rows expire with the watermark
 }
 
 // UsesEventTime implements operator.TimeDependent.

@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"slices"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -59,10 +58,15 @@ const clockSteps = 16
 
 // TTLClock returns the clock in which the TTL of a node with these inputs is measured.
 func TTLClock(in []RowType) plan.TimeDomain {
-	if slices.ContainsFunc(in, func(t RowType) bool { return !t.Timed }) {
-		return plan.ByProcessingTime
+	clock := plan.ByProcessingTime
+	for _, t := range in {
+		if t.Timed {
+			clock = plan.ByEventTime
+		} else if t.Size() != plan.BoundedByEnd { // it would hold the watermark back forever
+			return plan.ByProcessingTime
+		}
 	}
-	return plan.ByEventTime
+	return clock
 }
 
 func lastUseSchema(n *Node) segment.Schema {

@@ -1,35 +1,52 @@
 package operator
 
 import (
+	"cmp"
 	"fmt"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// Retainer is a Kind whose state retention is derived by the planner, so plans should show it.
-type Retainer interface {
-	// Retention returns one description per table.
-	Retention(n *Node) ([]Retention, error)
+// Size returns what bounds the number of rows that are present at any one time.
+func (t RowType) Size() plan.Bound { return cmp.Or(t.Extent, plan.Unbounded) }
+
+// Retention describes state that grows with the rows of t, and has their columns.
+func (t RowType) Retention(rows string) plan.Retention {
+	return plan.Retention{Rows: rows, Bound: t.Size(), Note: SizeOfRow(t.Columns.Fields())}
 }
 
-// Retention describes what a table stores, for display.
-type Retention struct {
-	Rows    string // such as "one result for each key"
-	Forever bool   // rows never expire, so the table may grow without bound
-	Note    string // such as the size of a row; may be empty
+// AllRows names the rows that an operator has if it stores all of t.
+func (t RowType) AllRows() string {
+	if t.Changelog {
+		return "the current rows"
+	}
+	return "all rows"
 }
 
-func (r Retention) String() string {
-	text := r.Rows
-	if r.Forever {
-		text += ", forever"
+// KeepByKey records state that lasts as long as its key, and applies the node's TTL to it. t is the
+// output type, and in the input that the state comes from.
+func (t *RowType) KeepByKey(n *plan.Node, in RowType, r plan.Retention) {
+	if n.TTL > 0 {
+		t.ForgetsKeys = true
+		r.Rows += ", until the key has been idle for " + DescribeTTL(n.TTL)
+		r.Bound = min(r.Bound, plan.BoundedByTime)
 	}
-	if r.Note != "" {
-		text += "; " + r.Note
+	// A single key is never idle.
+	r.Expirable = r.Bound == plan.Unbounded && !in.OneKey && !in.Changelog
+	t.Keeps = append(t.Keeps, r)
+}
+
+// DescribeTTL formats a TTL, in days if possible.
+func DescribeTTL(ttl time.Duration) string {
+	const day = 24 * time.Hour
+	if ttl%day == 0 {
+		return fmt.Sprintf("%dd", ttl/day)
 	}
-	return text
+	return ttl.String()
 }
 
 // rowOverhead is the approximate size of a stored row's index entry and links, in bytes.

@@ -35,7 +35,17 @@ type RowType struct {
 	// must clear Partitioning. The next stateful operator then begins a new stage.
 	Delay base.Time
 
+	// Keeps describes the operator's state. Bind must set it if there is any.
+	Keeps       []plan.Retention
 	ForgetsKeys bool // the operator's TTL applies to whole keys; see KeyExpiry
+	// Extent bounds the rows that are present at any one time; see Size. If Bind leaves it 0, the
+	// planner sets it to the weakest bound among the inputs.
+	Extent plan.Bound
+	OneKey bool // all rows have the same Key; set by the planner
+	// Forgets is the plan.Node.Clause of an operator upstream that forgets keys which may return. An
+	// insert may then repeat the UpsertKey of a row that was never retracted, and replaces that row.
+	// The planner passes it on, and refuses the consumers that cannot handle this.
+	Forgets string
 
 	LateRows *RowType // the type of the late output; nil if there is none
 	Late     bool     // the operator reads its input's late output

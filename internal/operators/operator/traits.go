@@ -90,9 +90,10 @@ func ProjectKey(key []string, names func(column string) []string) (now []string,
 	return now, true
 }
 
-// HasUpsertKey reports whether the rows are a changelog whose UpsertKey consists of the given columns.
-func (t Traits) HasUpsertKey(columns []string) bool {
-	return t.Changelog && len(t.UpsertKey) > 0 &&
+// HasUpsertKey reports whether rows may replace each other, and their UpsertKey consists of the given
+// columns.
+func (t RowType) HasUpsertKey(columns []string) bool {
+	return (t.Changelog || t.Forgets != "") && len(t.UpsertKey) > 0 &&
 		slices.Equal(slices.Sorted(slices.Values(t.UpsertKey)), slices.Sorted(slices.Values(columns)))
 }
 

@@ -48,12 +48,12 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 	out := operator.RowType{Columns: arrow.NewSchema(fields, nil), Reads: [][]string{reads}, Passes: true}
 	out.Unique, out.Partitioning = slices.Clone(rows.Unique), operator.PartitionedBy(rows.Key)
 	for _, a := range spec.Aggs {
-		if a.Func == plan.RowNumberFunc {
+		if a.Func == plan.RowNumberFunc && !n.KeysReturn { // a key that returns counts from 1 again
 			out.Unique = append(out.Unique, append(slices.Clone(rows.Key), a.Name))
 		}
 	}
 	spec.AppendOnly = w.streams()
-	out.ForgetsKeys = n.TTL > 0 && (!spec.AppendOnly || w.keepsKeys() || w.delay() == base.EndOfTime)
+	w.bindRetention(n, &out)
 	if !spec.AppendOnly {
 		out.Changelog = true
 		return out, nil
@@ -68,6 +68,30 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 		out.EventTime = rows.EventTime
 	}
 	return out, nil
+}
+
+// bindRetention describes the state of a node.
+func (w *window) bindRetention(n *plan.Node, out *operator.RowType) {
+	kept := w.in.Retention("all rows")
+	switch {
+	case !n.Over.AppendOnly, w.fromStart && !w.running:
+		out.KeepByKey(n, w.in, kept)
+	case w.keepsKeys() || w.delay() == base.EndOfTime:
+		kept.Rows = "the last frame of each key"
+		if w.in.OneKey && !w.accumulatorsGrow() {
+			kept.Bound = min(kept.Bound, plan.BoundedByTime)
+		}
+		out.KeepByKey(n, w.in, kept)
+	default:
+		kept.Rows, kept.Bound = "rows until the watermark has passed their frames", plan.BoundedByTime
+		out.Keeps = []plan.Retention{kept}
+	}
+}
+
+// accumulatorsGrow reports whether a running aggregate may be as large as the rows that it has seen.
+func (w *window) accumulatorsGrow() bool {
+	g, err := newAggregates(w, false)
+	return err == nil && g != nil && w.running && g.list.Grows()
 }
 
 func resultField(a plan.Agg, in operator.RowType) (arrow.Field, error) {
@@ -209,21 +233,6 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		return &operator.View{Values: counterFields()[:len(rows.Cols)], Rows: rows}, nil
 	}
 	return nil, operator.UnknownTable(n, t)
-}
-
-// Retention describes how long state is kept.
-func (Kind) Retention(n *operator.Node) ([]operator.Retention, error) {
-	w, err := newWindow(n.Spec.Over, n.In[0])
-	size := operator.SizeOfRow(n.In[0].Columns.Fields())
-	switch {
-	case err != nil:
-		return nil, err
-	case !w.AppendOnly, w.fromStart && !w.running:
-		return []operator.Retention{{Rows: "all rows", Forever: true, Note: size}}, nil
-	case w.keepsKeys() || w.delay() == base.EndOfTime:
-		return []operator.Retention{{Rows: "the last frame of each key", Forever: true, Note: size}}, nil
-	}
-	return nil, nil // stored rows expire with the watermark
 }
 
 // Features implements operator.Optimizable.

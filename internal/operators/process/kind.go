@@ -49,12 +49,25 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 		Timed:   rows.Timed,
 		Reads:   [][]string{append(reads, rows.Key...)},
 	}
+	for _, d := range state {
+		if d.Kind != plan.TimerState {
+			out.Keeps = append(out.Keeps, retentionOf(d, rows))
+		}
+	}
 	// This comes last, because the reorder buffer needs both the state names and the columns read.
 	if n.Process.InTimeOrder {
 		out.LateRows = &rows
 		bad = append(bad, bindTimeOrder(n.Process, rows, out.Reads[0]))
 	}
 	return out, errors.Join(bad...)
+}
+
+func retentionOf(d plan.StateDecl, in operator.RowType) plan.Retention {
+	name := fmt.Sprintf("the %s %q", d.Kind, d.Name)
+	if d.TTL > 0 {
+		return plan.Retention{Rows: name + " for " + operator.DescribeTTL(d.TTL), Bound: plan.BoundedByTime}
+	}
+	return plan.Retention{Rows: name, Bound: in.Size(), Note: "the function may clear it"}
 }
 
 // bindTimeOrder records the columns that the reorder buffer stores: the key and the columns that

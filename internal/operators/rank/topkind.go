@@ -55,7 +55,7 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 	default:
 		out.Changelog = true
 	}
-	out.ForgetsKeys = n.TTL > 0 && spec.Within == 0 && strategyOf(spec, rows) != windowStrategy
+	bindRetention(n, rows, &out)
 	if strategyOf(spec, rows) != keepFirstStrategy {
 		errs = append(errs, rows.Firings.CheckDoubleCounting(reads))
 	}
@@ -73,6 +73,43 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 		}
 	}
 	return out, errors.Join(errs...)
+}
+
+// bindRetention describes the state of a node, and what its TTL means for the output.
+func bindRetention(n *plan.Node, in operator.RowType, out *operator.RowType) {
+	spec, chosen := n.Top, strategyOf(n.Top, in)
+	kept := in.Retention(fmt.Sprintf("the first %d rows of each key", spec.N))
+	switch {
+	case chosen == windowStrategy || spec.Within > 0:
+		kept.Rows, kept.Bound = "rows until the watermark has passed them", plan.BoundedByTime
+		out.Keeps = []plan.Retention{kept}
+		return
+	case chosen == keepFirstStrategy:
+		kept.Rows, kept.Note = "each key that it has seen", ""
+	case in.Changelog:
+		kept.Rows = "all rows, because input rows may be retracted"
+	case spec.Dense:
+		kept.Rows = fmt.Sprintf("the rows with the first %d values of each key", spec.N)
+	case spec.N == 1 && !spec.Ties:
+		kept.Rows = "one row for each key"
+	}
+	if in.OneKey && !spec.Ties {
+		out.Extent = plan.BoundedByEnd
+		if !in.Changelog {
+			kept.Bound = plan.BoundedByEnd
+		}
+	}
+	out.KeepByKey(n, in, kept)
+	if !n.KeysReturn {
+		return
+	}
+	out.Forgets = n.Clause()
+	if spec.N == 1 && !spec.Ties {
+		out.UpsertKey = in.Key
+	}
+	if !out.Changelog {
+		out.Unique = in.Unique
+	}
 }
 
 // Tables implements Kind.
@@ -170,21 +207,6 @@ func (TopKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		return rowstore.ViewRows(t, 1, true)
 	}
 	return nil, operator.UnknownTable(n, t)
-}
-
-// Retention describes how long state is kept.
-func (TopKind) Retention(n *operator.Node) ([]operator.Retention, error) {
-	if !n.Out.Changelog {
-		return nil, nil // stored rows expire with the watermark
-	}
-	kept := fmt.Sprintf("the first %d rows of each key", n.Spec.Top.N)
-	if n.Spec.Top.Dense {
-		kept = fmt.Sprintf("the rows with the first %d values of each key", n.Spec.Top.N)
-	}
-	if n.In[0].Changelog {
-		kept = "all rows, because input rows may be retracted"
-	}
-	return []operator.Retention{{Rows: kept, Forever: true, Note: operator.SizeOfRow(n.In[0].Columns.Fields())}}, nil
 }
 
 // Features implements operator.Optimizable.

@@ -47,6 +47,7 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 		Traits:   windowTraits(n, rows),
 		Reads:    [][]string{append(reads, rows.Key...)},
 		LateRows: &rows,
+		Keeps:    []plan.Retention{retention(n.Window, rows)},
 	}, errors.Join(err, aggfunc.CheckUniqueNames(fields))
 }
 
@@ -82,6 +83,13 @@ func windowTraits(n *plan.Node, in operator.RowType) (t operator.Traits) {
 		t.Unique = append(t.Unique, append(slices.Clone(key), "window_start"))
 	}
 	return t
+}
+
+func retention(w *plan.WindowSpec, in operator.RowType) plan.Retention {
+	if w.Kind == plan.CountWindow {
+		return plan.Retention{Rows: "the incomplete window of each key", Bound: in.Size()}
+	}
+	return plan.Retention{Rows: "one result for each key and window, until the window closes", Bound: plan.BoundedByTime}
 }
 
 // Tables implements operator.Kind.

@@ -212,6 +212,7 @@ type Sink struct {
 	// BeginsNow means that an INSERT which an edit adds must skip the rows that the job has already
 	// read.
 	BeginsNow bool
+	StateTTL  *time.Duration // of its INSERT statements; nil if it is not given
 }
 
 // Upserts reports whether the sink can replace and delete rows.
@@ -233,6 +234,9 @@ func takeSinkOptions(o *Options, n *option.Node) (s Sink) {
 	if emit := take(n, "emit"); emit != nil {
 		s.Emit.Set(o.Value("emit", emit))
 	}
+	if ttl := take(n, "state_ttl"); ttl != nil {
+		s.StateTTL = new(StateTTL(o.Value("state_ttl", ttl)))
+	}
 	begin := take(n, "begin")
 	s.BeginsNow = begin != nil && o.Value("begin", begin).OneOf("earliest", "now") == "now"
 	return s
@@ -242,7 +246,7 @@ func takeSinkOptions(o *Options, n *option.Node) (s Sink) {
 // option to affect how the table is read.
 func (t *Table) CheckReadOnly() error {
 	o := t.decoder()
-	for _, name := range []string{"final", "changes", "begin", "emit"} {
+	for _, name := range []string{"final", "changes", "begin", "emit", "state_ttl"} {
 		value := find(t.options, name)
 		if value == nil {
 			continue

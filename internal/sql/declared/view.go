@@ -2,6 +2,7 @@ package declared
 
 import (
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors/option"
@@ -9,11 +10,12 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
-// ViewOptions are the options of a materialized view. A field is 0 if it is not given.
+// ViewOptions are the options of a materialized view. A field is 0 or nil if it is not given.
 type ViewOptions struct {
-	History  time.Duration // how long its changes are kept
-	Clock    time.Duration // see binder.Env.ClockStep
-	MaxDepth int           // see binder.Env.MaxDepth
+	History  time.Duration  // how long its changes are kept
+	Clock    time.Duration  // see binder.Env.ClockStep
+	MaxDepth int            // see binder.Env.MaxDepth
+	StateTTL *time.Duration // see StateTTL
 	Emit     Emit
 }
 
@@ -33,6 +35,7 @@ func (e *Emit) Set(value option.Value) { *e = Emit(value.OneOf(string(EmitEarly)
 func OptionsOfView(text string, c *parser.CreateView) (v ViewOptions, err error) {
 	o := &Options{Source: text}
 	fields := option.Fields{"history": &v.History, "clock": v.SetClock, "max_depth": v.SetMaxDepth, "emit": v.Emit.Set}
+	fields["state_ttl"] = func(value option.Value) { v.StateTTL = new(StateTTL(value)) }
 	o.Value("a materialized view", o.Tree(c.Start, c.Options)).Decode(fields)
 	return v, o.Err
 }
@@ -52,4 +55,21 @@ func (v *ViewOptions) SetMaxDepth(value option.Value) {
 		return
 	}
 	v.MaxDepth = depth
+}
+
+// StateTTL decodes the option state_ttl, which is an interval such as '30 days', a duration such as
+// '30d', or 'off'. It returns 0 for the last, and reports errors through the value.
+func StateTTL(value option.Value) time.Duration {
+	text := value.Text()
+	if strings.EqualFold(text, "off") || text == "0" {
+		return 0
+	}
+	ttl, err := parser.Duration(text)
+	if err != nil {
+		ttl, _ = duration(text, &parser.Literal{Kind: parser.StringLiteral, Text: text})
+	}
+	if ttl < time.Millisecond {
+		value.Errorf("state_ttl must be 'off' or a positive interval without months, such as '30 days'")
+	}
+	return ttl
 }

@@ -18,6 +18,7 @@ type Query struct {
 	Timing  algebra.Timing // of the result
 	// Inputs has the rows of the tables that the plan has already, by their ID. The other tables need a Source.
 	Inputs map[string]*plan.Node
+	TTL    time.Duration // bounds the state that has no other bound; 0: none
 }
 
 // Result describes the operators of a Query.
@@ -49,6 +50,7 @@ type lowering struct {
 
 // Lower adds the operators of a query. Result.Rows has the first error.
 func (t Target) Lower(q Query) Result {
+	t.ttl = q.TTL
 	l := &lowering{
 		Target:  t,
 		Query:   q,

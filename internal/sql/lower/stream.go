@@ -1,6 +1,8 @@
 package lower
 
 import (
+	"time"
+
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -14,6 +16,8 @@ type Target struct {
 	Function func(id string) plan.Function
 	// Admit may refuse an operator before it is added. It may be nil.
 	Admit func(plan.Spec) error
+
+	ttl time.Duration // of the Query that is being lowered
 }
 
 // Stream is a node of the target, or the first error on the way to it. A step after an error adds nothing.
@@ -44,7 +48,7 @@ func (t Target) Add(spec plan.Spec, inputs ...Stream) Stream {
 			return Stream{target: t, err: err}
 		}
 	}
-	n, err := t.Builder.Add(spec, nodes...)
+	n, err := t.add(spec, nodes)
 	out := Stream{target: t, node: n, err: err}
 	for _, in := range inputs {
 		out.usesTime = out.usesTime || in.usesTime

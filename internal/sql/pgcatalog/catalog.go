@@ -19,22 +19,23 @@ import (
 
 // Relation describes a table or a view.
 type Relation struct {
-	Schema, Name string
-	Kind         string // "table", "view" or "materialized view"
-	Columns      *arrow.Schema
-	Key          []string
-	NotNull      []int
-	Defaults     []string          // by column, in SQL; may be nil
-	Query        string            // of a view; empty if it has none, or the user may not see it
-	Comments     map[string]string // by column; its own is under ""
-	Lengths      []int             // by column: the n of varchar(n), or 0; may be nil
-	Modifiers    map[string]int32  // as in view.Materialized
-	Bytes        *int64            // of the rows in memory or in the bucket; nil if they are elsewhere
-	Rows         int64             // an estimate; unknown if Bytes is nil
-	Writable     bool              // the user may change its rows
-	Building     string            // as in view.Materialized
-	Failure      string            // likewise, as far as the user may see it
-	Indexes      []*view.Index     // of the view of a job
+	Schema, Name  string
+	Kind          string // "table", "view" or "materialized view"
+	Columns       *arrow.Schema
+	Key           []string
+	NotNull       []int
+	Defaults      []string          // by column, in SQL; may be nil
+	Query         string            // of a view; empty if it has none, or the user may not see it
+	Comments      map[string]string // by column; its own is under ""
+	Lengths       []int             // by column: the n of varchar(n), or 0; may be nil
+	Modifiers     map[string]int32  // as in view.Materialized
+	Bytes         *int64            // of the rows in memory or in the bucket; nil if they are elsewhere
+	Rows          int64             // an estimate; unknown if Bytes is nil
+	Writable      bool              // the user may change its rows
+	StateWarnings []string          // as in view.Materialized
+	Building      string            // as in view.Materialized
+	Failure       string            // likewise, as far as the user may see it
+	Indexes       []*view.Index     // of the view of a job
 	// Freshness reads the bucket. It is nil unless the relation is the view of a job.
 	Freshness func() (view.Freshness, error)
 

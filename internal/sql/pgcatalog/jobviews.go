@@ -2,6 +2,7 @@ package pgcatalog
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -21,6 +22,7 @@ func (c *Catalog) jobViews() (rows []row, _ error) {
 		v := row{"job": f.Job, "name": r.Name, "state": f.State, "checkpoint": f.Checkpoint,
 			"committed_at": f.Committed.UTC().Format(time.RFC3339Nano), "failed": f.State == view.Failed,
 			"building": nullIfEmpty(r.Building), "definition": nullIfEmpty(r.Query)}
+		v["unbounded_state"] = nullIfEmpty(strings.Join(r.StateWarnings, "\n"))
 		if f.Lag >= 0 {
 			v["lag"] = fmt.Sprintf("%.3f seconds", f.Lag.Seconds())
 		}
