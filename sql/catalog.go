@@ -371,7 +371,11 @@ func (s *snapshot) bindExternal(input string, t *declared.Table, key any) (*alge
 	}
 	if !s.asJob {
 		rows.Rows, rows.EventTime, rows.Options = 1, "", plan.SourceSpec{}
-		rows.SetKey(described.key)
+		// Nothing checks a declared key here. It is safe nevertheless: GROUP BY also groups by the
+		// columns that depend on it, and the optimizer takes it only as a hint.
+		if described.key != nil {
+			rows.SetKey(described.key)
+		}
 		for _, split := range splits {
 			rows.Rows += float64(split.Bytes / bytesPerTableRow)
 		}

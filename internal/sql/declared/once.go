@@ -34,8 +34,7 @@ func (s *Source) Once() error {
 }
 
 // EnforcedKey returns the key that the database behind a source enforces, in the names of the
-// connector's columns, or nil. It must follow Once. A declared key does not count, because nothing
-// checks it in a query that runs once.
+// connector's columns, or nil. It must follow Once.
 func (s *Source) EnforcedKey(ctx context.Context, env connectors.Env) []string {
 	if s.changelog == nil {
 		return nil
