@@ -31,8 +31,12 @@ func (c Containment) ResultsOf(operator string) (names []string) {
 // rejections fail.
 func (c Containment) CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejection) bool {
 	var failed []*plan.Node
+	isTooDeep := map[*plan.Node]bool{}
 	for _, r := range rejections {
 		results := resultsFailedBy(c.Plan, manifest, r)
+		for _, n := range results {
+			isTooDeep[n] = isTooDeep[n] || exceedsDepth(c.Plan, r)
+		}
 		// Only SQL tells which results read a column, and perhaps none does.
 		isInSQL := r.Cause == pb.Rejection_DROPPED_COLUMN && c.Plan.Inputs[r.Operator] != nil
 		if len(results) == 0 && !isInSQL {
@@ -41,7 +45,10 @@ func (c Containment) CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejecti
 		failed = append(failed, results...)
 	}
 	for _, n := range failed {
-		if checkpoint.RecordOf(manifest, n.Name) == nil || !c.canBuildLater(manifest, n, failed) {
+		if checkpoint.RecordOf(manifest, n.Name) == nil {
+			return false
+		}
+		if !c.canBuildLater(manifest, n, failed) && !(isTooDeep[n] && c.readsListedFiles(manifest, n)) {
 			return false
 		}
 	}
@@ -59,6 +66,19 @@ func (c Containment) CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejecti
 	return false
 }
 
+// exceedsDepth reports whether a rejection stems from the limit on the depth of a recursion.
+func exceedsDepth(p *plan.Plan, r *pb.Rejection) bool {
+	n := p.Node(r.Operator)
+	return n != nil && n.Filter != nil && n.Filter.Calls(plan.Assert)
+}
+
+// readsListedFiles reports whether n is a view whose input a later build can check for completeness.
+// That suffices if its recursion is too deep, since a higher limit builds it again in any case.
+func (c Containment) readsListedFiles(manifest *pb.Manifest, n *plan.Node) bool {
+	_, areListed := requiredInputs(manifest, c.Plan, n, true)
+	return areListed && n.View != nil && c.startsOver(n) && !checkpoint.Building(manifest, n.Name)
+}
+
 // canBuildLater reports whether a result has never served, or can be built again without loss.
 func (c Containment) canBuildLater(manifest *pb.Manifest, n *plan.Node, failed []*plan.Node) bool {
 	isBuilding := checkpoint.Building(manifest, n.Name)
@@ -68,7 +88,7 @@ func (c Containment) canBuildLater(manifest *pb.Manifest, n *plan.Node, failed [
 	case !c.startsOver(n) && (!isBuilding || n.View == nil):
 		return false // it would miss the rows in between
 	case isBuilding:
-		_, areListed := requiredInputs(manifest, c.Plan, n)
+		_, areListed := requiredInputs(manifest, c.Plan, n, false)
 		return areListed && !c.holdsLastCopy(manifest, n, failed)
 	case !manifest.Checkpointed || (n.View != nil && manifest.ViewsEmpty):
 		isTransient := func(source *plan.Node) bool { return connectors.OfSource(source.Impl).Transient }
@@ -208,10 +228,12 @@ func resultsAfter(p *plan.Plan, names ...string) (results []*plan.Node) {
 
 // requiredInputs lists the splits from which the earlier rows of a result were computed, if its
 // build has yet to replace these. It returns false if the manifest does not have them all, or they
-// are too many to keep.
-func requiredInputs(manifest *pb.Manifest, p *plan.Plan, n *plan.Node) (inputs []*pb.RequiredInput, ok bool) {
+// are too many to keep. With ofCurrentRows, it also lists those of the rows that the result has now.
+func requiredInputs(manifest *pb.Manifest, p *plan.Plan, n *plan.Node, ofCurrentRows bool) (
+	inputs []*pb.RequiredInput, ok bool) {
 	for _, source := range p.SourcesOf(n) {
-		if !slices.Contains(manifest.GetBuild().GetWhole(), source.Name) {
+		isRequired := ofCurrentRows && !isRepeatable(source)
+		if !isRequired && !slices.Contains(manifest.GetBuild().GetWhole(), source.Name) {
 			continue
 		}
 		src := checkpoint.SourceOf(manifest, source.Name)

@@ -138,7 +138,7 @@ func newFailures(outline *plan.Plan, flags Flags, last *pb.Manifest) (failed []*
 			failure := &pb.ResultFailure{Error: rejection.Error, Cause: rejection.Cause, MaxBad: flags.MaxBad}
 			failure.Views = viewsReadBy(was, n)
 			failure.Definition = definitionOf(was, failure.Views)
-			failure.Inputs, _ = requiredInputs(last, was, n) // CanSetAside has checked them
+			failure.Inputs, _ = requiredInputs(last, was, n, exceedsDepth(was, rejection)) // see CanSetAside
 			r := checkpoint.Failed(last, n, failure, flags.rejectedAt)
 			if rejection.Cause == pb.Rejection_CRASHES { // each attempt stalls the other results, so waits are longer
 				r.Failures += checkpoint.MaxCrashes - 1
