@@ -15,8 +15,8 @@ import (
 type Query struct {
 	Name   string `json:"name"` // of the view, the table or the stream
 	IsView bool   `json:"view,omitzero"`
-	// IsRecomputed is set if it computes a view again for the queries of a later revision, which need the event times
-	// that the stored rows of the view lack.
+	// IsRecomputed is set if it computes a view again for queries that need its final rows, or for those of a later
+	// revision, which need the event times that the stored rows of the view lack.
 	IsRecomputed bool `json:"recomputed,omitzero"`
 	// IsFinal is set if its windows emit each result once. A view can be recomputed with and without it.
 	IsFinal bool `json:"final,omitzero"`

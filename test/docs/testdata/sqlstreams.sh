@@ -61,6 +61,7 @@ late() {
 		window_start,count
 		2026-03-01 09:00:00+00,2
 		2026-03-02 09:00:00+00,1
+		2026-03-05 09:00:00+00,1
 	END
 	expect query "select at from 'out/too_late/*.csv'" <<-'END'
 		at
@@ -87,5 +88,25 @@ clock() {
 	expect query "select updated_at = date_trunc('minute', updated_at) as whole_minute, count from shop.totals" <<-'END'
 		whole_minute,count
 		t,2
+	END
+}
+
+arrival() {
+	printf 'who,page\nada,home\nada,cart\n' >clicks.csv
+	take >shop.sql
+	run shop.sql
+	expect query 'select page from shop.landings' <<-'END'
+		page
+		home
+	END
+}
+
+changes() {
+	printf '{"op":"u","after":{"id":1,"status":"%s"}}\n' new shipped shipped >orders.jsonl
+	take >shop.sql
+	run shop.sql
+	expect query 'table shop.shipped' <<-'END'
+		id
+		1
 	END
 }
