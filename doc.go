@@ -39,7 +39,7 @@
 //
 // [EventTime] and [EventTimeOf] assign each row of a source its event time. The watermark trails
 // the highest event time by [MaxDelay], and triggers windows and timers. Rows behind the watermark
-// are late; see [Stream.Late].
+// are late; see [Stream.Late]. It waits for whole files and for the clock, unless the source is [Ordered].
 //
 // # Decimals
 //

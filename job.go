@@ -1,6 +1,7 @@
 package sabot
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
@@ -149,18 +150,29 @@ func MaxDelay(d time.Duration) TimeOption {
 	return func(j *Job, n *plan.Node) { n.TimeSpec().MaxDelay = j.nonNegative(n, "MaxDelay", d) }
 }
 
+// Ordered promises that no row of a split is more than [MaxDelay] out of order. Each row then advances
+// the watermark at once, which keeps few windows open, but the rows that break the promise may be late.
+//
+// By default, the watermark passes stored rows, such as those of a file, only when all of them have been
+// read. A row that is ahead of the wall clock counts only when its time has come.
+func Ordered() TimeOption {
+	return func(_ *Job, n *plan.Node) { n.TimeSpec().Ordered = true }
+}
+
 // MaxFuture limits how far an event time may be ahead of the wall clock. Rows beyond the limit
-// become dead letters, because one wrong year would otherwise make all later rows late. The default
-// is 24 hours.
+// become dead letters, because a row with a wrong year would otherwise stay in the state for years.
+// The default is 24 hours.
 func MaxFuture(d time.Duration) TimeOption {
 	return func(j *Job, n *plan.Node) { n.TimeSpec().MaxFuture = j.nonNegative(n, "MaxFuture", d) }
 }
 
 // IdleAfter excludes a split from the watermark once it has returned no rows for d. If all splits
 // are idle, unions and joins stop waiting for the source. Time spent in backpressure or under a
-// rate limit does not count. By default, splits never become idle.
+// rate limit does not count. The default is one minute. If d is 0, splits never become idle.
 func IdleAfter(d time.Duration) TimeOption {
-	return func(j *Job, n *plan.Node) { n.TimeSpec().Idle = j.nonNegative(n, "IdleAfter", d) }
+	return func(j *Job, n *plan.Node) {
+		n.TimeSpec().Idle = cmp.Or(j.nonNegative(n, "IdleAfter", d), plan.NeverIdle)
+	}
 }
 
 // ClockAfter is like [IdleAfter], but while all splits are idle, the watermark follows the wall clock,
@@ -169,7 +181,7 @@ func IdleAfter(d time.Duration) TimeOption {
 func ClockAfter(d time.Duration) TimeOption {
 	return func(j *Job, n *plan.Node) {
 		if d <= 0 {
-			j.problem(n.At, "ClockAfter (clock_after) of %q is %s, but must be positive", n.Name, d)
+			j.problem(n.At, "ClockAfter of %q is %s, but must be positive", n.Name, d)
 		}
 		n.TimeSpec().Idle, n.TimeSpec().FollowsClock = d, true
 	}

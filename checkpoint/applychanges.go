@@ -110,6 +110,7 @@ func (f *applier) applySplits() {
 		sp.Position, sp.Rows, sp.Ended, sp.Done, sp.Dead = s.Position, s.Rows, s.Ended, s.Done, s.Dead
 		sp.Idle, sp.Joined, sp.ReadUs = s.Idle, sp.Added != 0, s.ReadUs
 		sp.Problem, sp.Interrupted = s.Problem, s.Interrupted
+		sp.DeferredUs, sp.Ahead = s.DeferredUs, s.Ahead
 		sp.Copy = copyAfter(sp.Copy, s.Copying)
 		for _, t := range s.Truncations {
 			src := SourceOf(f.manifest, s.Source)

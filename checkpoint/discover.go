@@ -25,7 +25,10 @@ type Listing struct {
 	// Pinned has the ids of splits that must not move to the archive.
 	Pinned map[string]bool
 	// More is set if the listing was truncated. The rest follows when half of it has been read.
-	More      bool
+	More bool
+	// Unordered means that the splits may have rows of any event time, so those that a truncated listing
+	// has left out hold the watermark.
+	Unordered bool
 	At        time.Time     // time of the listing
 	IdleAfter time.Duration // the source's idle timeout; 0: never
 	ByClock   time.Time     // the watermark of the source if it is idle; zero: it does not follow the clock
@@ -97,7 +100,13 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 		group := sequentialOwner(src, owner)
 		owner = func() uint32 { return group }
 	}
+	for _, s := range src.Splits {
+		if gone[s.Id] {
+			src.Ahead = StoredPending(PendingOf(src.Ahead).With(PendingOf(s.Ahead)))
+		}
+	}
 	// Add new splits. A new version of a split waits until the old version is gone.
+	start := l.startingWatermark(src)
 	for _, n := range l.Now {
 		if was[n.Id] != nil && !gone[n.Id] {
 			continue
@@ -105,7 +114,7 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 		if len(f.Added) == 0 {
 			src.Discoveries++
 		}
-		f.Added = append(f.Added, admit(src, n, owner))
+		f.Added = append(f.Added, admit(src, n, start, owner))
 		if n.Warning != "" {
 			f.Warnings = append(f.Warnings, n.Warning)
 		}
@@ -119,6 +128,9 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 	for _, s := range f.Added {
 		inheritWatermark(s, was) // before its predecessors leave the manifest
 	}
+	truncated := l.More && l.Unordered
+	f.Changed = f.Changed || src.Truncated != truncated
+	src.Truncated = truncated
 	// Settling a split can unblock the watermark, and no snapshot may follow to record that.
 	recordWatermark(src, f.Added...)
 	src.Splits = slices.DeleteFunc(src.Splits, func(s *pb.Split) bool {
@@ -155,22 +167,47 @@ func NumberSplits(src *pb.Source) {
 	}
 }
 
-// admit returns a listed split as the manifest stores it.
-func admit(src *pb.Source, n *pb.Split, owner func() uint32) *pb.Split {
-	s := &pb.Split{
-		Id:           n.Id,
-		Version:      n.Version,
-		Bytes:        n.Bytes,
-		Bounded:      n.Bounded,
-		Position:     n.Position,
-		After:        slices.Clone(n.After),
-		Ended:        n.Ended,
-		Problem:      n.Problem,
-		Group:        owner(),
-		Added:        src.Discoveries,
-		WatermarkUs:  src.WatermarkUs,
-		HasWatermark: src.HasWatermark,
+// startingWatermark returns the watermark of the splits that the listing adds.
+//
+// A file holds that watermark until it has been read. If it were always the source's watermark, that
+// would never rise in a folder whose files keep arriving while others are being read. So new files
+// start after those of the earlier listings that have been read completely, as they would have in a
+// faster job. This does not apply to a backlog that a start has found, or that spans several listings.
+func (l Listing) startingWatermark(src *pb.Source) base.Time {
+	watermark := WatermarkOf(src)
+	if !l.Archives || l.Starting || src.Truncated {
+		return watermark
 	}
+	firstOpen := src.Discoveries + 1
+	for _, s := range src.Splits {
+		if !s.Ended || s.Interrupted {
+			firstOpen = min(firstOpen, s.Added)
+		}
+	}
+	for _, s := range src.Splits {
+		if s.Added < firstOpen {
+			watermark = max(watermark, WatermarkOf(s))
+		}
+	}
+	return watermark
+}
+
+// admit returns a listed split as the manifest stores it.
+func admit(src *pb.Source, n *pb.Split, watermark base.Time, owner func() uint32) *pb.Split {
+	s := &pb.Split{
+		Id:       n.Id,
+		Version:  n.Version,
+		Bytes:    n.Bytes,
+		Bounded:  n.Bounded,
+		Position: n.Position,
+		After:    slices.Clone(n.After),
+		Ended:    n.Ended,
+		Problem:  n.Problem,
+		Group:    owner(),
+		Added:    src.Discoveries,
+	}
+	s.WatermarkUs, s.HasWatermark = StoredWatermark(watermark)
+	s.Ahead, src.Ahead = src.Ahead, nil
 	if s.Ended && s.Problem == "" {
 		s.Done = 1
 	}

@@ -30,6 +30,19 @@ func StoredWatermark(watermark base.Time) (us int64, has bool) {
 	return int64(watermark), true
 }
 
+// PendingOf decodes pending watermarks, which may be nil.
+func PendingOf(p *pb.PendingWatermarks) timers.Pending {
+	return timers.Pending{First: base.Time(p.GetFirstUs()), Last: base.Time(p.GetLastUs()), Any: p != nil}
+}
+
+// StoredPending is the inverse of PendingOf.
+func StoredPending(p timers.Pending) *pb.PendingWatermarks {
+	if !p.Any {
+		return nil
+	}
+	return &pb.PendingWatermarks{FirstUs: int64(p.First), LastUs: int64(p.Last)}
+}
+
 // SourceWatermark returns the minimum watermark of the sources, or base.EndOfTime if all have
 // ended. It skips idle sources without a watermark. If only such sources remain, it returns NoTime
 // and true.
@@ -54,6 +67,9 @@ func summarize(src *pb.Source) timers.Source {
 	for _, s := range src.GetSplits() {
 		sum.Add(splitTime(s))
 	}
+	if src.GetTruncated() {
+		sum.AddUnlisted(WatermarkOf(src))
+	}
 	return sum
 }
 
@@ -67,6 +83,20 @@ func remains(src *pb.Source) bool { return summarize(src).Watermark() != base.En
 
 // HoldsWatermark reports whether a split bounds its source's watermark; see timers.Split.Open.
 func HoldsWatermark(src *pb.Source, s *pb.Split) bool { return splitTime(s).Open(src.Live) }
+
+// LowestSplit returns the split at which a source's watermark stands, or nil if it waits for none.
+func LowestSplit(src *pb.Source) (lowest *pb.Split) {
+	for _, s := range src.GetSplits() {
+		// A split that waits for its predecessors has their watermark.
+		if !HoldsWatermark(src, s) || s.Idle || len(s.After) > 0 {
+			continue
+		}
+		if lowest == nil || WatermarkOf(s) < WatermarkOf(lowest) {
+			lowest = s
+		}
+	}
+	return lowest
+}
 
 // recordWatermark stores a source's watermark so that it survives the removal of splits. added
 // lists splits that are about to join the source.

@@ -75,12 +75,16 @@ type Discovery struct {
 	// Pinned lists the splits that must not be archived.
 	Pinned []SplitID
 	// More reports that Splits is one page of a longer list of new splits. Paging keeps checkpoints
-	// small. The engine asks again when most of the page has been read.
+	// small. The engine asks again when most of the page has been read, and holds the watermark meanwhile.
 	More bool
 	// Listed is stored in the checkpoint, and returned as Notifications.Listed. It is zero if the
 	// source ignores notifications, or needs a full listing next time.
 	Listed time.Time
 }
+
+// PageOfSplits is the number of unread splits at which a source with an archive ends a page; see
+// Discovery.More. If Describe returns that many, the engine assumes that there are more.
+const PageOfSplits = 10_000
 
 // Notifications lets a source with an archive replace most full listings with lookups of the objects
 // that its store has reported as changed.

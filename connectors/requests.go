@@ -103,7 +103,7 @@ type OpenRequest struct {
 	// given bounds. The reader may then skip them altogether, such as a file whose statistics it knows.
 	Excludes func(Bounds) bool
 	// TimeColumn names the column that is ordered like the event time, or is empty. A reader can
-	// use that column's bounds to decide whether to set Chunk.Unordered.
+	// use that column's bounds to set Chunk.Unordered and Chunk.NotBefore.
 	TimeColumn string
 	// EventTime means that the rows advance a watermark. The reader of a Discoverer then must not run
 	// ahead of splits that have yet to be discovered; see SetAside.Interrupted.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -105,9 +106,13 @@ type Chunk struct {
 	// default there. The job's summary lists these columns.
 	Removed map[string]int64
 	Done    float64 // fraction of the split that has been read, from 0 to 1
-	// Unordered means that rows of any event time may follow, as in the snapshot of a table. The
-	// watermark of the split does not rise until a chunk with a new position lacks the flag.
+	// Unordered means that rows of any event time may follow, as in a file or the snapshot of a table.
+	// The watermark of the split does not rise until a chunk with a new position lacks the flag, or
+	// the split ends.
 	Unordered bool
+	// NotBefore lets the watermark rise that far in spite of Unordered: no later row of the split has
+	// an earlier value in OpenRequest.TimeColumn. It is zero if the reader knows no such bound.
+	NotBefore time.Time
 	// Schemas lists the registered schemas with which the rows were decoded.
 	Schemas []SchemaUse
 }

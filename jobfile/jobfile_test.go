@@ -45,7 +45,7 @@ var sqlTypes = regexp.MustCompile(`,\s*"(exact|narrow)": true`)
 // The example job file defines the same job as the Go program.
 func TestFlights(t *testing.T) {
 	job := sabot.NewJob("flights")
-	job.Source("flights", file.Source{URL: "in.csv"}, sabot.EventTime("date", sabot.MaxDelay(time.Minute))).
+	job.Source("flights", file.Source{URL: "in.csv"}, sabot.EventTime("date", sabot.MaxDelay(time.Minute), sabot.Ordered())).
 		KeyBy("origin").Window(sabot.Tumbling(time.Hour)).
 		Aggregate("hourly", sabot.Count().As("flights"), sabot.Avg("delay").As("avg_delay"),
 			sabot.Max("delay").As("max_delay")).

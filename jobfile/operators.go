@@ -7,7 +7,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/internal/frontend"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -223,7 +222,7 @@ func (r *reader) stateless(s *sabot.Stream, es []entry) *sabot.Stream {
 		s = s.Add(r.added(n)...)
 	}
 	if n := find(es, "event_time"); n != nil {
-		t := frontend.DecodeEventTime(r.value(n, "event_time"))
+		t := r.eventTime(n)
 		t.IsColumn = false // only a source resolves the name of a column itself
 		s = s.EventTime(t.Expr, func(_ *sabot.Job, n *plan.Node) { n.Time = new(t.Spec()) })
 	}

@@ -1,10 +1,14 @@
 package jobfile
 
 import (
+	"slices"
 	"time"
+
+	"go.yaml.in/yaml/v3"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/internal/frontend"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
@@ -15,7 +19,7 @@ func (r *reader) source(e entry) {
 	var options plan.SourceSpec
 	for _, o := range es {
 		if o.key == "event_time" {
-			options.TimeSpec = frontend.DecodeEventTime(r.value(o.value, o.key)).Spec()
+			options.TimeSpec = r.eventTime(o.value).Spec()
 		} else if decode := frontend.SourceOptions[o.key]; decode != nil {
 			decode(r.value(o.value, o.key), &options)
 		}
@@ -62,4 +66,25 @@ func (r *reader) input(e entry, es []entry) (in connectors.Source) {
 		}
 	}
 	return in
+}
+
+// eventTime decodes the option event_time. A job file may write "idle: 10s then clock" as "clock_after: 10s".
+func (r *reader) eventTime(n *yaml.Node) frontend.EventTime {
+	options := r.convert(n, map[*yaml.Node]*option.Node{})
+	v := (&option.Decoder{Report: r.job.Problem}).Value("event_time", options)
+	for i, e := range options.Entries {
+		if e.Key.Text != "clock_after" {
+			continue
+		}
+		if v.Has("idle") {
+			v.Errorf("clock_after includes idle: set only one of them")
+			options.Entries = slices.Delete(options.Entries, i, i+1)
+			break
+		}
+		key, value := *e.Key, *e.Value
+		key.Text = "idle"
+		value.Text += frontend.ThenClock
+		options.Entries[i] = option.Entry{Key: &key, Value: &value}
+	}
+	return frontend.DecodeEventTime(v)
 }

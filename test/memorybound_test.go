@@ -174,7 +174,7 @@ func (j boundedJob) write(t *testing.T) (dir string) {
 		in = fmt.Appendf(in, "%d,k%050d,v%0100d\n", i, i%j.keys, i)
 	}
 	job := fmt.Appendf(nil, `job: bounded
-sources: {s: {file: {url: in.csv}, event_time: {column: at, unit: ms}}}
+sources: {s: {file: {url: in.csv}, event_time: {column: at, unit: ms, ordered: true}}}
 operators: {r: {%s}}
 sinks: {out: {from: r, file: {url: out, format: csv%s}}}`, j.operator, j.sink)
 	for name, b := range map[string][]byte{"in.csv": in, "job.yaml": job} {

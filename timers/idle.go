@@ -37,7 +37,10 @@ func (s *IdleDetector) RecordUnknown(now time.Time) { s.lastPoll, s.unknown, s.e
 // Quiet reports whether the last poll returned no rows.
 func (s *IdleDetector) Quiet() bool { return !s.lastPoll.IsZero() }
 
+// Empty reports whether the last poll has confirmed that there are no rows.
+func (s *IdleDetector) Empty() bool { return s.Quiet() && !s.unknown }
+
 // Idle reports whether the split has been empty for the timeout. A timeout of 0 disables idleness.
 func (s *IdleDetector) Idle(timeout time.Duration) bool {
-	return timeout > 0 && s.Quiet() && !s.unknown && s.elapsed+s.carried >= timeout
+	return timeout > 0 && s.Empty() && s.elapsed+s.carried >= timeout
 }

@@ -55,6 +55,10 @@ func (s *Source) Add(split Split) {
 	}
 }
 
+// AddUnlisted adds the splits that a truncated listing has left out. They will start at the given
+// watermark.
+func (s *Source) AddUnlisted(watermark base.Time) { s.Add(Split{Watermark: watermark}) }
+
 // Open reports whether some split is open.
 func (s Source) Open() bool { return s.open }
 

@@ -89,7 +89,8 @@ func Job(p Params) *sabot.Job {
 // latestRows builds the default job: a generator, one shuffle, a process function and optional
 // windows.
 func (p Params) latestRows(job *sabot.Job) {
-	keyed := sabot.Map(job.Source("rows", p.source(), sabot.EventTime("at")), "key", func(m sourceRow) (keyedRow, error) {
+	at := sabot.EventTime("at", sabot.Ordered()) // generated times may run ahead of the clock
+	keyed := sabot.Map(job.Source("rows", p.source(), at), "key", func(m sourceRow) (keyedRow, error) {
 		return keyedRow{m.Row, m.At, m.Value, m.Created, m.Row % p.Keys}, nil
 	}).KeyBy("user_key")
 	sabot.Process(keyed, "latest", p.latest).Sink("seen", sampler[outputRow]{folder: p.Samples, line: outputRow.line})

@@ -36,7 +36,7 @@ func (p Params) visitSource() datagen.Source {
 func (p Params) visits(job *sabot.Job) {
 	source := p.visitSource()
 	source.Splits, source.Rate = visitSplits, p.Pace
-	keyed := job.Source("rows", source, sabot.EventTime("at")).KeyBy("key")
+	keyed := job.Source("rows", source, sabot.EventTime("at", sabot.Ordered())).KeyBy("key")
 	sabot.Process(keyed, "visits", func(proc *sabot.Proc[int64, visit, visitCount]) {
 		count, last := sabot.NewValue[int64](proc, "count"), sabot.NewValue[string](proc, "last")
 		proc.OnRow(func(v visit) error {
@@ -65,7 +65,8 @@ func (p Params) input(job *sabot.Job) {
 
 // sessions aggregates the sessions of each key.
 func (p Params) sessions(job *sabot.Job) {
-	job.Source("rows", file.Source{URL: filepath.Join(p.Files, "*", "*.parquet")}, sabot.EventTime("at")).
+	files := file.Source{URL: filepath.Join(p.Files, "*", "*.parquet")}
+	job.Source("rows", files, sabot.EventTime("at", sabot.Ordered())).
 		KeyBy("key").Window(sabot.Session(sessionGap)).
 		Aggregate("sessions", sabot.Count().As("count"), sabot.Sum("value").As("value")).
 		Sink("seen", sampler[windowRow]{})

@@ -13,7 +13,7 @@ func isPattern(name string) bool { return strings.HasPrefix(name, "pattern") }
 
 const patternScript = `
 CREATE TABLE bid (WATERMARK FOR "dateTime" AS "dateTime" - INTERVAL '4 seconds')
-  WITH (connector = 'file', url = '%s/bid.parquet');
+  WITH (connector = 'file', url = '%s/bid.parquet', event_time.ordered = true);
 CREATE TABLE matches WITH (connector = 'file', url = '%s/out', format = 'parquet');
 INSERT INTO matches %s`
 

@@ -40,7 +40,7 @@ const job = `
 job: nested
 params: {in: "", out: ""}
 sources:
-  orders: {file: "${in}", event_time: {column: created}}
+  orders: {file: "${in}", event_time: {column: created, ordered: true}}
 operators:
   items: {from: orders, unnest: {item: items}}
   sums:

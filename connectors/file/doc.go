@@ -17,6 +17,12 @@
 // warning that names the file. docs/input.md lists the cases and limits. With S3
 // notifications, most polls cover only the key ranges around the notified objects.
 //
+// # Event time
+//
+// A split is one unordered unit, so the watermark passes its rows only when it ends. The statistics of a
+// Parquet file let it advance after each row group. What a poll finds appended to a file is a split of
+// its own, so the watermark follows a growing file. A pipe has no end, and is read like a topic.
+//
 // # Buckets
 //
 // A small object is downloaded once. A remotefile.Cache carries it from the poll that fingerprints

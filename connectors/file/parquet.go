@@ -24,8 +24,9 @@ type parquetReader struct {
 	opts       parquet.ScanOptions
 	pace       connectors.Pace
 	row, total int64
-	rec        arrow.RecordBatch // unread rest of the current batch
-	selection  []int32           // rows of rec that passed the filter; nil without a filter
+	rec        arrow.RecordBatch  // unread rest of the current batch
+	selection  []int32            // rows of rec that passed the filter; nil without a filter
+	floors     parquet.TimeFloors // of the time column
 }
 
 func openParquet(
@@ -44,8 +45,14 @@ func openParquet(
 	}
 	o := parquet.ScanOptions{StartRow: row, MaxRows: req.MaxRows, Remote: remoteFileOf(in)}
 	o.Dictionaries = req.Dictionaries && req.Predicate == nil
+	var floors parquet.TimeFloors
 	for _, c := range schema.Fields() {
 		at, t, _ := conform.Find(c, f.Schema()) // checkColumns has found it
+		if c.Name == req.TimeColumn && c.Type.ID() == arrow.TIMESTAMP {
+			if floors, err = f.TimeFloors(at); err != nil {
+				return nil, err
+			}
+		}
 		o.Columns, o.Types = append(o.Columns, at), append(o.Types, t)
 	}
 	if req.Predicate != nil {
@@ -53,7 +60,7 @@ func openParquet(
 	}
 	s, err := f.Scan(o)
 	return &parquetReader{path: path, in: in, scanner: s, schema: schema, opts: o, pace: req.Pace,
-		row: row, total: f.NumRows()}, err
+		row: row, total: f.NumRows(), floors: floors}, err
 }
 
 // pushDownFilter adds the job's filter to a scan, unless it reads a column that is not stored in
@@ -103,6 +110,7 @@ func (r *parquetReader) Read(ctx context.Context) (c connectors.Chunk, err error
 	part := takeRows(&r.rec, r.pace.Limit(r.opts.MaxRows), 2*batch.MaxBytes)
 	r.row += part.NumRows()
 	c.After, c.Done = connectors.Position(fmt.Sprintf("row %d", r.row)), float64(r.row)/float64(max(1, r.total))
+	c.NotBefore = r.floors.From(r.row)
 	c.Selection, r.selection = batch.SplitSelection(r.selection, int(part.NumRows()))
 	if c.Rows, err = conform.Batch(part, r.schema, r.opts.Dictionaries); err != nil {
 		return c, fmt.Errorf("read %s: %w", r.path, err)

@@ -86,6 +86,7 @@ func (r *prefetcher) Read(ctx context.Context) (connectors.Chunk, error) {
 		}
 		r.left.Store(c.left)
 		if c.err == nil {
+			c.Unordered = true // a file may be sorted by anything
 			r.prefetch()
 		}
 		return c.Chunk, c.err

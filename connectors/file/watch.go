@@ -31,7 +31,7 @@ const (
 
 const (
 	// maxNewFiles limits the unread files in a manifest. A larger backlog is added by later polls.
-	maxNewFiles = 10_000
+	maxNewFiles = connectors.PageOfSplits
 	// maxSchemaFiles limits the files from which a watched source derives its schema.
 	maxSchemaFiles = 100
 	// auditEvery is the interval between polls that list all files and retry unreadable files.

@@ -39,7 +39,7 @@ func TestResultsThatChange(t *testing.T) {
 			Create: &kafka.NewTopic{Partitions: 2}}
 	}
 	job := sabot.NewJob("teams")
-	sizes := job.Source("moves", file.Source{URL: in}, sabot.EventTime("at")).
+	sizes := job.Source("moves", file.Source{URL: in}, sabot.EventTime("at", sabot.Ordered())).
 		KeyBy("player").KeepLast("now", 0).
 		KeyBy("team").Aggregate("sizes", sabot.Count().As("players"))
 	sizes.Sink("latest", sink("latest", false))

@@ -3,6 +3,7 @@ package kafka_test
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -85,4 +86,35 @@ func TestUntilIdleWithOpenTransaction(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantRows(2)
+}
+
+// Under the default timeout, even the first short run does not wait for partitions that have never had a row.
+func TestShortRunSkipsEmptyPartitions(t *testing.T) {
+	type sale struct{ At time.Time }
+	c := cluster(t, 4)
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.ListenAddrs()...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	for _, hour := range []string{"10", "11"} {
+		r := &kgo.Record{Topic: "orders", Value: []byte(`{"at": "2026-01-01T` + hour + `:00:00Z"}`)}
+		if err := client.ProduceSync(t.Context(), r).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, lanes := range []int{1, 4} {
+		var windows atomic.Int64
+		job := sabot.NewJob("empty")
+		job.Source("orders", kafka.Source{Brokers: c.ListenAddrs(), Topic: "orders", Like: sale{}}, sabot.EventTime("at")).
+			KeyBy("at").Window(sabot.Tumbling(time.Hour)).Aggregate("sales", sabot.Count()).
+			Immediate("out", callback.Immediate(func(_ context.Context, rows []struct{ Count int64 }) error {
+				windows.Add(int64(len(rows)))
+				return nil
+			}))
+		_, err = run.Run(t.Context(), job, run.Options{Bucket: t.TempDir(), UntilIdle: true, Lanes: lanes})
+		if err != nil || windows.Load() != 1 {
+			t.Errorf("with %d lanes, %d windows have closed, want 1: %v", lanes, windows.Load(), err)
+		}
+	}
 }

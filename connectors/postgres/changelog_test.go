@@ -35,7 +35,7 @@ func TestResultsThatChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	job := sabot.NewJob("teams")
-	job.Source("moves", file.Source{URL: in}, sabot.EventTime("at")).
+	job.Source("moves", file.Source{URL: in}, sabot.EventTime("at", sabot.Ordered())).
 		KeyBy("player").KeepLast("now", 0).
 		KeyBy("team").Aggregate("sizes", sabot.Count().As("players")).
 		Sink("table", &postgres.Sink{URL: db.URL, Table: "sizes", Key: []string{"team"}, Create: true})

@@ -6,7 +6,7 @@ params:
 sources:
   flights:
     file: {url: "${input}"}
-    event_time: {column: date, max_delay: 1m}
+    event_time: {column: date, max_delay: 1m, ordered: true}
 operators:
   hourly:
     from: flights

@@ -29,7 +29,9 @@ type params struct {
 
 func flights(p params) *sabot.Job {
 	job := sabot.NewJob("flights")
-	job.Source("flights", file.Source{URL: p.Input, Watch: p.Watch}, sabot.EventTime("date", sabot.MaxDelay(time.Minute))).
+	// The files are sorted by date, so windows can close while they are being read.
+	date := sabot.EventTime("date", sabot.MaxDelay(time.Minute), sabot.Ordered())
+	job.Source("flights", file.Source{URL: p.Input, Watch: p.Watch}, date).
 		KeyBy("origin").
 		Window(sabot.Tumbling(time.Hour)).
 		Aggregate("hourly", sabot.Count().As("flights"), sabot.Avg("delay").As("avg_delay"),

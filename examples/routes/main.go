@@ -70,7 +70,7 @@ func routes(p params) *sabot.Job {
 
 func build(in connectors.Source, out connectors.Sink) *sabot.Job {
 	job := sabot.NewJob("routes")
-	flights := job.Source("flights", in, sabot.EventTime("date", sabot.MaxDelay(time.Minute)))
+	flights := job.Source("flights", in, sabot.EventTime("date", sabot.MaxDelay(time.Minute), sabot.Ordered()))
 	sabot.Process(flights.KeyBy("origin", "destination"), "spells", spells, sabot.InTimeOrder()).Sink("parquet", out)
 	return job
 }

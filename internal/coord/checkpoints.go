@@ -76,6 +76,22 @@ func (m *Machine) caughtUp() bool {
 	return !m.anyRunner(func(w *member) bool { return w.progress.GetCaughtUp() < all })
 }
 
+// maxSettling is how many checkpoints a run that has caught up takes for its watermarks to pass between
+// its sources. With a busy source, there is always more to commit.
+const maxSettling = 4
+
+// mayStopWhenIdle reports whether the job has caught up, and the checkpoints of a drain will complete its
+// results. It records when the job has caught up.
+func (m *Machine) mayStopWhenIdle() bool {
+	if !m.caughtUp() {
+		m.caughtUpAt = 0
+		return false
+	}
+	m.caughtUpAt = cmp.Or(m.caughtUpAt, m.next)
+	hasSettled := m.manifest.Epoch >= m.caughtUpAt+maxSettling && !m.compacting()
+	return m.inOneCheckpoint() || m.quiescent() || hasSettled
+}
+
 // inOneCheckpoint reports whether the next checkpoint will contain all effects of the rows read so far.
 func (m *Machine) inOneCheckpoint() bool { return !m.watermarksNeedCommit() && !m.compacting() }
 

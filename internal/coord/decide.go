@@ -34,7 +34,7 @@ func (m *Machine) advance(now time.Time) {
 		return
 	}
 	stopsWhenIdle := m.set.UntilIdle > 0 && !m.stopping
-	if stopsWhenIdle && m.caughtUp() && (m.inOneCheckpoint() || m.quiescent()) {
+	if stopsWhenIdle && m.mayStopWhenIdle() {
 		m.log(false, "caught up with the input")
 		m.closeUntil = now.Add(connectors.RollGrace).UnixMicro()
 		m.RequestDrain(now, now.Add(m.set.UntilIdle))

@@ -64,6 +64,7 @@ type Machine struct {
 	commitTook  time.Duration // duration of the last commit
 
 	next         uint64          // number of the next checkpoint
+	caughtUpAt   uint64          // the value of next when a short run caught up; 0: it has not
 	open         *openCheckpoint // nil: none
 	requestedAt  time.Time       // of the last checkpoint
 	clockUs      int64           // the last result of advanceClock

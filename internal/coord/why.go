@@ -51,6 +51,7 @@ func (s Status) Why() Why {
 		if len(e.why.Stuck) == 0 { // otherwise a stalled watermark is only a symptom
 			e.partitions()
 		}
+		e.silence()
 		e.flow()
 	}
 	return e.why
@@ -291,7 +292,38 @@ func (e *explanation) quietRemedy() string {
 			return ". To stop waiting for quiet splits, set event_time.idle = '10s'"
 		}
 	}
-	return ". All splits are quiet: to let the watermark follow the clock, set event_time.clock_after = '10s'"
+	return allQuietRemedy
+}
+
+const allQuietRemedy = ". All splits are quiet: to let the watermark follow the clock, " +
+	"set event_time.idle = '10s then clock'"
+
+// silence finds windows that stay open because all splits are idle. That is normal for a quiet input, so
+// the job does not count as stuck.
+func (e *explanation) silence() {
+	var last *SplitStatus
+	for i, s := range e.Splits {
+		if s.Ended {
+			continue
+		}
+		if !s.Idle || s.Still < stuckAfter {
+			return
+		}
+		if s.Started && (last == nil || s.WatermarkUs > last.WatermarkUs) {
+			last = &e.Splits[i]
+		}
+	}
+	if last == nil {
+		return
+	}
+	// A watermark that follows the clock has passed the latest row, if only by one step.
+	for _, o := range e.Manifest.Operators {
+		if o.LatestUs != nil && *o.LatestUs >= last.WatermarkUs {
+			e.why.Slow = append(e.why.Slow, fmt.Sprintf("the last windows stay open, because the watermark has been "+
+				"at %s for %s", checkpoint.Instant(last.WatermarkUs), seconds(last.Still))+allQuietRemedy)
+			return
+		}
+	}
 }
 
 // tablesThatMayBeEmpty returns the captured tables for which no watermark waits. Most mirrors have

@@ -133,7 +133,14 @@ func TestWhy(t *testing.T) {
 			s.Splits[0].Still = 12 * sec
 			s.Splits[1].Started, s.Splits[1].Rows, s.Splits[1].Still = false, 0, 15*sec
 		}, []string{`split "b" of source "src" at w1 has returned no row for 15s: the watermark waits for it. ` +
-			`All splits are quiet: to let the watermark follow the clock, set event_time.clock_after = '10s'`}, nil},
+			`All splits are quiet: to let the watermark follow the clock, set event_time.idle = '10s then clock'`}, nil},
+		"all splits are idle, and windows are open": {func(s *Status) {
+			for i := range s.Splits {
+				s.Splits[i].Idle, s.Splits[i].WatermarkUs, s.Splits[i].Still = true, 0, 70*sec
+			}
+			s.Manifest.Operators = []*pb.OperatorCounts{{Name: "hourly", LatestUs: new(int64(5))}}
+		}, nil, []string{`the last windows stay open, because the watermark has been at ` + checkpoint.Instant(0) +
+			` for 1m10s. All splits are quiet: to let the watermark follow the clock, set event_time.idle = '10s then clock'`}},
 		"no split has returned anything": {func(s *Status) {
 			for i := range s.Splits {
 				s.Splits[i].Started, s.Splits[i].Rows, s.Splits[i].Still = false, 0, 15*sec

@@ -3,6 +3,7 @@
 package frontend
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -85,22 +86,17 @@ func DecodeEventTime(v option.Value) (t EventTime) {
 		"max_delay": nonNegative(&t.watermarks.MaxDelay),
 		// A row whose time is further ahead of the clock is a dead letter. Defaults to 24h.
 		"max_future": nonNegative(&t.watermarks.MaxFuture),
-		// After this long without rows, a split no longer holds back the watermark.
-		"idle": nonNegative(&t.watermarks.Idle),
-		// Like `idle`, but while all splits are idle, the watermark follows the clock, so that windows close.
-		"clock_after": func(v option.Value) {
-			t.watermarks.Idle, t.watermarks.FollowsClock = v.Duration(), true
-			if t.watermarks.Idle <= 0 {
-				v.Errorf("clock_after is %s, but must be positive", t.watermarks.Idle)
-			}
-		},
+		// After this long without rows, a split no longer holds back the watermark. Defaults to 1m. Use
+		// `never` to wait for all splits. With `10s then clock`, the watermark also follows the clock while
+		// all splits are idle, so that the last windows close.
+		"idle": func(v option.Value) { t.decodeIdle(v, v.Text()) },
+		// Promises that each file or split is in order of time, up to the watermark's delay. The
+		// watermark then advances within a file, and may pass the clock.
+		"ordered": &t.watermarks.Ordered,
 	})
 	isConverted := t.Expr.Func == "to_timestamp" || t.Expr.Func == "parse_time"
 	if (t.unit != "" && t.format != "") || (isConverted && t.unit+t.format != "") {
 		v.Errorf("the event time has more than one format: convert it only once")
-	}
-	if v.Has("idle") && v.Has("clock_after") {
-		v.Errorf("clock_after includes idle: set only one of them")
 	}
 	if v.Has("column") == v.Has("expr") {
 		v.Errorf("event_time needs either a column or an expr: declare a WATERMARK, or set only one of " +
@@ -108,6 +104,28 @@ func DecodeEventTime(v option.Value) (t EventTime) {
 		return EventTime{Expr: plan.Lit(nil)}
 	}
 	return t
+}
+
+// ThenClock is the suffix of an idle timeout after which the watermark follows the clock.
+const ThenClock = " then clock"
+
+// decodeIdle decodes the text of the option event_time.idle.
+func (t *EventTime) decodeIdle(v option.Value, text string) {
+	if text == "never" {
+		t.watermarks.Idle = plan.NeverIdle
+		return
+	}
+	text, followsClock := strings.CutSuffix(text, ThenClock)
+	timeout, err := parser.Duration(text)
+	switch {
+	case err != nil:
+		v.Errorf("%w; %s may also be 'never', or have the form '10s then clock'", err, v.Name)
+	case timeout < 0:
+		v.Errorf("%s is negative: %s", v.Name, timeout)
+	case timeout == 0 && followsClock:
+		v.Errorf("%s is %s, but must be positive for the watermark to follow the clock", v.Name, timeout)
+	}
+	t.watermarks.Idle, t.watermarks.FollowsClock = cmp.Or(timeout, plan.NeverIdle), followsClock
 }
 
 // nonNegative returns the decoder of a duration.

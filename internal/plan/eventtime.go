@@ -12,10 +12,19 @@ type TimeSpec struct {
 	TimeExpr  *Expr         `json:"time_expr,omitempty"`
 	MaxDelay  time.Duration `json:"max_delay,omitempty"`
 	MaxFuture time.Duration `json:"max_future,omitempty"`
-	Idle      time.Duration `json:"idle,omitempty"` // idle timeout; 0: never idle
+	Idle      time.Duration `json:"idle,omitempty"` // idle timeout, or NeverIdle; 0: DefaultIdle
 	// FollowsClock makes the watermark trail the wall clock by MaxDelay while the source is idle.
 	FollowsClock bool `json:"follows_clock,omitzero"`
+	// Ordered is the user's promise that no row of a split is more than MaxDelay out of order. Every row
+	// then advances the watermark at once, even if it is stored, or ahead of the clock.
+	Ordered bool `json:"ordered,omitzero"`
 }
+
+// Special values of the idle timeout.
+const (
+	DefaultIdle               = time.Minute
+	NeverIdle   time.Duration = -1
+)
 
 // DefaultMaxFuture is the TimeSpec.MaxFuture of a job that sets none.
 const DefaultMaxFuture = 24 * time.Hour
@@ -63,7 +72,10 @@ type Watermarks struct {
 	// itself, or event-time nodes downstream. A split's watermark is the minimum over all of them.
 	Assigners []*Node
 	MaxDelay  time.Duration // the lowest of their delays
-	Idle      time.Duration // the highest of their idle timeouts
+	Idle      time.Duration // the highest of their idle timeouts; 0: splits are never idle
+	// HasDefaultIdle means that none of them sets an idle timeout, so Idle is DefaultIdle.
+	HasDefaultIdle bool
+	Ordered        bool // all of them have TimeSpec.Ordered
 }
 
 // Timed reports whether the source has watermarks.
@@ -97,6 +109,7 @@ func (p *Plan) WatermarksOf(source *Node) (w Watermarks) {
 			survives[in] = survives[in] || (n.Time == nil && usesTime)
 		}
 	}
+	isNeverIdle := false
 	for _, n := range p.Nodes {
 		spec := n.TimeSpec()
 		if spec == nil || !survives[n.ID] {
@@ -106,8 +119,15 @@ func (p *Plan) WatermarksOf(source *Node) (w Watermarks) {
 			if !w.Timed() || spec.MaxDelay < w.MaxDelay {
 				w.MaxDelay = spec.MaxDelay
 			}
+			w.Ordered = spec.Ordered && (w.Ordered || !w.Timed())
 			w.Assigners, w.Idle = append(w.Assigners, n), max(w.Idle, spec.Idle)
+			isNeverIdle = isNeverIdle || spec.Idle == NeverIdle
 		}
+	}
+	if isNeverIdle {
+		w.Idle = 0
+	} else if w.Timed() && w.Idle == 0 {
+		w.Idle, w.HasDefaultIdle = DefaultIdle, true
 	}
 	return w
 }

@@ -62,7 +62,8 @@ func (l Lister) listRound(ctx context.Context, manifest *pb.Manifest, sources []
 func (l Lister) listingOf(manifest *pb.Manifest, src *pb.Source) checkpoint.Listing {
 	listing := checkpoint.ListingOf(manifest, src)
 	watermarks := l.Plan.WatermarksOf(l.Plan.Node(src.Name))
-	listing.At, listing.IdleAfter = l.Env.Clock.Now(), watermarks.Idle
+	listing.At, listing.IdleAfter = l.Env.Clock.Now(), idleTimeoutOf(src, watermarks)
+	listing.Unordered = isUnordered(watermarks)
 	listing.ByClock = watermarks.ByClock(listing.At)
 	return listing
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -16,7 +17,8 @@ func RestoreIdleness(manifest *pb.Manifest, p *plan.Plan, untilIdle bool, at tim
 		if !untilIdle {
 			src.FinishedUs, src.Idle = 0, false
 		}
-		timeout, last := p.WatermarksOf(p.Node(src.Name)).Idle, int64(0)
+		watermarks := p.WatermarksOf(p.Node(src.Name))
+		timeout, last := watermarks.Idle, int64(0)
 		for _, s := range src.Splits {
 			s.SilentUs = 0
 			switch {
@@ -29,9 +31,43 @@ func RestoreIdleness(manifest *pb.Manifest, p *plan.Plan, untilIdle bool, at tim
 				s.SilentUs = max(0, now-s.ReadUs)
 			}
 		}
-		src.FinishedUs = cmp.Or(src.FinishedUs, last) // a discovery resets it if a split is open
+		if idleTimeoutOf(src, watermarks) > 0 {
+			src.FinishedUs = cmp.Or(src.FinishedUs, last) // a discovery resets it if a split is open
+		}
+	}
+	skipEmptySplits(manifest, p, untilIdle)
+}
+
+// skipEmptySplits sets pb.Source.SkipsEmpty. Without it, the first short run over a topic with an empty
+// partition would close no window.
+func skipEmptySplits(manifest *pb.Manifest, p *plan.Plan, untilIdle bool) {
+	for _, src := range manifest.Sources {
+		src.SkipsEmpty = untilIdle && p.WatermarksOf(p.Node(src.Name)).HasDefaultIdle
 	}
 }
+
+// idleTimeoutOf returns how long a source may be without open splits before it is idle, or 0 for never.
+// Recording that takes commits, so the default applies only if another source could wait for this one.
+func idleTimeoutOf(src *pb.Source, w plan.Watermarks) time.Duration {
+	if w.HasDefaultIdle && src.Component == "" {
+		return 0
+	}
+	return w.Idle
+}
+
+// assumeTruncated holds the watermark of a new source whose description may be the first page of a
+// longer listing. The first discovery corrects that.
+func assumeTruncated(manifest *pb.Manifest, p *plan.Plan) {
+	for _, src := range manifest.Sources {
+		n := p.Node(src.Name)
+		isPaged := DiscovererOf(n) != nil && connectors.OfSource(n.Impl).Archives
+		if isPaged && len(src.Splits) >= connectors.PageOfSplits {
+			src.Truncated = isUnordered(p.WatermarksOf(n))
+		}
+	}
+}
+
+func isUnordered(w plan.Watermarks) bool { return w.Timed() && !w.Ordered }
 
 // setComponents labels sources with their connected component in the job graph, so that an idle
 // source can follow the watermark of related sources. Sources without event time have no watermark

@@ -39,6 +39,8 @@ func (a *attempt) newRun(run string) error {
 		a.startOver(manifest)
 	}
 	setComponents(manifest, a.Plan)
+	skipEmptySplits(manifest, a.Plan, a.flags.UntilIdle)
+	assumeTruncated(manifest, a.Plan)
 	orderSplits(manifest, a.Plan)
 	return nil
 }

@@ -86,6 +86,7 @@ func (r *refresher) applySuccessors(twins []string) {
 	for _, name := range twins {
 		src := checkpoint.SourceOf(manifest, name)
 		l := r.listingOf(manifest, src)
+		l.More = src.Truncated // only a discovery can tell
 		if l.Now = withSuccessors(src.Splits, storedSplits(r.input.source(name).Splits)); l.Now != nil {
 			r.applyListing(src, l)
 		}

@@ -100,6 +100,7 @@ func reportFinished(r *pb.Report, manifest *pb.Manifest) {
 			Dead:         s.Dead,
 			Added:        s.Added,
 			Problem:      s.Problem,
+			Ahead:        s.Ahead,
 		})
 	}
 	for st, p := range checkpoint.PartitionsOf(manifest, r.Group) {

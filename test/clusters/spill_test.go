@@ -85,7 +85,7 @@ func (j spillJob) open(t *testing.T) (job func() *sabot.Job, result func() strin
 		t.Fatal(err)
 	}
 	text := fmt.Sprintf(`job: meters
-sources: {s: {file: {url: "%[1]s/in.csv"}, event_time: {column: at, unit: ms, max_delay: 5s}}}
+sources: {s: {file: {url: "%[1]s/in.csv"}, event_time: {column: at, unit: ms, max_delay: 5s, ordered: true}}}
 operators: {%s}
 sinks: {out: {from: r, file: {url: "%[1]s/out", format: csv%[3]s}}}`, dir, j.operators, j.sink)
 	return func() *sabot.Job { return jobfile.Parse("job.yaml", []byte(text), nil) }, func() string {

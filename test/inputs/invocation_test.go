@@ -234,7 +234,7 @@ func TestSilenceBegins(t *testing.T) {
 					if i == c.empty {
 						books.add("empty", 0, true)
 					}
-					var opts []sabot.TimeOption
+					opts := []sabot.TimeOption{sabot.IdleAfter(0)}
 					if i >= c.timed {
 						opts = append(opts, sabot.IdleAfter(time.Hour))
 					}

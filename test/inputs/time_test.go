@@ -135,10 +135,13 @@ func runVirtual(t *testing.T, job *sabot.Job) run.Result {
 	return res
 }
 
+// dayBefore returns a midnight after which several hours of event time are not ahead of the clock.
+func dayBefore(t time.Time) time.Time { return t.Truncate(24 * time.Hour).Add(-24 * time.Hour) }
+
 // sensors returns a source of two splits. Split a returns a row every ten seconds, each an hour of
 // event time after the previous one. Split bb returns a single row and then nothing.
 func sensors(began time.Time) *scripted {
-	day := began.Truncate(24 * time.Hour)
+	day := dayBefore(began)
 	s := &scripted{began: began, end: time.Minute, splits: map[string][]scriptedRow{"bb": {{0, reading{day, "b"}}}}}
 	for h := range 4 {
 		s.splits["a"] = append(s.splits["a"],
@@ -156,7 +159,7 @@ func windows(d *diary, in connectors.Source, opts ...sabot.TimeOption) *sabot.Jo
 
 func TestSilentSplitHoldsTheWatermark(t *testing.T) {
 	virtual(t, func(t *testing.T, d *diary) {
-		runVirtual(t, windows(d, sensors(d.began)))
+		runVirtual(t, windows(d, sensors(d.began), sabot.IdleAfter(0)))
 		d.want(t, "1m0s a 00:00: 1", "1m0s b 00:00: 1", "1m0s a 01:00: 1", "1m0s a 02:00: 1", "1m0s a 03:00: 1")
 	})
 }
@@ -165,6 +168,26 @@ func TestIdleSplitLetsTheWatermarkGo(t *testing.T) {
 	virtual(t, func(t *testing.T, d *diary) {
 		runVirtual(t, windows(d, sensors(d.began), sabot.IdleAfter(15*time.Second)))
 		d.want(t, "15s a 00:00: 1", "15s b 00:00: 1", "20s a 01:00: 1", "30s a 02:00: 1", "1m0s a 03:00: 1")
+	})
+}
+
+func TestSplitsAreIdleAfterAMinuteByDefault(t *testing.T) {
+	virtual(t, func(t *testing.T, d *diary) {
+		in := sensors(d.began)
+		in.end = 70 * time.Second
+		runVirtual(t, windows(d, in))
+		d.want(t, "1m0s a 00:00: 1", "1m0s b 00:00: 1", "1m0s a 01:00: 1", "1m0s a 02:00: 1", "1m10s a 03:00: 1")
+	})
+}
+
+// All rows come from a clock that is ahead. They advance the watermark when their time has come, without further rows.
+func TestTheWatermarkWaitsForTheClock(t *testing.T) {
+	virtual(t, func(t *testing.T, d *diary) {
+		time.Sleep(time.Hour - 10*time.Second)
+		d.began = time.Now()
+		rows := []scriptedRow{{0, reading{d.began.Add(5 * time.Second), "a"}}, {0, reading{d.began.Add(10 * time.Second), "a"}}}
+		runVirtual(t, windows(d, &scripted{began: d.began, end: 20 * time.Second, splits: map[string][]scriptedRow{"a": rows}}))
+		d.want(t, "10s a 00:00: 1", "20s a 01:00: 1")
 	})
 }
 
@@ -179,7 +202,7 @@ func TestIdleSourceLetsOthersGo(t *testing.T) {
 			[]string{"15s a 00:00: 1", "15s b 00:00: 1", "20s a 01:00: 1", "30s a 02:00: 1", "1m0s a 03:00: 1"}},
 		"no row": {nil, []sabot.TimeOption{sabot.IdleAfter(15 * time.Second)},
 			[]string{"15s a 00:00: 1", "20s a 01:00: 1", "30s a 02:00: 1", "1m0s a 03:00: 1"}},
-		"without a timeout": {nil, nil,
+		"without a timeout": {nil, []sabot.TimeOption{sabot.IdleAfter(0)},
 			[]string{"1m0s a 00:00: 1", "1m0s a 01:00: 1", "1m0s a 02:00: 1", "1m0s a 03:00: 1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -187,7 +210,7 @@ func TestIdleSourceLetsOthersGo(t *testing.T) {
 				busy, quiet := sensors(d.began), &scripted{began: d.began, end: time.Minute}
 				delete(busy.splits, "bb")
 				for i := range c.quiet {
-					c.quiet[i].row.At = d.began.Truncate(24 * time.Hour)
+					c.quiet[i].row.At = dayBefore(d.began)
 				}
 				quiet.splits = map[string][]scriptedRow{"q": c.quiet}
 				job := sabot.NewJob("sensors")
@@ -299,7 +322,7 @@ func TestImmediateOutput(t *testing.T) {
 // watermark, however long it takes.
 func TestThrottledSplitIsNotIdle(t *testing.T) {
 	virtual(t, func(t *testing.T, d *diary) {
-		day := d.began.Truncate(24 * time.Hour)
+		day := d.began.Add(-30 * 24 * time.Hour)
 		s := &scripted{began: d.began, splits: map[string][]scriptedRow{}}
 		for i := range 4 {
 			s.splits["a"] = append(s.splits["a"], scriptedRow{0, reading{day.Add(time.Duration(i) * time.Hour), "a"}})
@@ -329,7 +352,7 @@ func TestThrottledSplitIsNotIdle(t *testing.T) {
 func TestUnpolledSplitIsNotIdle(t *testing.T) {
 	for _, arrives := range []time.Duration{1030, 1080, 2030, 2050, 2080, 3050, 5050} {
 		virtual(t, func(t *testing.T, d *diary) {
-			day := d.began.Truncate(24 * time.Hour)
+			day := d.began.Add(-30 * 24 * time.Hour)
 			s := &scripted{began: d.began, splits: map[string][]scriptedRow{}, end: 20 * time.Second}
 			s.splits["a"] = []scriptedRow{{0, reading{day, "a"}},
 				{arrives * time.Millisecond, reading{day.Add(time.Minute), "a"}}}

@@ -243,8 +243,9 @@ func TestCalendarWindowsEqualDateTrunc(t *testing.T) {
 
 func TestTheClockClosesTheWindowsOfAQuietFolder(t *testing.T) {
 	t.Chdir(t.TempDir())
-	script := strings.Replace(eventsTable, "watch", "event_time.clock_after = '1m', watch", 1) +
-		"create materialized view v with (emit = 'final') as select id from session(events, '1 hour', partition => id) group by id, window_end"
+	script := strings.Replace(eventsTable, "watch", "event_time.idle = '1m then clock', watch", 1) +
+		"create materialized view v with (emit = 'final') as " +
+		"select id from session(events, '1 hour', partition => id) group by id, window_end"
 	writeEvents(t, 1, "23:10,1", "23:50,2")
 	synctest.Test(t, func(t *testing.T) {
 		for _, want := range []string{"", "1", "1 2"} {
@@ -259,7 +260,7 @@ func TestTheClockClosesTheWindowsOfAQuietLog(t *testing.T) {
 	db, script := withOrders(t, "1")
 	db.Exec("create table log (at timestamptz primary key); insert into log values (now() - interval '1 hour')")
 	script += `create table log (watermark for at as at) with (connector = 'postgres', url = '` + db.URL + `',
-			table = 'log', create = true, inserts_only = true, event_time.clock_after = '200ms');
+			table = 'log', create = true, inserts_only = true, event_time.idle = '200ms then clock');
 		create materialized view v as select count(*) n from tumble(log, '1 minute') group by window_end`
 	tier.Wait(t, "a short run to close the window", func() bool {
 		play(t, script)

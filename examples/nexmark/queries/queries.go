@@ -58,8 +58,8 @@ func (q query) events(table string, more ...sabot.SourceOption) *sabot.Stream {
 		generator.Table = nexmark.Table(table)
 		source = generator
 	}
-	return q.job.Source(table, source,
-		append(more, sabot.EventTime("dateTime", sabot.MaxDelay(4*time.Second), sabot.MaxFuture(100*365*24*time.Hour)))...)
+	at := sabot.EventTime("dateTime", sabot.MaxDelay(4*time.Second), sabot.Ordered(), sabot.MaxFuture(100*365*24*time.Hour))
+	return q.job.Source(table, source, append(more, at)...)
 }
 
 func columns(names ...string) []sabot.Expr {

@@ -16,20 +16,25 @@ import (
 	"github.com/sabot-stream/sabot/internal/expr/kernel"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/timers"
 )
 
 // Earliest is the minimum event time. Window sizes and delays can be subtracted without overflow.
 const Earliest = -1 << 61
 
 // TimeAssigner computes and validates event times, and generates watermarks with bounded
-// out-of-orderness: the highest event time minus the maximum delay.
+// out-of-orderness: the highest event time minus the maximum delay. Times that are ahead of the clock
+// are reported apart, unless the rows are declared to be ordered.
 type TimeAssigner struct {
 	// Rows with a valid time outside [From, Until) are dropped.
 	From, Until int64
 
 	spec    *plan.TimeSpec
 	program *kernel.Program
-	highest int64 // since the last call to TakeWatermark
+
+	// The rows since the last call to TakeWatermark.
+	highest int64
+	ahead   timers.Pending
 }
 
 // NewTimeAssigner returns an assigner for rows with the given columns, or nil if spec has no event
@@ -43,14 +48,29 @@ func NewTimeAssigner(spec *plan.TimeSpec, columns *arrow.Schema) (*TimeAssigner,
 }
 
 // TakeWatermark returns the watermark of the rows since its last call, or base.NoTime if there were
-// none. A source lane calls it after each batch, and thereby attributes it to the batch's split.
-func (a *TimeAssigner) TakeWatermark() base.Time {
-	w := base.Time(a.highest)
-	a.highest = int64(base.NoTime)
+// none. Those that were ahead of the clock count only in the second result. A source lane calls it
+// after each batch, and thereby attributes it to the batch's split.
+func (a *TimeAssigner) TakeWatermark() (base.Time, timers.Pending) {
+	w, ahead := base.Time(a.highest), a.ahead
+	a.highest, a.ahead = int64(base.NoTime), timers.Pending{}
 	if w == base.NoTime {
-		return w
+		return w, ahead
 	}
-	return w - base.Time(a.spec.MaxDelay.Microseconds())
+	return a.WatermarkAt(w), ahead
+}
+
+// WatermarkAt returns the watermark of a row with the given event time.
+func (a *TimeAssigner) WatermarkAt(t base.Time) base.Time {
+	return t - base.Time(a.spec.MaxDelay.Microseconds())
+}
+
+// observe records a valid event time, which is ahead of the clock if it exceeds present.
+func (a *TimeAssigner) observe(t, present int64) {
+	if t <= present {
+		a.highest = max(a.highest, t)
+	} else {
+		a.ahead = a.ahead.With(timers.PendingAt(a.WatermarkAt(base.Time(t))))
+	}
 }
 
 // Assign sets the event times of b, which the caller must own exclusively. It calls invalid for
@@ -67,13 +87,23 @@ func (a *TimeAssigner) Assign(
 	defer col.Release()
 	b.Times = batch.Int64s(col)
 	limit := int64(base.TimeOf(now.Add(a.spec.MaxFuture)))
+	present := int64(base.TimeOf(now))
+	if a.spec.Ordered {
+		present = limit
+	}
 	if col.NullN() == 0 && b.Sel == nil {
 		top, bottom := int64(base.NoTime), int64(base.EndOfTime)
 		for _, t := range b.Times {
 			top, bottom = max(top, t), min(bottom, t)
 		}
 		if top <= limit && bottom >= max(Earliest, a.From) && top < a.Until {
-			a.highest = max(a.highest, top)
+			if top <= present {
+				a.highest = max(a.highest, top)
+				return nil
+			}
+			for _, t := range b.Times {
+				a.observe(t, present)
+			}
 			return nil
 		}
 	}
@@ -97,7 +127,8 @@ func (a *TimeAssigner) Assign(
 			reason = fmt.Sprintf("event time %d us is earlier than the engine supports", t)
 		default:
 			if t >= a.From && t < a.Until {
-				a.highest, sel = max(a.highest, t), append(sel, i)
+				a.observe(t, present)
+				sel = append(sel, i)
 			}
 			return nil
 		}

@@ -318,6 +318,10 @@ func (t *Table) Source() (*Source, error) {
 		}
 	}
 	if eventTime := t.eventTime(o, take(&n, "event_time")); eventTime != nil {
+		if old := take(eventTime, "clock_after"); old != nil {
+			o.Value("event_time", old).Errorf("event_time.clock_after is now part of event_time.idle: remove it, and "+
+				"set event_time.idle = '%s then clock'", old.Text)
+		}
 		s.time = new(frontend.DecodeEventTime(o.Value("event_time", eventTime)))
 	}
 	if t.key != nil && find(&n, "key") == nil && readsChanges(o, &n) {

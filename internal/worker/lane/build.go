@@ -402,6 +402,7 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 		in.live, in.high = committed.GetLive(), checkpoint.WatermarkOf(committed)
 		in.sequential, in.twins = committed.GetSequential(), committed.GetTwins()
 		in.twinsDiffer = committed.GetTwinsDiffer()
+		in.truncated, in.skipsEmpty = committed.GetTruncated(), committed.GetSkipsEmpty()
 		in.schemas = newSchemaUses(committed.GetSchemas())
 		in.parallel, in.truncations = !in.sequential && len(committed.GetSplits()) > 1, committed.GetTruncations()
 		if err := in.setColumns(committed.GetSchema()); err != nil {

@@ -14,13 +14,22 @@ func (l *sourceLane) next(now time.Time) (*activeSplit, base.Time) {
 	due := func(s *activeSplit) bool { return !s.ended && !s.paused && s.silence.Quiet() && !s.retry.After(now) }
 	// Empty splits are still polled during a quantum.
 	if s := l.scheduler.current; s != nil && !s.paused && !slices.ContainsFunc(l.splits, due) {
-		return s, min(s.watermark, l.front)
+		return s, s.alignedAt(min(s.watermark, l.front))
 	}
 	s := l.choose(now)
 	if s == nil {
 		return nil, base.EndOfTime
 	}
-	return s, s.watermark
+	return s, s.alignedAt(s.watermark)
+}
+
+// alignedAt returns watermark, unless the split need not wait for other lanes. The watermark of unordered
+// rows stands still while they are read, so lanes that waited for each other would read one file at a time.
+func (s *activeSplit) alignedAt(watermark base.Time) base.Time {
+	if s.unordered {
+		return base.NoTime
+	}
+	return watermark
 }
 
 // choose implements a k-way merge by event time: it picks the readable split with the lowest

@@ -19,11 +19,12 @@ type splitAssigner struct {
 
 // splitUpdate describes the sources as of a committed manifest.
 type splitUpdate struct {
-	splits map[splitKey]*pb.Split // the lane's splits of dynamic sources
-	order  map[splitKey]int       // manifest order, in which new splits are read
-	high   map[string]base.Time   // by source: its recorded watermark
-	differ map[string]bool        // by source: pb.Source.TwinsDiffer
-	found  uint64                 // see checkpoint.Discoveries
+	splits    map[splitKey]*pb.Split // the lane's splits of dynamic sources
+	order     map[splitKey]int       // manifest order, in which new splits are read
+	high      map[string]base.Time   // by source: its recorded watermark
+	differ    map[string]bool        // by source: pb.Source.TwinsDiffer
+	truncated map[string]bool        // by source: pb.Source.Truncated
+	found     uint64                 // see checkpoint.Discoveries
 }
 
 func newSplitAssigner(manifest *pb.Manifest, group uint32, lanes []*sourceLane) *splitAssigner {
@@ -50,11 +51,12 @@ func (d *splitAssigner) committed(manifest *pb.Manifest) {
 	var added []splitKey
 	for i := range update {
 		update[i] = &splitUpdate{
-			splits: map[splitKey]*pb.Split{},
-			order:  place,
-			high:   map[string]base.Time{},
-			differ: map[string]bool{},
-			found:  checkpoint.Discoveries(manifest),
+			splits:    map[splitKey]*pb.Split{},
+			order:     place,
+			high:      map[string]base.Time{},
+			differ:    map[string]bool{},
+			truncated: map[string]bool{},
+			found:     checkpoint.Discoveries(manifest),
 		}
 	}
 	// Known splits stay on their lane, which has their readers and uncommitted positions.
@@ -65,6 +67,9 @@ func (d *splitAssigner) committed(manifest *pb.Manifest) {
 	for _, src := range manifest.Sources {
 		for _, n := range update {
 			n.differ[src.Name] = src.TwinsDiffer
+			if src.Truncated {
+				n.truncated[src.Name] = true
+			}
 			if src.HasWatermark {
 				n.high[src.Name] = base.Time(src.WatermarkUs)
 			}
@@ -157,7 +162,7 @@ func (l *sourceLane) adopt() bool {
 		if high, ok := update.high[in.name]; ok {
 			in.high = max(in.high, high)
 		}
-		in.twinsDiffer = update.differ[in.name]
+		in.twinsDiffer, in.truncated = update.differ[in.name], update.truncated[in.name]
 		var joined []*activeSplit
 		for _, s := range added[in.name] {
 			joined = append(joined, resumed(in, s))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -115,6 +116,9 @@ func (r *sharedRead) widen(req connectors.OpenRequest) connectors.OpenRequest {
 
 // narrow returns the part of a chunk that one twin reads. The caller must release the rows of both.
 func (r *sharedRead) narrow(chunk connectors.Chunk, in *sourceInput) connectors.Chunk {
+	if in.timeColumn() != r.timeColumn {
+		chunk.NotBefore = time.Time{}
+	}
 	if chunk.Rows == nil {
 		return chunk
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/timers"
 )
 
 // Snapshot is one group's part of a checkpoint: its changes since the previous barrier.
@@ -87,6 +88,8 @@ type splitState struct {
 	rows      int64
 	dead      int64
 	watermark base.Time
+	deferred  base.Time      // the watermark of all rows so far; it applies once unordered rows end
+	ahead     timers.Pending // as of the last snapshot
 	done      float64
 	ended     bool
 	idling    bool  // idle as of the last snapshot
@@ -304,6 +307,8 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer) {
 			Interrupted:  s.interrupted,
 			Truncations:  s.truncations,
 			Copying:      s.copying,
+			DeferredUs:   s.storedDeferred(),
+			Ahead:        checkpoint.StoredPending(s.ahead),
 		})
 	}
 	// A lane's partitions share its segments. Each gets a reference bounded by its hash range.

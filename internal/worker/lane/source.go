@@ -84,6 +84,7 @@ func (l *sourceLane) receive(s *activeSplit, chunk connectors.Chunk, err error) 
 	s.drained = false
 	if err == io.EOF {
 		s.ended, s.done = true, 1
+		s.endUnordered()
 		l.caught(s)
 		l.dirty.Store(true) // other groups learn it from the manifest
 		return s.close()
@@ -141,7 +142,8 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 	if n == 0 && (chunk.After == "" || chunk.After == s.position) {
 		if s.drained = s.noteEmpty(now); s.drained {
 			s.shareWatermarks()
-			if s.followClock(now) {
+			rose := s.silence.Empty() && s.admitDueTimes(now)
+			if s.followClock(now) || rose {
 				l.dirty.Store(true)
 			}
 			l.caught(s)
@@ -161,7 +163,6 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 		l.dirty.Store(true)
 	}
 	s.retry = time.Time{}
-	before := s.watermark
 	if chunk.Rows != nil && chunk.Rows.NumRows() > 0 {
 		if err := l.take(s, chunk, now); err != nil {
 			return err
@@ -169,11 +170,7 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 	} else if chunk.Rows != nil {
 		chunk.Rows.Release()
 	}
-	// Defer the watermark during an unordered scan, or the rest of the scan would be late.
-	s.watermark = max(s.watermark, s.deferred)
-	if chunk.Unordered {
-		s.watermark, s.deferred = before, s.watermark
-	}
+	s.advanceAfter(chunk)
 	if p, ok := s.in.impl.(Punctuated); ok && len(s.in.assigners) > 0 {
 		s.watermark = max(s.watermark, p.WatermarkAt(chunk.After))
 	}
@@ -226,6 +223,7 @@ func (l *sourceLane) setAside(s *activeSplit, why *connectors.SetAside) error {
 	s.problem = fmt.Sprintf("%.1000s", secret.Redact(text))
 	// After an interruption, the lane is behind until a discovery has found the successor.
 	if !s.interrupted {
+		s.endUnordered()
 		l.request.Log.Warn("a split is set aside until it can be read",
 			"source", s.in.name, "split", s.id, "reason", s.problem)
 		l.caught(s)
@@ -329,7 +327,7 @@ func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32,
 	} else if err := send(s.in.to, b); err != nil {
 		return err
 	}
-	s.collectWatermark(now)
+	s.collectTimes(now)
 	return nil
 }
 

@@ -275,7 +275,11 @@ func (l *sourceLane) awaitSplits(ctx context.Context) {
 		return
 	}
 	l.parkedAt = now
-	l.pause(ctx, forInput, 0, l.peerMoved)
+	var limit time.Duration
+	if slices.ContainsFunc(l.splits, (*activeSplit).hasEndedAhead) {
+		limit = notifyInterval
+	}
+	l.pause(ctx, forInput, limit, l.peerMoved)
 }
 
 // nextRetry returns the time until the next poll of an empty split, or 0 if there is none.
@@ -292,6 +296,11 @@ func (l *sourceLane) nextRetry(now time.Time) (d time.Duration) {
 func (l *sourceLane) advance() error {
 	if l.replaying() { // or the replayed rows could be late
 		return nil
+	}
+	for _, s := range l.splits {
+		if s.hasEndedAhead() && s.admitDueTimes(l.clock.Now()) {
+			l.dirty.Store(true)
+		}
 	}
 	l.watermark = base.EndOfTime
 	for _, in := range l.inputs {
@@ -313,7 +322,7 @@ func (l *sourceLane) advance() error {
 		if s.readable() && s.in.assigners != nil && !s.silence.Quiet() {
 			next = min(next, s.watermark)
 		}
-		if s.idle() != s.idling {
+		if l.needsCommit(s) {
 			l.dirty.Store(true) // other groups learn it at the next barrier
 		}
 	}
@@ -354,6 +363,7 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 	}
 	for _, s := range l.splits {
 		s.idling, s.copying = s.idle(), s.in.isMirrored() && s.in.copying(s.position)
+		s.ahead = s.storedAhead()
 		p.splits = append(p.splits, s.splitState)
 		if s.inSnapshot() {
 			p.copies = append(p.copies, s.in.name)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -55,6 +54,10 @@ type sourceInput struct {
 	unknown      []*pb.UnknownField     // since the lane started
 	removed      []*pb.UnknownField     // since the lane started
 	truncations  connectors.Truncations // committed, or completed by this lane
+
+	truncated  bool // as in pb.Source
+	skipsEmpty bool // likewise
+	hasTimes   bool // with skipsEmpty: some split of the group has a watermark
 
 	mirror  *plan.MirrorSpec               // may be nil
 	capture *connectors.Capture            // nil unless the source is a captured table that no mirror copies
@@ -116,9 +119,8 @@ type activeSplit struct {
 	split    connectors.Split
 	ordinal  uint64 // as in pb.Split
 	reader   connectors.Reader
-	log      *changeLog  // reads a captured table in place of reader
-	deferred base.Time   // watermark of unordered rows, which applies once they end
-	assigned []base.Time // the watermark of each assigner since the lane started
+	log      *changeLog      // reads a captured table in place of reader
+	assigned []assignedTimes // by assigner
 	splitState
 	waits    bool                // blocked until its predecessors end
 	settled  bool                // it has ended, and its successors are known
@@ -136,6 +138,7 @@ type activeSplit struct {
 	monitor  silence.Monitor
 	status   atomic.Pointer[splitStatus] // nil: not read since the group started
 
+	unordered bool // the last chunk had connectors.Chunk.Unordered, and it counts
 	overflows bool // it has rows for a congested sink
 	paused    bool // it is not read, because of a congested sink or the gate; see sourceLane.pauseSplits
 
@@ -147,7 +150,12 @@ type activeSplit struct {
 }
 
 // idle reports whether polls have been empty for the source's idle timeout.
-func (s *activeSplit) idle() bool { return s.silence.Idle(s.in.idle) }
+func (s *activeSplit) idle() bool {
+	if s.in.skipsEmpty && s.in.hasTimes && s.rows == 0 {
+		return s.silence.Empty()
+	}
+	return s.silence.Idle(s.in.idle)
+}
 
 // isBehind reports whether the split has yet to catch up with its input since the lane started.
 func (s *activeSplit) isBehind() bool {
@@ -188,17 +196,6 @@ func (s *activeSplit) positions(first int64, n int) []int64 {
 	return positions
 }
 
-// collectWatermark advances the watermark after a batch of the split has passed through the stage.
-func (s *activeSplit) collectWatermark(now time.Time) {
-	for i, a := range s.in.assigners {
-		if w := a.TakeWatermark(); w != base.NoTime {
-			s.assigned[i] = max(s.assigned[i], w)
-			s.watermark = max(s.watermark, slices.Min(s.assigned))
-			s.noteRecords(now, true)
-		}
-	}
-}
-
 // noteRecords records a poll that returned records. They restart the idle timeout only if they are
 // timed: records that are filtered out before their event time is assigned cannot advance the
 // watermark, so they must not hold it back either.
@@ -231,7 +228,7 @@ func (s *activeSplit) monitored(ctx context.Context) context.Context {
 func (s *activeSplit) noteEmpty(now time.Time) (nothing bool) {
 	idle := s.in.idle
 	lag, _ := s.lag()
-	if nothing = lag.Empty(); nothing && !lag.Uncommitted {
+	if nothing = lag.Empty(); nothing && !lag.Uncommitted && !s.unordered {
 		s.silence.RecordEmpty(now, idle)
 	} else {
 		s.silence.RecordUnknown(now)
@@ -322,12 +319,10 @@ func (s *activeSplit) parkable() bool {
 // resumed returns a split with its committed position and watermark.
 func resumed(in *sourceInput, s *pb.Split) *activeSplit {
 	r := &activeSplit{
-		in:       in,
-		ordinal:  s.Ordinal,
-		deferred: base.NoTime,
-		assigned: slices.Repeat([]base.Time{base.NoTime}, len(in.assigners)),
-		waits:    len(s.After) > 0,
-		settled:  s.Settled,
+		in:      in,
+		ordinal: s.Ordinal,
+		waits:   len(s.After) > 0,
+		settled: s.Settled,
 		split: connectors.Split{
 			ID:      connectors.SplitID(s.Id),
 			Version: s.Version,
@@ -349,6 +344,7 @@ func resumed(in *sourceInput, s *pb.Split) *activeSplit {
 		readUs:    s.ReadUs,
 	}
 	r.problem, r.interrupted = s.Problem, s.Interrupted
+	r.resumeTimes(s)
 	r.silence = timers.ResumeIdleDetector(time.Duration(s.SilentUs) * time.Microsecond)
 	return r
 }

@@ -3,6 +3,7 @@ package lane
 import (
 	"slices"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
@@ -38,8 +39,14 @@ func (p *sourcePeers) highest() base.Time {
 // watermarkOf publishes the lane's summary of a source and returns the source's watermark. The
 // rules are in timers.Source, which checkpoint.SourceWatermark uses too.
 func (l *sourceLane) watermarkOf(in *sourceInput) base.Time {
+	if in.skipsEmpty && !in.hasTimes {
+		in.hasTimes = in.peers.highest() != base.NoTime
+	}
 	own := timers.NewSource(in.live, in.high)
 	own.Version = l.found + 1
+	if in.truncated {
+		own.AddUnlisted(in.high)
+	}
 	for _, s := range l.splits {
 		if s.in == in {
 			own.Add(timers.Split{
@@ -58,6 +65,18 @@ func (l *sourceLane) watermarkOf(in *sourceInput) base.Time {
 		base.Signal(in.peers.moved...)
 	}
 	return own.Watermark(in.peers.lanes...)
+}
+
+// needsCommit reports whether a checkpoint must record that a split has become idle, or active.
+func (l *sourceLane) needsCommit(s *activeSplit) bool {
+	if s.idle() == s.idling {
+		return false
+	}
+	// Under the default timeout, every short run without input would otherwise take a checkpoint.
+	if s.in.watermarks.HasDefaultIdle && l.gate.isLocal && s.in.peers.highest() <= s.in.high {
+		return checkpoint.SourceOf(l.manifest.Load(), s.in.name).GetComponent() != ""
+	}
+	return true
 }
 
 // summaryAtBarrier returns the summary that the lane has just published for a source.

@@ -1,5 +1,5 @@
 set time zone 'Europe/Berlin';
-create table e (k int, kind text, at timestamptz, p as proctime(), watermark for at as at) with (connector='kafka', brokers='${B}', topic='e', format='json', event_time.clock_after='1m');
+create table e (k int, kind text, at timestamptz, p as proctime(), watermark for at as at) with (connector='kafka', brokers='${B}', topic='e', format='json', event_time.idle='1m then clock');
 create table u (k int primary key, name text) with (connector='postgres', url='${U}', table='u');
 create table o with (connector='http', url='${H}');
 create table late with (connector='http', url='${H}');
