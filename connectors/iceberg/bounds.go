@@ -1,7 +1,8 @@
 package iceberg
 
 import (
-	"math"
+	"slices"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	ice "github.com/apache/iceberg-go"
@@ -25,45 +26,31 @@ func boundsOf(f ice.DataFile, columns scan.Options) connectors.Bounds {
 	}
 }
 
-// fileOrder records how the event times of a split's files overlap. The split's watermark must not
-// pass the rows of a file that has not been opened yet.
-type fileOrder []struct {
-	followsEarlier bool // none of its rows is older than a row of an earlier file
-	precedesLater  bool // no row of a later file is older than a row of this or an earlier one
-}
-
-// orderOf assumes that a file without bounds for the time column overlaps all others.
-func orderOf(tasks []scan.Task, columns scan.Options, timeColumn string) fileOrder {
-	lower, upper := make([]int64, len(tasks)), make([]int64, len(tasks))
-	for i, task := range tasks {
-		lower[i], upper[i] = math.MinInt64, math.MaxInt64
-		if !isTemporal(columns.Schema, timeColumn) {
-			continue
+// floorsOf returns connectors.Chunk.NotBefore for each file of a split, and for the split's end: the
+// lowest bound of the time column in that file or a later one. A file without bounds may have any time.
+func floorsOf(tasks []scan.Task, columns scan.Options, timeColumn string) []time.Time {
+	floors := make([]time.Time, len(tasks)+1)
+	if len(tasks) == 0 { // the scan has no schema
+		return floors
+	}
+	fields, ok := columns.Schema.FieldsByName(timeColumn)
+	if !ok {
+		return floors
+	}
+	for i, task := range slices.Backward(tasks) {
+		lower, _, ok := boundsOf(task.File, columns)(timeColumn)
+		if !ok {
+			break
 		}
-		if first, last, ok := boundsOf(task.File, columns)(timeColumn); ok {
-			lower[i], upper[i] = first.Int, last.Int
+		switch t := fields[0].Type.(type) {
+		case *arrow.TimestampType:
+			floors[i] = arrow.Timestamp(lower.Int).ToTime(t.Unit)
+		case *arrow.Date32Type:
+			floors[i] = arrow.Date32(lower.Int - 1).ToTime() // the day may begin in any time zone
+		}
+		if i+1 < len(tasks) && floors[i+1].Before(floors[i]) {
+			floors[i] = floors[i+1]
 		}
 	}
-	order, newest := make(fileOrder, len(tasks)), int64(math.MinInt64)
-	for i := range tasks {
-		order[i].followsEarlier = newest <= lower[i]
-		newest = max(newest, upper[i])
-		upper[i] = newest
-	}
-	oldest := int64(math.MaxInt64)
-	for i := len(tasks) - 1; i >= 0; i-- {
-		order[i].precedesLater = upper[i] <= oldest
-		oldest = min(oldest, lower[i])
-	}
-	return order
-}
-
-func isTemporal(schema *arrow.Schema, column string) bool {
-	fields, ok := schema.FieldsByName(column)
-	return ok && (fields[0].Type.ID() == arrow.TIMESTAMP || fields[0].Type.ID() == arrow.DATE32)
-}
-
-// isUnordered returns Chunk.Unordered for a chunk of a file, which may be the file's last chunk.
-func (o fileOrder) isUnordered(file int, endsFile bool) bool {
-	return !o[file].precedesLater || (!o[file].followsEarlier && !endsFile)
+	return floors
 }

@@ -30,7 +30,7 @@ type reader struct {
 	tasks   []scan.Task
 	scanner *scan.Scanner
 	options scan.Options
-	order   fileOrder
+	floors  []time.Time // by file; see floorsOf
 	loaded  time.Time
 
 	file int   // with row, the position
@@ -61,7 +61,7 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 	if err != nil {
 		return nil, s.explain(err)
 	}
-	r.order = orderOf(r.tasks, r.options, req.TimeColumn)
+	r.floors = floorsOf(r.tasks, r.options, req.TimeColumn)
 	return r, nil
 }
 
@@ -131,12 +131,12 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 			r.closeFile() // the next call starts over at the position
 			return connectors.Chunk{}, cmp.Or(ctx.Err(), r.explain(err))
 		}
-		c := connectors.Chunk{Rows: b.Rows, Selection: b.Selection, Unordered: r.order.isUnordered(r.file, r.rows.Ended())}
+		c := connectors.Chunk{Rows: b.Rows, Selection: b.Selection, Unordered: true}
 		r.row = b.End
 		if r.rows.Ended() {
 			r.nextFile()
 		}
-		c.After, c.Done = position(r.file, r.row), r.done()
+		c.After, c.Done, c.NotBefore = position(r.file, r.row), r.done(), r.floors[r.file]
 		return c, nil
 	}
 	// The last rows were deleted or excluded, so no chunk has completed the split yet.

@@ -303,17 +303,24 @@ func TestDeletesShiftPositionsAndSelections(t *testing.T) {
 
 func TestTheWatermarkWaitsForOverlappingFiles(t *testing.T) {
 	at, handle := newTable(t, "at timestamp")
-	for _, hours := range [][2]int{{0, 1}, {2, 4}, {3, 5}, {5, 6}} {
+	for _, hours := range [][2]int{{0, 1}, {3, 4}, {5, 2}, {5, 6}} {
 		appendRows(t, handle, fmt.Sprintf("2026-01-01T0%d:00:00Z", hours[0]), fmt.Sprintf("2026-01-01T0%d:00:00Z", hours[1]))
 	}
-	for column, want := range map[string]string{"at": "..uuu...", "": "uuuuuuu."} {
+	for column, want := range map[string]string{"at": "0222255-", "": "--------"} {
 		req, got := wholeTable(t, at), ""
 		req.TimeColumn, req.MaxRows = column, 1
 		for _, chunk := range readChunks(t, Source{Table: at}, req) {
-			got += map[bool]string{true: "u", false: "."}[chunk.Unordered]
+			switch {
+			case !chunk.Unordered:
+				got += "."
+			case chunk.NotBefore.IsZero():
+				got += "-"
+			default:
+				got += fmt.Sprint(chunk.NotBefore.Hour())
+			}
 		}
 		if got != want {
-			t.Errorf("with the time column %q, the unordered chunks are %s, want %s", column, got, want)
+			t.Errorf("with the time column %q, the chunks hold the watermark at the hours %s, want %s", column, got, want)
 		}
 	}
 }
