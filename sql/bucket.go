@@ -51,7 +51,8 @@ func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation,
 			all = append(all, pgcatalog.Relation{Schema: job, Name: v.Name, Kind: "materialized view",
 				Columns: v.Schema, Query: v.Query, Building: v.Building, Indexes: v.Indexes(), Freshness: freshness,
 				Key: v.UniqueKey(), Comments: v.Comments, Rows: v.Rows, Bytes: &v.Bytes, Modifiers: v.TypeModifiers,
-				Failure: x.visibleCause(job, v.Failure), StateWarnings: v.StateWarnings})
+				Failure: x.visibleCause(job, v.Failure), Watermark: x.visibleWatermark(job, v), LateRows: v.Omitted.Late,
+				StateWarnings: v.StateWarnings})
 		}
 	}
 	return all, nil
@@ -141,6 +142,10 @@ func (x *execution) warnOfView(ctx context.Context, job string, v *view.Material
 
 // warnOfOmissions notes that the statement reads a view which lacks some rows.
 func (x *execution) warnOfOmissions(job string, v *view.Materialized) {
+	if v.Omitted.Late > 0 {
+		x.warn(fmt.Sprintf("view %s.%s omits %s that came after the watermark", job, v.Name,
+			english.Plural(int(v.Omitted.Late), "late row", "")))
+	}
 	if v.Omitted.Rows == 0 {
 		return
 	}

@@ -69,3 +69,12 @@ func (x *execution) warnOfFailures() {
 	}
 	x.failureChecks = nil
 }
+
+// visibleWatermark returns the watermark of a view. Only a user with a grant for the whole job gets
+// the names of its tables and files.
+func (x *execution) visibleWatermark(job string, v *view.Materialized) view.Watermark {
+	if !x.grants.Covers(job) {
+		return view.Watermark{At: v.Watermark.At}
+	}
+	return v.Watermark
+}

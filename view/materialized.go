@@ -44,6 +44,8 @@ type Materialized struct {
 	TypeModifiers map[string]int32
 	// Omitted describes the input that is missing from the view because the job could not process it.
 	Omitted Omitted
+	// Watermark is as of the job's last checkpoint.
+	Watermark Watermark
 	// Query is the view's SQL as it was written, with each ${NAME} unexpanded. It is empty if the view
 	// comes from Go or from a job file.
 	Query string
@@ -140,6 +142,7 @@ func (m *Materialized) use(t *table) {
 		fields = append(fields, arrow.Field{Name: c.Name, Type: t.withLabels(t.typeOf(c.Stored)), Nullable: true})
 	}
 	m.Schema, m.Key, m.Omitted, m.table = arrow.NewSchema(fields, nil), slices.Clone(t.Key), t.omitted, t
+	m.Watermark = t.watermark
 	for i := range m.Key {
 		m.Key[i].Type, m.Key[i].Nullable = t.withLabels(m.Key[i].Type), true
 	}

@@ -7,10 +7,11 @@ import (
 )
 
 // Omitted counts the rows and records that the operators of a view, or those upstream, could not
-// process. The job's dead letters list them.
+// process, and which the job's dead letters list. It counts late rows apart.
 type Omitted struct {
 	Rows   int64  // those that fail now, and dead letters that no replay has accepted
 	Reason string // the most frequent; empty if Rows is 0
+	Late   int64  // rows that were dropped because they came after the watermark
 }
 
 // omittedBy returns the rows that are missing from the input of a node.
@@ -27,6 +28,7 @@ func omittedBy(manifest *pb.Manifest, job *plan.Plan, view *plan.Node) (o Omitte
 		counts := checkpoint.OperatorOf(manifest, job.Nodes[id].Name)
 		rows, cause := checkpoint.Failing(counts)
 		failing += rows
+		o.Late += counts.GetLate()
 		if cause.GetRows() > most {
 			most, o.Reason = cause.Rows, cause.Reason
 		}

@@ -49,6 +49,7 @@ type table struct {
 	fields    []arrow.Field                // of such a view: the fields of its stored rows
 	inPlace   bool                         // of such a view: see checkpoint.InPlaceTerm
 	omitted   Omitted                      // of such a view
+	watermark Watermark                    // of such a view
 	labels    []*pb.EnumLabel              // of such a view, followed by those of the whole job
 	comments  map[string]string            // of such a view
 	origins   map[string]plan.ColumnOrigin // of such a view
@@ -158,6 +159,7 @@ func tablesOf(manifest *pb.Manifest) ([]*table, error) {
 		}
 		if x.published != nil {
 			x.omitted = omittedBy(manifest, &job, n)
+			x.watermark = watermarkOf(manifest, &job, n, t)
 			x.query = job.Script.QueryOf(x.View)
 			x.labels = slices.Concat(checkpoint.OperatorOf(manifest, n.Name).GetLabels(), labels)
 			x.comments = job.Script.CommentsOn(x.View)

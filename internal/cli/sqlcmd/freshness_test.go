@@ -150,3 +150,22 @@ func TestReplacedViewShowsItsOwnCheckpoint(t *testing.T) {
 	}
 	j.want("select building is null, sum from sabot_views, j.total", "t,10010")
 }
+
+func TestViewWithLateRowsAnswersWithAWarning(t *testing.T) {
+	j := watchedJob{T: t, dir: t.TempDir()}
+	script := fmt.Sprintf(`create table e (at timestamptz, watermark for at as at)
+		with (connector = 'file', url = '%s/*.csv');
+		create materialized view v as select count(*) from tumble(e, '1 day') group by window_start`, j.dir)
+	for _, day := range []string{"2024-01-05", "2024-01-01"} {
+		if err := os.WriteFile(j.dir+"/"+day+".csv", []byte("at\n"+day+"T00:00:00Z\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		opt := run.Options{Bucket: j.dir + "/bucket", Partitions: 1, UntilIdle: true}
+		if _, err := run.Run(t.Context(), sqljob.Parse("j.sql", script, nil), opt); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, warnings := j.ask("table j.v"); !strings.Contains(warnings, "view j.v omits 1 late row") {
+		t.Errorf("the warnings are %q", warnings)
+	}
+}

@@ -32,10 +32,12 @@ type Relation struct {
 	Bytes         *int64            // of the rows in memory or in the bucket; nil if they are elsewhere
 	Rows          int64             // an estimate; unknown if Bytes is nil
 	Writable      bool              // the user may change its rows
-	StateWarnings []string          // as in view.Materialized
 	Building      string            // as in view.Materialized
 	Failure       string            // likewise, as far as the user may see it
 	Indexes       []*view.Index     // of the view of a job
+	Watermark     view.Watermark    // likewise
+	LateRows      int64             // likewise
+	StateWarnings []string          // as in view.Materialized
 	// Freshness reads the bucket. It is nil unless the relation is the view of a job.
 	Freshness func() (view.Freshness, error)
 

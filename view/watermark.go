@@ -1,0 +1,52 @@
+package view
+
+import (
+	"slices"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/plan"
+)
+
+// Watermark says how far a materialized view has got in event time.
+type Watermark struct {
+	// At is the time before which the view expects no more rows. It is zero if the view's input has no
+	// event time, has not reached one yet, or has ended.
+	At time.Time
+	// Source names the table with the lowest watermark among those that the view reads. It is empty if
+	// none has an event time, or all have ended.
+	Source string
+	// Split is the split of Source for which the watermark waits. It is empty if all are idle, or have
+	// been read.
+	Split string
+}
+
+// watermarkOf returns the watermark of the view that a node stores in a table.
+func watermarkOf(manifest *pb.Manifest, job *plan.Plan, view *plan.Node, t *pb.Table) (w Watermark) {
+	at := checkpoint.StageWatermark(checkpoint.StageOf(manifest, t.Stage), t.Inputs...)
+	if at != base.NoTime && at != base.EndOfTime {
+		w.At = at.UTC()
+	}
+	upstream, lowest := map[int]bool{view.ID: true}, base.EndOfTime
+	for _, n := range slices.Backward(job.Nodes) {
+		if !upstream[n.ID] {
+			continue
+		}
+		for _, in := range n.WatermarkInputs() {
+			upstream[in] = true
+		}
+		if n.Source == nil || !job.WatermarksOf(n).Timed() {
+			continue
+		}
+		src := checkpoint.SourceOf(manifest, n.Name)
+		at, isIdle := checkpoint.SourceWatermark(src)
+		split := checkpoint.LowestSplit(src)
+		// An idle source follows the others, so a tie goes to the source that has an active split.
+		if !isIdle && (at < lowest || (at == lowest && split != nil)) {
+			lowest, w.Source, w.Split = at, plan.TableOfSource(n.Name), split.GetId()
+		}
+	}
+	return w
+}
