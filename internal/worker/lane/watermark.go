@@ -72,11 +72,13 @@ func (l *sourceLane) needsCommit(s *activeSplit) bool {
 	if s.idle() == s.idling {
 		return false
 	}
-	// Under the default timeout, every short run without input would otherwise take a checkpoint.
-	if s.in.watermarks.HasDefaultIdle && l.gate.isLocal && s.in.peers.highest() <= s.in.high {
-		return checkpoint.SourceOf(l.manifest.Load(), s.in.name).GetComponent() != ""
+	src := checkpoint.SourceOf(l.manifest.Load(), s.in.name)
+	if !s.in.watermarks.HasDefaultIdle || src.GetComponent() != "" {
+		return true
 	}
-	return true
+	// The default timeout must not cost a checkpoint in every pause and every short run. It matters only
+	// if another split may be ahead of the committed watermark.
+	return len(src.GetSplits()) > 1 && (!l.gate.isLocal || s.in.peers.highest() > s.in.high)
 }
 
 // summaryAtBarrier returns the summary that the lane has just published for a source.
