@@ -70,6 +70,7 @@ func (o *Ordered) release() {
 // release implements evictor.
 func (w *windowPart) release() {
 	w.spare = nil
+	w.dropEmpty()
 	for _, t := range w.open {
 		t.release()
 	}

@@ -21,13 +21,13 @@ type Windows struct {
 	begun     bool
 	anyEnd    bool // see AllowAnyEnd
 
-	open    map[base.Time]*Table
-	ends    []base.Time      // of open windows, ascending
-	spare   []*Table         // empty tables for new windows
-	stored  []*storedWindows // windows found in segments at startup, ascending
-	lookups []LookupKey      // scratch
-	scratch *Table           // holds one row at a time while stored rows are streamed
-	slots   []uint32         // scratch
+	open    map[base.Time]*Table // lacks the open windows whose rows have all been evicted
+	ends    []base.Time          // of open windows, ascending
+	spare   []*Table             // empty tables for new windows
+	stored  []*storedWindows     // windows found in segments at startup, ascending
+	lookups []LookupKey          // scratch
+	scratch *Table               // holds one row at a time while stored rows are streamed
+	slots   []uint32             // scratch
 }
 
 // storedWindows is a cluster of periods found at startup. It is opened when one of its windows is
@@ -115,11 +115,12 @@ func (w *Windows) StoredUntil() base.Time {
 // Has reports whether the window with the given end is open or may have stored rows.
 func (w *Windows) Has(end base.Time) bool {
 	w.begin()
-	return w.open[end] != nil || slices.ContainsFunc(w.stored, func(c *storedWindows) bool { return c.Contains(end) })
+	_, isOpen := slices.BinarySearch(w.ends, end)
+	return isOpen || slices.ContainsFunc(w.stored, func(c *storedWindows) bool { return c.Contains(end) })
 }
 
 // At returns the table of the window with the given end, or nil if the window has expired. The
-// table is valid until the next call to Advance.
+// table is valid until the next call to Advance or Store.Reclaim.
 func (w *Windows) At(end base.Time) *Table {
 	w.begin()
 	if end <= w.closed(w.watermark) && w.watermark != base.NoTime {
@@ -149,13 +150,15 @@ func (w *Windows) ensure(end base.Time, partial bool) *Table {
 	} else {
 		t = newTable(w.schema)
 	}
-	if partial || w.s.bounded() { // only partial tables can evict
+	i, wasEvicted := slices.BinarySearch(w.ends, end)
+	if partial || wasEvicted || w.s.bounded() { // only partial tables can evict
 		t.partial = true
 	}
 	t.fill = func() { w.fill(t, end) }
 	w.open[end] = t
-	i, _ := slices.BinarySearch(w.ends, end)
-	w.ends = slices.Insert(w.ends, i, end)
+	if !wasEvicted {
+		w.ends = slices.Insert(w.ends, i, end)
+	}
 	return t
 }
 
@@ -222,19 +225,18 @@ func (w *Windows) Advance(watermark base.Time, due func(end base.Time, t *Table,
 	}
 	w.openDue(watermark) // a window may have keys that are only in segments
 	w.watermark = watermark
-	n := 0
-	for ; n < len(w.ends) && w.ends[n] <= watermark; n++ {
+	closed, expired := w.closed(watermark), 0
+	for n := 0; n < len(w.ends) && w.ends[n] <= watermark; n++ {
 		end := w.ends[n]
 		if due != nil && (was == base.NoTime || end > was) { // otherwise it was due at an earlier watermark
 			if err := w.rows(end, due); err != nil {
 				return err
 			}
 		}
-	}
-	closed, expired := w.closed(watermark), 0
-	for expired < n && w.ends[expired] <= closed {
-		w.close(w.ends[expired])
-		expired++
+		if end <= closed { // at once, since one watermark may reach more windows than fit into memory
+			w.close(end)
+			expired++
+		}
 	}
 	w.ends = slices.Delete(w.ends, 0, expired)
 	return nil
@@ -248,7 +250,9 @@ func (w *Windows) openDue(watermark base.Time) {
 		}
 		w.openStored(c)
 		for len(c.ends) > 0 && c.ends[0] <= watermark {
-			w.ensure(c.ends[0], true)
+			if i, isOpen := slices.BinarySearch(w.ends, c.ends[0]); !isOpen { // rows will give it a partial table
+				w.ends = slices.Insert(w.ends, i, c.ends[0])
+			}
 			c.ends = c.ends[1:]
 		}
 	}
@@ -259,6 +263,9 @@ func (w *Windows) openDue(watermark base.Time) {
 // close drops a window's table. Its rows in segments expire with their period.
 func (w *Windows) close(end base.Time) {
 	t := w.open[end]
+	if t == nil {
+		return
+	}
 	t.reset()
 	if len(w.spare) < 64 && !w.s.bounded() {
 		w.spare = append(w.spare, t)
@@ -269,7 +276,7 @@ func (w *Windows) close(end base.Time) {
 // rows yields the rows of a window. Rows that exist only in segments are streamed one at a time,
 // and the rows in memory follow in a single call.
 func (w *Windows) rows(end base.Time, yield func(end base.Time, t *Table, slots []uint32) error) error {
-	t := w.open[end]
+	t := w.ensure(end, true)
 	t.finishCopy() // yield may change rows
 	if t.partial {
 		err := w.h.scan(end, func(hash uint64, key, suffix []byte, rows *segment.Rows, i int) error {
@@ -302,7 +309,9 @@ type windowPart Windows
 // Freeze implements Part.
 func (w *windowPart) Freeze(f *Frame) {
 	for _, end := range w.ends {
-		w.open[end].freeze(f, TimeSuffix(end), int64(end))
+		if t := w.open[end]; t != nil {
+			t.freeze(f, TimeSuffix(end), int64(end))
+		}
 	}
 }
 
@@ -334,10 +343,18 @@ func (w *windowPart) shrink(bytes int64) (slots int) {
 	w.spare = nil
 	live := max(1, w.memory().live)
 	for _, end := range w.ends {
-		t := w.open[end]
-		if n := t.size(); n > 0 {
-			slots += t.evict(int(float64(n)*float64(bytes)/float64(live))+1, t.drop)
+		if t := w.open[end]; t != nil && t.size() > 0 {
+			slots += t.evict(int(float64(t.size())*float64(bytes)/float64(live))+1, t.drop)
 		}
 	}
+	w.dropEmpty()
 	return slots
+}
+
+// dropEmpty drops the tables whose rows are all in segments. Even an empty table takes about 2 kB, and a backfill
+// keeps the windows of its whole input open.
+func (w *windowPart) dropEmpty() {
+	maps.DeleteFunc(w.open, func(_ base.Time, t *Table) bool {
+		return t.partial && t.size() == 0 && t.pending == nil && len(t.deleted) == 0
+	})
 }
