@@ -31,6 +31,10 @@ func (l *lowering) causeOfChanges(n *algebra.Node, d demand) string {
 	if !d.Final {
 		return clause
 	}
+	if _, groupsWindows := algebra.AsWindowAggregation(n); groupsWindows {
+		remedy = "The windows must use a WATERMARK column, and cannot follow lead, or a join that does not bound the " +
+			"times of its inputs"
+	}
 	return clause + ". " + remedy
 }
 

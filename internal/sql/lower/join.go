@@ -54,8 +54,8 @@ func (l *lowering) join(n *algebra.Node, d demand) Stream {
 	rows := l.bothInputs(n, d)
 	left, right := rows[0].rowType(), rows[1].rowType()
 	hasTimes := len(left.EventTime.Columns) > 0 && len(right.EventTime.Columns) > 0
-	if hasTimes && l.distanceOf(n, rows).IsBounded() {
-		return l.intervalJoin(n, rows, d)
+	if t := l.timedInputsOf(n, rows); t.distance().IsBounded() {
+		return l.intervalJoin(n, t, d)
 	}
 	if stream, ok := streamOfFixedJoin(n, rows, d); ok {
 		return l.joinFixed(n, rows, stream)

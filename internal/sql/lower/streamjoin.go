@@ -2,6 +2,7 @@ package lower
 
 import (
 	"slices"
+	"time"
 
 	"github.com/sabot-stream/sabot/internal/eventtime"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -11,42 +12,70 @@ import (
 // hasOuterRows reports whether a join returns rows that have no match.
 func hasOuterRows(n *algebra.Node) bool { return n.Kind != plan.InnerJoin && n.Kind != plan.SemiJoin }
 
-// distanceOf bounds the time between the rows of a pair. The operands of an equality may be expressions, such as
-// a.at::date = b.at::date.
-func (l *lowering) distanceOf(n *algebra.Node, rows [2]Stream) eventtime.Distance {
-	scopes := [2]eventtime.Scope{rows[0].rowType().TimeScope(), rows[1].rowType().TimeScope()}
-	conditions := slices.Clone(n.Exprs)
+// timeEqualities returns the operands of the equalities between two times, such as a.at::date = b.at::date.
+func timeEqualities(n *algebra.Node, rows [2]Stream) (all [][2]plan.Expr) {
 	for _, e := range algebra.Equalities(n) {
-		left, isLeftTime := scopes[0].Describe(e.Sides[0])
-		right, isRightTime := scopes[1].Describe(e.Sides[1])
+		left, isLeftTime := rows[0].rowType().TimeScope().Describe(e.Sides[0])
+		right, isRightTime := rows[1].rowType().TimeScope().Describe(e.Sides[1])
 		// Subqueries are joined with IS NOT DISTINCT FROM, which is an equality unless both times can be null.
-		if !isLeftTime || !isRightTime || (e.NullSafe && left.Padded && right.Padded) {
-			continue
+		mayMatchNulls := e.NullSafe && left.Padded && right.Padded
+		if isLeftTime && isRightTime && !mayMatchNulls {
+			all = append(all, e.Sides)
 		}
-		var names [2]plan.Expr
-		for i, c := range []eventtime.Column{left, right} {
-			if names[i] = e.Sides[i]; names[i].Op != plan.OpCol {
-				names[i] = plan.Col(names[i].Text())
-				scopes[i].Trait = scopes[i].With(names[i].Column, c)
-			}
-		}
-		conditions = append(conditions, names[0].Eq(names[1]))
 	}
-	join := eventtime.Join{Left: scopes[0].Trait, Right: scopes[1].Trait, Constraints: eventtime.Constraints(conditions...)}
-	return join.Distance()
+	return all
+}
+
+// timedInputs are the inputs of a join, with a column for each operand of timeEqualities.
+type timedInputs struct {
+	rows       [2]Stream
+	equated    [2][]string // these columns, by input
+	conditions []plan.Expr // those of the join, and the equalities of these columns
+}
+
+func (l *lowering) timedInputsOf(n *algebra.Node, rows [2]Stream) timedInputs {
+	t := timedInputs{rows: rows, conditions: slices.Clone(n.Exprs)}
+	for _, sides := range timeEqualities(n, rows) {
+		for i, e := range sides {
+			if e.Op != plan.OpCol {
+				column := l.Columns.Define("time", e)
+				t.rows[i], sides[i] = t.rows[i].extend(column), plan.Col(column.Name)
+			}
+			t.equated[i] = append(t.equated[i], sides[i].Column)
+		}
+		t.conditions = append(t.conditions, sides[0].Eq(sides[1]))
+	}
+	return t
+}
+
+// distance bounds the time between the rows of a pair.
+func (t timedInputs) distance() eventtime.Distance {
+	return eventtime.Join{
+		Left:        t.rows[0].rowType().EventTime,
+		Right:       t.rows[1].rowType().EventTime,
+		Constraints: eventtime.Constraints(t.conditions...),
+	}.Distance()
 }
 
 // intervalJoin lowers a join whose condition limits the distance between the event times of its inputs. The condition
 // itself stays.
-func (l *lowering) intervalJoin(n *algebra.Node, rows [2]Stream, d demand) Stream {
+func (l *lowering) intervalJoin(n *algebra.Node, t timedInputs, d demand) Stream {
+	// If rows match only within a window, they expire when it closes, and are not late before.
+	before := t.distance()
+	for i, in := range t.rows {
+		deadline, ok := in.rowType().EventTime.DeadlineOf(t.equated[i]...)
+		hasTighterBound := before.Hi-before.Lo < deadline.Length-time.Microsecond
+		if ok && deadline.IsShared && deadline.Length > 0 && !hasTighterBound {
+			t.rows[i], _ = l.moveToDeadline(in, deadline)
+		}
+	}
 	// An unmatched row must wait only until the time that limits its matches. In a funnel, all steps end an hour
 	// after the first, so a row that has waited in the previous join does not wait again.
-	distance := l.distanceOf(n, rows)
-	deadline, ok := rows[0].rowType().EventTime.DeadlineOf(distance.Limit)
+	deadline, ok := t.rows[0].rowType().EventTime.DeadlineOf(t.distance().Limit)
 	if hasOuterRows(n) && ok && deadline.Length > 0 && !deadline.Varies {
-		rows[0], _ = l.moveToDeadline(rows[0], deadline)
-		distance = l.distanceOf(n, rows)
+		t.rows[0], _ = l.moveToDeadline(t.rows[0], deadline)
 	}
+	rows, distance := t.rows, t.distance()
 	spec, inputs := l.joinInputs(n, rows)
 	spec.Within, spec.DynamicFilter = &plan.Bounds{Before: -distance.Lo, After: distance.Hi}, ""
 	spec.Early = rows[0].rowType().Changelog || rows[1].rowType().Changelog || (hasOuterRows(n) && !d.Final)
