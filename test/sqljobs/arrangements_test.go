@@ -157,18 +157,23 @@ func (w *warehouse) manifest() *pb.Manifest {
 // describe returns the text of the plan command for the last checkpoint.
 func (w *warehouse) describe() string {
 	w.Helper()
-	stored, errPlan := startup.CommittedPlan(w.manifest())
-	schemas, errSchemas := startup.CommittedSchemas(w.manifest())
+	return describeManifest(w.T, w.manifest(), w.script())
+}
+
+func describeManifest(t *testing.T, manifest *pb.Manifest, script string) string {
+	t.Helper()
+	stored, errPlan := startup.CommittedPlan(manifest)
+	schemas, errSchemas := startup.CommittedSchemas(manifest)
 	if err := errors.Join(errPlan, errSchemas); err != nil {
-		w.Fatal(err)
+		t.Fatal(err)
 	}
-	attached, err := (*outline.Job)(sqljob.Parse("shop.sql", w.script(), nil)).Attach(stored)
+	attached, err := (*outline.Job)(sqljob.Parse("shop.sql", script, nil)).Attach(stored)
 	if err != nil {
-		w.Fatal(err)
+		t.Fatal(err)
 	}
 	graph, err := planner.Open(attached, schemas)
 	if err != nil {
-		w.Fatal(err)
+		t.Fatal(err)
 	}
 	return graph.Describe()
 }

@@ -197,7 +197,8 @@ func (k *block) calendarBound(w *window, key sortKey, b parser.Bound) plan.Frame
 // known returns the first window that equals w, which it adds if necessary.
 func (k *block) known(w *window) *window {
 	for _, known := range k.windows.all {
-		if known.frame == w.frame && slices.EqualFunc(known.partition, w.partition, algebra.Equal) &&
+		if known.frame == w.frame && known.after == w.after &&
+			slices.EqualFunc(known.partition, w.partition, algebra.Equal) &&
 			slices.EqualFunc(known.order, w.order, sameSortKey) {
 			return known
 		}

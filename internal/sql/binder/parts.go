@@ -138,6 +138,7 @@ func (ws *windows) defines(column string) bool {
 
 // window is a distinct OVER clause with its functions.
 type window struct {
+	after     *window // computes a column that this one reads; may be nil
 	at        node
 	partition []plan.Expr
 	order     []sortKey

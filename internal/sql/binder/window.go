@@ -51,6 +51,9 @@ func (k *block) windowCall(tree *parser.Call) plan.Expr {
 	if f.IsNavigation() {
 		c.args = k.exprs(tree.Args[:1])
 	}
+	if tree.Nulls == "ignore nulls" {
+		return k.ignoringNulls(tree, c, w)
+	}
 	if at := min(1, len(tree.Args)-1); (at == 1 || f == plan.NtileFunc) && len(k.expr(tree.Args[at]).Columns()) > 0 {
 		return k.varying(tree, c, w)
 	}
@@ -83,22 +86,15 @@ func invalidCount(f plan.AggFunc) sqlstate.Code {
 // a list of the values in the frame, so they take quadratic time.
 func (k *block) varying(tree *parser.Call, c call, w *window) plan.Expr {
 	args := k.exprs(tree.Args)
-	f, n := c.agg.Func, args[min(1, len(args)-1)]
-	if t := k.MustTypeOf(n); !types.IsInteger(t) {
-		k.fail(c.at, sqlstate.UndefinedFunction, "%s takes an integer, not %s", f, types.Name(t))
-	}
-	positive := func(e plan.Expr) plan.Expr {
-		message := "the argument of " + tree.Name + " must be greater than zero"
-		return plan.If(plan.Call("assert", plan.Coalesce(e.Gt(0), true), message, string(invalidCount(f))), e, nil)
-	}
+	f, n := c.agg.Func, k.integerArgument(c, args[min(1, len(args)-1)])
 	if f == plan.NthValueFunc {
-		return plan.Call("subscript", k.register(&w.calls, c.with(plan.ArrayAgg, args[0])), positive(n))
+		return plan.Call("subscript", k.register(&w.calls, c.with(plan.ArrayAgg, args[0])), positive(f, n))
 	}
-	whole := plan.FrameBound{Unbounded: true}
-	w = k.known(&window{at: w.at, partition: w.partition, order: w.order, frame: plan.Frame{Start: whole, End: whole}})
+	whole := plan.Frame{Start: unbounded, End: unbounded}
+	w = k.known(&window{at: w.at, partition: w.partition, order: w.order, frame: whole})
 	position, rows := k.register(&w.calls, c.with(plan.RowNumberFunc)), k.register(&w.calls, c.with(plan.CountAgg))
 	if f == plan.NtileFunc { // the first buckets have one more row
-		n = positive(k.register(&w.calls, c.with(plan.FirstValueFunc, n)))
+		n = positive(f, k.register(&w.calls, c.with(plan.FirstValueFunc, n)))
 		size, larger, before := rows.Div(n), rows.Mod(n), position.Sub(1)
 		bucket := plan.If(before.Lt(larger.Mul(size.Add(1))), before.Div(size.Add(1)), before.Sub(larger).Div(size))
 		return plan.Cast(bucket.Add(1), types.Int32)
@@ -112,6 +108,19 @@ func (k *block) varying(tree *parser.Call, c call, w *window) plan.Expr {
 		return value
 	}
 	return k.finish(tree, plan.If(target.Lt(1).Or(target.Gt(rows)), args[2], value))
+}
+
+func (k *block) integerArgument(c call, n plan.Expr) plan.Expr {
+	if t := k.MustTypeOf(n); !types.IsInteger(t) {
+		k.fail(c.at, sqlstate.UndefinedFunction, "%s takes an integer, not %s", c.agg.Func, types.Name(t))
+	}
+	return n
+}
+
+// positive returns the argument of ntile or nth_value, and fails for the rows in which it is less than 1.
+func positive(f plan.AggFunc, n plan.Expr) plan.Expr {
+	message := "the argument of " + string(f) + " must be greater than zero"
+	return plan.If(plan.Call("assert", plan.Coalesce(n.Gt(0), true), message, string(invalidCount(f))), n, nil)
 }
 
 // shift binds lag or lead.
@@ -146,8 +155,9 @@ func (k *block) window(tree *parser.Call, c clause) *window {
 		if w.order == nil {
 			k.fail(tree, sqlstate.WindowingError, "GROUPS needs an ORDER BY clause")
 		}
-		rank := k.register(&k.known(w).calls, call{at: tree, agg: plan.Agg{Func: plan.DenseRankFunc}})
-		w = &window{at: tree, partition: w.partition, order: []sortKey{{expr: rank, at: tree}}}
+		w = k.known(w)
+		rank := k.register(&w.calls, call{at: tree, agg: plan.Agg{Func: plan.DenseRankFunc}})
+		w = &window{at: tree, after: w, partition: w.partition, order: []sortKey{{expr: rank, at: tree}}}
 	}
 	if spec.Frame != nil {
 		k.setFrame(w, spec.Frame)
@@ -231,10 +241,17 @@ func (k *block) addWindows() {
 		n.Keys = unique(n.Keys)
 		// A row that waits for its successor loses its event time, so these functions follow all others.
 		if n.LooksAhead() {
-			last = append(last, n)
-		} else {
-			n.Inputs, k.node = []*algebra.Node{k.node}, n
+			if !slices.ContainsFunc(k.windows.all, func(other *window) bool { return other.after == w }) {
+				last = append(last, n)
+				continue
+			}
+			// Another window needs the results now. The frame is the default, so only lead can wait.
+			isLead := func(a plan.Agg) bool { return a.Func == plan.LeadFunc }
+			leads := &algebra.Node{Op: n.Op, Frame: n.Frame, Order: n.Order, Keys: n.Keys}
+			leads.Aggs = slices.DeleteFunc(slices.Clone(n.Aggs), func(a plan.Agg) bool { return !isLead(a) })
+			last, n.Aggs = append(last, leads), slices.DeleteFunc(n.Aggs, isLead)
 		}
+		n.Inputs, k.node = []*algebra.Node{k.node}, n
 	}
 	for _, n := range last {
 		n.Inputs, k.node = []*algebra.Node{k.node}, n

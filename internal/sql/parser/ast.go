@@ -76,6 +76,7 @@ type Call struct {
 	WithinGroup []SortKey
 	Filter      Expr    // nil: all rows
 	Over        *Window // nil: no OVER clause
+	Nulls       string  // "ignore nulls", "respect nulls" or empty
 }
 
 // Cast is a cast in any of its spellings, including a typed literal such as date '2024-02-29'.

@@ -79,8 +79,11 @@ func (p *parser) arguments(c *Call) {
 		c.Variadic = p.peek(1).startsOperand() && p.take("variadic")
 		c.Args = append(c.Args, p.expr())
 	}
+	c.Nulls = p.nullTreatment()
 	c.OrderBy = p.orderBy()
 }
+
+func (p *parser) nullTreatment() string { return p.takeAny("ignore nulls", "respect nulls") }
 
 // keywordArguments appends one argument for each keyword, up to the first that is missing.
 func (p *parser) keywordArguments(c *Call, keywords ...string) {
@@ -171,8 +174,11 @@ func (p *parser) structFields() Expr {
 	return o
 }
 
-// callClauses parses WITHIN GROUP, FILTER and OVER.
+// callClauses parses IGNORE NULLS, WITHIN GROUP, FILTER and OVER.
 func (p *parser) callClauses(c *Call) {
+	if c.Nulls == "" {
+		c.Nulls = p.nullTreatment()
+	}
 	if p.take("within", "group") {
 		p.expect("(", "order", "by")
 		c.WithinGroup = separated(p, p.sortKey)
@@ -185,6 +191,10 @@ func (p *parser) callClauses(c *Call) {
 	}
 	if p.take("over") {
 		c.Over = p.window()
+	}
+	if c.Nulls != "" && (c.Over == nil || !plan.AggFunc(c.Name).IsNavigation()) {
+		p.fail("%s goes only with lag, lead, first_value, last_value and nth_value, and needs OVER",
+			strings.ToUpper(c.Nulls))
 	}
 }
 
