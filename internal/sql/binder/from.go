@@ -51,6 +51,9 @@ func (b *Binder) from(f parser.From, outer, lateral *scope) source {
 		if f.Name == changesFunction {
 			return b.changes(f)
 		}
+		if f.Name == gapFillFunction {
+			return b.gapFill(f, b.tableArgument(f, b.gapFillTable(f), outer), outer)
+		}
 		return b.tableFunction(f, lateral)
 	case *parser.RowsFrom:
 		return b.rowsFrom(f, lateral)
@@ -78,7 +81,7 @@ func FileNames(tree parser.Statement) (names []FileName) {
 		case *parser.FileRef:
 			names = append(names, FileName{n.Pos(), n.URL})
 		case *parser.TableFunction:
-			if timeWindows[n.Name].kind == "" {
+			if timeWindows[n.Name].kind == "" && n.Name != gapFillFunction {
 				break
 			}
 			if len(n.Args) > 0 {
@@ -337,8 +340,21 @@ func tableNamed(name *parser.Name) *parser.TableRef {
 // windowFunction binds tumble, hop, cumulate or session in FROM.
 func (b *Binder) windowFunction(f *parser.TableFunction, outer *scope) source {
 	args, partition := b.windowArguments(f)
-	var in source
-	switch t := args[0].(type) {
+	in := b.tableArgument(f, args[0], outer)
+	k := b.newBlock(f, in.node, in.names.within(outer))
+	defer k.enter(clause{name: f.Name})()
+	if args[1] == nil {
+		args[1] = k.eventTime(f)
+	}
+	w := k.assignWindows(f, f.Name, args[1:], k.exprs(partition))
+	k.applyWindowOptions(f, w, in.names.columns)
+	t := windowedTable(in.names, w)
+	return source{node: k.node, names: b.aliased(t, f.Alias)}
+}
+
+// tableArgument binds the first argument of a function that reads a table.
+func (b *Binder) tableArgument(f *parser.TableFunction, table parser.Expr, outer *scope) (in source) {
+	switch t := table.(type) {
 	case *parser.Name:
 		in = b.from(tableNamed(t), outer, outer)
 	case *parser.Call:
@@ -350,13 +366,5 @@ func (b *Binder) windowFunction(f *parser.TableFunction, outer *scope) source {
 	default:
 		b.fail(t, sqlstate.SyntaxError, "the first argument of %s must be a table, a file or a subquery", f.Name)
 	}
-	k := b.newBlock(f, in.node, in.names.within(outer))
-	defer k.enter(clause{name: f.Name})()
-	if args[1] == nil {
-		args[1] = k.eventTime(f)
-	}
-	w := k.assignWindows(f, f.Name, args[1:], k.exprs(partition))
-	k.applyWindowOptions(f, w, in.names.columns)
-	t := windowedTable(in.names, w)
-	return source{node: k.node, names: b.aliased(t, f.Alias)}
+	return in
 }
