@@ -153,6 +153,10 @@ type MatchSpec struct {
 	Operands []MatchValue `json:"operands,omitempty"`
 	Measures []MatchValue `json:"measures,omitempty"`
 
+	// AllRows asks for a result for each row of a match, with the event time of that row. Its measures
+	// see the match up to that row, unless they are Final.
+	AllRows bool `json:"all_rows,omitempty"`
+
 	// FollowsTime promises that the first sort column is the event time plus a constant.
 	FollowsTime bool `json:"follows_time,omitempty"`
 }
@@ -191,16 +195,20 @@ type MatchValue struct {
 	Agg
 	Variable string `json:"variable,omitempty"` // only its rows count; empty: all rows of the match
 	// Prev moves back from the selected row by this many rows of the key, even out of the match.
-	Prev int    `json:"prev,omitempty"`
-	Args []Expr `json:"args,omitempty"` // named expressions over the input columns
+	Prev  int    `json:"prev,omitempty"`
+	Args  []Expr `json:"args,omitempty"`  // named expressions over the input columns
+	Final bool   `json:"final,omitempty"` // see MatchSpec.AllRows
 }
+
+// MatchNumberFunc is a measure without arguments. It numbers the matches of each key from 1.
+const MatchNumberFunc AggFunc = "match_number"
 
 // ClassifierColumn is a pseudo-column for measures: the name of the variable that a row has matched.
 const ClassifierColumn = "classifier()"
 
-// IsOfLastRow reports whether v is a column of the last row of the match.
+// IsOfLastRow reports whether v is a column of the last row of the match so far.
 func (v MatchValue) IsOfLastRow() bool {
-	return v.Func == LastValueFunc && v.Variable == "" && v.N == 0 && v.Prev == 0 && v.Column != ""
+	return v.Func == LastValueFunc && v.Variable == "" && v.N == 0 && v.Prev == 0 && v.Column != "" && !v.Final
 }
 
 // Reads returns the input columns that the order, the conditions and the measures read, sorted.

@@ -125,6 +125,9 @@ func TestTimeOperatorsEqualTheirRelationalForms(t *testing.T) {
 			"t, '20 seconds') group by 1",
 		"select * from " + counts + " match_recognize (partition by k order by s measures y.e as e, sum(n) as n " +
 			"pattern (x y+) within interval '2 minutes' define y as n >= prev(n))",
+		"select window_end, sum(n), max(m) from tumble((select * from a match_recognize (partition by k order by at, " +
+			"v measures count(*) as n, match_number() as m all rows per match pattern (x y+) " +
+			"within interval '1 minute' define y as v > x.v)), at, '20 seconds') group by 1",
 		"select v from a match_recognize (order by at measures v as v pattern (x y) within interval '9 seconds') " +
 			"union all select v from b",
 	} {

@@ -47,7 +47,7 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 		out.Partitioning = operator.PartitionedBy(rows.Key)
 		return out, nil
 	}
-	// A match has the time of its last row, and is decided at most WITHIN later.
+	// A result has the time of a row of its match, which is decided at most WITHIN after its first row.
 	out.Timed, out.Delay = true, p.within
 	for _, m := range p.Measures {
 		if m.IsOfLastRow() && slices.Contains(rows.Time, m.Column) {
@@ -69,6 +69,8 @@ func (p *program) bindRetention(n *plan.Node, in operator.RowType, out *operator
 		out.KeepByKey(n, in, in.Retention("the rows of unfinished matches (WITHIN would limit them)"))
 	case p.behind > 0 && !in.OneKey:
 		out.KeepByKey(n, in, in.Retention("the last rows of each key for prev"))
+	case p.numbered && !in.OneKey:
+		out.KeepByKey(n, in, plan.Retention{Rows: "the number of matches of each key", Bound: in.Size()})
 	default:
 		kept := in.Retention("the rows of unfinished matches, until WITHIN has passed")
 		kept.Bound = plan.BoundedByTime
@@ -96,12 +98,14 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	}
 	if !p.streams {
 		marks := operator.TableOf(n, marksTable, marksPart, "positions")
-		marks.Evolution, marks.Columns, marks.Needs = pb.Evolution_FREE, operator.ColumnsOf(markFields()), rows.Name
+		marks.Evolution, marks.Needs = pb.Evolution_FREE, rows.Name
+		marks.Columns = operator.ColumnsOf(p.withMatches(markFields()))
 		return []*pb.Table{rows, marks}, nil
 	}
 	rows.Kind = openRowsTable
 	keys := operator.TableOf(n, keysTable, keysPart, "positions")
-	keys.Evolution, keys.Columns, keys.Needs = pb.Evolution_FREE, operator.ColumnsOf(counterFields()), rows.Name
+	keys.Evolution, keys.Needs = pb.Evolution_FREE, rows.Name
+	keys.Columns = operator.ColumnsOf(p.withMatches(counterFields()))
 	due := operator.TableOf(n, operator.TimersTable, operator.EventTimers, "timers")
 	due.Timers, due.Needs = []*pb.Timer{{Name: "due"}}, rows.Name
 	return []*pb.Table{rows, keys, due}, nil

@@ -98,14 +98,24 @@ func (m *matcher) emit(outcomes []outcome, out operator.Collector) error {
 	if err != nil {
 		return err
 	}
-	b := m.batchOf(m.result.Columns, cols, outcomes)
-	selected := make([]int32, 0, b.N)
-	for i, o := range outcomes {
+	results := outcomes
+	if m.AllRows {
+		results = prefixes(outcomes)
+	}
+	b := m.batchOf(m.result.Columns, cols, results)
+	for _, o := range outcomes {
 		if o.err == nil {
-			selected = append(selected, int32(i))
-		} else if err := m.fail(o, out); err != nil {
+			continue
+		}
+		if err := m.fail(o, out); err != nil {
 			b.Release()
 			return err
+		}
+	}
+	selected := make([]int32, 0, b.N)
+	for i, o := range results {
+		if o.err == nil {
+			selected = append(selected, int32(i))
 		}
 	}
 	if b.Retracts() {

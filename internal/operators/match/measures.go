@@ -18,19 +18,20 @@ import (
 // measures computes the result columns of matches from their labels.
 type measures struct {
 	*table
-	lists []*aggfunc.List // by result; nil for a navigation
+	lists []*aggfunc.List // by result; nil unless it is an aggregate
 
 	// The rows that the current column reads.
 	entries   []uint32
 	variables []int    // anyVariable for a row outside of its match
 	owners    []uint32 // of an aggregate: the index of each row's match
+	positions []int    // of an aggregate
 	all       operator.Selection
 }
 
 func newMeasures(t *table) (m *measures, err error) {
 	m = &measures{table: t, lists: make([]*aggfunc.List, len(t.results))}
 	for i, v := range t.results {
-		if v.navigates() {
+		if v.navigates() || v.Func == plan.MatchNumberFunc {
 			continue
 		}
 		// As in a frame, an aggregate without ORDER BY follows the order of the rows.
@@ -42,17 +43,30 @@ func newMeasures(t *table) (m *measures, err error) {
 	return m, nil
 }
 
-// compute returns one row for each outcome, and sets the errors of those for which a measure fails. The
-// caller must release the columns.
+// compute returns one row for each outcome, or with AllRows for each of its rows. It sets the errors of
+// the outcomes for which a measure fails. The caller must release the columns.
 func (m *measures) compute(outcomes []outcome, out operator.Collector) (cols []arrow.Array, err error) {
 	cols = make([]arrow.Array, len(m.results))
 	for i, list := range m.lists {
-		m.entries, m.variables, m.owners = m.entries[:0], m.variables[:0], m.owners[:0]
-		if list == nil {
-			cols[i] = m.navigate(&m.results[i], outcomes)
-		} else if cols[i], err = m.aggregate(&m.results[i], list, outcomes, out); err != nil {
-			release(cols)
-			return nil, err
+		m.entries, m.variables, m.owners, m.positions = m.entries[:0], m.variables[:0], m.owners[:0], m.positions[:0]
+		v := &m.results[i]
+		switch {
+		case v.Func == plan.MatchNumberFunc:
+			cols[i] = columnOf(v.typ, len(outcomes), func(i int) (types.Value, bool) {
+				return types.Value{Int: outcomes[i].number}, true
+			})
+		case list != nil:
+			if cols[i], err = m.aggregate(v, list, outcomes, out); err != nil {
+				release(cols)
+				return nil, err
+			}
+		case m.isRunning(v):
+			cols[i] = m.navigateRunning(v, outcomes)
+		default:
+			cols[i] = m.navigate(v, outcomes)
+		}
+		if m.AllRows && !m.isRunning(v) {
+			cols[i] = repeatForRows(cols[i], outcomes)
 		}
 	}
 	return cols, nil
@@ -103,18 +117,26 @@ func (m *measures) aggregate(v *value, list *aggfunc.List, outcomes []outcome,
 		if err != nil {
 			return nil, err
 		}
-		for from, to := 0, 0; from < b.N; from = to { // the aggregates of frames update one slot at a time
-			for to < b.N && m.owners[to] == m.owners[from] {
-				to++
-			}
-			list.UpdateUnchecked(accumulators.Cols, m.all.First(b.N)[from:to], m.owners[from:to])
-		}
 	}
-	result := builderOf(v.typ)
+	result, added := builderOf(v.typ), 0
 	for i := range outcomes {
-		list.EmitOne(accumulators.Cols, uint32(i), result, []int{0})
-		if reason := list.Failure(accumulators.Cols, uint32(i)); reason != "" && outcomes[i].err == nil {
-			outcomes[i].err = sqlstate.OutOfRange.Errorf("%s", reason)
+		o, slot := &outcomes[i], uint32(i)
+		last := o.end - 1
+		if m.isRunning(v) {
+			last = o.start
+		}
+		for ; last < o.end; last++ {
+			from := added
+			for added < len(m.owners) && m.owners[added] == slot && m.positions[added] <= last {
+				added++
+			}
+			if from < added { // the aggregates of frames update one slot at a time
+				list.UpdateUnchecked(accumulators.Cols, m.all.First(added)[from:], m.owners[from:added])
+			}
+			list.EmitOne(accumulators.Cols, slot, result, []int{0})
+			if reason := list.Failure(accumulators.Cols, slot); reason != "" && o.err == nil {
+				o.err = sqlstate.OutOfRange.Errorf("%s", reason)
+			}
 		}
 	}
 	return result.Build()[0], nil
@@ -126,12 +148,13 @@ func (m *measures) listRows(variable int, outcomes []outcome) {
 		first := len(m.entries)
 		o.runs(variable, func(l *label, end int) {
 			for position := end - 1; position >= l.from; position-- {
-				m.entries = append(m.entries, o.search.row(position).entry)
+				m.entries, m.positions = append(m.entries, o.search.row(position).entry), append(m.positions, position)
 				m.variables, m.owners = append(m.variables, l.variable), append(m.owners, uint32(i))
 			}
 		})
 		slices.Reverse(m.entries[first:])
 		slices.Reverse(m.variables[first:])
+		slices.Reverse(m.positions[first:])
 	}
 }
 

@@ -37,8 +37,9 @@ type program struct {
 	limit        kernel.Limit
 	streams      bool // the watermark makes results final
 	within       base.Time
-	timeField    int // the input column that WITHIN measures, or -1 for the event time
-	behind       int // the rows before a match that prev can read
+	timeField    int  // the input column that WITHIN measures, or -1 for the event time
+	behind       int  // the rows before a match that prev can read
+	numbered     bool // a measure counts the matches
 	skipVariable int
 
 	operands      []value      // the input columns, and then the Operands
@@ -197,6 +198,10 @@ func (p *program) resolve(v *value) (err error) {
 }
 
 func (p *program) resolveAggregate(v *value) error {
+	if v.Func == plan.MatchNumberFunc {
+		v.typ, p.numbered = types.Int64, true
+		return nil
+	}
 	in := arrow.NewSchema(append(p.in.Columns.Fields(), arrow.Field{Name: plan.ClassifierColumn, Type: types.String}), nil)
 	var fields []arrow.Field
 	for _, arg := range v.Args {

@@ -55,6 +55,7 @@ type outcome struct {
 	start, end int
 	labels     *label
 	err        error
+	number     int64 // among the outcomes of its key, from 1
 }
 
 // runs yields the ranges of rows that belong to a variable, or to any variable, from last to first.
@@ -95,6 +96,8 @@ type search struct {
 	offset    int       // the position of rows[0]
 	guarded   int       // the guards of the rows before this position have been evaluated
 	watermark base.Time // all rows before this time have been added
+
+	accepted int64 // the outcomes of the key so far; valid only if the program is numbered
 
 	skipped int // where the search has resumed after its last outcome
 	from    int // all starts before this position are decided
@@ -225,7 +228,9 @@ func (m *machine) expire(s *search) bool {
 
 // accept makes the candidate final, and applies AFTER MATCH SKIP.
 func (m *machine) accept(s *search) {
+	s.accepted++
 	o := s.best
+	o.number = s.accepted
 	s.skipped = o.start + 1
 	switch {
 	case m.Skip == plan.SkipPastLastRow:
@@ -294,7 +299,7 @@ func (m *machine) step(s *search) {
 			t.labels = &label{variable, s.next, t.labels}
 		}
 		if t.err != nil || m.fork(t) {
-			s.best = outcome{s, t.start, s.next + 1, t.labels, t.err}
+			s.best = outcome{search: s, start: t.start, end: s.next + 1, labels: t.labels, err: t.err}
 			break // the remaining threads have a lower priority
 		}
 	}

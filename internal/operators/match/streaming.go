@@ -23,11 +23,20 @@ const (
 	keptFromCounter           // no stored row is before this time; starting there skips the tombstones
 	waitingFromCounter        // the search has seen the rows before this time
 	dueCounter                // the time of the key's next timer, or base.EndOfTime
+	matchesCounter            // search.accepted; only if the program is numbered
 )
 
 func counterFields() (fields []arrow.Field) {
 	for _, name := range []string{"received", "context", "kept_from", "waiting_from", "due"} {
 		fields = append(fields, arrow.Field{Name: name, Type: types.Int64})
+	}
+	return fields
+}
+
+// withMatches appends the column for search.accepted to those of a table, if a measure needs it.
+func (p *program) withMatches(fields []arrow.Field) []arrow.Field {
+	if p.numbered {
+		return append(fields, arrow.Field{Name: "matches", Type: types.Int64})
 	}
 	return fields
 }
@@ -73,7 +82,7 @@ func newStreaming(m *matcher, name string, lane operator.Lane) *streaming {
 		closed:    lane.ClosedAt(),
 		latest:    base.NoTime,
 	}
-	m.keys.Values(objstate.Spec{Name: name + "." + keysPart, Schema: counterFields()})
+	m.keys.Values(objstate.Spec{Name: name + "." + keysPart, Schema: m.withMatches(counterFields())})
 	m.keys.AddSidecar(s)
 	return s
 }
@@ -239,6 +248,9 @@ func (s *streaming) read(slot uint32) *search {
 		s.Forget(slot)
 		s.cache[slot].search = s.open(slot, 1, int(*s.counter(slot, contextCounter)))
 		s.keys.MarkCached(slot)
+		if s.numbered {
+			s.cache[slot].accepted = *s.counter(slot, matchesCounter)
+		}
 	}
 	search, waitingFrom := s.cache[slot].search, s.counter(slot, waitingFromCounter)
 	next, searched := base.EndOfTime, *waitingFrom
@@ -273,6 +285,9 @@ func (s *streaming) settle(search *search) {
 		}
 	}
 	s.trim(search, keep)
+	if s.numbered {
+		*s.counter(slot, matchesCounter) = search.accepted
+	}
 	*s.counter(slot, contextCounter) = int64(search.from - keep)
 	*s.counter(slot, keptFromCounter) = *s.counter(slot, waitingFromCounter)
 	if len(search.rows) > 0 {
@@ -288,7 +303,7 @@ func (s *streaming) settle(search *search) {
 		s.postpone(slot)
 	case undecided || due != base.EndOfTime: // at the latest, the end of input decides
 		s.schedule(slot, due)
-	case len(search.rows) == 0:
+	case len(search.rows) == 0 && (!s.numbered || search.accepted == 0):
 		if s.within == 0 { // this timer would outlive the key
 			s.timers.Cancel(timers.Timer{At: base.EndOfTime, Slot: slot})
 		}

@@ -19,6 +19,7 @@ import (
 // row before it, followed by a zero byte. It depends only on earlier rows.
 const (
 	markPending = 1 // the column with the result of updating.pending at the mark
+	markMatches = 2 // the column with search.accepted; only if the program is numbered
 )
 
 func markFields() []arrow.Field {
@@ -76,7 +77,7 @@ func newUpdating(m *matcher, n *plan.Node, store *objstate.Store) *updating {
 	return &updating{
 		matcher: m,
 		store:   store,
-		marks:   m.keys.Ordered(objstate.Spec{Name: n.Name + "." + marksPart, Schema: markFields()}),
+		marks:   m.keys.Ordered(objstate.Spec{Name: n.Name + "." + marksPart, Schema: m.withMatches(markFields())}),
 		spacing: markSpacing,
 		bounded: n.Bounded,
 		rounds:  operator.NewRounds(func() *round { return &round{} }),
@@ -182,11 +183,14 @@ func (u *updating) revise(active []*revision, out operator.Collector) error {
 
 // resume opens both searches at the last mark before the next change, or else at the first row.
 func (u *updating) resume(r *revision) {
-	pending := 0
+	pending, accepted := 0, int64(0)
 	r.at, u.entries = r.at[:0], u.entries[:0]
 	if mark := u.marks.SeekBefore(r.slot, u.sorted.Suffix(r.changes[0])); mark.Valid() {
 		r.at = append(r.at, u.marks.Suffix(mark.Row())...)
 		pending = int(u.marks.Cols[markPending].Ints[mark.Row()])
+		if u.numbered {
+			accepted = u.marks.Cols[markMatches].Ints[mark.Row()]
+		}
 		needed := pending + u.behind
 		for c := u.sorted.SeekBefore(r.slot, r.at); c.Valid() && len(u.entries) < needed; c.Prev() {
 			for range min(int(u.sorted.Count(c.Row())), needed-len(u.entries)) {
@@ -196,6 +200,7 @@ func (u *updating) resume(r *revision) {
 	}
 	context := len(u.entries) - pending
 	r.was, r.now, r.unchanged = u.open(r.slot, -1, context), u.open(r.slot, 1, context), 0
+	r.was.accepted, r.now.accepted = accepted, accepted
 	for _, entry := range slices.Backward(u.entries) {
 		u.add(r.was, entry, 1)
 		u.add(r.now, entry, 1)
@@ -245,8 +250,11 @@ func (u *updating) settle(r *revision) {
 		if r.grew {
 			mark, _ := u.marks.Add(r.slot, r.at, 1)
 			u.marks.Cols[markPending].Ints[mark] = int64(now)
+			if u.numbered {
+				u.marks.Cols[markMatches].Ints[mark] = r.now.accepted
+			}
 		}
-		if was != now || r.unchanged <= now+u.behind {
+		if was != now || r.unchanged <= now+u.behind || (u.numbered && r.was.accepted != r.now.accepted) {
 			u.trim(r.was, r.was.end()-was-u.behind)
 			u.trim(r.now, r.now.end()-now-u.behind)
 			return

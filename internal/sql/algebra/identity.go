@@ -197,6 +197,9 @@ func (in values) ofAggregate(operation string, a plan.Agg) plan.Value {
 func identifyMatch(n *Node, in identified) identified {
 	spec, known := n.Match, maps.Clone(in.values)
 	parts := []any{in.rows, known.ofOrder(spec.By), spec.Pattern, spec.Within, spec.Skip, spec.SkipVariable}
+	if spec.AllRows {
+		parts = append(parts, "all rows")
+	}
 	for _, c := range slices.Concat(n.Keys, []string{""}, n.MatchInputs()) {
 		parts = append(parts, known.id(c))
 	}
@@ -204,7 +207,11 @@ func identifyMatch(n *Node, in identified) identified {
 		for _, arg := range v.Args {
 			known[arg.Name] = known.of(arg)
 		}
-		known[v.Name] = known.ofAggregate(plan.Hash(v.Variable, v.Prev), v.Agg)
+		rows := plan.Hash(v.Variable, v.Prev)
+		if v.Final {
+			rows = plan.Hash(rows, "final")
+		}
+		known[v.Name] = known.ofAggregate(rows, v.Agg)
 	}
 	var unordered []string
 	for _, e := range spec.Define {

@@ -43,7 +43,7 @@ func (b *Binder) matchRecognize(tree *parser.MatchRecognize, outer, lateral *sco
 	var err error
 	m.automaton, err = match.Compile(tree.Pattern)
 	b.check(&tree.PatternSpan, sqlstate.Unsupported, err)
-	m.spec.Pattern, m.spec.Skip = tree.Pattern, tree.Skip
+	m.spec.Pattern, m.spec.Skip, m.spec.AllRows = tree.Pattern, tree.Skip, tree.AllRows
 	if tree.SkipVariable.Name != "" {
 		m.spec.SkipVariable = m.variable(tree.SkipVariable)
 	}
@@ -53,6 +53,7 @@ func (b *Binder) matchRecognize(tree *parser.MatchRecognize, outer, lateral *sco
 	}
 	keys := unique(Relation{Outputs: outputs}.Columns())
 	m.bindOrder(tree)
+	sorted, others := m.rowColumns(tree, keys)
 
 	m.declareVariables()
 	for _, d := range tree.Define {
@@ -66,7 +67,7 @@ func (b *Binder) matchRecognize(tree *parser.MatchRecognize, outer, lateral *sco
 	}
 	m.defining = ""
 	columns := algebra.Refs(keys)
-	for _, item := range tree.Measures {
+	for _, item := range slices.Concat(sorted, tree.Measures, others) {
 		name := item.Alias.Normalized()
 		e := b.define(name, m.collect(item.Expr, m.in(clause{name: "MEASURES"}, item.Expr), &m.spec.Measures))
 		columns, outputs = append(columns, e), append(outputs, Output{Name: name, Column: e.Name})
@@ -76,6 +77,32 @@ func (b *Binder) matchRecognize(tree *parser.MatchRecognize, outer, lateral *sco
 	input := m.node.Project(algebra.Refs(m.node.Columns())...)
 	n := &algebra.Node{Op: algebra.MatchOp, Inputs: []*algebra.Node{input}, Keys: keys, Match: &m.spec}
 	return b.derived(Relation{Node: n.Project(columns...), Outputs: outputs}, "", tree.Alias)
+}
+
+// rowColumns returns the input columns that ALL ROWS PER MATCH adds to the key and the measures:
+// those of ORDER BY, and the others.
+func (m *matchBlock) rowColumns(tree *parser.MatchRecognize, keys []string) (sorted, others []parser.SelectItem) {
+	if !tree.AllRows {
+		return nil, nil
+	}
+	remaining := slices.DeleteFunc(slices.Clone(m.scope.columns), func(c Output) bool {
+		return slices.Contains(keys, c.Column)
+	})
+	item := func(c Output) parser.SelectItem {
+		name := parser.Ident{Span: tree.Span, Identifier: plan.Identifier{Name: c.Name, Quoted: true}}
+		return parser.SelectItem{Expr: &bound{tree.Span, plan.Col(c.Column)}, Alias: name}
+	}
+	for _, key := range m.sortKeys(clause{name: "ORDER BY"}, tree.OrderBy, nil) {
+		isKey := func(c Output) bool { return algebra.Equal(plan.Col(c.Column), key.expr) }
+		if i := slices.IndexFunc(remaining, isKey); i >= 0 {
+			sorted = append(sorted, item(remaining[i]))
+			remaining = slices.Delete(remaining, i, i+1)
+		}
+	}
+	for _, c := range remaining {
+		others = append(others, item(c))
+	}
+	return sorted, others
 }
 
 // refuseExternalCalls checks an expression that the operator evaluates during its search, where it
@@ -184,7 +211,8 @@ func (m *matchBlock) replaceColumns(at node, e plan.Expr, replace func(placehold
 func (m *matchBlock) collect(at node, e plan.Expr, list *[]plan.MatchValue) plan.Expr {
 	return m.replaceColumns(at, e, func(p placeholder) plan.Expr {
 		// If the last row of a variable is the last row of all, it needs no register and has the event time.
-		endsMatch := p.Variable == m.defining || (m.defining == "" && m.automaton.AlwaysEndsWith(p.Variable))
+		seesWholeMatch := m.defining == "" && (!m.spec.AllRows || p.Final)
+		endsMatch := p.Variable == m.defining || (seesWholeMatch && m.automaton.AlwaysEndsWith(p.Variable))
 		if p.Func == plan.LastValueFunc && p.N == 0 && endsMatch {
 			p.Variable = ""
 		}
@@ -212,12 +240,19 @@ func (m *matchBlock) bindCall(c *parser.Call) (e plan.Expr, ok bool) {
 	f, isAggregate := aggfunc.Lookup(c.Name)
 	switch {
 	case c.Over != nil || c.Named != nil: // the ordinary errors apply
+	case c.Final && m.spec.AllRows && c.Name != "first" && c.Name != "last" && !isAggregate:
+		m.fail(c, sqlstate.SyntaxError, "FINAL goes only with first, last and aggregates")
 	case c.Name == "first", c.Name == "last", c.Name == "prev":
 		return m.navigation(c), true
 	case c.Name == "next":
 		m.fail(c, sqlstate.Unsupported, "next is not supported: add a variable for the next row, and use prev there")
-	case c.Name == "match_number":
-		m.fail(c, sqlstate.Unsupported, "match_number is not supported: number the matches with row_number() OVER")
+	case c.Name == "match_number" && len(c.Args) == 0:
+		if m.defining != "" {
+			m.unsupported(c, "match_number() in DEFINE")
+		}
+		number := plan.Agg{Func: plan.MatchNumberFunc, Name: m.New(c.Name, types.Int64)}
+		m.placeholders[number.Name] = placeholder{plan.MatchValue{Agg: number}, c.Name}
+		return plan.Col(number.Name), true
 	case c.Name == "match_rowtime" && len(c.Args) == 0:
 		return plan.Col(m.spec.By[0].Column), true
 	case c.Name == "classifier" && len(c.Args) == 0:
@@ -274,7 +309,7 @@ func (m *matchBlock) navigation(c *parser.Call) plan.Expr {
 	}
 	arg := m.in(clause{name: c.Name}, c.Args[0])
 	row := m.rowOf(c, arg)
-	row.function = c.Name
+	row.function, row.Final = c.Name, row.Final || (c.Final && m.spec.AllRows)
 	switch c.Name {
 	case "prev":
 		row.Prev = offset
@@ -313,7 +348,7 @@ func (m *matchBlock) aggregateOfRows(tree *parser.Call) plan.Expr {
 	}
 	for _, c := range calls {
 		// The operator computes the arguments, because they must not fail for rows outside of the match.
-		v := plan.MatchValue{Agg: c.agg, Variable: variable}
+		v := plan.MatchValue{Agg: c.agg, Variable: variable, Final: tree.Final && m.spec.AllRows}
 		argument := func(e plan.Expr) string {
 			if c.filter != nil {
 				e = m.sameType(e, plan.If(*c.filter, e, nil))

@@ -71,6 +71,7 @@ type Call struct {
 	Star        bool         // count(*)
 	Distinct    bool
 	BuiltIn     bool      // it is qualified with pg_catalog
+	Final       bool      // FINAL precedes it in MEASURES
 	Variadic    bool      // the last argument is an array of the remaining ones
 	OrderBy     []SortKey // inside the parentheses
 	WithinGroup []SortKey

@@ -247,7 +247,7 @@ func (p *parser) exprUnless(key string) Expr {
 
 // primary parses an operand without operators.
 func (p *parser) primary() (e Expr) {
-	p.skipSemantics()
+	isFinal := p.semantics() == "final"
 	t := p.peek(0)
 	switch {
 	case t.kind == number:
@@ -287,6 +287,9 @@ func (p *parser) primary() (e Expr) {
 		p.expected("a value")
 	default:
 		e = p.keywordOrName()
+	}
+	if c, ok := e.(*Call); ok && isFinal {
+		c.Final = true
 	}
 	*e.Pos() = p.spanFrom(t.Start)
 	return e

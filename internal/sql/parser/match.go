@@ -13,6 +13,7 @@ type MatchRecognize struct {
 	PartitionBy  []Expr
 	OrderBy      []SortKey
 	Measures     []SelectItem
+	AllRows      bool
 	Skip         plan.Skip
 	SkipVariable Ident
 	Pattern      plan.Pattern // with normalized names
@@ -41,10 +42,13 @@ func (p *parser) matchRecognize(input From) From {
 			return SelectItem{e, p.ident()}
 		})
 	}
-	if p.sees("all", "rows") {
-		p.unsupported("ALL ROWS PER MATCH is not supported: collect the rows with array_agg in MEASURES")
-	}
-	if p.take("one") {
+	if m.AllRows = p.take("all"); m.AllRows {
+		p.expect("rows", "per", "match")
+		p.takeAny("show empty matches", "omit empty matches") // no pattern has any
+		if p.sees("with", "unmatched") {
+			p.unsupported("WITH UNMATCHED ROWS is not supported")
+		}
+	} else if p.take("one") {
 		p.expect("row", "per", "match")
 	}
 	if p.take("after") {
@@ -86,20 +90,20 @@ func (p *parser) skipTarget() (plan.Skip, Ident) {
 	return plan.SkipToLast, p.ident()
 }
 
-// skipSemantics consumes RUNNING or FINAL before a call. With one row per match, they mean the same.
-func (p *parser) skipSemantics() {
+// semantics consumes and returns "running" or "final" before a call, or returns "".
+func (p *parser) semantics() string {
 	if p.matchClause == "" {
-		return
+		return ""
 	}
 	// A column may have one of these names, as in "running AND (...)" or "final BETWEEN (...)".
 	next := p.peek(1)
 	if next.kind != word || reservedWords[next.key] || infixWords[next.key] || p.peek(2).key != "(" {
-		return
+		return ""
 	}
 	if p.sees("final") && p.matchClause == "define" {
 		p.fail("FINAL is not allowed in DEFINE, which sees only the match so far")
 	}
-	p.takeAny("running", "final")
+	return p.takeAny("running", "final")
 }
 
 var infixWords = wordSet("and or in between like ilike then else when")
