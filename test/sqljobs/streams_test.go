@@ -130,6 +130,8 @@ func TestTimeOperatorsEqualTheirRelationalForms(t *testing.T) {
 			"within interval '1 minute' define y as v > x.v)), at, '20 seconds') group by 1",
 		"select v from a match_recognize (order by at measures v as v pattern (x y) within interval '9 seconds') " +
 			"union all select v from b",
+		"select window_time, count(*) from hop((select timestampadd(second, 7, at) t from a), t, '1 minute', " +
+			"'2 minutes') group by window_start, window_end, window_time",
 	} {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			out := t.TempDir()

@@ -11,6 +11,7 @@ package binder
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -140,9 +141,10 @@ type Binder struct {
 	aroundRecursion *scope
 	// These columns hold the event time of a table with a watermark, and proctime().
 	eventTimes, procTimes map[string]bool
-	work                  int    // the number of query blocks so far
-	viewHeight            int    // the sum of the heights of the views that are being bound
-	literalZone           string // see writtenIn; empty: the zone of the session
+	windowEnds            []string // the columns that hold the end of a window
+	work                  int      // the number of query blocks so far
+	viewHeight            int      // the sum of the heights of the views that are being bound
+	literalZone           string   // see writtenIn; empty: the zone of the session
 
 	lowerBounds map[string]lowerBound // by column; see boundOf
 	vectorCasts []arrow.DataType      // the array types to which vectors have been cast
@@ -204,6 +206,9 @@ func (b *Binder) define(hint string, e plan.Expr) plan.Expr {
 	column := b.Define(hint, e)
 	b.eventTimes[column.Name] = b.eventTimes[e.Column]
 	b.procTimes[column.Name] = b.procTimes[e.Column] || e.Column == algebra.ProcTime
+	if e.Op == plan.OpCol && slices.Contains(b.windowEnds, e.Column) {
+		b.windowEnds = append(b.windowEnds, column.Name)
+	}
 	b.lowerBounds[column.Name] = b.boundOf(e)
 	return column
 }

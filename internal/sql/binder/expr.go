@@ -190,5 +190,8 @@ func (k *block) call(c *parser.Call) (e plan.Expr, ok bool) {
 	case len(c.Args) == 1 && clockTypes[c.Name] != nil:
 		return plan.Call("round", k.cast(c, k.now(), clockTypes[c.Name]), k.expr(c.Args[0])), true
 	}
+	if e, ok := k.flinkTimeCall(c); ok {
+		return e, true
+	}
 	return k.windowBound(c)
 }

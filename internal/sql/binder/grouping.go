@@ -35,6 +35,12 @@ func (k *block) groupBy(list []parser.Expr, items []item) {
 	g := &k.grouping
 	keyOf := make([]int, len(terms))
 	for i, term := range terms {
+		// A window operator can group only by bounds, from which the time follows.
+		for _, end := range k.windowEnds {
+			if len(sets) == 1 && algebra.Equal(term.expr, windowTime(end)) {
+				term.expr = plan.Col(end)
+			}
+		}
 		if g.index(term.expr) < 0 {
 			g.keys = append(g.keys, term.item)
 		}

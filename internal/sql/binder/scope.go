@@ -3,6 +3,7 @@ package binder
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -103,6 +104,8 @@ func (b *Binder) resolve(s *scope, n *parser.Name) (plan.Expr, string) {
 				if e, name, ok := b.fields(plan.Col(c.Column), c.Name, n.Parts[qualifiers+1:]); ok {
 					return e, name
 				}
+			} else if e, ok := b.impliedWindowTime(n, columns, n.Parts[qualifiers:]); ok {
+				return e, "window_time"
 			} else if qualifiers == 1 && b.findColumn(n, level.columns, n.Parts[0]) == nil {
 				b.noColumn(n, &scope{columns: columns, tables: level.tables}) // the table hides outer tables with its name
 			}
@@ -125,6 +128,22 @@ func (b *Binder) resolve(s *scope, n *parser.Name) (plan.Expr, string) {
 	b.noColumn(n, s)
 	return plan.Expr{}, ""
 }
+
+// impliedWindowTime resolves Flink's window_time, which accompanies each window_end but is not a
+// column.
+func (b *Binder) impliedWindowTime(at node, columns []Output, name []plan.Identifier) (e plan.Expr, ok bool) {
+	if len(name) != 1 || (parser.Ident{Identifier: name[0]}).Normalized() != "window_time" {
+		return e, false
+	}
+	end := b.findColumn(at, columns, plan.Identifier{Name: "window_end"})
+	if end == nil || !slices.Contains(b.windowEnds, end.Column) {
+		return e, false
+	}
+	return windowTime(end.Column), true
+}
+
+// windowTime returns the last millisecond of a window.
+func windowTime(end string) plan.Expr { return plan.Col(end).Sub(time.Millisecond) }
 
 // fields selects nested fields. It returns false if e has none.
 func (b *Binder) fields(e plan.Expr, name string, path []plan.Identifier) (plan.Expr, string, bool) {

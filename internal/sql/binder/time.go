@@ -34,8 +34,10 @@ func windowedTable(of *scope, w *algebra.TimeWindow) (t table) {
 	if of.tables != nil {
 		t.name = of.tables[0].name
 	}
+	hadWindows := slices.ContainsFunc(of.columns, func(c Output) bool { return c.Name == "window_end" })
 	t.columns = slices.DeleteFunc(slices.Clone(of.columns), func(c Output) bool {
-		return c.Name == "window_start" || c.Name == "window_end"
+		isOlderTime := c.Name == "window_time" && (hadWindows || c.Column == w.Time)
+		return c.Name == "window_start" || c.Name == "window_end" || isOlderTime
 	})
 	t.columns = append(t.columns,
 		Output{Name: "window_start", Column: w.Start}, Output{Name: "window_end", Column: w.End})
@@ -103,6 +105,7 @@ func (k *block) assignWindows(at node, function string, args []parser.Expr, part
 	}
 	w := &algebra.TimeWindow{WindowSpec: k.windowLengths(function, args[1:]), Time: k.column(at, "time", t)}
 	w.Start, w.End = k.New("start", k.Type(w.Time)), k.New("end", k.Type(w.Time))
+	k.windowEnds = append(k.windowEnds, w.End)
 	n := &algebra.Node{Op: algebra.TimeWindowOp, Window: w}
 	for _, e := range partition {
 		n.Keys = append(n.Keys, k.column(at, "partition", e))
@@ -138,12 +141,18 @@ func (k *block) groupWindow(groupBy []parser.Expr) []parser.Expr {
 // windowBound binds a function such as tumble_start, or returns false for any other.
 func (k *block) windowBound(c *parser.Call) (e plan.Expr, ok bool) {
 	function, which, _ := strings.Cut(c.Name, "_")
-	if timeWindows[function].kind == "" || (which != "start" && which != "end") {
+	if timeWindows[function].kind == "" || !slices.Contains([]string{"start", "end", "rowtime", "proctime"}, which) {
 		return e, false
 	}
 	g := k.groupedBy
 	if g.function != function || !slices.EqualFunc(g.args, k.exprs(c.Args), algebra.Equal) {
 		k.fail(c, sqlstate.GroupingError, "%s needs %s with the same arguments in GROUP BY", c.Name, function)
+	}
+	switch which {
+	case "rowtime":
+		return windowTime(g.End), true
+	case "proctime":
+		return k.procTime(), true
 	}
 	return plan.Col(map[string]string{"start": g.Start, "end": g.End}[which]), true
 }

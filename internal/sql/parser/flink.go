@@ -24,6 +24,12 @@ var (
 
 // dateFormat translates date_format, which takes one of Java's date patterns, to format_time.
 func dateFormat(t, pattern plan.Expr) (plan.Expr, error) {
+	strftime, err := Strftime(pattern)
+	return plan.Call("format_time", t, strftime), err
+}
+
+// Strftime translates a string literal with one of Java's date patterns to a format of strftime.
+func Strftime(pattern plan.Expr) (string, error) {
 	java, err := literal(pattern)
 	strftime := javaToken.ReplaceAllStringFunc(java, func(token string) string {
 		switch {
@@ -34,5 +40,21 @@ func dateFormat(t, pattern plan.Expr) (plan.Expr, error) {
 		}
 		return strings.ReplaceAll(strings.Trim(token, "'"), "%", "%%")
 	})
-	return plan.Call("format_time", t, strftime), err
+	return strftime, err
+}
+
+// statementSet parses the rest of a statement set. A job runs all its INSERT statements together
+// anyway, so the set stands for its members.
+func (p *parser) statementSet() (inserts []Statement) {
+	for !p.take("end") {
+		if p.take(";") {
+			continue
+		}
+		if !p.sees("insert") {
+			p.expected(`"insert", or the "end" of the statement set`)
+		}
+		inserts = append(inserts, p.statement())
+		p.expect(";")
+	}
+	return inserts
 }

@@ -119,7 +119,9 @@ func (p *parser) sessionStatement() Statement {
 		s.Statement = p.statement()
 		return s
 	case "execute":
-		p.refuse("statement", "EXECUTE STATEMENT SET")
+		if p.take("statement", "set") {
+			p.expected(`"begin"`)
+		}
 		s := &Execute{Name: p.ident().Normalized()}
 		if p.take("(") {
 			p.until(")", func() { s.Args = append(s.Args, p.expr()) })

@@ -29,11 +29,16 @@ func ParseScriptWithin(limit Limit, source string) (all []Statement, err error) 
 		if p.take(";") {
 			continue
 		}
-		s := p.statement()
+		var next []Statement
+		if p.takeAny("begin statement set", "execute statement set begin") != "" {
+			next = p.statementSet()
+		} else {
+			next = []Statement{p.statement()}
+		}
 		if !p.sees(";") && p.peek(0).kind != end {
 			p.expected(`";" or the end of the statement`)
 		}
-		all = append(all, s)
+		all = append(all, next...)
 	}
 	return all, scanErr
 }
