@@ -156,6 +156,8 @@ func (m *merger) incompatibility(p *merged, n *plan.Node) string {
 		return ""
 	case n.Process != nil: // each of its tables is kept or dropped on its own
 		return ""
+	case n.EmitsEarly() != s.EmitsEarly(): // the state does not record which results have been emitted
+		return "emit has changed, so the rows of its open windows would be lost or repeated"
 	case n.View != nil && !slices.Equal(n.View.Columns, s.View.Columns):
 		return "it would store other columns"
 	case n.Normalize != nil && p.extended[n.Normalize.Source] != nil && (!m.canExtend(s) || m.emptiesColumn(p, n)):

@@ -47,6 +47,11 @@ func (n *Node) WatermarkInputs() []int {
 	return n.Inputs
 }
 
+// EmitsEarly reports whether n emits results that its watermark has not made final yet, and forgets them once it has.
+func (n *Node) EmitsEarly() bool {
+	return (n.Window != nil && n.Window.Early) || (n.Join != nil && n.Join.Early) || n.ClosesAt != ""
+}
+
 // JoinsCurrentRows reports whether n is a join with JoinSpec.Current.
 func (n *Node) JoinsCurrentRows() bool { return n.Join != nil && n.Join.Current }
 

@@ -8,6 +8,8 @@ type RecallSpec struct {
 	// Time and Position are as in ArrivalSpec. Together they identify a change.
 	Time     string `json:"time"`
 	Position string `json:"position"`
+	// Rows bounds the number of rows that are present at any one time. Their changes, which are the input, have no bound.
+	Rows Bound `json:"rows"`
 }
 
 func (s RecallSpec) describe(n *Node) { n.Kind, n.Recall = KindRecall, &s }

@@ -23,8 +23,10 @@ type Retention struct {
 	Rows  string `json:"rows"` // such as "one result for each key"
 	Bound Bound  `json:"bound"`
 	// Expirable is set if the rows are Unbounded, and Node.TTL would bound them.
-	Expirable bool   `json:"expirable,omitzero"`
-	Note      string `json:"note,omitzero"` // such as the size of a row
+	Expirable bool `json:"expirable,omitzero"`
+	// HasDeadline is set if the key bounds the event time, so that the watermark could close each group.
+	HasDeadline bool   `json:"has_deadline,omitzero"`
+	Note        string `json:"note,omitzero"` // such as the size of a row
 }
 
 func (r Retention) String() string {
@@ -127,6 +129,8 @@ func (n *Node) Clause() string {
 		return "the join"
 	case KindAsOf:
 		return "the as-of join"
+	case KindRecall:
+		return "the lookup"
 	case KindDuring:
 		return "now()"
 	case KindMemo:
@@ -140,13 +144,10 @@ func (n *Node) Clause() string {
 // groupedPeriod returns a unit such as "day" if n groups rows with event times by the start of such
 // periods, and otherwise "".
 func (p *Plan) groupedPeriod(n *Node) string {
-	if n.Aggregate == nil {
+	if n.Aggregate == nil || !n.Keeps[0].HasDeadline {
 		return ""
 	}
 	keyBy := p.Nodes[n.Inputs[0]]
-	if !keyBy.Timed || keyBy.Changelog {
-		return ""
-	}
 	for _, column := range keyBy.Key {
 		e := p.definition(keyBy, column)
 		if e.Op == OpCast && e.Type == "date32" {

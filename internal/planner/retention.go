@@ -51,13 +51,16 @@ func (n *Node) inheritForgetting(in []operator.RowType) error {
 		return nil
 	}
 	spec, rows := n.Spec, in[i]
+	if spec.Filter != nil && !isSubset(spec.Filter.Columns(), rows.UpsertKey) {
+		n.Out.UpsertKey = nil // it may drop the row that would replace the old one
+	}
 	isKeyed := spec.Changes != nil && spec.Changes.Key != nil
 	problem := fmt.Sprintf("with state_ttl, %s forgets keys without retracting their rows, so ", rows.Forgets)
 	switch {
 	case (spec.View != nil || isKeyed) && !rows.HasUpsertKey(rows.Key):
 		return errors.New(problem + "the row of a key that returns must replace the old one. That needs one row for " +
-			"each key, and that key among the columns of a view, or as the key of a table. Write the changes to a " +
-			"table with changes = true, " + ttlRemedy)
+			"each key, no condition on its other columns, and that key among the columns of a view, or as the key of a " +
+			"table. Write the changes to a table with changes = true, " + ttlRemedy)
 	case spec.View != nil && spec.View.History > 0:
 		return errors.New(problem + "the history would lack their deletion: remove the option history, " + ttlRemedy)
 	case spec.Changes != nil: // it has no further use for the key
@@ -71,4 +74,13 @@ func (n *Node) inheritForgetting(in []operator.RowType) error {
 			problem, spec.Clause(), ttlRemedy)
 	}
 	return nil
+}
+
+func isSubset(columns, of []string) bool {
+	for _, column := range columns {
+		if !slices.Contains(of, column) {
+			return false
+		}
+	}
+	return true
 }

@@ -61,6 +61,11 @@ func (n *Node) setOutput(in []operator.RowType) error {
 		return mistake(spec, err)
 	}
 	n.Out.DropUnfoundedTraits()
+	n.Out.IsStalled = n.Out.Delay == base.EndOfTime
+	for i, t := range in {
+		isLookedUp := i > 0 && spec.JoinsCurrentRows()
+		n.Out.IsStalled = n.Out.IsStalled || (t.IsStalled && !isLookedUp)
+	}
 	n.inheritExtent(in)
 	if err := n.inheritForgetting(in); err != nil {
 		return mistake(spec, err)

@@ -57,6 +57,22 @@ func (c *compiler) needsFinalRows(q *result, t *algebra.Table) bool {
 	return c.TypeOf(v.computed).EventTime.Settles || (q.mustAppend && v.readsTime)
 }
 
+// checkReplacedRows refuses a result that would keep both rows of a key that a view has forgotten. The view replaces the
+// old row, but its readers get only the new one.
+func (c *compiler) checkReplacedRows(q *result) error {
+	for _, s := range q.Scans {
+		v := c.viewTables[q.tables[s.Table]]
+		if v == nil || c.TypeOf(v.computed).Forgets == "" {
+			continue
+		}
+		if s.LookedUp || (q.mayStartOver && c.TypeOf(q.root).Forgets == "") {
+			return fmt.Errorf("with state_ttl, the view %q forgets keys without retracting their rows, so this query would "+
+				"count a key twice if it returns: compute that when you read the view, or give the view state_ttl = 'off'", v.name)
+		}
+	}
+	return nil
+}
+
 // sorted applies the ORDER BY of an INSERT. With LIMIT or DISTINCT ON, that clause selects the rows instead.
 func sorted(r binder.Relation, q *parser.Query) binder.Relation {
 	body, _ := q.Body.(*parser.Select)

@@ -52,6 +52,9 @@ func (c *compiler) build(q *result, outputs []plan.Output) (_ *plan.Node, err er
 	} else {
 		err = c.copyNodes(q)
 	}
+	if err == nil {
+		err = c.checkReplacedRows(q)
+	}
 	if err != nil {
 		return nil, err
 	}

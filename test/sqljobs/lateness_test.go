@@ -10,6 +10,7 @@ func TestLatenessAppliesToTheWholeQuery(t *testing.T) {
 	for name, from := range map[string]string{
 		"distinct": "tumble((select distinct * from events)" + windows,
 		"first":    "tumble((select distinct on (id) * from events order by id, at)" + windows,
+		"arrival":  "tumble((select distinct on (id) * from events order by id, proctime())" + windows,
 		"join":     "tumble(events" + windows + " join generate_series(1, 100) v (id) using (id)",
 	} {
 		t.Run(name, func(t *testing.T) {

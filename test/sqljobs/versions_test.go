@@ -166,7 +166,7 @@ func TestChangesOfATable(t *testing.T) {
 		priceDeletion(1)+priceDeletion(7)+priceEvent(90, 0, 0))
 	play(t, script)
 	expect(t, "log", "_change m k was price", "delete,3,1,20,20 insert,1,1,0,10 insert,3,2,0,5 update,1,1,10,20 update,2,1,20,20")
-	expect(t, "busy", "n", "5")
+	expect(t, "busy", "n", "1 5")
 }
 
 // Each sale records the price that Postgres had when it was inserted.

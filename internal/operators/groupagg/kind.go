@@ -35,7 +35,9 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 		out.Unique = nil
 	}
 	if !n.Aggregate.Global && !rows.OneKey {
-		out.KeepByKey(n, rows, plan.Retention{Rows: "one result for each key", Bound: rows.Size()})
+		kept := plan.Retention{Rows: "one result for each key", Bound: rows.Size()}
+		_, kept.HasDeadline = rows.EventTime.DeadlineOf(rows.Key...)
+		out.KeepByKey(n, rows, kept)
 		return out, nil
 	}
 	out.Extent, out.Keeps = plan.BoundedByEnd, []plan.Retention{{Rows: "one result", Bound: plan.BoundedByEnd}}

@@ -25,7 +25,9 @@ func (RecallKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, e
 	reads := slices.Concat(in[0].Key, []string{n.Recall.Change, n.Recall.Time, n.Recall.Position})
 	out := operator.RowType{Columns: in[0].Columns, Reads: [][]string{reads}, Passes: true}
 	out.Changelog = true
-	out.Keeps = []plan.Retention{in[0].Retention("the current results of the lookup, to retract them")}
+	kept := in[0].Retention("the current results of the lookup, to retract them")
+	kept.Bound = n.Recall.Rows
+	out.Keeps, out.Extent = []plan.Retention{kept}, n.Recall.Rows
 	return out, in[0].AppendOnly()
 }
 

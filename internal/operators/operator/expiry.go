@@ -60,7 +60,7 @@ const clockSteps = 16
 func TTLClock(in []RowType) plan.TimeDomain {
 	clock := plan.ByProcessingTime
 	for _, t := range in {
-		if t.Timed {
+		if t.Timed && !t.IsStalled {
 			clock = plan.ByEventTime
 		} else if t.Size() != plan.BoundedByEnd { // it would hold the watermark back forever
 			return plan.ByProcessingTime

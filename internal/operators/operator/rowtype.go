@@ -34,6 +34,8 @@ type RowType struct {
 	// base.Time.Delayed. Checkpoints record watermarks only at shuffles, so an operator with a delay
 	// must clear Partitioning. The next stateful operator then begins a new stage.
 	Delay base.Time
+	// IsStalled is set if the watermark stands still until the input ends, because of an unlimited Delay here or upstream.
+	IsStalled bool
 
 	// Keeps describes the operator's state. Bind must set it if there is any.
 	Keeps       []plan.Retention

@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 )
 
 // New returns a binder for a statement in the given text.
@@ -59,6 +60,10 @@ func (b *Binder) Computed(t *algebra.Table, columns []plan.Expr,
 			return e, false
 		}
 		i := slices.Index(from.node.Columns(), e.Column)
+		if e.Column == algebra.Now {
+			b.fail(tree, sqlstate.Unsupported, "a computed column cannot follow the clock: for the time at which a row "+
+				"arrives, write AS proctime()")
+		}
 		if i < 0 {
 			b.unsupported(tree, "a subquery or a set-returning function in a computed column")
 		}

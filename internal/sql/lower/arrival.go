@@ -65,3 +65,18 @@ func ordersByArrival(in Stream, n *algebra.Node) bool {
 	isOffset := func(b plan.FrameBound) bool { return b != plan.FrameBound{} && !b.Unbounded }
 	return !n.Frame.Range || (!isOffset(n.Frame.Start) && !isOffset(n.Frame.End))
 }
+
+// firstArrivalsWithLateness lowers a top-N that keeps the first arrival of each key, for windows with a lateness. The
+// shuffle that delays the watermark would mix up the arrivals, so it must follow. Such a top-N drops no late row.
+func (l *lowering) firstArrivalsWithLateness(n *algebra.Node, d demand) (_ Stream, ok bool) {
+	if d.lateness == 0 {
+		return Stream{}, false
+	}
+	prompt := demand{Timing: d.Timing}
+	in := l.input(n, 0, prompt)
+	_, closes := deadlineOf(in, n.Keys, d)
+	if closes || !keepsFirstArrival(in, n) || l.Builder.IsShuffled(in.node) || !in.rowType().Timed {
+		return in, false
+	}
+	return l.top(in, n, prompt).Then(plan.RetimeSpec{Delay: d.lateness}), true
+}

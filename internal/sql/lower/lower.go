@@ -175,6 +175,10 @@ func (l *lowering) node(n *algebra.Node, d demand) Stream {
 		return l.aggregate(n, d)
 	case algebra.UnionOp:
 		return l.union(n, d)
+	case algebra.TopOp:
+		if first, ok := l.firstArrivalsWithLateness(n, d); ok {
+			return first
+		}
 	}
 	in := l.input(n, 0, d)
 	switch n.Op {

@@ -39,13 +39,12 @@ func followsTime(in Stream, n *algebra.Node, d demand) bool {
 func (l *lowering) top(in Stream, n *algebra.Node, d demand) Stream {
 	deadline, closes := deadlineOf(in, n.Keys, d)
 	keepsOne := n.Limit == 1 && !n.Ties && n.Position == "" && !n.Greatest
+	keepsAny := keepsOne && len(n.Order) == 0
 	switch {
 	case closes:
 		// Its state is bounded, which that of the next cases is not.
-	case keepsFirstArrival(in, n):
+	case keepsFirstArrival(in, n), keepsAny && d.Final && !in.rowType().Changelog:
 		return l.keyBy(in, n.Keys).Then(named(l.name("first"), plan.TopSpec{N: 1, ByArrival: true}))
-	case keepsOne && d.Final && len(n.Order) == 0 && !in.rowType().Changelog: // any row will do
-		return l.keyBy(in, n.Keys).Then(named(l.name("first"), plan.TopSpec{N: 1}))
 	case keepsOne && len(n.Order) == 1 && followsTime(in, n, d):
 		return l.keyBy(l.withEventTime(in, n.Order[0].Column), n.Keys).Then(named(l.name("first"), plan.TopSpec{N: 1}))
 	case followsTime(in, n, d):

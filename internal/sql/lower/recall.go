@@ -1,6 +1,7 @@
 package lower
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/types"
@@ -15,13 +16,19 @@ import (
 //	changes -> arrival -> left lookup -> key-by(the row) -> recall -> drop the padding of an inner join
 func (l *lowering) lookupFromChanges(n *algebra.Node, d demand) Stream {
 	left, right := n.Inputs[0], n.Inputs[1]
+	in := l.input(n, 0, d)
+	if clause := in.rowType().Forgets; clause != "" {
+		return in.failing(fmt.Errorf("with state_ttl, %s forgets keys without retracting their rows, so the lookup would keep "+
+			"the old row of a key that returns: join before it, or turn the TTL off with state_ttl = 'off'", clause))
+	}
 	recall := plan.RecallSpec{
+		Rows:     in.rowType().Size(),
 		Change:   l.Columns.New("change", types.String),
 		Time:     l.Columns.New("arrived", types.TimestampTZ),
 		Position: l.Columns.New("arrival", types.Int64),
 	}
 	changes := left.Extend(algebra.Refs([]string{recall.Change, recall.Time, recall.Position})...)
-	l.given[changes] = l.input(n, 0, d).Select(l.atLeastOne(algebra.Refs(left.Columns()))...).
+	l.given[changes] = in.Select(l.atLeastOne(algebra.Refs(left.Columns()))...).
 		Then(plan.ChangesSpec{Op: recall.Change}, plan.ArrivalSpec{Time: recall.Time, Position: recall.Position})
 
 	var found string // a column that is null only in the padding

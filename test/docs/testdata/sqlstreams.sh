@@ -110,3 +110,15 @@ changes() {
 		1
 	END
 }
+
+gaps() {
+	printf 'sensor,at,level\na,2026-03-01 09:10:00,4\na,2026-03-01 11:20:00,6\n' >readings.csv
+	take >shop.sql
+	run shop.sql
+	expect query 'select n, peak from shop.chart order by window_start' <<-'END'
+		n,peak
+		1,4
+		0,4
+		1,6
+	END
+}
