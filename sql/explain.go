@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"strings"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -21,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
+	"github.com/sabot-stream/sabot/internal/sql/lower"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
 	"github.com/sabot-stream/sabot/internal/sql/pgtypes"
 	"github.com/sabot-stream/sabot/internal/sql/published"
@@ -30,7 +30,7 @@ import (
 func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) error {
 	q, _ := e.Statement.(*parser.Query)
 	view, env := false, binder.Env{Parameters: x.Parameters}
-	var ttl time.Duration
+	var lowered lower.Query // has only the options of the statement
 	switch s := e.Statement.(type) {
 	case *parser.CreateView:
 		options, err := declared.OptionsOfView(x.Source, s)
@@ -39,9 +39,10 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 		}
 		q, view = s.Query, s.Materialized
 		env.ClockStep, env.MaxDepth = options.Clock, options.MaxDepth
-		ttl = *cmp.Or(options.StateTTL, &ttl)
+		lowered.TTL = *cmp.Or(options.StateTTL, &lowered.TTL)
+		lowered.Timing = algebra.TimingOf(options.Emit == declared.EmitFinal, lowered.TTL > 0)
 	case *parser.Insert:
-		q = s.Query
+		q, lowered.Timing = s.Query, algebra.TimingOf(true, false)
 	}
 	if q == nil {
 		return x.errorAt(e.Statement, sqlstate.Unsupported, "EXPLAIN takes a query, CREATE VIEW or INSERT")
@@ -62,10 +63,12 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 		return problem(sqlstate.InsufficientPrivilege, "permission denied: the plan would show the variables from which "+
 			"the table %q computes its columns", x.secretTable)
 	}
-	root := b.Optimize(r.Node, r.Columns(), x.optimizations())
+	options := x.optimizations()
+	options.Timing = lowered.Timing
+	lowered.Root = b.Optimize(r.Node, r.Columns(), options)
 	described := explanation{NodeType: "Result"}
 	if e.Costs {
-		described.estimate = estimateOf(root, columnsOf(b, r))
+		described.estimate = estimateOf(lowered.Root, columnsOf(b, r))
 	}
 	steps := changesTo(&resultSink{})
 	if view {
@@ -73,7 +76,7 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 	}
 	builder := planner.NewBuilder(catalog.describeSource)
 	builder.Limit = func(bytes int64) error { return x.memory.Check(ctx, bytes) }
-	if err := x.lower(builder, b, root, ttl, steps); err != nil {
+	if err := x.lower(builder, b, lowered, steps); err != nil {
 		return err
 	}
 	graph, err := builder.Graph(queryName)

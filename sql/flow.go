@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -26,7 +25,8 @@ func (x *execution) open(ctx context.Context, b *binder.Binder, r binder.Relatio
 	selected = append(selected, algebra.Refs(slices.Compact(slices.Sorted(slices.Values(sink.columns))))...)
 	flow, err := inline.Open(ctx, queryName, x.db.opt.Now, func(builder *planner.Builder) error {
 		builder.Bounded = bounded
-		return x.lower(builder, b, root, 0, append([]plan.Spec{plan.ProjectSpec{Columns: selected}}, changesTo(sink)...))
+		steps := append([]plan.Spec{plan.ProjectSpec{Columns: selected}}, changesTo(sink)...)
+		return x.lower(builder, b, lower.Query{Root: root}, steps)
 	})
 	if err != nil {
 		return nil, err
@@ -44,11 +44,11 @@ func changesTo(sink *resultSink) []plan.Spec {
 }
 
 // lower adds the operators of an optimized query to a builder, and then some more steps.
-func (x *execution) lower(builder *planner.Builder, b *binder.Binder, root *algebra.Node, ttl time.Duration,
-	steps []plan.Spec) error {
+func (x *execution) lower(builder *planner.Builder, b *binder.Binder, q lower.Query, steps []plan.Spec) error {
 	defer builder.Enter(planner.Scope{Prefix: queryName, Label: queryName, At: cmp.Or(x.File, queryName)})()
 	target := lower.Target{Builder: builder, Function: x.db.functions.InPlan, Admit: x.admission()}
-	lowered := target.Lower(lower.Query{Columns: b.Columns, Root: root, Prefix: queryName, TTL: ttl})
+	q.Columns, q.Prefix = b.Columns, queryName
+	lowered := target.Lower(q)
 	if _, err := lowered.Rows.Then(steps...).Node(); err != nil {
 		return err
 	}

@@ -38,6 +38,10 @@ func (f AggFunc) IsNavigation() bool {
 type OverSpec struct {
 	By []Order `json:"by,omitempty"` // as in TopSpec
 
+	// ByArrival orders append-only rows by their arrival, and emits them without waiting for the watermark. It excludes
+	// By, frames in units of time, and functions of a whole partition. The result has no event time.
+	ByArrival bool `json:"by_arrival,omitzero"`
+
 	// At most one of these three is set; see WindowFrame.
 	Rows  int           `json:"rows,omitempty"`  // short for ROWS Rows PRECEDING
 	Range time.Duration `json:"range,omitempty"` // short for RANGE Range PRECEDING
@@ -137,8 +141,10 @@ const KindMatch NodeKind = "match"
 // MatchSpec describes row pattern recognition, which is MATCH_RECOGNIZE in SQL:2016. The result has
 // one row for each match, with the key and the measures. Column names must be spelled exactly.
 type MatchSpec struct {
-	By      []Order `json:"by,omitempty"` // empty: by event time
-	Pattern Pattern `json:"pattern"`
+	By []Order `json:"by,omitempty"` // empty: by event time
+	// ByArrival is as in OverSpec. It excludes By and Within.
+	ByArrival bool    `json:"by_arrival,omitzero"`
+	Pattern   Pattern `json:"pattern"`
 	// Within admits only rows that are less than this after the first row of the match. It measures
 	// the first sort column, which must be an ascending timestamp. If it is 0, there is no limit.
 	Within       time.Duration `json:"within,omitempty"`

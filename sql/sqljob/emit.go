@@ -30,9 +30,7 @@ func emissionOf(emit declared.Emit, holdsRows, onlyAppends bool) emission {
 }
 
 // timing returns what a statement asks of its operators.
-func (q *query) timing() algebra.Timing {
-	return algebra.Timing{Final: q.isFinal, UsesTime: q.isFinal || q.ttl() > 0}
-}
+func (q *query) timing() algebra.Timing { return algebra.TimingOf(q.isFinal, q.ttl() > 0) }
 
 // readsTime reports whether a statement has windows, or reads a table with a watermark, also through views.
 func (c *compiler) readsTime(q *query) bool {

@@ -121,6 +121,9 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 	if err != nil {
 		return nil, err
 	}
+	if p.ByArrival {
+		return newArriving(m, n.Spec.Name, lane), nil
+	}
 	if p.streams {
 		return newStreaming(m, n.Spec.Name, lane), nil
 	}
@@ -149,5 +152,5 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 // UsesEventTime implements operator.TimeDependent.
 func (Kind) UsesEventTime(n *operator.Node) bool {
 	p, err := newProgram(n.Spec.Match, n.In[0], nil)
-	return err != nil || p.streams || p.within > 0 || n.Spec.Match.By == nil
+	return err != nil || (!p.ByArrival && (p.streams || p.within > 0 || p.By == nil))
 }

@@ -85,6 +85,9 @@ type expression struct {
 }
 
 func newProgram(spec *plan.MatchSpec, in operator.RowType, limit kernel.Limit) (p *program, err error) {
+	if spec.ByArrival {
+		in = in.ByArrival()
+	}
 	p = &program{MatchSpec: spec, in: in, limit: limit, within: base.Time(spec.Within.Microseconds()), timeField: -1}
 	if p.Automaton, err = Compile(spec.Pattern); err != nil {
 		return nil, err

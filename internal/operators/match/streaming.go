@@ -137,7 +137,9 @@ func (s *streaming) admit(slot uint32, at base.Time) bool {
 // schedule makes a key fire once the watermark has passed a time.
 func (s *streaming) schedule(slot uint32, at base.Time) {
 	*s.counter(slot, dueCounter) = int64(at)
-	s.timers.Set(timers.Timer{At: at, Slot: slot})
+	if !s.ByArrival || at == base.EndOfTime { // see arriving
+		s.timers.Set(timers.Timer{At: at, Slot: slot})
+	}
 }
 
 // Watermark implements Operator. It fires the due keys in groups that fit into memory.

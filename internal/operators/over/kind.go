@@ -58,6 +58,10 @@ func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) 
 		out.Changelog = true
 		return out, nil
 	}
+	if spec.ByArrival {
+		out.ProcTime = rows.ProcTime
+		return out, nil
+	}
 	out.Timed, out.LateRows = true, &rows
 	out.Time, out.TimeKeys, out.TimeOrder, out.TimeField = rows.Time, rows.TimeKeys, rows.TimeOrder, rows.TimeField
 	out.ProcTime = rows.ProcTime
@@ -209,6 +213,9 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 	for _, g := range e.aggregates {
 		g.list.LimitFilters(lane.Limit)
 	}
+	if w.ByArrival {
+		return newArriving(e, n.Spec.Name, lane), nil
+	}
 	if w.AppendOnly {
 		return newStreaming(e, n.Spec.Name, lane), nil
 	}
@@ -248,6 +255,9 @@ func (Kind) CanScan(n *plan.Node) bool { return n.Changelog }
 
 // UsesEventTime implements operator.TimeDependent.
 func (Kind) UsesEventTime(n *operator.Node) bool {
+	if n.Spec.Over.ByArrival {
+		return false
+	}
 	w, err := newWindow(n.Spec.Over, n.In[0])
 	if err != nil || w.AppendOnly || (w.By == nil && !w.isTotal()) {
 		return true

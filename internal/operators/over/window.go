@@ -38,6 +38,9 @@ type window struct {
 }
 
 func newWindow(spec *plan.OverSpec, in operator.RowType) (*window, error) {
+	if spec.ByArrival {
+		in = in.ByArrival()
+	}
 	w, frame := &window{OverSpec: spec, in: in}, spec.WindowFrame()
 	for _, o := range spec.By {
 		if err := aggfunc.CheckOrderable(in, o.Column); err != nil {
@@ -70,6 +73,9 @@ func newWindow(spec *plan.OverSpec, in operator.RowType) (*window, error) {
 	}
 	if w.running {
 		w.head = w.nth
+	}
+	if spec.ByArrival && !w.streams() {
+		return nil, errors.New("only append-only rows have an order of arrival, and only for frames that end")
 	}
 	if spec.Lookahead > 0 && !w.streams() {
 		return nil, errors.New("lookahead needs append-only output in event time, but this operator emits a " +

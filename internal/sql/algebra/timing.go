@@ -18,6 +18,11 @@ type Timing struct {
 	UsesTime bool
 }
 
+// TimingOf returns the timing of a statement with or without emit = 'final' and state_ttl.
+func TimingOf(isFinal, hasTTL bool) Timing {
+	return Timing{Final: isFinal, UsesTime: isFinal || hasTTL}
+}
+
 // OfInput returns the timing of an input of n, given the timing of n.
 func (t Timing) OfInput(n *Node, input int) Timing {
 	switch n.Op {
@@ -143,9 +148,13 @@ func (n *Node) LooksAhead() bool {
 func (n *Node) LooksBack() bool {
 	measuresValues := n.Frame.Range && (n.Frame.Start.Number != "" || n.Frame.Start.SortColumn > 0)
 	endsAtCurrentRow := n.Frame.End == plan.FrameBound{} && !measuresValues
-	looksAhead := func(a plan.Agg) bool {
-		return slices.Contains([]plan.AggFunc{plan.LeadFunc, plan.NtileFunc, plan.PercentRankFunc,
-			plan.CumeDistFunc}, a.Func)
+	return endsAtCurrentRow && !n.LooksAhead() && !n.ReadsWholePartition()
+}
+
+// ReadsWholePartition reports whether the window functions of n may need all later rows.
+func (n *Node) ReadsWholePartition() bool {
+	countsAllRows := func(a plan.Agg) bool {
+		return a.Func == plan.NtileFunc || a.Func == plan.PercentRankFunc || a.Func == plan.CumeDistFunc
 	}
-	return endsAtCurrentRow && !slices.ContainsFunc(n.Aggs, looksAhead)
+	return n.Frame.End.Unbounded || slices.ContainsFunc(n.Aggs, countsAllRows)
 }

@@ -39,6 +39,8 @@ func (r *Rows) History(kind plan.HistoryKind, source connectors.SourceCapabiliti
 	h.Options.History = kind
 	if hasCommitTimes && (kind == plan.Changes || !hasWatermark) {
 		h.Options.TimeSpec = plan.TimeSpec{TimeCol: changecodec.TimeColumn, MaxFuture: plan.DefaultMaxFuture}
+		// Heartbeats advance the watermark of a quiet table. If it became idle, an event could miss a change in flight.
+		h.Options.Idle = plan.NeverIdle
 	}
 	if hasWatermark || hasCommitTimes {
 		h.EventTime = plan.ChangeTimeColumn

@@ -1,6 +1,7 @@
 package lower
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/types"
@@ -79,4 +80,34 @@ func (l *lowering) firstArrivalsWithLateness(n *algebra.Node, d demand) (_ Strea
 		return in, false
 	}
 	return l.top(in, n, prompt).Then(plan.RetimeSpec{Delay: d.lateness}), true
+}
+
+// followsArrival reports whether an order is that of the arrival of append-only rows.
+func followsArrival(in Stream, order []plan.Order) bool {
+	return len(order) == 1 && !order[0].Descending && endsWithProcTime(in, order) && !in.rowType().Changelog
+}
+
+// streamsByArrival reports whether the window functions of n can emit each row once, in order of arrival.
+func streamsByArrival(in Stream, n *algebra.Node, d demand) bool {
+	hasOffset := func(b plan.FrameBound) bool { return b != plan.FrameBound{} && !b.Unbounded }
+	measuresTime := n.Frame.Range && (hasOffset(n.Frame.Start) || hasOffset(n.Frame.End))
+	return followsArrival(in, n.Order) && !measuresTime && !n.ReadsWholePartition() && (d.Final || !n.LooksAhead())
+}
+
+// checkArrival refuses an order by arrival if rows with equal keys may have taken different lanes, and so may have
+// overtaken each other.
+func checkArrival(in Stream, keys []string, order []plan.Order) Stream {
+	t := in.rowType()
+	if in.shuffles == 0 || t.Changelog || !endsWithProcTime(in, order) {
+		return in
+	}
+	shareLane := in.shuffles == 1 && t.Partitioning != nil
+	for _, equal := range t.Partitioning {
+		shareLane = shareLane && slices.ContainsFunc(equal, func(column string) bool { return slices.Contains(keys, column) })
+	}
+	if shareLane {
+		return in
+	}
+	return in.failing(errors.New("ORDER BY proctime() cannot follow a lookup, a deduplication or OVER with another key, " +
+		"because these mix up the order of arrival: order the rows before that step, or order them by the WATERMARK column"))
 }

@@ -118,7 +118,8 @@ func (l *lowering) readsTime(n *algebra.Node) bool {
 		t := l.Builder.TypeOf(l.Inputs[n.Table.ID])
 		reads = t.Timed || t.ProcTime != nil
 	} else {
-		reads = n.Op == algebra.ArrivalOp || slices.ContainsFunc(n.Inputs, l.readsTime)
+		hasWatermark := n.Op == algebra.ScanOp && n.Table.EventTime != ""
+		reads = hasWatermark || n.Op == algebra.ArrivalOp || slices.ContainsFunc(n.Inputs, l.readsTime)
 	}
 	l.timed[n] = reads
 	return reads
@@ -156,7 +157,7 @@ func (l *lowering) name(kind string) string {
 func (l *lowering) node(n *algebra.Node, d demand) Stream {
 	switch n.Op {
 	case algebra.ScanOp:
-		return l.timedScan(n, d)
+		return l.delayed(l.sharedScan(n), d)
 	case algebra.JoinOp:
 		return l.join(n, d)
 	case algebra.DeltaJoinOp:
@@ -175,6 +176,11 @@ func (l *lowering) node(n *algebra.Node, d demand) Stream {
 		return l.aggregate(n, d)
 	case algebra.UnionOp:
 		return l.union(n, d)
+	case algebra.ArrivalOp:
+		if n.Inputs[0].Op == algebra.ScanOp { // the rows arrive before the shuffle that delays their watermark
+			return l.delayed(l.stamp(l.input(n, 0, demand{Timing: d.Timing}), n), d)
+		}
+		return l.stamp(l.input(n, 0, d), n)
 	case algebra.TopOp:
 		if first, ok := l.firstArrivalsWithLateness(n, d); ok {
 			return first
@@ -191,8 +197,6 @@ func (l *lowering) node(n *algebra.Node, d demand) Stream {
 		return filter(in, n.Exprs)
 	case algebra.TimeWindowOp:
 		return l.expandWindows(in, n)
-	case algebra.ArrivalOp:
-		return l.stamp(in, n)
 	case algebra.DuringOp:
 		return l.keyBy(in, n.Keys).Then(named(l.name("clock"), *n.During))
 	case algebra.TopOp:
@@ -207,9 +211,8 @@ func (l *lowering) node(n *algebra.Node, d demand) Stream {
 	return l.unnest(in, n)
 }
 
-// timedScan returns the rows of a table, with a watermark that allows for the lateness of windows. Delaying it here
-// keeps the operators before these windows from dropping rows that the windows would accept.
-func (l *lowering) timedScan(n *algebra.Node, d demand) Stream {
+// sharedScan returns the operators of a scan, which are the same for all demands.
+func (l *lowering) sharedScan(n *algebra.Node) Stream {
 	rows, ok := l.scans[n]
 	if !ok {
 		rows = l.scan(n)
@@ -217,6 +220,12 @@ func (l *lowering) timedScan(n *algebra.Node, d demand) Stream {
 		rows.usesTime = t.IsWindowed || t.Settles // it is a view of windows
 		l.scans[n] = rows
 	}
+	return rows
+}
+
+// delayed returns the rows of a table with a watermark that allows for the lateness of windows. Delaying it this early
+// keeps the operators before these windows from dropping rows that the windows would accept.
+func (l *lowering) delayed(rows Stream, d demand) Stream {
 	if d.lateness == 0 || len(rows.rowType().EventTime.Columns) == 0 {
 		return rows
 	}

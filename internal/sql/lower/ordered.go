@@ -37,6 +37,7 @@ func followsTime(in Stream, n *algebra.Node, d demand) bool {
 }
 
 func (l *lowering) top(in Stream, n *algebra.Node, d demand) Stream {
+	in = checkArrival(in, n.Keys, n.Order)
 	deadline, closes := deadlineOf(in, n.Keys, d)
 	keepsOne := n.Limit == 1 && !n.Ties && n.Position == "" && !n.Greatest
 	keepsAny := keepsOne && len(n.Order) == 0
@@ -82,8 +83,12 @@ func (l *lowering) firstRows(in Stream, n *algebra.Node, d demand) Stream {
 func (l *lowering) over(in Stream, n *algebra.Node, d demand) Stream {
 	list, name := plan.SplitAggregates(n.Aggs), l.name("over")
 	spec := plan.OverSpec{Frame: new(n.Frame), Aggs: list.Calls}
+	in = checkArrival(in, n.Keys, n.Order)
 	deadline, closes := deadlineOf(in, n.Keys, d)
 	switch {
+	case !closes && streamsByArrival(in, n, d):
+		spec.ByArrival = true
+		return results(l.keyBy(in, n.Keys).Then(named(name, spec)), name, list)
 	case closes && waits(in, d) && aggregatesPartitions(n): // all rows of a partition become peers
 		in, at := l.moveToDeadline(in, deadline)
 		spec.By, spec.Frame = []plan.Order{{Column: at}}, &plan.Frame{Range: true, Exclude: n.Frame.Exclude}
@@ -148,7 +153,11 @@ func (l *lowering) match(in Stream, n *algebra.Node) Stream {
 	if len(keys) == 0 { // errors do not mention this key
 		columns, keys = append(columns, plan.Lit(0).As(plan.GlobalKey)), []string{plan.GlobalKey}
 	}
-	in, _ = l.withArrival(l.project(in, columns), n.Match.By)
+	in = l.project(checkArrival(in, n.Keys, spec.By), columns)
+	if followsArrival(in, spec.By) && spec.Within == 0 {
+		spec.By, spec.ByArrival = nil, true
+	}
+	in, _ = l.withArrival(in, spec.By)
 	matches := in.keyBy(keys...).Then(named(l.name("match"), spec))
 	return l.project(matches, algebra.Refs(n.Columns()))
 }

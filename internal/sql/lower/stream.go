@@ -27,6 +27,8 @@ type Stream struct {
 	err    error
 	// usesTime is set if the rows have passed a construct of event time, which has asked for the watermark.
 	usesTime bool
+	// shuffles counts the KeyBys since the rows got their processing time.
+	shuffles int
 	// cause explains why the rows can change. It is empty if they cannot, or if no clause of the statement is known.
 	cause string
 }
@@ -51,10 +53,15 @@ func (t Target) Add(spec plan.Spec, inputs ...Stream) Stream {
 	n, err := t.add(spec, nodes)
 	out := Stream{target: t, node: n, err: err}
 	for _, in := range inputs {
-		out.usesTime = out.usesTime || in.usesTime
+		out.usesTime, out.shuffles = out.usesTime || in.usesTime, max(out.shuffles, in.shuffles)
 		if out.cause == "" && out.rowType().Changelog {
 			out.cause = in.cause
 		}
+	}
+	if t := out.rowType(); t.ProcTime == nil {
+		out.shuffles = 0
+	} else if n.Kind == plan.KindKeyBy && !t.Local {
+		out.shuffles++
 	}
 	return out
 }
