@@ -94,6 +94,9 @@ func (s Scope) describeRounded(e plan.Expr) (c Column, ok bool) {
 	w.Slide, w.SlideMonths = w.Size, w.SizeMonths
 	start := startOf(w, c.Offset)
 	c.Offset, c.Period = start.Offset, start.Period
+	if w.TimeZone != "" { // where midnight occurs twice, date_trunc returns the second one even for the hour before it
+		c.Offset.Hi += maxClockChange
+	}
 	// A local day, as in at::date outside UTC, ends at a known instant, although its offset is vague.
 	if operand.Func == "timezone" && operand.Args[0].Op == plan.OpLit && s.IsInstant(operand.Args[1]) {
 		instant, _ := s.Describe(operand.Args[1])

@@ -1,15 +1,18 @@
 package sqljobs_test
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/testutil/optest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql/sqljob"
 )
@@ -79,13 +82,29 @@ func writeRound(t *testing.T, r *rand.Rand, table string, round int) {
 	}
 }
 
+// crash runs a job slowly, and kills it in the given phase of its snapshots, unless it has caught up by then.
+func crash(t *testing.T, script string, phase int64) {
+	abort, phases := make(chan struct{}), new(atomic.Int64)
+	options := run.Options{Bucket: "state", Partitions: 2, UntilIdle: true, TakeOver: true, Log: slog.New(slog.DiscardHandler)}
+	options.Rate, options.Checkpoint, options.Abort = 400, 20*time.Millisecond, abort
+	options.OnSnapshot = func(string, time.Duration) {
+		if phases.Add(1) == phase {
+			close(abort)
+		}
+	}
+	if _, err := run.Run(t.Context(), sqljob.Parse("shop.sql", script, nil), options); err != nil && !errors.Is(err, run.ErrAborted) {
+		t.Fatal(err)
+	}
+}
+
 // An early view equals its query after each run. In the end, so do a final view, and a final view of the early one.
 func TestRandomChainsOfTimeOperators(t *testing.T) {
-	for seed := range optest.Seeds(10 * len(links) / 2) {
+	tier.Integration(t)
+	for seed := range optest.Seeds(3 * len(links)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Chdir(t.TempDir())
 			r := rand.New(rand.NewPCG(seed, 67))
-			query, waits := randomChain(r, links[seed*2%uint64(len(links))])
+			query, waits := randomChain(r, links[seed%uint64(len(links))])
 			t.Log(query)
 			var sources, tables string
 			for _, name := range []string{"a", "b"} {
@@ -105,7 +124,11 @@ func TestRandomChainsOfTimeOperators(t *testing.T) {
 				writeRound(t, r, "a", round)
 				writeRound(t, r, "b", round)
 				isLast := round == rounds-1
-				options := run.Options{Bucket: "state", Partitions: 2, UntilIdle: !isLast, Log: slog.New(slog.DiscardHandler)}
+				if seed%2 == 1 {
+					crash(t, script, 1+r.Int64N(12))
+				}
+				options := run.Options{Bucket: "state", Partitions: 2, UntilIdle: !isLast, TakeOver: true,
+					Log: slog.New(slog.DiscardHandler)}
 				if _, err := run.Run(t.Context(), sqljob.Parse("shop.sql", script, nil), options); err != nil {
 					t.Fatal(err)
 				}
