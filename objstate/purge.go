@@ -74,7 +74,7 @@ func (e *Entries) purgeSome(slots []uint32) (more bool) {
 	if !e.t.partial {
 		return false
 	}
-	// The other rows of a sparse table are only in segments. One lookup finds those of small keys.
+	// The other rows of a sparse table are only in segments. One lookup finds the rows of small keys.
 	lookups := make([]LookupKey, len(slots))
 	for i, slot := range slots {
 		lookups[i] = LookupKey{Hash: e.k.Hash(slot), Key: e.k.Key(slot)}
@@ -98,7 +98,7 @@ func (e *Entries) purgeSome(slots []uint32) (more bool) {
 	return false
 }
 
-// sparsePurge stands in for the Part of a sparse table, and deletes rows instead of loading them.
+// sparsePurge replaces the Part of a sparse table, and deletes rows instead of loading them.
 type sparsePurge struct {
 	Part
 	e    *Entries

@@ -351,7 +351,7 @@ func (w *windowPart) shrink(bytes int64) (slots int) {
 	return slots
 }
 
-// dropEmpty drops the tables whose rows are all in segments. Even an empty table takes about 2 kB, and a backfill
+// dropEmpty drops the tables whose rows are all in segments. Even an empty table takes memory, and a backfill
 // keeps the windows of its whole input open.
 func (w *windowPart) dropEmpty() {
 	maps.DeleteFunc(w.open, func(_ base.Time, t *Table) bool {

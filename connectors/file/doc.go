@@ -20,8 +20,8 @@
 // # Event time
 //
 // A split is one unordered unit, so the watermark passes its rows only when it ends. The statistics of a
-// Parquet file let it advance after each row group. What a poll finds appended to a file is a split of
-// its own, so the watermark follows a growing file. A pipe has no end, and is read like a topic.
+// Parquet file let it advance after each row group. The appended lines that a poll finds in a file are a
+// new split, so the watermark follows a growing file. A pipe has no end, and is read like a topic.
 //
 // # Buckets
 //

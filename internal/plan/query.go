@@ -15,7 +15,7 @@ import (
 type Query struct {
 	Name   string `json:"name"` // of the view, the table or the stream
 	IsView bool   `json:"view,omitzero"`
-	// IsRecomputed is set if it computes a view again for queries that need its final rows, or for those of a later
+	// IsRecomputed is set if it computes a view again for queries that need its final rows, or for the queries of a later
 	// revision, which need the event times that the stored rows of the view lack.
 	IsRecomputed bool `json:"recomputed,omitzero"`
 	// IsFinal is set if its windows emit each result once. A view can be recomputed with and without it.
@@ -100,7 +100,7 @@ type Scan struct {
 	Shuffled bool `json:"shuffled,omitzero"`
 	// LookedUp is set if the rows reach only the right inputs of lookups.
 	LookedUp bool `json:"looked_up,omitzero"`
-	// Final is set if the query needs the final rows of the table, and not those of its open windows.
+	// Final is set if the query needs the final rows of the table, and not the rows of its open windows.
 	Final bool `json:"final,omitzero"`
 }
 

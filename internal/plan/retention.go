@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Bound says what limits a number of rows. A greater Bound is a weaker limit.
+// Bound is a kind of limit on a number of rows. A greater Bound is a weaker limit.
 type Bound uint8
 
 // The bounds. The zero value is none of them.

@@ -29,7 +29,7 @@ func emissionOf(emit declared.Emit, holdsRows, onlyAppends bool) emission {
 	}
 }
 
-// timing returns what a statement asks of its operators.
+// timing returns a statement's requirements for its operators.
 func (q *query) timing() algebra.Timing { return algebra.TimingOf(q.isFinal, q.ttl() > 0) }
 
 // readsTime reports whether a statement has windows, or reads a table with a watermark, also through views.

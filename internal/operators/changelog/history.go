@@ -18,10 +18,10 @@ import (
 )
 
 // HistoryKind turns the upserts of a table into an append-only stream; see plan.HistoryKind. Its
-// operator and its state are those of NormalizeKind.
+// operator and its state are the same as for NormalizeKind.
 type HistoryKind struct{ NormalizeKind }
 
-// columnsBeforeTime returns the columns of a table without those of package changecodec.
+// columnsBeforeTime returns the columns of a table without the columns that package changecodec adds.
 func columnsBeforeTime(in operator.RowType) []arrow.Field {
 	return in.Columns.Fields()[:in.Columns.FieldIndices(changecodec.TimeColumn)[0]]
 }
@@ -95,7 +95,7 @@ func (h *historyWriter) begin(b *batch.Batch, row int, op string, stored base.Ti
 	}
 	switch own := base.Time(b.Times[row]); {
 	case h.byCommitTime, own == base.NoTime, h.isDelete && own <= stored:
-		// The columns of a delete are null, or else tell when its row was last written.
+		// The columns of a delete are null, or else show when its row was last written.
 		h.at = max(h.at, stored)
 	default:
 		h.at = own

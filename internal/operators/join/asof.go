@@ -189,7 +189,7 @@ func (a *asOf) Watermark(watermark base.Time, out operator.Collector) error {
 	if err == nil {
 		err = a.inputs[1].table.Advance(watermark, func(slot, e uint32) error {
 			a.keepLatest(slot, e)
-			if watermark != base.EndOfTime { // if the input resumes, the delete tells which rows are late
+			if watermark != base.EndOfTime { // if the input resumes, the delete determines which rows are late
 				a.dropIfDeleted(slot)
 			}
 			return nil

@@ -26,7 +26,7 @@ func (j *joinPlan) applyTTL(i int, ttl time.Duration) {
 	}
 	s := &j.sides[i]
 	s.expiry.ttl = base.Time(ttl.Microseconds())
-	s.existenceOnly = false // the first row of a key would take the later ones with it
+	s.existenceOnly = false // the first row of a key would take the later rows with it
 }
 
 // ttlClock is the time by which a join forgets rows.

@@ -33,7 +33,7 @@ func counterFields() (fields []arrow.Field) {
 	return fields
 }
 
-// withMatches appends the column for search.accepted to those of a table, if a measure needs it.
+// withMatches appends the column for search.accepted to a table's columns, if a measure needs it.
 func (p *program) withMatches(fields []arrow.Field) []arrow.Field {
 	if p.numbered {
 		return append(fields, arrow.Field{Name: "matches", Type: types.Int64})

@@ -15,7 +15,7 @@ type ArrivalClock struct {
 	next base.Time
 }
 
-// NewArrivalClock returns a clock whose times follow those of earlier runs.
+// NewArrivalClock returns a clock whose times follow the times of earlier runs.
 func NewArrivalClock(lane Lane) *ArrivalClock {
 	return &ArrivalClock{now: lane.Now, next: lane.ClosedAt() + 1}
 }

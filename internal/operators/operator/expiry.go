@@ -212,7 +212,7 @@ func (e *KeyExpiry) expire(now base.Time, out Collector) error {
 	}
 }
 
-// forget emits what the operator holds back for some keys, and deletes their state.
+// forget emits the rows that the operator holds back for some keys, and deletes their state.
 func (e *KeyExpiry) forget(hashes []uint64, keys rowkey.Column, lastUse base.Time, out Collector) error {
 	// Keys expire all the time. A flush for each would defeat the buffering of changes.
 	if f, ok := e.op.(Flusher); ok && lastUse >= e.unflushed {

@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// Size returns what bounds the number of rows that are present at any one time.
+// Size returns the bound on the number of rows that are present at any one time.
 func (t RowType) Size() plan.Bound { return cmp.Or(t.Extent, plan.Unbounded) }
 
 // Retention describes state that grows with the rows of t, and has their columns.

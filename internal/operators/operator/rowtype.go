@@ -89,7 +89,7 @@ func (n *Node) ReadsChangelog() bool {
 	return slices.ContainsFunc(n.In, func(in RowType) bool { return in.Changelog })
 }
 
-// DropUnfoundedTraits removes what a kind has copied from the EventTime of its input, but cannot hold for its result.
+// DropUnfoundedTraits removes the traits that a kind has copied from the EventTime of its input, but that its result lacks.
 func (t *RowType) DropUnfoundedTraits() {
 	t.EventTime.Settles = t.EventTime.Settles && t.Changelog
 	if !t.Timed || (t.Changelog && !t.EventTime.Settles) {

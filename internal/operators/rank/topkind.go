@@ -75,7 +75,7 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 	return out, errors.Join(errs...)
 }
 
-// bindRetention describes the state of a node, and what its TTL means for the output.
+// bindRetention describes the state of a node, and the effect of its TTL on the output.
 func bindRetention(n *plan.Node, in operator.RowType, out *operator.RowType) {
 	spec, chosen := n.Top, strategyOf(n.Top, in)
 	kept := in.Retention(fmt.Sprintf("the first %d rows of each key", spec.N))

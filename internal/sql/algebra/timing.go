@@ -10,7 +10,7 @@ import (
 // The functions in this file find out where a query asks for event time. They look only at its text. Whether its rows
 // have an event time, and when they are final, are traits of the typed plan, which package lower consults.
 
-// Timing is what an operator asks of its input.
+// Timing holds an operator's requirements for the time of its input.
 type Timing struct {
 	// Final asks for each row once, when it can no longer change, instead of the rows of open windows.
 	Final bool
@@ -38,7 +38,7 @@ func (t Timing) OfInput(n *Node, input int) Timing {
 	return t
 }
 
-// timingsOf returns what any parent asks of each node. nodes must be in postorder.
+// timingsOf returns the combined requirements of each node's parents. nodes must be in postorder.
 func timingsOf(nodes []*Node, root Timing) map[*Node]Timing {
 	timings := map[*Node]Timing{nodes[len(nodes)-1]: root}
 	for _, n := range slices.Backward(nodes) {

@@ -79,7 +79,7 @@ func (b *Binder) versionsOf(ref *parser.TableRef, right *algebra.Node) (v versio
 	return v, b.undoDeduplication(&v)
 }
 
-// scanVersions replaces the scan of a table by that of its history.
+// scanVersions replaces the scan of a table by a scan of its history.
 func (b *Binder) scanVersions(at node, v *versions) {
 	current := v.Input
 	v.Input = b.Scan(b.history(at, current.Table, plan.Versions))

@@ -7,7 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 )
 
-// causeOfChanges explains why n lets rows change, although those of its inputs cannot. It names the nearest spelling
+// causeOfChanges explains why n lets rows change, although its input rows cannot. It names the nearest spelling
 // whose rows become final, if there is one.
 func (l *lowering) causeOfChanges(n *algebra.Node, d demand) string {
 	switch n.Op {
@@ -38,7 +38,7 @@ func (l *lowering) causeOfChanges(n *algebra.Node, d demand) string {
 	return clause + ". " + remedy
 }
 
-// describe returns what n does to earlier rows, and how to make these final.
+// describe returns n's effect on earlier rows, and a way to make them final.
 func describe(n *algebra.Node) (clause, remedy string) {
 	const period = "window_start of tumble(...), or date_trunc of the WATERMARK column"
 	switch n.Op {

@@ -74,10 +74,10 @@ func (t Target) Lower(q Query) Result {
 	return l.result
 }
 
-// demand is what a parent asks of a node.
+// demand holds a parent's requirements for a node.
 type demand struct {
 	algebra.Timing
-	// lateness is the time by which the watermark must trail that of the tables, for the windows downstream.
+	// lateness is the time by which the watermark must trail the tables' watermark, for the windows downstream.
 	lateness time.Duration
 }
 

@@ -43,7 +43,7 @@ func (l *lowering) top(in Stream, n *algebra.Node, d demand) Stream {
 	keepsAny := keepsOne && len(n.Order) == 0
 	switch {
 	case closes:
-		// Its state is bounded, which that of the next cases is not.
+		// Its state is bounded, unlike the state of the next cases.
 	case keepsFirstArrival(in, n), keepsAny && d.Final && !in.rowType().Changelog:
 		return l.keyBy(in, n.Keys).Then(named(l.name("first"), plan.TopSpec{N: 1, ByArrival: true}))
 	case keepsOne && len(n.Order) == 1 && followsTime(in, n, d):

@@ -30,7 +30,7 @@ func timeEqualities(n *algebra.Node, rows [2]Stream) (all [][2]plan.Expr) {
 type timedInputs struct {
 	rows       [2]Stream
 	equated    [2][]string // these columns, by input
-	conditions []plan.Expr // those of the join, and the equalities of these columns
+	conditions []plan.Expr // the join's conditions, and the equalities of these columns
 }
 
 func (l *lowering) timedInputsOf(n *algebra.Node, rows [2]Stream) timedInputs {
