@@ -50,7 +50,7 @@ const some = 1500
 // suffer runs the job to its end and injects every fault on the way.
 func (c *cluster) suffer(m *miniotest.Server) {
 	c.t.Helper()
-	c.rate = 1000
+	c.rate = 700 // the input must outlast all faults, although the job keeps reading while a slow machine restarts MinIO
 	c.coordinator(0)
 	var w []string
 	for range 3 {

@@ -63,7 +63,9 @@ func (c *compiler) checkReplacedRows(q *result) error {
 		if v == nil || c.TypeOf(v.computed).Forgets == "" {
 			continue
 		}
-		if s.LookedUp || (q.mayStartOver && c.TypeOf(q.root).Forgets == "") {
+		// With a TTL of its own, an aggregation or a top-N also forgets keys, but it does not pass on the view's.
+		regroups := algebra.Contains(q.bound.Node, algebra.AggregateOp) || algebra.Contains(q.bound.Node, algebra.TopOp)
+		if s.LookedUp || (q.mayStartOver && (regroups || c.TypeOf(q.root).Forgets == "")) {
 			return fmt.Errorf("with state_ttl, the view %q forgets keys without retracting their rows, so this query would "+
 				"count a key twice if it returns: compute that when you read the view, or give the view state_ttl = 'off'", v.name)
 		}

@@ -16,6 +16,9 @@ func TestFunctionsAndPatternsInOrderOfArrivalOnlyAppend(t *testing.T) {
 	for name, query := range map[string]string{
 		"lag":  "select id, lag(v) over w a, sum(v) over w::int b, rank() over w c from t window w as (partition by k order by ORDER)",
 		"lead": "select id, lead(v) over w a, max(v) over (w rows 2 preceding) b from t window w as (partition by k order by ORDER)",
+		"nulls": "select id, last_value(nullif(v % 3, 0)) ignore nulls over w a, lag(nullif(v % 3, 0)) ignore nulls over w b " +
+			"from t window w as (partition by k order by ORDER)",
+		"no key": "select id, lag(v) over (order by ORDER) a, max(v) over (order by ORDER rows 2 preceding) b from t",
 		"pattern": "select * from t match_recognize (partition by k order by ORDER measures x.id as id, count(*) as n " +
 			"pattern (x y+) define y as v > prev(v))",
 	} {
@@ -52,4 +55,14 @@ func TestTheOrderOfArrivalEndsAtAnotherKey(t *testing.T) {
 	refusal(t, view+"proctime()", "or order them by the WATERMARK column")
 	play(t, view+"at")
 	expect(t, "v", "id", "1")
+}
+
+func TestTheOrderOfArrivalEndsAtTheWatermark(t *testing.T) {
+	t.Chdir(t.TempDir())
+	writeEvents(t, 1, "10:30,1", "10:00,3", "13:00,5")
+	const insert = eventsTable + outTable + `insert into out select distinct on (k) k, id from
+		(select *, id % 2 k, lag(id) over (partition by id % 2 order by at) l from events) where l is distinct from 0 order by k, `
+	refusal(t, insert+"proctime()", "or order them by the WATERMARK column")
+	play(t, insert+"at")
+	expectOut(t, "id", "3")
 }

@@ -111,6 +111,8 @@ func TestReadersOfForgottenKeys(t *testing.T) {
 			"select id, count(*) n from events group by id having count(*) < 3",
 		"view": "create materialized view ids with (state_ttl = '1 day') as select distinct id from events;" +
 			"create materialized view v as select count(*) n from ids",
+		"view with its own TTL": "create materialized view ids with (state_ttl = '1 day') as select distinct id from events;" +
+			"create materialized view v with (state_ttl = '30 days') as select id % 2 k, count(*) n from ids group by 1",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Chdir(t.TempDir())

@@ -10,6 +10,7 @@ func TestFlinksFunctionsOfTimes(t *testing.T) {
 		"timestampdiff(DAY, timestamp '2003-01-02 10:00', timestamp '2003-01-04 09:59')": "1",
 		"timestampdiff(minute, timestamp '2003-01-02 10:01:30', '2003-01-02 10:00')":     "-1",
 		"timestampdiff(hour, date '2026-03-29', timestamptz '2026-03-30')":               "23",
+		"timestampdiff(day, date '2026-03-29', timestamptz '2026-03-30')":                "1",
 		"timestampdiff(second, time '10:00', time '10:01')":                              "60",
 		"timestampdiff(month, date '2026-01-31', date '2026-02-28')":                     "1",
 		"timestampdiff(month, timestamp '2026-01-15 12:00', date '2026-03-15')":          "1",
@@ -28,6 +29,9 @@ func TestFlinksFunctionsOfTimes(t *testing.T) {
 		"convert_tz('1970-01-01 00:00:00', 'GMT-08:00', 'GMT+1')":         "1970-01-01 09:00:00",
 	} {
 		expectAnswer(t, "set time zone 'Europe/Berlin'; select "+call+" x from (select 2 i) t", want)
+	}
+	for zone, want := range map[string]string{"'+08:00'": "16:00/28800", "8": "08:00/-28800"} {
+		expectAnswer(t, "set time zone "+zone+"; select concat(from_unixtime(0, 'HH:mm'), '/', unix_timestamp('1970', 'yyyy')) x", want)
 	}
 }
 

@@ -32,3 +32,18 @@ func TestGapFillInViewsAndSinks(t *testing.T) {
 	expect(t, "early", "x", "0:11-12:1:2 0:12-13:0:2 0:13-14:0:2 0:14-15:1:4 1:10-11:2:3 1:11-12:0:3 1:12-13:0:3 1:13-14:2:7")
 	expectOut(t, "x", "0:11-12:1:2 1:10-11:2:3 1:11-12:0:3 1:12-13:0:3 1:13-14:2:7")
 }
+
+func TestGapFillAdvancesTheBoundsOfWindows(t *testing.T) {
+	const rows = "(values (timestamp '2026-02-10'), ('2026-03-10'), ('2026-06-10'))"
+	const months = "(select window_start ws, window_end we, window_time wt from tumble(" + rows + ", '1 month') group by 1, 2, 3)"
+	for _, at := range []string{"ws", "we", "wt"} {
+		expectAnswer(t, "select concat(month(ws), '-', month(we), ':', dayofmonth(wt)) x from gap_fill("+months+", "+at+", '1 month')",
+			"2-3:28 3-4:31 4-5:30 5-6:31 6-7:30")
+	}
+	expectAnswer(t, "select dayofmonth(window_time) x from gap_fill((select window_end from tumble("+rows+
+		", '1 month') group by 1), window_end, '1 month')", "28 30 30 31 31")
+	// The start of a cumulating window does not follow from the previous row.
+	expectAnswer(t, `select concat(hour(window_start), '-', hour(window_end)) x from gap_fill((select window_start, window_end
+		from cumulate((values (timestamp '2026-01-01 01:30'), ('2026-01-01 03:30')), '1 hour', '2 hours') group by 1, 2),
+		window_end, '1 hour')`, "-3 0-2 2-4")
+}

@@ -11,7 +11,6 @@ package binder
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -141,10 +140,10 @@ type Binder struct {
 	aroundRecursion *scope
 	// These columns hold the event time of a table with a watermark, and proctime().
 	eventTimes, procTimes map[string]bool
-	windowEnds            []string // the columns that hold the end of a window
-	work                  int      // the number of query blocks so far
-	viewHeight            int      // the sum of the heights of the views that are being bound
-	literalZone           string   // see writtenIn; empty: the zone of the session
+	windowBounds          map[string]windowBound // by column
+	work                  int                    // the number of query blocks so far
+	viewHeight            int                    // the sum of the heights of the views that are being bound
+	literalZone           string                 // see writtenIn; empty: the zone of the session
 
 	lowerBounds map[string]lowerBound // by column; see boundOf
 	vectorCasts []arrow.DataType      // the array types to which vectors have been cast
@@ -206,8 +205,10 @@ func (b *Binder) define(hint string, e plan.Expr) plan.Expr {
 	column := b.Define(hint, e)
 	b.eventTimes[column.Name] = b.eventTimes[e.Column]
 	b.procTimes[column.Name] = b.procTimes[e.Column] || e.Column == algebra.ProcTime
-	if e.Op == plan.OpCol && slices.Contains(b.windowEnds, e.Column) {
-		b.windowEnds = append(b.windowEnds, column.Name)
+	if end, ok := b.endOfWindowTime(e); ok {
+		b.windowBounds[column.Name] = windowBound{lastMillisecond, b.windowBounds[end].window}
+	} else if e.Op == plan.OpCol {
+		b.windowBounds[column.Name] = b.windowBounds[e.Column]
 	}
 	b.lowerBounds[column.Name] = b.boundOf(e)
 	return column

@@ -1,7 +1,6 @@
 package binder
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -48,7 +47,7 @@ func (k *block) flinkTimeCall(c *parser.Call) (e plan.Expr, ok bool) {
 	case "from_unixtime":
 		takes(1, 2, "seconds and an optional pattern")
 		instant := plan.Call("to_timestamp", k.cast(c, k.expr(c.Args[0]), types.Float64))
-		e = plan.Call("format_time", instant, k.flinkPattern(c), cmp.Or(k.env.Zone, "UTC"))
+		e = plan.Call("format_time", k.cast(c, instant, types.Timestamp), k.flinkPattern(c))
 	case "unix_timestamp":
 		takes(0, 2, "an optional time and its pattern")
 		e = k.unixTimestamp(c)
@@ -87,7 +86,7 @@ func (k *block) timeUnit(tree parser.Expr) timeUnit {
 func (k *block) timestampDiff(at node, unit timeUnit, from, to plan.Expr) plan.Expr {
 	var t arrow.DataType = types.Timestamp
 	switch a, b := k.MustTypeOf(from), k.MustTypeOf(to); {
-	case unit.months > 0: // months follow the local calendar
+	case unit.months > 0 || unit.fixed >= 24*time.Hour: // these follow the local calendar
 	case a.ID() == arrow.TIME64 || b.ID() == arrow.TIME64:
 		t = types.Time
 	case types.HasZone(a) || types.HasZone(b):
@@ -138,7 +137,8 @@ func (k *block) unixTimestamp(c *parser.Call) plan.Expr {
 	case 1:
 		instant = k.cast(c, k.expr(c.Args[0]), types.TimestampTZ)
 	default:
-		instant = plan.Call("parse_time", k.expr(c.Args[0]), k.flinkPattern(c), cmp.Or(k.env.Zone, "UTC"))
+		local := plan.Call("timezone", "UTC", plan.Call("parse_time", k.expr(c.Args[0]), k.flinkPattern(c), "UTC"))
+		instant = k.cast(c, local, types.TimestampTZ)
 	}
 	return plan.Extract("epoch", instant)
 }

@@ -2,6 +2,7 @@ package binder
 
 import (
 	"slices"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -22,6 +23,8 @@ type gapFiller struct {
 	step  plan.Expr
 	index plan.Expr // the number of steps after the predecessor; 0 for the row itself
 
+	bounds map[string]windowBound // by input column
+
 	// The options.
 	partition, carry []string
 	zone             string
@@ -40,7 +43,7 @@ func (b *Binder) gapFill(f *parser.TableFunction, in source, outer *scope) sourc
 	at := g.columnNamed(f.Args[1])
 	g.bindOptions(at)
 	shortest := g.bindStep(at)
-	moving := timesThatMoveWith(at, in.names.columns)
+	moving := g.timesThatMoveWith(at, in.names.columns)
 
 	w := g.known(&window{at: f, order: []sortKey{{expr: plan.Col(at), at: f}}, frame: defaultFrame})
 	for _, c := range g.partition {
@@ -58,7 +61,7 @@ func (b *Binder) gapFill(f *parser.TableFunction, in source, outer *scope) sourc
 	g.index = plan.Col(b.New("index", types.Int64))
 	g.node = b.unnest(g.node, []plan.Expr{indices.As(g.index.Column)}, "")
 	isOriginal := g.index.Eq(0)
-	g.filter(f, isOriginal.Or(g.advanced(previous[at]).Lt(plan.Col(at))))
+	g.filter(f, isOriginal.Or(g.advanced(at, previous[at]).Lt(plan.Col(at))))
 
 	t := table{columns: slices.Clone(in.names.columns)}
 	if in.names.tables != nil {
@@ -68,7 +71,7 @@ func (b *Binder) gapFill(f *parser.TableFunction, in source, outer *scope) sourc
 		filled := plan.Lit(nil)
 		switch {
 		case slices.Contains(moving, c.Column):
-			filled = g.advanced(previous[c.Column])
+			filled = g.advanced(c.Column, previous[c.Column])
 		case slices.Contains(g.partition, c.Column):
 			continue
 		case slices.Contains(g.carry, c.Column):
@@ -76,22 +79,29 @@ func (b *Binder) gapFill(f *parser.TableFunction, in source, outer *scope) sourc
 		}
 		own := plan.Col(c.Column)
 		t.columns[i].Column = g.column(f, c.Name, g.sameType(own, plan.If(isOriginal, own, filled)))
+		if slices.Contains(moving, c.Column) {
+			b.windowBounds[t.columns[i].Column] = b.windowBounds[c.Column]
+		}
 	}
 	return source{node: g.node, names: b.aliased(t, f.Alias)}
 }
 
-// timesThatMoveWith returns the time column, and if that is a bound of a window, its other bounds.
-func timesThatMoveWith(at string, columns []Output) []string {
-	var bounds []string
+// timesThatMoveWith returns the time column, and if that is a bound of a window of fixed size, its other bounds.
+func (g *gapFiller) timesThatMoveWith(at string, columns []Output) []string {
+	g.bounds = map[string]windowBound{}
 	for _, c := range columns {
-		if c.Name == "window_start" || c.Name == "window_end" || c.Name == "window_time" {
-			bounds = append(bounds, c.Column)
+		g.bounds[c.Column] = g.windowBoundOf(c)
+	}
+	own, moving := g.bounds[at], []string{at}
+	if w := own.window; own.part == 0 || (w != nil && (w.Kind == plan.CumulatingWindow || w.Kind == plan.SessionWindow)) {
+		return moving
+	}
+	for _, c := range columns {
+		if other := g.bounds[c.Column]; other.part != 0 && other.window == own.window {
+			moving = append(moving, c.Column)
 		}
 	}
-	if slices.Contains(bounds, at) {
-		return bounds
-	}
-	return []string{at}
+	return unique(moving)
 }
 
 func (g *gapFiller) columnNamed(tree parser.Expr) string {
@@ -163,11 +173,19 @@ func (g *gapFiller) instant(t plan.Expr) plan.Expr {
 }
 
 // advanced returns the time of a new row. Like windows, it ignores the time zone of the session.
-func (g *gapFiller) advanced(previous plan.Expr) plan.Expr {
-	distance := g.step.Mul(g.index)
-	later := g.instant(previous).Add(distance)
+func (g *gapFiller) advanced(column string, previous plan.Expr) plan.Expr {
+	from, distance := g.instant(previous), g.step.Mul(g.index)
+	// Months differ in length, so the last millisecond of a window must follow its end.
+	followsEnd := g.bounds[column].part == lastMillisecond
+	if followsEnd {
+		from = from.Add(time.Millisecond)
+	}
+	later := from.Add(distance)
 	if g.zone != "" {
-		later = plan.Call("date_add", previous, distance, g.zone)
+		later = plan.Call("date_add", from, distance, g.zone)
+	}
+	if followsEnd {
+		later = later.Sub(time.Millisecond)
 	}
 	g.typeOf(g.at, later)
 	return g.Convert(later, g.MustTypeOf(previous))

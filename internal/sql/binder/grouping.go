@@ -36,10 +36,8 @@ func (k *block) groupBy(list []parser.Expr, items []item) {
 	keyOf := make([]int, len(terms))
 	for i, term := range terms {
 		// A window operator can group only by bounds, from which the time follows.
-		for _, end := range k.windowEnds {
-			if len(sets) == 1 && algebra.Equal(term.expr, windowTime(end)) {
-				term.expr = plan.Col(end)
-			}
+		if end, ok := k.endOfWindowTime(term.expr); ok && len(sets) == 1 {
+			term.expr = plan.Col(end)
 		}
 		if g.index(term.expr) < 0 {
 			g.keys = append(g.keys, term.item)

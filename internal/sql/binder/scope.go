@@ -3,7 +3,6 @@ package binder
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -136,14 +135,11 @@ func (b *Binder) impliedWindowTime(at node, columns []Output, name []plan.Identi
 		return e, false
 	}
 	end := b.findColumn(at, columns, plan.Identifier{Name: "window_end"})
-	if end == nil || !slices.Contains(b.windowEnds, end.Column) {
+	if end == nil || b.windowBounds[end.Column].part != windowEnd {
 		return e, false
 	}
 	return windowTime(end.Column), true
 }
-
-// windowTime returns the last millisecond of a window.
-func windowTime(end string) plan.Expr { return plan.Col(end).Sub(time.Millisecond) }
 
 // fields selects nested fields. It returns false if e has none.
 func (b *Binder) fields(e plan.Expr, name string, path []plan.Identifier) (plan.Expr, string, bool) {

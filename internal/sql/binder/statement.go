@@ -18,6 +18,7 @@ func New(env Env, source string) *Binder {
 	b := &Binder{Columns: algebra.NewColumns(), env: env, source: source, bare: map[string]bool{},
 		eventTimes: map[string]bool{}, procTimes: map[string]bool{}, bindExpr: (*block).lower}
 	b.unreadLists, b.usingValues = map[*parser.Select]bool{}, map[string]plan.Expr{}
+	b.windowBounds = map[string]windowBound{}
 	b.bindUserTable = (*Binder).userTable
 	b.lowerBounds = map[string]lowerBound{}
 	b.writtenIn(env.LiteralZone)

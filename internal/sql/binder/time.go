@@ -105,7 +105,7 @@ func (k *block) assignWindows(at node, function string, args []parser.Expr, part
 	}
 	w := &algebra.TimeWindow{WindowSpec: k.windowLengths(function, args[1:]), Time: k.column(at, "time", t)}
 	w.Start, w.End = k.New("start", k.Type(w.Time)), k.New("end", k.Type(w.Time))
-	k.windowEnds = append(k.windowEnds, w.End)
+	k.windowBounds[w.Start], k.windowBounds[w.End] = windowBound{windowStart, w}, windowBound{windowEnd, w}
 	n := &algebra.Node{Op: algebra.TimeWindowOp, Window: w}
 	for _, e := range partition {
 		n.Keys = append(n.Keys, k.column(at, "partition", e))

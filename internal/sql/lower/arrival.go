@@ -94,11 +94,32 @@ func streamsByArrival(in Stream, n *algebra.Node, d demand) bool {
 	return followsArrival(in, n.Order) && !measuresTime && !n.ReadsWholePartition() && (d.Final || !n.LooksAhead())
 }
 
-// checkArrival refuses an order by arrival if rows with equal keys may have taken different lanes, and so may have
-// overtaken each other.
+// withoutTieBreakers drops the sort columns after proctime() if the window functions of n then stream by arrival, which
+// has no ties. IGNORE NULLS adds such a column.
+func withoutTieBreakers(in Stream, n *algebra.Node, d demand) *algebra.Node {
+	if len(n.Order) < 2 {
+		return n
+	}
+	short := *n
+	short.Order = n.Order[:1]
+	if streamsByArrival(in, &short, d) && checkArrival(in, n.Keys, short.Order).err == nil {
+		return &short
+	}
+	return n
+}
+
+// checkArrival refuses an order by arrival if rows with equal keys may have overtaken each other, because they have taken
+// different lanes or have waited for the watermark.
 func checkArrival(in Stream, keys []string, order []plan.Order) Stream {
 	t := in.rowType()
-	if in.shuffles == 0 || t.Changelog || !endsWithProcTime(in, order) {
+	if t.Changelog || !endsWithProcTime(in, order) {
+		return in
+	}
+	if in.isReordered {
+		return in.failing(errors.New("ORDER BY proctime() cannot follow a join, a deduplication or OVER by event time, " +
+			"because these mix up the order of arrival: order the rows before that step, or order them by the WATERMARK column"))
+	}
+	if in.shuffles == 0 {
 		return in
 	}
 	shareLane := in.shuffles == 1 && t.Partitioning != nil

@@ -295,7 +295,11 @@ func (l *lowering) keyBy(in Stream, keys []string) Stream {
 		return in.keyBy(keys...)
 	}
 	key := l.constant()
-	return in.extend(key).keyBy(key.Name)
+	out := in.extend(key).keyBy(key.Name)
+	if in.shuffles == 0 { // one lane gets the rows of each split in order, as if it had read them itself
+		out.shuffles = 0
+	}
+	return out
 }
 
 // union needs its inputs in one stage. Unless all inputs are still in the stage of the sources, it

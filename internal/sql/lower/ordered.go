@@ -86,7 +86,7 @@ func (l *lowering) over(in Stream, n *algebra.Node, d demand) Stream {
 	in = checkArrival(in, n.Keys, n.Order)
 	deadline, closes := deadlineOf(in, n.Keys, d)
 	switch {
-	case !closes && streamsByArrival(in, n, d):
+	case !closes && streamsByArrival(in, withoutTieBreakers(in, n, d), d):
 		spec.ByArrival = true
 		return results(l.keyBy(in, n.Keys).Then(named(name, spec)), name, list)
 	case closes && waits(in, d) && aggregatesPartitions(n): // all rows of a partition become peers

@@ -29,6 +29,8 @@ type Stream struct {
 	usesTime bool
 	// shuffles counts the KeyBys since the rows got their processing time.
 	shuffles int
+	// isReordered is set if an operator has held back some rows since then, and so has let others overtake them.
+	isReordered bool
 	// cause explains why the rows can change. It is empty if they cannot, or if no clause of the statement is known.
 	cause string
 }
@@ -54,16 +56,24 @@ func (t Target) Add(spec plan.Spec, inputs ...Stream) Stream {
 	out := Stream{target: t, node: n, err: err}
 	for _, in := range inputs {
 		out.usesTime, out.shuffles = out.usesTime || in.usesTime, max(out.shuffles, in.shuffles)
+		out.isReordered = out.isReordered || in.isReordered
 		if out.cause == "" && out.rowType().Changelog {
 			out.cause = in.cause
 		}
 	}
 	if t := out.rowType(); t.ProcTime == nil {
-		out.shuffles = 0
+		out.shuffles, out.isReordered = 0, false
 	} else if n.Kind == plan.KindKeyBy && !t.Local {
 		out.shuffles++
+	} else if reorders(n) {
+		out.isReordered = true
 	}
 	return out
+}
+
+// reorders reports whether an operator may emit the rows of a key in another order than they have arrived.
+func reorders(n *plan.Node) bool {
+	return (n.Over != nil && !n.Over.ByArrival) || (n.Top != nil && !n.Top.ByArrival) || (n.Join != nil && !n.Join.Current)
 }
 
 // rowType returns the columns and traits of s. After an error, it returns the zero value.
