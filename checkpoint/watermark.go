@@ -107,6 +107,9 @@ func recordWatermark(src *pb.Source, added ...*pb.Split) {
 // raiseIdle advances each idle source to the minimum watermark of the active sources in its
 // component, so that joins and unions do not wait for it. If all are idle, the maximum applies.
 //
+// Events never follow the versions of a table, which keep up with the clock. A join has nothing to
+// emit without events, and those that arrive after a pause would be late.
+//
 // In Flink, operators ignore idle inputs instead, which needs the status of each input in every
 // exchange. Here the manifest decides, so all workers agree, but windows wait one more checkpoint.
 func raiseIdle(manifest *pb.Manifest) {
@@ -118,11 +121,12 @@ func raiseIdle(manifest *pb.Manifest) {
 		for _, other := range manifest.Sources {
 			switch {
 			case other.Component != src.Component || !remains(other):
+			case other.Versions && !src.Versions:
 			case isIdle(other):
-				high = max(high, WatermarkOf(other))
+				high = max(high, delayedFor(src, other, WatermarkOf(other)))
 			default:
 				w, _ := SourceWatermark(other)
-				watermark, reading = min(watermark, w), true
+				watermark, reading = min(watermark, delayedFor(src, other, w)), true
 			}
 		}
 		if !reading {
@@ -130,6 +134,11 @@ func raiseIdle(manifest *pb.Manifest) {
 		}
 		src.WatermarkUs, src.HasWatermark = StoredWatermark(max(watermark, WatermarkOf(src)))
 	}
+}
+
+// delayedFor converts a watermark of another source for an idle source whose rows may take longer to arrive.
+func delayedFor(idle, other *pb.Source, watermark base.Time) base.Time {
+	return watermark.Delayed(base.Time(max(0, idle.MaxDelayUs-other.MaxDelayUs)))
 }
 
 // isIdle reports whether all open splits are idle, or none has been open for the idle timeout.

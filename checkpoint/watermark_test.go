@@ -70,6 +70,14 @@ func TestRaiseIdle(t *testing.T) {
 		src.Idle = true
 		return src
 	}
+	delayed := func(us int64, src *pb.Source) *pb.Source {
+		src.MaxDelayUs = us
+		return src
+	}
+	versions := func(src *pb.Source) *pb.Source {
+		src.Versions = true
+		return src
+	}
 	over := source("a", ended(99))
 	over.Live = false
 	for name, c := range map[string]struct {
@@ -87,6 +95,10 @@ func TestRaiseIdle(t *testing.T) {
 		"the other one has ended":    {[]*pb.Source{source("a", idle(10)), over}, 10},
 		"all files read for long":    {[]*pb.Source{silent(source("a", ended(10))), source("a", at(30))}, 30},
 		"all files read a while ago": {[]*pb.Source{source("a", ended(10)), source("a", at(30))}, 10},
+		"its delay is longer":        {[]*pb.Source{delayed(7, source("a", idle(10))), delayed(2, source("a", at(30)))}, 25},
+		"its delay is shorter":       {[]*pb.Source{delayed(2, source("a", idle(10))), delayed(7, source("a", at(30)))}, 30},
+		"events beside versions":     {[]*pb.Source{source("a", idle(10)), versions(source("a", at(30)))}, 10},
+		"versions beside events":     {[]*pb.Source{versions(source("a", idle(10))), source("a", at(30))}, 30},
 		"the other one waits for files": {
 			[]*pb.Source{source("a", idle(10)), source("a", ended(30)), source("a", at(40))}, 30},
 	} {

@@ -3841,8 +3841,11 @@ type Source struct {
 	Truncated    bool   `protobuf:"varint,670,opt,name=truncated,proto3" json:"truncated,omitempty"` // its last listing has left splits for the next one, and they hold the watermark
 	// Set in a short run that cannot wait for the default idle timeout. A split that has never had a row
 	// is then idle as soon as it is found empty, provided that another split has a watermark.
-	SkipsEmpty    bool               `protobuf:"varint,671,opt,name=skips_empty,json=skipsEmpty,proto3" json:"skips_empty,omitempty"`
-	Ahead         *PendingWatermarks `protobuf:"bytes,672,opt,name=ahead,proto3" json:"ahead,omitempty"` // of splits that have left the manifest; the next new split takes them over
+	SkipsEmpty bool               `protobuf:"varint,671,opt,name=skips_empty,json=skipsEmpty,proto3" json:"skips_empty,omitempty"`
+	Ahead      *PendingWatermarks `protobuf:"bytes,672,opt,name=ahead,proto3" json:"ahead,omitempty"` // of splits that have left the manifest; the next new split takes them over
+	// These two are set along with component.
+	MaxDelayUs    int64 `protobuf:"varint,673,opt,name=max_delay_us,json=maxDelayUs,proto3" json:"max_delay_us,omitempty"` // by which its watermark trails its event times
+	Versions      bool  `protobuf:"varint,674,opt,name=versions,proto3" json:"versions,omitempty"`                         // its rows are the versions of a table, for an as-of join
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4092,6 +4095,20 @@ func (x *Source) GetAhead() *PendingWatermarks {
 		return x.Ahead
 	}
 	return nil
+}
+
+func (x *Source) GetMaxDelayUs() int64 {
+	if x != nil {
+		return x.MaxDelayUs
+	}
+	return 0
+}
+
+func (x *Source) GetVersions() bool {
+	if x != nil {
+		return x.Versions
+	}
+	return false
 }
 
 // SchemaUse is a connectors.SchemaUse.
@@ -9753,7 +9770,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06Object\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x16\n" +
-	"\x06inline\x18\x03 \x01(\fR\x06inline\"\xce\b\n" +
+	"\x06inline\x18\x03 \x01(\fR\x06inline\"\x8e\t\n" +
 	"\x06Source\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06schema\x18\x02 \x01(\fR\x06schema\x122\n" +
@@ -9792,7 +9809,10 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\ttruncated\x18\x9e\x05 \x01(\bR\ttruncated\x12 \n" +
 	"\vskips_empty\x18\x9f\x05 \x01(\bR\n" +
 	"skipsEmpty\x12=\n" +
-	"\x05ahead\x18\xa0\x05 \x01(\v2&.sabot.checkpoint.v1.PendingWatermarksR\x05ahead\"7\n" +
+	"\x05ahead\x18\xa0\x05 \x01(\v2&.sabot.checkpoint.v1.PendingWatermarksR\x05ahead\x12!\n" +
+	"\fmax_delay_us\x18\xa1\x05 \x01(\x03R\n" +
+	"maxDelayUs\x12\x1b\n" +
+	"\bversions\x18\xa2\x05 \x01(\bR\bversions\"7\n" +
 	"\tSchemaUse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\x06R\x06digest\"\x8a\x01\n" +

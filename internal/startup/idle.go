@@ -103,9 +103,11 @@ func setComponents(manifest *pb.Manifest, p *plan.Plan) {
 		}
 	}
 	for _, src := range manifest.Sources {
-		src.Component = ""
-		if c := component[p.Node(src.Name).ID]; c >= 0 && sources[c] > 1 && idle[c] {
+		n := p.Node(src.Name)
+		src.Component, src.MaxDelayUs, src.Versions = "", 0, false
+		if c := component[n.ID]; c >= 0 && sources[c] > 1 && idle[c] {
 			src.Component = p.Nodes[c].Name
+			src.MaxDelayUs, src.Versions = p.WatermarksOf(n).MaxDelay.Microseconds(), n.Source.History == plan.Versions
 		}
 	}
 }
