@@ -52,7 +52,7 @@ func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation,
 				Columns: v.Schema, Query: v.Query, Building: v.Building, Indexes: v.Indexes(), Freshness: freshness,
 				Key: v.UniqueKey(), Comments: v.Comments, Rows: v.Rows, Bytes: &v.Bytes, Modifiers: v.TypeModifiers,
 				Failure: x.visibleCause(job, v.Failure), Watermark: x.visibleWatermark(job, v), LateRows: v.Omitted.Late,
-				StateWarnings: v.StateWarnings})
+				StateWarnings: x.visibleStateWarnings(job, v)})
 		}
 	}
 	return all, nil

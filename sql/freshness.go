@@ -78,3 +78,12 @@ func (x *execution) visibleWatermark(job string, v *view.Materialized) view.Wate
 	}
 	return v.Watermark
 }
+
+// visibleStateWarnings returns the warnings about the state of a view to a user with a grant for the
+// whole job. They may name other views.
+func (x *execution) visibleStateWarnings(job string, v *view.Materialized) []string {
+	if !x.grants.Covers(job) {
+		return nil
+	}
+	return v.StateWarnings
+}

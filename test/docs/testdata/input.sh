@@ -48,5 +48,6 @@ archive() {
 		shop,window_start,sales
 		north,2026-02-28 23:00:00+00,1.5
 		north,2026-03-01 00:00:00+00,2.5
+		north,2026-03-01 02:00:00+00,9
 	END
 }
