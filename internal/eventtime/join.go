@@ -79,6 +79,9 @@ type Distance struct {
 func (d Distance) hasLowerBound() bool { return d.Lo > math.MinInt64 }
 func (d Distance) hasUpperBound() bool { return d.Hi < math.MaxInt64 }
 
+// HasBound reports whether at least one end has a bound.
+func (d Distance) HasBound() bool { return d.hasLowerBound() || d.hasUpperBound() }
+
 // IsBounded reports whether both ends have a bound, and some pair can satisfy them.
 func (d Distance) IsBounded() bool { return d.hasLowerBound() && d.hasUpperBound() && d.Lo <= d.Hi }
 

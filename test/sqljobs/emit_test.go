@@ -123,3 +123,16 @@ func TestReadersOfForgottenKeys(t *testing.T) {
 		})
 	}
 }
+
+// A file ends, so a join could look its rows up. It would then keep all of them.
+func TestAJoinOfTwoFilesByTimeFreesItsRows(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, "t.csv", "id,at,expires\n1,2026-01-01 10:00,2026-01-01 11:00\n")
+	const table = " (id int, at timestamp, expires timestamp, watermark for at as at) with (connector = 'file', url = 't.csv');"
+	const script = "create table a" + table + "create table b" + table + outTable +
+		"insert into out select a.id, b.at from a join b on a.id = b.id and b.at between a.at and a.expires"
+	play(t, script)
+	if text := describePlan(t, script); !strings.Contains(text, "until expires has passed") {
+		t.Errorf("the rows of the join do not expire:\n%s", text)
+	}
+}

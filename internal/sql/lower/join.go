@@ -54,10 +54,11 @@ func (l *lowering) join(n *algebra.Node, d demand) Stream {
 	rows := l.bothInputs(n, d)
 	left, right := rows[0].rowType(), rows[1].rowType()
 	hasTimes := len(left.EventTime.Columns) > 0 && len(right.EventTime.Columns) > 0
-	if t := l.timedInputsOf(n, rows); t.distance().IsBounded() {
-		return l.intervalJoin(n, t, d)
+	timed := l.timedInputsOf(n, rows)
+	if timed.distance().IsBounded() {
+		return l.intervalJoin(n, timed, d)
 	}
-	if stream, ok := streamOfFixedJoin(n, rows, d); ok {
+	if stream, ok := streamOfFixedJoin(n, timed, rows, d); ok {
 		return l.joinFixed(n, rows, stream)
 	}
 	spec, inputs := l.joinInputs(n, rows)

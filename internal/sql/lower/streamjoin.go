@@ -86,7 +86,7 @@ func (l *lowering) intervalJoin(n *algebra.Node, t timedInputs, d demand) Stream
 
 // streamOfFixedJoin returns the input of a join that can look its rows up in the other, because that never changes. The
 // join then stores only the fixed rows, and its result is as append-only and as timely as the stream.
-func streamOfFixedJoin(n *algebra.Node, rows [2]Stream, d demand) (side int, ok bool) {
+func streamOfFixedJoin(n *algebra.Node, timed timedInputs, rows [2]Stream, d demand) (side int, ok bool) {
 	if n.Kind == plan.FullJoin || n.Moving != "" {
 		return 0, false
 	}
@@ -97,7 +97,8 @@ func streamOfFixedJoin(n *algebra.Node, rows [2]Stream, d demand) (side int, ok 
 		}
 		// An ordinary join is append-only too, unless it has outer rows or its fixed input is an aggregate.
 		wouldChange := hasOuterRows(n) || rows[1-side].rowType().Changelog
-		keepsTime := len(t.EventTime.Columns) > 0 && (d.UsesTime || in.usesTime)
+		// If the condition compares the event times, both inputs are streams whose rows may expire. A lookup would keep them all.
+		keepsTime := len(t.EventTime.Columns) > 0 && (d.UsesTime || in.usesTime) && !timed.distance().HasBound()
 		if keepsTime || (wouldChange && d.Final) {
 			return side, true
 		}
