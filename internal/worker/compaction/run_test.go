@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -22,19 +23,19 @@ import (
 
 // fixture has a bucket with one object of segments, a manifest that names them, and a Runner.
 type fixture struct {
-	mu       sync.Mutex // guards objects and lost during a run
+	mu       sync.Mutex // guards objects during a run
 	objects  map[string][]byte
 	manifest *pb.Manifest
 	runner   Runner
 	failed   []error
-	lost     int // number of further objects that can be written; -1: no limit
+	refused  string // the random part of the name whose write fails. Uploads overlap, so their order cannot select it
 }
 
 var schema = segment.Schema{{Name: "v", Type: arrow.PrimitiveTypes.Int64}}
 
 // newFixture creates one segment for each argument, with that many rows of ascending hashes.
 func newFixture(t *testing.T, rows ...int) *fixture {
-	b := &fixture{objects: map[string][]byte{}, lost: -1}
+	b := &fixture{objects: map[string][]byte{}}
 	p := &pb.Partition{Hi: checkpoint.HashSpace}
 	b.manifest = &pb.Manifest{
 		Job:     "job",
@@ -82,10 +83,9 @@ func newFixture(t *testing.T, rows ...int) *fixture {
 		Put: func(_ context.Context, key string, body []byte) error {
 			b.mu.Lock()
 			defer b.mu.Unlock()
-			if b.lost == 0 {
+			if strings.HasSuffix(key, "-"+b.refused) {
 				return errors.New("the bucket is full")
 			}
-			b.lost--
 			b.objects[key] = slices.Clone(body)
 			return nil
 		},
@@ -187,7 +187,7 @@ func TestSmallOutputsUseOneObject(t *testing.T) {
 // have changed is skipped and reported as obsolete.
 func TestFailedAndObsoleteTasks(t *testing.T) {
 	b := newFixture(t, 60_000, 10)
-	b.runner.Output, b.lost = 300<<10, 2
+	b.runner.Output, b.refused = 300<<10, "r3"
 	done := b.runner.Run(t.Context(), b.manifest, []*pb.CompactionTask{b.task(0)})
 	if len(done) != 1 || !done[0].Task.Failed || len(done[0].Task.Outputs) > 0 || len(b.failed) != 1 || len(b.objects) != 1 {
 		t.Errorf("done %v, failed %v, objects %v", done, b.failed, slices.Sorted(maps.Keys(b.objects)))
