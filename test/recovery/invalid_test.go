@@ -98,5 +98,5 @@ func TestAFloatSumOfAppendOnlyRowsOverflows(t *testing.T) {
 	// An infinite value is not an overflow, and a later row does not undo one.
 	c.WantView("sums", 1, 1, "overflows")
 	c.WantView("variances", 1, 1, "overflows")
-	c.WantView("hops", 5, 1, "overflows")
+	c.WantView("hops", 7, 1, "overflows") // two of its windows are open
 }
