@@ -78,6 +78,13 @@ func segments(manifest *pb.Manifest) iter.Seq[*pb.Reference] {
 				return
 			}
 		}
+		retainedSegments(manifest)(yield)
+	}
+}
+
+// retainedSegments is like segments, but skips the references of partitions.
+func retainedSegments(manifest *pb.Manifest) iter.Seq[*pb.Reference] {
+	return func(yield func(*pb.Reference) bool) {
 		for _, o := range manifest.Outputs {
 			for _, r := range o.Result {
 				if !yield(r) {

@@ -59,14 +59,21 @@ func (o ApplyOutcome) String() string {
 // leaves the manifest unchanged. Every manifest thus holds the job's result over a prefix of each
 // split.
 //
-// The manifest must be a valid copy of the committed one. Apply does not modify the reports.
+// The manifest must be a Draft of the committed one. Apply does not modify the reports.
 func Apply(manifest *pb.Manifest, reports ...*pb.Report) ApplyOutcome {
 	if !complete(manifest, reports) {
 		return ApplyOutcome{Reason: Incomplete}
 	}
 	all := make([]*applier, len(reports))
+	partitions := newPartitionEditor(manifest)
 	for i, r := range reports {
-		all[i] = &applier{manifest: manifest, r: r, paths: NewPaths(manifest.Job), group: GroupOf(manifest, r.Group)}
+		all[i] = &applier{
+			manifest:   manifest,
+			r:          r,
+			paths:      NewPaths(manifest.Job),
+			group:      GroupOf(manifest, r.Group),
+			partitions: partitions,
+		}
 		if why, err := all[i].check(); why != Applied {
 			return ApplyOutcome{Reason: why, Detail: fmt.Sprintf("group %d: %v", r.Group, err)}
 		}
@@ -92,23 +99,19 @@ func complete(manifest *pb.Manifest, reports []*pb.Report) bool {
 
 // applier checks and applies one report.
 type applier struct {
-	manifest *pb.Manifest
-	r        *pb.Report
-	paths    Paths
-	group    *pb.Group
+	manifest   *pb.Manifest
+	r          *pb.Report
+	paths      Paths
+	group      *pb.Group
+	partitions *partitionEditor // shared by the appliers of a checkpoint
 
-	splits map[splitID]*pb.Split         // the group's splits
-	past   map[*pb.ReportSplit]bool      // splits of the report that the manifest no longer lists
-	parts  map[partitionID]*pb.Partition // the group's partitions
-	index  objectIndex                   // set by applyAll
+	splits   map[splitID]*pb.Split    // the group's splits
+	past     map[*pb.ReportSplit]bool // splits of the report that the manifest no longer lists
+	reported []partitionAt            // the positions of the report's partitions
+	index    objectIndex              // set by applyAll
 }
 
 type splitID struct{ source, id string }
-
-type partitionID struct {
-	stage  uint32
-	lo, hi uint64
-}
 
 func (f *applier) check() (Reason, error) {
 	if why := f.checkFence(); why != Applied {
@@ -194,12 +197,9 @@ func newObjects(r *pb.Report) map[uint32]bool {
 
 // checkLayout verifies that the report covers each split and partition of the group exactly once.
 func (f *applier) checkLayout() error {
-	f.splits, f.parts = map[splitID]*pb.Split{}, map[partitionID]*pb.Partition{}
+	f.splits = map[splitID]*pb.Split{}
 	for src, s := range SplitsOf(f.manifest, f.group.Id) {
 		f.splits[splitID{src.Name, s.Id}] = s
-	}
-	for st, p := range PartitionsOf(f.manifest, f.group.Id) {
-		f.parts[partitionID{st.Id, p.Lo, p.Hi}] = p
 	}
 	// A snapshot can race with a discovery, so it may include ended splits that have been removed.
 	splits := map[splitID]bool{}
@@ -222,18 +222,24 @@ func (f *applier) checkLayout() error {
 			delete(f.splits, id)
 		}
 	}
-	parts := map[partitionID]bool{}
-	for _, p := range f.r.Partitions {
-		id := partitionID{p.Stage, p.Lo, p.Hi}
-		if f.parts[id] == nil || parts[id] {
+	seen := make([]bool, f.partitions.count)
+	f.reported = make([]partitionAt, len(f.r.Partitions))
+	for i, p := range f.r.Partitions {
+		at, ok := f.partitions.find(f.group.Id, p.Stage, p.Lo, p.Hi)
+		if !ok || seen[f.partitions.number(at)] {
 			return fmt.Errorf(
 				"partition [%d,%d) of stage %d does not belong to the group or is listed twice", p.Lo, p.Hi, p.Stage)
 		}
-		parts[id] = true
+		seen[f.partitions.number(at)] = true
+		f.reported[i] = at
 	}
-	if len(splits) != len(f.splits) || len(parts) != len(f.parts) {
+	owned := 0
+	for range PartitionsOf(f.manifest, f.group.Id) {
+		owned++
+	}
+	if len(splits) != len(f.splits) || len(f.reported) != owned {
 		return fmt.Errorf(
-			"it covers %d of %d splits and %d of %d partitions", len(splits), len(f.splits), len(parts), len(f.parts))
+			"it covers %d of %d splits and %d of %d partitions", len(splits), len(f.splits), len(f.reported), owned)
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 // applyAll changes the manifest. It cannot fail, because everything has been checked before.
 func applyAll(manifest *pb.Manifest, all []*applier) {
 	index := newObjectIndex(manifest)
+	unshareOperators(manifest, all)
 	partial := slices.ContainsFunc(all, func(f *applier) bool { return f.r.Partial || f.showsDifferingTwins() })
 	holdViews(manifest, partial)
 	copies := copiesBySink(manifest)
@@ -124,19 +125,38 @@ func (f *applier) applySplits() {
 }
 
 func (f *applier) applyPartitions() {
-	for _, rp := range f.r.Partitions {
-		p := f.parts[partitionID{rp.Stage, rp.Lo, rp.Hi}]
+	for i, rp := range f.r.Partitions {
+		if !changes(rp, f.partitions.get(f.reported[i])) {
+			continue
+		}
+		p := f.partitions.edit(f.reported[i])
 		p.WatermarkUs, p.HasWatermark = rp.WatermarkUs, rp.HasWatermark
 		p.InputWatermarksUs = slices.Clone(rp.InputWatermarksUs)
 		for _, ref := range rp.Refs {
 			p.Refs = append(p.Refs, f.reference(ref))
 		}
 		for _, x := range rp.Expired {
-			p.Refs = slices.DeleteFunc(p.Refs, func(r *pb.Reference) bool {
-				return r.Table == x.Table && hasPeriod(r) && r.PeriodHi <= x.BeforeUs
-			})
+			p.Refs = slices.DeleteFunc(p.Refs, func(r *pb.Reference) bool { return expires(x, r) })
 		}
 	}
+}
+
+// changes reports whether applying rp would modify a partition. Most partitions of a large job have
+// had no input, and remain shared with the committed manifest.
+func changes(rp *pb.ReportPartition, p *pb.Partition) bool {
+	if len(rp.Refs) > 0 || rp.WatermarkUs != p.WatermarkUs || rp.HasWatermark != p.HasWatermark {
+		return true
+	}
+	for _, x := range rp.Expired {
+		if slices.ContainsFunc(p.Refs, func(r *pb.Reference) bool { return expires(x, r) }) {
+			return true
+		}
+	}
+	return !slices.Equal(rp.InputWatermarksUs, p.InputWatermarksUs)
+}
+
+func expires(x *pb.Expiry, r *pb.Reference) bool {
+	return r.Table == x.Table && hasPeriod(r) && r.PeriodHi <= x.BeforeUs
 }
 
 func (f *applier) applySectionCompactions() {
@@ -343,35 +363,39 @@ func dropped(manifest *pb.Manifest, reports []*pb.Report) (keys []string) {
 
 // dropUnreferenced is a mark-and-compact pass over the manifest's object list.
 func dropUnreferenced(manifest *pb.Manifest) {
-	to := make([]uint32, len(manifest.Objects)) // old index to new index + 1; 0: unused
-	eachObject(manifest, func(i *uint32) { to[*i] = 1 })
+	used := make([]bool, len(manifest.Objects))
+	eachLive(manifest, func(i uint32) { used[i] = true })
+	for _, p := range manifest.Pins {
+		for _, i := range p.Objects {
+			used[i] = true
+		}
+	}
+	if !slices.Contains(used, false) {
+		return
+	}
+	moves := make([]move, len(manifest.Objects))
 	kept := make([]*pb.Object, 0, len(manifest.Objects))
 	for i, o := range manifest.Objects {
-		if to[i] != 0 {
+		if used[i] {
+			moves[i].object = uint32(len(kept))
 			kept = append(kept, o)
-			to[i] = uint32(len(kept))
 		}
 	}
 	manifest.Objects = kept
-	eachObject(manifest, func(i *uint32) { *i = to[*i] - 1 })
-}
-
-// eachObject calls f with a pointer to every index into manifest.Objects.
-func eachObject(manifest *pb.Manifest, f func(*uint32)) {
-	eachLive(manifest, f)
+	redirect(manifest, moves)
 	for _, p := range manifest.Pins {
-		for i := range p.Objects {
-			f(&p.Objects[i])
+		for k, i := range p.Objects {
+			p.Objects[k] = moves[i].object
 		}
 	}
 }
 
-// eachLive is like eachObject, but skips pins.
-func eachLive(manifest *pb.Manifest, f func(*uint32)) {
+// eachLive calls f with the object of each reference and section.
+func eachLive(manifest *pb.Manifest, f func(object uint32)) {
 	for r := range segments(manifest) {
-		f(&r.Object)
+		f(r.Object)
 	}
 	for s := range Sections(manifest) {
-		f(&s.Object)
+		f(s.Object)
 	}
 }

@@ -48,7 +48,7 @@ func checkTogether(manifest *pb.Manifest, reports []*pb.Report) error {
 }
 
 func (f *applier) checkNewObjects() error {
-	sizes := map[string]int64{}
+	sizes := make(map[string]int64, len(f.manifest.Objects)+len(f.r.Objects))
 	for _, o := range f.manifest.Objects {
 		sizes[o.Key] = o.Size
 	}
@@ -86,9 +86,8 @@ func (f *applier) checkSplits() error {
 }
 
 func (f *applier) checkPartitions() error {
-	for _, p := range f.r.Partitions {
-		old := f.parts[partitionID{p.Stage, p.Lo, p.Hi}]
-		if watermarkFalls(old, p) {
+	for n, p := range f.r.Partitions {
+		if watermarkFalls(f.partitions.get(f.reported[n]), p) {
 			return fmt.Errorf("the watermark of partition [%d,%d) of stage %d decreases", p.Lo, p.Hi, p.Stage)
 		}
 		for i, ref := range p.Refs {

@@ -13,10 +13,11 @@ const LargeCompactionBytes = 4 << 20
 // applyCompaction replaces a compaction's inputs with its outputs. Compactions run optimistically,
 // so a stale or invalid result is dropped without refusing the report.
 func (f *applier) applyCompaction(k *pb.Compaction) {
-	p := f.parts[partitionID{k.Stage, k.Lo, k.Hi}]
-	if p == nil || k.Term != f.manifest.Term || k.Snapshot < f.manifest.Floor || len(k.Inputs) == 0 {
+	position, ok := f.partitions.find(f.group.Id, k.Stage, k.Lo, k.Hi)
+	if !ok || k.Term != f.manifest.Term || k.Snapshot < f.manifest.Floor || len(k.Inputs) == 0 {
 		return
 	}
+	p := f.partitions.get(position)
 	at := f.locate(p, k.Inputs)
 	if at == nil || !Mergeable(p.Refs, at) || (k.Bottom && !AtBottom(p.Refs, at)) {
 		return
@@ -40,7 +41,7 @@ func (f *applier) applyCompaction(k *pb.Compaction) {
 			refs = append(refs, r)
 		}
 	}
-	p.Refs = refs
+	f.partitions.edit(position).Refs = refs
 }
 
 // compacted converts the outputs of a compaction to manifest references with the table and period

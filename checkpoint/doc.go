@@ -18,13 +18,12 @@
 //
 // Each worker uploads the packs of its snapshot and describes them in a pb.Report. When all have
 // reported, the coordinator (internal/coord) does the following. Functions that change "the next
-// manifest" modify such an uncommitted copy in place.
+// manifest" modify such a draft in place. It shares its unchanged parts with the committed manifest.
 //
-//	next := proto.CloneOf(committed)
+//	next := checkpoint.Draft(committed)
 //	if outcome := checkpoint.Apply(next, reports...); outcome.Reason != checkpoint.Applied {
 //		return refuse(outcome)
 //	}
-//	next.Nonce = "" // Commit generates a new one
 //	version, err = store.Commit(ctx, next, version)
 //	...
 //	unused := checkpoint.Garbage(committed, next)

@@ -54,26 +54,17 @@ type Pack struct {
 // and at least one object must move. The caller must pass the result to Store.WritePack, and must not
 // have added a pin to the manifest, because that would not hold the pack.
 func MoveInline(manifest *pb.Manifest, key string, moves func(*pb.Object) bool) *Pack {
-	p, offsets := &Pack{Key: key}, map[uint32]int64{}
+	p, index := &Pack{Key: key}, uint32(len(manifest.Objects))
+	places := make([]move, len(manifest.Objects))
 	for i, o := range manifest.Objects {
+		places[i].object = uint32(i)
 		if IsInline(o) && moves(o) {
-			offsets[uint32(i)] = int64(len(p.Body))
+			places[i] = move{index, int64(len(p.Body))}
 			p.Body = append(p.Body, o.Inline...)
 		}
 	}
-	index := uint32(len(manifest.Objects))
 	manifest.Objects = append(manifest.Objects, &pb.Object{Key: key, Size: int64(len(p.Body))})
-	redirect := func(object *uint32, offset *int64) {
-		if at, moved := offsets[*object]; moved {
-			*object, *offset = index, at+*offset
-		}
-	}
-	for r := range segments(manifest) {
-		redirect(&r.Object, &r.Offset)
-	}
-	for s := range Sections(manifest) {
-		redirect(&s.Object, &s.Offset)
-	}
+	redirect(manifest, places)
 	dropUnreferenced(manifest)
 	return p
 }

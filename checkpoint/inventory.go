@@ -104,7 +104,7 @@ func (s Store) orLostManifest(bad []BadObject, err error) ([]BadObject, error) {
 // a clone needs are left to that clone, since a recovery of this job could do nothing about them.
 func (v *Inventory) compare(manifest *pb.Manifest) (bad []BadObject) {
 	needed := make([]bool, len(manifest.Objects))
-	eachLive(manifest, func(i *uint32) { needed[*i] = true })
+	eachLive(manifest, func(i uint32) { needed[i] = true })
 	for _, p := range manifest.Pins {
 		if !hasCopy(p) {
 			continue

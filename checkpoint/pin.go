@@ -76,9 +76,9 @@ func AddPin(manifest *pb.Manifest, kind pb.PinKind, id, name string, now time.Ti
 	named := map[uint32]bool{}
 	kept := shallow(manifest)
 	kept.ViewLogs = nil // see withoutHistory
-	eachLive(kept, func(i *uint32) {
-		if !IsInline(manifest.Objects[*i]) { // the copy holds an inline object itself
-			named[*i] = true
+	eachLive(kept, func(i uint32) {
+		if !IsInline(manifest.Objects[i]) { // the copy holds an inline object itself
+			named[i] = true
 		}
 	})
 	p := &pb.Pin{Id: id, Term: manifest.Term, Epoch: manifest.Epoch, Kind: kind, Name: name, CreatedUs: now.UnixMicro()}

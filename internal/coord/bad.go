@@ -83,7 +83,7 @@ func (m *Machine) tooManyBad(manifest *pb.Manifest, reports ...*pb.Report) error
 		newBad := max(0, totalBad-oldBad)
 		newRows := max(newBad, total-oldTotal)
 		bad, all := slideWindow(was[o.Name], newBad, newRows, m.set.MaxBad)
-		if c := now[o.Name]; c != nil {
+		if c := now[o.Name]; c != nil { // a report names it, so the committed manifest does not share it
 			c.RecentBad, c.RecentRows = bad, all
 		}
 		// Good input must never stop the job, or repairing the input would not be a way out.

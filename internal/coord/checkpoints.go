@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
@@ -293,8 +291,8 @@ func (m *Machine) stop(now time.Time) {
 		if now.Before(m.lastCommit.Add(m.set.CommitGap)) {
 			return
 		}
-		body := proto.CloneOf(m.manifest)
-		body.Nonce, body.Floor = "", floor
+		body := checkpoint.Draft(m.manifest)
+		body.Floor = floor
 		m.begin(body, commitInFlight{pack: m.moveInline(body)}, now)
 		return
 	}

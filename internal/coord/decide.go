@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
@@ -103,8 +101,7 @@ func (m *Machine) mustCommit(now time.Time) bool {
 // nextManifest returns the next manifest to commit, or nil if nothing changes.
 func (m *Machine) nextManifest(now time.Time) (*pb.Manifest, commitInFlight) {
 	var c commitInFlight
-	body := proto.CloneOf(m.manifest)
-	body.Nonce = ""
+	body := checkpoint.Draft(m.manifest)
 	// Apply the checkpoint first. The later steps bump the generation, which would fence it off.
 	if m.complete() {
 		m.applyCheckpoint(body, &c)

@@ -271,8 +271,8 @@ func (d *Driver) Run(ctx context.Context, body *pb.Manifest, expected objstore.V
 func (d *Driver) conclude(ctx context.Context, damage *pb.Damage) error {
 	// A short run often ends before its verification does.
 	if !proto.Equal(damage, d.Manifest().Damage) {
-		body := proto.CloneOf(d.Manifest())
-		body.Nonce, body.Damage = "", damage
+		body := checkpoint.Draft(d.Manifest())
+		body.Damage = damage
 		d.list = false // the deleter has ended
 		if err := d.commit(ctx, body); err != nil {
 			return err

@@ -185,6 +185,7 @@ func (m *Machine) redistribute(body *pb.Manifest) {
 	}
 	slices.SortFunc(groups, func(a, b *pb.Group) int { return cmp.Compare(a.Id, b.Id) })
 	body.Groups = groups
+	checkpoint.UnshareStages(body)
 	// Repartitioning precedes the assignment, which distributes the new entries.
 	n, entries := m.rescale, m.targetEntries(workers)
 	if n == 0 {

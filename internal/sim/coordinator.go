@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -23,6 +25,7 @@ type coordinator struct {
 	store    checkpoint.Store
 	m        *coord.Machine
 	manifest *pb.Manifest     // its last committed manifest
+	original *pb.Manifest     // a deep copy of manifest, with which later ones share messages
 	version  objstore.Version // version of CURRENT with that manifest
 	want     *pb.Manifest     // manifest to commit; nil: none
 	pack     *checkpoint.Pack // to write before want; nil: none
@@ -118,7 +121,7 @@ func (j *job) startCoordinator() {
 	} else {
 		c.version = version
 	}
-	c.manifest = body
+	c.manifest, c.original = body, proto.CloneOf(body)
 	// Small limits make timeouts, compactions and retention frequent in a short history.
 	settings := coord.Settings{
 		Interval:          300 * time.Millisecond,
@@ -433,6 +436,9 @@ func (c *coordinator) doCommit() {
 	// reentered.
 	v, err := c.commitWith(body, c.pack)
 	c.busy = false
+	if len(c.j.rules) == 0 && !proto.Equal(c.manifest, c.original) {
+		c.j.fail("the draft of checkpoint %d has modified the committed manifest", body.Epoch)
+	}
 	if err != nil {
 		if !c.claimed {
 			c.j.stats["invocations that were too late"]++
@@ -455,7 +461,7 @@ func (c *coordinator) doCommit() {
 				c.garbage.add(k, c.now())
 			}
 		}
-		c.version, c.manifest = v, body
+		c.version, c.manifest, c.original = v, body, proto.CloneOf(body)
 		if !c.claimed {
 			c.claimed = true
 			c.j.stats["takeovers that were not committed"]++

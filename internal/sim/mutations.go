@@ -22,6 +22,7 @@ func (c *coordinator) apply(manifest *pb.Manifest, reports ...*pb.Report) checkp
 	term, floor, groups := manifest.Term, manifest.Floor, manifest.Groups
 	sent := reports
 	if len(off) > 0 {
+		checkpoint.UnshareStages(manifest)
 		reports = c.mutateReports(manifest, reports)
 	}
 	if off[PartialCommit] && len(groups) > 1 && c.j.oneIn(4) {
@@ -338,6 +339,7 @@ func (c *coordinator) widenBounds(body *pb.Manifest) {
 	if !c.j.rules[WideBounds] || len(stageParts(body, 1)) == len(stageParts(c.manifest, 1)) {
 		return
 	}
+	checkpoint.UnshareStages(body)
 	for p, r := range checkpoint.References(body) {
 		r.Lo, r.Hi = p.Lo, p.Hi
 	}
