@@ -173,6 +173,7 @@ func (c *Checker) apply(e *term) (node, arrow.DataType, error) {
 		return tryCastOf(args[0], argTypes[0], e.Type)
 	case e.Op == plan.OpCall:
 		fixStringTypes(e, args, argTypes)
+		markListConstants(e, args)
 		return call(c.meter, e.Func, args, argTypes)
 	}
 	return operation(e, args, argTypes)
@@ -182,6 +183,7 @@ func (c *Checker) apply(e *term) (node, arrow.DataType, error) {
 // branch depends on all other branches.
 func (c *Checker) caseOf(e *term) (node, arrow.DataType, error) {
 	var conditions []node
+	var tests []*term
 	var branches []*term
 	for ; isCase(e); e = e.operands[2] {
 		n, t, err := c.check(e.operands[0])
@@ -195,19 +197,48 @@ func (c *Checker) caseOf(e *term) (node, arrow.DataType, error) {
 			return nil, nil, sqlstate.DatatypeMismatch.Errorf("a condition of case must be a boolean, not %s",
 				types.Name(t))
 		}
-		conditions, branches = append(conditions, n), append(branches, e.operands[1])
+		conditions, tests = append(conditions, n), append(tests, e.operands[0])
+		branches = append(branches, e.operands[1])
 	}
 	// As in PostgreSQL, ELSE comes first, which decides between types that convert to each other.
-	values, valueTypes, err := c.operands(plan.OpIf, slices.Insert(branches, 0, e))
+	branches = slices.Insert(branches, 0, e)
+	values, valueTypes, err := c.operands(plan.OpIf, branches)
 	if err != nil {
 		return nil, nil, err
 	}
 	t, layout, err := unify(plan.OpIf, values, valueTypes)
-	out := values[0]
-	for i, condition := range slices.Backward(conditions) {
-		out = &ifElse{condition, values[i+1], out, layout}
+	if len(conditions) == 1 {
+		return &ifElse{conditions[0], values[1], values[0], layout}, t, err
 	}
-	return out, t, err
+	return &deferred{build: func() node {
+		whens := make([]condition, len(tests))
+		for i, test := range tests {
+			whens[i] = c.conditionOf(test, conditions[i])
+		}
+		constants := make([]*result, len(branches))
+		for k, branch := range branches {
+			if branch.reads == "" {
+				constants[k] = constantValue(values[k])
+			}
+		}
+		return newChoice(probesOf(whens), values, constants, layout)
+	}}, t, err
+}
+
+// conditionOf describes the checked condition e, whose node is n.
+func (c *Checker) conditionOf(e *term, n node) condition {
+	if e.Op != plan.OpEq || (e.operands[0].reads == "") == (e.operands[1].reads == "") {
+		return condition{node: n}
+	}
+	args, argTypes, _ := c.operands(e.Op, e.operands) // they have been checked
+	if _, overloaded := findOverload(symbols[e.Op], argTypes); overloaded {
+		return condition{node: n}
+	}
+	constant := 0
+	if e.operands[1].reads == "" {
+		constant = 1
+	}
+	return condition{n, args, argTypes, constant, e.operands[1-constant].id}
 }
 
 func isCase(e *term) bool { return e.Op == plan.OpIf && len(e.operands) == 3 }
@@ -265,6 +296,15 @@ func fixStringTypes(e *term, args []node, argTypes []arrow.DataType) {
 		if c, ok := n.(*constString); ok && e.Func == "||" && e.operands[k].Op != plan.OpLit &&
 			slices.ContainsFunc(argTypes, isComposite) {
 			args[k] = &typedConstant{c}
+		}
+	}
+}
+
+// markListConstants lets IN recognize the items that are computed from literals, such as casts.
+func markListConstants(e *term, args []node) {
+	for k := 1; e.Func == "in" && k < len(args); k++ {
+		if e.operands[k].reads == "" && !isConstant(args[k]) {
+			args[k] = &typedConstant{args[k]}
 		}
 	}
 }

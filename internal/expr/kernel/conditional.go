@@ -58,6 +58,89 @@ func (o *ifElse) eval(f *frame) *result {
 	return f.gather(o.layout, []*result{then, otherwise}, from)
 }
 
+// choice is a CASE expression with several conditions. It skips the conditions that no row reaches
+// and the branches that no row takes, and reads the constant branches from a table.
+type choice struct {
+	probes    []probe
+	branches  []node  // ELSE, and then one for each condition; nil if it is a constant
+	constants *result // with one row for each branch
+	layout    types.Layout
+}
+
+// newChoice returns a choice, given the values of the branches that are constant, and nil for the others.
+func newChoice(probes []probe, branches []node, constants []*result, layout types.Layout) *choice {
+	o := &choice{probes: probes, branches: make([]node, len(branches)), layout: layout}
+	o.constants = (&frame{meter: newMeter(nil), n: len(branches)}).newResult(layout, make([]bool, len(branches)))
+	strs := make([]string, len(branches))
+	o.constants.str = func(k int) string { return strs[k] }
+	for k, v := range constants {
+		if v == nil {
+			o.branches[k] = branches[k]
+			continue
+		}
+		o.constants.Nulls[k] = v.IsNull(0)
+		if v.IsNull(0) {
+			continue
+		}
+		switch layout {
+		case types.Float:
+			o.constants.Floats[k] = v.Floats[0]
+		case types.Decimal:
+			o.constants.Decimals[k] = v.Decimals[0]
+		case types.Bool:
+			o.constants.Bools[k] = v.Bools[0]
+		case types.Bytes:
+			strs[k] = v.str(0)
+		case types.Int, types.Uint:
+			o.constants.Ints[k] = v.Ints[0]
+		}
+	}
+	return o
+}
+
+func (o *choice) eval(f *frame) *result {
+	taken := o.choose(f)
+	vs, from := []*result{o.constants.at(taken)}, make([]int, f.n)
+	var positions []int // in vs, by branch; 0 until a branch has been evaluated
+	for i, k := range taken {
+		if o.branches[k] == nil {
+			continue
+		}
+		if positions == nil {
+			positions = make([]int, len(o.branches))
+		}
+		if positions[k] == 0 {
+			positions[k] = len(vs)
+			vs = append(vs, f.evalWhere(o.branches[k], func(i int) bool { return taken[i] == k }))
+		}
+		from[i] = positions[k]
+	}
+	return f.gather(o.layout, vs, from)
+}
+
+// choose returns the branch that each row takes.
+func (o *choice) choose(f *frame) []int32 {
+	taken, undecided := make([]int32, f.n), f.n
+	for _, p := range o.probes {
+		if undecided == 0 {
+			break
+		}
+		v := f.evalWhere(p.node, func(i int) bool { return taken[i] == 0 })
+		for i, k := range taken {
+			switch {
+			case k != 0 || v.IsNull(i): // a null condition counts as false
+			case p.isLookup && v.Ints[i] >= 0:
+				taken[i] = int32(p.first+1) + int32(v.Ints[i])
+				undecided--
+			case !p.isLookup && v.Bools[i]:
+				taken[i] = int32(p.first + 1)
+				undecided--
+			}
+		}
+	}
+	return taken
+}
+
 // gather returns, for each row i, the value of vs[from[i]].
 func (f *frame) gather(s types.Layout, vs []*result, from []int) *result {
 	if s == types.Null {

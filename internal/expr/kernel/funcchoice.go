@@ -69,16 +69,13 @@ func betweenOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, er
 	return &logic{false, lower, upper}, t, err
 }
 
-// inOf compiles IN to a disjunction of equalities.
+// inOf compiles IN to a disjunction of equalities, in which constants are looked up.
 func inOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-	if n := inStrings(args, argTypes); n != nil {
-		return n, types.Boolean, nil
-	}
 	if err := adoptTypes(args, argTypes); err != nil {
 		return nil, nil, err
 	}
 	args[0] = shared(args[0], argTypes[0])
-	var any node
+	var conditions []condition
 	constants, hasDouble := 0, false
 	for i := 1; i < len(args); i++ {
 		if _, isFloat := args[i].(*floatConstant); isFloat || isLiteral(args[i]) {
@@ -87,44 +84,25 @@ func inOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) 
 		}
 	}
 	for i := 1; i < len(args); i++ {
+		constant := isConstant(args[i])
 		// Unlike a single value, a list of constants takes the type of a real, unless one is wider.
 		t := argTypes[i]
 		exactLiteral := isLiteral(args[i]) && (isDecimal(t) || types.IsInteger(t))
 		if constants > 1 && !hasDouble && argTypes[0].ID() == arrow.FLOAT32 && exactLiteral {
 			args[i], argTypes[i] = narrow(toFloat(args[i], t), argTypes[0]), argTypes[0]
 		}
-		equal, _, err := comparison(plan.OpEq, []node{args[0], args[i]},
-			[]arrow.DataType{argTypes[0], argTypes[i]})
+		operands, operandTypes := []node{args[0], args[i]}, []arrow.DataType{argTypes[0], argTypes[i]}
+		equal, _, err := comparison(plan.OpEq, operands, operandTypes)
 		if err != nil {
 			return nil, nil, err
 		}
-		if any == nil {
-			any = equal
-		} else {
-			any = &logic{true, any, equal}
+		c := condition{node: equal}
+		if constant {
+			c.operands, c.operandTypes, c.constant = operands, operandTypes, 1
 		}
+		conditions = append(conditions, c)
 	}
-	return any, types.Boolean, nil
-}
-
-// inStrings compiles IN over string literals to a hash lookup. It returns nil for other arguments.
-func inStrings(args []node, argTypes []arrow.DataType) node {
-	t := argTypes[0]
-	equalAsBytes := types.IsString(t) || (types.IsText(t) && !types.IsPadded(t) && !types.HasKeyForm(t))
-	if !equalAsBytes {
-		return nil
-	}
-	set := make(map[string]bool, len(args)-1)
-	for _, a := range args[1:] {
-		c, ok := a.(*constString)
-		if !ok {
-			return nil
-		}
-		set[c.v] = true
-	}
-	return &strict{args[:1], types.Bool, func(f *frame, a []*result, out *result) {
-		out.each(f.n, func(i int) { out.Bools[i] = set[a[0].str(i)] })
-	}}
+	return &deferred{build: func() node { return anyOf(conditions) }}, types.Boolean, nil
 }
 
 // extremeOf compiles greatest or least, which ignore nulls.

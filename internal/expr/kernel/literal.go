@@ -58,6 +58,15 @@ type floatConstant struct{ node }
 // typedConstant hides a constant from the rules by which literals adapt to other operands.
 type typedConstant struct{ node }
 
+// isConstant reports whether n is known to read no column.
+func isConstant(n node) bool {
+	switch n.(type) {
+	case *floatConstant, *typedConstant, *broadcast:
+		return true
+	}
+	return isLiteral(n)
+}
+
 // adoptType parses a string literal as a value of the other operand's type, if that is a number, a
 // bool or binary. It returns any other operand unchanged.
 func adoptType(n node, t, other arrow.DataType) (node, arrow.DataType, error) {
