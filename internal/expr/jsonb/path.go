@@ -3,7 +3,6 @@ package jsonb
 import (
 	"fmt"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -95,72 +94,4 @@ func (s Step) find(m []byte) (int, []byte) {
 		i++
 	}
 	return -1, nil
-}
-
-// Extract is like Get for arbitrary text, and reports whether the text is valid JSON. Unless the
-// path has an index operand, it validates and searches in a single pass.
-func Extract(text []byte, path []Step) (value []byte, ok bool) {
-	if slices.ContainsFunc(path, func(s Step) bool { return s.Arrays && (s.Index < 0 || !s.Objects) }) {
-		if text, ok = jsontext.Valid(text); !ok {
-			return nil, false
-		}
-		return Get(text, path...), true
-	}
-	value, end := search(text, jsontext.SkipSpace(text, 0), path, 0)
-	return value, end >= 0 && jsontext.SkipSpace(text, end) == len(text)
-}
-
-// search skips the value at position at, and returns its part at path[depth:]. After a syntax
-// error, end is negative.
-func search(m []byte, at int, path []Step, depth int) (value []byte, end int) {
-	next := func(c byte) bool { return at < len(m) && m[at] == c }
-	if depth == len(path) || (!next('{') && !next('[')) {
-		if end = jsontext.SkipValue(m, at, depth); depth == len(path) && end >= 0 {
-			value = m[at:end]
-		}
-		return value, end
-	}
-	s, closing, found := &path[depth], m[at]+2, false // } or ]
-	at = jsontext.SkipSpace(m, at+1)
-	if next(closing) {
-		return nil, at + 1
-	}
-	for i := 0; ; i++ {
-		match := s.Arrays && i == s.Index
-		if closing == '}' {
-			if match, at = matchName(m, at, s.Name); at < 0 {
-				return nil, at
-			}
-		}
-		// Only the first match is searched. The other children must still be valid.
-		if match && !found {
-			value, at = search(m, at, path, depth+1)
-			found = true
-		} else {
-			at = jsontext.SkipValue(m, at, depth+1)
-		}
-		if at < 0 {
-			return nil, at
-		}
-		at = jsontext.SkipSpace(m, at)
-		if next(closing) {
-			return value, at + 1
-		} else if !next(',') {
-			return nil, -1
-		}
-		at = jsontext.SkipSpace(m, at+1)
-	}
-}
-
-// matchName compares the name of a member, and returns the position of its value, or -1.
-func matchName(m []byte, at int, name string) (match bool, value int) {
-	if at == len(m) || m[at] != '"' {
-		return false, -1
-	}
-	end, _ := jsontext.SkipString(m, at)
-	colon := jsontext.SkipSpace(m, max(end, 0))
-	if end < 0 || colon == len(m) || m[colon] != ':' {
-		return false, -1
-	}
-	return string(jsontext.Unquote(m[at:end])) == name, jsontext.SkipSpace(m, colon+1)
 }

@@ -28,7 +28,10 @@ type Checker struct {
 	column func(name string) (index int, t arrow.DataType)
 	meter  *meter
 	terms  map[string]*term
+	scans  map[scanKey]*documentScan
 	key    []byte // scratch
+	// program numbers the expression that is being interned, if several are compiled together.
+	program int
 }
 
 // term is a node of the typed tree.
@@ -37,6 +40,8 @@ type term struct {
 	operands []*term
 	id       int
 	uses     int    // as an operand of other terms
+	program  int    // the last that has used it
+	repeated bool   // one program uses it more than once
 	reads    string // one of the columns that it reads; empty for a constant
 	several  bool   // it reads more than one column
 
@@ -53,19 +58,20 @@ func NewChecker(limit Limit, typeOf func(column string) arrow.DataType) *Checker
 }
 
 func newChecker(limit Limit, column func(name string) (int, arrow.DataType)) *Checker {
-	return &Checker{column: column, meter: newMeter(limit), terms: map[string]*term{}}
+	return &Checker{column: column, meter: newMeter(limit), terms: map[string]*term{},
+		scans: map[scanKey]*documentScan{}}
 }
 
 // TypeOf returns the type of e. Unless the limit ends the check, an error is of kind Invalid.
-func (c *Checker) TypeOf(e plan.Expr) (arrow.DataType, error) {
-	_, t, err := c.root(e)
+func (c *Checker) TypeOf(e plan.Expr) (t arrow.DataType, err error) {
+	defer catchStop(&err)
+	_, t, err = c.root(c.intern(&e))
 	return t, err
 }
 
 // root checks a whole expression, whose untyped elements and fields become strings.
-func (c *Checker) root(e plan.Expr) (n node, t arrow.DataType, err error) {
-	defer catchStop(&err)
-	n, t, err = c.check(c.intern(&e))
+func (c *Checker) root(e *term) (node, arrow.DataType, error) {
+	n, t, err := c.check(e)
 	if err == nil && e.Op != plan.OpCol {
 		n, err = convert(n, t, types.WithoutNulls(t))
 		t = types.WithoutNulls(t)
@@ -90,7 +96,8 @@ func (c *Checker) intern(e *plan.Expr) *term {
 	t := &term{Expr: *e, operands: operands, id: len(c.terms), reads: e.Column}
 	t.Args = nil // the caller may modify them
 	for _, o := range operands {
-		o.uses++
+		o.repeated = o.repeated || (o.uses > 0 && o.program == c.program)
+		o.uses, o.program = o.uses+1, c.program
 		readsAnother := o.reads != "" && t.reads != "" && o.reads != t.reads
 		t.several = t.several || o.several || readsAnother
 		if t.reads == "" {
@@ -151,11 +158,14 @@ func (c *Checker) derive(e *term) (node, arrow.DataType, error) {
 	case e.reads == "":
 		return fold(n, t), t, nil
 	}
+	c.shareScan(n)
 	if i, input := c.column(e.reads); !e.several && types.IsString(input) {
 		n = &dictionaryCache{node: n, column: i, typ: t}
 	}
-	if e.uses > 1 {
+	if e.repeated {
 		n = &commonExpr{n}
+	} else if e.uses > 1 {
+		n = &crossExpr{commonExpr{n}}
 	}
 	return n, t, nil
 }

@@ -48,25 +48,47 @@ func Compile(e plan.Expr, in *arrow.Schema) (*Program, error) { return CompileWi
 
 // CompileWithin is like Compile, but applies a limit to the compilation and to the program.
 func CompileWithin(limit Limit, e plan.Expr, in *arrow.Schema) (*Program, error) {
-	n, t, err := newChecker(limit, func(name string) (int, arrow.DataType) {
+	programs, err := CompileAll(limit, []plan.Expr{e}, in)
+	if err != nil {
+		return nil, err
+	}
+	return programs[0], nil
+}
+
+// CompileAll is like CompileWithin for several expressions. Programs that evaluate the same [Input] share
+// their common subexpressions and their scans of documents, so no two of them may run concurrently. After
+// an error, it returns the programs that precede the failed expression.
+func CompileAll(limit Limit, exprs []plan.Expr, in *arrow.Schema) (programs []*Program, err error) {
+	c := newChecker(limit, func(name string) (int, arrow.DataType) {
 		if found := in.FieldIndices(name); len(found) > 0 {
 			return found[0], in.Field(found[0]).Type
 		}
 		return 0, nil
-	}).root(e)
-	if err != nil {
-		return nil, err
+	})
+	defer catchStop(&err)
+	// The uses of a term must be known before it is checked.
+	terms := make([]*term, len(exprs))
+	for k := range exprs {
+		c.program = k
+		terms[k] = c.intern(&exprs[k])
 	}
-	p := &Program{Limit: limit, root: n, typ: t}
-	if c, ok := n.(*column); ok {
-		p.passthrough = arrow.TypeEqual(t, in.Field(c.i).Type)
-	}
-	for _, name := range e.Columns() {
-		if i := in.FieldIndices(name)[0]; !slices.Contains(p.reads, i) {
-			p.reads = append(p.reads, i)
+	for k, e := range exprs {
+		n, t, err := c.root(terms[k])
+		if err != nil {
+			return programs, err
 		}
+		p := &Program{Limit: limit, root: n, typ: t}
+		if c, ok := n.(*column); ok {
+			p.passthrough = arrow.TypeEqual(t, in.Field(c.i).Type)
+		}
+		for _, name := range e.Columns() {
+			if i := in.FieldIndices(name)[0]; !slices.Contains(p.reads, i) {
+				p.reads = append(p.reads, i)
+			}
+		}
+		programs = append(programs, p)
 	}
-	return p, nil
+	return programs, nil
 }
 
 func layoutOf(t arrow.DataType) types.Layout { return types.LayoutOf(t) }

@@ -88,29 +88,50 @@ func (f *frame) errors() error {
 // Eval evaluates the expression for n rows. The caller must release the result, which may be a
 // dictionary if an input column is. If the error is a *RowErrors, the result is valid, and null in
 // the failed rows.
-func (p *Program) Eval(cols []arrow.Array, n int) (_ arrow.Array, err error) {
+func (p *Program) Eval(cols []arrow.Array, n int) (arrow.Array, error) {
+	return p.EvalInput(&Input{Cols: cols, N: n})
+}
+
+// Input is a batch for the programs from one call of CompileAll. It caches what they have in common.
+type Input struct {
+	Cols []arrow.Array
+	N    int
+
+	cache map[*commonExpr]cachedResult
+}
+
+// EvalInput is like Eval.
+func (p *Program) EvalInput(in *Input) (_ arrow.Array, err error) {
+	cols, n := in.Cols, in.N
 	if p.passthrough {
 		c := cols[p.root.(*column).i]
 		c.Retain()
 		return c, nil
 	}
 	defer catchStop(&err)
-	f := &frame{meter: newMeter(p.Limit), cols: cols, n: n}
-	if c, ok := p.root.(*dictionaryCache); ok {
+	f := &frame{meter: newMeter(p.Limit), cols: cols, n: n, cache: in.cache}
+	defer func() { in.cache = f.cache }()
+	root := p.root
+	switch common := root.(type) { // another program uses the root as an operand
+	case *commonExpr:
+		root = common.of
+	case *crossExpr:
+		root = common.of
+	}
+	if c, ok := root.(*dictionaryCache); ok {
 		if a := c.dictionary(f.meter, cols[c.column]); a != nil {
 			return a, nil
 		}
 	}
-	if _, ok := p.root.(*columnar); ok {
+	if _, ok := root.(*columnar); ok {
 		c := f.array(p.root, p.typ)
 		return vector.WithNulls(c, f.failures()), f.errors()
 	}
 	v := p.root.eval(f)
-	for i := range f.failed {
-		if v.Nulls == nil {
-			v.Nulls = make([]bool, n)
-		}
-		v.Nulls[i] = true
+	if failed := f.failures(); failed != nil { // other programs may read v and its nulls
+		masked := *v
+		masked.Nulls = f.eitherNull(v.Nulls, failed)
+		v = &masked
 	}
 	return f.toArray(v, p.typ, n), f.errors()
 }

@@ -99,25 +99,31 @@ func verbatimExtraction(asText bool) (jsonFormat, arrow.DataType) {
 func jsonTextChildOf(asText bool) binder {
 	return func(args []node, argTypes []arrow.DataType) (_ node, _ arrow.DataType, err error) {
 		format, u := verbatimExtraction(asText)
-		var path []jsonb.Step
-		literal, isPath := args[1].(*constString)
-		if isPath = isPath && jsonb.IsPath(literal.v); isPath {
-			path, err = jsonb.ParsePath(literal.v)
+		err = checkArgs(argTypes, aDocument, aJSONKey)
+		at := func(path ...jsonb.Step) node {
+			return newDocumentPart(args[0], args[0], jsonb.Verbatim, path, format)
 		}
-		if isPath && asText { // as for all other documents
-			format = jsonb.AppendCompact
+		switch c := args[1].(type) {
+		case *constInt:
+			return at(jsonb.Element(clampInt(c.v))), u, err
+		case *constString:
+			if !jsonb.IsPath(c.v) {
+				return at(jsonb.Member(c.v)), u, err
+			}
+			if asText { // as for all other documents
+				format = jsonb.AppendCompact
+			}
+			path, pathErr := jsonb.ParsePath(c.v)
+			return at(path...), u, cmp.Or(err, pathErr)
 		}
 		byIndex := isInt(argTypes[1])
 		return bytesFunc(func(r *rowCall) error {
 			m := jsontext.Trim(r.bytes(0))
-			switch {
-			case isPath:
-				return r.setJSON(jsonb.GetLast(m, path...), format)
-			case byIndex:
+			if byIndex {
 				return r.setJSON(jsonb.GetLast(m, jsonb.Element(r.int(1))), format)
 			}
 			return r.setJSON(jsonb.GetLast(m, jsonb.Member(r.str(1))), format)
-		}, args...), u, cmp.Or(checkArgs(argTypes, aDocument, aJSONKey), err)
+		}, args...), u, err
 	}
 }
 
@@ -127,6 +133,11 @@ func jsonTextPathOf(asText bool) binder {
 		format, u := verbatimExtraction(asText)
 		doc, docErr := documentAs(args[0], argTypes[0], types.JSONText)
 		keys, err := coerce(args[1], argTypes[1], stringList)
+		if c, ok := keys.(*constEncoded); ok {
+			if path, ok := pathSteps(nil, c.v); ok {
+				return newDocumentPart(doc, doc, jsonb.Verbatim, path, format), u, cmp.Or(docErr, err)
+			}
+		}
 		var path []jsonb.Step
 		return bytesFunc(func(r *rowCall) error {
 			var ok bool

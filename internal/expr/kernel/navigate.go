@@ -207,15 +207,9 @@ func jsonAt(n node, t arrow.DataType, path []jsonb.Step, format jsonFormat) node
 	switch {
 	case types.IsString(t) && format != nil:
 		// Scanning the string in place is faster than canonicalizing it, and keeps its spelling.
-		return bytesFunc(func(r *rowCall) error {
-			m, ok := jsonb.Extract(r.bytes(0), path)
-			if !ok {
-				return invalidJSON(r.str(0))
-			}
-			return r.setJSON(m, format)
-		}, n)
+		return newDocumentPart(n, n, jsonb.Unchecked, path, format)
 	case types.IsString(t):
-		n, t = asJSON(n, t), types.JSON
+		return newDocumentPart(n, asJSON(n, t), jsonb.Canonical, path, format)
 	}
 	// A chain of -> on a nested value converts only its last part to JSON.
 	converted, chained := uncached(n).(*jsonOfValue)
@@ -229,7 +223,8 @@ func jsonAt(n node, t arrow.DataType, path []jsonb.Step, format jsonFormat) node
 	case !chained || t.ID() == arrow.STRING:
 		return textForm(n, t)
 	}
-	return bytesFunc(func(r *rowCall) error { return r.setJSON(jsonb.Get(r.bytes(0), path...), format) }, toJSON(n, t))
+	doc := toJSON(n, t)
+	return newDocumentPart(doc, doc, jsonb.Canonical, path, format)
 }
 
 // jsonOfValue is a conversion to json that remembers its operand.

@@ -62,6 +62,8 @@ func uncached(n node) node {
 	switch n := n.(type) {
 	case *commonExpr:
 		return uncached(n.of)
+	case *crossExpr:
+		return uncached(n.of)
 	case *dictionaryCache:
 		return uncached(n.node)
 	}

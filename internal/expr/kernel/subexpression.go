@@ -43,3 +43,14 @@ func (o *commonExpr) eval(f *frame) *result {
 	}
 	return k.v
 }
+
+// crossExpr is a subexpression that several programs have in common, and that each uses only once.
+type crossExpr struct{ commonExpr }
+
+// eval does not compute the rows that a conditional masks, in which the subexpression may be expensive.
+func (o *crossExpr) eval(f *frame) *result {
+	if _, ok := f.cache[&o.commonExpr]; !ok && len(f.needed) > 0 {
+		return o.of.eval(f)
+	}
+	return o.commonExpr.eval(f)
+}

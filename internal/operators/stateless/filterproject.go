@@ -112,16 +112,17 @@ func ComputedType(t arrow.DataType) arrow.DataType {
 // NewProject returns a projection to schema out, with one expression for each column. A row for
 // which any expression fails goes to the dead letters.
 func NewProject(exprs []plan.Expr, in, out *arrow.Schema, limit kernel.Limit) (operator.Operator, error) {
-	p := &project{out: out}
-	for _, e := range exprs {
-		c, err := kernel.CompileWithin(limit, e, in)
-		if err == nil && c.Type().ID() == arrow.NULL {
-			c, err = kernel.CompileWithin(limit, plan.Cast(e, arrow.BinaryTypes.String), in)
+	programs, err := kernel.CompileAll(limit, exprs, in)
+	if err != nil {
+		return nil, fmt.Errorf("compile column %q: %w", exprs[len(programs)].Name, err)
+	}
+	p := &project{out: out, programs: programs}
+	for i, e := range exprs {
+		if programs[i].Type().ID() == arrow.NULL {
+			if programs[i], err = kernel.CompileWithin(limit, plan.Cast(e, arrow.BinaryTypes.String), in); err != nil {
+				return nil, fmt.Errorf("compile column %q: %w", e.Name, err)
+			}
 		}
-		if err != nil {
-			return nil, fmt.Errorf("compile column %q: %w", e.Name, err)
-		}
-		p.programs = append(p.programs, c)
 		p.reads = append(p.reads, operator.ColumnsAt(in, e.Columns())...)
 	}
 	slices.Sort(p.reads)
@@ -172,12 +173,12 @@ func (p *project) sparse(b *batch.Batch, out operator.Collector) error {
 // returns the rows of b that failed.
 func (p *project) columns(b *batch.Batch, from []arrow.Array, sel []int32,
 	out operator.Collector) (cols []arrow.Array, bad []int32, err error) {
-	n, held := b.N, int64(0)
+	in, held := &kernel.Input{Cols: from, N: b.N}, int64(0)
 	if sel != nil {
-		n = len(sel)
+		in.N = len(sel)
 	}
 	for _, prog := range p.programs {
-		c, err := prog.Eval(from, n)
+		c, err := prog.EvalInput(in)
 		if p.lenient && errors.As(err, new(*kernel.RowErrors)) {
 			err = nil
 		}
