@@ -1,8 +1,9 @@
 package numeric
 
 import (
-	"errors"
 	"math"
+	"math/big"
+	"math/bits"
 	"strconv"
 
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
@@ -23,8 +24,8 @@ var errTooManyDigits = sqlstate.OutOfRange.Errorf("the result is out of range fo
 var one, ten, oneTenth = FromInt(1), FromInt(10), FromDecimal(decimal128.FromI64(1), 1)
 
 const (
-	guardDigits = 8 // computed beyond the result's scale, so that it rounds correctly
-	// maxPowerDigits bounds the time of an inexact power, which grows with the cube of its digits.
+	guardDigits = 8 // of the logarithms whose quotient is a result, so that it rounds correctly
+	// maxPowerDigits bounds the time of an inexact power, which grows faster than the square of its digits.
 	maxPowerDigits = 5000
 )
 
@@ -44,8 +45,24 @@ func Sqrt(x Number) (Number, error) {
 func SqrtAt(x Number, scale int32) Number {
 	// Truncating to one more digit does not affect the rounding.
 	square, root := x.Round(2*(scale+1), TowardZero), Number{scale: scale + 1}
-	root.coeff.Sqrt(&square.coeff)
+	if v, ok := square.Decimal(37, square.scale); ok && v.Sign() > 0 {
+		root.coeff.SetUint64(shortSqrt(uint64(v.HighBits()), v.LowBits()))
+	} else {
+		root.coeff.Sqrt(&square.coeff)
+	}
 	return root.Round(scale, HalfAwayFromZero)
+}
+
+// shortSqrt returns the truncated square root of a positive integer below 2^124.
+func shortSqrt(high, low uint64) uint64 {
+	// The float has 52 correct bits. One step of Newton's method gives the root or its successor.
+	root := uint64(math.Sqrt(math.Ldexp(float64(high), 64) + float64(low)))
+	quotient, _ := bits.Div64(high, low, root)
+	root = (root + quotient) / 2
+	if h, l := bits.Mul64(root, root); h > high || (h == high && l > low) {
+		root--
+	}
+	return root
 }
 
 // Exp returns e^x.
@@ -57,9 +74,8 @@ func Exp(x Number) (Number, error) {
 		return x, nil
 	}
 	magnitude := x.Float64() * math.Log10E
-	return approximate(magnitude, resultScale(clamped(magnitude), x), func(c *apd.Context, out *apd.Decimal) error {
-		_, err := c.Exp(out, x.decimal())
-		return err
+	return exponential(magnitude, resultScale(clamped(magnitude), x), func(bits int) *big.Int {
+		return x.timesFixed(new(big.Int).Lsh(big.NewInt(1), uint(bits)))
 	})
 }
 
@@ -71,15 +87,12 @@ func Ln(x Number) (Number, error) {
 	case !x.IsFinite():
 		return x, nil
 	}
-	magnitude := x.logMagnitude()
-	return lnAt(x, magnitude, resultScale(magnitude, x))
+	return lnAt(x, resultScale(x.logMagnitude(), x)), nil
 }
 
-func lnAt(x Number, magnitude int, scale int32) (Number, error) {
-	return approximate(float64(magnitude), scale, func(c *apd.Context, out *apd.Decimal) error {
-		_, err := c.Ln(out, x.decimal())
-		return err
-	})
+func lnAt(x Number, scale int32) Number {
+	bits := bitsFor(float64(scale))
+	return fromFixed(lnFixed(x, bits), bits, scale)
 }
 
 // Log10 returns the decimal logarithm of x.
@@ -98,11 +111,8 @@ func Log(base, x Number) (Number, error) {
 	magnitudeX, magnitudeBase := x.logMagnitude(), base.logMagnitude()
 	scale := resultScale(magnitudeX-magnitudeBase, base, x)
 	digits := int(scale) + magnitudeX - magnitudeBase + guardDigits
-	dividend, errX := lnAt(x, magnitudeX, int32(max(digits-magnitudeX, 0)))
-	divisor, errBase := lnAt(base, magnitudeBase, int32(max(digits-magnitudeBase, 0)))
-	if err := errors.Join(errX, errBase); err != nil {
-		return Number{}, err
-	}
+	dividend := lnAt(x, int32(max(digits-magnitudeX, 0)))
+	divisor := lnAt(base, int32(max(digits-magnitudeBase, 0)))
 	return Quotient(dividend, divisor, scale, HalfAwayFromZero)
 }
 
@@ -221,17 +231,16 @@ func powAt(x, y Number, magnitude float64, scale int32) (Number, error) {
 	if Compare(x, one) == 0 {
 		return one.withScale(scale), nil
 	}
-	return approximate(magnitude, scale, func(c *apd.Context, out *apd.Decimal) error {
-		steps := apd.MakeErrDecimal(c.WithPrecision(c.Precision + guardDigits))
-		var exponent apd.Decimal
-		steps.Exp(out, steps.Mul(&exponent, steps.Ln(&exponent, x.decimal()), y.decimal()))
-		return steps.Err()
+	return exponential(magnitude, scale, func(bits int) *big.Int {
+		extra := bitsFor(float64(y.WholeDigits())) - guardBits + 1 // y multiplies the error of the logarithm
+		exponent := y.timesFixed(lnFixed(x, bits+extra))
+		return exponent.Rsh(exponent, uint(extra))
 	})
 }
 
-// approximate rounds a result whose decimal logarithm is about magnitude to a scale. It gives compute
-// a context with enough precision for that.
-func approximate(magnitude float64, scale int32, compute func(*apd.Context, *apd.Decimal) error) (Number, error) {
+// exponential rounds a power of e, whose decimal logarithm is about magnitude, to a scale. The function
+// returns the exponent in fixed point.
+func exponential(magnitude float64, scale int32, exponent func(bits int) *big.Int) (Number, error) {
 	switch {
 	case magnitude > MaxWholeDigits:
 		return Number{}, ErrOverflow
@@ -240,20 +249,13 @@ func approximate(magnitude float64, scale int32, compute func(*apd.Context, *apd
 	case magnitude < -float64(scale)-2:
 		return Number{scale: scale}, nil
 	}
-	var out apd.Decimal
-	digits := max(int(magnitude)+int(scale), 0) + guardDigits
-	if err := compute(apd.BaseContext.WithPrecision(uint32(digits)), &out); err != nil {
-		return Number{}, ErrOverflow
-	}
-	result := Number{scale: -out.Exponent, coeff: out.Coeff}
-	return result.withSign(out.Negative).Round(scale, HalfAwayFromZero), nil
+	bits := bitsFor(magnitude + float64(scale))
+	mantissa, shift := expFixed(exponent(bits), bits)
+	// A power such as 2.25^7.5 lies exactly halfway between two results. Adding the largest possible
+	// error rounds it up, even if the approximation is too low.
+	mantissa.Add(mantissa, new(big.Int).Rsh(mantissa, uint(bits-errorBits)))
+	return fromFixed(mantissa, shift, scale), nil
 }
 
 // clamped truncates a magnitude to a range in which it still decides a scale.
 func clamped(magnitude float64) int { return int(max(-2*MaxPrecision, min(magnitude, 2*MaxPrecision))) }
-
-func (x Number) decimal() *apd.Decimal {
-	d := apd.NewWithBigInt(&x.coeff, -x.scale)
-	d.Negative = x.negative
-	return d
-}
