@@ -1,13 +1,15 @@
 package debezium
 
 import (
-	"context"
 	"fmt"
+	"math"
+
+	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/expr/jsontext"
 )
 
 // image is a row of the table before or after a change.
@@ -31,21 +33,24 @@ func (m *image) has(columns []formats.Column) bool {
 type columnGroup struct {
 	columns []formats.Column
 	plans   []columnPlan // parallel to columns
-	json    formats.Decoder
-	object  []byte
+	json    formats.JSONValues
+	scratch []byte // a converted value
 }
 
 // columnPlan is the decoding plan for one column.
 type columnPlan struct {
 	converter
-	name            string // in JSON, with its colon
-	numeric, string bool   // describe the type
+	numeric, string bool    // describe the type
+	maxInteger      int64   // of a signed integer type; otherwise 0
+	row, schema     *Schema // of the last image, and of the column in it
 }
 
 func (g *columnGroup) add(c formats.Column, convert converter) {
-	g.columns = append(g.columns, c)
-	g.plans = append(g.plans, columnPlan{convert, string(appendName(nil, c.Name)), types.IsNumeric(c.Type),
-		types.IsString(c.Type)})
+	p := columnPlan{converter: convert, numeric: types.IsNumeric(c.Type), string: types.IsString(c.Type)}
+	if arrow.IsSignedInteger(c.Type.ID()) {
+		p.maxInteger = math.MaxInt64 >> (64 - 8*types.Describe(c.Type).Width)
+	}
+	g.columns, g.plans = append(g.columns, c), append(g.plans, p)
 }
 
 // isVerbatim reports whether a value certainly needs no conversion, like most do.
@@ -53,34 +58,52 @@ func (p *columnPlan) isVerbatim(value []byte, schema *Schema) bool {
 	if p.numeric {
 		return value[0] != '"' && value[0] != '{'
 	}
-	return p.string && schema == nil
+	return p.string && (schema == nil || schema.Type == "string")
 }
 
-func (g *columnGroup) append(ctx context.Context, to *batch.Builder, m *image) (err error) {
-	g.object = append(g.object[:0], '{')
+// append appends all columns of the group, and stops at the first bad value.
+func (g *columnGroup) append(to *batch.Builder, m *image) error {
+	g.json.StartRow()
 	for i := range g.columns {
-		c, plan := &g.columns[i], &g.plans[i]
-		value := m.values[c.At]
-		if value == nil {
-			continue
+		if err := g.appendColumn(to, m, i); err != nil {
+			return err
 		}
-		g.object = append(g.object, plan.name...)
-		if plan.isVerbatim(value, m.schema) {
-			g.object = append(append(g.object, value...), ',')
-			continue
-		}
-		plan.embedded = !m.plain
-		if g.object, err = plan.append(g.object, value, c.Type, m.schema.child(c.Name)); err != nil {
-			bad := formats.BadValue(c.Name, "column %q: %.60s %v", c.Name, value, err)
-			bad.Remedy = fmt.Sprintf("declare the type of column %q, set its encoding, as in encodings.%[1]s = 'ms', "+
-				"or enable schemas in Kafka Connect; then read the events again, with --resnapshot and the "+
-				"source's name", c.Name)
-			return bad
-		}
-		g.object = append(g.object, ',')
 	}
-	g.object = jsontext.Close(g.object, '}')
-	return g.json.Decode(ctx, to, g.object)
+	return nil
+}
+
+// appendColumn appends the value of column i. An error is as for formats.JSONValues.
+func (g *columnGroup) appendColumn(to *batch.Builder, m *image, i int) (err error) {
+	c, plan := &g.columns[i], &g.plans[i]
+	value := m.values[c.At]
+	if value == nil {
+		return formats.AppendNull(to, c)
+	}
+	if plan.maxInteger > 0 {
+		if n, ok := shortDecimal(text.UnsafeString(value)); ok && int64(n) <= plan.maxInteger {
+			to.AppendInt(c.At, int64(n))
+			return nil
+		}
+	}
+	if plan.row != m.schema {
+		plan.row, plan.schema = m.schema, m.schema.child(c.Name)
+	}
+	if plan.isVerbatim(value, plan.schema) {
+		return g.json.Append(to, i, value)
+	}
+	if v, ok := plan.physical(value, c.Type, plan.schema); ok {
+		to.Append(c.At, v)
+		return nil
+	}
+	plan.embedded = !m.plain
+	if g.scratch, err = plan.append(g.scratch[:0], value, c.Type, plan.schema); err != nil {
+		bad := formats.BadValue(c.Name, "column %q: %.60s %v", c.Name, value, err)
+		bad.Remedy = fmt.Sprintf("declare the type of column %q, set its encoding, as in encodings.%[1]s = 'ms', "+
+			"or enable schemas in Kafka Connect; then read the events again, with --resnapshot and the "+
+			"source's name", c.Name)
+		return bad
+	}
+	return g.json.Append(to, i, g.scratch)
 }
 
 func (g *columnGroup) appendNulls(to *batch.Builder) {

@@ -82,11 +82,7 @@ func (o Options) NewDecoder(ctx context.Context, t formats.Topic, columns []form
 	for _, m := range []*image{&d.before, &d.after, &d.recordKey} {
 		m.values = make([][]byte, width)
 	}
-	for _, g := range []*columnGroup{&d.keys, &d.values} {
-		if g.json, err = (formats.JSON{}).NewDecoder(ctx, formats.Topic{}, g.columns); err != nil {
-			return nil, err
-		}
-	}
+	d.keys.json, d.values.json = formats.NewJSONValues(d.keys.columns), formats.NewJSONValues(d.values.columns)
 	d.keyJSON = newTranscoder(cmp.Or(o.KeyFormat, o.Format), formats.Topic{Name: t.Name, Key: true})
 	d.valueRow.Classify, d.keyRow.Classify = d.columnOf, d.columnOf
 	if !o.Upserts {
@@ -174,7 +170,7 @@ func (d *Decoder) upsert(ctx context.Context, to *batch.Builder, r Record) error
 		err = &formats.Bad{Reason: "it is not a JSON object"}
 	default:
 		d.load(&d.after, m, &d.valueRow, schema, true)
-		err = d.appendAfter(ctx, to)
+		err = d.appendAfter(to)
 	}
 	return d.finishUpsert(to, r, err)
 }
@@ -215,7 +211,7 @@ func (d *Decoder) event(ctx context.Context, to *batch.Builder, r Record) error 
 	if err := d.appendKey(ctx, to, &d.after, r.Key); err != nil {
 		return err
 	}
-	return d.finishUpsert(to, r, d.appendAfter(ctx, to))
+	return d.finishUpsert(to, r, d.appendAfter(to))
 }
 
 // tombstone decodes the empty record that follows a delete event. It matters only if compaction has
@@ -321,7 +317,7 @@ func (d *Decoder) hasKey(m *image) bool {
 // appendKey appends the key of an image, or else the record's key.
 func (d *Decoder) appendKey(ctx context.Context, to *batch.Builder, m *image, key []byte) error {
 	if d.hasKey(m) {
-		return d.keys.append(ctx, to, m)
+		return d.keys.append(to, m)
 	}
 	if key == nil {
 		return d.missingKey("the Debezium event")
@@ -362,7 +358,7 @@ func (d *Decoder) appendRecordKey(ctx context.Context, to *batch.Builder, key []
 		if !d.recordKey.has(d.keys.columns) {
 			return d.missingKey("the record's key")
 		}
-		return d.keys.append(ctx, to, &d.recordKey)
+		return d.keys.append(to, &d.recordKey)
 	}
 	if d.nativeKey == nil {
 		format := cmp.Or(o.KeyFormat, o.Format)
@@ -384,7 +380,7 @@ func (d *Decoder) appendRecordKey(ctx context.Context, to *batch.Builder, key []
 func holdsObjects(c formats.Column) bool { return types.IsNested(c.Type) || types.IsJSON(c.Type) }
 
 // appendAfter appends the new values outside the key, and notes which of them are omitted.
-func (d *Decoder) appendAfter(ctx context.Context, to *batch.Builder) error {
+func (d *Decoder) appendAfter(to *batch.Builder) error {
 	for i := range d.values.columns {
 		c := &d.values.columns[i]
 		if !isUnavailable(d.after.values[c.At]) {
@@ -397,21 +393,22 @@ func (d *Decoder) appendAfter(ctx context.Context, to *batch.Builder) error {
 		}
 		d.after.values[c.At] = old
 	}
-	// Leave out one bad value after the other, so that results which do not use them keep the row.
-	for {
-		err := d.values.append(ctx, to, &d.after)
-		bad := formats.AsBad(err)
-		if bad == nil {
+	// A bad value becomes null, so that results which do not use it keep the row.
+	d.values.json.StartRow()
+	for i := range d.values.columns {
+		err := d.values.appendColumn(to, &d.after, i)
+		if err == nil {
+			continue
+		}
+		c, bad := &d.values.columns[i], formats.AsBad(err)
+		if bad.Column != c.Name || !c.Nullable {
 			return err
 		}
-		i := slices.IndexFunc(d.values.columns, func(c formats.Column) bool { return c.Name == bad.Column })
-		if i < 0 || d.after.values[d.values.columns[i].At] == nil {
-			return err
-		}
-		d.after.values[d.values.columns[i].At] = nil
+		to.TruncateColumn(c.At, d.Len())
+		to.AppendNull(c.At)
 		d.gaps.Invalid = append(d.gaps.Invalid, connectors.Invalid{Columns: []string{bad.Column}, Reason: explain(bad)})
-		d.discardValues(to)
 	}
+	return nil
 }
 
 func explain(bad *formats.Bad) string {

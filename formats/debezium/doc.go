@@ -7,10 +7,12 @@
 // # Decoding
 //
 // An event becomes JSON first, with an optional Kafka Connect [Schema]. One pass validates it and finds
-// its members; see jsontext.Outline. The columns that the job reads are then rewritten from Debezium's
-// encodings to ordinary JSON, which formats.JSON decodes:
+// its members; see jsontext.Outline. Each value that the job reads then goes straight into its column:
 //
-//	{"op":"u","after":{"id":7,"price":"BNI=","day":20454}}  ->  {"id":7} {"price":12.34,"day":"2026-01-01"}
+//	{"op":"u","after":{"id":7,"price":"BNI=","day":20454}}  ->  7, 12.34, 2026-01-01
+//
+// If a column is nested, or has another type than its values, the value is first converted from
+// Debezium's encoding to ordinary JSON. The rules of formats.JSON then decide whether it fits.
 //
 // The field before supplies only the old key and omitted values, because databases often leave it
 // incomplete. The engine keeps the old row, and skips redelivered events by their log positions.

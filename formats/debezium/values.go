@@ -3,6 +3,7 @@ package debezium
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -12,7 +13,9 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/decimal128"
 
+	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
@@ -32,8 +35,7 @@ var units = map[string]time.Duration{
 	nanos:   time.Nanosecond,
 }
 
-// converter rewrites the values of one column to the JSON that formats.JSON expects. It passes on
-// values that it does not recognize, which that decoder then accepts or rejects.
+// converter undoes Debezium's encodings for the values of one column.
 type converter struct {
 	encoding string // for values without a schema; may be empty
 	guessed  bool   // the encoding comes from a sample, not from the user
@@ -41,7 +43,32 @@ type converter struct {
 	anyCase  bool   // see formats.IgnoresCase
 }
 
-// append converts v, which must be valid JSON, for a column of type t.
+// physical decodes a time or a binary decimal that a column of type t holds as it is, and reports
+// whether v is one. All other values, and all errors, are left to append.
+func (c converter) physical(v []byte, t arrow.DataType, s *Schema) (types.Value, bool) {
+	if d, ok := t.(*arrow.Decimal128Type); ok {
+		encoded, scale, ok := c.binaryDecimal(v, t, s)
+		if !ok || scale != d.Scale {
+			return types.Value{}, false
+		}
+		n, ok := shortUnscaled(encoded)
+		return types.Value{Decimal: n}, ok && decimal.Fits(n, d.Precision)
+	}
+	n, ok := integer(v)
+	if !ok || !isTemporal(t) {
+		return types.Value{}, false
+	}
+	n, logical, err := c.timeOf(n, t, s)
+	day := n
+	if !isDate(t) {
+		day /= (24 * time.Hour).Microseconds()
+	}
+	const firstDay, lastDay = -719_000, 2_932_000 // within the years 1 to 9999, which every column accepts
+	return types.Value{Int: n}, err == nil && logical.ID() == t.ID() && day > firstDay && day < lastDay
+}
+
+// append converts v, which must be valid JSON, to the JSON that formats.JSONValues expects for a column
+// of type t. It passes on values that it does not recognize, which that decoder then accepts or rejects.
 func (c converter) append(dst, v []byte, t arrow.DataType, s *Schema) ([]byte, error) {
 	encoded := s != nil && s.Type != "string"
 	isString := types.IsString(t) || types.IsText(t)
@@ -100,32 +127,51 @@ var errDecimalEncoding = errors.New("may be a number or base64: set the column's
 
 // appendNumber handles all values of decimal.handling.mode.
 func (c converter) appendNumber(dst, v []byte, t arrow.DataType, s *Schema) ([]byte, error) {
-	if scale, unscaled, ok := variableDecimal(v); ok {
-		return appendUnscaled(dst, unscaled, scale)
+	if encoded, scale, ok := c.binaryDecimal(v, t, s); ok {
+		return appendUnscaled(dst, encoded, scale)
 	}
 	if v[0] != '"' {
 		return append(dst, v...), nil
 	}
-	content, encoding := jsontext.Unquote(v), c.encoding
-	if s != nil && s.Name == DecimalName {
-		return appendUnscaled(dst, content, s.parameter("scale"))
-	}
-	if s != nil {
-		encoding = asString
-	} else if certain := decimalEncoding(content); certain == asString || encoding == "" {
-		encoding = certain
-	}
-	switch {
-	case encoding == "":
+	switch content := jsontext.Unquote(v); c.encodingOf(content, s) {
+	case "":
 		return dst, errDecimalEncoding
-	case encoding == asBase64 && isDecimal(t) && types.Precision(t) > 0:
-		return appendUnscaled(dst, content, types.MaxScale(t))
-	case encoding == asBase64:
+	case asBase64:
 		return dst, errors.New("is not a number: if it is a decimal in base64, declare the column with its exact scale")
-	case isNumber(content):
-		v = content
+	default:
+		if isNumber(content) {
+			v = content
+		}
 	}
 	return append(dst, v...), nil
+}
+
+// binaryDecimal reports whether v is a decimal in base64 whose scale is known.
+func (c converter) binaryDecimal(v []byte, t arrow.DataType, s *Schema) (encoded []byte, scale int32, ok bool) {
+	if v[0] != '"' {
+		scale, encoded, ok = variableDecimal(v)
+		return encoded, scale, ok
+	}
+	encoded = jsontext.Unquote(v)
+	if s != nil && s.Name == DecimalName {
+		return encoded, s.parameter("scale"), true
+	}
+	if c.encodingOf(encoded, s) == asBase64 && isDecimal(t) && types.Precision(t) > 0 {
+		return encoded, types.MaxScale(t), true
+	}
+	return nil, 0, false
+}
+
+// encodingOf returns the encoding of a number in a string without the schema of a decimal, or "" if it is
+// unknown.
+func (c converter) encodingOf(content []byte, s *Schema) string {
+	if s != nil {
+		return asString
+	}
+	if certain := decimalEncoding(content); certain == asString || c.encoding == "" {
+		return certain
+	}
+	return c.encoding
 }
 
 func isNumber(v []byte) bool {
@@ -187,6 +233,17 @@ func appendUnscaled(dst, encoded []byte, scale int32) ([]byte, error) {
 	return append(append(append(dst, digits[:point]...), '.'), digits[point:]...), nil
 }
 
+// shortUnscaled decodes the digits of a decimal, as for appendUnscaled, if they have at most eight bytes.
+func shortUnscaled(encoded []byte) (_ decimal.Num, ok bool) {
+	var buf [9]byte
+	if len(encoded) > base64.StdEncoding.EncodedLen(len(buf)) {
+		return decimal.Num{}, false
+	}
+	size, err := base64.StdEncoding.Decode(buf[:], encoded)
+	n := int64(binary.BigEndian.Uint64(buf[:])) >> max(64-8*size, 0)
+	return decimal128.FromI64(n), err == nil && size > 0 && size <= 8
+}
+
 func isTemporal(t arrow.DataType) bool {
 	return isDate(t) || isTimeOfDay(t) || t.ID() == arrow.TIMESTAMP
 }
@@ -217,34 +274,44 @@ func (c converter) appendTime(dst, v []byte, t arrow.DataType, s *Schema) ([]byt
 		}
 		return append(dst, v...), nil
 	}
+	n, t, err := c.timeOf(n, t, s)
+	if err != nil {
+		return dst, err
+	}
+	return types.AppendJSON(dst, t, types.Value{Int: n}), nil
+}
+
+// timeOf converts a number to days or microseconds. It also returns the type of the value, which is t
+// unless the schema has another.
+func (c converter) timeOf(n int64, t arrow.DataType, s *Schema) (int64, arrow.DataType, error) {
 	unit := c.encoding
 	if s != nil && isTemporal(s.columnType()) {
 		t, unit = s.columnType(), semanticTypes[s.Name].unit
 	} else if unit == "" && likelyUnit(n, t) != millis { // one such value may be microseconds in 1970
 		unit = likelyUnit(n, t)
 	} else if c.guessed && contradicts(n, t, unit) {
-		return dst, fmt.Errorf("is unlikely in the unit %s, which was inferred from a sample: "+
+		return 0, nil, fmt.Errorf("is unlikely in the unit %s, which was inferred from a sample: "+
 			"set the column's encoding to s, ms, us or ns", unit)
 	}
 	switch factor := units[unit].Microseconds(); {
 	case isDate(t) && n <= -types.InfiniteDate/2, isDate(t) && n >= types.InfiniteDate/2:
-		return dst, errors.New("is out of range for days since 1970")
+		return 0, nil, errors.New("is out of range for days since 1970")
 	case isDate(t) || n == 0:
 	case n >= infinity || n <= -infinity:
 		n = types.InfiniteTime * (n / infinity)
 	case unit == nanos:
 		n = time.Unix(0, n).UnixMicro()
 	case factor == 0:
-		return dst, errors.New("has an unknown unit: set the column's encoding to s, ms, us or ns")
+		return 0, nil, errors.New("has an unknown unit: set the column's encoding to s, ms, us or ns")
 	case max(n, -n) > math.MaxInt64/factor:
-		return dst, fmt.Errorf("is out of range for the unit %s", unit)
+		return 0, nil, fmt.Errorf("is out of range for the unit %s", unit)
 	default:
 		n *= factor
 	}
 	if isTimeOfDay(t) && (n < 0 || n > (24*time.Hour).Microseconds()) {
-		return dst, errors.New("is not a time of day: declare the column as bigint")
+		return 0, nil, errors.New("is not a time of day: declare the column as bigint")
 	}
-	return types.AppendJSON(dst, t, types.Value{Int: n}), nil
+	return n, t, nil
 }
 
 // placeholder stands for a large value that an update did not change (PostgreSQL's TOAST).
