@@ -3,7 +3,6 @@ package avro
 import (
 	"cmp"
 	"context"
-	"slices"
 	"strconv"
 
 	"github.com/sabot-stream/sabot/formats"
@@ -20,25 +19,25 @@ func (f Format) ConnectSchema(ctx context.Context, t formats.Topic) (*debezium.S
 	return connectSchemas{}.of(s), nil
 }
 
-// writerSchema is the schema of a message in both notations.
+// writerSchema is the plan for the messages with one schema, and that schema in the notation of Kafka Connect.
 type writerSchema struct {
 	schemas.Usage
-	avro    *schema
+	plan    *eventPart
 	connect *debezium.Schema
 }
 
-// NewTranscoder implements debezium.BinaryFormat.
-func (f Format) NewTranscoder(t formats.Topic) debezium.Transcoder {
+// NewParser implements debezium.BinaryFormat.
+func (f Format) NewParser(t formats.Topic) debezium.Parser {
 	if t.Key && f.Registry == nil {
 		return nil
 	}
-	cache, buf := schemas.Plans[*writerSchema]{}, []byte(nil)
-	return func(ctx context.Context, message []byte) ([]byte, *debezium.Schema, error) {
+	cache, in := schemas.Plans[*writerSchema]{}, new(input)
+	return func(ctx context.Context, message []byte) (debezium.Value, *debezium.Schema, error) {
 		var id formats.SchemaID
 		if f.Registry != nil {
 			var err error
 			if id, message, err = schemas.Split(message, "schema"); err != nil {
-				return nil, nil, err
+				return debezium.Value{}, nil, err
 			}
 		}
 		w, err := cache.Get(schemas.Writer{Schema: id}, func() (*writerSchema, error) {
@@ -46,17 +45,17 @@ func (f Format) NewTranscoder(t formats.Topic) debezium.Transcoder {
 			if err != nil {
 				return nil, err
 			}
-			return &writerSchema{avro: s, connect: connectSchemas{}.of(s)}, nil
+			return &writerSchema{plan: newEventPart(s, eventLevels), connect: connectSchemas{}.of(s)}, nil
 		})
 		if err != nil {
-			return nil, nil, err
+			return debezium.Value{}, nil, err
 		}
-		in := input{m: message}
-		buf = in.appendJSON(buf[:0], w.avro, jsonStyle)
+		*in = input{m: message, buf: in.buf[:0]}
+		value := w.plan.read(in)
 		if f.Registry == nil {
 			in.err = schemas.Unregistered(message, in.err)
 		}
-		return buf, w.connect, in.err
+		return value, w.connect, in.err
 	}
 }
 
@@ -101,7 +100,7 @@ func (done connectSchemas) of(s *schema) *debezium.Schema {
 	case s.kind == mapping:
 		c.Keys, c.Values = &debezium.Schema{Type: "string"}, done.of(s.items)
 	case s.kind == union:
-		if b := slices.DeleteFunc(slices.Clone(s.branches), func(b *schema) bool { return b.kind == null }); len(b) == 1 {
+		if b := s.nonNullBranches(); len(b) == 1 {
 			c = done.of(b[0])
 		}
 	}

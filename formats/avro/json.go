@@ -32,11 +32,7 @@ func (in *input) appendJSON(dst []byte, s *schema, how style) []byte {
 	case s.logical == "decimal" && s.digits > decimal.MaxDigits:
 		return in.wideDecimal(s).Append(dst)
 	case s.logical == "decimal":
-		v, ok := in.decimal(s)
-		if !ok {
-			in.invalid("a decimal has more than %d digits", decimal.MaxDigits)
-		}
-		return append(dst, decimal.Format(v, s.scale)...)
+		return append(dst, decimal.Format(in.narrowDecimal(s), s.scale)...)
 	case how == jsonStyle && s.timeUnit != 0:
 		return types.AppendJSON(dst, types.Time, types.Value{Int: in.long() * s.timeUnit})
 	case how == jsonStyle && s.kind == float:
@@ -81,6 +77,15 @@ func (in *input) appendJSON(dst []byte, s *schema, how style) []byte {
 		return append(dst, '}')
 	}
 	return append(dst, "null"...)
+}
+
+// narrowDecimal reads a decimal that must fit 128 bits.
+func (in *input) narrowDecimal(s *schema) decimal.Num {
+	v, ok := in.decimal(s)
+	if !ok {
+		in.invalid("a decimal has more than %d digits", decimal.MaxDigits)
+	}
+	return v
 }
 
 // appendBranch reads a value of one branch of a union and appends it as JSON. An ambiguous branch

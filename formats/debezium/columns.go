@@ -7,6 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
@@ -14,7 +15,7 @@ import (
 
 // image is a row of the table before or after a change.
 type image struct {
-	values [][]byte // JSON by builder column; nil if the row lacks the column
+	values []Value // by builder column; missing if the row lacks the column
 	schema *Schema
 	plain  bool // Kafka Connect has not written it, so json values are not wrapped in strings
 }
@@ -22,7 +23,7 @@ type image struct {
 // has reports whether the image has all of the columns.
 func (m *image) has(columns []formats.Column) bool {
 	for _, c := range columns {
-		if m.values[c.At] == nil {
+		if m.values[c.At].isMissing() {
 			return false
 		}
 	}
@@ -31,10 +32,10 @@ func (m *image) has(columns []formats.Column) bool {
 
 // columnGroup decodes either the key or the other columns of an image.
 type columnGroup struct {
-	columns []formats.Column
-	plans   []columnPlan // parallel to columns
-	json    formats.JSONValues
-	scratch []byte // a converted value
+	columns         []formats.Column
+	plans           []columnPlan // parallel to columns
+	json            formats.JSONValues
+	text, converted []byte // scratch space for the JSON of a value
 }
 
 // columnPlan is the decoding plan for one column.
@@ -61,6 +62,27 @@ func (p *columnPlan) isVerbatim(value []byte, schema *Schema) bool {
 	return p.string && (schema == nil || schema.Type == "string")
 }
 
+// scalar converts a scalar of a binary format for a column of type t, and reports whether that is as simple
+// as it usually is. All other values, and all errors, are left to their JSON.
+func (p *columnPlan) scalar(b *Binary, t arrow.DataType) (types.Value, bool) {
+	v := b.Scalar
+	switch id := b.Type.ID(); {
+	case id == arrow.INT64 && isTemporal(t):
+		return p.physicalTime(v.Int, t, p.schema)
+	case id == arrow.INT64:
+		return v, p.maxInteger > 0 && v.Int <= p.maxInteger && v.Int >= -p.maxInteger
+	case id != t.ID():
+		return v, false
+	case id == arrow.STRING:
+		return v, p.schema == nil || p.schema.Type == "string"
+	case id == arrow.DECIMAL128:
+		return v, types.Scale(b.Type) == types.Scale(t) && decimal.Fits(v.Decimal, types.Precision(t))
+	case id == arrow.FLOAT32, id == arrow.FLOAT64:
+		return v, !math.IsNaN(v.Float) && !math.IsInf(v.Float, 0)
+	}
+	return v, isTemporal(t) && isOrdinaryTime(v.Int, t)
+}
+
 // append appends all columns of the group, and stops at the first bad value.
 func (g *columnGroup) append(to *batch.Builder, m *image) error {
 	g.json.StartRow()
@@ -75,12 +97,12 @@ func (g *columnGroup) append(to *batch.Builder, m *image) error {
 // appendColumn appends the value of column i. An error is as for formats.JSONValues.
 func (g *columnGroup) appendColumn(to *batch.Builder, m *image, i int) (err error) {
 	c, plan := &g.columns[i], &g.plans[i]
-	value := m.values[c.At]
-	if value == nil {
+	v := m.values[c.At]
+	if v.isMissing() {
 		return formats.AppendNull(to, c)
 	}
 	if plan.maxInteger > 0 {
-		if n, ok := shortDecimal(text.UnsafeString(value)); ok && int64(n) <= plan.maxInteger {
+		if n, ok := shortDecimal(text.UnsafeString(v.JSON)); ok && int64(n) <= plan.maxInteger {
 			to.AppendInt(c.At, int64(n))
 			return nil
 		}
@@ -88,6 +110,13 @@ func (g *columnGroup) appendColumn(to *batch.Builder, m *image, i int) (err erro
 	if plan.row != m.schema {
 		plan.row, plan.schema = m.schema, m.schema.child(c.Name)
 	}
+	if v.Binary != nil && v.Binary.Type != nil {
+		if scalar, ok := plan.scalar(v.Binary, c.Type); ok {
+			to.Append(c.At, scalar)
+			return nil
+		}
+	}
+	value := v.text(&g.text)
 	if plan.isVerbatim(value, plan.schema) {
 		return g.json.Append(to, i, value)
 	}
@@ -96,14 +125,14 @@ func (g *columnGroup) appendColumn(to *batch.Builder, m *image, i int) (err erro
 		return nil
 	}
 	plan.embedded = !m.plain
-	if g.scratch, err = plan.append(g.scratch[:0], value, c.Type, plan.schema); err != nil {
+	if g.converted, err = plan.append(g.converted[:0], value, c.Type, plan.schema); err != nil {
 		bad := formats.BadValue(c.Name, "column %q: %.60s %v", c.Name, value, err)
 		bad.Remedy = fmt.Sprintf("declare the type of column %q, set its encoding, as in encodings.%[1]s = 'ms', "+
 			"or enable schemas in Kafka Connect; then read the events again, with --resnapshot and the "+
 			"source's name", c.Name)
 		return bad
 	}
-	return g.json.Append(to, i, g.scratch)
+	return g.json.Append(to, i, g.converted)
 }
 
 func (g *columnGroup) appendNulls(to *batch.Builder) {

@@ -1,7 +1,6 @@
 package debezium
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -9,11 +8,9 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/expr/jsontext"
 )
 
 // Record is a message with its optional key.
@@ -24,20 +21,20 @@ type Record struct {
 
 // Decoder decodes records into changes. It is not safe for concurrent use.
 type Decoder struct {
-	options            Options
-	keys, values       columnGroup
-	required           []requiredColumn // the columns of values
-	time               int              // builder column; -1 if it is not read
-	index              map[string]int   // builder column by name, or unread
-	anyCase            []formats.Column // those that ignore the case of their names
-	unknown            map[string]int64
-	countUnknown       bool
-	events             *eventReader     // nil for upserts
-	valueJSON, keyJSON Transcoder       // nil if the format has none
-	valueRow, keyRow   jsontext.Outline // of their results
-	nativeValue        formats.Decoder  // for upserts that are not JSON
-	nativeKey          formats.Decoder  // for keys that keyJSON cannot read; created on first use
-	topic              formats.Topic
+	options              Options
+	keys, values         columnGroup
+	required             []requiredColumn // the columns of values
+	time                 int              // builder column; -1 if it is not read
+	index                map[string]int   // builder column by name, or unread
+	anyCase              []formats.Column // those that ignore the case of their names
+	unknown              map[string]int64
+	countUnknown         bool
+	events               *eventReader    // nil for upserts
+	parseValue, parseKey Parser          // nil if the format has none
+	valueRow, keyRow     object          // of their results
+	nativeValue          formats.Decoder // for upserts that are not JSON
+	nativeKey            formats.Decoder // for keys that parseKey cannot read; created on first use
+	topic                formats.Topic
 
 	before, after, recordKey image
 	change                   connectors.ChangeVersion
@@ -80,16 +77,16 @@ func (o Options) NewDecoder(ctx context.Context, t formats.Topic, columns []form
 	}
 	d.required = requiredColumns(d.values.columns, connectors.IdentityOf(t.Described))
 	for _, m := range []*image{&d.before, &d.after, &d.recordKey} {
-		m.values = make([][]byte, width)
+		m.values = make([]Value, width)
 	}
 	d.keys.json, d.values.json = formats.NewJSONValues(d.keys.columns), formats.NewJSONValues(d.values.columns)
-	d.keyJSON = newTranscoder(cmp.Or(o.KeyFormat, o.Format), formats.Topic{Name: t.Name, Key: true})
-	d.valueRow.Classify, d.keyRow.Classify = d.columnOf, d.columnOf
+	d.parseKey = newParser(cmp.Or(o.KeyFormat, o.Format), formats.Topic{Name: t.Name, Key: true})
+	d.valueRow.outline.Classify, d.keyRow.outline.Classify = d.columnOf, d.columnOf
 	if !o.Upserts {
 		d.events = newEventReader(o.Format, t, d.columnOf)
 		return d, nil
 	}
-	d.valueJSON = newTranscoder(o.Format, t)
+	d.parseValue = newParser(o.Format, t)
 	if !o.isJSON() {
 		t.Table = true
 		d.nativeValue, err = o.Format.NewDecoder(ctx, t, d.values.columns)
@@ -140,16 +137,12 @@ func (d *Decoder) TakeChanges(n int) connectors.Changes {
 	return taken
 }
 
-// payload returns a value as JSON, or nil for a tombstone.
-func (d *Decoder) payload(ctx context.Context, value []byte) ([]byte, *Schema, error) {
+// payload parses the value of a record, which is missing or null for a tombstone.
+func (d *Decoder) payload(ctx context.Context, value []byte) (Value, *Schema, error) {
 	if len(value) == 0 {
-		return nil, nil, nil
+		return Value{}, nil, nil
 	}
-	m, schema, err := d.valueJSON(ctx, value)
-	if string(m) == "null" {
-		m = nil
-	}
-	return m, schema, err
+	return d.parseValue(ctx, value)
 }
 
 // upsert decodes a record of a compacted topic.
@@ -163,10 +156,10 @@ func (d *Decoder) upsert(ctx context.Context, to *batch.Builder, r Record) error
 	m, schema, err := d.payload(ctx, r.Value)
 	switch {
 	case err != nil:
-	case m == nil:
+	case m.isMissing() || m.isNull():
 		d.finish(to, connectors.OpDelete)
 		return nil
-	case !d.valueRow.Split(m):
+	case !d.valueRow.split(m):
 		err = &formats.Bad{Reason: "it is not a JSON object"}
 	default:
 		d.load(&d.after, m, &d.valueRow, schema, true)
@@ -192,10 +185,10 @@ func (d *Decoder) event(ctx context.Context, to *batch.Builder, r Record) error 
 		d.finish(to, connectors.OpTruncate)
 		return nil
 	}
-	d.load(&d.before, e.before, &e.oldRow, cmp.Or(e.schema.child("before"), e.schema.child("after")), e.source == nil)
-	d.load(&d.after, e.after, &e.newRow, e.schema.child("after"), e.source == nil)
+	d.load(&d.before, e.before, &e.oldRow, cmp.Or(e.schema.child("before"), e.schema.child("after")), e.source.isMissing())
+	d.load(&d.after, e.after, &e.newRow, e.schema.child("after"), e.source.isMissing())
 	if e.hasWholeRow() {
-		if err := d.checkColumnsExist(&e.event); err != nil {
+		if err := d.checkColumnsExist(); err != nil {
 			return err
 		}
 	}
@@ -252,38 +245,38 @@ func (d *Decoder) columnOf(name []byte) int {
 	return unmatched
 }
 
-// load distributes the members of an object to their columns, given its outline. Any other value has no
+// load distributes the members of an object to their columns, given their list. Any other value has no
 // columns.
-func (d *Decoder) load(m *image, object []byte, members *jsontext.Outline, schema *Schema, plain bool) {
+func (d *Decoder) load(m *image, row Value, members *object, schema *Schema, plain bool) {
 	clear(m.values)
 	m.schema, m.plain = schema, plain
-	if !isObject(object) {
+	if !row.isObject() {
 		return
 	}
-	for k := range members.Len() {
-		if at := members.Tag(k); at >= 0 {
-			m.values[at] = members.Value(k)
+	for k := range members.len() {
+		if at := members.tag(k); at >= 0 {
+			m.values[at] = members.value(k)
 		} else if at == unmatched {
-			d.loadUnmatched(m, members.Name(k), members.Value(k))
+			d.loadUnmatched(m, members.name(k), members.value(k))
 		}
 	}
 }
 
 // loadUnmatched handles a member whose name differs from a column's in case, or is unknown.
-func (d *Decoder) loadUnmatched(m *image, name, value []byte) {
+func (d *Decoder) loadUnmatched(m *image, name string, value Value) {
 	for i := range d.anyCase {
-		if c := &d.anyCase[i]; strings.EqualFold(c.Name, text.UnsafeString(name)) {
-			if m.values[c.At] == nil { // the exact name wins
+		if c := &d.anyCase[i]; strings.EqualFold(c.Name, name) {
+			if m.values[c.At].isMissing() { // the exact name wins
 				m.values[c.At] = value
 			}
 			return
 		}
 	}
-	if d.countUnknown && m == &d.after && len(d.unknown) < maxUnknown && !d.topic.Knows(text.UnsafeString(name)) {
+	if d.countUnknown && m == &d.after && len(d.unknown) < maxUnknown && !d.topic.Knows(name) {
 		if d.unknown == nil {
 			d.unknown = map[string]int64{}
 		}
-		d.unknown[strings.ToValidUTF8(string(name[:min(len(name), maxUnknown)]), "")]++
+		d.unknown[strings.ToValidUTF8(strings.Clone(name[:min(len(name), maxUnknown)]), "")]++
 	}
 }
 
@@ -299,7 +292,7 @@ func (d *Decoder) UnknownFields() (counts map[string]int64) {
 // keyChanged reports whether an update moves its row to another key.
 func (d *Decoder) keyChanged() bool {
 	return d.hasKey(&d.before) && d.hasKey(&d.after) && slices.ContainsFunc(d.keys.columns, func(c formats.Column) bool {
-		return !bytes.Equal(d.before.values[c.At], d.after.values[c.At])
+		return !d.before.values[c.At].equals(d.after.values[c.At])
 	})
 }
 
@@ -307,7 +300,7 @@ func (d *Decoder) keyChanged() bool {
 // columns that it does not log with nulls.
 func (d *Decoder) hasKey(m *image) bool {
 	for i := range d.keys.columns {
-		if v := m.values[d.keys.columns[i].At]; v == nil || (v[0] == 'n' && !m.plain) {
+		if v := m.values[d.keys.columns[i].At]; v.isMissing() || (v.isNull() && !m.plain) {
 			return false
 		}
 	}
@@ -345,14 +338,14 @@ func (d *Decoder) appendRecordKey(ctx context.Context, to *batch.Builder, key []
 		body, _ := formats.TrimSchemaHeader(key)
 		registered = isObject(body)
 	}
-	if d.keyJSON != nil && (o.KeyFormat != nil || !single || registered || (o.isJSON() && isObject(key))) {
-		m, schema, err := d.keyJSON(ctx, key)
+	if d.parseKey != nil && (o.KeyFormat != nil || !single || registered || (o.isJSON() && isObject(key))) {
+		m, schema, err := d.parseKey(ctx, key)
 		if err != nil {
 			return err
 		}
-		d.keyRow.Split(m) // it is valid, and load ignores other values than objects
+		d.keyRow.split(m) // it is valid, and load ignores other values than objects
 		d.load(&d.recordKey, m, &d.keyRow, schema, false)
-		if c := d.keys.columns[0]; single && d.recordKey.values[c.At] == nil && (!isObject(m) || holdsObjects(c)) {
+		if c := d.keys.columns[0]; single && d.recordKey.values[c.At].isMissing() && (!m.isObject() || holdsObjects(c)) {
 			d.recordKey.values[c.At], d.recordKey.schema = m, &Schema{Values: schema}
 		}
 		if !d.recordKey.has(d.keys.columns) {
@@ -383,13 +376,13 @@ func holdsObjects(c formats.Column) bool { return types.IsNested(c.Type) || type
 func (d *Decoder) appendAfter(to *batch.Builder) error {
 	for i := range d.values.columns {
 		c := &d.values.columns[i]
-		if !isUnavailable(d.after.values[c.At]) {
+		if !d.after.values[c.At].isUnavailable() {
 			continue
 		}
 		// An omitted value is large, so a small one in the old image is merely a default.
 		old := d.before.values[c.At]
-		if len(old) <= len("null") || isUnavailable(old) {
-			old, d.gaps.Omitted = nil, append(d.gaps.Omitted, c.At)
+		if len(old.text(&d.values.text)) <= len("null") || old.isUnavailable() {
+			old, d.gaps.Omitted = Value{}, append(d.gaps.Omitted, c.At)
 		}
 		d.after.values[c.At] = old
 	}

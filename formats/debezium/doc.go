@@ -6,8 +6,9 @@
 //
 // # Decoding
 //
-// An event becomes JSON first, with an optional Kafka Connect [Schema]. One pass validates it and finds
-// its members; see jsontext.Outline. Each value that the job reads then goes straight into its column:
+// One pass validates an event and finds its members: a jsontext.Outline for JSON, and the [Parser] of a
+// binary format. The event may have a Kafka Connect [Schema]. Each value that the job reads then goes
+// straight into its column:
 //
 //	{"op":"u","after":{"id":7,"price":"BNI=","day":20454}}  ->  7, 12.34, 2026-01-01
 //

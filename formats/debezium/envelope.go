@@ -10,13 +10,13 @@ import (
 	"github.com/sabot-stream/sabot/internal/expr/jsontext"
 )
 
-// newTranscoder returns the transcoder of a format, or nil if it has none.
-func newTranscoder(f formats.Format, t formats.Topic) Transcoder {
+// newParser returns the parser of a format, or nil if it has none.
+func newParser(f formats.Format, t formats.Topic) Parser {
 	switch f := f.(type) {
 	case BinaryFormat:
-		return f.NewTranscoder(t)
+		return f.NewParser(t)
 	case formats.JSON:
-		return new(envelope).unwrap
+		return new(envelope).parse
 	}
 	return nil
 }
@@ -28,8 +28,14 @@ type envelope struct {
 	prefix []byte // of the last message, up to a payload that follows the schema
 }
 
-// unwrap is a Transcoder.
-func (e *envelope) unwrap(_ context.Context, m []byte) ([]byte, *Schema, error) {
+// parse is a Parser.
+func (e *envelope) parse(_ context.Context, m []byte) (Value, *Schema, error) {
+	payload, schema, err := e.unwrap(m)
+	return Value{JSON: payload}, schema, err
+}
+
+// unwrap validates a message, and returns its payload.
+func (e *envelope) unwrap(m []byte) ([]byte, *Schema, error) {
 	m, err := formats.TrimSchemaHeader(m)
 	if err != nil {
 		return nil, nil, err

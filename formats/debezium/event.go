@@ -15,35 +15,39 @@ import (
 	"github.com/sabot-stream/sabot/internal/expr/jsontext"
 )
 
-// event is a change event. Its fields are JSON.
+// event is a change event.
 type event struct {
 	op                    byte // c, r, u, d or t; 0 for a message that changes nothing
-	before, after, source []byte
-	emitted               []byte  // the envelope's ts_ms
+	before, after, source Value
+	emitted               Value   // the envelope's ts_ms
 	schema                *Schema // may be nil
 }
 
 // eventReader reads one event after the other. Each is valid until the next is read.
 type eventReader struct {
 	event
-	// The outline of the event, and of its fields before, after and source if they are objects.
-	members, oldRow, newRow, origin jsontext.Outline
+	// The members of the event, and of its fields before, after and source if they are objects.
+	members, oldRow, newRow, origin object
 
-	transcode Transcoder
-	envelope  *envelope  // nil unless the messages are JSON
-	names     []checksum // of the parts of the table's name in the last event
+	parse    Parser
+	scratch  []byte
+	envelope *envelope  // nil unless the messages are JSON
+	names    []checksum // of the parts of the table's name in the last event
 }
 
 // newEventReader returns a reader for messages in JSON or in a BinaryFormat. Classify is for the members
 // of the rows, and may be nil.
 func newEventReader(f formats.Format, t formats.Topic, classify func(name []byte) int) *eventReader {
-	r := &eventReader{transcode: newTranscoder(f, t)}
+	r := &eventReader{parse: newParser(f, t)}
 	if _, ok := f.(formats.JSON); ok {
 		r.envelope = new(envelope)
-		r.transcode = r.envelope.unwrap
+		r.parse = r.envelope.parse
 	}
-	r.members.Nested = map[string]*jsontext.Outline{"before": &r.oldRow, "after": &r.newRow, "source": &r.origin}
-	r.oldRow.Classify, r.newRow.Classify = classify, classify
+	r.members.outline.Nested = map[string]*jsontext.Outline{
+		"before": &r.oldRow.outline, "after": &r.newRow.outline, "source": &r.origin.outline,
+	}
+	r.oldRow.outline.Classify, r.newRow.outline.Classify = classify, classify
+	r.origin.outline.Classify = func(name []byte) int { return sourceMembers[string(name)] }
 	return r
 }
 
@@ -56,11 +60,11 @@ func (r *eventReader) read(ctx context.Context, message []byte) (ok bool, err er
 	if r.envelope != nil && r.speculate(message) {
 		return true, r.interpret()
 	}
-	m, schema, err := r.transcode(ctx, message)
-	if err != nil || string(m) == "null" {
+	m, schema, err := r.parse(ctx, message)
+	if err != nil || m.isNull() {
 		return false, err
 	}
-	if !r.members.Split(m) {
+	if !r.members.split(m) {
 		return true, errNoOp
 	}
 	r.schema = schema
@@ -73,17 +77,18 @@ func (r *eventReader) speculate(message []byte) bool {
 	message = bytes.TrimSpace(message)
 	if payload, ok := r.envelope.cutSchema(message); ok {
 		r.schema = r.envelope.schema
-		return r.members.Split(payload)
+		return r.members.split(Value{JSON: payload})
 	}
-	if !r.members.Split(message) {
-		return false
+	return r.members.split(Value{JSON: message}) && !r.members.member("op").isMissing() // so it is not an envelope
+}
+
+// splitMember lists the members of a field of the event in o, and returns the field.
+func (r *eventReader) splitMember(o *object, v Value) Value {
+	o.record = nil
+	if r.members.record != nil { // an outline has split its nested objects already
+		o.split(v)
 	}
-	for i := range r.members.Len() {
-		if string(r.members.Name(i)) == "op" { // so it is not an envelope
-			return true
-		}
-	}
-	return false
+	return v
 }
 
 // interpret fills in the event from its members.
@@ -91,18 +96,18 @@ func (r *eventReader) interpret() (err error) {
 	e := &r.event
 	var op []byte
 	control, members := false, 0 // control marks transaction boundaries and schema changes
-	for i := range r.members.Len() {
+	for i := range r.members.len() {
 		members++
-		value := r.members.Value(i)
-		switch string(r.members.Name(i)) {
+		value := r.members.value(i)
+		switch r.members.name(i) {
 		case "op":
-			op = value
+			op = value.text(&r.scratch)
 		case "before":
-			e.before = value
+			e.before = r.splitMember(&r.oldRow, value)
 		case "after":
-			e.after = value
+			e.after = r.splitMember(&r.newRow, value)
 		case "source":
-			e.source = value
+			e.source = r.splitMember(&r.origin, value)
 		case "ts_ms": // a heartbeat has nothing but times
 			e.emitted = value
 			members--
@@ -112,13 +117,13 @@ func (r *eventReader) interpret() (err error) {
 			control = true
 		}
 	}
-	if op != nil && e.isFromMongoDB() {
+	if op != nil && r.isFromMongoDB() {
 		return errMongoDB
 	}
 	switch string(op) {
 	case `"c"`, `"r"`, `"u"`:
 		e.op = op[1]
-		if !isObject(e.after) {
+		if !e.after.isObject() {
 			err = &formats.Bad{Reason: "the Debezium event has no object in its field after"}
 		}
 	case `"d"`, `"t"`:
@@ -146,21 +151,43 @@ var errMongoDB = &formats.Bad{
 }
 
 // isFromMongoDB recognizes the events of that connector, which hold their documents in strings.
-func (e *event) isFromMongoDB() bool {
-	return !isObject(e.after) && !isObject(e.before) && string(member(e.source, "connector")) == `"mongodb"`
+func (r *eventReader) isFromMongoDB() bool {
+	return !r.after.isObject() && !r.before.isObject() &&
+		string(r.sourceMember("connector").text(new([]byte))) == `"mongodb"`
 }
 
 // hasWholeRow reports whether after has all columns. Producers other than Debezium may omit nulls.
-func (e *event) hasWholeRow() bool { return isObject(e.after) && isObject(e.source) }
+func (e *event) hasWholeRow() bool { return e.after.isObject() && e.source.isObject() }
 
-// table returns the name of the event's table in JSON, or nil.
-func (r *eventReader) table() []byte {
-	for i := 0; isObject(r.source) && i < r.origin.Len(); i++ {
-		if string(r.origin.Name(i)) == "table" {
-			return r.origin.Value(i)
-		}
+// sourceMember returns a member of the event's field source, or a missing value.
+func (r *eventReader) sourceMember(name string) Value {
+	if !r.source.isObject() {
+		return Value{}
 	}
-	return nil
+	return r.origin.member(name)
+}
+
+// The meanings of the members of an event's field source.
+const (
+	ignoredMember = iota
+	namePart
+	serverID
+	sourceTime
+	snapshotKind
+	logOffset
+	logFile
+	logSequence
+)
+
+var sourceMembers = map[string]int{
+	"name": namePart, "db": namePart, "schema": namePart, "table": namePart,
+	"lsn": logOffset, "pos": logOffset, "scn": logOffset,
+
+	"server_id":  serverID,
+	"ts_ms":      sourceTime,
+	"snapshot":   snapshotKind,
+	"file":       logFile,
+	"change_lsn": logSequence,
 }
 
 // version returns the event's place in the log of PostgreSQL, MySQL, SQL Server or Oracle.
@@ -170,13 +197,17 @@ func (r *eventReader) version() (v connectors.ChangeVersion) {
 	if e.op == 'r' {
 		v.Flags = connectors.FromSnapshot
 	}
-	if !isObject(e.source) {
+	if !e.source.isObject() {
 		return v
 	}
-	v.Emitted = int64(unsigned(text.UnsafeString(e.emitted), 10))
+	v.Emitted = int64(unsigned(text.UnsafeString(e.emitted.text(&r.scratch)), 10))
 	incremental, nameParts := false, 0
-	for i := range r.origin.Len() {
-		name, value := r.origin.Name(i), r.origin.Value(i)
+	for i := range r.origin.len() {
+		meaning := r.origin.tag(i)
+		if meaning == ignoredMember {
+			continue
+		}
+		value := r.origin.value(i).text(&r.scratch)
 		switch value[0] {
 		case 'n':
 			continue
@@ -184,24 +215,24 @@ func (r *eventReader) version() (v connectors.ChangeVersion) {
 			value = bytes.TrimRight(value[1:], `"`)
 		}
 		s := text.UnsafeString(value)
-		switch string(name) {
-		case "name", "db", "schema", "table": // a sum does not depend on the order of the members
+		switch meaning {
+		case namePart: // a sum does not depend on the order of the members
 			if nameParts == len(r.names) {
 				r.names = append(r.names, checksum{})
 			}
-			v.Table += r.names[nameParts].of(name, value)
+			v.Table += r.names[nameParts].of(r.origin.name(i), value)
 			nameParts++
-		case "server_id":
+		case serverID:
 			v.Server = uint32(unsigned(s, 10))
-		case "ts_ms":
+		case sourceTime:
 			v.Millis, _ = integer(value)
-		case "snapshot":
+		case snapshotKind:
 			incremental = s == "incremental"
-		case "lsn", "pos", "scn": // MySQL's row is of no use: it restarts inside a compressed transaction
+		case logOffset: // MySQL's row is of no use: it restarts inside a compressed transaction
 			v.Position[1] = cmp.Or(unsigned(s, 10), v.Position[1])
-		case "file": // mysql-bin.000003
+		case logFile: // mysql-bin.000003
 			v.Position[0] = unsigned(s[strings.LastIndexByte(s, '.')+1:], 10)
-		case "change_lsn": // 00000027:00000758:0003
+		case logSequence: // 00000027:00000758:0003
 			file, rest, _ := strings.Cut(s, ":")
 			v.Position = [2]uint64{unsigned(file, 16), unsigned(strings.ReplaceAll(rest, ":", ""), 16)}
 		}
@@ -218,9 +249,10 @@ type checksum struct {
 	sum         uint32
 }
 
-func (c *checksum) of(name, value []byte) uint32 {
-	if c.name != string(name) || c.value != string(value) {
-		*c = checksum{string(name), string(value), crc32.Update(crc32.ChecksumIEEE(name), crc32.IEEETable, value)}
+func (c *checksum) of(name string, value []byte) uint32 {
+	if c.name != name || c.value != string(value) {
+		c.name, c.value = strings.Clone(name), string(value)
+		c.sum = crc32.ChecksumIEEE([]byte(c.name + c.value))
 	}
 	return c.sum
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/expr/jsontext"
 )
 
 // Debezium's events have every column of their table, but no column ids. An event therefore lacks a
@@ -59,15 +58,12 @@ func (p *presence) observe(ctx context.Context, r Record) {
 	if err != nil || !e.hasWholeRow() {
 		return
 	}
-	same := len(p.names) == e.newRow.Len()
+	same := len(p.names) == e.newRow.len()
 	for i := 0; same && i < len(p.names); i++ {
-		same = p.names[i] == string(e.newRow.Name(i))
+		same = p.names[i] == e.newRow.name(i)
 	}
 	if !same {
-		p.names = make([]string, e.newRow.Len())
-		for i := range p.names {
-			p.names[i] = string(e.newRow.Name(i))
-		}
+		p.names = e.newRow.names()
 	}
 	v := e.version()
 	p.byTable[v.Table] = append(p.byTable[v.Table], eventColumns{v.Millis, p.names})
@@ -165,19 +161,16 @@ func (d *Decoder) presences() (all []connectors.ColumnPresence) {
 
 // checkColumnsExist returns an error as from connectors.Changed if the new row lacks a column that the
 // table has had. Null would silently overwrite its values.
-func (d *Decoder) checkColumnsExist(e *event) error {
+func (d *Decoder) checkColumnsExist() error {
 	for i := range d.required {
 		c := &d.required[i]
-		has := d.after.values[c.At] != nil || d.after.schema.child(c.Name) != nil
+		has := !d.after.values[c.At].isMissing() || d.after.schema.child(c.Name) != nil
 		if d.change.Millis < c.since {
 			if err := c.note(d.change, has); err != nil {
 				return err
 			}
 		} else if !has {
-			var names []string
-			for name := range jsontext.Children(e.after) {
-				names = append(names, string(name))
-			}
+			names := d.events.newRow.names()
 			return connectors.Changed(connectors.Dropped, fmt.Sprintf("column %q", c.Name),
 				fmt.Sprintf("or renamed: a Debezium event has only %.300s", strings.Join(names, ", ")))
 		}

@@ -94,14 +94,14 @@ func (s *sample) observe(ctx context.Context, r Record) {
 		s.reason = err
 	} else if row != nil {
 		s.observeRow(s.rows, row, schema)
-		s.observeKey(ctx, r.Key)
+		s.observeKey(r.Key)
 	}
 }
 
 // read returns the new row of a message, or nil if it has none.
 func (s *sample) read(ctx context.Context, message []byte) (*jsontext.Outline, *Schema, error) {
 	if s.Upserts {
-		row, schema, err := s.value.unwrap(ctx, message)
+		row, schema, err := s.value.unwrap(message)
 		if err != nil || !s.valueRow.Split(row) {
 			return nil, nil, err
 		}
@@ -109,11 +109,11 @@ func (s *sample) read(ctx context.Context, message []byte) (*jsontext.Outline, *
 	}
 	e := s.events
 	_, err := e.read(ctx, message)
-	s.checkTable(e.table(), e.after)
-	if !isObject(e.after) {
+	s.checkTable(e.sourceMember("table").JSON, e.after.JSON)
+	if !e.after.isObject() {
 		return nil, nil, err
 	}
-	return &e.newRow, e.schema.child("after"), err
+	return &e.newRow.outline, e.schema.child("after"), err
 }
 
 // checkTable detects a mix of tables, whose rows would overwrite each other. It allows the shards or
@@ -138,11 +138,11 @@ func (s *sample) checkTable(table, row []byte) {
 }
 
 // observeKey infers key columns, which the values of a compacted topic may lack.
-func (s *sample) observeKey(ctx context.Context, key []byte) {
+func (s *sample) observeKey(key []byte) {
 	if !s.Upserts || key == nil {
 		return
 	}
-	m, schema, err := s.key.unwrap(ctx, key)
+	m, schema, err := s.key.unwrap(key)
 	if err != nil {
 		m = jsontext.AppendJSONString(nil, string(key))
 	}

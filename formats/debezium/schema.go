@@ -36,14 +36,10 @@ type BinaryFormat interface {
 	formats.Format
 	// ConnectSchema returns the newest schema of a topic's messages.
 	ConnectSchema(context.Context, formats.Topic) (*Schema, error)
-	// NewTranscoder returns a transcoder for one goroutine, or nil if the format has no schema for
-	// the topic's keys.
-	NewTranscoder(formats.Topic) Transcoder
+	// NewParser returns a parser for one goroutine, or nil if the format has no schema for the topic's
+	// keys.
+	NewParser(formats.Topic) Parser
 }
-
-// Transcoder converts a message to JSON, which is valid until its next call. Errors are as for
-// formats.Decoder.
-type Transcoder func(ctx context.Context, message []byte) ([]byte, *Schema, error)
 
 // The names of Kafka Connect's logical types.
 const (

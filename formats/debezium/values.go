@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -58,13 +59,23 @@ func (c converter) physical(v []byte, t arrow.DataType, s *Schema) (types.Value,
 	if !ok || !isTemporal(t) {
 		return types.Value{}, false
 	}
+	return c.physicalTime(n, t, s)
+}
+
+// physicalTime is like physical for an integer and a temporal type.
+func (c converter) physicalTime(n int64, t arrow.DataType, s *Schema) (types.Value, bool) {
 	n, logical, err := c.timeOf(n, t, s)
-	day := n
+	return types.Value{Int: n}, err == nil && logical.ID() == t.ID() && isOrdinaryTime(n, t)
+}
+
+// isOrdinaryTime reports whether a value of a temporal type lies well within the years 1 to 9999, which
+// every column accepts.
+func isOrdinaryTime(n int64, t arrow.DataType) bool {
+	const firstDay, lastDay = -719_000, 2_932_000
 	if !isDate(t) {
-		day /= (24 * time.Hour).Microseconds()
+		n /= (24 * time.Hour).Microseconds()
 	}
-	const firstDay, lastDay = -719_000, 2_932_000 // within the years 1 to 9999, which every column accepts
-	return types.Value{Int: n}, err == nil && logical.ID() == t.ID() && day > firstDay && day < lastDay
+	return n > firstDay && n < lastDay
 }
 
 // append converts v, which must be valid JSON, to the JSON that formats.JSONValues expects for a column
@@ -347,3 +358,21 @@ func isUnavailable(v []byte) bool {
 	}
 	return placeholders[string(v)]
 }
+
+func (v Value) isUnavailable() bool {
+	if v.Binary == nil {
+		return isUnavailable(v.JSON)
+	}
+	s := v.Binary.Scalar.Bytes
+	return len(s) >= len(placeholder) && slices.Contains(stringPlaceholders, s)
+}
+
+// stringPlaceholders holds the contents of the placeholders that are strings.
+var stringPlaceholders = func() (contents []string) {
+	for form := range placeholders {
+		if content, err := strconv.Unquote(form); err == nil {
+			contents = append(contents, content)
+		}
+	}
+	return contents
+}()
