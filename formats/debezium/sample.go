@@ -22,6 +22,7 @@ import (
 type sample struct {
 	Options
 	declared         []arrow.Field
+	byName           map[string]int // the indices of declared
 	events           *eventReader
 	value, key       envelope // of upserts
 	valueRow, keyRow jsontext.Outline
@@ -38,10 +39,14 @@ func (o Options) infer(ctx context.Context, req connectors.DescribeRequest, t fo
 	s := &sample{
 		Options:   o,
 		declared:  declared,
+		byName:    map[string]int{},
 		rows:      infer.New(),
 		keys:      infer.New(),
 		typed:     map[string]arrow.DataType{},
 		encodings: map[string]string{},
+	}
+	for i, f := range declared {
+		s.byName[f.Name] = i
 	}
 	s.events = newEventReader(o.Format, t, s.declaredColumn)
 	s.valueRow.Classify, s.keyRow.Classify = s.declaredColumn, s.declaredColumn
@@ -80,6 +85,9 @@ func (o Options) infer(ctx context.Context, req connectors.DescribeRequest, t fo
 
 // declaredColumn returns the index of the declared column that reads a member, or -1.
 func (s *sample) declaredColumn(name []byte) int {
+	if i, ok := s.byName[string(name)]; ok {
+		return i
+	}
 	return slices.IndexFunc(s.declared, func(f arrow.Field) bool { return formats.Reads(f, text.UnsafeString(name)) })
 }
 

@@ -202,15 +202,17 @@ func (j *joinPlan) side(i int, outer bool) {
 	me.retracts = of.Changelog
 	me.isOrdered = j.build < 0
 	me.latest = me.expiry.timed && me.expiry.after == 0 && j.spec.Keep == 0
-	used := slices.Clone(j.uses[i])
+	used := map[string]bool{}
+	for _, name := range slices.Concat(j.uses[i], j.out.reads[i]) {
+		used[name] = true
+	}
 	for _, c := range j.out.copies {
 		if c.Input == i {
-			used = append(used, c.Column)
+			used[c.Column] = true
 		}
 	}
-	used = append(used, j.out.reads[i]...)
 	for _, f := range of.Columns.Fields() {
-		if slices.Contains(used, f.Name) {
+		if used[f.Name] {
 			me.fields = append(me.fields, f)
 		}
 	}
@@ -350,12 +352,18 @@ func (j *joinPlan) isExistence() bool {
 func (j *joinPlan) columnsFor(exprs ...plan.Expr) pairColumns {
 	schema, columns := j.names.read(exprs)
 	p := pairColumns{schema: schema}
+	stored := map[pairColumn]int{} // positions plus one
+	for i := range j.sides {
+		for k, f := range j.sides[i].fields {
+			stored[pairColumn{i, f.Name}] = k + 1
+		}
+	}
 	for _, c := range columns {
 		s := pairSource{side: c.side}
 		switch {
 		case c.side != windowBound:
 			s.column = j.names.in[c.side].Columns.FieldIndices(c.name)[0]
-			s.stored = slices.IndexFunc(j.sides[c.side].fields, func(f arrow.Field) bool { return f.Name == c.name })
+			s.stored = stored[c] - 1
 		case c.name == startColumn:
 			s.startOf = j.windows
 		}

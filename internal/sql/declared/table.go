@@ -54,13 +54,13 @@ func New(available frontend.Connectors, text string, c *parser.CreateTable) (*Ta
 	}
 	var fields []arrow.Field
 	var names []string
+	seen := map[string]bool{}
 	for _, column := range c.Columns {
 		name := t.columnName(column.Name)
-		if slices.ContainsFunc(c.Columns[:len(names)], func(other parser.ColumnDefinition) bool {
-			return other.Name.Normalized() == column.Name.Normalized()
-		}) {
+		if seen[column.Name.Normalized()] {
 			o.Fail(column.Name.Start, "there are two columns %q", name)
 		}
+		seen[column.Name.Normalized()] = true
 		names = append(names, name)
 		if column.Type == nil {
 			continue
