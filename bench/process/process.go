@@ -53,9 +53,10 @@ func Profiled(path string, f func() error) error {
 }
 
 // PeakRSS returns this process's peak resident set size in bytes, or 0 outside Linux.
-func PeakRSS() int64 { return peakRSS(os.Getpid()) }
+func PeakRSS() int64 { return PeakRSSOf(os.Getpid()) }
 
-func peakRSS(pid int) int64 {
+// PeakRSSOf is like PeakRSS for a running process.
+func PeakRSSOf(pid int) int64 {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return 0

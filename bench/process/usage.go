@@ -33,7 +33,7 @@ func Measure(cmd *exec.Cmd) (output []byte, u Usage, err error) {
 	for {
 		select {
 		case <-ticker.C:
-			u.PeakRSS = max(u.PeakRSS, peakRSS(cmd.Process.Pid))
+			u.PeakRSS = max(u.PeakRSS, PeakRSSOf(cmd.Process.Pid))
 		case err := <-exited:
 			if err != nil {
 				return nil, u, fmt.Errorf("run %s: %w: %s", cmd.Path, err, bytes.TrimSpace(stderr.Bytes()))

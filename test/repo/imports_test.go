@@ -143,7 +143,7 @@ func TestHeavyImports(t *testing.T) {
 		"google.golang.org/protobuf": {"formats/protobuf", "checkpoint", "internal/edit", "internal/coord",
 			"internal/worker/compaction", "internal/worker", "internal/control", "internal/control/savepoint", "internal/sim",
 			"internal/fanout", "internal/startup", "internal/testutil/runtest", "cmd/sabot", "connectors/kinesis"},
-		"github.com/jackc/pgx":          {"connectors/postgres", "internal/testutil/servertest", "sql/server", "bench/lookups"},
+		"github.com/jackc/pgx":          {"connectors/postgres", "internal/testutil/servertest", "sql/server", "bench/lookups", "bench/tpcc"},
 		"github.com/go-mysql-org":       {"connectors/mysql", "internal/testutil/mysqltest"},
 		"github.com/jeroenrinzema":      {"sql/server"},
 		"github.com/apache/iceberg-go":  {"connectors/iceberg"},

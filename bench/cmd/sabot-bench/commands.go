@@ -19,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/bench/nested"
 	"github.com/sabot-stream/sabot/bench/nexmark"
 	"github.com/sabot-stream/sabot/bench/state"
+	"github.com/sabot-stream/sabot/bench/tpcc"
 	"github.com/sabot-stream/sabot/bench/tpch"
 	"github.com/sabot-stream/sabot/internal/cli/amount"
 )
@@ -285,6 +286,12 @@ type serveCmd struct {
 func (c serveCmd) Run(ctx context.Context, w io.Writer) error {
 	return lookups.Serve(ctx, c.Request, os.Stdin, w)
 }
+
+type tpccCmd struct {
+	tpcc.Options `embed:""`
+}
+
+func (c tpccCmd) Run(ctx context.Context, w io.Writer) error { return tpcc.Bench(ctx, c.Options, w) }
 
 type tpchCmd struct {
 	tpch.Options `embed:""`

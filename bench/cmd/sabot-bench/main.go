@@ -35,6 +35,7 @@ type cli struct {
 	Setting    settingCmd      `cmd:"" name:"settings" help:"Measure the effect of the checkpoint interval, the partition count and TTLs."`
 	Soak       soakCmd         `cmd:"" help:"Run a job with many checkpoints for a long time. Exit code 1 if its output is wrong or its bucket is damaged."`
 	State      stateCmd        `cmd:"" help:"Measure a job whose state exceeds its memory limit."`
+	TPCC       tpccCmd         `cmd:"" name:"tpcc" help:"Measure 13 reports over a PostgreSQL database with the transactions of TPC-C."`
 	TPCH       tpchCmd         `cmd:"" name:"tpch" help:"Measure the queries of TPC-H, once and as views, compared with DuckDB."`
 	Broker     brokerCmd       `cmd:"" hidden:"" help:"Run an in-memory Kafka broker until the standard input ends."`
 	Case       caseCmd         `cmd:"" hidden:"" help:"Run one measurement in this process."`

@@ -245,13 +245,34 @@ func TestBenchEdits(t *testing.T) {
 	}
 }
 
-// The benchmark fails unless each view matches DuckDB's.
-func TestBenchCliffs(t *testing.T) {
-	tier.Full(t)
-	duckdb, sabot := servertest.DuckDB(t), filepath.Join(t.TempDir(), "sabot")
+// buildSabot returns the path of the sabot program.
+func buildSabot(t *testing.T) string {
+	t.Helper()
+	sabot := filepath.Join(t.TempDir(), "sabot")
 	if out, err := exec.Command("go", "build", "-o", sabot, "../../../cmd/sabot").CombinedOutput(); err != nil {
 		t.Fatalf("build sabot: %v\n%s", err, out)
 	}
+	return sabot
+}
+
+// The benchmark fails unless each report matches PostgreSQL's answer.
+func TestBenchTPCC(t *testing.T) {
+	tier.Full(t)
+	url := servertest.StartPostgres(t).URL("postgres")
+	got := bench(t, "tpcc", "--postgres", url, "--sabot", buildSabot(t), "--customers=20", "--rate=200", "--json")
+	for _, name := range []string{
+		"build: stored rows over the tables' rows", "transactions: CPU time over PostgreSQL's", "peak RSS",
+	} {
+		if got[name].Value == 0 {
+			t.Errorf("figure %q is missing from %+v", name, got)
+		}
+	}
+}
+
+// The benchmark fails unless each view matches DuckDB's.
+func TestBenchCliffs(t *testing.T) {
+	tier.Full(t)
+	duckdb, sabot := servertest.DuckDB(t), buildSabot(t)
 	got := bench(t, "cliffs", "--sabot", sabot, "--duckdb", duckdb, "--rows=10k", "--json",
 		"--only=leaderboard,join_order,keys")
 	for _, name := range []string{"leaderboard, deletes", "leaderboard, restart", "join_order, state", "keys, CPU time"} {
