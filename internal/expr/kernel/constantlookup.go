@@ -221,9 +221,9 @@ func (o *deferred) eval(f *frame) *result {
 	return o.built.eval(f)
 }
 
-// anyOf returns the disjunction of conditions.
-func anyOf(conditions []condition) (any node) {
-	for _, p := range probesOf(conditions) {
+// anyOf returns the disjunction of probes.
+func anyOf(probes []probe) (any node) {
+	for _, p := range probes {
 		if p.isLookup {
 			p.node = &intCompare{plan.OpGe, p.node, &constInt{0}}
 		}

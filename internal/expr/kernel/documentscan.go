@@ -72,19 +72,25 @@ func newDocumentPart(source, doc node, form jsonb.Form, path []jsonb.Step, forma
 }
 
 func (o *documentPart) eval(f *frame) *result {
-	if o.scan.paths.Len() > 1 {
+	if o.scan.paths.Len() > 1 && !o.mustSkipRows(f) {
 		return bytesFunc(func(r *rowCall) error {
 			return r.setJSON(o.scan.valueAt(r.bytes(0), o.index), o.format)
 		}, o.scan.values).eval(f)
 	}
-	// A single path needs no intermediate copy, and can skip the rows that a conditional masks.
+	// A scan for one path needs no intermediate copy, and skips the rows that a conditional masks.
 	return bytesFunc(func(r *rowCall) error {
 		found, err := o.scan.find(r)
 		if err != nil {
 			return err
 		}
-		return r.setJSON(found[0], o.format)
+		return r.setJSON(found[o.index], o.format)
 	}, o.scan.doc).eval(f)
+}
+
+// mustSkipRows reports whether a shared scan would compute the document for rows that nothing else needs.
+func (o *documentPart) mustSkipRows(f *frame) bool {
+	source, ok := o.source.(*crossExpr)
+	return ok && source.isMasked(f)
 }
 
 // scanKey identifies a document.

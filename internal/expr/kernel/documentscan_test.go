@@ -73,3 +73,20 @@ func TestDocumentIsScannedOnce(t *testing.T) {
 		}
 	}
 }
+
+// Sharing must not compute an operand, which may be expensive, for rows that no program needs.
+func TestMaskedRowsAreNotComputed(t *testing.T) {
+	schema, cols := sampleBatch(t, []sampleColumn{{"n", "int", []string{"1", "10000000"}}})
+	const doc = "to_jsonb(repeat('a', n))"
+	programs, err := CompileAll(AtMost(1<<20), parseAll(t,
+		"n < 9 and "+doc+" ->> 'a' = 'a'", "n < 8 and "+doc+" ->> 'b' = 'a'", "n < 9 and repeat('b', n) in ('a', 'b')"), schema)
+	if err != nil {
+		t.Fatal(err)
+	}
+	in := &Input{Cols: cols, N: 2}
+	for k, p := range programs {
+		if _, err := p.EvalInput(in); err != nil {
+			t.Errorf("program %d: %v", k, err)
+		}
+	}
+}

@@ -74,8 +74,17 @@ func inOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) 
 	if err := adoptTypes(args, argTypes); err != nil {
 		return nil, nil, err
 	}
-	args[0] = shared(args[0], argTypes[0])
 	var conditions []condition
+	var probes []probe
+	subject := args[0]
+	if common, ok := shared(subject, argTypes[0]).(*commonExpr); ok {
+		args[0] = &deferred{build: func() node {
+			if len(probes) == 1 { // unlike a common subexpression, it can skip the rows that a conditional masks
+				return subject
+			}
+			return common
+		}}
+	}
 	constants, hasDouble := 0, false
 	for i := 1; i < len(args); i++ {
 		if _, isFloat := args[i].(*floatConstant); isFloat || isLiteral(args[i]) {
@@ -102,7 +111,10 @@ func inOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) 
 		}
 		conditions = append(conditions, c)
 	}
-	return &deferred{build: func() node { return anyOf(conditions) }}, types.Boolean, nil
+	return &deferred{build: func() node {
+		probes = probesOf(conditions)
+		return anyOf(probes)
+	}}, types.Boolean, nil
 }
 
 // extremeOf compiles greatest or least, which ignore nulls.

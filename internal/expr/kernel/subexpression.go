@@ -49,8 +49,14 @@ type crossExpr struct{ commonExpr }
 
 // eval does not compute the rows that a conditional masks, in which the subexpression may be expensive.
 func (o *crossExpr) eval(f *frame) *result {
-	if _, ok := f.cache[&o.commonExpr]; !ok && len(f.needed) > 0 {
+	if o.isMasked(f) {
 		return o.of.eval(f)
 	}
 	return o.commonExpr.eval(f)
+}
+
+// isMasked reports whether only some rows are needed, and the others have not been computed either.
+func (o *crossExpr) isMasked(f *frame) bool {
+	_, computed := f.cache[&o.commonExpr]
+	return !computed && len(f.needed) > 0
 }
