@@ -85,7 +85,9 @@
 //	20      4     CRC32C of bytes 0-19 and the body
 //	24            body: pb.Manifest, marshaled deterministically
 //
-// If the manifest has inline objects, the body is a zero byte and that message as an S2 block.
+// If the message is large, the body is the byte 1 and that message in Zstandard frames. Otherwise, if
+// the manifest has inline objects, it is the byte 0 and the message as an S2 block. An Encoder builds
+// the message from chunks, so its fields are not in the order of their numbers.
 //
 // # Scope
 //

@@ -38,34 +38,16 @@ const (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // EncodeManifest validates a manifest, sets its format and encodes it deterministically.
-func EncodeManifest(manifest *pb.Manifest) ([]byte, error) {
-	if manifest.Format != Format { // avoid a racy write to a shared manifest
-		manifest.Format = Format
-	}
-	if err := Validate(manifest); err != nil {
-		return nil, fmt.Errorf("encode manifest: %w", err)
-	}
-	b := make([]byte, headerSize, headerSize+proto.Size(manifest))
-	b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, manifest)
-	if err != nil {
-		return nil, fmt.Errorf("encode manifest: %w", err)
-	}
-	switch body := b[headerSize:]; {
-	case len(body) > maxCompressed: // a reader would refuse it
-	case len(body) >= minCompressedWell:
-		// The coders are not shared: each has a channel, which must not cross the bubbles of testing/synctest.
-		zip, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20), // the options are valid
-			zstd.WithEncoderCRC(false))
-		b = zip.EncodeAll(body, append(b[:headerSize:headerSize], compressedWell))
-	case slices.ContainsFunc(manifest.Objects, IsInline):
-		// A segment with a few rows is mostly its schema, which recurs at every checkpoint.
-		b = slices.Concat(b[:headerSize], []byte{compressed}, s2.EncodeBetter(nil, body))
-	}
+func EncodeManifest(manifest *pb.Manifest) ([]byte, error) { return new(Encoder).Encode(manifest) }
+
+// withHeader concatenates a header and the pieces of its body.
+func withHeader(body [][]byte) []byte {
+	b := slices.Concat(slices.Insert(body, 0, make([]byte, headerSize))...)
 	copy(b, magic)
-	binary.LittleEndian.PutUint32(b[8:], manifest.Format)
+	binary.LittleEndian.PutUint32(b[8:], Format)
 	binary.LittleEndian.PutUint64(b[12:], uint64(len(b)-headerSize))
 	binary.LittleEndian.PutUint32(b[20:], manifestChecksum(b))
-	return b, nil
+	return b
 }
 
 // DecodeManifest decodes and validates the body of CURRENT. If the body is truncated or damaged,

@@ -174,15 +174,24 @@ func (s Store) findTrace(ctx context.Context) (string, error) {
 // After any error, a delayed request may still take effect. The caller must start over from Read
 // instead of committing a different manifest on the same version.
 func (s Store) Commit(ctx context.Context, body *pb.Manifest, expected objstore.Version) (objstore.Version, error) {
+	return s.CommitNext(ctx, new(Encoder), body, expected)
+}
+
+// CommitNext is Commit for a coordinator, which passes the same Encoder for all commits of its term.
+func (s Store) CommitNext(ctx context.Context, e *Encoder, body *pb.Manifest, expected objstore.Version) (
+	objstore.Version, error) {
 	if body.Nonce == "" {
 		body.Nonce = s.Clock.Random(16)
 	}
-	if err := s.storeDefinition(ctx, body); err != nil {
-		return objstore.Absent, err
+	if !e.keepsDefinition(body) {
+		if err := s.storeDefinition(ctx, body); err != nil {
+			return objstore.Absent, err
+		}
 	}
+	e.defined = body
 	body.CommittedUs = s.Clock.Now().UnixMicro()
 	commitViewLogs(body)
-	b, err := EncodeManifest(Bare(body))
+	b, err := e.Encode(Bare(body))
 	if err != nil {
 		return objstore.Absent, base.WithKind(base.Internal, err)
 	}

@@ -27,7 +27,7 @@ func (d *Driver) commit(ctx context.Context, body *pb.Manifest) error {
 	}
 	d.sequence++
 	body.Sequence = d.sequence
-	v, err := d.store.Commit(ctx, body, d.version)
+	v, err := d.store.CommitNext(ctx, &d.encoder, body, d.version)
 	if err != nil {
 		return err
 	}

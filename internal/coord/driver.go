@@ -85,7 +85,8 @@ func (o Options) withDefaults() Options {
 type Driver struct {
 	store     *checkpoint.Store
 	opt       Options
-	version   objstore.Version // of CURRENT after the last commit; used by one commit at a time
+	version   objstore.Version   // of CURRENT after the last commit; used by one commit at a time
+	encoder   checkpoint.Encoder // likewise
 	manifest  atomic.Pointer[pb.Manifest]
 	stop      chan struct{}
 	drain     atomic.Bool  // drain the job before it stops

@@ -46,6 +46,7 @@ type coordinator struct {
 	sweepDue bool                // the Machine has asked for a listing
 	sound    bool                // its generation has started after the faults ended
 	flow     checkpoint.Flow
+	encoder  checkpoint.Encoder
 	streams  map[streamID]*renumbering // see mutate
 }
 

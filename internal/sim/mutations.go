@@ -281,7 +281,7 @@ func (c *coordinator) commit(body *pb.Manifest, expected objstore.Version) (objs
 	case off[OtherBytes] || off[OwnNonce]:
 		return c.commitAgain(body, expected)
 	case !off[AmbiguousDone] && !off[RebaseOn412]:
-		return c.store.Commit(ctx, body, expected)
+		return c.store.CommitNext(ctx, &c.encoder, body, expected)
 	}
 	body.Nonce = c.j.name()
 	b, err := checkpoint.EncodeManifest(body)
