@@ -82,19 +82,21 @@ func sampleOf(next, before *pb.Manifest, o Observed, since, now time.Time) *pb.S
 	if watermark, _ := SourceWatermark(next.Sources...); watermark != base.NoTime && watermark != base.EndOfTime {
 		s.DelayUs = max(0, now.UnixMicro()-int64(watermark))
 	}
-	// The manifest's counters are cumulative, but a sample stores deltas.
-	was := map[string]*pb.OperatorCounts{}
-	for _, c := range before.Operators {
-		was[c.Name] = c
-	}
 	// Sinks emit nothing, so the job's output is measured at the inputs of its committed sinks.
 	publishes := map[string]bool{}
 	for _, d := range next.Described {
-		publishes[d.Name] = d.Publishes
+		if d.Publishes {
+			publishes[d.Name] = true
+		}
 	}
-	for _, c := range next.Operators {
-		in, out := c.RowsIn-was[c.Name].GetRowsIn(), c.RowsOut-was[c.Name].GetRowsOut()
-		if len(s.OperatorsIn) < maxSeries {
+	// The manifest's counters are cumulative, but a sample stores deltas.
+	for i, c := range next.Operators {
+		var was *pb.OperatorCounts
+		if i < len(before.Operators) { // a checkpoint only appends operators
+			was = before.Operators[i]
+		}
+		in, out := c.RowsIn-was.GetRowsIn(), c.RowsOut-was.GetRowsOut()
+		if i < maxSeries {
 			s.OperatorsIn, s.OperatorsOut = append(s.OperatorsIn, in), append(s.OperatorsOut, out)
 		}
 		if publishes[c.Name] {

@@ -56,8 +56,12 @@ func LastChange(l *pb.ViewLog) (checkpoint uint64, committedUs int64) {
 // commitViewLogs completes the logs of a manifest that has just got its commit time. Because every
 // commit passes here, the code that adds or replaces a view need not begin its log.
 func commitViewLogs(manifest *pb.Manifest) {
+	logged := make(map[string]bool, len(manifest.ViewLogs))
+	for _, l := range manifest.ViewLogs {
+		logged[l.Table] = true
+	}
 	for _, t := range manifest.Tables {
-		if servesReaders(manifest, t) && ViewLogOf(manifest, t.Name) == nil {
+		if servesReaders(manifest, t) && !logged[t.Name] {
 			manifest.ViewLogs = append(manifest.ViewLogs, &pb.ViewLog{
 				Table:      t.Name,
 				Term:       manifest.Term,
@@ -107,11 +111,13 @@ func EndViewLog(manifest *pb.Manifest, table string) {
 
 // endUnservedLogs removes the logs of tables that are gone, or that readers no longer get.
 func endUnservedLogs(manifest *pb.Manifest) {
-	manifest.ViewLogs = slices.DeleteFunc(manifest.ViewLogs, func(l *pb.ViewLog) bool {
-		return !slices.ContainsFunc(manifest.Tables, func(t *pb.Table) bool {
-			return t.Name == l.Table && servesReaders(manifest, t)
-		})
-	})
+	served := make(map[string]bool, len(manifest.ViewLogs))
+	for _, t := range manifest.Tables {
+		if servesReaders(manifest, t) {
+			served[t.Name] = true
+		}
+	}
+	manifest.ViewLogs = slices.DeleteFunc(manifest.ViewLogs, func(l *pb.ViewLog) bool { return !served[l.Table] })
 }
 
 // endReplacedLogs removes the logs of the views whose tables a new plan has not kept.
@@ -185,19 +191,19 @@ func (f *applier) checkLogs() error {
 // Manifest.Ended.
 func applyViewLogs(manifest *pb.Manifest, all []*applier, partial bool) {
 	endUnservedLogs(manifest)
+	changed := changedTables(all)
 	for _, l := range manifest.ViewLogs {
 		// A merge indexes the committed pieces, which keep their places until they expire below.
-		historyUs, changed := int64(0), false
+		historyUs := int64(0)
 		for _, f := range all {
 			f.applyLogMerge(l)
 			historyUs = max(historyUs, f.appendToLog(l))
-			changed = changed || changesTable(f.r, l.Table)
 		}
 		if !manifest.Ended { // afterwards no operator runs, so no report names the history
 			l.HistoryUs = historyUs
 		}
 		// A history must not lead back to a view that was still being built.
-		l.Incomplete = l.Incomplete || (changed && historyUs == 0) || manifest.ViewsEmpty
+		l.Incomplete = l.Incomplete || (changed[l.Table] && historyUs == 0) || manifest.ViewsEmpty
 		if !partial {
 			completeLog(l, all[0].r.Snapshot)
 			expireLog(l, manifest.CommittedUs)
@@ -205,10 +211,17 @@ func applyViewLogs(manifest *pb.Manifest, all []*applier, partial bool) {
 	}
 }
 
-func changesTable(r *pb.Report, table string) bool {
-	return slices.ContainsFunc(r.Partitions, func(p *pb.ReportPartition) bool {
-		return slices.ContainsFunc(p.Refs, func(ref *pb.Reference) bool { return ref.Table == table })
-	})
+// changedTables returns the tables to which the reports add segments.
+func changedTables(all []*applier) map[string]bool {
+	changed := map[string]bool{}
+	for _, f := range all {
+		for _, p := range f.r.Partitions {
+			for _, ref := range p.Refs {
+				changed[ref.Table] = true
+			}
+		}
+	}
+	return changed
 }
 
 func (f *applier) applyLogMerge(l *pb.ViewLog) {
