@@ -72,6 +72,7 @@ type queue struct {
 	input, producer int
 	items           []Message     // too short to need a ring buffer
 	bytes           int64         // size of their batches
+	barrier         Snapshot      // the last one that the producer has sent
 	aligning        bool          // blocked until the other queues deliver their barriers
 	space           chan struct{} // signaled when a message is taken
 }
@@ -124,6 +125,15 @@ func (in *Inbox) Offer(producer int, m Message) bool {
 	if m.Batch != nil {
 		q.bytes += m.Batch.Bytes()
 	}
+	// The consumer can do nothing with a barrier until the last one has arrived.
+	if m.Barrier != 0 {
+		q.barrier = m.Barrier
+		for i := range in.queues {
+			if in.queues[i].barrier < m.Barrier {
+				return true
+			}
+		}
+	}
 	base.Signal(in.ready)
 	return true
 }
@@ -132,6 +142,7 @@ func (in *Inbox) Offer(producer int, m Message) bool {
 // it. If done closes first, Flush returns ErrStopped.
 func (in *Inbox) Flush(done <-chan struct{}, producer int) error {
 	for in.waiting(producer) > 0 {
+		base.Signal(in.ready) // a barrier may not have woken the consumer
 		select {
 		case <-in.queues[producer].space:
 		case <-done:

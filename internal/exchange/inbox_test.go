@@ -29,6 +29,22 @@ func put(t *testing.T, in *Inbox, producer int, m Message) {
 	}
 }
 
+func TestOnlyTheLastBarrierWakesTheConsumer(t *testing.T) {
+	in := NewInbox([]int{2, 1}, 8, 1<<20)
+	for n := Snapshot(1); n <= 2; n++ {
+		for producer := range 3 {
+			put(t, in, producer, Message{Watermark: base.NoTime, Barrier: n})
+			if woken := len(in.Ready()) > 0; woken != (producer == 2) {
+				t.Fatalf("barrier %d of producer %d wakes the consumer: %t", n, producer, woken)
+			}
+		}
+		<-in.Ready()
+		if ev, _ := in.Take(); ev.Barrier != n {
+			t.Fatalf("got %+v, want barrier %d", ev, n)
+		}
+	}
+}
+
 func TestBarriersAreAligned(t *testing.T) {
 	in := NewInbox([]int{2}, 8, 1<<20)
 	put(t, in, 0, Message{Batch: rows(1), Watermark: base.NoTime})

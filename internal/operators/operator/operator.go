@@ -40,7 +40,8 @@ type SnapshotTicker interface {
 // Flusher is implemented by operators that hold changes back, so that rows which change several times
 // between two checkpoints are emitted once.
 type Flusher interface {
-	// Flush emits all changes. The lane calls it before it passes a barrier on.
+	// Flush emits all changes. The lane calls it before it passes a barrier on. After its first barrier,
+	// it may omit the call if the stage has had neither rows nor a watermark since the previous one.
 	Flush(out Collector) error
 	// FlushSome emits the oldest changes if many are buffered, and reports whether many remain. The
 	// lane calls it between batches shortly before a barrier, to shorten the checkpoint stall.

@@ -26,6 +26,12 @@ func (r *backpressure) wantsSnapshot() bool {
 	return r.memory.NeedsSnapshot() || r.held.wantsSnapshot() || r.stalled.Load() > 0
 }
 
+// isTight reports whether the lanes should release the state of a snapshot as soon as it is committed.
+// Otherwise they do so at their next event, which is at the latest the next barrier.
+func (r *backpressure) isTight() bool {
+	return r.memory != nil && (r.full.Load() || r.memory.NeedsSnapshot() || r.memory.Used() > r.memory.Limit()/8)
+}
+
 // update rechecks state memory and reports whether that unblocks the sources.
 func (r *backpressure) update() (resume bool) {
 	full := r.memory.Full()

@@ -26,6 +26,13 @@ type counts struct {
 	latest              *base.Time         // see operator.Finalizer; nil: no rows
 }
 
+// isZero reports whether c would leave the manifest's counts unchanged.
+func (c counts) isZero() bool {
+	rows := c.in | c.out | c.late | c.dead | c.gone | c.stale | c.replayed | c.lost
+	lists := len(c.unknown) + len(c.removed) + len(c.labels) + len(c.presences) + len(c.schemas) + len(c.failures)
+	return rows == 0 && lists == 0 && c.latest == nil
+}
+
 func (c counts) plus(d counts) counts {
 	sum := counts{
 		label: cmp.Or(c.label, d.label),

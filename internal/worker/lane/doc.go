@@ -18,6 +18,7 @@
 // Chandy-Lamport algorithm. Set.Trigger makes each source lane inject a barrier between two reads.
 // At the barrier, lane.freeze detaches the lane's changed state and buffered rows, and forwards the
 // barrier. The snapshotter collects these parts and the read positions into a Snapshot.
+// A lane without input since the previous barrier only forwards the next one; see keyedLane.skip.
 //
 // The lanes keep running while package worker calls Snapshot.Encode and Encoded.AddTo, uploads the
 // packs and reports to the coordinator. The committed manifest comes back through Set.Adopt.

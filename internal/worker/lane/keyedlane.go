@@ -32,8 +32,11 @@ type keyedLane struct {
 	// their inputs, so these must not pass the rows that a heldInput defers.
 	delayed map[int]base.Time
 
-	copying  *part // the lane's part of the last snapshot, until all its state is copied
-	prepares int   // early flush steps taken for the next barrier
+	copying     *part         // the lane's part of the last snapshot, until all its state is copied
+	prepares    int           // early flush steps taken for the next barrier
+	preparedFor atomic.Uint64 // the last barrier for which the snapshotter counts the lane as prepared
+	// idle is set at a barrier, and cleared by the next input. See skip.
+	idle atomic.Bool
 }
 
 // run processes events until the context ends, which the failure of any lane causes.
@@ -95,6 +98,9 @@ func (l *keyedLane) announce() error {
 // take handles a barrier, a truncation, or a batch and its watermark.
 func (l *keyedLane) take(ev exchange.Event) error {
 	if ev.Barrier != 0 {
+		if l.idle.Load() && len(l.spilled.segments) == 0 { // a spill needs no input
+			return l.skip(ev.Barrier, ev.Partial)
+		}
 		if len(l.tickers) > 0 { // the snapshot must have all that was due when it was triggered
 			if err := l.tick(); err != nil {
 				return err
@@ -112,7 +118,11 @@ func (l *keyedLane) take(ev exchange.Event) error {
 			return err
 		}
 		l.copying, l.prepares = p, 0
+		l.idle.Store(l.actsOnlyOnInput())
 		return nil
+	}
+	if ev.Batch != nil || ev.Truncate != nil || (ev.Advanced && ev.Watermark > l.watermarks[ev.Input]) {
+		l.idle.Store(false)
 	}
 	if ev.Truncate != nil {
 		return l.truncate(ev.Input, ev.Truncate.At)
@@ -138,6 +148,27 @@ func (l *keyedLane) take(ev exchange.Event) error {
 		l.delayed[ev.Input] = ev.Watermark
 		l.dirty.Store(true)
 	}
+	return nil
+}
+
+// actsOnlyOnInput reports whether a lane without input has nothing to do at a barrier. Timers and
+// backfills produce rows by themselves, and deferred rows and watermarks wait for a later barrier.
+func (l *keyedLane) actsOnlyOnInput() bool {
+	return len(l.tickers)+len(l.backfills)+len(l.heldInputs)+len(l.delayed) == 0
+}
+
+// skip passes a barrier on without calling the operators or freezing their state. The lane must have
+// had no input since the previous barrier. In a job with many views, that is true of most lanes.
+func (l *keyedLane) skip(n exchange.Snapshot, partial bool) error {
+	p := l.emptyPart()
+	for _, v := range l.viewLogs {
+		p.logs = append(p.logs, v.take())
+	}
+	l.prepares = 0
+	if err := l.pass(n, partial); err != nil {
+		return err
+	}
+	l.snapshots.add(n, p)
 	return nil
 }
 
@@ -186,7 +217,8 @@ const maxPrepares = 64
 // prepare flushes some buffered changes ahead of a triggered barrier, to shorten the stall at the
 // barrier. It reports whether more remain.
 func (l *keyedLane) prepare() (more bool, err error) {
-	if exchange.Snapshot(l.snapshots.triggered.Load()) <= l.passed {
+	barrier := exchange.Snapshot(l.snapshots.triggered.Load())
+	if barrier <= l.passed {
 		return false, nil
 	}
 	holds := false
@@ -213,7 +245,7 @@ func (l *keyedLane) prepare() (more bool, err error) {
 		l.prepares = maxPrepares
 	}
 	if l.prepares == maxPrepares {
-		l.snapshots.prepared()
+		l.snapshots.prepared(l, barrier)
 	}
 	return more, nil
 }

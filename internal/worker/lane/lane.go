@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"maps"
 	"slices"
 	"sync/atomic"
 
@@ -65,17 +66,8 @@ func (l *lane) freeze(n exchange.Snapshot, partial bool) (*part, error) {
 			}
 		}
 	}
-	p := &part{
-		stage:     l.stage,
-		index:     l.index,
-		ranges:    l.ranges,
-		watermark: l.watermark,
-		keep:      l.held.limit,
-		counts:    map[string]counts{},
-		dropped:   l.dropped,
-		ended:     l.ended,
-	}
-	p.watermarks = slices.Clone(l.watermarks)
+	p := l.emptyPart()
+	p.counts, p.dropped = map[string]counts{}, l.dropped
 	p.backfills, p.behind = l.replayed(), slices.ContainsFunc(l.backfills, backfillNode.ready)
 	l.dropped = 0
 	l.dirty.Store(false)
@@ -85,7 +77,6 @@ func (l *lane) freeze(n exchange.Snapshot, partial bool) (*part, error) {
 	}
 	l.takeRows(p) // first, because it counts the changes and failures that have not canceled out
 	for _, s := range l.sinks {
-		p.slots = append(p.slots, s.slot)
 		if !s.mirrored || s.counts.in > 0 { // most tables of a mirror are idle
 			p.counts[s.slot.Sink] = s.counts
 		}
@@ -101,16 +92,42 @@ func (l *lane) freeze(n exchange.Snapshot, partial bool) (*part, error) {
 		g.counts.failures = l.dead.failures.take(g.name)
 		p.counts[g.name], g.counts = p.counts[g.name].plus(g.counts), counts{}
 	}
-	p.failOnBad = l.dead.fail
+	if l.passed != 0 { // the first report lists all operators, so that the manifest knows them
+		maps.DeleteFunc(p.counts, func(_ string, c counts) bool { return c.isZero() })
+	}
 	p.latest, l.latest = l.latest, nil
-	p.spilled, l.spilled, l.passed = l.spilled, spilled{}, n
+	p.spilled, l.spilled = l.spilled, spilled{}
 	p.stall = l.meter.clock.Now().Sub(began)
+	return p, l.pass(n, partial)
+}
+
+// emptyPart returns what a lane contributes to a snapshot even if nothing has changed.
+func (l *lane) emptyPart() *part {
+	p := &part{
+		stage:      l.stage,
+		index:      l.index,
+		ranges:     l.ranges,
+		watermark:  l.watermark,
+		watermarks: slices.Clone(l.watermarks),
+		keep:       l.held.limit,
+		ended:      l.ended,
+		failOnBad:  l.dead.fail,
+	}
+	for _, s := range l.sinks {
+		p.slots = append(p.slots, s.slot)
+	}
+	return p
+}
+
+// pass forwards the barrier of snapshot n.
+func (l *lane) pass(n exchange.Snapshot, partial bool) error {
+	l.passed = n
 	for _, e := range l.senders {
 		if err := e.Barrier(n, partial); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return p, nil
+	return nil
 }
 
 // takeRows moves the lane's output rows, changes of views and dead letters to p.

@@ -97,7 +97,7 @@ func (s *Set) Start(ctx context.Context, fail func(error)) {
 			s.snapshots.timed = true
 		}
 		if l.buffersChanges() {
-			s.snapshots.buffering = append(s.snapshots.buffering, l.wake)
+			s.snapshots.buffering = append(s.snapshots.buffering, l)
 		}
 	}
 	s.snapshots.lanes = len(s.lanes)
@@ -216,8 +216,8 @@ func (s *Set) Adopt(manifest *pb.Manifest) {
 	if s.congestion.update(manifest) || widened {
 		s.snapshots.wake()
 	}
-	// Committed state can now be evicted, and backfills can continue, so wake idle lanes.
-	if s.backpressure.memory != nil || manifest.Build != nil {
+	// Committed state can now be evicted, and backfills can continue, so wake the waiting lanes.
+	if s.backpressure.isTight() || manifest.Build != nil {
 		for _, l := range s.keyed {
 			base.Signal(l.wake)
 		}

@@ -182,7 +182,9 @@ func (c *Snapshot) Encode(ctx context.Context) (*Encoded, error) {
 	for _, p := range c.parts {
 		x := &encoded{part: p, segments: p.spilled.segments, outputs: p.spilled.outputs}
 		e.lanes = append(e.lanes, x)
-		eg.Go(x.encode)
+		if len(p.frozen)+len(p.logs)+len(p.rows) > 0 {
+			eg.Go(x.encode)
+		}
 	}
 	if err := eg.Wait(); err != nil {
 		return nil, err

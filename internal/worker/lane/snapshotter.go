@@ -16,7 +16,7 @@ type snapshotter struct {
 	clock      clock.Clock
 	lanes      int
 	timed      bool            // some operator is an operator.SnapshotTicker
-	buffering  []chan struct{} // wakes the lanes that buffer changes
+	buffering  []*keyedLane    // the lanes that buffer changes
 	triggered  atomic.Uint64   // number of the barrier for which they prepare
 	unprepared atomic.Int64    // how many of them are not prepared yet
 	wakes      []chan struct{} // wakes the lanes that produce rows: those of sources and backfills
@@ -57,7 +57,13 @@ func (c *snapshotter) trigger(n exchange.Snapshot, hold bool) {
 	if len(c.buffering) == 0 {
 		c.request()
 	}
-	base.Signal(c.buffering...)
+	for _, l := range c.buffering {
+		if l.idle.Load() { // it has nothing to flush
+			c.prepared(l, n)
+		} else {
+			base.Signal(l.wake)
+		}
+	}
 }
 
 // follow sets the time of each operator.SnapshotTicker until the next call. If that time ran in between,
@@ -98,9 +104,10 @@ func (c *snapshotter) latest() (exchange.Snapshot, <-chan struct{}) {
 	return exchange.Snapshot(c.triggered.Load()), c.next
 }
 
-// prepared is called once per barrier by each buffering lane.
-func (c *snapshotter) prepared() {
-	if c.unprepared.Add(-1) == 0 {
+// prepared records that a buffering lane is ready for barrier n. Only the first call counts: a lane that
+// was idle at the trigger may get input before the barrier.
+func (c *snapshotter) prepared(l *keyedLane, n exchange.Snapshot) {
+	if l.preparedFor.Swap(uint64(n)) != uint64(n) && c.unprepared.Add(-1) == 0 {
 		c.request()
 	}
 }
