@@ -275,7 +275,7 @@ func (w *Writer) block(r *Rows, rows []uint32, keys keyList) error {
 	// The metadata precedes the buffers but depends on their sizes. Its length rarely changes
 	// between blocks, so leave a gap of the previous length and write the buffers after it.
 	start, gap := len(w.dst), len(w.meta)
-	w.grow(gap + 64<<10)
+	w.grow(gap)
 	w.dst = w.dst[:start+gap]
 	buffers := w.buffers[:0]
 	add := func(raw []byte, divisor int) { // compresses a buffer and pads it to 8 bytes, as Arrow requires
@@ -329,10 +329,13 @@ func (w *Writer) grow(n int) {
 	if cap(w.dst)-len(w.dst) >= n {
 		return
 	}
-	size := max(2*cap(w.dst), len(w.dst)+n+64<<10)
+	// A small checkpoint writes a segment of a few rows for each table that it has touched, so the
+	// spare capacity must start small.
+	least := len(w.dst) + n + min(max(len(w.dst), 3<<10), 64<<10)
+	size := max(2*cap(w.dst), least)
 	if w.rows > 0 && w.expected > 0 {
 		each := w.Len()/w.rows + 3 // plus the row's bits in the bloom filter
-		size = len(w.dst) + n + 64<<10 + each*(w.expected-w.rows)*33/32
+		size = least + each*(w.expected-w.rows)*33/32
 	}
 	w.dst = append(uncleared.WithCap[byte](size), w.dst...)
 }

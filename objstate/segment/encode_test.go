@@ -18,3 +18,12 @@ func TestRowsOfBlock(t *testing.T) {
 		}
 	}
 }
+
+// A small checkpoint holds a segment for each table and lane at once.
+func TestSmallSegmentHasLittleSpareCapacity(t *testing.T) {
+	rows := sample(3, 1, true)
+	seg, _, err := Encode(nil, allTypes, rows, Sort(rows), Options{Codec: LZ4})
+	if err != nil || cap(seg) > 3*len(seg) {
+		t.Errorf("a segment of %d bytes has the capacity %d; error: %v", len(seg), cap(seg), err)
+	}
+}

@@ -61,8 +61,18 @@ func storedTypeNamed(name string) storedType {
 	return storedType{}
 }
 
+// storedTypeOf returns the stored type that equals t, or the zero value.
+func storedTypeOf(t arrow.DataType) storedType {
+	for _, stored := range storedTypes {
+		if stored.ID() == t.ID() && arrow.TypeEqual(stored.DataType, t) {
+			return stored
+		}
+	}
+	return storedType{}
+}
+
 // Supports reports whether a value column may have type t.
-func Supports(t arrow.DataType) bool { return storedTypeNamed(t.String()).DataType != nil }
+func Supports(t arrow.DataType) bool { return storedTypeOf(t).DataType != nil }
 
 // columnJSON is a value column in the footer's custom metadata.
 type columnJSON struct {
@@ -107,7 +117,7 @@ func schemaTable(b *flatbuffers.Builder, s Schema, keyWidth int) flatbuffers.UOf
 	op := storedType{nil, typeInt, 2, func(b *flatbuffers.Builder) { b.PrependInt32Slot(0, 8, 0) }}
 	offs := []flatbuffers.UOffsetT{fieldTable(b, "key", false, key), fieldTable(b, "op", false, op)}
 	for _, f := range s {
-		offs = append(offs, fieldTable(b, f.Name, true, storedTypeNamed(f.Type.String())))
+		offs = append(offs, fieldTable(b, f.Name, true, storedTypeOf(f.Type)))
 	}
 	b.StartVector(4, len(offs), 4)
 	for i := len(offs) - 1; i >= 0; i-- {
