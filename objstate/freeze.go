@@ -219,14 +219,19 @@ func (f *Frozen) period(p *part, k int, expiry base.Time, fr *Frame, i int) (b P
 // and larger blocks are cheaper to write.
 const snapshotBlockBytes = 32 << 10
 
+// minSplitBytes is the size of the rows up to which the segment of a snapshot has a single block.
+const minSplitBytes = 8 << 10
+
 // encode encodes one segment and records which of the lane's hash ranges have rows in it.
 func (f *Frozen) encode(p *part, b Period, rows *segment.Rows, order segment.Order, add addSegment) error {
-	var bounds []uint32
-	for _, r := range f.s.o.Ranges[1:] {
-		bounds = append(bounds, uint32(r.Lo))
-	}
 	// Split blocks at partition boundaries, so that after rescaling each owner reads only its
-	// blocks.
+	// blocks. With few rows, the metadata of the blocks would be larger than their data.
+	var bounds []uint32
+	if rows.Bytes() > minSplitBytes {
+		for _, r := range f.s.o.Ranges[1:] {
+			bounds = append(bounds, uint32(r.Lo))
+		}
+	}
 	seg, info, err := segment.Encode(nil, p.Schema, rows, order, segment.Options{
 		Codec:      segment.LZ4,
 		Bounds:     bounds,

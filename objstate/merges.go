@@ -109,6 +109,7 @@ func (m *Merges) openWave() {
 	m.waves[0] = nil
 	m.waves = m.waves[1:]
 	_, err := w.read.Take()
+	opened := map[Ref]*segment.Reader{}
 	for i := w.from; i < w.to; i++ {
 		merge := &m.merges[i]
 		var heads [][]byte
@@ -122,25 +123,34 @@ func (m *Merges) openWave() {
 			merge.err = err
 		}
 		if merge.err == nil {
-			merge.err = m.openMerge(merge, heads)
+			merge.err = m.openMerge(merge, heads, opened)
 		}
 	}
 	m.planHeads()
 }
 
-func (m *Merges) openMerge(merge *plannedMerge, heads [][]byte) (err error) {
+// openMerge opens the inputs of a merge. The partitions of a lane share its segments, so opened has the
+// small ones that the wave has opened so far, by their references without bounds.
+func (m *Merges) openMerge(merge *plannedMerge, heads [][]byte, opened map[Ref]*segment.Reader) (err error) {
 	merge.segments = make([]*segment.Reader, len(merge.inputs))
 	merge.large = make([]*aheadInput, len(merge.inputs))
 	for i, r := range merge.inputs {
-		if m.isSmall(r) {
+		whole := r
+		whole.Bounds = rowkey.Range{}
+		switch {
+		case opened[whole] != nil:
+			merge.segments[i] = opened[whole]
+		case m.isSmall(r):
 			merge.segments[i], err = r.open(heads[i])
-		} else {
+		default:
 			merge.segments[i], err = r.openTail(heads[i], m.fetch)
 		}
 		if err != nil {
 			return fmt.Errorf("segment at offset %d of %s: %w", r.Offset, r.Object, err)
 		}
-		if !m.isSmall(r) {
+		if m.isSmall(r) {
+			opened[whole] = merge.segments[i]
+		} else {
 			l := level{r, &openSegment{Reader: merge.segments[i]}}
 			merge.large[i] = newAheadInput(l, m.ahead, m.download, m.readSize/2)
 		}

@@ -130,7 +130,8 @@ type lifetime struct {
 
 // sharedObject is an object under construction that holds small outputs of several tasks.
 type sharedObject struct {
-	body   []byte
+	pieces [][]byte
+	size   int64
 	upload *upload // nil until all tasks have run
 }
 
@@ -172,8 +173,9 @@ func (b *batch) run(i int, t *pb.CompactionTask) (*Result, error) {
 		if len(seg) < sharedBytes && d.sharedIn == nil {
 			d.small, d.sharedIn = len(d.Task.Outputs)-1,
 				b.sharedObjectFor(lifetime{wide.PeriodLo, wide.PeriodHi, d.Task.Bottom})
-			ref.Offset = int64(len(d.sharedIn.body))
-			d.sharedIn.body = append(d.sharedIn.body, seg...)
+			ref.Offset = d.sharedIn.size
+			d.sharedIn.pieces = append(d.sharedIn.pieces, seg)
+			d.sharedIn.size += int64(len(seg))
 			return nil
 		}
 		u := b.upload(d.Task, seg)
@@ -204,7 +206,8 @@ func (b *batch) sharedObjectFor(l lifetime) *sharedObject {
 func (b *batch) finish(tasks []*Result) (done []*Result) {
 	for _, d := range tasks {
 		if s := d.sharedIn; s != nil && s.upload == nil {
-			s.upload = b.upload(d.Task, s.body)
+			s.upload = b.upload(d.Task, slices.Concat(s.pieces...))
+			s.pieces = nil
 		}
 	}
 	for _, d := range tasks {
