@@ -110,6 +110,7 @@ func mergeable(refs []*pb.Reference, all []int) (runs [][]int) {
 type sortedRun struct {
 	at     []int
 	size   int64 // see usage.apportioned
+	rows   int64 // likewise
 	sparse bool  // a reference lies in an object that should be rewritten
 }
 
@@ -124,7 +125,9 @@ func sortedRuns(refs []*pb.Reference, at []int, u usage) (out []sortedRun) {
 			n++
 		}
 		out[n].at = append(out[n].at, i)
-		out[n].size += u.apportioned(r)
+		bytes, rows := u.apportioned(r)
+		out[n].size += bytes
+		out[n].rows += rows
 		out[n].sparse = out[n].sparse || u.sparse[r.Object]
 		end = r.Hi
 	}

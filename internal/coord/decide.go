@@ -188,7 +188,7 @@ func (m *Machine) applyCheckpoint(body *pb.Manifest, c *commitInFlight) {
 	}
 	m.open, m.refusals, c.applied = nil, 0, true
 	m.endCrashes(body)
-	c.small = isSmall(reports)
+	c.small = m.isSmall(reports)
 	for _, k := range out.Dropped {
 		m.garbage[k] = true
 	}
@@ -316,12 +316,19 @@ func (m *Machine) scheduleCompactions(small bool, now time.Time) {
 	if m.stopping || m.manifest.Ended || m.reassign != nil || m.set.Policy.Off || m.sourcesEnded() {
 		return
 	}
-	policy, use := m.set.Policy, m.set.Policy.usage(m.manifest)
+	policy := m.set.Policy
+	if small {
+		if !m.roundMayBeDue() {
+			return
+		}
+		policy = policy.forRound()
+	}
+	use := policy.usage(m.manifest)
 	if small {
 		if !m.roundDue(use) {
 			return
 		}
-		policy = policy.forRound(m.manifest, use)
+		use.markInline(m.manifest)
 	}
 	for _, w := range m.members {
 		if !w.assigned {

@@ -141,7 +141,7 @@ type task struct {
 type commitInFlight struct {
 	body      *pb.Manifest
 	pack      *checkpoint.Pack // to write before body; may be nil
-	small     bool             // the new state of the checkpoint is all inline
+	small     bool             // see Machine.isSmall
 	restart   bool             // all groups must then start from body
 	applied   bool             // body contains a new checkpoint
 	since     time.Time

@@ -20,6 +20,9 @@ func DefaultInlineLimits() InlineLimits {
 	return InlineLimits{Checkpoint: 256 << 10, Round: 1 << 20, Move: 1536 << 10, Manifest: 2 << 20}
 }
 
+// smallCheckpoint is the most state that a small checkpoint adds, as a multiple of InlineLimits.Checkpoint.
+const smallCheckpoint = 4
+
 // A round merges the inline state of all tables at once, so its limits are wider than the usual ones.
 const (
 	roundTasks = 8  // times Policy.Tasks
@@ -68,19 +71,38 @@ func (m *Machine) moveInline(body *pb.Manifest) *checkpoint.Pack {
 	return checkpoint.MoveInline(body, key, moves)
 }
 
-// isSmall reports whether the reports of a checkpoint add state, and all of it is inline.
-func isSmall(reports []*pb.Report) (small bool) {
+// isSmall reports whether the reports of a checkpoint add state, but so little that its compactions
+// should wait for a round.
+func (m *Machine) isSmall(reports []*pb.Report) bool {
+	// A checkpoint of many tables may be too large to be inline, although it has only a few rows for each.
+	room, adds := int64(0), false
+	if m.runsOn(m.manifest) {
+		room = smallCheckpoint * m.set.Inline.Checkpoint
+	}
 	for _, r := range reports {
+		counted := map[segmentAt]bool{}
 		for _, p := range r.Partitions {
 			for _, ref := range p.Refs {
-				if !checkpoint.IsInline(r.Objects[ref.Object]) {
-					return false
+				adds = true
+				if at := (segmentAt{ref.Object, ref.Offset}); !counted[at] && !checkpoint.IsInline(r.Objects[ref.Object]) {
+					counted[at] = true
+					room -= ref.Length
 				}
-				small = true
 			}
 		}
 	}
-	return small
+	return adds && room >= 0
+}
+
+// roundMayBeDue is a necessary condition of roundDue that does not measure the objects. It is false
+// after most small checkpoints.
+func (m *Machine) roundMayBeDue() bool {
+	for _, part := range checkpoint.Partitions(m.manifest) {
+		if hasTableWith(part, m.set.Policy.FanIn-4, checkpoint.LargeCompactionBytes) {
+			return true
+		}
+	}
+	return checkpoint.InlineBytes(m.manifest) >= m.set.Inline.Round
 }
 
 // roundDue reports whether the compactions of a small load can wait no longer. They are the only
@@ -101,12 +123,16 @@ func (m *Machine) roundDue(use usage) bool {
 	})
 }
 
-// forRound returns the policy of a round, and marks all inline objects in use to be rewritten.
-func (p Policy) forRound(manifest *pb.Manifest, use usage) Policy {
-	for i, o := range manifest.Objects {
-		use.sparse[i] = use.sparse[i] || checkpoint.IsInline(o)
-	}
+// forRound returns the policy of a round.
+func (p Policy) forRound() Policy {
 	p.Tasks *= roundTasks
-	p.minBudget = roundBytes * p.SmallBytes
+	p.inRound = true
 	return p
+}
+
+// markInline marks all inline objects to be rewritten.
+func (u usage) markInline(manifest *pb.Manifest) {
+	for i, o := range manifest.Objects {
+		u.sparse[i] = u.sparse[i] || checkpoint.IsInline(o)
+	}
 }

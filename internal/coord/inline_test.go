@@ -60,6 +60,17 @@ func TestSmallCheckpointsAreCompactedInRounds(t *testing.T) {
 	}
 }
 
+func TestCheckpointWithASmallPackIsSmall(t *testing.T) {
+	c := newInlineRig(t)
+	for size, want := range map[int64]bool{4000: true, 4001: false} {
+		shared := &pb.ReportPartition{Refs: []*pb.Reference{{Length: size}}}
+		r := &pb.Report{Objects: []*pb.Object{{Size: size}}, Partitions: []*pb.ReportPartition{shared, shared}}
+		if got := c.m.isSmall([]*pb.Report{r}); got != want {
+			t.Errorf("a checkpoint with a pack of %d bytes is small: %t", size, got)
+		}
+	}
+}
+
 // A compaction that never ends keeps its inputs inline. The rest moves, and the bound holds.
 func TestInlineObjectsMoveToAPack(t *testing.T) {
 	c := newInlineRig(t)

@@ -28,7 +28,7 @@ type Policy struct {
 	Tasks         int   // maximum number of concurrent compactions of a group [64]
 	BudgetDivisor int64 // concurrent compactions read at most 1/BudgetDivisor of the state [8]
 
-	minBudget int64 // bytes that they may read in any case, if that is more than usual
+	inRound bool // the compactions follow a small checkpoint; see forRound
 }
 
 func (p Policy) withDefaults() Policy {
@@ -83,8 +83,16 @@ func (a keySpace) overlaps(b keySpace) bool {
 // usage returns how much of each object of manifest is live, and which objects should be rewritten.
 func (p Policy) usage(manifest *pb.Manifest) usage {
 	u := measure(manifest)
-	u.markSparse(manifest, p.Slack, p.SmallBytes)
+	u.markSparse(manifest, p.Slack, p.negligibleBytes())
 	return u
+}
+
+// negligibleBytes returns how many bytes may be dead, or be read by compactions, however small the state is.
+func (p Policy) negligibleBytes() int64 {
+	if p.inRound {
+		return roundBytes * p.SmallBytes
+	}
+	return p.SmallBytes
 }
 
 // tasks returns a group's next compactions, most urgent first and numbered n. busy lists its
@@ -99,7 +107,7 @@ func (p Policy) tasks(manifest *pb.Manifest, u usage, group uint32, n uint64, bu
 	}
 	budget, begun, full := map[bool]int64{}, map[bool]int{}, map[bool]bool{}
 	for _, quick := range []bool{true, false} {
-		budget[quick] = max(u.state/p.BudgetDivisor, 2*p.SmallBytes, p.minBudget)
+		budget[quick] = max(u.state/p.BudgetDivisor, 2*p.SmallBytes, p.negligibleBytes())
 	}
 	for _, t := range busy {
 		budget[quick(t.bytes)] -= t.bytes
@@ -130,6 +138,9 @@ func quick(bytes int64) bool { return bytes < checkpoint.LargeCompactionBytes }
 // candidates returns at most one small and one large compaction per key space, most urgent first.
 func (p Policy) candidates(manifest *pb.Manifest, group uint32, u usage, busy []task) (found []candidate) {
 	for st, part := range checkpoint.PartitionsOf(manifest, group) {
+		if !p.mayCompact(part, u) {
+			continue
+		}
 		for _, cl := range clusters(st.Id, part) {
 			cl.exclude(part.Refs, manifest.Objects, busy)
 			c, ok := p.best(part, cl, u)
@@ -152,6 +163,36 @@ func (p Policy) candidates(manifest *pb.Manifest, group uint32, u usage, busy []
 			cmp.Compare(a.at.periodLo, b.at.periodLo))
 	})
 	return found
+}
+
+// mayCompact is a cheap test that rules out most partitions of a job with many small tables.
+func (p Policy) mayCompact(part *pb.Partition, u usage) bool {
+	isSparse := func(r *pb.Reference) bool { return u.sparse[r.Object] }
+	return hasTableWith(part, min(p.Level0, p.FanIn-4), p.SmallBytes) || slices.ContainsFunc(part.Refs, isSparse)
+}
+
+// hasTableWith reports whether a table of a partition has at least this many references, or at least
+// this many bytes in their segments.
+func hasTableWith(part *pb.Partition, refs int, bytes int64) bool {
+	type total struct {
+		table string
+		refs  int
+		bytes int64
+	}
+	totals := make([]total, 0, 16) // a stage has few tables
+	for _, r := range part.Refs {
+		i := slices.IndexFunc(totals, func(t total) bool { return t.table == r.Table })
+		if i < 0 {
+			i, totals = len(totals), append(totals, total{table: r.Table})
+		}
+		t := &totals[i]
+		t.refs++
+		t.bytes += r.Length
+		if t.refs >= refs || t.bytes >= bytes {
+			return true
+		}
+	}
+	return false
 }
 
 // best returns the most urgent compaction within one period of a cluster, or a compaction of the

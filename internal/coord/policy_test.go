@@ -137,6 +137,33 @@ func TestPolicyChooses(t *testing.T) {
 	}
 }
 
+func TestRoundSparesRunsWithManyMoreRows(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		rows   []int64 // the runs that precede eight of two rows each
+		inputs int
+	}{
+		{"a table with few rows", []int64{60}, 9},
+		{"a table with many rows", []int64{5000}, 8},
+		{"two tiers", []int64{5000, 500}, 8},
+		{"a small second run", []int64{5000, 30}, 9},
+		{"two similar runs", []int64{5000, 2000}, 10},
+	} {
+		rows := slices.Concat(c.rows, repeat(8, 2))
+		manifest := sized(repeat(len(rows), 2<<10)...)
+		for i, r := range manifest.Stages[0].Partitions[0].Refs {
+			r.Rows = rows[i]
+		}
+		tasks := Policy{}.withDefaults().forRound().plan(manifest, 0, 7, nil)
+		if len(tasks) != 1 {
+			t.Fatalf("%s: %d tasks", c.name, len(tasks))
+		}
+		if k := tasks[0].Compaction; len(k.Inputs) != c.inputs || k.Bottom != (c.inputs == len(rows)) {
+			t.Errorf("%s: %d runs are merged, at the bottom: %t; want %d", c.name, len(k.Inputs), k.Bottom, c.inputs)
+		}
+	}
+}
+
 func TestPolicySkips(t *testing.T) {
 	p := Policy{}.withDefaults()
 	manifest := sized(repeat(8, 100)...)
@@ -187,7 +214,7 @@ func TestPolicyApportionsSegments(t *testing.T) { // a quarter of a segment coun
 	for range 3 {
 		part.Refs = append(part.Refs, part.Refs[0])
 	}
-	if got := measure(manifest).apportioned(part.Refs[0]); got != 1<<18 {
+	if got, _ := measure(manifest).apportioned(part.Refs[0]); got != 1<<18 {
 		t.Errorf("share %d, want %d", got, 1<<18)
 	}
 }

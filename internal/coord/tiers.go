@@ -13,6 +13,7 @@ const (
 // amplification and space amplification, in that order. whole is set if no runs were excluded.
 func (p Policy) choose(runs []sortedRun, whole bool) (from, to, urgency int) {
 	if from, to = p.chooseTier(sizesOf(runs), whole); to > from {
+		from += min(p.spared(runs[from:to]), to-from-2)
 		urgency = urgencyTier + to - from
 		if len(runs) >= p.FanIn-4 {
 			urgency += urgencyFanIn
@@ -34,9 +35,34 @@ func (p Policy) choose(runs []sortedRun, whole bool) (from, to, urgency int) {
 		for p.level(r.size) == 0 && to < len(runs) && p.level(runs[to].size) == 0 {
 			to++
 		}
+		from += p.spared(runs[from:to])
 		return from, to, urgencySparse + to - from
 	}
 	return 0, 0, 0
+}
+
+// minSparedRows is the number of rows that cost about as much to merge as a further run costs.
+const minSparedRows = 64
+
+// spared returns how many of the oldest runs a round leaves out of a merge, because they have many more rows
+// than the rest. All small runs are in one tier, so each round would otherwise rewrite every small table
+// for a few new rows. Sizes cannot tell, because a segment with a few rows is mostly its schema.
+func (p Policy) spared(runs []sortedRun) (n int) {
+	if !p.inRound {
+		return 0
+	}
+	var newer int64
+	for _, r := range runs {
+		newer += r.rows
+	}
+	for _, r := range runs[:len(runs)-1] {
+		newer -= r.rows
+		if r.sparse || p.level(r.size) > 0 || r.rows <= max(minSparedRows, p.Ratio*newer) {
+			break
+		}
+		n++
+	}
+	return n
 }
 
 // chooseFanIn chooses the cheapest runs to merge if lookups would soon read too many references.

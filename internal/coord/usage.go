@@ -61,9 +61,10 @@ func measure(manifest *pb.Manifest) usage {
 	return u
 }
 
-// apportioned divides a segment's size evenly among its references.
-func (u usage) apportioned(r *pb.Reference) int64 {
-	return max(1, r.Length/u.refCount[segmentAt{r.Object, r.Offset}])
+// apportioned divides a segment's size and rows evenly among its references.
+func (u usage) apportioned(r *pb.Reference) (bytes, rows int64) {
+	refs := u.refCount[segmentAt{r.Object, r.Offset}]
+	return max(1, r.Length/refs), r.Rows / refs
 }
 
 // markSparse selects objects to rewrite, like the greedy cleaner of a log-structured file system.
