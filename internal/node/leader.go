@@ -154,7 +154,7 @@ func (l *leader) supervise(ctx, work context.Context, driver *coord.Driver, stop
 
 // discoveries returns the periodic split discoveries that the coordinator must run.
 func discoveries(env *startup.Env, flags startup.Flags, p *plan.Plan, first *pb.Manifest) (all []coord.Discovery) {
-	lister := startup.Lister{Env: env, Plan: p}
+	lister := startup.NewLister(env, p)
 	for _, sources := range checkpoint.Twins(first) {
 		n := p.Node(sources[0])
 		d := startup.DiscovererOf(n)

@@ -103,7 +103,7 @@ func (a *applier) prepareJob(ctx context.Context, action Action) (err error) {
 	case RecheckSinks:
 		err = a.sinks.recheck(ctx)
 	case DiscoverSplits:
-		r := refresher{Lister: Lister{a.env, a.d.Plan}, basis: a.d.basis, manifest: a.d.Manifest}
+		r := refresher{Lister: NewLister(a.env, a.d.Plan), basis: a.d.basis, manifest: a.d.Manifest}
 		err = r.refresh(ctx)
 		lane.FlowOf(a.d.Graph).Reopen(a.d.Manifest)
 		a.start.MustCommit = a.start.MustCommit || r.mustCommit

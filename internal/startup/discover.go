@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"sync"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -16,6 +17,19 @@ import (
 type Lister struct {
 	Env  *Env
 	Plan *plan.Plan
+	// By source. Each result takes a pass over the plan, and a source may be listed several times a second.
+	watermarks map[string]func() plan.Watermarks
+}
+
+// NewLister returns a Lister for the sources of a plan.
+func NewLister(env *Env, p *plan.Plan) Lister {
+	l := Lister{Env: env, Plan: p, watermarks: map[string]func() plan.Watermarks{}}
+	for _, n := range p.Nodes {
+		if n.Source != nil {
+			l.watermarks[n.Name] = sync.OnceValue(func() plan.Watermarks { return p.WatermarksOf(n) })
+		}
+	}
+	return l
 }
 
 // List returns the current splits of a running job's source, or of twins, which must have a discoverer. It
@@ -61,7 +75,7 @@ func (l Lister) listRound(ctx context.Context, manifest *pb.Manifest, sources []
 // listingOf returns an empty listing for src, stamped with the current time.
 func (l Lister) listingOf(manifest *pb.Manifest, src *pb.Source) checkpoint.Listing {
 	listing := checkpoint.ListingOf(manifest, src)
-	watermarks := l.Plan.WatermarksOf(l.Plan.Node(src.Name))
+	watermarks := l.watermarks[src.Name]()
 	listing.At, listing.IdleAfter = l.Env.Clock.Now(), idleTimeoutOf(src, watermarks)
 	listing.Unordered = isUnordered(watermarks)
 	listing.ByClock = watermarks.ByClock(listing.At)

@@ -41,7 +41,7 @@ func TestFailedDiscoveryAtAStart(t *testing.T) {
 				t.Fatal(err)
 			}
 			env := &Env{Job: Job{Outline: &plan.Plan{}}, Clock: clock.Real(), Notice: func(string) {}}
-			r := refresher{Lister: Lister{Env: env, Plan: p}, manifest: manifest}
+			r := refresher{Lister: NewLister(env, p), manifest: manifest}
 			r.flags, r.input = Flags{UntilIdle: untilIdle}, newInput(p)
 			for _, src := range manifest.Sources {
 				r.input.add(Source{Node: p.Node(src.Name)})
