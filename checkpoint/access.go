@@ -162,11 +162,19 @@ func OperatorOf(manifest *pb.Manifest, name string) *pb.OperatorCounts {
 	return find(manifest.Operators, func(o *pb.OperatorCounts) bool { return o.Name == name })
 }
 
-// OperatorsByName returns the counts of all operators, for a caller that looks up many of them.
-func OperatorsByName(manifest *pb.Manifest) map[string]*pb.OperatorCounts {
-	counts := make(map[string]*pb.OperatorCounts, len(manifest.Operators))
+// ReportedOperators has a key for each operator that the reports name. Its value is the operator's counts
+// in the manifest, or nil.
+func ReportedOperators(manifest *pb.Manifest, reports ...*pb.Report) map[string]*pb.OperatorCounts {
+	counts := map[string]*pb.OperatorCounts{}
+	for _, r := range reports {
+		for _, o := range r.Operators {
+			counts[o.Name] = nil
+		}
+	}
 	for _, o := range manifest.Operators {
-		counts[o.Name] = o
+		if _, isReported := counts[o.Name]; isReported {
+			counts[o.Name] = o
+		}
 	}
 	return counts
 }

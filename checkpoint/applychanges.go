@@ -283,7 +283,7 @@ func (f *applier) applyCounts() {
 	for _, l := range f.r.Latest {
 		f.manifest.Latest = AddLatest(f.manifest.Latest, l)
 	}
-	counts := OperatorsByName(f.manifest)
+	counts := ReportedOperators(f.manifest, f.r)
 	for _, o := range f.r.Operators {
 		c := counts[o.Name]
 		if c == nil {

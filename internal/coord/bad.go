@@ -62,10 +62,12 @@ func (m *Machine) tooManyBad(manifest *pb.Manifest, reports ...*pb.Report) error
 		counts = append(counts, r.Operators...)
 	}
 	slices.SortStableFunc(counts, func(a, b *pb.OperatorCounts) int { return cmp.Compare(b.Dead, a.Dead) })
-	was, now := checkpoint.OperatorsByName(m.manifest), checkpoint.OperatorsByName(manifest)
-	described := map[string]*pb.Described{}
+	was, now := checkpoint.ReportedOperators(m.manifest, reports...), checkpoint.ReportedOperators(manifest, reports...)
+	described := map[string]*pb.Described{} // only the sinks
 	for _, d := range manifest.Described {
-		described[d.Name] = d
+		if d.Publishes || d.Immediate {
+			described[d.Name] = d
+		}
 	}
 	seen := map[string]bool{}
 	for _, o := range counts {
