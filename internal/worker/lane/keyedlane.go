@@ -36,7 +36,8 @@ type keyedLane struct {
 	prepares    int           // early flush steps taken for the next barrier
 	preparedFor atomic.Uint64 // the last barrier for which the snapshotter counts the lane as prepared
 	// idle is set at a barrier, and cleared by the next input. See skip.
-	idle atomic.Bool
+	idle    atomic.Bool
+	skipped *part // the lane's part of each snapshot while it stays idle; nil before the first one
 }
 
 // run processes events until the context ends, which the failure of any lane causes.
@@ -117,7 +118,7 @@ func (l *keyedLane) take(ev exchange.Event) error {
 		if err != nil {
 			return err
 		}
-		l.copying, l.prepares = p, 0
+		l.copying, l.prepares, l.skipped = p, 0, nil
 		l.idle.Store(l.actsOnlyOnInput())
 		return nil
 	}
@@ -160,15 +161,18 @@ func (l *keyedLane) actsOnlyOnInput() bool {
 // skip passes a barrier on without calling the operators or freezing their state. The lane must have
 // had no input since the previous barrier. In a job with many views, that is true of most lanes.
 func (l *keyedLane) skip(n exchange.Snapshot, partial bool) error {
-	p := l.emptyPart()
-	for _, v := range l.viewLogs {
-		p.logs = append(p.logs, v.take())
+	if l.skipped == nil {
+		l.skipped = l.emptyPart()
+		for _, v := range l.viewLogs {
+			l.skipped.logs = append(l.skipped.logs, v.take())
+		}
+		l.skipped.unchanged = l.skipped.partitions(nil, nil)
 	}
 	l.prepares = 0
 	if err := l.pass(n, partial); err != nil {
 		return err
 	}
-	l.snapshots.add(n, p)
+	l.snapshots.add(n, l.skipped)
 	return nil
 }
 

@@ -66,6 +66,7 @@ type part struct {
 
 	backfills []*pb.Backfill
 	spilled   spilled
+	unchanged []*pb.ReportPartition // set if the lane has skipped the barrier; several reports share them
 }
 
 // copy copies up to about n changed rows of each operator, and reports whether all are copied.
@@ -182,7 +183,7 @@ func (c *Snapshot) Encode(ctx context.Context) (*Encoded, error) {
 	for _, p := range c.parts {
 		x := &encoded{part: p, segments: p.spilled.segments, outputs: p.spilled.outputs}
 		e.lanes = append(e.lanes, x)
-		if len(p.frozen)+len(p.logs)+len(p.rows) > 0 {
+		if p.unchanged == nil {
 			eg.Go(x.encode)
 		}
 	}
@@ -269,7 +270,7 @@ func (e *Encoded) AddTo(r *pb.Report, p *pack.Writer) {
 	var logs []*pendingLog
 	for _, x := range e.lanes {
 		x.addTo(r, p)
-		logs = slices.Concat(logs, x.spilled.logs, x.logs)
+		logs = append(append(logs, x.spilled.logs...), x.logs...)
 		for name, n := range x.counts {
 			ops[name] = ops[name].plus(n)
 		}
@@ -329,20 +330,7 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer) {
 			expired = append(expired, &pb.Expiry{Table: x.Table, BeforeUs: int64(x.Before)})
 		}
 	}
-	// Every partition is reported, even without new state, because its watermark may have moved.
-	for _, rng := range e.ranges {
-		r.Partitions = append(r.Partitions, &pb.ReportPartition{
-			Stage:        uint32(e.stage),
-			Lo:           rng.Lo,
-			Hi:           rng.Hi,
-			WatermarkUs:  int64(e.watermark),
-			HasWatermark: e.watermark != base.NoTime,
-			Expired:      expired,
-			Refs:         refs[rng],
-
-			InputWatermarksUs: checkpoint.StoredInputWatermarks(e.watermarks),
-		})
-	}
+	r.Partitions = append(r.Partitions, e.partitions(refs, expired)...)
 	r.TimersDropped += e.dropped
 	r.Copying = append(r.Copying, e.copies...)
 	r.Backfills = append(r.Backfills, e.backfills...)
@@ -363,6 +351,28 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer) {
 	if len(e.failures) > 0 {
 		addDead(p.Section(objstore.Pieces{e.failures}, e.failureRows), true)
 	}
+}
+
+// partitions returns the lane's entries of pb.Report.Partitions. Every partition is reported, even without
+// new state, because its watermark may have moved.
+func (p *part) partitions(refs map[rowkey.Range][]*pb.Reference, expired []*pb.Expiry) (all []*pb.ReportPartition) {
+	if p.unchanged != nil {
+		return p.unchanged
+	}
+	for _, rng := range p.ranges {
+		all = append(all, &pb.ReportPartition{
+			Stage:        uint32(p.stage),
+			Lo:           rng.Lo,
+			Hi:           rng.Hi,
+			WatermarkUs:  int64(p.watermark),
+			HasWatermark: p.watermark != base.NoTime,
+			Expired:      expired,
+			Refs:         refs[rng],
+
+			InputWatermarksUs: checkpoint.StoredInputWatermarks(p.watermarks),
+		})
+	}
+	return all
 }
 
 // reference returns the reference of one partition to the segment, given where it is stored.
