@@ -135,7 +135,7 @@ func NewWriter(dst []byte, schema Schema, keyWidth int, o Options) (*Writer, err
 		summed:   len(dst),
 		keyWidth: keyWidth,
 		c:        compressor{codec: o.Codec},
-		fb:       flatbuffers.NewBuilder(1024),
+		fb:       flatbuffers.NewBuilder(2 << 10),
 	}
 	dst = append(dst, magic+"\x00\x00"...)
 	w.dst = message(w.fb, dst, headerSchema, schemaTable(w.fb, schema, keyWidth), 0)
@@ -210,11 +210,12 @@ func (w *Writer) Finish() ([]byte, Info, error) {
 
 // footerChecksum returns the checksum of a footer's custom metadata.
 func footerChecksum(meta [][2]string) uint32 {
-	sum := crc32.New(castagnoli)
+	text := make([]byte, 0, 1<<10)
 	for _, m := range meta {
-		fmt.Fprintf(sum, "%s=%s\n", m[0], m[1]) // writing to a hash never fails
+		text = append(append(text, m[0]...), '=')
+		text = append(append(text, m[1]...), '\n')
 	}
-	return sum.Sum32()
+	return Checksum(text)
 }
 
 func hash32(key []byte) uint32 { return binary.BigEndian.Uint32(key) }

@@ -2,11 +2,14 @@ package segment
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 	"slices"
 	"sort"
+	"strconv"
+	"strings"
 
 	"github.com/sabot-stream/sabot/internal/base"
 )
@@ -166,7 +169,7 @@ func checkFooter(meta map[string]string) error {
 // parseFooter parses the footer's custom metadata and returns the position of the index.
 func (r *Reader) parseFooter(meta map[string]string, size int64) (index region, err error) {
 	parse := func(name string, to *region) bool {
-		_, err := fmt.Sscanf(meta[name], "%d,%d,%d", &to.off, &to.n, &to.crc)
+		*to, err = parseRegion(meta[name])
 		return err == nil && to.off >= 0 && to.n >= 0 && to.n <= size && to.off <= size-to.n
 	}
 	if !parse("sabot.index", &index) {
@@ -177,16 +180,26 @@ func (r *Reader) parseFooter(meta map[string]string, size int64) (index region, 
 			return region{}, corrupt("footer has an invalid filter location")
 		}
 	}
-	if _, err := fmt.Sscan(meta["sabot.rows"], &r.rows); err != nil {
+	if r.rows, err = strconv.Atoi(meta["sabot.rows"]); err != nil {
 		return region{}, corrupt("footer has no row count")
 	}
-	if _, err := fmt.Sscan(meta["sabot.key"], &r.keyWidth); err != nil {
+	if r.keyWidth, err = strconv.Atoi(meta["sabot.key"]); err != nil {
 		return region{}, corrupt("footer has no key width")
 	}
 	if r.schema, err = decodeSchema(meta["sabot.columns"]); err != nil {
 		return region{}, corrupt("invalid schema: %w", err)
 	}
 	return index, nil
+}
+
+// parseRegion parses an offset, a length and a checksum, separated by commas.
+func parseRegion(text string) (region, error) {
+	offset, rest, _ := strings.Cut(text, ",")
+	length, sum, _ := strings.Cut(rest, ",")
+	off, offErr := strconv.ParseInt(offset, 10, 64)
+	n, lengthErr := strconv.ParseInt(length, 10, 64)
+	crc, sumErr := strconv.ParseUint(sum, 10, 32)
+	return region{off, n, uint32(crc)}, cmp.Or(offErr, lengthErr, sumErr)
 }
 
 func (r *Reader) parseFilter(b []byte) (Filter, error) {
