@@ -1,22 +1,26 @@
 package objstate
 
-// Cursor iterates over the rows of one key of an Ordered table that have a positive count. In a partial
-// table it loads ranges as it reaches them, and panics with a *StorageError if segments cannot be read.
+import "github.com/sabot-stream/sabot/internal/base"
+
+// Cursor iterates over the rows of one key of an Ordered table that have a positive count. In a paged
+// table it fetches ranges as it reaches them, and panics with a *StorageError if segments cannot be read.
 //
 // A Cursor stays usable when rows are added or deleted, but only until the lane's next event.
 type Cursor struct {
 	o       *Ordered
 	slot    uint32
-	row     uint32 // NoSlot beyond either end
-	at      position
-	items   []item // the leaf at that position
-	version uint64 // of o.sorted when at and within were set
-	within  span   // the covered range that contains the row
-	reach   int    // blocks per level of the last read; it doubles with each read
-	// The rows read from segments, and the moves, since the last call of Shed that evicted.
-	loaded, moves int
-	weight        int64 // of these rows in the row budget
-	sheds         bool  // see Ordered.Scan
+	current hit // has no rows beyond either end
+	window      // around the current row; valid while version is that of the table
+	at      int
+	version uint64
+	writes  uint64 // of the table, when the window was last known to be current
+	reach   reach
+	sheds   bool // see Ordered.Scan
+
+	// These count from the last call of Shed that freed memory.
+	checkedOut     int64 // rows, as in Ordered.checkedOut
+	fetched, moves int64
+	weight         int64 // of the fetched rows in the row budget
 }
 
 // First returns a cursor at the first row of a key.
@@ -40,173 +44,277 @@ func (o *Ordered) Seek(slot uint32, suffix []byte) (c Cursor) {
 	return c
 }
 
-// Scan is Seek for a part of a long scan. Before the cursor loads a range, it may evict as Ordered.Shed
-// does, which wastes none of the rows that it has read ahead. The caller must hold all rows that it
-// needs, and the suffix must not alias a row that is not held.
-func (o *Ordered) Scan(slot uint32, suffix []byte) Cursor {
-	c := Cursor{o: o, slot: slot, reach: 1, sheds: true}
+// Scan is Seek for a part of a long scan. Before the cursor reads more rows, it may free memory as
+// Ordered.Shed does, which wastes none of the rows that it has read ahead. The caller must hold all rows
+// that it needs, and the suffix must not alias a row that is not held.
+func (o *Ordered) Scan(slot uint32, suffix []byte) (c Cursor) {
+	// A fetch ends with the first level's last block. With only one block of each of many levels, a scan
+	// would read every block once for each level.
+	c.o, c.slot, c.sheds, c.reach.blocks = o, slot, true, 1
 	c.seek(target{suffix: unsafeString(suffix)})
 	return c
 }
 
 // SeekBefore returns a cursor at the last row of a key whose suffix is less than the given one.
-func (o *Ordered) SeekBefore(slot uint32, suffix []byte) Cursor {
-	c := Cursor{o: o, slot: slot, row: NoSlot}
+func (o *Ordered) SeekBefore(slot uint32, suffix []byte) (c Cursor) {
+	c.o, c.slot = o, slot
 	if len(suffix) > 0 {
 		c.seek(target{suffix: unsafeString(suffix), backward: true})
 	}
 	return c
 }
 
-// Valid reports whether the cursor is at a row. Next and Prev require that.
-func (c *Cursor) Valid() bool { return c.row != NoSlot }
+// Valid reports whether the cursor is at a row. All other methods but Row require that.
+func (c *Cursor) Valid() bool { return c.current.rows != nil }
 
-// Row returns the current row, or NoSlot.
-func (c *Cursor) Row() uint32 { return c.row }
+// Suffix returns the suffix of the current row. It stays valid, and must not be modified.
+func (c *Cursor) Suffix() []byte { return c.current.key()[c.prefix:] }
+
+// Count returns the count that the current row had when the cursor read it.
+func (c *Cursor) Count() int64 { return c.current.count }
+
+// Time returns the time of the current row, whose suffix must start with one.
+func (c *Cursor) Time() base.Time { return SuffixTime(c.Suffix()) }
+
+// Row checks out the current row and returns its number, or NoSlot if there is none.
+func (c *Cursor) Row() uint32 {
+	switch {
+	case !c.Valid():
+		return NoSlot
+	case c.version != c.o.version:
+		return c.rereadRow()
+	case c.current.row == NoSlot:
+		h := &c.hits[c.at]
+		if h.row == NoSlot { // or else another cursor with the same window has been here
+			h.row = c.checkOut(h)
+		}
+		c.current.row = h.row
+	}
+	return c.current.row
+}
+
+func (c *Cursor) checkOut(h *hit) (row uint32) {
+	o, state := c.o, &c.o.keys[c.slot]
+	before := o.checkedOut
+	w := &o.windows[state.window]
+	isLastWindow := state.epoch == o.epoch && len(w.hits) > 0 && &w.hits[0] == &c.hits[0]
+	if isLastWindow && w.checkedOut == state.rows {
+		row = o.checkOutNew(c.slot, c.Suffix(), h)
+		w.checkedOut++
+	} else {
+		row = o.checkOut(c.slot, c.Suffix(), h)
+	}
+	c.checkedOut += o.checkedOut - before
+	return row
+}
+
+// rereadRow is Row for a row that may have changed since the cursor reached it.
+func (c *Cursor) rereadRow() uint32 {
+	o, suffix := c.o, c.Suffix()
+	if row := o.find(c.slot, suffix); row != NoSlot {
+		return row
+	}
+	h := o.windowAt(c.slot, target{suffix: unsafeString(suffix)}, &reach{}).find(suffix)
+	if h == nil {
+		h = &hit{rows: c.current.rows, index: c.current.index}
+	}
+	return o.checkOut(c.slot, suffix, h)
+}
+
+// isCurrent reports whether the window has all changes of its range. Operators often change or delete the
+// current row, which must not cost a new run each time.
+func (c *Cursor) isCurrent() bool {
+	o := c.o
+	if c.version == o.version && c.writes+1 == o.writes && o.lastWritten == c.current.row && c.current.row != NoSlot {
+		c.hits[c.at].count = o.Cols[0].Ints[c.current.row]
+		c.writes, o.lastWritten = o.writes, NoSlot
+	}
+	return c.version == o.version && c.writes == o.writes
+}
 
 // Next moves to the following row.
 func (c *Cursor) Next() {
 	c.moves++
-	if c.version != c.o.sorted.version {
-		c.seek(target{suffix: string(c.o.Suffix(c.row)) + "\x00"})
+	if !c.isCurrent() {
+		c.seek(target{suffix: string(c.Suffix()) + "\x00"})
 		return
 	}
-	c.at.item++
-	if !c.forward() {
-		c.seek(target{suffix: c.within.hi})
+	c.at++
+	if !c.forward() && c.hi != "" {
+		c.seek(target{suffix: c.hi})
 	}
 }
 
 // Prev moves to the preceding row.
 func (c *Cursor) Prev() {
 	c.moves++
-	if c.version != c.o.sorted.version {
-		if suffix := c.o.Suffix(c.row); len(suffix) > 0 {
-			c.seek(target{suffix: string(suffix), backward: true})
-		} else {
-			c.row = NoSlot
+	from := unsafeString(c.Suffix())
+	if c.isCurrent() {
+		c.at--
+		if c.backward() {
+			return
 		}
-		return
+		from = c.lo
 	}
-	c.at.item--
-	if !c.backward() {
-		c.seek(target{suffix: c.within.lo, backward: true})
+	if c.current = (hit{}); from != "" {
+		c.seek(target{suffix: from, backward: true})
 	}
 }
 
-// seek moves to the first row that a read from t meets. A covered range may have no rows, so it may
-// have to load several.
+// seek moves to the first row that a read from t meets. A window may have no rows, so it may have to read
+// several.
 func (c *Cursor) seek(t target) {
-	x := &c.o.sorted
-	for {
-		if c.o.k.partial {
-			c.enter(t)
+	for c.skipExpired(&t) {
+		c.enter(t)
+		if c.at = len(c.hits); !t.backward || t.suffix != "" {
+			c.at = c.search(t.suffix)
 		}
-		switch {
-		case t.suffix != "":
-			p := probeOf(unsafeBytes(t.suffix))
-			c.at, _ = x.seek(c.slot, &p)
-		case t.backward:
-			c.at = x.end(c.slot)
-		default:
-			c.at = position{}
-		}
-		c.items, c.version = x.items(c.slot, c.at), x.version
+		found, next := false, c.hi
 		if t.backward {
-			c.at.item--
-			if c.backward() {
-				return
-			}
-			t.suffix = c.within.lo
+			c.at--
+			found, next = c.backward(), c.lo
 		} else {
-			if c.forward() {
-				return
-			}
-			t.suffix = c.within.hi
+			found = c.forward()
 		}
+		if found || next == "" {
+			return
+		}
+		t.suffix = next
 	}
+	c.current = hit{}
 }
 
-// enter sets c.within to the covered range that contains t, and loads one if necessary.
+// skipExpired moves a forward target past the expired rows. It reports false if a backward one has no other
+// rows before it.
+func (c *Cursor) skipExpired(t *target) bool {
+	if c.o.expiring == nil {
+		return true
+	}
+	least := c.o.expiring.least
+	if !t.backward {
+		t.suffix = max(t.suffix, least)
+	}
+	return !t.backward || t.suffix == "" || t.suffix > least
+}
+
+// enter sets c.window to one that contains t.
 func (c *Cursor) enter(t target) {
-	o := c.o
-	var covered bool
-	if c.within, covered = o.spanAt(c.slot, t); !covered {
-		if c.sheds && o.recent.rows > o.k.s.RowBudget() {
-			o.shed()
-		}
-		c.reach = min(max(1, 2*c.reach), o.longestReach())
-		if c.sheds {
-			// A window ends with the first level's last block. With only one block of each of many levels,
-			// a scan would read every block once for each level.
-			c.reach = max(2, c.reach)
-		}
-		o.reader.windows = append(o.reader.windows[:0], o.windowAt(o.h.currentLevels(), c.slot, t, c.reach))
-		rows, weight := o.load(o.reader.windows)
-		c.loaded, c.weight = c.loaded+rows, c.weight+weight
-		if weight > o.k.s.RowBudget()/2 { // there are many levels, so the next read must not be longer
-			c.reach /= 2
-		}
-		c.within, _ = o.spanAt(c.slot, t)
+	o, r := c.o, c.o.runs
+	if o.stateOf(c.slot).isWritten {
+		o.seal()
 	}
-	o.sorted.keys[c.slot].state |= keyReferenced
+	w := o.cachedWindow(c.slot, t)
+	if w == nil {
+		if c.sheds {
+			c.shedBeforeRead(t)
+		}
+		rows, weight := r.fetchedRows, r.weight
+		w = o.windowAt(c.slot, t, &c.reach)
+		c.fetched, c.weight = c.fetched+r.fetchedRows-rows, c.weight+r.weight-weight
+	}
+	c.window, c.version, c.writes = *w, o.version, o.writes
 }
 
-// forward moves to the first row with a positive count at or after c.at. It reports false if it has
-// reached the end of the covered range, and the key may have more rows.
-func (c *Cursor) forward() bool {
-	o, counts := c.o, c.o.Cols[0].Ints
-	for {
-		for ; c.at.item < len(c.items); c.at.item++ {
-			c.row = c.items[c.at.item].row
-			if c.within.hi != "" && !c.within.endsAfter(o.Suffix(c.row)) {
-				return false
-			}
-			if counts[c.row] > 0 {
-				return true
-			}
-		}
-		if !o.sorted.nextLeaf(c.slot, &c.at) {
-			c.row = NoSlot
-			return c.within.hi == ""
-		}
-		c.items = o.sorted.items(c.slot, c.at)
+// shedBeforeRead implements Ordered.Scan.
+func (c *Cursor) shedBeforeRead(t target) {
+	o, r := c.o, c.o.runs
+	c.reach.blocks = max(1, c.reach.blocks)
+	fetches := !r.resident && r.recent > o.k.s.RowBudget() && r.fetchedAt(o.k.Key(c.slot), t) == nil
+	if fetches || o.checkedOut > o.stepBudget() {
+		o.shed(fetches)
 	}
+}
+
+// forward moves to the first row of the window with a positive count at or after c.at, and reports
+// whether there is one.
+func (c *Cursor) forward() bool {
+	for ; c.at < len(c.hits); c.at++ {
+		if c.current = c.hits[c.at]; c.current.count > 0 {
+			return true
+		}
+	}
+	c.current = hit{}
+	return false
 }
 
 // backward is like forward, for the last row at or before c.at.
 func (c *Cursor) backward() bool {
-	o, counts := c.o, c.o.Cols[0].Ints
-	for {
-		for ; c.at.item >= 0; c.at.item-- {
-			c.row = c.items[c.at.item].row
-			if c.within.lo != "" && string(o.Suffix(c.row)) < c.within.lo {
-				return false
-			}
-			if counts[c.row] > 0 {
-				return true
-			}
+	for ; c.at >= 0; c.at-- {
+		if c.current = c.hits[c.at]; c.current.count > 0 {
+			return true
 		}
-		if !o.sorted.previousLeaf(c.slot, &c.at) {
-			c.row = NoSlot
-			return c.within.lo == ""
-		}
-		c.items = o.sorted.items(c.slot, c.at)
 	}
+	c.current = hit{}
+	return false
 }
 
-// Overflows reports whether the cursor has loaded more rows than one step of work may keep in memory.
-// It must also have passed most of them, or a scan would load the same range over and over.
+// Overflows reports whether the cursor has fetched or checked out more rows than one step of work may keep in
+// memory.
 func (c *Cursor) Overflows() bool {
-	return c.loaded > 0 && 2*c.moves >= c.loaded && c.weight > c.o.k.s.RowBudget()
+	return (c.checkedOut > 0 && c.checkedOut > c.o.stepBudget()) || c.hasFetchedTooMuch()
 }
 
-// Shed bounds the memory of a long scan. If the cursor Overflows, it evicts the clean rows of the key,
-// except for the current row and those that are held. The numbers of evicted rows become invalid, and
-// so do the other cursors of the key.
+// hasFetchedTooMuch requires that the cursor has passed most of the fetched rows, or a scan would fetch the
+// same range over and over.
+func (c *Cursor) hasFetchedTooMuch() bool {
+	return c.fetched > 0 && 2*c.moves >= c.fetched && c.weight > c.o.k.s.RowBudget()
+}
+
+// Shed bounds the memory of a long scan. If the cursor Overflows, it frees the rows of the key, except for
+// the current row, those that are held, and those that the current event has changed. Their numbers become
+// invalid.
 func (c *Cursor) Shed() {
-	if c.Overflows() {
-		c.o.k.s.stats.Evicted += int64(c.o.evict(c.slot, c.row))
-		c.loaded, c.moves, c.weight = 0, 0, 0
+	if !c.Overflows() {
+		return
 	}
+	o := c.o
+	if c.hasFetchedTooMuch() {
+		o.runs.forgetKey(o.k.Key(c.slot))
+		o.k.s.stats.Evicted += c.fetched
+		c.fetched, c.moves, c.weight = 0, 0, 0
+	}
+	if c.Valid() {
+		if row := o.find(c.slot, c.Suffix()); row != NoSlot {
+			o.Hold(row)
+			defer o.Release(row)
+		}
+	}
+	o.stateOf(c.slot).epoch = 0
+	o.free(c.slot, rowWritten)
+	o.checkedOut, c.checkedOut = max(0, o.checkedOut-c.checkedOut), 0
+}
+
+// SpillWithin lets an operator spill in the middle of a batch, if a long scan has modified too many rows.
+// The given slots and the cursor stay valid, and the next call of Cursor.Shed can free the modified rows of
+// its key.
+func (c *Cursor) SpillWithin(slots []uint32) error {
+	o, k, s := c.o, c.o.k, c.o.k.s
+	o.seal()
+	for _, row := range o.loose {
+		if o.Owner(row) == c.slot {
+			o.rows.rows[row].flags &^= rowWritten
+		}
+	}
+	if s.spill == nil {
+		return nil
+	}
+	s.measure()
+	if s.reported.uncommitted <= max(minSpill, s.quota()) {
+		return nil
+	}
+	k.ref(c.slot)
+	for _, slot := range slots {
+		k.ref(slot)
+	}
+	err := s.spillNow()
+	for _, slot := range slots {
+		k.unref(slot)
+	}
+	k.unref(c.slot)
+	// The spilled runs of a resident table are still in memory, and no event ends that could drop them.
+	s.measure()
+	for i := 0; i < len(s.runs) && err == nil && s.o.Memory.used.Load() > s.o.Memory.limit; i++ {
+		s.stats.Evicted += int64((*runsPart)(s.runs[i]).shrink(0))
+	}
+	return err
 }

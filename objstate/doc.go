@@ -1,15 +1,13 @@
 // Package objstate implements keyed operator state as a log-structured merge tree (LSM) on object
 // storage.
 //
-// Writes go to columnar memtables. Each checkpoint flushes the dirty rows to immutable sorted
-// segments, the equivalent of sstables, and compactions merge segments in the background. The
-// design follows O'Neil et al., "The Log-Structured Merge-Tree" (1996), and differs from LevelDB
-// and Pebble in four ways:
+// Each checkpoint writes the changed rows to immutable sorted segments, the equivalent of sstables,
+// and compactions merge segments in the background. The design follows O'Neil et al., "The
+// Log-Structured Merge-Tree" (1996), and differs from LevelDB and Pebble in four ways:
 //
 //   - There is no write-ahead log. After a crash, the job replays its input from the last commit.
-//   - A memtable is a hash table that is updated in place. It survives a flush, and so doubles as a
-//     row cache. The package has no block cache of its own: caching the bytes of segments is up to
-//     Options.Fetch.
+//   - What is in memory survives a flush, and so doubles as a cache. The package has no block cache of
+//     its own: caching the bytes of segments is up to Options.Fetch.
 //   - Rows have no sequence numbers. The order of segments in a Version determines which is newer.
 //   - Segments are sorted by key hash, so a partition is a contiguous range. Rescaling narrows the
 //     bounds of a Ref and copies no data.
@@ -18,14 +16,22 @@
 //
 // # Tables
 //
-//	Keys          one row of values per key; owns the next five
-//	Ordered       a sorted multiset per key, with blind writes and range reads: relational operators
+// Rows of relations are kept as immutable sorted runs, in memory as in the bucket:
+//
+//	Runs          rows that are only written: views, indexes, the results of sinks
+//	Ordered       a sorted multiset per key, with blind writes and range reads: joins, top-N, OVER
 //	Expiring      an Ordered table sorted by the time at which its rows expire: joins by time, large windows
-//	Entries       many rows per key, identified by a suffix and updated in place: maps, lists
+//	Keys.Rows     one row per key, behind a small cache: the current rows of a changing source
+//
+// State that is updated in place is kept in memtables, which are hash tables:
+//
+//	Keys.Values   one row of values per key: accumulators, process functions
+//	Entries       many rows per key, identified by a suffix: maps, lists, distinct values
 //	TimedEntries  entries that fire and expire in event time: sessions
 //	Timers        per-key timers
 //	Windows       one Table per event-time window
-//	WriteBuffer   one row per key that is only written: views, the results of sinks
+//
+// Keys gives each key a slot, by which its tables of either kind refer to it.
 //
 // Access is vectorized. An operator resolves all keys of a batch to slots, then loops over slices:
 //
@@ -39,6 +45,22 @@
 // Slots are valid until the lane's next event. If the bucket cannot be read, the call panics with a
 // *StorageError. The lane recovers the panic, and its group restarts from the last commit.
 //
+// # Runs
+//
+// A write is appended to a log. Before a read, or once the log is long, it is sorted into a run: a list of
+// columnar blocks without pointers to rows, in the key order of a segment. Runs of similar size are merged,
+// a few blocks at a time between events. A barrier hands the new runs to the encoder, which merges them into
+// a segment. One routine, segment.Merger, serves these merges, compactions and reads.
+//
+// A read of many keys sorts them by hash, and takes them through one run after the other. An interpolation
+// search finds each hash, and the cache misses of different keys overlap. A cursor merges a window of its
+// key at a time.
+//
+// A table is resident if memory has all its rows. Otherwise it is paged: memory has only the runs that are
+// not committed, and a read fetches ranges of its keys from the segments. A merge operand must count exactly
+// once, so a fetched range records the snapshot that its segments include, and is merged only with the runs
+// of later snapshots. Runs never change, so paging a table out only drops them.
+//
 // # Memtables
 //
 // A Table is an extendible hash index from key to slot, plus one Column per field. A probe reads
@@ -46,8 +68,6 @@
 //
 //	entry   low 32 bits of the hash | slot + 1
 //	cell    the key and its length; keys longer than 15 or 31 bytes are in an arena
-//
-// # Flushes
 //
 // At a barrier, Store.Freeze records which rows are dirty. The lane copies them to a Frame
 // incrementally, with copy-on-write for rows that change in the meantime. Slots, Find and Put
@@ -59,17 +79,17 @@
 // where the suffix is a window end, a timer's time and ID, or the suffix of an entry. Deleting a
 // stored row writes a tombstone. A row created and deleted between two barriers writes nothing.
 //
-// # Reads and eviction
-//
 // A memtable is complete if it holds every key, and partial otherwise. Small state is preloaded at
 // first use and needs no further reads. Large state or memory pressure makes a table partial. The
 // misses of a batch are then looked up together: segments are pruned by bounds and bloom filter,
 // and the block index selects the blocks to fetch.
 //
-// All stores of a worker share one Memory budget. Store.Trim evicts cold keys with the CLOCK
-// algorithm. If uncommitted changes grow too large, Store.Reclaim spills them to segments ahead of
-// the barrier. Only an empty table returns its memory, so far above the limit tables are emptied.
-// Eviction maintains these invariants:
+// # Eviction
+//
+// All stores of a worker share one Memory budget. Store.Trim pages out large tables of runs, and
+// evicts the cold keys of memtables with the CLOCK algorithm. If uncommitted changes grow too
+// large, Store.Reclaim spills them to segments ahead of the barrier. Only an empty table returns
+// its memory, so far above the limit tables are emptied. Eviction maintains these invariants:
 //
 //   - A modified or deleted key stays in memory until its change is committed or spilled. Otherwise
 //     a lookup would return the previous version.
@@ -86,13 +106,17 @@
 // State that lives as long as its key is in use cannot be assigned to a period. Keys.PurgeOthers
 // deletes such keys with tombstones.
 //
-// CompactTo merges segments and sums the merge operands of Ordered tables. At the bottom of the tree it
-// drops tombstones and rows past their TTL. The coordinator, not this package, picks compactions and installs new versions.
+// CompactTo merges segments and sums merge operands. At the bottom of the tree it drops tombstones and
+// rows past their TTL. The coordinator, not this package, picks compactions and installs new versions.
 //
 // # Rationale
 //
 // Loading, eviction and expiry belong to the tables, and operators see only keys, values and ranges
 // of time. A mistake in paging loses state only when memory is short, so it must not be implemented
-// once per operator. Except in Ordered tables, a snapshot writes the whole value of a changed row,
+// once per operator. Except for merge operands, a snapshot writes the whole value of a changed row,
 // so a read can stop at the newest segment that has the key.
+//
+// A row in runs takes about half the memory that it takes in a memtable, and is sorted only once. But
+// each update of a row costs a lookup in several runs, and its merges. A GROUP BY with two million groups
+// takes twice the CPU time that way, so accumulators stay in memtables.
 package objstate

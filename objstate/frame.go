@@ -11,16 +11,14 @@ import (
 // Frame holds unsorted copies of the rows that a part modified between two barriers. It is the
 // counterpart of an immutable memtable that waits to be flushed.
 type Frame struct {
-	rows     segment.Rows
-	times    []int64 // selects each row's period; only for parts with periods
-	timed    bool
-	external []func() ExternalRows
-	writes   []*segment.Rows // of a WriteBuffer, oldest first; if set, they supply all rows
+	rows  segment.Rows
+	times []int64 // selects each row's period; only for parts with periods
+	timed bool
+	runs  *frozenRuns // of a table of runs; if set, they supply all rows
 
 	pending  []*Table // tables with rows left to copy
 	expected int      // rows that are scheduled, but have no capacity reserved yet
 	deleted  []deletedRows
-	repeats  bool // a key may have both a tombstone and a put
 
 	snapshot  uint64 // number of the snapshot that the frame belongs to
 	committed uint64 // number of the last committed snapshot
@@ -47,17 +45,11 @@ func newFrame(p *part) *Frame {
 
 // empty reports whether there is nothing to write.
 func (f *Frame) empty() bool {
-	return f.rows.Len() == 0 && f.expected == 0 && len(f.deleted) == 0 && f.external == nil && f.writes == nil
+	return f.rows.Len() == 0 && f.expected == 0 && len(f.deleted) == 0 && f.runs == nil
 }
 
 // sort completes and reorders the rows, and returns their order by key, with one row for each key.
 func (f *Frame) sort() (order segment.Order) {
-	if f.writes != nil {
-		f.rows = *segment.Partition(f.writes...)
-		order = segment.Sort(&f.rows)
-		order.Dedupe(func(uint32) bool { return true })
-		return order
-	}
 	repeats := f.addTombstones()
 	if f.rows.Len() == 0 {
 		return order
@@ -93,7 +85,7 @@ func (f *Frame) addTombstones() bool {
 			f.delete(k.hash, k.key, suffix, at)
 		}
 	}
-	return len(f.deleted) > 0 || f.repeats
+	return len(f.deleted) > 0
 }
 
 // reserve allocates capacity for n more rows with the given key length. Growing incrementally would

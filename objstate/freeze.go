@@ -42,7 +42,11 @@ func (s *Store) freeze(w base.Time, snapshot uint64, expire bool) *Frozen {
 	committed := s.committed(snapshot)
 	// Free empty keys first, so that their tombstones are part of this snapshot.
 	for _, k := range s.keys {
+		k.seal()
 		k.freeEmpty()
+		if k.runs != nil {
+			k.writeBack()
+		}
 	}
 	for i, p := range s.parts {
 		f.expiry[i] = base.NoTime
@@ -122,7 +126,6 @@ func (f *Frozen) Encode(add func(seg []byte, m Meta) error) error {
 		if fr == nil {
 			continue
 		}
-		fr.addExternal()
 		if err := f.encodePart(f.s.parts[i], f.expiry[i], fr, add); err != nil {
 			return fmt.Errorf("encode table %q: %w", f.s.parts[i].Name, err)
 		}
@@ -134,16 +137,19 @@ func (f *Frozen) Encode(add func(seg []byte, m Meta) error) error {
 type addSegment = func([]byte, Meta) error
 
 func (f *Frozen) encodePart(p *part, expiry base.Time, fr *Frame, add addSegment) error {
+	// Forget expired periods. They need no tombstones, and new periods may overlap them.
+	for k := range p.live {
+		p.live[k] = slices.DeleteFunc(p.live[k], func(i Period) bool { return i.Hi <= expiry })
+	}
+	if fr.runs != nil {
+		return f.encodeRuns(p, expiry, fr.runs, add)
+	}
 	order := fr.sort()
-	if len(order.Rows) == 0 { // all external rows have expired since the barrier
+	if len(order.Rows) == 0 {
 		return nil
 	}
 	if p.PeriodWidth == 0 {
 		return f.encode(p, Period{}, &fr.rows, order, add)
-	}
-	// Forget expired periods. They need no tombstones, and new periods may overlap them.
-	for k := range p.live {
-		p.live[k] = slices.DeleteFunc(p.live[k], func(i Period) bool { return i.Hi <= expiry })
 	}
 	groups := f.byPeriod(p, expiry, fr, &order)
 	slices.SortFunc(groups, func(a, b periodRows) int { return cmp.Compare(a.Lo, b.Lo) })
@@ -168,11 +174,12 @@ type periodRows struct {
 // byPeriod groups the sorted rows by period. Periods are few, so a linear search suffices.
 func (f *Frozen) byPeriod(p *part, expiry base.Time, fr *Frame, order *segment.Order) (groups []periodRows) {
 	in := 0 // index of the hash range that contains the row
+	earliest := func() base.Time { return base.Time(slices.Min(fr.times)) }
 	for i, row := range order.Rows {
 		for uint64(order.Hashes[i]) >= f.s.o.Ranges[in].Hi {
 			in++
 		}
-		b, ok := f.period(p, in, expiry, fr, int(row))
+		b, ok := f.period(p, in, expiry, base.Time(fr.times[row]), fr.rows.Ops[row], earliest)
 		if !ok {
 			continue
 		}
@@ -185,20 +192,20 @@ func (f *Frozen) byPeriod(p *part, expiry base.Time, fr *Frame, order *segment.O
 	return groups
 }
 
-// period returns the live period for row i, which lies in hash range k, and creates one for a put
-// if necessary. For a tombstone without a live period, ok is false: the row that it would delete
-// has already expired.
+// period returns the live period for a row of hash range k with time t, and creates one if necessary.
+// For a tombstone without a live period, ok is false: the row that it would delete has already
+// expired. earliest returns the least time among the rows of the snapshot.
 //
 // The width of a new period depends on the clock, and not on the live periods of a partition.
 // Otherwise the partitions of a lane would choose different periods, and need a segment each.
-func (f *Frozen) period(p *part, k int, expiry base.Time, fr *Frame, i int) (b Period, ok bool) {
-	t := base.Time(fr.times[i])
+func (f *Frozen) period(p *part, k int, expiry, t base.Time, op segment.Op, earliest func() base.Time) (
+	b Period, ok bool) {
 	for _, l := range p.live[k] {
 		if l.Contains(t) {
 			return l, true
 		}
 	}
-	if fr.rows.Ops[i] == segment.Delete {
+	if op == segment.Delete {
 		return Period{}, false
 	}
 	// The further a row is from expiry, the wider its period may be. The distance is measured on
@@ -208,16 +215,16 @@ func (f *Frozen) period(p *part, k int, expiry base.Time, fr *Frame, i int) (b P
 		reference = expiry
 	}
 	if reference == base.NoTime || reference == base.EndOfTime {
-		reference = base.Time(slices.Min(fr.times))
+		reference = earliest()
 	}
 	b = periodOf(t, reference, p.PeriodWidth, p.live[k])
 	p.live[k] = append(p.live[k], b)
 	return b, true
 }
 
-// snapshotBlockBytes is the block size of segments written by snapshots. They are compacted soon,
-// and larger blocks are cheaper to write.
-const snapshotBlockBytes = 32 << 10
+// snapshotOptions are those of the segments that snapshots write. They are compacted soon, and larger
+// blocks are cheaper to write.
+var snapshotOptions = segment.Options{Codec: segment.LZ4, BlockBytes: 32 << 10, ShortLived: true}
 
 // minSplitBytes is the size of the rows up to which the segment of a snapshot has a single block.
 const minSplitBytes = 8 << 10
@@ -226,18 +233,13 @@ const minSplitBytes = 8 << 10
 func (f *Frozen) encode(p *part, b Period, rows *segment.Rows, order segment.Order, add addSegment) error {
 	// Split blocks at partition boundaries, so that after rescaling each owner reads only its
 	// blocks. With few rows, the metadata of the blocks would be larger than their data.
-	var bounds []uint32
+	options := snapshotOptions
 	if rows.Bytes() > minSplitBytes {
 		for _, r := range f.s.o.Ranges[1:] {
-			bounds = append(bounds, uint32(r.Lo))
+			options.Bounds = append(options.Bounds, uint32(r.Lo))
 		}
 	}
-	seg, info, err := segment.Encode(nil, p.Schema, rows, order, segment.Options{
-		Codec:      segment.LZ4,
-		Bounds:     bounds,
-		BlockBytes: snapshotBlockBytes,
-		ShortLived: true,
-	})
+	seg, info, err := segment.Encode(nil, p.Schema, rows, order, options)
 	if err != nil {
 		return err
 	}

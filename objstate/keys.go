@@ -18,6 +18,8 @@ type Keys struct {
 	Table      // the values
 	s          *Store
 	refs       []uint32 // by slot: reference count from entries and timers in memory
+	references int      // the sum of refs
+	keyRows
 	parts      []handle // values and entries
 	entries    []*Entries
 	ordered    []*Ordered
@@ -25,9 +27,9 @@ type Keys struct {
 	sidecars   []Sidecar
 	content    []int // value columns, excluding TTL timestamps
 	cursors    []int // by column: position of Sweep
-	writeOnly  bool  // see WriteOnly
 	begun      bool
 	maybeEmpty []uint32    // candidates for freeEmpty
+	idle       []uint32    // empty slots that stay for what the operator has cached; see freeEmpty
 	deleting   []uint32    // empty slots with an uncommitted tombstone; may contain duplicates
 	lastCommit uint64      // last snapshot seen by onCommit
 	lookups    []LookupKey // scratch
@@ -40,9 +42,6 @@ func (s *Store) Keys() *Keys {
 	k.add = func(slot uint32) {
 		k.prepare(slot)
 		k.maybeEmpty = append(k.maybeEmpty, slot)
-		for _, o := range k.ordered {
-			o.addKey(slot)
-		}
 	}
 	s.keys = append(s.keys, k)
 	return k
@@ -51,6 +50,11 @@ func (s *Store) Keys() *Keys {
 // Values adds a table with one row per key, whose columns become k.Cols. A row exists once Touch
 // has been called on it, and is deleted when all its columns, apart from TTL timestamps, are null.
 func (k *Keys) Values(spec Spec) {
+	k.parts = append(k.parts, k.s.register(k.useValues(spec), (*valuePart)(k)))
+}
+
+// useValues gives k the columns of a spec, and returns the spec of their stored table.
+func (k *Keys) useValues(spec Spec) Spec {
 	values := newTableOf(spec)
 	k.Cols, k.packing = values.Cols, values.packing
 	k.cursors = make([]int, len(k.Cols))
@@ -60,20 +64,7 @@ func (k *Keys) Values(spec Spec) {
 		}
 	}
 	spec.GainsColumns, spec.SingleRow = true, true
-	k.parts = append(k.parts, k.s.register(spec, (*valuePart)(k)))
-}
-
-// WriteOnly declares that the operator only does blind writes, such as Ordered.Add. For values alone,
-// a WriteBuffer is cheaper. Stored rows are then never loaded, and committed rows are
-// evicted at once.
-func (k *Keys) WriteOnly() {
-	k.writeOnly = true
-	k.fill = func() {
-		for _, slot := range k.missing {
-			k.flags[slot] |= flagStored // the key may be stored, so a delete needs a tombstone
-		}
-		k.markLoaded()
-	}
+	return spec
 }
 
 // nullable returns a copy of the schema in which every column is nullable.
@@ -95,6 +86,9 @@ func (k *Keys) begin() {
 		return
 	}
 	k.begun = true
+	if k.runs != nil {
+		k.runs.begin()
+	}
 	// Values and entries are loaded together, so one decision covers all tables. Under memory
 	// pressure nothing is preloaded, because only partial tables can evict.
 	stored, rows := int64(0), int64(0)
@@ -109,7 +103,7 @@ func (k *Keys) begin() {
 		return t.h.stored().rows > k.s.RowBudget()
 	})
 	tooLarge := stored > k.s.preloadBytes() || rows > min(maxPreloadRows, k.s.RowBudget())
-	if k.writeOnly || pageTimers || tooLarge || (k.s.bounded() && len(k.parts) > 0) {
+	if pageTimers || tooLarge || (k.s.bounded() && len(k.parts) > 0) {
 		k.partial = true
 		k.pageRows(k.s.bounded() || rows > k.s.RowBudget())
 	} else {
@@ -158,6 +152,24 @@ func (k *Keys) read() {
 	k.markLoaded()
 }
 
+// Complete reports whether every key that has values, entries or timers is in memory. Like Slots, it may
+// preload the stored state.
+func (k *Keys) Complete() bool {
+	k.begin()
+	return !k.partial
+}
+
+// Find is like Slots, but yields NoSlot for an absent key instead of adding it. It requires that
+// Complete is true, and that k has no Ordered table.
+func (k *Keys) Find(hashes []uint64, keys rowkey.Column, rows []int32, dst []uint32) []uint32 {
+	if rows == nil {
+		rows = k.s.identity(len(hashes))
+	}
+	dst = slices.Grow(dst[:0], len(rows))[:len(rows)]
+	k.lookupBatch(hashes, keys, rows, dst)
+	return dst
+}
+
 // maxReadAhead limits the number of keys loaded speculatively.
 const maxReadAhead = 1024
 
@@ -200,8 +212,67 @@ func (k *Keys) Sweep(column, n int, expired func(slot uint32) bool) {
 
 // Len returns the number of keys in memory. It must not be called while an operator holds a slot.
 func (k *Keys) Len() int {
-	k.freeEmpty()
+	k.freeAll()
 	return k.index.size()
+}
+
+// seal moves the changes that wait in hash tables to their runs.
+func (k *Keys) seal() {
+	for _, o := range k.ordered {
+		if len(o.dirty) > 0 {
+			o.seal()
+		}
+	}
+}
+
+// hasOnlyOrdered reports whether a slot is nothing but the name of a key for the Ordered tables.
+func (k *Keys) hasOnlyOrdered() bool { return len(k.parts)+len(k.timers) == 0 && k.runs == nil }
+
+// clearKeys frees all slots. No key may be referenced or have changes.
+func (k *Keys) clearKeys() {
+	partial := k.partial
+	k.reset()
+	k.partial, k.maybeEmpty, k.deleting = partial, k.maybeEmpty[:0], k.deleting[:0]
+}
+
+// endStep frees the rows and keys that the last event has left unused. The operator must not hold any slot.
+func (k *Keys) endStep() {
+	for _, o := range k.ordered {
+		o.EndStep()
+	}
+	if len(k.idle) > maxIdleKeys {
+		k.forgetIdle()
+	}
+	// Clearing the index costs as much as its peak size, so a few keys are removed one by one.
+	isCached := func(flags uint8) bool { return flags&flagCached != 0 }
+	if k.references == 0 && k.hasOnlyOrdered() && 16*k.size() > cap(k.flags) && !slices.ContainsFunc(k.flags, isCached) {
+		k.clearKeys()
+	}
+	k.freeEmpty()
+}
+
+// freeAll is like endStep, but also frees what is only kept for speed.
+func (k *Keys) freeAll() {
+	k.seal()
+	k.endStep()
+	k.forgetIdle()
+	k.freeEmpty()
+}
+
+// maxIdleKeys bounds the keys that stay in memory only because they are marked as cached.
+const maxIdleKeys = 1 << 16
+
+// forgetIdle lets freeEmpty free the idle keys.
+func (k *Keys) forgetIdle() {
+	for _, slot := range k.idle {
+		if k.unref(slot); !k.referenced(slot) {
+			for _, b := range k.sidecars {
+				b.Forget(slot)
+			}
+			k.flags[slot] &^= flagCached
+		}
+	}
+	k.idle = k.idle[:0]
 }
 
 // ref records that an entry or timer refers to a key.
@@ -210,10 +281,12 @@ func (k *Keys) ref(slot uint32) {
 		k.refs = extend(k.refs, len(k.flags))
 	}
 	k.refs[slot]++
+	k.references++
 }
 
 // unref undoes ref.
 func (k *Keys) unref(slot uint32) {
+	k.references--
 	if k.refs[slot]--; k.refs[slot] == 0 {
 		k.maybeEmpty = append(k.maybeEmpty, slot)
 	}
@@ -238,8 +311,7 @@ func (k *Keys) allNull(slot uint32) bool {
 // freeEmpty frees the slots of keys without state. The operator must not hold any slot.
 func (k *Keys) freeEmpty() {
 	for _, o := range k.ordered {
-		o.freeZeros()
-		o.recent.reset()
+		o.forgetWindows()
 	}
 	// Most new keys have rows by now, and their index entries need not be read.
 	k.maybeEmpty = slices.DeleteFunc(k.maybeEmpty, func(slot uint32) bool { return !k.isEmpty(slot) })
@@ -249,6 +321,10 @@ func (k *Keys) freeEmpty() {
 		}
 		switch {
 		case !k.inUse(slot) || !k.isEmpty(slot):
+		case k.Cached(slot) && k.hasOnlyOrdered():
+			// The rows of the key are in runs, which need no slot, but the operator has derived data from them.
+			k.ref(slot)
+			k.idle = append(k.idle, slot)
 		case k.isUnloaded(slot):
 			k.dropUnloaded(slot) // its state was never read, so there is nothing to delete
 		default:
@@ -272,13 +348,15 @@ func (k *Keys) onCommit(committed uint64) {
 	for _, e := range k.entries {
 		e.t.onCommit(committed)
 	}
-	for _, o := range k.ordered {
-		o.onCommit(committed)
-	}
 	if committed == k.lastCommit && committed != math.MaxUint64 {
 		return
 	}
 	k.lastCommit = committed
+	k.dropDeleted()
+}
+
+// dropDeleted frees the empty slots whose tombstones a lookup would now find.
+func (k *Keys) dropDeleted() {
 	k.deleting = slices.DeleteFunc(k.deleting, func(slot uint32) bool {
 		if !k.inUse(slot) || !k.isEmpty(slot) {
 			return true // already freed, or in use again
@@ -289,9 +367,6 @@ func (k *Keys) onCommit(committed uint64) {
 		k.drop(slot)
 		return true
 	})
-	if k.writeOnly {
-		k.evict(k.index.size(), k.evictKey)
-	}
 }
 
 // memory implements evictor.
@@ -316,17 +391,17 @@ func (k *Keys) memory() usage {
 
 // shrink implements evictor.
 func (k *Keys) shrink(bytes int64) (slots int) {
+	slots = len(k.idle)
+	k.forgetIdle()
+	k.freeEmpty()
 	n := k.index.size()
 	if n == 0 {
-		return 0
+		return slots
 	}
 	// Evict individual rows before whole keys, because a hot key may have many cold rows.
 	live := k.memory().live
 	for _, e := range k.entries {
 		slots += e.evictRows(float64(bytes) / float64(max(1, live)))
-	}
-	for _, o := range k.ordered {
-		slots += o.shrink(float64(bytes) / float64(max(1, live)))
 	}
 	left := k.memory().live
 	if bytes -= live - left; bytes <= 0 {
@@ -347,11 +422,8 @@ func (k *Keys) evictKey(slot uint32) {
 	for _, e := range k.entries {
 		e.evict(slot)
 	}
-	for _, b := range k.sidecars { // before the ordered tables, because they may hold rows
+	for _, b := range k.sidecars {
 		b.Forget(slot)
-	}
-	for _, o := range k.ordered {
-		o.evict(slot, NoSlot)
 	}
 	if k.referenced(slot) {
 		k.unload(slot)
@@ -364,7 +436,7 @@ func (k *Keys) evictKey(slot uint32) {
 // tests, and must not be called while an operator holds a slot.
 func (k *Keys) Check() error {
 	// Empty slots are freed lazily and would otherwise look like leaks.
-	k.freeEmpty()
+	k.freeAll()
 	// Recount the references from scratch, then compare them with the maintained counts.
 	refs := make([]uint32, k.limit())
 	for _, e := range k.entries {

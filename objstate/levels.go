@@ -111,7 +111,7 @@ func (s *Store) levels(p *part) ([]level, error) {
 	}
 	p.version, p.committed = now.ID, committed
 	err := s.loadFilters(p)
-	p.indexes = p.indexBytes()
+	p.indexes, p.storedBytes = p.openBytes()
 	return p.levels, err
 }
 
@@ -208,16 +208,18 @@ func (s *Store) loadFilters(p *part) error {
 	return nil
 }
 
-// indexBytes returns the memory used by the block indexes and bloom filters of open segments.
-func (p *part) indexBytes() (n int64) {
+// openBytes returns the memory used by the block indexes and bloom filters of open segments, and the size
+// of these segments.
+func (p *part) openBytes() (indexes, stored int64) {
 	seen := map[*openSegment]bool{}
 	for _, l := range p.levels {
 		if !seen[l.seg] {
 			seen[l.seg] = true
-			n += l.seg.IndexBytes() + int64(len(l.seg.filter))
+			indexes += l.seg.IndexBytes() + int64(len(l.seg.filter))
+			stored += l.Length
 		}
 	}
-	return n
+	return indexes, stored
 }
 
 // retryRead calls f, which reads the segments of the current version. If an object has disappeared

@@ -306,6 +306,7 @@ func (s *Store) readEach(p *part, l *level) error {
 
 // loadFound passes the matching rows of a block to the part.
 func (s *Store) loadFound(p *part, l *level, n blockRead, block []byte) error {
+	s.stats.Bytes += int64(len(block))
 	rows, err := s.query.pick(p, l, n, block)
 	if err == nil && rows != nil {
 		rows, err = project(rows, l.seg.Schema(), p.Schema)

@@ -68,10 +68,13 @@ func (s *Store) manage(m evictor) { s.evictors = append(s.evictors, m) }
 // operator must not hold any slot.
 func (s *Store) Trim() {
 	for _, k := range s.keys {
-		k.freeEmpty()
+		k.endStep()
 	}
 	if s.o.Committed != nil {
 		s.onCommit(s.o.Committed())
+	}
+	for _, r := range s.runs {
+		r.settle()
 	}
 	m := s.o.Memory
 	if len(s.evictors) == 0 || m == nil {
@@ -113,9 +116,6 @@ func (s *Store) TrimVolatile() {
 		k.dropStale()
 		for _, e := range k.entries {
 			e.t.dropStale()
-		}
-		for _, o := range k.ordered {
-			o.t.dropStale()
 		}
 	}
 }

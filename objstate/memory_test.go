@@ -111,11 +111,11 @@ func TestIdleStoresReleaseMemory(t *testing.T) {
 		r := newMemoryRun(t, limit)
 		r.store.o.Memory = memory
 		ordered := r.keys.Ordered(orderedSpec)
-		ordered.h.p.Name = "ordered"
+		ordered.runs.h.p.Name = "ordered"
 		for range 2 { // a released table must work again
 			r.change(0, keys)
 			for slot := range uint32(r.keys.Limit()) {
-				ordered.Append(slot)
+				ordered.Add(slot, nil, 1)
 			}
 			r.commit()
 			if err := r.keys.Check(); err != nil {

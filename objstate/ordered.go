@@ -1,333 +1,363 @@
 package objstate
 
 import (
-	"encoding/binary"
 	"fmt"
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// Ordered is the state table of relational operators: a multiset of rows per key, sorted by suffix.
+// Ordered is the state table of relational operators: a multiset of rows per key, sorted by suffix. It
+// is stored as Runs.
 //
 // A row has a count, which may be negative, as in the Z-sets of DBSP (Budiu et al., VLDB 2023). Counts
-// add up, so writes are blind: an insert or a retraction reads nothing, and needs no unique key. Segments
-// store such a write as a merge operand; see segment.Add. Reads go through a Cursor, which loads ranges of
-// a key into memory. One key may therefore be larger than memory.
+// add up, so writes are blind: an insert or a retraction reads nothing, and needs no unique key. Runs
+// store such a write as a merge operand; see segment.Add. Reads go through a Cursor, which merges a few
+// rows of a key at a time. One key may therefore be larger than memory.
 //
-// A row in memory is in one of two states:
+// An operator that needs the columns of a row checks it out, with Add or Cursor.Row. That copies the row to
+// Cols, where it has one number however it was reached. The number is valid until the step ends with the
+// lane's event, even if the count has dropped to zero; but see Hold and Shed. The changes of these rows reach
+// the runs at the end of the step, or when their key is read.
 //
-//	exact     Its count is the total. It shadows all segments, and is written as a put or a tombstone.
-//	relative  Its count is the sum of its uncommitted changes. It is written as a merge operand.
-//
-// Within a covered range of a key, all rows are in memory and exact. A complete table covers everything.
-// Outside these ranges, a new row is relative, and leaves memory once its changes are committed.
-//
-// In the methods, slot is the slot of a key in Keys, and row is an index into Cols. Row numbers are valid
-// until the lane's next event, even if the count has dropped to zero; but see Hold and Shed.
+// In the methods, slot is the slot of a key in Keys, and row is an index into Cols.
 type Ordered struct {
-	// Cols is indexed by row. The first column is private; see Count. The suffix must determine the
-	// others, or else the operator must keep them up to date for all copies of the row.
+	// Cols is indexed by row. The first column is private; see Count. The suffix must determine the others,
+	// unless the operator uses Touch or Put.
 	Cols []Column
+	// Written holds the values of the rows that Write returns. It has the same schema as Cols.
+	Written []Column
 
-	k      *Keys
-	h      handle
-	t      *Table // rows by local key, as in Entries; its hash index is never built
-	sorted sortedRows
-	spans  map[uint32][]span // covered ranges by key slot, ascending and with gaps; see keyPartlyCovered
-	zeros  []uint32          // rows with rowListed
-	holds  []int32           // by row; may be shorter than the table
-	hand   uint32            // clock hand of shrink
-	serial uint64            // last serial number used by Append, or 0 before the first
+	k       *Keys
+	spec    Spec
+	runs    *Runs
+	changes []*Changes
 
+	rows  checkouts
+	loose []uint32 // the rows with rowListed
+	dirty []uint32 // the rows with rowDirty
+	held  int      // the number of rows that are held
+	// checkedOut counts the rows that cursors have checked out during the current step, or since the last
+	// Shed. A wide row counts as several.
+	checkedOut int64
+	// writes increases with each write to another row than the last; see Cursor.isCurrent.
+	writes      uint64
+	lastWritten uint32
+
+	reads
+	serial   uint64    // the last result of NextSerial, or 0 before the first
 	expiring *Expiring // nil unless the rows expire
-
-	flights
-	reader rangeReader
-	recent recentLoads
-
-	local, number []byte // scratch
-	taken         []item
 }
-
-// Flags of a row. They reuse bits that only a partial Table needs.
-const (
-	rowRelative = flagUnloaded // the count excludes the segments
-	rowListed   = flagPinned   // freeZeros will examine the row
-	rowDetached = flagCached   // not in sortedRows; the row only waits for its tombstone to be frozen
-)
-
-// Flags of a key in a partial table.
-const (
-	keyCovered       = 1 << iota // all its rows are in memory
-	keyPartlyCovered             // Ordered.spans has its covered ranges
-	keyReferenced                // CLOCK reference bit
-)
 
 // Ordered adds an ordered table. It must be called before the first batch. The first column of the
 // schema is the count, an int64.
 func (k *Keys) Ordered(spec Spec) *Ordered {
-	o := &Ordered{k: k, t: newTableOf(spec), spans: map[uint32][]span{}}
-	o.Cols, o.sorted.suffix = o.t.Cols, o.Suffix
-	o.t.expand = func(local []byte) (hash uint64, key, suffix []byte) {
-		slot := slotOf(local)
-		return k.Hash(slot), k.Key(slot), local[4:]
-	}
-	o.h = k.s.register(spec, (*orderedPart)(o))
-	o.h.p.lazy = true
-	k.ordered, k.parts = append(k.ordered, o), append(k.parts, o.h)
+	o := &Ordered{k: k, spec: spec, runs: k.s.newRuns(spec), rows: newCheckouts(spec), lastWritten: NoSlot}
+	o.Cols, o.Written, o.epoch = o.rows.cols, o.runs.Cols, 1
+	k.ordered = append(k.ordered, o)
 	return o
 }
 
-// addKey initializes the state of a new key slot, which may have been used before.
-func (o *Ordered) addKey(slot uint32) {
-	if int(slot) >= len(o.sorted.keys) {
-		o.sorted.keys = extend(o.sorted.keys, len(o.k.flags))
+// Write is a faster Add that needs no slot, and checks nothing out. The caller must set the row's other
+// columns, at the returned index of Written, before it reads the table. Write implies EndStep, so no row may
+// be held.
+func (o *Ordered) Write(hash uint64, key, suffix []byte, n int64) (index uint32) {
+	if o.rows.live > 0 {
+		if o.held > 0 {
+			panic("objstate: a direct write would not reach the rows that are held")
+		}
+		o.EndStep()
 	}
-	o.uncover(slot)
-	if o.expiring != nil {
-		o.expiring.addKey(slot)
+	if e := o.expiring; e != nil && e.needsEvent(SuffixTime(suffix)) {
+		slot, _ := o.k.addUnloaded(hash, key)
+		e.schedule(slot, SuffixTime(suffix))
 	}
+	return o.runs.Add(hash, key, suffix, n)
 }
 
-// Add adds n, which may be negative, to the count of a row. It never reads segments. If fresh is set,
-// the caller must set the row's other columns.
+// Add adds n, which may be negative, to the count of a row. It reads nothing. If fresh is set, the
+// caller must set the row's other columns.
 func (o *Ordered) Add(slot uint32, suffix []byte, n int64) (row uint32, fresh bool) {
-	p := probeOf(suffix)
-	at, row := o.sorted.seek(slot, &p)
-	if row == NoSlot {
-		row, fresh = o.create(slot, at, &p), true
+	if row = o.find(slot, suffix); row == NoSlot {
+		row = o.newRow(slot, o.rows.copySuffix(suffix))
 	}
-	o.touch(slot, row)
-	count := &o.Cols[0].Ints[row]
-	fresh = fresh || *count == 0
-	*count += n
-	if *count == 0 {
-		o.list(row)
-	}
-	return row, fresh
+	return row, o.addTo(row, n)
 }
 
-// Append adds a row with a count of one, whose suffix is a new 8-byte serial number. It is for rows that
-// no retraction will look for. The caller must set the row's other columns.
-func (o *Ordered) Append(slot uint32) (row uint32) {
-	o.number = binary.BigEndian.AppendUint64(o.number[:0], o.Reserve(1))
-	row, _ = o.Add(slot, o.number, 1)
+func (o *Ordered) addTo(row uint32, n int64) (fresh bool) {
+	o.markWritten(row)
+	count := &o.Cols[0].Ints[row]
+	fresh = *count == 0
+	*count += n
+	if o.expiring != nil {
+		o.expiring.noteRow(o.Owner(row), SuffixTime(o.Suffix(row)))
+	}
+	return fresh
+}
+
+// addNew is Add for one copy of a row whose suffix has never been used.
+func (o *Ordered) addNew(slot uint32, suffix []byte) (row uint32) {
+	row = o.newRow(slot, o.rows.copySuffix(suffix))
+	o.rows.rows[row].flags |= rowCounted
+	o.addTo(row, 1)
 	return row
 }
 
-// Reserve allocates n consecutive serial numbers, and returns the first.
-func (o *Ordered) Reserve(n int) (first uint64) {
+// Put overwrites a row with one copy. It reads nothing. The caller must set the row's other columns.
+func (o *Ordered) Put(slot uint32, suffix []byte) (row uint32) {
+	row, _ = o.Add(slot, suffix, 0)
+	o.Cols[0].Ints[row] = 1
+	o.rows.rows[row].flags |= rowCounted | rowReplaced
+	return row
+}
+
+// NextSerial returns a number that no earlier call has returned for the table, even before a restart. It makes
+// a suffix for a row that no retraction will look for.
+func (o *Ordered) NextSerial() uint64 {
 	if o.serial == 0 {
 		o.serial = o.firstSerial()
 	}
-	first = o.serial + 1
-	o.serial += uint64(n)
-	return first
+	o.serial++
+	return o.serial
 }
 
 // firstSerial returns a pseudorandom start for the serial numbers of this store. A blind write cannot
 // detect a collision, so the start is derived from the identity of all earlier writes.
 func (o *Ordered) firstSerial() uint64 {
 	seed := o.k.s.firstSerial()
-	for _, r := range o.k.s.o.Refs().Of(o.h.p.Name) {
+	for _, r := range o.k.s.o.Refs().Of(o.runs.h.p.Name) {
 		seed = xxh3.HashStringSeed(r.Object, seed^uint64(r.CRC))
 	}
 	return seed
 }
 
-// create adds a clean row with a count of zero at a position of its key.
-func (o *Ordered) create(slot uint32, at position, p *probe) (row uint32) {
-	o.local = append(binary.LittleEndian.AppendUint32(o.local[:0], slot), p.suffix...)
-	it := p.item
-	it.row = o.t.insert(0, o.local)
-	if o.sorted.isEmpty(slot) {
+// find returns the number of a row if it is checked out, and otherwise NoSlot.
+func (o *Ordered) find(slot uint32, suffix []byte) (row uint32) {
+	if o.stateOf(slot).rows == 0 {
+		return NoSlot
+	}
+	return o.rows.find(slot, suffix)
+}
+
+// newRow checks out a row that is not checked out yet, with a count of zero. It keeps the suffix.
+func (o *Ordered) newRow(slot uint32, suffix []byte) (row uint32) {
+	row = o.rows.add(slot, suffix)
+	o.rows.unindexed = append(o.rows.unindexed, row)
+	state := o.stateOf(slot)
+	if state.rows++; state.rows == 1 {
 		o.k.ref(slot) // the rows store only the slot of their key
 	}
-	o.sorted.insert(slot, at, it)
-	if o.expiring != nil {
-		o.expiring.schedule(slot, it.time())
-	}
-	if o.k.partial {
-		o.flights.track(it.row, len(o.t.flags))
-		if _, covered := o.spanAt(slot, target{suffix: unsafeString(o.local[4:])}); !covered {
-			o.t.flags[it.row] |= rowRelative
-		}
-	}
-	return it.row
+	o.list(row)
+	return row
 }
 
-// Count returns the count of a row that a cursor has returned, or at whose suffix Prefetch has read.
-func (o *Ordered) Count(row uint32) int64 { return o.Cols[0].Ints[row] }
+// checkOut returns the number of a row that a read has found in the current runs.
+func (o *Ordered) checkOut(slot uint32, suffix []byte, h *hit) (row uint32) {
+	if row = o.find(slot, suffix); row == NoSlot {
+		return o.checkOutNew(slot, suffix, h)
+	}
+	o.setStoredCount(row, h.count)
+	return row
+}
+
+// checkOutNew is checkOut for a row that is known not to be checked out.
+func (o *Ordered) checkOutNew(slot uint32, suffix []byte, h *hit) (row uint32) {
+	row = o.newRow(slot, suffix)
+	o.checkedOut += int64(1 + (len(suffix)+o.rows.copyValues(row, h))/budgetedWidth)
+	o.setStoredCount(row, h.count)
+	return row
+}
+
+// setStoredCount makes the count of a row the total, given its count in the runs.
+func (o *Ordered) setStoredCount(row uint32, count int64) {
+	if x := &o.rows.rows[row]; x.flags&rowCounted == 0 {
+		o.Cols[0].Ints[row] += count - x.sealed
+		x.sealed, x.flags = count, x.flags|rowCounted
+	}
+}
+
+// Count returns the count of a row. For a row that no cursor has returned, it must read the table, which
+// Prefetch can prepare.
+func (o *Ordered) Count(row uint32) int64 {
+	if o.rows.rows[row].flags&rowCounted == 0 {
+		o.readCount(row)
+	}
+	return o.Cols[0].Ints[row]
+}
+
+func (o *Ordered) readCount(row uint32) {
+	slot, suffix := o.Owner(row), o.Suffix(row)
+	count := int64(0)
+	if h := o.windowAt(slot, target{suffix: unsafeString(suffix)}, &reach{}).find(suffix); h != nil {
+		count = h.count
+	}
+	o.setStoredCount(row, count)
+}
+
+// IsNegative reports whether the count of a row is known to be negative. It reads nothing.
+func (o *Ordered) IsNegative(row uint32) bool {
+	isKnown := o.rows.rows[row].flags&rowCounted != 0 ||
+		o.cachedWindow(o.Owner(row), target{suffix: unsafeString(o.Suffix(row))}) != nil
+	return isKnown && o.Count(row) < 0
+}
 
 // Suffix returns the suffix of a row. It is valid as long as the row number, and must not be modified.
-func (o *Ordered) Suffix(row uint32) []byte { return o.t.Key(row)[4:] }
+func (o *Ordered) Suffix(row uint32) []byte { return o.rows.rows[row].suffix }
 
 // Owner returns the slot of the key to which a row belongs.
-func (o *Ordered) Owner(row uint32) (slot uint32) { return slotOf(o.t.Key(row)) }
+func (o *Ordered) Owner(row uint32) (slot uint32) { return o.rows.rows[row].slot }
 
-// Touch marks a row that a cursor has returned as dirty. It must precede a write to the row's columns.
+// Touch declares that the operator changes the columns of a row. Like Count, it may read the table.
+//
+// Blind writes that cancel out leave no trace. If the suffix does not determine the columns, the operator
+// must therefore touch each row that it retracts, or else a later insert may get the old values back.
 func (o *Ordered) Touch(row uint32) {
-	if o.t.flags[row]&flagDirty == 0 {
-		o.touch(o.Owner(row), row)
+	if o.rows.rows[row].flags&(rowReplaced|rowWritten) != rowReplaced|rowWritten {
+		o.Count(row)
+		o.markWritten(row)
+		o.rows.rows[row].flags |= rowReplaced
 	}
 }
 
-func (o *Ordered) touch(slot, row uint32) {
-	o.t.TouchOne(row)
-	o.k.pin(slot)
+// Delete sets the count of a row to zero. Like Count, it may read the table.
+func (o *Ordered) Delete(row uint32) {
+	o.Count(row)
+	o.markWritten(row)
+	o.Cols[0].Ints[row] = 0
 }
 
-// Delete sets the count of a row that a cursor has returned to zero.
-func (o *Ordered) Delete(row uint32) {
-	o.Touch(row)
-	o.Cols[0].Ints[row] = 0
+func (o *Ordered) markWritten(row uint32) {
+	if row != o.lastWritten {
+		o.writes, o.lastWritten = o.writes+1, row
+	}
+	x := &o.rows.rows[row]
+	if x.flags&rowDirty == 0 {
+		o.dirty = append(o.dirty, row)
+		o.keys[x.slot].isWritten = true
+	}
+	x.flags |= rowDirty | rowWritten
 	o.list(row)
 }
 
-// Hold keeps a row in memory, with its number and its values, until Release has been called as often.
-func (o *Ordered) Hold(row uint32) {
-	if int(row) >= len(o.holds) {
-		o.holds = extend(o.holds, len(o.t.flags))
+// writeBack moves the changes of the rows that are checked out to the log of the runs.
+func (o *Ordered) writeBack() {
+	if len(o.dirty) == 0 {
+		return
 	}
-	o.holds[row]++
+	r := o.runs
+	r.begin()
+	for _, row := range o.dirty {
+		x, count := &o.rows.rows[row], o.Cols[0].Ints[row]
+		state := &o.keys[x.slot]
+		state.isWritten, state.epoch = false, 0
+		op, n := segment.Add, count-x.sealed
+		if x.flags&rowReplaced != 0 {
+			op, n = segment.Put, count
+		}
+		switch {
+		case n != 0:
+			at := r.log.add(o.k.Hash(x.slot), o.k.Key(x.slot), x.suffix, op)
+			r.log.copyValues(at, o.Cols, row)
+			r.Cols[0].Ints[at] = n
+		case op == segment.Put:
+			r.log.add(o.k.Hash(x.slot), o.k.Key(x.slot), x.suffix, segment.Delete)
+		}
+		x.sealed, x.flags = count, x.flags&^(rowDirty|rowReplaced)
+	}
+	o.dirty, o.lastWritten = o.dirty[:0], NoSlot
+	o.version++
+}
+
+// seal makes all changes readable.
+func (o *Ordered) seal() {
+	o.runs.begin()
+	o.sealWrites()
+	o.writeBack()
+	o.runs.seal()
+	o.windowsOf = o.runs.version // writeBack has dropped the windows of the written keys
+}
+
+// Hold keeps a row checked out, with its number and its values, until Release has been called as often.
+func (o *Ordered) Hold(row uint32) {
+	x := &o.rows.rows[row]
+	if x.holds++; x.holds == 1 {
+		o.held++
+	}
 }
 
 // Release undoes Hold.
 func (o *Ordered) Release(row uint32) {
-	o.holds[row]--
-	if o.holds[row] == 0 && o.Count(row) == 0 {
+	x := &o.rows.rows[row]
+	if x.holds--; x.holds == 0 {
+		o.held--
 		o.list(row)
 	}
 }
 
-// isNeeded reports whether a row must stay in memory even if its count is zero or it is clean.
-func (o *Ordered) isNeeded(row uint32) bool {
-	return (int(row) < len(o.holds) && o.holds[row] > 0) || o.inFlight(row)
-}
-
-// list schedules a row whose count is zero for freeZeros.
+// list schedules a row to be freed when the step ends.
 func (o *Ordered) list(row uint32) {
-	if o.t.flags[row]&rowListed == 0 {
-		o.t.flags[row] |= rowListed
-		o.zeros = append(o.zeros, row)
+	if x := &o.rows.rows[row]; x.flags&rowListed == 0 {
+		x.flags |= rowListed
+		o.loose = append(o.loose, row)
 	}
 }
 
-// freeZeros removes the rows whose count is zero. A row that must stay is listed again when the reason
-// ends: by Release, or by the commit of its last change. The operator must not hold any row number.
-func (o *Ordered) freeZeros() {
-	for i, row := range o.zeros {
-		if i%WarmRows == 0 && o.IsLarge() {
-			o.warmRemovals(o.zeros[i:min(i+WarmRows, len(o.zeros))])
+// EndStep frees the rows that are not held, as the end of the lane's event does. Their numbers become
+// invalid.
+func (o *Ordered) EndStep() {
+	o.writeBack()
+	o.forgetWindows()
+	o.runs.recent, o.runs.last, o.checkedOut = 0, 0, 0
+	switch {
+	case len(o.loose) == 0:
+		// Nothing has happened.
+	case o.held > 0:
+		o.free(NoSlot, 0)
+	default:
+		for _, row := range o.loose {
+			o.leaveKey(row)
 		}
-		flags := o.t.flags[row]
-		if flags&rowListed == 0 { // it has been evicted since
-			continue
-		}
-		o.t.flags[row] &^= rowListed
-		switch needsTombstone := flags&flagStored != 0; {
-		case o.Count(row) != 0 || o.isNeeded(row):
-			// It has been inserted again, or must stay.
-		case !needsTombstone:
-			o.unlink(row)
-			o.t.remove(row)
-		case !o.k.partial:
-			// Nothing will be loaded, so cursors need not step over the row until its tombstone commits.
-			o.k.ref(o.Owner(row))
-			o.unlink(row)
-			o.t.flags[row] |= rowDetached
-		}
-	}
-	o.zeros = o.zeros[:0]
-}
-
-// unlink removes a row from the list of its key.
-func (o *Ordered) unlink(row uint32) {
-	slot, p := o.Owner(row), probeOf(o.Suffix(row))
-	at, _ := o.sorted.seek(slot, &p)
-	o.sorted.remove(slot, at)
-	o.releaseIfEmpty(slot)
-}
-
-// releaseIfEmpty releases a key if the last of its rows has just left memory.
-func (o *Ordered) releaseIfEmpty(slot uint32) {
-	if !o.sorted.isEmpty(slot) {
-		return
-	}
-	o.k.unref(slot)
-	if o.expiring != nil {
-		o.expiring.emptied(slot)
+		o.rows.reset()
+		o.loose = o.loose[:0]
 	}
 }
 
-// evict drops the clean rows of a key from memory, except for one, and returns their number. The key is
-// no longer covered anywhere.
-func (o *Ordered) evict(slot, except uint32) (evicted int) {
-	o.uncover(slot)
-	if o.sorted.isEmpty(slot) {
-		return 0
-	}
-	o.taken = o.sorted.takeAll(slot, o.taken[:0])
-	for _, it := range o.taken {
-		if it.row == except || o.t.flags[it.row]&flagDirty != 0 || o.isNeeded(it.row) {
-			o.sorted.insert(slot, o.sorted.end(slot), it)
-			continue
-		}
-		o.t.remove(it.row)
-		evicted++
-	}
-	if cap(o.taken) > 1<<itemPageBits { // not counted against the memory limit
-		o.taken = nil
-	}
-	o.releaseIfEmpty(slot)
-	return evicted
-}
-
-// shrink evicts about the given fraction of the rows, and returns their number. It chooses keys by the
-// CLOCK algorithm. Only reads count as references, because writes need no rows in memory.
-func (o *Ordered) shrink(fraction float64) (evicted int) {
-	if !o.k.partial {
-		return 0
-	}
-	goal, slots := int(fraction*float64(o.t.size()))+1, uint32(o.k.limit())
-	for left := 2 * slots; left > 0 && evicted < goal && o.t.size() > o.uncommitted(); left-- {
-		o.hand = (o.hand + 1) % slots
-		if k := &o.sorted.keys[o.hand]; k.state&keyReferenced != 0 {
-			k.state &^= keyReferenced
-		} else if !o.sorted.isEmpty(o.hand) {
-			evicted += o.evict(o.hand, NoSlot)
+// leaveKey releases the key of a row that is about to be freed.
+func (o *Ordered) leaveKey(row uint32) {
+	if slot := o.Owner(row); slot != NoSlot {
+		if o.keys[slot].rows--; o.keys[slot].rows == 0 {
+			o.k.unref(slot)
 		}
 	}
-	return evicted
 }
 
-// startPaging prepares a complete table to become partial. All its changes must have been flushed.
-func (o *Ordered) startPaging() {
-	o.flights.track(0, len(o.t.flags))
-	if e := o.expiring; e != nil && e.external != nil { // any key may have rows that only the segments hold now
-		e.external.Drop()
-		return
+// free frees the rows that are not held and have none of the flags in keep, either of one key or of all if
+// slot is NoSlot. The caller must drop the windows of these keys.
+func (o *Ordered) free(slot uint32, keep uint8) {
+	o.version++
+	kept := o.loose[:0]
+	for _, row := range o.loose {
+		switch x := &o.rows.rows[row]; {
+		case x.flags&(keep|rowDirty) != 0 || (slot != NoSlot && x.slot != slot):
+			kept = append(kept, row)
+		case x.holds > 0: // Release lists it again
+			x.flags &^= rowListed | rowWritten
+			o.rows.detach(row)
+		default:
+			o.leaveKey(row)
+			o.rows.remove(row)
+		}
 	}
-	for slot := range o.k.limit() {
-		o.sorted.keys[slot].state = keyCovered
-	}
+	o.loose = kept
+	o.rows.index() // or else the list would grow with each step
 }
 
-// uncommitted returns an upper bound on the number of rows that cannot be evicted yet.
-func (o *Ordered) uncommitted() int { return len(o.t.dirty) + o.rowsInFlight }
-
-// usage returns the memory of the table.
+// usage returns the memory of the table, apart from its runs.
 func (o *Ordered) usage() usage {
-	const spanBytes, flightBytes = 160, 16
-	u := o.t.usage().add(o.sorted.usage())
-	fixed := int64(4*cap(o.holds) + 4*cap(o.frozenIn) + 8*cap(o.sent) + flightBytes*o.rowsInFlight)
-	fixed += int64(spanBytes * len(o.spans))
-	u = u.add(usage{allocated: fixed, live: fixed})
-	if n := int64(o.t.size()); n > 0 {
-		u.uncommitted = u.live / n * min(n, int64(o.uncommitted()))
+	u := o.rows.usage().add(usage{allocated: int64(4*(cap(o.loose)+cap(o.dirty))) + o.reads.bytes()})
+	for _, c := range o.changes {
+		u = u.add(c.usage())
 	}
 	if o.expiring != nil {
 		u = u.add(o.expiring.usage())
@@ -335,77 +365,41 @@ func (o *Ordered) usage() usage {
 	return u
 }
 
-// check verifies the lists of rows, and adds their references to refs, which is indexed by key slot.
-func (o *Ordered) check(refs []uint32) error {
-	rows := 0
-	for slot := range uint32(len(refs)) {
-		if o.expiring != nil && o.expiring.eventAt[slot] != base.NoTime {
-			refs[slot]++
-		}
-		if o.sorted.isEmpty(slot) {
-			continue
-		}
-		refs[slot]++
-		var last *probe
-		for at, more := (position{}), true; more; more = o.sorted.nextLeaf(slot, &at) {
-			for _, it := range o.sorted.items(slot, at) {
-				p := probeOf(o.Suffix(it.row))
-				_, found := o.sorted.seek(slot, &p)
-				if o.Owner(it.row) != slot || found != it.row || (last != nil && o.sorted.compare(it, last) <= 0) {
-					return fmt.Errorf("row %d is misplaced among the rows of the key in slot %d", it.row, slot)
-				}
-				if o.Count(it.row) == 0 && o.t.flags[it.row]&flagDirty == 0 && !o.isNeeded(it.row) {
-					return fmt.Errorf("row %d is kept without a count", it.row)
-				}
-				last = &p
-				rows++
-			}
+// release frees the buffers that are not in use. It must follow EndStep.
+func (o *Ordered) release() {
+	if o.rows.live == 0 {
+		o.rows.release()
+		o.loose, o.dirty, o.keys, o.windows, o.hits = nil, nil, nil, nil, nil
+	}
+	for _, c := range o.changes {
+		if c.log.Len() == 0 {
+			c.log.release()
 		}
 	}
-	for row := range uint32(o.t.limit()) {
-		if o.t.flags[row]&rowDetached != 0 {
-			refs[o.Owner(row)]++
-			rows++
-		}
-	}
-	if rows != o.t.size() {
-		return fmt.Errorf("the keys list %d rows, but the table has %d", rows, o.t.size())
-	}
-	return nil
 }
 
-// orderedPart adapts Ordered to Part.
-type orderedPart Ordered
-
-// Freeze implements Part.
-func (r *orderedPart) Freeze(f *Frame) { (*Ordered)(r).freeze(f) }
-
-// Load implements Part. A partial table collects the versions of a range, and a complete table preloads.
-func (r *orderedPart) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i int) {
-	o := (*Ordered)(r)
-	if o.k.partial {
-		o.reader.versions.Append(rows, i)
-		return
+// check verifies that no row has leaked, and adds the references to keys to refs, which is indexed by slot.
+func (o *Ordered) check(refs []uint32) error {
+	rows := make([]uint32, len(o.keys))
+	for row, x := range o.rows.rows {
+		if x.flags&rowInUse == 0 {
+			continue
+		}
+		if x.holds == 0 || o.find(x.slot, x.suffix) != uint32(row) {
+			return fmt.Errorf("row %d is checked out without a reason, or twice", row)
+		}
+		rows[x.slot]++
 	}
-	slot, _ := o.k.addUnloaded(hash, key)
-	p := probeOf(suffix)
-	at, row := o.sorted.seek(slot, &p)
-	if row == NoSlot {
-		row = o.create(slot, at, &p)
+	for slot, n := range rows {
+		if n != o.keys[slot].rows {
+			return fmt.Errorf("the key in slot %d has %d rows, but counts %d", slot, n, o.keys[slot].rows)
+		}
+		if n > 0 {
+			refs[slot]++
+		}
 	}
-	count := &o.Cols[0].Ints[row]
-	older := *count
-	switch rows.Ops[i] {
-	case segment.Delete:
-		*count = 0
-	case segment.Add:
-		o.t.loadValues(row, rows, i)
-		*count += older
-	default:
-		o.t.loadValues(row, rows, i)
+	if o.expiring != nil {
+		o.expiring.countEvents(refs)
 	}
-	if *count == 0 {
-		o.unlink(row)
-		o.t.remove(row)
-	}
+	return nil
 }

@@ -33,6 +33,18 @@ func (z zsets) clone() zsets {
 	return out
 }
 
+func (z zsets) add(key, suffix string, n int64) {
+	if z[key] == nil {
+		z[key] = map[string]int64{}
+	}
+	if z[key][suffix] += n; z[key][suffix] == 0 {
+		delete(z[key], suffix)
+	}
+	if len(z[key]) == 0 {
+		delete(z, key)
+	}
+}
+
 // live returns the suffixes of a key that have a positive count, in order.
 func (z zsets) live(key string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(z[key])), func(s string) bool { return z[key][s] <= 0 })
@@ -133,13 +145,7 @@ func (w *orderedWorld) add(key, suffix string, n int64) {
 	if row, fresh := w.table.Add(w.slot(key), []byte(suffix), n); fresh {
 		w.table.Cols[1].Strings[row] = w.textOf(suffix)
 	}
-	if w.now[key] == nil {
-		w.now[key] = map[string]int64{}
-	}
-	w.now[key][suffix] += n
-	if w.now[key][suffix] == 0 {
-		delete(w.now[key], suffix)
-	}
+	w.now.add(key, suffix, n)
 }
 
 // randomRow returns a key, of which the first two are large, and one of its possible suffixes. Suffixes
@@ -453,7 +459,7 @@ func TestOrderedScanOfKeyLargerThanMemory(t *testing.T) {
 			t.Fatalf("row %d is %x", n, got)
 		}
 		c.Shed()
-		n, most = n+1, max(most, w.table.t.size())
+		n, most = n+1, max(most, w.table.rows.live)
 	}
 	if blocks := w.keys.s.Stats().Blocks; blocks > 100 {
 		t.Errorf("the scan read %d blocks, want at most 100", blocks)
@@ -463,40 +469,12 @@ func TestOrderedScanOfKeyLargerThanMemory(t *testing.T) {
 	}
 }
 
-// The rows fill several groups of leaves, which the model's keys are too small for.
-func TestOrderedTreeShrinks(t *testing.T) {
-	const rows = 40_000
-	w := newOrderedWorld(t, 0)
-	w.restart(0, false)
-	for _, n := range w.r.Perm(rows) {
-		w.add("key", suffixOf(n), 1)
-	}
-	n := rows
-	for c := w.table.Last(w.slot("key")); c.Valid() && string(w.table.Suffix(c.Row())) == suffixOf(n-1); c.Prev() {
-		n--
-	}
-	if n != 0 {
-		t.Fatalf("a backward scan ends at row %d", n)
-	}
-	for i, n := range w.r.Perm(rows) {
-		w.add("key", suffixOf(n), -1)
-		if i%5000 == 4999 {
-			if err := w.keys.Check(); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	if x := &w.table.sorted; w.keys.Len() != 0 || x.leaves != 0 || x.arena.used != 0 {
-		t.Errorf("%d keys, %d leaves and %d items are left", w.keys.Len(), x.leaves, x.arena.used)
-	}
-}
-
-func TestOrderedAppendAfterRestarts(t *testing.T) {
+func TestSerialNumbersSurviveRestarts(t *testing.T) {
 	w := newOrderedWorld(t, 0)
 	for range 3 {
 		w.restart(1<<20, false)
 		for range 10 {
-			w.table.Append(w.slot("key"))
+			w.table.Add(w.slot("key"), binary.BigEndian.AppendUint64(nil, w.table.NextSerial()), 1)
 		}
 		w.barrier()
 		w.land()

@@ -4,11 +4,18 @@ import (
 	"cmp"
 	"slices"
 	"sort"
+	"unsafe"
 
 	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
+
+// unsafeString returns the bytes as a string, which must not outlive them.
+func unsafeString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+
+// unsafeBytes returns the string as bytes, which must not be modified.
+func unsafeBytes(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }
 
 // target is where a range read starts: at a suffix, or just before it if the read goes backward. A
 // backward read from the empty suffix starts at the end of the key.
@@ -176,12 +183,12 @@ func chooseBlocks(blocks []segment.BlockInfo, prefix int, t target, reach int) (
 	return max(0, to-reach), to
 }
 
-// readVersions is like lookup for a Part.Load that appends to versions, which it empties first. All rows
-// come from one version, whose last snapshot is h.p.committed afterwards. The keys must not overlap.
-func (h handle) readVersions(lookups []LookupKey, versions *segment.Rows) {
+// readVersions is like lookup for a Part.Load that collects rows, which reset must discard. All rows come
+// from one version, whose last snapshot is h.p.committed afterwards. The keys must not overlap.
+func (h handle) readVersions(lookups []LookupKey, reset func()) {
 	h.s.query.sort(lookups)
 	h.retryRead(func() error {
-		versions.Reset()
+		reset()
 		return h.s.lookup(h.p, base.NoTime)
 	})
 }

@@ -81,7 +81,7 @@ func (r *Reader) Range(x Range, yield func(suffix []byte, rows *segment.Rows, i 
 		window, _ := r.h.currentLevels().window(&w, from, reach)
 		window = window.intersect(left)
 		w.Suffix, w.within = []byte(window.lo), &window
-		r.h.readVersions([]LookupKey{w}, versions)
+		r.h.readVersions([]LookupKey{w}, versions.Reset)
 		live := segment.Consolidate(versions)
 		if x.Descending {
 			slices.Reverse(live)

@@ -58,7 +58,7 @@ func (r *Reader) readFirstWindows(ranges []Range, versions *segment.Rows) (windo
 		w.Suffix, w.within = []byte(windows[i].lo), &windows[i]
 	}
 	r.yield = func(_, _ []byte, rows *segment.Rows, i int) { versions.Append(rows, i) }
-	r.h.readVersions(lookups, versions)
+	r.h.readVersions(lookups, versions.Reset)
 	return windows, segment.Consolidate(versions)
 }
 

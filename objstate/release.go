@@ -26,7 +26,7 @@ func (t *Table) release() bool {
 
 // release implements evictor.
 func (k *Keys) release() {
-	k.freeEmpty()
+	k.endStep() // evicted keys have released their rows
 	for _, e := range k.entries {
 		e.release()
 	}
@@ -36,13 +36,9 @@ func (k *Keys) release() {
 	if !k.Table.release() {
 		return
 	}
-	k.refs, k.maybeEmpty, k.deleting = nil, nil, nil
+	k.refs, k.maybeEmpty, k.deleting, k.probes = nil, nil, nil, nil
 	for _, e := range k.entries {
 		e.head, e.count = nil, nil
-	}
-	for _, o := range k.ordered {
-		o.sorted.keys = nil
-		clear(o.spans)
 	}
 }
 
@@ -58,15 +54,6 @@ func (e *Entries) release() {
 	}
 }
 
-func (o *Ordered) release() {
-	// A flight may name rows that have been freed.
-	if len(o.queue) > 0 || !o.t.release() {
-		return
-	}
-	o.sorted.release()
-	o.zeros, o.holds, o.frozenIn, o.sent = nil, nil, nil, nil
-}
-
 // release implements evictor.
 func (w *windowPart) release() {
 	w.spare = nil
@@ -75,9 +62,6 @@ func (w *windowPart) release() {
 		t.release()
 	}
 }
-
-// release implements evictor. A commit drops the memtables.
-func (*bufferPart) release() {}
 
 // dropScratch frees the buffers of reads, which do not count against the limit.
 func (s *Store) dropScratch() {
@@ -89,9 +73,6 @@ func (s *Store) dropScratch() {
 		k.lookups = nil
 		for _, e := range k.entries {
 			e.batch = entryBatch{}
-		}
-		for _, o := range k.ordered {
-			o.reader, o.taken = rangeReader{}, nil
 		}
 	}
 }

@@ -164,18 +164,14 @@ func (s *Store) adapt(grown int64) {
 // LoadsEntries reports whether accessing a key may load an unbounded number of rows.
 func (s *Store) LoadsEntries() bool {
 	return slices.ContainsFunc(s.keys, func(k *Keys) bool {
-		return len(k.entries)+len(k.ordered) > 0 && !k.Complete()
+		isPaged := func(o *Ordered) bool { return !o.IsResident() }
+		return (len(k.entries) > 0 && !k.Complete()) || slices.ContainsFunc(k.ordered, isPaged)
 	})
 }
 
 // startPaging implements evictor.
 func (k *Keys) startPaging() {
 	complete := !k.partial
-	if complete {
-		for _, o := range k.ordered {
-			o.startPaging()
-		}
-	}
 	k.partial = true
 	k.pageRows(true)
 	reload := false
@@ -198,28 +194,4 @@ func (w *windowPart) startPaging() {
 	for _, t := range w.open {
 		t.partial = true
 	}
-}
-
-// SpillWithin lets an operator spill in the middle of a batch, if a long scan has modified too many rows.
-// The given slots and the cursor stay valid, and the next call of Cursor.Shed can evict these rows. Rows
-// with a count of zero may be removed.
-func (c *Cursor) SpillWithin(slots []uint32) error {
-	k, s := c.o.k, c.o.k.s
-	if s.spill == nil {
-		return nil
-	}
-	s.measure()
-	if s.reported.uncommitted <= max(minSpill, s.quota()) {
-		return nil
-	}
-	c.o.Hold(c.row)
-	for _, slot := range slots {
-		k.ref(slot)
-	}
-	err := s.spillNow()
-	for _, slot := range slots {
-		k.unref(slot)
-	}
-	c.o.Release(c.row)
-	return err
 }

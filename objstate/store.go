@@ -132,6 +132,7 @@ type Store struct {
 	parts    []*part
 	evictors []evictor
 	keys     []*Keys
+	runs     []*Runs // those in use
 	numbers  []int32 // cached identity selection
 	reported usage   // last usage published to Options.Memory
 	query    query
@@ -145,6 +146,7 @@ type Store struct {
 type Stats struct {
 	Lookups int64 // memtable misses, counted once per table
 	Blocks  int64 // blocks read for lookups
+	Bytes   int64 // of these blocks
 	Evicted int64 // slots evicted from memory
 	Spills  int64 // flushes ahead of a barrier
 	Peak    int64 // peak bytes; measured only under a memory limit
@@ -164,7 +166,9 @@ type part struct {
 	committed uint64     // last snapshot that levels include
 	levels    []level
 	indexes   int64 // bytes of the segments' indexes and filters
-	block     segment.Decoder
+	// storedBytes is the size of the segments in levels.
+	storedBytes int64
+	block       segment.Decoder
 }
 
 // NewStore returns a store without tables. It does not access the bucket.

@@ -92,24 +92,21 @@ func TestBornAndDeadWritesNothing(t *testing.T) {
 	}
 }
 
-// expiredLog has one batch of loose rows, which have all expired.
-type expiredLog struct{ ExternalLog }
-
-func (expiredLog) Freeze() []func() ExternalRows {
-	return []func() ExternalRows{func() ExternalRows { return ExternalRows{Release: func() {}} }}
-}
-
-// TestExpiredExternalRowsWriteNothing checks a snapshot whose only changes are external rows that have
-// all expired.
-func TestExpiredExternalRowsWriteNothing(t *testing.T) {
+// A snapshot whose only changes are rows that have expired, or have been deleted again, has no segment.
+func TestVanishedRowsWriteNothing(t *testing.T) {
 	s, err := NewStore(Options{Ranges: rowkey.Even(1), KeyFields: keyFields, Watermark: base.NoTime, Memory: NewMemory(0),
 		Refs: func() Version { return Version{ID: 0, Of: func(string) []Ref { return nil }} }})
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows := s.Keys().Expiring(orderedSpec, 1)
-	rows.AttachLog(expiredLog{})
-	rows.h.activate()
+	keys, key := s.Keys(), rowkey.AppendString(nil, "key")
+	rows := keys.Expiring(orderedSpec, 1)
+	slot, _ := keys.addUnloaded(rowkey.HashOf(key), key)
+	rows.AppendAt(slot, 3)
+	rows.AppendAt(slot, 9)
+	c := rows.From(slot, 4)
+	rows.Delete(c.Row())
+	rows.Expire(5)
 	written := func([]byte, Meta) error { return errors.New("a segment was written") }
 	if err := s.Freeze(5, 1).Encode(written); err != nil {
 		t.Fatal(err)

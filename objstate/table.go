@@ -305,14 +305,19 @@ func (t *Table) loadRow(hash uint64, key []byte, rows *segment.Rows, i int) (slo
 // loadValues copies row i of a segment into a slot.
 func (t *Table) loadValues(slot uint32, rows *segment.Rows, i int) {
 	t.flags[slot] |= flagStored
-	for c := range t.Cols {
-		if t.packing != nil && c == len(t.Cols)-1 {
-			row := t.Cols[c].AllocRow(t.packing.Size(rows.Cols[c:], i))
-			t.packing.Append(row[:0], rows.Cols[c:], i)
-			t.Cols[c].SetRow(slot, row)
+	loadValues(t.Cols, t.packing, slot, rows, i)
+}
+
+// loadValues copies row i of a segment into a slot of memtable columns. The packing may be nil.
+func loadValues(cols []Column, packing *segment.Packing, slot uint32, rows *segment.Rows, i int) {
+	for c := range cols {
+		if packing != nil && c == len(cols)-1 {
+			row := cols[c].AllocRow(packing.Size(rows.Cols[c:], i))
+			packing.Append(row[:0], rows.Cols[c:], i)
+			cols[c].SetRow(slot, row)
 			break
 		}
-		t.Cols[c].Set(slot, &rows.Cols[c], i)
+		cols[c].Set(slot, &rows.Cols[c], i)
 	}
 }
 

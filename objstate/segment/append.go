@@ -5,13 +5,13 @@ import (
 )
 
 // Append appends row i of r. Keys must be strictly ascending, which is not checked. Options.Bounds
-// has no effect on appended rows.
+// has no effect on appended rows; see EndBlock.
 func (w *Writer) Append(r *Rows, i int) error { return w.AppendRows(r, i, i+1) }
 
 // AppendRows is Append for rows [from,to).
 func (w *Writer) AppendRows(r *Rows, from, to int) error {
 	if w.pending == nil {
-		w.pending = New(w.schema)
+		w.pending = newLike(w.schema, r)
 	}
 	for from < to {
 		if w.left == 0 {
@@ -36,6 +36,19 @@ func (w *Writer) AppendRows(r *Rows, from, to int) error {
 	}
 	return nil
 }
+
+// newLike returns empty rows for a schema, which are packed if those of r are.
+func newLike(schema Schema, r *Rows) *Rows {
+	if r.Packing == nil {
+		return New(schema)
+	}
+	rows := New(schema[:len(r.Cols)-1])
+	rows.Cols, rows.Packing = append(rows.Cols, Column{Offsets: []uint32{0}}), r.Packing
+	return rows
+}
+
+// EndBlock makes the next appended row start a new block.
+func (w *Writer) EndBlock() error { return w.flush() }
 
 // rowsLeft estimates, from the average row size of r, how many rows can be appended before the
 // pending block must be measured again. It returns 0 if the block is full.

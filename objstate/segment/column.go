@@ -259,15 +259,6 @@ func (c *Column) appendRows(n int, from *Column, i, j int) {
 	}
 }
 
-// Head returns a copy of the first n values of a memtable column without objects. Strings are shared.
-func (c *Column) Head(n int) Column {
-	return Column{Ints: head(c.Ints, n), Floats: head(c.Floats, n), Bools: head(c.Bools, n),
-		Strings: head(c.Strings, n), Valid: head(c.Valid, n), Field: c.Field}
-}
-
-// head keeps a nil slice nil.
-func head[T any](s []T, n int) []T { return slices.Clone(s[:min(n, len(s))]) }
-
 // slice returns a view of the values [from,to) of a block column.
 func (c *Column) slice(from, to int) (s Column) {
 	switch {

@@ -16,7 +16,6 @@ type Cursor struct {
 	at       BlockInfo // current block
 	stored   []byte    // encoded bytes of the current block
 	folded   bool      // the rows of the current block differ from stored
-	operands bool      // the current block has merge operands
 	decoded  *Rows     // the rows with the segment's own columns; shares its memory with rows
 	rows     *Rows
 	i        int // the first unread row
@@ -107,8 +106,7 @@ func (c *Cursor) block() error {
 	}
 	c.from++
 	c.decoded, c.folded = rows.within(c.lo, c.hi), false
-	c.operands = slices.Contains(c.decoded.Ops, Add)
-	if c.operands && !c.decoded.hasCounts() {
+	if !c.decoded.hasCounts() && slices.Contains(c.decoded.Ops, Add) {
 		return corrupt("block %d has a merge operand, but no column of counts", c.from-1)
 	}
 	c.rows, err = Project(c.decoded, c.r.schema, c.want)

@@ -118,6 +118,7 @@ type Writer struct {
 	left     int      // rows that can be appended before the size of pending must be measured again
 	meta     []byte   // metadata of the last block
 	buffers  [][2]int // offset and length of each buffer in the last block
+	values   []string // scratch: the strings of one column of a block
 }
 
 // NewWriter returns a Writer that appends a segment to dst. KeyWidth is the length of every key, or
@@ -238,8 +239,8 @@ func inOrder(r *Rows) (Order, error) {
 	return o, nil
 }
 
-// keyWidth returns the length of all keys, or 0 if lengths differ.
-func (r *Rows) keyWidth() int {
+// KeyWidth returns the length of all keys, or 0 if lengths differ. r must not be empty.
+func (r *Rows) KeyWidth() int {
 	width := r.KeyOffsets[1]
 	for i, end := range r.KeyOffsets {
 		if end != uint32(i)*width {
@@ -292,7 +293,7 @@ func (w *Writer) block(r *Rows, rows []uint32, keys keyList) error {
 	}
 	for i := range r.Cols {
 		if r.Packing != nil && i == len(r.Cols)-1 {
-			nulls = append(nulls, w.packed(r.Packing, r.Cols[i].Strings, rows, add)...)
+			nulls = append(nulls, w.packed(r.Packing, &r.Cols[i], rows, add)...)
 			break
 		}
 		nulls = append(nulls, w.column(&r.Cols[i], types.LayoutOf(w.schema[i].Type), rows, add))

@@ -62,7 +62,8 @@ func (w *Writer) column(c *Column, k types.Layout, rows []uint32, add addBuffer)
 		add(w.bits(c.Bools, rows), divisor)
 	case types.Bytes:
 		if c.Strings != nil {
-			w.strings(c.Strings, 0, rows, add)
+			w.values = Gather(w.values[:0], c.Strings, rows)
+			w.strings(w.values, 0, add)
 			break
 		}
 		w.bytes(c, rows, add)
@@ -112,18 +113,17 @@ func (w *Writer) bytes(c *Column, rows []uint32, add addBuffer) {
 	add(s, w.minSaving(true))
 }
 
-// strings adds the offset and data buffers for Column.Strings, without the first skip bytes of each
-// value. rows must not be nil.
-func (w *Writer) strings(from []string, skip int, rows []uint32, add addBuffer) {
-	s, total := binary.LittleEndian.AppendUint32(w.buffer(4 * (len(rows) + 1))[:0], 0), 0
-	for _, i := range rows {
-		total += max(0, len(from[i])-skip)
+// strings adds the offset and data buffers for some values, without the first skip bytes of each.
+func (w *Writer) strings(values []string, skip int, add addBuffer) {
+	s, total := binary.LittleEndian.AppendUint32(w.buffer(4 * (len(values) + 1))[:0], 0), 0
+	for _, v := range values {
+		total += max(0, len(v)-skip)
 		s = binary.LittleEndian.AppendUint32(s, uint32(total))
 	}
 	add(s, w.minSaving(false))
 	s = w.buffer(total)[:0]
-	for _, i := range rows {
-		s = append(s, from[i][min(skip, len(from[i])):]...)
+	for _, v := range values {
+		s = append(s, v[min(skip, len(v)):]...)
 	}
 	add(s, w.minSaving(true))
 }

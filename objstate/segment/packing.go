@@ -105,17 +105,25 @@ func (p *Packing) Append(dst []byte, cols []Column, i int) []byte {
 }
 
 // packed transposes packed rows into column buffers, and returns the null count of each column.
-func (w *Writer) packed(p *Packing, from []string, rows []uint32, add addBuffer) (nulls []int) {
+func (w *Writer) packed(p *Packing, c *Column, rows []uint32, add addBuffer) (nulls []int) {
+	from := w.values[:0]
+	for i := 0; rows == nil && i < len(c.Offsets)-1; i++ {
+		from = append(from, c.String(i))
+	}
+	for _, row := range rows {
+		from = append(from, c.String(int(row)))
+	}
+	w.values = from
 	divisor := w.minSaving(false)
 	all := make([]byte, p.valid) // intersection of all bitmaps, to find columns without nulls
 	for i := range all {
 		all[i] = 0xff
-		for _, row := range rows {
-			if from[row] == "" {
+		for _, row := range from {
+			if row == "" {
 				all[i] = 0
 				break
 			}
-			all[i] &= from[row][i]
+			all[i] &= row[i]
 		}
 	}
 	for c, k := range p.layouts {
@@ -125,30 +133,30 @@ func (w *Writer) packed(p *Packing, from []string, rows []uint32, add addBuffer)
 		if all[c/8]>>(c%8)&1 != 0 {
 			add(nil, divisor)
 		} else {
-			valid := w.packedBits(c, from, rows)
-			n = len(rows) - bitutil.CountSetBits(valid, 0, len(rows))
+			valid := w.packedBits(c, from)
+			n = len(from) - bitutil.CountSetBits(valid, 0, len(from))
 			add(valid, divisor)
 		}
 		nulls = append(nulls, n)
 		switch k {
 		case types.Bytes:
-			w.strings(from, p.fixed, rows, add)
+			w.strings(from, p.fixed, add)
 		case types.Bool:
-			add(w.packedBits(8*p.Offset(c), from, rows), divisor)
+			add(w.packedBits(8*p.Offset(c), from), divisor)
 		default:
-			add(w.packedValues(p.Offset(c), from, rows), divisor)
+			add(w.packedValues(p.Offset(c), from), divisor)
 		}
 	}
 	return nulls
 }
 
 // packedValues returns the 8 bytes at an offset of each row.
-func (w *Writer) packedValues(offset int, from []string, rows []uint32) []byte {
-	s := w.buffer(8 * len(rows))
-	for k, row := range rows {
+func (w *Writer) packedValues(offset int, from []string) []byte {
+	s := w.buffer(8 * len(from))
+	for k, row := range from {
 		v := uint64(0)
-		if t := from[row]; t != "" {
-			v = PackedValue(t, offset)
+		if row != "" {
+			v = PackedValue(row, offset)
 		}
 		binary.LittleEndian.PutUint64(s[8*k:], v)
 	}
@@ -156,12 +164,12 @@ func (w *Writer) packedValues(offset int, from []string, rows []uint32) []byte {
 }
 
 // packedBits returns a bitmap of the given bit of each row.
-func (w *Writer) packedBits(bit int, from []string, rows []uint32) []byte {
-	s := w.buffer((len(rows) + 7) / 8)
+func (w *Writer) packedBits(bit int, from []string) []byte {
+	s := w.buffer((len(from) + 7) / 8)
 	clear(s)
-	for k, row := range rows {
-		if t := from[row]; t != "" {
-			s[k/8] |= t[bit/8] >> (bit % 8) & 1 << (k % 8)
+	for k, row := range from {
+		if row != "" {
+			s[k/8] |= row[bit/8] >> (bit % 8) & 1 << (k % 8)
 		}
 	}
 	return s

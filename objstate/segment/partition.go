@@ -14,32 +14,26 @@ const (
 	cachedRows = 8 * pieceRows
 )
 
-// Partition concatenates batches, and groups their rows into pieces with ascending ranges of hashes. This
-// is one stable pass of an MSD radix sort. Sort and Encode then work on one piece at a time, whereas
-// they would otherwise miss the CPU cache for each value.
+// Partition groups rows into pieces with ascending ranges of hashes. This is one stable pass of an MSD
+// radix sort. Sort and Encode then work on one piece at a time, whereas they would otherwise miss the CPU
+// cache for each value.
 //
-// The batches must have the same columns, which hold byte strings in Column.Strings, and must not be empty.
-// They are not modified, but the result may share their memory.
-func Partition(batches ...*Rows) *Rows {
-	n, keyBytes := 0, 0
-	keys := make([]keyList, len(batches))
-	for i, b := range batches {
-		keys[i] = b.keyList()
-		n, keyBytes = n+b.Len(), keyBytes+len(b.KeyBytes)
-	}
-	by := radixOf(n, keys...)
-	if len(batches) == 1 && by.pieces == 1 {
-		return batches[0]
+// The rows must hold byte strings in Column.Strings, and must not be empty. They are not modified, but the
+// result may share their memory.
+func Partition(rows *Rows) *Rows {
+	n, by := rows.Len(), radixOf(rows.keyList())
+	if by.pieces == 1 {
+		return rows
 	}
 	out := &Rows{
 		KeyOffsets: uncleared.WithCap[uint32](n + 1)[:n+1],
-		KeyBytes:   uncleared.Make(keyBytes),
-		Packing:    batches[0].Packing,
+		KeyBytes:   uncleared.Make(len(rows.KeyBytes)),
+		Packing:    rows.Packing,
 	}
-	p := permutation{batches, by.scatterKeys(out, keys)}
-	out.Ops = scatter(p, uncleared.WithCap[Op](n), func(r *Rows) []Op { return r.Ops })
-	for i := range batches[0].Cols {
-		out.Cols = append(out.Cols, p.column(i))
+	places := by.scatterKeys(out, rows.keyList())
+	out.Ops = scatter(uncleared.WithCap[Op](n), rows.Ops, places)
+	for i := range rows.Cols {
+		out.Cols = append(out.Cols, rows.Cols[i].scatter(places))
 	}
 	return out
 }
@@ -51,13 +45,14 @@ type radix struct {
 	pieces int
 }
 
-// radixOf divides the hashes of n keys.
-func radixOf(n int, keys ...keyList) radix {
+// radixOf divides the hashes of some keys.
+func radixOf(keys keyList) radix {
+	n := keys.len()
 	if n <= cachedRows {
 		return radix{shift: 32, pieces: 1}
 	}
 	const maxDigit = 9 // each piece needs a few cache lines and TLB entries for its writes
-	lowest, width := hashRange(keys...)
+	lowest, width := hashRange(keys)
 	digit := min(maxDigit, width, bits.Len(uint(n/pieceRows)))
 	return radix{lowest, width - digit, 1 << digit}
 }
@@ -65,49 +60,43 @@ func radixOf(n int, keys ...keyList) radix {
 func (r radix) piece(key []byte) uint32 { return (hash32(key) - r.lowest) >> r.shift }
 
 // hashRange returns the lowest hash32 of the keys, and the number of bits in the distance to the highest.
-func hashRange(keys ...keyList) (lowest uint32, width int) {
+func hashRange(keys keyList) (lowest uint32, width int) {
 	lowest, highest := ^uint32(0), uint32(0)
-	for _, l := range keys {
-		for _, at := range l.offsets[:l.len()] {
-			h := hash32(l.bytes[at:])
-			lowest, highest = min(lowest, h), max(highest, h)
-		}
+	for _, at := range keys.offsets[:keys.len()] {
+		h := hash32(keys.bytes[at:])
+		lowest, highest = min(lowest, h), max(highest, h)
 	}
 	return lowest, bits.Len32(highest - lowest)
 }
 
 // scatterKeys fills the keys of out, and returns the new index of each row.
-func (r radix) scatterKeys(out *Rows, keys []keyList) (places []uint32) {
+func (r radix) scatterKeys(out *Rows, keys keyList) (places []uint32) {
 	nextRow, nextByte := make([]uint32, r.pieces), make([]uint32, r.pieces)
-	for _, l := range keys {
-		for i := range l.len() {
-			key := l.at(i)
-			d := r.piece(key)
-			nextRow[d]++
-			nextByte[d] += uint32(len(key))
-		}
+	for i := range keys.len() {
+		key := keys.at(i)
+		d := r.piece(key)
+		nextRow[d]++
+		nextByte[d] += uint32(len(key))
 	}
 	prefixSum(nextRow)
 	prefixSum(nextByte)
 	places = uncleared.WithCap[uint32](len(out.KeyOffsets))
 	out.KeyOffsets[0] = 0
-	for _, l := range keys {
-		for i := range l.len() {
-			key := l.at(i)
-			d := r.piece(key)
-			row, at := nextRow[d], nextByte[d]
-			at += uint32(copy(out.KeyBytes[at:], key))
-			out.KeyOffsets[row+1] = at
-			nextRow[d], nextByte[d] = row+1, at
-			places = append(places, row)
-		}
+	for i := range keys.len() {
+		key := keys.at(i)
+		d := r.piece(key)
+		row, at := nextRow[d], nextByte[d]
+		at += uint32(copy(out.KeyBytes[at:], key))
+		out.KeyOffsets[row+1] = at
+		nextRow[d], nextByte[d] = row+1, at
+		places = append(places, row)
 	}
 	return places
 }
 
 // pieceEnds returns the end of each piece if the keys come from Partition. Other keys are a single piece.
 func (l keyList) pieceEnds() (ends []int) {
-	by, last := radixOf(l.len(), l), uint32(0)
+	by, last := radixOf(l), uint32(0)
 	for i := 0; i < l.len() && by.pieces > 1; i++ {
 		d := by.piece(l.at(i))
 		if d < last {
@@ -121,66 +110,33 @@ func (l keyList) pieceEnds() (ends []int) {
 	return append(ends, l.len())
 }
 
-// permutation moves the i-th row of the concatenated batches to places[i].
-type permutation struct {
-	batches []*Rows
-	places  []uint32
-}
-
-// column returns column i in its new order.
-func (p permutation) column(i int) (c Column) {
-	n := len(p.places)
-	switch like := &p.batches[0].Cols[i]; {
-	case like.Ints != nil && p.isConstant(i):
+// scatter returns a column in which value i has moved to places[i].
+func (c *Column) scatter(places []uint32) (out Column) {
+	n := len(places)
+	switch {
+	case c.Ints != nil && !slices.ContainsFunc(c.Ints, func(v int64) bool { return v != c.Ints[0] }):
 		// Counts and the upper halves of decimals are often constant, so they need not move.
-		c.Ints = like.Ints
-		if len(p.batches) > 1 {
-			c.Ints = slices.Repeat(like.Ints[:1], n)
-		}
-	case like.Ints != nil:
-		c.Ints = scatter(p, uncleared.WithCap[int64](n), func(r *Rows) []int64 { return r.Cols[i].Ints })
-	case like.Floats != nil:
-		c.Floats = scatter(p, uncleared.WithCap[float64](n), func(r *Rows) []float64 { return r.Cols[i].Floats })
-	case like.Bools != nil:
-		c.Bools = scatter(p, uncleared.WithCap[bool](n), func(r *Rows) []bool { return r.Cols[i].Bools })
+		out.Ints = c.Ints
+	case c.Ints != nil:
+		out.Ints = scatter(uncleared.WithCap[int64](n), c.Ints, places)
+	case c.Floats != nil:
+		out.Floats = scatter(uncleared.WithCap[float64](n), c.Floats, places)
+	case c.Bools != nil:
+		out.Bools = scatter(uncleared.WithCap[bool](n), c.Bools, places)
 	default:
-		c.Strings = scatter(p, make([]string, n), func(r *Rows) []string { return r.Cols[i].Strings })
+		out.Strings = scatter(make([]string, n), c.Strings, places)
 	}
-	places := p.places
-	for _, b := range p.batches {
-		for row, valid := range b.Cols[i].Valid {
-			if valid {
-				continue
-			}
-			if c.Valid == nil {
-				c.Valid = slices.Repeat([]bool{true}, n)
-			}
-			c.Valid[places[row]] = false
-		}
-		places = places[b.Len():]
+	if slices.Contains(c.Valid, false) {
+		out.Valid = scatter(uncleared.WithCap[bool](n), c.Valid, places)
 	}
-	return c
+	return out
 }
 
-// isConstant reports whether all values of the integer column i are equal.
-func (p permutation) isConstant(i int) bool {
-	first := p.batches[0].Cols[i].Ints[0]
-	for _, b := range p.batches {
-		if slices.ContainsFunc(b.Cols[i].Ints, func(v int64) bool { return v != first }) {
-			return false
-		}
-	}
-	return true
-}
-
-// scatter fills the capacity of dst with the values of all batches.
-func scatter[T any](p permutation, dst []T, values func(*Rows) []T) []T {
-	dst, places := dst[:len(p.places)], p.places
-	for _, b := range p.batches {
-		for row, v := range values(b) {
-			dst[places[row]] = v
-		}
-		places = places[b.Len():]
+// scatter fills the capacity of dst.
+func scatter[T any](dst, values []T, places []uint32) []T {
+	dst = dst[:len(places)]
+	for row, v := range values {
+		dst[places[row]] = v
 	}
 	return dst
 }

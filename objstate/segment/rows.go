@@ -27,7 +27,7 @@ type Rows struct {
 	Ops        []Op
 	Cols       []Column
 	// If Packing is set, the last element of Cols holds the remaining columns as packed rows. Only
-	// Encode supports this.
+	// Encode and Writer support this.
 	Packing *Packing
 }
 

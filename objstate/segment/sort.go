@@ -35,7 +35,7 @@ func newOrder(r *Rows, n int) Order {
 		Rows:     make([]uint32, n),
 		Hashes:   make([]uint32, n),
 		keys:     keyList{make([]uint32, 1, n+1), make([]byte, 0, len(r.KeyBytes))},
-		keyWidth: r.keyWidth(),
+		keyWidth: r.KeyWidth(),
 		rowBytes: r.Bytes() / int64(max(1, r.Len())),
 	}
 }
@@ -117,6 +117,10 @@ type pieceSorter struct {
 	ties  keySorter
 }
 
+// maxComparisonSort is the number of rows up to which the counters of a radix sort cost more than its
+// passes save.
+const maxComparisonSort = 128
+
 // sort fills o with the rows from the index first on, and with their keys.
 func (s *pieceSorter) sort(o Order, keys keyList, first int) {
 	n := len(o.Rows)
@@ -125,6 +129,10 @@ func (s *pieceSorter) sort(o Order, keys keyList, first int) {
 	a, b := s.items[:n], s.items[n:]
 	for i := range a {
 		a[i] = uint64(hash32(keys.bytes[keys.offsets[first+i]:])-lowest)<<32 | uint64(first+i)
+	}
+	if n <= maxComparisonSort {
+		slices.Sort(a)
+		width = 0
 	}
 	// LSD radix sort on the hash32, in up to three passes of 11 bits.
 	for shift := 32; shift < 32+width; shift += 11 {

@@ -74,55 +74,48 @@ func TestKeysOfEveryLength(t *testing.T) {
 	}
 }
 
-// numberedRows returns batches with the given numbers of rows. The first column numbers the rows, and
-// determines the other values. Keys repeat.
-func numberedRows(r *rand.Rand, sizes []int, hashes uint64, lengths int) (batches []*Rows, keys [][]byte) {
-	for i, size := range sizes {
-		rows := &Rows{KeyOffsets: []uint32{0}, Cols: make([]Column, 5)}
-		for range size {
-			key := binary.BigEndian.AppendUint32(nil, ^uint32(r.Uint64N(hashes)))
-			key = append(binary.BigEndian.AppendUint32(key, r.Uint32N(1000)), make([]byte, r.IntN(lengths))...)
-			rows.KeyBytes = append(rows.KeyBytes, key...)
-			rows.KeyOffsets = append(rows.KeyOffsets, uint32(len(rows.KeyBytes)))
-			n, c := len(keys), rows.Cols
-			keys, rows.Ops = append(keys, key), append(rows.Ops, Op(n%3))
-			c[0].Ints, c[1].Ints = append(c[0].Ints, int64(n)), append(c[1].Ints, 7)
-			c[2].Floats, c[3].Bools = append(c[2].Floats, float64(n)), append(c[3].Bools, n%2 == 0)
-			c[4].Strings = append(c[4].Strings, string(key))
-			if i > 0 { // the first batch has no nulls
-				c[1].Valid = append(c[1].Valid, n%5 > 0)
-			}
-		}
-		batches = append(batches, rows)
+// numberedRows returns rows whose first column numbers them, and determines the other values. Keys repeat.
+func numberedRows(r *rand.Rand, size int, hashes uint64, lengths int) (rows *Rows, keys [][]byte) {
+	rows = &Rows{KeyOffsets: []uint32{0}, Cols: make([]Column, 5)}
+	for n := range size {
+		key := binary.BigEndian.AppendUint32(nil, ^uint32(r.Uint64N(hashes)))
+		key = append(binary.BigEndian.AppendUint32(key, r.Uint32N(1000)), make([]byte, r.IntN(lengths))...)
+		rows.KeyBytes = append(rows.KeyBytes, key...)
+		rows.KeyOffsets = append(rows.KeyOffsets, uint32(len(rows.KeyBytes)))
+		c := rows.Cols
+		keys, rows.Ops = append(keys, key), append(rows.Ops, Op(n%3))
+		c[0].Ints, c[1].Ints = append(c[0].Ints, int64(n)), append(c[1].Ints, 7)
+		c[2].Floats, c[3].Bools = append(c[2].Floats, float64(n)), append(c[3].Bools, n%2 == 0)
+		c[1].Valid, c[4].Strings = append(c[1].Valid, n%5 > 0), append(c[4].Strings, string(key))
 	}
-	return batches, keys
+	return rows, keys
 }
 
 // Values must stay with their keys, and duplicate keys must keep their order, so that the last one can win.
 func TestSortInPieces(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for i, hashes := range []uint64{1, 3, 5000, 1 << 32} {
-		for k, sizes := range [][]int{{cachedRows + 1}, {10, cachedRows, 1}, {50, 70}} {
-			batches, keys := numberedRows(r, sizes, hashes, 1+(i+k)%2*4)
+		for k, size := range []int{cachedRows + 1, maxComparisonSort + 1, maxComparisonSort} {
+			rows, keys := numberedRows(r, size, hashes, 1+(i+k)%2*4)
 			last := map[string]int{}
 			for n, key := range keys {
 				last[string(key)] = n
 			}
-			rows := Partition(batches...)
+			rows = Partition(rows)
 			order := Sort(rows)
 			order.Dedupe(func(uint32) bool { return true })
 			if len(order.Rows) != len(last) {
-				t.Fatalf("%d hashes in %v rows: got %d keys, want %d", hashes, sizes, len(order.Rows), len(last))
+				t.Fatalf("%d hashes in %v rows: got %d keys, want %d", hashes, size, len(order.Rows), len(last))
 			}
 			for i, row := range order.Rows {
 				key, c := order.Key(i), rows.Cols
 				n := last[string(key)]
 				got := [...]any{order.Hashes[i], rows.Ops[row], c[0].Ints[row], c[1].Ints[row], c[1].IsNull(int(row)),
 					c[2].Floats[row], c[3].Bools[row], c[4].Strings[row]}
-				want := [...]any{hash32(key), Op(n % 3), int64(n), int64(7), n >= sizes[0] && n%5 == 0,
+				want := [...]any{hash32(key), Op(n % 3), int64(n), int64(7), n%5 == 0,
 					float64(n), n%2 == 0, string(key)}
 				if got != want || (i > 0 && bytes.Compare(order.Key(i-1), key) >= 0) {
-					t.Fatalf("%d hashes in %v rows: row %d is %#v, want %#v, in order", hashes, sizes, i, got, want)
+					t.Fatalf("%d hashes in %v rows: row %d is %#v, want %#v, in order", hashes, size, i, got, want)
 				}
 			}
 		}
@@ -130,10 +123,10 @@ func TestSortInPieces(t *testing.T) {
 }
 
 func TestSortManyRowsWithoutPartition(t *testing.T) {
-	batches, keys := numberedRows(rand.New(rand.NewPCG(1, 3)), []int{cachedRows + 1}, 1<<32, 3)
+	rows, keys := numberedRows(rand.New(rand.NewPCG(1, 3)), cachedRows+1, 1<<32, 3)
 	slices.SortFunc(keys, bytes.Compare)
-	for i, row := range Sort(batches[0]).Rows {
-		if got := batches[0].Key(int(row)); !bytes.Equal(got, keys[i]) {
+	for i, row := range Sort(rows).Rows {
+		if got := rows.Key(int(row)); !bytes.Equal(got, keys[i]) {
 			t.Fatalf("key %d is %x, want %x", i, got, keys[i])
 		}
 	}

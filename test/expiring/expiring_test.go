@@ -156,12 +156,12 @@ func (g *expiringRig) advance(name string, watermark base.Time) {
 		g.table.Expire(watermark)
 		return
 	}
-	last := map[string]base.Time{}
+	last, isOrdered := map[string]base.Time{}, g.table.IsResident()
 	err := g.table.Advance(watermark, func(slot, row uint32) error {
 		x := g.read(slot, row)
 		got = append(got, x)
 		scope := x.key
-		if g.keys.Complete() {
+		if isOrdered {
 			scope = ""
 		}
 		if x.at < last[scope] {

@@ -63,7 +63,7 @@ func (a *arrangement) Batch(_ int, b *batch.Batch, out operator.Collector) error
 		b.Release()
 		return nil
 	}
-	a.store()
+	a.store(b)
 	return out.Emit(b)
 }
 
@@ -71,10 +71,14 @@ func (a *arrangement) Batch(_ int, b *batch.Batch, out operator.Collector) error
 func (a *arrangement) prepare(e *encoder, b *batch.Batch) bool {
 	a.changeSet = changeSets.Get().(*changeSet)
 	e.encode(b, a.changeSet)
-	if len(a.changes) > 0 {
+	return len(a.changes) > 0
+}
+
+// findSlots sets a.slots, for a reader of the keys that the batch changes.
+func (a *arrangement) findSlots(b *batch.Batch) {
+	if a.slots = a.slots[:0]; len(a.changes) > 0 {
 		a.slots = a.keys.Slots(b.Hashes, b.Keys, a.indexes, a.slots)
 	}
-	return len(a.changes) > 0
 }
 
 func (a *arrangement) endBatch() {
@@ -83,15 +87,13 @@ func (a *arrangement) endBatch() {
 }
 
 // store applies the changes of the arrangement's own encoder.
-func (a *arrangement) store() {
-	for k, c := range a.changes {
-		a.rows.Add(a.slots[k], c.row, int64(c.sign))
-	}
-}
+func (a *arrangement) store(b *batch.Batch) { a.write(b, 1) }
 
 // unstore undoes store.
-func (a *arrangement) unstore() {
-	for k, c := range a.changes {
-		a.rows.Add(a.slots[k], c.row, -int64(c.sign))
+func (a *arrangement) unstore(b *batch.Batch) { a.write(b, -1) }
+
+func (a *arrangement) write(b *batch.Batch, sign int64) {
+	for _, c := range a.changes {
+		a.rows.Write(b.Hashes[c.index], b.Keys.At(int(c.index)), c.row, sign*int64(c.sign))
 	}
 }

@@ -67,6 +67,7 @@ func (j *deltaJoin) Batch(in int, b *batch.Batch, out operator.Collector) error 
 	defer j.list(b)
 	if in == 1 {
 		j.prepare(j.encoder, b)
+		j.findSlots(b)
 		for k, c := range j.changes {
 			kind := byte(pendingInsert)
 			if c.sign < 0 {
@@ -79,6 +80,7 @@ func (j *deltaJoin) Batch(in int, b *batch.Batch, out operator.Collector) error 
 	if !j.prepare(j.facts, b) {
 		return nil
 	}
+	j.findSlots(b)
 	j.prefetch(j.slots)
 	revised := b.Cols[j.revised].(*array.Boolean)
 	for k, c := range j.changes {
@@ -102,7 +104,7 @@ func (j *deltaJoin) Flush(out operator.Collector) error {
 		case pendingRetraction:
 			times = -times
 		}
-		j.rows.Add(slot, row, times)
+		j.rows.Write(key.hash, key.bytes, row, times)
 		return nil
 	})
 	if err != nil {

@@ -77,9 +77,9 @@ func (r *referrers) Batch(in int, b *batch.Batch, _ operator.Collector) error {
 		return nil
 	}
 	r.prepare(r.encoder, b)
-	for k, c := range r.changes {
-		if !r.hasNull(keyAt(b, c.index)) {
-			r.rows.Add(r.slots[k], c.row, int64(c.sign))
+	for _, c := range r.changes {
+		if key := keyAt(b, c.index); !r.hasNull(key) {
+			r.rows.Write(key.hash, key.bytes, c.row, int64(c.sign))
 		}
 	}
 	return nil
@@ -149,7 +149,7 @@ func (r *revise) Batch(in int, b *batch.Batch, out operator.Collector) error {
 		return nil
 	}
 	r.prepare(r.encoder, b)
-	r.store()
+	r.store(b)
 	for range b.N {
 		r.flags.AppendBool(0, false)
 	}
@@ -201,6 +201,7 @@ func newVisitor(n *operator.Node, lane operator.Lane, t *pb.Table, columns []str
 // visitLater schedules a visit to the keys that a batch changes.
 func (v *visitor) visitLater(e *encoder, b *batch.Batch) {
 	v.prepare(e, b)
+	v.findSlots(b)
 	for k, c := range v.changes {
 		v.add(c.index, v.slots[k], pendingVisit, nil)
 	}

@@ -56,7 +56,7 @@ func (j *sharedJoin) Batch(in int, b *batch.Batch, out operator.Collector) (err 
 	switch {
 	case !j.isSelfJoin():
 		j.slots = j.sides[1-in].keys.Slots(b.Hashes, b.Keys, j.sides[in].indexes, j.slots)
-		err = j.join(in, b, j.findFlips(in), out)
+		err = j.join(in, b, j.findFlips(in, b), out)
 	case in == 0: // it gets each batch on both inputs
 		err = j.joinSelf(b, out)
 	}
@@ -69,15 +69,15 @@ func (j *sharedJoin) Batch(in int, b *batch.Batch, out operator.Collector) (err 
 // joinSelf joins a batch as if it had reached the left side first, and then the right one.
 func (j *sharedJoin) joinSelf(b *batch.Batch, out operator.Collector) error {
 	a := j.sides[0]
-	j.slots = append(j.slots[:0], a.slots...)
-	left := j.findFlips(0)
-	a.unstore()
+	j.slots = a.keys.Slots(b.Hashes, b.Keys, a.indexes, j.slots)
+	left := j.findFlips(0, b)
+	a.unstore(b)
 	err := j.join(0, b, left, out)
-	a.store()
+	a.store(b)
 	if err != nil {
 		return err
 	}
-	return j.join(1, b, j.findFlips(1), out)
+	return j.join(1, b, j.findFlips(1, b), out)
 }
 
 // join emits the effect of the changes of a side. Of the stored rows, it reads only those of the other side.
@@ -108,12 +108,13 @@ func (j *sharedJoin) join(side int, b *batch.Batch, f flips, out operator.Collec
 type flips struct{ gained, lost []int }
 
 // findFlips returns the flips of the changes of a side, or none if the other side does not depend on them.
-func (j *sharedJoin) findFlips(side int) (f flips) {
+func (j *sharedJoin) findFlips(side int, b *batch.Batch) (f flips) {
 	decidesExistence := side == 1 && j.how == plan.SemiJoin
 	if !emitsUnmatched(j.how, 1-side) && !decidesExistence {
 		return f
 	}
 	changed := j.sides[side]
+	changed.findSlots(b)
 	changed.rows.Prefetch(changed.slots, nil)
 	for k, c := range changed.changes {
 		j.net[changed.slots[k]] += int64(c.sign)

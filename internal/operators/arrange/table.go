@@ -109,7 +109,7 @@ func (e *encoder) encode(b *batch.Batch, s *changeSet) {
 // eachRow calls visit for each distinct row of a key, until that fails. A row is valid only during the call.
 func eachRow(rows *objstate.Ordered, slot uint32, visit func(row []byte, copies int64) error) error {
 	for c := rows.First(slot); c.Valid(); c.Next() {
-		if err := visit(rows.Suffix(c.Row()), rows.Count(c.Row())); err != nil {
+		if err := visit(c.Suffix(), c.Count()); err != nil {
 			return err
 		}
 		c.Shed()
@@ -120,7 +120,7 @@ func eachRow(rows *objstate.Ordered, slot uint32, visit func(row []byte, copies 
 // hasMore reports whether a key has more than n rows. It reads at most n+1.
 func hasMore(rows *objstate.Ordered, slot uint32, n int64) bool {
 	for c := rows.First(slot); n >= 0 && c.Valid(); c.Next() {
-		n -= rows.Count(c.Row())
+		n -= c.Count()
 	}
 	return n < 0
 }

@@ -15,9 +15,13 @@ import (
 // blindWriter stores the last row of each key without reading the table, so it keeps only uncommitted
 // rows in memory. The first column of the table is 1, and the rows follow.
 type blindWriter struct {
-	table *objstate.WriteBuffer
+	table *objstate.Runs
 	rows  *rowstore.Rows
-	sel   []int32
+
+	// Scratch space.
+	all      operator.Selection
+	inserted []int32
+	written  []uint32
 }
 
 // blindRows returns the cheaper layout for rows that are only written. Columns of numbers have no
@@ -30,17 +34,21 @@ func blindRows(fields []arrow.Field) *rowstore.Rows {
 }
 
 func newBlindWriter(store *objstate.Store, rows *rowstore.Rows, spec objstate.Spec) *blindWriter {
-	return &blindWriter{table: store.WriteBuffer(spec), rows: rows}
+	return &blindWriter{table: store.Runs(spec), rows: rows}
 }
 
 // write applies the rows of b. Those with a negative sign delete their keys. Signs may be nil.
 func (w *blindWriter) write(b *batch.Batch, signs []int8) {
-	w.sel = operator.Selected(b, w.sel)
-	w.rows.Bind(b.Cols)
-	w.table.Write(b.Hashes, b.Keys, signs, w.sel, func(cols []objstate.Column, rows []int32, slots []uint32) {
-		for _, slot := range slots {
-			cols[0].Ints[slot] = 1
+	w.inserted, w.written = w.inserted[:0], w.written[:0]
+	for _, row := range w.all.Of(b) {
+		if operator.SignAt(signs, row) < 0 {
+			w.table.Delete(b.Hashes[row], b.Keys.At(int(row)))
+			continue
 		}
-		w.rows.Put(cols, rows, slots)
-	})
+		at := w.table.Put(b.Hashes[row], b.Keys.At(int(row)))
+		w.table.Cols[0].Ints[at] = 1
+		w.inserted, w.written = append(w.inserted, row), append(w.written, at)
+	}
+	w.rows.Bind(b.Cols)
+	w.rows.Put(w.table.Cols, w.inserted, w.written)
 }

@@ -15,9 +15,6 @@ type multiset struct {
 	slots  []uint32
 	sel    []int32
 	hashes []uint64
-	// changed, unless it is nil, is called when a row of the batch adds or removes a copy of an
-	// entry. Copies below zero do not count, so no call removes a copy that no call has added.
-	changed func(slot, entry uint32, row int32, sign int64)
 }
 
 // apply adds the changes of b.
@@ -37,11 +34,7 @@ func (m *multiset) apply(b *batch.Batch) {
 			entry = m.rows.Add(slot, row)
 		}
 		copies := &entries.Cols[m.rows.Copies].Ints[entry]
-		before, sign := *copies, int64(operator.SignAt(b.Signs, row))
-		*copies += sign
-		if m.changed != nil && max(before, *copies) > 0 {
-			m.changed(slot, entry, row, sign)
-		}
+		*copies += operator.SignAt(b.Signs, row)
 		entries.Touch(entry) // Remove may keep the entry
 		if *copies == 0 {
 			m.rows.Remove(slot, entry)

@@ -53,8 +53,8 @@ func normalizedColumns(n *plan.Node) []arrow.Field {
 	return []arrow.Field{operator.TimeColumn, invalidColumn, operator.CopiesColumn}
 }
 
-// warmRows is the number of keys whose state is read into the CPU cache together.
-const warmRows = 128
+// cachedRows is the number of rows that stay in the hash table at first. They fit into the CPU cache.
+const cachedRows = 1 << 13
 
 // truncateStep is the number of rows that a truncation retracts before it yields to checkpoints.
 const truncateStep = 4096
@@ -78,7 +78,7 @@ func newNormalize(n *operator.Node, lane operator.Lane) (*normalize, error) {
 	} else {
 		x.out = newEmittedRows(x.rows, n.Out)
 	}
-	x.keys.Values(x.rows.Spec(n.Spec.Name, own...))
+	x.keys.Rows(x.rows.Spec(n.Spec.Name, own...), cachedRows)
 	if x.spec.Versioned {
 		x.keys.Cols[normalizedVersion].UseArena() // saves an allocation for each change
 		x.versions = &versions{keys: x.keys, truncated: lane.Truncations}
@@ -92,15 +92,13 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	if b.Truncate != nil {
 		return x.truncate(b, out)
 	}
+	x.keys.Recycle()
 	ops := b.Cols[len(b.Cols)-1].(*array.String)
 	x.sel = operator.Selected(b, x.sel)
 	// Resolve all keys at once, so that evicted rows are loaded in one batched lookup.
 	x.slots = x.keys.Slots(b.Hashes, b.Keys, b.Sel, x.slots)
 	x.rows.Bind(b.Cols)
 	for k, row := range x.sel {
-		if k%warmRows == 0 {
-			x.keys.Warm(x.slots[k:min(k+warmRows, len(x.slots))])
-		}
 		slot, time := x.slots[k], int64(0)
 		op, gaps := changecodec.DecodeOp(ops.Value(int(row)))
 		if b.Times != nil {
@@ -272,6 +270,7 @@ func (x *normalize) truncate(b *batch.Batch, out operator.Collector) error {
 		b.Truncate <- false
 		return nil
 	}
+	x.keys.Recycle()
 	slots := x.scan.Next(truncateStep)
 	if len(slots) == 0 {
 		x.scan = nil

@@ -10,22 +10,19 @@ import (
 
 // replay turns the rows of a table into batches, for operator.Replayer.
 type replay struct {
-	inMemory, inSegment *rowstore.Rows
-	rows                *rowstore.ChangeBuilder
-	out                 operator.Collector
+	layout *rowstore.Rows
+	rows   *rowstore.ChangeBuilder
+	out    operator.Collector
 }
 
 func newReplay(rows *rowstore.Rows, t operator.RowType, out operator.Collector) *replay {
-	return &replay{rows, rows.Columnar(), rowstore.NewChangeBuilder(t), out}
+	return &replay{rows, rowstore.NewChangeBuilder(t), out}
 }
 
 // emit emits copies of a row, or retracts them if their number is negative. A copy with invalid values
 // gets a batch of its own.
 func (r *replay) emit(row objstate.Row, copies int64, invalid []connectors.Invalid) error {
-	layout, sign := r.inMemory, int8(1)
-	if row.InSegment {
-		layout = r.inSegment
-	}
+	sign := int8(1)
 	if copies < 0 {
 		copies, sign = -copies, -1
 	}
@@ -35,7 +32,7 @@ func (r *replay) emit(row objstate.Row, copies int64, invalid []connectors.Inval
 				return err
 			}
 		}
-		layout.AppendRow(r.rows.Builder, 0, row.Cols, row.Index)
+		r.layout.AppendRow(r.rows.Builder, 0, row.Cols, row.Index)
 		r.rows.AddMetadata(sign, 0, row.Hash, row.Key)
 		var err error
 		if invalid != nil {

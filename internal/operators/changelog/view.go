@@ -67,16 +67,14 @@ func (ViewKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, e
 		v.apply, v.slice = v.overwrite, v.writer.table.Slice
 		return v, nil
 	}
-	keys := lane.Store.Keys()
-	entries := keys.Entries(spec)
-	entries.Sparse()
-	m := &multiset{keys: keys, rows: rowstore.NewSet(rows, entries, -1, nil)}
-	if v.log != nil {
-		m.changed = func(slot, entry uint32, row int32, sign int64) {
-			v.logChange(keys.Hash(slot), keys.Key(slot), entries.Suffix(entry), row, sign)
-		}
+	if v.log == nil {
+		v.blind = lane.Store.Runs(spec)
+		v.apply, v.slice = v.addCopies, v.blind.Slice
+	} else {
+		v.keys = lane.Store.Keys()
+		v.counted = v.keys.Ordered(spec)
+		v.apply, v.slice = v.addAndLogCopies, v.counted.Slice
 	}
-	v.apply, v.slice = m.apply, keys.Slice
 	return v, nil
 }
 
@@ -91,16 +89,23 @@ func (ViewKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 // view is the operator of ViewKind. The first column of its table is the number of copies.
 type view struct {
 	operator.Forward
-	rows    *rowstore.Rows
-	writer  *blindWriter // nil for a multiset
+	rows *rowstore.Rows
+	// One of these three holds the rows. In the last two, the suffix of a row is its fingerprint.
+	writer  *blindWriter // one row for each key
+	blind   *objstate.Runs
+	counted *objstate.Ordered // a history needs the counts
+	keys    *objstate.Keys    // of counted
+
 	apply   func(*batch.Batch)
 	slice   func(lo, hi uint64, visit func(objstate.Row) error) (end uint64, err error)
 	out     operator.RowType
 	log     func(key, row []byte, copies int64) // nil without a history
 	encoder viewlog.RowEncoder
 
-	sel      []int32
-	key, row []byte
+	sel            []int32
+	slots, written []uint32
+	suffixes       rowkey.Column
+	key, row       []byte
 }
 
 // Batch implements Operator.
@@ -121,6 +126,49 @@ func (v *view) overwrite(b *batch.Batch) {
 	v.sel = operator.Selected(b, v.sel)
 	for _, row := range v.sel {
 		v.logChange(b.Hashes[row], b.Keys.At(int(row)), nil, row, int64(operator.SignAt(b.Signs, row)))
+	}
+}
+
+// bind sets v.sel to the rows of a batch, and v.suffixes to their fingerprints.
+func (v *view) bind(b *batch.Batch) {
+	v.sel = operator.Selected(b, v.sel)
+	v.rows.Bind(b.Cols)
+	s := &v.suffixes
+	s.Bytes, s.Offsets = s.Bytes[:0], append(s.Offsets[:0], 0)
+	for _, row := range v.sel {
+		s.Bytes = v.rows.AppendFingerprint(s.Bytes, row, 0)
+		s.Offsets = append(s.Offsets, int32(len(s.Bytes)))
+	}
+}
+
+// addCopies applies changes to a multiset. A count is negative while a retraction is ahead of its insert.
+func (v *view) addCopies(b *batch.Batch) {
+	v.bind(b)
+	v.written = v.written[:0]
+	for k, row := range v.sel {
+		at := v.blind.Add(b.Hashes[row], b.Keys.At(int(row)), v.suffixes.At(k), operator.SignAt(b.Signs, row))
+		v.written = append(v.written, at)
+	}
+	v.rows.Put(v.blind.Cols, v.sel, v.written)
+}
+
+// addAndLogCopies is addCopies for a view with a history. Copies below zero are not logged, so the log never
+// removes a copy that it has not added.
+func (v *view) addAndLogCopies(b *batch.Batch) {
+	v.bind(b)
+	v.slots = v.keys.Slots(b.Hashes, b.Keys, b.Sel, v.slots)
+	for from, to := range v.counted.Steps(v.slots, v.suffixes.At) {
+		for k := from; k < to; k++ {
+			row, sign := v.sel[k], operator.SignAt(b.Signs, v.sel[k])
+			entry, fresh := v.counted.Add(v.slots[k], v.suffixes.At(k), sign)
+			if fresh {
+				v.rows.PutRow(v.counted.Cols, row, entry)
+			}
+			if copies := v.counted.Count(entry); max(copies, copies-sign) > 0 {
+				v.logChange(b.Hashes[row], b.Keys.At(int(row)), v.suffixes.At(k), row, sign)
+			}
+		}
+		v.counted.Shed()
 	}
 }
 

@@ -10,9 +10,10 @@
 //
 // # State
 //
-// The table is an objstate.Ordered. Its suffix is the sort key of the whole row (see rowstore.Order.AppendKey),
-// which begins with the columns of the index. It has the columns of the view's table: the number of
-// copies, and the row. All writes are blind, so the operator holds only uncommitted changes.
+// The table has the layout of an objstate.Ordered. Its suffix is the sort key of the whole row (see
+// rowstore.Order.AppendKey), which begins with the columns of the index. It has the columns of the view's
+// table: the number of copies, and the row. All writes are blind, so the operator holds only uncommitted
+// changes.
 //
 // # Limits
 //

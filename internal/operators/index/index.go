@@ -52,10 +52,9 @@ func (Kind) Tables(n *operator.Node) ([]*pb.Table, error) {
 
 // Open implements operator.Kind.
 func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
-	keys, rows := lane.Store.Keys(), rowstore.NewPacked(storedFields(n), 1)
-	table := keys.Ordered(rows.Spec(n.Spec.Name, operator.CopiesColumn))
-	keys.WriteOnly()
-	return &index{keys: keys, table: table, rows: rows, order: rowstore.NewOrder(n.Spec.Index.By, rows, -1, false)}, nil
+	rows := rowstore.NewPacked(storedFields(n), 1)
+	table := lane.Store.Runs(rows.Spec(n.Spec.Name, operator.CopiesColumn))
+	return &index{table: table, rows: rows, order: rowstore.NewOrder(n.Spec.Index.By, rows, -1, false)}, nil
 }
 
 // View implements operator.Kind.
@@ -69,13 +68,12 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 // index is the operator of Kind.
 type index struct {
 	operator.Forward
-	keys  *objstate.Keys
-	table *objstate.Ordered
+	table *objstate.Runs
 	rows  *rowstore.Rows
 	order *rowstore.Order
 
 	sel      []int32
-	slots    []uint32
+	written  []uint32
 	suffixes rowkey.Column
 }
 
@@ -83,14 +81,13 @@ type index struct {
 func (x *index) Batch(_ int, b *batch.Batch, _ operator.Collector) error {
 	defer b.Release()
 	x.sel = operator.Selected(b, x.sel)
-	x.slots = x.keys.Slots(b.Hashes, b.Keys, b.Sel, x.slots)
 	x.rows.Bind(b.Cols)
 	x.order.EncodeKeys(b, x.sel, &x.suffixes)
+	x.written = x.written[:0]
 	for k, row := range x.sel {
-		at, fresh := x.table.Add(x.slots[k], x.suffixes.At(k), int64(operator.SignAt(b.Signs, row)))
-		if fresh {
-			x.rows.PutRow(x.table.Cols, row, at)
-		}
+		at := x.table.Add(b.Hashes[row], b.Keys.At(int(row)), x.suffixes.At(k), operator.SignAt(b.Signs, row))
+		x.written = append(x.written, at)
 	}
+	x.rows.Put(x.table.Cols, x.sel, x.written)
 	return nil
 }

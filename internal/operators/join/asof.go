@@ -149,10 +149,10 @@ func (a *asOf) Batch(in int, b *batch.Batch, out operator.Collector) error {
 		if in == 0 {
 			a.reached = max(a.reached, at-1)
 		}
-		rows, entries = append(rows, row), append(entries, to.table.AppendAt(slot, at))
+		rows, entries = append(rows, row), append(entries, to.table.WriteAt(b.Hashes[row], b.Keys.At(int(row)), at))
 	}
 	to.rows.Bind(cols)
-	to.rows.Put(to.table.Cols, rows, entries)
+	to.rows.Put(to.table.Written, rows, entries)
 	if late == nil {
 		return nil
 	}

@@ -49,7 +49,7 @@ func (j *currentJoin) Batch(in int, b *batch.Batch, out operator.Collector) erro
 		if j.timed { // the state has a column for the time only if both inputs have one
 			binary.BigEndian.PutUint64(suffix[16:], uint64(b.Times[row]))
 		}
-		e, _ := stream.ordered.Add(j.slots[k], suffix[:], 1)
+		e, _ := stream.add(b, row, j.slots[k], suffix[:], 1)
 		stream.newRows, stream.newEntries = append(stream.newRows, row), append(stream.newEntries, e)
 	}
 	stream.writeValues()

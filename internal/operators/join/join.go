@@ -46,6 +46,7 @@ type join struct {
 	ranges     [][]keyRange // by batch row, while a dynamicFilter flushes; see rangesOf
 	late       []int32
 	replaying  bool     // the batch is replayed from the log, so its late rows are already counted
+	isJoining  bool     // Batch is running
 	logs       bool     // new rows go to the log instead of the table
 	logged     []int32  // the rows for the log
 	serial     uint32   // number of the batch
@@ -53,9 +54,6 @@ type join struct {
 
 	rows, passed []int32 // scratch
 	stored       []uint32
-
-	prepared struct{ from, to int }    // the probes whose suffixes are in joinState.next
-	warm     [objstate.WarmRows]uint32 // scratch
 
 	sliceStart int64   // in a window join, the slice of the previous row
 	windowEnds []int64 // the windows of that slice
@@ -77,6 +75,8 @@ func newJoin(n *operator.Node, lane operator.Lane) (*join, error) {
 	for i, s := range j.state {
 		if n.Enabled.Has(operator.IndexLazily) && p.canLog(i) {
 			s.log = newBatchLog(s, j.watermark)
+			j.keys.AddSidecar(s.log)
+			lane.Store.BeforeFreeze(func() { j.promoteAll(s.log) })
 		}
 		if s.filter, err = newSideFilter(p, i, lane.Limit); err != nil {
 			return nil, err
@@ -96,10 +96,12 @@ func newJoin(n *operator.Node, lane operator.Lane) (*join, error) {
 func (j *join) Batch(in int, b *batch.Batch, out operator.Collector) error {
 	defer b.Release()
 	j.forget()
+	j.isJoining = true
+	defer func() { j.isJoining = false }()
 	mine, others := j.state[in].log, j.state[1-in].log
 	// Logged rows are invisible to the probe, so index any that this batch may match.
 	if others != nil {
-		others.promoteMatches(j.keys, b)
+		others.promoteMatches(b)
 	}
 	if err := j.process(in, b, out); err != nil {
 		return err
@@ -116,11 +118,22 @@ func (j *join) Batch(in int, b *batch.Batch, out operator.Collector) error {
 	return nil
 }
 
+// promoteAll empties a log for a snapshot. A spill in the middle of a batch need not have its rows, and
+// would disturb the batch.
+func (j *join) promoteAll(l *batchLog) {
+	if j.isJoining {
+		return
+	}
+	for _, x := range l.batches {
+		l.promote(x, x.rows)
+	}
+	l.drop(func(*loggedBatch) bool { return true })
+}
+
 // process joins one batch: it probes, emits, and inserts the rows or lists them in j.logged.
 func (j *join) process(in int, b *batch.Batch, out operator.Collector) error {
 	j.in, j.b, j.logged = in, b, j.logged[:0]
 	j.serial++
-	j.prepared.to = 0
 	if j.spec.Current {
 		return j.processCurrent(out)
 	}
@@ -128,14 +141,14 @@ func (j *join) process(in int, b *batch.Batch, out operator.Collector) error {
 		j.slots = j.keys.Find(b.Hashes, b.Keys, b.Sel, j.slots)
 		return j.probeOnly(out)
 	}
-	// Logged rows need no key slot, so only look the keys up. That is valid only while all keys are
-	// in memory.
-	if j.logs = j.state[in].log != nil && j.keys.Complete(); j.logs {
-		j.slots = j.keys.Find(b.Hashes, b.Keys, b.Sel, j.slots)
+	// The log cannot be paged out, so it takes rows only while memory is plentiful.
+	j.logs = j.state[in].log != nil && j.state[in].ordered.IsResident()
+	if j.logs {
+		j.slots = j.state[1-in].ordered.Find(b.Hashes, b.Keys, b.Sel, j.slots)
 	} else {
 		j.slots = j.keys.Slots(b.Hashes, b.Keys, b.Sel, j.slots)
-		j.prefetch()
 	}
+	j.prefetch()
 	if err := j.prepareProbes(out); err != nil {
 		return err
 	}
@@ -370,6 +383,11 @@ func (j *join) open(t joinTable, i int, n *operator.Node) (*joinState, error) {
 	default:
 		s.table = j.keys.Entries(spec)
 		s.cols = s.table.Cols
+	}
+	// The other sides read their own table while they store a batch.
+	s.isBlind = s.ordered != nil && !s.existenceOnly && !(s.retracts && s.degree >= 0)
+	if s.written = s.cols; s.isBlind {
+		s.written = s.ordered.Written
 	}
 	return s, nil
 }

@@ -6,9 +6,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
-	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
-	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
 // batchLog indexes short-lived rows lazily. Most rows of an interval join expire without a match,
@@ -20,25 +18,22 @@ import (
 // If the other side has a unique key, rows only wait for their one partner. They are then replayed
 // as probes after each batch of that side, and are rarely promoted.
 //
-// Snapshots write logged rows like entries, so the stored state is the same without a log.
+// A barrier promotes all rows, so the stored state is the same without a log.
 type batchLog struct {
 	s         *joinState
 	after     base.Time // see expiry.after
 	watermark base.Time
 	replays   bool // the other side has a unique key
 	batches   []*loggedBatch
-	slots     []uint32
 	rows      []int32
 }
 
 // loggedBatch is an input batch that the log retains.
 type loggedBatch struct {
 	*batch.Batch
-	rows    []int32   // not yet promoted; copy-on-write, because a snapshot may be reading it
-	last    base.Time // latest expiry time
-	scans   int       // probe rows that have scanned the batch, or the number of replays
-	number  uint64    // sequence number of row 0
-	written bool      // by a snapshot
+	rows  []int32   // not yet promoted
+	last  base.Time // latest expiry time
+	scans int       // probe rows that have scanned the batch, or the number of replays
 }
 
 const (
@@ -50,9 +45,7 @@ const (
 
 // newBatchLog returns an empty log for side s, for which joinPlan.canLog must hold.
 func newBatchLog(s *joinState, watermark base.Time) *batchLog {
-	l := &batchLog{s: s, after: s.expiry.after, watermark: watermark, replays: s.uniquePartner}
-	s.expires.AttachLog(l)
-	return l
+	return &batchLog{s: s, after: s.expiry.after, watermark: watermark, replays: s.uniquePartner}
 }
 
 // until returns a row's expiry time.
@@ -71,7 +64,7 @@ func (l *batchLog) add(b *batch.Batch, rows []int32) {
 		d = batch.Compact(d) // frees the memory of the other rows
 		d.Sel = operator.Iota(d.N)
 	}
-	x := &loggedBatch{Batch: d, rows: d.Sel, last: base.NoTime, number: l.s.expires.Reserve(d.N)}
+	x := &loggedBatch{Batch: d, rows: d.Sel, last: base.NoTime}
 	for _, r := range x.rows {
 		x.last = max(x.last, l.until(x, r))
 	}
@@ -79,18 +72,17 @@ func (l *batchLog) add(b *batch.Batch, rows []int32) {
 }
 
 // promoteMatches promotes the logged rows that a probe batch may match.
-func (l *batchLog) promoteMatches(keys *objstate.Keys, b *batch.Batch) {
+func (l *batchLog) promoteMatches(b *batch.Batch) {
 	n := b.Len()
 	for _, x := range l.batches {
-		// A replay cannot delete rows that a snapshot has written, nor find evicted keys.
 		if l.replays {
-			if x.scans++; x.scans > maxReplays || x.written || !keys.Complete() {
-				l.promote(keys, x, x.rows)
+			if x.scans++; x.scans > maxReplays {
+				l.promote(x, x.rows)
 			}
 			continue
 		}
 		if x.scans += n; x.scans > maxScans {
-			l.promote(keys, x, x.rows)
+			l.promote(x, x.rows)
 			continue
 		}
 		// Compare only hashes: a collision merely promotes a row early.
@@ -108,7 +100,7 @@ func (l *batchLog) promoteMatches(keys *objstate.Keys, b *batch.Batch) {
 		}
 		if len(l.rows) > 0 {
 			slices.Sort(l.rows)
-			l.promote(keys, x, slices.Compact(l.rows))
+			l.promote(x, slices.Compact(l.rows))
 		}
 	}
 	l.drop(func(x *loggedBatch) bool { return len(x.rows) == 0 })
@@ -121,22 +113,14 @@ func (l *batchLog) live(x *loggedBatch, watermark base.Time) []int32 {
 	})
 }
 
-// promote moves rows from the log to the table. A row that a snapshot has written keeps its
-// sequence number, so that it is not stored twice.
-func (l *batchLog) promote(keys *objstate.Keys, x *loggedBatch, rows []int32) {
+// promote moves rows from the log to the table.
+func (l *batchLog) promote(x *loggedBatch, rows []int32) {
 	s := l.s
-	l.slots = keys.Slots(x.Hashes, x.Keys, rows, l.slots)
-	for k, r := range rows {
-		var e uint32
-		switch at := l.until(x, r); {
-		case at <= objstate.ExpiredAt(l.watermark, 0):
-			continue
-		case x.written:
-			e = s.expires.Adopt(l.slots[k], at, x.number+uint64(r))
-		default:
-			e = s.expires.AppendAt(l.slots[k], at)
+	for _, r := range rows {
+		if at := l.until(x, r); at > objstate.ExpiredAt(l.watermark, 0) {
+			e := s.expires.WriteAt(x.Hashes[r], x.Keys.At(int(r)), at)
+			s.newRows, s.newEntries = append(s.newRows, r), append(s.newEntries, e)
 		}
-		s.newRows, s.newEntries = append(s.newRows, r), append(s.newEntries, e)
 	}
 	s.bind(x.Batch)
 	s.writeValues()
@@ -167,47 +151,13 @@ func (l *batchLog) drop(done func(*loggedBatch) bool) {
 	})
 }
 
-// Drop implements objstate.ExternalLog.
-func (l *batchLog) Drop() { l.drop(func(*loggedBatch) bool { return true }) }
+// Forget implements objstate.Sidecar. Logged rows have no slots.
+func (*batchLog) Forget(uint32) {}
 
-// Bytes implements objstate.ExternalLog. It includes the memory that promoting all rows would take.
+// Bytes implements objstate.Sidecar. It includes the memory that promoting all rows would take.
 func (l *batchLog) Bytes() (n int64) {
 	for _, x := range l.batches {
 		n += x.Bytes() + int64(len(x.Keys.Bytes)) + 128*int64(len(x.rows))
 	}
 	return n
-}
-
-// Freeze implements objstate.ExternalLog. It returns the rows that no snapshot has written yet.
-func (l *batchLog) Freeze() (out []func() objstate.ExternalRows) {
-	for _, x := range l.batches {
-		if x.written {
-			continue
-		}
-		x.written = true
-		x.Retain()
-		b, watermark := *x, l.watermark
-		out = append(out, func() objstate.ExternalRows { return l.toColumns(&b, watermark) })
-	}
-	return out
-}
-
-// toColumns converts a logged batch to state columns. The caller releases the result. It runs
-// concurrently with the lane, so it must not read mutable fields.
-func (l *batchLog) toColumns(b *loggedBatch, watermark base.Time) objstate.ExternalRows {
-	rows := l.live(b, watermark)
-	layout := rowstore.NewColumnar(l.s.rows.Fields, l.s.rows.First)
-	saved := rowstore.NewBuffer(append(segment.Schema{countField()}, layout.Schema()...))
-	saved.Extend(len(rows))
-	layout.Bind(l.s.columnsOf(b.Batch))
-	out := objstate.ExternalRows{Hashes: b.Hashes, Keys: b.Keys, Rows: rows, Number: b.number, Cols: saved.Cols,
-		Release: b.Release}
-	slots := make([]uint32, len(rows))
-	for i, r := range rows {
-		slots[i] = uint32(i)
-		saved.Cols[0].Ints[i] = 1
-		out.Times = append(out.Times, l.until(b, r))
-	}
-	layout.Put(saved.Cols, rows, slots)
-	return out
 }

@@ -36,6 +36,7 @@ func (j *join) notePresence() {
 func (j *join) emitPresenceChanges(out operator.Collector) error {
 	me, other := j.state[j.in], j.state[1-j.in]
 	changed, slots := j.presence[:0], j.stored[:0]
+	me.prefetchFirst(j.slots)
 	for _, k := range j.presence {
 		if me.hasRows(k.slot) != k.had {
 			changed, slots = append(changed, k), append(slots, k.slot)

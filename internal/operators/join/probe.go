@@ -19,8 +19,8 @@ func (j *join) probe(out operator.Collector) error {
 		return j.probeByTime(out)
 	}
 	for v := range j.probes {
-		if v%objstate.WarmRows == 0 && other.ordered.IsLarge() {
-			j.warmProbes(j.groupAt(v))
+		if err := j.shedBetweenProbes(out); err != nil {
+			return err
 		}
 		switch x := &j.probes[v]; {
 		case x.null || x.slot == objstate.NoSlot:
@@ -77,10 +77,10 @@ func (j *join) probeOrdered(v int, r keyRange, out operator.Collector) error {
 	x, other := &j.probes[v], j.state[1-j.in]
 	table := other.ordered
 	for c := table.Seek(x.slot, []byte(r.lo)); c.Valid(); c.Next() {
-		e := c.Row()
-		if r.hi != "" && !r.contains(table.Suffix(e)) {
+		if r.hi != "" && !r.contains(c.Suffix()) {
 			break
 		}
+		e := c.Row()
 		x.keyFound = true
 		if !j.bounded || j.inInterval(x, e) {
 			if err := j.pairWithCopies(v, e, out); err != nil {
@@ -113,12 +113,6 @@ func (j *join) pairWithCopies(v int, e uint32, out operator.Collector) error {
 // probeByTime is probe for a build side whose rows expire. They are sorted by their expiry time, so each
 // probe row reads only the range that it can match.
 func (j *join) probeByTime(out operator.Collector) error {
-	if j.keys.Complete() {
-		if err := j.probeTimes(0, len(j.probes), out); err != nil {
-			return err
-		}
-		return j.emitMatches(out)
-	}
 	me, table := j.state[j.in], j.state[1-j.in].expires
 	slots := make([]uint32, len(j.probes))
 	for v := range j.probes {
@@ -135,14 +129,23 @@ func (j *join) probeByTime(out operator.Collector) error {
 		if err := j.probeTimes(from, to, out); err != nil {
 			return err
 		}
-		if table.Overflows() {
-			if err := j.emitMatches(out); err != nil {
-				return err
-			}
-			table.Shed()
+		if err := j.shedBetweenProbes(out); err != nil {
+			return err
 		}
 	}
 	return j.emitMatches(out)
+}
+
+// shedBetweenProbes frees memory if the probes have read many build entries. The candidates refer to them,
+// so it emits these first.
+func (j *join) shedBetweenProbes(out operator.Collector) error {
+	table := j.state[1-j.in].ordered
+	if !table.Overflows() {
+		return nil
+	}
+	err := j.emitMatches(out)
+	table.Shed()
+	return err
 }
 
 // probeTimes collects the candidates of the probes [from, to).
@@ -153,8 +156,8 @@ func (j *join) probeTimes(from, to int, out operator.Collector) error {
 		if x.null || x.slot == objstate.NoSlot {
 			continue
 		}
-		// Most keys have at most one row. Without a cursor, the cache misses of several probes overlap.
-		if e, at, ok := other.expires.Sole(x.slot); ok && !other.retracts {
+		// Most keys have at most one row, which needs no cursor.
+		if e, at, ok := other.expires.Sole(x.slot); ok {
 			if e == objstate.NoSlot {
 				continue
 			}
@@ -349,6 +352,7 @@ func (j *join) updateDegree(s *joinState, p pair) {
 // that may still match into their own table.
 func (j *join) emitAndStore(out operator.Collector) error {
 	me, other := j.state[j.in], j.state[1-j.in]
+	j.prefetchRetracted(me)
 	for v := range j.probes {
 		x := &j.probes[v]
 		sign := j.sign(x.row)
@@ -367,7 +371,7 @@ func (j *join) emitAndStore(out operator.Collector) error {
 			me.existenceOnly && j.hasOne(me, x):
 		case x.filtered:
 			if me.unique {
-				me.insertMarker(x)
+				me.insertMarker(j.b, x)
 			}
 		case j.logs:
 			j.logged = append(j.logged, x.row)
@@ -472,15 +476,12 @@ func (j *join) prefetchRanges() {
 
 // processCurrent takes the place of process.
 func (j *join) processCurrent(out operator.Collector) error {
-	if j.in == 0 && j.keys.Complete() { // a key that the table lacks needs no slot
-		j.slots = j.keys.Find(j.b.Hashes, j.b.Keys, j.b.Sel, j.slots)
-		return j.probeOnly(out)
-	}
-	j.slots = j.keys.Slots(j.b.Hashes, j.b.Keys, j.b.Sel, j.slots)
 	if j.in == 0 {
+		j.slots = j.state[1].ordered.Find(j.b.Hashes, j.b.Keys, j.b.Sel, j.slots)
 		j.prefetch()
 		return j.probeOnly(out)
 	}
+	j.slots = j.keys.Slots(j.b.Hashes, j.b.Keys, j.b.Sel, j.slots)
 	if err := j.prepareProbes(out); err != nil {
 		return err
 	}

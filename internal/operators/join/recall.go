@@ -116,7 +116,7 @@ func (r *recall) insert(slot uint32, b *batch.Batch, row int32, out operator.Col
 	var suffix [insertIDSize + 8]byte
 	binary.BigEndian.PutUint64(suffix[:], uint64(batch.Int64s(b.Cols[r.time])[row]))
 	binary.BigEndian.PutUint64(suffix[8:], uint64(batch.Int64s(b.Cols[r.position])[row]))
-	binary.BigEndian.PutUint64(suffix[insertIDSize:], r.table.Reserve(1))
+	binary.BigEndian.PutUint64(suffix[insertIDSize:], r.table.NextSerial())
 	e, _ := r.table.Add(slot, suffix[:], 1)
 	r.rows.PutRow(r.table.Cols, row, e)
 	return r.emit(slot, e, 1, out)

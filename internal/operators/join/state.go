@@ -1,12 +1,12 @@
 package join
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
@@ -17,6 +17,10 @@ type joinState struct {
 	*joinSide
 	rows *rowstore.Rows
 	cols []objstate.Column // indexed by entry
+
+	// If isBlind is set, rows are stored with objstate.Ordered.Write. Either way, written has their columns.
+	isBlind bool
+	written []objstate.Column
 
 	// Exactly one of ordered and table is set; see joinSide.isOrdered.
 	ordered *objstate.Ordered
@@ -34,7 +38,6 @@ type joinState struct {
 	sortKeys   *sortKeys      // nil unless a dynamicFilter sorts this side
 	newRows    []int32        // batch rows whose values are not written yet
 	newEntries []uint32       // their entries
-	next       rowkey.Column  // suffixes of the probes that are stored next
 	suffixes   [2][]byte      // scratch
 }
 
@@ -130,17 +133,36 @@ func (s *joinState) appendFingerprint(dst []byte, b *batch.Batch, row int32) []b
 
 // writeValues copies the values of the new entries, column by column.
 func (s *joinState) writeValues() {
-	s.rows.Put(s.cols, s.newRows, s.newEntries)
+	s.rows.Put(s.written, s.newRows, s.newEntries)
 	s.newRows, s.newEntries = s.newRows[:0], s.newEntries[:0]
 }
 
-// insertMarker records that the only row of a key was filtered.
-func (s *joinState) insertMarker(x *probeRow) {
-	if s.expires != nil {
-		s.ordered.Add(x.slot, s.expires.Start(x.at), 1)
-	} else {
-		s.ordered.Add(x.slot, nil, 1)
+// add adds copies of a row to an ordered side, under the key of a row of b. It returns the index of the row in
+// s.written, and whether the values must be written there. The slot is needed unless the side isBlind.
+func (s *joinState) add(b *batch.Batch, row int32, slot uint32, suffix []byte, copies int64) (e uint32, fresh bool) {
+	if s.isBlind {
+		return s.ordered.Write(b.Hashes[row], b.Keys.At(int(row)), suffix, copies), true
 	}
+	return s.ordered.Add(slot, suffix, copies)
+}
+
+// serialSuffix returns the suffix for a row that no retraction will look for. It is valid until the next call.
+func (s *joinState) serialSuffix(at base.Time) []byte {
+	suffix := s.suffixes[0][:0]
+	if s.expires != nil {
+		suffix = objstate.AppendTime(suffix, at)
+	}
+	s.suffixes[0] = binary.BigEndian.AppendUint64(suffix, s.ordered.NextSerial())
+	return s.suffixes[0]
+}
+
+// insertMarker records that the only row of a key was filtered.
+func (s *joinState) insertMarker(b *batch.Batch, x *probeRow) {
+	var suffix []byte
+	if s.expires != nil {
+		suffix = s.expires.Start(x.at)
+	}
+	s.add(b, x.row, x.slot, suffix, 1)
 }
 
 // isMarker reports whether a key suffix belongs to a marker, which has no sequence number.

@@ -6,74 +6,61 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// prepareStores computes the suffixes of some probes, and warms the places at which they will be
-// stored. There are at most objstate.WarmRows.
-//
-// Appending rows unsorted would be faster at first, but the first changes would pay for the sort,
-// and a checkpoint would have to find the duplicates.
-func (j *join) prepareStores(me *joinState, probes []probeRow) {
-	next, slots := &me.next, j.warm[:0]
-	next.Bytes, next.Offsets = next.Bytes[:0], append(next.Offsets[:0], 0)
-	for v := range probes {
-		x := &probes[v]
-		if me.sortKeys != nil {
-			next.Bytes = me.sortKeys.append(next.Bytes, x.row)
-		}
-		next.Bytes = me.appendFingerprint(next.Bytes, j.b, x.row)
-		next.Offsets, slots = append(next.Offsets, int32(len(next.Bytes))), append(slots, x.slot)
+// suffixOf returns the suffix under which a probe row is stored, if that is not a serial number. It is
+// valid until the next call.
+func (j *join) suffixOf(me *joinState, x *probeRow) []byte {
+	suffix := me.suffixes[0][:0]
+	switch {
+	case me.expires != nil:
+		suffix = objstate.AppendTime(suffix, x.at)
+	case me.sortKeys != nil:
+		suffix = me.sortKeys.append(suffix, x.row)
 	}
-	if me.ordered.IsLarge() {
-		me.ordered.WarmWrites(slots, *next)
-	}
+	me.suffixes[0] = me.appendFingerprint(suffix, j.b, x.row)
+	return me.suffixes[0]
 }
 
-// warmProbes warms the build entries of some probes. There are at most objstate.WarmRows.
-func (j *join) warmProbes(probes []probeRow) {
-	slots := j.warm[:0]
-	for v := range probes {
-		if slot := probes[v].slot; slot != objstate.NoSlot {
-			slots = append(slots, slot)
+// prefetchRetracted loads the rows that store will read.
+func (j *join) prefetchRetracted(me *joinState) {
+	if me.degree < 0 || !me.retracts || j.b.Signs == nil {
+		return
+	}
+	var slots []uint32
+	var probes []*probeRow
+	for v := range j.probes {
+		if x := &j.probes[v]; j.sign(x.row) < 0 {
+			slots, probes = append(slots, x.slot), append(probes, x)
 		}
 	}
-	j.state[1-j.in].ordered.WarmReads(slots)
+	me.ordered.Prefetch(slots, func(i int) []byte { return j.suffixOf(me, probes[i]) })
 }
 
-// groupAt returns the probes from v on that are warmed together.
-func (j *join) groupAt(v int) []probeRow { return j.probes[v:min(len(j.probes), v+objstate.WarmRows)] }
-
-// store adds probe v to its table, or retracts it. Neither reads the table. The row's values are
-// written later, by writeValues.
+// store adds probe v to its table, or retracts it. Only the retraction of a row with a degree reads the
+// table. The row's values are written later, by writeValues.
 func (j *join) store(me *joinState, v int) {
 	x := &j.probes[v]
 	var e uint32
 	fresh := true
 	switch {
-	case me.expires != nil && me.retracts:
-		me.suffixes[0] = me.appendFingerprint(objstate.AppendTime(me.suffixes[0][:0], x.at), j.b, x.row)
-		e, fresh = me.ordered.Add(x.slot, me.suffixes[0], int64(j.sign(x.row)))
-	case me.expires != nil:
-		e = me.expires.AppendAt(x.slot, x.at)
 	case me.ordered == nil:
 		e = me.table.Add(x.slot)
 	case me.retracts || me.sortKeys != nil:
-		if v >= j.prepared.to {
-			group := j.groupAt(v)
-			j.prepareStores(me, group)
-			j.prepared.from, j.prepared.to = v, v+len(group)
+		e, fresh = me.add(j.b, x.row, x.slot, j.suffixOf(me, x), int64(j.sign(x.row)))
+		if me.degree >= 0 && j.sign(x.row) < 0 { // if the row returns, it may have another degree
+			me.ordered.Touch(e)
 		}
-		e, fresh = me.ordered.Add(x.slot, me.next.At(v-j.prepared.from), int64(j.sign(x.row)))
 	default:
-		e = me.ordered.Append(x.slot)
+		e, _ = me.add(j.b, x.row, x.slot, me.serialSuffix(x.at), 1)
 	}
 	// Cursors skip an entry without copies, so its degree may be outdated even if it is not fresh.
 	if me.degree >= 0 {
-		me.cols[me.degree].Ints[e] = int64(x.degree)
+		me.written[me.degree].Ints[e] = int64(x.degree)
 	}
 	if !fresh {
 		return
 	}
 	if me.time >= 0 {
-		me.cols[me.time].Ints[e] = j.b.Times[x.row]
+		me.written[me.time].Ints[e] = j.b.Times[x.row]
 	}
 	me.newRows, me.newEntries = append(me.newRows, x.row), append(me.newEntries, e)
 }

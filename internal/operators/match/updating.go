@@ -248,7 +248,7 @@ func (u *updating) settle(r *revision) {
 	if r.now.watermark != base.EndOfTime {
 		was, now := u.pending(r.was), u.pending(r.now)
 		if r.grew {
-			mark, _ := u.marks.Add(r.slot, r.at, 1)
+			mark := u.marks.Put(r.slot, r.at)
 			u.marks.Cols[markPending].Ints[mark] = int64(now)
 			if u.numbered {
 				u.marks.Cols[markMatches].Ints[mark] = r.now.accepted

@@ -266,8 +266,7 @@ func (m *marks) insert(slot uint32, r *reader, out operator.Collector) error {
 	if err := m.summarize(out); err != nil {
 		return err
 	}
-	mark, _ := m.Add(slot, m.suffixOf(r.point()), 1)
-	m.store(mark)
+	m.store(m.Put(slot, m.suffixOf(r.point())))
 	return nil
 }
 

@@ -2,7 +2,7 @@
 //
 // Top-N is incremental maintenance of a top-k view, like Flink's rank operators and RisingWave's
 // TopN executors. For a changelog, it stores all rows in order, and reads only the first N of a
-// key. A change beyond them reads nothing, and a key may be larger than memory. With ties, so may its
+// key. A change beyond them reads no more than that, and a key may be larger than memory. With ties, so may its
 // result.
 //
 // # State
@@ -24,9 +24,9 @@
 //
 //   - Rows are totally ordered (see rowstore.Order), so a result does not depend on arrival order.
 //     The exceptions are late rows, and deduplication without event times.
-//   - Changes are mini-batched. An operator records a key's result before its first change, and
-//     emits the net difference by the next barrier. Emitted results therefore need no
-//     checkpointing.
+//   - Changes are mini-batched. An operator records a key's result before its first change, or
+//     holds the changes back, and emits the net difference by the next barrier. Emitted results
+//     therefore need no checkpointing.
 //   - Within one flush, the retractions of a key precede its inserts.
 //
 // # Rationale

@@ -34,14 +34,14 @@ func (t *top) Replay(lo, hi uint64, out operator.Collector) (end uint64, err err
 
 // Replay implements operator.Replayer.
 func (t *updatingTop) Replay(lo, hi uint64, out operator.Collector) (end uint64, err error) {
-	return t.replay(t.keys, t.rows, lo, hi, out, func(slots []uint32, out operator.Collector) error {
+	return operator.ReplayKeys(t.keys, t.rows, lo, hi, out, func(slots []uint32, out operator.Collector) error {
 		for from, to := range t.rows.Steps(slots, nil) {
 			if err := t.emitResults(slots[from:to], t.result, out); err != nil {
 				return err
 			}
 			t.rows.Shed()
 		}
-		return nil
+		return t.changes.Flush(out)
 	})
 }
 

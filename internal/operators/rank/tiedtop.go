@@ -38,8 +38,9 @@ type tiedTop struct {
 
 // tiedKey is derived per-key state.
 type tiedKey struct {
-	updatingKey
-	changed uint32 // 1 + the first entry in the list of deltas, or 0
+	threshold uint64 // if the key is marked as cached, rows with a greater prefix are outside its result
+	round     uint32 // round of the last change to its result
+	changed   uint32 // 1 + the first entry in the list of deltas, or 0
 }
 
 // rowDelta is the change in the copies of an entry since its key was emitted. A listed entry is held in

@@ -360,7 +360,7 @@ func TestTopRefusesUnknownRetraction(t *testing.T) {
 	op := newUpdatingTop(n, operator.Lane{Store: optest.NewDisk(t, n.Key).Resume()})
 	b := f.Batch([]optest.Row{{Vals: []any{int64(0), int64(1), 0.0, "s"}}}, nil)
 	b.Signs = []int8{-1}
-	if err := op.Batch(0, b, &optest.Discard{}); !errors.Is(err, rowstore.ErrNotInserted) {
+	if err := errors.Join(op.Batch(0, b, &optest.Discard{}), op.Flush(&optest.Discard{})); !errors.Is(err, rowstore.ErrNotInserted) {
 		t.Errorf("got %v, want %v", err, rowstore.ErrNotInserted)
 	}
 }

@@ -1,139 +1,197 @@
 package rank
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/objstate"
 )
 
 // updatingTop is the top-N of a changelog, without ties. A retraction may promote any row, so it stores
 // them all, in order. The result of a key is its first rows.
 //
-// Every change is a blind write. Only if it may reach the result are the first rows read: before
-// the key's first such change, and again when the difference is emitted.
+// Changes are buffered and sorted. For each changed key, the operator then reads the first stored rows, which
+// are the old result, and merges them with the changes to get the new one.
 //
 // An unordered list would have to be loaded and scanned to find the successor of a retracted row.
 // The price of blind writes is that a retraction of a row that was never inserted may go unnoticed.
 type updatingTop struct {
 	operator.Forward
 	ranking
-	miniBatch[*updatingRound]
-	rows  *rowstore.Sorted
-	state []updatingKey // by key slot
+	store   *objstate.Store
+	rows    *rowstore.Sorted
+	pending *objstate.Changes
+	most    int // the number of pending changes at which they are applied
+	// thresholds is indexed by key slot. If a key is marked as cached, the rows with a greater prefix are outside
+	// its result.
+	thresholds []uint64
 
 	// Scratch space.
-	all     operator.Selection
-	slots   []uint32
-	entries []uint32
-	causes  []int // by key that has joined the round: the row of the batch that made it
+	all                 operator.Selection
+	written, slots, old []uint32
+	reaching            []*objstate.KeyChanges
 }
 
-// updatingKey is derived per-key state.
-type updatingKey struct {
-	threshold uint64 // if the key is marked as cached, rows with a greater prefix are outside its result
-	round     uint32 // round of the last change to its result
-}
-
-// updatingRound is the changed keys of a round.
-type updatingRound struct {
-	oldResults
-	held []uint32 // the old results, and at least one row of each key, which keeps its slot
-}
+const (
+	// Applying maxPendingChanges takes some ten milliseconds, by which it may delay a checkpoint.
+	maxPendingChanges = 1 << 17
+	// Reading a result of up to shortResult rows is cheaper than remembering its threshold.
+	shortResult = 16
+)
 
 func newUpdatingTop(n *operator.Node, lane operator.Lane) *updatingTop {
 	spec, keys := n.Spec.Top, lane.Store.Keys()
-	t := &updatingTop{rows: rowstore.NewSorted(keys, n.Spec.Name, SortedOrder(spec, n.In[0]))}
-	t.init(n, func() *updatingRound { return &updatingRound{} }, t.emitRound)
-	t.ranking = newRanking(spec, keys, t.rows.Cols, t.rows.Order, t.out)
+	t := &updatingTop{store: lane.Store, rows: rowstore.NewSorted(keys, n.Spec.Name, SortedOrder(spec, n.In[0]))}
+	t.pending, t.most = t.rows.Changes(), maxPendingChanges
+	t.ranking = newRanking(spec, keys, t.rows.Cols, t.rows.Order, rowstore.NewChangeBuilder(n.Out))
 	return t
 }
 
 // Batch implements Operator.
-func (t *updatingTop) Batch(_ int, b *batch.Batch, out operator.Collector) (err error) {
+func (t *updatingTop) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	defer b.Release()
-	rows := t.all.Of(b)
-	t.slots = t.keys.Slots(b.Hashes, b.Keys, b.Sel, t.slots)
-	t.rows.Bind(b, rows)
-
-	// The old results must be read before the batch changes them.
-	r, number := t.pending.Current()
-	known := len(r.changed)
-	t.causes = t.causes[:0]
-	for k, slot := range t.slots {
-		if n := int(slot) + 1; n > len(t.state) {
-			t.state = operator.Resized(t.state, n+n/2)
-		}
-		key := &t.state[slot]
-		outside := t.keys.Cached(slot) && prefix(t.rows.Keys.At(k), 0) > key.threshold
-		if !outside && t.pending.NeedsEntry(key.round) {
-			key.round = number
-			r.changed, t.causes = append(r.changed, slot), append(t.causes, k)
-		}
+	t.rows.Bind(b, t.all.Of(b))
+	t.written = t.rows.Stage(t.pending, b, t.written)
+	if int64(t.pending.Len()) < min(int64(t.most), t.store.RowBudget()) {
+		return nil
 	}
-	for from, to := range t.rows.Steps(r.changed[known:], nil) {
-		for _, slot := range r.changed[known+from : known+to] {
-			t.recordOld(r, slot)
-		}
-		t.rows.Shed()
-	}
+	return t.Flush(out)
+}
 
-	if t.entries, err = t.rows.Apply(t.slots, t.entries); err != nil {
+// Flush implements Flusher.
+func (t *updatingTop) Flush(out operator.Collector) error {
+	err := t.pending.Apply(func(keys []objstate.KeyChanges) error { return t.emitKeys(keys, out) })
+	if err != nil {
 		return err
 	}
-	for i, k := range t.causes {
-		if len(r.of(known+i)) == 0 {
-			t.hold(r, t.entries[k])
+	return t.changes.Flush(out)
+}
+
+// FlushEarly implements EarlyFlusher.
+func (t *updatingTop) FlushEarly(out operator.Collector) error { return t.Flush(out) }
+
+// FlushSome implements Flusher. The barrier itself applies a few changes soon enough.
+func (t *updatingTop) FlushSome(out operator.Collector) (more bool, err error) {
+	if t.pending.Len() < t.most/8 {
+		return false, nil
+	}
+	return false, t.Flush(out)
+}
+
+// SetRoundSize sets the number of changes that are applied together. Tests use small rounds.
+func (t *updatingTop) SetRoundSize(changes int) { t.most = changes }
+
+// emitKeys emits the differences that some changes make to the results of their keys.
+func (t *updatingTop) emitKeys(keys []objstate.KeyChanges, out operator.Collector) error {
+	t.reaching, t.slots = t.reaching[:0], t.slots[:0]
+	for i := range keys {
+		k := &keys[i]
+		if first, _ := k.At(0); !t.keys.Cached(k.Slot) || prefix(first, 0) <= t.thresholds[k.Slot] {
+			t.reaching, t.slots = append(t.reaching, k), append(t.slots, k.Slot)
 		}
 	}
-	return t.endBatch(len(r.changed), out)
-}
-
-// recordOld saves the result of a key, and keeps its rows in memory until the round is emitted.
-func (t *updatingTop) recordOld(r *updatingRound, slot uint32) {
-	from := len(r.old)
-	r.old = t.result(slot, r.old)
-	r.ends = append(r.ends, len(r.old))
-	for i := from; i < len(r.old); i++ {
-		if i == from || r.old[i] != r.old[i-1] {
-			t.hold(r, r.old[i])
+	defer clear(t.reaching)
+	for from, to := range t.rows.Steps(t.slots, nil) {
+		for _, k := range t.reaching[from:to] {
+			if err := t.compare(k); err != nil {
+				return err
+			}
+			if len(t.minus.entries)+len(t.plus.entries) < flushRows && !t.rows.Overflows() {
+				continue
+			}
+			if err := t.emit(out); err != nil {
+				return err
+			}
+			t.rows.Shed()
 		}
 	}
+	return t.emit(out)
 }
 
-func (t *updatingTop) hold(r *updatingRound, entry uint32) {
-	t.rows.Hold(entry)
-	r.held = append(r.held, entry)
-}
-
-// result appends the entries of a key's result to dst in order, once per copy.
-func (t *updatingTop) result(slot uint32, dst []uint32) []uint32 {
-	missing := int64(t.n)
-	for c := t.rows.First(slot); c.Valid(); c.Next() {
-		copies := min(t.rows.Count(c.Row()), missing)
-		for range copies {
-			dst = append(dst, c.Row())
-		}
-		missing -= copies
-		if missing == 0 { // the next row might have to be read from a segment
+// compare queues the difference between the old and the new result of a key.
+func (t *updatingTop) compare(k *objstate.KeyChanges) error {
+	c := t.rows.First(k.Slot)
+	if first, _ := k.At(0); t.n <= shortResult && t.isBeyondResult(c, first) {
+		return nil
+	}
+	t.old, t.now = t.old[:0], t.now[:0]
+	for next := 0; min(len(t.old), len(t.now)) < t.n && (c.Valid() || next < k.Len()); {
+		// order compares the next stored row with the next change.
+		order, added := -1, int64(0)
+		if next < k.Len() && len(t.now) < t.n {
+			var suffix []byte
+			suffix, added = k.At(next)
+			if order = 1; c.Valid() {
+				order = bytes.Compare(c.Suffix(), suffix)
+			}
+		} else if !c.Valid() {
 			break
 		}
+		var entry uint32
+		var was, now int64
+		if order <= 0 {
+			entry, was, now = c.Row(), c.Count(), c.Count()
+		} else {
+			entry = k.Row(next)
+		}
+		if order >= 0 {
+			now, next = now+added, next+1
+		}
+		if now < 0 {
+			return rowstore.ErrNotInserted
+		}
+		t.old, t.now = t.appendCopies(t.old, entry, was), t.appendCopies(t.now, entry, now)
+		if order <= 0 && min(len(t.old), len(t.now)) < t.n { // the next row might have to be read from a segment
+			c.Next()
+		}
 	}
-	return dst
+	t.diff(k.Slot, t.old, t.now)
+	t.rememberThreshold(k.Slot)
+	return nil
 }
 
-// newResult is like result, and also moves the key's threshold to the end of the result.
-func (t *updatingTop) newResult(slot uint32, dst []uint32) []uint32 {
-	from := len(dst)
-	dst = t.result(slot, dst)
-	key := &t.state[slot]
-	key.threshold = math.MaxUint64
-	if len(dst)-from == t.n {
-		key.threshold = prefix(t.rows.Suffix(dst[len(dst)-1]), 0)
+// isBeyondResult reports whether a suffix follows a full result, given a cursor at its first row.
+func (t *updatingTop) isBeyondResult(c objstate.Cursor, suffix []byte) bool {
+	for missing := int64(t.n); c.Valid(); c.Next() {
+		if missing -= c.Count(); missing <= 0 {
+			return bytes.Compare(c.Suffix(), suffix) < 0
+		}
+	}
+	return false
+}
+
+// appendCopies appends an entry to a result as many times as that has room, but at most n times.
+func (t *updatingTop) appendCopies(result []uint32, entry uint32, n int64) []uint32 {
+	for range min(n, int64(t.n-len(result))) {
+		result = append(result, entry)
+	}
+	return result
+}
+
+// rememberThreshold records the end of t.now, which is the result of a key.
+func (t *updatingTop) rememberThreshold(slot uint32) {
+	if t.n <= shortResult {
+		return
+	}
+	threshold := operator.Element(&t.thresholds, slot)
+	*threshold = math.MaxUint64
+	if len(t.now) == t.n {
+		*threshold = prefix(t.rows.Suffix(t.now[t.n-1]), 0)
 	}
 	t.keys.MarkCached(slot)
+}
+
+// result appends the entries of a key's stored result to dst in order, once per copy.
+func (t *updatingTop) result(slot uint32, dst []uint32) []uint32 {
+	for c := t.rows.First(slot); c.Valid(); c.Next() {
+		if dst = t.appendCopies(dst, c.Row(), c.Count()); len(dst) == t.n {
+			break // the next row might have to be read from a segment
+		}
+	}
 	return dst
 }
 
@@ -145,20 +203,4 @@ func prefix(key []byte, padding uint64) uint64 {
 	var first [8]byte
 	copy(first[:], key)
 	return binary.BigEndian.Uint64(first[:]) | padding>>(8*len(key))
-}
-
-// emitRound emits the changes of a round and clears it.
-func (t *updatingTop) emitRound(r *updatingRound, out operator.Collector) error {
-	for from, to := range t.rows.Steps(r.changed, nil) {
-		if err := t.emitChanges(&r.oldResults, from, to, t.newResult, out); err != nil {
-			return err
-		}
-		t.rows.Shed()
-	}
-	for _, entry := range r.held {
-		t.rows.Release(entry)
-	}
-	r.held = r.held[:0]
-	r.clear()
-	return nil
 }

@@ -53,17 +53,6 @@ func (s *Rows) MapColumns(columns []int) {
 	}
 }
 
-// Columnar returns the same rows with the columnar layout, in which segments are decoded.
-func (s *Rows) Columnar() *Rows {
-	columns := make([]int, len(s.Fields))
-	for i := range columns {
-		columns[i] = s.in.fields[i].column
-	}
-	rows := NewColumnar(s.Fields, s.First)
-	rows.MapColumns(columns)
-	return rows
-}
-
 // Bind sets the input batch. Columns beyond Fields are ignored. The columns are not retained, so
 // the caller must keep them alive while it refers to their rows.
 func (s *Rows) Bind(columns []arrow.Array) { s.in.bind(columns) }

@@ -23,7 +23,6 @@ type Sorted struct {
 	Order *Order
 	Keys  rowkey.Column // the sort keys of the rows passed to Bind
 
-	owner *objstate.Keys
 	bound batch.Rows // event times and signs of the bound batch
 	rows  []int32
 
@@ -54,14 +53,14 @@ func SortedOrder(in operator.RowType, by []plan.Order, latest bool) *Order {
 
 // NewSorted adds a table with the given name to keys. The order must come from SortedOrder.
 func NewSorted(keys *objstate.Keys, name string, o *Order) *Sorted {
-	return &Sorted{Ordered: keys.Ordered(o.Rows.Spec(name, SortedColumns()...)), Order: o, owner: keys}
+	return &Sorted{Ordered: keys.Ordered(o.Rows.Spec(name, SortedColumns()...)), Order: o}
 }
 
 // NewExpiringSorted is like NewSorted for an order that Expires. It also returns the table, which
 // the caller must advance. See objstate.Keys.Expiring for width.
 func NewExpiringSorted(keys *objstate.Keys, name string, o *Order, width base.Time) (*Sorted, *objstate.Expiring) {
 	table := keys.Expiring(o.Rows.Spec(name, SortedColumns()...), width)
-	return &Sorted{Ordered: table.Ordered, Order: o, owner: keys}, table
+	return &Sorted{Ordered: table.Ordered, Order: o}, table
 }
 
 // Due returns the first watermark that has passed an event time.
@@ -111,11 +110,10 @@ var ErrNotInserted = errors.New("cannot retract a row that was not inserted or i
 func (s *Sorted) Apply(slots, dst []uint32) ([]uint32, error) {
 	dst = slices.Grow(dst[:0], len(slots))
 	s.freshRows, s.freshEntries = s.freshRows[:0], s.freshEntries[:0]
-	countsAreExact := s.owner.Complete()
 	for k, slot := range slots {
 		sign := operator.SignAt(s.bound.Signs, s.rows[k])
 		entry, fresh := s.Add(slot, s.Keys.At(k), sign)
-		if sign < 0 && countsAreExact && s.Count(entry) < 0 {
+		if sign < 0 && s.IsNegative(entry) {
 			return nil, ErrNotInserted
 		}
 		if fresh {
@@ -123,11 +121,27 @@ func (s *Sorted) Apply(slots, dst []uint32) ([]uint32, error) {
 		}
 		dst = append(dst, entry)
 	}
-	s.Order.Rows.Put(s.Cols, s.freshRows, s.freshEntries)
+	s.putValues(s.Cols, s.freshRows, s.freshEntries)
+	return dst, nil
+}
+
+// Stage is like Apply, but adds the bound rows of b to a buffer of the table. It uses and returns the memory of
+// scratch.
+func (s *Sorted) Stage(to *objstate.Changes, b *batch.Batch, scratch []uint32) []uint32 {
+	written := scratch[:0]
+	for k, row := range s.rows {
+		written = append(written, to.Add(b.Hashes[row], b.Keys.At(int(row)), s.Keys.At(k), operator.SignAt(b.Signs, row)))
+	}
+	s.putValues(to.Cols, s.rows, written)
+	return written
+}
+
+// putValues stores bound row rows[k] at index entries[k] of the columns.
+func (s *Sorted) putValues(cols []objstate.Column, rows []int32, entries []uint32) {
+	s.Order.Rows.Put(cols, rows, entries)
 	if s.Order.Time >= 0 {
-		for k, entry := range s.freshEntries {
-			s.Cols[SortedTime].Ints[entry] = s.bound.Times[s.freshRows[k]]
+		for k, entry := range entries {
+			cols[SortedTime].Ints[entry] = s.bound.Times[rows[k]]
 		}
 	}
-	return dst, nil
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 )
 
-// bufferWorld runs a WriteBuffer on a world, with any number of snapshots in flight.
+// bufferWorld runs a table of Runs on a world, with any number of snapshots in flight.
 type bufferWorld struct {
 	*orderedWorld
-	buffer *WriteBuffer
+	buffer *Runs
 }
 
 // The model has one row per key, with the empty suffix. Its count is the row's value.
@@ -21,39 +21,22 @@ func (w *bufferWorld) restart() {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	w.keys, w.buffer = store.Keys(), store.WriteBuffer(orderedSpec)
-	w.buffer.sealAt = 10 << w.r.IntN(4)
+	w.keys, w.buffer = store.Keys(), store.Runs(orderedSpec)
 }
 
-// write applies a batch in which keys repeat, and some rows are not selected.
+// write applies a batch in which keys repeat.
 func (w *bufferWorld) write() {
-	var hashes []uint64
-	var signs []int8
-	var rows []int32
-	var values []int64
-	keys := rowkey.Column{Offsets: []int32{0}}
-	for row := range int32(w.r.IntN(60)) {
-		key, sign, value := rowkey.AppendString(nil, strconv.Itoa(w.r.IntN(80))), int8(1), w.r.Int64()
+	for range w.r.IntN(60) {
+		key := rowkey.AppendString(nil, strconv.Itoa(w.r.IntN(80)))
 		if w.r.IntN(3) == 0 {
-			sign = -1
-		}
-		hashes, signs, values = append(hashes, rowkey.HashOf(key)), append(signs, sign), append(values, value)
-		keys.Bytes = append(keys.Bytes, key...)
-		keys.Offsets = append(keys.Offsets, int32(len(keys.Bytes)))
-		if w.r.IntN(8) == 0 {
+			w.buffer.Delete(rowkey.HashOf(key), key)
+			delete(w.now, string(key))
 			continue
 		}
-		rows = append(rows, row)
+		row, value := w.buffer.Put(rowkey.HashOf(key), key), w.r.Int64()
+		w.buffer.Cols[0].Ints[row], w.buffer.Cols[1].Strings[row] = value, strconv.FormatInt(value, 10)
 		w.now[string(key)] = map[string]int64{"": value}
-		if sign < 0 {
-			delete(w.now, string(key))
-		}
 	}
-	w.buffer.Write(hashes, keys, signs, rows, func(cols []Column, rows []int32, slots []uint32) {
-		for k, slot := range slots {
-			cols[0].Ints[slot], cols[1].Strings[slot] = values[rows[k]], strconv.FormatInt(values[rows[k]], 10)
-		}
-	})
 }
 
 func (w *bufferWorld) check() {
@@ -77,7 +60,7 @@ func (w *bufferWorld) check() {
 	}
 }
 
-func TestWriteBufferAgainstModel(t *testing.T) {
+func TestRunsAgainstModel(t *testing.T) {
 	for seed := range uint64(6) {
 		w := &bufferWorld{orderedWorld: newOrderedWorld(t, seed)}
 		w.restart()
@@ -87,14 +70,14 @@ func TestWriteBufferAgainstModel(t *testing.T) {
 				w.restart()
 			}
 			steps[w.r.IntN(len(steps))]()
-			if w.r.IntN(3) == 0 { // a check seals the memtable
+			if w.r.IntN(3) == 0 { // a check seals the log
 				w.check()
 			}
 		}
 	}
 }
 
-func TestWriteBufferKeepsOnlyUncommittedRows(t *testing.T) {
+func TestRunsKeepOnlyUncommittedRows(t *testing.T) {
 	w := &bufferWorld{orderedWorld: newOrderedWorld(t, 1)}
 	w.restart()
 	for range 10 {
@@ -109,7 +92,7 @@ func TestWriteBufferKeepsOnlyUncommittedRows(t *testing.T) {
 		t.Error("the rows of a snapshot in flight do not count against the memory limit")
 	}
 	w.land()
-	if n := uncommitted(); n != 0 || w.keys.s.Bytes() != 0 {
-		t.Errorf("after the commit, the table holds %d bytes, of which %d are uncommitted", w.keys.s.Bytes(), n)
+	if n := uncommitted(); n != 0 || w.keys.s.usage().live != 0 {
+		t.Errorf("after the commit, rows take %d bytes, of which %d are uncommitted", w.keys.s.usage().live, n)
 	}
 }
