@@ -35,7 +35,7 @@ func afterEachCollection(f func()) {
 
 // The heap may grow by the largest of these amounts between two collections, but at most double.
 const (
-	minGrowthBytes   = 256 << 20
+	minGrowthBytes   = 128 << 20
 	minGrowthPercent = 20
 	growthPerScanned = 3 // bytes for each byte that a collection must scan for pointers
 )
