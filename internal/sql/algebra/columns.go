@@ -278,6 +278,11 @@ func partition[T any](items []T, is func(T) bool) (yes, no []T) {
 	return yes, no
 }
 
+// every reports whether all items satisfy a predicate.
+func every[T any](items []T, is func(T) bool) bool {
+	return !slices.ContainsFunc(items, func(item T) bool { return !is(item) })
+}
+
 // over returns a predicate for the expressions that read only the given columns and the clock.
 func over(columns []string) func(plan.Expr) bool {
 	set := setOf(columns)

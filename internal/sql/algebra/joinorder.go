@@ -13,7 +13,8 @@ import (
 // those of the best joinClass. Remaining ties go to the order of the text.
 //
 // The class precedes the estimate, because without statistics only a key bounds the size of a
-// result. A selective many-to-many join therefore waits for the joins on keys.
+// result. A selective many-to-many join therefore waits for the joins on keys. If keys lead from one
+// input to all others, every join is on a key, whatever the order of the text; see joinGraph.
 func (o *optimizer) orderJoins(n *Node, conditions []plan.Expr) *Node {
 	inputs, inner := o.flatten(n)
 	conditions = append(inner, conditions...)
@@ -35,16 +36,20 @@ func (o *optimizer) orderJoins(n *Node, conditions []plan.Expr) *Node {
 		o.estimates.rows(in) // records the domains
 	}
 	o.estimates.equate(conditions)
+	g := o.newJoinGraph(inputs, conditions)
 	var parts []operand
 	for _, in := range inputs {
-		parts = append(parts, o.newOperand(in))
+		parts = append(parts, g.newOperand(in))
 	}
-	o.weigh(parts, conditions)
+	if root := g.findRoot(parts); root >= 0 {
+		parts[root].isRoot = true
+	}
+	g.weigh(parts, conditions)
 	for len(parts) > 1 {
-		i, j := o.bestPair(parts, conditions)
+		i, j := g.bestPair(parts, conditions)
 		var on []plan.Expr
 		on, conditions = partition(conditions, over(slices.Concat(parts[i].Columns(), parts[j].Columns())))
-		parts[i] = parts[i].join(parts[j], on)
+		parts[i] = g.apply(parts[i], parts[j], on)
 		parts = slices.Delete(parts, j, j+1)
 	}
 	return parts[0].Filter(conditions...)
@@ -97,30 +102,9 @@ func cannotFail(e plan.Expr) bool {
 	return len(e.Columns()) == 0
 }
 
-// conditionsBetween returns the conditions that read exactly two inputs, by their indices in ascending order.
-func conditionsBetween(inputs []operand, conditions []plan.Expr) map[[2]int][]plan.Expr {
-	owner := map[string]int{}
-	for i, in := range inputs {
-		for _, c := range in.Columns() {
-			owner[c] = i
-		}
-	}
-	between := map[[2]int][]plan.Expr{}
-	for _, e := range conditions {
-		var read []int
-		for _, c := range e.Columns() {
-			read = append(read, owner[c])
-		}
-		if read = slices.Compact(slices.Sorted(slices.Values(read))); len(read) == 2 {
-			between[[2]int(read)] = append(between[[2]int(read)], e)
-		}
-	}
-	return between
-}
-
 // bestPair returns the indices, in ascending order, of the two inputs to join next.
-func (o *optimizer) bestPair(inputs []operand, conditions []plan.Expr) (first, second int) {
-	between := conditionsBetween(inputs, conditions)
+func (g *joinGraph) bestPair(inputs []operand, conditions []plan.Expr) (first, second int) {
+	between := g.conditionsBetween(inputs, conditions)
 	first, second = 0, 1
 	best := joinRank{class: nestedLoop, rows: math.Inf(1)}
 	for j := range inputs {
@@ -129,8 +113,12 @@ func (o *optimizer) bestPair(inputs []operand, conditions []plan.Expr) (first, s
 			if on == nil && best.class < nestedLoop {
 				continue
 			}
-			o.Spend(1)
-			if rank := o.rankJoin(inputs[i], inputs[j], on); rank.isBefore(best) {
+			g.Spend(1)
+			rank := g.rankJoin(inputs[i], inputs[j], on)
+			if rank.class == keyJoin && rank.isBefore(best) && !g.keepsRoot(inputs, i, j, on) {
+				rank.class = prematureJoin
+			}
+			if rank.isBefore(best) {
 				first, second, best = i, j, rank
 			}
 		}

@@ -14,11 +14,12 @@ type joinClass int
 const (
 	// timeJoin may become an interval join. Any other join before it would lose the event times, and with
 	// them the bound on its state.
-	timeJoin     joinClass = iota
-	keyJoin                // has no more rows than one of its inputs
-	equiJoin               // may be many-to-many
-	multikeyJoin           // see hashMultikey
-	nestedLoop             // compares all pairs
+	timeJoin      joinClass = iota
+	keyJoin                 // has no more rows than one of its inputs
+	prematureJoin           // a keyJoin after which another join could not be one; see keepsRoot
+	equiJoin                // may be many-to-many
+	multikeyJoin            // see hashMultikey
+	nestedLoop              // compares all pairs
 )
 
 // joinRank orders the candidates for the next join.
@@ -36,20 +37,22 @@ func (r joinRank) isBefore(other joinRank) bool {
 // operand is an input of a tree of inner joins, or a part of the tree that has been ordered.
 type operand struct {
 	*Node
-	table     string  // the least name among its tables
-	hasTime   bool    // see hasEventTime
-	isGuessed bool    // the size of one of its tables is unknown
-	weight    float64 // a factor for its estimated rows; see weigh
+	table     string   // the least name among its tables
+	hasTime   bool     // see hasEventTime
+	isGuessed bool     // the size of one of its tables is unknown
+	weight    float64  // a factor for its estimated rows; see weigh
+	equated   []string // its columns that equalities read
+	isRoot    bool     // it contains the result of findRoot
 }
 
-func (o *optimizer) newOperand(n *Node) operand {
+func (g *joinGraph) newOperand(n *Node) operand {
 	nodes := Postorder(n)
-	o.Spend(len(nodes))
-	in := operand{Node: n, hasTime: hasEventTime(n), weight: 1}
+	g.Spend(len(nodes))
+	in := operand{Node: n, hasTime: hasEventTime(n), weight: 1, equated: g.equatedColumns(n)}
 	for _, scan := range nodes {
 		if scan.Op == ScanOp {
 			in.table = min(cmp.Or(in.table, scan.Table.Name), scan.Table.Name)
-			in.isGuessed = in.isGuessed || o.estimates.size(scan.Table) == 0
+			in.isGuessed = in.isGuessed || g.estimates.size(scan.Table) == 0
 		}
 	}
 	return in
@@ -57,8 +60,15 @@ func (o *optimizer) newOperand(n *Node) operand {
 
 // join returns the inner join of two operands.
 func (a operand) join(b operand, on []plan.Expr) operand {
-	return operand{Node: a.Join(plan.InnerJoin, b.Node, on...), table: min(a.table, b.table),
-		hasTime: a.hasTime || b.hasTime, isGuessed: a.isGuessed || b.isGuessed, weight: max(a.weight, b.weight)}
+	return operand{
+		Node:      a.Join(plan.InnerJoin, b.Node, on...),
+		table:     min(a.table, b.table),
+		hasTime:   a.hasTime || b.hasTime,
+		isGuessed: a.isGuessed || b.isGuessed,
+		weight:    max(a.weight, b.weight),
+		equated:   slices.Concat(a.equated, b.equated),
+		isRoot:    a.isRoot || b.isRoot,
+	}
 }
 
 // rowsPerReference is the assumed number of rows that refer to each row of another table.
@@ -66,21 +76,21 @@ const rowsPerReference = 10
 
 // weigh stands in for unknown sizes: a table that refers to the key of another is taken to be larger. In a
 // chain such as items, orders and customers, the items are then joined last, and are stored only once.
-func (o *optimizer) weigh(inputs []operand, conditions []plan.Expr) {
+func (g *joinGraph) weigh(inputs []operand, conditions []plan.Expr) {
 	if !slices.ContainsFunc(inputs, func(in operand) bool { return in.isGuessed }) {
 		return
 	}
 	referenced := make([][]int, len(inputs))
-	for pair, on := range conditionsBetween(inputs, conditions) {
+	for pair, on := range g.conditionsBetween(inputs, conditions) {
 		join := inputs[pair[0]].join(inputs[pair[1]], on).Node
 		for side, i := range pair {
-			if o.estimates.joinsOnKeyOf(join, 1-side) && !o.estimates.joinsOnKeyOf(join, side) {
+			if g.estimates.joinsOnKeyOf(join, 1-side) && !g.estimates.joinsOnKeyOf(join, side) {
 				referenced[i] = append(referenced[i], pair[1-side])
 			}
 		}
 	}
 	for range inputs { // no chain is longer, unless it is a cycle
-		o.Spend(1)
+		g.Spend(1)
 		for i, targets := range referenced {
 			for _, j := range targets {
 				inputs[i].weight = max(inputs[i].weight, rowsPerReference*inputs[j].weight)

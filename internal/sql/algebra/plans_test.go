@@ -23,7 +23,7 @@ import (
 // TestRewrites runs the files in testdata/rewrites. Their commands are:
 //
 //	table [rows=N] [time=COLUMN] [changing]   declares the table of a CREATE TABLE statement
-//	plan [disable=(RULE, ...)]                prints the optimized plan of a query
+//	plan [view] [disable=(RULE, ...)]         prints the optimized plan of a query, or of a view
 //	nexmark QUERY                             does so for a file of examples/nexmark/sql
 //	tpch NUMBER                               does so for a query of TPC-H
 //
@@ -46,9 +46,9 @@ func runFile(t *testing.T, path string) {
 			tables.declare(t, d)
 			return ""
 		case "plan":
-			var disabled []string
-			d.MaybeScanArgs(t, "disable", &disabled)
-			return tables.plan(t, d.Input, disabled...)
+			options := algebra.Options{HasCheckpoints: d.HasArg("view")}
+			d.MaybeScanArgs(t, "disable", &options.DisabledRules)
+			return printPlan(tables.optimize(t, d.Input, options))
 		case "nexmark":
 			return tables.plan(t, string(readFile(t, "../../../examples/nexmark/sql", d.CmdArgs[0].Key+".sql")))
 		case "tpch":
@@ -133,7 +133,11 @@ func (c catalog) declare(t *testing.T, d *datadriven.TestData) {
 }
 
 // plan returns the plan of a query, or of the query of an INSERT, that is kept up to date.
-func (c catalog) plan(t *testing.T, source string, disabled ...string) string {
+func (c catalog) plan(t *testing.T, source string) string {
+	return printPlan(c.optimize(t, source, algebra.Options{}))
+}
+
+func (c catalog) optimize(t *testing.T, source string, options algebra.Options) *algebra.Node {
 	statement := parse(t, source)
 	if insert, ok := statement.(*parser.Insert); ok {
 		statement = insert.Query
@@ -147,5 +151,5 @@ func (c catalog) plan(t *testing.T, source string, disabled ...string) string {
 	for _, o := range r.Order {
 		keep = append(keep, o.Column)
 	}
-	return printPlan(b.Optimize(r.Node, keep, algebra.Options{DisabledRules: disabled}))
+	return b.Optimize(r.Node, keep, options)
 }
