@@ -221,6 +221,17 @@ func (e Expr) IsInequality() bool {
 	return e.Op == OpLt || e.Op == OpLe || e.Op == OpGt || e.Op == OpGe || e.Op == OpNe
 }
 
+// OnlyCompares reports whether e only compares columns and constants, and so cannot fail for a row.
+func (e Expr) OnlyCompares() bool {
+	switch e.Operation() {
+	case OpCol:
+		return true
+	case OpEq, OpNe, OpLt, OpLe, OpGt, OpGe, OpIsNull, OpNot, OpAnd, OpOr, "in", "between":
+		return !slices.ContainsFunc(e.Args, func(a Expr) bool { return !a.OnlyCompares() })
+	}
+	return len(e.Columns()) == 0
+}
+
 // IndexOfName returns the position of the expression with an output name, or -1. Unlike slices.IndexFunc, it
 // copies no expression, which matters for tables with hundreds of columns.
 func IndexOfName(exprs []Expr, name string) int {

@@ -73,6 +73,9 @@ type JoinSpec struct {
 	Within *Bounds       `json:"within,omitempty"`
 	Window *WindowSpec   `json:"window,omitempty"` // both rows must lie in the same window
 	Keep   time.Duration `json:"keep,omitempty"`   // retention; 0: forever, or as the bounds imply
+	// Sorted asks the join to sort its inputs by the expressions that Where compares with <, <=, > or >=, so
+	// that a row reads only the range that it can match. It has no effect if rows expire, or in a bounded plan.
+	Sorted bool `json:"sorted,omitzero"`
 	// DynamicFilter is one of Names, or empty. It asks the join to sort the other input by the expression that
 	// Where compares with this one, so that an update of this input scans only between its old and its new
 	// value. It has no effect unless the input is a changelog of which Select has no column.

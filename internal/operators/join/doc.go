@@ -27,7 +27,9 @@
 // filtered.go drops rows that can never match. log.go and runtimefilter.go are optimizations that
 // planner rules enable; skip them on a first reading.
 //
-// A comparison with a scalar subquery probes only the rows whose result may change (dynamicfilter.go).
+// If the condition compares the inputs with <, > or BETWEEN, their tables may be sorted, and a
+// probe then reads only a range (rangeplan.go, ranges.go, intervals.go). If one input is a scalar
+// subquery, its updates read only the rows whose result may change (dynamicfilter.go).
 // In a bounded plan, one input ends before the other begins, and only the first is stored (twophase.go).
 // A stream that looks up the current rows of a table is stored only inside a transaction (current.go).
 //
@@ -37,7 +39,8 @@
 //	  rows that expire      key | expiry time | sequence number -> :count [:time] [:matches] columns in use
 //	  append-only input     key | sequence number               -> the same
 //	  changelog             key | fingerprint                   -> the same
-//	  dynamic filter        key | sort key | fingerprint        -> the same
+//	  sorted by a value     key | sort key | fingerprint        -> the same
+//	  sorted by intervals   key | level | low end | fingerprint -> the same
 //	  deferred lookups      key | barrier | index | event time  -> the same
 //	NAME.latest (as-of)     key | [expiry time]                 -> :time, columns in use
 //

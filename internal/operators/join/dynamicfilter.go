@@ -1,6 +1,7 @@
 package join
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -10,9 +11,9 @@ import (
 // dynamicFilter is a join that compares the rows of one input with bounds that move, such as the result of
 // a scalar subquery. RisingWave has an operator of the same name.
 //
-// The filtered side is sorted by the compared value. A retraction and an insert of the moving input have
-// opposite effects on every row outside the range between their bounds, so both probe only that range. The
-// join's condition still decides each pair, and reports its failures.
+// It narrows the ranges of a rangePlan. A retraction and an insert of the moving input have
+// opposite effects on every row outside the range between their bounds, so both probe only that
+// range.
 //
 // An aggregate emits its retractions and its inserts in separate batches. The moving input is therefore
 // held back until the next barrier, and the other input meanwhile meets the old bounds.
@@ -21,32 +22,16 @@ import (
 // subqueries and failing expressions behave as in any join.
 type dynamicFilter struct {
 	*join
-	bounds []*sortKeys
-	held   []*batch.Batch
-	rows   int // in held
+	held []*batch.Batch
+	rows int // in held
 }
 
 // maxHeldRows is the number of held rows at which a dynamicFilter does not wait for the barrier.
 const maxHeldRows = 1 << 15
 
-func newDynamicFilter(j *join) (_ *dynamicFilter, err error) {
-	f := &dynamicFilter{join: j}
-	if j.state[1-j.dynamic.moving].sortKeys, err = newSortKeys(j.joinPlan, j.dynamic.value, j.limit); err != nil {
-		return nil, err
-	}
-	for _, e := range j.dynamic.bounds {
-		keys, err := newSortKeys(j.joinPlan, e, j.limit)
-		if err != nil {
-			return nil, err
-		}
-		f.bounds = append(f.bounds, keys)
-	}
-	return f, nil
-}
-
 // Batch implements Operator.
 func (f *dynamicFilter) Batch(in int, b *batch.Batch, out operator.Collector) error {
-	if in != f.dynamic.moving {
+	if in != f.ranges.moving {
 		return f.join.Batch(in, b, out)
 	}
 	f.held, f.rows = append(f.held, b), f.rows+b.Len()
@@ -68,7 +53,7 @@ func (f *dynamicFilter) Flush(out operator.Collector) error {
 	held := f.held
 	f.held, f.rows = nil, 0
 	defer func() {
-		f.ranges = nil
+		f.finder.moves = nil
 		for _, b := range held {
 			b.Release()
 		}
@@ -87,8 +72,8 @@ func (f *dynamicFilter) Flush(out operator.Collector) error {
 				continue
 			}
 			b.Retain()
-			f.ranges = ranges[i]
-			if err := f.join.Batch(f.dynamic.moving, batch.Select(b, rows), out); err != nil {
+			f.finder.moves = ranges[i]
+			if err := f.join.Batch(f.ranges.moving, batch.Select(b, rows), out); err != nil {
 				return err
 			}
 		}
@@ -99,7 +84,7 @@ func (f *dynamicFilter) Flush(out operator.Collector) error {
 // boundsRow is a held row that has no partner yet.
 type boundsRow struct {
 	sign   int64
-	bounds []string    // sort keys
+	bounds [][]byte    // sort keys
 	ranges *[]keyRange // its element of the result of pairUp
 }
 
@@ -107,21 +92,21 @@ type boundsRow struct {
 // that the row must probe, or nil if the row has no partner.
 func (f *dynamicFilter) pairUp(held []*batch.Batch) ([][][]keyRange, error) {
 	ranges := make([][][]keyRange, len(held))
+	bounds := f.state[f.ranges.moving].operands
 	waiting := map[string][]boundsRow{} // by join key; all rows of a key have the same sign
 	for i, b := range held {
 		ranges[i] = make([][]keyRange, b.N)
-		for _, keys := range f.bounds {
-			if err := keys.bind(b); err != nil {
-				return nil, err
-			}
+		if err := bounds.bind(b); err != nil {
+			return nil, err
 		}
 		for _, row := range operator.Selected(b, nil) {
-			x := boundsRow{sign: operator.SignAt(b.Signs, row), ranges: &ranges[i][row]}
-			for _, keys := range f.bounds {
-				x.bounds = append(x.bounds, string(keys.append(nil, row)))
-			}
-			if slices.Contains(x.bounds, nullValue) || slices.Contains(x.bounds, failedValue) {
+			bounds.load(row)
+			if bounds.hasNull || bounds.failed {
 				continue // it has no position among the values
+			}
+			x := boundsRow{sign: operator.SignAt(b.Signs, row), ranges: &ranges[i][row]}
+			for _, key := range bounds.keys {
+				x.bounds = append(x.bounds, bytes.Clone(key))
 			}
 			key := string(b.Keys.At(int(row)))
 			others := waiting[key]
@@ -134,4 +119,28 @@ func (f *dynamicFilter) pairUp(held []*batch.Batch) ([][][]keyRange, error) {
 		}
 	}
 	return ranges, nil
+}
+
+// rangesBetween returns disjoint ranges with the rows that may compare differently with two sets of
+// bounds.
+func rangesBetween(a, b [][]byte) (merged []keyRange) {
+	var all []keyRange
+	for i := range a {
+		switch bytes.Compare(a[i], b[i]) {
+		case -1:
+			all = append(all, keyRange{a[i], b[i]})
+		case 1:
+			all = append(all, keyRange{b[i], a[i]})
+		}
+	}
+	slices.SortFunc(all, func(x, y keyRange) int { return bytes.Compare(x.lo, y.lo) })
+	for _, r := range all {
+		last := len(merged) - 1
+		if last < 0 || !merged[last].contains(r.lo) {
+			merged = append(merged, r)
+		} else if !merged[last].contains(r.hi) {
+			merged[last].hi = r.hi
+		}
+	}
+	return append(merged, failedRows)
 }

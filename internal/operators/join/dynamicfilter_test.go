@@ -51,7 +51,8 @@ func (o *netOutput) Dead(b *batch.Batch, i int, _ error) error {
 	return nil
 }
 
-// untimedRig runs a join without event times. The oracle of a dynamic filter is a new plain join over the rows that are present.
+// untimedRig runs a join without event times. Its oracle is a new unsorted join over the rows that
+// are present.
 type untimedRig struct {
 	t       *testing.T
 	r       *rand.Rand
@@ -113,13 +114,18 @@ func (g *untimedRig) send(op operator.Operator, in int, rows [][]any, signs []in
 }
 
 func (g *untimedRig) flush() {
-	if err := g.op.(*dynamicFilter).Flush(&g.out); err != nil {
-		g.t.Fatal(err)
+	if f, holdsRows := g.op.(*dynamicFilter); holdsRows {
+		if err := f.Flush(&g.out); err != nil {
+			g.t.Fatal(err)
+		}
 	}
 }
 
 func (g *untimedRig) value(in int) any {
 	n := g.r.Int64N(14) - 4
+	if g.r.IntN(4) == 0 { // sort keys of other lengths
+		n <<= g.r.IntN(40)
+	}
 	switch t := g.feeds[in].Schema.Field(1).Type; {
 	case g.r.IntN(12) == 0:
 		return nil
@@ -153,7 +159,8 @@ func (g *untimedRig) Step(name string) {
 	g.flush()
 
 	node, spec, join := *g.node, *g.node.Spec, *g.node.Spec.Join
-	node.Spec, spec.Join, join.DynamicFilter = &spec, &join, ""
+	node.Spec, spec.Join = &spec, &join
+	join.DynamicFilter, join.Sorted = "", false
 	oracle, want := g.open(&node, optest.NewDisk(g.t, node.In[0].KeyFields())), netOutput{net: map[string]int64{}}
 	for in, rows := range g.present {
 		g.send(oracle, in, rows, nil, &want)

@@ -43,7 +43,7 @@ type join struct {
 	obsolete   []uint32 // build-side entries to delete after the batch
 	flipped    bool     // the last update of a degree changed it between zero and one
 	presence   []keyPresence
-	ranges     [][]keyRange // by batch row, while a dynamicFilter flushes; see rangesOf
+	finder     rangeFinder
 	late       []int32
 	replaying  bool     // the batch is replayed from the log, so its late rows are already counted
 	isJoining  bool     // Batch is running
@@ -80,6 +80,11 @@ func newJoin(n *operator.Node, lane operator.Lane) (*join, error) {
 		}
 		if s.filter, err = newSideFilter(p, i, lane.Limit); err != nil {
 			return nil, err
+		}
+		if p.ranges != nil {
+			if s.operands, err = newOperands(p, i, lane.Limit); err != nil {
+				return nil, err
+			}
 		}
 	}
 	if p.spec.Where != nil {
@@ -134,6 +139,9 @@ func (j *join) promoteAll(l *batchLog) {
 func (j *join) process(in int, b *batch.Batch, out operator.Collector) error {
 	j.in, j.b, j.logged = in, b, j.logged[:0]
 	j.serial++
+	if err := j.state[in].operands.bind(b); err != nil {
+		return err
+	}
 	if j.spec.Current {
 		return j.processCurrent(out)
 	}
@@ -154,11 +162,6 @@ func (j *join) process(in int, b *batch.Batch, out operator.Collector) error {
 	}
 	me := j.state[in]
 	me.bind(b)
-	if me.sortKeys != nil {
-		if err := me.sortKeys.bind(b); err != nil {
-			return err
-		}
-	}
 	if me.retracts && b.Signs != nil {
 		j.dropUnchanged(me)
 	}
@@ -194,7 +197,7 @@ func (j *join) prefetch() {
 		// Its entries were loaded with their keys.
 	case other.expires != nil:
 		// See probeByTime.
-	case j.ranges != nil:
+	case j.readsRanges():
 		j.prefetchRanges()
 	case j.needsNoPairs():
 		other.ordered.Prefetch(j.slots, nil)

@@ -118,8 +118,8 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 		return newCurrentJoin(j, lane.Store), nil
 	case j.build >= 0:
 		return twoPhaseJoin{j}, nil
-	case j.dynamic != nil:
-		return newDynamicFilter(j)
+	case j.isDynamicFilter():
+		return &dynamicFilter{join: j}, nil
 	}
 	return j, nil
 }

@@ -31,8 +31,10 @@ type joinPlan struct {
 	// row has a match then follows from its key, and no degrees are stored.
 	matchesByKey bool
 	isSettling   bool // see settles
-	// dynamic is set if the join runs as a dynamicFilter.
-	dynamic *dynamicPlan
+	// ranges is set if inequalities of the condition narrow the probes.
+	ranges *rangePlan
+	// stopsAtMatch is set if a left row needs no more than its first match.
+	stopsAtMatch bool
 	// build is the input that comes first in a twoPhaseJoin, and -1 in a symmetric join.
 	build int
 	// bounded is set for an interval join. reach[i] is then how much later than a row of side i its
@@ -143,6 +145,7 @@ func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 	}
 	if s.Current {
 		j.planCurrent()
+		j.ranges = j.planRanges()
 		return j, checkCurrent(s, in[0])
 	}
 	j.matchesByKey = s.Where == nil && !j.bounded
@@ -151,7 +154,9 @@ func planJoin(n *plan.Node, in []operator.RowType) (*joinPlan, error) {
 		forgetsMatches := side.uniquePartner && j.sides[1-i].dependsOnMatch
 		j.matchesByKey = j.matchesByKey && side.isOrdered && !side.expiry.ends() && !forgetsMatches
 	}
-	j.dynamic = j.planDynamicFilter()
+	j.ranges = j.planRanges()
+	// If the condition could fail, the reported pairs would depend on where a probe stops.
+	j.stopsAtMatch = j.sides[0].dropOnMatch && s.Where != nil && j.where.OnlyCompares()
 	// Outer rows can be deferred only if they expire; otherwise they would never be emitted.
 	j.defersOuter = s.Keep == 0 && !s.Early
 	for i := range j.sides {
@@ -289,8 +294,10 @@ func (j *joinPlan) retention(i int) plan.Retention {
 	if s.expiry.ttl > 0 {
 		r.Rows += " after " + operator.DescribeTTL(time.Duration(s.expiry.ttl)*time.Microsecond)
 	}
-	if j.isSorted(i) {
+	if j.isSorted(i) && j.isDynamicFilter() {
 		r.Note += "; sorted for a dynamic filter"
+	} else if j.isSorted(i) {
+		r.Note += "; sorted for lookups by range"
 	}
 	r.Expirable = r.Bound == plan.Unbounded && j.acceptsTTL(i)
 	return r
@@ -325,7 +332,10 @@ func (j *joinPlan) rule(i int) string {
 }
 
 // isSorted reports whether the suffixes of side i start with a sort key.
-func (j *joinPlan) isSorted(i int) bool { return j.dynamic != nil && j.dynamic.moving != i }
+func (j *joinPlan) isSorted(i int) bool { return j.ranges != nil && j.ranges.sides[i].isSorted }
+
+// isDynamicFilter reports whether the join runs as a dynamicFilter.
+func (j *joinPlan) isDynamicFilter() bool { return j.ranges != nil && j.ranges.moving >= 0 }
 
 // canLog reports whether side i can use a batchLog: its rows must expire after a fixed time, and must
 // not be updated, deleted or looked up by their own side before that.

@@ -33,7 +33,7 @@ func (j *join) probe(out operator.Collector) error {
 				x.degree = 1
 			}
 		default:
-			for _, r := range j.rangesOf(x.row) {
+			for _, r := range j.rangesFor(x.row, x.slot) {
 				if err := j.probeOrdered(v, r, out); err != nil {
 					return err
 				}
@@ -76,8 +76,9 @@ func (j *join) probeEntries(out operator.Collector) error {
 func (j *join) probeOrdered(v int, r keyRange, out operator.Collector) error {
 	x, other := &j.probes[v], j.state[1-j.in]
 	table := other.ordered
-	for c := table.Seek(x.slot, []byte(r.lo)); c.Valid(); c.Next() {
-		if r.hi != "" && !r.contains(c.Suffix()) {
+	read, checkAt := 0, firstCheck
+	for c := table.Seek(x.slot, r.lo); c.Valid(); c.Next() {
+		if r.hi != nil && !r.contains(c.Suffix()) {
 			break
 		}
 		e := c.Row()
@@ -92,9 +93,19 @@ func (j *join) probeOrdered(v int, r keyRange, out operator.Collector) error {
 				return err
 			}
 		}
+		if read++; read == checkAt && j.in == 0 && j.stopsAtMatch {
+			if err := j.emitMatches(out); err != nil || x.degree > 0 {
+				return err
+			}
+			checkAt *= 2
+		}
 	}
 	return nil
 }
+
+// firstCheck is the number of candidates after which a probe that needs only one match first looks
+// for it. The condition is too slow to evaluate for one pair at a time.
+const firstCheck = 16
 
 // pairWithCopies pairs probe v with each copy of an entry of an ordered side.
 func (j *join) pairWithCopies(v int, e uint32, out operator.Collector) error {
@@ -452,26 +463,6 @@ func (j *join) probeOnly(out operator.Collector) error {
 		}
 	}
 	return j.flush(out)
-}
-
-// rangesOf returns the ranges of the build side that a row of the current batch must probe.
-func (j *join) rangesOf(row int32) []keyRange {
-	if j.ranges == nil || j.ranges[row] == nil {
-		return wholeKey
-	}
-	return j.ranges[row]
-}
-
-// prefetchRanges loads the start of each range that the batch will probe.
-func (j *join) prefetchRanges() {
-	var slots []uint32
-	var starts []string
-	for k, row := range operator.Selected(j.b, nil) {
-		for _, r := range j.rangesOf(row) {
-			slots, starts = append(slots, j.slots[k]), append(starts, r.lo)
-		}
-	}
-	j.state[1-j.in].ordered.Prefetch(slots, func(i int) []byte { return []byte(starts[i]) })
 }
 
 // processCurrent takes the place of process.

@@ -35,7 +35,7 @@ type joinState struct {
 	log        *batchLog      // nil if all rows go to the table
 	unmatched  *unmatchedRows // outer rows that have expired
 	filter     *sideFilter    // nil if no predicate was pushed down to this side
-	sortKeys   *sortKeys      // nil unless a dynamicFilter sorts this side
+	operands   *operands      // nil without a rangePlan
 	newRows    []int32        // batch rows whose values are not written yet
 	newEntries []uint32       // their entries
 	suffixes   [2][]byte      // scratch

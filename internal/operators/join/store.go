@@ -13,8 +13,8 @@ func (j *join) suffixOf(me *joinState, x *probeRow) []byte {
 	switch {
 	case me.expires != nil:
 		suffix = objstate.AppendTime(suffix, x.at)
-	case me.sortKeys != nil:
-		suffix = me.sortKeys.append(suffix, x.row)
+	case j.isSorted(j.in):
+		suffix = me.operands.appendPosition(suffix, x.row)
 	}
 	me.suffixes[0] = me.appendFingerprint(suffix, j.b, x.row)
 	return me.suffixes[0]
@@ -44,7 +44,7 @@ func (j *join) store(me *joinState, v int) {
 	switch {
 	case me.ordered == nil:
 		e = me.table.Add(x.slot)
-	case me.retracts || me.sortKeys != nil:
+	case me.retracts || j.isSorted(j.in):
 		e, fresh = me.add(j.b, x.row, x.slot, j.suffixOf(me, x), int64(j.sign(x.row)))
 		if me.degree >= 0 && j.sign(x.row) < 0 { // if the row returns, it may have another degree
 			me.ordered.Touch(e)

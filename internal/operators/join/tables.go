@@ -17,7 +17,8 @@ const (
 	ttlJoinTable   = "join with ttl" // timed, but by a ttlClock
 )
 
-// orderTerm names the term of a table whose suffixes start with a sort key. Its value is the expression.
+// orderTerm names the term of a table whose suffixes start with a sort key. Its value is
+// rangeSide.order.
 const orderTerm = "sort order"
 
 // The state columns that precede a side's own columns.
@@ -72,7 +73,7 @@ func (j *joinPlan) tables(n *operator.Node) (out [2]joinTable) {
 			t.Terms = append(t.Terms, operator.WindowTerms(j.spec.Window)...)
 		}
 		if j.isSorted(i) {
-			t.Terms = append(t.Terms, &pb.Term{Name: orderTerm, Value: j.dynamic.value.Text()})
+			t.Terms = append(t.Terms, &pb.Term{Name: orderTerm, Value: j.ranges.sides[i].order()})
 		}
 		if s.retracts || j.isSorted(i) {
 			t.Terms = append(t.Terms, rowstore.Fingerprinted())

@@ -13,8 +13,8 @@ import (
 // those of the best joinClass. Remaining ties go to the order of the text.
 //
 // The class precedes the estimate, because without statistics only a key bounds the size of a
-// result. A selective many-to-many join therefore waits for the joins on keys. If keys lead from one
-// input to all others, every join is on a key, whatever the order of the text; see joinGraph.
+// result. A selective many-to-many join therefore waits for the joins on keys. If keys lead from
+// one input to all others, every join is on a key, whatever the order of the text; see joinGraph.
 func (o *optimizer) orderJoins(n *Node, conditions []plan.Expr) *Node {
 	inputs, inner := o.flatten(n)
 	conditions = append(inner, conditions...)
@@ -78,7 +78,7 @@ func implied(conditions []plan.Expr, n *Node) (filters []plan.Expr) {
 		branches := operands(plan.OpOr, e)
 		var parts []plan.Expr
 		for _, b := range branches {
-			own, _ := partition(Conjuncts(b), func(e plan.Expr) bool { return isOwn(e) && cannotFail(e) })
+			own, _ := partition(Conjuncts(b), func(e plan.Expr) bool { return isOwn(e) && e.OnlyCompares() })
 			if len(own) > 0 {
 				parts = append(parts, combine(plan.OpAnd, own))
 			}
@@ -88,18 +88,6 @@ func implied(conditions []plan.Expr, n *Node) (filters []plan.Expr) {
 		}
 	}
 	return filters
-}
-
-// cannotFail reports whether e only compares columns and constants.
-func cannotFail(e plan.Expr) bool {
-	switch e.Operation() {
-	case plan.OpCol:
-		return true
-	case plan.OpEq, plan.OpNe, plan.OpLt, plan.OpLe, plan.OpGt, plan.OpGe, plan.OpIsNull, plan.OpNot, plan.OpAnd,
-		plan.OpOr, "in", "between":
-		return !slices.ContainsFunc(e.Args, func(a plan.Expr) bool { return !cannotFail(a) })
-	}
-	return len(e.Columns()) == 0
 }
 
 // bestPair returns the indices, in ascending order, of the two inputs to join next.
@@ -140,7 +128,7 @@ func (o *optimizer) placeExistenceJoin(left *Node, kind plan.JoinKind, right *No
 		}
 		own, _ := partition(ColumnsOf(on...), func(c string) bool { return !right.Has(c) })
 		i := slices.IndexFunc(n.Inputs, func(in *Node) bool { return in.Has(own...) })
-		if i < 0 || len(own) == 0 || slices.ContainsFunc(on, func(e plan.Expr) bool { return !cannotFail(e) }) {
+		if i < 0 || len(own) == 0 || !every(on, plan.Expr.OnlyCompares) {
 			break
 		}
 		n = n.Inputs[i]
