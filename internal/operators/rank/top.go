@@ -17,7 +17,9 @@ import (
 // top is the top-N of append-only input without ties.
 //
 // It stores the best n rows of each key, and caches their sorted list. A flush emits the difference
-// between the old and new result of each changed key.
+// between the old and new result of each changed key. Inserting a row into a long list would take
+// linear time, so such a list collects new rows at its end, and merges them in when they are many,
+// or when it is read.
 //
 // If the key includes a window end, the result is instead emitted once, when the watermark passes
 // that time.
@@ -33,17 +35,20 @@ type top struct {
 	watermark base.Time
 
 	abbreviator *abbreviator // for Prefilter
+	longList    int          // the length from which a list has an unsorted end
 
 	sel, late []int32
 	slots     []uint32
-	found     []uint32 // scratch for restore
+	found     []uint32 // scratch for restore and merge
 }
 
 // topKey is derived per-key state, which restore rebuilds.
 type topKey struct {
 	threshold  int64  // rows with a greater abbreviated key cannot enter the result
 	round      uint32 // round of the key's last change
+	unsorted   uint32 // the entries at the end of the list that await a merge
 	duplicates bool   // some entry may have several copies
+	isFull     bool   // the sorted entries are a whole result
 }
 
 // topRound is the changed keys of a round.
@@ -59,7 +64,7 @@ const (
 func newTop(spec *plan.TopSpec, n *operator.Node, lane operator.Lane, windowed bool) *top {
 	in := n.In[0]
 	keys := lane.Store.Keys()
-	t := &top{watermark: lane.Store.Watermark()}
+	t := &top{watermark: lane.Store.Watermark(), longList: 512}
 	t.init(n, func() *topRound { return &topRound{} }, t.emitRound)
 	rows, time := rowstore.NewPacked(in.Columns.Fields(), copiesOfRow+1), timeOfRow
 	if !in.Timed {
@@ -130,7 +135,7 @@ func (t *top) restore(slot uint32) {
 			t.found = append(t.found, entry)
 		}
 	}
-	slices.SortFunc(t.found, func(a, b uint32) int { return t.compare(a, t.row(b), t.abbrevs[b]) })
+	slices.SortFunc(t.found, t.compareEntries)
 	t.best.truncate(slot, 0)
 	for i, entry := range t.found {
 		t.best.insert(slot, i, entry)
@@ -143,23 +148,69 @@ func (t *top) copies(entry uint32) *int64 { return &t.rows.Entries.Cols[copiesOf
 // insert adds a row of an append-only input, unless it cannot belong to the result.
 func (t *top) insert(slot uint32, row int32, abbrev int64) {
 	list, r := t.best.of(slot), rowstore.Ref{At: uint32(row)}
-	at, equal := t.search(list, r, abbrev)
-	if at == len(list) && t.nth(slot, list) >= 0 {
+	key := &t.state[slot]
+	sorted := len(list) - int(key.unsorted)
+	if key.isFull && t.compare(list[sorted-1], r, abbrev) < 0 {
 		return
 	}
 	t.recordOld(slot)
-	if equal {
-		t.rows.Entries.Touch(list[at])
-		*t.copies(list[at])++
-		t.state[slot].duplicates = true
+	if len(list) >= t.longList {
+		t.best.insert(slot, len(list), t.add(slot, row, abbrev))
+		if key.unsorted++; int(key.unsorted) > sorted/4 {
+			t.merge(slot)
+		}
+		return
+	}
+	if at, equal := t.search(list, r, abbrev); equal {
+		t.addCopies(slot, list[at], 1)
 	} else {
-		entry := t.rows.AddNew(slot, row, abbrev) // the row will never be looked up, so skip hashing it
-		*t.copies(entry) = 1
-		t.setAbbrev(entry, abbrev)
-		t.best.insert(slot, at, entry)
+		t.best.insert(slot, at, t.add(slot, row, abbrev))
 	}
 	t.trim(slot)
 }
+
+// add stores one copy of a row of the batch, and returns its entry.
+func (t *top) add(slot uint32, row int32, abbrev int64) (entry uint32) {
+	entry = t.rows.AddNew(slot, row, abbrev) // the row will never be looked up, so skip hashing it
+	*t.copies(entry) = 1
+	t.setAbbrev(entry, abbrev)
+	return entry
+}
+
+func (t *top) addCopies(slot, entry uint32, n int64) {
+	t.rows.Entries.Touch(entry)
+	*t.copies(entry) += n
+	t.state[slot].duplicates = true
+}
+
+// merge sorts the unsorted entries of a key into its list, and trims that.
+func (t *top) merge(slot uint32) {
+	key, list := &t.state[slot], t.best.of(slot)
+	if key.unsorted == 0 {
+		return
+	}
+	first := len(list) - int(key.unsorted)
+	sorted, added := list[:first], list[first:]
+	slices.SortFunc(added, t.compareEntries)
+	merged := t.found[:0]
+	for _, entry := range added {
+		// An equal entry comes first, because the old result may refer to it.
+		for len(sorted) > 0 && t.compareEntries(sorted[0], entry) <= 0 {
+			merged, sorted = append(merged, sorted[0]), sorted[1:]
+		}
+		if last := len(merged) - 1; last >= 0 && t.compareEntries(merged[last], entry) == 0 {
+			t.addCopies(slot, merged[last], 1)
+			t.drop(slot, entry)
+		} else {
+			merged = append(merged, entry)
+		}
+	}
+	t.found, key.unsorted = append(merged, sorted...), 0
+	t.best.truncate(slot, copy(list, t.found))
+	t.trim(slot)
+}
+
+func (t *top) compareEntries(a, b uint32) int { return t.compare(a, t.row(b), t.abbrevs[b]) }
 
 func (t *top) setAbbrev(entry uint32, abbrev int64) {
 	if n := int(entry) + 1; n > len(t.abbrevs) {
@@ -206,16 +257,15 @@ func (t *top) trim(slot uint32) {
 		return
 	}
 	for n := len(list) - 1; n > last; n-- {
-		t.rows.Entries.Touch(list[n])
-		*t.copies(list[n]) = 0
 		t.drop(slot, list[n])
 		t.best.truncate(slot, n)
 	}
-	t.state[slot].threshold = t.abbrevs[list[last]]
+	t.state[slot].threshold, t.state[slot].isFull = t.abbrevs[list[last]], true
 }
 
 // result appends the entries of a key's result to dst in order, once per copy.
 func (t *top) result(slot uint32, dst []uint32) []uint32 {
+	t.merge(slot)
 	from := len(dst)
 	for _, entry := range t.best.of(slot) {
 		for range *t.copies(entry) {
@@ -239,9 +289,12 @@ func (t *top) recordOld(slot uint32) {
 	r.changed, r.ends = append(r.changed, slot), append(r.ends, len(r.old))
 }
 
-// drop schedules the deletion of an entry without copies. The entry must outlive the key's round,
+// drop removes the copies of an entry, and schedules its deletion. The entry must outlive the key's
+// round,
 // which may have to emit it as a retraction.
 func (t *top) drop(slot, entry uint32) {
+	t.rows.Entries.Touch(entry)
+	*t.copies(entry) = 0
 	if t.windowed != nil {
 		t.rows.Entries.Delete(entry)
 		return

@@ -115,6 +115,9 @@ func (g *topRig) Open() {
 		g.t.Fatal(err)
 	}
 	g.op = op
+	if t, ok := op.(*top); ok && g.log.R.IntN(2) == 0 {
+		t.longList = 1 + g.log.R.IntN(4)
+	}
 	if g.round > 0 {
 		optest.SetRound(op, g.round)
 	}
