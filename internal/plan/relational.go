@@ -73,8 +73,9 @@ type JoinSpec struct {
 	Within *Bounds       `json:"within,omitempty"`
 	Window *WindowSpec   `json:"window,omitempty"` // both rows must lie in the same window
 	Keep   time.Duration `json:"keep,omitempty"`   // retention; 0: forever, or as the bounds imply
-	// Sorted asks the join to sort its inputs by the expressions that Where compares with <, <=, > or >=, so
-	// that a row reads only the range that it can match. It has no effect if rows expire, or in a bounded plan.
+	// Sorted asks the join to sort its inputs by the expressions that Where compares with <, <=, >
+	// or >=, so that a row reads only the range that it can match. It has no effect if rows expire,
+	// or in a bounded plan.
 	Sorted bool `json:"sorted,omitzero"`
 	// DynamicFilter is one of Names, or empty. It asks the join to sort the other input by the expression that
 	// Where compares with this one, so that an update of this input scans only between its old and its new
@@ -201,9 +202,11 @@ type IndexSpec struct {
 
 // The optimizations of SQL. They shape the state, and so apply only when a statement is first planned.
 const (
-	JoinOrderRule = "join-order" // chooses the order of joins
-	ArrayJoinRule = "array-join" // hashes a join on the elements of an array
-	OrJoinRule    = "or-join"    // hashes a join on each branch of an OR
+	JoinOrderRule  = "join-order"  // chooses the order of joins
+	ArrayJoinRule  = "array-join"  // hashes a join on the elements of an array
+	OrJoinRule     = "or-join"     // hashes a join on each branch of an OR
+	RangeJoinRule  = "range-join"  // sorts the inputs of a join on <, > or BETWEEN
+	WindowJoinRule = "window-join" // turns a filtered aggregate over whole partitions into a join with GROUP BY
 
 	EagerAggregationRule = "eager-aggregation" // aggregates an input of a join before the join
 	DynamicFilterRule    = "dynamic-filter"    // sorts the rows that are compared with a scalar subquery
@@ -213,7 +216,7 @@ const (
 
 // SQLRules returns the names of the optimizations of SQL.
 func SQLRules() []string {
-	return []string{JoinOrderRule, ArrayJoinRule, OrJoinRule, EagerAggregationRule,
+	return []string{JoinOrderRule, ArrayJoinRule, OrJoinRule, RangeJoinRule, WindowJoinRule, EagerAggregationRule,
 		DynamicFilterRule, SharedIndexRule, DeltaJoinRule}
 }
 

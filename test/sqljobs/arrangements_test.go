@@ -247,7 +247,7 @@ func randomJoin(r *rand.Rand) string {
 			table, on = strings.Fields(from)[0], "t1.a = t0.a"
 		}
 		if r.IntN(6) == 0 {
-			on += " and " + alias + pick(".v > 2", ".v < t0.v")
+			on += " and " + alias + pick(".v > 2", ".v < t0.v", ".v between t0.c and t0.v")
 		}
 		kind := pick("join", "join", "join", "join", "left join", "left join", "full join", "exists", "not exists")
 		if strings.HasSuffix(kind, "exists") {

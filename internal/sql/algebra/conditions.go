@@ -50,7 +50,7 @@ func (c *Columns) SplitJoinCondition(join *Node) (keys [][2]plan.Expr, residual 
 			residual = append(residual, k.condition)
 		}
 	}
-	if join.Moving != "" {
+	if join.Moving != "" || join.Sorted {
 		residual = splitBetween(residual)
 	}
 	return keys, residual

@@ -68,6 +68,7 @@ type Node struct {
 	During *plan.DuringSpec `json:",omitzero"`
 
 	Moving string           `json:",omitzero"` // of a join: the name of the input for plan.JoinSpec.DynamicFilter
+	Sorted bool             `json:",omitzero"` // of a join: as in plan.JoinSpec
 	Shared *plan.SharedJoin `json:",omitzero"` // the join whose result a scan reads
 	Kinds  []plan.JoinKind  `json:",omitzero"` // of a delta join, by dimension
 

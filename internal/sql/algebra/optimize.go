@@ -123,6 +123,11 @@ func (o *optimizer) push(n *Node, conditions []plan.Expr) *Node {
 
 func (o *optimizer) pushInto(n *Node, conditions []plan.Expr) *Node {
 	o.Spend(1 + len(conditions))
+	if n.Op == WindowOp {
+		if joined := o.joinWithGroups(n, conditions); joined != nil {
+			return joined
+		}
+	}
 	var below, above []plan.Expr
 	switch n.Op {
 	case ScanOp:

@@ -19,7 +19,7 @@ func (c *Columns) Optimize(root *Node, keep []string, options Options) *Node {
 	root = o.stampRows(root, keep)
 	root = o.transform(root, o.hashMultikey)
 	root = o.transform(o.transform(root, topN), c.lookUpAfterSessions)
-	root = o.share(root, keep)
+	root = o.share(o.transform(root, o.compareWithExtreme), keep)
 	root = o.joinStars(o.transform(root, o.aggregateEagerly))
 	root = o.transform(root, c.identifyLookupRows)
 	root = prune(o.transform(root, c.preserveKeys), keep)
@@ -27,5 +27,6 @@ func (c *Columns) Optimize(root *Node, keep []string, options Options) *Node {
 	if o.applies(plan.DynamicFilterRule) {
 		markDynamicFilters(root, ParentsOf(root))
 	}
+	o.markRangeJoins(root)
 	return root
 }

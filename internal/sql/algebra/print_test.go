@@ -80,6 +80,7 @@ func describe(n *algebra.Node) string {
 	add(n.Position != "", "numbered as %s", n.Position)
 	add(n.KeepEmpty, "keep empty")
 	add(n.Moving != "", "as a dynamic filter, %s moves", n.Moving)
+	add(n.Sorted, "by range")
 	add(n.Greatest, "keep greatest")
 	if w := n.Window; w != nil {
 		add(true, "%s window", w.Kind)

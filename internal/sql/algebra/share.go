@@ -141,7 +141,8 @@ type sharedInput struct {
 }
 
 func (s *sharing) liftJoin(n *Node) *lifted {
-	if s.timed[n] || slices.Contains(n.reads(), Now) {
+	// An arrangement is not sorted by the bounds, so a band join would read all pairs of a key.
+	if s.timed[n] || slices.Contains(n.reads(), Now) || s.isBandJoin(n) {
 		return nil
 	}
 	var in [2]sharedInput

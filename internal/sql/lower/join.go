@@ -37,7 +37,7 @@ func (l *lowering) joinInputs(n *algebra.Node, rows [2]Stream) (plan.JoinSpec, [
 	// The operator stores every column that it emits, so omit the key columns that nothing reads.
 	inUse := algebra.ColumnsInUse(n, l.parents[n])
 	emitted = slices.DeleteFunc(slices.Clone(emitted), func(c string) bool { return !slices.Contains(inUse, c) })
-	spec := plan.JoinSpec{How: n.Kind, Names: plan.SideNames, DynamicFilter: n.Moving}
+	spec := plan.JoinSpec{How: n.Kind, Names: plan.SideNames, Sorted: n.Sorted, DynamicFilter: n.Moving}
 	spec.Select = l.atLeastOne(algebra.Refs(emitted))
 	if residual != nil {
 		spec.Where = new(algebra.And(residual))

@@ -89,7 +89,7 @@ func (l *lowering) over(in Stream, n *algebra.Node, d demand) Stream {
 	case !closes && streamsByArrival(in, withoutTieBreakers(in, n, d), d):
 		spec.ByArrival = true
 		return results(l.keyBy(in, n.Keys).Then(named(name, spec)), name, list)
-	case closes && waits(in, d) && aggregatesPartitions(n): // all rows of a partition become peers
+	case closes && waits(in, d) && n.AggregatesPartitions(): // all rows of a partition become peers
 		in, at := l.moveToDeadline(in, deadline)
 		spec.By, spec.Frame = []plan.Order{{Column: at}}, &plan.Frame{Range: true, Exclude: n.Frame.Exclude}
 		return results(in.keyBy(n.Keys...).Then(named(name, spec)), name, list)
@@ -123,13 +123,6 @@ func (l *lowering) settled(in Stream) Stream {
 	key := l.Builder.Input(in.node, 0).Key
 	all := plan.TopSpec{By: []plan.Order{{Column: at}}, N: 1, Ties: true}
 	return in.Then(plan.RetimeSpec{Column: at, Key: at}).keyBy(key...).Then(named(l.name("final"), all))
-}
-
-// aggregatesPartitions reports whether the window functions of n give the same result for all rows of a partition.
-func aggregatesPartitions(n *algebra.Node) bool {
-	isWhole := n.Frame.Range || (n.Frame.Start.Unbounded && n.Frame.End.Unbounded)
-	needsOrder := func(a plan.Agg) bool { return a.Func.IsRanking() || a.Func.IsNavigation() }
-	return len(n.Order) == 0 && isWhole && !slices.ContainsFunc(n.Aggs, needsOrder)
 }
 
 // sort emits rows in the order of their event times, when the watermark passes them.
