@@ -5878,7 +5878,7 @@ type Report struct {
 	ReplayFrom         *Replay              `protobuf:"bytes,80,opt,name=replay_from,json=replayFrom,proto3" json:"replay_from,omitempty"`              // must equal Manifest.replay if replay_to is set
 	ReplayTo           *Replay              `protobuf:"bytes,81,opt,name=replay_to,json=replayTo,proto3" json:"replay_to,omitempty"`                    // unset: no dead letters were replayed
 	Latest             []*LatestRows        `protobuf:"bytes,180,rep,name=latest,proto3" json:"latest,omitempty"`
-	Times              *SnapshotTimes       `protobuf:"bytes,26,opt,name=times,proto3" json:"times,omitempty"`                                                      // informational
+	Times              *SnapshotTimes       `protobuf:"bytes,26,opt,name=times,proto3" json:"times,omitempty"`                                                      // for the history, and to pace a load
 	SectionCompactions []*SectionCompaction `protobuf:"bytes,240,rep,name=section_compactions,json=sectionCompactions,proto3" json:"section_compactions,omitempty"` // at most one for each output
 	Backfills          []*Backfill          `protobuf:"bytes,440,rep,name=backfills,proto3" json:"backfills,omitempty"`
 	// For the sources whose rows streams look up: whether the group's splits have caught up.

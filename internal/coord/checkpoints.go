@@ -149,7 +149,24 @@ func (m *Machine) checkpointDue(now time.Time) time.Time {
 	if m.sourcesEnded() && (m.finals == 0 || m.anyRunner(isPending)) {
 		return now
 	}
+	if m.pacing.isBehind {
+		return m.requestedAt.Add(max(m.interval(), m.pacing.gap))
+	}
 	return m.requestedAt.Add(m.interval())
+}
+
+// pacing spaces the checkpoints of a job that is catching up with its input. Some flushes take time
+// in proportion to all rows so far, such as that of a window over a whole partition. At a fixed
+// interval, they would make a load quadratic. If the job reads for as long as it has paused, their
+// sizes grow geometrically.
+type pacing struct {
+	isBehind bool          // according to a report of the last checkpoint
+	gap      time.Duration // from the request of that checkpoint until the next
+}
+
+func (p *pacing) add(r *pb.Report) {
+	p.isBehind = p.isBehind || r.Behind
+	p.gap = max(p.gap, time.Duration(r.Times.GetAlignUs()+r.Times.GetFreezeUs())*time.Microsecond)
 }
 
 // interval returns the time between checkpoints.
@@ -211,6 +228,7 @@ func (m *Machine) requestCheckpoint(now time.Time) {
 		m.finals++
 	}
 	m.open, m.requestedAt = &openCheckpoint{m.next, now, now, map[uint32]*pb.Report{}}, now
+	m.pacing = pacing{}
 	m.next++
 	for _, w := range m.members {
 		if w.assigned {
@@ -227,6 +245,7 @@ func (m *Machine) receiveReport(w *member, r *pb.Report) {
 		return
 	}
 	m.open.reports[w.group] = r
+	m.pacing.add(r)
 	// The report probably covers the pending work, so avoid a redundant checkpoint. If the work came
 	// after the barrier, the next heartbeat says so. A short run that is already stopping cannot
 	// wait for that heartbeat, and takes its last checkpoint regardless.

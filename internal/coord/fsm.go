@@ -67,10 +67,11 @@ type Machine struct {
 	caughtUpAt   uint64          // the value of next when a short run caught up; 0: it has not
 	open         *openCheckpoint // nil: none
 	requestedAt  time.Time       // of the last checkpoint
-	clockUs      int64           // the last result of advanceClock
-	finals       int             // checkpoints of this generation since the sources ended
-	refusals     int             // consecutive checkpoints that could not be applied
-	crashes      int             // restarts for lost workers during a build, since the last checkpoint
+	pacing       pacing
+	clockUs      int64 // the last result of advanceClock
+	finals       int   // checkpoints of this generation since the sources ended
+	refusals     int   // consecutive checkpoints that could not be applied
+	crashes      int   // restarts for lost workers during a build, since the last checkpoint
 	shuffles     shuffles
 	sweepAgain   bool      // list the bucket after the next checkpoint
 	excusedUntil time.Time // see noteIsolation
