@@ -22,7 +22,9 @@ type Arrangement struct {
 	// Columns has the stored columns, including the key.
 	Columns map[string]TableColumn
 	// Level is the number of shared joins that a change may pass before it reaches this arrangement or one that
-	// it is joined with. Those are all in one stage, so only equal levels keep the stages free of cycles.
+	// it is joined with. Those are all in one stage, so only equal levels keep the stages free of
+	// cycles. It may exceed the true number, so that joins whose other inputs have different depths
+	// can share the arrangement.
 	Level int `json:",omitzero"`
 
 	// The job sets these when it creates the arrangement.
@@ -49,8 +51,9 @@ func (j *SharedJoin) Arrangements() (all []*Arrangement) {
 	return all
 }
 
-// Shape identifies the rows and the key of an arrangement. Only the columns of a shape may vary.
-func (a *Arrangement) Shape() string { return Hash(a.input(), a.Filter, a.Key, a.Strict, a.Level) }
+// Shape identifies the rows and the key of an arrangement. Only the columns and the level of a
+// shape may vary.
+func (a *Arrangement) Shape() string { return Hash(a.input(), a.Filter, a.Key, a.Strict) }
 
 // input identifies the rows before the filter.
 func (a *Arrangement) input() string {
@@ -60,7 +63,7 @@ func (a *Arrangement) input() string {
 	return Hash(a.Join.Kind, a.Join.Inputs[0].Shape(), a.Join.Inputs[1].Shape())
 }
 
-// Covers reports whether a can take the place of another arrangement.
+// Covers reports whether a has the rows and the columns of another arrangement, at any level.
 func (a *Arrangement) Covers(wanted *Arrangement) bool {
 	for name, column := range wanted.Columns {
 		if a.Columns[name] != column {

@@ -128,6 +128,7 @@ type survey struct {
 
 func (s survey) Announce(wanted []*plan.Arrangement) { s.demand.set(s.of, wanted) }
 func (survey) Users(*plan.Arrangement) int           { return 0 }
+func (survey) Level(wanted *plan.Arrangement) int    { return wanted.Level }
 
 // surveyResults adds the results of the script to the demand. It skips a result that reads a view without
 // operators, which may depend on the decision that is being made. A later call adds that result.
@@ -148,7 +149,7 @@ func (c *compiler) surveyResults() {
 		}
 		c.demand[r] = nil
 		options := c.optionsFor(q)
-		options.Arrangements = survey{demand: c.demand, of: r}
+		options.Arrangements, options.HasCheckpoints = survey{demand: c.demand, of: r}, true
 		q.binder.Optimize(q.bound.Node, q.bound.Columns(), options)
 	}
 }
@@ -174,6 +175,24 @@ func (p provider) Users(wanted *plan.Arrangement) int {
 	return users
 }
 
+// Level implements algebra.Arrangements.
+func (p provider) Level(wanted *plan.Arrangement) int {
+	var stored []int
+	for _, a := range p.covering(wanted) {
+		if a.Level >= wanted.Level {
+			stored = append(stored, a.Level)
+		}
+	}
+	if stored != nil {
+		return slices.Min(stored)
+	}
+	level := wanted.Level
+	for _, other := range p.demand.of(wanted.Shape()) {
+		level = max(level, other.Level)
+	}
+	return level
+}
+
 // Provide implements algebra.Arrangements.
 func (p provider) Provide(wanted *plan.SharedJoin) *plan.SharedJoin {
 	j := *wanted
@@ -185,8 +204,18 @@ func (p provider) Provide(wanted *plan.SharedJoin) *plan.SharedJoin {
 	return &j
 }
 
-// existing returns the newest arrangement that covers the wanted one, or nil.
+// existing returns the newest arrangement that can take the place of the wanted one, or nil.
 func (p provider) existing(wanted *plan.Arrangement) *plan.Arrangement {
+	for _, a := range p.covering(wanted) {
+		if a.Level == wanted.Level {
+			return a
+		}
+	}
+	return nil
+}
+
+// covering returns the arrangements that cover the wanted one, newest first.
+func (p provider) covering(wanted *plan.Arrangement) (all []*plan.Arrangement) {
 	if p.arrangements == nil {
 		p.compiler.arrangements = p.storedArrangements()
 	}
@@ -202,10 +231,10 @@ func (p provider) existing(wanted *plan.Arrangement) *plan.Arrangement {
 			inputs = a.Join.Arrangements()
 		}
 		if p.canBuild(p.q, inputs) {
-			return a
+			all = append(all, a)
 		}
 	}
-	return nil
+	return all
 }
 
 // storedArrangements returns the arrangements of the last checkpoint that new statements may join, by name.

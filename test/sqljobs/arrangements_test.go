@@ -251,6 +251,9 @@ func randomJoin(r *rand.Rand) string {
 		}
 		kind := pick("join", "join", "join", "join", "left join", "left join", "full join", "exists", "not exists")
 		if strings.HasSuffix(kind, "exists") {
+			if r.IntN(3) == 0 { // the facts refer to the tested row
+				table, on = "f", fmt.Sprintf("%s.a = t0.id and %[1]s.v < t0.v", alias)
+			}
 			conditions = append(conditions, fmt.Sprintf("%s (select from %s %s where %s)", kind, table, alias, on))
 		} else {
 			from, aliases = fmt.Sprintf("%s %s %s %s on %s", from, kind, table, alias, on), append(aliases, alias)

@@ -2,6 +2,8 @@ package sqljobs_test
 
 import (
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
@@ -47,6 +49,32 @@ func TestJoinsOfEachShapeAreShared(t *testing.T) {
 			}
 			w.expectState(c.arrangements, 0)
 		})
+	}
+}
+
+// The dimensions of these views pass different numbers of joins, and only one view needs each of
+// those.
+func TestFactsAreStoredOnceForAllTheirDimensions(t *testing.T) {
+	tier.Integration(t)
+	w, r := newWarehouse(t), rand.New(rand.NewPCG(12, 0))
+	const lines = "(select from f where f.a = d.id and f.v > d.v and f.s <> 'x')"
+	w.views["plain"] = "select f.v, d.s from f join d on d.id = f.a"
+	w.views["snowflake"] = "select f.v, e.s from f join d on d.id = f.a join e on e.id = d.b where e.v > 1"
+	w.views["matched"] = "select id, s from d where exists " + lines
+	for i := range 4 {
+		if i == 2 {
+			w.views["unmatched"] = "select id, s from d where c > 1 and not exists " + lines
+			w.views["other"] = "select f.v, g.s from f join d on d.id = f.a join g on g.id = d.c"
+			delete(w.views, "snowflake")
+		}
+		w.options.Lanes, w.options.Memory = 1+i%3, int64(i%2*2)
+		w.step(r)
+		isOfFacts := func(name string) bool { return strings.HasPrefix(name, "f_by_") }
+		facts := slices.DeleteFunc(w.tables(plan.KindArrange), func(name string) bool { return !isOfFacts(name) })
+		// The ordinary joins find the rows of d that have a match.
+		if joins := w.tables(plan.KindJoin); len(facts) != 1 || len(joins) != 2*(1+i/2) {
+			t.Fatalf("step %d: the job has the arrangements %q of the facts, and the join tables %q", i, facts, joins)
+		}
 	}
 }
 

@@ -24,14 +24,21 @@ const (
 
 // joinRank orders the candidates for the next join.
 type joinRank struct {
-	class  joinClass
-	rows   float64
-	tables []string // breaks ties between key joins, so that the order of FROM does not
+	class joinClass
+	rows  float64
+	// The next fields break ties between key joins, so that the order of FROM does not.
+	isToParent bool // see joinsParent
+	tables     []string
 }
 
 func (r joinRank) isBefore(other joinRank) bool {
-	return cmp.Or(cmp.Compare(r.class, other.class), cmp.Compare(r.rows, other.rows),
-		slices.Compare(r.tables, other.tables)) < 0
+	if order := cmp.Or(cmp.Compare(r.class, other.class), cmp.Compare(r.rows, other.rows)); order != 0 {
+		return order < 0
+	}
+	if r.isToParent != other.isToParent {
+		return r.isToParent
+	}
+	return slices.Compare(r.tables, other.tables) < 0
 }
 
 // operand is an input of a tree of inner joins, or a part of the tree that has been ordered.
@@ -117,7 +124,24 @@ func (o *optimizer) rankJoin(a, b operand, on []plan.Expr) joinRank {
 		rank.class = timeJoin
 	case o.estimates.joinsOnKeyOf(join.Node, 0) || o.estimates.joinsOnKeyOf(join.Node, 1):
 		rank.class, rank.rows = keyJoin, rank.rows*join.weight
+		rank.isToParent = o.joinsParent(join.Node)
 		rank.tables = []string{min(a.table, b.table), max(a.table, b.table)}
 	}
 	return rank
+}
+
+// joinsParent reports whether one input of a join refers to the other with a part of its own key,
+// as the lines of an order do. Most reports on such a table need that join, so if all begin with
+// it, they can share one arrangement.
+func (o *optimizer) joinsParent(join *Node) bool {
+	for parent := range join.Inputs {
+		covering, _ := o.estimates.coveredKey(join, parent)
+		for _, key := range o.estimates.uniqueKeys(join.Inputs[1-parent]) {
+			isInKey := func(k joinKey) bool { return slices.Contains(key, k.sides[1-parent].Column) }
+			if covering != nil && len(covering) < len(key) && every(covering, isInKey) {
+				return true
+			}
+		}
+	}
+	return false
 }

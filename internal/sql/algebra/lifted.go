@@ -20,6 +20,10 @@ type lifted struct {
 	conditions [][]plan.Expr     // lists of conjuncts; an earlier one may guard a later one
 	names      map[string]string // by column of the node
 	columns    map[string]liftedColumn
+
+	users [2]int // of the arrangements of the join, by input of its node
+	// isTentative is set if the join is worth sharing only as the input of another shared join.
+	isTentative bool
 }
 
 type liftedColumn struct {

@@ -18,7 +18,8 @@ type sharing struct {
 	users  func(*plan.Arrangement) int
 	wanted []*plan.Arrangement
 	lifted map[*Node]*lifted
-	facts  map[*Node]int // for the joins to which eager aggregation applies: the input that it would aggregate
+	facts  map[*Node]int   // for the joins to which eager aggregation applies: the input that it would aggregate
+	inner  map[*Node]*Node // the results of innerJoinOf
 
 	readers map[*Node][]*Node
 	timed   map[*Node]bool // see needEventTime
@@ -32,11 +33,15 @@ func (o *optimizer) share(root *Node, keep []string) *Node {
 	pruned, parents := prune(root, keep), o.parents
 	o.parents = countParents(pruned)
 	defer func() { o.parents = parents }()
-	s := &sharing{optimizer: o, lifted: map[*Node]*lifted{}, facts: map[*Node]int{}}
+	s := &sharing{optimizer: o, lifted: map[*Node]*lifted{}, facts: map[*Node]int{}, inner: map[*Node]*Node{}}
 	nodes := Postorder(pruned)
 	s.readers, s.timed = ParentsOf(pruned), needEventTime(nodes, o.Timing)
 	for _, n := range nodes {
 		s.lift(n)
+		if inner := s.innerJoinOf(n); inner != nil {
+			s.inner[n] = inner
+			s.lift(inner)
+		}
 		if e, ok := o.planEagerAggregation(n); ok {
 			s.facts[e.join] = e.side
 		}
@@ -46,10 +51,16 @@ func (o *optimizer) share(root *Node, keep []string) *Node {
 	}
 	o.Arrangements.Announce(s.wanted)
 	s.users, s.lifted = o.Arrangements.Users, map[*Node]*lifted{}
-	if o.prefersDeltaJoin(root, s.wanted) || !slices.ContainsFunc(nodes, s.isShared) {
+	isReplaced := func(n *Node) bool { return s.isShared(n) || s.sharesMatches(n) }
+	if o.prefersDeltaJoin(root, s.wanted) || !slices.ContainsFunc(nodes, isReplaced) {
 		return root
 	}
-	root = replaceOutermost(pruned, s.isShared, s.scan)
+	root = replaceOutermost(pruned, isReplaced, func(n *Node) *Node {
+		if s.inner[n] != nil {
+			return s.joinWithMatches(n)
+		}
+		return s.scan(n)
+	})
 	parents = countParents(root)
 	return root
 }
@@ -57,7 +68,7 @@ func (o *optimizer) share(root *Node, keep []string) *Node {
 // isShared reports whether a shared join has the rows and the columns of n.
 func (s *sharing) isShared(n *Node) bool {
 	l := s.lift(n)
-	return l != nil && l.join != nil && !l.lacks(n.Columns())
+	return l != nil && l.join != nil && !l.isTentative && !l.lacks(n.Columns())
 }
 
 // lift returns the description of n, or nil if it has none.
@@ -81,10 +92,11 @@ func (s *sharing) lift(n *Node) *lifted {
 
 // liftInput is lift for an input. A join with several parents becomes a scan of its own.
 func (s *sharing) liftInput(n *Node) *lifted {
-	if s.parents[n] > 1 && s.isShared(n) {
+	l := s.lift(n)
+	if s.parents[n] > 1 && l != nil && (l.isTentative || s.isShared(n)) {
 		return nil
 	}
-	return s.lift(n)
+	return l
 }
 
 func (s *sharing) liftScan(n *Node) *lifted {
@@ -164,7 +176,7 @@ func (s *sharing) liftJoin(n *Node) *lifted {
 		return nil
 	}
 	level := max(in[0].depth, in[1].depth)
-	l := &lifted{join: &plan.SharedJoin{Kind: n.Kind}, depth: level + 1}
+	l := &lifted{join: &plan.SharedJoin{Kind: n.Kind}}
 	l.changing = in[0].changing || in[1].changing || (n.Kind != plan.InnerJoin && n.Kind != plan.SemiJoin)
 	l.names, l.columns = map[string]string{}, map[string]liftedColumn{}
 
@@ -178,22 +190,49 @@ func (s *sharing) liftJoin(n *Node) *lifted {
 		keepsFilter[i] = isOptional[i] || in[i].keyMayFail || !in[i].changing
 		wanted[i] = in[i].arrangement(in[i].key, level, keepsFilter[i], isOptional[i])
 	}
-	users := s.countUsers(wanted, len(in[0].conditions)+len(in[1].conditions) > 0)
+	level = s.levelOf(n, wanted)
+	wanted[0].Level, wanted[1].Level, l.depth = level, level, level+1
+	l.users = s.countUsers(wanted, len(in[0].conditions)+len(in[1].conditions) > 0)
 	for side, i := range order {
-		if users[i] < 2 && in[i].join != nil { // it has a better plan of its own, or as good a one
-			return nil
-		}
-		if users[i] < 2 {
+		if l.users[i] < 2 {
 			keepsFilter[i] = true
 			wanted[i] = in[i].arrangement(in[i].key, level, true, isOptional[i])
 		}
 		l.join.Inputs[side] = wanted[i]
 		l.add(side, in[i].lifted, keepsFilter[i])
 	}
-	if max(users[0], users[1]) < 2 || s.prefersPartialGroups(n, users) {
+	if s.prefersPartialGroups(n, l.users) {
 		return nil
 	}
+	l.isTentative = !s.savesState(n, in, l.users)
 	return l.where(renamed(residual, l.names))
+}
+
+// savesState reports whether a join should be shared, given the users of its arrangements.
+func (s *sharing) savesState(join *Node, in [2]sharedInput, users [2]int) bool {
+	isPrivateJoin := func(i int) bool { return in[i].join != nil && (users[i] < 2 || in[i].isTentative) }
+	for i := range in {
+		// Such an input has as good a plan of its own. But if it is a dimension, arranging it
+		// spares a copy of the facts.
+		if isPrivateJoin(i) {
+			return s.estimates.joinsOnKeyOf(join, i) && users[1-i] > 1 && !isPrivateJoin(1-i)
+		}
+	}
+	return max(users[0], users[1]) > 1
+}
+
+// levelOf returns the level of the arrangements of a join, which have the lowest level that their
+// inputs allow. Facts that other joins need at a higher level are stored only there, and their
+// dimension follows them.
+func (s *sharing) levelOf(join *Node, wanted [2]*plan.Arrangement) int {
+	level := wanted[0].Level
+	for i, a := range wanted {
+		isDimension := s.estimates.joinsOnKeyOf(join, i) && !s.estimates.joinsOnKeyOf(join, 1-i)
+		if s.users != nil && !isDimension {
+			level = max(level, s.Arrangements.Level(a))
+		}
+	}
+	return level
 }
 
 // countUsers returns the users of the arrangements of a join. It gives both sides of a self-join the same columns.
