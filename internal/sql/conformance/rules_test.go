@@ -12,15 +12,7 @@ import (
 // The generator of TestRandomQueries rarely writes a query to which a rule of SQL applies. These queries
 // all join on keys, arrays or disjunctions, and most of them aggregate.
 func TestRandomJoinsUnderEachRule(t *testing.T) {
-	o, script := newOracle(t), ""
-	o.inPostgres(userTypes...)
-	for _, name := range tables {
-		o.inPostgres("create table "+name+definition, "alter table "+name+" add id serial primary key")
-		script += o.connected(name, "")
-	}
-	if err := ask(t.Context(), o.session, script).err; err != nil {
-		t.Fatal(err)
-	}
+	o, script := newOracleWithKeys(t)
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		g := &generator{Rand: rand.New(rand.NewPCG(uint64(seed), 0)), scalar: true}
 		var queries []string
@@ -43,6 +35,50 @@ func TestRandomJoinsUnderEachRule(t *testing.T) {
 			o.once(q)
 		}
 		o.inPostgres(steps[len(steps)-1]...)
+		if t.Failed() {
+			t.Fatalf("to repeat the failure: -seed %d -seeds 1", seed)
+		}
+	}
+}
+
+// newOracleWithKeys creates the tables of joinSteps, and returns their declarations for a job.
+func newOracleWithKeys(t *testing.T) (o *oracle, script string) {
+	o = newOracle(t)
+	o.inPostgres(userTypes...)
+	for _, name := range tables {
+		o.inPostgres("create table "+name+definition, "alter table "+name+" add id serial primary key")
+		script += o.connected(name, "")
+	}
+	if err := ask(t.Context(), o.session, script).err; err != nil {
+		t.Fatal(err)
+	}
+	return o, script
+}
+
+// Sorted tables, extremes, partitions and implied equalities must all agree with the comparisons of
+// their types.
+func TestRewrittenComparisonsOfEachType(t *testing.T) {
+	o, script := newOracleWithKeys(t)
+	pairs := strings.Fields("i:j h:n m:m n:m f:f f:i m:f s:s k:k s:k w:s c:c c:w " +
+		"x:x d:t z:z v:v g:g u:u a:a e:e y:y b:b l:l r:r")
+	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+		g := &generator{Rand: rand.New(rand.NewPCG(uint64(seed), 0)), scalar: true}
+		var queries []string
+		for _, pair := range pairs {
+			x, y, _ := strings.Cut(pair, ":")
+			form := g.pick(
+				"select a.id, b.id z from r a left join q b on a.X <= b.Y and b.X <= a.Y",
+				"select a.id, b.id z from r a join q b on a.X > b.Y",
+				"select id from r a where not exists (select from q b where b.b = a.b and b.Y > a.X)",
+				"select id from r a where exists (select from q b where b.Y = a.X and b.j <= a.i)",
+				"select id from r a where exists (select from q b where b.X <= a.Y)",
+				"select id from (select id, i, avg(i) over (partition by X) mean from r) a where i >= mean",
+				"select a.id, c.id z from r a join q b on a.X = b.Y "+
+					"join (select Y, max(id) id from p group by 1) c on c.Y = a.X",
+			)
+			queries = append(queries, strings.NewReplacer("X", x, "Y", y).Replace(form))
+		}
+		o.checkJob(script, queries, g.joinSteps())
 		if t.Failed() {
 			t.Fatalf("to repeat the failure: -seed %d -seeds 1", seed)
 		}
