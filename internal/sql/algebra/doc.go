@@ -4,9 +4,9 @@
 //	binder ──> Node ──> Optimize ──> package lower
 //
 // The binder removes each subquery as soon as it has bound it, with [Columns.Apply]. [Optimize] then
-// pushes predicates down, orders joins, turns nested loops into hash joins, shares joins with other
-// statements, aggregates before joins and prunes columns. Package lower adds the result to a plan, so SQL runs
-// on the same planner, operators and functions as any other job.
+// pushes predicates down, orders joins, turns nested loops into hash joins or range joins, shares
+// joins with other statements, aggregates before joins and prunes columns. Package lower adds the
+// result to a plan, so SQL runs on the same planner, operators and functions as any other job.
 //
 // # Invariants
 //
