@@ -86,7 +86,7 @@ func appendLevels(dst []int, table *objstate.Ordered, slot uint32) []int {
 		if !c.Valid() {
 			return dst
 		}
-		first := table.Suffix(c.Row())[0]
+		first := c.Suffix()[0]
 		if first == failedRow {
 			return dst
 		}

@@ -206,7 +206,8 @@ func (j *join) findOverlaps(slot uint32, low, high []byte) {
 // prefetchRanges loads the start of each range that the batch will probe.
 func (j *join) prefetchRanges() {
 	build := j.state[1-j.in]
-	if j.keys.Complete() {
+	if build.ordered.IsResident() { // small keys are read as a whole, and cursors search the others
+		build.ordered.Prefetch(j.slots, nil)
 		return
 	}
 	if build.operands.hasIntervals() { // the ranges depend on the rows

@@ -192,9 +192,6 @@ func (s *streaming) fireGroup(out operator.Collector) error {
 	for _, search := range s.searches {
 		s.settle(search)
 	}
-	if s.keys.Complete() {
-		return nil
-	}
 	return s.keys.Reclaim()
 }
 

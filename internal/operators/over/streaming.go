@@ -143,7 +143,7 @@ func (s *streaming) Watermark(watermark base.Time, out operator.Collector) error
 			return err
 		}
 		more = more || len(s.unfinishedHashes) > 0
-		if more && !s.keys.Complete() {
+		if more {
 			if err := s.keys.Reclaim(); err != nil {
 				return err
 			}

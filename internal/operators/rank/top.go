@@ -290,8 +290,7 @@ func (t *top) recordOld(slot uint32) {
 }
 
 // drop removes the copies of an entry, and schedules its deletion. The entry must outlive the key's
-// round,
-// which may have to emit it as a retraction.
+// round, which may have to emit it as a retraction.
 func (t *top) drop(slot, entry uint32) {
 	t.rows.Entries.Touch(entry)
 	*t.copies(entry) = 0
