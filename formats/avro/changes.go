@@ -15,6 +15,10 @@ import (
 // eventLevels is the number of nested records in a change event: the envelope, and its rows.
 const eventLevels = 2
 
+// maxEventParts bounds a plan, which is quadratic in its schema if many fields name the same record.
+// It suffices for the old and the new row of the widest tables.
+const maxEventParts = 10_000
+
 // eventPart is the plan for reading one value of a change event, and holds that value. Scalars are
 // decoded, and the outer records are split. Any other value is transcoded to JSON.
 type eventPart struct {
@@ -25,8 +29,15 @@ type eventPart struct {
 	value    debezium.Binary
 }
 
-// newEventPart returns a plan that splits the given levels of records.
-func newEventPart(s *schema, levels int) *eventPart {
+// newEventPlan returns the plan for a whole event.
+func newEventPlan(s *schema) *eventPart {
+	room := maxEventParts
+	return newEventPart(s, eventLevels, &room)
+}
+
+// newEventPart returns a plan that splits the given levels of records. It deducts their fields from room,
+// and does not split a record for which too little is left.
+func newEventPart(s *schema, levels int, room *int) *eventPart {
 	p := &eventPart{schema: s}
 	if others := s.nonNullBranches(); len(others) == 1 {
 		p.optional, p.schema = s, others[0]
@@ -36,9 +47,11 @@ func newEventPart(s *schema, levels int) *eventPart {
 		in := input{m: raw}
 		return in.appendJSON(dst, p.schema, jsonStyle)
 	}
-	if p.schema.kind == record && levels > 0 {
+	if p.schema.kind == record && levels > 0 && len(p.schema.fields) <= *room {
+		*room -= len(p.schema.fields)
 		for _, f := range p.schema.fields {
-			p.fields, p.value.Names = append(p.fields, newEventPart(f.t, levels-1)), append(p.value.Names, f.name)
+			p.fields = append(p.fields, newEventPart(f.t, levels-1, room))
+			p.value.Names = append(p.value.Names, f.name)
 		}
 		p.value.Fields = make([]debezium.Value, len(p.fields))
 	}

@@ -45,7 +45,7 @@ func (f Format) NewParser(t formats.Topic) debezium.Parser {
 			if err != nil {
 				return nil, err
 			}
-			return &writerSchema{plan: newEventPart(s, eventLevels), connect: connectSchemas{}.of(s)}, nil
+			return &writerSchema{plan: newEventPlan(s), connect: connectSchemas{}.of(s)}, nil
 		})
 		if err != nil {
 			return debezium.Value{}, nil, err
