@@ -1,6 +1,11 @@
 package objstate
 
-import "github.com/sabot-stream/sabot/internal/base"
+import (
+	"slices"
+	"strings"
+
+	"github.com/sabot-stream/sabot/internal/base"
+)
 
 // Cursor iterates over the rows of one key of an Ordered table that have a positive count. In a paged
 // table it fetches ranges as it reaches them, and panics with a *StorageError if segments cannot be read.
@@ -164,24 +169,46 @@ func (c *Cursor) Prev() {
 // seek moves to the first row that a read from t meets. A window may have no rows, so it may have to read
 // several.
 func (c *Cursor) seek(t target) {
+	var empty *target // if set, there are no rows between it and t
 	for c.skipExpired(&t) {
 		c.enter(t)
+		if empty != nil {
+			c.extendWindow(*empty)
+		}
 		if c.at = len(c.hits); !t.backward || t.suffix != "" {
 			c.at = c.search(t.suffix)
 		}
-		found, next := false, c.hi
+		found, next, passed := false, c.hi, len(c.hits)-c.at
 		if t.backward {
+			passed = c.at
 			c.at--
 			found, next = c.backward(), c.lo
 		} else {
 			found = c.forward()
 		}
-		if found || next == "" {
+		switch {
+		case found || next == "":
 			return
+		case passed > 0: // their counts are negative
+			empty = nil
+		case empty == nil:
+			empty = &target{strings.Clone(t.suffix), t.backward}
 		}
 		t.suffix = next
 	}
 	c.current = hit{}
+}
+
+// extendWindow adds the range up to a target, which has no rows, to the window that the key remembers. If many
+// rows have been deleted there, the next read from that target need not merge them again.
+func (c *Cursor) extendWindow(t target) {
+	w := &c.o.windows[c.o.keys[c.slot].window]
+	switch {
+	case !t.backward:
+		w.lo = min(w.lo, t.suffix)
+	case w.hi != "" && (t.suffix == "" || t.suffix > w.hi):
+		w.hi = t.suffix
+	}
 }
 
 // skipExpired moves a forward target past the expired rows. It reports false if a backward one has no other
@@ -220,7 +247,7 @@ func (c *Cursor) shedBeforeRead(t target) {
 	o, r := c.o, c.o.runs
 	c.reach.blocks = max(1, c.reach.blocks)
 	fetches := !r.resident && r.recent > o.k.s.RowBudget() && r.fetchedAt(o.k.Key(c.slot), t) == nil
-	if fetches || o.checkedOut > o.stepBudget() {
+	if fetches || o.HasManyRows() {
 		o.shed(fetches)
 	}
 }
@@ -285,8 +312,8 @@ func (c *Cursor) Shed() {
 }
 
 // SpillWithin lets an operator spill in the middle of a batch, if a long scan has modified too many rows.
-// The given slots and the cursor stay valid, and the next call of Cursor.Shed can free the modified rows of
-// its key.
+// The given slots, which may include NoSlot, and the cursor stay valid. The next call of Cursor.Shed can free
+// the modified rows of its key.
 func (c *Cursor) SpillWithin(slots []uint32) error {
 	o, k, s := c.o, c.o.k, c.o.k.s
 	o.seal()
@@ -302,15 +329,14 @@ func (c *Cursor) SpillWithin(slots []uint32) error {
 	if s.reported.uncommitted <= max(minSpill, s.quota()) {
 		return nil
 	}
-	k.ref(c.slot)
-	for _, slot := range slots {
+	held := slices.DeleteFunc(append([]uint32{c.slot}, slots...), func(slot uint32) bool { return slot == NoSlot })
+	for _, slot := range held {
 		k.ref(slot)
 	}
 	err := s.spillNow()
-	for _, slot := range slots {
+	for _, slot := range held {
 		k.unref(slot)
 	}
-	k.unref(c.slot)
 	// The spilled runs of a resident table are still in memory, and no event ends that could drop them.
 	s.measure()
 	for i := 0; i < len(s.runs) && err == nil && s.o.Memory.used.Load() > s.o.Memory.limit; i++ {

@@ -42,8 +42,9 @@
 //	}
 //	keys.Touch(slots...) // the next snapshot writes these rows
 //
-// Slots are valid until the lane's next event. If the bucket cannot be read, the call panics with a
-// *StorageError. The lane recovers the panic, and its group restarts from the last commit.
+// Slots are valid until the step ends: with the lane's event, or when the operator reclaims memory. If
+// the bucket cannot be read, the call panics with a *StorageError. The lane recovers the panic, and its
+// group restarts from the last commit.
 //
 // # Runs
 //

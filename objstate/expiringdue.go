@@ -33,15 +33,19 @@ func (e *Expiring) ReadAlong(other *Expiring) { e.partner = other }
 // Advance raises the watermark, and calls due for each row whose time it has reached, before the row
 // expires. The arguments of due are valid only during the call, and due must not change the table.
 //
-// Rows arrive in time order. In a paged table that holds only within each key. Advance evicts and
-// spills state as it goes, so the operator must not hold any slot or row.
+// Rows arrive in time order. If the table is paged or exceeds the row budget, that holds only within each key.
+// Advance evicts and spills state as it goes, so the operator must not hold any slot or row.
 func (e *Expiring) Advance(watermark base.Time, due func(slot, row uint32) error) (err error) {
 	e.k.begin()
 	e.EndStep()
 	e.seal()
 	e.advancing = true
 	defer func() { e.advancing = false }()
-	if e.runs.resident {
+	if e.runs.resident && e.discovered != base.EndOfTime {
+		e.scheduleFromMemory(max(e.discovered, e.passed+1), base.EndOfTime)
+		e.discovered = base.EndOfTime
+	}
+	if rows, _ := e.runs.size(); e.runs.resident && int64(rows) <= e.k.s.RowBudget() {
 		err = e.fireInOrder(watermark, due)
 	} else {
 		err = e.fireByKey(watermark, due)
@@ -147,13 +151,9 @@ type dueRow struct {
 	slot uint32
 }
 
-// fireInOrder is Advance for a resident table. It reads the keys of many events together, and sorts their
-// rows up to the time of the last event.
+// fireInOrder is Advance for a table that fits into memory easily. It reads the keys of many events together,
+// and sorts their rows up to the time of the last event.
 func (e *Expiring) fireInOrder(watermark base.Time, due func(slot, row uint32) error) error {
-	if e.discovered != base.EndOfTime {
-		e.scheduleFromMemory(max(e.discovered, e.passed+1), base.EndOfTime)
-		e.discovered = base.EndOfTime
-	}
 	var rows []dueRow
 	for {
 		until := watermark
@@ -167,7 +167,7 @@ func (e *Expiring) fireInOrder(watermark base.Time, due func(slot, row uint32) e
 			return nil
 		}
 		slots := e.takeQueued()
-		e.PrefetchAll(slots)
+		e.Prefetch(slots, nil)
 		if p := e.partner; p != nil {
 			p.Prefetch(slots, func(i int) []byte { return p.Start(e.eventAt[slots[i]]) })
 		}
@@ -230,7 +230,7 @@ func (e *Expiring) takeQueued() (slots []uint32) {
 	return slots
 }
 
-// fireByKey is Advance for a paged table.
+// fireByKey is Advance for any table.
 func (e *Expiring) fireByKey(watermark base.Time, due func(slot, row uint32) error) error {
 	if err := e.discover(watermark, due); err != nil {
 		return err

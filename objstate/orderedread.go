@@ -312,7 +312,10 @@ func (o *Ordered) Steps(slots []uint32, at func(i int) []byte) iter.Seq2[int, in
 
 // Overflows reports whether the table has fetched or checked out more rows than one step of work may keep in
 // memory.
-func (o *Ordered) Overflows() bool { return o.hasFetchedTooMuch() || o.checkedOut > o.stepBudget() }
+func (o *Ordered) Overflows() bool { return o.hasFetchedTooMuch() || o.HasManyRows() }
+
+// HasManyRows is like Overflows, but only for the rows that are checked out.
+func (o *Ordered) HasManyRows() bool { return o.checkedOut > o.stepBudget() }
 
 // hasFetchedTooMuch ignores the last fetch, or a range that exceeds the budget would be fetched for each of
 // its rows.
@@ -339,6 +342,12 @@ func (o *Ordered) shed(fetched bool) {
 	if fetched {
 		o.k.s.stats.Evicted += int64(o.runs.forgetFetched())
 	}
+	o.ShedRows()
+}
+
+// ShedRows frees the same rows as Shed, even if they are few, but keeps the ranges that have been fetched. It is
+// for an operator that has prefetched a whole batch.
+func (o *Ordered) ShedRows() {
 	o.forgetWindows()
 	o.free(NoSlot, rowWritten)
 	o.checkedOut = 0

@@ -150,3 +150,49 @@ func TestChangesAgainstModel(t *testing.T) {
 		}
 	}
 }
+
+// Until their deletion is committed, rows cannot be merged away. A step must pass them only once.
+func TestDeletedRowsArePassedOnce(t *testing.T) {
+	const rows = 5000
+	w := newOrderedWorld(t, 0)
+	w.restart(0, false)
+	for n := range rows {
+		w.add("key", suffixOf(n), 1)
+	}
+	w.barrier()
+	w.land()
+	for n := range rows {
+		if n != rows/2 {
+			w.add("key", suffixOf(n), -1)
+		}
+	}
+	for _, end := range []func(slot uint32) Cursor{w.table.First, w.table.Last} {
+		w.table.runs.skipped = 0
+		for range 10 {
+			if c := end(w.slot("key")); string(c.Suffix()) != suffixOf(rows/2) {
+				t.Fatalf("the only row is %x", c.Suffix())
+			}
+		}
+		if n := w.table.runs.skipped; n > 2*rows {
+			t.Errorf("ten reads have passed %d versions of %d rows", n, rows)
+		}
+	}
+}
+
+// Ordered.Find gives a key without rows no slot, and a join passes all its slots to a spill.
+func TestSpillWithinAcceptsMissingSlots(t *testing.T) {
+	w := newOrderedWorld(t, 0)
+	w.padding = 2000
+	w.restart(1<<20, true)
+	for n := range 300 {
+		w.add("key", suffixOf(n), 1)
+	}
+	slot := w.slot("key")
+	c := w.table.First(slot)
+	if err := c.SpillWithin([]uint32{slot, NoSlot}); err != nil || w.keys.s.Stats().Spills != 1 {
+		t.Fatalf("there were %d spills, want 1: %v", w.keys.s.Stats().Spills, err)
+	}
+	if c.Next(); string(c.Suffix()) != suffixOf(1) {
+		t.Errorf("the second row is %x", c.Suffix())
+	}
+}

@@ -115,7 +115,7 @@ func (r *Reader) Scan(yield func(key, suffix []byte, rows *segment.Rows, i int) 
 // so that the rows take a few megabytes.
 func (r *Reader) Slice(lo, hi uint64) (rows *segment.Rows, end uint64, err error) {
 	defer recoverStorage(&err)
-	end, rows = r.h.slice(lo, hi, base.NoTime)
+	end, rows = r.h.slice(lo, hi)
 	return rows, end, nil
 }
 

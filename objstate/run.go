@@ -37,6 +37,9 @@ type block struct {
 // A block has at most blockRows rows, and fewer if they exceed blockBytes.
 const blockRows, blockBytes = 4096, 256 << 10
 
+// rowIndexBytes is the memory for the hash and the key offset of a row.
+const rowIndexBytes = 8
+
 // end returns the number that follows the last row of the block.
 func (b *block) end() int { return b.start + len(b.hashes) }
 
@@ -54,7 +57,7 @@ func newBlock(rows *segment.Rows, isTimed bool) block {
 		b.earliest, b.latest = base.Time(slices.Min(times)), base.Time(slices.Max(times))
 	}
 	const blockOverhead, columnOverhead = 256, 320
-	b.bytes = rows.Bytes() + int64(8*n+blockOverhead+columnOverhead*len(rows.Cols))
+	b.bytes = rows.Bytes() + int64(rowIndexBytes*n+blockOverhead+columnOverhead*len(rows.Cols))
 	for i := range rows.Cols {
 		b.bytes += int64(len(rows.Cols[i].Valid)) - shareIfConstant(&rows.Cols[i], n)
 	}

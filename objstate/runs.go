@@ -152,7 +152,8 @@ func (r *Runs) settle() {
 		r.seal()
 	}
 	// If the first rows of a key are deleted again and again, each read steps over all of them. As in
-	// LevelDB's seek compaction, they are removed once the reads have cost as much as a merge.
+	// LevelDB's seek compaction, they are removed once the reads have cost as much as a merge. That requires
+	// their deletion to be committed, unless the rows are as new as it is.
 	if r.skipped >= mergeRows {
 		if rows, _ := r.size(); r.skipped >= rows {
 			r.skipped = 0
@@ -164,8 +165,8 @@ func (r *Runs) settle() {
 	r.added = 0
 	r.open.work(r.openRules(), rows)
 	r.committed.work(r.bottomRules(), rows)
-	if r.paid > 0 && r.shouldLoadAll() {
-		r.loadAll()
+	if r.paid > 0 {
+		r.considerLoading()
 	}
 }
 

@@ -12,9 +12,9 @@ import (
 
 // fetches holds what a paged table has read from its segments.
 type fetches struct {
-	fetched      map[string]*fetchedKey // by stream key
-	fetchedBytes int64
-	fetchedRows  int64 // ever
+	fetched                    map[string]*fetchedKey // by stream key
+	fetchedBytes               int64
+	fetchedRows, fetchedWidths int64 // all rows that have ever been fetched, and their bytes
 	// recent counts the rows that have been fetched during the lane's current event, or since the last
 	// shed. A wide row counts as several. last is the part of the last fetch.
 	recent, last int64
@@ -200,7 +200,6 @@ func (r *Runs) fetch(windows []keyWindow) {
 			r.remember(w.key, fetchedRange{w.span, &rows, r.h.p.committed}, rows.bytes/int64(len(chunk)))
 		}
 		r.last += max(int64(rows.rows), rows.bytes/budgetedWidth)
-		r.fetchedRows += int64(rows.rows)
 	}
 	r.recent += r.last
 	r.weight += r.last
@@ -213,22 +212,40 @@ func (r *Runs) lookup(lookups []LookupKey) run {
 	before := r.h.s.stats.Bytes
 	r.h.readVersions(lookups, r.log.reset)
 	r.paid += r.h.s.stats.Bytes - before
-	return r.log.sort(r.bottomRules())
+	rows := r.log.sort(r.bottomRules())
+	r.fetchedRows += int64(rows.rows)
+	for i := range rows.blocks {
+		b := &rows.blocks[i]
+		r.fetchedWidths += b.rows.Bytes() + rowIndexBytes*int64(len(b.hashes))
+	}
+	return rows
 }
 
 // loadCost is how many times as much it costs to load a block as to pick some rows from it.
 const loadCost = 8
 
-// shouldLoadAll reports whether a paged table should become resident. As in the ski rental problem, it
-// does so once its reads have cost as much as loading it, provided that it fits easily.
-func (r *Runs) shouldLoadAll() bool {
-	if r.paid < loadCost*r.h.p.storedBytes || r.h.s.o.Committed == nil {
-		return false
+// considerLoading makes a paged table resident. As in the ski rental problem, it does so once the reads have
+// cost as much as loading the table, provided that it fits easily.
+func (r *Runs) considerLoading() {
+	s := r.h.s
+	if r.paid < loadCost*r.h.p.storedBytes || s.o.Committed == nil {
+		return
 	}
 	r.paid = 0
-	m, size := r.h.s.o.Memory, r.h.stored()
-	const rowOverhead, compression = 32, 2
-	return m == nil || rowOverhead*size.rows+compression*size.bytes < (m.limit-m.used.Load())/4
+	m := s.o.Memory
+	if m == nil {
+		r.loadAll()
+		return
+	}
+	// Segments may be compressed very well, so the rows that have been fetched give the better estimate.
+	size := r.h.stored()
+	need := max(size.bytes, size.rows*r.fetchedWidths/max(1, r.fetchedRows))
+	// The other lanes of the operator reach this point at the same time, and must see the reservation.
+	defer m.used.Add(-need)
+	if used := m.used.Add(need) - need; need < (m.limit-used)/4 {
+		r.loadAll()
+		s.measure()
+	}
 }
 
 // loadAll makes the table resident. It panics with a *StorageError if segments cannot be read.

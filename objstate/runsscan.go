@@ -44,7 +44,7 @@ func (r *Runs) Slice(lo, hi uint64, visit func(Row) error) (end uint64, err erro
 	var snapshot uint64
 	if !r.resident {
 		var live *segment.Rows
-		end, live = r.h.slice(lo, end, base.NoTime)
+		end, live = r.h.slice(lo, end)
 		if err := r.h.s.apply(r.h.p, live, base.NoTime); err != nil {
 			r.log.reset()
 			return lo, err
@@ -145,7 +145,7 @@ func (h handle) storedKeys(lo, hi uint64) (end uint64, keys rowkey.Column) {
 		// A retry reads the range from its start.
 		end, keys = hi, rowkey.Column{Offsets: []int32{0}}
 		read := 0
-		err := h.merge(rowkey.Range{Lo: lo, Hi: hi}, base.NoTime, base.NoTime, func(rows *segment.Rows, i int) error {
+		err := h.merge(rowkey.Range{Lo: lo, Hi: hi}, base.NoTime, base.EndOfTime, func(rows *segment.Rows, i int) error {
 			hash, rest := uint64(binary.BigEndian.Uint32(rows.Key(i))), rows.Key(i)[4:]
 			if hash >= end {
 				return errStopScan

@@ -64,13 +64,13 @@ func (h handle) scanFrom(hash uint64, first, last base.Time, yield rowFunc) (fai
 	return nil
 }
 
-// slice implements Reader.Slice for the periods that contain at.
-func (h handle) slice(lo, hi uint64, at base.Time) (end uint64, out *segment.Rows) {
+// slice implements Reader.Slice.
+func (h handle) slice(lo, hi uint64) (end uint64, out *segment.Rows) {
 	h.retryRead(func() error {
 		// Reset the result on each attempt, because a retry reads the range from its start.
 		end, out = hi, segment.New(h.p.Schema)
 		// The caller resumes by hash, so a full slice must still take all rows of its last hash.
-		err := h.merge(rowkey.Range{Lo: lo, Hi: hi}, at, at, func(rows *segment.Rows, i int) error {
+		err := h.merge(rowkey.Range{Lo: lo, Hi: hi}, base.NoTime, base.EndOfTime, func(rows *segment.Rows, i int) error {
 			hash := uint64(binary.BigEndian.Uint32(rows.Key(i)))
 			if hash >= end {
 				return errStopScan

@@ -156,7 +156,7 @@ func (g *expiringRig) advance(name string, watermark base.Time) {
 		g.table.Expire(watermark)
 		return
 	}
-	last, isOrdered := map[string]base.Time{}, g.table.IsResident()
+	last, isOrdered := map[string]base.Time{}, g.disk.Memory == nil
 	err := g.table.Advance(watermark, func(slot, row uint32) error {
 		x := g.read(slot, row)
 		got = append(got, x)

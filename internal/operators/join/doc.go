@@ -14,7 +14,8 @@
 //  4. handleMissedPartners finds rows whose partners may have expired. They have joined the remaining
 //     partners, but count as late and are never emitted as unmatched.
 //  5. emitAndStore emits the batch's outer rows, and inserts its rows into their own side's table. A
-//     retraction subtracts one from the count of its row. Neither reads the table.
+//     retraction subtracts one from the count of its row. Neither reads the table, unless the retracted row has
+//     a degree.
 //
 // Outer, semi and anti joins store each row's degree: its number of matches, which stops growing once
 // positive if the other input is append-only. The row's padded or semi-join result is emitted or

@@ -57,6 +57,9 @@ func (j *join) emitPresenceChanges(out operator.Collector) error {
 				other.ordered.Delete(p.stored)
 			}
 		}
+		if err := j.shedBetweenKeys(out); err != nil {
+			return err
+		}
 	}
 	return nil
 }

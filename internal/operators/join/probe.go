@@ -19,7 +19,7 @@ func (j *join) probe(out operator.Collector) error {
 		return j.probeByTime(out)
 	}
 	for v := range j.probes {
-		if err := j.shedBetweenProbes(out); err != nil {
+		if err := j.shedBetweenKeys(out); err != nil {
 			return err
 		}
 		switch x := &j.probes[v]; {
@@ -140,22 +140,25 @@ func (j *join) probeByTime(out operator.Collector) error {
 		if err := j.probeTimes(from, to, out); err != nil {
 			return err
 		}
-		if err := j.shedBetweenProbes(out); err != nil {
-			return err
+		if table.Overflows() {
+			if err := j.emitMatches(out); err != nil {
+				return err
+			}
+			table.Shed()
 		}
 	}
 	return j.emitMatches(out)
 }
 
-// shedBetweenProbes frees memory if the probes have read many build entries. The candidates refer to them,
-// so it emits these first.
-func (j *join) shedBetweenProbes(out operator.Collector) error {
+// shedBetweenKeys frees the build entries that the batch has checked out, if they are many. Queued pairs refer
+// to them, so it emits these first.
+func (j *join) shedBetweenKeys(out operator.Collector) error {
 	table := j.state[1-j.in].ordered
-	if !table.Overflows() {
+	if !table.HasManyRows() {
 		return nil
 	}
 	err := j.emitMatches(out)
-	table.Shed()
+	table.ShedRows()
 	return err
 }
 
@@ -432,7 +435,7 @@ func (j *join) release(other *joinState, x *probeRow, out operator.Collector) er
 			}
 		}
 	}
-	return nil
+	return j.shedBetweenKeys(out)
 }
 
 // hasOne reports whether the key has a stored row in the same window.
