@@ -108,8 +108,8 @@ func (s *streaming) insert(b *batch.Batch, rows []int32) {
 		}
 		// A row must sort among the waiting ones, even if the lane has resumed at a lower watermark.
 		place := max(at, base.Time(*s.counter(slot, waitingFromCounter)))
-		// The count restarts if the key expires, but the time keeps old suffixes from being reused.
-		s.suffix = binary.AppendUvarint(s.suffixAt(place), uint64(*received))
+		// The count of the key restarts when that expires, but a suffix must never be used for another row.
+		s.suffix = binary.BigEndian.AppendUint64(s.suffixAt(place), s.stored.NextSerial())
 		entry, _ := s.stored.Add(slot, s.suffix, 1)
 		s.cols[rowstore.SortedTime].Ints[entry] = int64(at)
 		*received++
