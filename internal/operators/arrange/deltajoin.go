@@ -95,18 +95,22 @@ func (j *deltaJoin) Batch(in int, b *batch.Batch, out operator.Collector) error 
 
 func (j *deltaJoin) prefetch(slots []uint32) { j.pairs.prefetch(j.rows, slots) }
 
-// Flush implements operator.Flusher. The changes of a key sort before its probes.
+// Flush implements operator.Flusher. It applies the changes of many keys before their probes, because each
+// read after a write costs a run.
 func (j *deltaJoin) Flush(out operator.Collector) error {
-	err := j.drain(j.prefetch, func(key joinKey, slot uint32, kind byte, row []byte, times int64) error {
-		switch kind {
-		case pendingProbe:
-			return j.pairs.probe(0, key, row, times, j.rows, slot, out)
-		case pendingRetraction:
+	change := func(key joinKey, _ uint32, kind byte, row []byte, times int64) error {
+		if kind == pendingRetraction {
 			times = -times
 		}
 		j.rows.Write(key.hash, key.bytes, row, times)
 		return nil
-	})
+	}
+	probe := func(key joinKey, slot uint32, _ byte, row []byte, times int64) error {
+		return j.pairs.probe(0, key, row, times, j.rows, slot, out)
+	}
+	err := j.drain(
+		pass{first: pendingInsert, last: pendingRetraction, do: change},
+		pass{first: pendingProbe, last: pendingProbe, prefetch: j.prefetch, do: probe})
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ func pendingTable(n *operator.Node) *pb.Table {
 	return tableOf(n, "pending", "work for the next checkpoint", nil)
 }
 
-// The first byte of a pending row. The rows of a key are drained in this order.
+// The first byte of a pending row.
 const (
 	pendingInsert     = iota // of the row that follows, into the arrangement
 	pendingRetraction        // likewise
@@ -71,19 +71,23 @@ func (p *pending) list(b *batch.Batch) {
 // workFunc does a piece of work, which has been added the given number of times.
 type workFunc func(key joinKey, slot uint32, kind byte, row []byte, times int64) error
 
-// drain does and removes all work. prefetch gets the slots of several keys before do does.
-func (p *pending) drain(prefetch func(slots []uint32), do workFunc) error {
+// pass does some kinds of work for all keys.
+type pass struct {
+	first, last byte
+	prefetch    func(slots []uint32) // gets the slots of several keys before do does; may be nil
+	do          workFunc
+}
+
+// drain does and removes all work, in passes that must cover all its kinds.
+func (p *pending) drain(passes ...pass) error {
 	drainAll := func(set *objstate.Table) error {
-		return eachChunk(set, p.owner, func(hashes []uint64, keys rowkey.Column, rows []int32) (err error) {
-			for from := []byte(nil); len(rows) > 0 && err == nil; {
-				p.workSlots = p.keys.Slots(hashes, keys, rows, p.workSlots)
-				p.work.PrefetchAll(p.workSlots)
-				prefetch(p.workSlots)
-				if rows, from, err = p.drainSome(hashes, keys, rows, from, do); err == nil {
-					err = p.keys.Reclaim()
+		return eachChunk(set, p.owner, func(hashes []uint64, keys rowkey.Column, rows []int32) error {
+			for _, x := range passes {
+				if err := p.drainKeys(hashes, keys, rows, x); err != nil {
+					return err
 				}
 			}
-			return err
+			return nil
 		})
 	}
 	listed := p.listed
@@ -106,25 +110,40 @@ func (p *pending) drain(prefetch func(slots []uint32), do workFunc) error {
 	return nil
 }
 
+// drainKeys runs a pass over some keys, in steps between which memory may be reclaimed.
+func (p *pending) drainKeys(hashes []uint64, keys rowkey.Column, rows []int32, x pass) (err error) {
+	for from := []byte{x.first}; len(rows) > 0 && err == nil; {
+		p.workSlots = p.keys.Slots(hashes, keys, rows, p.workSlots)
+		p.work.PrefetchAll(p.workSlots)
+		if x.prefetch != nil {
+			x.prefetch(p.workSlots)
+		}
+		if rows, from, err = p.drainSome(hashes, keys, rows, from, x); err == nil {
+			err = p.keys.Reclaim()
+		}
+	}
+	return err
+}
+
 // drainSome drains up to drainRows of the keys whose slots are in p.workSlots, beginning at a suffix of the
 // first. It returns the keys that are left, and the suffix at which to continue.
-func (p *pending) drainSome(hashes []uint64, keys rowkey.Column, rows []int32, from []byte, do workFunc) (
+func (p *pending) drainSome(hashes []uint64, keys rowkey.Column, rows []int32, from []byte, x pass) (
 	left []int32, next []byte, err error) {
-	done := 0
+	done, first := 0, []byte{x.first}
 	for k, index := range rows {
 		key, slot := joinKey{hashes[index], keys.At(int(index))}, p.workSlots[k]
-		for c := p.work.Seek(slot, from); c.Valid(); c.Next() {
-			suffix := p.work.Suffix(c.Row())
+		for c := p.work.Seek(slot, from); c.Valid() && c.Suffix()[0] <= x.last; c.Next() {
+			suffix := c.Suffix()
 			if done == drainRows {
 				return rows[k:], bytes.Clone(suffix), nil
 			}
-			if err := do(key, slot, suffix[0], suffix[1:], p.work.Count(c.Row())); err != nil {
+			if err := x.do(key, slot, suffix[0], suffix[1:], c.Count()); err != nil {
 				return nil, nil, err
 			}
 			p.work.Delete(c.Row())
 			done++
 		}
-		from = nil
+		from = first
 	}
 	return nil, nil, nil
 }

@@ -210,9 +210,10 @@ func (v *visitor) visitLater(e *encoder, b *batch.Batch) {
 
 // visit calls emit for the rows of the scheduled keys, which must add to v.out.
 func (v *visitor) visit(out operator.Collector, emit func(key joinKey, row []byte, copies int64) error) error {
-	err := v.drain(v.rows.PrefetchAll, func(key joinKey, slot uint32, _ byte, _ []byte, _ int64) error {
+	visitKey := func(key joinKey, slot uint32, _ byte, _ []byte, _ int64) error {
 		return eachRow(v.rows, slot, func(row []byte, copies int64) error { return emit(key, row, copies) })
-	})
+	}
+	err := v.drain(pass{first: pendingVisit, last: pendingVisit, prefetch: v.rows.PrefetchAll, do: visitKey})
 	if err != nil {
 		return err
 	}
