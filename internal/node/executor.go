@@ -27,6 +27,7 @@ func newExecutor(h *host, settings Execution) *executor {
 	e := &executor{Execution: settings, host: h, cache: openCache(h.Process, settings, h.store.Bucket)}
 	e.fetch = fetch.New(h.store.Bucket, fetch.Options{
 		Cache:     e.cache,
+		LimitGaps: true,
 		ReadAhead: readAheadMemory(settings.Memory),
 		Clock:     h.Clock,
 	})

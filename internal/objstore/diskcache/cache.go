@@ -204,11 +204,19 @@ func (c *Cache) Bytes() int64 { return c.opt.Bytes }
 func (c *Cache) Dir() string { return c.folder.path }
 
 // Has reports whether the index lists at least the first n bytes of a page. Get may still miss.
-func (c *Cache) Has(key string, page int64, n int) bool {
+func (c *Cache) Has(key string, page int64, n int) bool { return c.has(key, page, n, false) }
+
+// Retain is like Has for a page that will be read soon. It counts as a hit for eviction.
+func (c *Cache) Retain(key string, page int64, n int) bool { return c.has(key, page, n, true) }
+
+func (c *Cache) has(key string, page int64, n int, hit bool) bool {
 	h := header{key: xxh3.HashString128(key), page: uint64(page)}
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	i, ok := c.slots.find(h.id())
+	if ok && hit {
+		c.slots.all[i].hit.Store(true)
+	}
 	return ok && int(c.slots.all[i].n) >= n && !c.closed
 }
 

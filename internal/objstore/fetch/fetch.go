@@ -22,6 +22,8 @@ const (
 	localGap       = 16 << 10
 	remoteMaxBytes = 8 << 20  // maximum GET size: parallel requests use the network better
 	localMaxBytes  = 64 << 20 // a local disk gains nothing from parallel reads
+	// A link of 80 MB/s, as on Lambda, moves about this much during the latency of one request.
+	tripBytes = 2 << 20
 )
 
 // Options configure a Fetcher. The zero value has no disk cache and adapts to the bucket's Limits.
@@ -29,7 +31,10 @@ type Options struct {
 	Cache *diskcache.Cache // may be nil; the caller closes it after the fetcher
 	// Gap is the largest gap in bytes between two ranges that share a GET. 0: 512 KiB on a remote
 	// bucket and 16 KiB otherwise; negative: no gap.
-	Gap       int64
+	Gap int64
+	// LimitGaps is for callers whose link is the bottleneck. The gaps that one call reads along
+	// then add at most a quarter to its bytes, unless they take less time than a request.
+	LimitGaps bool
 	InFlight  int     // maximum number of concurrent GETs; 0: 64 on a remote bucket and 16 otherwise
 	PerSecond float64 // maximum number of GETs per second; 0: no limit
 	// Bytes limits the bytes in flight, and defaults to 64 MiB. The write-behind queue may hold
@@ -63,6 +68,7 @@ type Fetcher struct {
 	cache   *diskcache.Cache // may be nil
 	rules   planner
 	whole   int64
+	maxGets int
 	budget  *budget
 	ahead   *readahead.Budget
 	scratch sync.Pool // of *[]byte, each one page long
@@ -103,15 +109,20 @@ func New(b objstore.Bucket, o Options) *Fetcher {
 		rules:     planner{gap: gap, maxBytes: most},
 		budget:    newBudget(o.InFlight, o.Bytes, o.PerSecond, o.Clock),
 		ahead:     readahead.NewBudget(cmp.Or(o.ReadAhead, readahead.DefaultBudget)),
+		maxGets:   o.InFlight,
 		flights:   map[flightKey]*flight{},
 		density:   density{clock: o.Clock, objects: map[string]*misses{}},
 		maxQueued: o.Bytes / 4,
+	}
+	if o.LimitGaps && b.Limits().Remote {
+		f.rules.freeBytes = tripBytes
 	}
 	f.more = sync.NewCond(&f.mu)
 	if f.cache != nil {
 		// The cache stores pages, so a long range must be split at page boundaries.
 		f.rules.page = int64(f.cache.PageSize())
 		f.rules.maxBytes = max(1, f.rules.maxBytes/f.rules.page) * f.rules.page
+		f.rules.held = f.holdsAny
 		f.whole = min(o.Whole, f.cache.Bytes()/4)
 		f.scratch.New = func() any { b := make([]byte, f.rules.page); return &b }
 		f.goroutines.Go(f.putAll)

@@ -322,7 +322,7 @@ func TestDenseObjects(t *testing.T) {
 	}
 	read("packs/0", 1, 16*page)
 	read("packs/1", 1, 0)
-	if st := f.Stats(); st.Whole != 1 || st.Pages != 16+9 || st.Gets != 18 {
+	if st := f.Stats(); st.Whole != 1 || st.Pages != 16+9 || st.BytesFetched != 16*page+9*10 {
 		t.Errorf("after more than half: %+v", st)
 	}
 	gets := f.Stats().Gets

@@ -2,6 +2,11 @@ package fetch
 
 import (
 	"context"
+	"errors"
+	"iter"
+	"maps"
+	"slices"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -15,6 +20,9 @@ func (f *Fetcher) CacheBytes() int64 {
 	}
 	return f.cache.Bytes()
 }
+
+// PageBytes returns the size of a page of the disk cache, or 0 if there is none.
+func (f *Fetcher) PageBytes() int64 { return f.rules.page }
 
 // Keep writes an object that this process uploads to the disk cache, so that reading it takes no request.
 // It skips an object that would displace more than half of the cache, and does not retain body.
@@ -60,22 +68,92 @@ func (f *Fetcher) Warm(ctx context.Context, ranges []Range) {
 	}
 	var missing []Range
 	for _, r := range ranges {
-		r = f.rules.rounded(r)
-		for off := r.Off; off < r.end(); off += f.rules.page {
-			n := min(f.rules.page, r.end()-off)
-			if !f.cache.Has(r.Object, off/f.rules.page, int(n)) {
-				missing = append(missing, Range{Object: r.Object, Off: off, N: n, Size: r.Size})
+		for page := range f.pagesOf(r) {
+			if !f.cache.Has(r.Object, page.Off/f.rules.page, int(page.N)) {
+				missing = append(missing, page)
 			}
 		}
 	}
 	rules := planner{page: f.rules.page, maxBytes: max(1, warmBytes/f.rules.page) * f.rules.page}
+	f.download(ctx, rules.plan(missing), warmRequests, false)
+}
+
+// prefetchBytes limits a request of Prefetch. All its requests in flight are in memory.
+const prefetchBytes = 512 << 10
+
+// Prefetch is like Warm for ranges that the caller is waiting to read. It sends as many requests at
+// once as the fetcher allows, and protects the pages from the next round of eviction. It ignores
+// the ranges that follow once it has found limit bytes missing, and reports whether any were.
+func (f *Fetcher) Prefetch(ctx context.Context, ranges []Range, limit int64) (missed bool) {
+	if f.cache == nil {
+		return false
+	}
+	missing, left := map[Range]bool{}, limit
+	for _, r := range ranges {
+		for page := range f.pagesOf(r) {
+			if left > 0 && !missing[page] && !f.retain(page) {
+				missing[page] = true
+				left -= page.N
+			}
+		}
+	}
+	if len(missing) == 0 {
+		return false
+	}
+	rules := f.rules
+	rules.freeBytes = max(1, min(tripBytes, limit/8))
+	rules.maxBytes = max(1, prefetchBytes/rules.page) * rules.page
+	// Further requests are free until they need another round, whereas gaps take room in the cache.
+	rules.gap = min(rules.gap, rules.maxBytes/2)
+	if len(missing) <= f.maxGets {
+		rules.gap = 0
+	}
+	f.mu.Lock()
+	gets := rules.plan(slices.Collect(maps.Keys(missing)))
+	f.mu.Unlock()
+	f.download(ctx, gets, f.maxGets, true)
+	return true
+}
+
+func (f *Fetcher) retain(page Range) bool {
+	return f.cache.Retain(page.Object, page.Off/f.rules.page, int(page.N))
+}
+
+// pagesOf yields the pages that contain a range.
+func (f *Fetcher) pagesOf(r Range) iter.Seq[Range] {
+	return func(yield func(Range) bool) {
+		r := f.rules.rounded(r)
+		for off := r.Off; off < r.end(); off += f.rules.page {
+			if !yield(Range{Object: r.Object, Off: off, N: min(f.rules.page, r.end()-off), Size: r.Size}) {
+				return
+			}
+		}
+	}
+}
+
+// download writes ranges that begin with a page to the disk cache. It gives up once a whole round
+// of requests has failed, since an outage would otherwise delay it once for each round.
+func (f *Fetcher) download(ctx context.Context, gets []Range, atOnce int, retain bool) {
 	var requests errgroup.Group
-	requests.SetLimit(warmRequests)
-	for _, get := range rules.plan(missing) {
+	var failures atomic.Int64 // since the last success
+	requests.SetLimit(atOnce)
+	for _, get := range gets {
 		requests.Go(func() error {
+			if failures.Load() >= int64(atOnce) {
+				return nil
+			}
 			// Fetch would drop pages if the disk fell behind.
-			if body, err := f.Scan(ctx, []Range{get}); err == nil {
+			switch body, err := f.Scan(ctx, []Range{get}); {
+			case err == nil:
+				failures.Store(0)
 				f.putPieces(get.Object, get.Off/f.rules.page, body)
+				if retain { // at once, or else the rest of the download might evict these pages
+					for page := range f.pagesOf(get) {
+						f.retain(page)
+					}
+				}
+			case !errors.Is(err, objstore.ErrNotFound): // a compaction may have replaced one object
+				failures.Add(1)
 			}
 			return nil
 		})

@@ -128,8 +128,9 @@ func (f *Fetcher) onDiskNow(p piece, out [][]byte) bool {
 	return len(f.fill(nil, []piece{p}, page, out)) == 0
 }
 
-// dense returns the objects that the missing pages make worth fetching whole.
-func (f *Fetcher) dense(missing []Range) (whole []Range) {
+// dense returns the remaining pages of the objects that the missing pages make worth fetching
+// whole.
+func (f *Fetcher) dense(missing []Range) (rest []Range) {
 	if f.cache == nil {
 		return nil
 	}
@@ -137,10 +138,26 @@ func (f *Fetcher) dense(missing []Range) (whole []Range) {
 		pages := (r.Size + f.rules.page - 1) / f.rules.page
 		if r.Size > 0 && r.Size <= f.whole && f.density.miss(r.Object, r.Off/f.rules.page, pages) {
 			f.wholes.Add(1)
-			whole = append(whole, Range{Object: r.Object, N: r.Size, Size: r.Size})
+			for page := range f.pagesOf(Range{Object: r.Object, N: r.Size, Size: r.Size}) {
+				if !f.holdsAny(page) {
+					rest = append(rest, page)
+				}
+			}
 		}
 	}
-	return whole
+	return rest
+}
+
+// holdsAny reports whether a page that begins within r is on the disk or on its way. f.mu must be
+// held.
+func (f *Fetcher) holdsAny(r Range) bool {
+	for page := (r.Off + f.rules.page - 1) / f.rules.page; page*f.rules.page < r.end(); page++ {
+		n := min(f.rules.page, r.end()-page*f.rules.page)
+		if f.flights[flightKey{r.Object, page, 0}] != nil || f.cache.Has(r.Object, page, int(n)) {
+			return true
+		}
+	}
+	return false
 }
 
 // start starts a GET. Without a disk cache, it may return one that is already under way.

@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"sort"
 	"strings"
@@ -22,6 +23,11 @@ type planner struct {
 	page     int64 // page size to which GETs are rounded; 0: no rounding
 	gap      int64 // largest gap between two ranges that share a GET
 	maxBytes int64 // maximum length of a GET; a multiple of page
+	// If freeBytes is not 0, the gaps that one plan reads along are limited to that many bytes, or
+	// to a quarter of the wanted bytes if that is more.
+	freeBytes int64
+	// held reports whether a gap has bytes that need not be downloaded again. It may be nil.
+	held func(gap Range) bool
 }
 
 func compareRanges(a, b Range) int {
@@ -40,16 +46,57 @@ func (p planner) plan(want []Range) []Range {
 	if !slices.IsSortedFunc(spans, compareRanges) {
 		slices.SortFunc(spans, compareRanges)
 	}
+	runs := merge(spans, func(last Range, i int) bool { return spans[i].Off <= last.end() })
+	bridged := p.bridges(runs)
 	var gets []Range
-	for i := 0; i < len(spans); {
-		run := spans[i]
-		for i++; i < len(spans) && spans[i].Object == run.Object && spans[i].Off-run.end() <= p.gap; i++ {
-			run.N = max(run.end(), spans[i].end()) - run.Off
-			run.Size = max(run.Size, spans[i].Size)
-		}
+	for _, run := range merge(runs, func(_ Range, i int) bool { return bridged[i] }) {
 		gets = p.split(gets, run)
 	}
 	return gets
+}
+
+// merge joins each of the sorted ranges to the previous one of its object, if joins agrees. It
+// works in place.
+func merge(ranges []Range, joins func(last Range, i int) bool) []Range {
+	out := ranges[:0]
+	for i, r := range ranges {
+		if n := len(out); n > 0 && out[n-1].Object == r.Object && joins(out[n-1], i) {
+			last := &out[n-1]
+			last.N = max(last.end(), r.end()) - last.Off
+			last.Size = max(last.Size, r.Size)
+		} else {
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+// bridges reports for each of the sorted and disjoint runs whether the gap before it is read along.
+func (p planner) bridges(runs []Range) []bool {
+	gap := func(i int) Range {
+		from := runs[i-1].end()
+		return Range{Object: runs[i].Object, Off: from, N: runs[i].Off - from}
+	}
+	var candidates []int
+	wanted := int64(0)
+	for i, r := range runs {
+		wanted += r.N
+		if i > 0 && runs[i-1].Object == r.Object && gap(i).N <= p.gap && (p.held == nil || !p.held(gap(i))) {
+			candidates = append(candidates, i)
+		}
+	}
+	left := int64(math.MaxInt64)
+	if p.freeBytes > 0 {
+		left = max(p.freeBytes, wanted/4)
+		// Each gap saves one request, so the shortest are the best buy.
+		slices.SortStableFunc(candidates, func(i, j int) int { return cmp.Compare(gap(i).N, gap(j).N) })
+	}
+	bridged := make([]bool, len(runs))
+	for _, i := range candidates {
+		left -= gap(i).N
+		bridged[i] = left >= 0
+	}
+	return bridged
 }
 
 // rounded extends a range to page boundaries, but not beyond the known size of the object.
