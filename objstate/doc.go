@@ -85,6 +85,11 @@
 // misses of a batch are then looked up together: segments are pruned by bounds and bloom filter,
 // and the block index selects the blocks to fetch.
 //
+// # Prefetching
+//
+// A Prefetch predicts the blocks that the rows of a batch will read from several tables of either
+// kind, so that the lane can load them into a cache in one round of requests.
+//
 // # Eviction
 //
 // All stores of a worker share one Memory budget. Store.Trim pages out large tables of runs, and

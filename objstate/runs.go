@@ -246,7 +246,7 @@ func (p *runsPart) onCommit(committed uint64) {
 		}
 		landed++
 		if !p.resident {
-			p.forgetFetched() // these ranges may lack the rows of the snapshot
+			(*Runs)(p).forgetChanged(f)
 			continue
 		}
 		for _, x := range f.runs.runs() {

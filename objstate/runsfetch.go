@@ -14,6 +14,7 @@ import (
 type fetches struct {
 	fetched                    map[string]*fetchedKey // by stream key
 	fetchedBytes               int64
+	staleBytes                 int64 // the part of fetchedBytes that forgetChanged has dropped
 	fetchedRows, fetchedWidths int64 // all rows that have ever been fetched, and their bytes
 	// recent counts the rows that have been fetched during the lane's current event, or since the last
 	// shed. A wide row counts as several. last is the part of the last fetch.
@@ -106,6 +107,7 @@ func (f *fetches) remember(key []byte, x fetchedRange, bytes int64) {
 func (f *fetches) forgetFetched() (keys int) {
 	keys = len(f.fetched)
 	f.fetched, f.fetchedBytes, f.recent, f.last = nil, 0, 0, 0
+	f.staleBytes = 0
 	return keys
 }
 
@@ -114,6 +116,30 @@ func (f *fetches) forgetKey(key []byte) {
 	if k := f.fetched[string(key)]; k != nil {
 		f.fetchedBytes -= k.bytes
 		delete(f.fetched, string(key))
+	}
+}
+
+// forgetChanged drops the fetched ranges of the keys that a committed snapshot has changed, because
+// they may lack its rows. Their bytes stay on the account, since other keys may share their memory.
+func (r *Runs) forgetChanged(f *flight) {
+	for x := range f.runs.newestFirst {
+		for b := 0; b < len(x.blocks) && len(r.fetched) > 0; b++ {
+			for rows, i := x.blocks[b].rows, x.blocks[b].from; i < rows.Len(); i++ {
+				key := rows.Key(i)[4:]
+				n, err := r.h.s.decoder.Len(key)
+				if err != nil { // the next read of the segment reports it
+					r.forgetFetched()
+					return
+				}
+				if k := r.fetched[string(key[:n])]; k != nil {
+					r.staleBytes += k.bytes
+					delete(r.fetched, string(key[:n]))
+				}
+			}
+		}
+	}
+	if 2*r.staleBytes >= r.fetchedBytes {
+		r.forgetFetched()
 	}
 }
 

@@ -175,12 +175,17 @@ func (w *Windows) openStored(c *storedWindows) {
 		return
 	}
 	c.opened = true
-	size := w.h.stored(c.Periods...)
-	if c.partial = size.bytes > w.s.preloadBytes() || size.rows > w.s.RowBudget() || w.s.bounded(); c.partial {
+	if c.partial = w.isLarge(c) || w.s.bounded(); c.partial {
 		c.ends = w.endsOf(c)
 		return
 	}
 	w.h.load(c.Periods...)
+}
+
+// isLarge reports whether a cluster is too large to be preloaded.
+func (w *Windows) isLarge(c *storedWindows) bool {
+	size := w.h.stored(c.Periods...)
+	return size.bytes > w.s.preloadBytes() || size.rows > w.s.RowBudget()
 }
 
 // If a cluster spans at most fewWindows windows, all are assumed to exist. Opening empty windows is
