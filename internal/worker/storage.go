@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/objstore/fetch"
 	"github.com/sabot-stream/sabot/internal/objstore/readahead"
+	"github.com/sabot-stream/sabot/internal/worker/lane"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstore"
@@ -105,6 +106,18 @@ func (s *storage) State(ctx context.Context) objstate.Fetch {
 	return s.download(s.fetcher.Fetch).In(ctx)
 }
 
+// StateCache implements lane.Storage.
+func (s *storage) StateCache(ctx context.Context) *lane.StateCache {
+	if !s.bucket.Limits().Remote {
+		return nil
+	}
+	if s.fetcher.CacheBytes() == 0 {
+		return &lane.StateCache{}
+	}
+	load := func(spans []objstate.Span, limit int64) bool { return s.fetcher.Prefetch(ctx, rangesOf(spans), limit) }
+	return &lane.StateCache{Load: load, Bytes: s.fetcher.CacheBytes(), PageBytes: s.fetcher.PageBytes()}
+}
+
 // scan returns a reader for bytes that will not be read again and need not be cached.
 func (s *storage) scan(ctx context.Context) objstate.Fetch { return s.download(s.fetcher.Scan).In(ctx) }
 
@@ -128,14 +141,18 @@ func (s *storage) Opener(ctx context.Context) func(object string) (objstore.Obje
 	}
 }
 
+func rangesOf(spans []objstate.Span) []fetch.Range {
+	ranges := make([]fetch.Range, len(spans))
+	for i, x := range spans {
+		ranges[i] = fetch.Range{Object: x.Object, Off: x.Off, N: x.N, Size: x.Size}
+	}
+	return ranges
+}
+
 // download adapts a method of the fetcher to objstate.
 func (s *storage) download(read func(context.Context, []fetch.Range) ([][]byte, error)) objstate.Download {
 	return func(ctx context.Context, spans []objstate.Span) ([][]byte, error) {
-		ranges := make([]fetch.Range, len(spans))
-		for i, x := range spans {
-			ranges[i] = fetch.Range{Object: x.Object, Off: x.Off, N: x.N, Size: x.Size}
-		}
-		b, err := read(ctx, ranges)
+		b, err := read(ctx, rangesOf(spans))
 		failed, ok := errors.AsType[*fetch.Error](err)
 		if !ok {
 			return b, err

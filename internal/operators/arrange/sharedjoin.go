@@ -107,10 +107,14 @@ func (j *sharedJoin) join(side int, b *batch.Batch, f flips, out operator.Collec
 // last one. These facts follow from the arrangement, so the join needs no degrees.
 type flips struct{ gained, lost []int }
 
+// needsFlips reports whether the other side's rows depend on whether this side has their key.
+func (j *sharedJoin) needsFlips(side int) bool {
+	return emitsUnmatched(j.how, 1-side) || (side == 1 && j.how == plan.SemiJoin)
+}
+
 // findFlips returns the flips of the changes of a side, or none if the other side does not depend on them.
 func (j *sharedJoin) findFlips(side int, b *batch.Batch) (f flips) {
-	decidesExistence := side == 1 && j.how == plan.SemiJoin
-	if !emitsUnmatched(j.how, 1-side) && !decidesExistence {
+	if !j.needsFlips(side) {
 		return f
 	}
 	changed := j.sides[side]

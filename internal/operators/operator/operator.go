@@ -6,6 +6,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/objstate"
 )
 
 // Operator is one node of a plan in one lane. Only the lane's goroutine calls it. An error restarts
@@ -18,6 +19,15 @@ type Operator interface {
 	// base.EndOfTime is the end of input. The operator emits everything that is due before it
 	// returns, because the lane then passes w on.
 	Watermark(w base.Time, out Collector) error
+}
+
+// KeyReader is implemented by operators that look up the keys of their input in ordered tables or
+// windows, so that the lane can fetch the blocks for a whole batch at once. Values, entries and
+// timers need no such declaration, because they are loaded with their key.
+type KeyReader interface {
+	// AddReads adds the tables that the rows of an input read. It must leave out those that they
+	// only write.
+	AddReads(in int, p *objstate.Prefetch)
 }
 
 // Ticker is implemented by operators that depend on processing time.

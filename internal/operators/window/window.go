@@ -147,6 +147,21 @@ func (w *window) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	return out.Late(batch.Select(b, slices.Clone(w.late)))
 }
 
+// AddReads implements operator.KeyReader. Rows that go to panes read nothing.
+func (w *window) AddReads(_ int, p *objstate.Prefetch) {
+	if !w.panes.enabled {
+		p.AddWindows(w.state, w.lastEnd)
+	}
+}
+
+// lastEnd returns the end of the last window that contains t, or t if there is none.
+func (w *window) lastEnd(t base.Time) base.Time {
+	if !calendar.InRange(int64(t)) {
+		return t
+	}
+	return base.Time(w.bounds.LastEnd(int64(t)))
+}
+
 // Latest implements Closer.
 func (w *window) Latest() base.Time { return w.latest }
 

@@ -339,6 +339,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 	for _, e := range st.Inputs {
 		l.entry = append(l.entry, heads[e.From.Spec.ID])
 	}
+	l.gatherer = b.newGatherer(l)
 	return nil
 }
 

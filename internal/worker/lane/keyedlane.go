@@ -17,6 +17,7 @@ import (
 type keyedLane struct {
 	lane
 	inbox        *exchange.Inbox
+	gatherer     *gatherer
 	entry        [][]target // by input of the stage: the targets of its rows
 	clock        clock.Clock
 	progress     *progress
@@ -43,6 +44,7 @@ type keyedLane struct {
 // run processes events until the context ends, which the failure of any lane causes.
 func (l *keyedLane) run(ctx context.Context) (err error) {
 	defer l.recovered(&err)
+	defer l.gatherer.drop()
 	if err := l.announce(); err != nil {
 		return err
 	}
@@ -50,6 +52,9 @@ func (l *keyedLane) run(ctx context.Context) (err error) {
 	for ctx.Err() == nil {
 		ev, ok := l.inbox.Take()
 		if ok {
+			if err := l.gatherer.before(ev); err != nil {
+				return err
+			}
 			if err := l.take(ev); err != nil {
 				return err
 			}
@@ -134,7 +139,7 @@ func (l *keyedLane) take(ev exchange.Event) error {
 			return err
 		}
 		l.meter.rows.Add(int64(b.Len()))
-		if err := send(l.entry[ev.Input], b); err != nil {
+		if err := l.receive(ev, b); err != nil {
 			return err
 		}
 	}

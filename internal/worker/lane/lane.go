@@ -27,6 +27,7 @@ type lane struct {
 	viewLogs  []*viewLog
 	senders   []exchange.Sender
 	states    []*operatorState // keyed stages only
+	missed    bool             // a prefetch has had to read the bucket; the gatherer resets it
 	ranges    []rowkey.Range   // of the lane's partitions
 	held      *backlog         // shared by the lanes of the group
 	watermark base.Time        // watermark up to which the lane has processed its input

@@ -102,6 +102,8 @@ type noStorage struct{}
 
 func (noStorage) State(context.Context) objstate.Fetch { return nil }
 
+func (noStorage) StateCache(context.Context) *StateCache { return nil }
+
 func (noStorage) ReadAhead(context.Context) func() (*readahead.Reader, objstate.Download) { return nil }
 
 func (noStorage) Opener(context.Context) func(string) (objstore.ObjectReader, error) { return nil }

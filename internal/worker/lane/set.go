@@ -57,6 +57,8 @@ type Options struct {
 type Storage interface {
 	// State returns a reader of keyed state.
 	State(ctx context.Context) objstate.Fetch
+	// StateCache returns the cache below State, or nil if reads take no time.
+	StateCache(ctx context.Context) *StateCache
 	// ReadAhead returns objstate.Options.ReadAhead, which is nil if reads take no time.
 	ReadAhead(ctx context.Context) func() (*readahead.Reader, objstate.Download)
 	// Opener returns a function that opens objects for point reads, or nil if that saves nothing.
@@ -76,6 +78,7 @@ type Set struct {
 	snapshots     *snapshotter
 	backpressure  backpressure
 	congestion    congestion
+	gathered      atomic.Int64 // the bytes that the gatherers of all lanes hold
 	progress      *progress
 	journal       *udf.Journal // nil unless an invocation calls external functions
 

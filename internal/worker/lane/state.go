@@ -21,6 +21,8 @@ type operatorState struct {
 	node *node
 	fed  bool // the operator has had rows since the last call of relieve
 
+	prefetcher prefetcher
+
 	// The store reads spilled segments on top of the committed state, until their snapshot is
 	// committed.
 	spilled    []segmentBytes
@@ -54,20 +56,59 @@ func (s *operatorState) feed(in int, b *batch.Batch) error {
 		}
 	}
 	s.fed = true
+	if s.prefetcher.begin(s.node, in, b) {
+		return s.feedPaged(in, b)
+	}
 	n := s.Admit(b.Len())
 	if n == b.Len() {
 		return s.node.process(in, b)
 	}
 	defer b.Release()
+	return s.feedSteps(in, b, selectedRows(b, s.LoadsEntries()), n)
+}
+
+// feedPaged is feed for rows whose state is in a remote bucket. Segments are sorted by hash, so in
+// that order the steps make a single pass over them, however little of them the cache holds.
+//
+// No operator depends on the order of rows with different keys, since these may be in different
+// lanes.
+func (s *operatorState) feedPaged(in int, b *batch.Batch) error {
+	defer b.Release()
+	for rows := selectedRows(b, true); len(rows) > 0; {
+		fetched, missed := s.prefetcher.load(b, rows)
+		s.lane.missed = s.lane.missed || missed
+		n := s.Admit(fetched)
+		if n == b.Len() {
+			b.Retain()
+			return s.node.process(in, b)
+		}
+		if err := s.feedSteps(in, b, rows[:fetched], n); err != nil {
+			return err
+		}
+		rows = rows[fetched:]
+	}
+	return nil
+}
+
+// selectedRows returns a copy of the selection of b. If it is ordered by hash, the rows of each key
+// keep their order.
+func selectedRows(b *batch.Batch, byHash bool) []int32 {
 	rows := slices.Clone(b.Sel)
 	for i := len(rows); i < b.Len(); i++ {
 		rows = append(rows, int32(i))
 	}
+	if byHash {
+		slices.SortFunc(rows, func(i, j int32) int {
+			return cmp.Or(cmp.Compare(b.Hashes[i], b.Hashes[j]), cmp.Compare(i, j))
+		})
+	}
+	return rows
+}
+
+// feedSteps passes rows of b to the operator in steps. Admit has allowed n rows for the first.
+func (s *operatorState) feedSteps(in int, b *batch.Batch, rows []int32, n int) error {
 	// If a key may be expensive to load, all its rows go into the same step.
 	byKey := s.LoadsEntries()
-	if byKey {
-		slices.SortStableFunc(rows, func(i, j int32) int { return cmp.Compare(b.Hashes[i], b.Hashes[j]) })
-	}
 	for ; len(rows) > 0; n = s.Admit(len(rows)) {
 		for byKey && n < len(rows) && b.Hashes[rows[n]] == b.Hashes[rows[n-1]] {
 			n++

@@ -244,6 +244,7 @@ func (b *builder) spiller(ctx context.Context) spiller {
 // state returns an operator's store, which loads committed state on demand.
 func (b *builder) state(ctx context.Context, l *lane, watermark base.Time) (*operatorState, error) {
 	s := &operatorState{lane: l}
+	s.prefetcher = prefetcher{cache: b.opt.Storage.StateCache(ctx), lanes: max(1, b.opt.Lanes)}
 	var err error
 	s.Store, err = objstate.NewStore(objstate.Options{
 		Ranges:    l.ranges,
