@@ -30,7 +30,7 @@ func resized[M any](r *rand.Rand, list []M, keep int, create func() M) []M {
 	return list
 }
 
-// Whatever an Encoder has encoded before, and with whichever codec, its result is that of a new one.
+// The result of an Encoder does not depend on the manifests or codecs of its earlier calls.
 func TestEncoderDependsOnlyOnTheManifest(t *testing.T) {
 	r, names := rand.New(rand.NewPCG(1, 2)), uint32(10)
 	name := func() uint32 {

@@ -30,7 +30,7 @@ func (j JSONValues) Append(to *batch.Builder, i int, value []byte) error {
 	v, cells := &d.fields[i], d.cells
 	switch end, err := d.value(to, v, v.At, value, 0); {
 	case err != nil:
-		d.cells = cells // the row may go on without the value
+		d.cells = cells // the caller may keep the row without the value
 		return inside(err, "."+v.Name).bad()
 	case end < 0: // it is nested too deeply for a member of a row
 		return invalidJSON(value, end)

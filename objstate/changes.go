@@ -58,7 +58,7 @@ type KeyChanges struct {
 // Len returns the number of changed rows, which is at least 1.
 func (k *KeyChanges) Len() int { return k.rows.len() }
 
-// At returns the suffix of change i, and what it adds to the count. The suffix must not be modified.
+// At returns the suffix of change i, and the difference in its count. The suffix must not be modified.
 func (k *KeyChanges) At(i int) (suffix []byte, n int64) {
 	h := k.hit(i)
 	return h.key()[k.prefix:], h.count

@@ -75,7 +75,7 @@ func (c *checkouts) copySuffix(suffix []byte) []byte {
 	return c.suffixes[at:len(c.suffixes):len(c.suffixes)]
 }
 
-// copyValues sets the columns of a row, apart from its count, to those of a hit. It returns the bytes of
+// copyValues sets the columns of a row, apart from its count, from a hit. It returns the bytes of
 // their strings.
 func (c *checkouts) copyValues(row uint32, h *hit) (width int) {
 	for i := 1; i < len(c.cols); i++ {
@@ -166,7 +166,7 @@ func (c *checkouts) reset() {
 		switch {
 		case !p.first(i) || p.live == 0:
 			// There is nothing to clear.
-		case len(p.entries) > 32*p.live: // one large step must not make all later ones expensive
+		case len(p.entries) > 32*p.live: // one large step must not make all later steps expensive
 			c.dir = nil
 		default:
 			clear(p.entries)

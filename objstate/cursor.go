@@ -15,7 +15,7 @@ type Cursor struct {
 	o       *Ordered
 	slot    uint32
 	current hit // has no rows beyond either end
-	window      // around the current row; valid while version is that of the table
+	window      // around the current row; valid while version equals the table's
 	at      int
 	version uint64
 	writes  uint64 // of the table, when the window was last known to be current

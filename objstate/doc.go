@@ -6,7 +6,7 @@
 // Log-Structured Merge-Tree" (1996), and differs from LevelDB and Pebble in four ways:
 //
 //   - There is no write-ahead log. After a crash, the job replays its input from the last commit.
-//   - What is in memory survives a flush, and so doubles as a cache. The package has no block cache of
+//   - The rows in memory survive a flush, and so double as a cache. The package has no block cache of
 //     its own: caching the bytes of segments is up to Options.Fetch.
 //   - Rows have no sequence numbers. The order of segments in a Version determines which is newer.
 //   - Segments are sorted by key hash, so a partition is a contiguous range. Rescaling narrows the

@@ -71,7 +71,7 @@ func (e *Expiring) AppendAt(slot uint32, at base.Time) (row uint32) {
 	return e.addNew(slot, e.newSuffix(at))
 }
 
-// WriteAt is to AppendAt what Write is to Add.
+// WriteAt is like AppendAt, but does not check the row out; see Write.
 func (e *Expiring) WriteAt(hash uint64, key []byte, at base.Time) (index uint32) {
 	return e.Write(hash, key, e.newSuffix(at), 1)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/timers"
 )
 
-// dueKeys tells Advance which keys of an Expiring table have due rows. Runs are sorted by key, so without it
+// dueKeys lists the keys of an Expiring table that have due rows. Runs are sorted by key, so without it
 // each watermark would scan them.
 //
 // A key has at most one event, which holds a reference to the key.

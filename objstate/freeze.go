@@ -222,7 +222,7 @@ func (f *Frozen) period(p *part, k int, expiry, t base.Time, op segment.Op, earl
 	return b, true
 }
 
-// snapshotOptions are those of the segments that snapshots write. They are compacted soon, and larger
+// snapshotOptions apply to the segments that snapshots write. They are compacted soon, and larger
 // blocks are cheaper to write.
 var snapshotOptions = segment.Options{Codec: segment.LZ4, BlockBytes: 32 << 10, ShortLived: true}
 

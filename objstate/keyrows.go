@@ -103,7 +103,7 @@ func (k *Keys) Slice(lo, hi uint64, visit func(Row) error) (end uint64, err erro
 // A few passes over all keys cost little. But if the same keys return more often than that, the cache
 // doubles.
 func (k *Keys) Recycle() {
-	// While the table is paged, a miss costs a request, so the memory limit alone decides what stays.
+	// While the table is paged, a miss costs a request, so the memory limit alone decides which keys stay.
 	if k.size() < k.cacheKeys || !k.runs.resident {
 		return
 	}

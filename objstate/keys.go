@@ -29,7 +29,7 @@ type Keys struct {
 	cursors    []int // by column: position of Sweep
 	begun      bool
 	maybeEmpty []uint32    // candidates for freeEmpty
-	idle       []uint32    // empty slots that stay for what the operator has cached; see freeEmpty
+	idle       []uint32    // empty slots that stay for the operator's cache; see freeEmpty
 	deleting   []uint32    // empty slots with an uncommitted tombstone; may contain duplicates
 	lastCommit uint64      // last snapshot seen by onCommit
 	lookups    []LookupKey // scratch
@@ -251,7 +251,7 @@ func (k *Keys) endStep() {
 	k.freeEmpty()
 }
 
-// freeAll is like endStep, but also frees what is only kept for speed.
+// freeAll is like endStep, but also frees the slots that are only a cache.
 func (k *Keys) freeAll() {
 	k.seal()
 	k.endStep()

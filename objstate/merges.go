@@ -130,7 +130,7 @@ func (m *Merges) openWave() {
 }
 
 // openMerge opens the inputs of a merge. The partitions of a lane share its segments, so opened has the
-// small ones that the wave has opened so far, by their references without bounds.
+// small segments that the wave has opened so far, by their references without bounds.
 func (m *Merges) openMerge(merge *plannedMerge, heads [][]byte, opened map[Ref]*segment.Reader) (err error) {
 	merge.segments = make([]*segment.Reader, len(merge.inputs))
 	merge.large = make([]*aheadInput, len(merge.inputs))

@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// reads holds what an Ordered table has read during the current step.
+// reads holds the rows that an Ordered table has read during the current step.
 type reads struct {
 	keys      []keyState // by slot; may be shorter than Keys
 	windows   []window   // begins with emptyWindow and largeWindow
@@ -27,7 +27,7 @@ type keyState struct {
 	isWritten bool   // some of these have changes that the runs lack
 }
 
-// These windows are shared. The first is that of all keys without rows. The second contains nothing, and marks
+// These windows are shared. The first stands for any key without rows. The second contains nothing, and marks
 // the keys that a prefetch has left to cursors.
 const emptyWindow, largeWindow = 0, 1
 
@@ -108,7 +108,7 @@ func (r *reads) bytes() int64 {
 	return int64(keyBytes*cap(r.keys) + windowBytes*cap(r.windows) + hitBytes*cap(r.hits))
 }
 
-// sealWrites makes the rows from Write readable, and drops the windows that lack rows or have expired ones.
+// sealWrites makes the rows from Write readable, and drops the windows that miss these rows or contain expired rows.
 func (o *Ordered) sealWrites() {
 	o.runs.seal()
 	if o.windowsOf != o.runs.version {

@@ -109,8 +109,8 @@ func (p *part) isWriteOnly() bool {
 	return ok && r.writeOnly
 }
 
-// Indexes appends what it takes to open the tables that are not in use yet: the filters and block
-// indexes of the large ones, and all segments of the small ones.
+// Indexes appends the spans that open the tables that are not in use yet: the filters and block
+// indexes of large tables, and all segments of small tables.
 func (p *Prefetch) Indexes(spans []Span) []Span {
 	add := func(h handle) {
 		var isSmall bool

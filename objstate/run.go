@@ -70,7 +70,7 @@ var (
 	sharedOffsets = make([]uint32, blockRows+1)
 )
 
-// shareIfConstant replaces the n values of a column by shared ones if they are all 0, all 1 or all
+// shareIfConstant replaces the n values of a column by a shared slice if they are all 0, all 1 or all
 // empty. It returns the number of bytes that this frees.
 func shareIfConstant(c *Column, n int) (freed int64) {
 	if c.Offsets != nil && len(c.Bytes) == 0 {
@@ -86,7 +86,7 @@ func shareIfConstant(c *Column, n int) (freed int64) {
 	return 0
 }
 
-// append adds a block whose keys follow those of the run.
+// append adds a block whose keys follow the run's keys.
 func (r *run) append(b block) {
 	if n := len(r.blocks); n > 0 {
 		b.start, r.latest = r.blocks[n-1].end(), max(r.latest, b.latest)
@@ -145,7 +145,7 @@ func (r *run) blockFor(hash uint32, from int) int {
 
 // guess returns the index at which a hash would be if the hashes of the block were evenly spaced, given the
 // hash at another index. They are random, so each such step of an interpolation search leaves about the square
-// root of the error. Both hashes must be within those of the block.
+// root of the error. Both hashes must be within the block's range.
 func (b *block) guess(hash uint32, index int, hashThere uint32) int {
 	return max(b.from, min(len(b.hashes)-1, index+int((int64(hash)-int64(hashThere))*b.density>>32)))
 }

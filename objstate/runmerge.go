@@ -65,7 +65,7 @@ func (x *mergeRules) appendResult(out *run, m *segment.Merger, rowBytes int64) {
 	}
 }
 
-// merge is a run that may still be in the making. Each step moves the first rows of the inputs to the
+// merge is a run that may still be incomplete. Each step moves the first rows of the inputs to the
 // end of the output, so the output and the rest of the inputs are valid runs at any time. A large
 // merge therefore needs neither a long pause nor twice the memory.
 type merge struct {
@@ -112,7 +112,7 @@ func (g *merge) step(x *mergeRules) (read int) {
 	return read
 }
 
-// spine is a list of runs, oldest first, in which each is larger than all newer ones together. It
+// spine is a list of runs, oldest first, in which each is larger than all newer runs together. It
 // thus has a logarithmic number of runs, and each row is copied a logarithmic number of times. This
 // is the logarithmic method of Bentley and Saxe (1980), under the name that Differential Dataflow
 // gives it.

@@ -10,7 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 )
 
-// fetches holds what a paged table has read from its segments.
+// fetches holds the ranges that a paged table has read from its segments.
 type fetches struct {
 	fetched                    map[string]*fetchedKey // by stream key
 	fetchedBytes               int64
@@ -181,7 +181,7 @@ func (r *Runs) fetchAround(n int, at func(i int) (streamKey, target), reach int)
 	}
 }
 
-// mergeWindows sorts windows, and joins those that touch.
+// mergeWindows sorts windows, and joins adjacent windows.
 func mergeWindows(windows []keyWindow) []keyWindow {
 	slices.SortFunc(windows, func(a, b keyWindow) int {
 		if a.hash != b.hash {

@@ -10,7 +10,7 @@ import (
 )
 
 // hit is the current version of a row, in the block that holds it. It keeps that block alive, so it
-// stays readable whatever happens to the runs.
+// stays readable after a merge has replaced its run.
 type hit struct {
 	rows  *segment.Rows
 	count int64

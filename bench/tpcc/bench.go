@@ -1,7 +1,7 @@
 // Package tpcc measures a job that keeps 13 reports current over a PostgreSQL database with the
 // transactions of TPC-C. That combination is the idea of the CH benchmark (Cole et al., DBTest 2011).
 // The tables are smaller than either specification requires, so the results are not comparable with
-// published ones.
+// published results.
 //
 // The benchmark has two phases. The job first builds the reports from a snapshot, which shows how often
 // it stores each row. It then follows a slow stream of transactions, which shows the fixed cost of a

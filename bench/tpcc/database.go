@@ -103,7 +103,7 @@ func (db *database) cpuTimes(ctx context.Context) (map[int]float64, error) {
 	}
 	times := map[int]float64{}
 	for _, pid := range pids {
-		// Any process but that of the transactions may have exited in the meantime.
+		// Only the process that runs the transactions cannot have exited in the meantime.
 		if times[pid], err = process.CPUTime(pid); err != nil && pid == int(db.conn.PgConn().PID()) {
 			return nil, err
 		}

@@ -71,7 +71,7 @@ func eventScalar(s *schema) (arrow.DataType, func(*input) types.Value) {
 			return types.Value{Decimal: in.narrowDecimal(s)}
 		}
 	case s.logical == "decimal", s.logical == "uuid", s.timeUnit != 0:
-		// Their JSON is not that of the underlying integer or string.
+		// Their JSON differs from the JSON of the underlying integer or string.
 	case s.logical == "date":
 		return types.Date, func(in *input) types.Value { return types.Value{Int: in.long()} }
 	case s.kind == long && s.logical != "":

@@ -26,7 +26,7 @@ type Decoder struct {
 	required             []requiredColumn // the columns of values
 	time                 int              // builder column; -1 if it is not read
 	index                map[string]int   // builder column by name, or unread
-	anyCase              []formats.Column // those that ignore the case of their names
+	anyCase              []formats.Column // the columns whose names match in any case
 	unknown              map[string]int64
 	countUnknown         bool
 	events               *eventReader    // nil for upserts

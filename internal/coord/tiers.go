@@ -46,7 +46,7 @@ const minSparedRows = 64
 
 // spared returns how many of the oldest runs a round leaves out of a merge, because they have many more rows
 // than the rest. All small runs are in one tier, so each round would otherwise rewrite every small table
-// for a few new rows. Sizes cannot tell, because a segment with a few rows is mostly its schema.
+// for a few new rows. Sizes do not show that, because a segment with a few rows is mostly its schema.
 func (p Policy) spared(runs []sortedRun) (n int) {
 	if !p.inRound {
 		return 0

@@ -25,7 +25,7 @@ type coordinator struct {
 	store    checkpoint.Store
 	m        *coord.Machine
 	manifest *pb.Manifest     // its last committed manifest
-	original *pb.Manifest     // a deep copy of manifest, with which later ones share messages
+	original *pb.Manifest     // a deep copy of manifest, with which later manifests share messages
 	version  objstore.Version // version of CURRENT with that manifest
 	want     *pb.Manifest     // manifest to commit; nil: none
 	pack     *checkpoint.Pack // to write before want; nil: none

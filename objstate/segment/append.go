@@ -37,7 +37,7 @@ func (w *Writer) AppendRows(r *Rows, from, to int) error {
 	return nil
 }
 
-// newLike returns empty rows for a schema, which are packed if those of r are.
+// newLike returns empty rows for a schema, which are packed if r is.
 func newLike(schema Schema, r *Rows) *Rows {
 	if r.Packing == nil {
 		return New(schema)

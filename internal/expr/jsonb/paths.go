@@ -6,7 +6,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/expr/jsontext"
 )
 
-// Form says what is known about the documents that a [Paths] searches.
+// Form describes the documents that a [Paths] searches.
 type Form uint8
 
 // The forms of documents.

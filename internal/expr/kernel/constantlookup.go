@@ -84,7 +84,7 @@ func (k *equalityKey) sharesDomain(other *equalityKey) bool {
 	return k != nil && other != nil && k.domain == other.domain && arrow.TypeEqual(k.typ, other.typ)
 }
 
-// key returns nil if the condition must be evaluated by itself, as when its constant is null or fails.
+// key returns nil if the condition must be evaluated by itself, because its constant is null or fails.
 func (c condition) key() *equalityKey {
 	if c.operands == nil || isLiteral(c.operands[1-c.constant]) {
 		return nil

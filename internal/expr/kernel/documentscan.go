@@ -10,7 +10,7 @@ import (
 type documentScan struct {
 	doc   node
 	paths jsonb.Paths
-	// values returns what the scan has found in each row: the end offset of each path's value, in four
+	// values returns the result of the scan for each row: the end offset of each path's value, in four
 	// bytes, and then the values. A missing value is empty.
 	values *commonExpr
 }

@@ -92,7 +92,7 @@ func (p *Program) Eval(cols []arrow.Array, n int) (arrow.Array, error) {
 	return p.EvalInput(&Input{Cols: cols, N: n})
 }
 
-// Input is a batch for the programs from one call of CompileAll. It caches what they have in common.
+// Input is a batch for the programs from one call of CompileAll. It caches their common results.
 type Input struct {
 	Cols []arrow.Array
 	N    int

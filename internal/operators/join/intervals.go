@@ -41,7 +41,7 @@ func levelOf(low, high []byte) int {
 	if bytes.Compare(low, high) >= 0 {
 		return finestLevel
 	}
-	cells := 0 // from that of low to that of high
+	cells := 0 // from the cell of low to the cell of high
 	for level := range finestLevel {
 		if cells = cells<<levelBits + digitAt(high, level) - digitAt(low, level); cells > 1 {
 			return level

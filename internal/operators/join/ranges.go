@@ -134,7 +134,7 @@ func (o *operands) appendPosition(dst []byte, row int32) []byte {
 	return append(dst, o.keys[0]...)
 }
 
-// rangeFinder holds what a join needs to find the ranges for its probes.
+// rangeFinder finds the ranges that the probes of a join read.
 type rangeFinder struct {
 	// moves has the ranges of each row of the batch while a dynamicFilter flushes. They are nil for
 	// a row that is not half of an update.

@@ -6,7 +6,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// equivalence partitions columns into classes of equal ones. It is a union-find structure.
+// equivalence partitions columns into classes of equal columns. It is a union-find structure.
 type equivalence map[string]string
 
 // class returns the representative of the class of a column.
@@ -31,7 +31,7 @@ func (q equivalence) add(equality plan.Expr) bool {
 // joinGraph records which inputs of a tree of inner joins refer to the keys of which others.
 //
 // The text of a query need not say so directly. In "a JOIN b USING (shop) JOIN c USING (shop,
-// sale)", the shop of c is equated with that of a, although c refers to the key (shop, sale) of b.
+// sale)", the shop of c is equated with the shop of a, although c refers to the key (shop, sale) of b.
 type joinGraph struct {
 	*optimizer
 	equal   equivalence // by all conditions
@@ -157,7 +157,7 @@ func (g *joinGraph) equateWith(columns []string, other operand) (implied []plan.
 }
 
 // apply returns the chosen join of two operands. It completes a key if it can, and omits the
-// equalities that follow from those of the joins so far.
+// equalities that follow from the earlier joins.
 func (g *joinGraph) apply(a, b operand, on []plan.Expr) operand {
 	if !g.hasImplied {
 		return a.join(b, on)

@@ -102,7 +102,7 @@ func (l *lane) freeze(n exchange.Snapshot, partial bool) (*part, error) {
 	return p, l.pass(n, partial)
 }
 
-// emptyPart returns what a lane contributes to a snapshot even if nothing has changed.
+// emptyPart returns a lane's part of a snapshot if nothing has changed.
 func (l *lane) emptyPart() *part {
 	p := &part{
 		stage:      l.stage,
