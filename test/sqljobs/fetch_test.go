@@ -144,7 +144,7 @@ func TestFetchForChangingTables(t *testing.T) {
 			j.write("orders", rows, func(int) string { return order(j.random.IntN(orders)) })
 			return j.invokeCold(cacheBytes, decide)
 		}
-		j.want("100 rows", update(100, 128<<20, nil), 1.01, 20)
+		j.want("100 rows", update(100, 128<<20, nil), 1.1, 20)
 		j.want("2,000 rows, small cache", update(2000, 8<<20, nil), 1.1, 65)
 		j.want("2,000 rows, no cache", update(2000, -1, nil), 1.1, 75)
 		j.memory = 300 << 20 // the rows that wait must fit

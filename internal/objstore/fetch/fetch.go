@@ -151,15 +151,17 @@ func (e *Error) Unwrap() error { return e.Err }
 // Fetch returns the bytes of each range, in full, or an *Error. An empty range costs no request,
 // whether its object exists or not. The results may share memory and must not be modified.
 func (f *Fetcher) Fetch(ctx context.Context, ranges []Range) ([][]byte, error) {
-	return f.fetch(ctx, ranges, true)
+	return f.fetch(ctx, ranges, true, nil)
 }
 
 // Scan is like Fetch, but does not populate the cache. Use it for data that is read only once.
 func (f *Fetcher) Scan(ctx context.Context, ranges []Range) ([][]byte, error) {
-	return f.fetch(ctx, ranges, false)
+	return f.fetch(ctx, ranges, false, nil)
 }
 
-func (f *Fetcher) fetch(ctx context.Context, ranges []Range, keep bool) ([][]byte, error) {
+// fetch calls downloaded, unless that is nil or all bytes were on the disk, while other callers can
+// still join its GETs.
+func (f *Fetcher) fetch(ctx context.Context, ranges []Range, keep bool, downloaded func([][]byte)) ([][]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -192,6 +194,9 @@ func (f *Fetcher) fetch(ctx context.Context, ranges []Range, keep bool) ([][]byt
 	}
 	for _, u := range uses {
 		u.copy(ranges, out)
+	}
+	if downloaded != nil {
+		downloaded(out)
 	}
 	return out, nil
 }

@@ -142,16 +142,18 @@ func (f *Fetcher) download(ctx context.Context, gets []Range, atOnce int, retain
 			if failures.Load() >= int64(atOnce) {
 				return nil
 			}
-			// Fetch would drop pages if the disk fell behind.
-			switch body, err := f.Scan(ctx, []Range{get}); {
-			case err == nil:
-				failures.Store(0)
+			// The write-behind queue would drop pages if the disk fell behind.
+			_, err := f.fetch(ctx, []Range{get}, false, func(body [][]byte) {
 				f.putPieces(get.Object, get.Off/f.rules.page, body)
 				if retain { // at once, or else the rest of the download might evict these pages
 					for page := range f.pagesOf(get) {
 						f.retain(page)
 					}
 				}
+			})
+			switch {
+			case err == nil:
+				failures.Store(0)
 			case !errors.Is(err, objstore.ErrNotFound): // a compaction may have replaced one object
 				failures.Add(1)
 			}

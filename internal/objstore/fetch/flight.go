@@ -206,6 +206,9 @@ func (f *Fetcher) leave(uses []use) {
 		}
 		select {
 		case <-u.flight.done:
+			if !u.flight.keep {
+				f.unlist(u.flight)
+			}
 		default:
 			f.unlist(u.flight)
 			u.flight.cancel()
@@ -224,6 +227,8 @@ func (f *Fetcher) run(ctx context.Context, fl *flight) {
 		fl.err = &Error{fl.Range, errClosed}
 	}
 	switch {
+	case fl.err == nil && !fl.keep && fl.refs > 0:
+		// Its caller may write the pages to the disk, so it stays in the index until leave.
 	case fl.err != nil || !fl.keep || fl.void || f.closed:
 		f.unlist(fl)
 	case f.queued+fl.N > f.maxQueued:
