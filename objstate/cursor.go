@@ -161,7 +161,8 @@ func (c *Cursor) Prev() {
 		}
 		from = c.lo
 	}
-	if c.current = (hit{}); from != "" {
+	c.current = hit{}
+	if from != "" {
 		c.seek(target{suffix: from, backward: true})
 	}
 }
@@ -175,7 +176,8 @@ func (c *Cursor) seek(t target) {
 		if empty != nil {
 			c.extendWindow(*empty)
 		}
-		if c.at = len(c.hits); !t.backward || t.suffix != "" {
+		c.at = len(c.hits)
+		if !t.backward || t.suffix != "" {
 			c.at = c.search(t.suffix)
 		}
 		found, next, passed := false, c.hi, len(c.hits)-c.at

@@ -265,7 +265,8 @@ const maxIdleKeys = 1 << 16
 // forgetIdle lets freeEmpty free the idle keys.
 func (k *Keys) forgetIdle() {
 	for _, slot := range k.idle {
-		if k.unref(slot); !k.referenced(slot) {
+		k.unref(slot)
+		if !k.referenced(slot) {
 			for _, b := range k.sidecars {
 				b.Forget(slot)
 			}

@@ -217,7 +217,8 @@ func (o *Ordered) prefetch(slots []uint32, at func(i int) []byte, rows, blocks i
 	}
 	step := newStepRead(probes, rows, int(o.stepBudget()))
 	defer step.close()
-	if step.columns = 1; rows == stepRows {
+	step.columns = 1
+	if rows == stepRows {
 		step.columns = len(o.Cols)
 	}
 	r.newestFirst(0, step.add)

@@ -192,7 +192,8 @@ func TestSpillWithinAcceptsMissingSlots(t *testing.T) {
 	if err := c.SpillWithin([]uint32{slot, NoSlot}); err != nil || w.keys.s.Stats().Spills != 1 {
 		t.Fatalf("there were %d spills, want 1: %v", w.keys.s.Stats().Spills, err)
 	}
-	if c.Next(); string(c.Suffix()) != suffixOf(1) {
+	c.Next()
+	if string(c.Suffix()) != suffixOf(1) {
 		t.Errorf("the second row is %x", c.Suffix())
 	}
 }

@@ -47,7 +47,8 @@ func (r *Runs) readAround(key streamKey, t target, before, after int, stored *fe
 	prefix := 4 + len(key.key)
 	for i := range inputs {
 		s := &inputs[i]
-		if s.narrow(key.key, within); s.len() <= min(before, after) {
+		s.narrow(key.key, within)
+		if s.len() <= min(before, after) {
 			continue
 		}
 		at := s.to

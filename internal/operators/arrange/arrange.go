@@ -76,7 +76,8 @@ func (a *arrangement) prepare(e *encoder, b *batch.Batch) bool {
 
 // findSlots sets a.slots, for a reader of the keys that the batch changes.
 func (a *arrangement) findSlots(b *batch.Batch) {
-	if a.slots = a.slots[:0]; len(a.changes) > 0 {
+	a.slots = a.slots[:0]
+	if len(a.changes) > 0 {
 		a.slots = a.keys.Slots(b.Hashes, b.Keys, a.indexes, a.slots)
 	}
 }

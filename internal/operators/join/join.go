@@ -389,7 +389,8 @@ func (j *join) open(t joinTable, i int, n *operator.Node) (*joinState, error) {
 	}
 	// The other sides read their own table while they store a batch.
 	s.isBlind = s.ordered != nil && !s.existenceOnly && !(s.retracts && s.degree >= 0)
-	if s.written = s.cols; s.isBlind {
+	s.written = s.cols
+	if s.isBlind {
 		s.written = s.ordered.Written
 	}
 	return s, nil

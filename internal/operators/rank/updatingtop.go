@@ -125,7 +125,8 @@ func (t *updatingTop) compare(k *objstate.KeyChanges) error {
 		if next < k.Len() && len(t.now) < t.n {
 			var suffix []byte
 			suffix, added = k.At(next)
-			if order = 1; c.Valid() {
+			order = 1
+			if c.Valid() {
 				order = bytes.Compare(c.Suffix(), suffix)
 			}
 		} else if !c.Valid() {
