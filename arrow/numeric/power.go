@@ -249,12 +249,20 @@ func exponential(magnitude float64, scale int32, exponent func(bits int) *big.In
 	case magnitude < -float64(scale)-2:
 		return Number{scale: scale}, nil
 	}
+	bounds := func(bits int) (low, high Number) {
+		mantissa, shift := expFixed(exponent(bits), bits)
+		maxError := new(big.Int).Rsh(mantissa, uint(bits-errorBits))
+		low = fromFixed(new(big.Int).Sub(mantissa, maxError), shift, scale)
+		return low, fromFixed(mantissa.Add(mantissa, maxError), shift, scale)
+	}
 	bits := bitsFor(magnitude + float64(scale))
-	mantissa, shift := expFixed(exponent(bits), bits)
-	// A power such as 2.25^7.5 lies exactly halfway between two results. Adding the largest possible
-	// error rounds it up, even if the approximation is too low.
-	mantissa.Add(mantissa, new(big.Int).Rsh(mantissa, uint(bits-errorBits)))
-	return fromFixed(mantissa, shift, scale), nil
+	low, high := bounds(bits)
+	// As in Ziv's strategy, a result next to a tie is computed again with more bits. If the bounds still
+	// differ, it is taken for an exact tie, such as 2.25^7.5, and rounded up.
+	if Compare(low, high) != 0 {
+		_, high = bounds(2 * bits)
+	}
+	return high, nil
 }
 
 // clamped truncates a magnitude to a range in which it still decides a scale.

@@ -66,7 +66,9 @@ func TestPowersAndLogarithmsRoundCorrectly(t *testing.T) {
 func TestExtremePowers(t *testing.T) {
 	nearOne := "1." + strings.Repeat("0", 999) + "1"
 	for _, c := range []struct{ x, y, prefix string }{
-		{"2.25", "7.5", "437.89389038085938"}, // halfway
+		{"2.25", "7.5", "437.89389038085938"},               // halfway
+		{"0.9999999999999995", "0.5", "0.9999999999999997"}, // just below halfway
+		{"1.00000000000000009", "0.5", "1.00000000000000004"},
 		{"4", "0.5", "2.0000000000000000"},
 		{"1e131071", "0.00001", "20.450785801222545"},
 		{"1e-16383", "-0.001", "24154608344449"},
