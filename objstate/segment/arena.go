@@ -15,8 +15,8 @@ type rowArena struct {
 const (
 	minArenaBlock = 1 << 10
 	maxArenaBlock = 16 << 10
-	arenaSlack    = 1 << 20 // garbage that is always tolerated
-	slotsPerWrite = 4       // pace of a compaction
+	arenaSlack    = 256 << 10 // garbage that is always tolerated
+	slotsPerWrite = 4         // pace of a compaction
 )
 
 func (a *rowArena) bytes() int64 {
