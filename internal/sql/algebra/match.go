@@ -16,8 +16,7 @@ func (n *Node) MatchInputs() []string {
 // selectsPartitions returns a predicate for the conditions that keep or remove whole partitions of a
 // MatchOp. Removing any other row would make its neighbors adjacent.
 func (c *Columns) selectsPartitions(n *Node) func(plan.Expr) bool {
-	// A condition can tell some equal keys apart, such as 1.0 and 1.00.
-	exact, _ := partition(n.Keys, func(key string) bool { return c.bindingOf(key).Op == plan.OpCol })
+	selectsGroups := c.selectsGroups(n.Keys)
 	// A condition on the clock would turn the input into a changelog.
-	return func(e plan.Expr) bool { return over(exact)(e) && !slices.Contains(e.Columns(), Now) }
+	return func(e plan.Expr) bool { return selectsGroups(e) && !slices.Contains(e.Columns(), Now) }
 }

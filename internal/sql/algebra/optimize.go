@@ -162,17 +162,31 @@ func (o *optimizer) pushInto(n *Node, conditions []plan.Expr) *Node {
 	case TimeWindowOp:
 		below, above = partition(conditions, over(n.Inputs[0].Columns()))
 		if n.Window.Kind == plan.SessionWindow {
-			below, above = partition(conditions, over(n.Keys))
+			below, above = partition(conditions, o.selectsGroups(n.Keys))
 		}
 	case MatchOp:
 		below, above = partition(conditions, o.selectsPartitions(n))
 	default: // a condition on the keys removes whole groups
 		above = conditions
 		if len(n.Keys) > 0 && !slices.ContainsFunc(conditions, plan.Expr.CallsExternal) {
-			below, above = partition(conditions, over(n.Keys))
+			below, above = partition(conditions, o.selectsGroups(n.Keys))
 		}
 	}
 	return n.with(o.push(n.Inputs[0], below)).Filter(above...)
+}
+
+// selectsGroups returns a predicate for the conditions that have one result for all rows with equal keys. A cast
+// or a function can distinguish some equal keys, such as 1.0 and 1.00, but a comparison cannot.
+func (c *Columns) selectsGroups(keys []string) func(plan.Expr) bool {
+	var ignoresSpelling func(plan.Expr) bool
+	ignoresSpelling = func(e plan.Expr) bool {
+		if e.Op == plan.OpCol {
+			return e.Column == Now || !types.HasSpellings(c.Type(e.Column))
+		}
+		return e.OnlyCompares() || every(e.Args, ignoresSpelling)
+	}
+	readsKeys := over(keys)
+	return func(e plan.Expr) bool { return readsKeys(e) && ignoresSpelling(e) }
 }
 
 // maxRepeated bounds the size of an expression that is copied into a condition. Without a bound, nested

@@ -29,7 +29,7 @@ func (o *optimizer) joinWithGroups(window *Node, conditions []plan.Expr) *Node {
 	if !o.mayAggregate(window) || slices.ContainsFunc(conditions, plan.Expr.CallsExternal) {
 		return nil
 	}
-	onKeys, conditions := partition(conditions, over(window.Keys))
+	onKeys, conditions := partition(conditions, o.selectsGroups(window.Keys))
 	if len(window.Keys) == 0 { // the global aggregate has a row even if no input has passed
 		onKeys, conditions = nil, append(onKeys, conditions...)
 	}
