@@ -151,7 +151,7 @@ func (c converter) appendNumber(dst, v []byte, t arrow.DataType, s *Schema) ([]b
 		return dst, errors.New("is not a number: if it is a decimal in base64, declare the column with its exact scale")
 	default:
 		if isNumber(content) {
-			v = content
+			v = bytes.TrimSpace(content)
 		}
 	}
 	return append(dst, v...), nil

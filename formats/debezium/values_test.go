@@ -42,3 +42,12 @@ func TestValuesAgreeWithListElements(t *testing.T) {
 		}
 	}
 }
+
+func TestPaddedNumberInString(t *testing.T) {
+	want, _ := decode(t, events, "bigint", insert("", `7`))
+	for _, v := range []string{`" 7"`, `"7 "`, `"\t7\n"`} {
+		if got, err := decode(t, events, "bigint", insert("", v)); err != nil || got != want {
+			t.Errorf("%s is %s, %v; want %s", v, got, err, want)
+		}
+	}
+}
