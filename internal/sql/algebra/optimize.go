@@ -178,12 +178,18 @@ func (o *optimizer) pushInto(n *Node, conditions []plan.Expr) *Node {
 // selectsGroups returns a predicate for the conditions that have one result for all rows with equal keys. A cast
 // or a function can distinguish some equal keys, such as 1.0 and 1.00, but a comparison cannot.
 func (c *Columns) selectsGroups(keys []string) func(plan.Expr) bool {
+	hasSpellings := func(column string) bool { return column != Now && types.HasSpellings(c.Type(column)) }
+	// A character type converts to text without a cast, so citext = text compares the spellings.
+	mayCompareAsText := func(column string) bool { return hasSpellings(column) && types.IsText(c.Type(column)) }
 	var ignoresSpelling func(plan.Expr) bool
 	ignoresSpelling = func(e plan.Expr) bool {
-		if e.Op == plan.OpCol {
-			return e.Column == Now || !types.HasSpellings(c.Type(e.Column))
+		switch {
+		case e.Op == plan.OpCol:
+			return !hasSpellings(e.Column)
+		case e.OnlyCompares():
+			return !slices.ContainsFunc(e.Columns(), mayCompareAsText)
 		}
-		return e.OnlyCompares() || every(e.Args, ignoresSpelling)
+		return every(e.Args, ignoresSpelling)
 	}
 	readsKeys := over(keys)
 	return func(e plan.Expr) bool { return readsKeys(e) && ignoresSpelling(e) }
