@@ -170,12 +170,15 @@ func (g *group) stop() {
 
 // outOfMemory returns the error that ends the job when the guard has stopped the group.
 func (g *group) outOfMemory(err *memlimit.ExceededError) error {
-	cause := "most of it is in the buffers of sources and sinks, or in user code"
+	cause := "most of it is in the buffers of sources, sinks or many views, or in user code"
 	name, bytes := g.lanes.Largest()
 	if bytes >= 1<<20 {
 		cause = fmt.Sprintf(
 			"operator %q holds the most, about %d MiB (the state of one key must fit several times over)",
 			name, bytes>>20)
+		if bytes < err.Limit/16 {
+			cause += ", but the buffers of many views also add up"
+		}
 	}
 	failure := base.WithKind(base.Invalid, fmt.Errorf(
 		"%w: %s; start the job again with a larger --memory, and it resumes from its last checkpoint", err, cause))
