@@ -142,12 +142,3 @@ func (f *frame) eitherNull(a, b []bool) []bool {
 	vector.CombineBools(true, a, b, out)
 	return out
 }
-
-// each calls f for each row that is not null.
-func (v *result) each(n int, f func(i int)) {
-	for i := range n {
-		if !v.IsNull(i) {
-			f(i)
-		}
-	}
-}
