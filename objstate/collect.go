@@ -15,7 +15,7 @@ func (o *Ordered) CollectKeys(lo, hi uint64, to *Table) (end uint64) {
 	return o.runs.collectKeys(lo, hi, to)
 }
 
-// Slice is like Runs.Slice. It visits each row once, whatever its count.
+// Slice is like Runs.Slice. It visits each row once, regardless of its count.
 func (o *Ordered) Slice(lo, hi uint64, visit func(Row) error) (end uint64, err error) {
 	o.seal()
 	return o.runs.Slice(lo, hi, visit)

@@ -290,7 +290,7 @@ func (c *Cursor) hasFetchedTooMuch() bool {
 }
 
 // Shed bounds the memory of a long scan. If the cursor Overflows, it frees the rows of the key, except for
-// the current row, those that are held, and those that the current event has changed. Their numbers become
+// the current row, held rows, and the rows that the current event has changed. Their numbers become
 // invalid.
 func (c *Cursor) Shed() {
 	if !c.Overflows() {

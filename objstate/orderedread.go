@@ -169,7 +169,7 @@ func (o *Ordered) windowAt(slot uint32, t target, x *reach) *window {
 // In a paged table it takes one round of requests, whereas cursors would take one for each key. It panics
 // with a *StorageError if segments cannot be read.
 func (o *Ordered) Prefetch(slots []uint32, at func(i int) []byte) {
-	const smallKey = 32 // a cursor finds the right rows of a larger key faster by itself
+	const smallKey = 32 // for a key with more rows, the search of a cursor is faster
 	o.prefetch(slots, at, smallKey, 1)
 }
 
@@ -354,7 +354,7 @@ func (o *Ordered) ShedRows() {
 	o.checkedOut = 0
 }
 
-// Evict frees the rows of a key that are not held. Unlike Shed, it also frees those that the operator has
+// Evict frees the rows of a key that are not held. Unlike Shed, it also frees rows that the operator has
 // changed.
 func (o *Ordered) Evict(slot uint32) {
 	o.seal()

@@ -60,7 +60,7 @@ func (p *Prefetch) AddOrdered(o *Ordered) {
 	}
 }
 
-// AddWindows adds windows. A row with the time t updates those that end in (t, lastEnd(t)].
+// AddWindows adds windows. A row with the time t updates the windows that end in (t, lastEnd(t)].
 func (p *Prefetch) AddWindows(w *Windows, lastEnd func(t base.Time) base.Time) {
 	p.windows = append(p.windows, windowReads{w, lastEnd})
 }

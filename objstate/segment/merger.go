@@ -89,7 +89,7 @@ func (m *Merger) AddLog(rows *Rows) {
 // Current returns the rows of the current input.
 func (m *Merger) Current() []Position { return m.positions[m.newer:] }
 
-// EndInput merges the current input with the earlier ones, which must all be newer. Newer inputs
+// EndInput merges the current input with the earlier inputs, which must all be newer. Newer inputs
 // tend to be smaller, so this order moves the fewest positions.
 func (m *Merger) EndInput() {
 	both, newer := m.positions, m.newer

@@ -65,7 +65,7 @@ func (j *pagedJob) load() {
 	j.run()
 }
 
-// traffic is what an invocation has read from the objects with state.
+// traffic measures the reads of an invocation from the objects with state.
 type traffic struct {
 	bytes, distinct int64
 	requests, trips int

@@ -84,7 +84,7 @@ func (k *equalityKey) sharesDomain(other *equalityKey) bool {
 	return k != nil && other != nil && k.domain == other.domain && arrow.TypeEqual(k.typ, other.typ)
 }
 
-// key returns nil if the condition must be evaluated by itself, because its constant is null or fails.
+// key returns nil if the constant is null or fails. Such a condition cannot be part of a lookup.
 func (c condition) key() *equalityKey {
 	if c.operands == nil || isLiteral(c.operands[1-c.constant]) {
 		return nil
@@ -132,7 +132,7 @@ func (c condition) key() *equalityKey {
 	return k
 }
 
-// setExact converts a constant to the representation of the exact number x, whatever its own scale.
+// setExact converts a constant to the representation of the exact number x, even if their scales differ.
 func (k *equalityKey) setExact(x node, t arrow.DataType, constant numeric.Number) {
 	k.converted, k.layout, k.value = x, layoutOf(t), &result{}
 	var nearest numeric.Number

@@ -25,7 +25,7 @@ type Operator interface {
 // windows, so that the lane can fetch the blocks for a whole batch at once. Values, entries and
 // timers need no such declaration, because they are loaded with their key.
 type KeyReader interface {
-	// AddReads adds the tables that the rows of an input read. It must leave out those that they
+	// AddReads adds the tables that the rows of an input read. It must leave out the tables that they
 	// only write.
 	AddReads(in int, p *objstate.Prefetch)
 }

@@ -14,7 +14,7 @@ import (
 //
 // The class precedes the estimate, because without statistics only a key bounds the size of a
 // result. A selective many-to-many join therefore waits for the joins on keys. If keys lead from
-// one input to all others, every join is on a key, whatever the order of the text; see joinGraph.
+// one input to all others, every join is on a key, in any order of FROM; see joinGraph.
 func (o *optimizer) orderJoins(n *Node, conditions []plan.Expr) *Node {
 	inputs, inner := o.flatten(n)
 	conditions = append(inner, conditions...)

@@ -24,8 +24,8 @@ func (s *sharing) innerJoinOf(n *Node) *Node {
 	if left := s.lift(n.Inputs[0]); left == nil || left.join != nil {
 		return nil
 	}
-	// One row stands for all that are equal in these columns, so the condition must not tell them
-	// apart.
+	// One row stands for all rows that are equal in these columns, so the condition must not
+	// distinguish them.
 	tested := testedColumns(n)
 	if !every(tested, s.equalsByBytes) || slices.ContainsFunc(tested, s.hasFloat) {
 		return nil

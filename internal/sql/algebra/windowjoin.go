@@ -44,7 +44,7 @@ func (o *optimizer) joinWithGroups(window *Node, conditions []plan.Expr) *Node {
 	groups := rows.Aggregate(window.Keys, window.Aggs...).Project(columns...)
 	join := rows.Join(plan.InnerJoin, groups, on...)
 
-	// A condition that may fail must still follow those that guard it. A join keeps only its
+	// A condition that may fail must still follow its guards. A join keeps only its
 	// inequalities in order.
 	moved := 0
 	for moved < len(conditions) && o.keepsItsGuards(conditions[moved], join) {

@@ -34,7 +34,7 @@ func (p *prefetcher) begin(n *node, in int, b *batch.Batch) (paged bool) {
 	}
 	p.tables.Reset()
 	n.addReads(in, &p.tables)
-	// A consumer without state reads that of other operators, but it gets only one step at a time.
+	// A consumer without state reads the state of other operators, but it gets only one step at a time.
 	n.eachConsumer(func(consumer *node, in int) {
 		if consumer.state == nil {
 			consumer.addReads(in, &p.tables)
