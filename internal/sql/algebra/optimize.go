@@ -179,8 +179,11 @@ func (o *optimizer) pushInto(n *Node, conditions []plan.Expr) *Node {
 // or a function can distinguish some equal keys, such as 1.0 and 1.00, but a comparison cannot.
 func (c *Columns) selectsGroups(keys []string) func(plan.Expr) bool {
 	hasSpellings := func(column string) bool { return column != Now && types.HasSpellings(c.Type(column)) }
-	// A character type converts to text without a cast, so citext = text compares the spellings.
-	mayCompareAsText := func(column string) bool { return hasSpellings(column) && types.IsText(c.Type(column)) }
+	// A character type converts to text without a cast, so citext = text compares the spellings, even within
+	// an array or a row.
+	mayCompareAsText := func(column string) bool {
+		return hasSpellings(column) && types.Contains(c.Type(column), types.IsText)
+	}
 	var ignoresSpelling func(plan.Expr) bool
 	ignoresSpelling = func(e plan.Expr) bool {
 		switch {
