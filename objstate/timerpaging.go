@@ -1,6 +1,9 @@
 package objstate
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstate/segment"
@@ -120,6 +123,57 @@ func (t *Timers) readUntil(until base.Time) (next frontier) {
 	}
 	_ = t.h.scanFrom(from.hash, from.at, next.at-1, yield) // fails only with errStopScan
 	return next
+}
+
+// FireByKey declares that the operator does not depend on the order of the due timers of different
+// keys. If their state is paged, Pop then returns them in hash order, so that reading that state makes one
+// pass over the segments. In time order, each group of keys would make its own.
+//
+// The operator must call Pop until no timer is due, and must not cancel a timer meanwhile.
+func (t *Timers) FireByKey() { t.byKey = true }
+
+// isPaged reports whether some state of the keys is read from segments.
+func (k *Keys) isPaged() bool {
+	return k.partial || slices.ContainsFunc(k.ordered, func(o *Ordered) bool { return !o.IsResident() })
+}
+
+// popByKey is Pop in hash order.
+func (t *Timers) popByKey(now base.Time) (x timers.Timer, ok bool) {
+	if len(t.due) == 0 {
+		t.due = t.takeDue(now)
+	}
+	if t.firing = len(t.due) > 0; !t.firing {
+		return x, false
+	}
+	slotOf := func(y removedTimer) uint32 {
+		slot, _ := t.k.addUnloaded(y.hash, y.key)
+		return slot
+	}
+	x = t.due[0].Timer
+	x.Slot, t.due = slotOf(t.due[0]), t.due[1:]
+	if t.k.isUnloaded(x.Slot) {
+		t.k.readAhead(x.Slot, func(want func(slot uint32)) {
+			for _, y := range t.due[:min(len(t.due), maxReadAhead-1)] {
+				want(slotOf(y))
+			}
+		})
+	}
+	t.k.beforeWrite(x.Slot)
+	return x, true
+}
+
+// takeDue removes the earliest timers before now, as many as one step may hold, and sorts them by hash.
+// It copies their keys, because the operator may evict these between two calls of Pop.
+func (t *Timers) takeDue(now base.Time) (due []removedTimer) {
+	for most := min(stepRows, t.k.s.RowBudget()); int64(len(due)) < most; {
+		x, ok := t.pop(now)
+		if !ok {
+			break
+		}
+		due = append(due, t.withKey(x))
+	}
+	slices.SortStableFunc(due, func(a, b removedTimer) int { return cmp.Compare(a.hash, b.hash) })
+	return due
 }
 
 // Reclaim calls Store.Reclaim if the store can spill. Operators call it while firing many timers.

@@ -19,6 +19,9 @@ type Timers struct {
 	ahead   map[timers.Timer]bool // during open: timers that were already set, and whether they are stored
 	removed []removedTimer        // timers that need a tombstone
 
+	byKey bool           // see FireByKey
+	due   []removedTimer // timers that have left set, but that Pop has yet to return; ordered by hash
+
 	front   *frontier // nil unless timers are paged
 	passed  base.Time // event-time timers before this time have fired
 	firing  bool      // the last call to pop returned a timer
@@ -125,10 +128,13 @@ func (t *Timers) Next() (at base.Time, ok bool) {
 func (t *Timers) Unread() bool { return len(t.stored) > 0 }
 
 // Pop removes and returns the earliest timer before now, and loads the state of its key. If now is
-// base.EndOfTime, every timer is due.
+// base.EndOfTime, every timer is due. See also FireByKey.
 func (t *Timers) Pop(now base.Time) (x timers.Timer, ok bool) {
 	if !t.k.begun {
 		t.k.begin()
+	}
+	if len(t.due) > 0 || (t.byKey && t.k.isPaged()) {
+		return t.popByKey(now)
 	}
 	if x, ok = t.pop(now); ok && t.k.isUnloaded(x.Slot) {
 		t.readDue(x, now)

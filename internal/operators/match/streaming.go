@@ -82,6 +82,7 @@ func newStreaming(m *matcher, name string, lane operator.Lane) *streaming {
 		closed:    lane.ClosedAt(),
 		latest:    base.NoTime,
 	}
+	s.timers.FireByKey()
 	m.keys.Values(objstate.Spec{Name: name + "." + keysPart, Schema: m.withMatches(counterFields())})
 	m.keys.AddSidecar(s)
 	return s

@@ -51,6 +51,7 @@ func newStreaming(e *evaluator, name string, lane operator.Lane) *streaming {
 		closed:    lane.ClosedAt(),
 		latest:    base.NoTime,
 	}
+	s.timers.FireByKey()
 	e.cols = s.stored.Cols
 	spec := objstate.Spec{Name: name + "." + keysPart, Schema: counterFields()}
 	accumulates := e.running && len(e.aggregates) > 0
