@@ -295,6 +295,10 @@ func (o *Ordered) Steps(slots []uint32, at func(i int) []byte) iter.Seq2[int, in
 			if r.resident {
 				step = min(stepKeys, budget)
 			}
+			// Otherwise the first Shed of the step would drop its ranges, and each key would take a request.
+			if r.recent > budget && slots[from] != NoSlot && r.fetched[string(o.k.Key(slots[from]))] == nil {
+				o.k.s.stats.Evicted += int64(r.forgetFetched())
+			}
 			to, before := from+int(max(1, min(step, int64(len(slots)-from)))), r.weight
 			if at == nil {
 				o.Prefetch(slots[from:to], nil)

@@ -53,9 +53,21 @@ func (p *Prefetch) AddStore(s *Store) {
 	}
 }
 
+// AddAllOrdered adds the ordered tables of a store, except those with timers or expiring rows. These
+// are read when the watermark reaches a row, which may be long after its batch.
+func (p *Prefetch) AddAllOrdered(s *Store) {
+	for _, k := range s.keys {
+		for _, o := range k.ordered {
+			if o.expiring == nil && len(k.timers) == 0 {
+				p.AddOrdered(o)
+			}
+		}
+	}
+}
+
 // AddOrdered adds a table in which each row reads its key. It ignores nil.
 func (p *Prefetch) AddOrdered(o *Ordered) {
-	if o != nil {
+	if o != nil && !slices.Contains(p.ordered, o) {
 		p.ordered = append(p.ordered, o)
 	}
 }
@@ -183,6 +195,16 @@ func (p *Prefetch) Begin() (paged bool) {
 		}
 	}
 	return len(p.paged) > 0
+}
+
+// LoadsOnlyKeys reports whether all tables that Begin has found paged are loaded together with a key.
+func (p *Prefetch) LoadsOnlyKeys() bool {
+	for _, t := range p.paged {
+		if t.keys == nil {
+			return false
+		}
+	}
+	return true
 }
 
 // isPaged reports whether the keys of some window are, or will be, loaded on demand.

@@ -23,7 +23,8 @@ type Operator interface {
 
 // KeyReader is implemented by operators that look up the keys of their input in ordered tables or
 // windows, so that the lane can fetch the blocks for a whole batch at once. Values, entries and
-// timers need no such declaration, because they are loaded with their key.
+// timers need no such declaration, because they are loaded with their key. Neither do the ordered
+// tables of an EarlyFlusher.
 type KeyReader interface {
 	// AddReads adds the tables that the rows of an input read. It must leave out the tables that they
 	// only write.
@@ -69,7 +70,11 @@ type Deferrer interface {
 	Resume(out Collector) error
 }
 
-// EarlyFlusher is a Flusher whose state may spill between two barriers.
+// EarlyFlusher is implemented by operators that hold changes back, but can process them at any time
+// between two batches. The state of a Flusher may spill only if it is an EarlyFlusher.
+//
+// The lane assumes that a flush reads the changed keys from all ordered tables of the operator. If it
+// has to fetch their blocks from the bucket, it flushes while these are still in the cache.
 type EarlyFlusher interface {
 	// FlushEarly emits the changes that refer to slots of the state, which may be evicted afterwards.
 	// Operators upstream may still hold changes back.

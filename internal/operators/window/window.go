@@ -147,12 +147,11 @@ func (w *window) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	return out.Late(batch.Select(b, slices.Clone(w.late)))
 }
 
-// AddReads implements operator.KeyReader. Rows that go to panes read nothing.
-func (w *window) AddReads(_ int, p *objstate.Prefetch) {
-	if !w.panes.enabled {
-		p.AddWindows(w.state, w.lastEnd)
-	}
-}
+// AddReads implements operator.KeyReader. Rows that go to panes read their windows in FlushEarly.
+func (w *window) AddReads(_ int, p *objstate.Prefetch) { p.AddWindows(w.state, w.lastEnd) }
+
+// FlushEarly implements operator.EarlyFlusher.
+func (w *window) FlushEarly(out operator.Collector) error { return w.panes.flush(out) }
 
 // lastEnd returns the end of the last window that contains t, or t if there is none.
 func (w *window) lastEnd(t base.Time) base.Time {

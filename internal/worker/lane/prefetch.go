@@ -88,6 +88,9 @@ func (p *prefetcher) room() int64 { return p.cache.Bytes / int64(4*p.lanes) }
 func (n *node) addReads(in int, p *objstate.Prefetch) {
 	if s, ok := n.state.(*operatorState); ok {
 		p.AddStore(s.Store)
+		if _, buffers := n.op.(operator.EarlyFlusher); buffers {
+			p.AddAllOrdered(s.Store)
+		}
 	}
 	if r, ok := n.op.(operator.KeyReader); ok {
 		r.AddReads(in, p)

@@ -77,12 +77,19 @@ func (s *operatorState) feedPaged(in int, b *batch.Batch) error {
 	for rows := selectedRows(b, true); len(rows) > 0; {
 		fetched, missed := s.prefetcher.load(b, rows)
 		s.lane.missed = s.lane.missed || missed
-		n := s.Admit(fetched)
-		if n == b.Len() {
+		var err error
+		if n := s.Admit(fetched); n == b.Len() {
 			b.Retain()
-			return s.node.process(in, b)
+			err = s.node.process(in, b)
+		} else {
+			err = s.feedSteps(in, b, rows[:fetched], n)
 		}
-		if err := s.feedSteps(in, b, rows[:fetched], n); err != nil {
+		// An operator that buffers its changes reads ordered tables and windows only when it flushes.
+		// By the barrier, later fetches may have evicted their blocks from the cache.
+		if err == nil && missed && !s.prefetcher.tables.LoadsOnlyKeys() {
+			err = s.node.flushEarly()
+		}
+		if err != nil {
 			return err
 		}
 		rows = rows[fetched:]
