@@ -26,6 +26,14 @@ func (m *Memory) Limit() int64 { return m.limit }
 // Used returns the number of bytes in use.
 func (m *Memory) Used() int64 { return m.used.Load() }
 
+// Charge counts bytes outside the stores as used, so that the stores evict state to make room for them.
+// A negative number returns them. It does nothing if m is nil.
+func (m *Memory) Charge(bytes int64) {
+	if m != nil {
+		m.used.Add(bytes)
+	}
+}
+
 // NeedsSnapshot reports whether uncommitted changes are large enough to trigger an early snapshot.
 func (m *Memory) NeedsSnapshot() bool { return m != nil && m.uncommitted.Load() > m.limit/6 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/exchange"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/objstate"
 )
 
 // gatherer merges the batches of a lane that waits for the bucket. Keys are hashed, so each batch
@@ -15,10 +16,12 @@ import (
 // batches. The gatherer holds them back until the next barrier or watermark, or until they take too
 // much memory. One pass then serves them all.
 //
-// To the rest of the lane, these rows are still in its inbox. A nil gatherer holds nothing back.
+// To the rest of the lane, these rows are still in its inbox, but they count against the memory for
+// state until the operators have processed them. A nil gatherer holds nothing back.
 type gatherer struct {
 	lane    *keyedLane
 	set     *Set
+	memory  *objstate.Memory // may be nil
 	waiting [][]*batch.Batch // by input
 	rows    int
 	bytes   int64
@@ -34,6 +37,8 @@ const (
 	gatheredRows = 1 << 15
 	// gatheredBytes is the limit of a gatherer if the memory for state is not lower.
 	gatheredBytes = 128 << 20
+	// rowMetadataBytes is the size of a row's hash, key offset, time and sign.
+	rowMetadataBytes = 8 + 4 + 8 + 1
 )
 
 // newGatherer returns the gatherer of a lane whose operators are wired, or nil.
@@ -47,9 +52,10 @@ func (b *builder) newGatherer(l *keyedLane) *gatherer {
 	if b.pacer != nil || slices.ContainsFunc(b.opt.Graph.Nodes, actsAtOnce) {
 		return nil
 	}
-	g := &gatherer{lane: l, waiting: make([][]*batch.Batch, len(l.entry)), set: b.set, limit: gatheredBytes}
-	if m := b.opt.Memory; m != nil {
-		g.limit = min(g.limit, m.Limit()/2)
+	g := &gatherer{lane: l, set: b.set, memory: b.opt.Memory, limit: gatheredBytes}
+	g.waiting = make([][]*batch.Batch, len(l.entry))
+	if g.memory != nil {
+		g.limit = min(g.limit, g.memory.Limit()/2)
 	}
 	return g
 }
@@ -72,12 +78,18 @@ func (l *keyedLane) receive(ev exchange.Event, b *batch.Batch) error {
 	}
 	g.waiting[ev.Input] = append(g.waiting[ev.Input], b)
 	g.rows += b.Len()
-	g.bytes += b.Bytes()
-	g.set.gathered.Add(b.Bytes())
+	g.charge(b.Bytes() + int64(len(b.Keys.Bytes)+rowMetadataBytes*b.N))
 	if ev.Advanced || g.isFull() {
 		return g.flush()
 	}
 	return nil
+}
+
+// charge records that the waiting rows have grown by some bytes, which may be negative.
+func (g *gatherer) charge(bytes int64) {
+	g.bytes += bytes
+	g.set.gathered.Add(bytes)
+	g.memory.Charge(bytes)
 }
 
 // isFull reports whether the lane has used up its part of the group's limit.
@@ -162,6 +174,6 @@ func (g *gatherer) drop() {
 		}
 		g.waiting[input] = nil
 	}
-	g.set.gathered.Add(-g.bytes)
-	g.rows, g.bytes = 0, 0
+	g.charge(-g.bytes)
+	g.rows = 0
 }
