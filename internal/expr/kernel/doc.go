@@ -6,8 +6,8 @@
 // It is a vectorized interpreter (Boncz, Zukowski and Nes, "MonetDB/X100: Hyper-Pipelining Query
 // Execution", CIDR 2005). A [Checker] type-checks an expression and builds a tree of nodes, which
 // exchange whole vectors and know only physical layouts. Common subexpressions are evaluated once
-// per batch, and functions of a dictionary-encoded column once per entry. IN and CASE find a value
-// among constants by one hash lookup, and a JSON document is scanned once for all constant paths.
+// per batch, and functions of a dictionary-encoded column once per entry. IN, ANY and CASE find a
+// value among constants by one hash lookup. A JSON document is scanned once for all constant paths.
 //
 // Nulls follow SQL: most operations on null return null, and/or use three-valued logic, and is-null
 // never returns null. If the value of a row cannot be computed, because of an overflow, a division

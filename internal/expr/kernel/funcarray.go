@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 // unifyLists casts args in place to a common list type.
@@ -382,7 +383,7 @@ func stringToArrayOf(args []node, argTypes []arrow.DataType) (node, arrow.DataTy
 }
 
 // quantified compiles x op ALL(a), or else x op ANY(a), in three-valued logic.
-func quantified(all bool, op binder, args []node, argTypes []arrow.DataType) (_ node, err error) {
+func quantified(all bool, symbol string, args []node, argTypes []arrow.DataType) (_ node, err error) {
 	list, t := args[1], argTypes[1]
 	if _, literal := list.(*constString); literal || isNull(t) {
 		t = LiteralType(types.ListOf(argTypes[0]))
@@ -390,8 +391,8 @@ func quantified(all bool, op binder, args []node, argTypes []arrow.DataType) (_ 
 	} else if !isList(t) {
 		err = fmt.Errorf("the argument has type %s, but must be %s", types.Name(t), aList.name)
 	}
-	test, testErr := newElementTest(op, args[0], argTypes[0], elementType(t))
-	return nodeFunc(func(f *frame) *result {
+	test, testErr := newElementTest(predicateNamed(symbol), args[0], argTypes[0], elementType(t))
+	scan := nodeFunc(func(f *frame) *result {
 		u := f.unpack(list, t)
 		defer vector.Release(u.children)
 		v, out := test(f, u), f.newResult(types.Bool, make([]bool, f.n))
@@ -407,5 +408,12 @@ func quantified(all bool, op binder, args []node, argTypes []arrow.DataType) (_ 
 			}
 		}
 		return out
-	}), cmp.Or(err, testErr)
+	})
+	op := comparisonOperators[symbol]
+	testsMembership := (op == plan.OpEq && !all) || (op == plan.OpNe && all)
+	if testsMembership && isLiteral(args[1]) {
+		return &membership{scan: scan, negated: all, x: args[0], array: list, typ: argTypes[0], arrayType: t},
+			cmp.Or(err, testErr)
+	}
+	return scan, cmp.Or(err, testErr)
 }

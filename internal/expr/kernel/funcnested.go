@@ -118,7 +118,7 @@ func quantifierOf(all bool) binder {
 		if !ok {
 			return nil, nil, errors.New("the operator must be a string literal")
 		}
-		n, err := quantified(all, predicateNamed(strings.ToLower(symbol.v)), args[1:], argTypes[1:])
+		n, err := quantified(all, strings.ToLower(symbol.v), args[1:], argTypes[1:])
 		return n, types.Boolean, err
 	}
 }
