@@ -90,3 +90,27 @@ func TestMaskedRowsAreNotComputed(t *testing.T) {
 		}
 	}
 }
+
+// Each pair of programs shares a long string, which stays in the cache for those that follow.
+func TestSharedResultsCountAgainstTheLimit(t *testing.T) {
+	schema, cols := sampleBatch(t, []sampleColumn{{"n", "int", []string{"200000"}}})
+	var sources []string
+	for _, letter := range "abcdefgh" {
+		long := "repeat('" + string(letter) + "', n)"
+		sources = append(sources, "length("+long+")", "ascii("+long+")")
+	}
+	programs, err := CompileAll(AtMost(1<<20), parseAll(t, sources...), schema)
+	if err != nil {
+		t.Fatal(err)
+	}
+	in := &Input{Cols: cols, N: 1}
+	for k, p := range programs {
+		if _, err = p.EvalInput(in); err != nil {
+			if k < 6 || !errors.Is(err, errTooLarge) {
+				t.Errorf("program %d: %v", k, err)
+			}
+			return
+		}
+	}
+	t.Error("the cache has exceeded the limit")
+}

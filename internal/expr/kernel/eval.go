@@ -98,6 +98,7 @@ type Input struct {
 	N    int
 
 	cache map[*commonExpr]cachedResult
+	held  int // the bytes of cache, which count against the limit of each further program
 }
 
 // EvalInput is like Eval.
@@ -110,7 +111,8 @@ func (p *Program) EvalInput(in *Input) (_ arrow.Array, err error) {
 	}
 	defer catchStop(&err)
 	f := &frame{meter: newMeter(p.Limit), cols: cols, n: n, cache: in.cache}
-	defer func() { in.cache = f.cache }()
+	f.held, f.cached = in.held, in.held
+	defer func() { in.cache, in.held = f.cache, f.cached }()
 	root := p.root
 	switch common := root.(type) { // another program uses the root as an operand
 	case *commonExpr:

@@ -51,6 +51,7 @@ type meter struct {
 	limit    Limit
 	maxSteps int // of one call
 	held     int // bytes
+	cached   int // the part of held that was spent on common subexpressions
 	work     int // bytes since the last check
 }
 

@@ -34,7 +34,9 @@ func (o *commonExpr) eval(f *frame) *result {
 			f.cache = map[*commonExpr]cachedResult{}
 		}
 		unmasked := &frame{meter: f.meter, cols: f.cols, n: f.n, cache: f.cache}
+		others := f.held - f.cached
 		k.v = o.of.eval(unmasked)
+		f.cached = f.held - others
 		k.failed = unmasked.failed
 		f.cache[o] = k
 	}
