@@ -21,6 +21,10 @@ type ranking struct {
 	order   *rowstore.Order
 	changes *rowstore.ChangeBuilder
 
+	// longest is the length of the longest result so far. A flush reads the whole result of a changed key, so
+	// an operator must buffer about as many changes, or else a large limit would load in quadratic time.
+	longest int
+
 	// Scratch space.
 	now           []uint32 // the result of a key
 	minus, plus   rankedEntries
@@ -100,6 +104,7 @@ func (t *ranking) emitChanges(r *oldResults, from, to int, result func(slot uint
 
 // diff adds the rows that left a key's result to t.minus, and the rows that entered it to t.plus.
 func (t *ranking) diff(slot uint32, old, now []uint32) {
+	t.longest = max(t.longest, len(now))
 	if slices.Equal(old, now) {
 		return
 	}

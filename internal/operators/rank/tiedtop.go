@@ -240,6 +240,10 @@ func (t *tiedTop) emitRound(r *tiedRound, out operator.Collector) error {
 	return err
 }
 
+// roundsPerResult is the number of rounds that together hold as many changes as the longest result has rows.
+// A key is emitted only after a few dozen rounds.
+const roundsPerResult = 32
+
 // emitKey emits the difference between the old and the new result of a key. It reports whether an old or a
 // changed row is beyond the new result.
 func (t *tiedTop) emitKey(slot uint32, old []peerGroup, out operator.Collector) (displaced bool, err error) {
@@ -251,6 +255,8 @@ func (t *tiedTop) emitKey(slot uint32, old []peerGroup, out operator.Collector) 
 	}
 	t.keys.MarkCached(slot)
 	now := t.groups.list
+	t.longest = max(t.longest, len(now))
+	t.pending.Size = max(t.pending.Size, t.longest/roundsPerResult)
 	for i := range old {
 		g := groupOf(now, old[i].prefix)
 		displaced = displaced || g == nil

@@ -56,7 +56,7 @@ func (t *updatingTop) Batch(_ int, b *batch.Batch, out operator.Collector) error
 	defer b.Release()
 	t.rows.Bind(b, t.all.Of(b))
 	t.written = t.rows.Stage(t.pending, b, t.written)
-	if int64(t.pending.Len()) < min(int64(t.most), t.store.RowBudget()) {
+	if int64(t.pending.Len()) < max(int64(t.longest), min(int64(t.most), t.store.RowBudget())) {
 		return nil
 	}
 	return t.Flush(out)
@@ -76,7 +76,7 @@ func (t *updatingTop) FlushEarly(out operator.Collector) error { return t.Flush(
 
 // FlushSome implements Flusher. The barrier itself applies a few changes soon enough.
 func (t *updatingTop) FlushSome(out operator.Collector) (more bool, err error) {
-	if t.pending.Len() < t.most/8 {
+	if t.pending.Len() < max(t.longest, t.most/8) {
 		return false, nil
 	}
 	return false, t.Flush(out)
