@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/bench/cluster"
 	"github.com/sabot-stream/sabot/bench/dbsp"
 	"github.com/sabot-stream/sabot/bench/edits"
+	"github.com/sabot-stream/sabot/bench/invoke"
 	"github.com/sabot-stream/sabot/bench/kafka"
 	"github.com/sabot-stream/sabot/bench/lake"
 	"github.com/sabot-stream/sabot/bench/lookups"
@@ -238,6 +239,14 @@ type dbspCmd struct {
 }
 
 func (c dbspCmd) Run(ctx context.Context, w io.Writer) error { return dbsp.Bench(ctx, c.Options, w) }
+
+type invokeCmd struct {
+	invoke.Options `embed:""`
+}
+
+func (c invokeCmd) Run(ctx context.Context, w io.Writer) error {
+	return invoke.Bench(ctx, c.Options, w)
+}
 
 type editsCmd struct {
 	edits.Options `embed:""`

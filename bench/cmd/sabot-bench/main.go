@@ -25,6 +25,7 @@ type cli struct {
 	DBSP       dbspCmd         `cmd:"" name:"dbsp" help:"Measure views over change events, compared with Feldera's DBSP."`
 	Edits      editsCmd        `cmd:"" help:"Measure adding a view over a stored table, compared with building it from the source."`
 	Iceberg    icebergCmd      `cmd:"" help:"Measure appends to an Iceberg table, compared with Parquet files, and upserts into a large table."`
+	Invoke     invokeCmd       `cmd:"" help:"Measure the reads of a function that applies a few changes to a large state, on a model of S3."`
 	Kafka      kafkaCmd        `cmd:"" help:"Measure how fast a job reads Kafka topics, compared with the client alone."`
 	Lookups    lookupsCmd      `cmd:"" help:"Measure lookups, COPY and many clients in the SQL server, compared with PostgreSQL."`
 	Micro      microCmd        `cmd:"" help:"Measure the components of a job, each compared with a plain loop or map."`

@@ -255,6 +255,16 @@ func buildSabot(t *testing.T) string {
 	return sabot
 }
 
+func TestBenchInvoke(t *testing.T) {
+	tier.Integration(t)
+	got := bench(t, "invoke", "--orders=2000", "--rows=10", "--json")
+	for _, name := range []string{"duration", "trips", "bytes read", "bytes read over distinct bytes"} {
+		if got["10 rows, 512 MB of disk: "+name].Value == 0 {
+			t.Errorf("figure %q is missing from %+v", name, got)
+		}
+	}
+}
+
 // The benchmark fails unless each report matches PostgreSQL's answer.
 func TestBenchTPCC(t *testing.T) {
 	tier.Full(t)
