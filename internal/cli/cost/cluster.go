@@ -64,7 +64,7 @@ func (j Job) workerState(workers float64) (lookups, compactions traffic) {
 	state := j.State.share(workers)
 	events := max(1, j.Rate*j.checkpoint(workers).Seconds()) / workers
 	evicted := events * lookupsPerEvent * state.misses(workerMemtables)
-	lookups = state.fetch(evicted * state.misses(workerCache))
+	lookups = state.fetch(evicted, state.misses(workerCache))
 	lookups.cpu += evicted * lookupSeconds
 	compactions, shared := state.compact(events, workerCache)
 	if !j.isInline(workers) { // otherwise smallPacks counts them

@@ -2,6 +2,7 @@ package cost
 
 import (
 	"fmt"
+	"math/bits"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -54,9 +55,11 @@ func TestModulesMatch(t *testing.T) {
 		{serverModule, ` memory = optional\(number, (\d+)`, serverGiB * 1024},
 		{chartValues, ` sql: enabled: .*?cpu: (\d+)m`, serverPodCPU * 1000},
 		{"internal/sql/published/polls.go", `pollInterval = (\d+) \* time.Millisecond`, 1000 / pollsPerSecond},
-		{"internal/objstore/fetch/fetch.go", `remoteGap = (\d+) << 10`, bridgedGap >> 10},
-		{"internal/objstore/fetch/fetch.go", `remoteMaxBytes = (\d+) << 20`, maxGet >> 20},
-		{"objstate/spill.go", `firstStep, maxStep = (\d+)`, firstStep},
+		{"internal/objstore/fetch/fill.go", `prefetchBytes = (\d+) << 10`, maxGet >> 10},
+		{"internal/objstore/fetch/fill.go", `rules.maxBytes/(\d+)`, maxGet / bridgedGap},
+		{"internal/objstore/fetch/plan.go", `wanted/(\d+)`, gapShare},
+		{"internal/objstore/fetch/fetch.go", `GETs; 0: (\d+) on a remote`, inFlight},
+		{"internal/worker/lane/gather.go", `gatheredRows = 1 << (\d+)`, bits.Len(waitingRows) - 1},
 		{"objstate/memory.go", `maxPreloadBytes = (\d+) << 20`, preloadBytes >> 20},
 		{"internal/coord/policy.go", `p.SmallBytes, (\d+)<<10`, smallRun >> 10},
 		{"internal/coord/policy.go", `cmp.Or\(p.Level0, (\d+)`, smallFanIn},

@@ -9,6 +9,8 @@ import (
 const (
 	// lookupsPerEvent is the number of tables that an event reads. The view is only written.
 	lookupsPerEvent = 2
+	// readShare is the part of the state that is in these tables.
+	readShare = lookupsPerEvent / 3.0
 	// keySpaces is the number of LSM trees of a worker: three tables in eight ranges of hashes.
 	keySpaces = 3 * 8
 	// defaultRowBytes is the default of State.RowBytes, if the size of the state is known.
@@ -17,9 +19,11 @@ const (
 
 // Parameters of the engine. TestModulesMatch compares them with their sources.
 const (
-	bridgedGap  = 512 << 10 // reads that are closer share a request
-	maxGet      = 8 << 20
-	firstStep   = 16 // rows that a lane looks up at first; each step is four times the last
+	maxGet      = 512 << 10
+	bridgedGap  = maxGet / 2 // reads that are closer may share a request
+	gapShare    = 4          // the gaps that are read along add at most 1/gapShare to the bytes
+	inFlight    = 64         // requests
+	waitingRows = 1 << 15    // that one fetch serves
 	smallRun    = 256 << 10
 	smallFanIn  = 8 // small runs that are merged
 	tierFanIn   = 4 // larger runs that are merged
@@ -94,30 +98,37 @@ func (s State) misses(cached float64) float64 {
 	return 1 - cached/s.Bytes
 }
 
-// fetch returns the traffic of one round of lookups that all miss the cache.
+// fetch returns the traffic with which a lane finds the blocks of some waiting lookups, if its cache lacks
+// a share of them.
 //
-// Keys are hashed, so their blocks are a Poisson process over the state. A block ends a request if
-// the next one is beyond the gap that the fetcher bridges. Otherwise the bytes between them are
-// read too.
-func (s State) fetch(lookups float64) traffic {
-	if lookups == 0 {
+// Keys are hashed, so their blocks are a Poisson process over the tables that are read. Adjacent blocks
+// form a run, and the gaps between runs are exponentially distributed. The fetcher reads the shortest gaps
+// along, each of which saves a request.
+func (s State) fetch(lookups, missing float64) traffic {
+	if lookups == 0 || missing == 0 {
 		return traffic{}
 	}
-	distance := s.Bytes / lookups
-	reach := (bridgedGap + lookupBytes) / distance
-	apart := math.Exp(-reach)
-	bytes := min(s.Bytes, lookups*(apart*lookupBytes+distance*(1-apart*(1+reach))))
+	distance := s.Bytes * readShare / lookups
+	wanted := s.Bytes * readShare * -math.Expm1(-lookupBytes/distance)
+	runs := lookups * math.Exp(-lookupBytes/distance)
+	// longest is the longest gap that is read along, in units of distance.
+	longest := bridgedGap / distance
+	gaps := func() float64 { return runs * distance * (1 - math.Exp(-longest)*(1+longest)) }
+	for gaps() > wanted/gapShare {
+		longest *= 0.9
+	}
+	bytes := missing * (wanted + gaps())
+	reads := max(missing*runs*math.Exp(-longest), bytes/maxGet)
 	return traffic{
-		reads:      lookups*apart + bytes/maxGet,
+		reads:      reads,
 		downloaded: bytes,
-		trips:      lookupsPerEvent * -math.Expm1(-lookups/lookupsPerEvent),
+		trips:      lookupsPerEvent*-math.Expm1(-reads/lookupsPerEvent) + reads/inFlight,
 		cpu:        bytes / downloadRate,
 	}
 }
 
 // lookUp returns the traffic with which a new lane finds the rows of some events, and the bytes
-// that the disk cache holds afterwards. Each step fetches its own blocks, so a cache that is too
-// small makes every large step download much of the state.
+// that the disk cache holds afterwards. One fetch serves all rows that can wait together.
 func (s State) lookUp(events, cached, capacity float64) (traffic, float64) {
 	var t traffic
 	if s.Bytes <= lookupsPerEvent*preloadBytes { // the first lookup loads all of it
@@ -130,11 +141,12 @@ func (s State) lookUp(events, cached, capacity float64) (traffic, float64) {
 	// A row that changes again is still in memory.
 	rows := s.changed(events) / s.rowBytes()
 	t.cpu = rows * lookupsPerEvent * lookupSeconds
-	for step := float64(firstStep); rows > 0; step *= 4 {
-		round := s.fetch(min(rows, step) * lookupsPerEvent * s.misses(cached))
-		t.add(round, 1)
-		cached = min(capacity, cached+round.downloaded*s.misses(cached))
-		rows -= step
+	fetches := max(1, math.Ceil(rows/waitingRows))
+	// The first fetch fills the cache for the others.
+	for _, times := range []float64{1, fetches - 1} {
+		one := s.fetch(rows/fetches*lookupsPerEvent, s.misses(cached))
+		t.add(one, times)
+		cached = min(capacity, cached+times*one.downloaded/readShare)
 	}
 	return t, cached
 }
@@ -170,7 +182,7 @@ func (s State) compact(events, cached float64) (own traffic, shared float64) {
 		written = budget
 	}
 	own.downloaded = written * s.misses(cached)
-	own.reads = own.downloaded / bridgedGap
+	own.reads = own.downloaded / maxGet
 	own.cpu = written / compactionRate
 	return own, min(1, shared)
 }

@@ -31,17 +31,16 @@ func priceOf(items []Item, prefixes ...string) (sum float64) {
 	return sum
 }
 
-// The measurements are the means of up to 26 invocations on the model of S3, with the link of a
-// function.
+// The measurements are those of the command in docs/cost.md.
 func TestMeasuredInvocations(t *testing.T) {
 	doc := source(t, "docs/cost.md")
 	for _, c := range []struct{ rows, disk, seconds, reads, writes float64 }{
-		{100, 512, 1.0, 115, 6.4},
-		{1000, 512, 1.9, 747, 8.1},
-		{10_000, 512, 28.9, 3510, 15},
-		{100, 2400, 1.0, 172, 7.2},
-		{1000, 2400, 1.1, 206, 8.7},
-		{10_000, 2400, 3.1, 68, 12.0},
+		{100, 512, 1.3, 109, 4.9},
+		{1000, 512, 2.4, 566, 7.1},
+		{10_000, 512, 4.9, 923, 14.2},
+		{100, 2400, 1.1, 105, 4.9},
+		{1000, 2400, 1.5, 41, 7.7},
+		{10_000, 2400, 3.8, 174, 12.7},
 	} {
 		items, err := largeJob(c.rows, c.disk).Lambda()
 		if err != nil {
@@ -78,20 +77,24 @@ func TestFetchAgainstRandomKeys(t *testing.T) {
 	for _, lookups := range []int{100, 5000, 20_000, 50_000} {
 		offsets := make([]float64, lookups)
 		for i := range offsets {
-			offsets[i] = random.Float64() * s.Bytes
+			offsets[i] = random.Float64() * s.Bytes * readShare
 		}
 		slices.Sort(offsets)
-		reads, bytes := 1.0, float64(lookupBytes)
+		var gaps []float64
+		bytes := float64(lookupBytes)
 		for i := 1; i < lookups; i++ {
-			if distance := offsets[i] - offsets[i-1]; distance <= lookupBytes+bridgedGap {
-				bytes += distance
-			} else {
-				reads++
-				bytes += lookupBytes
+			distance := offsets[i] - offsets[i-1]
+			bytes += min(distance, lookupBytes)
+			if distance > lookupBytes {
+				gaps = append(gaps, distance-lookupBytes)
 			}
 		}
-		got := s.fetch(float64(lookups))
-		if math.Abs(got.downloaded/bytes-1) > 0.15 || got.reads < 0.9*reads || got.reads > 1.5*reads {
+		slices.Sort(gaps)
+		for most := bytes + bytes/gapShare; gaps[0] <= bridgedGap && bytes+gaps[0] <= most; gaps = gaps[1:] {
+			bytes += gaps[0]
+		}
+		got, reads := s.fetch(float64(lookups), 1), float64(1+len(gaps))
+		if math.Abs(got.downloaded/bytes-1) > 0.1 || math.Abs(got.reads/reads-1) > 0.15 {
 			t.Errorf("%d lookups take %+v, want %.0f reads of %.0f bytes", lookups, got, reads, bytes)
 		}
 	}
