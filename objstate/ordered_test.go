@@ -228,6 +228,37 @@ func (w *orderedWorld) walk() {
 	}
 }
 
+// slice compares a pass over all hashes with the model. Wide rows make it read a large key in
+// pieces.
+func (w *orderedWorld) slice() {
+	got := map[string]int64{}
+	for _, r := range w.parts {
+		for !r.Empty() {
+			end, err := w.table.Slice(r.Lo, r.Hi, func(row Row) error {
+				name := string(row.Key) + row.Cols[1].String(int(row.Index))
+				if got[name] != 0 {
+					w.t.Fatalf("the row %.60q is visited twice", name)
+				}
+				got[name] = row.Cols[0].Ints[row.Index]
+				return nil
+			})
+			if err != nil {
+				w.t.Fatal(err)
+			}
+			r.Lo = end
+		}
+	}
+	want := map[string]int64{}
+	for key, rows := range w.now {
+		for suffix, n := range rows {
+			want[string(rowkey.AppendString(nil, key))+w.textOf(suffix)] = n
+		}
+	}
+	if !maps.Equal(got, want) {
+		w.t.Fatalf("the slices have %d rows, want %d", len(got), len(want))
+	}
+}
+
 func (w *orderedWorld) prefetch() {
 	var slots []uint32
 	var suffixes []string
@@ -383,6 +414,9 @@ func TestOrderedAgainstModel(t *testing.T) {
 					}
 					w.walk()
 					w.prefetch()
+					if w.r.IntN(8) == 0 {
+						w.slice()
+					}
 					w.duringRead = nil
 				case n < 68 && len(w.flying) < 3:
 					w.barrier()
@@ -466,6 +500,17 @@ func TestOrderedScanOfKeyLargerThanMemory(t *testing.T) {
 	}
 	if n != rows || most > rows/8 {
 		t.Errorf("the scan saw %d rows and kept up to %d in memory, want %d and at most %d", n, most, rows, rows/8)
+	}
+}
+
+func TestSliceOfKeyLargerThanMemory(t *testing.T) {
+	w := largeKey(t, 50_000)
+	for n := range 100 {
+		w.add("key", suffixOf(500*n), int64(n%4-2))
+	}
+	w.slice()
+	if allocated := w.table.runs.log.usage().allocated; allocated > 1<<20 {
+		t.Errorf("the stored rows passed through a buffer of %d bytes", allocated)
 	}
 }
 

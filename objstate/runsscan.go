@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"sort"
 
 	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -32,43 +33,110 @@ func (s *Store) sliceEnd(lo, hi uint64, rows int) uint64 {
 
 // Slice visits the current rows whose hash32 lies in [lo,end), whether they are committed or not. It
 // chooses end, at most hi, so that the work is bounded. The range must be within one of the store's, and
-// visit must not change the table.
+// visit must not change the table. The rows of one hash may be larger than memory.
 //
 // Slice returns the first error of visit, and panics with a *StorageError if segments cannot be read.
 func (r *Runs) Slice(lo, hi uint64, visit func(Row) error) (end uint64, err error) {
 	r.begin()
 	r.seal()
 	rows, _ := r.size()
-	end = r.h.s.sliceEnd(lo, hi, rows)
-	var stored run
-	var snapshot uint64
-	if !r.resident {
-		var live *segment.Rows
-		end, live = r.h.slice(lo, end)
-		if err := r.h.s.apply(r.h.p, live, base.NoTime); err != nil {
-			r.log.reset()
-			return lo, err
-		}
-		stored, snapshot = r.log.sort(r.rules), r.h.p.committed
+	s := slicer{Runs: r, hashes: rowkey.Range{Lo: lo, Hi: r.h.s.sliceEnd(lo, hi, rows)}, visit: visit}
+	if r.resident {
+		s.visitUpTo(nil, &run{}, 0)
+	} else {
+		r.h.retryRead(s.mergeStored)
 	}
+	if s.failed != nil {
+		return lo, s.failed
+	}
+	return s.hashes.Hi, nil
+}
+
+// slicer is the state of a call of Slice.
+type slicer struct {
+	*Runs
+	hashes rowkey.Range
+	visit  func(Row) error
+	done   []byte // the rows up to this key have been visited
+	failed error  // of visit, which retryRead must not take for a storage failure
+}
+
+// mergeStored visits the rest of a paged table, a few megabytes at a time. If a compaction replaces
+// the segments meanwhile, another call continues.
+func (s *slicer) mergeStored() error {
+	most := min(scanBytes/budgetedWidth, s.h.s.RowBudget()) * budgetedWidth
+	stored := segment.New(s.h.p.Schema)
+	var snapshot *uint64
+	visitStored := func(last []byte) error {
+		// A visit may read the table, and open a later version than the merge has.
+		if snapshot == nil {
+			snapshot = new(s.h.p.committed)
+		}
+		if err := s.h.s.apply(s.h.p, stored, base.NoTime); err != nil {
+			s.log.reset()
+			s.failed = err
+			return errStopScan
+		}
+		rows := s.log.sort(s.rules)
+		s.visitUpTo(last, &rows, *snapshot)
+		if s.failed != nil {
+			return errStopScan
+		}
+		stored, s.done = segment.New(s.h.p.Schema), bytes.Clone(last)
+		return nil
+	}
+	err := s.h.merge(s.hashes, base.NoTime, base.EndOfTime, func(rows *segment.Rows, i int) error {
+		key := rows.Key(i)
+		hash := uint64(binary.BigEndian.Uint32(key))
+		switch {
+		case hash >= s.hashes.Hi:
+			return errStopScan
+		case rows.Ops[i] == segment.Delete || bytes.Compare(key, s.done) <= 0:
+			return nil
+		}
+		stored.Append(rows, i)
+		if stored.Len()%16 != 0 || stored.Bytes() < most {
+			return nil
+		}
+		s.hashes.Hi = hash + 1 // the caller resumes by hash, so this one must be read to its end
+		return visitStored(key)
+	})
+	if err != nil && !errors.Is(err, errStopScan) {
+		return err
+	}
+	if s.failed == nil {
+		_ = visitStored(nil) // sets s.failed
+	}
+	return nil
+}
+
+// visitUpTo visits the rows after s.done, up to a key, or all if that is nil. It merges the stored
+// rows of that range with the runs that their snapshot lacks.
+func (s *slicer) visitUpTo(last []byte, stored *run, snapshot uint64) {
 	m := borrowMerger()
 	defer returnMerger(m)
 	add := func(x *run) {
-		rows := x.within(lo, end)
+		rows := x.within(s.hashes.Lo, s.hashes.Hi)
+		rows.from = rows.after(s.done)
+		if last != nil {
+			rows.to = rows.after(last)
+		}
 		rows.addTo(m)
 		m.EndInput()
 	}
-	r.newestFirst(snapshot, add)
-	add(&stored)
-	x := r.bottomRules()
+	s.newestFirst(snapshot, add)
+	add(stored)
+	x := s.bottomRules()
 	var live run
 	x.appendResult(&live, m, 0)
-	for _, b := range live.blocks {
-		if err := r.visitBlock(b.rows, visit); err != nil {
-			return lo, err
-		}
+	for i := 0; i < len(live.blocks) && s.failed == nil; i++ {
+		s.failed = s.visitBlock(live.blocks[i].rows, s.visit)
 	}
-	return end, nil
+}
+
+// after returns the number of the first row that follows a key with its hash32, or s.to.
+func (s *stretch) after(key []byte) int {
+	return s.from + sort.Search(s.len(), func(i int) bool { return bytes.Compare(s.key(s.from+i), key) > 0 })
 }
 
 // visitBlock visits the rows of a block, in the columns of a memtable.
