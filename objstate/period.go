@@ -83,3 +83,11 @@ func clusters(periods []Period) (out []cluster) {
 	}
 	return out
 }
+
+// Expiring returns s for a table whose suffixes start with a time. Its stored rows are dropped once
+// the watermark has reached that time, plus the lateness. The width is the least width of a period.
+func (s Spec) Expiring(width, lateness base.Time) Spec {
+	s.PeriodWidth, s.Time = int64(width), SuffixTime
+	s.ExpiredBefore = func(watermark base.Time) base.Time { return ExpiredAt(watermark, lateness) + 1 }
+	return s
+}

@@ -90,9 +90,7 @@ func (t *TimedEntries) popEvent(e event, until base.Time) uint32 {
 // lifetime, such as an eighth of the session gap.
 func (k *Keys) TimedEntries(spec Spec, width, lateness base.Time) *TimedEntries {
 	t := &TimedEntries{lateness: lateness, passed: k.s.Watermark(), events: newSchedule(timers.NewSet())}
-	spec.PeriodWidth, spec.Time = int64(width), SuffixTime
-	spec.ExpiredBefore = func(watermark base.Time) base.Time { return ExpiredAt(watermark, lateness) + 1 }
-	t.Entries = k.Entries(spec)
+	t.Entries = k.Entries(spec.Expiring(width, lateness))
 	t.Entries.timed = t
 	return t
 }

@@ -130,6 +130,7 @@ func TestFinal(t *testing.T) {
 			log:  &optest.Changelog{R: r, Keys: 1 + r.IntN(300)},
 			at:   base.NoTime,
 		}
+		g.disk.Spills = seed%2 == 1
 		h := optest.NewHistory(r, g.disk, g)
 		got := optest.NewTally(t, false)
 		for range 2 { // ends of the input

@@ -2,31 +2,40 @@ package changelog
 
 import (
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// final materializes a changelog as a multiset, and emits it at the end of input.
+// final materializes a changelog as a multiset, and emits it at the end of input. Its writes are
+// blind.
 //
-// The entries expire once they are emitted. If a later run finds more input, the multiset holds
+// The rows expire once they are emitted. If a later run finds more input, the multiset holds
 // only the changes since then. A negative count is then emitted as a retraction.
 type final struct {
-	multiset
-	due       *objstate.TimedEntries
-	out       *rowstore.ChangeBuilder
+	table     *objstate.Runs // the suffix of a row is the end of time, and its fingerprint
+	ranges    []rowkey.Range
+	rows      *rowstore.Rows
+	outType   operator.RowType
 	watermark base.Time
 	ended     bool // the rows have been emitted
+
+	// Scratch space.
+	all     operator.Selection
+	written []uint32
+	suffix  []byte
 }
 
 func newFinal(n *operator.Node, lane operator.Lane) *final {
-	f := &final{out: rowstore.NewChangeBuilder(n.Out), watermark: lane.Store.Watermark()}
-	f.keys = lane.Store.Keys()
-	rows := rowstore.NewPacked(n.In[0].Columns.Fields(), 1)
-	f.due = f.keys.TimedEntries(rows.Spec(n.Spec.Name, operator.CopiesColumn), 1, 0)
-	f.due.Sparse()
-	f.rows = rowstore.NewSet(rows, f.due.Entries, -1, objstate.TimeSuffix(operator.LastDue))
+	f := &final{
+		ranges:    lane.Store.Ranges(),
+		rows:      blindRows(n.In[0].Columns.Fields()),
+		outType:   n.Out,
+		watermark: lane.Store.Watermark(),
+	}
+	f.table = lane.Store.Runs(f.rows.Spec(n.Spec.Name, operator.CopiesColumn).Expiring(1, 0))
 	f.ended = f.watermark == base.EndOfTime
 	return f
 }
@@ -37,7 +46,15 @@ func (f *final) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 		return out.Emit(b)
 	}
 	defer b.Release()
-	f.apply(b)
+	rows := f.all.Of(b)
+	f.rows.Bind(b.Cols)
+	f.written = f.written[:0]
+	for _, row := range rows {
+		f.suffix = f.rows.AppendFingerprint(objstate.AppendTime(f.suffix[:0], operator.LastDue), row, 0)
+		at := f.table.Add(b.Hashes[row], b.Keys.At(int(row)), f.suffix, operator.SignAt(b.Signs, row))
+		f.written = append(f.written, at)
+	}
+	f.rows.Put(f.table.Cols, rows, f.written)
 	return nil
 }
 
@@ -60,21 +77,16 @@ func (f *final) Flush(out operator.Collector) error {
 		return nil
 	}
 	f.ended = true
-	err := f.due.Advance(f.watermark, func(slot, entry uint32) error {
-		copies, sign := f.due.Cols[f.rows.Copies].Ints[entry], int8(1)
-		if copies < 0 {
-			copies, sign = -copies, -1
-		}
-		for range copies {
-			f.rows.AppendRow(f.out.Builder, 0, f.due.Cols, entry)
-			if err := f.out.Add(sign, 0, f.keys.Hash(slot), f.keys.Key(slot), out); err != nil {
+	rows := newReplay(f.rows, f.outType, out)
+	emit := func(row objstate.Row) error { return rows.emit(row, row.Cols[0].Ints[row.Index], nil) }
+	for _, r := range f.ranges {
+		for !r.Empty() {
+			end, err := f.table.Slice(r.Lo, r.Hi, emit)
+			if err != nil {
 				return err
 			}
+			r.Lo = end
 		}
-		return nil
-	})
-	if err != nil {
-		return err
 	}
-	return f.out.Flush(out)
+	return rows.flush()
 }
