@@ -25,48 +25,60 @@ const duplicatesAt = 1 // its index
 var errDuplicateKey = sqlstate.UniqueViolation.Errorf(
 	"the result has several rows with the same key, of which its sink could keep only one")
 
-// materializer is the resultWriter of a result whose key may not identify its rows. A transaction that
-// adds a person's new address and then retires the old one leaves two rows for a while. The sink keeps
-// the first, and the other waits here as a failure until either is retracted. A failure that outlasts
-// its transaction stops the job.
+// materializer is the resultWriter of a result whose key may not identify its rows. A transaction
+// that adds a person's new address and then retires the old one leaves two rows for a while. The
+// sink keeps the first, and the other waits here as a failure until either is retracted. A failure
+// that outlasts its transaction stops the job. Without operator.Lane.KeepsDuplicates, the second
+// row does so at once.
 type materializer struct {
 	operator.Forward
-	respells bool // equal keys may be written differently; see upsertBuffer.respellsKey
-	keys     *objstate.Keys
-	rows     *rowstore.Rows
-	codec    *rowstore.RowCodec
-	out      *rowstore.ChangeBuilder
-	sel      []int32
-	slots    []uint32
+	sink            string
+	key             []string
+	keepsDuplicates bool
+	respells        bool // equal keys may be written differently; see upsertBuffer.respellsKey
+	keys            *objstate.Keys
+	rows            *rowstore.Rows
+	codec           *rowstore.RowCodec
+	out             *rowstore.ChangeBuilder
+	sel             []int32
+	slots           []uint32
 }
 
-func newMaterializer(n *operator.Node, keys *objstate.Keys) *materializer {
+func newMaterializer(n *operator.Node, lane operator.Lane) *materializer {
 	fields := resultFields(n.In[0].Columns)
 	m := &materializer{
-		keys:  keys,
-		rows:  rowstore.NewPacked(fields, duplicatesAt+1),
-		codec: rowstore.NewRowCodec(fields),
-		out:   rowstore.NewChangeBuilder(n.In[0]),
+		sink:            n.Spec.Name,
+		key:             connectors.OfSink(n.Spec.Impl).Key,
+		keepsDuplicates: lane.KeepsDuplicates,
+		keys:            lane.Store.Keys(),
+		rows:            rowstore.NewPacked(fields, duplicatesAt+1),
+		codec:           rowstore.NewRowCodec(fields),
+		out:             rowstore.NewChangeBuilder(n.In[0]),
 	}
 	m.respells = slices.ContainsFunc(n.In[0].KeyFields(), func(f arrow.Field) bool { return types.HasSpellings(f.Type) })
-	keys.Values(m.rows.Spec(n.Spec.Name, presentColumn, duplicatesColumn))
+	m.keys.Rows(m.rows.Spec(n.Spec.Name, presentColumn, duplicatesColumn), cachedRows)
 	return m
 }
 
-// Batch implements Operator. b comes from an upsertBuffer that passes duplicates.
+// Batch implements Operator. b comes from an upsertBuffer, which sees only one checkpoint. A
+// duplicate of an older key therefore arrives as an insert.
 func (m *materializer) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	ops := b.Cols[len(b.Cols)-1].(*array.String)
+	m.keys.Recycle()
 	m.sel = operator.Selected(b, m.sel)
 	m.slots = m.keys.Slots(b.Hashes, b.Keys, b.Sel, m.slots)
 	m.rows.Bind(b.Cols)
 	for k, slot := range m.slots {
 		op := ops.Value(int(m.sel[k]))
-		if m.hasDuplicates(slot, op) {
+		switch hasDuplicates := m.hasDuplicates(slot, op); {
+		case hasDuplicates && m.keepsDuplicates:
 			return m.rewrite(b, k, out)
-		}
-		if op == connectors.OpDelete {
+		case hasDuplicates:
+			b.Release()
+			return duplicateKey(m.sink, m.key, m.rows, rowstore.Ref{Cols: m.keys.Cols, At: slot})
+		case op == connectors.OpDelete:
 			m.keys.Delete(slot)
-		} else {
+		default:
 			m.put(k)
 		}
 	}

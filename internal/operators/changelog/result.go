@@ -43,40 +43,6 @@ func (r *resultWriter) Batch(_ int, b *batch.Batch, out operator.Collector) erro
 	return out.Emit(b)
 }
 
-// checkedWriter is a resultWriter that fails if several rows have the same key.
-type checkedWriter struct {
-	operator.Forward
-	sink  string
-	key   []string
-	keys  *objstate.Keys
-	rows  *rowstore.Rows
-	sel   []int32
-	slots []uint32
-}
-
-// Batch implements Operator.
-func (r *checkedWriter) Batch(_ int, b *batch.Batch, out operator.Collector) error {
-	ops := b.Cols[len(b.Cols)-1].(*array.String)
-	r.sel = operator.Selected(b, r.sel)
-	r.slots = r.keys.Slots(b.Hashes, b.Keys, b.Sel, r.slots)
-	r.rows.Bind(b.Cols)
-	for k, slot := range r.slots {
-		if ops.Value(int(r.sel[k])) == connectors.OpDelete {
-			r.keys.Delete(slot)
-			continue
-		}
-		// upsertBuffer sees only one checkpoint. A duplicate of an older key reaches us as an
-		// insert.
-		if r.keys.Has(slot) && ops.Value(int(r.sel[k])) == connectors.OpInsert {
-			b.Release()
-			return duplicateKey(r.sink, r.key, r.rows, rowstore.Ref{Cols: r.keys.Cols, At: slot})
-		}
-		r.keys.TouchOne(slot)
-		r.rows.Put(r.keys.Cols, r.sel[k:k+1], r.slots[k:k+1])
-	}
-	return out.Emit(b)
-}
-
 // ResultReader reads the result table of a sink as inserts, in bounded steps.
 type ResultReader struct {
 	schema *arrow.Schema

@@ -6,7 +6,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -46,17 +45,11 @@ func (k SinkKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator,
 	if !n.In[0].Upserts {
 		return k.Boundary.Open(n, lane)
 	}
-	if n.In[0].Collides && lane.KeepsDuplicates {
-		return newMaterializer(n, lane.Store.Keys()), nil
+	if n.In[0].Collides {
+		return newMaterializer(n, lane), nil
 	}
 	rows := rowstore.NewPacked(resultFields(n.In[0].Columns), 1)
-	spec := rows.Spec(n.Spec.Name, presentColumn)
-	if !n.In[0].Collides {
-		return &resultWriter{writer: newBlindWriter(lane.Store, rows, spec)}, nil
-	}
-	r := &checkedWriter{sink: n.Spec.Name, key: connectors.OfSink(n.Spec.Impl).Key, keys: lane.Store.Keys(), rows: rows}
-	r.keys.Values(spec)
-	return r, nil
+	return &resultWriter{writer: newBlindWriter(lane.Store, rows, rows.Spec(n.Spec.Name, presentColumn))}, nil
 }
 
 // View implements Kind.
