@@ -108,7 +108,11 @@ func (o *Ordered) addNew(slot uint32, suffix []byte) (row uint32) {
 func (o *Ordered) Put(slot uint32, suffix []byte) (row uint32) {
 	row, _ = o.Add(slot, suffix, 0)
 	o.Cols[0].Ints[row] = 1
-	o.rows.rows[row].flags |= rowCounted | rowReplaced
+	x := &o.rows.rows[row]
+	if x.flags&rowCounted == 0 {
+		x.sealed = 1 // the runs may have the row, so deleting it must leave a tombstone
+	}
+	x.flags |= rowCounted | rowReplaced
 	return row
 }
 
@@ -195,6 +199,22 @@ func (o *Ordered) readCount(row uint32) {
 	o.setStoredCount(row, count)
 }
 
+// Get checks out the row with a suffix. If the table has no such row, its count is zero, and the
+// caller must set its other columns before it adds copies. Like Count, Get may read the table.
+func (o *Ordered) Get(slot uint32, suffix []byte) (row uint32) {
+	if row = o.find(slot, suffix); row != NoSlot {
+		o.Count(row)
+		return row
+	}
+	w := o.windowAt(slot, target{suffix: unsafeString(suffix)}, &reach{})
+	if h := w.find(suffix); h != nil {
+		return o.checkOutNew(slot, h.key()[w.prefix:], h)
+	}
+	row = o.newRow(slot, o.rows.copySuffix(suffix))
+	o.setStoredCount(row, 0)
+	return row
+}
+
 // IsNegative reports whether the count of a row is known to be negative. It reads nothing.
 func (o *Ordered) IsNegative(row uint32) bool {
 	isKnown := o.rows.rows[row].flags&rowCounted != 0 ||
@@ -260,7 +280,7 @@ func (o *Ordered) writeBack() {
 			at := r.log.add(o.k.Hash(x.slot), o.k.Key(x.slot), x.suffix, op)
 			r.log.copyValues(at, o.Cols, row)
 			r.Cols[0].Ints[at] = n
-		case op == segment.Put:
+		case op == segment.Put && x.sealed != 0:
 			r.log.add(o.k.Hash(x.slot), o.k.Key(x.slot), x.suffix, segment.Delete)
 		}
 		x.sealed, x.flags = count, x.flags&^(rowDirty|rowReplaced)

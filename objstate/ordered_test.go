@@ -228,6 +228,16 @@ func (w *orderedWorld) walk() {
 	}
 }
 
+// get looks up one row, which need not exist.
+func (w *orderedWorld) get() {
+	key, suffix := w.randomRow()
+	row := w.table.Get(w.slot(key), []byte(suffix))
+	count, text := w.table.Count(row), w.table.Cols[1].Strings[row]
+	if want := w.now[key][suffix]; count != want || (count != 0 && text != w.textOf(suffix)) {
+		w.t.Fatalf("%s: row %q has the count %d and the text %.60q, want the count %d", key, suffix, count, text, want)
+	}
+}
+
 // slice compares a pass over all hashes with the model. Wide rows make it read a large key in
 // pieces.
 func (w *orderedWorld) slice() {
@@ -412,8 +422,10 @@ func TestOrderedAgainstModel(t *testing.T) {
 							w.land()
 						}
 					}
+					w.get()
 					w.walk()
 					w.prefetch()
+					w.get()
 					if w.r.IntN(8) == 0 {
 						w.slice()
 					}
@@ -501,6 +513,24 @@ func TestOrderedScanOfKeyLargerThanMemory(t *testing.T) {
 	if n != rows || most > rows/8 {
 		t.Errorf("the scan saw %d rows and kept up to %d in memory, want %d and at most %d", n, most, rows, rows/8)
 	}
+}
+
+// A row that comes and goes within a step needs no tombstone, unless it may have replaced a stored
+// row.
+func TestTombstonesOfShortLivedRows(t *testing.T) {
+	w := largeKey(t, 10)
+	slot := w.slot("key")
+	row := w.table.Get(slot, []byte("absent"))
+	w.table.Touch(row)
+	w.table.Cols[0].Ints[row] = 1
+	w.table.Delete(row)
+	w.table.Delete(w.table.Put(slot, []byte(suffixOf(3))))
+	delete(w.now["key"], suffixOf(3))
+	w.table.EndStep()
+	if w.table.runs.log.Len() != 1 {
+		t.Errorf("the step has written %d rows, want 1", w.table.runs.log.Len())
+	}
+	w.slice()
 }
 
 func TestSliceOfKeyLargerThanMemory(t *testing.T) {
