@@ -5,6 +5,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
@@ -19,14 +20,17 @@ type during struct {
 	in       operator.RowType
 	schedule *schedule
 	keys     *objstate.Keys
-	rows     *rowstore.Set
+	table    *objstate.Ordered // the suffix of a row is its fingerprint
+	rows     *rowstore.Rows
 	timers   *objstate.Timers
 	out      *rowstore.ChangeBuilder
 	stamps   []int64 // of the rows in out
 
+	// Scratch space.
 	slots  []uint32
 	sel    []int32
-	hashes []uint64
+	suffix []byte
+	unused []timers.Timer // of the rows that the batch has removed
 }
 
 // storedRow locates a row in the state.
@@ -42,29 +46,42 @@ func (d *during) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 		return err
 	}
 	d.slots = d.keys.Slots(b.Hashes, b.Keys, b.Sel, d.slots)
-	d.rows.BindRows(b)
-	d.hashes = d.rows.Hashes(d.sel, d.hashes)
+	d.rows.Bind(b.Cols)
 	var visible []int32
 	stamps := make([]int64, b.N)
-	for k, row := range d.sel {
-		var p period
-		stored := storedRow{d.slots[k], d.rows.Find(d.slots[k], row, d.hashes[k])}
-		if operator.SignAt(b.Signs, row) < 0 {
-			p = d.retract(stored)
-		} else {
-			p = d.insert(stored, row, periods[0])
-			periods = periods[1:]
+	for from, to := range d.table.Steps(d.slots, d.suffixAt) {
+		for k := from; k < to; k++ {
+			var p period
+			row, stored := d.sel[k], storedRow{d.slots[k], d.table.Get(d.slots[k], d.suffixAt(k))}
+			if operator.SignAt(b.Signs, row) < 0 {
+				p = d.retract(stored)
+			} else {
+				p = d.insert(stored, row, periods[0])
+				periods = periods[1:]
+			}
+			if p.visible() {
+				visible = append(visible, row)
+				stamps[row] = p.stamp
+			}
 		}
-		if p.visible() {
-			visible = append(visible, row)
-			stamps[row] = p.stamp
-		}
+		d.cancelUnused()
+		d.table.Shed()
 	}
 	if len(visible) == 0 {
 		return nil
 	}
 	b.Retain()
 	return out.Emit(d.stamped(batch.Select(b, visible), stamps))
+}
+
+// AddReads implements operator.KeyReader.
+func (d *during) AddReads(_ int, p *objstate.Prefetch) { p.AddOrdered(d.table) }
+
+// suffixAt returns the suffix of selected row k of the bound batch. It is valid until the next
+// call.
+func (d *during) suffixAt(k int) []byte {
+	d.suffix = d.rows.AppendFingerprint(d.suffix[:0], d.sel[k], 0)
+	return d.suffix
 }
 
 // stamped returns b with other stamps, and without event times. It consumes b.
@@ -83,11 +100,11 @@ func (d *during) stamped(b *batch.Batch, stamps []int64) *batch.Batch {
 }
 
 func (d *during) cell(column int, r storedRow) *int64 {
-	return &d.rows.Entries.Cols[column].Ints[r.entry]
+	return &d.table.Cols[column].Ints[r.entry]
 }
 
 func (d *during) exists(r storedRow) bool {
-	return r.entry != objstate.NoSlot && *d.cell(copiesColumn, r) > 0
+	return *d.cell(copiesColumn, r) > 0
 }
 
 func (d *during) periodOf(r storedRow) period {
@@ -95,7 +112,7 @@ func (d *during) periodOf(r storedRow) period {
 }
 
 func (d *during) setPeriod(r storedRow, p period) {
-	d.rows.Entries.Touch(r.entry)
+	d.table.Touch(r.entry)
 	*d.cell(stampColumn, r), *d.cell(untilColumn, r) = p.stamp, p.until
 	*d.cell(outcomeColumn, r) = int64(p.outcome)
 	if p.until < never {
@@ -111,12 +128,10 @@ func (d *during) insert(r storedRow, row int32, current period) period {
 		if !d.needsState(current) {
 			return current
 		}
-		if r.entry == objstate.NoSlot {
-			r.entry = d.rows.Add(r.slot, row)
-		}
 		d.setPeriod(r, current)
+		d.rows.PutRow(d.table.Cols, row, r.entry)
 	}
-	d.rows.Entries.Touch(r.entry)
+	d.table.Touch(r.entry)
 	*d.cell(copiesColumn, r)++
 	return d.periodOf(r)
 }
@@ -127,26 +142,37 @@ func (d *during) retract(r storedRow) period {
 		return period{}
 	}
 	p := d.periodOf(r)
-	d.rows.Entries.Touch(r.entry)
+	d.table.Touch(r.entry)
 	*d.cell(copiesColumn, r)--
-	if d.exists(r) {
-		return p
+	if !d.exists(r) && p.until < never {
+		d.unused = append(d.unused, timers.Timer{At: base.Time(p.until - 1), Slot: r.slot})
 	}
-	if p.until < never && d.appendEnding(nil, r.slot, p.until) == nil { // the rows of a key share their timers
-		d.timers.Cancel(timers.Timer{At: base.Time(p.until - 1), Slot: r.slot})
-	}
-	d.rows.Remove(r.slot, r.entry)
 	return p
 }
 
-// appendEnding appends the rows of a key whose period ends at until.
-func (d *during) appendEnding(dst []storedRow, slot uint32, until int64) []storedRow {
-	for entry := range d.rows.Entries.Of(slot) {
-		if r := (storedRow{slot, entry}); d.exists(r) && *d.cell(untilColumn, r) == until {
-			dst = append(dst, r)
+// cancelUnused cancels the timers in d.unused, unless they also serve other rows of their keys.
+// Reading a key after each of its changes would cost a run each time.
+func (d *during) cancelUnused() {
+	slots := make([]uint32, len(d.unused))
+	for i, t := range d.unused {
+		slots[i] = t.Slot
+	}
+	d.table.Prefetch(slots, nil)
+	for _, t := range d.unused {
+		c := d.table.First(t.Slot)
+		d.seekEnding(&c, t)
+		if !c.Valid() {
+			d.timers.Cancel(t)
 		}
 	}
-	return dst
+	d.unused = d.unused[:0]
+}
+
+// seekEnding advances a cursor until it is at a row whose period ends with a timer.
+func (d *during) seekEnding(c *objstate.Cursor, t timers.Timer) {
+	for c.Valid() && *d.cell(untilColumn, storedRow{t.Slot, c.Row()}) != int64(t.At+1) {
+		c.Next()
+	}
 }
 
 // Watermark implements operator.Operator.
@@ -164,25 +190,51 @@ func (d *during) NextTick() (base.Time, bool) {
 // Tick implements operator.Ticker. After a pause, each row moves straight to its current period.
 func (d *during) Tick(now base.Time, out operator.Collector) error {
 	out = stamping{out, d}
-	var due []storedRow
 	for {
-		t, more := d.timers.Pop(now)
-		if more {
-			due = d.appendEnding(due, t.Slot, int64(t.At+1))
+		// Nothing refers to the slot of a timer that has fired, so the next timer may reuse it.
+		var fired []timers.Timer
+		var hashes []uint64
+		var keys rowkey.Column
+		for len(fired) < operator.EvictEvery {
+			t, ok := d.timers.Pop(now)
+			if !ok {
+				break
+			}
+			fired = append(fired, t)
+			hashes, keys = d.keys.AppendKey(t.Slot, hashes, keys)
 		}
-		if more && len(due) < operator.EvictEvery {
-			continue
+		if len(fired) == 0 {
+			return nil
 		}
-		if err := d.advance(due, int64(now), out); err != nil || !more {
+		d.slots = d.keys.Slots(hashes, keys, nil, d.slots)
+		if err := d.fire(fired, int64(now), out); err != nil || len(fired) < operator.EvictEvery {
 			return err
 		}
-		due = due[:0]
-		if !d.keys.Complete() {
-			if err := d.keys.Reclaim(); err != nil {
-				return err
-			}
+		if err := d.keys.Reclaim(); err != nil {
+			return err
 		}
 	}
+}
+
+// fire advances the rows of some timers, whose keys are in d.slots.
+func (d *during) fire(fired []timers.Timer, now int64, out operator.Collector) error {
+	var due []storedRow
+	for from, to := range d.table.Steps(d.slots, nil) {
+		due = due[:0]
+		for k := from; k < to; k++ {
+			t := timers.Timer{At: fired[k].At, Slot: d.slots[k]}
+			c := d.table.First(t.Slot)
+			for d.seekEnding(&c, t); c.Valid(); d.seekEnding(&c, t) {
+				due = append(due, storedRow{t.Slot, c.Row()})
+				c.Next()
+			}
+		}
+		if err := d.advance(due, now, out); err != nil {
+			return err
+		}
+		d.table.Shed()
+	}
+	return nil
 }
 
 // advance replaces the rows whose period is over.
@@ -192,7 +244,7 @@ func (d *during) advance(due []storedRow, now int64, out operator.Collector) err
 	}
 	builder := batch.NewBuilder(d.in.Columns)
 	for _, r := range due {
-		d.rows.AppendRow(builder, 0, d.rows.Entries.Cols, r.entry)
+		d.rows.AppendRow(builder, 0, d.table.Cols, r.entry)
 	}
 	columns := builder.Drain()
 	defer vector.Release(columns)
@@ -210,8 +262,7 @@ func (d *during) advance(due []storedRow, now int64, out operator.Collector) err
 		}
 		d.setPeriod(r, p)
 		if !d.needsState(p) {
-			*d.cell(copiesColumn, r) = 0
-			d.rows.Remove(r.slot, r.entry)
+			d.table.Delete(r.entry)
 		}
 	}
 	return d.out.Flush(out)
@@ -230,7 +281,7 @@ func (d *during) emit(r storedRow, p period, sign int8, out operator.Collector) 
 		return nil
 	}
 	for range *d.cell(copiesColumn, r) {
-		d.rows.AppendRow(d.out.Builder, 0, d.rows.Entries.Cols, r.entry)
+		d.rows.AppendRow(d.out.Builder, 0, d.table.Cols, r.entry)
 		d.stamps = append(d.stamps, p.stamp)
 		if err := d.out.Add(sign, 0, d.keys.Hash(r.slot), d.keys.Key(r.slot), out); err != nil {
 			return err

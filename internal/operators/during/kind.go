@@ -15,18 +15,18 @@ import (
 // Kind implements operator.Kind for plan.KindDuring.
 type Kind struct{}
 
-// A stored row begins with its period and its number of copies.
+// A stored row begins with its number of copies and its period.
 const (
-	stampColumn = iota
+	copiesColumn = iota
+	stampColumn
 	untilColumn
 	outcomeColumn
-	copiesColumn
 	ownColumns
 )
 
 var ownFields = []arrow.Field{
-	{Name: ":stamp", Type: types.Int64}, {Name: ":until", Type: types.Int64}, {Name: ":outcome", Type: types.Int64},
 	operator.CopiesColumn,
+	{Name: ":stamp", Type: types.Int64}, {Name: ":until", Type: types.Int64}, {Name: ":outcome", Type: types.Int64},
 }
 
 const rowsTable = "during"
@@ -100,8 +100,8 @@ func (k Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, err
 	}
 	tables, _ := k.Tables(n)
 	d := &during{lane: lane, in: n.In[0], schedule: s, keys: lane.Store.Keys(), out: rowstore.NewChangeBuilder(n.Out)}
-	rows := rowstore.NewPacked(n.In[0].Columns.Fields(), ownColumns)
-	d.rows = rowstore.NewSet(rows, d.keys.Entries(rows.Spec(n.Spec.Name, ownFields...)), -1, nil)
+	d.rows = rowstore.NewPacked(n.In[0].Columns.Fields(), ownColumns)
+	d.table = d.keys.Ordered(d.rows.Spec(n.Spec.Name, ownFields...))
 	d.timers = d.keys.Timers(tables[1].Name, true)
 	return d, nil
 }
