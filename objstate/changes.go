@@ -20,6 +20,9 @@ type Changes struct {
 	o    *Ordered
 	log  rowLog
 	runs spine
+	// discarded is indexed by the row numbers of the run that Apply visits. It is empty if all rows
+	// are kept.
+	discarded []bool
 }
 
 // Changes returns an empty buffer for the table, which counts against the store's memory limit.
@@ -40,17 +43,31 @@ func (c *Changes) Add(hash uint64, key, suffix []byte, n int64) (row uint32) {
 // Len returns an upper bound on the number of changed rows.
 func (c *Changes) Len() int {
 	if c.log.Len() >= logRows {
-		c.runs.push(c.log.sort(c.o.runs.rules))
-		c.runs.work(c.o.runs.rules, math.MaxInt)
+		c.sealLog(maxChangeRuns)
 	}
 	rows, _ := c.runs.size()
 	return rows + c.log.Len()
 }
 
+// maxChangeRuns is the number of runs that may wait for one merge. Nothing reads them before Apply,
+// and merging them in pairs would copy each row several times.
+const maxChangeRuns = 16
+
+// sealLog turns the log into a run, and merges all runs if they exceed a number.
+func (c *Changes) sealLog(most int) {
+	if x := c.log.sort(c.o.runs.rules); x.rows > 0 {
+		c.runs = append(c.runs, merge{out: x})
+	}
+	if len(c.runs) > most {
+		c.runs.mergeFrom(0)
+		c.runs.work(c.o.runs.rules, math.MaxInt)
+	}
+}
+
 // KeyChanges is the net changes of one key, in the order of their suffixes.
 type KeyChanges struct {
 	Slot   uint32
-	o      *Ordered
+	c      *Changes
 	rows   stretch
 	prefix int // the length of a key without its suffix
 }
@@ -73,27 +90,34 @@ func (k *KeyChanges) hit(i int) hit {
 // Row copies the values of change i to a new row of the table's Cols. No cursor returns that row, and it
 // cannot be changed.
 func (k *KeyChanges) Row(i int) (row uint32) {
-	o, h := k.o, k.hit(i)
+	o, h := k.c.o, k.hit(i)
 	row = o.rows.add(NoSlot, h.key()[k.prefix:])
 	o.list(row)
 	o.checkedOut += int64(1 + o.rows.copyValues(row, &h)/budgetedWidth)
 	return row
 }
 
-// Apply passes the changed keys to visit, some at a time and in hash order, and then writes the changes to
-// the table. The slots and rows of one call are valid only during that call, in which the table must not be
-// changed. The operator must not hold any other slot.
+// Discard keeps change i from being written to the table.
+func (k *KeyChanges) Discard(i int) {
+	c, number := k.c, k.rows.from+i
+	if number >= len(c.discarded) {
+		c.discarded = extend(c.discarded, number+1)
+	}
+	c.discarded[number] = true
+}
+
+// Apply passes the changed keys to visit, some at a time and in hash order, and then writes the
+// changes to the table. The slots and rows of one call are valid only during that call, which may
+// delete rows of its keys but must not add any. The operator must not hold any other slot.
 func (c *Changes) Apply(visit func(keys []KeyChanges) error) error {
 	o := c.o
-	c.runs.push(c.log.sort(o.runs.rules))
-	c.runs.mergeFrom(0)
-	c.runs.work(o.runs.rules, math.MaxInt)
+	c.sealLog(1)
 	if len(c.runs) == 0 {
 		return nil
 	}
 	o.k.begin()
 	all := c.runs[0].out
-	c.runs = nil
+	c.runs, c.discarded = nil, nil
 	var keys []KeyChanges
 	for rest := all.within(0, 1<<32); rest.len() > 0; keys = keys[:0] {
 		for rest.len() > 0 && int64(len(keys)) < min(stepKeys/4, o.k.s.RowBudget()) {
@@ -105,8 +129,28 @@ func (c *Changes) Apply(visit func(keys []KeyChanges) error) error {
 		o.k.endStep()
 	}
 	o.seal()
-	o.runs.push(all)
+	o.runs.push(c.withoutDiscarded(all))
 	return nil
+}
+
+// withoutDiscarded returns the rest of the run that Apply has visited.
+func (c *Changes) withoutDiscarded(all run) (kept run) {
+	if len(c.discarded) == 0 {
+		return all
+	}
+	m := borrowMerger()
+	defer returnMerger(m)
+	for i := range all.blocks {
+		b := &all.blocks[i]
+		for at := b.from; at < len(b.hashes); at++ {
+			if number := b.start + at; number >= len(c.discarded) || !c.discarded[number] {
+				m.AddHashed(b.rows, at, b.hashes[at:at+1])
+			}
+		}
+	}
+	m.EndInput()
+	c.o.runs.rules.appendResult(&kept, m, all.bytes/int64(max(all.rows, blockRows/16)))
+	return kept
 }
 
 // takeKey removes the rows of the first key from a stretch.
@@ -130,7 +174,7 @@ func (c *Changes) takeKey(rest *stretch) KeyChanges {
 	}
 	rest.from = own.to
 	slot, _ := c.o.k.addUnloaded(rowkey.HashOf(key), key)
-	return KeyChanges{Slot: slot, o: c.o, rows: own, prefix: 4 + len(key)}
+	return KeyChanges{Slot: slot, c: c, rows: own, prefix: 4 + len(key)}
 }
 
 func (c *Changes) usage() usage {

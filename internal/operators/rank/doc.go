@@ -10,15 +10,15 @@
 // The input and the options determine the implementation, and with it the state of each key:
 //
 //	topOne       N = 1, append-only input  the best row
-//	top          append-only input         the best N rows, with counts
-//	updatingTop  a changelog               all rows in order, with counts; see rowstore.Sorted
+//	updatingTop  append-only input         the best N rows, with counts; see rowstore.Sorted
+//	             a changelog               all rows in order, with counts
 //	tiedTop      ties                      the same, but of append-only input only the result
 //	windowTop    either, in a window       the same, by window end; displaced rows only expire
 //	keepFirst    deduplication             the last emitted time, and rows ahead of the watermark
 //	keepLast     latest row with a gap     the start time and latest row of each open run
 //
-// Sorted lists, thresholds and abbreviated keys are not stored. They are rebuilt after a restart or
-// an eviction.
+// Most rows of an append-only input are rejected by a threshold, without a read; see rankBounds.
+// Thresholds are not stored. They are learned again after a restart or an eviction.
 //
 // # Invariants
 //

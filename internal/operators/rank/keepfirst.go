@@ -179,7 +179,7 @@ func (f *keepFirst) buffer(slot uint32, row int32, at int64) {
 	entry := f.buffered.Put(slot, due, nil)
 	f.rows.PutRow(f.buffered.Cols, row, entry)
 	f.order.PutPosition(f.buffered.Cols, row, entry)
-	f.buffered.Cols[timeOfRow].Ints[entry] = at
+	f.buffered.Cols[f.order.Time].Ints[entry] = at
 }
 
 // Watermark implements Operator.
@@ -189,7 +189,7 @@ func (f *keepFirst) Watermark(watermark base.Time, out operator.Collector) error
 		return nil
 	}
 	err := f.buffered.Advance(watermark, func(slot, entry uint32) error {
-		at := f.buffered.Cols[timeOfRow].Ints[entry]
+		at := f.buffered.Cols[f.order.Time].Ints[entry]
 		if f.isDuplicate(slot, at) {
 			return nil
 		}

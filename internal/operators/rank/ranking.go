@@ -44,25 +44,6 @@ func newRanking(spec *plan.TopSpec, keys *objstate.Keys, cols []objstate.Column,
 	}
 }
 
-// oldResults holds the changed keys of a round and their previously emitted results.
-type oldResults struct {
-	changed []uint32
-	old     []uint32 // concatenated old results
-	ends    []int    // by changed key: end of its result in old
-}
-
-func (r *oldResults) ChangedKeys() int { return len(r.changed) }
-
-func (r *oldResults) clear() { *r = oldResults{r.changed[:0], r.old[:0], r.ends[:0]} }
-
-// of returns the old result of changed key k.
-func (r *oldResults) of(k int) []uint32 {
-	if k == 0 {
-		return r.old[:r.ends[0]]
-	}
-	return r.old[r.ends[k-1]:r.ends[k]]
-}
-
 // rankedEntry is one row of a result. The rank is 0 if the output has no rank column.
 type rankedEntry struct{ entry, rank uint32 }
 
@@ -84,23 +65,6 @@ func (r *rankedEntries) addCopies(key uint32, e rankedEntry, n int64) {
 }
 
 func (t *ranking) row(entry uint32) rowstore.Ref { return rowstore.Ref{Cols: t.cols, At: entry} }
-
-// emitChanges emits the differences from the old results of the changed keys [from, to). result
-// appends the current result of a key to dst.
-func (t *ranking) emitChanges(r *oldResults, from, to int, result func(slot uint32, dst []uint32) []uint32,
-	out operator.Collector) error {
-	for k := from; k < to; k++ {
-		slot := r.changed[k]
-		t.now = result(slot, t.now[:0])
-		t.diff(slot, r.of(k), t.now)
-		if len(t.minus.entries)+len(t.plus.entries) >= flushRows {
-			if err := t.emit(out); err != nil {
-				return err
-			}
-		}
-	}
-	return t.emit(out)
-}
 
 // diff adds the rows that left a key's result to t.minus, and the rows that entered it to t.plus.
 func (t *ranking) diff(slot uint32, old, now []uint32) {

@@ -20,29 +20,32 @@ func (t *topOne) Replay(lo, hi uint64, out operator.Collector) (end uint64, err 
 	})
 }
 
-// Replay implements operator.Replayer, unless results are emitted per window.
-func (t *top) Replay(lo, hi uint64, out operator.Collector) (end uint64, err error) {
-	return t.replay(t.keys, t.keys, lo, hi, out, func(slots []uint32, out operator.Collector) error {
-		for _, slot := range slots {
-			if !t.keys.Cached(slot) {
-				t.restore(slot)
-			}
-		}
-		return t.emitResults(slots, t.result, out)
-	})
-}
-
 // Replay implements operator.Replayer.
 func (t *updatingTop) Replay(lo, hi uint64, out operator.Collector) (end uint64, err error) {
 	return operator.ReplayKeys(t.keys, t.rows, lo, hi, out, func(slots []uint32, out operator.Collector) error {
 		for from, to := range t.rows.Steps(slots, nil) {
-			if err := t.emitResults(slots[from:to], t.result, out); err != nil {
+			if err := t.emitResults(slots[from:to], out); err != nil {
 				return err
 			}
 			t.rows.Shed()
 		}
 		return t.changes.Flush(out)
 	})
+}
+
+// emitResults inserts the results of some keys.
+func (t *updatingTop) emitResults(slots []uint32, out operator.Collector) error {
+	for _, slot := range slots {
+		t.now = t.result(slot, t.now[:0])
+		t.diff(slot, nil, t.now)
+		if len(t.plus.entries) < flushRows {
+			continue
+		}
+		if err := t.emit(out); err != nil {
+			return err
+		}
+	}
+	return t.emit(out)
 }
 
 // Replay implements operator.Replayer.
@@ -59,12 +62,6 @@ func (t *tiedTop) Replay(lo, hi uint64, out operator.Collector) (end uint64, err
 		}
 		return t.emit(out)
 	})
-}
-
-// emitResults inserts the results of some keys. result is as for emitChanges.
-func (t *ranking) emitResults(slots []uint32, result func(slot uint32, dst []uint32) []uint32,
-	out operator.Collector) error {
-	return t.emitChanges(&oldResults{changed: slots, ends: make([]int, len(slots))}, 0, len(slots), result, out)
 }
 
 // replay is operator.ReplayKeys for a function that appends its rows to m.out.

@@ -15,7 +15,6 @@ type abbreviator struct {
 	order  *rowstore.Order
 	column int // input column, or -1 for the event time
 	cols   []arrow.Array
-	all    operator.Selection
 }
 
 func newAbbreviator(spec *plan.TopSpec, in operator.RowType) *abbreviator {
@@ -44,16 +43,15 @@ func (l *abbreviator) columns() []int {
 	return []int{l.column}
 }
 
-// of returns the selected rows of a batch and their abbreviated keys.
-func (l *abbreviator) of(b *batch.Batch) (rows []int32, abbrevs []int64) {
+// of returns the abbreviated keys of some rows of a batch.
+func (l *abbreviator) of(b *batch.Batch, rows []int32) []int64 {
 	l.cols = l.cols[:0]
 	if l.column >= 0 {
 		l.cols = append(l.cols, b.Cols[l.column])
 	}
 	l.order.Rows.Bind(l.cols)
-	rows = l.all.Of(b)
 	l.order.Bind(b, rows)
-	return rows, l.order.AbbreviatedKeys
+	return l.order.AbbreviatedKeys
 }
 
 // FilterColumns implements operator.RuntimeFilter.
@@ -62,8 +60,9 @@ func (t *topOne) FilterColumns() []int { return t.abbreviator.columns() }
 // Prefilter implements operator.RuntimeFilter. It drops rows whose abbreviated key loses to the
 // stored row or to another row of the batch.
 func (t *topOne) Prefilter(b *batch.Batch, dst []int32) []int32 {
-	rows, abbrevs := t.abbreviator.of(b)
-	t.slots = t.keys.Slots(b.Hashes, b.Keys, rows, t.slots)
+	t.sel = operator.Selected(b, t.sel)
+	abbrevs := t.abbreviator.of(b, t.sel)
+	t.slots = t.keys.Slots(b.Hashes, b.Keys, b.Sel, t.slots)
 	for k, slot := range t.slots {
 		if !t.keys.Cached(slot) {
 			t.restore(slot)
@@ -72,40 +71,7 @@ func (t *topOne) Prefilter(b *batch.Batch, dst []int32) []int32 {
 	}
 	for k, slot := range t.slots {
 		if abbrevs[k] == t.abbrevs[slot] {
-			dst = append(dst, rows[k])
-		}
-	}
-	return dst
-}
-
-// FilterColumns implements operator.RuntimeFilter.
-func (t *top) FilterColumns() []int { return t.abbreviator.columns() }
-
-// Prefilter implements operator.RuntimeFilter. It drops rows beyond their key's threshold.
-func (t *top) Prefilter(b *batch.Batch, dst []int32) []int32 {
-	rows, abbrevs := t.abbreviator.of(b)
-	t.slots = t.keys.Slots(b.Hashes, b.Keys, rows, t.slots)
-	for k, slot := range t.slots {
-		if !t.keys.Cached(slot) {
-			t.restore(slot)
-		}
-		if abbrevs[k] <= t.state[slot].threshold {
-			dst = append(dst, rows[k])
-		}
-	}
-	return dst
-}
-
-// FilterColumns implements operator.RuntimeFilter.
-func (t *windowTop) FilterColumns() []int { return t.abbreviator.columns() }
-
-// Prefilter implements operator.RuntimeFilter. It drops rows beyond their key's threshold.
-func (t *windowTop) Prefilter(b *batch.Batch, dst []int32) []int32 {
-	rows, abbrevs := t.abbreviator.of(b)
-	t.slots = t.keys.Slots(b.Hashes, b.Keys, rows, t.slots)
-	for k, slot := range t.slots {
-		if abbrevs[k] <= t.bounds.threshold(slot) {
-			dst = append(dst, rows[k])
+			dst = append(dst, t.sel[k])
 		}
 	}
 	return dst

@@ -5,6 +5,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -17,9 +18,9 @@ type strategy string
 const (
 	// topOneStrategy stores one row per key; see topOne.
 	topOneStrategy strategy = "best"
-	// generalStrategy stores many rows per key; see top, updatingTop and tiedTop.
+	// generalStrategy stores many rows per key; see updatingTop and tiedTop.
 	generalStrategy strategy = "ranked"
-	// windowStrategy has a window end in its key, and append-only output; see top and windowTop.
+	// windowStrategy has a window end in its key, and append-only output; see windowTop.
 	windowStrategy strategy = "dated"
 	// keepFirstStrategy deduplicates with append-only output; see keepFirst.
 	keepFirstStrategy strategy = "first"
@@ -41,17 +42,14 @@ func strategyOf(s *plan.TopSpec, in operator.RowType) strategy {
 	return generalStrategy
 }
 
-// isSorted reports whether a node keeps its rows in a rowstore.Sorted, because N does not bound
-// them.
-func isSorted(n *operator.Node) bool {
-	chosen := strategyOf(n.Spec.Top, n.In[0])
-	return (n.In[0].Changelog || n.Spec.Top.Ties) && (chosen == generalStrategy || chosen == windowStrategy)
-}
+// periodWidth is the minimum period width for rows that expire with the watermark: one minute.
+const periodWidth = base.Time(60_000_000)
 
 // SortedOrder returns the order of a top-N that keeps its rows in a rowstore.Sorted.
 func SortedOrder(s *plan.TopSpec, in operator.RowType) *rowstore.Order {
 	order := rowstore.SortedOrder(in, s.By, s.Latest)
 	order.Expires = strategyOf(s, in) == windowStrategy
+	order.HashesTies = !order.Expires && !in.Changelog && !s.Ties
 	return order
 }
 

@@ -115,9 +115,6 @@ func (g *topRig) Open() {
 		g.t.Fatal(err)
 	}
 	g.op = op
-	if t, ok := op.(*top); ok && g.log.R.IntN(2) == 0 {
-		t.longList = 1 + g.log.R.IntN(4)
-	}
 	if g.round > 0 {
 		optest.SetRound(op, g.round)
 	}
@@ -174,7 +171,7 @@ func (g *topRig) flush(name string) {
 
 // randomTop returns random options.
 func randomTop(r *rand.Rand) plan.TopSpec {
-	s := plan.TopSpec{N: 1 + r.IntN(4)*r.IntN(2), Latest: r.IntN(2) == 0, Ties: r.IntN(3) == 0}
+	s := plan.TopSpec{N: 1 + r.IntN(4)*[]int{0, 1, 1, 7}[r.IntN(4)], Latest: r.IntN(2) == 0, Ties: r.IntN(3) == 0}
 	for _, c := range r.Perm(3)[:r.IntN(3)] {
 		s.By = append(s.By, plan.Order{Column: optest.ChangeSchema.Field(c + 1).Name, Descending: r.IntN(2) == 0})
 	}
@@ -214,8 +211,15 @@ func TestTop(t *testing.T) {
 
 			round: r.IntN(2) * (1 + r.IntN(20)),
 		}
-		optest.NewHistory(r, g.disk, g).Run(fmt.Sprintf("seed %d, %+v, timed %t, appends %t", seed, spec, timed, appends), 60)
+		history := optest.NewHistory(r, g.disk, g)
+		history.Run(fmt.Sprintf("seed %d, %+v, timed %t, appends %t", seed, spec, timed, appends), 60)
 		g.flush(fmt.Sprint("end of seed ", seed))
+		history.Commit()
+		g.disk.Freeze(base.NoTime)()
+		stored, result := g.disk.LiveRows(), int64(len(g.m.Result(g.log.Present)))
+		if appends && !spec.Ties && stored > result {
+			t.Fatalf("seed %d: %d rows are stored for a result of %d", seed, stored, result)
+		}
 		if f.Open != 0 {
 			t.Fatalf("seed %d: %d batches were not released", seed, f.Open)
 		}
@@ -319,6 +323,28 @@ func (g *windowRig) pass(name string, watermark base.Time) {
 		g.t.Fatalf("%s: %v", name, err)
 	}
 	optest.Same(g.t, name, got.Text(), optest.TallyOf(g.t, g.m.Result(due), true).Text())
+}
+
+// Rows are rejected early even if all their abbreviated keys are equal.
+func TestBoundsOfCommonPrefixes(t *testing.T) {
+	const rows = 10_000
+	f, r := optest.NewFeed(t, optest.ChangeSchema, 0), rand.New(rand.NewPCG(1, 2))
+	spec := &plan.TopSpec{N: 3, By: []plan.Order{{Column: "s"}}}
+	n := optest.NodeOverChangelog(t, TopKind{}, &plan.Node{Name: "top", Top: spec})
+	n.In[0].Changelog = false
+	op := newUpdatingTop(n, operator.Lane{Store: optest.NewDisk(t, n.Key).Resume()})
+	var all []optest.Row
+	for range rows {
+		all = append(all, optest.Row{Vals: []any{int64(0), int64(0), 0.0, fmt.Sprint("https://example.com/", r.Int())}})
+	}
+	got := optest.NewTally(t, false)
+	if err := op.Batch(0, f.Batch(all, nil), got); err != nil || op.pending.Len() > rows/20 {
+		t.Fatalf("%d of %d rows are buffered: %v", op.pending.Len(), rows, err)
+	}
+	if err := op.Flush(got); err != nil {
+		t.Fatal(err)
+	}
+	optest.Same(t, "the result", got.Text(), optest.TallyOf(t, (&topModel{spec: *spec}).Result(all), false).Text())
 }
 
 // After a restart, a change to a large key reads only its first rows.

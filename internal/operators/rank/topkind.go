@@ -120,19 +120,14 @@ func (TopKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 	}
 	t := operator.TableOf(n, string(chosen), "", "rows")
 	var before []arrow.Field
-	switch {
-	case isSorted(n):
-		before = rowstore.SortedColumns()
-		t.Terms = []*pb.Term{SortedOrder(spec, n.In[0]).Term()}
-	case chosen == topOneStrategy:
+	switch chosen {
+	case topOneStrategy:
 		before = []arrow.Field{operator.TimeColumn}
-	case chosen == keepLastStrategy:
+	case keepLastStrategy:
 		before = []arrow.Field{operator.RunColumn, operator.TimeColumn}
 	default:
-		before = []arrow.Field{operator.TimeColumn, operator.CopiesColumn}
-		if chosen == generalStrategy && spec.Rank != "" { // the ranks of tied rows have been emitted
-			t.Terms = []*pb.Term{rowstore.FieldOrder(n.In[0])}
-		}
+		before = rowstore.SortedColumns()
+		t.Terms = []*pb.Term{SortedOrder(spec, n.In[0]).Term()}
 	}
 	t.Columns = tableColumns(n, before...)
 	if n.In[0].Changelog {
@@ -171,25 +166,20 @@ func (TopKind) Tables(n *operator.Node) ([]*pb.Table, error) {
 
 // Open implements Kind.
 func (TopKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
-	chosen := strategyOf(n.Spec.Top, n.In[0])
-	switch chosen {
+	switch strategyOf(n.Spec.Top, n.In[0]) {
 	case keepFirstStrategy:
 		return newKeepFirst(n, lane), nil
 	case topOneStrategy:
 		return newTopOne(n, lane), nil
 	case keepLastStrategy:
 		return newKeepLast(n, lane), nil
-	}
-	if isSorted(n) && chosen == windowStrategy {
+	case windowStrategy:
 		return newWindowTop(n, lane), nil
 	}
-	if isSorted(n) && n.Spec.Top.Ties {
+	if n.Spec.Top.Ties {
 		return newTiedTop(n, lane), nil
 	}
-	if isSorted(n) {
-		return newUpdatingTop(n, lane), nil
-	}
-	return newTop(n.Spec.Top, n, lane, chosen == windowStrategy), nil
+	return newUpdatingTop(n, lane), nil
 }
 
 // View implements Kind.
@@ -216,7 +206,7 @@ func (TopKind) Features(n *operator.Node) operator.Features {
 		return 0
 	case chosen == keepLastStrategy || n.In[0].Changelog: // a retraction may promote any row
 		return operator.ConsumesDictionaries
-	case isSorted(n) && chosen != windowStrategy: // tiedTop has no abbreviated keys
+	case n.Spec.Top.Ties && chosen == generalStrategy: // tiedTop has no abbreviated keys
 		return operator.ConsumesDictionaries
 	}
 	return operator.ConsumesDictionaries | operator.Prefilters

@@ -11,8 +11,9 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// updatingTop is the top-N of a changelog, without ties. A retraction may promote any row, so it stores
-// them all, in order. The result of a key is its first rows.
+// updatingTop is the top-N without ties. It stores rows in order, and the result of a key is its
+// first rows. In a changelog, a retraction may promote any row, so it stores them all. Of
+// append-only input, it stores only the result; see appendonly.go.
 //
 // Changes are buffered and sorted. For each changed key, the operator then reads the first stored rows, which
 // are the old result, and merges them with the changes to get the new one.
@@ -22,16 +23,19 @@ import (
 type updatingTop struct {
 	operator.Forward
 	ranking
+	bounds  *rankBounds // nil if the input is a changelog
 	store   *objstate.Store
 	rows    *rowstore.Sorted
 	pending *objstate.Changes
 	most    int // the number of pending changes at which they are applied
-	// thresholds is indexed by key slot. If a key is marked as cached, the rows with a greater prefix are outside
-	// its result.
+	// thresholds is indexed by key slot, and serves only changelogs. If a key is marked as cached,
+	// the rows with a greater prefix are outside its result.
 	thresholds []uint64
 
 	// Scratch space.
 	all                 operator.Selection
+	candidates          []candidate
+	admitted            []int32
 	written, slots, old []uint32
 	reaching            []*objstate.KeyChanges
 }
@@ -48,13 +52,26 @@ func newUpdatingTop(n *operator.Node, lane operator.Lane) *updatingTop {
 	t := &updatingTop{store: lane.Store, rows: rowstore.NewSorted(keys, n.Spec.Name, SortedOrder(spec, n.In[0]))}
 	t.pending, t.most = t.rows.Changes(), maxPendingChanges
 	t.ranking = newRanking(spec, keys, t.rows.Cols, t.rows.Order, rowstore.NewChangeBuilder(n.Out))
+	if !n.In[0].Changelog {
+		t.bounds = newRankBounds(n, keys, t.rows.Order)
+		// Each round reads the whole result, so a large limit needs larger rounds.
+		t.most = max(t.most, 4*min(spec.N, math.MaxInt/4))
+	}
 	return t
 }
 
 // Batch implements Operator.
 func (t *updatingTop) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	defer b.Release()
-	t.rows.Bind(b, t.all.Of(b))
+	rows := t.all.Of(b)
+	if t.bounds != nil {
+		if err := operator.RefuseRetractions(b); err != nil {
+			return err
+		}
+		t.admitted = t.bounds.admit(b, rows, t.admitted[:0])
+		rows = t.admitted
+	}
+	t.rows.Bind(b, rows)
 	t.written = t.rows.Stage(t.pending, b, t.written)
 	if int64(t.pending.Len()) < max(int64(t.longest), min(int64(t.most), t.store.RowBudget())) {
 		return nil
@@ -90,7 +107,7 @@ func (t *updatingTop) emitKeys(keys []objstate.KeyChanges, out operator.Collecto
 	t.reaching, t.slots = t.reaching[:0], t.slots[:0]
 	for i := range keys {
 		k := &keys[i]
-		if first, _ := k.At(0); !t.keys.Cached(k.Slot) || prefix(first, 0) <= t.thresholds[k.Slot] {
+		if t.bounds != nil || t.isWithinThreshold(k) {
 			t.reaching, t.slots = append(t.reaching, k), append(t.slots, k.Slot)
 		}
 	}
@@ -112,8 +129,18 @@ func (t *updatingTop) emitKeys(keys []objstate.KeyChanges, out operator.Collecto
 	return t.emit(out)
 }
 
+// isWithinThreshold reports whether the changes of a changelog may reach the result of their key.
+func (t *updatingTop) isWithinThreshold(k *objstate.KeyChanges) bool {
+	first, _ := k.At(0)
+	return !t.keys.Cached(k.Slot) || prefix(first, 0) <= t.thresholds[k.Slot]
+}
+
 // compare queues the difference between the old and the new result of a key.
 func (t *updatingTop) compare(k *objstate.KeyChanges) error {
+	if t.bounds != nil {
+		t.compareAppended(k)
+		return nil
+	}
 	c := t.rows.First(k.Slot)
 	if first, _ := k.At(0); t.n <= shortResult && t.isBeyondResult(c, first) {
 		return nil
@@ -188,6 +215,12 @@ func (t *updatingTop) rememberThreshold(slot uint32) {
 
 // result appends the entries of a key's stored result to dst in order, once per copy.
 func (t *updatingTop) result(slot uint32, dst []uint32) []uint32 {
+	if t.bounds != nil {
+		for _, x := range t.candidatesOf(slot, nil) {
+			dst = t.appendCopies(dst, x.entry, x.was)
+		}
+		return dst
+	}
 	for c := t.rows.First(slot); c.Valid(); c.Next() {
 		if dst = t.appendCopies(dst, c.Row(), c.Count()); len(dst) == t.n {
 			break // the next row might have to be read from a segment

@@ -2,8 +2,6 @@ package rank
 
 import (
 	"bytes"
-	"math"
-	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -13,72 +11,63 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// windowTop is the top-N of a window whose rows N does not bound: it has ties, or its input is a
-// changelog. It writes rows blindly, and streams them in order when the watermark passes their
-// time. A row that has left the result stays until then.
+// windowTop is the top-N of a window. It writes rows blindly, and streams them in order when the
+// watermark passes their time. A row that has left the result stays until then.
 type windowTop struct {
-	spec      *plan.TopSpec
-	retracts  bool // the input is a changelog
-	keys      *objstate.Keys
-	rows      *rowstore.Sorted
-	due       *objstate.Expiring // the table of rows
-	out       *rowstore.ChangeBuilder
-	watermark base.Time
-
-	abbreviator *abbreviator
-	bounds      rankBounds // unused over a changelog
+	*rankBounds // unused over a changelog
+	spec        *plan.TopSpec
+	retracts    bool // the input is a changelog
+	keys        *objstate.Keys
+	rows        *rowstore.Sorted
+	due         *objstate.Expiring // the table of rows
+	out         *rowstore.ChangeBuilder
+	watermark   base.Time
 
 	// The result that is being emitted.
 	key, peers    []byte // peers is the sort key of the last row
 	emitted, rank int64
 
 	// Scratch space.
-	selected       []int32
-	slots, entries []uint32
-	sortKey        []byte
+	all      operator.Selection
+	selected []int32
+	written  []uint32
+	sortKey  []byte
 }
 
 func newWindowTop(n *operator.Node, lane operator.Lane) *windowTop {
 	spec, in := n.Spec.Top, n.In[0]
 	t := &windowTop{
-		spec:        spec,
-		retracts:    in.Changelog,
-		keys:        lane.Store.Keys(),
-		out:         rowstore.NewChangeBuilder(n.Out),
-		watermark:   lane.Store.Watermark(),
-		abbreviator: newAbbreviator(spec, in),
+		spec:      spec,
+		retracts:  in.Changelog,
+		keys:      lane.Store.Keys(),
+		out:       rowstore.NewChangeBuilder(n.Out),
+		watermark: lane.Store.Watermark(),
 	}
-	t.bounds = rankBounds{n: spec.N, dense: spec.Dense, keys: t.keys}
-	t.keys.AddSidecar(&t.bounds)
 	t.rows, t.due = rowstore.NewExpiringSorted(t.keys, n.Spec.Name, SortedOrder(spec, in), periodWidth)
+	t.rankBounds = newRankBounds(n, t.keys, t.rows.Order)
 	return t
 }
 
 // Batch implements Operator.
-func (t *windowTop) Batch(_ int, b *batch.Batch, out operator.Collector) (err error) {
+func (t *windowTop) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	defer b.Release()
-	rows, abbrevs := t.abbreviator.of(b)
-	t.slots = t.keys.Slots(b.Hashes, b.Keys, b.Sel, t.slots)
-	// The whole batch tightens the bounds first, so that fewer of its rows are stored in vain.
-	for k, slot := range t.slots {
-		if !t.retracts && !t.isLate(b.Times[rows[k]]) {
-			t.bounds.add(slot, abbrevs[k])
-		}
-	}
 	var late []int32
 	t.selected = t.selected[:0]
-	for k, slot := range t.slots {
-		if t.isLate(b.Times[rows[k]]) {
-			late = append(late, rows[k])
-		} else if abbrevs[k] <= t.bounds.threshold(slot) {
-			t.slots[len(t.selected)] = slot
-			t.selected = append(t.selected, rows[k])
+	for _, row := range t.all.Of(b) {
+		if t.isLate(b.Times[row]) {
+			late = append(late, row)
+		} else {
+			t.selected = append(t.selected, row)
 		}
 	}
-	t.rows.Bind(b, t.selected)
-	if t.entries, err = t.rows.Apply(t.slots[:len(t.selected)], t.entries); err != nil {
-		return err
+	if len(t.selected) == 0 {
+		return emitLate(b, late, out)
 	}
+	if !t.retracts {
+		t.selected = t.admit(b, t.selected, t.selected[:0])
+	}
+	t.rows.Bind(b, t.selected)
+	t.written = t.rows.Write(b, t.written)
 	return emitLate(b, late, out)
 }
 
@@ -103,7 +92,7 @@ func (t *windowTop) emit(slot, entry uint32, out operator.Collector) error {
 	if key := t.keys.Key(slot); !bytes.Equal(key, t.key) { // the next key may reuse the slot
 		t.key = append(t.key[:0], key...)
 		t.emitted, t.rank = 0, 0
-		t.bounds.Forget(slot)
+		t.Forget(slot)
 	}
 	if t.rank > int64(t.spec.N) {
 		return nil
@@ -133,50 +122,4 @@ func (t *windowTop) emit(slot, entry uint32, out operator.Collector) error {
 		}
 	}
 	return nil
-}
-
-// rankBounds holds the N least abbreviated keys that each key has had since it came into memory.
-// Without retractions, a row beyond them cannot enter the result.
-type rankBounds struct {
-	n     int
-	dense bool // equal values count as one
-	keys  *objstate.Keys
-	least [][]int64 // by key slot, ascending; valid if the key is marked as cached
-	bytes int64
-}
-
-func (r *rankBounds) threshold(slot uint32) int64 {
-	if !r.keys.Cached(slot) || len(r.least[slot]) < r.n {
-		return math.MaxInt64
-	}
-	return r.least[slot][r.n-1]
-}
-
-func (r *rankBounds) add(slot uint32, abbrev int64) {
-	if abbrev >= r.threshold(slot) {
-		return
-	}
-	if !r.keys.Cached(slot) {
-		if n := int(slot) + 1; n > len(r.least) {
-			r.least = operator.Resized(r.least, n+n/2)
-		}
-		r.Forget(slot)
-		r.keys.MarkCached(slot)
-	}
-	was := r.least[slot]
-	if at, found := slices.BinarySearch(was, abbrev); !found || !r.dense {
-		r.least[slot] = slices.Insert(was[:min(len(was), r.n-1)], at, abbrev)
-		r.bytes += 8 * int64(cap(r.least[slot])-cap(was))
-	}
-}
-
-// Bytes implements objstate.Sidecar.
-func (r *rankBounds) Bytes() int64 { return r.bytes }
-
-// Forget implements objstate.Sidecar.
-func (r *rankBounds) Forget(slot uint32) {
-	if int(slot) < len(r.least) {
-		r.bytes -= 8 * int64(cap(r.least[slot]))
-		r.least[slot] = nil
-	}
 }

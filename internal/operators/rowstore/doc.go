@@ -3,8 +3,8 @@
 //
 // Rows maps the fields of a stream to table columns. An operator binds an input batch, copies rows
 // into slots, compares batch rows with stored rows, and gathers slots into output columns. On top
-// of it, Set is a multiset with retractions, and Order sorts with abbreviated keys, as PostgreSQL
-// does. Sorted is a multiset in such an order, whose rows are addressed by their sort keys.
+// of it, Order sorts with abbreviated keys, as PostgreSQL does. Sorted is a multiset in such an
+// order, whose rows are addressed by their sort keys. Without an order, fingerprints address them.
 // KeyEncoder and Codec encode rows that are part of a key.
 //
 // # Stored format

@@ -23,6 +23,9 @@ import (
 type Order struct {
 	// Expires makes the keys of EncodeKeys start with the time at which their rows are Due.
 	Expires bool
+	// HashesTies makes them end with a fingerprint instead of all other fields, which may be long.
+	// Rows with equal sort columns and event times are then in no particular order.
+	HashesTies bool
 
 	Rows            *Rows
 	Time            int     // table column with the event time, or -1

@@ -125,14 +125,24 @@ func (s *Sorted) Apply(slots, dst []uint32) ([]uint32, error) {
 	return dst, nil
 }
 
-// Stage is like Apply, but adds the bound rows of b to a buffer of the table. It uses and returns the memory of
-// scratch.
+// Write is a faster Apply for the bound rows of b, which checks no row out; see
+// objstate.Ordered.Write. It uses and returns the memory of scratch.
+func (s *Sorted) Write(b *batch.Batch, scratch []uint32) []uint32 {
+	return s.write(s.Ordered.Write, s.Written, b, scratch)
+}
+
+// Stage is like Write, but adds the rows to a buffer of the table.
 func (s *Sorted) Stage(to *objstate.Changes, b *batch.Batch, scratch []uint32) []uint32 {
+	return s.write(to.Add, to.Cols, b, scratch)
+}
+
+func (s *Sorted) write(add func(hash uint64, key, suffix []byte, n int64) uint32, cols []objstate.Column,
+	b *batch.Batch, scratch []uint32) []uint32 {
 	written := scratch[:0]
 	for k, row := range s.rows {
-		written = append(written, to.Add(b.Hashes[row], b.Keys.At(int(row)), s.Keys.At(k), operator.SignAt(b.Signs, row)))
+		written = append(written, add(b.Hashes[row], b.Keys.At(int(row)), s.Keys.At(k), operator.SignAt(b.Signs, row)))
 	}
-	s.putValues(to.Cols, s.rows, written)
+	s.putValues(cols, s.rows, written)
 	return written
 }
 

@@ -126,11 +126,15 @@ func (o *Order) AppendKeyBy(dst []byte, r Ref) []byte { return o.appendColumns(d
 // sort as Compare does, so they are equal only for equal rows, and none is a prefix of another. The
 // order must not use positions.
 func (o *Order) AppendKey(dst []byte, r Ref) []byte {
+	return o.appendColumns(o.appendByAndTime(dst, r), o.rest, r)
+}
+
+func (o *Order) appendByAndTime(dst []byte, r Ref) []byte {
 	dst = o.appendColumns(dst, o.by, r)
 	if o.Time >= 0 {
 		dst = appendInt(dst, o.timeKey(r))
 	}
-	return o.appendColumns(dst, o.rest, r)
+	return dst
 }
 
 func (o *Order) appendColumns(dst []byte, columns []sortColumn, r Ref) []byte {
@@ -154,7 +158,19 @@ func (o *Order) EncodeKeys(b *batch.Batch, rows []int32, dst *rowkey.Column) {
 		if o.Expires {
 			dst.Bytes = objstate.AppendTime(dst.Bytes, Due(b.Times[row]))
 		}
-		dst.Bytes = o.AppendKey(dst.Bytes, Ref{At: uint32(row)})
+		r := Ref{At: uint32(row)}
+		if o.HashesTies {
+			prefix := o.appendByAndTime(dst.Bytes, r)
+			dst.Bytes = o.Rows.AppendFingerprint(prefix, row, 0)
+			dst.Bytes = append(dst.Bytes, byte(len(dst.Bytes)-len(prefix))) // for Ties
+		} else {
+			dst.Bytes = o.AppendKey(dst.Bytes, r)
+		}
 		dst.Offsets = append(dst.Offsets, int32(len(dst.Bytes)))
 	}
+}
+
+// Ties reports whether two keys of an order that HashesTies differ only in their fingerprints.
+func Ties(a, b []byte) bool {
+	return string(a[:len(a)-1-int(a[len(a)-1])]) == string(b[:len(b)-1-int(b[len(b)-1])])
 }

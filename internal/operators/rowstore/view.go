@@ -16,7 +16,8 @@ import (
 )
 
 // ViewRows returns the state view of a table whose rows start at column first. If a preceding
-// column is a count of copies, the view includes it. Set timed for an objstate.TimedEntries.
+// column is a count of copies, the view includes it. Set timed if the rows expire with the
+// watermark.
 func ViewRows(t *pb.Table, first int, timed bool) (*operator.View, error) {
 	return ViewFields(t, first, timed, func(field string) string { return field })
 }
