@@ -23,14 +23,10 @@ func (t *TimedEntries) AdvanceHolding(
 	watermark base.Time, due func(slot, row uint32) error, release func() error,
 ) error {
 	t.k.begin()
-	var err error
-	if t.t.partial {
-		err = t.streamDue(watermark, due)
-	} else if t.discovered <= watermark && t.k.partial {
-		err = t.discover(watermark, due, release)
-	}
-	if err != nil {
-		return err
+	if t.discovered <= watermark && t.k.partial {
+		if err := t.discover(watermark, due, release); err != nil {
+			return err
+		}
 	}
 	return t.fire(watermark, due)
 }

@@ -18,10 +18,10 @@
 //
 // Rows of relations are kept as immutable sorted runs, in memory as in the bucket:
 //
-//	Runs          rows that are only written: views, indexes, the results of sinks
+//	Runs          rows that are only written: views, indexes, the results of sinks, final rows
 //	Ordered       a sorted multiset per key, with blind writes and range reads: joins, top-N, OVER
 //	Expiring      an Ordered table sorted by the time at which its rows expire: joins by time, large windows
-//	Keys.Rows     one row per key, behind a small cache: the current rows of a changing source
+//	Keys.Rows     one row per key, behind a small cache: the current rows of a source or a sink
 //
 // State that is updated in place is kept in memtables, which are hash tables:
 //
@@ -122,7 +122,9 @@
 // once per operator. Except for merge operands, a snapshot writes the whole value of a changed row,
 // so a read can stop at the newest segment that has the key.
 //
-// A row in runs takes about half the memory that it takes in a memtable, and is sorted only once. But
-// each update of a row costs a lookup in several runs, and its merges. A GROUP BY with two million groups
-// takes twice the CPU time that way, so accumulators stay in memtables.
+// A row in runs takes about half the memory that it takes in a memtable, and is sorted only once.
+// But each update of a row costs a lookup in several runs, and its merges. A GROUP BY with two
+// million groups takes twice the CPU time that way, so accumulators stay in memtables. So do the
+// values of DISTINCT aggregates, for which each input row is a point lookup in a key that may have
+// millions of rows.
 package objstate

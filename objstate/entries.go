@@ -19,7 +19,6 @@ type Entries struct {
 	k      *Keys
 	h      handle
 	sparse bool   // see Sparse
-	always bool   // see AlwaysSparse
 	t      *Table // indexed by local key
 	head   []link // by key slot
 	next   []link // by row
@@ -77,7 +76,7 @@ const maxWalk = 16
 // false if the index must be used instead. Timed rows come and go quickly and most keys have few,
 // so the index is built only once a lookup meets a long list.
 func (e *Entries) walk(slot uint32) bool {
-	if e.t.built || e.timed == nil || e.t.partial || e.Count(slot) > maxWalk {
+	if e.t.built || e.timed == nil || e.Count(slot) > maxWalk {
 		return false
 	}
 	for e.last = e.First(slot); e.last != NoSlot && !e.t.keys.equal(e.last, e.local); {
@@ -379,7 +378,8 @@ func (r *entryPart) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i 
 		slot, _ = e.k.addUnloaded(hash, key)
 	}
 	if e.t.partial {
-		e.loadSparse(slot, suffix, rows, i)
+		hash, local := e.localKey(slot, suffix)
+		e.t.loadRow(hash, local, rows, i)
 		return
 	}
 	e.load(slot, e.Find(slot, suffix), rows, i)

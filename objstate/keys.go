@@ -104,8 +104,7 @@ func (k *Keys) begin() {
 	})
 	tooLarge := stored > k.s.preloadBytes() || rows > min(maxPreloadRows, k.s.RowBudget())
 	if pageTimers || tooLarge || (k.s.bounded() && len(k.parts) > 0) {
-		k.partial = true
-		k.pageRows(k.s.bounded() || rows > k.s.RowBudget())
+		k.becomePartial()
 	} else {
 		for _, h := range k.parts {
 			h.load()

@@ -4,33 +4,25 @@ import (
 	"encoding/binary"
 
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
-// Sparse lets the table load and evict individual rows under memory pressure, so that a key may be
-// larger than memory. It must be called before the first batch.
+// Sparse lets the table load and evict individual rows, so that a key may be larger than memory.
+// Once the keys are loaded on demand, it never loads rows together with their key, so the cost of
+// an access does not depend on the size of that key. It must be called before the first batch.
 //
 // The operator must address rows by suffix only, and no suffix may be a prefix of another. Of and
 // Count cover only the rows in memory, including placeholders for absent rows. EnsureAll batches
-// its reads, whereas Find and Put read one row at a time. A sparse TimedEntries must have no
-// allowed lateness, and its Advance callback must not modify rows.
+// its reads, whereas Find and Put read one row at a time. A TimedEntries cannot be sparse.
 func (e *Entries) Sparse() { e.sparse, e.t.fill = true, e.readRows }
-
-// AlwaysSparse is like Sparse, but never loads rows together with their key, even if memory is
-// plentiful. After a restart, the cost of an access then does not depend on the size of its key.
-func (e *Entries) AlwaysSparse() {
-	e.Sparse()
-	e.always = true
-}
 
 // Paged reports whether a sparse table has started to load rows individually.
 func (e *Entries) Paged() bool { return e.t.partial }
 
-// pageRows stops loading entries together with their keys, where the operator allows it.
-func (k *Keys) pageRows(shortOfMemory bool) {
+// becomePartial lets k load its keys on demand, and its sparse tables their rows.
+func (k *Keys) becomePartial() {
+	k.partial = true
 	for _, e := range k.entries {
-		e.t.partial = e.always || (e.sparse && shortOfMemory)
-		e.h.p.lazy = e.t.partial
+		e.t.partial, e.h.p.lazy = e.sparse, e.sparse
 	}
 }
 
@@ -52,13 +44,6 @@ func (e *Entries) localKey(slot uint32, suffix []byte) (hash uint64, local []byt
 	return hashLocal(e.number), e.number
 }
 
-// loadSparse applies row i of a segment to the table, and returns its slot. It does not link the
-// row.
-func (e *Entries) loadSparse(slot uint32, suffix []byte, rows *segment.Rows, i int) (row uint32) {
-	hash, local := e.localKey(slot, suffix)
-	return e.t.loadRow(hash, local, rows, i)
-}
-
 // evictRows evicts a fraction of the rows of a sparse table, and returns their number.
 func (e *Entries) evictRows(fraction float64) int {
 	return e.t.evict(int(fraction*float64(e.t.size()))+1, e.evictRow)
@@ -68,24 +53,4 @@ func (e *Entries) evictRows(fraction float64) int {
 func (e *Entries) evictRow(row uint32) {
 	e.unlink(row, e.Owner(row))
 	e.t.drop(row)
-}
-
-// streamDue calls due for each due row of a sparse table that is not in memory. The row is loaded
-// only for the duration of the call.
-func (t *TimedEntries) streamDue(watermark base.Time, due func(slot, row uint32) error) error {
-	return t.h.scanFrom(0, t.passed, watermark, func(hash uint64, key, suffix []byte, rows *segment.Rows, i int) error {
-		if at := SuffixTime(suffix); at <= t.passed || at > watermark {
-			return nil
-		}
-		if len(t.k.maybeEmpty) >= maxReadAhead {
-			t.k.freeEmpty()
-		}
-		slot, _ := t.k.addUnloaded(hash, key)
-		if t.t.lookup(t.localKey(slot, suffix)) != NoSlot { // the row in memory is newer
-			return nil
-		}
-		row := t.loadSparse(slot, suffix, rows, i)
-		defer t.t.drop(row)
-		return due(slot, row)
-	})
 }

@@ -172,8 +172,7 @@ func (s *Store) LoadsEntries() bool {
 // startPaging implements evictor.
 func (k *Keys) startPaging() {
 	complete := !k.partial
-	k.partial = true
-	k.pageRows(true)
+	k.becomePartial()
 	reload := false
 	for _, t := range k.timers {
 		reload = t.startPaging() || reload

@@ -73,7 +73,7 @@ func (*intSets) schema(int) segment.Schema {
 func (x *intSets) open(store *objstate.Store, keys *objstate.Keys, table *objstate.Entries, filters int) {
 	x.store, x.table = store, table
 	x.all, x.barrier = 1<<filters-1, 1
-	table.AlwaysSparse()
+	table.Sparse()
 	keys.AddSidecar(x)
 }
 

@@ -66,7 +66,7 @@ type entrySet struct {
 
 func (s *entrySet) open(_ *objstate.Store, _ *objstate.Keys, table *objstate.Entries, _ int) {
 	s.table = table
-	table.AlwaysSparse()
+	table.Sparse()
 }
 
 func (s *entrySet) Bind(b *batch.Batch) {
