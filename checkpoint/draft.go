@@ -45,7 +45,7 @@ func UnshareStages(manifest *pb.Manifest) {
 
 // copyStage returns a copy of a stage whose partitions may be replaced.
 func copyStage(st *pb.Stage) *pb.Stage {
-	return &pb.Stage{Id: st.Id, Partitions: slices.Clone(st.Partitions), Count: st.Count}
+	return &pb.Stage{Id: st.Id, Partitions: slices.Clone(st.Partitions), Count: st.Count, Imports: st.Imports}
 }
 
 // copyPartition returns a copy of a partition whose references may be replaced.

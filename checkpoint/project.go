@@ -118,14 +118,15 @@ func add(sum, sp *pb.Split) {
 	}
 }
 
-// stages keeps the references of the group's own partitions only.
+// stages keeps the references of the group's own partitions, and of those that a task imports.
 func (s *projection) stages() {
 	s.out.Stages = nil
+	inWaves := InWaves(s.manifest)
 	for _, st := range s.manifest.Stages {
 		c := shallow(st)
 		c.Partitions = nil
 		for _, p := range st.Partitions {
-			if p.Group != s.group {
+			if p.Group != s.group && !(inWaves && importsPartition(s.manifest, s.group, st.Id, p)) {
 				c.Partitions = append(c.Partitions, &pb.Partition{
 					Lo:                p.Lo,
 					Hi:                p.Hi,

@@ -12,7 +12,7 @@ func (s *Store) Ranges() []rowkey.Range { return s.o.Ranges }
 // CollectKeys panics with a *StorageError if segments cannot be read.
 func (o *Ordered) CollectKeys(lo, hi uint64, to *Table) (end uint64) {
 	o.seal()
-	return o.runs.collectKeys(lo, hi, to)
+	return o.runs.collectKeys(lo, hi, false, to)
 }
 
 // Slice is like Runs.Slice. It visits each row once, regardless of its count.
@@ -29,13 +29,13 @@ func (k *Keys) CollectKeys(lo, hi uint64, to *Table) (end uint64) {
 	k.begin()
 	if k.runs != nil {
 		k.writeBack()
-		return k.runs.collectKeys(lo, hi, to)
+		return k.runs.collectKeys(lo, hi, false, to)
 	}
 	end = k.s.sliceEnd(lo, hi, k.limit())
 	var hashes []uint64
 	var keys rowkey.Column
 	if k.partial {
-		end, keys = k.parts[0].storedKeys(lo, end)
+		end, keys = k.parts[0].storedKeys(lo, end, false)
 		hashes = rowkey.Hash(keys, nil)
 	}
 	within := rowkey.Range{Lo: lo, Hi: end}

@@ -12,7 +12,8 @@
 //   - Segments are sorted by key hash, so a partition is a contiguous range. Rescaling narrows the
 //     bounds of a Ref and copies no data.
 //
-// A Store belongs to one operator in one lane, and only the lane's goroutine may use it.
+// A Store belongs to one operator in one lane, and only the lane's goroutine may use it. Other lanes
+// may only use an Export.
 //
 // # Tables
 //
@@ -61,6 +62,11 @@
 // not committed, and a read fetches ranges of its keys from the segments. A merge operand must count exactly
 // once, so a fetched range records the snapshot that its segments include, and is merged only with the runs
 // of later snapshots. Runs never change, so paging a table out only drops them.
+//
+// # Imports
+//
+// A lane of a later stage can read a table of runs, through the table's Export and an Import of its own.
+// It copies the lists of runs, and gets the table as of two barriers, and the changes between these.
 //
 // # Memtables
 //

@@ -24,6 +24,12 @@ func (k *Keys) Rows(spec Spec, cacheKeys int) {
 	}
 }
 
+// RowsSpec returns the spec of the table that Keys.Rows or Keys.Values adds for a spec.
+func RowsSpec(spec Spec) Spec {
+	spec.GainsColumns, spec.SingleRow = true, true
+	return spec
+}
+
 // readRows loads the values of all queued keys.
 func (k *Keys) readRows() {
 	r := k.runs

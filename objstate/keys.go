@@ -63,8 +63,7 @@ func (k *Keys) useValues(spec Spec) Spec {
 			k.content = append(k.content, i)
 		}
 	}
-	spec.GainsColumns, spec.SingleRow = true, true
-	return spec
+	return RowsSpec(spec)
 }
 
 // nullable returns a copy of the schema in which every column is nullable.

@@ -81,6 +81,9 @@ func (s *Store) Trim() {
 	if s.o.Committed != nil {
 		s.onCommit(s.o.Committed())
 	}
+	for _, e := range s.exports {
+		e.chargeOwner()
+	}
 	for _, r := range s.runs {
 		r.settle()
 	}

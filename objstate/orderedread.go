@@ -144,7 +144,14 @@ func (o *Ordered) windowAt(slot uint32, t target, x *reach) *window {
 	if w := o.cachedWindow(slot, t); w != nil {
 		return w
 	}
-	r, key := o.runs, o.keyOf(slot)
+	key := o.keyOf(slot)
+	within, hits := o.runs.readWindow(key, t, x, o.room)
+	return o.keep(slot, within, 4+len(key.key), hits)
+}
+
+// readWindow returns a range of a key that contains t, and its rows. It appends them to a slice from room, which
+// gets their expected number.
+func (r *Runs) readWindow(key streamKey, t target, x *reach, room func(n int) []hit) (span, []hit) {
 	var stored *fetchedRange
 	if !r.resident {
 		if stored = r.fetchedAt(key.key, t); stored == nil {
@@ -161,15 +168,17 @@ func (o *Ordered) windowAt(slot uint32, t target, x *reach) *window {
 	if t.backward {
 		before, after = after, before
 	}
-	within, hits := r.readAround(key, t, before, after, stored, o.room(before+after))
-	return o.keep(slot, within, 4+len(key.key), hits)
+	return r.readAround(key, t, before, after, stored, room(before+after))
 }
+
+// smallKey is the number of rows in one run up to which a prefetch reads a whole key, although the operator needs
+// only some of its rows. For a larger key, the search of a cursor is faster.
+const smallKey = 32
 
 // Prefetch prepares reads of each key slots[i] around the suffix at(i), or of its first rows if at is nil.
 // In a paged table it takes one round of requests, whereas cursors would take one for each key. It panics
 // with a *StorageError if segments cannot be read.
 func (o *Ordered) Prefetch(slots []uint32, at func(i int) []byte) {
-	const smallKey = 32 // for a key with more rows, the search of a cursor is faster
 	o.prefetch(slots, at, smallKey, 1)
 }
 

@@ -16,7 +16,7 @@ import (
 // tables.
 type Prefetch struct {
 	keys    []*Keys
-	ordered []*Ordered
+	ordered []*Runs
 	windows []windowReads
 	paged   []pagedTable // see Begin
 }
@@ -67,10 +67,13 @@ func (p *Prefetch) AddAllOrdered(s *Store) {
 
 // AddOrdered adds a table in which each row reads its key. It ignores nil.
 func (p *Prefetch) AddOrdered(o *Ordered) {
-	if o != nil && !slices.Contains(p.ordered, o) {
-		p.ordered = append(p.ordered, o)
+	if o != nil && !slices.Contains(p.ordered, o.runs) {
+		p.ordered = append(p.ordered, o.runs)
 	}
 }
+
+// AddView adds a version of an imported table, in which each row reads its key.
+func (p *Prefetch) AddView(v *View) { p.ordered = append(p.ordered, v.r) }
 
 // AddWindows adds windows. A row with the time t updates the windows that end in (t, lastEnd(t)].
 func (p *Prefetch) AddWindows(w *Windows, lastEnd func(t base.Time) base.Time) {
@@ -147,8 +150,8 @@ func (p *Prefetch) Indexes(spans []Span) []Span {
 			add(h)
 		}
 	}
-	for _, o := range p.ordered {
-		add(o.runs.h)
+	for _, r := range p.ordered {
+		add(r.h)
 	}
 	for _, w := range p.windows {
 		add(w.h)
@@ -184,9 +187,10 @@ func (p *Prefetch) Begin() (paged bool) {
 			}
 		}
 	}
-	for _, o := range p.ordered {
-		if !o.IsResident() {
-			p.paged = append(p.paged, pagedTable{h: o.runs.h, runs: o.runs})
+	for _, r := range p.ordered {
+		r.begin()
+		if !r.resident {
+			p.paged = append(p.paged, pagedTable{h: r.h, runs: r})
 		}
 	}
 	for _, w := range p.windows {

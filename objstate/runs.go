@@ -2,6 +2,7 @@ package objstate
 
 import (
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/sabot-stream/sabot/internal/base"
@@ -18,7 +19,8 @@ import (
 // Otherwise it is paged: a commit drops the runs of its snapshot, and reads fetch ranges of keys from
 // the segments. A table can become paged at any time, because that only drops runs.
 //
-// Operators that only write use Runs directly. The others read it through Ordered or Keys.Rows.
+// Operators that only write use Runs directly. The others read it through Ordered or Keys.Rows, and other
+// stages through an Import.
 type Runs struct {
 	// Cols holds the values of the rows that Put and Add return, with the schema Spec.Columns.
 	Cols []Column
@@ -26,6 +28,10 @@ type Runs struct {
 	h     handle
 	rules mergeRules // bottom is never set
 	log   rowLog
+
+	// The owner holds mu while it changes committed, flights or resident, which an Export copies.
+	mu     sync.Mutex
+	export *Export // nil unless other stages read the table
 
 	committed spine     // empty unless the table is resident
 	flights   []*flight // oldest first
@@ -151,6 +157,11 @@ func (r *Runs) settle() {
 	if r.log.Len() >= logRows {
 		r.seal()
 	}
+	if r.paid > 0 {
+		r.considerLoading()
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	// If the first rows of a key are deleted again and again, each read steps over all of them. As in
 	// LevelDB's seek compaction, they are removed once the reads have cost as much as a merge. That requires
 	// their deletion to be committed, unless the rows are as new as it is.
@@ -165,9 +176,6 @@ func (r *Runs) settle() {
 	r.added = 0
 	r.open.work(r.openRules(), rows)
 	r.committed.work(r.bottomRules(), rows)
-	if r.paid > 0 {
-		r.considerLoading()
-	}
 }
 
 // newestFirst yields the runs in memory that the segments of a snapshot lack.
@@ -223,7 +231,10 @@ func (p *runsPart) Freeze(f *Frame) {
 	if r.resident {
 		f.runs.merged = &next.merged
 	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.flights, r.open = append(r.flights, next), nil
+	r.export.noteChange(f.snapshot)
 }
 
 // Load implements Part.
@@ -236,6 +247,16 @@ func (p *runsPart) Load(hash uint64, key, suffix []byte, rows *segment.Rows, i i
 
 // onCommit implements evictor.
 func (p *runsPart) onCommit(committed uint64) {
+	if len(p.flights) == 0 {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if committed == spilled && p.export != nil {
+		// Readers must be able to tell these rows from the committed rows, which only the segments allow.
+		p.committed, p.resident = nil, false
+		p.export.spilledIn = p.flights[len(p.flights)-1].snapshot
+	}
 	landed := 0
 	for _, f := range p.flights {
 		if merged := f.merged.Swap(nil); merged != nil {
@@ -273,6 +294,8 @@ func (p *runsPart) shrink(int64) (slots int) {
 	if rows == 0 || isSmall || (p.onPageOut != nil && !p.onPageOut()) {
 		return slots
 	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	p.committed, p.resident = nil, false
 	return slots + rows
 }

@@ -254,7 +254,7 @@ const loadCost = 8
 // cost as much as loading the table, provided that it fits easily.
 func (r *Runs) considerLoading() {
 	s := r.h.s
-	if r.paid < loadCost*r.h.p.storedBytes || s.o.Committed == nil {
+	if r.paid < loadCost*r.h.p.storedBytes || s.o.Committed == nil || r.export.isSpilled() {
 		return
 	}
 	r.paid = 0
@@ -294,6 +294,8 @@ func (r *Runs) loadAll() {
 	r.sealLoaded()
 	(*runsPart)(r).onCommit(committed) // drops the runs that have just been loaded again
 	r.forgetFetched()
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.committed, r.resident, r.loading, r.paid = loaded, true, nil, 0
 }
 

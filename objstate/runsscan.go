@@ -186,17 +186,17 @@ func (r *Runs) eachKey(lo, hi uint64, passes func(b *block, i int) bool, yield f
 	})
 }
 
-// collectKeys implements Ordered.CollectKeys.
-func (r *Runs) collectKeys(lo, hi uint64, to *Table) (end uint64) {
+// collectKeys implements Ordered.CollectKeys. If withDeleted is set, a tombstone counts as a row.
+func (r *Runs) collectKeys(lo, hi uint64, withDeleted bool, to *Table) (end uint64) {
 	r.begin()
 	r.seal()
 	rows, _ := r.size()
 	end = r.h.s.sliceEnd(lo, hi, rows)
 	keys := rowkey.Column{Offsets: []int32{0}}
 	if !r.resident {
-		end, keys = r.h.storedKeys(lo, end)
+		end, keys = r.h.storedKeys(lo, end, withDeleted)
 	}
-	isLive := func(b *block, i int) bool { return b.rows.Ops[i] != segment.Delete }
+	isLive := func(b *block, i int) bool { return withDeleted || b.rows.Ops[i] != segment.Delete }
 	r.eachKey(lo, end, isLive, func(key []byte, _ *block, _ int) {
 		keys.Bytes = append(keys.Bytes, key...)
 		keys.Offsets = append(keys.Offsets, int32(len(keys.Bytes)))
@@ -208,7 +208,7 @@ func (r *Runs) collectKeys(lo, hi uint64, to *Table) (end uint64) {
 }
 
 // storedKeys returns the distinct keys that the segments have in [lo,end), where end is at most hi.
-func (h handle) storedKeys(lo, hi uint64) (end uint64, keys rowkey.Column) {
+func (h handle) storedKeys(lo, hi uint64, withDeleted bool) (end uint64, keys rowkey.Column) {
 	h.retryRead(func() error {
 		// A retry reads the range from its start.
 		end, keys = hi, rowkey.Column{Offsets: []int32{0}}
@@ -222,7 +222,8 @@ func (h handle) storedKeys(lo, hi uint64) (end uint64, keys rowkey.Column) {
 			if read++; read >= sliceKeys {
 				end = hash + 1
 			}
-			if n := keys.Len(); rows.Ops[i] == segment.Delete || (n > 0 && bytes.HasPrefix(rest, keys.At(n-1))) {
+			isDeleted := rows.Ops[i] == segment.Delete && !withDeleted
+			if n := keys.Len(); isDeleted || (n > 0 && bytes.HasPrefix(rest, keys.At(n-1))) {
 				return nil
 			}
 			n, err := h.s.decoder.Len(rest)

@@ -87,13 +87,16 @@ func (s *Store) shouldSpill() bool {
 	return tooMuchUncommitted || overLimit || bloated
 }
 
+// spilled is the argument of onCommit after a spill, which has put the changes of all snapshots into segments.
+const spilled = math.MaxUint64
+
 // spillNow writes all changes to segments, which makes every slot evictable.
 func (s *Store) spillNow() error {
 	if err := s.spill(); err != nil {
 		return err
 	}
 	s.stats.Spills++
-	s.onCommit(math.MaxUint64)
+	s.onCommit(spilled)
 	return nil
 }
 

@@ -133,6 +133,7 @@ type Store struct {
 	evictors []evictor
 	keys     []*Keys
 	runs     []*Runs // those in use
+	exports  []*Export
 	numbers  []int32 // cached identity selection
 	reported usage   // last usage published to Options.Memory
 	query    query

@@ -4616,7 +4616,10 @@ type Stage struct {
 	Id         uint32                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Partitions []*Partition           `protobuf:"bytes,2,rep,name=partitions,proto3" json:"partitions,omitempty"` // ascending, covering the hash space
 	// Number of partitions, if entries stand for several; 0: one for each entry.
-	Count         uint32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	Count uint32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	// The earlier stages whose tables its operators read, in ascending order. Unless the job runs in
+	// waves, the same group owns the same hashes in all of these stages.
+	Imports       []uint32 `protobuf:"varint,4,rep,packed,name=imports,proto3" json:"imports,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4670,6 +4673,13 @@ func (x *Stage) GetCount() uint32 {
 		return x.Count
 	}
 	return 0
+}
+
+func (x *Stage) GetImports() []uint32 {
+	if x != nil {
+		return x.Imports
+	}
+	return nil
 }
 
 // Partition is a range of hashes that one group owns. It stands for one partition of the stage, or
@@ -9859,13 +9869,14 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\f_deferred_us\"G\n" +
 	"\x11PendingWatermarks\x12\x19\n" +
 	"\bfirst_us\x18\x01 \x01(\x03R\afirstUs\x12\x17\n" +
-	"\alast_us\x18\x02 \x01(\x03R\x06lastUs\"m\n" +
+	"\alast_us\x18\x02 \x01(\x03R\x06lastUs\"\x87\x01\n" +
 	"\x05Stage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12>\n" +
 	"\n" +
 	"partitions\x18\x02 \x03(\v2\x1e.sabot.checkpoint.v1.PartitionR\n" +
 	"partitions\x12\x14\n" +
-	"\x05count\x18\x03 \x01(\rR\x05count\"\xed\x01\n" +
+	"\x05count\x18\x03 \x01(\rR\x05count\x12\x18\n" +
+	"\aimports\x18\x04 \x03(\rR\aimports\"\xed\x01\n" +
 	"\tPartition\x12\x0e\n" +
 	"\x02lo\x18\x01 \x01(\x04R\x02lo\x12\x0e\n" +
 	"\x02hi\x18\x02 \x01(\x04R\x02hi\x12\x14\n" +

@@ -3,6 +3,7 @@ package coord
 import (
 	"cmp"
 	"slices"
+	"sort"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -23,16 +24,8 @@ func assign(manifest *pb.Manifest, loads loads) {
 		return ids
 	}
 	assignSplits(manifest, candidates(0))
-	for _, st := range manifest.Stages {
-		all := make([]owned, len(st.Partitions))
-		for i, p := range st.Partitions {
-			all[i] = &p.Group
-		}
-		if by := loads.of(st); by != nil {
-			divideByLoad(all, by, candidates(st.Id))
-		} else {
-			divide(all, candidates(st.Id))
-		}
+	for _, stages := range checkpoint.Colocated(manifest) {
+		assignPartitions(stages, loads, candidates(stages[0].Id))
 	}
 	// A job-wide output may end inside a source transaction, so it stays open. No other group would
 	// add to the other outputs of a lost group. Their new owner may never learn of them, so they
@@ -46,6 +39,38 @@ func assign(manifest *pb.Manifest, loads loads) {
 	for _, d := range manifest.DeadSections {
 		if checkpoint.GroupOf(manifest, d.Group) == nil {
 			d.Group = first
+		}
+	}
+}
+
+// assignPartitions balances the partitions of some stages, and gives the same hashes of all of them to one group.
+func assignPartitions(stages []*pb.Stage, loads loads, live []uint32) {
+	first := stages[0].Partitions
+	// indexOf returns the partition of the first stage that has the hashes of another.
+	indexOf := func(p *pb.Partition) int {
+		return sort.Search(len(first), func(i int) bool { return p.Lo < first[i].Hi })
+	}
+	var total []float64 // by partition of the first stage; nil if no load is known
+	for _, st := range stages {
+		for i, load := range loads.of(st) {
+			if total == nil {
+				total = make([]float64, len(first))
+			}
+			total[indexOf(st.Partitions[i])] += load
+		}
+	}
+	all := make([]owned, len(first))
+	for i, p := range first {
+		all[i] = &p.Group
+	}
+	if total != nil {
+		divideByLoad(all, total, live)
+	} else {
+		divide(all, live)
+	}
+	for _, st := range stages[1:] {
+		for _, p := range st.Partitions {
+			p.Group = first[indexOf(p)].Group
 		}
 	}
 }

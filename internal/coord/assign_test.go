@@ -187,3 +187,34 @@ func TestAssignSharedChangeLog(t *testing.T) {
 		}
 	}
 }
+
+// The stages have different loads, and one of them has other owners so far.
+func TestAssignKeepsImportsWithTheirOwners(t *testing.T) {
+	manifest := clusterManifest(1, 8)
+	for id := range uint32(2) {
+		manifest.Stages = append(manifest.Stages, &pb.Stage{Id: 2 + id, Partitions: checkpoint.EvenPartitions(8)})
+	}
+	manifest.Stages[2].Imports = []uint32{1}
+	manifest.Groups = []*pb.Group{{Id: 0}, {Id: 1}, {Id: 2}}
+	busy := loads{}
+	for i, p := range manifest.Stages[2].Partitions {
+		p.Group, busy[laneKey{3, p.Lo}] = 2, 0.01
+		if i == 0 {
+			busy[laneKey{3, p.Lo}] = 1
+		}
+	}
+	assign(manifest, busy)
+	owners := func(st *pb.Stage) (groups []uint32) {
+		for _, p := range st.Partitions {
+			groups = append(groups, p.Group)
+		}
+		return groups
+	}
+	owner, reader := owners(manifest.Stages[0]), owners(manifest.Stages[2])
+	if !slices.Equal(owner, reader) || slices.Contains(reader[1:], reader[0]) {
+		t.Errorf("the table has the owners %v, and its reader %v; want equal ones, and a group for the busy one alone", owner, reader)
+	}
+	if other := owners(manifest.Stages[1]); slices.Equal(other, owner) {
+		t.Errorf("an unrelated stage has the same owners %v", other)
+	}
+}

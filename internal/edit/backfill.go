@@ -66,6 +66,8 @@ func (m *merger) buildOnce(n *plan.Node, need needs) *placed {
 			return scan
 		}
 		return m.adapt(scan, n, table.stored.View.Columns, renamed(m.live(n), table.storedNames))
+	case n.IsShared: // only imports read it, and these need no backfill
+		return m.table(n)
 	case need == needs{}:
 		if p := m.scan(n); p != nil {
 			return p
@@ -109,14 +111,12 @@ func (m *merger) table(n *plan.Node) *placed {
 	switch {
 	case n.View != nil:
 		return m.place(n).placed
-	case n.Kind == plan.KindSharedJoin:
-		return m.add(n, m.table(m.next.input(n, 0)), m.table(m.next.input(n, 1)))
 	case n.Normalize != nil:
 		if p := m.capturedTable(n); p != nil {
 			return p
 		}
-	case n.Kind == plan.KindArrange:
-		if s := m.stored.named[n.Name]; s != nil && m.canKeep(s) {
+	case n.IsShared:
+		if s := m.stored.named[n.Name]; s != nil && m.canKeep(s) && m.readsChosenTable(n, s) {
 			if p := m.newFollower(s, false).follow(n, s); p != nil {
 				return p
 			}
@@ -171,7 +171,7 @@ func (m *merger) scannersOf(n *plan.Node) []*plan.Node {
 	if m.scanners == nil {
 		m.scanners = map[digest][]*plan.Node{}
 		for _, s := range m.stored.Nodes {
-			if operators.CanScan(s) && s.Kind != plan.KindSharedJoin { // the next plan already scans shared joins
+			if operators.CanScan(s) && s.Delta == nil { // the next plan already scans the facts of a delta join
 				m.scanners[m.stored.rows(s)] = append(m.scanners[m.stored.rows(s)], s)
 			}
 		}

@@ -87,22 +87,46 @@ func (c *comparison) canExtend(s *plan.Node) bool {
 // capturedTable places a stored table that has the rows of n, and has or can get its columns. It returns nil
 // if there is none.
 func (m *merger) capturedTable(n *plan.Node) *placed {
-	var extensible *plan.Node
+	if s := m.chooseTable(n); s != nil {
+		return m.keepTable(n, s)
+	}
+	return nil
+}
+
+// chooseTable returns the stored node that capturedTable would place, or nil.
+func (m *merger) chooseTable(n *plan.Node) (extensible *plan.Node) {
 	for _, s := range m.scannersOf(n) {
 		if s.Normalize == nil || !m.canKeep(s) {
 			continue
 		}
 		if _, added := layoutOf(s, m.live(n)); added == nil {
-			return m.keepTable(n, s)
+			return s
 		}
 		if extensible == nil && !m.frozen[s] && m.canExtend(s) {
 			extensible = s
 		}
 	}
-	if extensible == nil {
-		return nil
+	return extensible
+}
+
+// readsChosenTable reports whether a stored arrangement reads the stored table that the current result gets for the
+// same arrangement of the next plan. A delta join needs the indexes of a table with a key to agree at each barrier,
+// and twins of a source may be at different positions.
+func (m *merger) readsChosenTable(n, s *plan.Node) bool {
+	table := m.next.arrangedRows(n)
+	if table.Normalize == nil || table.Normalize.Duplicates {
+		return true
 	}
-	return m.keepTable(n, extensible)
+	return m.chooseTable(table) == m.stored.arrangedRows(s)
+}
+
+// arrangedRows returns the table, view or source whose rows an arrangement stores.
+func (g *graph) arrangedRows(arrangement *plan.Node) *plan.Node {
+	n := g.skipSteps(g.input(arrangement, 0))
+	if n.Kind == plan.KindBackfill {
+		return g.input(n, 0)
+	}
+	return n
 }
 
 // keepTable places a stored table. It emits whichever columns are read, so its definition does not matter.

@@ -255,7 +255,7 @@ func (d *digester) operator(n *plan.Node) digest {
 		}
 		in := d.input(n, i)
 		operands = append(operands, d.rows(in))
-		if n.GroupsByKey() || n.Kind == plan.KindArrange {
+		if n.GroupsByKey() || n.Kind == plan.KindArrange || n.Delta != nil {
 			for _, name := range d.key(in) {
 				operands = append(operands, d.column(in, name))
 			}
@@ -309,6 +309,8 @@ func rowOptions(n *plan.Node) *plan.Node {
 		n.Over.Aggs = nil
 	case n.Top != nil && n.Top.Rank != "":
 		n.Top.Rank = "rank"
+	case n.Delta != nil, n.Kind == plan.KindImport:
+		n.Project = nil
 	case n.Join != nil:
 		n.Join.Names, n.Join.Select = [2]string{}, nil
 	case n.Lookup != nil: // a change of its table never affects earlier rows
@@ -362,6 +364,10 @@ func (d *digester) deriveColumn(n *plan.Node, name string) digest {
 			columns = append(columns, d.column(in, name))
 		}
 		return digestOf(n.Kind, columns...)
+	case n.Delta != nil && (name == plan.CauseColumn || name == plan.CarriedColumn):
+		return digestOf(name)
+	case n.Kind == plan.KindDeltaJoin: // its own columns are in its selection
+		return d.column(d.input(n, 1), name)
 	case n.Kind == plan.KindLateRows:
 		return d.column(d.input(d.input(n, 0), 0), name)
 	case runsCode(n): // a filter passes the column on, and any other function computes it
@@ -502,6 +508,9 @@ func (d *digester) operand(n *plan.Node, name string) digest {
 	column := d.column(d.input(n, side), name)
 	if n.Join != nil && !d.ignoresSides { // both sides may read the same source
 		return digestOf(side, column)
+	}
+	if n.Delta != nil && !d.ignoresSides {
+		return digestOf(n.Delta.Position, column)
 	}
 	return column
 }

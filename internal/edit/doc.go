@@ -15,7 +15,7 @@
 //     keeps all of its state. A view may be renamed, and may rename, reorder and drop columns.
 //  2. Backfill (backfill.go). Any other view, and any sink that must have all rows of its query, gets
 //     new nodes. These are filled from the nearest stored node that can scan its rows: a view, a
-//     captured table, a shared join, an aggregation, a top-N or an over. Where there is none, a twin
+//     captured table, an arrangement, an aggregation, a top-N or an over. Where there is none, a twin
 //     source reads the input again from its beginning.
 //  3. Swap (swap.go). Readers see the earlier rows of such a result until it has caught up. If input
 //     that the earlier rows stem from may be gone, the edit is a loss; see expiry.go.

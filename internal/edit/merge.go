@@ -214,7 +214,7 @@ func (m *merger) add(n *plan.Node, inputs ...*placed) *placed {
 	if p == nil {
 		p = m.newPlaced(n, inputs...)
 		p.stored = s
-		p.isWhole = n.Kind == plan.KindBackfill || !slices.ContainsFunc(inputs, lacksRows)
+		p.isWhole = n.Kind == plan.KindBackfill || n.Kind == plan.KindImport || !slices.ContainsFunc(inputs, lacksRows)
 		forgetState(p.node)
 		p.node.Inexact = !p.isWhole && m.isInNext(n) && m.next.isStateful(n)
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
@@ -39,7 +38,7 @@ func (r *reporter) stages(kept map[string]*pb.Table) (all []*pb.Stage) {
 			continue
 		}
 		st := d.inputsOfStage(bound)
-		out := &pb.Stage{Id: st.ID}
+		out := &pb.Stage{Id: st.ID, Imports: bound.Imports}
 		from := d.oldStages(st.ID)
 		if len(from) == 0 {
 			out.Count, out.Partitions = d.emptyPartitions(d.inputWatermark(st, watermarks))
@@ -84,29 +83,11 @@ func (d stager) oldStages(id uint32) (from []*pb.Stage) {
 		if slices.ContainsFunc(from, func(s *pb.Stage) bool { return s.Id == was.Stage }) {
 			continue
 		}
-		if s := checkpoint.StageOf(d.manifest, was.Stage); s != nil && t.Kind == string(plan.KindArrange) {
-			from = append(from, withoutWatermarks(s))
-		} else if s != nil {
+		if s := checkpoint.StageOf(d.manifest, was.Stage); s != nil {
 			from = append(from, s)
 		}
 	}
 	return from
-}
-
-// withoutWatermarks returns a stage of arrangements that knows only which of its inputs have ended. Neither
-// they nor the results of their joins depend on event time, so they may be joined with inputs at any other.
-func withoutWatermarks(s *pb.Stage) *pb.Stage {
-	s = proto.CloneOf(s)
-	for _, p := range s.Partitions {
-		inputs := checkpoint.InputWatermarks(p, max(1, len(p.InputWatermarksUs)))
-		for i, w := range inputs {
-			if w != base.EndOfTime {
-				inputs[i] = base.NoTime
-			}
-		}
-		checkpoint.SetInputWatermarks(p, inputs)
-	}
-	return s
 }
 
 // inputWatermark returns the lowest committed watermark of a stage's inputs.
@@ -248,23 +229,4 @@ func (d stager) checkEnd(st stage, parts []*pb.Partition) {
 			d.note(d.plan.named[name], "", Refused, "its rows go to stage %d, whose input has already ended", st.ID)
 		}
 	}
-}
-
-// JoinableArrangements returns the names of the arrangements to which an edit may add joins. A join merges the
-// stages of its inputs, so these must have the same partitions, and must not have ended.
-func JoinableArrangements(manifest *pb.Manifest) (names []string) {
-	var first *pb.Stage
-	for _, t := range manifest.Tables {
-		stage := checkpoint.StageOf(manifest, t.Stage)
-		if t.Kind != string(plan.KindArrange) || stage == nil || slices.ContainsFunc(stage.Partitions, hasEnded) {
-			continue
-		}
-		if first == nil {
-			first = stage
-		}
-		if slices.EqualFunc(first.Partitions, stage.Partitions, sameRange) {
-			names = append(names, t.Operator)
-		}
-	}
-	return names
 }

@@ -1,6 +1,7 @@
 package edit
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -50,7 +51,8 @@ func (m *merger) neededInput(p *merged, s *plan.Node, successor *result) (source
 	// that input again.
 	scanners := map[digest][]*plan.Node{}
 	for x := range p.placedAs {
-		if operators.CanScan(x) && !m.redefined[x] && !m.inexact.has(x) {
+		hasRows := x.IsShared || (operators.CanScan(x) && x.Delta == nil)
+		if hasRows && !m.redefined[x] && !m.inexact.has(x) {
 			scanners[m.stored.rows(x)] = append(scanners[m.stored.rows(x)], x)
 		}
 	}
@@ -95,7 +97,13 @@ func (m *merger) hasStoredColumns(s, other *plan.Node) bool {
 // beginsBuild selects the nodes of the merged plan at which the rows of a built result begin.
 func beginsBuild(p *merged) func(*plan.Node) bool {
 	return func(n *plan.Node) bool {
-		return n.Source != nil || (n.Kind == plan.KindBackfill && p.of(p.scanned(n)).stored != nil)
+		switch n.Kind {
+		case plan.KindBackfill:
+			return p.of(p.scanned(n)).stored != nil
+		case plan.KindImport:
+			return p.of(p.Imported(n)).stored != nil
+		}
+		return n.Source != nil
 	}
 }
 
@@ -218,18 +226,12 @@ func (m *merger) expiredOfTwins(n *plan.Node) string {
 	return ""
 }
 
-// scanned returns the node whose stored rows a backfill scans. A shared join has no state: its backfill
-// scans the left arrangement, and joins that with the current rows of the right one. If the left one starts
-// empty, all rows of the join stem from its changes. Only a full join also has the rows of the right one.
+// scanned returns the node whose stored rows a backfill scans. A delta join has no state: its backfill scans the
+// facts, and joins them with the current rows of the dimensions. If the facts start empty, all rows of the join
+// stem from their changes.
 func (p *merged) scanned(backfill *plan.Node) *plan.Node {
 	n := p.input(backfill, 0)
-	if n.Kind != plan.KindSharedJoin {
-		return n
-	}
-	if n.Join.How == plan.FullJoin && (p.of(p.input(n, 0)).stored == nil) {
-		return p.input(n, 1)
-	}
-	return p.input(n, 0)
+	return cmp.Or(p.Imported(n), n)
 }
 
 // planBuild returns the build of the next manifest, or nil. sinks has the sinks whose outputs must stay open.
@@ -247,7 +249,7 @@ func (m *merger) planBuild(p *merged) *pb.Build {
 			continue
 		}
 		table := p.scanned(n)
-		if p.of(n).stored == nil && m.hasRowsToScan(p, n) {
+		if p.of(n).stored == nil && (m.hasRowsToScan(p, n) || p.awaitsIndexes(n, build)) {
 			progress := checkpoint.NewBackfill(n.Name)
 			progress.Waits = table.Normalize != nil && readsOn(table.Normalize.Source)
 			build.Backfills = append(build.Backfills, progress)
@@ -283,24 +285,26 @@ func (m *merger) planBuild(p *merged) *pb.Build {
 	return build
 }
 
+// awaitsIndexes reports whether a backfill belongs to a delta join, some of whose indexes are still being filled.
+// It must hold all rows back until they are complete, because the join could not find the rows to revise.
+func (p *merged) awaitsIndexes(backfill *plan.Node, build *pb.Build) bool {
+	facts := p.input(backfill, 0)
+	isUnfinished := func(n *plan.Node) bool {
+		return slices.ContainsFunc(build.Backfills, func(b *pb.Backfill) bool { return b.Operator == n.Name })
+	}
+	return facts.Kind == plan.KindFacts && p.upstream(facts, isUnfinished) != nil
+}
+
 // hasRowsToScan reports whether the table of a new backfill has stored rows.
 func (m *merger) hasRowsToScan(p *merged, backfill *plan.Node) bool {
-	tables := []*plan.Node{p.scanned(backfill)}
-	if join := p.input(backfill, 0); join.Kind == plan.KindSharedJoin && join.Join.How == plan.FullJoin {
-		tables = append(tables, p.input(join, 1))
+	table := p.scanned(backfill)
+	if p.of(table).stored == nil {
+		return false
 	}
-	for _, table := range tables {
-		if p.of(table).stored == nil {
-			continue
-		}
-		if table.Aggregate != nil && table.Aggregate.Global { // it has a result even without rows
-			return true
-		}
-		if slices.ContainsFunc(p.tables[table.Name], func(t *pb.Table) bool { return m.storedRows[t.Name] > 0 }) {
-			return true
-		}
+	if table.Aggregate != nil && table.Aggregate.Global { // it has a result even without rows
+		return true
 	}
-	return false
+	return slices.ContainsFunc(p.tables[table.Name], func(t *pb.Table) bool { return m.storedRows[t.Name] > 0 })
 }
 
 // startsHidden reports whether a result must not be seen half built. A new copy of a table may grow visibly,

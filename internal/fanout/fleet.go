@@ -171,9 +171,13 @@ func (f *fleet) checkpoint(ctx context.Context, l limits) (caughtUp bool, err er
 		}
 		return false
 	})
+	var reports []*pb.Report
 	for wave := 0; wave < len(f.waves) && err == nil; wave++ {
 		var results []result
-		results, err = f.wave(ctx, wave, l)
+		results, err = f.wave(ctx, wave, l, reports)
+		for _, r := range results {
+			reports = append(reports, r.messages[len(r.messages)-1].GetReport())
+		}
 		if wave == 0 {
 			caughtUp = !slices.ContainsFunc(results, func(r result) bool { return !r.caughtUp })
 		}
@@ -212,13 +216,13 @@ func (f *fleet) await(ctx context.Context, done func(*coord.Machine, time.Time) 
 	}
 }
 
-// wave runs the tasks of a wave, and passes their messages to the coordinator.
-func (f *fleet) wave(ctx context.Context, wave int, l limits) ([]result, error) {
+// wave runs the tasks of a wave, and passes their messages to the coordinator. earlier is as for slot.take.
+func (f *fleet) wave(ctx context.Context, wave int, l limits, earlier []*pb.Report) ([]result, error) {
 	var calls []call
 	err := f.driver.Do(ctx, func(*coord.Machine, time.Time) {
 		for _, s := range f.slots {
 			if s.wave == wave && s.snapshot != nil {
-				calls = append(calls, s.take(f.driver.Manifest().Plan, f.Flow))
+				calls = append(calls, s.take(f.driver.Manifest().Plan, f.Flow, earlier))
 			}
 		}
 	})

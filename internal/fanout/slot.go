@@ -77,10 +77,14 @@ type call struct {
 	barriers int // see request
 }
 
-// take removes the buffered messages. plan is the job's plan, which projected manifests lack.
-func (s *slot) take(plan []byte, flow checkpoint.Flow) call {
+// take removes the buffered messages. plan is the job's plan, which projected manifests lack. earlier has
+// the reports of the checkpoint's earlier waves.
+func (s *slot) take(plan []byte, flow checkpoint.Flow, earlier []*pb.Report) call {
 	manifest := proto.CloneOf(s.manifest)
 	manifest.Plan = plan
+	for _, r := range earlier {
+		checkpoint.AddUncommitted(manifest, s.group, r)
+	}
 	assignment := &pb.ToWorker{Message: &pb.ToWorker_Assignment{
 		Assignment: &pb.Assignment{Manifest: manifest, Group: s.group, ClockUs: s.snapshot.GetSnapshot().GetClockUs(),
 			ToleratesAll: s.toleratesAll},

@@ -67,12 +67,14 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindBackfill:  changelog.BackfillKind{},
 	plan.KindInserts:   changelog.InsertsKind{},
 
-	plan.KindCarry:      arrange.CarryKind{},
-	plan.KindArrange:    arrange.Kind{},
-	plan.KindSharedJoin: arrange.JoinKind{},
-	plan.KindReferrers:  arrange.ReferrersKind{},
-	plan.KindRevise:     arrange.ReviseKind{},
-	plan.KindDeltaJoin:  arrange.DeltaJoinKind{},
+	plan.KindCarry:       arrange.CarryKind{},
+	plan.KindArrange:     arrange.Kind{},
+	plan.KindImport:      arrange.ImportKind{},
+	plan.KindChangedKeys: arrange.ChangedKeysKind{},
+	plan.KindReferrers:   arrange.ReferrersKind{},
+	plan.KindFacts:       arrange.FactsKind{},
+	plan.KindDeltaJoin:   arrange.JoinKind{},
+	plan.KindJoined:      arrange.JoinedKind{},
 }
 
 // KindOf returns the kind of a node. The error is Invalid if this version does not know it.
@@ -105,7 +107,7 @@ func Kinds() iter.Seq2[plan.NodeKind, operator.Kind] { return maps.All(kinds) }
 // in alphabetical order. Tests run over this list.
 func StatefulKinds() []plan.NodeKind {
 	internal := []plan.NodeKind{plan.KindNormalize, plan.KindView, plan.KindIndex, plan.KindArrange,
-		plan.KindReferrers, plan.KindRevise, plan.KindDeltaJoin, plan.KindMemo, plan.KindHistory, plan.KindRecall}
+		plan.KindMemo, plan.KindHistory, plan.KindRecall}
 	return slices.Sorted(func(yield func(plan.NodeKind) bool) {
 		for name, kind := range kinds {
 			_, stateless := kind.(interface{ IsStateless() })

@@ -125,7 +125,8 @@ func signedSamples(t *testing.T, in *arrow.Schema) map[plan.NodeKind][]signedSam
 // lookups from rows that change are there too.
 var modelled = []plan.NodeKind{plan.KindChanges, plan.KindFinal, plan.KindJoin, plan.KindLookup, plan.KindAggregate, plan.KindTop,
 	plan.KindOver, plan.KindDuring, plan.KindNormalize, plan.KindInserts, plan.KindBackfill, plan.KindIndex,
-	plan.KindCarry, plan.KindArrange, plan.KindSharedJoin, plan.KindReferrers, plan.KindRevise, plan.KindDeltaJoin,
+	plan.KindCarry, plan.KindArrange, plan.KindImport, plan.KindChangedKeys, plan.KindReferrers, plan.KindFacts,
+	plan.KindDeltaJoin, plan.KindJoined,
 	plan.KindCall, plan.KindMemo, plan.KindMatch, plan.KindHistory, plan.KindRecall}
 
 // Operators without state keep the sign of each row, since a retraction that became an insert would

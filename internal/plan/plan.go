@@ -214,6 +214,8 @@ type Node struct {
 	During    *DuringSpec    `json:"during,omitempty"`
 	View      *ViewSpec      `json:"view,omitempty"`
 	Index     *IndexSpec     `json:"index,omitempty"`
+	Delta     *DeltaSpec     `json:"delta,omitzero"`
+	IsShared  bool           `json:"shared,omitzero"` // as in ArrangeSpec
 	Carry     []string       `json:"carry,omitempty"` // the columns whose invalid values do not fail a row here
 	Trim      []Column       `json:"trim,omitempty"`
 

@@ -63,11 +63,13 @@ func (q *Query) ReadsFinalRows(table string) bool {
 	return false
 }
 
-// Arrangements returns the arrangements that the shared joins of the query need.
+// Arrangements returns the arrangements of the job that the query needs.
 func (q *Query) Arrangements() (all []*Arrangement) {
 	for _, s := range q.Scans {
 		if s.Join != nil {
 			all = append(all, s.Join.Arrangements()...)
+		} else if s.Index != nil {
+			all = append(all, s.Index)
 		}
 	}
 	return all
@@ -89,9 +91,12 @@ type Output struct {
 
 // Scan is one read of a table by a query.
 type Scan struct {
-	Table string      `json:"table"`         // identifies the rows of the table in all queries
-	Join  *SharedJoin `json:"join,omitzero"` // set if the table is the result of a shared join
-	// Columns has the columns that the query reads. Those of a shared join are zero.
+	Table string `json:"table"` // identifies the rows of the table in all queries
+	// Join is set if the table is the result of a join that reads only arrangements of the job, so that other
+	// queries can share it. Index is set if the table is an arrangement, which a join of the query reads.
+	Join  *DeltaJoin   `json:"join,omitzero"`
+	Index *Arrangement `json:"index,omitzero"`
+	// Columns has the columns that the query reads. They are zero if Join or Index is set.
 	Columns map[string]TableColumn `json:"columns,omitzero"`
 	// IsOwn is set if the query has its own node for the table: a constant, or a lookup that asks a connector.
 	IsOwn bool   `json:"own,omitzero"`

@@ -22,15 +22,15 @@ const (
 	KindDuring    NodeKind = "during"    // During
 	KindRecall    NodeKind = "recall"    // Recall
 
-	// SQL adds these for joins that share their state.
-	KindCarry      NodeKind = "carry"       // Carry: appends CarriedColumn
-	KindArrange    NodeKind = "arrange"     // stores its input by key, and passes it on
-	KindSharedJoin NodeKind = "shared-join" // Join: rows of two arrangements with equal keys
-
-	// SQL adds these for a join of facts with several dimensions that stores no intermediate results.
-	KindReferrers NodeKind = "referrers"  // Project: these columns of the facts whose dimension has changed
-	KindRevise    NodeKind = "revise"     // the facts with RevisedColumn, and once more those whose dimensions have changed
-	KindDeltaJoin NodeKind = "delta-join" // Join: such facts with the rows of one dimension
+	// SQL adds these for a DeltaJoin and its indexes.
+	KindCarry       NodeKind = "carry"        // Carry: appends CarriedColumn
+	KindArrange     NodeKind = "arrange"      // stores its input by key
+	KindImport      NodeKind = "import"       // Project, Carry: stands for the table of its input in later stages
+	KindChangedKeys NodeKind = "changed-keys" // Delta, Project: the keys of a dimension that have changed
+	KindReferrers   NodeKind = "referrers"    // Delta, Project: the rows that refer to such keys
+	KindFacts       NodeKind = "facts"        // Delta, Project: the facts that have changed, or refer to such rows
+	KindDeltaJoin   NodeKind = "delta-join"   // Delta, Project: such facts with the rows of one dimension
+	KindJoined      NodeKind = "joined"       // the result of the last of these
 
 	// The planner adds these for captured tables.
 	KindBackfill  NodeKind = "backfill"  // the current rows of its input, and then their changes
@@ -45,9 +45,6 @@ const (
 // CarriedColumn describes the invalid values of a row of a captured table, and is null if there are none.
 const CarriedColumn = "_carried"
 
-// RevisedColumn is true if a fact joins its dimensions as of the next checkpoint, and false if as of the last.
-const RevisedColumn = "_revised"
-
 // JoinKind determines which rows a join returns.
 type JoinKind string
 
@@ -61,6 +58,9 @@ const (
 	SemiJoin  JoinKind = "semi"
 	AntiJoin  JoinKind = "anti"
 )
+
+// SideNames qualify the columns of the inputs of the joins that SQL adds.
+var SideNames = [2]string{"left", "right"}
 
 // JoinSpec describes a join of two inputs that are partitioned by the columns that must be equal.
 type JoinSpec struct {
@@ -210,8 +210,8 @@ const (
 
 	EagerAggregationRule = "eager-aggregation" // aggregates an input of a join before the join
 	DynamicFilterRule    = "dynamic-filter"    // sorts the rows that are compared with a scalar subquery
-	SharedIndexRule      = "shared-index"      // joins that need the same rows by the same key store them once
-	DeltaJoinRule        = "delta-join"        // joins on the keys of several tables store no intermediate results
+	SharedIndexRule      = "shared-index"      // joins read the job's tables, and store other indexes once
+	DeltaJoinRule        = "delta-join"        // joins are lookups in indexes, and store no intermediate results
 )
 
 // SQLRules returns the names of the optimizations of SQL.

@@ -125,7 +125,7 @@ func (n *Node) Clause() string {
 		return "OVER"
 	case KindMatch:
 		return "MATCH_RECOGNIZE"
-	case KindJoin, KindArrange, KindReferrers, KindRevise, KindDeltaJoin:
+	case KindJoin, KindArrange:
 		return "the join"
 	case KindAsOf:
 		return "the as-of join"

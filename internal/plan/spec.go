@@ -81,16 +81,10 @@ type (
 	FinalSpec    struct{}
 	BackfillSpec struct{}
 	InsertsSpec  struct{}
-	ArrangeSpec  struct{}
-	ReviseSpec   struct{}
 )
 
-// These joins accept some of the options of an ordinary join.
-type (
-	AsOfSpec       JoinSpec
-	SharedJoinSpec JoinSpec
-	DeltaJoinSpec  JoinSpec
-)
+// AsOfSpec describes an as-of join, which accepts some of the options of an ordinary join.
+type AsOfSpec JoinSpec
 
 // ImmediateSinkSpec describes a sink that receives rows before they are committed.
 type ImmediateSinkSpec SinkSpec
@@ -102,11 +96,6 @@ type CarrySpec struct{ Columns []string }
 // TrimSpec returns exactly the given columns, in their order, and with the nested fields that their types have.
 // The types of the leaves follow the input. The key of the input must be among the columns.
 type TrimSpec struct{ Columns []Column }
-
-// ReferrersSpec stores which facts refer to each row of a dimension.
-type ReferrersSpec struct {
-	Columns []Expr // identify a fact
-}
 
 func (s SourceSpec) describe(n *Node)        { n.Kind, n.Source = KindSource, &s }
 func (s FilterSpec) describe(n *Node)        { n.Kind, n.Filter = KindFilter, &s.Condition }
@@ -122,12 +111,9 @@ func (s MatchSpec) describe(n *Node)         { n.Kind, n.Match = KindMatch, &s }
 func (s DuringSpec) describe(n *Node)        { n.Kind, n.During = KindDuring, &s }
 func (s JoinSpec) describe(n *Node)          { n.Kind, n.Join = KindJoin, &s }
 func (s AsOfSpec) describe(n *Node)          { n.Kind, n.Join = KindAsOf, new(JoinSpec(s)) }
-func (s SharedJoinSpec) describe(n *Node)    { n.Kind, n.Join = KindSharedJoin, new(JoinSpec(s)) }
-func (s DeltaJoinSpec) describe(n *Node)     { n.Kind, n.Join = KindDeltaJoin, new(JoinSpec(s)) }
 func (s LookupSpec) describe(n *Node)        { n.Kind, n.Lookup = KindLookup, &s }
 func (s CarrySpec) describe(n *Node)         { n.Kind, n.Carry = KindCarry, s.Columns }
 func (s TrimSpec) describe(n *Node)          { n.Kind, n.Trim = KindTrim, s.Columns }
-func (s ReferrersSpec) describe(n *Node)     { n.Kind, n.Project = KindReferrers, s.Columns }
 func (s NormalizeSpec) describe(n *Node)     { n.Kind, n.Normalize = KindNormalize, &s }
 func (s ChangesSpec) describe(n *Node)       { n.Kind, n.Changes = KindChanges, &s }
 func (s ViewSpec) describe(n *Node)          { n.Kind, n.View = KindView, &s }
@@ -139,8 +125,6 @@ func (LateRowsSpec) describe(n *Node)        { n.Kind = KindLateRows }
 func (FinalSpec) describe(n *Node)           { n.Kind = KindFinal }
 func (BackfillSpec) describe(n *Node)        { n.Kind = KindBackfill }
 func (InsertsSpec) describe(n *Node)         { n.Kind = KindInserts }
-func (ArrangeSpec) describe(n *Node)         { n.Kind = KindArrange }
-func (ReviseSpec) describe(n *Node)          { n.Kind = KindRevise }
 
 func (s ProjectSpec) describe(n *Node) {
 	n.Kind, n.Project = KindProject, s.Columns

@@ -30,8 +30,7 @@ func (g *Graph) combinesRows(n *Node) bool {
 			return false
 		}
 		switch in.Spec.Kind {
-		case plan.KindJoin, plan.KindSharedJoin, plan.KindDeltaJoin, plan.KindAggregate, plan.KindTop, plan.KindOver,
-			plan.KindMatch:
+		case plan.KindJoin, plan.KindJoined, plan.KindAggregate, plan.KindTop, plan.KindOver, plan.KindMatch:
 			return true
 		}
 		return g.combinesRows(in)

@@ -36,9 +36,7 @@ type Start struct {
 	// Rebuild names the views that are planned and built again, although they have not changed.
 	Rebuild []string
 	// Stored has the captured tables whose rows a backfill can scan, by source.
-	Stored map[string]plan.StoredTable
-	// Joinable names the stored arrangements that may get new joins.
-	Joinable      []string
+	Stored        map[string]plan.StoredTable
 	DisabledRules []string // of the SQL optimizer
 	Mirrors       []plan.Mirror
 }

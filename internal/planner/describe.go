@@ -62,7 +62,7 @@ func (g *Graph) Describe() string {
 			for _, state := range n.Out.Keeps {
 				fmt.Fprintf(&b, "            keeps %s\n", state)
 			}
-			if n.Spec.Kind == plan.KindArrange || n.Spec.Kind == plan.KindSharedJoin {
+			if n.Spec.IsShared {
 				fmt.Fprintf(&b, "            rule %s: serves %s\n", plan.SharedIndexRule, strings.Join(g.resultsOf(n), ", "))
 			}
 			for _, r := range n.Applied {

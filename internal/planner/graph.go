@@ -90,6 +90,7 @@ type Stage struct {
 	Nodes     []*Node // in the plan's order, sources included
 	Sources   []*Node
 	Inputs    []*Input      // none in stage 0
+	Imports   []uint32      // as in pb.Stage
 	KeyFields []arrow.Field // the common key type of all inputs, named as in the first
 }
 

@@ -108,25 +108,6 @@ func (s *stager) forceShuffle(n *Node) bool {
 			return true
 		}
 	}
-	if n.Spec.Kind != plan.KindSharedJoin {
-		return false
-	}
-	// The arrangements do not depend on each other, but another join has merged the stage of a table that one
-	// of them reads with a stage that follows the other.
-	a, b := s.stage(s.keyedBy[n.Spec.Inputs[0]]), s.stage(s.keyedBy[n.Spec.Inputs[1]])
-	for _, k := range s.g.Nodes[:n.Spec.ID] {
-		next := k.onlyConsumer()
-		if next != nil && next.Spec.Kind == plan.KindTrim {
-			next = next.onlyConsumer()
-		}
-		if !k.Out.Local || next == nil || len(next.Spec.Inputs) < 2 {
-			continue
-		}
-		if m := s.stage(s.keyedBy[k.Spec.ID]); (s.feeds(a, m) && s.feeds(m, b)) || (s.feeds(b, m) && s.feeds(m, a)) {
-			k.Out.Local = false
-			return true
-		}
-	}
 	return false
 }
 
@@ -215,6 +196,10 @@ func (s *stager) place(numbers map[int]int) {
 		}
 		st := s.g.Stages[n.Stage]
 		st.Nodes, n.Inputs = append(st.Nodes, n), s.inputsOf(n, st)
+		if n.Spec.Delta != nil {
+			st.Imports = append(st.Imports, uint32(s.g.Nodes[s.g.Plan.Imported(n.Spec).ID].Stage))
+			st.Imports = slices.Compact(slices.Sorted(slices.Values(st.Imports)))
+		}
 		if n.Spec.Source != nil {
 			st.Sources = append(st.Sources, n)
 		}

@@ -123,12 +123,12 @@ func (c Containment) holdsLastCopy(manifest *pb.Manifest, n *plan.Node, failed [
 	holds := false
 	c.Plan.WalkUpstream(n, func(x *plan.Node) bool {
 		holds = holds || (replaces && mayExpire(x))
-		if x.Kind != plan.KindBackfill {
+		if x.Kind != plan.KindBackfill && x.Kind != plan.KindImport {
 			return true
 		}
 		c.Plan.WalkUpstream(x, func(scanned *plan.Node) bool {
 			holds = holds || mayExpire(scanned)
-			isStored := scanned.Kind == plan.KindArrange || operators.CanScan(scanned)
+			isStored := scanned.Kind == plan.KindArrange || (operators.CanScan(scanned) && scanned.Delta == nil)
 			return !isStored || !stays[scanned]
 		})
 		return false

@@ -3,8 +3,6 @@ package startup
 import (
 	"errors"
 	"fmt"
-	"iter"
-	"maps"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -95,21 +93,18 @@ func readersOfColumn(p *plan.Plan, manifest *pb.Manifest, source, column string)
 // readsColumn reports whether a statement needs a column of the table with an ID. A column that an
 // arrangement stores only for other statements does not count.
 func readsColumn(q *plan.Query, table, column string) bool {
-	includes := func(a *plan.Arrangement, names iter.Seq[string]) bool {
-		for name := range names {
-			if t, original := a.Origin(name); t == table && original == column {
-				return true
-			}
-		}
-		return false
-	}
 	for _, s := range q.Scans {
-		if includes(&plan.Arrangement{Table: s.Table, Join: s.Join}, maps.Keys(s.Columns)) {
+		if _, isRead := s.Columns[column]; isRead && (s.Table == table || (s.Index != nil && s.Index.Table == table)) {
+			return true
+		}
+		if s.Join != nil && slices.ContainsFunc(s.Join.Inputs, func(in plan.JoinInput) bool {
+			return in.Index.Table == table && slices.Contains(in.Columns, column)
+		}) {
 			return true
 		}
 	}
 	for _, a := range q.Arrangements() {
-		if includes(a, maps.Keys(a.Strict)) || includes(a, slices.Values(a.KeyOperands())) {
+		if _, isStrict := a.Strict[column]; a.Table == table && (isStrict || slices.Contains(a.KeyOperands(), column)) {
 			return true
 		}
 	}

@@ -65,6 +65,7 @@ func (a *attempt) freshManifest(old *pb.Manifest, graph *planner.Graph, run stri
 	for _, st := range graph.Stages {
 		if st.Keyed() {
 			out := checkpoint.NewStage(uint32(st.ID), a.flags.partitions(), checkpoint.TargetEntries(a.flags.Lanes))
+			out.Imports = st.Imports
 			s.Stages = append(s.Stages, out)
 		}
 	}

@@ -49,7 +49,6 @@ func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest, stor
 	if d.old != nil {
 		req.Dropped = flags.droppedColumns()
 		req.Stored = edit.StoredTables(d.old, d.was)
-		req.Joinable = edit.JoinableArrangements(d.old)
 	}
 	p, err := planner.Compile(outline, req)
 	if err == nil { // the use of JSON operators decides which types are inferred

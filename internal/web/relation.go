@@ -119,7 +119,8 @@ func (d *Details) addView(ctx context.Context, v *view.View, name string) error 
 }
 
 // minorKinds are the steps that would only clutter the graph of a statement.
-var minorKinds = []plan.NodeKind{plan.KindProject, plan.KindFilter, plan.KindKeyBy, plan.KindCarry, plan.KindTrim}
+var minorKinds = []plan.NodeKind{plan.KindProject, plan.KindFilter, plan.KindKeyBy, plan.KindCarry, plan.KindTrim,
+	plan.KindImport}
 
 // operatorsOf returns the operators of a relation. In SQL, the user's operator is a whole
 // statement, so it is divided into its joins, aggregations and so on.

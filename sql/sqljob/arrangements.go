@@ -2,6 +2,7 @@ package sqljob
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -39,34 +40,34 @@ func (c *compiler) tableOf(q *query, a *plan.Arrangement) *algebra.Table {
 			return nil
 		}
 	}
+	if a.IsTable && !(t.IsStoredByKey && slices.Equal(t.Key, a.Key)) {
+		return nil
+	}
 	return t
 }
 
 // canBuild reports whether the tables of q still fit some arrangements.
 func (c *compiler) canBuild(q *query, all []*plan.Arrangement) bool {
-	return !slices.ContainsFunc(all, func(a *plan.Arrangement) bool { return a.Join == nil && c.tableOf(q, a) == nil })
+	return !slices.ContainsFunc(all, func(a *plan.Arrangement) bool { return c.tableOf(q, a) == nil })
 }
 
-// sharedJoin returns the rows of a join for the operators of a revision. If these are newer than its
-// arrangements, they begin with a replay.
-func (c *compiler) sharedJoin(q *result, j *plan.SharedJoin, revision int) (_ *plan.Node, err error) {
-	name := j.Name()
-	var inputs [2]lower.Stream
-	for i, a := range j.Inputs {
-		if inputs[i], err = c.arrange(q, a); err != nil {
+// sharedJoin returns the rows of a join for the statements of a revision. If these are newer than its
+// arrangements, it begins with a replay.
+func (c *compiler) sharedJoin(q *result, j *plan.DeltaJoin) (_ *plan.Node, err error) {
+	name := fmt.Sprint(j.Name(), "-", q.Revision)
+	if c.nodes[name] != nil {
+		return c.nodes[name], nil
+	}
+	indexes := map[*plan.Arrangement]lower.Stream{}
+	for _, a := range j.Arrangements() {
+		if indexes[a], err = c.arrange(q, a); err != nil {
 			return nil, err
 		}
 	}
-	label := labelOf(j.Inputs[0]) + "." + labelOf(j.Inputs[1])
-	if c.nodes[name] == nil {
-		leave := c.Enter(planner.Scope{Prefix: name, Label: label, At: q.place(q.offset)})
-		c.nodes[name], err = c.target.JoinArranged(j, inputs).Node()
-		leave()
-	}
-	if err != nil {
-		return nil, err
-	}
-	return c.backfill(c.nodes[name], name, label, q.in(revision, nil))
+	label := operatorName(q.tables[j.Inputs[0].Index.Table].Name + "_join_" + q.tables[j.Inputs[1].Index.Table].Name)
+	defer c.Enter(planner.Scope{Prefix: name, Label: label, At: q.place(q.offset)})()
+	c.nodes[name], err = c.target.JoinIndexes(j, name, indexes).Node()
+	return c.nodes[name], err
 }
 
 // in returns a stand-in for q that reads its tables in another revision. shares is as in plan.Query.
@@ -77,20 +78,14 @@ func (q *result) in(revision int, shares map[string]string) *result {
 // labelOf returns the name of an arrangement without its digest.
 func labelOf(a *plan.Arrangement) string { return a.Name[:strings.LastIndexByte(a.Name, '.')] }
 
-// arrange returns the changes of an arrangement, and adds its operators unless the job has them.
-func (c *compiler) arrange(q *result, a *plan.Arrangement) (_ lower.Stream, err error) {
+// arrange returns the operator that has the rows of an arrangement, and adds it unless the job has it.
+func (c *compiler) arrange(q *result, a *plan.Arrangement) (lower.Stream, error) {
 	if arranged, ok := c.arranged[a.Name]; ok {
 		return arranged, nil
 	}
-	var rows *plan.Node
-	t := &algebra.Table{}
-	if a.Join != nil {
-		rows, err = c.sharedJoin(q, a.Join, a.Revision)
-	} else {
-		t = c.tableOf(q.query, a)
-		c.keepColumns(t)
-		rows, err = c.connect(q.in(a.Revision, map[string]string{a.Table: a.Source}), t)
-	}
+	t := c.tableOf(q.query, a)
+	c.keepColumns(t)
+	rows, err := c.connect(q.in(a.Revision, map[string]string{a.Table: a.Source}), t)
 	if err != nil {
 		return lower.Stream{}, err
 	}
@@ -121,14 +116,14 @@ func (d demand) of(shape string) (all []*plan.Arrangement) {
 
 // survey is an algebra.Arrangements that only records the demand of a result.
 type survey struct {
-	algebra.Arrangements // Provide is not called
-	demand               demand
-	of                   *relation
+	demand demand
+	of     *relation
 }
 
 func (s survey) Announce(wanted []*plan.Arrangement) { s.demand.set(s.of, wanted) }
 func (survey) Users(*plan.Arrangement) int           { return 0 }
-func (survey) Level(wanted *plan.Arrangement) int    { return wanted.Level }
+
+func (survey) Provide(wanted, _ *plan.Arrangement) *plan.Arrangement { return wanted }
 
 // surveyResults adds the results of the script to the demand. It skips a result that reads a view without
 // operators, which may depend on the decision that is being made. A later call adds that result.
@@ -169,72 +164,49 @@ func (p provider) Announce(wanted []*plan.Arrangement) {
 // Users implements algebra.Arrangements.
 func (p provider) Users(wanted *plan.Arrangement) int {
 	users := len(p.demand.of(wanted.Shape()))
-	if p.existing(wanted) != nil { // its other users may have been removed, but it saves reading the table
+	if p.existing(wanted, "") != nil { // its other users may have been removed, but it saves reading the table
 		return max(2, users)
 	}
 	return users
 }
 
-// Level implements algebra.Arrangements.
-func (p provider) Level(wanted *plan.Arrangement) int {
-	var stored []int
-	for _, a := range p.covering(wanted) {
-		if a.Level >= wanted.Level {
-			stored = append(stored, a.Level)
-		}
-	}
-	if stored != nil {
-		return slices.Min(stored)
-	}
-	level := wanted.Level
-	for _, other := range p.demand.of(wanted.Shape()) {
-		level = max(level, other.Level)
-	}
-	return level
-}
-
 // Provide implements algebra.Arrangements.
-func (p provider) Provide(wanted *plan.SharedJoin) *plan.SharedJoin {
-	j := *wanted
-	for i, a := range wanted.Inputs {
-		if j.Inputs[i] = p.existing(a); j.Inputs[i] == nil {
-			j.Inputs[i] = p.create(a)
-		}
+func (p provider) Provide(wanted, primary *plan.Arrangement) *plan.Arrangement {
+	source := ""
+	if primary != nil { // Two sources of the same table may be at different positions.
+		source = p.sourceOf(primary)
 	}
-	return &j
+	if a := p.existing(wanted, source); a != nil {
+		return a
+	}
+	return p.create(wanted, source)
 }
 
-// existing returns the newest arrangement that can take the place of the wanted one, or nil.
-func (p provider) existing(wanted *plan.Arrangement) *plan.Arrangement {
-	for _, a := range p.covering(wanted) {
-		if a.Level == wanted.Level {
-			return a
-		}
+// sourceOf returns the name of the source that feeds an arrangement, or "" if it holds the rows of a view.
+func (p provider) sourceOf(a *plan.Arrangement) string {
+	source := p.sources[p.tableOf(p.q, a)]
+	if source == nil {
+		return ""
 	}
-	return nil
+	return cmp.Or(a.Source, source.name)
 }
 
-// covering returns the arrangements that cover the wanted one, newest first.
-func (p provider) covering(wanted *plan.Arrangement) (all []*plan.Arrangement) {
+// existing returns the newest arrangement that can take the place of the wanted one, or nil. Unless source is
+// empty, that must feed it.
+func (p provider) existing(wanted *plan.Arrangement, source string) (newest *plan.Arrangement) {
 	if p.arrangements == nil {
 		p.compiler.arrangements = p.storedArrangements()
 	}
-	newestFirst := func(a, b *plan.Arrangement) int {
-		return cmp.Or(cmp.Compare(b.Revision, a.Revision), cmp.Compare(a.Name, b.Name))
-	}
-	for _, a := range slices.SortedFunc(maps.Values(p.arrangements), newestFirst) {
-		if !a.Covers(wanted) {
+	for _, a := range p.arrangements {
+		isNewer := newest == nil || cmp.Or(cmp.Compare(newest.Revision, a.Revision), cmp.Compare(a.Name, newest.Name)) < 0
+		if !isNewer || a.Table != wanted.Table || !a.Covers(wanted) || p.tableOf(p.q, a) == nil {
 			continue
 		}
-		inputs := []*plan.Arrangement{a}
-		if a.Join != nil {
-			inputs = a.Join.Arrangements()
-		}
-		if p.canBuild(p.q, inputs) {
-			all = append(all, a)
+		if source == "" || p.sourceOf(a) == source {
+			newest = a
 		}
 	}
-	return all
+	return newest
 }
 
 // storedArrangements returns the arrangements of the last checkpoint that new statements may join, by name.
@@ -245,7 +217,7 @@ func (c *compiler) storedArrangements() map[string]*plan.Arrangement {
 	}
 	for _, q := range c.Earlier.Queries {
 		for _, a := range q.Arrangements() {
-			if slices.Contains(c.Joinable, a.Name) {
+			if !a.IsTable && c.stored[a.Name] != nil {
 				all[a.Name] = a
 			}
 		}
@@ -253,65 +225,34 @@ func (c *compiler) storedArrangements() map[string]*plan.Arrangement {
 	return all
 }
 
-// create returns a new arrangement. It also has the columns that other results want, so that they can use it.
-func (p provider) create(wanted *plan.Arrangement) *plan.Arrangement {
-	a := *wanted
+// create returns a new arrangement. source is as for existing.
+func (p provider) create(wanted *plan.Arrangement, source string) *plan.Arrangement {
+	a, t := *wanted, p.q.tables[wanted.Table]
 	a.Revision, a.Columns = p.q.revision, maps.Clone(a.Columns)
+	if source != "" && source != p.sources[t].name {
+		a.Source = source
+	}
+	// It also gets the columns that other results want, so that they can use it. Any of these can read a table.
 	for _, other := range p.demand.of(a.Shape()) {
 		for name, column := range other.Columns {
-			if p.columnOf(&a, name) == column { // another revision may have inferred another type
+			now, _ := t.StoredColumn(name) // another revision may have inferred another type
+			if now == column && !a.IsTable && (a.Source == "" || p.canProvide(a.Source, t, name)) {
 				a.Columns[name] = column
 			}
 		}
 	}
-	input := "join"
-	if a.Join == nil {
-		t := p.q.tables[a.Table]
-		input, a.Source = t.Name, p.storedSource(t, slices.Collect(maps.Keys(a.Reads())))
-	} else {
-		a.Join = p.Provide(withColumns(a.Join, a.Reads()))
+	if source == "" {
+		a.Source = p.storedSource(t, slices.Collect(maps.Keys(a.Reads())))
 	}
-	a.Name = operatorName(input+"_by_"+strings.Join(a.KeyOperands(), "_")) + "." + plan.Hash(a)
-	p.arrangements[a.Name] = &a
+	a.Name = operatorName(t.Name+"_by_"+strings.Join(a.KeyOperands(), "_")) + "." + plan.Hash(a)
+	if !a.IsTable {
+		p.arrangements[a.Name] = &a
+	}
 	return &a
 }
 
-// columnOf returns a column of the input of an arrangement, or the zero value if there is none.
-func (p provider) columnOf(a *plan.Arrangement, name string) plan.TableColumn {
-	table, name := a.Origin(name)
-	if table == "" { // all users of the arrangement have its key
-		return plan.TableColumn{}
-	}
-	column, _ := p.q.tables[table].StoredColumn(name)
-	return column
-}
-
-// withColumns returns a copy of a wanted join whose result has some more columns.
-func withColumns(wanted *plan.SharedJoin, columns map[string]plan.TableColumn) *plan.SharedJoin {
-	j := *wanted
-	for i, a := range j.Inputs {
-		j.Inputs[i] = new(*a)
-		j.Inputs[i].Columns = maps.Clone(a.Columns)
-	}
-	for joined, column := range columns {
-		side, name := plan.CutJoinedName(joined)
-		j.Inputs[side].Columns[name] = column
-	}
-	return &j
-}
-
-// depthOf returns the most shared joins on any path to a node.
-func (c *compiler) depthOf(n *plan.Node) int {
-	depth, isKnown := c.depths[n]
-	if isKnown {
-		return depth
-	}
-	for i := range n.Inputs {
-		depth = max(depth, c.depthOf(c.Input(n, i)))
-	}
-	if n.Kind == plan.KindSharedJoin {
-		depth++
-	}
-	c.depths[n] = depth
-	return depth
+// canProvide reports whether the stored rows of a source have, or can get, a column of a table.
+func (c *compiler) canProvide(source string, t *algebra.Table, column string) bool {
+	stored, isStored := c.Stored[source]
+	return isStored && c.sources[t].isStoredIn(stored, []string{column}, len(c.Resnapshot) == 0)
 }

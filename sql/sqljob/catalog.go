@@ -210,6 +210,7 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref pl
 	table := &s.rows.Table
 	table.ID = plan.Hash(t.Name, s.node().Source.Identity, s.rows.Time, s.rows.Checks)
 	table.ColumnID = func(column string) string { return plan.Hash(column, s.definition(column)) }
+	table.IsStoredByKey = table.Changing && table.Key != nil && s.rows.Options.History == ""
 	table.Shareable, c.sources[table] = true, s
 	return table, nil
 }
@@ -250,7 +251,7 @@ func (c catalog) streamTable(r *relation) (*algebra.Table, error) {
 // tableFor returns the rows of a node as a table without a name.
 func (c *compiler) tableFor(rows *plan.Node) *algebra.Table {
 	typ := c.TypeOf(rows)
-	t := &algebra.Table{Schema: typ.Columns, Changing: typ.Changelog, Depth: c.depthOf(rows)}
+	t := &algebra.Table{Schema: typ.Columns, Changing: typ.Changelog}
 	if typ.Timed && len(typ.Time) > 0 {
 		t.EventTime = typ.Time[0]
 	}
@@ -414,6 +415,11 @@ func (c *compiler) originOf(q *result, t *algebra.Table, column string) (origin 
 	origin = plan.ColumnOrigin{Source: source.name, Column: value.Column}
 	if c.backfills(q, t) {
 		origin.Source = q.Shares[t.ID]
+	}
+	for _, a := range q.Arrangements() { // an index may be fed by the source of an earlier revision
+		if a.Table == t.ID {
+			origin.Source = provider{c, q.query}.sourceOf(a)
+		}
 	}
 	_, isCaptured := connectors.AsCapture(source.input)
 	return origin, isCaptured && value.Op == plan.OpCol && source.rows.Options.History == ""

@@ -36,7 +36,6 @@ type compiler struct {
 	nodes      map[string]*plan.Node // the rows of sources, backfills, shared joins and recomputed views, by name
 	connectors map[*plan.Node]plan.Connector
 	relations  map[string]*plan.Relation // of the plan, by ID
-	depths     map[*plan.Node]int        // see depthOf
 	claimed    map[*plan.Query]bool      // the earlier queries that renamed views have taken
 	binding    []*relation               // the views that are being bound
 	results    []*result                 // that have been decided
@@ -81,7 +80,6 @@ func compilerOf(s *Script, x *planner.Compilation) *compiler {
 		nodes:       map[string]*plan.Node{},
 		connectors:  map[*plan.Node]plan.Connector{},
 		relations:   map[string]*plan.Relation{},
-		depths:      map[*plan.Node]int{},
 		claimed:     map[*plan.Query]bool{},
 		demand:      demand{},
 		arranged:    map[string]lower.Stream{},

@@ -37,7 +37,12 @@ func (c *compiler) build(q *result, outputs []plan.Output) (_ *plan.Node, err er
 	for i, s := range q.Scans {
 		switch {
 		case s.Join != nil:
-			q.inputs[i], err = c.sharedJoin(q, s.Join, q.Revision)
+			q.inputs[i], err = c.sharedJoin(q, s.Join)
+		case s.Index != nil:
+			var index lower.Stream
+			if index, err = c.arrange(q, s.Index); err == nil {
+				q.inputs[i], err = index.Node()
+			}
 		case !s.IsOwn:
 			q.inputs[i], err = c.connect(q, q.tables[s.Table])
 		}

@@ -170,7 +170,7 @@ func match(earlier *plan.Query, q *query) (published, dropped []plan.Output) {
 func fits(earlier *plan.Query, tables map[string]*algebra.Table) bool {
 	for _, s := range earlier.Scans {
 		t := tables[s.Table]
-		if s.Join != nil || (t != nil && t.StoredNames != nil) { // a view keeps its stored columns
+		if s.Join != nil || s.Index != nil || (t != nil && t.StoredNames != nil) { // a view keeps its stored columns
 			continue
 		}
 		if t == nil {

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -36,6 +37,7 @@ type warehouse struct {
 	views   map[string]string         // queries by name
 	rows    map[string]map[int]string // JSON objects by table and id
 	files   int
+	facts   int // the number of ids in the table f
 }
 
 const warehouseColumns = "(id int primary key, a int, b bigint, c int, v int, s text)"
@@ -47,7 +49,7 @@ func isAppendOnly(table string) bool { return strings.HasSuffix(table, "log") }
 
 func newWarehouse(t *testing.T) *warehouse {
 	t.Chdir(t.TempDir())
-	w := &warehouse{T: t, bucket: mem.New(), views: map[string]string{}, rows: map[string]map[int]string{}}
+	w := &warehouse{T: t, bucket: mem.New(), views: map[string]string{}, rows: map[string]map[int]string{}, facts: 40}
 	w.options = run.Options{Store: w.bucket, Partitions: 4, UntilIdle: true, Log: slog.New(slog.DiscardHandler)}
 	for _, table := range warehouseTables {
 		w.rows[table] = map[int]string{}
@@ -77,7 +79,10 @@ func (w *warehouse) change(table string, ids []int, rows ...string) {
 		}
 	}
 	w.files++
-	write(w.T, fmt.Sprintf("%s-%04d.jsonl", table, w.files), events.String())
+	write(w.T, "next", events.String()) // a running job must not see a part of it
+	if err := os.Rename("next", fmt.Sprintf("%s-%04d.jsonl", table, w.files)); err != nil {
+		w.Fatal(err)
+	}
 }
 
 // declare returns the tables, with the given options. %s stands for the name of a table.
@@ -133,6 +138,14 @@ func (w *warehouse) ask(statements string) string {
 // check compares each view with its query over the model, which runs once and so has only ordinary joins.
 func (w *warehouse) check() {
 	w.Helper()
+	if difference := w.difference(); difference != "" {
+		w.Fatalf("%s\n%s", w.script(), difference)
+	}
+}
+
+// difference describes the first view for which check fails, or returns "".
+func (w *warehouse) difference() string {
+	w.Helper()
 	for table, rows := range w.rows {
 		write(w.T, table+".jsonl", strings.Join(slices.Collect(maps.Values(rows)), ""))
 	}
@@ -140,9 +153,16 @@ func (w *warehouse) check() {
 	for _, name := range slices.Sorted(maps.Keys(w.views)) {
 		model += fmt.Sprintf("create view %s as %s;\n", name, w.views[name])
 		if got, want := w.ask("select * from shop."+name), w.ask(model+"select * from "+name); got != want {
-			w.Fatalf("%s\nthe view %s has\n%s\nwant\n%s", w.script(), name, got, want)
+			return fmt.Sprintf("the view %s has\n%s\nwant\n%s", name, got, want)
 		}
 	}
+	return ""
+}
+
+// epoch returns the number of the last checkpoint, or 0 if there is none.
+func (w *warehouse) epoch() uint64 {
+	manifest, _, _ := checkpoint.Store{Bucket: w.bucket, Paths: checkpoint.NewPaths("shop")}.ReadBare(w.Context())
+	return manifest.GetEpoch()
 }
 
 func (w *warehouse) manifest() *pb.Manifest {
@@ -198,7 +218,7 @@ func (w *warehouse) changeRandomly(r *rand.Rand, changes int) {
 		for range changes {
 			id, row := r.IntN(8), ""
 			if table == "f" {
-				id = r.IntN(40)
+				id = r.IntN(w.facts)
 			} else if isAppendOnly(table) {
 				id = len(w.rows[table]) + len(ids)
 			}
@@ -324,23 +344,23 @@ func TestJoinsOnTheSameKeyShareAnArrangement(t *testing.T) {
 	w.views["low"] = "select f.v, d.s from f join d on d.id = f.a where f.v < 4"
 	w.views["high"] = "select f.s, d.v from d, f where f.a = d.id and f.v > 4 and d.v <> 1"
 	w.views["other"] = "select f.v, e.s from f left join e on e.id = f.a"
-	first := step(3)
+	first := step(1)
 	const line = "rule shared-index: serves high, low, other"
 	if described := w.describe(); !strings.Contains(described, line) {
 		t.Errorf("the plan lacks %q:\n%s", line, described)
 	}
 
-	// The added views join two stored arrangements, and a stored with a new one.
-	w.views["unused"] = "select s from d where not exists (select from g where g.id = d.id)"
+	// The added views join stored tables with each other, with the stored arrangement, and with a new one.
+	w.views["unused"] = "select s from d where not exists (select from g where g.a = d.id)"
 	w.views["added"] = "select f.s, count(*) n from f join d on d.id = f.a where d.s = 'x' group by 1"
 	w.views["again"] = "select f.s, e.s t from f left join e on e.id = f.a"
-	second := step(4)
+	second := step(2)
 
 	// The views that the arrangements were made for are gone.
 	for _, name := range []string{"low", "high", "other", "unused"} {
 		delete(w.views, name)
 	}
-	if last := step(3); !slices.Equal(first, last) {
+	if last := step(1); !slices.Equal(first, last) {
 		t.Errorf("the arrangements were %q and %q, and are %q", first, second, last)
 	}
 }

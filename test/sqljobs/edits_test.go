@@ -152,7 +152,7 @@ func TestAStatementKeepsThePlanOfItsFirstStart(t *testing.T) {
 		t.Chdir(t.TempDir())
 		write(t, "t1.csv", "k,v\na,1\nb,1\n")
 		_, err := run.Run(t.Context(), sqljob.Parse("shop.sql", job, nil, postgres.Connector()), run.Options{Bucket: "state", Partitions: 2,
-			UntilIdle: true, DisableRules: disabled, Log: slog.New(slog.DiscardHandler)})
+			UntilIdle: true, DisableRules: append(disabled, plan.DeltaJoinRule), Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -47,10 +47,10 @@ func TestARebuiltViewMovesToNewerArrangements(t *testing.T) {
 	for _, facts := range []string{"f", "log"} {
 		t.Run(facts, func(t *testing.T) {
 			w, r := newWarehouse(t), rand.New(rand.NewPCG(4, 0))
-			from := " from " + facts + " t join d on d.id = t.a"
+			from := " from " + facts + " t join d on d.a = t.a" // by itself, such a join is private
 			w.views["first"] = "select t.v, d.s" + from
 			w.views["reader"] = "select s, max(v) v from first group by 1"
-			w.views["unrelated"] = "select e.v from e join g on g.id = e.a"
+			w.views["unrelated"] = "select e.v from e join g on g.a = e.a"
 			w.step(r)
 			before := w.tables(plan.KindJoin)
 
@@ -84,21 +84,21 @@ func TestAnUnchangedViewKeepsItsOperators(t *testing.T) {
 	views := w.tables(plan.KindView)
 	w.views["third"] = "select f.v, d.v w from f join d on d.id = f.a"
 	w.step(r)
-	w.expectState(2, 2)
+	w.expectState(1, 2)
 	for _, name := range views {
 		if !slices.Contains(w.tables(plan.KindView), name) {
 			t.Errorf("the view %s has started over", name)
 		}
 	}
 	w.rebuild(r, "first", "second")
-	w.expectState(2, 0)
+	w.expectState(1, 0)
 }
 
 // The job is stopped after each few commits of the build. The input does not change meanwhile.
 func TestARebuiltViewIsWholeAtEveryStop(t *testing.T) {
 	tier.Integration(t)
 	w, r := newWarehouse(t), rand.New(rand.NewPCG(6, 0))
-	const from = " from log join d on d.id = log.a"
+	const from = " from log join d on d.a = log.a"
 	w.views["first"] = "select log.id, d.s" + from
 	for range 6 {
 		w.changeRandomly(r, 100)

@@ -32,6 +32,8 @@ var ruleQueries = map[string]string{
 	"self":      "select x.id, y.v from facts x join facts y on y.id = x.v",
 	"star": `select f.id, a.w + b.w + coalesce(c.w, 9) w from facts f join dims a on a.id = f.v
 		join dims b on b.id = f.b left join dims c on c.id = f.id`,
+	"snowflake": `select f.id, a.w, b.w v from facts f left join dims a on a.id = f.a left join dims b on b.id = a.w
+		where exists (select from dims c where c.w = f.c)`,
 	"top":      "select id, r from (select id, dense_rank() over (partition by a order by v) r from facts) x where r < 3",
 	"extremes": "select b id, min(v), percentile_disc(0.5) within group (order by v) p from facts group by 1",
 	"framed":   "select id, sum(v) over (partition by c order by id rows 2 preceding) s, ntile(3) over (order by id) from facts",

@@ -1,59 +1,63 @@
-// Package arrange implements the joins of SQL that store each row once. Their state is made of
-// arrangements: the rows of an input as a multiset per key, in an objstate.Ordered table.
+// Package arrange implements the delta join, which computes the changes of a join of any number of inputs from
+// indexes of these inputs alone (Blakeley et al., "Efficiently Updating Materialized Views", SIGMOD 1986). It has
+// no state of its own, so all joins of a job can read the same indexes (McSherry et al., "Shared Arrangements:
+// Practical Inter-Query Sharing for Streaming Dataflows", VLDB 2020).
 //
-// # Shared joins
+// # Indexes
 //
-// An arrangement may belong to the job, so that any number of joins read it (McSherry et al., "Shared
-// Arrangements: Practical Inter-Query Sharing for Streaming Dataflows", VLDB 2020).
+// An index is an arrangement, which holds the rows of its input as a multiset per key, or else a captured table,
+// which the job stores by its primary key anyway. Both are tables of immutable runs. A join runs in later stages,
+// and reads these runs through an objstate.Import:
 //
-//	carry ─> key-by ─> arrange ─┬─> shared-join ─> backfill ─> views
-//	carry ─> key-by ─> arrange ─┴─> shared-join ─> backfill ─> views
+//	carry ─> key-by ─> arrange ─> import ┄> the stages of a join
+//	source ─> key-by ─> normalize ─> import ┄> the stages of another
 //
-// Kind stores a batch and passes it on. JoinKind has no state: it probes the other arrangement, which is
-// in the same lane. Both arrangements get their rows from shuffles, so the other one is never in the
-// middle of a change. A self-join takes the batch out of its arrangement while it probes with the left side.
-// A join that is added later replays its left arrangement, or both if it is full; see operator.Replayer.
+// The time of a delta join advances in checkpoints. The old rows of an index are those at the last barrier, the new
+// rows those at the next, and the kept rows those at both. The runs between the two barriers are its changes.
 //
-// A value that could not be read must fail its row only in the views that use its column. CarryKind
-// therefore turns batch.Batch.Invalid into a column, and the join turns it back.
+// # The join
 //
-// # Delta joins
+// The inputs form a tree; see plan.DeltaJoin. Its root is the facts F, and each dimension D1 ... Dn is looked up by
+// columns of its parent. The change of the result is the sum of these terms:
 //
-// A chain of joins of facts F with dimensions D = D1, D2 ... stores the facts again at each step. A delta join
-// (Blakeley et al., "Efficiently Updating Materialized Views", SIGMOD 1986) computes the change of the result
-// between two barriers from the inputs alone. If A holds the current facts that refer to a changed key, that is
+//	inserts of F ⋈ new D1 ⋈ ... ⋈ new Dn  -  retractions of F ⋈ old D1 ⋈ ... ⋈ old Dn
+//	for each i:  kept F ⋈ kept D1 ⋈ ... ⋈ changes of Di ⋈ ..., and again new or old for the rest
 //
-//	ΔF ⋈ old D  -  A ⋈ old D  +  A ⋈ new D
+// A row thus belongs to the term of the first input that has changed for it. For a left, semi or anti join, read Di
+// as the function from a key to the appended columns, which may be all null. All terms share one pipeline, in
+// which plan.CauseColumn has the i of a row. For the later terms, the changed keys first travel up the tree:
 //
-// The first term streams, and the others follow at the barrier, which passes the stages in this order:
+//	changed-keys(D2) ─> referrers(D1) ─┐
+//	changed-keys(D1) ──────────────────┴> referrers(F) ─> facts ─> delta-join(D1) ─> delta-join(D2) ─> joined
 //
-//	F, D1 ─> referrers ─┐           D1               D2
-//	F, D2 ─> referrers ─┤           v                v
-//	F ──────────────────┴> revise ─> delta-join ─> delta-join ─> ...
+// ReferrersKind reads a secondary index of the parent, which has only the references and the parent's own key.
+// It is omitted where these are the same columns.
 //
-// ReferrersKind finds the ids of A, and ReviseKind emits its rows. Each DeltaJoinKind keeps its old dimension
-// until the barrier, when all rows that need it have arrived. It then applies the changes, and joins the rows
-// that have waited for them. Stages cannot form a cycle, so revise has its own copy of the facts.
+// A join that an edit adds replays the old rows of F behind a backfill, and joins them with the old dimensions.
+//
+// # Invalid values
+//
+// A value that could not be read must fail its row only in the views that use its column. CarryKind therefore
+// turns batch.Batch.Invalid into a column, which the rows of a join keep, and JoinedKind turns it back.
 //
 // # State
 //
-//	NAME           key | the columns, as rowstore.Codec encodes them  ->  :copies
-//	NAME.pending   key | kind of work | a row, or nothing             ->  :copies
+//	NAME   key | the columns, as rowstore.Codec encodes them  ->  :copies
 //
-// The terms of the table list the columns, and Narrow removes some of them.
+// The terms of the table list the columns.
 //
 // # Invariants
 //
-//   - After each batch, a shared join has emitted the join of the rows of its arrangements.
-//   - At each barrier, a delta join has emitted the join of its inputs, and its pending tables are empty.
-//   - A retraction takes the same path as the insert that it undoes, and does not overtake it.
+//   - At each barrier, a delta join has emitted the join of its indexes.
+//   - Each retraction is a row of the old result, and each insert a row of the new. No order of these can make a
+//     retraction overtake the insert that it undoes, and no row appears only in passing.
 //   - A key that contains a null matches nothing.
 //   - Rows have no event time, and never expire.
 //
 // # Rationale
 //
-// A delta join needs no timestamps on its rows, because barriers are already consistent cuts. It
-// does not replicate the dimensions to all lanes, because that state would belong to no partition.
-// In exchange, a change of a dimension lengthens the checkpoint, in proportion to the facts that
-// refer to it.
+// A delta join needs no timestamps on its rows, because barriers are already consistent cuts. It does not run in the
+// stages of its indexes, because each term visits them in another order, and stages cannot form a cycle. In
+// exchange, all its work falls between a barrier and its commit. That lengthens the checkpoint, but a row that
+// changes many times in between is joined once.
 package arrange

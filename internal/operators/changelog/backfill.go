@@ -19,10 +19,14 @@ import (
 type BackfillKind struct{ operator.Stateless }
 
 // Bind implements Kind. The rows have no event time, because they are replayed in no order. They are not
-// partitioned either, so that new operators get stages of their own, with their own watermarks.
+// partitioned either, so that new operators get stages of their own, with their own watermarks. The stage of a
+// delta join is new already.
 func (BackfillKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	traits := operator.Traits{Changelog: in[0].Changelog, Unique: in[0].Unique, UpsertKey: in[0].UpsertKey,
 		Firings: in[0].Firings}
+	if in[0].BeginsStage {
+		traits.Partitioning = in[0].Partitioning
+	}
 	return operator.RowType{Columns: in[0].Columns, Traits: traits, Passes: true}, nil
 }
 

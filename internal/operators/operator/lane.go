@@ -27,9 +27,8 @@ type Lane struct {
 	// Limit bounds the operator's expressions. The operator also checks it during work that may take
 	// long without emitting a row. It may be nil.
 	Limit kernel.Limit
-	// Input returns the operator that feeds an input from within the lane. It must not be called
-	// before the first batch or replay.
-	Input func(in int) Operator
+	// Import is set if the operator's first input is an import.
+	Import ImportedTable
 	// Filter is the runtime filter of the operator downstream. It is nil unless MaterializeLate is enabled.
 	Filter RuntimeFilter
 	// Truncations gives a normalize operator the committed truncations of its source.

@@ -57,7 +57,9 @@ type RowType struct {
 	Copies   []Copy     // pass-through columns, which are needed only if they are read downstream
 	Upserts  bool       // the rows are upserts and deletes for a keyed sink
 	Collides bool       // with Upserts: the plan does not prove that the key identifies the rows
-	Local    bool       // for a KeyBy: the rows are already partitioned by its key
+	// BeginsStage is set if the rows come from the state of an earlier stage, so that the operator's own stage has none.
+	BeginsStage bool
+	Local       bool // for a KeyBy: the rows are already partitioned by its key
 }
 
 // Copy is an output column that holds the values of an input column.

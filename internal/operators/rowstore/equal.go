@@ -84,6 +84,34 @@ func (s *Rows) Same(cols []objstate.Column, slot uint32, row int32) bool {
 	return true
 }
 
+// Identical reports whether two stored rows have the same bits in all fields that stand for a column. Their tables
+// are as for AppendRow.
+func (s *Rows) Identical(a, b Ref) bool {
+	for w := range s.in.words {
+		if s.in.words[w].unused {
+			continue
+		}
+		x, xIsNull := s.layout.word(a.Cols, w, a.At)
+		y, yIsNull := s.layout.word(b.Cols, w, b.At)
+		if xIsNull != yIsNull || (!xIsNull && x != y) {
+			return false
+		}
+	}
+	if len(s.in.strings) == 0 {
+		return true
+	}
+	left, right := s.storedStrings(a.Cols, a.At), s.storedStrings(b.Cols, b.At)
+	for _, f := range s.in.strings {
+		x, xIsNull, xRest := nextString(left)
+		y, yIsNull, yRest := nextString(right)
+		if f.column >= 0 && (xIsNull != yIsNull || x != y) {
+			return false
+		}
+		left, right = xRest, yRest
+	}
+	return true
+}
+
 // canonical maps equal values to the same word.
 func (w *wordVector) canonical(v int64) uint64 {
 	if w.float {

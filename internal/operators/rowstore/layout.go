@@ -138,7 +138,7 @@ func (l *packed) putWord(w int, from *wordVector, rows []int32) {
 }
 
 func (l *packed) word(cols []objstate.Column, w int, slot uint32) (v int64, null bool) {
-	row := cols[l.col].Strings[slot]
+	row := cols[l.col].String(int(slot))
 	if segment.PackedNull(row, w) {
 		return 0, true
 	}

@@ -106,7 +106,7 @@ func (s *Rows) AppendField(out *batch.Builder, col, field int, cols []objstate.C
 }
 
 // AppendRow is AppendTo for a single slot. Unlike the other methods, it may be called concurrently.
-// With the columnar layout, cols may also be the columns of a decoded segment.
+// cols may also be the columns of a run in memory or, with the columnar layout, of a decoded segment.
 func (s *Rows) AppendRow(out *batch.Builder, at int, cols []objstate.Column, slot uint32) {
 	encoded := ""
 	if slot != objstate.NoSlot && len(s.in.strings) > 0 {

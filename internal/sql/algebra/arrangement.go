@@ -15,11 +15,9 @@ type Arrangements interface {
 	Announce(wanted []*plan.Arrangement)
 	// Users counts the joins of the job that could use an arrangement of the same Shape.
 	Users(wanted *plan.Arrangement) int
-	// Level returns the level at which the job stores an arrangement of the same Shape, or should
-	// store it. That is never below the wanted level.
-	Level(wanted *plan.Arrangement) int
-	// Provide returns a join of named arrangements, which have the wanted shapes and at least their columns.
-	Provide(wanted *plan.SharedJoin) *plan.SharedJoin
+	// Provide returns a named arrangement, which has the wanted shape and at least its columns. If primary is not
+	// nil, it is an earlier result for the same table, and both must have the same rows at each checkpoint.
+	Provide(wanted, primary *plan.Arrangement) *plan.Arrangement
 }
 
 // StoredColumn returns the column to which Source gives a name, or false if there is none.

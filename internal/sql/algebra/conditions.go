@@ -86,16 +86,6 @@ func (n *Node) SplitLookupCondition() (keys [][2]plan.Expr, residual []plan.Expr
 	return keys, residual
 }
 
-// DimensionKey returns the columns of the facts of a DeltaJoinOp that refer to another of its inputs, and the columns
-// of that input which they must equal.
-func (n *Node) DimensionKey(input int) (references, key []string) {
-	equalities, _ := joinKeys(n.Inputs[0].Join(n.Kinds[input-1], n.Inputs[input], n.Exprs...))
-	for _, k := range equalities {
-		references, key = append(references, k.sides[0].Column), append(key, k.sides[1].Column)
-	}
-	return references, key
-}
-
 // keyValues returns expressions whose encodings are equal exactly if the condition of k is true. A key
 // with a null matches nothing, but a struct with a null field does.
 func (c *Columns) keyValues(k joinKey) (sides [2]plan.Expr, ok bool) {

@@ -28,7 +28,7 @@ type eagerAggregation struct {
 
 // aggregateEagerly returns an aggregation with a partial one below its join, or else n.
 func (o *optimizer) aggregateEagerly(n *Node) *Node {
-	if e, ok := o.planEagerAggregation(n); ok {
+	if e, ok := o.planEagerAggregation(n); ok && !e.join.sharesFacts {
 		return e.split()
 	}
 	return n

@@ -76,7 +76,7 @@ func (s *estimator) compute(n *Node) (rows float64) {
 		rows += s.rows(in)
 	}
 	switch n.Op {
-	case ScanOp:
+	case ScanOp, DeltaJoinOp:
 		return cmp.Or(s.size(n.Table), unknownRows)
 	case FilterOp:
 		return rows * selectivity(n.Exprs...)

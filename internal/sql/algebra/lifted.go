@@ -1,6 +1,7 @@
 package algebra
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -10,28 +11,87 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// lifted describes a node as a filtered and renamed table or shared join. Its conditions and the keys of columns
-// use the names of that table or join.
+// lifted describes a node as a filtered and renamed table, of which the job can have arrangements. Its conditions
+// and the keys of columns use the names of that table.
 type lifted struct {
 	table      *Table
-	join       *plan.SharedJoin
-	depth      int // as in Table.Depth
-	changing   bool
 	conditions [][]plan.Expr     // lists of conjuncts; an earlier one may guard a later one
+	total      []plan.Expr       // the conjuncts that cannot fail
 	names      map[string]string // by column of the node
 	columns    map[string]liftedColumn
-
-	users [2]int // of the arrangements of the join, by input of its node
-	// isTentative is set if the join is worth sharing only as the input of another shared join.
-	isTentative bool
 }
 
 type liftedColumn struct {
 	plan.TableColumn
 	typ      arrow.DataType
 	computed bool // it is not Table.Plain
-	// value defines a column that the table or join lacks. Only the key of an arrangement can compute it.
+	// value defines a column that the table lacks. An arrangement computes it only if a join compares it.
 	value *plan.Expr
+}
+
+// lift returns the description of n, or nil if it has none.
+func (s *indexPlanner) lift(n *Node) *lifted {
+	l, known := s.lifted[n]
+	if known || !s.sharesIndexes() {
+		return l
+	}
+	s.Spend(len(n.Columns()))
+	switch n.Op {
+	case ScanOp:
+		l = s.liftScan(n)
+	case ProjectOp, FilterOp:
+		l = s.liftStep(n)
+	}
+	s.lifted[n] = l
+	return l
+}
+
+func (s *indexPlanner) liftScan(n *Node) *lifted {
+	t := n.Table
+	// Constants are too small to matter.
+	if !t.Shareable || t.ProcTime != "" || n.Lookup || t.Schema.HasField(plan.CarriedColumn) {
+		return nil
+	}
+	l := &lifted{table: t, names: map[string]string{}, columns: map[string]liftedColumn{}}
+	var checks []plan.Expr
+	for _, e := range n.Exprs {
+		name := cmp.Or(t.StoredNames[e.Column], e.Column)
+		column := liftedColumn{TableColumn: t.identify(e.Column, s.Type(e.Name)), typ: s.Type(e.Name)}
+		if t.Plain != nil {
+			own, isPlain := t.Plain(e.Column)
+			column.computed, checks = !isPlain, append(checks, own...)
+		}
+		l.names[e.Name], l.columns[name] = name, column
+	}
+	return l.where(checks)
+}
+
+func (s *indexPlanner) liftStep(n *Node) *lifted {
+	in := s.lift(n.Inputs[0])
+	if in == nil || slices.Contains(n.reads(), Now) {
+		return nil
+	}
+	if n.Op == FilterOp && in.lacks(n.reads()) {
+		return nil
+	}
+	if n.Op == FilterOp {
+		total, _ := partition(n.Exprs, func(e plan.Expr) bool { return s.isTotal(e) })
+		l := in.where(renamed(n.Exprs, in.names))
+		l.total = slices.Concat(l.total, renamed(total, in.names))
+		return l
+	}
+	names := map[string]string{}
+	for _, e := range n.Exprs {
+		if !s.isTotal(e) { // as a key, it would fail for rows that a later filter removes
+			return nil
+		}
+		if in, names[e.Name] = in.define(e, s.Type(e.Name)); in == nil {
+			return nil
+		}
+	}
+	l := *in
+	l.names = names
+	return &l
 }
 
 // define returns l with a column for an expression over the columns of its node, and the name of that column. It
@@ -57,20 +117,12 @@ func (l *lifted) lacks(columns []string) bool {
 	return slices.ContainsFunc(columns, func(c string) bool { return l.columns[l.names[c]].value != nil })
 }
 
-// only returns l with some columns of its node. It returns nil if an arrangement by the key would lack one of them.
-func (l *lifted) only(columns, key []string) *lifted {
-	out := *l
-	out.names = map[string]string{}
-	for column, name := range l.names {
-		if !slices.Contains(columns, column) {
-			continue
-		}
-		if l.columns[name].value != nil && !slices.Contains(key, name) {
-			return nil
-		}
-		out.names[column] = name
+// storedNames returns the names that some columns of the node have in an arrangement.
+func (l *lifted) storedNames(columns []string) (names []string) {
+	for _, column := range columns {
+		names = append(names, l.names[column])
 	}
-	return &out
+	return names
 }
 
 // where returns l with another condition.
@@ -91,64 +143,41 @@ func renamed(exprs []plan.Expr, names map[string]string) []plan.Expr {
 	return Substitute(exprs, definitions)
 }
 
-// unarranged returns an arrangement with only the input of l.
-func (l *lifted) unarranged() *plan.Arrangement {
-	if l.join != nil {
-		return &plan.Arrangement{Join: l.join}
-	}
-	return &plan.Arrangement{Table: l.table.ID}
+// indexWant describes an arrangement of a lifted table, by the names that its columns have there.
+type indexWant struct {
+	key     []string
+	strict  []string // as in plan.Arrangement; they include the key
+	columns []string // any others
+	// If keepsFilter is set, the arrangement applies the conditions. Otherwise, if filterLater is set, it has
+	// their columns.
+	keepsFilter, filterLater bool
 }
 
-// identity identifies the rows of the input of l.
-func (l *lifted) identity() string {
-	if l.join == nil {
-		return l.table.ID
-	}
-	return l.unarranged().Shape()
-}
-
-// arrangement returns the arrangement by a key that has the columns of l.
-func (l *lifted) arrangement(key []string, level int, keepsFilter, isOptional bool) *plan.Arrangement {
-	a := l.unarranged()
-	a.Key, a.Level, a.Strict, a.Columns = key, level, map[string]plan.TableColumn{}, map[string]plan.TableColumn{}
+// arrangement returns the wanted arrangement.
+func (l *lifted) arrangement(want indexWant) *plan.Arrangement {
+	a := &plan.Arrangement{Table: l.table.ID, Key: want.key}
+	a.Strict, a.Columns = map[string]plan.TableColumn{}, map[string]plan.TableColumn{}
 	conditions := slices.Concat(l.conditions...)
-	stored, strict := slices.Concat(key, slices.Collect(maps.Values(l.names))), slices.Clone(key)
-	for _, name := range key {
-		if value := l.columns[name].value; value != nil {
-			a.Computed, strict = append(a.Computed, value.As(name)), append(strict, value.Columns()...)
-		}
-	}
-	if keepsFilter {
+	stored, strict := sortedSet(want.strict, want.columns), slices.Clone(want.strict)
+	switch {
+	case want.keepsFilter:
 		a.Filter, strict = conditions, append(strict, ColumnsOf(conditions...)...)
-	} else {
-		stored = append(stored, ColumnsOf(conditions...)...)
+	case want.filterLater:
+		stored = sortedSet(stored, ColumnsOf(conditions...))
 	}
+	a.IsTable = l.table.IsStoredByKey && slices.Equal(want.key, l.table.Key) && a.Filter == nil
 	for _, name := range stored {
-		a.Columns[name] = l.columns[name].TableColumn
-		if isOptional || l.columns[name].computed {
-			strict = append(strict, name)
+		column := l.columns[name]
+		a.Columns[name] = column.TableColumn
+		if column.value != nil {
+			a.Computed, strict = append(a.Computed, column.value.As(name)), append(strict, column.value.Columns()...)
+		}
+		if column.value != nil || column.computed {
+			a.IsTable, strict = false, append(strict, name)
 		}
 	}
 	for _, name := range strict {
 		a.Strict[name] = l.columns[name].TableColumn
 	}
 	return a
-}
-
-// add gives a join the columns of one side, and the conditions that its arrangement has not applied.
-func (l *lifted) add(side int, in *lifted, keepsFilter bool) {
-	joined := map[string]string{}
-	for name, column := range in.columns {
-		joined[name] = plan.JoinedName(side, name)
-		column.computed, column.value = false, nil // the arrangement has stored it
-		l.columns[joined[name]] = column
-	}
-	if side == 0 || (l.join.Kind != plan.SemiJoin && l.join.Kind != plan.AntiJoin) {
-		for column, name := range in.names {
-			l.names[column] = joined[name]
-		}
-	}
-	for i := 0; !keepsFilter && i < len(in.conditions); i++ {
-		l.conditions = append(l.conditions, renamed(in.conditions[i], joined))
-	}
 }

@@ -30,8 +30,8 @@ const (
 	LookupOp     // see Lookup
 	DuringOp     // stamps each row as During says, partitioned by Keys; see clock.go
 
-	// DeltaJoinOp joins its first input, whose rows the Keys identify, with each of the others. It has their Kinds,
-	// and the equalities of all as Exprs.
+	// DeltaJoinOp is like a scan of the result of Delta. Its inputs have the rows of the arrangements, in the order
+	// of plan.DeltaJoin.Arrangements: a scan with an Index for those of the job.
 	DeltaJoinOp
 
 	MatchOp   // the Keys and the measures of each match of Match, partitioned by Keys
@@ -67,10 +67,13 @@ type Node struct {
 
 	During *plan.DuringSpec `json:",omitzero"`
 
-	Moving string           `json:",omitzero"` // of a join: the name of the input for plan.JoinSpec.DynamicFilter
-	Sorted bool             `json:",omitzero"` // of a join: as in plan.JoinSpec
-	Shared *plan.SharedJoin `json:",omitzero"` // the join whose result a scan reads
-	Kinds  []plan.JoinKind  `json:",omitzero"` // of a delta join, by dimension
+	Moving string            `json:",omitzero"` // of a join: the name of the input for plan.JoinSpec.DynamicFilter
+	Sorted bool              `json:",omitzero"` // of a join: as in plan.JoinSpec
+	Delta  *plan.DeltaJoin   `json:",omitzero"` // the join whose result a scan reads, or see DeltaJoinOp
+	Index  *plan.Arrangement `json:",omitzero"` // of a scan that stands for an arrangement of the job
+	// sharesFacts is set on a join whose facts are in an index of other joins, so that aggregating them first would
+	// not save any state.
+	sharesFacts bool
 
 	Match *plan.MatchSpec `json:",omitzero"`
 
@@ -101,8 +104,8 @@ type Table struct {
 	Rows float64
 	// Shareable is set if ID also identifies the rows of the table in other statements; see Arrangement.
 	Shareable bool
-	// Depth is the most shared joins that a change passes on its way to the table.
-	Depth int
+	// IsStoredByKey is set if the job stores the current rows of the table by Key, so that joins can read them there.
+	IsStoredByKey bool
 
 	// The next fields describe the source of a job. A query that runs once ignores time.
 	Changing  bool   // rows may be retracted
@@ -139,14 +142,7 @@ func (n *Node) Columns() []string {
 		all = n.Keys
 	case n.Op == JoinOp && !n.testsExistence(), n.Op == AsOfOp, n.Op == LookupOp:
 		all = slices.Concat(n.Inputs[0].Columns(), n.Inputs[1].Columns())
-	case n.Op == DeltaJoinOp:
-		all = n.Inputs[0].Columns()
-		for i, kind := range n.Kinds {
-			if kind == plan.InnerJoin || kind == plan.LeftJoin {
-				all = slices.Concat(all, n.Inputs[i+1].Columns())
-			}
-		}
-	case n.Op != ScanOp && n.Op != ProjectOp:
+	case n.Op != ScanOp && n.Op != ProjectOp && n.Op != DeltaJoinOp:
 		all = n.Inputs[0].Columns()
 	}
 	n.columns = slices.Clip(slices.Concat(all, n.defines()))
@@ -155,7 +151,7 @@ func (n *Node) Columns() []string {
 
 // defines returns the columns that n computes, or lists in a projection.
 func (n *Node) defines() (names []string) {
-	if n.Op == ScanOp || n.Op == ProjectOp || n.Op == UnnestOp {
+	if n.Op == ScanOp || n.Op == ProjectOp || n.Op == UnnestOp || n.Op == DeltaJoinOp {
 		for _, e := range n.Exprs {
 			names = append(names, e.Name)
 		}
@@ -179,7 +175,7 @@ func (n *Node) defines() (names []string) {
 
 // reads returns the columns that n itself refers to.
 func (n *Node) reads() (names []string) {
-	if n.Op == ScanOp {
+	if n.Op == ScanOp || n.Op == DeltaJoinOp {
 		return nil
 	}
 	names = append(ColumnsOf(n.Exprs...), n.Keys...)
@@ -315,7 +311,7 @@ func (n *Node) atMostOneRow() bool {
 	case JoinOp:
 		return n.Inputs[0].AtMostOneRow() &&
 			(n.testsExistence() || (n.Kind != plan.FullJoin && n.Inputs[1].AtMostOneRow()))
-	case UnionOp, UnnestOp, TimeWindowOp, LookupOp:
+	case UnionOp, UnnestOp, TimeWindowOp, LookupOp, DeltaJoinOp:
 		return false
 	}
 	return n.Inputs[0].AtMostOneRow()

@@ -1,6 +1,7 @@
 package algebra
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/types"
@@ -306,12 +307,16 @@ func factor(or plan.Expr) []plan.Expr {
 }
 
 // prune removes the columns that nothing reads. An expression that is not needed must not fail a query.
-func prune(root *Node, keep []string) *Node {
+func prune(root *Node, keep []string) *Node { return pruneColumns(root, keep, false) }
+
+// pruneColumns implements prune. If keepsKeys is set, the inputs of joins keep their enforced keys, by which a
+// delta join may find their rows.
+func pruneColumns(root *Node, keep []string, keepsKeys bool) *Node {
 	nodes, needed := Postorder(root), map[*Node]map[string]bool{root: setOf(keep)}
 	own := map[*Node]*Node{}
 	for _, n := range slices.Backward(nodes) {
 		wanted, cut := needed[n], n.with()
-		if n.Op == ScanOp || n.Op == ProjectOp {
+		if n.Op == ScanOp || n.Op == ProjectOp || n.Op == DeltaJoinOp {
 			cut.Exprs, _ = partition(n.Exprs, func(e plan.Expr) bool { return wanted[e.Name] })
 		}
 		cut.Aggs, _ = partition(n.Aggs, func(a plan.Agg) bool { return wanted[a.Name] })
@@ -321,6 +326,13 @@ func prune(root *Node, keep []string) *Node {
 		own[n] = cut
 		reads := setOf(cut.reads())
 		for _, in := range n.Inputs {
+			if keepsKeys && n.Op == JoinOp {
+				key, _ := enforcedKey(in)
+				maps.Copy(reads, setOf(key))
+			}
+			if n.Op == DeltaJoinOp { // its indexes store all their columns
+				maps.Copy(reads, setOf(in.Columns()))
+			}
 			if needed[in] == nil {
 				needed[in] = map[string]bool{}
 			}

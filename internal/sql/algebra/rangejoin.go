@@ -47,10 +47,6 @@ func rangeBounds(join *Node) []plan.Expr {
 	return bounds
 }
 
-// isBandJoin reports whether n is a range join with several bounds. These usually admit few of the
-// pairs with equal keys, whereas a single bound admits half of them.
-func (o *optimizer) isBandJoin(n *Node) bool { return o.hasManyPairs(n) && len(rangeBounds(n)) > 1 }
-
 // negations has the opposite of each comparison. Both are null for the same operands.
 var negations = map[plan.ExprOp]plan.ExprOp{
 	plan.OpLt: plan.OpGe, plan.OpLe: plan.OpGt, plan.OpGt: plan.OpLe, plan.OpGe: plan.OpLt,

@@ -43,12 +43,12 @@ func (c *Columns) DescribeScans(root *Node, timing Timing) (scans []plan.Scan) {
 		if n.Op != ScanOp {
 			continue
 		}
-		scan := plan.Scan{Table: n.Table.ID, Join: n.Shared, Columns: map[string]plan.TableColumn{}, LookedUp: !reaches[n]}
-		scan.Final = timings[n].Final
+		scan := plan.Scan{Table: n.Table.ID, Join: n.Delta, Index: n.Index, Columns: map[string]plan.TableColumn{}}
+		scan.LookedUp, scan.Final = !reaches[n], timings[n].Final
 		scan.IsOwn = n.Lookup || n.Table.Constant != nil
 		for _, e := range n.Exprs {
 			column := plan.TableColumn{}
-			if n.Shared == nil {
+			if n.Delta == nil {
 				column = n.Table.identify(e.Column, c.Type(e.Name))
 			}
 			scan.Columns[cmp.Or(n.Table.StoredNames[e.Column], e.Column)] = column

@@ -1,262 +1,122 @@
 package algebra
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 
-	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// sharing replaces joins of tables by shared joins, if other joins of the job need the same arrangements. Filters
-// move above the join where that is exact, so that statements with different filters need the same rows.
-type sharing struct {
-	*optimizer
-	// users is Arrangements.Users, or nil while wanted is being collected.
-	users  func(*plan.Arrangement) int
-	wanted []*plan.Arrangement
-	lifted map[*Node]*lifted
-	facts  map[*Node]int   // for the joins to which eager aggregation applies: the input that it would aggregate
-	inner  map[*Node]*Node // the results of innerJoinOf
-
-	readers map[*Node][]*Node
-	timed   map[*Node]bool // see needEventTime
+// indexPlanner replaces trees of joins by delta joins, which look their rows up in indexes. The index of a table
+// belongs to the job, and serves all joins that need the table by that key. Filters move above the join where that is
+// exact, so that statements with different filters need the same rows.
+type indexPlanner struct {
+	*optimizer // a copy of outer that counts the parents in root
+	outer      *optimizer
+	root       *Node
+	timed      map[*Node]bool // see needEventTime
+	lifted     map[*Node]*lifted
+	trees      map[*Node]*joinTree
+	// isSurvey is set while the arrangements that the plan could use are being collected.
+	isSurvey bool
 }
 
-// share returns a plan in which shared joins are scans, or else root.
-func (o *optimizer) share(root *Node, keep []string) *Node {
-	if o.Arrangements == nil || !o.applies(plan.SharedIndexRule) {
-		return root
+// newIndexPlanner returns a planner for a pruned plan, or nil if the plan cannot have delta joins.
+func (o *optimizer) newIndexPlanner(root *Node, keep []string) *indexPlanner {
+	if !o.HasCheckpoints || !o.applies(plan.DeltaJoinRule) || o.Type(plan.CarriedColumn) != nil || !Contains(root, JoinOp) {
+		return nil
 	}
-	pruned, parents := prune(root, keep), o.parents
-	o.parents = countParents(pruned)
-	defer func() { o.parents = parents }()
-	s := &sharing{optimizer: o, lifted: map[*Node]*lifted{}, facts: map[*Node]int{}, inner: map[*Node]*Node{}}
-	nodes := Postorder(pruned)
-	s.readers, s.timed = ParentsOf(pruned), needEventTime(nodes, o.Timing)
-	for _, n := range nodes {
-		s.lift(n)
-		if inner := s.innerJoinOf(n); inner != nil {
-			s.inner[n] = inner
-			s.lift(inner)
-		}
-		if e, ok := o.planEagerAggregation(n); ok {
-			s.facts[e.join] = e.side
-		}
-	}
-	if s.wanted == nil {
-		return root
-	}
-	o.Arrangements.Announce(s.wanted)
-	s.users, s.lifted = o.Arrangements.Users, map[*Node]*lifted{}
-	isReplaced := func(n *Node) bool { return s.isShared(n) || s.sharesMatches(n) }
-	if o.prefersDeltaJoin(root, s.wanted) || !slices.ContainsFunc(nodes, isReplaced) {
-		return root
-	}
-	root = replaceOutermost(pruned, isReplaced, func(n *Node) *Node {
-		if s.inner[n] != nil {
-			return s.joinWithMatches(n)
-		}
-		return s.scan(n)
-	})
-	parents = countParents(root)
+	s := &indexPlanner{optimizer: new(*o), outer: o, root: pruneColumns(root, keep, true)}
+	s.parents = countParents(s.root)
+	s.lifted, s.trees = map[*Node]*lifted{}, map[*Node]*joinTree{}
+	s.timed = needEventTime(Postorder(s.root), o.Timing)
+	return s
+}
+
+// replace returns the planner's plan with some nodes replaced, as by replaceOutermost. The optimizer must continue
+// with that plan.
+func (s *indexPlanner) replace(matches func(*Node) bool, replacement func(*Node) *Node) *Node {
+	root := replaceOutermost(s.root, matches, replacement)
+	maps.Copy(s.outer.parents, countParents(root))
 	return root
 }
 
-// isShared reports whether a shared join has the rows and the columns of n.
-func (s *sharing) isShared(n *Node) bool {
-	l := s.lift(n)
-	return l != nil && l.join != nil && !l.isTentative && !l.lacks(n.Columns())
+// rewrite turns a join that a delta join cannot compute into a plan with joins that it can.
+type rewrite struct {
+	node    *Node
+	joins   []*Node     // the joins of the result
+	paysOff func() bool // may be called once the job knows the arrangements of all statements
+	result  func() *Node
 }
 
-// lift returns the description of n, or nil if it has none.
-func (s *sharing) lift(n *Node) *lifted {
-	l, known := s.lifted[n]
-	if known {
-		return l
+// surveyIndexes registers the arrangements that a plan could use with the job. It returns an equivalent
+// plan, which is prepared to share the arrangements that other joins need too.
+func (o *optimizer) surveyIndexes(root *Node, keep []string) *Node {
+	s := o.newIndexPlanner(root, keep)
+	if s == nil || !s.sharesIndexes() {
+		return root
 	}
-	s.Spend(len(n.Columns()))
-	switch n.Op {
-	case ScanOp:
-		l = s.liftScan(n)
-	case ProjectOp, FilterOp:
-		l = s.liftStep(n)
-	case JoinOp:
-		l = s.liftJoin(n)
+	s.isSurvey = true
+	rewrites := slices.Concat(s.findMatches(), s.findFullJoins())
+	roots := []*Node{s.root}
+	for _, r := range rewrites {
+		roots = append(roots, r.joins...)
 	}
-	s.lifted[n] = l
-	return l
-}
-
-// liftInput is lift for an input. A join with several parents becomes a scan of its own.
-func (s *sharing) liftInput(n *Node) *lifted {
-	l := s.lift(n)
-	if s.parents[n] > 1 && l != nil && (l.isTentative || s.isShared(n)) {
-		return nil
+	wanted := s.wantedBy(roots)
+	if wanted == nil {
+		return root
 	}
-	return l
-}
-
-func (s *sharing) liftScan(n *Node) *lifted {
-	t := n.Table
-	// Constants are too small to matter.
-	if !t.Shareable || t.ProcTime != "" || n.Lookup || t.Schema.HasField(plan.CarriedColumn) {
-		return nil
-	}
-	l := &lifted{table: t, depth: t.Depth, changing: t.Changing}
-	l.names, l.columns = map[string]string{}, map[string]liftedColumn{}
-	var checks []plan.Expr
-	for _, e := range n.Exprs {
-		name := cmp.Or(t.StoredNames[e.Column], e.Column)
-		column := liftedColumn{TableColumn: t.identify(e.Column, s.Type(e.Name)), typ: s.Type(e.Name)}
-		if t.Plain != nil {
-			own, isPlain := t.Plain(e.Column)
-			column.computed, checks = !isPlain, append(checks, own...)
-		}
-		l.names[e.Name], l.columns[name] = name, column
-	}
-	return l.where(checks)
-}
-
-func (s *sharing) liftStep(n *Node) *lifted {
-	in := s.liftInput(n.Inputs[0])
-	if in == nil || slices.Contains(n.reads(), Now) {
-		return nil
-	}
-	if n.Op == FilterOp && in.lacks(n.reads()) {
-		return nil
-	}
-	if n.Op == FilterOp {
-		return in.where(renamed(n.Exprs, in.names))
-	}
-	names := map[string]string{}
-	for _, e := range n.Exprs {
-		if !s.isTotal(e) { // as a key, it would fail for rows that a later filter removes
-			return nil
-		}
-		if in, names[e.Name] = in.define(e, s.Type(e.Name)); in == nil {
-			return nil
+	o.Arrangements.Announce(wanted)
+	sharesFacts := false
+	for _, n := range Postorder(s.root) {
+		if e, ok := s.planEagerAggregation(n); ok && s.prefersSharedFacts(e) {
+			e.join.sharesFacts, sharesFacts = true, true
 		}
 	}
-	l := *in
-	l.names = names
-	return &l
-}
-
-// sharedInput is an input of a join that is being lifted.
-type sharedInput struct {
-	*lifted
-	key        []string
-	keyMayFail bool
-}
-
-func (s *sharing) liftJoin(n *Node) *lifted {
-	// An arrangement is not sorted by the bounds, so a band join would read all pairs of a key.
-	if s.timed[n] || slices.Contains(n.reads(), Now) || s.isBandJoin(n) {
-		return nil
-	}
-	var in [2]sharedInput
-	for i := range in {
-		in[i].lifted = s.liftInput(n.Inputs[i])
-		// An ordinary join checks the key of an append-only input, and drops the rows that have found their match.
-		if in[i].lifted == nil || (!in[i].changing && s.estimates.joinsOnKeyOf(n, i)) {
-			return nil
+	chosen := map[*Node]func() *Node{}
+	for _, r := range rewrites {
+		if r.paysOff() {
+			chosen[r.node] = r.result
 		}
 	}
-	// The order of the text must not matter.
-	order := [2]int{0, 1}
-	isSymmetric := n.Kind == plan.InnerJoin || n.Kind == plan.FullJoin
-	if isSymmetric && in[0].identity() > in[1].identity() {
-		order = [2]int{1, 0}
+	if !sharesFacts && len(chosen) == 0 {
+		return root
 	}
-	residual, ok := s.addKeys(n, &in, order[0])
-	if !ok || (residual != nil && n.Kind != plan.InnerJoin) {
-		return nil
-	}
-	level := max(in[0].depth, in[1].depth)
-	l := &lifted{join: &plan.SharedJoin{Kind: n.Kind}}
-	l.changing = in[0].changing || in[1].changing || (n.Kind != plan.InnerJoin && n.Kind != plan.SemiJoin)
-	l.names, l.columns = map[string]string{}, map[string]liftedColumn{}
-
-	// The rows of an optional input decide which other rows are unmatched, so all its conditions must come first.
-	// They must also precede a key that may fail. An append-only input keeps its filter too, or else it would store
-	// its whole history.
-	var isOptional, keepsFilter [2]bool
-	var wanted [2]*plan.Arrangement
-	for side, i := range order {
-		isOptional[i] = n.Kind == plan.FullJoin || (side == 1 && n.Kind != plan.InnerJoin)
-		keepsFilter[i] = isOptional[i] || in[i].keyMayFail || !in[i].changing
-		wanted[i] = in[i].arrangement(in[i].key, level, keepsFilter[i], isOptional[i])
-	}
-	level = s.levelOf(n, wanted)
-	wanted[0].Level, wanted[1].Level, l.depth = level, level, level+1
-	l.users = s.countUsers(wanted, len(in[0].conditions)+len(in[1].conditions) > 0)
-	for side, i := range order {
-		if l.users[i] < 2 {
-			keepsFilter[i] = true
-			wanted[i] = in[i].arrangement(in[i].key, level, true, isOptional[i])
-		}
-		l.join.Inputs[side] = wanted[i]
-		l.add(side, in[i].lifted, keepsFilter[i])
-	}
-	if s.prefersPartialGroups(n, l.users) {
-		return nil
-	}
-	l.isTentative = !s.savesState(n, in, l.users)
-	return l.where(renamed(residual, l.names))
+	return s.replace(func(n *Node) bool { return chosen[n] != nil }, func(n *Node) *Node { return chosen[n]() })
 }
 
-// savesState reports whether a join should be shared, given the users of its arrangements.
-func (s *sharing) savesState(join *Node, in [2]sharedInput, users [2]int) bool {
-	isPrivateJoin := func(i int) bool { return in[i].join != nil && (users[i] < 2 || in[i].isTentative) }
-	for i := range in {
-		// Such an input has as good a plan of its own. But if it is a dimension, arranging it
-		// spares a copy of the facts.
-		if isPrivateJoin(i) {
-			return s.estimates.joinsOnKeyOf(join, i) && users[1-i] > 1 && !isPrivateJoin(1-i)
+func (s *indexPlanner) sharesIndexes() bool {
+	return s.Arrangements != nil && s.applies(plan.SharedIndexRule)
+}
+
+// wantedBy returns the arrangements of the job that the largest trees of some plans could use.
+func (s *indexPlanner) wantedBy(roots []*Node) (wanted []*plan.Arrangement) {
+	seen := map[*Node]bool{}
+	for queue := roots; len(queue) > 0; queue = queue[1:] {
+		n := queue[0]
+		if seen[n] {
+			continue
+		}
+		seen[n] = true
+		t := s.treeOf(n)
+		if t == nil {
+			queue = append(queue, n.Inputs...)
+			continue
+		}
+		wanted = append(wanted, s.planJoin(n, t).wanted()...)
+		for _, in := range t.inputs {
+			queue = append(queue, in.node)
 		}
 	}
-	return max(users[0], users[1]) > 1
+	return wanted
 }
 
-// levelOf returns the level of the arrangements of a join, which have the lowest level that their
-// inputs allow. Facts that other joins need at a higher level are stored only there, and their
-// dimension follows them.
-func (s *sharing) levelOf(join *Node, wanted [2]*plan.Arrangement) int {
-	level := wanted[0].Level
-	for i, a := range wanted {
-		isDimension := s.estimates.joinsOnKeyOf(join, i) && !s.estimates.joinsOnKeyOf(join, 1-i)
-		if s.users != nil && !isDimension {
-			level = max(level, s.Arrangements.Level(a))
-		}
-	}
-	return level
-}
-
-// countUsers returns the users of the arrangements of a join. It gives both sides of a self-join the same columns.
-// If such a join has conditions, its sides count as one user, because by itself it had better apply them first.
-func (s *sharing) countUsers(wanted [2]*plan.Arrangement, hasConditions bool) [2]int {
-	isSelfJoin := wanted[0].Shape() == wanted[1].Shape()
-	if isSelfJoin {
-		maps.Copy(wanted[0].Columns, wanted[1].Columns)
-		maps.Copy(wanted[1].Columns, wanted[0].Columns)
-	}
-	first := s.count(wanted[0])
-	if isSelfJoin && hasConditions {
-		return [2]int{first, first}
-	}
-	return [2]int{first, s.count(wanted[1])}
-}
-
-// count returns the users of an arrangement. While they are unknown, it records it, and returns enough.
-func (s *sharing) count(a *plan.Arrangement) int {
-	if s.users == nil {
-		s.wanted = append(s.wanted, a)
+// users returns the number of joins in the job that could use an arrangement. During the survey it returns enough.
+func (s *indexPlanner) users(a *plan.Arrangement) int {
+	if s.isSurvey {
 		return 2
 	}
-	return s.users(a)
+	return s.Arrangements.Users(a)
 }
 
 const (
@@ -266,92 +126,101 @@ const (
 	assumedFanOut = 32
 )
 
-// prefersPartialGroups reports whether the private state that eager aggregation needs for each user of a join is
-// smaller in total than one arrangement of the facts. It also makes a change of the dimension cheaper.
-func (s *sharing) prefersPartialGroups(join *Node, users [2]int) bool {
-	side, isEager := s.facts[join]
-	if !isEager || s.users == nil {
+// prefersSharedFacts reports whether one arrangement of the facts of a join is smaller than the private state that
+// eager aggregation needs for all its users together. Otherwise that state also makes a change of the dimension cheaper.
+func (s *indexPlanner) prefersSharedFacts(e eagerAggregation) bool {
+	t := s.treeOf(e.join)
+	if t == nil {
+		return false
+	}
+	facts := s.planJoin(e.join, t).indexOfEnd(t, len(t.edges)-1, e.side)
+	if facts.Table == "" {
 		return false
 	}
 	fanOut := float64(assumedFanOut)
 	if s.Rows != nil {
-		fanOut = s.unfilteredRows(join.Inputs[side]) / s.unfilteredRows(join.Inputs[1-side])
+		fanOut = s.unfilteredRows(e.facts()) / s.unfilteredRows(e.dimension())
 	}
-	return users[side] < 2 || float64(partialGroupCost*users[side]) < fanOut
+	users := s.Arrangements.Users(facts)
+	return users > 1 && float64(partialGroupCost*users) >= fanOut
 }
 
-// unfilteredRows returns the size of the largest table of a plan.
-func (s *sharing) unfilteredRows(n *Node) (rows float64) {
-	for _, scan := range Scans(n) {
-		rows = max(rows, s.estimates.rows(scan))
+// joinIndexes replaces joins by delta joins where that saves state.
+func (o *optimizer) joinIndexes(root *Node, keep []string) *Node {
+	s := o.newIndexPlanner(root, keep)
+	if s == nil {
+		return root
 	}
-	return rows
-}
-
-// addKeys gives the inputs of a join the keys of its equalities, sorted by their names in the input first, and
-// drops the columns that only the keys need. It returns the rest of the condition, or false if there are no keys.
-func (s *sharing) addKeys(n *Node, in *[2]sharedInput, first int) (residual []plan.Expr, ok bool) {
-	equalities, residual := joinKeys(n)
-	pairs := make([][2]string, len(equalities))
-	for k, equality := range equalities {
-		values, ok := s.keyValues(equality)
-		if !ok || rowkey.CommonType(s.MustTypeOf(values[0]), s.MustTypeOf(values[1])) == nil {
-			return nil, false // as a residual, it would make the join read more rows
-		}
-		for i, e := range values {
-			if in[i].lifted, pairs[k][i] = in[i].define(e, s.MustTypeOf(e)); in[i].lifted == nil {
-				return nil, false
+	plans := map[*Node]*deltaPlan{}
+	savesState := func(n *Node) bool {
+		if t := s.treeOf(n); t != nil {
+			if p := s.planJoin(n, t); s.savesState(p) {
+				plans[n] = p
 			}
-			in[i].keyMayFail = in[i].keyMayFail || !s.isTotal(e)
 		}
+		return plans[n] != nil
 	}
-	slices.SortStableFunc(pairs, func(a, b [2]string) int { return cmp.Compare(a[first], b[first]) })
-	needed := slices.Concat(ColumnsInUse(n, s.readers[n]), ColumnsOf(residual...))
-	for i := range in {
-		for _, pair := range pairs {
-			if slices.Contains(in[i].key, pair[i]) {
-				return nil, false
-			}
-			in[i].key = append(in[i].key, pair[i])
-		}
-		if in[i].lifted = in[i].only(needed, in[i].key); in[i].lifted == nil {
-			return nil, false
-		}
+	replaced := s.replace(savesState, func(n *Node) *Node { return s.nodeOf(n, plans[n]) })
+	if len(plans) == 0 {
+		return root
 	}
-	return residual, len(pairs) > 0
+	return replaced
 }
 
-// equatesKeyColumns reports whether an equality is between columns that have the same encoding as keys.
-func (c *Columns) equatesKeyColumns(k joinKey) bool {
-	if !equatesColumns(k.condition) {
-		return false
-	}
-	x, y := c.Type(k.sides[0].Column), c.Type(k.sides[1].Column)
-	return rowkey.CommonType(x, y) != nil && types.LayoutOf(x) != types.Null
+// minPrivateInputs is the size of the smallest delta join that saves state without any index of another user. With
+// fewer inputs, its indexes would take about as much space as the one intermediate result that it saves.
+const minPrivateInputs = 4
+
+// savesState reports whether a delta join stores fewer rows than private joins would.
+func (s *indexPlanner) savesState(p *deltaPlan) bool {
+	return len(p.join.Inputs) >= minPrivateInputs || slices.ContainsFunc(p.join.Arrangements(), func(a *plan.Arrangement) bool {
+		return a.IsTable || (a.Table != "" && s.users(a) > 1)
+	})
 }
 
-// scan returns the plan that reads the rows of n from a shared join.
-func (s *sharing) scan(n *Node) *Node {
-	l := s.lift(n)
-	join := s.Arrangements.Provide(l.join)
-	t := &Table{ID: join.Name(), Rows: s.estimates.rows(n), Changing: l.changing}
-	out, scanned := &Node{Op: ScanOp, Table: t, Shared: join}, map[string]string{}
-	read := append(ColumnsOf(slices.Concat(l.conditions...)...), slices.Collect(maps.Values(l.names))...)
+// nodeOf returns the plan that computes the rows of n with a delta join. If that reads only arrangements of the job,
+// other statements may need the same join, and it becomes a table.
+func (s *indexPlanner) nodeOf(n *Node, p *deltaPlan) *Node {
+	join := &plan.DeltaJoin{Inputs: slices.Clone(p.join.Inputs)}
+	var inputs []*Node // of a DeltaJoinOp
+	provide := func(wanted, primary *plan.Arrangement) *plan.Arrangement {
+		if wanted.Table == "" {
+			inputs = append(inputs, p.rows[wanted])
+			return wanted
+		}
+		a := s.Arrangements.Provide(wanted, primary)
+		inputs = append(inputs, &Node{Op: ScanOp, Table: &Table{ID: a.Name, Changing: p.tables[wanted].Changing}, Index: a})
+		return a
+	}
+	for i := range join.Inputs {
+		in := &join.Inputs[i]
+		in.Index = provide(in.Index, nil)
+		if in.Referrers != nil {
+			in.Referrers = provide(in.Referrers, join.Inputs[in.Parent].Index)
+		}
+	}
+	out := &Node{Op: ScanOp, Table: &Table{ID: join.Name(), Rows: s.estimates.rows(n), Changing: p.isChanging}, Delta: join}
+	if len(p.rows) > 0 {
+		out.Op, out.Inputs = DeltaJoinOp, inputs
+	}
+	scanned := map[string]string{}
+	read := append(ColumnsOf(slices.Concat(p.conditions...)...), slices.Collect(maps.Values(p.names))...)
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(read))) {
-		scanned[name] = s.New(name, l.columns[name].typ)
+		_, hint := plan.CutJoinedName(name)
+		scanned[name] = s.New(hint, p.types[name])
 		out.Exprs = append(out.Exprs, plan.Col(name).As(scanned[name]))
 	}
 	if keys := s.estimates.uniqueKeys(n); len(keys) > 0 {
 		for _, column := range keys[0] {
-			t.Key = append(t.Key, l.names[column])
+			out.Table.Key = append(out.Table.Key, p.names[column])
 		}
 	}
-	for _, conjuncts := range l.conditions {
+	for _, conjuncts := range p.conditions {
 		out = out.Filter(renamed(conjuncts, scanned)...)
 	}
 	var columns []plan.Expr
 	for _, column := range n.Columns() {
-		columns = append(columns, plan.Col(scanned[l.names[column]]).As(column))
+		columns = append(columns, plan.Col(scanned[p.names[column]]).As(column))
 	}
 	return out.Project(columns...)
 }

@@ -23,7 +23,7 @@ func (s *estimator) uniqueKeys(n *Node) [][]string {
 
 func (s *estimator) deriveKeys(n *Node) (keys [][]string) {
 	switch n.Op {
-	case ScanOp:
+	case ScanOp, DeltaJoinOp:
 		if len(n.Table.Key) > 0 {
 			return renameKeys([][]string{n.Table.Key}, n.Exprs)
 		}

@@ -54,6 +54,9 @@ func (l *keyedLane) backfill(hasInput bool) (stepped bool, err error) {
 	}
 	n := l.backfills[i]
 	from := l.nodeNamed(n.of)
+	if from.imported != nil && from.imported.hasStep { // the barrier is about to arrive; see facts.Replay in package arrange
+		return false, nil
+	}
 	// The replay shows the state, which is ahead of the emitted rows while changes are buffered.
 	if err := from.flushEarly(); err != nil {
 		return false, err
@@ -109,9 +112,7 @@ func onlyBuilds(manifest *pb.Manifest, p *plan.Plan, source *plan.Node) bool {
 	return true
 }
 
-// operator returns the lane's operator with the given name, which must exist.
-func (l *lane) operator(name string) operator.Operator { return l.nodeNamed(name).op }
-
+// nodeNamed returns the lane's node with the given name, which must exist.
 func (l *lane) nodeNamed(name string) *node {
 	return l.nodes[slices.IndexFunc(l.nodes, func(n *node) bool { return n.name == name })]
 }

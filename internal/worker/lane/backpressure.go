@@ -17,10 +17,20 @@ type backpressure struct {
 	// State has spilled into the open snapshot. More input would prolong that snapshot, and its
 	// segments cannot be compacted before it commits.
 	spilled atomic.Bool
+	// aheadOf is the last snapshot that a lane has been too far ahead of; see maxRowsAhead.
+	aheadOf   atomic.Uint64
+	committed atomic.Uint64
 }
 
 // blocked reports whether the sources must wait for the next snapshot.
-func (r *backpressure) blocked() bool { return r.full.Load() || r.spilled.Load() || r.held.full() }
+func (r *backpressure) blocked() bool {
+	return r.full.Load() || r.spilled.Load() || r.held.full() || r.aheadOf.Load() > r.committed.Load()
+}
+
+// commit records a commit, and reports whether that may unblock the sources.
+func (r *backpressure) commit(epoch uint64) (resume bool) {
+	return r.committed.Swap(epoch) < r.aheadOf.Load()
+}
 
 func (r *backpressure) wantsSnapshot() bool {
 	return r.memory.NeedsSnapshot() || r.held.wantsSnapshot() || r.stalled.Load() > 0

@@ -69,7 +69,8 @@ func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) 
 	if b.pacer != nil {
 		s.progress.quota = opt.RowQuota
 		s.journal = opt.Journal
-		if b.pacer.shuffled && !b.allSplits && opt.RowQuota == 0 { // a task has its quota instead
+		lacksBackpressure := b.pacer.deferred || (b.pacer.shuffled && !b.allSplits)
+		if lacksBackpressure && opt.RowQuota == 0 { // a task has its quota instead
 			b.pacer.window = &readWindow{clock: opt.Clock, notify: opt.Notify, size: roundChunks * int64(b.pacer.least)}
 			s.progress.window = b.pacer.window
 		}

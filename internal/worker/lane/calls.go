@@ -41,6 +41,7 @@ type callPacer struct {
 	target      time.Duration // for one call
 	rows        atomic.Int64  // in a chunk
 	shuffled    bool          // a call follows a shuffle
+	deferred    bool          // a call follows a delta join, which passes no row before the barrier
 	window      *readWindow   // may be nil
 
 	mu      sync.Mutex
@@ -71,6 +72,7 @@ func newCallPacer(g *planner.Graph, lanes int, quota int64, c clock.Clock) *call
 			}
 			p.least, p.most = min(p.least, busy, f.InFlight), min(p.most, f.InFlight)
 		}
+		p.deferred = p.deferred || (p.feeds[n.Spec.ID] && n.Spec.Delta != nil)
 		// The output of these does not depend on the size of the chunks.
 		buffers := n.Spec.Kind == plan.KindAggregate || n.Spec.Kind == plan.KindFinal
 		if isCall || (p.feeds[n.Spec.ID] && !buffers) {

@@ -28,7 +28,7 @@ func version(manifest *pb.Manifest, stage int, ranges []rowkey.Range) objstate.V
 // partitionsIn returns the partitions of a stage that lie in one of the ranges.
 func partitionsIn(manifest *pb.Manifest, stage int, ranges []rowkey.Range) (out []*pb.Partition) {
 	for _, p := range checkpoint.StageOf(manifest, uint32(stage)).GetPartitions() {
-		if slices.ContainsFunc(ranges, func(r rowkey.Range) bool { return p.Lo >= r.Lo && p.Hi <= r.Hi }) {
+		if slices.ContainsFunc(ranges, func(r rowkey.Range) bool { return p.Lo < r.Hi && r.Lo < p.Hi }) {
 			out = append(out, p)
 		}
 	}

@@ -14,6 +14,8 @@ import (
 // gate pauses a stream until the tables whose current rows it joins have caught up. Otherwise its rows
 // would miss the rest of a table's snapshot, or the changes from the time when the job was stopped.
 //
+// It also makes a new delta join wait until its indexes are complete.
+//
 // It knows the origins of rows, which are sources and backfills, by name. It is safe for concurrent use.
 type gate struct {
 	manifest *atomic.Pointer[pb.Manifest] // the latest committed one
@@ -29,6 +31,9 @@ func newGate(p *plan.Plan, manifest *atomic.Pointer[pb.Manifest], sourceLanes in
 	g.isLocal = !checkpoint.Distributed(manifest.Load())
 	readers := waitGraph{}
 	for _, join := range p.Nodes {
+		if join.Kind == plan.KindBackfill && p.Nodes[join.Inputs[0]].Kind == plan.KindFacts {
+			g.awaitIndexes(p, join, readers)
+		}
 		if !join.JoinsCurrentRows() {
 			continue
 		}
@@ -47,6 +52,16 @@ func newGate(p *plan.Plan, manifest *atomic.Pointer[pb.Manifest], sourceLanes in
 		}
 	}
 	return g
+}
+
+// awaitIndexes makes the backfill of a delta join wait for those of its indexes. While the indexes of a table
+// differ, the join would not find all rows that a change of a dimension concerns.
+func (g *gate) awaitIndexes(p *plan.Plan, backfill *plan.Node, readers waitGraph) {
+	for _, origin := range originsOf(p, backfill.Inputs[0]) {
+		if origin.Source == nil && readers.add(backfill.Name, origin.Name) {
+			g.waits[backfill.Name] = append(g.waits[backfill.Name], origin)
+		}
+	}
 }
 
 // originsOf returns the sources and backfills whose rows reach a node.

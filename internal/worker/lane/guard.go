@@ -10,7 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
-// guard is the target between a captured table or a shared join and one of its consumers. It withholds
+// guard is the target between a captured table or a delta join and one of its consumers. It withholds
 // the rows that have an invalid value in a column that the consumer uses, and counts them as the
 // consumer's failures unless it would have discarded them anyway.
 type guard struct {
@@ -30,7 +30,7 @@ func (l *lane) guard(g *planner.Graph, n *planner.Node, input int, t target) tar
 	if from.Kind == plan.KindBackfill {
 		from = g.Nodes[from.Inputs[0]].Spec
 	}
-	hasInvalid := from.Normalization() != nil || from.Kind == plan.KindSharedJoin
+	hasInvalid := from.Normalization() != nil || from.Kind == plan.KindJoined
 	if !hasInvalid || n.Spec.Kind == plan.KindBackfill {
 		return t
 	}

@@ -33,6 +33,7 @@ type keyedLane struct {
 	// their inputs, so these must not pass the rows that a heldInput defers.
 	delayed map[int]base.Time
 
+	rowsAhead   int           // since the last barrier; see maxRowsAhead
 	copying     *part         // the lane's part of the last snapshot, until all its state is copied
 	prepares    int           // early flush steps taken for the next barrier
 	preparedFor atomic.Uint64 // the last barrier for which the snapshotter counts the lane as prepared
@@ -104,7 +105,9 @@ func (l *keyedLane) announce() error {
 // take handles a barrier, a truncation, or a batch and its watermark.
 func (l *keyedLane) take(ev exchange.Event) error {
 	if ev.Barrier != 0 {
-		if l.idle.Load() && len(l.spilled.segments) == 0 { // a spill needs no input
+		l.rowsAhead = 0
+		// Neither a spill nor the step of an imported table needs input.
+		if l.idle.Load() && len(l.spilled.segments) == 0 && !l.hasStepToEmit() {
 			return l.skip(ev.Barrier, ev.Partial)
 		}
 		if len(l.tickers) > 0 { // the snapshot must have all that was due when it was triggered
@@ -139,6 +142,7 @@ func (l *keyedLane) take(ev exchange.Event) error {
 			return err
 		}
 		l.meter.rows.Add(int64(b.Len()))
+		l.noteExported(b.Len())
 		if err := l.receive(ev, b); err != nil {
 			return err
 		}

@@ -27,6 +27,8 @@ type lane struct {
 	viewLogs  []*viewLog
 	senders   []exchange.Sender
 	states    []*operatorState // keyed stages only
+	exports   []*exportedTable // that later stages read
+	importers []*node          // the operators that read tables of earlier stages
 	missed    bool             // a prefetch has had to read the bucket; the gatherer resets it
 	ranges    []rowkey.Range   // of the lane's partitions
 	held      *backlog         // shared by the lanes of the group
@@ -61,11 +63,17 @@ func (l *lane) freeze(n exchange.Snapshot, partial bool) (*part, error) {
 		if err := l.heldInputs[n].flush(barrier, partial); err != nil {
 			return nil, err
 		}
+		if err := n.emitStep(); err != nil {
+			return nil, err
+		}
 		if f, ok := n.op.(operator.Flusher); ok {
 			if err := n.flush(f); err != nil {
 				return nil, err
 			}
 		}
+	}
+	for _, n := range l.importers {
+		n.imported.close()
 	}
 	p := l.emptyPart()
 	p.counts, p.dropped = map[string]counts{}, l.dropped
@@ -123,6 +131,9 @@ func (l *lane) emptyPart() *part {
 // pass forwards the barrier of snapshot n.
 func (l *lane) pass(n exchange.Snapshot, partial bool) error {
 	l.passed = n
+	for _, t := range l.exports {
+		t.pass(n)
+	}
 	for _, e := range l.senders {
 		if err := e.Barrier(n, partial); err != nil {
 			return err

@@ -41,7 +41,8 @@ type node struct {
 	delay     base.Time    // see operator.RowType.Delay
 	time      atomic.Int64 // see call
 
-	state nodeState // nil: the operator has none
+	state    nodeState      // nil: the operator has none
+	imported *importedTable // nil unless the operator reads the table of another stage
 
 	labels   *labelFinder // nil unless the operator is a view with enums
 	throttle func() error // see lane.throttle; may be nil

@@ -14,7 +14,8 @@ const (
 
 // readWindow limits the rows that a worker of a cluster reads between two barriers, if they lead to
 // calls behind a shuffle. Calls on another worker cause no backpressure before megabytes of rows
-// have queued. It is safe for concurrent use, and a nil window has no limit.
+// have queued. Neither do the calls after a delta join, even in a single process. It is safe for
+// concurrent use, and a nil window has no limit.
 //
 // As in TCP's slow start, the window grows while full windows commit quickly. It never shrinks, because
 // checkpoints that are slow for another reason would then throttle the job.

@@ -216,7 +216,8 @@ func (s *Set) Adopt(manifest *pb.Manifest) {
 		s.splitAssigner.committed(manifest)
 	}
 	widened := s.progress.window.committed(manifest.Epoch)
-	if s.congestion.update(manifest) || widened {
+	resumes := s.backpressure.commit(manifest.Epoch)
+	if s.congestion.update(manifest) || widened || resumes {
 		s.snapshots.wake()
 	}
 	// Committed state can now be evicted, and backfills can continue, so wake the waiting lanes.

@@ -34,6 +34,9 @@ type operatorState struct {
 func (s *operatorState) attach(n *node) {
 	s.node, n.state = n, s
 	s.lane.states = append(s.lane.states, s)
+	if n.imported != nil { // it has no changes of its own
+		return
+	}
 	_, holds := n.op.(operator.Flusher)
 	if _, early := n.op.(operator.EarlyFlusher); early || !holds {
 		s.SpillWith(s.spill)
@@ -175,21 +178,27 @@ func (s *operatorState) refs() objstate.Version {
 	if len(spilled) == 0 || manifest.Epoch >= uint64(s.spilledFor) {
 		return committed
 	}
-	type version struct {
-		manifest *pb.Manifest
-		spilled  int
-	}
-	return objstate.Version{ID: version{manifest, len(spilled)}, Of: func(table string) []objstate.Ref {
-		refs := committed.Of(table)
-		for _, seg := range spilled {
-			if seg.meta.Table != table {
-				continue
-			}
-			objects := []*pb.Object{seg.spilled.Object}
-			for _, rng := range seg.meta.Ranges {
-				refs = append(refs, compaction.Ref(seg.reference(rng, 0, seg.spilled.Offset), objects))
-			}
-		}
-		return refs
+	return objstate.Version{ID: spilledVersion{manifest, len(spilled)}, Of: func(table string) []objstate.Ref {
+		return append(committed.Of(table), spilledRefs(spilled, table)...)
 	}}
+}
+
+// spilledVersion identifies a manifest together with a number of spilled segments.
+type spilledVersion struct {
+	manifest *pb.Manifest
+	spilled  int
+}
+
+// spilledRefs returns the references to those of some spilled segments that belong to a table.
+func spilledRefs(spilled []segmentBytes, table string) (refs []objstate.Ref) {
+	for _, seg := range spilled {
+		if seg.meta.Table != table {
+			continue
+		}
+		objects := []*pb.Object{seg.spilled.Object}
+		for _, rng := range seg.meta.Ranges {
+			refs = append(refs, compaction.Ref(seg.reference(rng, 0, seg.spilled.Offset), objects))
+		}
+	}
+	return refs
 }

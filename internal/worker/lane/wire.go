@@ -140,9 +140,16 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		return instant
 	}
 	progressed := func() { b.set.progress.spills.Add(1) } // a snapshot that waits for calls is slow, not stuck
+	if node.imported, err = b.importedTable(n, l, state.Store); err != nil {
+		return fail(err)
+	}
+	var imported operator.ImportedTable
+	if node.imported != nil {
+		imported, l.importers = node.imported, append(l.importers, node)
+	}
 	op, err := kind.Open(&n.Node, operator.Lane{
+		Import:      imported,
 		Log:         log,
-		Input:       func(in int) operator.Operator { return l.operator(b.opt.Graph.Nodes[spec.Inputs[in]].Spec.Name) },
 		Filter:      newRuntimeFilter(n, node),
 		Store:       state.Store,
 		Now:         now,
