@@ -63,7 +63,7 @@ func ReplaceView(manifest *pb.Manifest, name string, node []byte, t *pb.Table) *
 	if manifest.Held != nil {
 		v.Epoch, v.CommittedUs = manifest.Held.Epoch, manifest.Held.CommittedUs
 	}
-	v.Stage = stageWith(t.Stage, partitions, func(table string) bool { return table == t.Name })
+	v.Stage = stageWith(t.Stage, partitions, func(table string) bool { return table == SegmentTable(t) })
 	return v
 }
 

@@ -191,7 +191,7 @@ func (f *applier) checkLogs() error {
 // Manifest.Ended.
 func applyViewLogs(manifest *pb.Manifest, all []*applier, partial bool) {
 	endUnservedLogs(manifest)
-	changed := changedTables(all)
+	changed := changedTables(manifest, all)
 	for _, l := range manifest.ViewLogs {
 		// A merge indexes the committed pieces, which keep their places until they expire below.
 		historyUs := int64(0)
@@ -211,14 +211,19 @@ func applyViewLogs(manifest *pb.Manifest, all []*applier, partial bool) {
 	}
 }
 
-// changedTables returns the tables to which the reports add segments.
-func changedTables(all []*applier) map[string]bool {
+// changedTables returns the tables to whose rows the reports add segments.
+func changedTables(manifest *pb.Manifest, all []*applier) map[string]bool {
 	changed := map[string]bool{}
 	for _, f := range all {
 		for _, p := range f.r.Partitions {
 			for _, ref := range p.Refs {
 				changed[ref.Table] = true
 			}
+		}
+	}
+	for _, t := range manifest.Tables {
+		if t.Groups != nil && changed[SegmentTable(t)] {
+			changed[t.Name] = true
 		}
 	}
 	return changed

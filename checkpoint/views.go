@@ -20,6 +20,15 @@ const IndexKind = string(plan.KindIndex)
 // IsPublished reports whether queries read a table: it is a materialized view, or an index of one.
 func IsPublished(t *pb.Table) bool { return t.Kind == ViewKind || t.Kind == IndexKind }
 
+// SegmentTable returns the name of the table whose segments hold the rows of t. That is t itself,
+// unless it is a view that shares the groups of an aggregation.
+func SegmentTable(t *pb.Table) string {
+	if t.Groups != nil {
+		return t.Groups.Table.GetName()
+	}
+	return t.Name
+}
+
 // holdViews runs before a checkpoint is applied. If the checkpoint is the first one inside a source
 // transaction, it keeps the current segments of all views and indexes for readers, until the
 // transaction is complete.
@@ -36,7 +45,7 @@ func holdViews(manifest *pb.Manifest, partial bool) {
 	isView, hasViews := map[string]bool{}, map[uint32]bool{}
 	for _, t := range manifest.Tables {
 		if IsPublished(t) {
-			isView[t.Name], hasViews[t.Stage] = true, true
+			isView[SegmentTable(t)], hasViews[t.Stage] = true, true
 		}
 	}
 	for _, st := range manifest.Stages {

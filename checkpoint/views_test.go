@@ -8,13 +8,23 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-func TestViewsShowWholeTransactions(t *testing.T) { checkWholeTransactions(t, ViewKind) }
+func TestViewsShowWholeTransactions(t *testing.T) {
+	checkWholeTransactions(t, &pb.Table{Name: "t", Kind: ViewKind, Stage: 1})
+}
 
-func TestIndexesShowWholeTransactions(t *testing.T) { checkWholeTransactions(t, IndexKind) }
+func TestIndexesShowWholeTransactions(t *testing.T) {
+	checkWholeTransactions(t, &pb.Table{Name: "t", Kind: IndexKind, Stage: 1})
+}
 
-func checkWholeTransactions(t *testing.T, kind string) {
+func TestSharedGroupsShowWholeTransactions(t *testing.T) {
+	groups := &pb.Table{Name: "t", Kind: "groups", Stage: 1}
+	view := &pb.Table{Name: "v", Kind: ViewKind, Stage: 1, Groups: &pb.SharedGroups{Table: groups}}
+	checkWholeTransactions(t, groups, view)
+}
+
+func checkWholeTransactions(t *testing.T, tables ...*pb.Table) {
 	manifest := twoGroups()
-	manifest.Tables = []*pb.Table{{Name: "t", Kind: kind, Stage: 1}}
+	manifest.Tables = tables
 	commit := func(partial bool) (packs []string) {
 		t.Helper()
 		a, b := nextReports(manifest)

@@ -12,7 +12,20 @@ func (t *Table) Warm(slots []uint32) {
 	}
 	var sum uint64
 	for _, slot := range slots {
-		sum += t.keys.hash(slot) + uint64(t.keys.cell(slot)[0]) + uint64(t.flags[slot])
+		sum += t.keys.hash(slot) + uint64(t.keys.cell(slot)[0])
+	}
+	t.prefetched = entry(sum)
+	t.WarmValues(slots)
+}
+
+// WarmValues is like Warm, but leaves out the keys.
+func (t *Table) WarmValues(slots []uint32) {
+	if t.limit() <= cachedSlots {
+		return
+	}
+	var sum uint64
+	for _, slot := range slots {
+		sum += uint64(t.flags[slot])
 	}
 	for i := range t.Cols {
 		c := &t.Cols[i]

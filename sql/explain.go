@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -72,7 +73,9 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 	}
 	steps := changesTo(&resultSink{})
 	if view {
-		steps = []plan.Spec{plan.KeyBySpec{}, plan.Named{Name: resultName, Spec: plan.ViewSpec{Name: resultName}}}
+		spec := plan.ViewSpec{Name: resultName}
+		spec.SharesGroups = !slices.Contains(options.DisabledRules, plan.SharedAggregationRule)
+		steps = []plan.Spec{plan.KeyBySpec{}, plan.Named{Name: resultName, Spec: spec}}
 	}
 	builder := planner.NewBuilder(catalog.describeSource)
 	builder.Limit = func(bytes int64) error { return x.memory.Check(ctx, bytes) }

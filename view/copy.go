@@ -33,7 +33,7 @@ func (r *rowReader) scanStored(ctx context.Context, partitions []*pb.Partition, 
 	defer merges.Close()
 	for p := range partitions {
 		err := merges.Scan(p, r.narrow.spec(), r.narrow.Key, func(_, _ []byte, rows *segment.Rows, i int) error {
-			switch copies := rows.Cols[0].Ints[i]; {
+			switch copies := r.stored.Copies(rows, i); {
 			case copies < 0:
 				return base.WithKind(base.Corrupt, fmt.Errorf("view %q has a row with %d copies", r.Name, copies))
 			case copies > 0:
@@ -123,7 +123,9 @@ func (c *copier) run(ctx context.Context, partitions []*pb.Partition, columns []
 		}
 		last.key = append(last.key[:0], rows.Key(i)...)
 		for done < copies {
-			r.stored.AppendRow(r.builder, 0, rows.Cols, uint32(i))
+			if err := r.stored.Append(r.builder, 0, rows, i); err != nil {
+				return err
+			}
 			r.pending++
 			done++
 			last.copies = done % copies

@@ -43,6 +43,9 @@
 // above, they have exactly the columns of their stream, and never show part of a source transaction.
 // Package sql queries them. View.Freshness tells how far they lag, and whether the job has failed.
 //
+// A view of SQL that only selects the columns of a GROUP BY has no segments of its own. Its rows
+// are computed from the accumulators of that aggregation as they are read.
+//
 // Materialized.Indexes lists the secondary indexes of a view, whose ranges can be read in either direction.
 // A complete index has exactly the rows of its view, at every checkpoint.
 //

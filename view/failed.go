@@ -33,7 +33,7 @@ func (v *View) failedViews(s *version) (all []*Materialized, _ error) {
 		m.Query, m.Comments = job.Script.QueryOf(r.Name), job.Script.CommentsOn(r.Name)
 		if rows.Stage != nil {
 			m.Earlier = &Earlier{rows.Epoch, time.UnixMicro(rows.CommittedUs), rows.Id != r.Id}
-			size := checkpoint.TableSizes(&pb.Manifest{Stages: []*pb.Stage{rows.Stage}})[t.Name]
+			size := checkpoint.TableSizes(&pb.Manifest{Stages: []*pb.Stage{rows.Stage}})[t.holder]
 			m.Rows, m.Bytes = size.Rows, size.Bytes
 		}
 		m.use(t)

@@ -18,7 +18,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
-	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
@@ -33,7 +32,8 @@ type Materialized struct {
 	ID     uint64
 	Schema *arrow.Schema // the columns of the stream, all nullable
 	Key    []arrow.Field // the columns by which rows can be looked up
-	// Rows is the number of stored rows. It includes old versions, and counts duplicates once.
+	// Rows is the number of stored rows. It includes old versions, and counts duplicates once. A
+	// view that shares the table of its aggregation has the Rows and Bytes of that table.
 	Rows int64
 	// Bytes is the size of the stored rows in the bucket.
 	Bytes int64
@@ -98,7 +98,7 @@ func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 		}
 		m := &Materialized{Name: t.published.Name, Query: t.query, Comments: t.comments, view: v, snap: s}
 		m.ID, m.StateWarnings = ids[t.Operator], t.warnings
-		size := sizes[t.Name]
+		size := sizes[t.holder]
 		if checkpoint.Building(s.manifest, t.Operator) {
 			m.Building = checkpoint.DescribeBuild(s.manifest, t.Operator)
 		} else if checkpoint.Filling(s.manifest) {
@@ -110,7 +110,7 @@ func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 			}
 			m.ID = earlier.Id
 			m.Earlier = &Earlier{earlier.Epoch, time.UnixMicro(earlier.CommittedUs), true}
-			size = checkpoint.TableSizes(&pb.Manifest{Stages: []*pb.Stage{earlier.Stage}})[t.Name]
+			size = checkpoint.TableSizes(&pb.Manifest{Stages: []*pb.Stage{earlier.Stage}})[t.holder]
 		}
 		m.Rows, m.Bytes = size.Rows, size.Bytes
 		m.TypeModifiers = modifiers.of(s.manifest, t)
@@ -313,10 +313,11 @@ func (m *Materialized) readTable(ctx context.Context, t *table, columns []string
 type rowReader struct {
 	*Materialized
 	narrow  *table // the table with only the stored columns in use
-	stored  *rowstore.Rows
+	stored  rowDecoder
+	fields  []arrow.Field // those that stored decodes
 	out     *arrow.Schema
 	sources []string       // the stored name of each of its columns
-	builder *batch.Builder // of the fields of stored
+	builder *batch.Builder // of fields
 	pending int
 	yield   func(arrow.RecordBatch, error) bool
 
@@ -334,17 +335,17 @@ func (m *Materialized) newRowReader(t *table, columns []string,
 		}
 		out, sources = append(out, f[0]), append(sources, m.storedName(name))
 	}
-	variable := func(f arrow.Field) bool { return types.LayoutOf(f.Type) == types.Bytes }
-	needsVariable := slices.ContainsFunc(out, variable)
-	fields := slices.DeleteFunc(slices.Clone(m.table.fields), func(f arrow.Field) bool {
-		return !slices.Contains(sources, f.Name) && !(needsVariable && variable(f))
-	})
-	stored, narrow := rowstore.NewColumnar(fields, 1), *t
-	narrow.stored = stored.Spec(narrow.Name, operator.CopiesColumn).Schema
+	stored, fields, err := t.decoderOf(m.table.fields, sources)
+	if err != nil {
+		return nil, err
+	}
+	narrow := *t
+	narrow.stored = stored.Schema()
 	return &rowReader{
 		Materialized: m,
 		narrow:       &narrow,
 		stored:       stored,
+		fields:       fields,
 		out:          arrow.NewSchema(out, nil),
 		sources:      sources,
 		builder:      batch.NewBuilder(arrow.NewSchema(fields, nil)),
@@ -412,12 +413,14 @@ func (r *rowReader) add(rows *segment.Rows, i int) error {
 	if rows.Ops[i] == segment.Delete {
 		return nil
 	}
-	copies := rows.Cols[0].Ints[i]
+	copies := r.stored.Copies(rows, i)
 	if copies < 0 {
 		return base.WithKind(base.Corrupt, fmt.Errorf("view %q has lost a row more often than it has gained it", r.Name))
 	}
 	for range copies {
-		r.stored.AppendRow(r.builder, 0, rows.Cols, uint32(i))
+		if err := r.stored.Append(r.builder, 0, rows, i); err != nil {
+			return err
+		}
 		r.pending++
 		if r.pending == r.batchRows {
 			r.batchRows *= 2
@@ -437,7 +440,7 @@ func (r *rowReader) flush() error {
 	}
 	n, built, columns := r.pending, r.builder.Build(), make([]arrow.Array, r.out.NumFields())
 	for c, f := range r.out.Fields() {
-		if i := slices.IndexFunc(r.stored.Fields, named(r.sources[c])); i >= 0 {
+		if i := slices.IndexFunc(r.fields, named(r.sources[c])); i >= 0 {
 			columns[c] = built[i]
 		} else {
 			columns[c] = batch.Nulls(f.Type, n)

@@ -89,7 +89,7 @@ func (s *version) inputsFrom(hash uint64, t *table, partitions []*pb.Partition) 
 	return inputs
 }
 
-func (t *table) spec() objstate.Spec { return objstate.Spec{Name: t.Name, Schema: t.stored} }
+func (t *table) spec() objstate.Spec { return objstate.Spec{Name: t.holder, Schema: t.stored} }
 
 // errStopped ends a scan whose caller has left the loop.
 var errStopped = errors.New("scan stopped")

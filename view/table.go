@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators"
+	"github.com/sabot-stream/sabot/internal/operators/groupagg"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/objstate/segment"
@@ -38,6 +39,7 @@ func (t Table) Schema() *arrow.Schema {
 // table is a Table with everything needed to read it.
 type table struct {
 	Table
+	holder  string // the table whose segments hold the rows; see checkpoint.SegmentTable
 	stage   uint32
 	inputs  []uint32       // as in pb.Table
 	stored  segment.Schema // columns in segments
@@ -47,6 +49,7 @@ type table struct {
 
 	published *plan.ViewSpec               // nil unless the table is a materialized view
 	fields    []arrow.Field                // of such a view: the fields of its stored rows
+	groups    *groupagg.SharedGroups       // of such a view, if it has no segments of its own
 	inPlace   bool                         // of such a view: see checkpoint.InPlaceTerm
 	omitted   Omitted                      // of such a view
 	watermark Watermark                    // of such a view
@@ -73,7 +76,7 @@ func newTable(t *pb.Table, n *plan.Node, layouts map[string]string) (*table, err
 		return nil, err
 	}
 	out := &table{Table: Table{Name: t.Name, Operator: t.Operator, Kind: t.Kind, Key: key}, stage: t.Stage,
-		inputs: t.Inputs, stored: stored}
+		inputs: t.Inputs, stored: stored, holder: checkpoint.SegmentTable(t)}
 	if out.decoder, err = rowkey.NewDecoder(key); err != nil {
 		return nil, err
 	}
@@ -87,6 +90,11 @@ func newTable(t *pb.Table, n *plan.Node, layouts map[string]string) (*table, err
 		out.View, out.inPlace = n.View.Name, checkpoint.UpdatesInPlace(t)
 		out.fields = slices.Clone(v.Values[:len(v.Values)-1]) // without the number of copies
 		out.Key, out.Values = withPublishedNames(n.View, out.Key), withPublishedNames(n.View, out.Values)
+	}
+	if n.View != nil && t.Groups != nil {
+		if err := out.shareGroups(t.Groups); err != nil {
+			return nil, err
+		}
 	}
 	out.deduplicateNames()
 	withLayouts(out.More, layouts)

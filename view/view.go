@@ -269,7 +269,7 @@ func (s *version) refs(p *pb.Partition, t *table) (out []objstate.Ref) {
 	dead := t.rows.ExpiredBefore(s.instant(t, p))
 	for _, r := range p.Refs {
 		b := objstate.Period{Lo: base.Time(r.PeriodLo), Hi: base.Time(r.PeriodHi)}
-		if r.Table != t.Name || (b != (objstate.Period{}) && b.Hi <= dead) {
+		if r.Table != t.holder || (b != (objstate.Period{}) && b.Hi <= dead) {
 			continue
 		}
 		o := s.manifest.Objects[r.Object]

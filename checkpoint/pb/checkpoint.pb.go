@@ -343,7 +343,7 @@ func (x Rejection_Cause) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Rejection_Cause.Descriptor instead.
 func (Rejection_Cause) EnumDescriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{84, 0}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{85, 0}
 }
 
 // Manifest is the body of CURRENT: the committed state of a job as of one epoch. See the documentation
@@ -3188,12 +3188,13 @@ type Table struct {
 	Key      []*Column              `protobuf:"bytes,5,rep,name=key,proto3" json:"key,omitempty"`         // key columns of the stage
 	Columns  []*Column              `protobuf:"bytes,6,rep,name=columns,proto3" json:"columns,omitempty"` // value columns
 	// Columns of earlier plans: segments may still hold them, so their names cannot be reused.
-	Gone      []string  `protobuf:"bytes,8,rep,name=gone,proto3" json:"gone,omitempty"`
-	Terms     []*Term   `protobuf:"bytes,9,rep,name=terms,proto3" json:"terms,omitempty"`    // a changed job keeps the rows only if all of these are equal
-	Timers    []*Timer  `protobuf:"bytes,10,rep,name=timers,proto3" json:"timers,omitempty"` // in the order of their numbers in stored rows
-	Evolution Evolution `protobuf:"varint,11,opt,name=evolution,proto3,enum=sabot.checkpoint.v1.Evolution" json:"evolution,omitempty"`
-	Label     string    `protobuf:"bytes,12,opt,name=label,proto3" json:"label,omitempty"` // display name such as "windows"; never compared
-	Needs     string    `protobuf:"bytes,13,opt,name=needs,proto3" json:"needs,omitempty"` // another table that is needed to interpret the rows
+	Gone      []string      `protobuf:"bytes,8,rep,name=gone,proto3" json:"gone,omitempty"`
+	Terms     []*Term       `protobuf:"bytes,9,rep,name=terms,proto3" json:"terms,omitempty"`    // a changed job keeps the rows only if all of these are equal
+	Timers    []*Timer      `protobuf:"bytes,10,rep,name=timers,proto3" json:"timers,omitempty"` // in the order of their numbers in stored rows
+	Evolution Evolution     `protobuf:"varint,11,opt,name=evolution,proto3,enum=sabot.checkpoint.v1.Evolution" json:"evolution,omitempty"`
+	Label     string        `protobuf:"bytes,12,opt,name=label,proto3" json:"label,omitempty"`   // display name such as "windows"; never compared
+	Needs     string        `protobuf:"bytes,13,opt,name=needs,proto3" json:"needs,omitempty"`   // another table that is needed to interpret the rows
+	Groups    *SharedGroups `protobuf:"bytes,14,opt,name=groups,proto3" json:"groups,omitempty"` // views only: set if the table has no segments, because its rows are computed
 	// The inputs of the stage whose lowest watermark applies to the table. Empty: all of them.
 	Inputs        []uint32 `protobuf:"varint,50,rep,packed,name=inputs,proto3" json:"inputs,omitempty"`
 	Complete      bool     `protobuf:"varint,60,opt,name=complete,proto3" json:"complete,omitempty"`   // result tables only: it reflects every row that the sink has received
@@ -3316,6 +3317,13 @@ func (x *Table) GetNeeds() string {
 	return ""
 }
 
+func (x *Table) GetGroups() *SharedGroups {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
 func (x *Table) GetInputs() []uint32 {
 	if x != nil {
 		return x.Inputs
@@ -3337,6 +3345,69 @@ func (x *Table) GetExclusive() bool {
 	return false
 }
 
+// SharedGroups says how the rows of a view are computed from the groups of an aggregation in the same stage.
+// It refers to no other part of the manifest, because a ReplacedView may outlive the aggregation.
+type SharedGroups struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Table      *Table                 `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`           // the aggregation's table of accumulators
+	Aggregates []byte                 `protobuf:"bytes,2,opt,name=aggregates,proto3" json:"aggregates,omitempty"` // all its aggregates, as JSON
+	// For each column of the view's input, its position among the key columns, followed by the aggregates.
+	Columns       []uint32 `protobuf:"varint,3,rep,packed,name=columns,proto3" json:"columns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SharedGroups) Reset() {
+	*x = SharedGroups{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SharedGroups) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SharedGroups) ProtoMessage() {}
+
+func (x *SharedGroups) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SharedGroups.ProtoReflect.Descriptor instead.
+func (*SharedGroups) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *SharedGroups) GetTable() *Table {
+	if x != nil {
+		return x.Table
+	}
+	return nil
+}
+
+func (x *SharedGroups) GetAggregates() []byte {
+	if x != nil {
+		return x.Aggregates
+	}
+	return nil
+}
+
+func (x *SharedGroups) GetColumns() []uint32 {
+	if x != nil {
+		return x.Columns
+	}
+	return nil
+}
+
 // Term is an option that determines how the rows of a table must be interpreted.
 type Term struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3348,7 +3419,7 @@ type Term struct {
 
 func (x *Term) Reset() {
 	*x = Term{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3360,7 +3431,7 @@ func (x *Term) String() string {
 func (*Term) ProtoMessage() {}
 
 func (x *Term) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3373,7 +3444,7 @@ func (x *Term) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Term.ProtoReflect.Descriptor instead.
 func (*Term) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{30}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Term) GetName() string {
@@ -3401,7 +3472,7 @@ type Timer struct {
 
 func (x *Timer) Reset() {
 	*x = Timer{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3413,7 +3484,7 @@ func (x *Timer) String() string {
 func (*Timer) ProtoMessage() {}
 
 func (x *Timer) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3426,7 +3497,7 @@ func (x *Timer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timer.ProtoReflect.Descriptor instead.
 func (*Timer) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{31}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Timer) GetName() string {
@@ -3459,7 +3530,7 @@ type Column struct {
 
 func (x *Column) Reset() {
 	*x = Column{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3471,7 +3542,7 @@ func (x *Column) String() string {
 func (*Column) ProtoMessage() {}
 
 func (x *Column) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3484,7 +3555,7 @@ func (x *Column) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Column.ProtoReflect.Descriptor instead.
 func (*Column) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{32}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Column) GetName() string {
@@ -3552,7 +3623,7 @@ type Aggregate struct {
 
 func (x *Aggregate) Reset() {
 	*x = Aggregate{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3564,7 +3635,7 @@ func (x *Aggregate) String() string {
 func (*Aggregate) ProtoMessage() {}
 
 func (x *Aggregate) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3577,7 +3648,7 @@ func (x *Aggregate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Aggregate.ProtoReflect.Descriptor instead.
 func (*Aggregate) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{33}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Aggregate) GetFunction() string {
@@ -3649,7 +3720,7 @@ type Pin struct {
 
 func (x *Pin) Reset() {
 	*x = Pin{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3661,7 +3732,7 @@ func (x *Pin) String() string {
 func (*Pin) ProtoMessage() {}
 
 func (x *Pin) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3674,7 +3745,7 @@ func (x *Pin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pin.ProtoReflect.Descriptor instead.
 func (*Pin) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{34}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Pin) GetId() string {
@@ -3752,7 +3823,7 @@ type Object struct {
 
 func (x *Object) Reset() {
 	*x = Object{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3764,7 +3835,7 @@ func (x *Object) String() string {
 func (*Object) ProtoMessage() {}
 
 func (x *Object) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3777,7 +3848,7 @@ func (x *Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Object.ProtoReflect.Descriptor instead.
 func (*Object) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{35}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Object) GetKey() string {
@@ -3852,7 +3923,7 @@ type Source struct {
 
 func (x *Source) Reset() {
 	*x = Source{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3864,7 +3935,7 @@ func (x *Source) String() string {
 func (*Source) ProtoMessage() {}
 
 func (x *Source) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3877,7 +3948,7 @@ func (x *Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Source.ProtoReflect.Descriptor instead.
 func (*Source) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{36}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Source) GetName() string {
@@ -4122,7 +4193,7 @@ type SchemaUse struct {
 
 func (x *SchemaUse) Reset() {
 	*x = SchemaUse{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4134,7 +4205,7 @@ func (x *SchemaUse) String() string {
 func (*SchemaUse) ProtoMessage() {}
 
 func (x *SchemaUse) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4147,7 +4218,7 @@ func (x *SchemaUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchemaUse.ProtoReflect.Descriptor instead.
 func (*SchemaUse) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{37}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SchemaUse) GetName() string {
@@ -4177,7 +4248,7 @@ type ColumnPresence struct {
 
 func (x *ColumnPresence) Reset() {
 	*x = ColumnPresence{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4189,7 +4260,7 @@ func (x *ColumnPresence) String() string {
 func (*ColumnPresence) ProtoMessage() {}
 
 func (x *ColumnPresence) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4202,7 +4273,7 @@ func (x *ColumnPresence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ColumnPresence.ProtoReflect.Descriptor instead.
 func (*ColumnPresence) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{38}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ColumnPresence) GetColumn() string {
@@ -4247,7 +4318,7 @@ type Archive struct {
 
 func (x *Archive) Reset() {
 	*x = Archive{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4259,7 +4330,7 @@ func (x *Archive) String() string {
 func (*Archive) ProtoMessage() {}
 
 func (x *Archive) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4272,7 +4343,7 @@ func (x *Archive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Archive.ProtoReflect.Descriptor instead.
 func (*Archive) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{39}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Archive) GetIds() *Section {
@@ -4340,7 +4411,7 @@ type Split struct {
 
 func (x *Split) Reset() {
 	*x = Split{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4352,7 +4423,7 @@ func (x *Split) String() string {
 func (*Split) ProtoMessage() {}
 
 func (x *Split) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4365,7 +4436,7 @@ func (x *Split) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Split.ProtoReflect.Descriptor instead.
 func (*Split) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{40}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Split) GetId() string {
@@ -4568,7 +4639,7 @@ type PendingWatermarks struct {
 
 func (x *PendingWatermarks) Reset() {
 	*x = PendingWatermarks{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4580,7 +4651,7 @@ func (x *PendingWatermarks) String() string {
 func (*PendingWatermarks) ProtoMessage() {}
 
 func (x *PendingWatermarks) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4593,7 +4664,7 @@ func (x *PendingWatermarks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingWatermarks.ProtoReflect.Descriptor instead.
 func (*PendingWatermarks) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{41}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *PendingWatermarks) GetFirstUs() int64 {
@@ -4626,7 +4697,7 @@ type Stage struct {
 
 func (x *Stage) Reset() {
 	*x = Stage{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4638,7 +4709,7 @@ func (x *Stage) String() string {
 func (*Stage) ProtoMessage() {}
 
 func (x *Stage) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4651,7 +4722,7 @@ func (x *Stage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stage.ProtoReflect.Descriptor instead.
 func (*Stage) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{42}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Stage) GetId() uint32 {
@@ -4701,7 +4772,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4713,7 +4784,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4726,7 +4797,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{43}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Partition) GetLo() uint64 {
@@ -4802,7 +4873,7 @@ type Reference struct {
 
 func (x *Reference) Reset() {
 	*x = Reference{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4814,7 +4885,7 @@ func (x *Reference) String() string {
 func (*Reference) ProtoMessage() {}
 
 func (x *Reference) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4827,7 +4898,7 @@ func (x *Reference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reference.ProtoReflect.Descriptor instead.
 func (*Reference) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{44}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Reference) GetTable() string {
@@ -4943,7 +5014,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4955,7 +5026,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4968,7 +5039,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{45}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Group) GetId() uint32 {
@@ -5034,7 +5105,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5046,7 +5117,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5059,7 +5130,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{46}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Output) GetSink() string {
@@ -5218,7 +5289,7 @@ type Section struct {
 
 func (x *Section) Reset() {
 	*x = Section{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5230,7 +5301,7 @@ func (x *Section) String() string {
 func (*Section) ProtoMessage() {}
 
 func (x *Section) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5243,7 +5314,7 @@ func (x *Section) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Section.ProtoReflect.Descriptor instead.
 func (*Section) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{47}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Section) GetObject() uint32 {
@@ -5314,7 +5385,7 @@ type DeadSection struct {
 
 func (x *DeadSection) Reset() {
 	*x = DeadSection{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5326,7 +5397,7 @@ func (x *DeadSection) String() string {
 func (*DeadSection) ProtoMessage() {}
 
 func (x *DeadSection) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5339,7 +5410,7 @@ func (x *DeadSection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadSection.ProtoReflect.Descriptor instead.
 func (*DeadSection) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{48}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DeadSection) GetSection() *Section {
@@ -5431,7 +5502,7 @@ type OperatorCounts struct {
 
 func (x *OperatorCounts) Reset() {
 	*x = OperatorCounts{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5443,7 +5514,7 @@ func (x *OperatorCounts) String() string {
 func (*OperatorCounts) ProtoMessage() {}
 
 func (x *OperatorCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5456,7 +5527,7 @@ func (x *OperatorCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperatorCounts.ProtoReflect.Descriptor instead.
 func (*OperatorCounts) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{49}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *OperatorCounts) GetName() string {
@@ -5624,7 +5695,7 @@ type EnumLabel struct {
 
 func (x *EnumLabel) Reset() {
 	*x = EnumLabel{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5636,7 +5707,7 @@ func (x *EnumLabel) String() string {
 func (*EnumLabel) ProtoMessage() {}
 
 func (x *EnumLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5649,7 +5720,7 @@ func (x *EnumLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnumLabel.ProtoReflect.Descriptor instead.
 func (*EnumLabel) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{50}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *EnumLabel) GetType() string {
@@ -5680,7 +5751,7 @@ type FailingRows struct {
 
 func (x *FailingRows) Reset() {
 	*x = FailingRows{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5692,7 +5763,7 @@ func (x *FailingRows) String() string {
 func (*FailingRows) ProtoMessage() {}
 
 func (x *FailingRows) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5705,7 +5776,7 @@ func (x *FailingRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailingRows.ProtoReflect.Descriptor instead.
 func (*FailingRows) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{51}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *FailingRows) GetSince() uint64 {
@@ -5743,7 +5814,7 @@ type FailureCause struct {
 
 func (x *FailureCause) Reset() {
 	*x = FailureCause{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5755,7 +5826,7 @@ func (x *FailureCause) String() string {
 func (*FailureCause) ProtoMessage() {}
 
 func (x *FailureCause) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5768,7 +5839,7 @@ func (x *FailureCause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureCause.ProtoReflect.Descriptor instead.
 func (*FailureCause) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{52}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FailureCause) GetHash() uint32 {
@@ -5810,7 +5881,7 @@ type UnknownField struct {
 
 func (x *UnknownField) Reset() {
 	*x = UnknownField{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5822,7 +5893,7 @@ func (x *UnknownField) String() string {
 func (*UnknownField) ProtoMessage() {}
 
 func (x *UnknownField) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5835,7 +5906,7 @@ func (x *UnknownField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnknownField.ProtoReflect.Descriptor instead.
 func (*UnknownField) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{53}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *UnknownField) GetName() string {
@@ -5901,7 +5972,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5913,7 +5984,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5926,7 +5997,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{54}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Report) GetGroup() uint32 {
@@ -6200,7 +6271,7 @@ type ReportLog struct {
 
 func (x *ReportLog) Reset() {
 	*x = ReportLog{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6212,7 +6283,7 @@ func (x *ReportLog) String() string {
 func (*ReportLog) ProtoMessage() {}
 
 func (x *ReportLog) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6225,7 +6296,7 @@ func (x *ReportLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportLog.ProtoReflect.Descriptor instead.
 func (*ReportLog) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{55}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ReportLog) GetTable() string {
@@ -6262,7 +6333,7 @@ type LogMerge struct {
 
 func (x *LogMerge) Reset() {
 	*x = LogMerge{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6274,7 +6345,7 @@ func (x *LogMerge) String() string {
 func (*LogMerge) ProtoMessage() {}
 
 func (x *LogMerge) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6287,7 +6358,7 @@ func (x *LogMerge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogMerge.ProtoReflect.Descriptor instead.
 func (*LogMerge) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{56}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *LogMerge) GetTable() string {
@@ -6345,7 +6416,7 @@ type ReportSplit struct {
 
 func (x *ReportSplit) Reset() {
 	*x = ReportSplit{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6357,7 +6428,7 @@ func (x *ReportSplit) String() string {
 func (*ReportSplit) ProtoMessage() {}
 
 func (x *ReportSplit) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6370,7 +6441,7 @@ func (x *ReportSplit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportSplit.ProtoReflect.Descriptor instead.
 func (*ReportSplit) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{57}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ReportSplit) GetSource() string {
@@ -6517,7 +6588,7 @@ type ReportPartition struct {
 
 func (x *ReportPartition) Reset() {
 	*x = ReportPartition{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6529,7 +6600,7 @@ func (x *ReportPartition) String() string {
 func (*ReportPartition) ProtoMessage() {}
 
 func (x *ReportPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6542,7 +6613,7 @@ func (x *ReportPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportPartition.ProtoReflect.Descriptor instead.
 func (*ReportPartition) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{58}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ReportPartition) GetStage() uint32 {
@@ -6612,7 +6683,7 @@ type Expiry struct {
 
 func (x *Expiry) Reset() {
 	*x = Expiry{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6624,7 +6695,7 @@ func (x *Expiry) String() string {
 func (*Expiry) ProtoMessage() {}
 
 func (x *Expiry) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6637,7 +6708,7 @@ func (x *Expiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expiry.ProtoReflect.Descriptor instead.
 func (*Expiry) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{59}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Expiry) GetTable() string {
@@ -6672,7 +6743,7 @@ type ReportOutput struct {
 
 func (x *ReportOutput) Reset() {
 	*x = ReportOutput{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6684,7 +6755,7 @@ func (x *ReportOutput) String() string {
 func (*ReportOutput) ProtoMessage() {}
 
 func (x *ReportOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6697,7 +6768,7 @@ func (x *ReportOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportOutput.ProtoReflect.Descriptor instead.
 func (*ReportOutput) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{60}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ReportOutput) GetKey() *OutputKey {
@@ -6769,7 +6840,7 @@ type SectionCompaction struct {
 
 func (x *SectionCompaction) Reset() {
 	*x = SectionCompaction{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6781,7 +6852,7 @@ func (x *SectionCompaction) String() string {
 func (*SectionCompaction) ProtoMessage() {}
 
 func (x *SectionCompaction) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6794,7 +6865,7 @@ func (x *SectionCompaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SectionCompaction.ProtoReflect.Descriptor instead.
 func (*SectionCompaction) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{61}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SectionCompaction) GetOutput() *OutputKey {
@@ -6842,7 +6913,7 @@ type OutputKey struct {
 
 func (x *OutputKey) Reset() {
 	*x = OutputKey{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6854,7 +6925,7 @@ func (x *OutputKey) String() string {
 func (*OutputKey) ProtoMessage() {}
 
 func (x *OutputKey) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6867,7 +6938,7 @@ func (x *OutputKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputKey.ProtoReflect.Descriptor instead.
 func (*OutputKey) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{62}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *OutputKey) GetSink() string {
@@ -6925,7 +6996,7 @@ type Replay struct {
 
 func (x *Replay) Reset() {
 	*x = Replay{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6937,7 +7008,7 @@ func (x *Replay) String() string {
 func (*Replay) ProtoMessage() {}
 
 func (x *Replay) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6950,7 +7021,7 @@ func (x *Replay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replay.ProtoReflect.Descriptor instead.
 func (*Replay) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{63}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Replay) GetRequest() uint64 {
@@ -6992,7 +7063,7 @@ type SnapshotRange struct {
 
 func (x *SnapshotRange) Reset() {
 	*x = SnapshotRange{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7004,7 +7075,7 @@ func (x *SnapshotRange) String() string {
 func (*SnapshotRange) ProtoMessage() {}
 
 func (x *SnapshotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7017,7 +7088,7 @@ func (x *SnapshotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRange.ProtoReflect.Descriptor instead.
 func (*SnapshotRange) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{64}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SnapshotRange) GetFirst() uint64 {
@@ -7046,7 +7117,7 @@ type VoidOutputs struct {
 
 func (x *VoidOutputs) Reset() {
 	*x = VoidOutputs{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7058,7 +7129,7 @@ func (x *VoidOutputs) String() string {
 func (*VoidOutputs) ProtoMessage() {}
 
 func (x *VoidOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7071,7 +7142,7 @@ func (x *VoidOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoidOutputs.ProtoReflect.Descriptor instead.
 func (*VoidOutputs) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{65}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *VoidOutputs) GetSink() string {
@@ -7106,7 +7177,7 @@ type DeadKey struct {
 
 func (x *DeadKey) Reset() {
 	*x = DeadKey{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7118,7 +7189,7 @@ func (x *DeadKey) String() string {
 func (*DeadKey) ProtoMessage() {}
 
 func (x *DeadKey) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7131,7 +7202,7 @@ func (x *DeadKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadKey.ProtoReflect.Descriptor instead.
 func (*DeadKey) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{66}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DeadKey) GetSnapshot() uint64 {
@@ -7169,7 +7240,7 @@ type Compaction struct {
 
 func (x *Compaction) Reset() {
 	*x = Compaction{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7181,7 +7252,7 @@ func (x *Compaction) String() string {
 func (*Compaction) ProtoMessage() {}
 
 func (x *Compaction) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7194,7 +7265,7 @@ func (x *Compaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compaction.ProtoReflect.Descriptor instead.
 func (*Compaction) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{67}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Compaction) GetTerm() uint64 {
@@ -7279,7 +7350,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7291,7 +7362,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7304,7 +7375,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{68}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ToWorker) GetMessage() isToWorker_Message {
@@ -7436,7 +7507,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7448,7 +7519,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7461,7 +7532,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{69}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Assignment) GetManifest() *Manifest {
@@ -7512,7 +7583,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7524,7 +7595,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7537,7 +7608,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{70}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Snapshot) GetTerm() uint64 {
@@ -7606,7 +7677,7 @@ type Committed struct {
 
 func (x *Committed) Reset() {
 	*x = Committed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7618,7 +7689,7 @@ func (x *Committed) String() string {
 func (*Committed) ProtoMessage() {}
 
 func (x *Committed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7631,7 +7702,7 @@ func (x *Committed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Committed.ProtoReflect.Descriptor instead.
 func (*Committed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{71}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Committed) GetManifest() *Manifest {
@@ -7660,7 +7731,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7672,7 +7743,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7685,7 +7756,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{72}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Notice) GetTerm() uint64 {
@@ -7765,7 +7836,7 @@ type ShuffleBlock struct {
 
 func (x *ShuffleBlock) Reset() {
 	*x = ShuffleBlock{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7777,7 +7848,7 @@ func (x *ShuffleBlock) String() string {
 func (*ShuffleBlock) ProtoMessage() {}
 
 func (x *ShuffleBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7790,7 +7861,7 @@ func (x *ShuffleBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShuffleBlock.ProtoReflect.Descriptor instead.
 func (*ShuffleBlock) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{73}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ShuffleBlock) GetReader() uint32 {
@@ -7841,7 +7912,7 @@ type InputProgress struct {
 
 func (x *InputProgress) Reset() {
 	*x = InputProgress{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7853,7 +7924,7 @@ func (x *InputProgress) String() string {
 func (*InputProgress) ProtoMessage() {}
 
 func (x *InputProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7866,7 +7937,7 @@ func (x *InputProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputProgress.ProtoReflect.Descriptor instead.
 func (*InputProgress) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{74}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *InputProgress) GetStage() uint32 {
@@ -7911,7 +7982,7 @@ type TimeSummary struct {
 
 func (x *TimeSummary) Reset() {
 	*x = TimeSummary{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7923,7 +7994,7 @@ func (x *TimeSummary) String() string {
 func (*TimeSummary) ProtoMessage() {}
 
 func (x *TimeSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7936,7 +8007,7 @@ func (x *TimeSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeSummary.ProtoReflect.Descriptor instead.
 func (*TimeSummary) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{75}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *TimeSummary) GetVersion() uint64 {
@@ -7984,7 +8055,7 @@ type Consumed struct {
 
 func (x *Consumed) Reset() {
 	*x = Consumed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7996,7 +8067,7 @@ func (x *Consumed) String() string {
 func (*Consumed) ProtoMessage() {}
 
 func (x *Consumed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8009,7 +8080,7 @@ func (x *Consumed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consumed.ProtoReflect.Descriptor instead.
 func (*Consumed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{76}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Consumed) GetObject() string {
@@ -8030,7 +8101,7 @@ type CompactionTask struct {
 
 func (x *CompactionTask) Reset() {
 	*x = CompactionTask{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8042,7 +8113,7 @@ func (x *CompactionTask) String() string {
 func (*CompactionTask) ProtoMessage() {}
 
 func (x *CompactionTask) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8055,7 +8126,7 @@ func (x *CompactionTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompactionTask.ProtoReflect.Descriptor instead.
 func (*CompactionTask) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{77}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *CompactionTask) GetCompaction() *Compaction {
@@ -8087,7 +8158,7 @@ type Stop struct {
 
 func (x *Stop) Reset() {
 	*x = Stop{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8099,7 +8170,7 @@ func (x *Stop) String() string {
 func (*Stop) ProtoMessage() {}
 
 func (x *Stop) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8112,7 +8183,7 @@ func (x *Stop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stop.ProtoReflect.Descriptor instead.
 func (*Stop) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{78}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Stop) GetReason() string {
@@ -8163,7 +8234,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8175,7 +8246,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8188,7 +8259,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{79}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *FromWorker) GetMessage() isFromWorker_Message {
@@ -8334,7 +8405,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8346,7 +8417,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8359,7 +8430,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{80}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Part) GetBody() []byte {
@@ -8386,7 +8457,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8398,7 +8469,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8411,7 +8482,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{81}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{82}
 }
 
 // Register announces a worker that has just connected, or whose group has failed.
@@ -8430,7 +8501,7 @@ type Register struct {
 
 func (x *Register) Reset() {
 	*x = Register{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8442,7 +8513,7 @@ func (x *Register) String() string {
 func (*Register) ProtoMessage() {}
 
 func (x *Register) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8455,7 +8526,7 @@ func (x *Register) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Register.ProtoReflect.Descriptor instead.
 func (*Register) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{82}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Register) GetWorker() string {
@@ -8530,7 +8601,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8542,7 +8613,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8555,7 +8626,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{83}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Progress) GetGeneration() uint64 {
@@ -8648,7 +8719,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8660,7 +8731,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8673,7 +8744,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{84}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Rejection) GetOperator() string {
@@ -8726,7 +8797,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8738,7 +8809,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8751,7 +8822,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{85}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Load) GetSplits() []*SplitLoad {
@@ -8830,7 +8901,7 @@ type RetainedLog struct {
 
 func (x *RetainedLog) Reset() {
 	*x = RetainedLog{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8842,7 +8913,7 @@ func (x *RetainedLog) String() string {
 func (*RetainedLog) ProtoMessage() {}
 
 func (x *RetainedLog) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8855,7 +8926,7 @@ func (x *RetainedLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainedLog.ProtoReflect.Descriptor instead.
 func (*RetainedLog) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{86}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *RetainedLog) GetSource() string {
@@ -8898,7 +8969,7 @@ type KeySample struct {
 
 func (x *KeySample) Reset() {
 	*x = KeySample{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8910,7 +8981,7 @@ func (x *KeySample) String() string {
 func (*KeySample) ProtoMessage() {}
 
 func (x *KeySample) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8923,7 +8994,7 @@ func (x *KeySample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeySample.ProtoReflect.Descriptor instead.
 func (*KeySample) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{87}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *KeySample) GetStage() uint32 {
@@ -8959,7 +9030,7 @@ type KeyShare struct {
 
 func (x *KeyShare) Reset() {
 	*x = KeyShare{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8971,7 +9042,7 @@ func (x *KeyShare) String() string {
 func (*KeyShare) ProtoMessage() {}
 
 func (x *KeyShare) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8984,7 +9055,7 @@ func (x *KeyShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyShare.ProtoReflect.Descriptor instead.
 func (*KeyShare) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{88}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *KeyShare) GetHash() uint64 {
@@ -9021,7 +9092,7 @@ type Outage struct {
 
 func (x *Outage) Reset() {
 	*x = Outage{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[89]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9033,7 +9104,7 @@ func (x *Outage) String() string {
 func (*Outage) ProtoMessage() {}
 
 func (x *Outage) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[89]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9046,7 +9117,7 @@ func (x *Outage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outage.ProtoReflect.Descriptor instead.
 func (*Outage) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{89}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Outage) GetName() string {
@@ -9095,7 +9166,7 @@ type SplitLoad struct {
 
 func (x *SplitLoad) Reset() {
 	*x = SplitLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[90]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9107,7 +9178,7 @@ func (x *SplitLoad) String() string {
 func (*SplitLoad) ProtoMessage() {}
 
 func (x *SplitLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[90]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9120,7 +9191,7 @@ func (x *SplitLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitLoad.ProtoReflect.Descriptor instead.
 func (*SplitLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{90}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SplitLoad) GetSource() string {
@@ -9208,7 +9279,7 @@ type LaneLoad struct {
 
 func (x *LaneLoad) Reset() {
 	*x = LaneLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9220,7 +9291,7 @@ func (x *LaneLoad) String() string {
 func (*LaneLoad) ProtoMessage() {}
 
 func (x *LaneLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9233,7 +9304,7 @@ func (x *LaneLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneLoad.ProtoReflect.Descriptor instead.
 func (*LaneLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{91}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *LaneLoad) GetStage() uint32 {
@@ -9332,7 +9403,7 @@ type OperatorLoad struct {
 
 func (x *OperatorLoad) Reset() {
 	*x = OperatorLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9344,7 +9415,7 @@ func (x *OperatorLoad) String() string {
 func (*OperatorLoad) ProtoMessage() {}
 
 func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9357,7 +9428,7 @@ func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperatorLoad.ProtoReflect.Descriptor instead.
 func (*OperatorLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{92}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *OperatorLoad) GetName() string {
@@ -9386,7 +9457,7 @@ type Failed struct {
 
 func (x *Failed) Reset() {
 	*x = Failed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9398,7 +9469,7 @@ func (x *Failed) String() string {
 func (*Failed) ProtoMessage() {}
 
 func (x *Failed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9411,7 +9482,7 @@ func (x *Failed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failed.ProtoReflect.Descriptor instead.
 func (*Failed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{93}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Failed) GetError() string {
@@ -9725,7 +9796,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\tupload_us\x18\x06 \x01(\x03R\buploadUs\x12\x14\n" +
 	"\x05bytes\x18\a \x01(\x03R\x05bytes\x12\x1f\n" +
 	"\vuploaded_us\x18\b \x01(\x03R\n" +
-	"uploadedUs\"\xfc\x03\n" +
+	"uploadedUs\"\xb7\x04\n" +
 	"\x05Table\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\boperator\x18\x02 \x01(\tR\boperator\x12\x12\n" +
@@ -9739,10 +9810,17 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	" \x03(\v2\x1a.sabot.checkpoint.v1.TimerR\x06timers\x12<\n" +
 	"\tevolution\x18\v \x01(\x0e2\x1e.sabot.checkpoint.v1.EvolutionR\tevolution\x12\x14\n" +
 	"\x05label\x18\f \x01(\tR\x05label\x12\x14\n" +
-	"\x05needs\x18\r \x01(\tR\x05needs\x12\x16\n" +
+	"\x05needs\x18\r \x01(\tR\x05needs\x129\n" +
+	"\x06groups\x18\x0e \x01(\v2!.sabot.checkpoint.v1.SharedGroupsR\x06groups\x12\x16\n" +
 	"\x06inputs\x182 \x03(\rR\x06inputs\x12\x1a\n" +
 	"\bcomplete\x18< \x01(\bR\bcomplete\x12\x1c\n" +
-	"\texclusive\x18= \x01(\bR\texclusive\"0\n" +
+	"\texclusive\x18= \x01(\bR\texclusive\"z\n" +
+	"\fSharedGroups\x120\n" +
+	"\x05table\x18\x01 \x01(\v2\x1a.sabot.checkpoint.v1.TableR\x05table\x12\x1e\n" +
+	"\n" +
+	"aggregates\x18\x02 \x01(\fR\n" +
+	"aggregates\x12\x18\n" +
+	"\acolumns\x18\x03 \x03(\rR\acolumns\"0\n" +
 	"\x04Term\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"D\n" +
@@ -10358,7 +10436,7 @@ func file_checkpoint_pb_checkpoint_proto_rawDescGZIP() []byte {
 }
 
 var file_checkpoint_pb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 97)
+var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 98)
 var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(Evolution)(0),            // 0: sabot.checkpoint.v1.Evolution
 	(Role)(0),                 // 1: sabot.checkpoint.v1.Role
@@ -10396,92 +10474,93 @@ var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(*Sample)(nil),            // 33: sabot.checkpoint.v1.Sample
 	(*SnapshotTimes)(nil),     // 34: sabot.checkpoint.v1.SnapshotTimes
 	(*Table)(nil),             // 35: sabot.checkpoint.v1.Table
-	(*Term)(nil),              // 36: sabot.checkpoint.v1.Term
-	(*Timer)(nil),             // 37: sabot.checkpoint.v1.Timer
-	(*Column)(nil),            // 38: sabot.checkpoint.v1.Column
-	(*Aggregate)(nil),         // 39: sabot.checkpoint.v1.Aggregate
-	(*Pin)(nil),               // 40: sabot.checkpoint.v1.Pin
-	(*Object)(nil),            // 41: sabot.checkpoint.v1.Object
-	(*Source)(nil),            // 42: sabot.checkpoint.v1.Source
-	(*SchemaUse)(nil),         // 43: sabot.checkpoint.v1.SchemaUse
-	(*ColumnPresence)(nil),    // 44: sabot.checkpoint.v1.ColumnPresence
-	(*Archive)(nil),           // 45: sabot.checkpoint.v1.Archive
-	(*Split)(nil),             // 46: sabot.checkpoint.v1.Split
-	(*PendingWatermarks)(nil), // 47: sabot.checkpoint.v1.PendingWatermarks
-	(*Stage)(nil),             // 48: sabot.checkpoint.v1.Stage
-	(*Partition)(nil),         // 49: sabot.checkpoint.v1.Partition
-	(*Reference)(nil),         // 50: sabot.checkpoint.v1.Reference
-	(*Group)(nil),             // 51: sabot.checkpoint.v1.Group
-	(*Output)(nil),            // 52: sabot.checkpoint.v1.Output
-	(*Section)(nil),           // 53: sabot.checkpoint.v1.Section
-	(*DeadSection)(nil),       // 54: sabot.checkpoint.v1.DeadSection
-	(*OperatorCounts)(nil),    // 55: sabot.checkpoint.v1.OperatorCounts
-	(*EnumLabel)(nil),         // 56: sabot.checkpoint.v1.EnumLabel
-	(*FailingRows)(nil),       // 57: sabot.checkpoint.v1.FailingRows
-	(*FailureCause)(nil),      // 58: sabot.checkpoint.v1.FailureCause
-	(*UnknownField)(nil),      // 59: sabot.checkpoint.v1.UnknownField
-	(*Report)(nil),            // 60: sabot.checkpoint.v1.Report
-	(*ReportLog)(nil),         // 61: sabot.checkpoint.v1.ReportLog
-	(*LogMerge)(nil),          // 62: sabot.checkpoint.v1.LogMerge
-	(*ReportSplit)(nil),       // 63: sabot.checkpoint.v1.ReportSplit
-	(*ReportPartition)(nil),   // 64: sabot.checkpoint.v1.ReportPartition
-	(*Expiry)(nil),            // 65: sabot.checkpoint.v1.Expiry
-	(*ReportOutput)(nil),      // 66: sabot.checkpoint.v1.ReportOutput
-	(*SectionCompaction)(nil), // 67: sabot.checkpoint.v1.SectionCompaction
-	(*OutputKey)(nil),         // 68: sabot.checkpoint.v1.OutputKey
-	(*Replay)(nil),            // 69: sabot.checkpoint.v1.Replay
-	(*SnapshotRange)(nil),     // 70: sabot.checkpoint.v1.SnapshotRange
-	(*VoidOutputs)(nil),       // 71: sabot.checkpoint.v1.VoidOutputs
-	(*DeadKey)(nil),           // 72: sabot.checkpoint.v1.DeadKey
-	(*Compaction)(nil),        // 73: sabot.checkpoint.v1.Compaction
-	(*ToWorker)(nil),          // 74: sabot.checkpoint.v1.ToWorker
-	(*Assignment)(nil),        // 75: sabot.checkpoint.v1.Assignment
-	(*Snapshot)(nil),          // 76: sabot.checkpoint.v1.Snapshot
-	(*Committed)(nil),         // 77: sabot.checkpoint.v1.Committed
-	(*Notice)(nil),            // 78: sabot.checkpoint.v1.Notice
-	(*ShuffleBlock)(nil),      // 79: sabot.checkpoint.v1.ShuffleBlock
-	(*InputProgress)(nil),     // 80: sabot.checkpoint.v1.InputProgress
-	(*TimeSummary)(nil),       // 81: sabot.checkpoint.v1.TimeSummary
-	(*Consumed)(nil),          // 82: sabot.checkpoint.v1.Consumed
-	(*CompactionTask)(nil),    // 83: sabot.checkpoint.v1.CompactionTask
-	(*Stop)(nil),              // 84: sabot.checkpoint.v1.Stop
-	(*FromWorker)(nil),        // 85: sabot.checkpoint.v1.FromWorker
-	(*Part)(nil),              // 86: sabot.checkpoint.v1.Part
-	(*Leave)(nil),             // 87: sabot.checkpoint.v1.Leave
-	(*Register)(nil),          // 88: sabot.checkpoint.v1.Register
-	(*Progress)(nil),          // 89: sabot.checkpoint.v1.Progress
-	(*Rejection)(nil),         // 90: sabot.checkpoint.v1.Rejection
-	(*Load)(nil),              // 91: sabot.checkpoint.v1.Load
-	(*RetainedLog)(nil),       // 92: sabot.checkpoint.v1.RetainedLog
-	(*KeySample)(nil),         // 93: sabot.checkpoint.v1.KeySample
-	(*KeyShare)(nil),          // 94: sabot.checkpoint.v1.KeyShare
-	(*Outage)(nil),            // 95: sabot.checkpoint.v1.Outage
-	(*SplitLoad)(nil),         // 96: sabot.checkpoint.v1.SplitLoad
-	(*LaneLoad)(nil),          // 97: sabot.checkpoint.v1.LaneLoad
-	(*OperatorLoad)(nil),      // 98: sabot.checkpoint.v1.OperatorLoad
-	(*Failed)(nil),            // 99: sabot.checkpoint.v1.Failed
-	nil,                       // 100: sabot.checkpoint.v1.Definition.SchemasEntry
-	nil,                       // 101: sabot.checkpoint.v1.Report.CaughtUpEntry
-	nil,                       // 102: sabot.checkpoint.v1.Register.ListenersEntry
+	(*SharedGroups)(nil),      // 36: sabot.checkpoint.v1.SharedGroups
+	(*Term)(nil),              // 37: sabot.checkpoint.v1.Term
+	(*Timer)(nil),             // 38: sabot.checkpoint.v1.Timer
+	(*Column)(nil),            // 39: sabot.checkpoint.v1.Column
+	(*Aggregate)(nil),         // 40: sabot.checkpoint.v1.Aggregate
+	(*Pin)(nil),               // 41: sabot.checkpoint.v1.Pin
+	(*Object)(nil),            // 42: sabot.checkpoint.v1.Object
+	(*Source)(nil),            // 43: sabot.checkpoint.v1.Source
+	(*SchemaUse)(nil),         // 44: sabot.checkpoint.v1.SchemaUse
+	(*ColumnPresence)(nil),    // 45: sabot.checkpoint.v1.ColumnPresence
+	(*Archive)(nil),           // 46: sabot.checkpoint.v1.Archive
+	(*Split)(nil),             // 47: sabot.checkpoint.v1.Split
+	(*PendingWatermarks)(nil), // 48: sabot.checkpoint.v1.PendingWatermarks
+	(*Stage)(nil),             // 49: sabot.checkpoint.v1.Stage
+	(*Partition)(nil),         // 50: sabot.checkpoint.v1.Partition
+	(*Reference)(nil),         // 51: sabot.checkpoint.v1.Reference
+	(*Group)(nil),             // 52: sabot.checkpoint.v1.Group
+	(*Output)(nil),            // 53: sabot.checkpoint.v1.Output
+	(*Section)(nil),           // 54: sabot.checkpoint.v1.Section
+	(*DeadSection)(nil),       // 55: sabot.checkpoint.v1.DeadSection
+	(*OperatorCounts)(nil),    // 56: sabot.checkpoint.v1.OperatorCounts
+	(*EnumLabel)(nil),         // 57: sabot.checkpoint.v1.EnumLabel
+	(*FailingRows)(nil),       // 58: sabot.checkpoint.v1.FailingRows
+	(*FailureCause)(nil),      // 59: sabot.checkpoint.v1.FailureCause
+	(*UnknownField)(nil),      // 60: sabot.checkpoint.v1.UnknownField
+	(*Report)(nil),            // 61: sabot.checkpoint.v1.Report
+	(*ReportLog)(nil),         // 62: sabot.checkpoint.v1.ReportLog
+	(*LogMerge)(nil),          // 63: sabot.checkpoint.v1.LogMerge
+	(*ReportSplit)(nil),       // 64: sabot.checkpoint.v1.ReportSplit
+	(*ReportPartition)(nil),   // 65: sabot.checkpoint.v1.ReportPartition
+	(*Expiry)(nil),            // 66: sabot.checkpoint.v1.Expiry
+	(*ReportOutput)(nil),      // 67: sabot.checkpoint.v1.ReportOutput
+	(*SectionCompaction)(nil), // 68: sabot.checkpoint.v1.SectionCompaction
+	(*OutputKey)(nil),         // 69: sabot.checkpoint.v1.OutputKey
+	(*Replay)(nil),            // 70: sabot.checkpoint.v1.Replay
+	(*SnapshotRange)(nil),     // 71: sabot.checkpoint.v1.SnapshotRange
+	(*VoidOutputs)(nil),       // 72: sabot.checkpoint.v1.VoidOutputs
+	(*DeadKey)(nil),           // 73: sabot.checkpoint.v1.DeadKey
+	(*Compaction)(nil),        // 74: sabot.checkpoint.v1.Compaction
+	(*ToWorker)(nil),          // 75: sabot.checkpoint.v1.ToWorker
+	(*Assignment)(nil),        // 76: sabot.checkpoint.v1.Assignment
+	(*Snapshot)(nil),          // 77: sabot.checkpoint.v1.Snapshot
+	(*Committed)(nil),         // 78: sabot.checkpoint.v1.Committed
+	(*Notice)(nil),            // 79: sabot.checkpoint.v1.Notice
+	(*ShuffleBlock)(nil),      // 80: sabot.checkpoint.v1.ShuffleBlock
+	(*InputProgress)(nil),     // 81: sabot.checkpoint.v1.InputProgress
+	(*TimeSummary)(nil),       // 82: sabot.checkpoint.v1.TimeSummary
+	(*Consumed)(nil),          // 83: sabot.checkpoint.v1.Consumed
+	(*CompactionTask)(nil),    // 84: sabot.checkpoint.v1.CompactionTask
+	(*Stop)(nil),              // 85: sabot.checkpoint.v1.Stop
+	(*FromWorker)(nil),        // 86: sabot.checkpoint.v1.FromWorker
+	(*Part)(nil),              // 87: sabot.checkpoint.v1.Part
+	(*Leave)(nil),             // 88: sabot.checkpoint.v1.Leave
+	(*Register)(nil),          // 89: sabot.checkpoint.v1.Register
+	(*Progress)(nil),          // 90: sabot.checkpoint.v1.Progress
+	(*Rejection)(nil),         // 91: sabot.checkpoint.v1.Rejection
+	(*Load)(nil),              // 92: sabot.checkpoint.v1.Load
+	(*RetainedLog)(nil),       // 93: sabot.checkpoint.v1.RetainedLog
+	(*KeySample)(nil),         // 94: sabot.checkpoint.v1.KeySample
+	(*KeyShare)(nil),          // 95: sabot.checkpoint.v1.KeyShare
+	(*Outage)(nil),            // 96: sabot.checkpoint.v1.Outage
+	(*SplitLoad)(nil),         // 97: sabot.checkpoint.v1.SplitLoad
+	(*LaneLoad)(nil),          // 98: sabot.checkpoint.v1.LaneLoad
+	(*OperatorLoad)(nil),      // 99: sabot.checkpoint.v1.OperatorLoad
+	(*Failed)(nil),            // 100: sabot.checkpoint.v1.Failed
+	nil,                       // 101: sabot.checkpoint.v1.Definition.SchemasEntry
+	nil,                       // 102: sabot.checkpoint.v1.Report.CaughtUpEntry
+	nil,                       // 103: sabot.checkpoint.v1.Register.ListenersEntry
 }
 var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
-	42,  // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
-	48,  // 1: sabot.checkpoint.v1.Manifest.stages:type_name -> sabot.checkpoint.v1.Stage
-	51,  // 2: sabot.checkpoint.v1.Manifest.groups:type_name -> sabot.checkpoint.v1.Group
-	52,  // 3: sabot.checkpoint.v1.Manifest.outputs:type_name -> sabot.checkpoint.v1.Output
-	41,  // 4: sabot.checkpoint.v1.Manifest.objects:type_name -> sabot.checkpoint.v1.Object
-	55,  // 5: sabot.checkpoint.v1.Manifest.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	54,  // 6: sabot.checkpoint.v1.Manifest.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	40,  // 7: sabot.checkpoint.v1.Manifest.pins:type_name -> sabot.checkpoint.v1.Pin
+	43,  // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
+	49,  // 1: sabot.checkpoint.v1.Manifest.stages:type_name -> sabot.checkpoint.v1.Stage
+	52,  // 2: sabot.checkpoint.v1.Manifest.groups:type_name -> sabot.checkpoint.v1.Group
+	53,  // 3: sabot.checkpoint.v1.Manifest.outputs:type_name -> sabot.checkpoint.v1.Output
+	42,  // 4: sabot.checkpoint.v1.Manifest.objects:type_name -> sabot.checkpoint.v1.Object
+	56,  // 5: sabot.checkpoint.v1.Manifest.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	55,  // 6: sabot.checkpoint.v1.Manifest.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	41,  // 7: sabot.checkpoint.v1.Manifest.pins:type_name -> sabot.checkpoint.v1.Pin
 	35,  // 8: sabot.checkpoint.v1.Manifest.tables:type_name -> sabot.checkpoint.v1.Table
 	31,  // 9: sabot.checkpoint.v1.Manifest.described:type_name -> sabot.checkpoint.v1.Described
 	32,  // 10: sabot.checkpoint.v1.Manifest.history:type_name -> sabot.checkpoint.v1.History
-	71,  // 11: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
+	72,  // 11: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
 	26,  // 12: sabot.checkpoint.v1.Manifest.suspended:type_name -> sabot.checkpoint.v1.Suspended
 	27,  // 13: sabot.checkpoint.v1.Manifest.incidents:type_name -> sabot.checkpoint.v1.Incident
 	29,  // 14: sabot.checkpoint.v1.Manifest.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	69,  // 15: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
-	70,  // 16: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
+	70,  // 15: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
+	71,  // 16: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
 	23,  // 17: sabot.checkpoint.v1.Manifest.held:type_name -> sabot.checkpoint.v1.HeldViews
 	21,  // 18: sabot.checkpoint.v1.Manifest.recovery:type_name -> sabot.checkpoint.v1.Recovery
 	22,  // 19: sabot.checkpoint.v1.Manifest.damage:type_name -> sabot.checkpoint.v1.Damage
@@ -10501,117 +10580,119 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	13,  // 33: sabot.checkpoint.v1.Build.swaps:type_name -> sabot.checkpoint.v1.Swap
 	15,  // 34: sabot.checkpoint.v1.Backfill.ranges:type_name -> sabot.checkpoint.v1.HashRange
 	35,  // 35: sabot.checkpoint.v1.ReplacedView.table:type_name -> sabot.checkpoint.v1.Table
-	48,  // 36: sabot.checkpoint.v1.ReplacedView.stage:type_name -> sabot.checkpoint.v1.Stage
+	49,  // 36: sabot.checkpoint.v1.ReplacedView.stage:type_name -> sabot.checkpoint.v1.Stage
 	35,  // 37: sabot.checkpoint.v1.Definition.tables:type_name -> sabot.checkpoint.v1.Table
 	31,  // 38: sabot.checkpoint.v1.Definition.described:type_name -> sabot.checkpoint.v1.Described
-	100, // 39: sabot.checkpoint.v1.Definition.schemas:type_name -> sabot.checkpoint.v1.Definition.SchemasEntry
+	101, // 39: sabot.checkpoint.v1.Definition.schemas:type_name -> sabot.checkpoint.v1.Definition.SchemasEntry
 	7,   // 40: sabot.checkpoint.v1.Definition.results:type_name -> sabot.checkpoint.v1.Result
-	48,  // 41: sabot.checkpoint.v1.HeldViews.stages:type_name -> sabot.checkpoint.v1.Stage
+	49,  // 41: sabot.checkpoint.v1.HeldViews.stages:type_name -> sabot.checkpoint.v1.Stage
 	25,  // 42: sabot.checkpoint.v1.ViewLog.pieces:type_name -> sabot.checkpoint.v1.LogPiece
-	53,  // 43: sabot.checkpoint.v1.LogPiece.section:type_name -> sabot.checkpoint.v1.Section
-	42,  // 44: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
-	52,  // 45: sabot.checkpoint.v1.Suspended.outputs:type_name -> sabot.checkpoint.v1.Output
+	54,  // 43: sabot.checkpoint.v1.LogPiece.section:type_name -> sabot.checkpoint.v1.Section
+	43,  // 44: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
+	53,  // 45: sabot.checkpoint.v1.Suspended.outputs:type_name -> sabot.checkpoint.v1.Output
 	4,   // 46: sabot.checkpoint.v1.Incident.kind:type_name -> sabot.checkpoint.v1.Incident.Kind
 	27,  // 47: sabot.checkpoint.v1.Failures.incidents:type_name -> sabot.checkpoint.v1.Incident
 	30,  // 48: sabot.checkpoint.v1.LatestRows.rows:type_name -> sabot.checkpoint.v1.DisplayRow
 	33,  // 49: sabot.checkpoint.v1.History.samples:type_name -> sabot.checkpoint.v1.Sample
 	34,  // 50: sabot.checkpoint.v1.Sample.slowest:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	38,  // 51: sabot.checkpoint.v1.Table.key:type_name -> sabot.checkpoint.v1.Column
-	38,  // 52: sabot.checkpoint.v1.Table.columns:type_name -> sabot.checkpoint.v1.Column
-	36,  // 53: sabot.checkpoint.v1.Table.terms:type_name -> sabot.checkpoint.v1.Term
-	37,  // 54: sabot.checkpoint.v1.Table.timers:type_name -> sabot.checkpoint.v1.Timer
+	39,  // 51: sabot.checkpoint.v1.Table.key:type_name -> sabot.checkpoint.v1.Column
+	39,  // 52: sabot.checkpoint.v1.Table.columns:type_name -> sabot.checkpoint.v1.Column
+	37,  // 53: sabot.checkpoint.v1.Table.terms:type_name -> sabot.checkpoint.v1.Term
+	38,  // 54: sabot.checkpoint.v1.Table.timers:type_name -> sabot.checkpoint.v1.Timer
 	0,   // 55: sabot.checkpoint.v1.Table.evolution:type_name -> sabot.checkpoint.v1.Evolution
-	1,   // 56: sabot.checkpoint.v1.Column.role:type_name -> sabot.checkpoint.v1.Role
-	39,  // 57: sabot.checkpoint.v1.Column.aggregate:type_name -> sabot.checkpoint.v1.Aggregate
-	2,   // 58: sabot.checkpoint.v1.Pin.kind:type_name -> sabot.checkpoint.v1.PinKind
-	46,  // 59: sabot.checkpoint.v1.Source.splits:type_name -> sabot.checkpoint.v1.Split
-	45,  // 60: sabot.checkpoint.v1.Source.archive:type_name -> sabot.checkpoint.v1.Archive
-	44,  // 61: sabot.checkpoint.v1.Source.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
-	43,  // 62: sabot.checkpoint.v1.Source.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
-	47,  // 63: sabot.checkpoint.v1.Source.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
-	53,  // 64: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
-	3,   // 65: sabot.checkpoint.v1.Split.copy:type_name -> sabot.checkpoint.v1.TableCopy
-	47,  // 66: sabot.checkpoint.v1.Split.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
-	49,  // 67: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
-	50,  // 68: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
-	53,  // 69: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
-	50,  // 70: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
-	53,  // 71: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
-	59,  // 72: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
-	57,  // 73: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
-	44,  // 74: sabot.checkpoint.v1.OperatorCounts.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
-	43,  // 75: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
-	59,  // 76: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
-	56,  // 77: sabot.checkpoint.v1.OperatorCounts.labels:type_name -> sabot.checkpoint.v1.EnumLabel
-	58,  // 78: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
-	58,  // 79: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
-	41,  // 80: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
-	63,  // 81: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
-	64,  // 82: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
-	73,  // 83: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
-	66,  // 84: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
-	68,  // 85: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
-	55,  // 86: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	54,  // 87: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	72,  // 88: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
-	69,  // 89: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
-	69,  // 90: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
-	29,  // 91: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	34,  // 92: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	67,  // 93: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
-	14,  // 94: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
-	101, // 95: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
-	61,  // 96: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
-	62,  // 97: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
-	53,  // 98: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
-	53,  // 99: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
-	47,  // 100: sabot.checkpoint.v1.ReportSplit.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
-	50,  // 101: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
-	65,  // 102: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
-	68,  // 103: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
-	53,  // 104: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
-	68,  // 105: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
-	53,  // 106: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
-	50,  // 107: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
-	50,  // 108: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
-	75,  // 109: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
-	76,  // 110: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
-	77,  // 111: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
-	83,  // 112: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
-	84,  // 113: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
-	78,  // 114: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	82,  // 115: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
-	6,   // 116: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	6,   // 117: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	79,  // 118: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
-	80,  // 119: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
-	81,  // 120: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
-	73,  // 121: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
-	41,  // 122: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
-	88,  // 123: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
-	89,  // 124: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
-	60,  // 125: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
-	99,  // 126: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
-	87,  // 127: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
-	86,  // 128: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
-	78,  // 129: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	82,  // 130: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
-	102, // 131: sabot.checkpoint.v1.Register.listeners:type_name -> sabot.checkpoint.v1.Register.ListenersEntry
-	91,  // 132: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
-	5,   // 133: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
-	96,  // 134: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
-	97,  // 135: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
-	95,  // 136: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
-	93,  // 137: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
-	92,  // 138: sabot.checkpoint.v1.Load.retained_logs:type_name -> sabot.checkpoint.v1.RetainedLog
-	94,  // 139: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
-	98,  // 140: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
-	90,  // 141: sabot.checkpoint.v1.Failed.rejections:type_name -> sabot.checkpoint.v1.Rejection
-	142, // [142:142] is the sub-list for method output_type
-	142, // [142:142] is the sub-list for method input_type
-	142, // [142:142] is the sub-list for extension type_name
-	142, // [142:142] is the sub-list for extension extendee
-	0,   // [0:142] is the sub-list for field type_name
+	36,  // 56: sabot.checkpoint.v1.Table.groups:type_name -> sabot.checkpoint.v1.SharedGroups
+	35,  // 57: sabot.checkpoint.v1.SharedGroups.table:type_name -> sabot.checkpoint.v1.Table
+	1,   // 58: sabot.checkpoint.v1.Column.role:type_name -> sabot.checkpoint.v1.Role
+	40,  // 59: sabot.checkpoint.v1.Column.aggregate:type_name -> sabot.checkpoint.v1.Aggregate
+	2,   // 60: sabot.checkpoint.v1.Pin.kind:type_name -> sabot.checkpoint.v1.PinKind
+	47,  // 61: sabot.checkpoint.v1.Source.splits:type_name -> sabot.checkpoint.v1.Split
+	46,  // 62: sabot.checkpoint.v1.Source.archive:type_name -> sabot.checkpoint.v1.Archive
+	45,  // 63: sabot.checkpoint.v1.Source.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
+	44,  // 64: sabot.checkpoint.v1.Source.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
+	48,  // 65: sabot.checkpoint.v1.Source.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
+	54,  // 66: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
+	3,   // 67: sabot.checkpoint.v1.Split.copy:type_name -> sabot.checkpoint.v1.TableCopy
+	48,  // 68: sabot.checkpoint.v1.Split.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
+	50,  // 69: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
+	51,  // 70: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
+	54,  // 71: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
+	51,  // 72: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
+	54,  // 73: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
+	60,  // 74: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
+	58,  // 75: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
+	45,  // 76: sabot.checkpoint.v1.OperatorCounts.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
+	44,  // 77: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
+	60,  // 78: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
+	57,  // 79: sabot.checkpoint.v1.OperatorCounts.labels:type_name -> sabot.checkpoint.v1.EnumLabel
+	59,  // 80: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
+	59,  // 81: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
+	42,  // 82: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
+	64,  // 83: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
+	65,  // 84: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
+	74,  // 85: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
+	67,  // 86: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
+	69,  // 87: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
+	56,  // 88: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	55,  // 89: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	73,  // 90: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
+	70,  // 91: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
+	70,  // 92: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
+	29,  // 93: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
+	34,  // 94: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	68,  // 95: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
+	14,  // 96: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
+	102, // 97: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
+	62,  // 98: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
+	63,  // 99: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
+	54,  // 100: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
+	54,  // 101: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
+	48,  // 102: sabot.checkpoint.v1.ReportSplit.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
+	51,  // 103: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
+	66,  // 104: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
+	69,  // 105: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
+	54,  // 106: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
+	69,  // 107: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
+	54,  // 108: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
+	51,  // 109: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
+	51,  // 110: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
+	76,  // 111: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
+	77,  // 112: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
+	78,  // 113: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
+	84,  // 114: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
+	85,  // 115: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
+	79,  // 116: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	83,  // 117: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
+	6,   // 118: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	6,   // 119: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	80,  // 120: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
+	81,  // 121: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
+	82,  // 122: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
+	74,  // 123: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
+	42,  // 124: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
+	89,  // 125: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
+	90,  // 126: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
+	61,  // 127: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
+	100, // 128: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
+	88,  // 129: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
+	87,  // 130: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
+	79,  // 131: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	83,  // 132: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
+	103, // 133: sabot.checkpoint.v1.Register.listeners:type_name -> sabot.checkpoint.v1.Register.ListenersEntry
+	92,  // 134: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
+	5,   // 135: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
+	97,  // 136: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
+	98,  // 137: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
+	96,  // 138: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
+	94,  // 139: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
+	93,  // 140: sabot.checkpoint.v1.Load.retained_logs:type_name -> sabot.checkpoint.v1.RetainedLog
+	95,  // 141: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
+	99,  // 142: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
+	91,  // 143: sabot.checkpoint.v1.Failed.rejections:type_name -> sabot.checkpoint.v1.Rejection
+	144, // [144:144] is the sub-list for method output_type
+	144, // [144:144] is the sub-list for method input_type
+	144, // [144:144] is the sub-list for extension type_name
+	144, // [144:144] is the sub-list for extension extendee
+	0,   // [0:144] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_pb_checkpoint_proto_init() }
@@ -10620,10 +10701,10 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 		return
 	}
 	file_checkpoint_pb_checkpoint_proto_msgTypes[14].OneofWrappers = []any{}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[40].OneofWrappers = []any{}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[49].OneofWrappers = []any{}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[57].OneofWrappers = []any{}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[68].OneofWrappers = []any{
+	file_checkpoint_pb_checkpoint_proto_msgTypes[41].OneofWrappers = []any{}
+	file_checkpoint_pb_checkpoint_proto_msgTypes[50].OneofWrappers = []any{}
+	file_checkpoint_pb_checkpoint_proto_msgTypes[58].OneofWrappers = []any{}
+	file_checkpoint_pb_checkpoint_proto_msgTypes[69].OneofWrappers = []any{
 		(*ToWorker_Assignment)(nil),
 		(*ToWorker_Snapshot)(nil),
 		(*ToWorker_Committed)(nil),
@@ -10632,7 +10713,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 		(*ToWorker_Notice)(nil),
 		(*ToWorker_Released)(nil),
 	}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[79].OneofWrappers = []any{
+	file_checkpoint_pb_checkpoint_proto_msgTypes[80].OneofWrappers = []any{
 		(*FromWorker_Register)(nil),
 		(*FromWorker_Progress)(nil),
 		(*FromWorker_Report)(nil),
@@ -10648,7 +10729,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_checkpoint_pb_checkpoint_proto_rawDesc), len(file_checkpoint_pb_checkpoint_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   97,
+			NumMessages:   98,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

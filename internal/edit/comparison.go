@@ -196,6 +196,9 @@ func storedRows(manifest *pb.Manifest) map[string]int64 {
 			rows[r.Table] += r.Rows
 		}
 	}
+	for _, t := range manifest.Tables { // a view may share the groups of an aggregation
+		rows[t.Name] = rows[checkpoint.SegmentTable(t)]
+	}
 	return rows
 }
 

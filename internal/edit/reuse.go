@@ -214,6 +214,10 @@ func (m *merger) reuse(n, s *plan.Node) *placed {
 		p.storedNames = names
 		p.node.View = publishing(*n.View, s.View.Columns, names)
 	}
+	if n.View != nil { // its rows stay where they are, whichever rules apply now
+		p.node.View = new(*p.node.View)
+		p.node.View.SharesGroups = s.View.SharesGroups
+	}
 	if n.View != nil || n.Name == s.Name { // the outputs of a sink are stored under the name that it has now
 		p.stored, m.placed[s] = s, p
 	}

@@ -160,6 +160,8 @@ func (m *merger) incompatibility(p *merged, n *plan.Node) string {
 		return "emit has changed, so the rows of its open windows would be lost or repeated"
 	case n.View != nil && !slices.Equal(n.View.Columns, s.View.Columns):
 		return "it would store other columns"
+	case n.View != nil && n.View.SharesGroups != s.View.SharesGroups:
+		return "its rows could no longer be read from its aggregation"
 	case n.Normalize != nil && p.extended[n.Normalize.Source] != nil && (!m.canExtend(s) || m.emptiesColumn(p, n)):
 		return fmt.Sprintf("its stored rows lack the columns %s", listColumns(n, p.extended[n.Normalize.Source]))
 	}

@@ -167,6 +167,9 @@ type ViewSpec struct {
 	Published []PublishedColumn `json:"published,omitempty"`
 	// History is how long the view's changes are kept; 0: they are not logged.
 	History time.Duration `json:"history,omitempty"`
+	// SharesGroups is set if the view stores no rows, and readers compute them from the
+	// accumulators of the aggregation before it. Binding clears it unless that is possible.
+	SharesGroups bool `json:"shares_groups,omitzero"`
 	// Statement identifies the query and its visible columns before optimization. Results with the same one have
 	// the same rows, even if their nodes differ. It may be empty.
 	Statement string `json:"statement,omitempty"`
@@ -212,12 +215,14 @@ const (
 	DynamicFilterRule    = "dynamic-filter"    // sorts the rows that are compared with a scalar subquery
 	SharedIndexRule      = "shared-index"      // joins read the job's tables, and store other indexes once
 	DeltaJoinRule        = "delta-join"        // joins are lookups in indexes, and store no intermediate results
+
+	SharedAggregationRule = "shared-aggregation" // a view of a GROUP BY stores no rows
 )
 
 // SQLRules returns the names of the optimizations of SQL.
 func SQLRules() []string {
 	return []string{JoinOrderRule, ArrayJoinRule, OrJoinRule, RangeJoinRule, WindowJoinRule, EagerAggregationRule,
-		DynamicFilterRule, SharedIndexRule, DeltaJoinRule}
+		DynamicFilterRule, SharedIndexRule, DeltaJoinRule, SharedAggregationRule}
 }
 
 // LookupSpec describes a join with a table that is not a stream.

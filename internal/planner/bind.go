@@ -175,7 +175,6 @@ func (b *Builder) complete(p *plan.Plan, wide map[string]bool, disabledRules []s
 		if n.Spec.Source != nil {
 			n.Watermarks = p.WatermarksOf(n.Spec)
 		}
-		n.Spec.Keeps = n.Out.Keeps
 		if n.Out.Columns != nil {
 			n.Spec.Columns = PlanColumns(n.Out.Columns)
 			n.Spec.Changelog, n.Spec.Timed = n.Out.Changelog, n.Out.Timed
@@ -185,6 +184,10 @@ func (b *Builder) complete(p *plan.Plan, wide map[string]bool, disabledRules []s
 	g.fingerprint = sync.OnceValue(func() string { return p.Fingerprint(g.columns()) })
 	if err := g.divide(); err != nil {
 		return nil, base.WithKind(base.Invalid, err)
+	}
+	for _, n := range nodes {
+		g.shareGroups(n)
+		n.Spec.Keeps = n.Out.Keeps
 	}
 	g.trackPositions()
 	if err := g.optimize(disabledRules); err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators"
+	"github.com/sabot-stream/sabot/internal/operators/groupagg"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/window"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -137,6 +138,11 @@ func (g *Graph) Tables() ([]*pb.Table, error) {
 		tables, err := kind.Tables(&n.Node)
 		if err != nil {
 			return nil, fmt.Errorf("operator %q (%s): %w", n.Spec.Label(), n.Spec.At, err)
+		}
+		if n.Groups != nil {
+			if tables[0].Groups, err = groupagg.DescribeShared(n.Groups); err != nil {
+				return nil, fmt.Errorf("operator %q (%s): %w", n.Spec.Label(), n.Spec.At, err)
+			}
 		}
 		tables = append(tables, operator.ExpiryTables(&n.Node)...)
 		for _, t := range tables {

@@ -126,7 +126,7 @@ func (x *Relation) addAnchor(j *jobSnapshot, n *plan.Node, u usage) {
 		x.Location = locationOf(j.manifest, n.Name, n.Sink.Identity)
 		x.Rows = new(counts.GetRowsIn())
 	case n.View != nil:
-		x.Rows, x.Bytes = new(counts.GetRowsIn()-counts.GetRowsGone()), u.bytes[n.Name]
+		x.Rows, x.Bytes = new(counts.GetRowsIn()-counts.GetRowsGone()), u.rowBytes[n.Name]
 		if log := viewLogOf(j.manifest, n.Name); log != nil {
 			_, at := checkpoint.LastChange(log)
 			x.ChangedAt = checkpoint.Instant(at)
@@ -180,13 +180,16 @@ type usage struct {
 	counts map[string]*pb.OperatorCounts
 	bytes  map[string]int64
 	cpu    map[string]float64
+	// rowBytes is like bytes, but includes the table of the aggregation whose groups a view shares.
+	rowBytes map[string]int64
 }
 
 func usageOf(j *jobSnapshot, p *plan.Plan) usage {
-	u := usage{counts: countsOf(j.manifest), bytes: map[string]int64{}}
+	u := usage{counts: countsOf(j.manifest), bytes: map[string]int64{}, rowBytes: map[string]int64{}}
 	sizes := checkpoint.TableSizes(j.manifest)
 	for _, t := range j.manifest.Tables {
 		u.bytes[t.Operator] += sizes[t.Name].Bytes
+		u.rowBytes[t.Operator] += sizes[checkpoint.SegmentTable(t)].Bytes
 	}
 	u.cpu = cpuShares(j.status, p, u.counts)
 	return u

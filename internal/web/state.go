@@ -68,6 +68,9 @@ func (s *Server) tables(r *http.Request) (any, error) {
 		return nil, err
 	}
 	sizes := checkpoint.TableSizes(v.Manifest())
+	for _, t := range v.Manifest().Tables { // a view may show the rows of another table
+		sizes[t.Name] = sizes[checkpoint.SegmentTable(t)]
+	}
 	out := Tables{Checkpoint: v.Epoch(), Tables: []Table{}}
 	for _, t := range v.Tables() {
 		out.Tables = append(out.Tables, Table{

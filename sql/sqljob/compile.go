@@ -353,6 +353,7 @@ func (c *compiler) view(r *relation) (*view, error) {
 		return nil, err
 	}
 	spec := plan.ViewSpec{Name: r.name, History: r.options.History, Statement: c.statementOf(q)}
+	spec.SharesGroups = !slices.Contains(c.DisabledRules, plan.SharedAggregationRule)
 	if !slices.Equal(q.named(), q.Outputs) {
 		for k, o := range q.published {
 			spec.Published = append(spec.Published, plan.PublishedColumn{Name: q.schema.Field(k).Name, Stored: o.Name})

@@ -19,7 +19,8 @@ import (
 )
 
 // ViewKind keeps the current rows of its input for readers of the bucket. If its key is an upsert key, it
-// overwrites one row for each key. Otherwise it counts the copies of each distinct row.
+// overwrites one row for each key. Otherwise it counts the copies of each distinct row. With
+// plan.ViewSpec.SharesGroups, it writes nothing, and its table only describes its columns.
 type ViewKind struct{}
 
 // Bind implements Kind. The rows pass through, to a preview or a backfill.
@@ -55,13 +56,16 @@ func updatesInPlace(n *operator.Node) bool { return n.In[0].HasUpsertKey(n.In[0]
 
 // Open implements Kind.
 func (ViewKind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
+	if n.Groups != nil {
+		return &groupsView{changeLogger: changeLogger{log: lane.Log}, node: n, aggregation: lane.Aggregation}, nil
+	}
 	fields := n.In[0].Columns.Fields()
 	rows := rowstore.NewPacked(fields, 1)
 	if updatesInPlace(n) {
 		rows = blindRows(fields)
 	}
 	spec := rows.Spec(n.Spec.Name, operator.CopiesColumn)
-	v := &view{rows: rows, out: n.Out, log: lane.Log}
+	v := &view{rows: rows, out: n.Out, changeLogger: changeLogger{log: lane.Log}}
 	if updatesInPlace(n) {
 		v.writer = newBlindWriter(lane.Store, rows, spec)
 		v.apply, v.slice = v.overwrite, v.writer.table.Slice
@@ -89,6 +93,7 @@ func (ViewKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 // view is the operator of ViewKind. The first column of its table is the number of copies.
 type view struct {
 	operator.Forward
+	changeLogger
 	rows *rowstore.Rows
 	// One of these three holds the rows. In the last two, the suffix of a row is its fingerprint.
 	writer  *blindWriter // one row for each key
@@ -96,23 +101,17 @@ type view struct {
 	counted *objstate.Ordered // a history needs the counts
 	keys    *objstate.Keys    // of counted
 
-	apply   func(*batch.Batch)
-	slice   func(lo, hi uint64, visit func(objstate.Row) error) (end uint64, err error)
-	out     operator.RowType
-	log     func(key, row []byte, copies int64) // nil without a history
-	encoder viewlog.RowEncoder
+	apply func(*batch.Batch)
+	slice func(lo, hi uint64, visit func(objstate.Row) error) (end uint64, err error)
+	out   operator.RowType
 
 	sel            []int32
 	slots, written []uint32
 	suffixes       rowkey.Column
-	key, row       []byte
 }
 
 // Batch implements Operator.
 func (v *view) Batch(_ int, b *batch.Batch, out operator.Collector) error {
-	if v.log != nil {
-		v.encoder.Bind(b.Cols)
-	}
 	v.apply(b)
 	return out.Emit(b)
 }
@@ -120,13 +119,7 @@ func (v *view) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 // overwrite applies changes whose key is an upsert key.
 func (v *view) overwrite(b *batch.Batch) {
 	v.writer.write(b, b.Signs)
-	if v.log == nil {
-		return
-	}
-	v.sel = operator.Selected(b, v.sel)
-	for _, row := range v.sel {
-		v.logChange(b.Hashes[row], b.Keys.At(int(row)), nil, row, int64(operator.SignAt(b.Signs, row)))
-	}
+	v.logByKey(b)
 }
 
 // bind sets v.sel to the rows of a batch, and v.suffixes to their fingerprints.
@@ -156,6 +149,7 @@ func (v *view) addCopies(b *batch.Batch) {
 // removes a copy that it has not added.
 func (v *view) addAndLogCopies(b *batch.Batch) {
 	v.bind(b)
+	v.encoder.Bind(b.Cols)
 	v.slots = v.keys.Slots(b.Hashes, b.Keys, b.Sel, v.slots)
 	for from, to := range v.counted.Steps(v.slots, v.suffixes.At) {
 		for k := from; k < to; k++ {
@@ -184,12 +178,33 @@ func (v *view) Replay(lo, hi uint64, out operator.Collector) (end uint64, err er
 	return end, r.flush()
 }
 
-// logChange logs a row with the key under which its segments store it.
-func (v *view) logChange(hash uint64, key, suffix []byte, row int32, sign int64) {
-	v.key = binary.BigEndian.AppendUint32(v.key[:0], rowkey.Hash32(hash))
-	v.key = append(append(v.key, key...), suffix...)
-	v.row = v.encoder.Append(v.row[:0], int(row))
-	v.log(v.key, v.row, sign)
+// changeLogger writes the history of a view.
+type changeLogger struct {
+	log     func(key, row []byte, copies int64) // nil without a history
+	encoder viewlog.RowEncoder
+
+	// Scratch space.
+	all      operator.Selection
+	key, row []byte
+}
+
+// logByKey logs changes whose key is an upsert key, if the view has a history.
+func (l *changeLogger) logByKey(b *batch.Batch) {
+	if l.log == nil {
+		return
+	}
+	l.encoder.Bind(b.Cols)
+	for _, row := range l.all.Of(b) {
+		l.logChange(b.Hashes[row], b.Keys.At(int(row)), nil, row, operator.SignAt(b.Signs, row))
+	}
+}
+
+// logChange logs a row of the encoder's batch with the key under which its segments store it.
+func (l *changeLogger) logChange(hash uint64, key, suffix []byte, row int32, sign int64) {
+	l.key = binary.BigEndian.AppendUint32(l.key[:0], rowkey.Hash32(hash))
+	l.key = append(append(l.key, key...), suffix...)
+	l.row = l.encoder.Append(l.row[:0], int(row))
+	l.log(l.key, l.row, sign)
 }
 
 // CanScan implements operator.Scannable.

@@ -91,7 +91,9 @@ func (c *changeBuffer) markDirty(slots []uint32) {
 		now.oldRows = append(now.oldRows, int32(now.old.Len()+len(c.existing)))
 		c.existing = append(c.existing, s)
 	}
-	c.op.aggs.Emit(cols, c.existing, now.old, 0)
+	if c.op.tally == nil {
+		c.op.aggs.Emit(cols, c.existing, now.old, 0)
+	}
 	c.rounds.Grown(len(now.slots))
 }
 
@@ -143,6 +145,25 @@ func (c *changeBuffer) emit(r *oldResults, out operator.Collector) error {
 	if len(r.slots) == 0 {
 		return nil
 	}
+	publish := c.emitChanges
+	if c.op.tally != nil {
+		publish = c.tallyChanges
+	}
+	if err := publish(r, out); err != nil {
+		return err
+	}
+	for _, s := range c.empty {
+		c.op.delete(s)
+	}
+	c.empty = c.empty[:0]
+	r.slots, r.oldRows = r.slots[:0], r.oldRows[:0]
+	clear(r.failed)
+	return nil
+}
+
+// emitChanges emits the results and failures of a round that have changed, and lists its empty
+// groups.
+func (c *changeBuffer) emitChanges(r *oldResults, out operator.Collector) error {
 	old := r.old.Build()
 	defer release(old)
 	slots, oldRows := r.slots, r.oldRows
@@ -156,13 +177,48 @@ func (c *changeBuffer) emit(r *oldResults, out operator.Collector) error {
 		}
 		slots, oldRows = slots[n:], oldRows[n:]
 	}
-	for _, s := range c.empty {
-		c.op.delete(s)
-	}
-	c.empty = c.empty[:0]
-	r.slots, r.oldRows = r.slots[:0], r.oldRows[:0]
-	clear(r.failed)
 	return nil
+}
+
+// tallyChanges is like emitChanges, but only counts the results that have appeared or disappeared.
+func (c *changeBuffer) tallyChanges(r *oldResults, out operator.Collector) error {
+	var added, removed int64
+	rows := c.op.keys.Cols[c.op.rows].Ints
+	for k, s := range r.slots {
+		reason := c.failure(s)
+		switch had, has := r.oldRows[k] >= 0, rows[s] > 0 && reason == ""; {
+		case has && !had:
+			added++
+		case had && !has:
+			removed++
+		}
+		if was := r.failed[s]; was != reason {
+			if err := c.replaceFailureOf(r.slots[k:k+1], was, reason, out); err != nil {
+				return err
+			}
+		} else if rows[s] == 0 { // otherwise compute has listed it
+			c.empty = append(c.empty, s)
+		}
+	}
+	c.op.tally(added, removed)
+	return nil
+}
+
+// replaceFailureOf is replaceFailure for a single group whose result has not been built.
+func (c *changeBuffer) replaceFailureOf(group []uint32, was, now string, out operator.Collector) error {
+	if _, err := c.compute(group); err != nil {
+		return err
+	}
+	result := c.build(len(group))
+	defer result.Release()
+	return replaceFailure(result, 0, was, now, out)
+}
+
+// build returns the n results that compute has built.
+func (c *changeBuffer) build(n int) *batch.Batch {
+	b := batch.New(c.schema, c.current.Build(), n, nil)
+	b.Hashes, b.Keys = c.meta.Hashes, c.meta.Keys
+	return b
 }
 
 func release(cols []arrow.Array) {
@@ -221,9 +277,8 @@ func (c *changeBuffer) describe(slots []uint32) {
 // emitDiff compares the results built by compute with the old results, and emits the changes.
 func (c *changeBuffer) emitDiff(slots []uint32, oldRows []int32, old []arrow.Array, failed map[uint32]string,
 	out operator.Collector) error {
-	now := batch.New(c.schema, c.current.Build(), len(slots), nil)
+	now := c.build(len(slots))
 	defer now.Release()
-	now.Hashes, now.Keys = c.meta.Hashes, c.meta.Keys
 	// A group whose result is unchanged emits nothing.
 	equal := rowstore.Unchanged(oldRows, old, now.Cols[c.keys:])
 	retracted, inserted := make([]int32, 0, len(slots)), make([]int32, 0, len(slots))

@@ -13,6 +13,12 @@
 // DISTINCT aggregates, percentiles, modes, and min and max over a changelog add value tables; see
 // package aggfunc.
 //
+// # Shared groups
+//
+// A materialized view that only selects and renames these results stores no rows. Its readers
+// compute them from the accumulators in the bucket; see SharedRows. If all consumers are such
+// views, the operator emits nothing, and only counts the groups that gain or lose their result.
+//
 // # Invariants
 //
 //   - At every barrier, the emitted results match the accumulators. Results therefore need not be

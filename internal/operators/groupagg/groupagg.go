@@ -21,6 +21,12 @@ type hashAggregate struct {
 	slots   []uint32
 	all     operator.Selection
 	changed *changeBuffer
+	// tally replaces the emission of changes; see operator.Lane.Tally. It may be nil.
+	tally func(added, removed int64)
+	// unbuffered is set if groups bypass the change buffer: they are tallied, and never lose their
+	// results.
+	unbuffered bool
+	fresh      []uint32 // the new groups of an unbuffered update
 
 	// A table with more than stepsFrom groups is processed in steps of stepSize.
 	stepsFrom, stepSize int
@@ -50,7 +56,11 @@ func newHashAggregate(n *operator.Node, lane operator.Lane) (operator.Operator, 
 	r.stepsFrom, r.stepSize = cachedGroups, warmGroups
 	if len(aggs.ValueTables()) > 0 { // these need a whole batch, to load its rows in one round of requests
 		r.stepsFrom = math.MaxInt
+	} else {
+		// Value tables rule this out: a result is read from them only when it is computed.
+		r.tally = lane.Tally
 	}
+	r.unbuffered = r.tally != nil && !n.In[0].Changelog && !aggs.MayFail()
 	r.changed, err = newChangeBuffer(n, r)
 	r.changed.rounds.Budget = int(min(maxBufferedGroups, lane.Store.RowBudget()/2))
 	if n.Spec.Bounded { // the only flush is at the end
@@ -98,6 +108,38 @@ func (r *hashAggregate) step(n int) int {
 	return min(n, r.stepSize)
 }
 
+// beforeUpdate must be called before the accumulators of some groups change.
+func (r *hashAggregate) beforeUpdate(slots []uint32) {
+	if !r.unbuffered {
+		r.changed.markDirty(slots)
+		return
+	}
+	r.keys.WarmValues(slots)
+	r.fresh = r.fresh[:0]
+	for _, s := range slots {
+		if !r.keys.Has(s) {
+			r.fresh = append(r.fresh, s)
+		}
+		r.keys.TouchOne(s)
+	}
+}
+
+// afterUpdate tallies the groups that beforeUpdate has found to be new.
+func (r *hashAggregate) afterUpdate() {
+	if len(r.fresh) == 0 {
+		return
+	}
+	added := int64(0)
+	for _, s := range r.fresh {
+		if r.keys.Cols[r.rows].Ints[s] > 0 {
+			added++
+		} else { // its rows have been refused
+			r.delete(s)
+		}
+	}
+	r.tally(added, 0)
+}
+
 // update adds rows of the bound batch to their groups.
 func (r *hashAggregate) update(b *batch.Batch, rows []int32, slots []uint32, out operator.Collector) error {
 	// Save the old results before the update destroys them.
@@ -105,7 +147,7 @@ func (r *hashAggregate) update(b *batch.Batch, rows []int32, slots []uint32, out
 	if aggfunc.SingleGroup(changing) {
 		changing = changing[:1]
 	}
-	r.changed.markDirty(changing)
+	r.beforeUpdate(changing)
 	rows, slots, err := r.aggs.Update(b, r.keys.Cols, rows, slots, out)
 	if err != nil {
 		return err
@@ -124,6 +166,7 @@ func (r *hashAggregate) update(b *batch.Batch, rows []int32, slots []uint32, out
 			n[s]++
 		}
 	}
+	r.afterUpdate()
 	return nil
 }
 
@@ -132,7 +175,7 @@ func (r *hashAggregate) mergePartials(b *batch.Batch, out operator.Collector) er
 	defer b.Release()
 	rows, from := r.all.Of(b), aggfunc.PartialColumns(b)
 	r.slots = r.keys.Slots(b.Hashes, b.Keys, rows, r.slots)
-	r.changed.markDirty(r.slots)
+	r.beforeUpdate(r.slots)
 	rows, slots, err := r.aggs.MergePartials(b, r.keys.Cols, r.slots, from, rows, out)
 	if err != nil {
 		return err
@@ -141,6 +184,7 @@ func (r *hashAggregate) mergePartials(b *batch.Batch, out operator.Collector) er
 	for k, s := range slots {
 		n[s] += from[len(from)-1].Ints[rows[k]]
 	}
+	r.afterUpdate()
 	return r.changed.flushExcess(out)
 }
 

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -15,6 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/optest"
+	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
 // runningRun drives a group aggregation. After each flush, it checks the result by brute force over
@@ -28,9 +31,12 @@ type runningRun struct {
 	present []optest.Row
 	result  map[any]string // the emitted result, by key
 	round   int            // size of the rounds in which changes are emitted; 0: as usual, so that there is only one
+	// If tallies is set, the operator emits nothing, and tallied is the number of its results.
+	tallies bool
+	tallied int64
 }
 
-func newRunningRun(t *testing.T, seed uint64, changelog bool) *runningRun {
+func newRunningRun(t *testing.T, seed uint64, changelog, tallies bool) *runningRun {
 	w := optest.NewRowGenerator(t, rand.New(rand.NewPCG(seed, 7)))
 	w.ExactFloats = true
 	in := w.Feed.Schema
@@ -46,9 +52,15 @@ func newRunningRun(t *testing.T, seed uint64, changelog bool) *runningRun {
 	if changelog {
 		aggs = slices.DeleteFunc(aggs, func(a sabot.Agg) bool { return a.Func == plan.ApproxDistinctAgg })
 	}
+	if tallies {
+		aggs = slices.DeleteFunc(aggs, func(a sabot.Agg) bool {
+			list, err := aggfunc.NewList([]plan.Agg{a}, in, aggfunc.Context{Changelog: changelog, Timed: true})
+			return err != nil || len(list.ValueTables()) > 0
+		})
+	}
 	w.R.Shuffle(len(aggs), func(i, j int) { aggs[i], aggs[j] = aggs[j], aggs[i] })
 	aggs = aggs[:1+w.R.IntN(12)]
-	r := &runningRun{RowGenerator: w, result: map[any]string{}}
+	r := &runningRun{RowGenerator: w, result: map[any]string{}, tallies: tallies}
 	filters := optest.TestFilters()
 	for i := range aggs {
 		f := filters[0]
@@ -80,7 +92,11 @@ func randomOrderedSet(r *rand.Rand, f plan.AggFunc, column string) plan.Agg {
 
 // open implements rig.
 func (r *runningRun) Open() {
-	op, err := Kind{}.Open(r.node, operator.Lane{Store: r.disk.Resume()})
+	lane := operator.Lane{Store: r.disk.Resume()}
+	if r.tallies {
+		lane.Tally = func(added, removed int64) { r.tallied += added - removed }
+	}
+	op, err := Kind{}.Open(r.node, lane)
 	if err != nil {
 		r.Feed.T.Fatal(err)
 	}
@@ -184,13 +200,14 @@ func (r *runningRun) flush(name string) {
 	}
 	model := optest.NewWindowModel(r.Feed.Schema, plan.WindowSpec{})
 	var want, have []string
+	results := map[any][]any{}
 	changes := 0
 	for key, rows := range byKey {
 		row := optest.Row{Vals: []any{key}}
 		for _, a := range r.node.Spec.Aggregate.Aggs {
 			row.Vals = append(row.Vals, model.Aggregate(a, rows))
 		}
-		want = append(want, row.String())
+		want, results[key] = append(want, row.String()), row.Vals
 		if old, ok := was[key]; !ok {
 			changes++
 		} else if old != row.String() {
@@ -207,6 +224,13 @@ func (r *runningRun) flush(name string) {
 	}
 	slices.Sort(want)
 	slices.Sort(have)
+	r.checkSharedRows(name, results)
+	if r.tallies {
+		if r.tallied != int64(len(want)) {
+			t.Fatalf("%s: %d results were tallied, want %d", name, r.tallied, len(want))
+		}
+		want, changes = nil, 0
+	}
 	optest.Same(t, name+": results", have, want)
 	if len(got.Rows) != changes && r.round == 0 {
 		t.Fatalf("%s: %d changes, want %d", name, len(got.Rows), changes)
@@ -219,25 +243,96 @@ func (r *runningRun) flush(name string) {
 	}
 }
 
+// checkSharedRows checks that a view with all columns that can be shared has the results of the
+// groups in memory.
+func (r *runningRun) checkSharedRows(name string, results map[any][]any) {
+	t := r.Feed.T
+	t.Helper()
+	shared := &operator.SharedGroups{Aggregation: r.node}
+	var fields []arrow.Field
+	for i, f := range r.node.Out.Columns.Fields() {
+		if CanShare(&operator.SharedGroups{Aggregation: r.node, Columns: []int{i}}, []int{0}) {
+			shared.Columns, fields = append(shared.Columns, i), append(fields, f)
+		}
+	}
+	out := operator.RowType{Columns: arrow.NewSchema(fields, nil)}
+	described, err := DescribeShared(shared)
+	if err != nil {
+		t.Fatal(err)
+	}
+	groups, err := DecodeShared(described, out.Names())
+	if err != nil {
+		t.Fatal(err)
+	}
+	reader, err := groups.Rows(fields)
+	if err != nil {
+		t.Fatal(err)
+	}
+	keys, stored := r.op.keys, &segment.Rows{KeyOffsets: []uint32{0}}
+	for _, f := range reader.Schema() {
+		i := slices.IndexFunc(keys.Cols, func(c segment.Column) bool { return c.Field.Name == f.Name })
+		stored.Cols = append(stored.Cols, keys.Cols[i])
+	}
+	b := batch.NewBuilder(out.Columns)
+	var slots []uint32
+	for slot := range uint32(len(keys.Cols[r.op.rows].Ints)) {
+		exists := keys.InUse(slot) && keys.Has(slot)
+		if exists {
+			stored.KeyBytes = append(append(stored.KeyBytes, "hash"...), keys.Key(slot)...)
+		}
+		stored.KeyOffsets = append(stored.KeyOffsets, uint32(len(stored.KeyBytes)))
+		if !exists || reader.Copies(stored, int(slot)) == 0 {
+			continue
+		}
+		if err := reader.Append(b, 0, stored, int(slot)); err != nil {
+			t.Fatal(err)
+		}
+		slots = append(slots, slot)
+	}
+	if slots == nil {
+		return
+	}
+	rows := batch.New(out.Columns, b.Build(), len(slots), nil)
+	rows.Hashes, rows.Keys = keys.KeysOf(slots)
+	got := &optest.Recorder{T: t}
+	if err := got.Emit(rows); err != nil {
+		t.Fatal(err)
+	}
+	for _, row := range got.Rows {
+		var want optest.Row
+		for _, column := range shared.Columns {
+			want.Vals = append(want.Vals, results[row.Vals[0]][column])
+		}
+		if row.String() != want.String() {
+			t.Fatalf("%s: a view of %s would have the row %s, want %s", name, out, row, want)
+		}
+	}
+}
+
 // mark implements rig. The engine flushes an operator before each barrier.
 func (r *runningRun) Mark() (back func()) {
 	if r.op != nil {
 		r.flush("barrier")
 	}
 	present, result := slices.Clone(r.present), maps.Clone(r.result)
-	return func() { r.present, r.result = slices.Clone(present), maps.Clone(result) }
+	tallied := r.tallied
+	return func() {
+		r.present, r.result = slices.Clone(present), maps.Clone(result)
+		r.tallied = tallied
+	}
 }
 
 // CurrentWatermark implements optest.Rig.
 func (r *runningRun) CurrentWatermark() base.Time { return base.NoTime }
 
 // A running aggregation reflects all live rows, regardless of batch boundaries, snapshots and
-// restarts. It emits only changed results.
+// restarts. It emits only changed results, or merely counts them. Either way, they follow from its
+// accumulators.
 func TestRunningAggregates(t *testing.T) {
 	for _, changelog := range []bool{false, true} {
 		t.Run(fmt.Sprint("changelog ", changelog), func(t *testing.T) {
-			for seed := range optest.Seeds(40) {
-				r := newRunningRun(t, seed, changelog)
+			for seed := range optest.Seeds(60) {
+				r := newRunningRun(t, seed, changelog, seed%4 == 3)
 				if seed%3 == 2 {
 					r.Keys = 32
 				}

@@ -29,6 +29,13 @@ type Lane struct {
 	Limit kernel.Limit
 	// Import is set if the operator's first input is an import.
 	Import ImportedTable
+	// Aggregation returns the operator of Node.Groups. It must not be called before the first
+	// batch or replay.
+	Aggregation func() Replayer
+	// Tally is set for an aggregation whose consumers only count its results, because they are
+	// views that share its groups. Instead of emitting changes, it may report how many results have
+	// appeared and disappeared.
+	Tally func(added, removed int64)
 	// Filter is the runtime filter of the operator downstream. It is nil unless MaterializeLate is enabled.
 	Filter RuntimeFilter
 	// Truncations gives a normalize operator the committed truncations of its source.

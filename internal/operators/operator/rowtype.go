@@ -80,7 +80,15 @@ type Node struct {
 	// Positioned is set if the input has batch.Rows.Positions, and this node or one downstream uses
 	// them. A source must then assign them.
 	Positioned bool
+	// Groups is set for a view with plan.ViewSpec.SharesGroups.
+	Groups *SharedGroups
 	Hints
+}
+
+// SharedGroups describes the aggregation whose state holds the rows of a view.
+type SharedGroups struct {
+	Aggregation *Node
+	Columns     []int // for each column of the view, its index in the output of the aggregation
 }
 
 // ReadsChangelog reports whether the rows of any input may be retracted.

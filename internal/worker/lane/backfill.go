@@ -14,6 +14,7 @@ import (
 type backfillNode struct {
 	*node
 	of       string                       // the node whose rows it replays
+	owner    string                       // the node whose state holds these rows
 	manifest *atomic.Pointer[pb.Manifest] // the latest committed one
 	gate     *gate
 	pace     *replayPace
@@ -58,7 +59,7 @@ func (l *keyedLane) backfill(hasInput bool) (stepped bool, err error) {
 		return false, nil
 	}
 	// The replay shows the state, which is ahead of the emitted rows while changes are buffered.
-	if err := from.flushEarly(); err != nil {
+	if err := l.nodeNamed(n.owner).flushEarly(); err != nil {
 		return false, err
 	}
 	leave := l.enter(n.call(nil))

@@ -150,6 +150,8 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	op, err := kind.Open(&n.Node, operator.Lane{
 		Import:      imported,
 		Log:         log,
+		Aggregation: func() operator.Replayer { return l.nodeNamed(n.StateOwner()).op.(operator.Replayer) },
+		Tally:       b.tally(n, node, l),
 		Filter:      newRuntimeFilter(n, node),
 		Store:       state.Store,
 		Now:         now,
@@ -185,14 +187,36 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		l.tickers = append(l.tickers, node)
 	}
 	if len(unreplayed) > 0 {
-		of := b.opt.Graph.Nodes[spec.Inputs[0]].Spec.Name
+		of := b.opt.Graph.Nodes[spec.Inputs[0]]
 		pace := &replayPace{span: firstSpan, pacer: b.pacer.of(n)}
-		l.backfills = append(l.backfills, backfillNode{node, of, &b.set.manifest, b.gate, pace})
+		backfill := backfillNode{node, of.Spec.Name, of.StateOwner(), &b.set.manifest, b.gate, pace}
+		l.backfills = append(l.backfills, backfill)
 	}
 	if n.Out.Late {
 		return lateTarget{node}, nil
 	}
 	return node, nil
+}
+
+// tally returns operator.Lane.Tally for a node whose consumers have been wired. The counts of these
+// give the number of rows in each view.
+func (b *builder) tally(n *planner.Node, from *node, l *lane) func(added, removed int64) {
+	consumers := n.CountingConsumers()
+	if consumers == nil || b.opt.tap != nil {
+		return nil
+	}
+	var nodes []*node
+	for _, c := range consumers {
+		nodes = append(nodes, l.nodeNamed(c.Spec.Name))
+	}
+	return func(added, removed int64) {
+		from.counts.out += added + removed
+		for _, to := range nodes {
+			to.counts.in += added + removed
+			to.counts.out += added + removed
+			to.counts.gone += 2 * removed
+		}
+	}
 }
 
 // lateTarget marks a target that takes a window's late rows instead of its results.
