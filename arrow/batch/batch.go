@@ -22,8 +22,8 @@ type Batch struct {
 	// stored rows. The operator replies once, with true if rows may remain. The channel is
 	// buffered.
 	Truncate chan<- bool
-	// TruncateAt is the encoded version of a truncate event. Only its first step has it. For the
-	// history of a captured table, it holds the commit time instead.
+	// TruncateAt is the encoded version of a truncate event. It is set in the first step, and only
+	// there. For a captured table, it holds the commit time instead, which only a history needs.
 	TruncateAt []byte
 	// Invalid is set only by a normalize operator or its backfill, on a batch of one row. The engine checks it before
 	// it passes the batch to a consumer, so derived batches lack it.

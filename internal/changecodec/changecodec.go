@@ -90,7 +90,7 @@ func TimeAt(column arrow.Array, row int) base.Time {
 	return base.Time(batch.Int64s(column)[row])
 }
 
-// EncodeTime returns the batch.Batch.TruncateAt of a history whose changes have no versions.
+// EncodeTime returns the batch.Batch.TruncateAt of a table whose changes have no versions.
 func EncodeTime(at base.Time) []byte { return binary.BigEndian.AppendUint64(nil, uint64(at)) }
 
 // DecodeTime is the inverse of EncodeTime.

@@ -31,7 +31,7 @@ type Sender interface {
 	// Barrier marks the end of the rows that belong to a checkpoint. For partial, see Message.
 	Barrier(n Snapshot, partial bool) error
 	// Truncate asks every downstream lane to retract its stored rows. If it returns true, some may
-	// remain, and the caller must repeat the call before it sends more rows.
+	// remain, and the caller must repeat the call, with a nil at, before it sends more rows.
 	Truncate(at []byte) (more bool, err error)
 }
 

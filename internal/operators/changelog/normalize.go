@@ -256,17 +256,16 @@ func (x *normalize) retract(slot uint32, invalid []connectors.Invalid, out opera
 // truncate retracts the next truncateStep rows, and reports to the source whether more may remain.
 // The scan is not checkpointed: after a restart, the source repeats the truncation.
 func (x *normalize) truncate(b *batch.Batch, out operator.Collector) error {
-	if x.history != nil && b.TruncateAt != nil {
-		x.history.noteTruncation(b.TruncateAt, x.spec.Versioned)
+	if b.TruncateAt != nil {
+		if x.history != nil {
+			x.history.noteTruncation(b.TruncateAt, x.spec.Versioned)
+		}
+		if x.versions != nil {
+			x.versions.beginTruncation(b.TruncateAt)
+		}
+		x.scan = x.keys.Scan()
 	}
-	switch {
-	case b.TruncateAt != nil && x.versions != nil:
-		x.versions.beginTruncation(b.TruncateAt)
-		x.scan = x.keys.Scan()
-	case x.scan != nil:
-	case x.versions == nil:
-		x.scan = x.keys.Scan()
-	default: // this lane has finished before the others
+	if x.scan == nil { // this lane has finished before the others
 		b.Truncate <- false
 		return nil
 	}

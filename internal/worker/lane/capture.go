@@ -209,7 +209,11 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 			continue
 		}
 		l.dirty.Store(true)
-		if more, err := s.in.to[0].(shuffleNode).Truncate(s.in.timeOfTruncation(rows)); more || err != nil {
+		var at []byte
+		if !c.isTruncating {
+			at = s.in.timeOfTruncation(rows)
+		}
+		if c.isTruncating, err = s.in.to[0].(shuffleNode).Truncate(at); c.isTruncating || err != nil {
 			return err
 		}
 		rows.Release()

@@ -75,7 +75,7 @@ func (s *activeSplit) estimateCommitTimes(b *batch.Batch) {
 // the only row.
 func (in *sourceInput) timeOfTruncation(rows arrow.RecordBatch) []byte {
 	if in.spec.History == "" {
-		return nil
+		return changecodec.EncodeTime(base.NoTime)
 	}
 	commits := rows.Column(rows.Schema().FieldIndices(changecodec.TimeColumn)[0])
 	return changecodec.EncodeTime(changecodec.TimeAt(commits, 0))

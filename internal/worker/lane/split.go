@@ -370,6 +370,8 @@ type changeLog struct {
 	reader  connectors.LogReader
 	pending []connectors.Chunk // read, but waiting for the end of their truncation
 	stalled bool               // it is read no further, because a mirror needs a new plan
+
+	isTruncating bool // the first truncation in pending has begun
 }
 
 func (c *changeLog) inTransaction() bool { return c.pending != nil || c.reader.InTransaction() }
