@@ -29,5 +29,5 @@ func EstimatesWidth(n int) bool { return n%64 == 0 || n&(n-1) == 0 }
 
 // FullOfPairs reports whether n pairs fill a batch. Each joins a row of b to a row of the given bytes.
 func FullOfPairs(n int, b *batch.Batch, other int64) bool {
-	return n >= EmitRows || int64(n)*(b.Bytes()/int64(b.N)+other) >= 4*batch.MaxBytes
+	return n >= EmitRows || int64(n)*(b.Bytes()/int64(b.N)+other) >= batch.MaxBytes
 }
