@@ -388,21 +388,27 @@ func (c *compiler) describeMention(m mention, revision int) string {
 
 // originsOf traces the columns of a view to captured tables, also through other views.
 func (c *compiler) originsOf(q *result) map[string]plan.ColumnOrigin {
+	indexed := map[string]string{}
+	for _, a := range q.Arrangements() {
+		indexed[a.Table] = provider{c, q.query}.sourceOf(a)
+	}
 	origins := map[string]plan.ColumnOrigin{}
 	for _, o := range q.bound.Outputs {
 		t, index := q.bound.Node.Origin(o.Column)
 		if t == nil {
 			continue
 		}
-		if origin, ok := c.originOf(q, t, t.Schema.Field(index).Name); ok {
+		if origin, ok := c.originOf(q, t, t.Schema.Field(index).Name, indexed); ok {
 			origins[o.Name] = origin
 		}
 	}
 	return origins
 }
 
-// originOf traces a column of a table that q reads.
-func (c *compiler) originOf(q *result, t *algebra.Table, column string) (origin plan.ColumnOrigin, ok bool) {
+// originOf traces a column of a table that q reads. indexed has the sources that feed the indexes
+// of q, by the ID of their table. These may belong to an earlier revision.
+func (c *compiler) originOf(q *result, t *algebra.Table, column string,
+	indexed map[string]string) (origin plan.ColumnOrigin, ok bool) {
 	if v := c.viewTables[t]; v != nil {
 		origin, ok = c.planRelation(plan.MaterializedRelation, v.name).Origins[column]
 		return origin, ok
@@ -416,11 +422,7 @@ func (c *compiler) originOf(q *result, t *algebra.Table, column string) (origin 
 	if c.backfills(q, t) {
 		origin.Source = q.Shares[t.ID]
 	}
-	for _, a := range q.Arrangements() { // an index may be fed by the source of an earlier revision
-		if a.Table == t.ID {
-			origin.Source = provider{c, q.query}.sourceOf(a)
-		}
-	}
+	origin.Source = cmp.Or(indexed[t.ID], origin.Source)
 	_, isCaptured := connectors.AsCapture(source.input)
 	return origin, isCaptured && value.Op == plan.OpCol && source.rows.Options.History == ""
 }
