@@ -58,10 +58,11 @@ func (f *Frame) sort() (order segment.Order) {
 	if f.timed { // the times must move with their rows
 		f.rows.Cols = append(f.rows.Cols, Column{Ints: f.times})
 	}
-	order = segment.Sort(&f.rows)
+	f.rows = *segment.Partition(&f.rows)
 	if f.timed {
 		f.times, f.rows.Cols = f.rows.Cols[columns].Ints, f.rows.Cols[:columns]
 	}
+	order = segment.Sort(&f.rows)
 	if repeats {
 		// Puts are taken from the table at the barrier, so the key was inserted again after its deletion.
 		order.Dedupe(func(row uint32) bool { return f.rows.Ops[row] == segment.Put })

@@ -1,10 +1,8 @@
 package segment
 
 import (
-	"bytes"
 	"math/bits"
 	"slices"
-	"unsafe"
 
 	"github.com/sabot-stream/sabot/internal/arrow/uncleared"
 )
@@ -12,29 +10,32 @@ import (
 const (
 	// pieceRows is the number of rows that can be sorted and encoded within the CPU cache.
 	pieceRows = 1 << 13
-	// cachedRows is the number of rows up to which random access is too cheap for partitioning to
-	// pay off.
+	// cachedRows is the number of rows up to which random access is too cheap for Partition to pay off.
 	cachedRows = 8 * pieceRows
 )
 
-// partition groups rows into pieces with ascending ranges of hashes, and returns the end of each
-// piece. This is one stable pass of an MSD radix sort. Sort and Encode then work on one piece at a
-// time, whereas they would otherwise miss the CPU cache for each value.
+// Partition groups rows into pieces with ascending ranges of hashes. This is one stable pass of an MSD
+// radix sort. Sort and Encode then work on one piece at a time, whereas they would otherwise miss the CPU
+// cache for each value.
 //
-// Each column moves into the memory of the one before, because a second copy of a large snapshot
-// would set the peak memory of the process, and its page faults would cost more than the moves. The
-// memory that is left over is returned as the Rows and keys of an Order.
-func (r *Rows) partition(by radix) (ends []uint32, spare Order) {
-	n := r.Len()
-	spare.keys = r.keyList()
-	r.KeyOffsets, r.KeyBytes = uncleared.WithCap[uint32](n + 1)[:n+1], uncleared.Make(len(r.KeyBytes))
-	spare.Rows, ends = by.scatterKeys(r, spare.keys)
-	m := mover{places: spare.Rows}
-	r.Ops = move(r.Ops, new([]Op), m.places)
-	for i := range r.Cols {
-		m.moveColumn(&r.Cols[i])
+// The rows must hold byte strings in Column.Strings, and must not be empty. They are not modified, but the
+// result may share their memory.
+func Partition(rows *Rows) *Rows {
+	n, by := rows.Len(), radixOf(rows.keyList())
+	if by.pieces == 1 {
+		return rows
 	}
-	return ends, spare
+	out := &Rows{
+		KeyOffsets: uncleared.WithCap[uint32](n + 1)[:n+1],
+		KeyBytes:   uncleared.Make(len(rows.KeyBytes)),
+		Packing:    rows.Packing,
+	}
+	places := by.scatterKeys(out, rows.keyList())
+	out.Ops = scatter(uncleared.WithCap[Op](n), rows.Ops, places)
+	for i := range rows.Cols {
+		out.Cols = append(out.Cols, rows.Cols[i].scatter(places))
+	}
+	return out
 }
 
 // radix maps keys to pieces by the leading bits of their hashes.
@@ -44,11 +45,10 @@ type radix struct {
 	pieces int
 }
 
-// radixOf divides the hashes of some rows. Strings that are not in Column.Strings cannot be moved
-// one by one.
-func radixOf(r *Rows) radix {
-	n, keys := r.Len(), r.keyList()
-	if n <= cachedRows || slices.ContainsFunc(r.Cols, func(c Column) bool { return c.Offsets != nil }) {
+// radixOf divides the hashes of some keys.
+func radixOf(keys keyList) radix {
+	n := keys.len()
+	if n <= cachedRows {
 		return radix{shift: 32, pieces: 1}
 	}
 	const maxDigit = 9 // each piece needs a few cache lines and TLB entries for its writes
@@ -69,9 +69,8 @@ func hashRange(keys keyList) (lowest uint32, width int) {
 	return lowest, bits.Len32(highest - lowest)
 }
 
-// scatterKeys fills the keys of out, and returns the new index of each row, and the end of each
-// piece.
-func (r radix) scatterKeys(out *Rows, keys keyList) (places, ends []uint32) {
+// scatterKeys fills the keys of out, and returns the new index of each row.
+func (r radix) scatterKeys(out *Rows, keys keyList) (places []uint32) {
 	nextRow, nextByte := make([]uint32, r.pieces), make([]uint32, r.pieces)
 	for i := range keys.len() {
 		key := keys.at(i)
@@ -92,60 +91,45 @@ func (r radix) scatterKeys(out *Rows, keys keyList) (places, ends []uint32) {
 		nextRow[d], nextByte[d] = row+1, at
 		places = append(places, row)
 	}
-	return places, nextRow
+	return places
 }
 
-// mover moves value i of each column to places[i].
-type mover struct {
-	places []uint32
-
-	// The memory that the last column of each type has left.
-	ints    []int64
-	floats  []float64
-	bools   []bool
-	strings []string
-}
-
-func (m *mover) moveColumn(c *Column) {
-	switch {
-	case c.Ints != nil:
-		c.Ints = move(c.Ints, &m.ints, m.places)
-	case c.Floats != nil:
-		c.Floats = move(c.Floats, &m.floats, m.places)
-	case c.Bools != nil:
-		c.Bools = move(c.Bools, &m.bools, m.places)
-	default:
-		if m.strings == nil {
-			m.strings = make([]string, len(m.places))
+// pieceEnds returns the end of each piece if the keys come from Partition. Other keys are a single piece.
+func (l keyList) pieceEnds() (ends []int) {
+	by, last := radixOf(l), uint32(0)
+	for i := 0; i < l.len() && by.pieces > 1; i++ {
+		d := by.piece(l.at(i))
+		if d < last {
+			return []int{l.len()}
 		}
-		c.Strings, m.strings = scatter(m.strings, c.Strings, m.places), c.Strings
+		if d > last {
+			ends = append(ends, i)
+		}
+		last = d
+	}
+	return append(ends, l.len())
+}
+
+// scatter returns a column in which value i has moved to places[i].
+func (c *Column) scatter(places []uint32) (out Column) {
+	n := len(places)
+	switch {
+	case c.Ints != nil && !slices.ContainsFunc(c.Ints, func(v int64) bool { return v != c.Ints[0] }):
+		// Counts and the upper halves of decimals are often constant, so they need not move.
+		out.Ints = c.Ints
+	case c.Ints != nil:
+		out.Ints = scatter(uncleared.WithCap[int64](n), c.Ints, places)
+	case c.Floats != nil:
+		out.Floats = scatter(uncleared.WithCap[float64](n), c.Floats, places)
+	case c.Bools != nil:
+		out.Bools = scatter(uncleared.WithCap[bool](n), c.Bools, places)
+	default:
+		out.Strings = scatter(make([]string, n), c.Strings, places)
 	}
 	if slices.Contains(c.Valid, false) {
-		c.Valid = move(c.Valid, &m.bools, m.places)
-	} else {
-		c.Valid = nil
+		out.Valid = scatter(uncleared.WithCap[bool](n), c.Valid, places)
 	}
-}
-
-// move returns the values at their new places. It takes the memory of spare, and leaves it that of
-// the values.
-func move[T uncleared.Value](values []T, spare *[]T, places []uint32) []T {
-	if isConstant(values) { // as counts and the upper halves of decimals often are
-		return values
-	}
-	if *spare == nil {
-		*spare = uncleared.WithCap[T](len(places))
-	}
-	moved := scatter(*spare, values, places)
-	*spare = values
-	return moved
-}
-
-// isConstant compares bytes, because the floats 0 and -0 are equal.
-func isConstant[T uncleared.Value](values []T) bool {
-	size := int(unsafe.Sizeof(values[0]))
-	all := unsafe.Slice((*byte)(unsafe.Pointer(&values[0])), size*len(values))
-	return bytes.Equal(all[size:], all[:len(all)-size])
+	return out
 }
 
 // scatter fills the capacity of dst.

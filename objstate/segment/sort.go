@@ -5,8 +5,6 @@ import (
 	"encoding/binary"
 	"math/bits"
 	"slices"
-
-	"github.com/sabot-stream/sabot/internal/arrow/uncleared"
 )
 
 // Order is a permutation that sorts rows by key, together with a sorted copy of the keys.
@@ -99,27 +97,16 @@ type sortable struct {
 	position    uint32 // among the rows with the same hash32
 }
 
-// Sort returns the stable sort order of r by key. Keys must have at least 4 bytes. If there are
-// many rows, it first moves them into a rough order, so r must not share its memory.
+// Sort returns the stable sort order of r by key. Keys must have at least 4 bytes. It is much faster for
+// many rows if they come from Partition.
 func Sort(r *Rows) Order {
-	n := r.Len()
-	var o Order
-	ends := []uint32{uint32(n)}
-	if by := radixOf(r); by.pieces > 1 {
-		ends, o = r.partition(by)
-		o.Hashes = uncleared.WithCap[uint32](n)[:n]
-		o.keyWidth, o.rowBytes = r.KeyWidth(), r.Bytes()/int64(n)
-	} else {
-		o = newOrder(r, n)
-		o.keys = keyList{o.keys.offsets[:n+1], o.keys.bytes[:len(r.KeyBytes)]}
-	}
+	o, keys := newOrder(r, r.Len()), r.keyList()
+	o.keys = keyList{o.keys.offsets[:r.Len()+1], o.keys.bytes[:len(r.KeyBytes)]}
 	var s pieceSorter
 	from := 0
-	for _, end := range ends {
-		if to := int(end); to > from {
-			s.sort(o.slice(from, to), r.keyList(), from)
-			from = to
-		}
+	for _, to := range keys.pieceEnds() {
+		s.sort(o.slice(from, to), keys, from)
+		from = to
 	}
 	return o
 }

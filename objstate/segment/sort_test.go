@@ -101,6 +101,7 @@ func TestSortInPieces(t *testing.T) {
 			for n, key := range keys {
 				last[string(key)] = n
 			}
+			rows = Partition(rows)
 			order := Sort(rows)
 			order.Dedupe(func(uint32) bool { return true })
 			if len(order.Rows) != len(last) {
@@ -121,7 +122,7 @@ func TestSortInPieces(t *testing.T) {
 	}
 }
 
-func TestSortManyRowsWithTheirKeys(t *testing.T) {
+func TestSortManyRowsWithoutPartition(t *testing.T) {
 	rows, keys := numberedRows(rand.New(rand.NewPCG(1, 3)), cachedRows+1, 1<<32, 3)
 	slices.SortFunc(keys, bytes.Compare)
 	for i, row := range Sort(rows).Rows {
