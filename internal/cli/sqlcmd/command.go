@@ -36,7 +36,7 @@ type Flags struct {
 	File    string            `short:"f" xor:"input" env:"-" help:"Run the statements in this file, or with env:NAME in that variable." placeholder:"FILE"`
 	CSV     bool              `xor:"format" help:"Print the results of queries as CSV with a header, and nothing else."`
 	JSON    bool              `xor:"format" help:"Print each row of a query as a line of JSON, and nothing else."`
-	Bucket  string            `help:"Bucket of jobs, a folder or URL. Each job is a read-only schema with its materialized views (default: .sabot if that folder exists, except with --listen)." placeholder:"URL"`
+	Bucket  string            `help:"Bucket of jobs, a folder or URL. Each job is a read-only schema with its materialized views (default: .sabot if that folder exists)." placeholder:"URL"`
 	Param   map[string]string `help:"Parameters for the options of connectors." placeholder:"NAME=VALUE;..."`
 	Timeout *time.Duration    `help:"Time limit of a statement. 0 means no limit (default: 0, or 1m with --listen)." placeholder:"DURATION"`
 	Memory  string            `help:"Memory limit of a statement or a materialized view, such as 512MiB. From that size up, it also limits a whole server. 0 means no limit (default: a third of the container's or machine's memory, or an eighth with --listen)." placeholder:"SIZE"`
@@ -93,8 +93,7 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 		return err
 	}
 	opt.Connectors = p.Connectors
-	// A server publishes only a bucket that the user has named.
-	if info, err := os.Stat(localBucket); err == nil && info.IsDir() && f.Bucket == "" && f.Listen == "" {
+	if info, err := os.Stat(localBucket); err == nil && info.IsDir() && f.Bucket == "" {
 		f.Bucket = localBucket
 	}
 	if f.Bucket != "" {
