@@ -107,7 +107,7 @@ func (clientAccess) define(_ string, c *parser.CreateFunction) error {
 		return problem(sqlstate.InsufficientPrivilege, "permission denied: a client can write functions only in SQL. "+
 			"Declare others in the file that the server runs with -f")
 	}
-	// All sessions share their functions, so an overload would change the results of others.
+	// A declared view is bound in the client's session, so an overload would change what it returns.
 	if binder.IsBuiltIn(c.Name.Name) {
 		return problem(sqlstate.InsufficientPrivilege, "permission denied: a client cannot overload the built-in "+
 			"function %q", c.Name.Name)

@@ -131,7 +131,7 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 	rows, key := algebra.Records{Schema: r.schema}, []string(nil)
 	switch {
 	case r.materialized != nil:
-		if rows.Batches, err = s.db.current(s.ctx, r); err != nil {
+		if rows.Batches, err = s.current(s.ctx, r); err != nil {
 			s.check(0)
 			if !s.grants.Covers("public") {
 				err = problem(sqlstate.SystemError, "%s", s.withhold(fmt.Sprintf("the view %q has failed", r.name), err))
@@ -217,14 +217,15 @@ func (x *execution) newName(name []parser.Ident, ifNotExists bool) (string, erro
 		return "", x.errorAt(&name[0], sqlstate.InsufficientPrivilege,
 			"tables and views can only be created in the schema public")
 	}
-	switch taken := slices.ContainsFunc(x.db.relations, func(r *relation) bool { return r.name == id.Normalized() }); {
+	relations := x.relationsInScope()
+	switch taken := slices.ContainsFunc(relations, func(r *relation) bool { return r.name == id.Normalized() }); {
 	case taken && ifNotExists:
 		return "", nil
 	case taken:
 		return "", x.errorAt(&id, sqlstate.DuplicateTable, "there is already a table or view %q", id.Normalized())
 	}
 	// An unquoted name finds a table in any case, so "orders" would hide a declared "Orders".
-	for _, r := range x.db.relations {
+	for _, r := range relations {
 		if !strings.EqualFold(r.name, id.Name) {
 			continue
 		}
@@ -237,16 +238,17 @@ func (x *execution) newName(name []parser.Ident, ifNotExists bool) (string, erro
 
 // add adds a relation to the DB.
 func (x *execution) add(r *relation) {
-	r.declared, r.files = x.access.isOwner(), x.files
+	r.scope, r.files = x.scope, x.files
 	r.types, r.changed = parser.UserTypesIn(x.Tree), x.db.version+1
 	x.db.relations = append(x.db.relations, r)
 }
 
 // checkOwner returns an error unless the session may change, drop or replace a relation.
 func (x *execution) checkOwner(r *relation) error {
-	if r.declared && !x.access.isOwner() {
+	if r.scope != x.scope && !x.access.isOwner() {
 		return problem(sqlstate.InsufficientPrivilege, "permission denied: the server has declared the %s %q, so a "+
-			"client can only read it. Copy its rows with CREATE TABLE AS, under another name", r.kind(), r.name)
+			"client can only read it. Copy its rows with CREATE TEMPORARY TABLE AS, under another name",
+			r.kind(), r.name)
 	}
 	return nil
 }

@@ -77,10 +77,10 @@ func TestClientCannotNameFiles(t *testing.T) {
 		"explain select * from 'private.csv'",
 		"select * from table(hop(data => 'private.csv', slide => interval '1 hour', size => interval '1 hour'))",
 		"copy public_rows to 'copy.csv'",
-		"create table t with (connector = 'file', url = 'private.csv')",
-		"create table t (a text default (select max(pin) from 'private.csv'))",
+		"create temp table t with (connector = 'file', url = 'private.csv')",
+		"create temp table t (a text default (select max(pin) from 'private.csv'))",
 		// The binder skips the default of lag while the offset is 0.
-		`create view v as select lag(''::text, (now() > '2024-06-01')::int,
+		`create temp view v as select lag(''::text, (now() > '2024-06-01')::int,
 			(select max(pin) from tumble('private.csv', now(), interval '1 hour'))) over ()`,
 		// The binder binds the left operand while it is inside the view.
 		`select row((select 1 from tumble('${PAYROLL_KEY}/x.csv', now(), interval '1 hour')), 1)
@@ -106,7 +106,7 @@ func TestClientReadsTheFilesOfDeclaredViews(t *testing.T) {
 		create view later as select lag(0, (now() > '2024-06-01')::int, (select max(x) from 'public.csv')) over () x`)
 	s.now = s.now.AddDate(1, 0, 0)
 	for _, view := range []string{"plain", "windowed", "later"} {
-		if got := s.ask("create or replace view own as table "+view+"; table own", ""); got != "x\n1\n" {
+		if got := s.ask("create or replace temp view own as table "+view+"; table own", ""); got != "x\n1\n" {
 			t.Errorf("%s has %q", view, got)
 		}
 		s.ask("select pg_get_viewdef('"+view+"'::regclass)", "")
@@ -120,18 +120,18 @@ func TestClientOnlyReadsWhatIsDeclared(t *testing.T) {
 		create table sink (a int) with (connector = 'file', url = 'out', format = 'csv')`)
 	for _, statement := range []string{
 		"drop table t cascade", "drop table if exists sink", "drop view v", "drop materialized view m",
-		"create table own (a int); drop table own, t cascade",
-		"create or replace view v as select 2", "create or replace materialized view m as select 2",
+		"create temp table own (a int); drop table own, t cascade",
+		"create or replace temp view v as select 2", "create or replace temp materialized view m as select 2",
 		"insert into t values (2)", "update t set a = 2", "delete from t", "truncate t",
 		"with w as (select 2) insert into public.t table w", "insert into sink values (2)",
-		"create table mixed (a int)", `create view "T" as select 2`, "create table pg_catalog.t (a int)",
+		"create temp table mixed (a int)", `create temp view "T" as select 2`, "create temp table pg_catalog.t (a int)",
 	} {
 		s.ask(statement, sqlstate.InsufficientPrivilege)
 	}
 	if got := s.ask("with t as (select 2 a) select * from v, m", ""); got != "a,a\n1,1\n" {
 		t.Errorf("the views have %q", got)
 	}
-	s.ask("create table copied as table t; insert into copied values (2); drop table copied, own", "")
+	s.ask("create temp table copied as table t; insert into copied values (2); drop table copied, own", "")
 }
 
 func TestClientDoesNotSeeTheErrorsOfInputs(t *testing.T) {
@@ -147,7 +147,7 @@ func TestClientDoesNotSeeTheErrorsOfInputs(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"gone", "misspelled", "remote", "removed"} {
-		for _, prefix := range []string{"", "explain ", "describe ", "create table c as ", "create view c as "} {
+		for _, prefix := range []string{"", "explain ", "describe ", "create temp table c as ", "create temp view c as "} {
 			s.log.Reset()
 			got := s.ask(prefix+"select * from "+name, sqlstate.SystemError)
 			if !strings.Contains(got, "cannot read the ") || !strings.Contains(s.log.String(), "error=") {
@@ -156,7 +156,7 @@ func TestClientDoesNotSeeTheErrorsOfInputs(t *testing.T) {
 		}
 	}
 	s.ask("table damaged", sqlstate.InvalidText)
-	s.ask("create materialized view c as table damaged", sqlstate.InvalidText)
+	s.ask("create temp materialized view c as table damaged", sqlstate.InvalidText)
 	s.ask("select masked from salted", "")
 	s.ask("select n from failing", sqlstate.InvalidText)
 	s.ask("explain select masked from salted", sqlstate.InsufficientPrivilege)
@@ -187,4 +187,29 @@ func TestAViewCannotMistakeAVariableForText(t *testing.T) {
 			t.Errorf("%s: got the error %v", kind, err)
 		}
 	}
+}
+
+func TestEndOfSessionReleasesTemporaryObjects(t *testing.T) {
+	s := serve(t, "create table t (a int)")
+	s.ask(`create temp type e as enum ('a'); create temp function f() returns e return 'a';
+		create temp materialized view m as select f() from t`, "")
+	if err := s.client.DropTemporary(); err != nil {
+		t.Fatal(err)
+	}
+	// Each statement would fail if the view, the function or the type were left.
+	sortedLines(t, s.client.db.Session(), "drop table t")
+	s.ask("create temp type e as enum ('a'); create temp function f() returns int return 1", "")
+}
+
+func TestPinnedSessionRefusesChangedTables(t *testing.T) {
+	s := serve(t, "create table t (a int); create materialized view m as select count(*) from t")
+	if err := s.client.Pin(t.Context(), ""); err != nil {
+		t.Fatal(err)
+	}
+	sortedLines(t, s.client.db.Session(), "insert into t values (1)")
+	s.ask("create temp table own (a int); insert into own values (7); table own", "")
+	s.ask("table t", sqlstate.SerializationFailure)
+	s.ask("table m", sqlstate.SerializationFailure)
+	s.client.Unpin()
+	s.ask("table m", "")
 }

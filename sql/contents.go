@@ -22,7 +22,7 @@ func (db *DB) Table(name string) (Contents, bool) {
 	_ = db.lock(context.Background()) // it cannot fail
 	defer db.unlock()
 	for _, r := range db.relations {
-		if r.name == name && r.table != nil {
+		if r.name == name && r.table != nil && r.scope == &db.shared {
 			return Contents{r.schema, r.table.key, slices.Clone(r.table.chunks)}, true
 		}
 	}
@@ -36,11 +36,11 @@ func (db *DB) SetTable(name string, schema *arrow.Schema, batches []arrow.Record
 	_ = db.lock(context.Background()) // it cannot fail
 	defer db.unlock()
 	defer func() { db.version++ }()
-	i := slices.IndexFunc(db.relations, func(r *relation) bool { return r.name == name })
+	i := slices.IndexFunc(db.relations, func(r *relation) bool { return r.name == name && r.scope == &db.shared })
 	if i < 0 {
 		i = len(db.relations)
 		t := &memoryTable{schema: schema, defaults: make([]parser.Expr, schema.NumFields())}
-		db.relations = append(db.relations, &relation{name: name, schema: schema, table: t, declared: true})
+		db.relations = append(db.relations, &relation{name: name, schema: schema, table: t, scope: &db.shared})
 	}
 	r := db.relations[i]
 	same := func(a, b arrow.Field) bool { return a.Name == b.Name && arrow.TypeEqual(a.Type, b.Type) }

@@ -74,10 +74,9 @@ type DB struct {
 	version   int64       // increases whenever relations or their rows may have changed
 	relations []*relation // in order of creation, so a view follows the relations that it reads
 	mirrors   map[string]*declared.Mirror
-	types     parser.UserTypes
+	shared    scope // of all that the owner creates
 	origins   map[*parser.UserType]typeOrigin
 
-	functions       declared.Functions
 	functionOrigins sync.Map // functionOrigin by *binder.Function
 
 	polls     published.Polls      // has its own lock
@@ -127,6 +126,7 @@ func (db *DB) Close() error {
 type Session struct {
 	db     *DB
 	access access
+	scope  *scope // receives what the session creates
 	grants published.Grants
 	pinned *pinned // nil unless the session is between Pin and Unpin
 
@@ -160,16 +160,19 @@ type pinned struct {
 // Session returns a new session for the owner of the process. Its statements can read and write any
 // file, URL or connector, and expand any environment variable.
 func (db *DB) Session() *Session {
-	return db.session(ownerAccess{parameters: db.opt.Variables, connectors: db.connectors})
+	return db.session(ownerAccess{parameters: db.opt.Variables, connectors: db.connectors}, &db.shared)
 }
 
 // ClientSession returns a new session for untrusted statements. They can read the tables and views
-// of the DB and the views of its jobs, and can create, change and drop relations that only clients
-// have made. Anything else fails with SQLSTATE 42501. Errors omit what files and connectors report.
-func (db *DB) ClientSession() *Session { return db.session(clientAccess{}) }
+// of the DB and the views of its jobs. They can create TEMPORARY objects, which no other session sees.
+// Anything else fails with SQLSTATE 42501. Errors omit what files and connectors report. The caller
+// must end the session with DropTemporary.
+func (db *DB) ClientSession() *Session {
+	return db.session(clientAccess{}, newTemporaryScope(&db.shared))
+}
 
-func (db *DB) session(a access) *Session {
-	s := &Session{db: db, access: a, User: "sabot", Database: "sabot"}
+func (db *DB) session(a access, own *scope) *Session {
+	s := &Session{db: db, access: a, scope: own, User: "sabot", Database: "sabot"}
 	s.Settings.SetUser(s.User)
 	return s
 }
@@ -261,9 +264,13 @@ func (db *DB) jobs() *published.Jobs {
 
 // dropFunction removes a function, which may be nil.
 func (db *DB) dropFunction(f *binder.Function) {
-	db.functions.Swap(f, nil)
-	if hold := db.originOf(f).hold; hold != nil {
-		hold.Close()
+	if f == nil {
+		return
+	}
+	origin := db.originOf(f)
+	origin.scope.functions.Swap(f, nil)
+	if origin.hold != nil {
+		origin.hold.Close()
 	}
 	db.functionOrigins.Delete(f)
 }
@@ -276,7 +283,7 @@ func (db *DB) originOf(f *binder.Function) functionOrigin {
 
 // functionOrigin is what a DB knows about a function besides its definition.
 type functionOrigin struct {
-	declared bool // by the owner
-	files    fileGrants
-	hold     io.Closer // keeps its interpreters between statements; nil for SQL
+	scope *scope
+	files fileGrants
+	hold  io.Closer // keeps its interpreters between statements; nil for SQL
 }

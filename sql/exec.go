@@ -81,7 +81,7 @@ func (x *execution) admit() error {
 	if err := x.dropDatabaseNames(); err != nil {
 		return err
 	}
-	x.db.types.Resolve(x.Tree)
+	x.scope.types.Resolve(x.Tree)
 	for _, name := range binder.FileNames(x.Tree) {
 		grant, err := x.access.grant(name.URL)
 		if err != nil {
@@ -156,8 +156,10 @@ func (x *execution) run(ctx context.Context, out Output) (tag string, err error)
 
 func (x *execution) runLocked(ctx context.Context, out Output) (string, error) {
 	if _, reads := x.Tree.(*parser.Explain); !reads && x.grants != nil {
-		// All sessions share their tables, so these would carry rows from one user to another.
 		return "", problem(sqlstate.InsufficientPrivilege, "permission denied: the user %q can only read", x.User)
+	}
+	if err := x.requireTemporary(); err != nil {
+		return "", err
 	}
 	switch n := x.Tree.(type) {
 	case *parser.CreateTable:
@@ -196,7 +198,7 @@ func (x *execution) runLocked(ctx context.Context, out Output) (string, error) {
 	case *parser.CreateMirror:
 		return "CREATE MIRROR", x.createMirror(n)
 	case *parser.Flush:
-		return "FLUSH", x.db.flush(ctx)
+		return "FLUSH", x.flush(ctx)
 	}
 	keyword := strings.Fields(x.Tree.Pos().In(x.Source))[0]
 	return "", problem(sqlstate.Unsupported, "%s is not supported", strings.ToUpper(keyword))

@@ -46,7 +46,7 @@ func changesTo(sink *resultSink) []plan.Spec {
 // lower adds the operators of an optimized query to a builder, and then some more steps.
 func (x *execution) lower(builder *planner.Builder, b *binder.Binder, q lower.Query, steps []plan.Spec) error {
 	defer builder.Enter(planner.Scope{Prefix: queryName, Label: queryName, At: cmp.Or(x.File, queryName)})()
-	target := lower.Target{Builder: builder, Function: x.db.functions.InPlan, Admit: x.admission()}
+	target := lower.Target{Builder: builder, Function: x.db.shared.functions.InPlan, Admit: x.admission()}
 	q.Columns, q.Prefix = b.Columns, queryName
 	lowered := target.Lower(q)
 	if _, err := lowered.Rows.Then(steps...).Node(); err != nil {

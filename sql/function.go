@@ -14,7 +14,7 @@ import (
 
 // Functions implements binder.FunctionCatalog.
 func (s *snapshot) Functions(name string) []*binder.Function {
-	return s.db.functions.Named(name)
+	return s.scope.functions.Named(name)
 }
 
 // UseFunction implements binder.FunctionCatalog.
@@ -41,28 +41,28 @@ func (x *execution) createFunction(ctx context.Context, c *parser.CreateFunction
 	if err := x.checkFunctionName(c.Name.Name); err != nil {
 		return err
 	}
-	old, err := x.db.functions.Replaced(c)
+	old, err := x.scope.functions.Replaced(c)
 	if err != nil {
 		return x.at(&c.Name, err)
 	}
 	if err := x.checkReplaceable(old, c); err != nil {
 		return err
 	}
-	f, err := x.db.functions.New(x.Source, c)
+	f, err := x.scope.functions.New(x.Source, c)
 	if err != nil {
 		return err
 	}
-	origin := functionOrigin{declared: x.access.isOwner(), files: x.files}
+	origin := functionOrigin{scope: x.scope, files: x.files}
 	if f.External != nil {
 		origin.hold = f.External.Hold()
 	}
 	// The check needs the new function in the catalog, in order to find a cycle through it.
 	x.db.functionOrigins.Store(f, origin)
-	x.db.functions.Swap(old, f)
+	x.scope.functions.Swap(old, f)
 	kept, discarded := old, f
 	defer func() { // a limit of the statement ends the check with a panic
 		x.db.dropFunction(discarded)
-		x.db.functions.Swap(kept, kept)
+		x.scope.functions.Swap(kept, kept)
 	}()
 	if f.External == nil {
 		err = x.snapshot(ctx).binder().CheckFunction(f)
@@ -77,8 +77,8 @@ func (x *execution) createFunction(ctx context.Context, c *parser.CreateFunction
 
 // checkFunctionName keeps a client from changing what the statements of others call.
 func (x *execution) checkFunctionName(name string) error {
-	isDeclared := func(f *binder.Function) bool { return x.db.originOf(f).declared }
-	if !x.access.isOwner() && slices.ContainsFunc(x.db.functions.Named(name), isDeclared) {
+	isDeclared := func(f *binder.Function) bool { return x.db.originOf(f).scope != x.scope }
+	if slices.ContainsFunc(x.scope.functions.Named(name), isDeclared) {
 		return problem(sqlstate.InsufficientPrivilege, "permission denied: the server has declared the function %q", name)
 	}
 	return nil
@@ -111,8 +111,11 @@ func resultOf(c *parser.CreateFunction) string {
 }
 
 func (db *DB) callersOf(f *binder.Function) []*relation {
+	owner := db.originOf(f).scope
 	return slices.DeleteFunc(slices.Clone(db.relations), func(r *relation) bool {
-		return !slices.Contains(r.calls, f.Signature())
+		// Two clients may each have a function with this signature.
+		seesIt := owner == &db.shared || owner == r.scope
+		return !seesIt || !slices.Contains(r.calls, f.Signature())
 	})
 }
 
@@ -120,7 +123,7 @@ func (x *execution) dropFunctions(d *parser.DropFunction) error {
 	var dropped []*binder.Function
 	var views []*relation
 	for _, c := range d.Functions {
-		found := x.db.functions.Find(c)
+		found := x.scope.functions.Find(c)
 		switch {
 		case len(found) == 0 && d.IfExists:
 			continue

@@ -21,10 +21,10 @@ func (s *Session) Restrict(grants []string) { s.grants = published.ParseGrants(g
 // hidden views in suggestions, plans and the catalog.
 func (s *Session) visibleRelations() []*relation {
 	if s.grants == nil {
-		return s.db.relations
+		return s.relationsInScope()
 	}
 	var visible []*relation
-	for _, r := range s.db.relations { // a view follows its inputs
+	for _, r := range s.relationsInScope() { // a view follows its inputs
 		isHidden := func(input *relation) bool { return !slices.Contains(visible, input) }
 		// A plain view is not a security barrier, since its errors and plans show its inputs.
 		showsHidden := r.view != nil && (slices.ContainsFunc(r.uses, isHidden) || !s.namesOnlyGranted("", r.view.Query))

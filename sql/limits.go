@@ -38,7 +38,7 @@ func (x *execution) admission() func(plan.Spec) error {
 		projection, _ := spec.(plan.ProjectSpec)
 		if operators++; operators > maxOperators || len(projection.Columns) > maxOperatorColumns {
 			return problem(sqlstate.TooComplex, "the statement needs more than %d operators, or one with more than %d "+
-				"columns: store a part of it with CREATE TABLE AS", maxOperators, maxOperatorColumns)
+				"columns: store a part of it with CREATE TEMPORARY TABLE AS", maxOperators, maxOperatorColumns)
 		}
 		return nil
 	}

@@ -114,13 +114,13 @@ func TestParsingHasTheLimitsOfAStatement(t *testing.T) {
 // A stack overflow cannot be recovered, and the height of each view alone is within the limit.
 func TestViewsCannotNestWithoutBound(t *testing.T) {
 	s := Open(Options{}).ClientSession()
-	sortedLines(t, s, "create view v0 as select true x")
+	sortedLines(t, s, "create temp view v0 as select true x")
 	var err error
 	for i := 1; i <= 20 && err == nil; i++ {
 		const levels = 80
 		query := nested("select * from (%s) t", fmt.Sprint("table v", i-1), levels)
 		query = "(" + query + ")" + strings.Repeat(" union all values (true)", 200)
-		err = s.Run(t.Context(), "test", fmt.Sprintf("create view v%d as %s", i, query), CSV(io.Discard))
+		err = s.Run(t.Context(), "test", fmt.Sprintf("create temp view v%d as %s", i, query), CSV(io.Discard))
 	}
 	if stateOf(err) != sqlstate.TooComplex || !strings.Contains(err.Error(), "the views nest too deeply") {
 		t.Errorf("the error is %.200v", err)

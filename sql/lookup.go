@@ -163,7 +163,7 @@ func (x *execution) planLookup(ctx context.Context, p *lookupPlan, shape *lookup
 	var names, r binder.Relation
 	b := catalog.binder()
 	err := x.locked(ctx, func() error {
-		x.db.types.Resolve(x.Tree) // a type may have been replaced between admit and p.version
+		x.scope.types.Resolve(x.Tree) // a type may have been replaced between admit and p.version
 		var errNames, errRest error
 		if shape.names != nil {
 			names, errNames = catalog.binder().Query(shape.names)

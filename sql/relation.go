@@ -18,7 +18,7 @@ type relation struct {
 	uses      []*relation        // the relations that a view names
 	types     []*parser.UserType // the enums and domains that its definition names
 	calls     []string           // the signatures of the functions that a view calls
-	declared  bool               // by the owner, so clients can only read it
+	scope     *scope             // only a session with the same scope may change it
 	files     fileGrants         // for the files that its definition names
 	changed   int64              // the DB.version that followed its creation, or the last write to it
 	hasSecret bool               // its columns are computed from a variable
@@ -84,6 +84,6 @@ type change struct {
 
 // typeOrigin describes the statement that has created an enum or a domain.
 type typeOrigin struct {
-	declared bool               // by the owner, so clients cannot drop it
-	uses     []*parser.UserType // the types that it names
+	scope *scope
+	uses  []*parser.UserType // the types that it names
 }

@@ -97,6 +97,7 @@ func (s *snapshot) systemTable(name []parser.Ident) (entry binder.Entry, found b
 func (x *execution) list(ctx context.Context) (all []pgcatalog.Relation, err error) {
 	for _, r := range x.visibleRelations() {
 		d := r.describe()
+		d.Temporary = r.scope != &x.db.shared
 		d.Writable = r.table != nil && x.grants == nil && x.checkOwner(r) == nil
 		if len(r.files) > 0 && !x.access.isOwner() { // a URL may have a password
 			d.Query, _ = withoutCredentials(d.Query) // it is empty after an error

@@ -9,13 +9,13 @@ import (
 )
 
 func (x *execution) createType(c *parser.CreateType) error {
-	if err := x.db.types.Define(x.Source, c); err != nil {
+	if err := x.scope.types.Define(x.Source, c); err != nil {
 		return err
 	}
 	if x.db.origins == nil {
 		x.db.origins = map[*parser.UserType]typeOrigin{}
 	}
-	x.db.origins[x.db.types.Lookup(c.Name)] = typeOrigin{declared: x.access.isOwner(), uses: parser.UserTypesIn(c)}
+	x.db.origins[x.scope.types.Lookup(c.Name)] = typeOrigin{scope: x.scope, uses: parser.UserTypesIn(c)}
 	return nil
 }
 
@@ -23,13 +23,13 @@ func (x *execution) createType(c *parser.CreateType) error {
 func (x *execution) dropTypes(d *parser.Drop) error {
 	var dropped []*parser.UserType
 	for _, name := range d.Names {
-		switch t := x.db.types.Lookup(name); {
+		switch t := x.scope.types.Lookup(name); {
 		case t == nil && d.IfExists: // nothing to drop
 		case t == nil:
 			return x.errorAt(&name[0], sqlstate.UndefinedObject, "there is no type %q", name[len(name)-1].Normalized())
 		case d.Kind == "domain" && !t.IsDomain():
 			return x.errorAt(&name[0], sqlstate.WrongObjectType, "%q is an enum: use DROP TYPE", t.Name())
-		case x.db.origins[t].declared && !x.access.isOwner():
+		case x.db.origins[t].scope != x.scope:
 			return problem(sqlstate.InsufficientPrivilege, "permission denied: the server has declared the type %q",
 				t.Name())
 		default:
@@ -46,7 +46,7 @@ func (x *execution) dropTypes(d *parser.Drop) error {
 		}
 	}
 	for _, t := range dropped {
-		x.db.types.Drop(t)
+		x.scope.types.Drop(t)
 		delete(x.db.origins, t)
 	}
 	return nil

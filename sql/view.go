@@ -82,7 +82,7 @@ func (x *execution) materialize(ctx context.Context, b *binder.Binder, query bin
 		if t := used.external; t != nil && (t.Connector != "file" ||
 			slices.ContainsFunc(t.Tree.Options, func(o parser.Option) bool { return o.Name == "watch" })) {
 			return problem(sqlstate.Unsupported, "only a job can follow the changes of %q: use sabot run, or copy its "+
-				"rows with CREATE TABLE AS", used.name)
+				"rows with CREATE TEMPORARY TABLE AS", used.name)
 		}
 	}
 	v := r.materialized
@@ -125,11 +125,12 @@ func (db *DB) announce(c change) {
 	}
 }
 
-// flush brings all views up to date. It returns the first failure that is new. If ctx has ended,
-// it still updates one view, so that FLUSH can free memory on a server whose heap is full.
-func (db *DB) flush(ctx context.Context) (err error) {
+// flush brings the views in scope up to date. It returns the first failure that is new. If ctx has
+// ended, it still updates one view, so that FLUSH can free memory on a server whose heap is full.
+func (s *Session) flush(ctx context.Context) (err error) {
+	db := s.db
 	before := db.version
-	for _, r := range db.relations {
+	for _, r := range s.relationsInScope() {
 		if !r.isBehind() {
 			continue
 		} else if ctx.Err() != nil && db.version > before {
@@ -219,8 +220,8 @@ func (r *relation) failure() error {
 }
 
 // current returns the rows of a materialized view.
-func (db *DB) current(ctx context.Context, r *relation) ([]arrow.RecordBatch, error) {
-	_ = db.flush(ctx) // the failures of other views do not concern this one
+func (s *Session) current(ctx context.Context, r *relation) ([]arrow.RecordBatch, error) {
+	_ = s.flush(ctx) // the failures of other views do not concern this one
 	if err := r.failure(); err != nil {
 		return nil, err
 	} else if ctx.Err() != nil { // the flush may have stopped before this view

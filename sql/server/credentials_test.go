@@ -15,7 +15,7 @@ func TestDefinitionsHideCredentials(t *testing.T) {
 	url := "'s3://bucket/a.csv?anonymous=true&path_style=true&endpoint=http://ann:hunter2@" +
 		store.Listener.Addr().String() + "'"
 	startup := "copy (select 1 as a) to " + url + "; create view v as select /* password=hunter2 */ a from " + url
-	c := connect(t, startDeclared(t, startup, "", Options{})).PgConn()
+	c := connect(t, start(t, startup, Options{})).PgConn()
 	expect(t, c, "table v", "1")
 	for _, query := range []string{
 		"select definition from pg_views where viewname = 'v'",

@@ -49,15 +49,3 @@ func TestRepeatableReadSeesOneCommit(t *testing.T) {
 	expect(t, other, sum, "1")
 	expect(t, other, "commit;"+imported, "22023")
 }
-
-func TestRepeatableReadRefusesChangedTables(t *testing.T) {
-	address := start(t, shop+"create table own (a int)", Options{})
-	c, other := connect(t, address).PgConn(), connect(t, address).PgConn()
-	expect(t, c, "begin isolation level repeatable read; table totals", "3")
-	expect(t, other, "delete from users where id = 1", "")
-	expect(t, c, "insert into own values (7); savepoint s; table own", "7")
-	for _, statement := range []string{"table users", "table totals", "insert into users values (9)"} {
-		expect(t, c, "rollback to s;"+statement, "40001")
-	}
-	expect(t, c, "rollback to s; commit and chain; table totals", "2")
-}

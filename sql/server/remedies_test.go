@@ -7,7 +7,7 @@ import (
 )
 
 func TestRemediesOfClients(t *testing.T) {
-	c := connect(t, startDeclared(t, "create table declared as select 1 as n", shop, Options{})).PgConn()
+	c := connect(t, start(t, "create table declared as select 1 as n", Options{})).PgConn()
 	// Each branch takes several operators.
 	part := "select n from declared" + strings.Repeat(" union all select n + 1 from declared", 49)
 	eightTimes := func(query string) string {
@@ -23,12 +23,16 @@ func TestRemediesOfClients(t *testing.T) {
 			"begin; declare d cursor for select 7; fetch d; commit", "7",
 		},
 		{
-			eightTimes(part), "store a part of it with CREATE TABLE AS",
-			"create table part as " + part + "; " + eightTimes("table part"), "400",
+			eightTimes(part), "store a part of it with CREATE TEMPORARY TABLE AS",
+			"create temp table part as " + part + "; " + eightTimes("table part"), "400",
 		},
 		{
-			"update declared set n = 2", "Copy its rows with CREATE TABLE AS, under another name",
-			"create table own as table declared; update own set n = 2; table own", "2",
+			"create view v as select 3", "write CREATE TEMPORARY VIEW",
+			"create temporary view v as select 3; table v", "3",
+		},
+		{
+			"update declared set n = 2", "Copy its rows with CREATE TEMPORARY TABLE AS, under another name",
+			"create temp table own as table declared; update own set n = 2; table own", "2",
 		},
 	} {
 		if _, err := c.Exec(t.Context(), step.wrong).ReadAll(); !strings.Contains(fmt.Sprint(err), step.advice) {

@@ -24,7 +24,6 @@ import (
 	"github.com/sabot-stream/sabot/sql"
 )
 
-// shop belongs to the clients, so that they may change it.
 const shop = `
 	create table users (id int primary key, name text not null default 'x', score numeric(10, 2), tags text[]);
 	insert into users values (1, 'ann', 1.5, array['a']), (2, 'bob', null, null), (3, 'cy', 30, array['b', 'c']);
@@ -38,20 +37,11 @@ func (f failOnLog) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// start runs a script as a client, and returns the address of a server.
-func start(t testing.TB, script string, opt Options) string {
-	t.Helper()
-	return startDeclared(t, "", script, opt)
-}
-
-// startDeclared is like start, but runs a startup script first.
-func startDeclared(t testing.TB, startup, script string, opt Options) string {
+// start runs a startup script, and returns the address of a server.
+func start(t testing.TB, startup string, opt Options) string {
 	t.Helper()
 	db := sql.Open(sql.Options{Memory: 64 << 20, Timeout: time.Hour}) // out of reach, even with the race detector
 	if err := db.Session().Run(t.Context(), "startup", startup, sql.CSV(io.Discard)); err != nil {
-		t.Fatal(err)
-	}
-	if err := db.ClientSession().Run(t.Context(), "setup", script, sql.CSV(io.Discard)); err != nil {
 		t.Fatal(err)
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -82,6 +72,17 @@ func connect(t *testing.T, address string) *pgx.Conn {
 	return c
 }
 
+// connectWith returns a connection that has the objects of a script as temporary ones, and so may
+// change them.
+func connectWith(t *testing.T, address, script string) *pgx.Conn {
+	t.Helper()
+	c := connect(t, address)
+	if _, err := c.Exec(t.Context(), strings.ReplaceAll(script, "create ", "create temp ")); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
 func stateOf(err error) string {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return e.Code
@@ -97,20 +98,20 @@ func TestSession(t *testing.T) {
 		t.Fatal(err)
 	}
 	startup := "create view declared as select a from '" + file + "'"
-	c := connect(t, startDeclared(t, startup, shop, Options{Memory: 4 << 20})).PgConn()
+	c := connectWith(t, start(t, startup, Options{Memory: 4 << 20}), shop).PgConn()
 	for _, step := range [][2]string{
 		{"select a from declared", "1 SELECT 1 I"},
 		{"select * from '" + file + "'", "42501 I"},
 		{"select * from tumble('" + file + "', timestamp '2024-01-01', interval '1 hour')", "42501 I"},
-		{"create view v as select * from tumble('" + file + "', now(), interval '1 hour')", "42501 I"},
+		{"create temp view v as select * from tumble('" + file + "', now(), interval '1 hour')", "42501 I"},
 		{"with unused as (select * from 's3://b/k') select 1", "42501 I"},
 		{"prepare p as select (select 1 from '" + file + "')", "42501 I"},
 		{"declare c cursor with hold for select * from '" + file + "'", "42501 I"},
 		{"copy users to '" + file + "'", "42501 I"},
-		{"create table t with (connector = 'file', url = '${HOME}')", "42501 I"},
+		{"create temp table t with (connector = 'file', url = '${HOME}')", "42501 I"},
 		{"drop view declared cascade", "42501 I"},
-		{"create or replace view declared as select 1", "42501 I"},
-		{"create materialized view own as table users", "SELECT 3 I"},
+		{"create or replace temp view declared as select 1", "42501 I"},
+		{"create temp materialized view own as table users", "SELECT 3 I"},
 		{"drop materialized view own", "DROP MATERIALIZED VIEW I"},
 		{"select 'x'::date", "22007 I"},
 		{"select '2024-13-01'::date", "22008 I"},
@@ -118,7 +119,7 @@ func TestSession(t *testing.T) {
 		{"select 1::nope", "42704 I"},
 		{"select 1" + strings.Repeat("+1", 10_000), "54001 I"},
 		{"select 1" + strings.Repeat(" union all select id + 1 from users", 900), "54001 I"},
-		{"create table wide (a int" + strings.Repeat(", a int", 2000) + ")", "54001 I"},
+		{"create temp table wide (a int" + strings.Repeat(", a int", 2000) + ")", "54001 I"},
 		{"select " + strings.Repeat("(", 10_000), "42601 I"},
 		{"insert into users values (1)", "23505 I"},
 		{"begin", "BEGIN T"},
@@ -151,7 +152,7 @@ func TestSession(t *testing.T) {
 			"1000000 FETCH 1 I"},
 		{"declare bigger cursor with hold for select repeat('x', 200) from generate_series(1, 9000000)", "53200 I"},
 		{"set statement_timeout = 1; select count(*) from generate_series(1, 9000000000)", "57014 I"},
-		{"discard all; show statement_timeout", "0 SHOW I"},
+		{"reset all; show statement_timeout", "0 SHOW I"},
 		{"set extra_float_digits = 0; select 0.1::float8 + 0.2::float8", "0.3 SELECT 1 I"},
 		{"set time zone 'Asia/Tokyo'; prepare z(timestamptz) as select $1; execute z('2024-05-17 12:00')",
 			"2024-05-17 12:00:00+09 SELECT 1 I"},
@@ -170,6 +171,7 @@ func TestSession(t *testing.T) {
 			"integer text numeric ARRAY SELECT 4 I"},
 		{"select 'users'::regclass::text, conkey from pg_constraint where conrelid = 'public.users'::regclass",
 			"users {1} SELECT 1 I"},
+		{"set statement_timeout = '1h'; discard all; show statement_timeout", "0 SHOW I"},
 	} {
 		results, err := c.Exec(t.Context(), step[0]).ReadAll()
 		got := stateOf(err)
@@ -185,14 +187,14 @@ func TestSession(t *testing.T) {
 			t.Errorf("%.100s: got %q, want %q (%v)", step[0], got, step[1], err)
 		}
 	}
-	_, err := c.Exec(t.Context(), "select 'é', nam from users").ReadAll()
+	_, err := c.Exec(t.Context(), "select 'é', nam from declared").ReadAll()
 	if e, _ := errors.AsType[*pgconn.PgError](err); e == nil || e.Position != 13 {
 		t.Errorf("got %#v, want an error at 13", err)
 	}
 }
 
 func TestInferredParameterTypes(t *testing.T) {
-	c := connect(t, start(t, shop, Options{})).PgConn()
+	c := connectWith(t, start(t, "", Options{}), shop).PgConn()
 	for query, want := range map[string][]uint32{
 		"select $1, $2::date, $3 || 'a'":                                  {25, 1082, 25},
 		"select * from users where id = $1 and name like $2 limit $3":     {23, 25, 20},
@@ -299,8 +301,7 @@ func TestEnums(t *testing.T) {
 }
 
 func TestPgx(t *testing.T) {
-	address := start(t, shop, Options{})
-	c, batch := connect(t, address), &pgx.Batch{}
+	c, batch := connectWith(t, start(t, "", Options{}), shop), &pgx.Batch{}
 	batch.Queue("insert into users values ($1, $2, $3, $4)", 4, "dee", -2.25, []string{"x", "y"})
 	batch.Queue("update users set score = score * $1 where id = any($2)", 2, []int{4})
 	if err := errors.Join(c.SendBatch(t.Context(), batch).Close(), c.Ping(t.Context())); err != nil {
@@ -308,7 +309,7 @@ func TestPgx(t *testing.T) {
 	}
 	var score float64
 	var tags []string
-	err := connect(t, address).QueryRow(t.Context(), "select score, tags from users where name = $1",
+	err := c.QueryRow(t.Context(), "select score, tags from users where name = $1",
 		"dee").Scan(&score, &tags)
 	if err != nil || score != -4.5 || len(tags) != 2 {
 		t.Errorf("got %v, %v, %v", score, tags, err)
@@ -393,12 +394,12 @@ func TestFullHeapAllowsOnlyFreeing(t *testing.T) {
 	runtime.GC()
 	c := connect(t, start(t, shop, Options{Heap: 1})).PgConn()
 	for _, step := range [][2]string{
-		{"create table own (a int)", "<nil>"},
+		{"create temp table own (a int)", "<nil>"},
 		{"select count(*) from generate_series(1, 9000000000)", "53200"},
-		{"insert into users values (9)", "53200"},
-		{"drop table own", "<nil>"},
-		{"truncate users", "<nil>"},
+		{"insert into own values (9)", "53200"},
+		{"truncate own", "<nil>"},
 		{"flush", "<nil>"},
+		{"drop table own", "<nil>"},
 	} {
 		if err := c.Exec(t.Context(), step[0]).Close(); stateOf(err) != step[1] {
 			t.Errorf("%s: got %v, want %s", step[0], err, step[1])

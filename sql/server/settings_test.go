@@ -10,8 +10,8 @@ import (
 )
 
 func TestStylesRefuseWhatTheyWouldChange(t *testing.T) {
-	c := dial(t, "postgres://ann@"+start(t, `create table t (i interval, b bytea, d date, s text);
-		insert into t values ('1 day', 'a', '2024-01-02', '1/2/2024')`, Options{}))
+	c := connectWith(t, start(t, "", Options{}), `create table t (i interval, b bytea, d date, s text);
+		insert into t values ('1 day', 'a', '2024-01-02', '1/2/2024')`).PgConn()
 	expect(t, c, "set intervalstyle = iso_8601; set bytea_output = escape; set datestyle = dmy", "")
 	for _, e := range []string{
 		"i::text", "b::text", "i::varchar(9)", "i::char(9)", "i::name", "t::text", "array[i]::text[]", "s || i",

@@ -15,10 +15,10 @@ const withConnector = `create table feed (id int) with (connector = 'postgres', 
 func TestShowDefinitions(t *testing.T) {
 	t.Setenv("HOST", "db.example.com")
 	const table = "create table t (id int primary key, name varchar(9) not null default 'x')"
-	c := connect(t, startDeclared(t, withConnector+";"+table+`;
+	c := connect(t, start(t, withConnector+";"+table+`;
 		create table "Copy" as select id as "order" from t;
 		create view v (n) as select id /* https://ann:hunter2@example.com */ from t;
-		create materialized view m as select count(*) from t`, "", Options{}))
+		create materialized view m as select count(*) from t`, Options{}))
 	expect(t, c.PgConn(), "begin read only; show tables from public; commit; show tables from absent", "3F000")
 	for _, test := range []struct{ name, want string }{
 		{"table T", table},

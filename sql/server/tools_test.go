@@ -58,7 +58,7 @@ func startTwins(t *testing.T) twins {
 		t.Fatal(err)
 	}
 	db := sql.Open(sql.Options{Bucket: bucket, Memory: 64 << 20, Timeout: time.Minute})
-	if err := db.ClientSession().Run(t.Context(), "public.sql", stage+public, sql.CSV(io.Discard)); err != nil {
+	if err := db.Session().Run(t.Context(), "public.sql", stage+public, sql.CSV(io.Discard)); err != nil {
 		t.Fatal(err)
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -140,7 +140,7 @@ func TestGrants(t *testing.T) {
 
 	bob := dial(t, "postgres://bob:x@"+address)
 	expect(t, bob, "select * from shop.open, stored, over_open", "7 8 7")
-	expect(t, bob, "create table copied as table shop.open", "42501")
+	expect(t, bob, "create temp table copied as table shop.open", "42501")
 	expect(t, bob, "table over_table", "42P01")
 	expect(t, bob, "set session authorization ann", "42501")
 	expect(t, bob, "show tables from shop", "shop open materialized view")

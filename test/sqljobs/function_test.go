@@ -164,10 +164,10 @@ func TestFunctionErrors(t *testing.T) {
 		{false, "create function f(n int) returns int return f(n)", "calls itself"},
 		{true, inPython, "permission denied"},
 		{true, replying("", 200, "1"), "permission denied"},
-		{true, "create function coalesce(int, int) returns int return 1", "permission denied"},
-		{true, "create function lower(text) returns int return 1", "permission denied"},
-		{true, "create function f() returns int return (select 1 from 'x.csv')", "permission denied"},
-		{true, "create function f() returns int return 42; select f()", "f\n42"},
+		{true, "create temp function coalesce(int, int) returns int return 1", "permission denied"},
+		{true, "create temp function lower(text) returns int return 1", "permission denied"},
+		{true, "create temp function f() returns int return (select 1 from 'x.csv')", "permission denied"},
+		{true, "create temp function f() returns int return 42; select f()", "f\n42"},
 	} {
 		db := sql.Open(sql.Options{})
 		session := db.Session()

@@ -217,7 +217,7 @@ func TestKeptPlanFollowsWhatItDependsOn(t *testing.T) {
 	check("with another job", "n,c,at 2,20,", true)
 	s.do("set timezone = 'Asia/Tokyo'")
 	check("in another zone", "2,20,09:00:00", true)
-	s.do("create table v as select 2 n")
+	s.do("create temp table v as select 2 n")
 	check("behind a table", "n,at 2,", false)
 	s.do("drop table v")
 	check("without the table", "2,20,", true)

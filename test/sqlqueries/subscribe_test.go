@@ -194,7 +194,7 @@ func TestSubscribeNeedsCheckpoints(t *testing.T) {
 		"subscribe select 1":                                             "only constants",
 		"subscribe select now() from shop.thirds":                        "the clock",
 		"subscribe select 1 from shop.thirds, pg_class":                  "the system table",
-		"create table t (n int); subscribe select 1 from shop.thirds, t": `the table "t"`,
+		"create temp table t (n int); subscribe select 1 from shop.thirds, t": `the table "t"`,
 	} {
 		subscribe(t, db, statement).fails(sqlstate.Unsupported, reason)
 	}

@@ -87,10 +87,11 @@ func (s *Session) reserve(st sql.Statement, bytes int64) error {
 	return nil
 }
 
-// Close releases the transaction and the cursors.
+// Close releases the transaction, the cursors and the temporary objects.
 func (s *Session) Close() {
 	s.Unpin()
 	s.closePortals()
+	_ = s.DropTemporary() // nobody is left to be told that a view could not be closed
 }
 
 // Exec executes a statement.
@@ -169,8 +170,8 @@ func (s *Session) release(st sql.Statement, n *parser.Release) (tag string, err 
 	switch {
 	case n.Command == "DISCARD" && (n.Name == "plans" || n.Name == "sequences"):
 		return "DISCARD " + strings.ToUpper(n.Name), nil
-	case n.Command == "DISCARD" && (n.Name == "temp" || n.Name == "temporary"): // no table belongs to one session
-		return "DISCARD TEMP", nil
+	case n.Command == "DISCARD" && (n.Name == "temp" || n.Name == "temporary"):
+		return "DISCARD TEMP", s.DropTemporary()
 	case n.Command == "DISCARD" && n.Name != "":
 		return "", fail(st, sqlstate.Unsupported, "DISCARD %s is not supported", strings.ToUpper(n.Name))
 	case n.Command == "DISCARD" && s.inBlock():
@@ -178,6 +179,9 @@ func (s *Session) release(st sql.Statement, n *parser.Release) (tag string, err 
 	case n.Command == "DISCARD":
 		s.closePortals()
 		s.closeStatements()
+		if err := s.DropTemporary(); err != nil {
+			return "", err
+		}
 		return "DISCARD ALL", s.Settings.Set("all")
 	case n.Command == "CLOSE" && n.Name == "":
 		s.closePortals()

@@ -82,7 +82,7 @@ func (c *canary) try(t *testing.T, verb, query string) error {
 	defer cancel()
 	c.now = time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)
 	var errs []error
-	for _, text := range []string{verb + query, "create view tried as " + query, verb + "table tried"} {
+	for _, text := range []string{verb + query, "create temp view tried as " + query, verb + "table tried"} {
 		if statements, _ := sql.Parse("test", text); len(statements) > 0 { // an error leaves no statement
 			errs = append(errs, c.client.Exec(ctx, statements[0], &answer{}))
 		}

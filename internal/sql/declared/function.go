@@ -26,6 +26,8 @@ import (
 // Functions holds user-defined functions and aggregates. The zero value has none. It is safe for
 // concurrent use.
 type Functions struct {
+	Outer *Functions // has further functions for Named and Find; may be nil
+
 	mu           sync.RWMutex
 	all          []*binder.Function
 	interpreters *python.Pool
@@ -33,6 +35,9 @@ type Functions struct {
 
 // Named returns the overloads with a name, or nil.
 func (fs *Functions) Named(name string) (overloads []*binder.Function) {
+	if fs.Outer != nil {
+		overloads = fs.Outer.Named(name)
+	}
 	fs.mu.RLock()
 	defer fs.mu.RUnlock()
 	for _, f := range fs.all {

@@ -11,8 +11,9 @@ import (
 // CreateFunction is CREATE FUNCTION or CREATE AGGREGATE.
 type CreateFunction struct {
 	Span
-	Name    Ident // without its schema
-	Replace bool
+	Name      Ident // without its schema
+	Replace   bool
+	Temporary bool
 
 	Parameters []FunctionParameter
 	Variadic   bool                // the last parameter is an array of the remaining arguments

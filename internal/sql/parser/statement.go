@@ -153,7 +153,23 @@ func (p *parser) tableOrFile() From {
 
 func (p *parser) create() Statement {
 	replace := p.take("or", "replace")
-	p.takeAny("temporary", "temp")
+	temporary := p.takeAny("temporary", "temp", "local temporary", "local temp") != ""
+	created := p.createKind(replace)
+	switch c := created.(type) {
+	case *CreateTable:
+		c.Temporary = temporary
+	case *CreateView:
+		c.Temporary = temporary
+	case *CreateFunction:
+		c.Temporary = temporary
+	case *CreateType:
+		c.Temporary = temporary
+	}
+	return created
+}
+
+// createKind parses the rest of CREATE, from the word that names the kind of object.
+func (p *parser) createKind(replace bool) Statement {
 	p.refuse("recursive", "CREATE RECURSIVE VIEW")
 	if p.sees("unique", "index") {
 		p.unsupported("CREATE UNIQUE INDEX is not supported: remove UNIQUE, or declare a PRIMARY KEY in the table")

@@ -9,6 +9,7 @@ type CreateTable struct {
 	Span
 	Name        []Ident
 	IfNotExists bool
+	Temporary   bool
 	Columns     []ColumnDefinition // empty if the connector or As supplies them
 	Infers      bool               // the list has *, which stands for the columns of the input that it does not declare
 	PrimaryKey  []Ident
@@ -45,6 +46,7 @@ type CreateView struct {
 	Name                               []Ident
 	Columns                            []Ident
 	Materialized, IfNotExists, Replace bool
+	Temporary                          bool
 	Options                            []Option // only of a materialized view
 	Query                              *Query
 }

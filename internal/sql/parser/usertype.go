@@ -1,6 +1,7 @@
 package parser
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,8 +15,9 @@ import (
 // CreateType is CREATE TYPE AS ENUM, or CREATE DOMAIN.
 type CreateType struct {
 	Span
-	Name   []Ident
-	Labels []string // of an enum
+	Name      []Ident
+	Temporary bool
+	Labels    []string // of an enum
 
 	// The other fields belong to a domain.
 	Base    *TypeName
@@ -81,6 +83,8 @@ const domainValue = "value"
 // UserTypes holds definitions by their names in the schema public. The zero value has none. It is safe
 // for concurrent use.
 type UserTypes struct {
+	Outer *UserTypes // has further types, which these cannot hide; may be nil
+
 	mu     sync.RWMutex
 	byName map[string]*UserType
 }
@@ -97,7 +101,7 @@ func (u *UserTypes) Define(source string, c *CreateType) (err error) {
 	switch {
 	case len(c.Name) > 2 || (len(c.Name) == 2 && c.Name[0].Normalized() != "public"):
 		return fail(sqlstate.InsufficientPrivilege, "types can only be created in the schema public")
-	case u.byName[name] != nil || isBuiltIn(name):
+	case u.byName[name] != nil || u.Outer.named(name) != nil || isBuiltIn(name):
 		return fail(sqlstate.DuplicateObject, "there is already a type %q", name)
 	}
 	labels := make([]types.Label, len(c.Labels))
@@ -142,12 +146,30 @@ func (c ColumnDefinition) DefaultValue() Expr {
 
 // Lookup returns the type with a qualified name, or nil.
 func (u *UserTypes) Lookup(name []Ident) *UserType {
-	u.mu.RLock()
-	defer u.mu.RUnlock()
 	if len(name) > 2 || (len(name) == 2 && name[0].Normalized() != "public") {
 		return nil
 	}
-	return u.byName[strings.ToLower(name[len(name)-1].Name)]
+	return u.named(strings.ToLower(name[len(name)-1].Name))
+}
+
+// named returns a type of u or of u.Outer, or nil. The receiver may be nil.
+func (u *UserTypes) named(name string) *UserType {
+	if u == nil {
+		return nil
+	}
+	u.mu.RLock()
+	defer u.mu.RUnlock()
+	return cmp.Or(u.byName[name], u.Outer.named(name))
+}
+
+// isUnused reports whether no type has ever been defined. The receiver may be nil.
+func (u *UserTypes) isUnused() bool {
+	if u == nil {
+		return true
+	}
+	u.mu.RLock()
+	defer u.mu.RUnlock()
+	return u.byName == nil && u.Outer.isUnused()
 }
 
 // Drop removes a definition.
@@ -176,17 +198,15 @@ func (t *UserType) IsDomain() bool { return t.base != nil }
 
 // Resolve links the type names in a statement to their definitions. It leaves unknown names alone.
 func (u *UserTypes) Resolve(s Statement) {
-	u.mu.RLock()
-	defer u.mu.RUnlock()
-	if u.byName == nil {
+	if u.isUnused() {
 		return
 	}
 	_ = Walk(s, func(node Statement, _ int) error { // the visitor never fails
 		// A type cannot be dropped while a view names it, so a tree that others may be reading is
 		// not written again.
 		t, ok := node.(*TypeName)
-		if ok && u.byName[t.Name] != t.Defined && (t.Schema == "" || t.Schema == "public") {
-			t.Defined = u.byName[t.Name]
+		if ok && u.named(t.Name) != t.Defined && (t.Schema == "" || t.Schema == "public") {
+			t.Defined = u.named(t.Name)
 		}
 		return nil
 	})

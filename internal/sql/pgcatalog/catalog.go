@@ -31,6 +31,7 @@ type Relation struct {
 	Modifiers     map[string]int32  // as in view.Materialized
 	Bytes         *int64            // of the rows in memory or in the bucket; nil if they are elsewhere
 	Rows          int64             // an estimate; unknown if Bytes is nil
+	Temporary     bool              // it ends with the session
 	Writable      bool              // the user may change its rows
 	Building      string            // as in view.Materialized
 	Failure       string            // likewise, as far as the user may see it

@@ -13,6 +13,9 @@ func (c *Catalog) classes() (rows []row) {
 	for _, r := range c.relations {
 		common := row{"relnamespace": c.schemas[r.Schema], "relowner": userOID, "relpersistence": "p",
 			"relispopulated": true, "relreplident": "n", "reltuples": -1}
+		if r.Temporary {
+			common["relpersistence"] = "t"
+		}
 		class := common.with(row{"oid": r.oid, "relname": r.Name, "relkind": relationKinds[r.Kind],
 			"relnatts": r.Columns.NumFields(), "relhasindex": r.indexes != nil, "relhasrules": r.Kind != tableKind})
 		if r.Kind != viewKind {

@@ -42,7 +42,9 @@ func (c *Catalog) standardDatabase() []row {
 func (c *Catalog) standardTables() (rows []row) {
 	for _, r := range c.standard(c.relations) {
 		kind := "VIEW"
-		if r.Kind == tableKind {
+		if r.Temporary {
+			kind = "LOCAL TEMPORARY"
+		} else if r.Kind == tableKind {
 			kind = "BASE TABLE"
 		}
 		rows = append(rows, c.tableName(r).with(row{"table_type": kind, "is_insertable_into": yesOrNo(r.Writable),

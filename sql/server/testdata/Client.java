@@ -24,8 +24,9 @@ public class Client {
                 meta.getColumns(null, "public", "users", "%"), "COLUMN_NAME", "TYPE_NAME", "IS_NULLABLE");
             check("information_schema pg_catalog public", meta.getSchemas(), "TABLE_SCHEM");
 
+            c.createStatement().execute("create temporary table guests as table users");
             c.setAutoCommit(false);
-            PreparedStatement insert = c.prepareStatement("insert into users (id, name, score) values (?, ?, ?)");
+            PreparedStatement insert = c.prepareStatement("insert into guests (id, name, score) values (?, ?, ?)");
             for (int i = 4; i < 8; i++) {
                 insert.setInt(1, i);
                 insert.setString(2, "u" + i);
@@ -36,7 +37,7 @@ public class Client {
             c.commit();
 
             // The driver switches to named statements and binary results after five runs.
-            PreparedStatement query = c.prepareStatement("select id, score from users where id > ? order by id");
+            PreparedStatement query = c.prepareStatement("select id, score from guests where id > ? order by id");
             query.setFetchSize(2);
             for (int i = 0; i < 8; i++) {
                 query.setLong(1, 4);

@@ -14,11 +14,12 @@ with psycopg.connect(sys.argv[1]) as c:
         for binary in False, True:
             got = c.execute("select " + ", ".join([mark] * len(values)), values, binary=binary).fetchone()
             assert got == values, (mark, binary, got)
-    c.cursor().executemany("insert into users (id, name) values (%s, %s)", [(i, str(i)) for i in range(10, 20)])
+    c.execute("create temporary table guests as table users")
+    c.cursor().executemany("insert into guests (id, name) values (%s, %s)", [(i, str(i)) for i in range(10, 20)])
     c.commit()
     with c.cursor("named") as cursor:
         cursor.itersize = 4
-        cursor.execute("select id from users where id >= %s order by 1", [10])
+        cursor.execute("select id from guests where id >= %s order by 1", [10])
         assert [row[0] for row in cursor] == list(range(10, 20))
     try:
         c.execute("select nam from users")

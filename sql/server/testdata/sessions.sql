@@ -1,5 +1,5 @@
 -- Each line is one simple query. Sabot and Postgres must answer it alike.
-create table t (id int primary key, s text, f float8, n numeric, b bytea, at timestamptz, l int[], j jsonb, u uuid, i interval)
+create temp table t (id int primary key, s text, f float8, n numeric, b bytea, at timestamptz, l int[], j jsonb, u uuid, i interval)
 insert into t values (1, 'plain', 1.5, 1.50, '\x005c', '2024-05-17 12:00+02', '{1,null}', '{"a": "b\"c"}', 'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', '1 mon 2 sec')
 insert into t (id, s, f) values (2, '', '-0'), (3, e'a,b"c\t\\|\n\r\b''é', 'NaN'), (4, '\.', 1e100), (5, 'NULL', null), (6, null, 0.1)
 -- Savepoints
@@ -22,14 +22,14 @@ rollback and chain; select 1; set transaction_isolation = 'serializable'
 abort and no chain; show transaction_isolation
 commit and chain
 set session characteristics as transaction isolation level serializable read only
-show transaction_isolation; delete from t
+show transaction_isolation; create temp table u (a int)
 start transaction isolation level read uncommitted; show transaction_isolation; end
-discard all
+reset all
 show transaction_isolation
 begin; set transaction snapshot '1'
 rollback
 lock t in access share mode
-begin; lock table only t, public.t in access share mode nowait; set constraints all deferred; lock nope in access share mode
+begin; lock table only t, t in access share mode nowait; set constraints all deferred; lock nope in access share mode
 rollback
 -- Settings
 set local application_name = 'implicit'; show application_name
@@ -48,7 +48,7 @@ set plan_cache_mode = nope
 set block_size = 1
 set names 'utf8'; set schema 'public'; show search_path; set role postgres; reset role; set role none; show role
 set time zone interval '-03:30' hour to minute; select at from t where id = 1; set time zone local
-set session authorization default; show session authorization; reset all; close all; listen a; unlisten a; unlisten *; discard sequences; discard temp
+set session authorization default; show session authorization; reset all; close all; listen a; unlisten a; unlisten *; discard sequences
 -- Cursors
 begin; declare c scroll cursor with hold for select * from t order by id; fetch 0 c; fetch prior c; fetch 2 c; fetch 0 from c; commit
 fetch all c; fetch relative 0 c; fetch backward 2 c; fetch -1 in c; fetch backward all c; fetch next c; fetch last c; fetch c; fetch c; fetch prior c
@@ -73,7 +73,7 @@ deallocate p; close c; select 1 from pg_cursors union all select 2 from pg_prepa
 -- COPY
 copy t to stdout
 copy t (s) to stdout csv
-copy public.t (s, id) to stdout with (header, delimiter '|', null 'none')
+copy t (s, id) to stdout with (header, delimiter '|', null 'none')
 copy (select * from t order by id desc limit 5) to stdout (format csv, header true, encoding 'UTF8')
 copy t to stdout (format 'csv', header off, null 'NULL', quote '''', escape '\', delimiter ';', force_quote (id, f))
 copy t to stdout with delimiter as '.' null as '1' csv header quote as '"' force quote *
@@ -93,7 +93,7 @@ select a, (coalesce(a, '7 8'::int2vector::int2[]))[1] as second from (select nul
 select (case when n = 1 then '7 8'::int2vector::int2[] else '{7,8}' end)[1] as first from generate_series(1, 2) n order by n
 select generate_subscripts(coalesce('7 8'::int2vector::int2[], '{}'), 1)
 -- Styles
-create table spans as select n, i, array[i, null] as a from unnest('{0,1 sec,-1 sec,-0.5 sec,10 sec,0.000001 sec,14 mon -1 day 100:01:50.25,-13 mon 1 day 1 sec,-1 day -2 hour,1 min}'::interval[]) with ordinality u (i, n)
+create temp table spans as select n, i, array[i, null] as a from unnest('{0,1 sec,-1 sec,-0.5 sec,10 sec,0.000001 sec,14 mon -1 day 100:01:50.25,-13 mon 1 day 1 sec,-1 day -2 hour,1 min}'::interval[]) with ordinality u (i, n)
 set intervalstyle = iso_8601; show intervalstyle; table spans order by n
 copy (select row(i, 1, a) from spans order by n) to stdout csv
 select to_char(interval '1 hour', 'HH24'), array[interval '1 day'] || interval 'P2D', 1::text
@@ -127,3 +127,8 @@ select pg_cancel_backend(0), pg_terminate_backend(-1), pg_cancel_backend(null)
 select pg_cancel_backend(pg_backend_pid()), pg_sleep(1000)
 -- Time zones
 select concat(name, abbrev, utc_offset, is_dst) from pg_timezone_names where name in ('UTC', 'Asia/Kathmandu', 'America/St_Johns', 'Australia/Sydney') order by name
+discard temp
+table t
+create temp table t (a int)
+discard all
+table t

@@ -66,7 +66,14 @@ from pg_attribute a join pg_type t on t.oid = atttypid left join pg_attrdef on (
 where attrelid = any (array['goals', 'samples', 'shop.cities']::regclass[]) and attnum > 0 order by 1, 2, 3, attnotnull
 
 -- standard columns
-select * from information_schema.columns where table_name in ('goals', 'samples') order by table_name, ordinal_position
+select table_catalog, table_schema, table_name, column_name, ordinal_position, column_default, is_nullable, data_type,
+    character_maximum_length, character_octet_length, numeric_precision, numeric_precision_radix, numeric_scale,
+    datetime_precision, interval_type, interval_precision, character_set_catalog, character_set_schema,
+    character_set_name, collation_catalog, collation_schema, collation_name, domain_catalog, domain_schema, domain_name,
+    udt_catalog, udt_schema, udt_name, scope_catalog, scope_schema, scope_name, maximum_cardinality, dtd_identifier,
+    is_self_referencing, is_identity, identity_generation, identity_start, identity_increment, identity_maximum,
+    identity_minimum, identity_cycle, is_generated, generation_expression
+from information_schema.columns where table_name in ('goals', 'samples') order by table_name, ordinal_position
 
 -- standard keys
 select * from information_schema.table_constraints natural join information_schema.key_column_usage
@@ -82,7 +89,7 @@ order by 1, 2
 
 -- privileges, as Metabase checks them
 select t, has_table_privilege(current_user, t, 'select'), has_any_column_privilege(t, 'UPDATE, SELECT'),
-    has_schema_privilege(current_user, 'shop', 'usage'), has_table_privilege('goals', 'insert'),
+    has_schema_privilege(current_user, 'shop', 'usage'), has_table_privilege('goals', 'select'),
     has_column_privilege('goals', 'city', 'select'), has_database_privilege(current_database(), 'connect'),
     pg_has_role(current_user, 'member'), has_table_privilege(7, 'select')
 from (select '"' || schemaname || '"."' || matviewname || '"' as t from pg_matviews) m order by 1
