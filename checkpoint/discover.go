@@ -35,6 +35,9 @@ type Listing struct {
 	ListedUs  int64         // the next value of pb.Source.ListedUs
 	Snapshot  bool          // as in connectors.Discovery
 	Unsettled []string      // likewise
+	Deferred  []string      // likewise
+	Round     uint64        // the listing began after this round had begun; see package coord
+	Epoch     uint64        // of the manifest that has Known
 	Building  bool          // readers see none of the source's results yet
 	// TwinsDiffer is the next value of pb.Source.TwinsDiffer.
 	TwinsDiffer bool
@@ -52,6 +55,7 @@ func ListingOf(manifest *pb.Manifest, src *pb.Source) Listing {
 	return Listing{
 		Source:   src.Name,
 		Known:    src.Splits,
+		Epoch:    manifest.Epoch,
 		ListedUs: src.ListedUs,
 		Building: slices.Contains(manifest.GetBuild().GetSources(), src.Name),
 		archive:  archiveKey(manifest, src),

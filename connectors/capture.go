@@ -72,7 +72,7 @@ type CapturedTable struct {
 }
 
 // LogReader reads several tables from one change log, in commit order. It is used by one goroutine,
-// and may implement Lagger, Notifier and CommitListener as a Reader does.
+// and may implement Lagger, Notifier, EndProber and CommitListener as a Reader does.
 type LogReader interface {
 	// Read returns a chunk for each table, in the order of LogRequest.Tables, without waiting for rows.
 	// The engine commits all of their positions together. The chunks may exceed LogRequest.MaxRows by one

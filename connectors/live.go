@@ -30,8 +30,9 @@ type Discoverer interface {
 	// splits and retries.
 	//
 	// Only the leader calls Discover, from one goroutine at a time: at each start before any split
-	// is opened, every SourceCapabilities.DiscoverEvery, and soon after a split ends. Discover must
-	// have no side effects outside the process, and must return any error from Known.Archived.
+	// is opened, every SourceCapabilities.DiscoverEvery, soon after a split ends, and for each sync.
+	// Discover must have no side effects outside the process, and must return any error from
+	// Known.Archived.
 	Discover(context.Context, DiscoverRequest) (Discovery, error)
 }
 
@@ -66,6 +67,9 @@ type Discovery struct {
 	// Unsettled lists the splits whose changes are left to a later call, or have continued during this one. Twins
 	// that differ in this list may have got different input.
 	Unsettled []SplitID
+	// Deferred lists the splits with input that is left to a later call, as when a file has grown while
+	// it is being read. A sync repeats the discovery until each of them has been absent from this list.
+	Deferred []SplitID
 
 	// The other fields apply only with SourceCapabilities.Archives.
 

@@ -26,7 +26,10 @@ const (
 func (p *poll) decide(context.Context) error {
 	misnamed := map[connectors.SplitID]error{}
 	for _, c := range p.candidates {
-		p.undecided = p.undecided || c.deferred
+		if c.deferred {
+			p.undecided = true
+			p.found.Deferred = append(p.found.Deferred, connectors.SplitID(c.path))
+		}
 		// If the file has grown since the listing, a twin that has not opened it takes it for unchanged.
 		if c.deferred || c.v.size != c.stamp.size {
 			p.found.Unsettled = append(p.found.Unsettled, connectors.SplitID(c.path))

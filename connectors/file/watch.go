@@ -59,14 +59,14 @@ func (s Source) discover(ctx context.Context, env connectors.DiscoverRequest) (f
 	p.retry = env.Starting || p.now().Sub(history.audited) >= auditEvery
 	interrupted := slices.ContainsFunc(env.Known.Splits, func(s connectors.Split) bool { return s.Interrupted })
 	if n := env.Notifications; n != nil && strings.HasPrefix(s.URL, "s3://") {
-		if !n.Listed.IsZero() && !interrupted {
+		if !n.Listed.IsZero() && !interrupted && !env.Exhaustive {
 			if found, err = s.pollNotified(ctx, env, p.ledger.known); !errors.Is(err, errRelist) {
 				return found, err
 			}
 		}
 		return p.runSince(ctx, p.now())
 	}
-	if s.Order == ByName && remote(s.URL) && !p.retry && !interrupted {
+	if s.Order == ByName && remote(s.URL) && !p.retry && !interrupted && !env.Exhaustive {
 		p.from = history.last
 	}
 	// If an incremental listing found a possible rename of an older file, repeat with a full

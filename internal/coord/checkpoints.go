@@ -32,7 +32,7 @@ func (m *Machine) hasChanges() bool {
 		rows := w.progress.GetRows()
 		return w.progress.GetPending() || (rows != w.snapshotRows && rows != committed)
 	}) || (m.sourcesEnded() && !m.manifest.Ended) ||
-		(m.awaitsSources() && m.caughtUp()) ||
+		(m.awaitsSources() && m.caughtUp(1)) || m.manifest.Epoch < m.rounds.epoch ||
 		// Between groups, watermarks travel only with barriers.
 		(checkpoint.Distributed(m.manifest) && m.stats().lagging)
 }
@@ -63,45 +63,6 @@ func (m *Machine) wantsCheckpoint() bool {
 		return false
 	}
 	return m.hasOpenOutput() || (m.set.UntilIdle > 0 && m.stats().lagging)
-}
-
-// caughtUp reports whether every discovered split has reached the end of its available rows once.
-func (m *Machine) caughtUp() bool {
-	if len(m.listings) > 0 || len(m.missing) > 0 || m.reassign != nil || !m.running() {
-		return false
-	}
-	all := checkpoint.Discoveries(m.manifest) + 1
-	return !m.anyRunner(func(w *member) bool { return w.progress.GetCaughtUp() < all })
-}
-
-// maxSettling is how many checkpoints a run that has caught up takes for its watermarks to pass between
-// its sources. With a busy source, there is always more to commit.
-const maxSettling = 4
-
-// mayStopWhenIdle reports whether the job has caught up, and the checkpoints of a drain will complete its
-// results. It records when the job has caught up.
-func (m *Machine) mayStopWhenIdle() bool {
-	if !m.caughtUp() {
-		m.caughtUpAt = 0
-		return false
-	}
-	m.caughtUpAt = cmp.Or(m.caughtUpAt, m.next)
-	hasSettled := m.manifest.Epoch >= m.caughtUpAt+maxSettling && !m.compacting()
-	return m.inOneCheckpoint() || m.quiescent() || hasSettled
-}
-
-// inOneCheckpoint reports whether the next checkpoint will contain all effects of the rows read so far.
-func (m *Machine) inOneCheckpoint() bool { return !m.watermarksNeedCommit() && !m.compacting() }
-
-// watermarksNeedCommit reports whether some watermarks propagate only through the manifest, from
-// active sources to idle sources.
-func (m *Machine) watermarksNeedCommit() bool {
-	return slices.ContainsFunc(m.manifest.Sources, func(s *pb.Source) bool { return s.Component != "" })
-}
-
-// quiescent reports whether nothing is left to commit and all watermarks have propagated.
-func (m *Machine) quiescent() bool {
-	return m.commit == nil && m.open == nil && !m.compacting() && !m.wantsCheckpoint() && !m.stats().lagging
 }
 
 // unfinished reports whether a drain has outputs left to publish.
@@ -139,17 +100,24 @@ func (m *Machine) awaits(o *pb.Output) bool {
 }
 
 // checkpointDue returns the time of the next checkpoint. The interval is skipped at the end of input,
-// during a stop, before a reassignment and under memory pressure.
+// during a stop, before a reassignment, under memory pressure and for a sync.
 func (m *Machine) checkpointDue(now time.Time) time.Time {
 	isUrgent := func(w *member) bool { return w.progress.Urgent }
 	isPending := func(w *member) bool { return w.progress.Pending }
-	if m.stopping || m.blocksIdleStop() || m.reassign.awaitsCheckpoint(m) || m.anyRunner(isUrgent) {
+	if m.stopping || m.reassign.awaitsCheckpoint(m) || m.anyRunner(isUrgent) {
 		return now
 	}
 	if m.sourcesEnded() && (m.finals == 0 || m.anyRunner(isPending)) {
 		return now
 	}
-	if m.pacing.isBehind {
+	gap, forRound := m.roundGap()
+	if m.hasReadInput() && m.compacting() { // the run ends with the checkpoint that has their results
+		gap, forRound = 0, m.runningCompactions() == 0
+	}
+	switch {
+	case forRound && gap < m.interval():
+		return m.requestedAt.Add(gap)
+	case m.pacing.isBehind:
 		return m.requestedAt.Add(max(m.interval(), m.pacing.gap))
 	}
 	return m.requestedAt.Add(m.interval())
@@ -185,24 +153,6 @@ func (m *Machine) SetCommitGap(gap time.Duration) {
 			"interval", m.requestedInterval(), "every", gap)
 	}
 	m.set.CommitGap = gap
-}
-
-// blocksIdleStop reports whether a caught-up job is waiting only for the next checkpoint. That
-// checkpoint is delayed until it can carry the results of all running compactions.
-func (m *Machine) blocksIdleStop() bool {
-	if m.set.UntilIdle == 0 || !m.caughtUp() {
-		return false
-	}
-	running := 0
-	for _, t := range m.tasks {
-		if !t.failed {
-			running++
-		}
-	}
-	for _, w := range m.members {
-		running -= int(w.progress.GetCompacted())
-	}
-	return m.watermarksNeedCommit() || running <= 0
 }
 
 // advanceClock returns the value of now() for the workers. Rows cannot go back in time, so it stands

@@ -10,7 +10,6 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
@@ -31,12 +30,8 @@ func (m *Machine) advance(now time.Time) {
 		m.stopTimedOut()
 		return
 	}
-	stopsWhenIdle := m.set.UntilIdle > 0 && !m.stopping
-	if stopsWhenIdle && m.mayStopWhenIdle() {
-		m.log(false, "caught up with the input")
-		m.closeUntil = now.Add(connectors.RollGrace).UnixMicro()
-		m.RequestDrain(now, now.Add(m.set.UntilIdle))
-		m.idleStop = true
+	m.advanceRounds(now)
+	if m.advanceShortRun(now) {
 		return
 	}
 	m.beginReassignment(now)
@@ -54,6 +49,7 @@ func (m *Machine) advance(now time.Time) {
 			m.begin(body, c, now)
 			return
 		}
+		m.advanceRounds(now) // a listing that has changed nothing may have been the last of a round
 	}
 	switch {
 	case m.end != nil:
@@ -114,7 +110,7 @@ func (m *Machine) nextManifest(now time.Time) (*pb.Manifest, commitInFlight) {
 		m.abandon()
 	}
 	// New splits come before a reassignment, which then distributes them as well.
-	listed := m.open == nil && m.discover(body)
+	listed := m.open == nil && m.discover(body, now)
 	if reassign {
 		m.redistribute(body)
 	}

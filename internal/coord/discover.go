@@ -20,9 +20,12 @@ type Discovery struct {
 	Every   time.Duration
 	// SkipLost abandons splits that no longer exist, even if they have not been read to their end.
 	SkipLost bool
+	// OnlyEdits means that the discovery finds no input, so a sync waits for it only after an edit.
+	OnlyEdits bool
 	// List enumerates the existing splits of each source. It must not modify the committed manifest. For a
-	// mirror, it returns no listing, and connectors.ErrReplan if the tables have changed.
-	List func(ctx context.Context, manifest *pb.Manifest) ([]checkpoint.Listing, error)
+	// mirror, it returns no listing, and connectors.ErrReplan if the tables have changed. For exhaustive,
+	// see connectors.DiscoverRequest.
+	List func(ctx context.Context, manifest *pb.Manifest, exhaustive bool) ([]checkpoint.Listing, error)
 }
 
 const (
@@ -37,8 +40,8 @@ const (
 )
 
 // discover polls a source for splits until ctx ends. It waits first, because startup has just
-// listed them.
-func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- []checkpoint.Listing) {
+// listed them. It also lists them at once for each round that it receives.
+func (d *Driver) discover(ctx context.Context, x Discovery, rounds <-chan uint64, found chan<- []checkpoint.Listing) {
 	x.Every = cmp.Or(x.Every, defaultEvery)
 	wait, failing := x.Every, time.Duration(0)
 	if checkpoint.SourceOf(d.Manifest(), x.Sources[0]).GetTwinsDiffer() { // their views wait for a listing
@@ -46,15 +49,18 @@ func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- []check
 	}
 	more := map[string]int{}
 	var fatalSince time.Time
+	var asked uint64 // the round that waits for a listing; 0: none
 	for {
-		if !d.untilListing(ctx, x.Sources, wait, more) {
+		round, ok := d.untilListing(ctx, x.Sources, wait, more, rounds)
+		if !ok {
 			return
 		}
+		asked = max(asked, round)
 		manifest := d.Manifest()
 		if checkpoint.SourceOf(manifest, x.Sources[0]) == nil {
 			return
 		}
-		listings, err := d.listOnce(ctx, x, manifest)
+		listings, err := d.listOnce(ctx, x, manifest, asked != 0)
 		if errors.Is(err, connectors.ErrReplan) {
 			_ = d.Do(ctx, func(m *Machine, now time.Time) { m.RequestReplan(now) }) // fails only if the machine has ended
 			return
@@ -74,12 +80,16 @@ func (d *Driver) discover(ctx context.Context, x Discovery, found chan<- []check
 			continue
 		}
 		wait, failing = x.Every, 0
+		round, asked = asked, 0
 		if len(listings) == 0 {
+			// fails only if the machine has ended
+			_ = d.Do(ctx, func(m *Machine, now time.Time) { m.Checked(ListRequest{x.Sources[0], round}, now) })
 			continue
 		}
 		clear(more)
 		for i := range listings {
 			l := &listings[i]
+			l.Round = round
 			// The listing was truncated. List again when half of it is read, before the lanes run dry.
 			if l.More {
 				more[l.Source] = len(l.Now) / 2
@@ -129,17 +139,25 @@ func (d *Driver) giveUp(ctx context.Context, source string, err error, since *ti
 	return false
 }
 
-// untilListing waits for the next poll, and returns false if ctx ends. It returns early if an ended
-// split holds the watermark until its successors are found, or if a source has fewer unread
-// splits than its entry in more.
-func (d *Driver) untilListing(ctx context.Context, sources []string, wait time.Duration, more map[string]int) bool {
+// untilListing waits for the next poll, and returns false if ctx ends. It returns early with a round
+// that asks for a listing, if an ended split holds the watermark until its successors are found, or if a
+// source has fewer unread splits than its entry in more.
+func (d *Driver) untilListing(ctx context.Context, sources []string, wait time.Duration, more map[string]int,
+	rounds <-chan uint64) (round uint64, ok bool) {
 	for due := d.opt.Clock.Now().Add(wait); ; {
 		left := due.Sub(d.opt.Clock.Now())
 		if left <= 0 {
-			return true
+			return 0, true
 		}
-		if err := d.opt.Clock.Sleep(ctx, min(left, firstRelist)); err != nil {
-			return false
+		pause := d.opt.Clock.NewTimer(min(left, firstRelist))
+		select {
+		case <-pause.C:
+		case round = <-rounds:
+			pause.Stop()
+			return round, true
+		case <-ctx.Done():
+			pause.Stop()
+			return 0, false
 		}
 		for _, name := range sources {
 			src, unread := checkpoint.SourceOf(d.Manifest(), name), 0
@@ -147,11 +165,11 @@ func (d *Driver) untilListing(ctx context.Context, sources []string, wait time.D
 				if !s.Ended {
 					unread++
 				} else if checkpoint.HoldsWatermark(src, s) {
-					return true
+					return 0, true
 				}
 			}
 			if unread < more[name] {
-				return true
+				return 0, true
 			}
 		}
 	}
@@ -192,8 +210,12 @@ func (m *Machine) Discovered(now time.Time, listings ...checkpoint.Listing) {
 		return
 	}
 	m.releaseArchives(m.listings[first])
+	if m.awaitedListing(listings) == nil {
+		m.dropListings(m.listings[first])
+	}
 	// A dry run on a copy avoids a commit if nothing has changed.
 	changed := false
+	var missing []*pb.Split
 	for _, l := range listings {
 		src := checkpoint.SourceOf(m.manifest, l.Source)
 		f := checkpoint.WouldDiscover(m.manifest, src, l)
@@ -202,14 +224,24 @@ func (m *Machine) Discovered(now time.Time, listings ...checkpoint.Listing) {
 			return
 		}
 		changed = changed || f.Changed
+		missing = append(missing, f.Missing...)
 	}
 	delete(m.listings, first)
-	if changed || len(m.abandoned) > 0 {
+	switch {
+	case changed || len(m.abandoned) > 0:
 		m.listings[first] = listings
-	} else {
+	case areStale(m.manifest, listings):
 		m.releaseArchives(listings)
+		m.dropListings(listings)
+	default:
+		m.releaseArchives(listings)
+		m.noteListed(listings, missing, now)
 	}
 	m.advance(now)
+}
+
+func areStale(manifest *pb.Manifest, listings []checkpoint.Listing) bool {
+	return slices.ContainsFunc(listings, func(l checkpoint.Listing) bool { return l.Stale(manifest) })
 }
 
 // releaseArchives ends the reservations of listings that were applied or discarded. An archive is
@@ -258,7 +290,7 @@ func (m *Machine) handleMissing(src *pb.Source, missing []*pb.Split, now time.Ti
 }
 
 // discover applies the pending listings and reports any change. It may bump the generation.
-func (m *Machine) discover(body *pb.Manifest) (changed bool) {
+func (m *Machine) discover(body *pb.Manifest, now time.Time) (changed bool) {
 	for _, k := range m.abandoned {
 		if checkpoint.Abandon(body, k.source, k.id) {
 			m.log(true, "a split no longer exists; its remaining rows are lost", "source", k.source, "split", k.id)
@@ -268,12 +300,15 @@ func (m *Machine) discover(body *pb.Manifest) (changed bool) {
 	m.abandoned = nil
 	for _, listings := range m.listings {
 		m.releaseArchives(listings)
-		if slices.ContainsFunc(listings, func(l checkpoint.Listing) bool { return l.Stale(body) }) {
+		if areStale(body, listings) {
+			m.dropListings(listings)
 			continue
 		}
+		var missing []*pb.Split
 		for _, l := range listings {
 			f := checkpoint.Discovered(body, l, splitOwners(body))
 			changed = changed || f.Changed
+			missing = append(missing, f.Missing...)
 			for _, w := range f.Warnings {
 				m.log(true, w, "source", l.Source)
 			}
@@ -281,6 +316,7 @@ func (m *Machine) discover(body *pb.Manifest) (changed bool) {
 				m.log(false, "reading new splits", "source", l.Source, "splits", len(open), "first", open[0].Id)
 			}
 		}
+		m.noteListed(listings, missing, now)
 	}
 	clear(m.listings)
 	return changed

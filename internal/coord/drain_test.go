@@ -100,7 +100,7 @@ func TestFailedCompactionHoldsNothing(t *testing.T) {
 	objects := []*pb.Object{{Key: "old"}}
 	r.m.tasks = []task{{at: keySpace{table: "t"}, n: 1, since: r.now, inputs: []refID{idOf(in, objects)}}}
 	caughtUp := func(p *pb.Progress) {
-		p.Rows, p.CaughtUp = 10, checkpoint.Discoveries(r.m.manifest)+1
+		p.Rows, p.CaughtUp = 10, 1
 		r.progress(p)
 	}
 	caughtUp(&pb.Progress{})
@@ -127,7 +127,7 @@ func TestCompactionsOfShortRuns(t *testing.T) {
 	r.want("assign gen=1", "snapshot 1 gen=1", "commit epoch=1 floor=2 gen=1", "committed epoch=1")
 	r.m.tasks = []task{{at: keySpace{table: "t"}, n: 1, since: r.now}, {at: keySpace{table: "u"}, n: 1, since: r.now}}
 	progress := func(compacted uint32) {
-		r.progress(&pb.Progress{Rows: 10, CaughtUp: checkpoint.Discoveries(r.m.manifest) + 1, Pending: true, Compacted: compacted})
+		r.progress(&pb.Progress{Rows: 10, CaughtUp: 1, Pending: true, Compacted: compacted})
 	}
 	progress(1)
 	r.want()
@@ -160,7 +160,7 @@ func TestShortRunCatchesUpDuringSnapshot(t *testing.T) {
 		r.register()
 		r.progress(&pb.Progress{Rows: 10})
 		r.wait(time.Second)
-		r.progress(&pb.Progress{Rows: 10, Pending: pending, CaughtUp: checkpoint.Discoveries(r.m.manifest) + 1})
+		r.progress(&pb.Progress{Rows: 10, Pending: pending, CaughtUp: 1})
 		x := r.fit(1, 10)
 		x.Partitions = []*pb.ReportPartition{{Stage: 1, Hi: checkpoint.HashSpace}}
 		r.report(x)
@@ -174,7 +174,7 @@ func TestShortRunCatchesUpAfterRestart(t *testing.T) {
 	r := newRig(t)
 	r.m.set.UntilIdle = time.Hour
 	r.register()
-	r.progress(&pb.Progress{Rows: 10, CaughtUp: checkpoint.Discoveries(r.m.manifest) + 1})
+	r.progress(&pb.Progress{Rows: 10, CaughtUp: 1})
 	r.register()
 	r.progress(&pb.Progress{})
 	r.want("assign gen=1", "snapshot 1 gen=1", "commit epoch=0 floor=2 gen=2", "assign gen=2")
@@ -187,8 +187,7 @@ func caughtUp(t *testing.T) (r *rig, heartbeat func(advanced bool)) {
 	r.m.set.UntilIdle, r.m.set.SnapshotTimeout = 2*time.Minute, 5*time.Minute
 	r.register()
 	heartbeat = func(advanced bool) {
-		all := checkpoint.Discoveries(r.m.manifest) + 1
-		r.progress(&pb.Progress{Rows: 10, CaughtUp: all, Load: &pb.Load{Advanced: advanced}})
+		r.progress(&pb.Progress{Rows: 10, CaughtUp: 1, Load: &pb.Load{Advanced: advanced}})
 	}
 	heartbeat(false)
 	r.want("assign gen=1", "snapshot 1 gen=1")

@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -27,6 +28,7 @@ type Options struct {
 	// Interval is the time between checkpoints [DefaultInterval], raised to the bucket's minimum if
 	// necessary.
 	Interval          time.Duration
+	MinInterval       time.Duration // the shortest interval for which a sync can ask
 	SnapshotTimeout   time.Duration // a checkpoint that is open for longer is abandoned [5 min]
 	CompactionTimeout time.Duration // a compaction that runs for longer is given up [5 min]
 	StopTimeout       time.Duration // maximum time from RequestStop to the end of Run [2 min]
@@ -104,6 +106,8 @@ type Driver struct {
 	done      chan struct{}          // closed when Run returns
 	replan    atomic.Pointer[Replan] // as in End
 	listings  listingHealth
+	started   chan struct{} // closed when the machine accepts calls
+	completed atomic.Pointer[completion]
 
 	listeners atomic.Pointer[map[string]string] // see Listeners
 }
@@ -123,14 +127,17 @@ type event struct {
 
 // NewDriver returns a driver for the job of store. Workers are added with Attach.
 func NewDriver(opt Options, store *checkpoint.Store) *Driver {
-	return &Driver{
+	d := &Driver{
 		store:   store,
 		opt:     opt.withDefaults(),
 		stop:    make(chan struct{}),
 		arrived: make(chan connection),
 		calls:   make(chan func(*Machine, time.Time)),
 		done:    make(chan struct{}),
+		started: make(chan struct{}),
 	}
+	d.completed.Store(&completion{next: make(chan struct{})})
+	return d
 }
 
 // Attach adds a worker. The id must be new. Attach waits until Run accepts the worker, and returns
@@ -231,6 +238,7 @@ func (d *Driver) Run(ctx context.Context, body *pb.Manifest, expected objstore.V
 		copied:  make(chan copied),
 		found:   make(chan []checkpoint.Listing),
 		conns:   map[WorkerID]Conn{},
+		lists:   map[string]chan uint64{},
 	}
 	// At most one commit is in flight, so the buffered send cannot block after the loop has ended.
 	l.begin = func(manifest *pb.Manifest, pack *checkpoint.Pack) {
@@ -252,8 +260,11 @@ func (d *Driver) Run(ctx context.Context, body *pb.Manifest, expected objstore.V
 		goroutines.Go(func() { l.receive(inner, c) })
 	}
 	for _, x := range d.opt.Discoveries {
-		goroutines.Go(func() { d.discover(inner, x, l.found) })
+		rounds := make(chan uint64, 1)
+		l.lists[x.Sources[0]] = rounds
+		goroutines.Go(func() { d.discover(inner, x, rounds, l.found) })
 	}
+	close(d.started)
 	// Drain before cancel, which aborts deletes. A finished job has no next term to sweep for it.
 	if err = l.run(ctx); err == nil {
 		del.drain(ctx)
@@ -306,7 +317,13 @@ func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore
 		return nil, fmt.Errorf("start job %s: %w", body.Job, err)
 	}
 	skip := map[string]bool{}
+	var listed, listedOnEdit []string
 	for _, x := range d.opt.Discoveries {
+		if x.OnlyEdits {
+			listedOnEdit = append(listedOnEdit, x.Sources[0])
+		} else {
+			listed = append(listed, x.Sources[0])
+		}
 		for _, source := range x.Sources {
 			skip[source] = x.SkipLost
 		}
@@ -320,7 +337,10 @@ func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore
 		Flow:              d.opt.Flow,
 		Rolls:             d.opt.Rolls,
 		SkipLost:          skip,
+		Listed:            listed,
+		ListedOnEdit:      listedOnEdit,
 		Interval:          d.opt.Interval,
+		MinInterval:       d.opt.MinInterval,
 		SnapshotTimeout:   d.opt.SnapshotTimeout,
 		CompactionTimeout: d.opt.CompactionTimeout,
 		Settle:            d.opt.Settle,
@@ -365,6 +385,7 @@ type loop struct {
 	commits chan error // results of commits
 	copied  chan copied
 	found   chan []checkpoint.Listing
+	lists   map[string]chan uint64 // by first source: the round for which its discovery is due
 	conns   map[WorkerID]Conn
 	begin   func(*pb.Manifest, *checkpoint.Pack)
 	copy    func(Copy)
@@ -487,6 +508,10 @@ func (l *loop) handle(ctx context.Context, ev event) error {
 // act carries out the actions that the machine requests.
 func (l *loop) act(ctx context.Context, r Ready) *End {
 	l.confirm(ctx, &r)
+	l.complete(l.m.Synced(), l.m.manifest)
+	for _, x := range r.List {
+		base.SendLatest(l.lists[x.Source], x.Round)
+	}
 	for _, text := range r.Logs {
 		l.log(ctx, text)
 	}

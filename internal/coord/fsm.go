@@ -16,6 +16,7 @@ import (
 // Settings configures a Machine. See Options for the defaults.
 type Settings struct {
 	Interval          time.Duration // between the starts of checkpoints; 0: see DefaultInterval
+	MinInterval       time.Duration // the shortest interval for which a sync can ask
 	CommitGap         time.Duration // minimum time between commits
 	SnapshotTimeout   time.Duration // a checkpoint that is open for longer is abandoned
 	CompactionTimeout time.Duration // a compaction that runs for longer is given up
@@ -27,6 +28,9 @@ type Settings struct {
 	MaxBad            float64
 	Containment       Containment     // nil: every error stops the job
 	SkipLost          map[string]bool // sources that may lose rows
+	// Listed has the first source of each discovery that every round repeats, and ListedOnEdit that of
+	// each other one.
+	Listed, ListedOnEdit []string
 	// If UntilIdle is not 0, the job drains once it has caught up. The drain fails after this long
 	// without progress.
 	UntilIdle time.Duration
@@ -64,7 +68,6 @@ type Machine struct {
 	commitTook  time.Duration // duration of the last commit
 
 	next         uint64          // number of the next checkpoint
-	caughtUpAt   uint64          // the value of next when a short run caught up; 0: it has not
 	open         *openCheckpoint // nil: none
 	requestedAt  time.Time       // of the last checkpoint
 	pacing       pacing
@@ -75,6 +78,8 @@ type Machine struct {
 	shuffles     shuffles
 	sweepAgain   bool      // list the bucket after the next checkpoint
 	excusedUntil time.Time // see noteIsolation
+
+	rounds rounds
 
 	members    []*member     // connected workers, in the order in which they joined
 	reassign   *reassignment // pending rebalance; may be nil
@@ -104,6 +109,8 @@ type Machine struct {
 	stopBy     time.Time
 	extended   bool   // stopBy includes publishTime
 	stopFrom   uint64 // number of the first checkpoint of the generation after the request to stop
+
+	stoppedEarly bool // a drain of this short run has ended before round 1 was done
 
 	replan *Replan // nil unless the job stops only for a new plan
 
@@ -158,6 +165,7 @@ type Ready struct {
 	Garbage  []string         // to delete
 	Sweep    bool             // list the bucket for objects that failed workers have left behind
 	Copies   []Copy           // to write; report each result with CopyDone
+	List     []ListRequest    // report each result with Discovered or Checked
 	Logs     []Log
 	// The snapshots of the commit that was just reported, for observers.
 	Committed []*pb.SnapshotTimes
@@ -201,6 +209,7 @@ func NewMachine(manifest *pb.Manifest, set Settings, now time.Time) *Machine {
 		quarantine:  quarantine{},
 		listings:    map[string][]checkpoint.Listing{},
 		archives:    map[string]uint64{},
+		rounds:      firstRound(manifest, set, now),
 		requestedAt: now,
 		lastCommit:  now,
 		incidents:   incidents{began: now, warned: map[[2]string]time.Time{}},
@@ -373,6 +382,9 @@ func (m *Machine) Next(now time.Time) time.Time {
 	}
 	if m.stopping {
 		until(m.stopBy)
+	}
+	if relist := m.nextRelist(now); !relist.IsZero() {
+		until(relist)
 	}
 	// The steps below wait for the result of the commit in flight. Tick could not act on their
 	// deadlines, so an overdue deadline would make the driver spin.

@@ -204,9 +204,9 @@ func (m *Machine) restart() {
 	}
 	m.restarting, m.tasks = true, nil
 	if m.idleStop { // it is no longer caught up, because uncommitted rows must be read again
-		m.stopping, m.draining, m.extended, m.idleStop = false, false, false, false
-		m.closeUntil = 0
+		m.cancelIdleStop()
 	}
+	m.rounds.restart()
 	for key := range m.shuffles.unread {
 		m.garbage[key] = true
 	}
@@ -238,6 +238,7 @@ func (m *Machine) start(now time.Time) {
 			Manifest: m.manifestFor(w),
 			Group:    w.group,
 			ClockUs:  m.advanceClock(now),
+			Round:    m.rounds.begun,
 
 			ToleratesAll: m.set.MaxBad >= 1,
 		}}})

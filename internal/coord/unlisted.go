@@ -35,11 +35,12 @@ type listingState struct {
 }
 
 // listOnce runs one discovery, and records its course.
-func (d *Driver) listOnce(ctx context.Context, x Discovery, manifest *pb.Manifest) ([]checkpoint.Listing, error) {
+func (d *Driver) listOnce(ctx context.Context, x Discovery, manifest *pb.Manifest,
+	exhaustive bool) ([]checkpoint.Listing, error) {
 	waits := new(silence.Monitor)
 	d.listings.update(x.Sources, func(s *listingState) { s.waits = waits })
 	began := d.opt.Clock.Now()
-	listings, err := x.List(silence.WithMonitor(ctx, waits), manifest)
+	listings, err := x.List(silence.WithMonitor(ctx, waits), manifest, exhaustive)
 	d.listings.update(x.Sources, func(s *listingState) {
 		if s.err == nil {
 			s.failingSince = began

@@ -165,10 +165,14 @@ func discoveries(env *startup.Env, flags startup.Flags, p *plan.Plan, first *pb.
 			Sources:  sources,
 			Every:    d.Capabilities().DiscoverEvery,
 			SkipLost: n.Source.SkipLost,
-			List: func(ctx context.Context, manifest *pb.Manifest) ([]checkpoint.Listing, error) {
+			// A mirror's readers notice the changes of the tables that its views read.
+			OnlyEdits: n.IsMirrorCatalog(),
+			List: func(ctx context.Context, manifest *pb.Manifest, exhaustive bool) ([]checkpoint.Listing, error) {
 				if n.IsMirrorCatalog() {
 					return nil, startup.CheckMirror(ctx, env, flags.ForReplan(nil), p, manifest, n.Name)
 				}
+				lister := lister // the other discoveries share it
+				lister.Exhaustive = exhaustive
 				return lister.List(ctx, manifest, sources)
 			},
 		})

@@ -94,7 +94,7 @@ func (g *group) caughtUp() uint64 {
 	if g.backfill == nil || g.behind() {
 		return 0
 	}
-	return checkpoint.Discoveries(g.manifest) + 1
+	return 1
 }
 
 // reportBackfill adds the progress of the backfill to a report.

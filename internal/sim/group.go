@@ -276,6 +276,8 @@ func (g *group) progress() {
 		Pending:    g.dirty || len(g.published) > 0 || g.swept || len(g.results) > 0,
 		Ended:      g.sourcesEnded(),
 		CaughtUp:   g.caughtUp(),
-		Compacted:  uint32(len(g.results)),
+
+		Discoveries: checkpoint.Discoveries(g.manifest),
+		Compacted:   uint32(len(g.results)),
 	}}})
 }

@@ -17,6 +17,8 @@ import (
 type Lister struct {
 	Env  *Env
 	Plan *plan.Plan
+	// Exhaustive is as in connectors.DiscoverRequest.
+	Exhaustive bool
 	// By source. Each result takes a pass over the plan, and a source may be listed several times a second.
 	watermarks map[string]func() plan.Watermarks
 }
@@ -89,6 +91,7 @@ func (l Lister) list(ctx context.Context, manifest *pb.Manifest, source string, 
 		Env:          l.Env.ForConnectors(manifest.Run),
 		Known:        *knownOf(manifest, source),
 		Starting:     starting,
+		Exhaustive:   l.Exhaustive,
 		SkipLost:     l.Plan.Node(source).Source.SkipLost,
 		SharedClient: l.Env.clients.Of(source),
 		Twins:        twins,
@@ -107,6 +110,9 @@ func (l Lister) list(ctx context.Context, manifest *pb.Manifest, source string, 
 	listing.Snapshot = found.Snapshot
 	for _, id := range found.Unsettled {
 		listing.Unsettled = append(listing.Unsettled, string(id))
+	}
+	for _, id := range found.Deferred {
+		listing.Deferred = append(listing.Deferred, string(id))
 	}
 	listing.Pinned = map[string]bool{}
 	for _, id := range found.Pinned {

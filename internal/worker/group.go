@@ -73,6 +73,7 @@ func startGroup(ctx context.Context, res *resources, a *pb.Assignment) (*group, 
 	g.initReporting(manifest)
 	g.publisher.toleratesAll = a.ToleratesAll
 	lanes.SetClock(a.ClockUs)
+	lanes.BeginRound(a.Round)
 	lanes.Start(ctx, g.fail)
 	// Uploads and connector calls can block, so they stay off the goroutine that sends heartbeats.
 	// Compactions have two queues, so that a long merge does not delay the quick tasks.
@@ -264,9 +265,13 @@ func (g *group) progress(now time.Time) *pb.Progress {
 		Ended:      g.lanes.Ended(),
 		Spills:     g.lanes.Spills(),
 		Urgent:     urgent,
-		CaughtUp:   caughtUp,
 		Compacted:  uint32(g.compactor.finished()),
 		Replan:     g.lanes.NeedsReplan(),
+
+		CaughtUp:    caughtUp.Round,
+		Discoveries: caughtUp.Discoveries,
+		CoveredBy:   caughtUp.CoveredBy,
+		Behind:      g.lanes.Behind(),
 	}
 }
 

@@ -312,6 +312,10 @@ func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err err
 		if g != nil {
 			g.snapshot(m.Snapshot)
 		}
+	case *pb.ToWorker_Round:
+		if g != nil {
+			g.lanes.BeginRound(m.Round.Number)
+		}
 	case *pb.ToWorker_Committed:
 		if g != nil {
 			g.committed(m.Committed.Manifest)

@@ -290,6 +290,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 			wake:         make(chan struct{}, 1),
 			found:        checkpoint.Discoveries(b.manifest),
 			awaited:      checkpoint.BackfillWaits(b.manifest),
+			rounds:       laneRounds{epoch: b.manifest.Epoch},
 			request:      b.openRequest(),
 		}
 		l.summary = l.summaryAtBarrier

@@ -184,6 +184,7 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 		return nil
 	}
 	if c.pending == nil {
+		c.splits[0].probe.begin(l.rounds.open)
 		if c.pending, err = c.reader.Read(c.splits[0].monitored(ctx)); errors.Is(err, connectors.ErrReplan) {
 			l.request.Log.Info("a mirrored table has changed", "reason", err)
 			l.stall(c)
@@ -221,7 +222,9 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 	}
 	chunks := c.pending
 	c.pending = nil
+	hasRecords := recordsIn(chunks...) > 0
 	for i, s := range c.splits {
+		s.drained = false
 		if err := l.consume(s, chunks[i]); err != nil {
 			return err
 		}
@@ -230,6 +233,7 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 		}
 		s.publishStatus()
 	}
+	l.noteRead(c.splits, hasRecords)
 	return nil
 }
 

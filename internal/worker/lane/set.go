@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -168,25 +167,6 @@ func (s *Set) Trigger(snapshot exchange.Snapshot, hold bool) {
 // Snapshots returns the channel of complete snapshots.
 func (s *Set) Snapshots() <-chan *Snapshot { return s.snapshots.complete }
 
-// CaughtUp returns the value for pb.Progress.CaughtUp. A short run may end on it, so it stays 0
-// until overdue processing-time timers have fired, and backfills have finished.
-func (s *Set) CaughtUp() uint64 {
-	for _, l := range s.keyed {
-		if len(l.tickers) > 0 && !l.ticked.Load() {
-			return 0
-		}
-		// A task without sources gets its barrier only once it has caught up, and a backfill may need many.
-		if l.behind.Load() && len(s.sources) > 0 {
-			return 0
-		}
-	}
-	lowest := uint64(math.MaxUint64)
-	for _, l := range s.sources {
-		lowest = min(lowest, l.caughtUp.Load())
-	}
-	return lowest
-}
-
 // Written releases the memory budget of an uploaded snapshot.
 func (s *Set) Written(c *Snapshot) {
 	if spilled := s.backpressure.spilled.Swap(false); s.backpressure.held.written(c.held()) || spilled {
@@ -250,7 +230,8 @@ func (s *Set) NotifyOnWork(on bool) { s.progress.awaited.Store(on) }
 
 // Dirty reports whether a snapshot would commit anything besides rows.
 func (s *Set) Dirty() bool {
-	return slices.ContainsFunc(s.lanes, func(l *lane) bool { return l.dirty.Load() })
+	return slices.ContainsFunc(s.lanes, func(l *lane) bool { return l.dirty.Load() }) ||
+		slices.ContainsFunc(s.sources, func(l *sourceLane) bool { return l.rounds.hasMoved.Load() })
 }
 
 // WantsSnapshot reports whether memory pressure or a full readWindow calls for an early snapshot.

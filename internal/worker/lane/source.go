@@ -43,12 +43,14 @@ func (l *sourceLane) read(ctx context.Context, s *activeSplit) error {
 			return fmt.Errorf("close split %q of source %q: %w", twin.id, twin.in.name, err)
 		}
 	}
+	hasRecords := recordsIn(chunk) > 0
 	for _, x := range cohort {
 		if err := l.receive(x, chunk, err); err != nil {
 			return err
 		}
 		x.publishStatus()
 	}
+	l.noteRead(cohort, hasRecords)
 	return nil
 }
 
@@ -67,6 +69,7 @@ func (l *sourceLane) nextChunk(ctx context.Context, s *activeSplit) (connectors.
 		}
 		l.scheduler.opened(began, l.clock.Now())
 	}
+	s.probe.begin(l.rounds.open)
 	chunk, err := s.reader.Read(s.monitored(ctx))
 	switch {
 	case err == io.EOF: // not errors.Is: the error of a closed connection wraps it
@@ -85,7 +88,7 @@ func (l *sourceLane) receive(s *activeSplit, chunk connectors.Chunk, err error) 
 	if err == io.EOF {
 		s.ended, s.done = true, 1
 		s.endUnordered()
-		l.caught(s)
+		l.reach(s)
 		l.dirty.Store(true) // other groups learn it from the manifest
 		return s.close()
 	}
@@ -146,21 +149,22 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 			if s.followClock(now) || rose {
 				l.dirty.Store(true)
 			}
-			l.caught(s)
 		}
 		if chunk.Rows != nil {
 			chunk.Rows.Release()
 		}
 		return nil
 	}
+	watermark := s.watermark
 	if n > 0 {
+		l.rounds.hasRows = true
 		s.noteArrival()
 		s.noteRecords(now, s.in.time != nil || s.readUs == 0)
 	} else {
 		// The reader skipped records, such as an aborted transaction. Commit the position so that
 		// the source can discard them.
 		s.noteEmpty(now)
-		l.dirty.Store(true)
+		l.rounds.hasMoved.Store(true)
 	}
 	s.retry = time.Time{}
 	if chunk.Rows != nil && chunk.Rows.NumRows() > 0 {
@@ -173,6 +177,9 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 	s.advanceAfter(chunk)
 	if p, ok := s.in.impl.(Punctuated); ok && len(s.in.assigners) > 0 {
 		s.watermark = max(s.watermark, p.WatermarkAt(chunk.After))
+	}
+	if n == 0 && s.watermark != watermark {
+		l.dirty.Store(true)
 	}
 	// No barrier can fall between processing the rows and this update, so snapshots see both or
 	// neither.
@@ -226,7 +233,7 @@ func (l *sourceLane) setAside(s *activeSplit, why *connectors.SetAside) error {
 		s.endUnordered()
 		l.request.Log.Warn("a split is set aside until it can be read",
 			"source", s.in.name, "split", s.id, "reason", s.problem)
-		l.caught(s)
+		l.reach(s)
 	}
 	l.dirty.Store(true)
 	return s.close()

@@ -45,9 +45,8 @@ type sourceLane struct {
 	parkedAt     time.Time     // when the lane last began to wait for peerMoved
 	reads        uint64        // logical clock for LRU order
 	found        uint64        // discovery count that splits reflects
-	behind       int           // splits that have not caught up with their input since the lane started
 	awaited      bool          // a backfill waits for a checkpoint at which the lane has caught up
-	caughtUp     atomic.Uint64 // as in pb.Progress
+	rounds       laneRounds
 }
 
 // replayHook is the interface through which a source lane drives a replay of dead letters.
@@ -93,17 +92,19 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 	if err := l.advance(); err != nil { // announce the committed watermarks
 		return err
 	}
-	l.countBehind()
 	for ctx.Err() == nil {
 		// Look for a barrier first. The manifest that precedes it is then adopted, so that all groups
 		// summarize the same splits.
 		barrier := l.snapshots.requested()
-		if l.adopt() {
+		adopted := l.adopt()
+		if adopted {
 			l.queueSplits()
-			l.countBehind()
 			if err := l.advance(); err != nil {
 				return err
 			}
+		}
+		if l.joinRound() || adopted {
+			l.countBehind()
 		}
 		// A barrier comes before anything else, because all other lanes wait for it.
 		if barrier > last {
@@ -122,6 +123,7 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 			if err := l.snapshot(barrier); err != nil {
 				return err
 			}
+			l.noteCaughtUp() // the end of a transaction may have been that of the round
 			continue
 		}
 		if l.pauseSplits() {
@@ -211,44 +213,10 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 	return nil
 }
 
-// countBehind counts the splits that have not caught up with their input.
-func (l *sourceLane) countBehind() {
-	l.behind = 0
-	for _, s := range l.splits {
-		if s.isBehind() {
-			l.behind++
-		}
-	}
-	l.noteCaughtUp()
-}
-
-// caught records that a split has no rows left at present.
-func (l *sourceLane) caught(s *activeSplit) {
-	if s.caught {
-		return
-	}
-	s.caught = true
-	l.behind--
-	if slices.Contains(l.manifest.Load().GetBuild().GetSources(), s.in.name) {
-		l.dirty.Store(true) // a swap may wait only for this split
-	}
-}
-
-// noteCaughtUp notifies the worker if all splits have caught up, once their watermark has been
-// passed on.
-func (l *sourceLane) noteCaughtUp() {
-	if l.behind == 0 && !l.replaying() && l.caughtUp.Swap(l.found+1) != l.found+1 {
-		if l.awaited {
-			l.dirty.Store(true)
-		}
-		l.progress.notify()
-	}
-}
-
 // pause waits for d, or without limit if d is 0. It returns early if changed closes, a split may
 // have rows, a snapshot is requested, or the context ends.
 func (l *sourceLane) pause(ctx context.Context, why waitReason, d time.Duration, changed <-chan struct{}) {
-	if why == forBackpressure || l.dirty.Load() { // an empty poll alone is no work
+	if why == forBackpressure || l.dirty.Load() || l.rounds.hasMoved.Load() { // an empty poll alone is no work
 		l.progress.worked()
 	}
 	var due <-chan time.Time
@@ -349,6 +317,8 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 	if err := l.advance(); err != nil { // other lanes may have raised the watermark
 		return err
 	}
+	l.rounds.hasRows = false
+	l.rounds.hasMoved.Store(false)
 	p, err := l.freeze(n, slices.ContainsFunc(l.splits, l.gate.isPartial))
 	if err != nil {
 		return err
@@ -371,7 +341,7 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 	}
 	p.partial = l.openTransaction() != nil ||
 		slices.ContainsFunc(l.splits, func(s *activeSplit) bool { return s.truncating != nil })
-	p.behind = l.caughtUp.Load() != l.found+1
+	p.behind = !l.hasCaughtUp()
 	p.behindSources = l.behindSources()
 	if err := l.noteTwins(p); err != nil {
 		return err

@@ -124,7 +124,8 @@ type activeSplit struct {
 	splitState
 	waits    bool                // blocked until its predecessors end
 	settled  bool                // it has ended, and its successors are known
-	caught   bool                // it has had no rows left to read, at least once
+	reached  uint64              // the latest round whose end it has reached; 0: none
+	probe    probe               // of its reader, or of its log if it is the first split of that
 	from     int64               // rows before this event time are ignored
 	until    int64               // and so are rows from this one on
 	lastRead uint64              // value of sourceLane.reads at the last read
@@ -158,8 +159,11 @@ func (s *activeSplit) idle() bool {
 }
 
 // isBehind reports whether the split has yet to catch up with its input since the lane started.
-func (s *activeSplit) isBehind() bool {
-	return (!s.ended && !s.caught) || (s.interrupted && !s.settled)
+func (s *activeSplit) isBehind() bool { return s.isBefore(1) }
+
+// isBefore reports whether the split has yet to reach the end of a round.
+func (s *activeSplit) isBefore(round uint64) bool {
+	return (!s.ended && s.reached < round) || (s.interrupted && !s.settled)
 }
 
 // followClock advances the watermark of an idle split after an empty poll, and reports whether it has.
@@ -275,6 +279,8 @@ func (s *activeSplit) attach(r any, wake chan struct{}) {
 		s.listener.Store(&c)
 		c.Committed(s.position)
 	}
+	s.probe = probe{}
+	s.probe.reader, _ = r.(connectors.EndProber)
 	if l, ok := r.(connectors.Lagger); ok {
 		s.lagger.Store(&l)
 	}
@@ -293,7 +299,7 @@ func (s *activeSplit) close() error {
 		return nil
 	}
 	err := s.reader.Close()
-	s.reader = nil
+	s.reader, s.probe = nil, probe{}
 	return err
 }
 

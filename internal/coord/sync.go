@@ -1,0 +1,192 @@
+package coord
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/plan"
+)
+
+// SyncRequest asks a job to commit all input that its sources have committed so far.
+type SyncRequest struct {
+	Wait time.Duration // how long to wait for the round before answering with Waiting
+	Edit bool          // from a client's edit, so the round also runs the discoveries with OnlyEdits
+	// Ticket is that of the previous reply if the call continues to wait for the same sync, and otherwise
+	// empty. Without it, each call waits for a new round, which a slow job may never finish in time. The
+	// ticket of another term is ignored.
+	Ticket string
+}
+
+// SyncReply is the answer to a SyncRequest.
+type SyncReply struct {
+	Done bool
+	// Manifest is set if Done. It is committed and read-only, and its visible views include all input that
+	// was committed before the call, or before the first call with the ticket.
+	Manifest *pb.Manifest
+	Waiting  string // if not Done: what the round waits for, in the user's terms
+	Ticket   string // if not Done: for the next call
+}
+
+// completion is the latest round that is done.
+type completion struct {
+	round    uint64
+	manifest *pb.Manifest
+	next     chan struct{} // closed when a later one replaces it
+}
+
+// complete announces a round that is done, unless it has done so before.
+func (d *Driver) complete(round uint64, manifest *pb.Manifest) {
+	if last := d.completed.Load(); round > last.round {
+		d.completed.Store(&completion{round, manifest, make(chan struct{})})
+		close(last.next)
+	}
+}
+
+// Sync waits until the job's views include all input that was committed before the call, or for r.Wait. If
+// the term ends first, the error is of kind Retry, and the caller should ask the next leader. Sync is safe
+// for concurrent use, also before Run.
+func (d *Driver) Sync(ctx context.Context, r SyncRequest) (SyncReply, error) {
+	timeout := d.opt.Clock.NewTimer(r.Wait)
+	defer timeout.Stop()
+	select {
+	case <-d.started: // even the shortest wait begins a round
+	default:
+		select {
+		case <-d.started:
+		case <-d.done:
+		case <-timeout.C:
+			return SyncReply{Waiting: "the job is starting"}, nil
+		case <-ctx.Done():
+			return SyncReply{}, ctx.Err()
+		}
+	}
+	var round uint64
+	var reply SyncReply
+	err := d.Do(ctx, func(m *Machine, now time.Time) {
+		if round = m.roundOf(r.Ticket); round == 0 {
+			round = m.RequestSync(r.Edit, now)
+		}
+		reply.Ticket = m.ticket(round)
+	})
+	for err == nil {
+		last := d.completed.Load()
+		if last.round >= round {
+			return SyncReply{Done: true, Manifest: last.manifest}, nil
+		}
+		select {
+		case <-last.next:
+		case <-timeout.C:
+			err = d.Do(ctx, func(m *Machine, now time.Time) { reply.Waiting = m.waitingFor(round, now) })
+			if err == nil && d.completed.Load().round < round {
+				return reply, nil
+			}
+		case <-d.done:
+			err = errTermEnded
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+	}
+	// The last step of the term may have completed the round.
+	if last := d.completed.Load(); round != 0 && last.round >= round {
+		return SyncReply{Done: true, Manifest: last.manifest}, nil
+	}
+	if manifest := d.Manifest(); manifest.GetFinishedUs() != 0 {
+		return SyncReply{Done: true, Manifest: manifest}, nil
+	}
+	return SyncReply{}, cmp.Or(ctx.Err(), errTermEnded)
+}
+
+var errTermEnded = base.WithKind(base.Retry, errors.New("the coordinator has stopped before the sync was done"))
+
+// ticket names a round among those of all terms.
+func (m *Machine) ticket(round uint64) string { return fmt.Sprintf("%d.%d", m.manifest.Term, round) }
+
+// roundOf returns the round of a ticket that this machine has issued, and otherwise 0.
+func (m *Machine) roundOf(ticket string) uint64 {
+	var term, round uint64
+	_, err := fmt.Sscanf(ticket, "%d.%d", &term, &round)
+	if err != nil || term != m.manifest.Term || round < 2 || round > m.rounds.wanted {
+		return 0
+	}
+	return round
+}
+
+// waitingFor describes what keeps a round from being done.
+func (m *Machine) waitingFor(round uint64, now time.Time) string {
+	manifest := m.manifest
+	if !m.running() {
+		return "the job is waiting for its workers"
+	}
+	if round > m.rounds.reached {
+		if why := m.sourceOutage(now); why != "" {
+			return why
+		}
+	}
+	if build := checkpoint.SummarizeBuild(manifest); build != nil {
+		return describeBuild(build)
+	}
+	if round > m.rounds.reached {
+		return cmp.Or(m.unreadSource(), "the job is reading its input")
+	}
+	if manifest.Held != nil && manifest.Epoch >= m.rounds.epoch {
+		return "the job is reading the rest of a source transaction"
+	}
+	return "the job is committing a checkpoint"
+}
+
+func describeBuild(b *checkpoint.BuildSummary) string {
+	const most = 3
+	names, verb := strings.Join(b.Results[:min(most, len(b.Results))], ", "), "are"
+	if len(b.Results) == 1 {
+		verb = "is"
+	} else if len(b.Results) > most {
+		names += fmt.Sprintf(" and %d more", len(b.Results)-most)
+	}
+	return fmt.Sprintf("%s %s being built (%s)", names, verb, b.Progress)
+}
+
+// sourceOutage describes a source that cannot be listed or read, or returns "".
+func (m *Machine) sourceOutage(now time.Time) string {
+	const format = "source %s is unreachable: %s"
+	for _, o := range m.listingOutages(now) {
+		if m.rounds.unlisted[o.Source] != nil {
+			return fmt.Sprintf(format, plan.TableOfSource(o.Source), o.Error)
+		}
+	}
+	for _, w := range m.members {
+		for _, o := range w.observed.load.GetOutages() {
+			if w.assigned && !o.Sink {
+				return fmt.Sprintf(format, plan.TableOfSource(o.Name), o.Error)
+			}
+		}
+	}
+	return ""
+}
+
+// unreadSource describes a source that has yet to reach the end of the open round, or returns "".
+func (m *Machine) unreadSource() string {
+	for _, w := range m.members {
+		source := plan.TableOfSource(w.progress.GetBehind())
+		if source == "" {
+			continue
+		}
+		if sinks := checkpoint.Congested(m.manifest); len(sinks) > 0 {
+			return fmt.Sprintf("source %s is behind, and may be paused until %s has caught up", source,
+				checkpoint.LabelOf(m.manifest, sinks[0]))
+		}
+		return fmt.Sprintf("source %s is being read", source)
+	}
+	if sources := slices.Sorted(maps.Keys(m.rounds.unlisted)); len(sources) > 0 {
+		return fmt.Sprintf("source %s is being listed", plan.TableOfSource(sources[0]))
+	}
+	return ""
+}

@@ -1,0 +1,194 @@
+package lane
+
+import (
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+)
+
+// In a round, each split finds the current end of its input, and is read up to there; see package coord.
+// A split has caught up once it has reached the end of any round since its lane started.
+
+// Reached is the latest round whose end some lanes have reached. The fields are as in pb.Progress.
+type Reached struct {
+	Round, Discoveries, CoveredBy uint64
+}
+
+// laneRounds is the progress of a source lane in the rounds.
+type laneRounds struct {
+	requested atomic.Uint64 // the latest round that has begun
+	open      uint64        // the latest one that the lane has noticed
+	behind    int           // splits that have yet to reach its end
+	epoch     uint64        // of the manifest from which the lane started
+
+	// These two apply to the time since the last barrier. A position that has moved without rows needs a
+	// checkpoint eventually, but no round waits for that.
+	hasRows  bool
+	hasMoved atomic.Bool
+
+	reached atomic.Pointer[Reached] // nil: none
+	awaited atomic.Pointer[string]  // the source of a split that counts as behind; nil: none
+}
+
+// probe is the last probe of a reader.
+type probe struct {
+	reader  connectors.EndProber // nil unless the reader is one
+	round   uint64
+	reached bool // according to the reader, after an earlier Read
+}
+
+// begin probes a reader before its first Read in a round.
+func (p *probe) begin(round uint64) {
+	if p.reader != nil && p.round < round {
+		p.round, p.reached = round, false
+		p.reader.ProbeEnd()
+	}
+}
+
+// BeginRound makes the lanes look for the end of their input. Without a call, they start in round 1.
+func (s *Set) BeginRound(round uint64) {
+	for _, l := range s.sources {
+		l.rounds.requested.Store(round)
+		base.Signal(l.wake)
+	}
+}
+
+// CaughtUp returns the latest round that all lanes have reached. A short run may end on it, so there is
+// none until overdue processing-time timers have fired, and backfills have finished.
+func (s *Set) CaughtUp() Reached {
+	for _, l := range s.keyed {
+		if len(l.tickers) > 0 && !l.ticked.Load() {
+			return Reached{}
+		}
+		// A task without sources gets its barrier only once it has caught up, and a backfill may need many.
+		if l.behind.Load() && len(s.sources) > 0 {
+			return Reached{}
+		}
+	}
+	all := Reached{Round: math.MaxUint64, Discoveries: math.MaxUint64}
+	for _, l := range s.sources {
+		r := l.rounds.reached.Load()
+		if r == nil {
+			return Reached{}
+		}
+		all = Reached{min(all.Round, r.Round), min(all.Discoveries, r.Discoveries), max(all.CoveredBy, r.CoveredBy)}
+	}
+	return all
+}
+
+// Behind returns a source that has yet to reach the end of the open round, or "".
+func (s *Set) Behind() string {
+	for _, l := range s.sources {
+		if source := l.rounds.awaited.Load(); source != nil {
+			return *source
+		}
+	}
+	return ""
+}
+
+// joinRound reports whether a round has begun since its last call. All splits are then due for a poll.
+func (l *sourceLane) joinRound() bool {
+	round := max(1, l.rounds.requested.Load())
+	if round == l.rounds.open {
+		return false
+	}
+	l.rounds.open = round
+	for _, s := range l.splits {
+		s.retry = time.Time{}
+	}
+	return true
+}
+
+// countBehind counts the splits that have yet to reach the end of the open round.
+func (l *sourceLane) countBehind() {
+	l.rounds.behind = 0
+	for _, s := range l.splits {
+		if s.isBefore(l.rounds.open) {
+			l.rounds.behind++
+		}
+	}
+	l.showAwaited()
+	l.noteCaughtUp()
+}
+
+func (l *sourceLane) showAwaited() {
+	for _, s := range l.splits {
+		if l.rounds.behind > 0 && s.isBefore(l.rounds.open) {
+			l.rounds.awaited.Store(&s.in.name)
+			return
+		}
+	}
+	l.rounds.awaited.Store(nil)
+}
+
+// noteRead records whether the splits of one reader have reached the end of the open round, after they
+// have consumed the result of a Read. The first split holds the probe.
+func (l *sourceLane) noteRead(splits []*activeSplit, hasRecords bool) {
+	p := &splits[0].probe
+	wasReached := p.reached
+	if p.reader != nil {
+		p.reached = p.reached || p.reader.ReachedEnd()
+	}
+	for _, s := range splits {
+		switch {
+		case s.ended || s.truncating != nil:
+			// The end of a split is recorded where it is found, and a truncation has steps left.
+		case p.reader == nil:
+			if s.drained {
+				l.reach(s)
+			}
+		case !p.reached || p.round < l.rounds.open:
+			// A truncation may have kept the reader from being probed in this round.
+		case s.reached > 0 || s.drained || (wasReached && hasRecords):
+			// A short run ends when its splits first catch up. A quiet split must have been found empty
+			// by then, or it would hold the watermark back.
+			l.reach(s)
+		}
+	}
+}
+
+// reach records that a split has reached the end of the open round, or has ended.
+func (l *sourceLane) reach(s *activeSplit) {
+	if s.reached >= l.rounds.open {
+		return
+	}
+	if s.reached == 0 && slices.Contains(l.manifest.Load().GetBuild().GetSources(), s.in.name) {
+		l.dirty.Store(true) // a swap may wait only for this split
+	}
+	s.reached = l.rounds.open
+	l.rounds.behind--
+	if l.rounds.awaited.Load() == &s.in.name {
+		l.showAwaited()
+	}
+}
+
+// noteCaughtUp notifies the worker if all splits have reached the end of the open round, once their
+// watermark has been passed on.
+func (l *sourceLane) noteCaughtUp() {
+	r := &l.rounds
+	last := r.reached.Load()
+	isKnown := last != nil && last.Round == r.open && last.Discoveries == l.found
+	if r.behind > 0 || isKnown || l.replaying() {
+		return
+	}
+	if l.awaited && !l.hasCaughtUp() {
+		l.dirty.Store(true)
+	}
+	// The barrier that the lane has passed last has all of its rows, unless it has read more since.
+	covering := max(uint64(l.passed), r.epoch)
+	if r.hasRows || l.dirty.Load() {
+		covering++
+	}
+	r.reached.Store(&Reached{r.open, l.found, covering})
+	l.progress.notify()
+}
+
+// hasCaughtUp reports whether all splits that the lane knows have reached the end of some round.
+func (l *sourceLane) hasCaughtUp() bool {
+	last := l.rounds.reached.Load()
+	return last != nil && last.Discoveries == l.found
+}
