@@ -112,6 +112,13 @@ type Leader struct {
 	Addrs []string    // where it can be reached, if known
 	Alive bool        // it sent a heartbeat within the last few seconds; false if unknown
 	Died  *DeadLeader // the last leader, if it is known to have ended without a release
+
+	// SyncAddrs are the addresses at which readers can ask it to catch up. They must send Nonce, which
+	// identifies the leadership.
+	SyncAddrs []string
+	Nonce     string
+	// MayHaveStandby says that another process may be waiting for the lease to expire.
+	MayHaveStandby bool
 }
 
 // DeadLeader describes a leader whose heartbeats have stopped.
@@ -124,6 +131,12 @@ type DeadLeader struct {
 type Successor interface {
 	// Predecessor names the previous leader if it did not release the leadership, or returns "".
 	Predecessor() string
+}
+
+// Advertiser is implemented by the Leadership of a bucket that implements Locker.
+type Advertiser interface {
+	// Advertise sets Leader.SyncAddrs.
+	Advertise(syncAddrs []string)
 }
 
 // LeaderReader is implemented by buckets that implement Locker. For other buckets, use
@@ -231,6 +244,8 @@ func as[T any](b Bucket) (none T) {
 
 // Leadership lasts until Release is called or Lost is closed.
 type Leadership interface {
+	// Nonce returns the value of Leader.Nonce.
+	Nonce() string
 	Lost() <-chan struct{}
 	Release() error
 }

@@ -40,13 +40,16 @@ func (b *Bucket) Lead(
 		return nil, b.explain("lead "+prefix, err)
 	}
 	host, _ := os.Hostname() // for messages only
+	nonce := b.opt.Clock.Random(8)
 	l := &leadership{
-		file:   f,
-		bucket: b,
-		lost:   make(chan struct{}),
-		stop:   make(chan struct{}),
-		start:  b.opt.Clock.Now(),
-		name:   fmt.Sprintf("%d %s %s", os.Getpid(), b.opt.Clock.Random(4), host),
+		nonce:      nonce,
+		file:       f,
+		bucket:     b,
+		lost:       make(chan struct{}),
+		stop:       make(chan struct{}),
+		advertised: make(chan []string, 1),
+		start:      b.opt.Clock.Now(),
+		name:       fmt.Sprintf("%d %s %s", os.Getpid(), nonce, host),
 	}
 	if err := l.acquire(ctx, lease, force); err != nil {
 		f.Close()
@@ -82,7 +85,7 @@ func (b *Bucket) Leader(ctx context.Context, prefix string) (objstore.Leader, er
 	written, _ := strconv.ParseInt(m.field(0), 10, 64)
 	switch seen := time.Unix(0, written); {
 	case b.opt.Clock.Now().Sub(seen) <= heartbeatTimeout:
-		return objstore.Leader{Owner: m.owner(), Alive: true}, nil
+		return objstore.Leader{Owner: m.owner(), Alive: true, Nonce: m.field(3), SyncAddrs: m.syncAddrs()}, nil
 	case m.unreleased():
 		return objstore.Leader{Died: &objstore.DeadLeader{Owner: m.owner(), Seen: seen}}, nil
 	}
@@ -104,8 +107,17 @@ type leadership struct {
 	wg     sync.WaitGroup
 	locked bool
 
+	nonce       string
+	advertised  chan []string
+	syncAddrs   []string
 	predecessor string
 }
+
+// Nonce implements objstore.Leadership.
+func (l *leadership) Nonce() string { return l.nonce }
+
+// Advertise implements objstore.Advertiser. It may be called once, and does not block.
+func (l *leadership) Advertise(syncAddrs []string) { l.advertised <- syncAddrs }
 
 // Predecessor implements objstore.Successor.
 func (l *leadership) Predecessor() string { return l.predecessor }
@@ -161,7 +173,7 @@ func (l *leadership) tryLock() bool {
 }
 
 // heartbeat is the content of .LEADER: "now start pid nonce host", followed by "unlocked" if the
-// leader does not hold the lock. A release empties the file.
+// leader does not hold the lock, and by "sync=" with a list of addresses. A release empties the file.
 type heartbeat string
 
 func (l *leadership) heartbeat() heartbeat {
@@ -179,6 +191,13 @@ func (m heartbeat) field(i int) string {
 
 func (m heartbeat) unlocked() bool { return m.field(5) == "unlocked" }
 
+func (m heartbeat) syncAddrs() []string {
+	if _, list, ok := strings.Cut(string(m), " sync="); ok {
+		return strings.Split(list, ",")
+	}
+	return nil
+}
+
 func (m heartbeat) unreleased() bool { return m != "" }
 
 func (m heartbeat) owner() string { return "process " + m.field(2) + " on " + m.field(4) }
@@ -195,7 +214,10 @@ func (l *leadership) writeHeartbeat() error {
 	if !l.locked {
 		line += " unlocked"
 	}
-	_, err := l.file.WriteAt([]byte(fmt.Sprintf("%-511s\n", line)), 0)
+	if len(l.syncAddrs) > 0 {
+		line += " sync=" + strings.Join(l.syncAddrs, ",")
+	}
+	_, err := l.file.WriteAt([]byte(fmt.Sprintf("%-511.511s\n", line)), 0)
 	return err
 }
 
@@ -205,6 +227,8 @@ func (l *leadership) run() {
 		t := l.bucket.opt.Clock.NewTimer(heartbeatInterval)
 		select {
 		case <-t.C:
+		case l.syncAddrs = <-l.advertised:
+			t.Stop()
 		case <-l.stop:
 			t.Stop()
 			return

@@ -171,6 +171,9 @@ func (h *Holder) taken(ctx context.Context) bool {
 	return true
 }
 
+// Nonce implements objstore.Leadership.
+func (h *Holder) Nonce() string { return h.rec.Nonce }
+
 // Lost implements objstore.Leadership.
 func (h *Holder) Lost() <-chan struct{} { return h.lost }
 

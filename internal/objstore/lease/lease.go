@@ -63,6 +63,7 @@ type record struct {
 	Every   int64     `json:"every_ms"`           // longest interval between the holder's checks for standbys
 	Lease   int64     `json:"lease_ms,omitempty"` // length of the holder's lease
 	Addrs   []string  `json:"addrs,omitempty"`    // where the holder accepts pings
+	Sync    []string  `json:"sync,omitempty"`     // where the holder accepts syncs
 	Free    bool      `json:"free,omitempty"`
 }
 
@@ -77,6 +78,8 @@ type Locker struct {
 	// not block.
 	Alive func()
 	Log   *slog.Logger // may be nil
+	// SyncAddrs becomes objstore.Leader.SyncAddrs.
+	SyncAddrs []string
 
 	name string // identifies this process among the standbys
 	// nonce identifies the next leadership. It is reused across attempts, because a delayed write
@@ -136,6 +139,7 @@ func (l *Locker) Lead(
 			Nonce: l.nonce,
 			Since: l.Clock.Now().UTC(),
 			Lease: lease.Milliseconds(),
+			Sync:  l.SyncAddrs,
 		},
 	}
 	if err := h.acquire(ctx, force); err != nil {
@@ -167,7 +171,10 @@ func Leader(ctx context.Context, b objstore.Bucket, prefix string) (objstore.Lea
 	if r.Free {
 		return objstore.Leader{}, nil
 	}
-	return objstore.Leader{Owner: r.Owner, Addrs: r.Addrs}, nil
+	// A holder that accepts pings does not record its standbys. Any other renews more often for them.
+	mayHaveStandby := len(r.Addrs) > 0 || r.Every != idlePoll.Milliseconds()
+	return objstore.Leader{Owner: r.Owner, Addrs: r.Addrs, SyncAddrs: r.Sync, Nonce: r.Nonce,
+		MayHaveStandby: mayHaveStandby}, nil
 }
 
 // read returns the content and version of LEASE. A missing LEASE is free and has version Absent.
