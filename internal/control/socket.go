@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -110,5 +111,17 @@ const socketScheme = "unix://"
 // MayHaveLocal reports false if FindLocal cannot succeed, which saves reading a manifest.
 func MayHaveLocal() bool {
 	sockets, _ := os.ReadDir(socketFolder()) // it may not exist
-	return len(sockets) > 0
+	return slices.ContainsFunc(sockets, func(entry fs.DirEntry) bool { return !entry.IsDir() })
+}
+
+// SyncSocketFolder returns the folder for the sockets on which leaders accept syncs. Only this user has
+// access to it.
+func SyncSocketFolder(create bool) (string, error) {
+	folder := filepath.Join(socketFolder(), "sync")
+	if create {
+		if err := os.MkdirAll(folder, 0o700); err != nil {
+			return "", err
+		}
+	}
+	return folder, checkSocketFolder()
 }

@@ -30,15 +30,15 @@ func (s *Server) Ping(context.Context, *controlpb.PingRequest) (*controlpb.PingR
 	return &controlpb.PingReply{}, nil
 }
 
-// maxAdvertised bounds the number of addresses that Reach returns.
+// maxAdvertised bounds the number of addresses that AdvertisedAddrs returns.
 const maxAdvertised = 4
 
-// AdvertisedAddrs returns the addresses at which other processes can reach the server. For a
+// AdvertisedAddrs returns the addresses at which other processes can reach a listener. For a
 // wildcard listener, these are the machine's global unicast addresses.
-func (s *Server) AdvertisedAddrs() []string {
-	host, port, err := net.SplitHostPort(s.Addr())
+func AdvertisedAddrs(listener string) []string {
+	host, port, err := net.SplitHostPort(listener)
 	if ip := net.ParseIP(host); err != nil || ip == nil || !ip.IsUnspecified() {
-		return []string{s.Addr()}
+		return []string{listener}
 	}
 	var addrs []string
 	all, _ := net.InterfaceAddrs() // on an error, no address is known

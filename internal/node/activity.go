@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control"
+	"github.com/sabot-stream/sabot/internal/control/fresh"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	"github.com/sabot-stream/sabot/internal/coord"
@@ -27,6 +28,7 @@ type activity struct {
 	advisor *autoscale.Advisor // only in a coordinator with --http or --cloudwatch
 	watch   metered.Watch      // records bucket failures
 	monitor health.Monitor
+	syncs   fresh.Server
 
 	worker atomic.Pointer[worker.Worker] // nil unless this process runs a worker
 	driver atomic.Pointer[coord.Driver]  // nil until this process has begun a term

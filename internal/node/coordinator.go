@@ -41,6 +41,7 @@ type Network struct {
 	probe   probeFunc // may be nil
 	standby *standby  // may be nil
 
+	advertise       []string                 // as in Endpoint
 	relays          []string                 // as in Endpoint
 	leaderListeners func() map[string]string // what a standby knows of coord.Driver.Listeners; required with relays
 }
@@ -71,9 +72,11 @@ func (c Coordinator) Run(ctx context.Context) (Outcome, error) {
 
 	// Become the leader before reading the manifest, or two coordinators would keep fencing each
 	// other.
+	syncAddrs, stopSyncs := h.listenForSyncs(c.Network.advertise)
+	defer stopSyncs()
 	rehearse := func(ctx context.Context) error { return starter.rehearse(ctx, flags) }
 	tenure, err := candidate{Election: c.Election, host: h, retrier: starter.retrier, probe: c.Network.probe,
-		standby: cmp.Or(c.Network.standby, &standby{}), rehearse: rehearse}.lead(ctx)
+		standby: cmp.Or(c.Network.standby, &standby{}), rehearse: rehearse, syncAddrs: syncAddrs}.lead(ctx)
 	if err != nil {
 		return Outcome{}, err
 	}

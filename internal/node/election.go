@@ -18,6 +18,7 @@ type tenure struct {
 	lock        objstore.Leadership // nil if the bucket is private to this process
 	standbyOf   string              // see startup.Flags.StandbyOf
 	predecessor string              // the previous leader, if it has died
+	stopSyncs   func()
 }
 
 // lost returns a channel that is closed if the process loses the leadership.
@@ -32,6 +33,7 @@ func (t tenure) release() {
 	if t.lock != nil {
 		_ = t.lock.Release() // on failure, the lock ends with the process or the lease
 	}
+	t.stopSyncs()
 }
 
 // probeFunc asks the coordinator at one of addrs whether it still leads.
@@ -45,7 +47,8 @@ type candidate struct {
 	probe   probeFunc // nil: only the lease in the bucket decides
 	standby *standby
 	// rehearse fails if this process would refuse to resume the job.
-	rehearse func(context.Context) error
+	rehearse  func(context.Context) error
+	syncAddrs []string // see objstore.Leader
 }
 
 // lead acquires the job's leadership, using the bucket's native lock or else a lease.
@@ -53,12 +56,12 @@ func (c candidate) lead(ctx context.Context) (t tenure, err error) {
 	h := c.host
 	c.standby.attach(h, c.Lease)
 	if h.store.Bucket.Limits().Private {
-		return t, nil
+		return tenure{stopSyncs: h.activity.syncs.Lead("")}, nil
 	}
 	locker := objstore.LockerOf(h.store.Bucket)
 	if locker == nil {
 		locker = &lease.Locker{Bucket: h.store.Bucket, Clock: h.Clock, Ping: c.probe, Alive: c.standby.leaderAlive,
-			Log: h.Log}
+			Log: h.Log, SyncAddrs: c.syncAddrs}
 		defer h.fetchPlan(ctx)()
 	}
 	if c.TakeOver {
@@ -107,6 +110,10 @@ func (c candidate) lead(ctx context.Context) (t tenure, err error) {
 	}
 	if s, ok := t.lock.(objstore.Successor); ok && !c.TakeOver {
 		t.predecessor = s.Predecessor()
+	}
+	t.stopSyncs = h.activity.syncs.Lead(t.lock.Nonce())
+	if a, ok := t.lock.(objstore.Advertiser); ok {
+		a.Advertise(c.syncAddrs)
 	}
 	return t, nil
 }

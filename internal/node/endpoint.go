@@ -61,7 +61,7 @@ func (e *Endpoint) serve(s *control.Server) {
 func (e *Endpoint) Network() Network {
 	e.prober = &control.LeaderProbe{Security: e.Security}
 	return Network{Accept: e.accept, probe: e.prober.Probe, standby: &e.standby,
-		relays: e.Relays, leaderListeners: e.prober.Listeners}
+		advertise: e.Advertise, relays: e.Relays, leaderListeners: e.prober.Listeners}
 }
 
 func (e *Endpoint) accept(ctx context.Context, d *coord.Driver, leader objstore.Leadership) error {
@@ -76,7 +76,7 @@ func (e *Endpoint) accept(ctx context.Context, d *coord.Driver, leader objstore.
 		leads = h.HandlePing
 		addrs := e.Advertise
 		if len(addrs) == 0 {
-			addrs = e.server.AdvertisedAddrs()
+			addrs = control.AdvertisedAddrs(e.server.Addr())
 		}
 		h.Announce(addrs)
 	}

@@ -21,6 +21,7 @@ const traceFlushTimeout = 2 * time.Second
 // observer is the HTTP server and the tracer of a process.
 type observer struct {
 	metrics *telemetry.Process // nil without --http
+	addr    string             // of the HTTP server; empty without --http
 	request metered.Observer   // nil if nothing observes the bucket
 	// committed traces a commit; nil without --traces.
 	committed func(*pb.Manifest, []*pb.SnapshotTimes, time.Time)
@@ -72,7 +73,8 @@ func (o *observer) serve(ctx context.Context, p Process, bucket objstore.Bucket,
 		ControlToken: controlToken,
 		Clock:        p.Clock,
 	})
-	e := telemetry.Endpoints{Token: readToken, Pprof: p.Telemetry.Pprof, Page: page, Started: a.started.Load}
+	e := telemetry.Endpoints{Token: readToken, Pprof: p.Telemetry.Pprof, Page: page, Started: a.started.Load,
+		Sync: &a.syncs}
 	if a.advisor != nil {
 		e.Extra = map[string]http.Handler{"GET /v1/scaling": a.advisor}
 	}
@@ -80,6 +82,7 @@ func (o *observer) serve(ctx context.Context, p Process, bucket objstore.Bucket,
 	if err != nil {
 		return err
 	}
+	o.addr = at
 	// A wildcard listen address is not usable as a link.
 	if host, port, err := net.SplitHostPort(at); err == nil && net.ParseIP(host).IsUnspecified() {
 		at = net.JoinHostPort("localhost", port)

@@ -42,9 +42,11 @@ func (s Standalone) Run(ctx context.Context) (_ Outcome, err error) {
 	}
 	defer func() { local.close(err) }()
 
+	syncAddrs, stopSyncs := h.listenForSyncs(nil)
+	defer stopSyncs()
 	rehearse := func(ctx context.Context) error { return starter.rehearse(ctx, s.Flags) }
 	tenure, err := candidate{Election: s.Election, host: h, retrier: starter.retrier, standby: &standby{},
-		rehearse: rehearse}.lead(ctx)
+		rehearse: rehearse, syncAddrs: syncAddrs}.lead(ctx)
 	if err != nil {
 		return Outcome{}, err
 	}

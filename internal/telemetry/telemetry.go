@@ -4,6 +4,7 @@
 //	/livez           200 as long as the process runs
 //	/startupz        200 once the process has joined its job; otherwise 503
 //	/readyz          200 if the process is ready for its role; otherwise 503 with the reason
+//	/v1/sync         lets readers wait for the job; see package fresh
 //	/debug/pprof/    Go's profiles, if enabled
 //	/                the web UI; see package web
 //
@@ -146,6 +147,7 @@ type Endpoints struct {
 	Pprof bool                    // serve /debug/pprof
 	Extra map[string]http.Handler // by pattern
 	Page  http.Handler            // if set, gets all other requests, and checks tokens itself
+	Sync  http.Handler            // if set, gets POST /v1/sync, and authorizes that itself
 
 	Started func() bool // if set, decides the response of /startupz
 }
@@ -164,6 +166,9 @@ func (p *Process) Serve(ctx context.Context, addr string, e Endpoints) (at strin
 	}
 	if e.Started != nil {
 		mux.Handle("GET /startupz", startupHandler(e.Started))
+	}
+	if e.Sync != nil {
+		mux.Handle("POST /v1/sync", e.Sync)
 	}
 	if e.Page != nil {
 		mux.Handle("/", e.Page)

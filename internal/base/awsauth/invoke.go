@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/arn"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/smithy-go/encoding/httpbinding"
 
@@ -26,6 +27,7 @@ type Function struct {
 	session *Session
 	client  aws.HTTPClient
 	url     string
+	region  string
 }
 
 // longestRun exceeds the time for which Lambda lets a function run. The API sends nothing
@@ -42,15 +44,20 @@ func (e *InvokeError) Error() string {
 	return fmt.Sprintf("Lambda answered %d %s: %s", e.Status, cmp.Or(e.Code, http.StatusText(e.Status)), e.Message)
 }
 
-// Function returns a client for the function with this name or ARN in the session's region. It sends
-// no request. Errors are of kind Invalid.
+// Function returns a client for the function with this ARN, or with this name in the session's region.
+// It sends no request. Errors are of kind Invalid.
 func (s *Session) Function(ctx context.Context, name string) (*Function, error) {
-	endpoint, err := s.serviceURL(ctx, "Lambda", "lambda", s.Region())
+	region := s.Region()
+	if parsed, err := arn.Parse(name); err == nil {
+		region = parsed.Region
+	}
+	endpoint, err := s.serviceURL(ctx, "Lambda", "lambda", region)
 	if err != nil {
 		return nil, base.WithKind(base.Invalid, fmt.Errorf("find the endpoint of function %s: %w", name, err))
 	}
 	path := "/2015-03-31/functions/" + httpbinding.EscapePath(name, true) + "/invocations"
-	return &Function{session: s, client: s.httpClient(longestRun), url: strings.TrimSuffix(endpoint, "/") + path}, nil
+	return &Function{session: s, client: s.httpClient(longestRun), url: strings.TrimSuffix(endpoint, "/") + path,
+		region: region}, nil
 }
 
 // Invoke runs the function once, without retries, and waits for its reply. If failed is true, the
@@ -68,7 +75,7 @@ func (f *Function) Invoke(ctx context.Context, payload []byte) (reply []byte, fa
 	if trace := os.Getenv("_X_AMZN_TRACE_ID"); trace != "" {
 		r.Header.Set("X-Amzn-Trace-Id", trace) // Lambda uses it to stop recursive invocations
 	}
-	err = v4.NewSigner().SignHTTP(ctx, credentials, r, payloadHash(payload), "lambda", f.session.Region(), time.Now())
+	err = v4.NewSigner().SignHTTP(ctx, credentials, r, payloadHash(payload), "lambda", f.region, time.Now())
 	if err != nil {
 		return nil, false, err
 	}

@@ -94,7 +94,7 @@ func (l Log) activity(manifest *pb.Manifest, leader objstore.Leader, p pulse) St
 }
 
 func (p pulse) isRecent(now time.Time) bool {
-	return now.Sub(time.UnixMicro(p.AtUs)).Abs() < pulseLifetime
+	return now.Sub(time.UnixMicro(p.AtUs)).Abs() < p.lifetime()
 }
 
 // lagOf returns the value of Freshness.Lag.

@@ -137,7 +137,7 @@ func TestFreshness(t *testing.T) {
 		"the pulse of a killed job expires": func(j *monitoredJob) {
 			j.after(time.Hour, Running, 0, 0)
 			j.kill()
-			j.after(pulseLifetime, Unknown, pulseLifetime, pulseInterval)
+			j.after(pulse{}.lifetime(), Unknown, pulse{}.lifetime(), pulseInterval)
 		},
 		"a backlog ends": func(j *monitoredJob) {
 			j.setSplit("a", 1000, time.Hour)

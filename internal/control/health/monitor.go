@@ -21,7 +21,9 @@ const (
 // writes the job's pulse. The zero value is ready to use. Stalled and Failing may be called from any
 // goroutine.
 type Monitor struct {
-	Invocation bool // the process is one of a series of short runs; it must be set before Run
+	// Invocation says that the process is one of a series of short runs. Both fields must be set before Run.
+	Invocation bool
+	Schedule   Schedule
 
 	stalled atomic.Int64
 	failing atomic.Bool
@@ -44,6 +46,7 @@ func (m *Monitor) Failing() bool { return m.failing.Load() }
 func (m *Monitor) Run(ctx context.Context, log Log, status func() coord.Status) {
 	clock := log.Store.Clock
 	m.began, m.outages = clock.Now(), map[string]*pb.Incident{}
+	m.pulser.schedule = m.Schedule
 	if m.Invocation { // most of them need only the pulse at their end
 		m.pulser.due = m.began.Add(pulseInterval)
 	}
@@ -59,7 +62,9 @@ func (m *Monitor) Run(ctx context.Context, log Log, status func() coord.Status) 
 // process's last manifest, or nil. caughtUp says that the process has ended because it had read all
 // available input.
 func (m *Monitor) End(ctx context.Context, log Log, last *pb.Manifest, caughtUp bool) error {
-	if !hasPulse(last) || last.FinishedUs != 0 {
+	// A client may wake a job in order to create its first view.
+	isWanted := hasPulse(last) || m.Schedule.Wake != ""
+	if !isWanted || last == nil || last.FinishedUs != 0 {
 		return nil
 	}
 	p := &m.pulser.progress

@@ -19,8 +19,8 @@ const (
 	pulseInterval = time.Minute
 	// laggingInterval replaces it while the job lags, and after a failed write.
 	laggingInterval = 10 * time.Second
-	// pulseLifetime is how long a pulse proves that its job runs. It allows for one missed pulse.
-	pulseLifetime = 150 * time.Second
+	// pulseDelay is how late a pulse may be.
+	pulseDelay = 30 * time.Second
 	// tolerance covers the age of the measurements and the duration of a checkpoint. A job keeps up
 	// if its lag is at most that much longer than its checkpoint interval.
 	tolerance = 5 * time.Second
@@ -28,7 +28,7 @@ const (
 
 // pulse is the content of PULSE. Times are Unix microseconds by the leader's clock.
 type pulse struct {
-	Basis string `json:"basis"` // see basisOf
+	Basis string `json:"basis"` // see BasisOf
 	Term  uint64 `json:"term"`
 	Epoch uint64 `json:"epoch"`
 	AtUs  int64  `json:"at_us"`
@@ -38,11 +38,26 @@ type pulse struct {
 	KeepsUp    bool `json:"keeps_up,omitempty"`
 	Ended      bool `json:"ended,omitempty"`      // its process no longer runs the job
 	Invocation bool `json:"invocation,omitempty"` // a schedule will probably start the next process
+	// EveryUs is the interval of that schedule. 0: unknown.
+	EveryUs int64 `json:"every_us,omitempty"`
+	// Wake is the ARN through which readers can start the next process.
+	Wake string `json:"wake,omitempty"`
 }
 
-// basisOf returns a value that changes if the views may reflect less input than before: at a fresh
+// lifetime returns how long the pulse proves that its job runs. It allows for one missed pulse.
+func (p pulse) lifetime() time.Duration {
+	return 2*max(pulseInterval, time.Duration(p.EveryUs)*time.Microsecond) + pulseDelay
+}
+
+// Schedule describes what starts the invocations of a job. Either field may be zero.
+type Schedule struct {
+	Every time.Duration
+	Wake  string // the ARN through which readers invoke the function
+}
+
+// BasisOf returns a value that changes if the views may reflect less input than before: at a fresh
 // start, a change of the job, a restore or a recovery.
-func basisOf(manifest *pb.Manifest) string {
+func BasisOf(manifest *pb.Manifest) string {
 	return fmt.Sprint(manifest.Run, " ", manifest.Fingerprint, " ", len(manifest.Undone))
 }
 
@@ -56,12 +71,21 @@ func (l Log) readPulse(ctx context.Context, manifest *pb.Manifest) (pulse, error
 	if !hasPulse(manifest) {
 		return pulse{}, nil
 	}
+	p, err := l.lastPulse(ctx)
+	if err != nil || p.Basis != BasisOf(manifest) {
+		return pulse{}, err
+	}
+	return p, nil
+}
+
+// lastPulse returns the content of PULSE, or zero if that is missing or damaged.
+func (l Log) lastPulse(ctx context.Context) (pulse, error) {
 	body, _, err := l.Store.Bucket.Get(ctx, l.Store.Paths.Pulse())
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return pulse{}, fmt.Errorf("read the job's pulse: %w", err)
 	}
 	var p pulse
-	if intact := json.Unmarshal(body, &p) == nil; !intact || p.Basis != basisOf(manifest) {
+	if intact := json.Unmarshal(body, &p) == nil; !intact {
 		return pulse{}, nil
 	}
 	return p, nil
@@ -69,6 +93,7 @@ func (l Log) readPulse(ctx context.Context, manifest *pb.Manifest) (pulse, error
 
 // pulser writes the pulses of one process.
 type pulser struct {
+	schedule Schedule
 	progress progress
 	last     pulse     // the last one that it has tried to write
 	due      time.Time // of the next one, even if that says the same
@@ -104,7 +129,8 @@ func (p *pulser) write(ctx context.Context, log Log, manifest *pb.Manifest, next
 			p.progress.complete = time.UnixMicro(earlier.CompleteUs)
 		}
 	}
-	next.Basis, next.Term, next.Epoch = basisOf(manifest), manifest.Term, manifest.Epoch
+	next.Basis, next.Term, next.Epoch = BasisOf(manifest), manifest.Term, manifest.Epoch
+	next.EveryUs, next.Wake = p.schedule.Every.Microseconds(), p.schedule.Wake
 	next.AtUs = log.Store.Clock.Now().UnixMicro()
 	if !p.progress.complete.IsZero() {
 		next.CompleteUs = p.progress.complete.UnixMicro()

@@ -1,0 +1,53 @@
+package fresh
+
+import (
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/control/health"
+)
+
+const (
+	// Path is where a leader accepts syncs by POST.
+	Path = "/v1/sync"
+	// WakeAlias is the alias of a Lambda function through which readers invoke it.
+	WakeAlias = "wake"
+	// WakeEvent is the payload of such an invocation. The function substitutes it for any payload that
+	// arrives through the alias.
+	WakeEvent = `{"sabot":"wake"}`
+
+	// pollTime is how long a leader waits for a round before it says what the round is waiting for.
+	pollTime = 500 * time.Millisecond
+	// maxMessage bounds the size of a request or reply in bytes.
+	maxMessage = 64 << 10
+)
+
+// request is the body of a POST to Path.
+type request struct {
+	Nonce string `json:"nonce"`
+	Edit  bool   `json:"edit,omitempty"`  // as in coord.SyncRequest
+	Ticket string `json:"ticket,omitempty"` // from the previous reply, to keep waiting for the same round
+}
+
+// Reply is the answer of a leader or of a woken function.
+type Reply struct {
+	// Done says that the checkpoint with this basis and epoch includes all earlier input.
+	Done  bool   `json:"done"`
+	Basis string `json:"basis,omitempty"`
+	Epoch uint64 `json:"epoch,omitempty"`
+
+	// Waiting says what the job is waiting for, unless Done is set.
+	Waiting string `json:"waiting,omitempty"`
+	// Ticket identifies the open round. It is empty if the next request must begin a new one.
+	Ticket string `json:"ticket,omitempty"`
+}
+
+// Completed returns the reply of a job whose manifest includes all earlier input.
+func Completed(manifest *pb.Manifest) Reply {
+	return Reply{Done: true, Basis: health.BasisOf(manifest), Epoch: manifest.Epoch}
+}
+
+// isCoveredBy reports whether a manifest includes all input that the reply's checkpoint does.
+func (r Reply) isCoveredBy(manifest *pb.Manifest) bool {
+	return r.Basis == health.BasisOf(manifest) && r.Epoch <= manifest.Epoch
+}

@@ -1,0 +1,108 @@
+package fresh
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/awsauth"
+)
+
+const (
+	// busyInterval is the longest pause while another invocation runs the job.
+	busyInterval = 250 * time.Millisecond
+	// outageInterval is the longest pause after an invocation that has failed, and may succeed later.
+	outageInterval = 5 * time.Second
+	// maxCrashes is the number of consecutive invocations without a reply at which the client gives up.
+	maxCrashes = 8
+)
+
+// function is the Lambda function of a job.
+type function struct {
+	arn     string
+	client  *awsauth.Function
+	crashes int // consecutive
+}
+
+// wake invokes the job's function, and waits for the end of the invocation even if all readers give
+// up. Another invocation would only be throttled, or fence this one.
+func (j *job) wake(arn string) (Reply, error) {
+	ctx, f := j.client.life, &j.caller.function
+	if err := f.open(ctx, arn); err != nil {
+		return Reply{}, unreachable(j.name, "cannot be woken", err.Error())
+	}
+	j.setWaiting("its function is still running")
+	payload, failed, err := f.client.Invoke(ctx, []byte(WakeEvent))
+	refusal, isRefused := errors.AsType[*awsauth.InvokeError](err)
+	switch {
+	case isRefused && refusal.Status == http.StatusTooManyRequests:
+		return j.retryAfter(busyInterval, "Lambda throttles its function, as it does while another invocation runs"), nil
+	case isRefused && refusal.Status < http.StatusInternalServerError && refusal.Status != http.StatusConflict,
+		base.KindOf(err) == base.Invalid:
+		return Reply{}, unreachable(j.name, "cannot be woken", fmt.Sprintf("invoke %s: %v", arn, err))
+	case err != nil:
+		return j.crashed("cannot be woken", fmt.Sprintf("invoke %s: %v", arn, err))
+	case failed:
+		return j.invocationFailed(payload)
+	}
+	var reply Reply
+	if json.Unmarshal(payload, &reply) != nil || (!reply.Done && reply.Waiting == "") {
+		return j.crashed("cannot be woken", "the reply of "+arn+" is not that of a job")
+	}
+	f.crashes = 0
+	if !reply.Done {
+		return j.retryAfter(busyInterval, reply.Waiting), nil
+	}
+	return reply, nil
+}
+
+// open prepares the client for the alias with an ARN.
+func (f *function) open(ctx context.Context, arn string) error {
+	if f.arn == arn {
+		return nil
+	}
+	// Whoever can write PULSE must not be able to invoke other functions with the reader's credentials.
+	if !strings.HasPrefix(arn, "arn:") || !strings.HasSuffix(arn, ":"+WakeAlias) {
+		return fmt.Errorf("%.200q is not the ARN of an alias named %s", arn, WakeAlias)
+	}
+	session, err := awsauth.Load(ctx)
+	if err != nil {
+		return err
+	}
+	client, err := session.Function(ctx, arn)
+	if err == nil {
+		f.arn, f.client = arn, client
+	}
+	return err
+}
+
+// invocationFailed handles the error that Lambda reports for an invocation.
+func (j *job) invocationFailed(payload []byte) (Reply, error) {
+	var e struct{ ErrorType, ErrorMessage string }
+	_ = json.Unmarshal(payload, &e) // without a type, it counts as a crash
+	kind, isReported := strings.CutPrefix(e.ErrorType, "Sabot.")
+	if !isReported {
+		return j.crashed("has failed", fmt.Sprintf("its function was killed or has crashed (%s: %.500s)", e.ErrorType,
+			e.ErrorMessage))
+	}
+	j.caller.function.crashes = 0
+	if kind == base.Retry.String() { // a source is down, for example
+		return j.retryAfter(outageInterval, e.ErrorMessage), nil
+	}
+	return Reply{}, unreachable(j.name, "has failed", e.ErrorMessage)
+}
+
+// crashed handles an invocation that has ended without a word from the job.
+func (j *job) crashed(state, detail string) (Reply, error) {
+	f := &j.caller.function
+	if f.crashes++; f.crashes < maxCrashes {
+		return j.retryAfter(time.Second, detail), nil
+	}
+	f.crashes = 0
+	return Reply{}, unreachable(j.name, state, detail)
+}
