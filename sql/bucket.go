@@ -61,7 +61,7 @@ func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation,
 // jobView returns the view of a job that a name denotes, or nil if the name is not in the schema of
 // a job.
 func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.Table, error) {
-	job, v, err := x.findJobView(ctx, name)
+	job, v, err := x.findViewToRead(ctx, name)
 	if v == nil {
 		return nil, err
 	}
@@ -75,8 +75,14 @@ func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.
 	return published.Table(v), x.checkOnce(job, v.Name)
 }
 
-// findJobView is like jobView, but returns the view itself, and its job.
+// findJobView is like jobView, but returns the view itself, and its job. It never refreshes that job.
 func (x *execution) findJobView(ctx context.Context, name []parser.Ident) (string, *view.Materialized, error) {
+	return x.searchJobs(name, func(job string) ([]*view.Materialized, bool, error) { return x.viewsOf(ctx, job) })
+}
+
+// searchJobs resolves a name among the views that viewsOf returns for each job in the search path.
+func (x *execution) searchJobs(name []parser.Ident,
+	viewsOf func(job string) (_ []*view.Materialized, exists bool, _ error)) (string, *view.Materialized, error) {
 	id, schemas := name[len(name)-1], append(x.Settings.SearchPath(), x.db.opt.Job)
 	if len(name) > 1 {
 		schemas = []string{name[len(name)-2].Normalized()}
@@ -91,17 +97,17 @@ func (x *execution) findJobView(ctx context.Context, name []parser.Ident) (strin
 		if (job == "public" && len(name) == 1 && x.db.opt.Job != job) || len(name) > 2 {
 			continue
 		}
-		views, exists, err := x.viewsOf(ctx, job)
+		views, exists, err := viewsOf(job)
 		if err != nil {
 			return "", nil, err
+		}
+		if v := viewNamed(views, id); v != nil {
+			x.foundIn(job, name)
+			return job, v, nil
 		}
 		var names []string
 		for _, v := range views {
 			names = append(names, v.Name)
-		}
-		if found := binder.Find(names, func(name string) string { return name }, id.Identifier); len(found) == 1 {
-			x.foundIn(job, name)
-			return job, views[found[0]], nil
 		}
 		if exists && (len(name) > 1 || job == x.db.opt.Job) {
 			missing = problem(sqlstate.UndefinedTable, "job %s has no view %q among %q%s", job, id.Name, names,
@@ -109,6 +115,14 @@ func (x *execution) findJobView(ctx context.Context, name []parser.Ident) (strin
 		}
 	}
 	return "", nil, missing
+}
+
+// viewNamed returns the view that an identifier denotes, or nil.
+func viewNamed(views []*view.Materialized, id parser.Ident) *view.Materialized {
+	if found := binder.Find(views, func(v *view.Materialized) string { return v.Name }, id.Identifier); len(found) == 1 {
+		return views[found[0]]
+	}
+	return nil
 }
 
 // checkHasServed refuses to read a view that has failed without rows.
@@ -175,17 +189,19 @@ func (x *execution) checkFollowable(input string) error {
 		"query to a job, or repeat it, as with \\watch in psql", input)
 }
 
+// viewsOfJob is the key under which viewsOf keeps its result.
+type viewsOfJob string
+
 // viewsOf is published.Jobs.Views for a caller that holds the lock.
 func (x *execution) viewsOf(ctx context.Context, job string) (_ []*view.Materialized, exists bool, _ error) {
 	if x.jobs.Bucket == nil {
 		return nil, false, nil
 	}
-	type jobName string
 	type jobViews struct {
 		views  []*view.Materialized
 		exists bool
 	}
-	found, err := fetch(x, jobName(job), func() (j jobViews, err error) {
+	found, err := fetch(x, viewsOfJob(job), func() (j jobViews, err error) {
 		j.views, j.exists, err = x.jobs.Views(ctx, job)
 		x.watchJob(job)
 		return j, err

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/option"
+	"github.com/sabot-stream/sabot/internal/control/fresh"
 	"github.com/sabot-stream/sabot/internal/frontend"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
@@ -66,7 +67,8 @@ type DB struct {
 
 	opt        Options
 	connectors frontend.Connectors
-	cache      *view.Cache // of the jobs in the bucket; nil without a bucket
+	cache      *view.Cache   // of the jobs in the bucket; nil without a bucket
+	syncs      *fresh.Client // likewise
 
 	// mu has an element while the lock is held: throughout a statement that writes, but only while
 	// a query takes its snapshots.
@@ -100,6 +102,7 @@ func Open(opt Options) *DB {
 	}
 	if opt.Bucket != nil {
 		db.cache = view.NewCache(opt.Bucket, cacheBytes)
+		db.syncs = fresh.NewClient(opt.Bucket, db.cache)
 	}
 	return db
 }
@@ -117,6 +120,7 @@ func (db *DB) Close() error {
 	}
 	db.relations = nil
 	if db.cache != nil {
+		db.syncs.Close()
 		db.cache.Close()
 	}
 	return errors.Join(errs...)

@@ -139,6 +139,8 @@ func (x *execution) run(ctx context.Context, out Output) (tag string, err error)
 		return fmt.Sprint("SELECT ", rows), err
 	case *parser.Set, *parser.Show:
 		return setOrShow(&x.Settings, x.Statement, out)
+	case *parser.Refresh:
+		return "REFRESH MATERIALIZED VIEW", x.refresh(ctx, n)
 	case *parser.ShowTables:
 		return "SHOW", x.showTables(ctx, n, out)
 	case *parser.ShowCreate:

@@ -119,7 +119,7 @@ func (x *execution) viewToLookUp(ctx context.Context, name []parser.Ident) (
 			return nil
 		}
 		var job string
-		if job, m, err = x.findJobView(ctx, name); m == nil {
+		if job, m, err = x.findViewToRead(ctx, name); m == nil {
 			return err
 		}
 		x.warnOfView(ctx, job, m)

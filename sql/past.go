@@ -16,7 +16,7 @@ import (
 
 // versioned returns the view of a job that a name denotes. No other relation has a past.
 func (s *snapshot) versioned(name []parser.Ident) (job string, m *view.Materialized, err error) {
-	job, m, err = s.findJobView(s.ctx, name)
+	job, m, err = s.findViewToRead(s.ctx, name)
 	s.check(0)
 	if m != nil || err != nil {
 		return job, m, err

@@ -22,17 +22,15 @@ func QueryJob(ctx context.Context, q view.Query) (view.Answer, error) {
 	if err != nil {
 		return view.Answer{}, base.WithKind(base.Invalid, err)
 	}
-	isQuery := false
-	if len(statements) == 1 {
-		_, isQuery = statements[0].Tree.(*parser.Query)
-	}
-	if !isQuery {
-		return view.Answer{}, base.WithKind(base.Invalid,
-			errors.New("only a single query, such as SELECT, is allowed here"))
+	if !isReadOnly(statements) {
+		return view.Answer{}, base.WithKind(base.Invalid, errors.New(
+			"only a single query, such as SELECT, is allowed here; SET and REFRESH MATERIALIZED VIEW may precede it"))
 	}
 	out := &answerOutput{limits: q}
 	session.Warn = func(message string) { out.Warnings = append(out.Warnings, message) }
-	err = session.Exec(ctx, statements[0], out)
+	for i := 0; i < len(statements) && err == nil; i++ {
+		err = session.Exec(ctx, statements[i], out)
+	}
 	if out.More {
 		return out.Answer, nil
 	}
@@ -40,6 +38,20 @@ func QueryJob(ctx context.Context, q view.Query) (view.Answer, error) {
 		err = base.WithKind(base.Invalid, err)
 	}
 	return out.Answer, err
+}
+
+// isReadOnly reports whether a script consists of settings and refreshes, and at most one query at its end.
+func isReadOnly(statements []Statement) bool {
+	for i, st := range statements {
+		switch st.Tree.(type) {
+		case *parser.Set, *parser.Refresh: // these have no result
+		case *parser.Query:
+			return i == len(statements)-1
+		default:
+			return false
+		}
+	}
+	return len(statements) > 0
 }
 
 // answerOutput collects a result up to the limits of its query.

@@ -128,7 +128,7 @@ func (s *Session) run(ctx context.Context, st sql.Statement, out sql.Output) (er
 	case *parser.Release:
 		tag, err = s.release(st, n)
 	case *parser.Query, *parser.CopyOut, *parser.Subscribe, *parser.Set, *parser.Show, *parser.Describe,
-		*parser.ShowTables, *parser.ShowCreate, *parser.Explain, *parser.Flush:
+		*parser.ShowTables, *parser.ShowCreate, *parser.Explain, *parser.Flush, *parser.Refresh:
 		return s.Session.Exec(ctx, st, out)
 	default:
 		return s.write(ctx, st, out)

@@ -44,10 +44,10 @@ func ParseScriptWithin(limit Limit, source string) (all []Statement, err error) 
 }
 
 var statementWords = strings.Fields(`select with values table create drop insert update delete truncate copy explain
-	describe subscribe flush set reset show`)
+	describe subscribe refresh flush set reset show`)
 
 var unsupportedStatements = wordSet(`alter analyze call cluster do grant import load merge notify
-	refresh reindex revoke vacuum`)
+	reindex revoke vacuum`)
 
 func (p *parser) statement() (s Statement) {
 	defer p.descend()()
@@ -78,6 +78,8 @@ func (p *parser) statement() (s Statement) {
 		s = p.subscribe()
 	case p.take("comment"):
 		s = p.comment()
+	case p.take("refresh"):
+		s = p.refresh()
 	case p.take("flush"):
 		s = &Flush{}
 	case p.take("set"):
@@ -92,6 +94,17 @@ func (p *parser) statement() (s Statement) {
 		p.fail("expected a statement, not %s%s", first, base.DidYouMean(first.key, statementWords))
 	}
 	*s.Pos() = p.spanFrom(first.Start)
+	return s
+}
+
+func (p *parser) refresh() *Refresh {
+	p.expect("materialized", "view")
+	p.take("concurrently") // no refresh blocks readers
+	s := &Refresh{Name: p.qualifiedName()}
+	if p.sees("with", "no", "data") {
+		p.unsupported("WITH NO DATA is not supported: a materialized view always has its rows")
+	}
+	p.take("with", "data")
 	return s
 }
 

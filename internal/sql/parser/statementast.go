@@ -147,6 +147,12 @@ type CopyFormat struct {
 	Quoted                   []string // the columns of FORCE_QUOTE
 }
 
+// Refresh is REFRESH MATERIALIZED VIEW.
+type Refresh struct {
+	Span
+	Name []Ident
+}
+
 // Flush is FLUSH.
 type Flush struct{ Span }
 

@@ -16,7 +16,6 @@ import (
 	"io"
 	"iter"
 	"slices"
-	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"golang.org/x/sync/errgroup"
@@ -41,6 +40,7 @@ type Jobs struct {
 	Grants Grants          // hides all other views
 
 	opened map[string]*view.View // nil for a job that does not exist
+	fixed  map[string]bool       // see Fix
 }
 
 // Names lists the jobs.
@@ -67,14 +67,20 @@ func (j *Jobs) Views(ctx context.Context, job string) (views []*view.Materialize
 		}
 		j.remember(job, v)
 	}
-	if v == nil {
-		return nil, false, nil
+	views, err = j.Visible(job, v)
+	return views, v != nil, err
+}
+
+// Visible returns the views of a job's commit that the statement may read. The commit may be nil.
+func (j *Jobs) Visible(job string, commit *view.View) ([]*view.Materialized, error) {
+	if commit == nil || !j.mayRead(job) {
+		return nil, nil
 	}
-	views, err = v.Materialized()
+	views, err := commit.Materialized()
 	if !j.Grants.Covers(job) {
 		views = slices.DeleteFunc(slices.Clone(views), func(m *view.Materialized) bool { return !j.Grants.Allows(job, m.Name) })
 	}
-	return views, true, err
+	return views, err
 }
 
 func (j *Jobs) mayRead(job string) bool {
@@ -113,17 +119,11 @@ func (j *Jobs) OpenAll(ctx context.Context, jobs []string) {
 	}
 }
 
-// Pins holds the commits that several statements share. The zero value is ready to use. It is safe for
-// concurrent use.
-type Pins struct {
-	commits sync.Map // *view.View by job; nil for a job that does not exist
-}
-
 // open returns the commit to read, or nil if there is no such job.
 func (j *Jobs) open(ctx context.Context, job string) (*view.View, error) {
 	if j.Pins != nil {
-		if v, ok := j.Pins.commits.Load(job); ok {
-			return v.(*view.View), nil
+		if v, ok := j.Pins.load(job); ok {
+			return v, nil
 		}
 	}
 	v, err := j.Cache.Newest(ctx, job)
@@ -131,10 +131,35 @@ func (j *Jobs) open(ctx context.Context, job string) (*view.View, error) {
 		return nil, err
 	}
 	if j.Pins != nil {
-		first, _ := j.Pins.commits.LoadOrStore(job, v)
-		v = first.(*view.View)
+		v = j.Pins.loadOrStore(job, v)
 	}
 	return v, nil
+}
+
+// Fix keeps the commit of a job that has been opened, because the statement is about to read its rows.
+// Until then, Advance may replace a commit that has only served to resolve names or to list views.
+func (j *Jobs) Fix(job string) {
+	if j.fixed == nil {
+		j.fixed = map[string]bool{}
+	}
+	j.fixed[job] = true
+	if j.Pins != nil { // another session with these pins may have advanced them
+		j.remember(job, j.Pins.fix(job))
+	}
+}
+
+// IsFixed reports whether Fix has been called for the job, by this statement or one with the same Pins.
+func (j *Jobs) IsFixed(job string) bool {
+	return j.fixed[job] || (j.Pins != nil && j.Pins.isFixed(job))
+}
+
+// Advance replaces the commit of a job with a newer one. It reports false if the commit is fixed.
+func (j *Jobs) Advance(job string, commit *view.View) bool {
+	if j.fixed[job] || (j.Pins != nil && !j.Pins.advance(job, commit)) {
+		return false
+	}
+	j.remember(job, commit)
+	return true
 }
 
 // View returns a job that Views has found.
@@ -162,7 +187,7 @@ func (j *Jobs) InUse() bool {
 }
 
 // Reset forgets the commits. Later calls see newer commits.
-func (j *Jobs) Reset() { j.opened = nil }
+func (j *Jobs) Reset() { j.opened, j.fixed = nil, nil }
 
 // Table returns a view as a table. A scan under conditions on the view's key becomes a lookup. Any other
 // scan reads an index if that saves rows.

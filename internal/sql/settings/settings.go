@@ -45,6 +45,7 @@ var own = []definition{
 	{"lc_numeric", "C", only("C", "POSIX")},
 	{"lc_time", "C", only("C", "POSIX")},
 	{"lock_timeout", "0", duration},
+	{"max_staleness", anyStaleness, staleness},
 	{"quote_all_identifiers", "off", only("off", "false")},
 	{"role", "none", anything},
 	{"search_path", `"$user", public`, anything},
@@ -141,6 +142,16 @@ func duration(s string) (string, bool) {
 		s = fmt.Sprintf("%dms", d.Milliseconds())
 	}
 	return s, err == nil && d >= 0
+}
+
+// anyStaleness is the value of max_staleness with which a statement never waits for a job.
+const anyStaleness = "-1"
+
+func staleness(s string) (string, bool) {
+	if s == anyStaleness {
+		return s, true
+	}
+	return duration(s)
 }
 
 func parseDuration(s string) (time.Duration, error) {

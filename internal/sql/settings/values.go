@@ -194,6 +194,14 @@ func (v Values) Duration(name string) time.Duration {
 // Timeout returns statement_timeout.
 func (v Values) Timeout() time.Duration { return v.Duration("statement_timeout") }
 
+// MaxStaleness returns max_staleness, and reports whether it is a limit.
+func (v Values) MaxStaleness() (limit time.Duration, ok bool) {
+	if v.Value("max_staleness") == anyStaleness {
+		return 0, false
+	}
+	return v.Duration("max_staleness"), true
+}
+
 // IsRepeatable reports whether all statements of the transaction must see the same rows.
 func (v Values) IsRepeatable() bool {
 	return !strings.HasPrefix(v.Value("transaction_isolation"), "read ")

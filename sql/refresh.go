@@ -1,0 +1,176 @@
+package sql
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/internal/control/fresh"
+	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/view"
+)
+
+const (
+	// notFresh is the SQLSTATE for a job or view that cannot catch up: object_not_in_prerequisite_state.
+	notFresh          sqlstate.Code = "55000"
+	activeTransaction sqlstate.Code = "25001"
+)
+
+// refresh runs REFRESH MATERIALIZED VIEW.
+func (x *execution) refresh(ctx context.Context, n *parser.Refresh) error {
+	return x.locked(ctx, func() error {
+		job, v, err := x.searchJobs(n.Name, func(job string) ([]*view.Materialized, bool, error) {
+			return x.viewsAfterSync(ctx, job, n.Name, fresh.Options{})
+		})
+		switch {
+		case err != nil:
+			return err
+		case v == nil:
+			return x.refreshTemporary(ctx, n.Name)
+		case x.jobs.IsFixed(job):
+			return problem(activeTransaction, "this transaction has already read job %s, and keeps seeing those rows: "+
+				"refresh before its first read, or after its end", job)
+		}
+		return x.checkNotFailed(job, v)
+	})
+}
+
+// refreshTemporary refreshes a materialized view of the DB. The caller holds the lock.
+func (x *execution) refreshTemporary(ctx context.Context, name []parser.Ident) error {
+	r, err := x.lookup(name)
+	if err != nil {
+		return err
+	}
+	if r.materialized == nil {
+		return problem(sqlstate.WrongObjectType, "%q is a %s, not a materialized view", r.name, r.kind())
+	}
+	_ = x.flush(ctx) // the failures of other views do not concern this statement
+	return cmp.Or(context.Cause(ctx), r.failure())
+}
+
+// findViewToRead is like findJobView for a view whose rows the statement reads. It applies max_staleness.
+func (x *execution) findViewToRead(ctx context.Context, name []parser.Ident) (string, *view.Materialized, error) {
+	limit, mustBeFresh := x.Settings.MaxStaleness()
+	if !x.readsRows() || (!mustBeFresh && x.pinned == nil) {
+		return x.findJobView(ctx, name)
+	}
+	job, v, err := x.searchJobs(name, func(job string) (views []*view.Materialized, exists bool, err error) {
+		if x.jobs.IsFixed(job) {
+			return x.viewsOf(ctx, job)
+		}
+		if mustBeFresh {
+			views, exists, err = x.viewsAfterSync(ctx, job, name, fresh.Options{MaxStaleness: limit})
+		} else {
+			views, exists, err = x.viewsOf(ctx, job)
+		}
+		if err != nil || viewNamed(views, name[len(name)-1]) == nil {
+			return views, exists, err
+		}
+		x.jobs.Fix(job)
+		delete(x.fetched, viewsOfJob(job))
+		return x.viewsOf(ctx, job)
+	})
+	if v == nil || !mustBeFresh {
+		return job, v, err
+	}
+	x.watch(always) // a function commits nothing until a statement wakes it
+	if err := x.checkNotFailed(job, v); err != nil {
+		return "", nil, err
+	}
+	return job, v, nil
+}
+
+// readsRows reports false if the statement binds a query without running it.
+func (x *execution) readsRows() bool {
+	switch x.Tree.(type) {
+	case *parser.Describe, *parser.Explain, *parser.CreateView, *parser.CreateFunction:
+		return false
+	}
+	return !x.isPreparing
+}
+
+// viewsAfterSync is like viewsOf, but first syncs the job if it has a visible view with the name. The caller
+// holds the lock.
+func (x *execution) viewsAfterSync(ctx context.Context, job string, name []parser.Ident, o fresh.Options) (
+	_ []*view.Materialized, exists bool, _ error) {
+	if x.db.syncs == nil {
+		return nil, false, nil
+	}
+	// If the last sync has shown the view, the manifest need not be read both before and after this one.
+	id := name[len(name)-1]
+	if known, _ := x.jobs.Visible(job, x.db.syncs.Last(job)); viewNamed(known, id) == nil {
+		views, exists, err := x.viewsOf(ctx, job)
+		if err != nil || viewNamed(views, id) == nil {
+			return views, exists, err
+		}
+	}
+	type syncOfJob string
+	_, err := fetch(x, syncOfJob(job), func() (struct{}, error) { return struct{}{}, x.syncWith(ctx, job, o) })
+	if errors.Is(err, objstore.ErrNotFound) { // the job has been removed since the last sync
+		return nil, false, nil
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	return x.viewsOf(ctx, job)
+}
+
+// syncJob waits until a job has committed all earlier input. The statement then sees such a commit,
+// unless it or its transaction has already read rows of the job. With edit, the job also looks for the
+// requests of clients. The caller must have checked the grants, and must not hold the lock.
+//
+// If the job is stopped, has failed or cannot be reached, the error matches fresh.ErrUnreachable.
+func (x *execution) syncJob(ctx context.Context, job string, edit bool) error {
+	return x.syncWith(ctx, job, fresh.Options{Edit: edit})
+}
+
+func (x *execution) syncWith(ctx context.Context, job string, o fresh.Options) error {
+	commit, err := x.db.syncs.Sync(ctx, job, o)
+	if failure, ok := errors.AsType[*fresh.Error](err); ok {
+		return x.explainSync(job, failure)
+	}
+	if err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	x.jobs.Advance(job, commit)
+	delete(x.fetched, viewsOfJob(job))
+	return nil
+}
+
+// syncError has the text and the SQLSTATE of its first error, and matches the second too.
+type syncError [2]error
+
+func (e syncError) Error() string   { return e[0].Error() }
+func (e syncError) Unwrap() []error { return e[:] }
+
+// explainSync describes the failure of a sync as far as the session's grants allow.
+func (x *execution) explainSync(job string, e *fresh.Error) error {
+	text := fmt.Sprintf("job %s %s", e.Job, e.State)
+	switch {
+	case e.Job != job && !x.grants.Covers(e.Job):
+		text = fmt.Sprintf("job %s follows another job, which %s", job, e.State)
+	case e.Detail != "":
+		text += ": " + x.visibleCause(e.Job, e.Detail)
+	}
+	if errors.Is(e, fresh.ErrUnreachable) {
+		return syncError{problem(notFresh, "%s", text), fresh.ErrUnreachable}
+	}
+	// The context has ended, at a timeout or because the client has canceled the statement.
+	state, reason := sqlstate.QueryCanceled, "the statement was canceled"
+	if cause, ok := errors.AsType[*parser.Error](e.Cause); ok {
+		state, reason = cause.State, cause.Message
+	}
+	return syncError{problem(state, "%s; %s", reason, text), e.Cause}
+}
+
+// checkNotFailed refuses a view that its job has set aside, since no sync advances that.
+func (x *execution) checkNotFailed(job string, v *view.Materialized) error {
+	if v.Failure == "" {
+		return nil
+	}
+	return problem(notFresh, "view %s.%s has failed, and so cannot be refreshed: %s", job, v.Name,
+		x.visibleCause(job, v.Failure))
+}
