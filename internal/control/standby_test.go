@@ -126,7 +126,7 @@ func TestAdvertisedAddrs(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	if got := AdvertisedAddrs(s.Addr()); !slices.Equal(got, []string{s.Addr()}) {
+	if got := control.AdvertisedAddrs(s.Addr()); !slices.Equal(got, []string{s.Addr()}) {
 		t.Errorf("listening on the loopback, it is reached at %q, want %q", got, s.Addr())
 	}
 	open, err := control.Listen(
@@ -139,7 +139,7 @@ func TestAdvertisedAddrs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, addr := range AdvertisedAddrs(open.Addr()) {
+	for _, addr := range control.AdvertisedAddrs(open.Addr()) {
 		host, p, err := net.SplitHostPort(addr)
 		if ip := net.ParseIP(host); err != nil || p != port || ip == nil || ip.IsLoopback() || ip.IsUnspecified() {
 			t.Errorf("listening on all interfaces, it is reached at %q", addr)

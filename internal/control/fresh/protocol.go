@@ -24,8 +24,8 @@ const (
 
 // request is the body of a POST to Path.
 type request struct {
-	Nonce string `json:"nonce"`
-	Edit  bool   `json:"edit,omitempty"`  // as in coord.SyncRequest
+	Nonce  string `json:"nonce"`
+	Edit   bool   `json:"edit,omitempty"`   // as in coord.SyncRequest
 	Ticket string `json:"ticket,omitempty"` // from the previous reply, to keep waiting for the same round
 }
 
