@@ -27,11 +27,13 @@ type MirrorOptions struct {
 //
 // A table that cannot be mirrored is set aside and reported, while the others continue. The name follows the
 // rules of [Job.Source], and is a prefix of the names of the tables' operators.
+//
+// If to is nil, the mirror copies nothing, and captures only the tables that the job's SQL reads.
 func (j *Job) Mirror(name string, from connectors.Database, to connectors.MirrorSink, options MirrorOptions) {
 	m, err := mirror.New(name, from, to, mirror.Options(options))
 	if err != nil {
 		j.Problem(j.here(), fmt.Errorf("mirror %q: %v", name, err))
 		return
 	}
-	j.Source(name, m).node().Mirror = &plan.MirrorSpec{Name: name, Role: plan.MirrorCatalog}
+	j.Source(name, m).node().Mirror = &plan.MirrorSpec{Name: name, Role: plan.MirrorCatalog, OnDemand: m.IsOnDemand()}
 }

@@ -49,7 +49,7 @@ func RecordResults(manifest *pb.Manifest, p *plan.Plan) {
 	}
 	for _, m := range p.Mirrors {
 		for _, t := range m.Tables {
-			if !t.Dropped {
+			if !t.Dropped && !t.IsOnDemand() {
 				manifest.Results = append(manifest.Results, tableRecord(m.Name, t, known[t.Sink]))
 			}
 		}

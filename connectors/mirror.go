@@ -41,6 +41,9 @@ type TablesRequest struct {
 	// First means that the run has read nothing yet. Tables then also checks the setup of the server, as
 	// Describe does without DescribeRequest.Known.
 	First bool
+	// OnDemand is as in MirroredTable. While no table is read, the engine removes the resources of such a
+	// mirror, so Tables must fail if a reader could not create them again.
+	OnDemand bool
 }
 
 // ListedTable describes a table of a Database.
@@ -74,6 +77,9 @@ type MirroredTable struct {
 	// key and the columns of CapturedTable.Schema. If the table is gone, or one of these is dropped, renamed or
 	// retyped, it fails like an ordinary source. After any other change, it continues or copies again.
 	Queried bool
+	// OnDemand means that the mirror has no destination, and implies Queried. If the table is gone or has a
+	// ListedTable.Problem, the reader returns ErrReplan, so that only the queries over this table fail.
+	OnDemand bool
 }
 
 // ErrReplan is wrapped by the error with which a LogReader ends when a mirrored table has changed. The

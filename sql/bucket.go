@@ -54,14 +54,19 @@ func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation,
 				Failure: x.visibleCause(job, v.Failure), Watermark: x.visibleWatermark(job, v), LateRows: v.Omitted.Late,
 				StateWarnings: x.visibleStateWarnings(job, v)})
 		}
+		all = append(all, x.listMirrored(job)...)
 	}
 	return all, nil
 }
 
-// jobView returns the view of a job that a name denotes, or nil if the name is not in the schema of
-// a job.
+// jobView returns the view or the mirrored table of a job that a name denotes, or nil if the name is
+// not in the schema of a job.
 func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.Table, error) {
-	job, v, err := x.findViewToRead(ctx, name)
+	found, err := x.findToRead(ctx, name)
+	if found.table != nil {
+		return x.tableOfMirror(ctx, found.job, found.table)
+	}
+	job, v := found.job, found.view
 	if v == nil {
 		return nil, err
 	}
@@ -75,14 +80,31 @@ func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.
 	return published.Table(v), x.checkOnce(job, v.Name)
 }
 
-// findJobView is like jobView, but returns the view itself, and its job. It never refreshes that job.
-func (x *execution) findJobView(ctx context.Context, name []parser.Ident) (string, *view.Materialized, error) {
+// jobRelation is a view or a mirrored table of a job. The zero value is neither.
+type jobRelation struct {
+	job   string
+	view  *view.Materialized
+	table *view.MirroredTable
+}
+
+// findInJobs is like jobView, but returns the relation itself. It never refreshes its job.
+func (x *execution) findInJobs(ctx context.Context, name []parser.Ident) (jobRelation, error) {
 	return x.searchJobs(name, func(job string) ([]*view.Materialized, bool, error) { return x.viewsOf(ctx, job) })
 }
 
-// searchJobs resolves a name among the views that viewsOf returns for each job in the search path.
+// findJobView is like findInJobs, but refuses a mirrored table.
+func (x *execution) findJobView(ctx context.Context, name []parser.Ident) (string, *view.Materialized, error) {
+	found, err := x.findInJobs(ctx, name)
+	if found.table != nil {
+		return "", nil, errNotAView(found.job, found.table)
+	}
+	return found.job, found.view, err
+}
+
+// searchJobs resolves a name in each job of the search path: among the views that viewsOf returns, and
+// then among the mirrored tables of the commit that it has opened.
 func (x *execution) searchJobs(name []parser.Ident,
-	viewsOf func(job string) (_ []*view.Materialized, exists bool, _ error)) (string, *view.Materialized, error) {
+	viewsOf func(job string) (_ []*view.Materialized, exists bool, _ error)) (jobRelation, error) {
 	id, schemas := name[len(name)-1], append(x.Settings.SearchPath(), x.db.opt.Job)
 	if len(name) > 1 {
 		schemas = []string{name[len(name)-2].Normalized()}
@@ -91,7 +113,7 @@ func (x *execution) searchJobs(name []parser.Ident,
 	for _, job := range schemas {
 		if job == "public" {
 			if _, err := x.lookup(name); err == nil {
-				return "", nil, nil
+				return jobRelation{}, nil
 			}
 		}
 		if (job == "public" && len(name) == 1 && x.db.opt.Job != job) || len(name) > 2 {
@@ -99,11 +121,11 @@ func (x *execution) searchJobs(name []parser.Ident,
 		}
 		views, exists, err := viewsOf(job)
 		if err != nil {
-			return "", nil, err
+			return jobRelation{}, err
 		}
-		if v := viewNamed(views, id); v != nil {
+		if found := x.relationNamed(job, views, id); exists && found != (jobRelation{}) {
 			x.foundIn(job, name)
-			return job, v, nil
+			return found, nil
 		}
 		var names []string
 		for _, v := range views {
@@ -114,7 +136,20 @@ func (x *execution) searchJobs(name []parser.Ident,
 				base.DidYouMean(id.Name, names))
 		}
 	}
-	return "", nil, missing
+	return jobRelation{}, missing
+}
+
+// relationNamed returns the view or the mirrored table that an identifier denotes in a job that viewsOf
+// has opened.
+func (x *execution) relationNamed(job string, views []*view.Materialized, id parser.Ident) jobRelation {
+	if v := viewNamed(views, id); v != nil {
+		return jobRelation{job: job, view: v}
+	}
+	tables, _ := x.jobs.MirroredTables(job) // viewsOf has reported a damaged plan
+	if found := binder.Find(tables, func(t *view.MirroredTable) string { return t.Name }, id.Identifier); len(found) == 1 {
+		return jobRelation{job: job, table: tables[found[0]]}
+	}
+	return jobRelation{}
 }
 
 // viewNamed returns the view that an identifier denotes, or nil.

@@ -113,17 +113,17 @@ func (x *execution) selectRows(ctx context.Context, p *lookupPlan, shape *lookup
 // of the DB. It reports false unless the name is a view of a job.
 func (x *execution) viewToLookUp(ctx context.Context, name []parser.Ident) (
 	m *view.Materialized, version int64, ok bool) {
-	err := x.locked(ctx, func() (err error) {
+	err := x.locked(ctx, func() error {
 		version = x.db.version
 		if _, isSystem, _ := x.snapshot(ctx).systemTable(name); isSystem {
 			return nil
 		}
-		var job string
-		if job, m, err = x.findViewToRead(ctx, name); m == nil {
+		found, err := x.findToRead(ctx, name)
+		if m = found.view; m == nil {
 			return err
 		}
-		x.warnOfView(ctx, job, m)
-		return x.checkHasServed(job, m)
+		x.warnOfView(ctx, found.job, m)
+		return x.checkHasServed(found.job, m)
 	})
 	return m, version, m != nil && err == nil
 }

@@ -16,10 +16,13 @@ import (
 
 // versioned returns the view of a job that a name denotes. No other relation has a past.
 func (s *snapshot) versioned(name []parser.Ident) (job string, m *view.Materialized, err error) {
-	job, m, err = s.findViewToRead(s.ctx, name)
+	found, err := s.findToRead(s.ctx, name)
 	s.check(0)
-	if m != nil || err != nil {
-		return job, m, err
+	if found.table != nil {
+		return "", nil, errNotAView(found.job, found.table)
+	}
+	if found.view != nil || err != nil {
+		return found.job, found.view, err
 	}
 	r, err := s.lookup(name)
 	if err != nil {

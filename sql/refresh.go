@@ -22,12 +22,15 @@ const (
 // refresh runs REFRESH MATERIALIZED VIEW.
 func (x *execution) refresh(ctx context.Context, n *parser.Refresh) error {
 	return x.locked(ctx, func() error {
-		job, v, err := x.searchJobs(n.Name, func(job string) ([]*view.Materialized, bool, error) {
+		found, err := x.searchJobs(n.Name, func(job string) ([]*view.Materialized, bool, error) {
 			return x.viewsAfterSync(ctx, job, n.Name, fresh.Options{})
 		})
+		job, v := found.job, found.view
 		switch {
 		case err != nil:
 			return err
+		case found.table != nil:
+			return errNotAView(job, found.table)
 		case v == nil:
 			return x.refreshTemporary(ctx, n.Name)
 		case x.jobs.IsFixed(job):
@@ -51,13 +54,13 @@ func (x *execution) refreshTemporary(ctx context.Context, name []parser.Ident) e
 	return cmp.Or(context.Cause(ctx), r.failure())
 }
 
-// findViewToRead is like findJobView for a view whose rows the statement reads. It applies max_staleness.
-func (x *execution) findViewToRead(ctx context.Context, name []parser.Ident) (string, *view.Materialized, error) {
+// findToRead is like findInJobs for a relation whose rows the statement reads. It applies max_staleness.
+func (x *execution) findToRead(ctx context.Context, name []parser.Ident) (jobRelation, error) {
 	limit, mustBeFresh := x.Settings.MaxStaleness()
 	if !x.readsRows() || (!mustBeFresh && x.pinned == nil) {
-		return x.findJobView(ctx, name)
+		return x.findInJobs(ctx, name)
 	}
-	job, v, err := x.searchJobs(name, func(job string) (views []*view.Materialized, exists bool, err error) {
+	found, err := x.searchJobs(name, func(job string) (views []*view.Materialized, exists bool, err error) {
 		if x.jobs.IsFixed(job) {
 			return x.viewsOf(ctx, job)
 		}
@@ -66,21 +69,23 @@ func (x *execution) findViewToRead(ctx context.Context, name []parser.Ident) (st
 		} else {
 			views, exists, err = x.viewsOf(ctx, job)
 		}
-		if err != nil || viewNamed(views, name[len(name)-1]) == nil {
+		if err != nil || x.relationNamed(job, views, name[len(name)-1]) == (jobRelation{}) {
 			return views, exists, err
 		}
 		x.jobs.Fix(job)
 		delete(x.fetched, viewsOfJob(job))
 		return x.viewsOf(ctx, job)
 	})
-	if v == nil || !mustBeFresh {
-		return job, v, err
+	if found == (jobRelation{}) || !mustBeFresh {
+		return found, err
 	}
 	x.watch(always) // a function commits nothing until a statement wakes it
-	if err := x.checkNotFailed(job, v); err != nil {
-		return "", nil, err
+	if found.view != nil {
+		if err := x.checkNotFailed(found.job, found.view); err != nil {
+			return jobRelation{}, err
+		}
 	}
-	return job, v, nil
+	return found, nil
 }
 
 // readsRows reports false if the statement binds a query without running it.
@@ -92,8 +97,8 @@ func (x *execution) readsRows() bool {
 	return !x.isPreparing
 }
 
-// viewsAfterSync is like viewsOf, but first syncs the job if it has a visible view with the name. The caller
-// holds the lock.
+// viewsAfterSync is like viewsOf, but first syncs the job if it has a visible relation with the name. The
+// caller holds the lock.
 func (x *execution) viewsAfterSync(ctx context.Context, job string, name []parser.Ident, o fresh.Options) (
 	_ []*view.Materialized, exists bool, _ error) {
 	if x.db.syncs == nil {
@@ -103,7 +108,7 @@ func (x *execution) viewsAfterSync(ctx context.Context, job string, name []parse
 	id := name[len(name)-1]
 	if known, _ := x.jobs.Visible(job, x.db.syncs.Last(job)); viewNamed(known, id) == nil {
 		views, exists, err := x.viewsOf(ctx, job)
-		if err != nil || viewNamed(views, id) == nil {
+		if err != nil || x.relationNamed(job, views, id) == (jobRelation{}) {
 			return views, exists, err
 		}
 	}

@@ -78,12 +78,14 @@ func (x *execution) showCreate(ctx context.Context, s *parser.ShowCreate, out Ou
 // For the view of a job, local is nil. The caller holds the lock.
 func (x *execution) findListed(ctx context.Context, name []parser.Ident) (
 	d pgcatalog.Relation, local *relation, err error) {
-	job, v, err := x.findJobView(ctx, name)
+	found, err := x.findInJobs(ctx, name)
 	if err != nil {
 		return d, nil, err
 	}
-	if v != nil {
-		d.Schema, d.Name = job, v.Name
+	if found.view != nil {
+		d.Schema, d.Name = found.job, found.view.Name
+	} else if found.table != nil {
+		d.Schema, d.Name = found.job, found.table.Name
 	} else {
 		if local, err = x.lookup(name); err != nil {
 			return d, nil, err
@@ -118,6 +120,8 @@ func (x *execution) createStatement(d pgcatalog.Relation, local *relation) (stri
 	switch {
 	case d.Kind != "table" && d.Query == "":
 		return withColumns + " /* its query is not SQL, or needs more grants */", nil
+	case local == nil && d.Kind == "table":
+		return withColumns + " /* a table of a mirror */", nil
 	case local == nil: // the job has stored the query without its credentials
 		return withQuery, nil
 	case d.Kind != "table":

@@ -75,6 +75,11 @@ func newTable(t *pb.Table, n *plan.Node, layouts map[string]string) (*table, err
 	if err != nil {
 		return nil, err
 	}
+	if n.Normalize != nil { // an edit can add columns to a captured table, which its older segments lack
+		for i := range stored {
+			stored[i].Nullable = true
+		}
+	}
 	out := &table{Table: Table{Name: t.Name, Operator: t.Operator, Kind: t.Kind, Key: key}, stage: t.Stage,
 		inputs: t.Inputs, stored: stored, holder: checkpoint.SegmentTable(t)}
 	if out.decoder, err = rowkey.NewDecoder(key); err != nil {

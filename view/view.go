@@ -58,7 +58,8 @@ type version struct {
 	now      base.Time // processing time
 	last     base.Time // see operator.Instant
 
-	materialized func() ([]*Materialized, error) // computes them once
+	materialized func() ([]*Materialized, error)  // computes them once
+	mirrored     func() ([]*MirroredTable, error) // likewise
 }
 
 // Open returns a view of a job's newest checkpoint. If there is none, the error wraps
@@ -89,6 +90,7 @@ func (v *View) version(manifest *pb.Manifest, pin *pb.Pin) *version {
 	s := &version{manifest: manifest, pin: pin, now: base.TimeOf(v.now()), last: checkpoint.LastTime(manifest)}
 	s.tables, s.err = tablesOf(manifest)
 	s.materialized = sync.OnceValues(func() ([]*Materialized, error) { return v.materializedOf(s) })
+	s.mirrored = sync.OnceValues(func() ([]*MirroredTable, error) { return v.mirroredOf(s) })
 	return s
 }
 

@@ -143,7 +143,8 @@ func TestRefusals(t *testing.T) {
 	w.refuses("b", copyOf("a.z"), run.Options{}, `job a has no view "z"`)
 	w.run("b", copyOf("a.x"), run.Options{})
 	w.run("c", copyOf("b.x"), run.Options{})
-	w.refuses("a", copyOf("a.y"), fresh, "cannot follow itself")
+	const own = "create table t with (connector = 'view', job = 'a', view = 'y');"
+	w.refuses("a", own+copyOf("t"), fresh, "cannot follow itself")
 	w.refuses("a", copyOf("c.x"), fresh, "a follows c, which follows b, which follows a")
 
 	appended := "create table t with (connector = 'view', job = '%s', view = 'x', inserts_only = true);" + copyOf("t")

@@ -29,6 +29,7 @@ type config struct {
 	address  server.Address
 	name     connectors.TableName
 	role     role
+	onDemand bool          // as in connectors.MirroredTable
 	declared *arrow.Schema // may be nil
 	excluded []string
 	listed   []string // as in connectors.MirroredTable

@@ -79,6 +79,7 @@ func (d Database) Tables(ctx context.Context, req connectors.TablesRequest) ([]c
 func (d Database) Mirrored(t connectors.MirroredTable) connectors.CaptureSource {
 	c := d.table(t.Name)
 	c.excluded, c.listed = t.Excluded, t.Listed
+	c.onDemand = t.OnDemand
 	if t.Queried {
 		c.role = queried
 	}

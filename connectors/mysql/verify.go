@@ -25,6 +25,9 @@ func (f *feed) verify(tables ...*table) error {
 		return err
 	}
 	for _, t := range tables {
+		if c := catalog.Table(t.name); t.onDemand && (c == nil || t.problem(c) != "") {
+			return server.Invalid("table %s is gone or cannot be read, so %w", t.name, connectors.ErrReplan)
+		}
 		check := t.checkPlan
 		if t.role == mirrored {
 			check = t.checkListing

@@ -62,6 +62,9 @@ func (d Database) source(table connectors.MirroredTable) Source {
 // that it does not have yet.
 func (s Source) takesUpserts() bool { return s.mirror != nil && !s.mirror.Queried }
 
+// isOnDemand reports whether the source belongs to a mirror without a destination.
+func (s Source) isOnDemand() bool { return s.mirror != nil && s.mirror.OnDemand }
+
 // redact removes the message from an error that may quote an excluded value, such as an error in
 // computing a generated column.
 func (s Source) redact(err error) error {
@@ -73,6 +76,10 @@ func (s Source) redact(err error) error {
 
 // Tables implements connectors.Database.
 func (d Database) Tables(ctx context.Context, req connectors.TablesRequest) ([]connectors.ListedTable, error) {
+	if req.OnDemand && !d.Create {
+		return nil, invalid("without a destination, a mirror has a replication slot only while a view reads one of " +
+			"its tables: set create = true, so that it can create the slot")
+	}
 	tables, err := d.tables(ctx, req)
 	return tables, markTransient(err)
 }

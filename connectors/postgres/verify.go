@@ -61,6 +61,8 @@ func (f *feed) checkPlans(ctx context.Context, db *pgx.Conn, tables []*capture) 
 		switch {
 		case catalogs[i] == nil && db != f.queries: // the name is resolved outside the snapshot
 			return nil, retry("table %s was replaced after the snapshot began", t.source.Table)
+		case t.source.isOnDemand() && (catalogs[i] == nil || t.source.problem(catalogs[i], user) != ""):
+			return nil, t.replan("is gone, or cannot be read")
 		case catalogs[i] == nil:
 			return nil, fmt.Errorf("source %q: %w", t.Name, t.source.errNoTable(t.Name, user))
 		case t.source.mirror != nil && t.source.mirror.Queried:

@@ -8,6 +8,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
@@ -38,7 +40,7 @@ type Facts struct {
 // Table is the decision on one table.
 type Table struct {
 	plan.MirrorTable
-	// The other fields are set only if the table is active.
+	// The other fields are set only if the table is active. Without a destination, only Listing is.
 	Listing *plan.MirrorListing
 	To      connectors.Sink
 	// Unclaimed means that the mirror has not written to the destination yet. The caller must find out
@@ -64,10 +66,13 @@ func (t *Table) SetAside(problem string) {
 
 // Decide returns the tables of the next plan, ordered by name.
 func (m *Mirror) Decide(f Facts) []Table {
-	if f.Cloned {
-		f.Earlier.Tables = slices.Clone(f.Earlier.Tables)
-		for i := range f.Earlier.Tables {
-			f.Earlier.Tables[i].Destination = ""
+	f.Earlier.Tables = slices.Clone(f.Earlier.Tables)
+	for i := range f.Earlier.Tables {
+		// An edit may have added or removed the destination.
+		t := &f.Earlier.Tables[i]
+		t.Sink, t.Reader, t.Types = m.sinkName(t.Source), "", nil
+		if f.Cloned || m.IsOnDemand() {
+			t.Destination = ""
 		}
 	}
 	earlier, vanished := byName(f.Earlier.Tables), byName(f.Earlier.Tables)
@@ -80,7 +85,7 @@ func (m *Mirror) Decide(f Facts) []Table {
 		if !known {
 			was = plan.MirrorTable{Schema: listed.Name.Schema, Table: listed.Name.Table}
 			was.Source = sourceName(m.Name, listed.Name)
-			was.Sink = plan.MirrorSinkOf(was.Source)
+			was.Sink = m.sinkName(was.Source)
 		}
 		tables = append(tables, m.decideTable(f, was, listed, predecessors(f.Earlier, was, listed, vanished)))
 	}
@@ -95,6 +100,14 @@ func (m *Mirror) Decide(f Facts) []Table {
 	})
 	m.resolveCollisions(tables, f.Taken)
 	return tables
+}
+
+// sinkName returns plan.MirrorTable.Sink.
+func (m *Mirror) sinkName(source string) string {
+	if m.IsOnDemand() {
+		return ""
+	}
+	return plan.MirrorSinkOf(source)
 }
 
 // decideTable compares a listed table with its entry in the committed plan.
@@ -117,6 +130,9 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	// A table that is set aside needs these too, for queries and for the next comparison.
 	t.Excluded, t.Object = excluded, objectOf(listed.Schema)
 	t.Columns = slices.DeleteFunc(columnNames(listed.Schema), func(name string) bool { return hasColumn(excluded, name) })
+	if m.IsOnDemand() {
+		return offerToQueries(t, listed)
+	}
 	dropped := droppedColumns(was, t.MirrorTable)
 	// Only another copy removes the values of an excluded column, even if the source has lost it long ago.
 	isExcluded := func(name string) bool { return hasColumn(excluded, name) || m.patternFor(listed.Name, name) != "" }
@@ -150,6 +166,24 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 		t.Copies++
 	}
 	t.Listing = &plan.MirrorListing{Columns: schema, Split: string(listed.Splits[0].ID), Copy: !continues}
+	return t
+}
+
+// offerToQueries completes a table of a mirror without a destination.
+func offerToQueries(t Table, listed connectors.ListedTable) Table {
+	for _, f := range batch.NormalizeSchema(listed.Schema).Fields() {
+		if !hasColumn(t.Excluded, f.Name) {
+			t.Types = append(t.Types, types.ArrowName(f.Type))
+		}
+	}
+	listed.Unreadable = nil // queries do not see such columns, whereas a copy would silently lack them
+	schema, problem := readableColumns(listed, t.Excluded)
+	t.Problem = cmp.Or(t.Problem, problem)
+	t.Definition = definitionOf(listed.Schema, t.Excluded)
+	if t.Problem == "" {
+		t.Key, _ = connectors.ChangeKey(schema)
+		t.Listing = &plan.MirrorListing{Columns: schema}
+	}
 	return t
 }
 
@@ -197,7 +231,10 @@ func (m *Mirror) Keep(earlier plan.Mirror) (tables []Table, ok bool) {
 		if !was.Dropped && (!m.Matches(nameOf(was)) || slices.ContainsFunc(was.Columns, isExcluded)) {
 			return nil, false
 		}
-		if t.Active() {
+		if t.IsOnDemand() != m.IsOnDemand() {
+			return nil, false
+		}
+		if t.Active() && !t.IsOnDemand() {
 			t.To = m.SinkOf(was)
 			if t.To.Capabilities().Location != t.Destination {
 				return nil, false
@@ -221,7 +258,7 @@ func Describe(name string, tables []Table) plan.Mirror {
 // planner gives a plain copy. At is the location of the mirror in its program.
 func (m *Mirror) Expand(nodes []*plan.Node, tables []Table, at string) []*plan.Node {
 	for _, t := range tables {
-		if !t.Active() {
+		if !t.Active() || t.IsOnDemand() {
 			continue
 		}
 		from, sink := m.SourceOf(t.MirrorTable, plan.MirrorCopy), t.SinkNode()

@@ -17,4 +17,7 @@
 // Copying a table again is the general fallback. Decide requests a new copy if the destination
 // cannot apply a column change. The reader starts one on its own if the log does not account for
 // all changes to the rows.
+//
+// A mirror without a destination is on demand: Expand adds nothing, and only the tables that
+// statements read have sources. The plan lists the others with their columns, for the SQL server.
 package mirror

@@ -29,15 +29,15 @@ type Mirror struct {
 	Name string
 	From connectors.Database
 
-	to              connectors.MirrorSink
+	to              connectors.MirrorSink // may be nil
 	tables, exclude []pattern
 	every           time.Duration
 }
 
-// New validates the options of a mirror.
+// New validates the options of a mirror. The destination may be nil.
 func New(name string, from connectors.Database, to connectors.MirrorSink, o Options) (*Mirror, error) {
-	if from == nil || to == nil {
-		return nil, errors.New("it needs a database and a destination")
+	if from == nil {
+		return nil, errors.New("it needs a database")
 	}
 	m := &Mirror{Name: name, From: from, to: to, every: o.DiscoverEvery}
 	if m.every <= 0 {
@@ -49,11 +49,15 @@ func New(name string, from connectors.Database, to connectors.MirrorSink, o Opti
 	locationOf := func(table string) string {
 		return m.SinkOf(plan.MirrorTable{Schema: "s", Table: table, Key: []string{"k"}}).Capabilities().Location
 	}
-	if locationOf("a") == locationOf("b") {
+	if !m.IsOnDemand() && locationOf("a") == locationOf("b") {
 		targetErr = errors.New("all tables would have the same destination: put {table} into its URL, table or topic")
 	}
 	return m, errors.Join(tablesErr, excludeErr, targetErr)
 }
+
+// IsOnDemand reports whether the mirror has no destination, and so captures only the tables that
+// statements read.
+func (m *Mirror) IsOnDemand() bool { return m.to == nil }
 
 // Matches reports whether the mirror's patterns select a table.
 func (m *Mirror) Matches(name connectors.TableName) bool {
@@ -101,6 +105,7 @@ func nameOf(t plan.MirrorTable) connectors.TableName {
 // SourceOf returns the source of a table, for a node with the given role.
 func (m *Mirror) SourceOf(t plan.MirrorTable, role plan.MirrorRole) connectors.CaptureSource {
 	table := connectors.MirroredTable{Mirror: m.Name, Name: nameOf(t), Queried: role == plan.MirrorQuery}
+	table.OnDemand = m.IsOnDemand()
 	if len(t.Excluded) > 0 {
 		table.Listed = slices.Clone(t.Columns)
 	}

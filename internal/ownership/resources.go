@@ -14,6 +14,9 @@ import (
 type Need struct {
 	connectors.Resource
 	Sources []*plan.Node // that use it
+	// Idle means that all of them are mirrors that read no table. The resource must not exist meanwhile:
+	// nothing would advance a replication slot.
+	Idle bool
 }
 
 // Needs returns the distinct resources of a plan whose nodes have their connectors.
@@ -30,12 +33,26 @@ func Needs(p *plan.Plan, env connectors.Env) (needs []Need) {
 			i, isKnown := index[k]
 			if !isKnown {
 				i, index[k] = len(needs), len(needs)
-				needs = append(needs, Need{Resource: r})
+				needs = append(needs, Need{Resource: r, Idle: true})
 			}
 			needs[i].Sources = append(needs[i].Sources, n)
+			needs[i].Idle = needs[i].Idle && isIdleMirror(p, n)
 		}
 	}
 	return needs
+}
+
+// isIdleMirror reports whether a node is a mirror without a destination whose tables nothing reads.
+func isIdleMirror(p *plan.Plan, n *plan.Node) bool {
+	if !n.IsMirrorCatalog() || !n.Mirror.OnDemand {
+		return false
+	}
+	for _, other := range p.Nodes {
+		if other != n && other.Mirror != nil && other.Mirror.Name == n.Mirror.Name {
+			return false
+		}
+	}
+	return true
 }
 
 // Record returns the form in which the manifest stores the resource.

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 
@@ -17,6 +18,7 @@ type Mirror struct {
 func (m Mirror) Warnings() (all []string) {
 	for _, t := range m.Tables {
 		switch {
+		case t.IsOnDemand(): // a problem matters only to a statement that reads the table, which fails
 		case t.Problem != "":
 			all = append(all, fmt.Sprintf("table %s is set aside: %s", t.Name(), t.Problem))
 		case t.Dropped && t.Destination != "":
@@ -35,9 +37,13 @@ func (m Mirror) Warnings() (all []string) {
 type MirrorTable struct {
 	Schema string `json:"schema"`
 	Table  string `json:"table"`
-	// Source and Sink name its nodes. The plan has them only while the table is active.
+	// Source and Sink name its nodes. The plan has them only while the table is active. If the mirror has
+	// no destination, Sink is empty, and the plan has neither.
 	Source string `json:"source"`
 	Sink   string `json:"sink"`
+	// Reader names a source from which queries read the table. It is empty if there is none, and if the
+	// mirror has a destination.
+	Reader string `json:"reader,omitempty"`
 	// Problem says why the table is set aside, and what to do. It is empty for any other table.
 	Problem string `json:"problem,omitempty"`
 	// The destination keeps the tables and columns that the source has dropped. A table that the mirror's
@@ -50,6 +56,7 @@ type MirrorTable struct {
 	Destination string           `json:"destination,omitempty"`
 	Key         []string         `json:"key,omitempty"`
 	Columns     []string         `json:"columns,omitempty"` // omits excluded columns
+	Types       []string         `json:"types,omitempty"`   // of Columns, as in Column; only without a destination
 	Excluded    []ExcludedColumn `json:"excluded,omitempty"`
 	// Suspect is a column that may have the values of an excluded one. The table is then set aside, and no
 	// query may read it. If the column has a pattern, that lasts even after the evidence is gone.
@@ -66,6 +73,49 @@ func (t MirrorTable) Name() string { return t.Schema + "." + t.Table }
 
 // Active reports whether the table is being mirrored.
 func (t MirrorTable) Active() bool { return t.Problem == "" && !t.Dropped }
+
+// IsOnDemand reports whether the table belongs to a mirror without a destination, and so is captured only
+// while a statement reads it.
+func (t MirrorTable) IsOnDemand() bool { return t.Sink == "" }
+
+// NamedTable is a table of a mirror without a destination. It is a relation in the schema of its job.
+type NamedTable struct {
+	MirrorTable
+	Mirror   string
+	Relation string // its name in that schema
+}
+
+// NamedTables returns the tables of the mirrors without a destination. Each has the shortest name that is
+// unique among table, schema.table and mirror.schema.table. A table in public beats its namesakes in other schemas.
+func NamedTables(mirrors []Mirror) (all []NamedTable) {
+	uses := map[string]int{}
+	for _, m := range mirrors {
+		for _, t := range m.Tables {
+			if t.IsOnDemand() && !t.Dropped {
+				all = append(all, NamedTable{MirrorTable: t, Mirror: m.Name})
+				uses[t.Table]++
+				uses[t.Name()]++
+			}
+		}
+	}
+	for i, t := range all {
+		switch {
+		case uses[t.Name()] > 1:
+			all[i].Relation = t.Mirror + "." + t.Name()
+		case uses[t.Table] > 1 && t.Schema != "public":
+			all[i].Relation = t.Name()
+		default:
+			all[i].Relation = t.Table
+		}
+	}
+	return all
+}
+
+// MayHaveNamedTables reports whether a plan in JSON has a mirror without a destination. It is much faster than
+// decoding the plan. In a string, the quotes would be escaped.
+func MayHaveNamedTables(encoded []byte) bool {
+	return bytes.Contains(encoded, []byte(`"on_demand":true`))
+}
 
 // ExcludedColumn is a column that a mirror must not read.
 type ExcludedColumn struct {
@@ -91,6 +141,8 @@ type MirrorSpec struct {
 	Role   MirrorRole `json:"role"`
 	Schema string     `json:"schema,omitempty"`
 	Table  string     `json:"table,omitempty"`
+	// OnDemand marks the catalog of a mirror without a destination.
+	OnDemand bool `json:"on_demand,omitempty"`
 	// Definition is a digest of all that the server has said about the table's columns, so that any change
 	// gives the plan another fingerprint.
 	Definition string `json:"definition,omitempty"`
@@ -117,6 +169,12 @@ func (n *Node) IsMirrored() bool { return n.Mirror != nil && n.Mirror.Role == Mi
 
 // IsMirrorCatalog reports whether the node stands for a whole mirror.
 func (n *Node) IsMirrorCatalog() bool { return n.Mirror != nil && n.Mirror.Role == MirrorCatalog }
+
+// QueriesTable reports whether the node is a source from which other operators read a table of a mirror.
+func (n *Node) QueriesTable(mirror string, t MirrorTable) bool {
+	isQuery := n.Mirror != nil && n.Mirror.Name == mirror && n.Mirror.Role == MirrorQuery
+	return isQuery && n.Mirror.Schema == t.Schema && n.Mirror.Table == t.Table
+}
 
 // MirrorOf returns the tables of a mirror, which has none if the plan lacks it.
 func (p *Plan) MirrorOf(name string) Mirror {

@@ -77,13 +77,16 @@ func (g *Graph) Describe() string {
 func (g *Graph) DescribeMirror(name string) string {
 	active, setAside := 0, 0
 	for _, t := range g.Plan.MirrorOf(name).Tables {
-		if t.Problem != "" {
+		if t.Problem != "" && !t.IsOnDemand() {
 			setAside++
 		} else if t.Active() {
 			active++
 		}
 	}
 	text := english.Plural(active, "table", "") + " of " + secret.Redact(g.Plan.Node(name).Source.Identity)
+	if g.Plan.Node(name).Mirror.OnDemand {
+		text += ", captured only if a statement reads them"
+	}
 	if setAside > 0 {
 		text += fmt.Sprintf(", and %d set aside", setAside)
 	}

@@ -40,14 +40,18 @@ func RehearseMirror(ctx context.Context, env *Env, flags Flags, last *pb.Manifes
 	if err != nil {
 		return err
 	}
-	reportTables(ctx, mirror.Describe(m.Name, tables))
+	if m.IsOnDemand() {
+		reportOffered(ctx, tables)
+	} else {
+		reportTables(ctx, mirror.Describe(m.Name, tables))
+	}
 	for _, text := range warnings {
 		dryrun.Note(ctx, "%s", text)
 	}
 
 	// The new destinations have been tested. One of the others shows whether the credentials still
 	// work.
-	if i := slices.IndexFunc(tables, func(t mirror.Table) bool { return t.Active() && !t.Unclaimed }); i >= 0 {
+	if i := slices.IndexFunc(tables, func(t mirror.Table) bool { return t.To != nil && !t.Unclaimed }); i >= 0 {
 		if _, err := p.try(ctx, &tables[i]); err != nil {
 			dryrun.Problem(ctx, fmt.Errorf("the destination of table %s: %w", tables[i].Name(), err))
 		}
@@ -81,6 +85,23 @@ func reportTables(ctx context.Context, m plan.Mirror) {
 	dryrun.Note(ctx, "it would mirror %s", english.Plural(active, "table", ""))
 	m.Tables = slices.DeleteFunc(m.Tables, func(t plan.MirrorTable) bool { return t.Problem != "" })
 	for _, text := range abridge(m.Warnings(), maxReportedTables) {
+		dryrun.Note(ctx, "%s", text)
+	}
+}
+
+// reportOffered is reportTables for a mirror without a destination. An unusable table is only a problem
+// for a statement that reads it.
+func reportOffered(ctx context.Context, tables []mirror.Table) {
+	usable, notes := 0, []string(nil)
+	for _, t := range tables {
+		if t.Problem != "" {
+			notes = append(notes, fmt.Sprintf("views cannot read table %s: %s", t.Name(), t.Problem))
+		} else if t.Active() {
+			usable++
+		}
+	}
+	dryrun.Note(ctx, "views can read %s", english.Plural(usable, "table", ""))
+	for _, text := range abridge(notes, maxReportedTables) {
 		dryrun.Note(ctx, "%s", text)
 	}
 }

@@ -153,6 +153,7 @@ func (p *mirrorPlanner) plan(ctx context.Context, m *mirror.Mirror) ([]mirror.Ta
 func (p *mirrorPlanner) list(ctx context.Context, m *mirror.Mirror) ([]connectors.ListedTable, error) {
 	req := connectors.TablesRequest{Env: p.env.ForConnectors(p.last.GetRun()), Mirror: m.Name, Matches: m.Matches}
 	req.First = p.flags.Fresh || !hasProgress(p.last) || p.was.Node(m.Name) == nil
+	req.OnDemand = m.IsOnDemand()
 	req.Notice = p.env.noticeOnce
 	req.Warn = func(text string) { p.env.noticeOnce(fmt.Sprintf("Warning: mirror %q: %s.", m.Name, text)) }
 	return m.From.Tables(ctx, req)
@@ -223,6 +224,9 @@ func CheckMirror(ctx context.Context, env *Env, flags Flags, p *plan.Plan, manif
 	// The text of a problem may differ at each attempt, for example by the id of a request.
 	isSame := func(now mirror.Table, was plan.MirrorTable) bool {
 		isSameTable := now.Source == was.Source && now.Dropped == was.Dropped && now.Active() == was.Active()
+		if now.IsOnDemand() && now.Definition != was.Definition { // the plan lists the columns even of an unusable table
+			return false
+		}
 		return isSameTable && (!now.Active() || (now.Definition == was.Definition && now.Copies == was.Copies)) &&
 			reflect.DeepEqual(now.Excluded, was.Excluded)
 	}
@@ -238,6 +242,18 @@ func withMirrors(p *plan.Plan, mirrors []plannedMirror) *plan.Plan {
 		p.Nodes = m.Expand(p.Nodes, m.tables, m.at)
 	}
 	p.Mirrors = describeMirrors(mirrors)
+	queries := slices.DeleteFunc(slices.Clone(p.Nodes), func(n *plan.Node) bool { return n.Mirror == nil })
+	for _, m := range p.Mirrors {
+		for i, t := range m.Tables {
+			if !t.IsOnDemand() {
+				break
+			}
+			m.Tables[i].Reader = ""
+			if k := slices.IndexFunc(queries, func(n *plan.Node) bool { return n.QueriesTable(m.Name, t) }); k >= 0 {
+				m.Tables[i].Reader = queries[k].Name
+			}
+		}
+	}
 	return p
 }
 
@@ -245,10 +261,7 @@ func withMirrors(p *plan.Plan, mirrors []plannedMirror) *plan.Plan {
 func checkQueriedTables(p *plan.Plan, mirrors []plannedMirror) error {
 	for _, m := range mirrors {
 		for _, t := range m.tables {
-			reads := func(n *plan.Node) bool {
-				isQuery := n.Mirror != nil && n.Mirror.Name == m.Name && n.Mirror.Role == plan.MirrorQuery
-				return isQuery && n.Mirror.Schema == t.Schema && n.Mirror.Table == t.Table
-			}
+			reads := func(n *plan.Node) bool { return n.QueriesTable(m.Name, t.MirrorTable) }
 			if t.Suspect != nil && !t.Dropped && slices.ContainsFunc(p.Nodes, reads) {
 				return base.WithKind(base.Invalid, fmt.Errorf("mirror %q (%s): a query reads table %s, but %s", m.Name, m.at,
 					t.Name(), t.Problem))

@@ -51,7 +51,7 @@ func (p *mirrorPlanner) lostDestinations(ctx context.Context, m *mirror.Mirror) 
 		}
 	}
 	quiet := slices.DeleteFunc(slices.Clone(p.was.MirrorOf(m.Name).Tables), func(t plan.MirrorTable) bool {
-		return !t.Active() || waiting[t.Sink]
+		return !t.Active() || t.IsOnDemand() || waiting[t.Sink]
 	})
 	first := verifiedAtStart
 	switch {

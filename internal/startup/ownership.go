@@ -26,18 +26,26 @@ const releaseTimeout = 10 * time.Second
 type resources struct {
 	ownership.Changes
 	needs []ownership.Need
+	idle  []ownership.Need // see ownership.Need.Idle
 }
 
 // claimResources returns an error if the job would use a resource that belongs to another copy of it.
 // It changes nothing.
 func claimResources(ctx context.Context, env *Env, d Decision) (resources, error) {
 	last := d.last.Manifest
-	r := resources{needs: ownership.Needs(d.Plan, env.ForConnectors(d.Manifest.Run))}
+	var r resources
+	for _, n := range ownership.Needs(d.Plan, env.ForConnectors(d.Manifest.Run)) {
+		if n.Idle {
+			r.idle = append(r.idle, n)
+		} else {
+			r.needs = append(r.needs, n)
+		}
+	}
 	r.Changes = ownership.Compare(last.GetInstance().GetResources(), r.needs)
 	if d.Flags.Claim {
 		return r, nil
 	}
-	reachesOut := len(last.GetInstance().GetResources()) > 0 || hasRemoteDestination(d.Plan)
+	reachesOut := len(last.GetInstance().GetResources())+len(r.idle) > 0 || hasRemoteDestination(d.Plan)
 	if ownership.IsElsewhere(last.GetInstance(), env.Home) && reachesOut {
 		return r, base.WithKind(base.Invalid, fmt.Errorf("job %q was last started in bucket %s, and what it has in other "+
 			"systems belongs to that bucket. If you have moved the bucket to %s, start the job once with --claim. If "+
@@ -51,6 +59,11 @@ func claimResources(ctx context.Context, env *Env, d Decision) (resources, error
 		errs = append(errs, r.checkSwitch(d, added))
 		if !added.Borrowed && (added.Named || mayCollide) {
 			errs = append(errs, checkFree(ctx, added))
+		}
+	}
+	for _, idle := range r.idle { // the start that first needs it would no longer suspect a collision
+		if mayCollide && !idle.Borrowed {
+			errs = append(errs, checkFree(ctx, idle))
 		}
 	}
 	return r, errors.Join(errs...)
@@ -128,7 +141,7 @@ func (a *applier) recordInstance(ctx context.Context, r resources) {
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
 	for _, unused := range r.Unused {
-		if slices.Contains(a.d.Flags.Forget, unused.Name) || a.release(ctx, unused, r.needs) {
+		if slices.Contains(a.d.Flags.Forget, unused.Name) || a.release(ctx, unused, r) {
 			continue
 		}
 		kept := proto.CloneOf(unused)
@@ -144,9 +157,9 @@ func (a *applier) recordInstance(ctx context.Context, r resources) {
 
 // release tries to remove an unused resource, and reports whether the job is rid of it. The job runs in
 // either case.
-func (a *applier) release(ctx context.Context, unused *pb.Resource, needs []ownership.Need) bool {
-	admin := ownership.AdminOf(unused, needs, a.env.Reconnectors)
-	if admin == nil || ownership.MayBeInUse(unused, needs) {
+func (a *applier) release(ctx context.Context, unused *pb.Resource, r resources) bool {
+	admin := ownership.AdminOf(unused, slices.Concat(r.needs, r.idle), a.env.Reconnectors)
+	if admin == nil || ownership.MayBeInUse(unused, r.needs) {
 		return false
 	}
 	name := checkpoint.DescribeResource(unused)

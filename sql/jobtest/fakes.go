@@ -68,6 +68,9 @@ func (f *fakes) Sink(t *declared.Table, original connectors.SinkCapabilities) co
 // Mirror implements declared.Fakes.
 func (f *fakes) Mirror(m *declared.Mirror) (connectors.Database, connectors.MirrorSink) {
 	f.mirrors[m.Name] = newDatabase(m)
+	if m.To == nil {
+		return f.mirrors[m.Name], nil
+	}
 	return f.mirrors[m.Name], discard{mirror: m.Name}
 }
 

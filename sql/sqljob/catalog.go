@@ -74,14 +74,17 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 	return binder.Entry{Table: c.tables[key]}, err
 }
 
-// lookup finds a relation of the script. Any schema other than public is a mirror, or else a job in the
-// same bucket, whose views are tables with the connector view.
+// lookup finds a relation of the script. Any schema other than public and that of the job itself is a
+// mirror, or else a job in the same bucket, whose views are tables with the connector view.
 func (c catalog) lookup(name []parser.Ident) (*relation, error) {
 	if c.script.isMirrored(name) {
-		return c.mirroredTable(name)
+		return c.qualifiedByMirror(name)
 	}
-	if len(name) != 2 || name[0].Normalized() == "public" {
+	if len(name) > 2 {
 		return c.script.lookup(name)
+	}
+	if schema := name[0].Normalized(); len(name) == 1 || schema == "public" || schema == c.Outline.Job {
+		return c.ownRelation(name[len(name)-1])
 	}
 	job, view := name[0].Normalized(), name[1].Normalized()
 	reader := c.binding[len(c.binding)-1]

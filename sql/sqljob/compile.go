@@ -28,18 +28,19 @@ type compiler struct {
 	stored  map[string]*plan.Node    // the nodes of the earlier plan, by name
 	earlier map[queryKey]*plan.Query // its queries
 
-	tables     map[instance]*algebra.Table
-	sources    map[*algebra.Table]*tableSource // of the tables that have a connector
-	viewTables map[*algebra.Table]*view        // of the tables that are materialized views
-	streams    map[*algebra.Table]*plan.Node   // of the tables that are streams of the Go program
-	views      map[*relation]*view
-	nodes      map[string]*plan.Node // the rows of sources, backfills, shared joins and recomputed views, by name
-	connectors map[*plan.Node]plan.Connector
-	relations  map[string]*plan.Relation // of the plan, by ID
-	claimed    map[*plan.Query]bool      // the earlier queries that renamed views have taken
-	binding    []*relation               // the views that are being bound
-	results    []*result                 // that have been decided
-	inlined    int                       // plain views in the current statement
+	tables      map[instance]*algebra.Table
+	sources     map[*algebra.Table]*tableSource // of the tables that have a connector
+	viewTables  map[*algebra.Table]*view        // of the tables that are materialized views
+	streams     map[*algebra.Table]*plan.Node   // of the tables that are streams of the Go program
+	views       map[*relation]*view
+	nodes       map[string]*plan.Node // the rows of sources, backfills, shared joins and recomputed views, by name
+	connectors  map[*plan.Node]plan.Connector
+	relations   map[string]*plan.Relation // of the plan, by ID
+	claimed     map[*plan.Query]bool      // the earlier queries that renamed views have taken
+	binding     []*relation               // the views that are being bound
+	namedTables []plan.NamedTable         // of the mirrors; nil until they are needed
+	results     []*result                 // that have been decided
+	inlined     int                       // plain views in the current statement
 
 	demand       demand
 	surveying    bool                         // binding must not build views
@@ -321,6 +322,9 @@ func (c *compiler) query(r *relation) (*plan.Node, error) {
 }
 
 func (c *compiler) materialize(r *relation) (*plan.Node, error) {
+	if err := c.checkHidesNoTable(r); err != nil {
+		return nil, err
+	}
 	v, err := c.view(r)
 	if err != nil {
 		return nil, err

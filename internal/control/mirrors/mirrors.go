@@ -32,10 +32,11 @@ const (
 	Copying      State = "copying"
 	Dropped      State = "dropped" // or excluded; its destination keeps its last rows
 	Following    State = "following"
+	NotRead      State = "not read" // by any statement, and its mirror has no destination
 )
 
 // states has those first that need the most attention.
-var states = []State{SetAside, CopyingAgain, Copying, Dropped, Following}
+var states = []State{SetAside, CopyingAgain, Copying, Dropped, Following, NotRead}
 
 // Mirror is the status of a mirror.
 type Mirror struct {
@@ -93,7 +94,7 @@ func Excerpt(manifest *pb.Manifest) []byte {
 	for _, m := range planned {
 		for i, t := range m.Tables {
 			m.Tables[i] = plan.MirrorTable{Schema: t.Schema, Table: t.Table, Source: t.Source, Sink: t.Sink,
-				Problem: problemOf(t), Dropped: t.Dropped, DroppedColumns: t.DroppedColumns}
+				Reader: t.Reader, Problem: problemOf(t), Dropped: t.Dropped, DroppedColumns: t.DroppedColumns}
 			if t.Dropped {
 				m.Tables[i].Destination = secret.Redact(t.Destination)
 			}
@@ -124,7 +125,7 @@ func Describe(planned []plan.Mirror, manifest *pb.Manifest, lags map[string]floa
 				continue
 			}
 			table := p.describe(t)
-			if lag, known := lags[t.Source]; known && table.State == Following {
+			if lag, known := lags[cmp.Or(t.Reader, t.Source)]; known && table.State == Following {
 				table.Lag = &lag
 			}
 			described.add(table)
@@ -152,10 +153,12 @@ type progress struct {
 	splits    map[string]*pb.Split
 	waiting   map[string]int64
 	locations map[string]string
+	copying   []string // the sources of queries that take a snapshot
 }
 
 func progressOf(manifest *pb.Manifest) progress {
 	p := progress{splits: map[string]*pb.Split{}, waiting: map[string]int64{}, locations: map[string]string{}}
+	p.copying = manifest.GetCopying()
 	for src, s := range checkpoint.Splits(manifest) {
 		p.splits[src.Name] = s
 	}
@@ -170,6 +173,9 @@ func progressOf(manifest *pb.Manifest) progress {
 }
 
 func (p progress) describe(t plan.MirrorTable) Table {
+	if t.IsOnDemand() {
+		return p.describeOnDemand(t)
+	}
 	split := p.splits[t.Source]
 	rows := max(0, split.GetRows()-1) // the first one is the truncation with which a copy begins
 	out := Table{Name: t.Name(), Source: t.Source, Rows: rows, Waiting: min(rows, p.waiting[t.Sink]),
@@ -189,6 +195,18 @@ func (p progress) describe(t plan.MirrorTable) Table {
 	return out
 }
 
+// describeOnDemand is describe for a table of a mirror without a destination.
+func (p progress) describeOnDemand(t plan.MirrorTable) Table {
+	split := p.splits[t.Reader]
+	out := Table{Name: t.Name(), Source: t.Source, State: Following, Rows: split.GetRows(), Problem: problemOf(t)}
+	if t.Reader == "" {
+		out.State = NotRead
+	} else if split.GetPosition() == "" || slices.Contains(p.copying, t.Reader) {
+		out.State, out.Done = Copying, new(split.GetDone())
+	}
+	return out
+}
+
 // Owners has the name of the mirror for the source and the sink of each table.
 type Owners map[string]string
 
@@ -197,7 +215,9 @@ func OwnersOf(planned []plan.Mirror) Owners {
 	owners := Owners{}
 	for _, m := range planned {
 		for _, t := range m.Tables {
-			owners[t.Source], owners[t.Sink] = m.Name, m.Name
+			if !t.IsOnDemand() {
+				owners[t.Source], owners[t.Sink] = m.Name, m.Name
+			}
 		}
 	}
 	return owners

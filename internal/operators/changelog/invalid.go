@@ -7,9 +7,12 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/objstate"
+	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
 // invalidColumn holds a key's invalidRows as JSON, or null if it has none.
@@ -31,6 +34,13 @@ func invalidAt(c *objstate.Column, slot uint32) invalidRows {
 	var rows invalidRows                                   // declared here, because it escapes to the heap
 	_ = json.Unmarshal([]byte(c.String(int(slot))), &rows) // store has written it, and segments have checksums
 	return rows
+}
+
+// HasInvalidValue reports whether a stored row of the normalize operator n lacks its real value in one of
+// some columns. The table must have a key.
+func HasInvalidValue(n *plan.Node, rows *segment.Rows, i int, columns []string) bool {
+	invalid := invalidAt(&rows.Cols[len(normalizedColumns(n))-2], uint32(i)).first()
+	return invalid != nil && (&batch.Batch{Invalid: invalid}).Unusable(columns) != nil
 }
 
 // store writes r to a slot that has been touched.

@@ -17,7 +17,7 @@ import (
 type Mirror struct {
 	Name    string
 	From    connectors.Database
-	To      connectors.MirrorSink
+	To      connectors.MirrorSink // may be nil
 	Options mirror.Options
 }
 
@@ -26,7 +26,10 @@ type Mirror struct {
 func NewMirror(available frontend.Connectors, text string, c *parser.CreateMirror, fakes Fakes) (*Mirror, error) {
 	o, m := &Options{Source: text, Connectors: available}, &Mirror{Name: c.Name.Normalized()}
 	from, to := o.Tree(c.Start, c.From), o.Tree(c.Start, c.To)
-	reads, writes := o.connector(from, false), o.connector(to, true)
+	reads, writes := o.connector(from, false), option.Connector{}
+	if c.To != nil {
+		writes = o.connector(to, true)
+	}
 	if o.Err != nil {
 		return nil, o.Err
 	}
@@ -34,7 +37,9 @@ func NewMirror(available frontend.Connectors, text string, c *parser.CreateMirro
 		return o.valueExcept(func(offset int) bool { return fakes != nil && lacksVariable(options, offset) }, name, n)
 	}
 	m.From = frontend.DecodeDatabase(reads, valueOf(reads.Name, from, c.From))
-	m.To = frontend.DecodeMirrorSink(writes, valueOf(writes.Name, to, c.To))
+	if c.To != nil {
+		m.To = frontend.DecodeMirrorSink(writes, valueOf(writes.Name, to, c.To))
+	}
 	o.Value("a mirror", o.Tree(c.Start, c.Options)).Decode(frontend.MirrorFields(&m.Options))
 	if o.Err == nil && fakes != nil {
 		m.From, m.To = fakes.Mirror(m)

@@ -249,8 +249,9 @@ func (p *parser) createMirror() Statement {
 	m := &CreateMirror{Name: p.ident()}
 	p.expect("from")
 	m.From = p.options()
-	p.expect("to")
-	m.To = p.options()
+	if p.take("to") {
+		m.To = p.options()
+	}
 	if p.take("with") {
 		m.Options = p.options()
 	}

@@ -54,8 +54,9 @@ type CreateView struct {
 // CreateMirror is CREATE MIRROR.
 type CreateMirror struct {
 	Span
-	Name              Ident
-	From, To, Options []Option
+	Name          Ident
+	From, Options []Option
+	To            []Option // nil if the mirror has no destination
 }
 
 // CreateIndex is CREATE INDEX without UNIQUE.

@@ -44,3 +44,16 @@ revenue() {
 		Ulm,7
 	END
 }
+
+views() {
+	pg <<-'END'
+		create table orders (id int primary key, amount int);
+		insert into orders values (1, 10), (2, 5);
+	END
+	follow
+	run views.sql
+	expect query 'table shop.total' <<-'END'
+		amount
+		15
+	END
+}

@@ -17,7 +17,7 @@ export function badge(job) {
 const path = (address) => jobPath(address.job, "/mirrors", { at: address.query.at });
 export const wants = (address) => ({ [path(address)]: address.query.at ? 0 : 3 });
 
-const urgency = ["set aside", "copying again", "copying", "dropped", "following"];
+const urgency = ["set aside", "copying again", "copying", "dropped", "following", "not read"];
 
 /** tableCensus counts the tables of a mirror by state: "1 set aside, 29 following". */
 export function tableCensus(counts) {

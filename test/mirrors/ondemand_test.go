@@ -1,0 +1,208 @@
+package mirrors
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors/all"
+	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
+	"github.com/sabot-stream/sabot/internal/testutil/runtest"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/sqljob"
+)
+
+// onDemandRig runs the job meters, whose mirror db has no destination.
+type onDemandRig struct {
+	mirrorRig
+	views string
+}
+
+func newOnDemandRig(t *testing.T, source string) *onDemandRig {
+	r := &onDemandRig{}
+	r.Cluster = runtest.NewCluster(t, func() *sabot.Job {
+		return sqljob.Parse("meters.sql", fmt.Sprintf(`create mirror db from (%s)
+			with (exclude = '*.users.password', discover_every = '200ms'); %s`, source, r.views), nil, all.Connectors()...)
+	})
+	r.Opt.Rate = 0
+	return r
+}
+
+// runWith runs the job until it is idle, with a view for each text of the form "name as query".
+func (r *onDemandRig) runWith(views ...string) {
+	r.T.Helper()
+	r.setViews(views...)
+	r.run()
+}
+
+func (r *onDemandRig) setViews(views ...string) {
+	r.views = ""
+	for _, v := range views {
+		r.views += "create materialized view " + v + ";"
+	}
+}
+
+// ask returns the sorted rows of a query over the bucket, or its error. Without grants, it may read everything.
+func (r *onDemandRig) ask(query string, grants ...string) string {
+	db := sql.Open(sql.Options{Bucket: r.Bucket})
+	defer db.Close()
+	session := db.ClientSession()
+	if grants != nil {
+		session.Restrict(grants)
+	}
+	var out strings.Builder
+	if err := session.Run(r.Ctx, "query", query, sql.CSV(&out)); err != nil {
+		return err.Error()
+	}
+	rows := strings.Split(strings.TrimSpace(out.String()), "\n")[1:]
+	return strings.Join(slices.Sorted(slices.Values(rows)), " ")
+}
+
+func (r *onDemandRig) expect(query, want string, grants ...string) {
+	r.T.Helper()
+	if got := r.ask(query, grants...); got != want {
+		r.T.Errorf("%s: got %q, want %q", query, got, want)
+	}
+}
+
+func (r *onDemandRig) expectError(query, phrase string, grants ...string) {
+	r.T.Helper()
+	if got := r.ask(query, grants...); !strings.Contains(got, phrase) {
+		r.T.Errorf("%s: got %q, want an error with %q", query, got, phrase)
+	}
+}
+
+func (r *onDemandRig) expectRefused(view, phrase string) {
+	r.T.Helper()
+	before := r.views
+	r.views += "create materialized view " + view
+	if err := r.tryRun(); err == nil || !strings.Contains(err.Error(), phrase) {
+		r.T.Errorf("%s: got %v, want an error with %q", view, err, phrase)
+	}
+	r.views = before
+}
+
+const listColumns = `select table_name || '.' || column_name from information_schema.columns
+	where table_schema = 'meters' and table_name in (select table_name from information_schema.tables
+		where table_type = 'BASE TABLE')`
+
+// editOnDemand adds and drops views. expectCaptured checks what the job has set up in the database.
+func editOnDemand(r *onDemandRig, exec func(...string), expectCaptured func(tables ...string)) {
+	exec("create table orders (id int primary key, who int, cents int, note text)",
+		"insert into orders values (1, 1, 10, 'a'), (2, 1, 5, 'b'), (3, 2, 7, null)",
+		"create table users (id int primary key, name text, password text)",
+		"insert into users values (1, 'ann', 'swordfish'), (2, 'bob', '')",
+		"create table log (line text)")
+	r.runWith()
+	expectCaptured()
+	r.expect(listColumns, "log.line orders.cents orders.id orders.note orders.who users.id users.name")
+	r.expect(listColumns, "users.id users.name", "meters.users")
+	r.expectError("table meters.orders", "CREATE MATERIALIZED VIEW meters.all_orders AS SELECT * FROM meters.orders")
+	r.expectError("select count(*) from meters.orders", "no view reads table meters.orders")
+	r.expectError("table meters.log", "primary key")
+	r.expectRefused("lines as table log", "primary key")
+	r.expectRefused("users as select 1 as n", "there is already a table")
+
+	const total, names = "total as select sum(cents) as cents from orders", "names as select name from meters.users"
+	r.runWith(total)
+	expectCaptured("orders")
+	r.expect("table meters.total", "22")
+	r.expect("set search_path = meters; select id, cents from orders where cents > 5", "1,10 3,7")
+	r.expect("select count(*) from meters.orders", "3")
+	r.expectError("table meters.orders", "no view reads the columns (who, note)")
+	r.expectError("select id from meters.orders", "has no view", "meters.total")
+
+	exec("delete from orders where id = 2", "update orders set note = 'c' where id = 3")
+	r.runWith(total, names, "all_orders as table db.orders", "twice as select 2 * cents as c from meters.total")
+	expectCaptured("orders", "users")
+	r.expect("table meters.names", "ann bob")
+	r.expect("table meters.twice", "34")
+	r.expect("table meters.orders", "1,1,10,a 3,2,7,c")
+
+	// A table that is captured again must not continue from where it was.
+	r.runWith(names)
+	expectCaptured("users")
+	r.expectError("select id from meters.orders", "no view reads table")
+	exec("insert into orders values (4, 2, 100, '')")
+	r.runWith(names)
+	r.runWith(names, total)
+	r.expect("table meters.total", "117")
+
+	r.runWith()
+	expectCaptured()
+	exec("delete from orders where id = 1", "update users set name = 'cy' where id = 2")
+	r.runWith()
+	r.runWith(names, total)
+	expectCaptured("orders", "users")
+	r.expect("select * from meters.total, meters.names", "107,ann 107,cy")
+
+	// A running job follows migrations, also of the tables that it does not capture.
+	job := r.background(run.Run)
+	exec("alter table orders add paid int", "alter table log add n int", "create table carts (id int primary key)",
+		"insert into orders values (5, 1, 1, '', 1)")
+	r.await(func() string {
+		got := r.ask(listColumns) + " " + r.ask("table meters.total")
+		if got == "carts.id log.line log.n orders.cents orders.id orders.note orders.paid orders.who users.id users.name 108" {
+			return ""
+		}
+		return got
+	}, job)
+	job.Kill()
+	r.expectError("set max_staleness = 0; select cents from meters.orders", "job meters")
+	r.runWith(names, total, "paid as select sum(paid) from orders")
+	r.expect("table meters.paid", "1")
+}
+
+func TestMirrorOnDemandInPostgres(t *testing.T) {
+	db := servertest.StartPostgres(t).Database(t)
+	t.Parallel()
+	t.Cleanup(db.DropSlots)
+	r := newOnDemandRig(t, fmt.Sprintf("connector = 'postgres', url = '%s', create = true", db.URL))
+	editOnDemand(r, db.Exec, func(tables ...string) {
+		t.Helper()
+		published := sortedRows(db, "select tablename::text from pg_publication_tables")
+		slots := db.Rows("select slot_name::text from pg_replication_slots where database = current_database()")
+		if !slices.Equal(published, tables) || len(slots) != min(1, len(tables)) {
+			t.Errorf("the database has the slots %q, and publishes %q, want %q", slots, published, tables)
+		}
+	})
+
+	db.Exec("create schema old", "create table old.orders (id int primary key)", "insert into old.orders values (9)")
+	r.runWith(`ids as select id from meters."old.orders"`)
+	r.expect(`table meters.ids union all table meters."old.orders"`, "9 9")
+
+	checkValuesOfAllTypes(r, db)
+
+	r = newOnDemandRig(t, fmt.Sprintf("connector = 'postgres', url = '%s'", db.URL))
+	r.expectRefused("v as table orders", "set create = true")
+}
+
+// checkValuesOfAllTypes compares the stored rows of a table with a view of them.
+func checkValuesOfAllTypes(r *onDemandRig, db *servertest.Database) {
+	db.Exec("create type mood as enum ('sad', 'glad')",
+		`create table kinds (id uuid primary key, s int2, f float4, d numeric(10, 2), n numeric, b bool, v varchar(9),
+			c char(3), x bytea, day date, at timestamptz, i interval, j jsonb, l int[], m mood)`,
+		`insert into kinds values (gen_random_uuid(), 1, 1.5, 2.50, 1e30, true, 'é', 'a', '\x00', '2024-02-29', now(),
+			'1 mon', '{"a": 1}', '{1,null}', 'glad')`, "insert into kinds (id) values (gen_random_uuid())")
+	r.runWith("all_kinds as table kinds")
+	r.expect("select count(*) from meters.all_kinds", "2")
+	r.expect("table meters.kinds", r.ask("table meters.all_kinds"))
+
+	db.Exec("update kinds set d = 'NaN' where b")
+	r.runWith("all_kinds as table kinds")
+	r.expectError("select d from meters.kinds", "has a value that the job cannot read")
+	r.expect("select s from meters.kinds where b", "1")
+}
+
+func TestMirrorOnDemandInMySQL(t *testing.T) {
+	var server mysqltest.Shared
+	t.Cleanup(server.Stop)
+	db := server.Get(t).Database(t)
+	t.Parallel()
+	r := newOnDemandRig(t, fmt.Sprintf("connector = 'mysql', url = '%s'", db.URL))
+	editOnDemand(r, db.Exec, func(...string) {})
+}
