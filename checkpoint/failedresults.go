@@ -34,8 +34,11 @@ const MaxCrashes = 5
 
 // NewRejection returns a rejection whose text may be stored.
 func NewRejection(operator string, cause pb.Rejection_Cause, text string) *pb.Rejection {
-	return &pb.Rejection{Operator: operator, Cause: cause, Error: fmt.Sprintf("%.*s", maxFailureText, storable(text))}
+	return &pb.Rejection{Operator: operator, Cause: cause, Error: StorableError(text)}
 }
+
+// StorableError returns the text of an error without secrets, and within the length that a manifest stores.
+func StorableError(text string) string { return fmt.Sprintf("%.*s", maxFailureText, storable(text)) }
 
 func storable(text string) string { return strings.ToValidUTF8(secret.Redact(text), "\uFFFD") }
 

@@ -74,6 +74,14 @@ func (p Paths) Answers() string { return p.job + "/ANSWERS" }
 // Repair returns the key of the latest request for a repair.
 func (p Paths) Repair() string { return p.job + "/REPAIR" }
 
+// Requests returns the key of the clients' pending requests. It lies outside the job's prefix, because a SQL
+// server writes it. No job has the name _requests.
+func (p Paths) Requests() string { return "_requests/" + p.job }
+
+// Attempts returns the key of the number of processes that have begun to compile a client's request. It may be
+// deleted at any time.
+func (p Paths) Attempts() string { return p.job + "/ATTEMPTS" }
+
 // Owns reports whether the job has written the object with the given key. Users may keep other objects
 // below the job's prefix, such as its input.
 func (p Paths) Owns(key string) bool {
@@ -81,8 +89,8 @@ func (p Paths) Owns(key string) bool {
 	return ok && ownedName.MatchString(name)
 }
 
-var ownedName = regexp.MustCompile(`^(CURRENT|BACKUP|LEASE|STANDBY|FAILURES|PULSE|ANSWERS|REPAIR|probe-[0-9a-f]+|` +
-	`(packs|copies|plans)/[0-9a-z-]+(\.shuffle)?|(dead|repairs|replays)/[0-9a-f]{8}/.+)$`)
+var ownedName = regexp.MustCompile(`^(CURRENT|BACKUP|LEASE|STANDBY|FAILURES|PULSE|ANSWERS|REPAIR|ATTEMPTS|` +
+	`probe-[0-9a-f]+|(packs|copies|plans)/[0-9a-z-]+(\.shuffle)?|(dead|repairs|replays)/[0-9a-f]{8}/.+)$`)
 
 // Packs returns the common prefix of the keys of all packs.
 func (p Paths) Packs() string { return p.job + "/packs/" }

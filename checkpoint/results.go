@@ -19,6 +19,11 @@ func RecordOf(manifest *pb.Manifest, operator string) *pb.Result {
 	return find(manifest.GetResults(), func(r *pb.Result) bool { return r.Operator == operator && !hasFailed(r) })
 }
 
+// RecordOfView returns the record of the view with a name, which may have failed, or nil.
+func RecordOfView(manifest *pb.Manifest, name string) *pb.Result {
+	return find(manifest.GetResults(), func(r *pb.Result) bool { return r.Name == name && !r.Sink })
+}
+
 // RecordResults gives each result of p a record in the first manifest of a term, and removes all
 // others. p must be its plan.
 func RecordResults(manifest *pb.Manifest, p *plan.Plan) {

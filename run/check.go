@@ -134,7 +134,7 @@ func (c *checker) checkAll(ctx context.Context) {
 	listed := c.checkMirrors(ctx)
 	if listed {
 		c.report.Section("job").Problem(preflight.Within(ctx, c.report.Timeout, func(ctx context.Context) error {
-			p, err := startup.Resolve(dryrun.With(ctx, nil), c.env, c.flags, c.old, nil)
+			p, err := startup.Resolve(dryrun.With(ctx, nil), c.env, c.flags, c.old)
 			c.plan = withoutCopies(p)
 			return err
 		}))

@@ -50,6 +50,7 @@ const (
 	OutOfRange           Code = "22003"
 	DivisionByZero       Code = "22012"
 	InvalidParameter     Code = "22023"
+	WrongState           Code = "55000"
 	ReadOnlySetting      Code = "55P02"
 	TooLong              Code = "22001"
 	InvalidEscape        Code = "22025"

@@ -299,6 +299,7 @@ const (
 	Rejection_CHANGED_DESTINATION Rejection_Cause = 2 // it has been dropped, replaced or restored, so the table is copied again
 	Rejection_DROPPED_COLUMN      Rejection_Cause = 3 // a captured table has lost a column, which fails the statements that read it
 	Rejection_CRASHES             Rejection_Cause = 4 // processes keep dying, which fails the results that are being built
+	Rejection_UNBOUND             Rejection_Cause = 5 // the query of a client view no longer compiles; each start tries it again
 )
 
 // Enum value maps for Rejection_Cause.
@@ -309,6 +310,7 @@ var (
 		2: "CHANGED_DESTINATION",
 		3: "DROPPED_COLUMN",
 		4: "CRASHES",
+		5: "UNBOUND",
 	}
 	Rejection_Cause_value = map[string]int32{
 		"OPERATOR":            0,
@@ -316,6 +318,7 @@ var (
 		"CHANGED_DESTINATION": 2,
 		"DROPPED_COLUMN":      3,
 		"CRASHES":             4,
+		"UNBOUND":             5,
 	}
 )
 
@@ -980,11 +983,13 @@ type ResultFailure struct {
 	Error string                 `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"` // redacted, but it may quote rows
 	Cause Rejection_Cause        `protobuf:"varint,2,opt,name=cause,proto3,enum=sabot.checkpoint.v1.Rejection_Cause" json:"cause,omitempty"`
 	// A digest of the parts of the job that may have caused the error. It is empty if a mirror has declined the table.
-	Definition    string           `protobuf:"bytes,3,opt,name=definition,proto3" json:"definition,omitempty"`
-	Views         []string         `protobuf:"bytes,4,rep,name=views,proto3" json:"views,omitempty"`                   // the SQL views that the digest covers
-	MaxBad        float64          `protobuf:"fixed64,5,opt,name=max_bad,json=maxBad,proto3" json:"max_bad,omitempty"` // the limit on bad records at the time
-	Rows          *ReplacedView    `protobuf:"bytes,6,opt,name=rows,proto3" json:"rows,omitempty"`                     // views only: what readers see. It has no stage if the view has never served
-	Inputs        []*RequiredInput `protobuf:"bytes,7,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	Definition string           `protobuf:"bytes,3,opt,name=definition,proto3" json:"definition,omitempty"`
+	Views      []string         `protobuf:"bytes,4,rep,name=views,proto3" json:"views,omitempty"`                   // the SQL views that the digest covers
+	MaxBad     float64          `protobuf:"fixed64,5,opt,name=max_bad,json=maxBad,proto3" json:"max_bad,omitempty"` // the limit on bad records at the time
+	Rows       *ReplacedView    `protobuf:"bytes,6,opt,name=rows,proto3" json:"rows,omitempty"`                     // views only: what readers see. It has no stage if the view has never served
+	Inputs     []*RequiredInput `protobuf:"bytes,7,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	// Client views only: a new build may lack input that has expired meanwhile, so someone must ask for it.
+	LosesInput    bool `protobuf:"varint,8,opt,name=loses_input,json=losesInput,proto3" json:"loses_input,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1068,6 +1073,13 @@ func (x *ResultFailure) GetInputs() []*RequiredInput {
 	return nil
 }
 
+func (x *ResultFailure) GetLosesInput() bool {
+	if x != nil {
+		return x.LosesInput
+	}
+	return false
+}
+
 // RequiredInput lists the splits that a failed result must read again, or else lack some of its earlier rows.
 type RequiredInput struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1128,8 +1140,9 @@ type Instance struct {
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`     // see connectors.Env.Instance
 	Home          string                 `protobuf:"bytes,2,opt,name=home,proto3" json:"home,omitempty"` // the bucket's URL or absolute path; empty if the program has opened the bucket itself
 	Resources     []*Resource            `protobuf:"bytes,3,rep,name=resources,proto3" json:"resources,omitempty"`
-	LastRepair    string                 `protobuf:"bytes,4,opt,name=last_repair,json=lastRepair,proto3" json:"last_repair,omitempty"` // the id of the last request for a repair that a start has carried out
-	Removing      bool                   `protobuf:"varint,5,opt,name=removing,proto3" json:"removing,omitempty"`                      // the removal of the job has begun, so the job must not run again
+	LastRepair    string                 `protobuf:"bytes,4,opt,name=last_repair,json=lastRepair,proto3" json:"last_repair,omitempty"`     // the id of the last request for a repair that a start has carried out
+	Removing      bool                   `protobuf:"varint,5,opt,name=removing,proto3" json:"removing,omitempty"`                          // the removal of the job has begun, so the job must not run again
+	LastRequest   uint64                 `protobuf:"varint,6,opt,name=last_request,json=lastRequest,proto3" json:"last_request,omitempty"` // the number of the last request of a client that a start has applied or refused
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1197,6 +1210,13 @@ func (x *Instance) GetRemoving() bool {
 		return x.Removing
 	}
 	return false
+}
+
+func (x *Instance) GetLastRequest() uint64 {
+	if x != nil {
+		return x.LastRequest
+	}
+	return 0
 }
 
 // Resource is a connectors.Resource that the job uses. It is recorded before it is created.
@@ -9681,7 +9701,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\afailure\x18\x05 \x01(\v2\".sabot.checkpoint.v1.ResultFailureR\afailure\x12\x1a\n" +
 	"\bfailures\x18\x06 \x01(\rR\bfailures\x12\x1b\n" +
 	"\tfailed_us\x18\a \x01(\x03R\bfailedUs\x12\x16\n" +
-	"\x06mirror\x18\b \x01(\tR\x06mirror\"\xa3\x02\n" +
+	"\x06mirror\x18\b \x01(\tR\x06mirror\"\xc4\x02\n" +
 	"\rResultFailure\x12\x14\n" +
 	"\x05error\x18\x01 \x01(\tR\x05error\x12:\n" +
 	"\x05cause\x18\x02 \x01(\x0e2$.sabot.checkpoint.v1.Rejection.CauseR\x05cause\x12\x1e\n" +
@@ -9691,17 +9711,20 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05views\x18\x04 \x03(\tR\x05views\x12\x17\n" +
 	"\amax_bad\x18\x05 \x01(\x01R\x06maxBad\x125\n" +
 	"\x04rows\x18\x06 \x01(\v2!.sabot.checkpoint.v1.ReplacedViewR\x04rows\x12:\n" +
-	"\x06inputs\x18\a \x03(\v2\".sabot.checkpoint.v1.RequiredInputR\x06inputs\"C\n" +
+	"\x06inputs\x18\a \x03(\v2\".sabot.checkpoint.v1.RequiredInputR\x06inputs\x12\x1f\n" +
+	"\vloses_input\x18\b \x01(\bR\n" +
+	"losesInput\"C\n" +
 	"\rRequiredInput\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12\x16\n" +
-	"\x06splits\x18\x02 \x03(\tR\x06splits\"\xa8\x01\n" +
+	"\x06splits\x18\x02 \x03(\tR\x06splits\"\xcb\x01\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04home\x18\x02 \x01(\tR\x04home\x12;\n" +
 	"\tresources\x18\x03 \x03(\v2\x1d.sabot.checkpoint.v1.ResourceR\tresources\x12\x1f\n" +
 	"\vlast_repair\x18\x04 \x01(\tR\n" +
 	"lastRepair\x12\x1a\n" +
-	"\bremoving\x18\x05 \x01(\bR\bremoving\"\xc8\x01\n" +
+	"\bremoving\x18\x05 \x01(\bR\bremoving\x12!\n" +
+	"\flast_request\x18\x06 \x01(\x04R\vlastRequest\"\xc8\x01\n" +
 	"\bResource\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -10430,18 +10453,19 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06behind\x18\f \x01(\tR\x06behind\x12\x1c\n" +
 	"\tcompacted\x18\t \x01(\rR\tcompacted\x12\x16\n" +
 	"\x06spills\x187 \x01(\x04R\x06spills\x12\x17\n" +
-	"\x06replan\x18\xe0\x03 \x01(\bR\x06replan\"\xf3\x01\n" +
+	"\x06replan\x18\xe0\x03 \x01(\bR\x06replan\"\x80\x02\n" +
 	"\tRejection\x12\x1a\n" +
 	"\boperator\x18\x01 \x01(\tR\boperator\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12:\n" +
 	"\x05cause\x18\x03 \x01(\x0e2$.sabot.checkpoint.v1.Rejection.CauseR\x05cause\x12\x16\n" +
-	"\x06column\x18\x04 \x01(\tR\x06column\"`\n" +
+	"\x06column\x18\x04 \x01(\tR\x06column\"m\n" +
 	"\x05Cause\x12\f\n" +
 	"\bOPERATOR\x10\x00\x12\x0f\n" +
 	"\vDESTINATION\x10\x01\x12\x17\n" +
 	"\x13CHANGED_DESTINATION\x10\x02\x12\x12\n" +
 	"\x0eDROPPED_COLUMN\x10\x03\x12\v\n" +
-	"\aCRASHES\x10\x04\"\xab\x03\n" +
+	"\aCRASHES\x10\x04\x12\v\n" +
+	"\aUNBOUND\x10\x05\"\xab\x03\n" +
 	"\x04Load\x126\n" +
 	"\x06splits\x18\x01 \x03(\v2\x1e.sabot.checkpoint.v1.SplitLoadR\x06splits\x123\n" +
 	"\x05lanes\x18\x02 \x03(\v2\x1d.sabot.checkpoint.v1.LaneLoadR\x05lanes\x12%\n" +

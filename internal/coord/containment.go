@@ -6,6 +6,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // Containment knows the plan of a job. Its methods run on the machine's goroutine, and must not
@@ -17,6 +18,8 @@ type Containment interface {
 	// CanSetAside reports whether the job can continue from a manifest without the results that
 	// some rejections fail.
 	CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejection) bool
+	// ServesOnlyClients reports whether all results of an operator are views that clients have created.
+	ServesOnlyClients(operator string) bool
 }
 
 // operatorError is a permanent error that concerns only the results of one operator.
@@ -44,6 +47,16 @@ func (m *Machine) fail(err error, rejections []*pb.Rejection, why string) {
 	} else {
 		m.finish(&End{Err: err}, why)
 	}
+}
+
+// failSource is like fail for an error in the splits of a source. Only client views are set aside for it. The
+// owner of any other result must decide how to continue.
+func (m *Machine) failSource(source string, err error, why string) {
+	var rejections []*pb.Rejection
+	if c := m.set.Containment; c != nil && c.ServesOnlyClients(source) && !base.IsDamaged(err) {
+		rejections = rejectionsOf(operatorError{source, err})
+	}
+	m.fail(err, rejections, why)
 }
 
 func (m *Machine) setAside(rejections []*pb.Rejection, why string) {

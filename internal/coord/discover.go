@@ -125,13 +125,13 @@ func (d *Driver) giveUp(ctx context.Context, source string, err error, since *ti
 	case since.IsZero():
 		*since = now
 	case now.Sub(*since) >= limit:
-		end := &End{Err: fmt.Errorf("source %q: %w", source, err)}
+		err = fmt.Errorf("source %q: %w", source, err)
 		if !base.IsDamaged(err) {
-			end.Err = base.WithKind(base.Invalid, end.Err)
+			err = base.WithKind(base.Invalid, err)
 		}
 		_ = d.Do(ctx, func(m *Machine, _ time.Time) { // fails only if the machine has ended
 			if m.end == nil {
-				m.finish(end, "the input cannot be read")
+				m.failSource(source, err, "the input cannot be read")
 			}
 		})
 		return true
@@ -282,7 +282,7 @@ func (m *Machine) handleMissing(src *pb.Source, missing []*pb.Split, now time.Ti
 				"after position %q are lost (%d rows had been read). To continue without them, allow the source to "+
 				"lose rows with on_loss = 'skip'",
 				s.Id, src.Name, s.Position, s.Rows)
-			m.finish(&End{Err: base.WithKind(base.Invalid, err)}, "input is lost")
+			m.failSource(src.Name, base.WithKind(base.Invalid, err), "input is lost")
 			return
 		}
 	}

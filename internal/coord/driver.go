@@ -57,6 +57,8 @@ type Options struct {
 	// BACKUP. That then happens during the first checkpoint, which saves an idle invocation the
 	// request.
 	Unchecked *pb.Manifest
+	// Replan makes the term end for a new plan as soon as its first manifest is committed.
+	Replan bool
 	// Discoveries find the splits of live sources.
 	Discoveries []Discovery
 	// Outage returns the current bucket error and its duration, for Status. It may be nil.
@@ -212,6 +214,9 @@ func (d *Driver) Run(ctx context.Context, body *pb.Manifest, expected objstore.V
 	m, err := d.begin(ctx, body, expected)
 	if err != nil {
 		return nil, err
+	}
+	if d.opt.Replan {
+		m.RequestReplan(d.opt.Clock.Now())
 	}
 	inner, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -8,7 +8,7 @@ import (
 
 // Replan is the outcome of a term that has ended so that the job can continue with another plan.
 type Replan struct {
-	Rejections []*pb.Rejection // empty if a mirror has changed
+	Rejections []*pb.Rejection // empty if a mirror has changed, or a client has made a request
 }
 
 // RequestReplan stops the job gracefully, but tells the workers to come back. A stop that the user has
@@ -18,7 +18,7 @@ func (m *Machine) RequestReplan(now time.Time) {
 		return
 	}
 	if m.replan == nil {
-		m.log(false, "a mirror has changed, stopping for a new plan")
+		m.log(false, "stopping for a new plan")
 		m.replan, m.draining, m.idleStop = &Replan{}, false, false
 	}
 	m.beginStop(now, now.Add(m.set.SnapshotTimeout))

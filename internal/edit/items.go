@@ -119,7 +119,7 @@ func (s subjects) pronoun(n *plan.Node) string {
 // isShown reports whether a node has an item even if it has not changed.
 func (s subjects) isShown(g *graph, n *plan.Node) bool {
 	switch {
-	case n.IsMirrored():
+	case n.IsMirrored(), n.TakesRequests():
 		return false
 	case n.Source != nil:
 		return !n.Source.Constant

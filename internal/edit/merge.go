@@ -147,7 +147,7 @@ func (m *merger) place(n *plan.Node) *result {
 	})
 	var r *result
 	switch s := m.unchanged[n]; {
-	case n.IsMirrored() || n.IsMirrorCatalog():
+	case n.IsMirrored() || n.IsCatalog():
 		r = &result{placed: m.mirror(n), rule: continued}
 	case n.Index != nil:
 		r = m.index(n)

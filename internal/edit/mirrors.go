@@ -15,20 +15,27 @@ import (
 // The table of a mirror has no state but its position and its waiting rows. Another copy replaces both, so no
 // change of it is ever a loss. Package mirror has decided which tables need one.
 
-// mirror places a node of a mirror, and its input.
+// mirror places a node of a mirror and its input, or the source of the clients' requests.
 func (m *merger) mirror(n *plan.Node) *placed {
 	p := m.newPlaced(n)
 	for i := range n.Inputs {
 		p.inputs = append(p.inputs, m.mirror(m.next.input(n, i)))
 	}
 	s := m.stored.named[n.Name]
-	isStored := s != nil && s.Kind == n.Kind && s.Mirror != nil && s.Mirror.Role == n.Mirror.Role
+	isStored := s != nil && s.Kind == n.Kind && hasSameRole(s, n)
 	if isStored && (n.Source == nil || s.Source.Identity == n.Source.Identity) {
 		p.stored, m.placed[s] = s, p
 	}
 	p.isWhole = p.stored == nil
 	m.standFor(p, n)
 	return p
+}
+
+func hasSameRole(stored, next *plan.Node) bool {
+	if next.TakesRequests() {
+		return stored.TakesRequests()
+	}
+	return stored.Mirror != nil && stored.Mirror.Role == next.Mirror.Role
 }
 
 // maxTablesNamed is the number of a mirror's tables with the same outcome that get an item each.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -27,6 +28,8 @@ type leader struct {
 	// grace returns the time for a final checkpoint after a cancellation. If it is nil, the term
 	// ends at once, as in a cluster, whose workers restart under the next leader.
 	grace func() time.Duration
+	// hasRequests is set if the current term ends because clients wait for a new plan.
+	hasRequests atomic.Bool
 }
 
 // term is one period of leadership, from a start to the end of its driver.
@@ -40,9 +43,11 @@ type term struct {
 // role.
 func (l *leader) newTerm(flags startup.Flags, start startup.Start, tune func(*coord.Options)) term {
 	h := l.host
+	l.hasRequests.Store(start.MoreRequests)
 	opt := coord.Options{
 		Committed:   h.observer.committed,
-		Discoveries: discoveries(l.starter.env, flags, start.Plan, start.Manifest),
+		Discoveries: l.discoveries(flags, start.Plan, start.Manifest),
+		Replan:      start.MoreRequests,
 		UntilIdle:   flags.UntilIdle,
 		Flow:        lane.FlowOf(start.Graph),
 		Rolls:       rollPolicies(start.Plan),
@@ -154,7 +159,8 @@ func (l *leader) supervise(ctx, work context.Context, driver *coord.Driver, stop
 }
 
 // discoveries returns the periodic split discoveries that the coordinator must run.
-func discoveries(env *startup.Env, flags startup.Flags, p *plan.Plan, first *pb.Manifest) (all []coord.Discovery) {
+func (l *leader) discoveries(flags startup.Flags, p *plan.Plan, first *pb.Manifest) (all []coord.Discovery) {
+	env := l.starter.env
 	lister := startup.NewLister(env, p)
 	for _, sources := range checkpoint.Twins(first) {
 		n := p.Node(sources[0])
@@ -167,8 +173,13 @@ func discoveries(env *startup.Env, flags startup.Flags, p *plan.Plan, first *pb.
 			Every:    d.Capabilities().DiscoverEvery,
 			SkipLost: n.Source.SkipLost,
 			// A mirror's readers notice the changes of the tables that its views read.
-			OnlyEdits: n.IsMirrorCatalog(),
+			OnlyEdits: n.IsCatalog(),
 			List: func(ctx context.Context, manifest *pb.Manifest, exhaustive bool) ([]checkpoint.Listing, error) {
+				if n.TakesRequests() {
+					err := startup.CheckRequests(ctx, env, manifest)
+					l.hasRequests.CompareAndSwap(false, err != nil)
+					return nil, err
+				}
 				if n.IsMirrorCatalog() {
 					return nil, startup.CheckMirror(ctx, env, flags.ForReplan(nil), p, manifest, n.Name)
 				}

@@ -27,6 +27,13 @@ func (l *leader) replanning(ctx context.Context, flags startup.Flags,
 		if err != nil || outcome.replan == nil {
 			return outcome, err
 		}
+		if l.hasRequests.Load() { // the next start settles some, and their clients wait
+			flags = flags.ForReplan(outcome.replan.Rejections)
+			if err := l.pause(ctx, 0); err != nil {
+				return outcome, err
+			}
+			continue
+		}
 		futile++
 		if outcome.Manifest.Fingerprint != fingerprint {
 			fingerprint, futile = outcome.Manifest.Fingerprint, 0

@@ -128,13 +128,8 @@ func (s *starter) try(ctx context.Context, flags startup.Flags) (start startup.S
 	if us := last.GetFailingSinceUs(); us != 0 {
 		s.failingSince = time.UnixMicro(us)
 	}
-	d, err := s.prepare(ctx, flags, head)
+	d, start, err := s.decideAndApply(ctx, flags, head)
 	s.continuesRun = !d.Flags.Fresh
-	if err != nil {
-		err = &startup.ConnectorError{Err: err, First: last == nil}
-	} else {
-		start, err = startup.Apply(ctx, s.env, d)
-	}
 	_, preparing := errors.AsType[*startup.ConnectorError](err)
 	lacksState := preparing && errors.Is(err, objstore.ErrNotFound) && last != nil
 	if lacksState && s.overlap != nil { // another invocation may have deleted it
@@ -154,6 +149,33 @@ func (s *starter) try(ctx context.Context, flags startup.Flags) (start startup.S
 			"sabot repair --cancel", err)
 	}
 	return start, s.outcome(d.Plan, last), err
+}
+
+// decideAndApply prepares a start and performs its actions. If these fail for the request of a client, it begins
+// again with that request refused.
+func (s *starter) decideAndApply(ctx context.Context, flags startup.Flags, head checkpoint.Head) (d startup.Decision,
+	start startup.Start, err error) {
+	if s.first == nil { // otherwise no process has died since the requests arrived
+		var forget func()
+		flags, forget = startup.CountAttempt(ctx, s.env, flags, head.Manifest)
+		defer func() {
+			if err != nil {
+				forget()
+			}
+		}()
+	}
+	for {
+		if d, err = s.prepare(ctx, flags, head); err != nil {
+			return d, start, &startup.ConnectorError{Err: err, First: head.Manifest == nil}
+		}
+		if start, err = startup.Apply(ctx, s.env, d); err == nil || ctx.Err() != nil {
+			return d, start, err
+		}
+		var canRetry bool
+		if flags, canRetry = d.BlameRequests(flags, err); !canRetry {
+			return d, start, err
+		}
+	}
 }
 
 // prepare decides on a start. The first one of a process builds the failed results again that are

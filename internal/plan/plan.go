@@ -33,6 +33,10 @@ type Plan struct {
 	Connectors map[string]Connector `json:"connectors,omitempty"`
 	// Script is empty unless the job is written in SQL. It is not part of the fingerprint either.
 	Script Script `json:"script,omitempty"`
+	// Outcomes has the results of the latest requests of clients, oldest first. It is not part of the fingerprint.
+	Outcomes []Outcome `json:"outcomes,omitempty"`
+	// Omitted names the failed views that an outline leaves out.
+	Omitted []string `json:"-"`
 	// Relations describes the tables, views and sinks of Script, and is not part of the fingerprint.
 	Relations []*Relation `json:"relations,omitempty"`
 	// Mirrors lists the tables of each mirror, and is not part of the fingerprint.
@@ -302,8 +306,12 @@ func (n *Node) Publishes() bool { return n.Kind == KindSink }
 // IsResult reports whether the node is a sink or a view.
 func (n *Node) IsResult() bool { return n.Sink != nil || n.View != nil }
 
-// IsTerminal reports whether the node needs no consumer: it is a result, an index of one, or a mirror's catalog.
-func (n *Node) IsTerminal() bool { return n.IsResult() || n.Index != nil || n.IsMirrorCatalog() }
+// IsTerminal reports whether the node needs no consumer: it is a result, an index of one, or a catalog.
+func (n *Node) IsTerminal() bool { return n.IsResult() || n.Index != nil || n.IsCatalog() }
+
+// IsCatalog reports whether the node is a source without rows that watches for reasons to change the plan: the
+// tables of a mirror, or the requests of clients. A job with such a node never ends.
+func (n *Node) IsCatalog() bool { return n.IsMirrorCatalog() || n.TakesRequests() }
 
 // SourceSpec describes a source.
 type SourceSpec struct {
@@ -316,6 +324,8 @@ type SourceSpec struct {
 	// History makes the rows of a table that changes an append-only stream. Empty: they are a
 	// changelog.
 	History HistoryKind `json:"history,omitzero"`
+	// Requests is set for the source named RequestsSource.
+	Requests bool `json:"requests,omitempty"`
 	// Retracts is set if the rows arrive with signs. Only an inline flow can feed such a source.
 	Retracts bool `json:"-"`
 }

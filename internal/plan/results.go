@@ -1,5 +1,7 @@
 package plan
 
+import "slices"
+
 // ResultNames returns the names by which the user knows the views and sinks, by the names of their
 // nodes. It omits the tables of mirrors.
 func (p *Plan) ResultNames() map[string]string {
@@ -48,4 +50,29 @@ func (p *Plan) WalkUpstream(n *Node, visit func(*Node) bool) {
 			}
 		}
 	}
+}
+
+// ViewsReadBy returns the materialized views that the SQL of a result reads, including itself. It takes the name of
+// the result's node.
+func (p *Plan) ViewsReadBy(result string) (views []string) {
+	relations := map[string]*Relation{}
+	var queue []string
+	for _, r := range p.Relations {
+		relations[r.ID] = r
+		if slices.Contains(r.Nodes, result) {
+			queue = append(queue, r.ID)
+		}
+	}
+	for ; len(queue) > 0; queue = queue[1:] {
+		r := relations[queue[0]]
+		if r == nil {
+			continue
+		}
+		delete(relations, r.ID)
+		queue = append(queue, r.Reads...)
+		if r.Kind == MaterializedRelation {
+			views = append(views, r.Name)
+		}
+	}
+	return views
 }

@@ -10,6 +10,9 @@ type Statement struct {
 	Query string `json:"query,omitempty"` // of that view
 	// Comment is set if the statement is a COMMENT ON.
 	Comment Comment `json:"comment,omitzero"`
+	// Client is set if a client has sent the statement. Text is then exactly what the client wrote, without a
+	// semicolon, and the job compiles it.
+	Client Client `json:"client,omitzero"`
 }
 
 // Comment describes a table or a view, or one of its columns.
@@ -19,14 +22,23 @@ type Comment struct {
 	Text     string `json:"text,omitempty"`   // empty: removes an earlier comment
 }
 
-// Script is the SQL of a job, in the order in which it was written.
+// Script is the SQL of a job, in the order in which it was written. The statements of clients come last.
 type Script []Statement
 
 // Text returns the text of all statements.
 func (script Script) Text() string {
 	var text strings.Builder
+	isFirst := true
 	for _, s := range script {
-		text.WriteString(s.Text)
+		if !s.IsFromClient() {
+			text.WriteString(s.Text)
+			continue
+		}
+		if isFirst {
+			text.WriteString("\n-- Clients have added the following statements. They are not part of the job's file.\n")
+			isFirst = false
+		}
+		text.WriteString("\n" + s.Text + ";\n")
 	}
 	return text.String()
 }

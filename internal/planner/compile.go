@@ -53,6 +53,7 @@ type Compilation struct {
 	sinks    map[*plan.Node]plan.SinkSpec
 	atEnd    []func()
 	problems []error
+	rejected ClientErrors
 	inputs   inputs
 }
 
@@ -62,7 +63,8 @@ func IsDeferred(outline *plan.Plan) bool {
 }
 
 // Compile returns the logical plan of an outline, with the operators of its deferred parts. It modifies neither the
-// outline nor the earlier plan. An error of kind Invalid lists the mistakes of all parts.
+// outline nor the earlier plan. An error of kind Invalid lists the mistakes of all parts. If only the statements of
+// clients have mistakes, it wraps ClientErrors.
 //
 // It describes only the sources that the parts read, and uses the columns that the earlier plan records for them. The
 // operators of the outline that no part reads stay as they are written. Bind then adds all nodes to another builder,
@@ -71,12 +73,13 @@ func Compile(outline *plan.Plan, start Start) (*plan.Plan, error) {
 	c := &Compilation{
 		Start:   start,
 		Outline: outline,
-		Plan:    &plan.Plan{Job: outline.Job, Script: outline.Script, Connectors: map[string]plan.Connector{}},
+		Plan:    &plan.Plan{Job: outline.Job, Script: outline.Script, Outcomes: outline.Outcomes},
 		Shared:  map[any]any{},
 		built:   make([]*plan.Node, len(outline.Nodes)),
 		sinks:   map[*plan.Node]plan.SinkSpec{},
 		inputs:  newInputs(),
 	}
+	c.Plan.Connectors = map[string]plan.Connector{}
 	c.Builder = NewBuilder(c.knownColumns)
 	// An operator that has emitted a changelog keeps doing so, which the statements that read it must know.
 	c.Earlier = c.Earlier.KeepChangelogs(c.Earlier)
@@ -91,6 +94,9 @@ func Compile(outline *plan.Plan, start Start) (*plan.Plan, error) {
 	}
 	if len(c.problems) > 0 {
 		return nil, base.WithKind(base.Invalid, errors.Join(c.problems...))
+	}
+	if len(c.rejected) > 0 {
+		return nil, base.WithKind(base.Invalid, c.rejected)
 	}
 	var err error
 	if c.Plan.Nodes, err = c.finish(); err != nil {

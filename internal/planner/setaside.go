@@ -21,6 +21,7 @@ type ViewPart interface {
 func WithoutResults(outline *plan.Plan, views, sinks []string) *plan.Plan {
 	out := new(*outline)
 	out.Nodes = slices.Clone(outline.Nodes)
+	out.Omitted = slices.Concat(outline.Omitted, views) // client views have no nodes in the outline
 	consumers := make([]int, len(outline.Nodes))
 	for _, n := range outline.Nodes {
 		for _, in := range n.Inputs {

@@ -20,6 +20,8 @@ type Start struct {
 
 	MustCommit bool // as in Decision
 	MoreInput  bool // new input must wait until the closing job has finished
+	// MoreRequests is set if requests of clients wait for another start, which should follow at once.
+	MoreRequests bool
 }
 
 // Resumes reports whether an unfinished run continues with the same graph.
@@ -62,6 +64,7 @@ func Apply(ctx context.Context, env *Env, d Decision) (Start, error) {
 	if d.Manifest == nil {
 		return a.start, nil
 	}
+	a.start.MoreRequests = d.Flags.clients.deferred
 	a.handOver(ctx)
 	a.recordInstance(ctx, used)
 	if checkpoint.FilesSetAside(d.Manifest) < checkpoint.FilesSetAside(d.last.Manifest) {

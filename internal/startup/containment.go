@@ -44,9 +44,13 @@ func (c Containment) CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejecti
 		}
 		failed = append(failed, results...)
 	}
+	isFromClient := c.Plan.Script.ClientViews()
 	for _, n := range failed {
 		if checkpoint.RecordOf(manifest, n.Name) == nil {
 			return false
+		}
+		if n.View != nil && isFromClient[n.View.Name] { // it must not stop the script's results, even at a loss
+			continue
 		}
 		if !c.canBuildLater(manifest, n, failed) && !(isTooDeep[n] && c.readsListedFiles(manifest, n)) {
 			return false
@@ -59,7 +63,7 @@ func (c Containment) CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejecti
 	}
 	for _, n := range c.Plan.Nodes {
 		remains := n.IsResult() && !slices.Contains(failed, n)
-		if n.IsMirrorCatalog() || (remains && slices.ContainsFunc(c.Plan.SourcesOf(n), isEndless)) {
+		if n.IsCatalog() || (remains && slices.ContainsFunc(c.Plan.SourcesOf(n), isEndless)) {
 			return true
 		}
 	}
@@ -218,6 +222,11 @@ func resultsAfter(p *plan.Plan, names ...string) (results []*plan.Node) {
 		queue = append(queue, consumers[n.ID]...)
 		if n.View != nil { // its readers may take its rows before they are stored
 			queue = append(queue, p.RowsOfView(n))
+		}
+		if n.Index != nil && isNamed[n.Name] { // an index is no result, so the job can do without only its view
+			if _, view := p.IndexInputs(n); p.Script.ClientViews()[view.View.Name] {
+				queue = append(queue, view)
+			}
 		}
 		if n.IsResult() {
 			results = append(results, n)

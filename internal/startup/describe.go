@@ -19,7 +19,7 @@ import (
 
 // DescribeNew returns the input as a new run would see it. It needs no bucket.
 func DescribeNew(ctx context.Context, env *Env, flags Flags) (*Input, error) {
-	p, err := Resolve(ctx, env, flags, nil, nil)
+	p, err := Resolve(ctx, env, flags, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,8 @@ func describe(ctx context.Context, env *Env, r describeInput, inferred func(stri
 		if errors.Is(err, connectors.ErrNoInput) && (r.known == nil || x.request.Known != nil) {
 			missing = append(missing, n)
 		}
-		errs = append(errs, describeError(n, err))
+		in.Failed[n.Name] = describeError(n, err)
+		errs = append(errs, in.Failed[n.Name])
 	}
 	in.Plan = in.Plan.KeepChangelogs(d.was)
 	errs = append(errs, d.tables(ctx, in)...)

@@ -113,6 +113,7 @@ func (a *attempt) decideEdit(old *pb.Manifest, isWrittenAsBefore bool) (d edit.D
 	if facts.SetAside, err = setAside(a.facts.Outline, a.flags, old); err != nil {
 		return d, err
 	}
+	facts.SetAside = append(facts.SetAside, a.dispensableViews()...)
 	for _, source := range slices.Concat(in.Sources, in.Added) {
 		facts.Sources[source.Node.Name] = source.entry(a.flags)
 	}

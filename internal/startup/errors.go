@@ -25,6 +25,7 @@ type ResumeError struct {
 	Reasons []string
 
 	err           error
+	isLoss        bool // --allow-state-loss permits the change
 	suggestsFresh bool // the message ends with --fresh
 }
 
@@ -36,7 +37,8 @@ func (f *Facts) cannotResume(why []string, help string) error {
 	err := fmt.Errorf("job %q cannot resume from its last checkpoint in bucket %s:\n  %s\n%s", f.Outline.Job, f.Bucket,
 		strings.Join(why, "\n  "), help)
 	suggestsFresh := help == UndoHelp || help == inputHelp || help == LossHelp
-	return base.WithKind(base.Invalid, &ResumeError{Reasons: why, err: err, suggestsFresh: suggestsFresh})
+	refusal := &ResumeError{Reasons: why, err: err, isLoss: help == LossHelp, suggestsFresh: suggestsFresh}
+	return base.WithKind(base.Invalid, refusal)
 }
 
 // ConnectorError wraps the failure of a start that may stem from a source or a sink, rather than

@@ -27,8 +27,9 @@ type Facts struct {
 
 	Stored   *plan.Plan // the plan of Last; nil unless the start continues that run
 	Resolved *plan.Plan
-	Replay   *bool   // whether a replay of dead letters waits for the job to be reopened
-	Damage   *Damage // of the state of Last
+	Unbound  map[string]string // the errors of the client views that Resolved lacks, by name
+	Replay   *bool             // whether a replay of dead letters waits for the job to be reopened
+	Damage   *Damage           // of the state of Last
 	Input    *Input
 }
 
@@ -47,6 +48,8 @@ type Input struct {
 	Dormant   []*plan.Node
 	NewLookup bool  // a resnapshot adopts another version of a lookup table
 	Err       error // why some of the input could not be described
+	// Failed has the parts of Err that concern sources, by name.
+	Failed map[string]error
 
 	Added    []Source                                // that an edit reads from the beginning
 	Expired  map[string]string                       // see edit.Facts
@@ -62,6 +65,7 @@ type Input struct {
 func newInput(p *plan.Plan) *Input {
 	return &Input{
 		Plan:    p,
+		Failed:  map[string]error{},
 		byName:  map[string]int{},
 		Expired: map[string]string{},
 		Audits:  map[string]*connectors.ForeignRowsError{},

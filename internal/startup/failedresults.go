@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -31,6 +29,9 @@ func DueForRetry(flags Flags, last *pb.Manifest, now time.Time) (names []string)
 		mustWait := flags.UntilIdle && r.Failures > 1 // a short run may be one of thousands a day
 		if checkpoint.IsDeclined(r) {
 			continue // each listing of its mirror decides that
+		}
+		if r.Failure.LosesInput || r.Failure.Cause == pb.Rejection_UNBOUND {
+			continue // see LeftOut
 		}
 		if !mustWait || hasWaited(r, now) || flags.MaxBad > r.Failure.MaxBad {
 			names = append(names, r.Name)
@@ -60,7 +61,7 @@ func (r rejected) Error() string { return r[0].Error }
 
 // findRejections returns rejected if the start must set further results aside.
 func (a *attempt) findRejections() error {
-	if a.facts.Stored == nil || a.resumed == nil || a.resumed.Ended || a.flags.Drain || a.input.Err != nil {
+	if a.facts.Stored == nil || a.resumed == nil || a.resumed.Ended || a.flags.Drain {
 		return nil
 	}
 	var known, vague []*pb.Rejection
@@ -72,22 +73,35 @@ func (a *attempt) findRejections() error {
 		}
 	}
 	all := slices.Clone(known)
-	found := a.findDroppedColumns()
-	if a.resumed.Build.GetStarts() >= checkpoint.MaxCrashes && a.flags.Rebuild == nil {
-		found = append(found, checkpoint.CrashLoop())
-	}
-	for _, r := range found {
-		if !slices.ContainsFunc(known, func(k *pb.Rejection) bool { return proto.Equal(k, r) }) {
+	for _, r := range a.rejectionsInFacts() {
+		if !slices.ContainsFunc(known, func(k *pb.Rejection) bool { return isSameRejection(k, r) }) {
 			all = append(all, r)
 		}
 	}
 	if len(all) > len(known) && a.storedContainment().CanSetAside(a.resumed, all) {
 		return rejected(all)
 	}
-	if vague != nil && hasProgress(a.resumed) { // the next term would end with the same error
+	if vague != nil && hasProgress(a.resumed) && a.input.Err == nil { // the next term would end with the same error
 		return base.WithKind(base.Invalid, errors.New(vague[0].Error))
 	}
 	return nil
+}
+
+// rejectionsInFacts returns the errors of results that the description of the input and the manifest show.
+func (a *attempt) rejectionsInFacts() []*pb.Rejection {
+	if a.input.Err != nil {
+		return a.clientSourceRejections()
+	}
+	found := a.findDroppedColumns()
+	if a.resumed.Build.GetStarts() >= checkpoint.MaxCrashes && a.flags.Rebuild == nil {
+		found = append(found, checkpoint.CrashLoop())
+	}
+	return found
+}
+
+// isSameRejection ignores the texts, which may differ at each attempt.
+func isSameRejection(a, b *pb.Rejection) bool {
+	return a.Operator == b.Operator && a.Cause == b.Cause && a.Column == b.Column
 }
 
 // countStart notes in the first manifest of a process that it works on a build. A process that is
@@ -125,18 +139,19 @@ func newFailures(outline *plan.Plan, flags Flags, last *pb.Manifest) (failed []*
 	if err != nil {
 		return nil, err
 	}
-	seen := map[*plan.Node]bool{}
+	seen, isFromClient := map[*plan.Node]bool{}, was.Script.ClientViews()
 	for _, rejection := range flags.Rejections {
 		if rejection.Cause == pb.Rejection_CHANGED_DESTINATION { // the table is copied again at once
 			continue
 		}
-		for _, n := range resultsFailedBy(was, last, rejection) {
+		results := resultsFailedBy(was, last, rejection)
+		for _, n := range results {
 			if seen[n] || checkpoint.RecordOf(last, n.Name) == nil {
 				continue
 			}
 			seen[n] = true
 			failure := &pb.ResultFailure{Error: rejection.Error, Cause: rejection.Cause, MaxBad: flags.MaxBad}
-			failure.Views = viewsReadBy(was, n)
+			failure.Views = was.ViewsReadBy(n.Name)
 			failure.Definition = definitionOf(was, failure.Views)
 			failure.Inputs, _ = requiredInputs(last, was, n, exceedsDepth(was, rejection)) // see CanSetAside
 			r := checkpoint.Failed(last, n, failure, flags.rejectedAt)
@@ -146,9 +161,13 @@ func newFailures(outline *plan.Plan, flags Flags, last *pb.Manifest) (failed []*
 			if n.IsMirrored() {
 				failure.Error = tableProblem(r, rejection)
 			}
-			if !isRedefined(r, outline) {
-				failed = append(failed, r)
+			if isRedefined(r, outline) {
+				continue
 			}
+			if n.View != nil && isFromClient[n.View.Name] {
+				failure.LosesInput = !Containment{Plan: was}.canBuildLater(last, n, results)
+			}
+			failed = append(failed, r)
 		}
 	}
 	return failed, nil
@@ -165,30 +184,6 @@ func tableProblem(r *pb.Result, rejection *pb.Rejection) string {
 		reason, rejection.Error, checkpoint.RetryAt(r).UTC().Format(time.RFC3339), r.Name)
 }
 
-// viewsReadBy returns the materialized views that the SQL of a result reads, including itself.
-func viewsReadBy(p *plan.Plan, result *plan.Node) (views []string) {
-	relations := map[string]*plan.Relation{}
-	var queue []string
-	for _, r := range p.Relations {
-		relations[r.ID] = r
-		if slices.Contains(r.Nodes, result.Name) {
-			queue = append(queue, r.ID)
-		}
-	}
-	for ; len(queue) > 0; queue = queue[1:] {
-		r := relations[queue[0]]
-		if r == nil {
-			continue
-		}
-		delete(relations, r.ID)
-		queue = append(queue, r.Reads...)
-		if r.Kind == plan.MaterializedRelation {
-			views = append(views, r.Name)
-		}
-	}
-	return views
-}
-
 // definitionOf returns a digest of a job's script without the materialized views that are not
 // listed. Any other statement, such as a function or a setting, may affect a result. Without views,
 // it covers the whole program.
@@ -198,7 +193,8 @@ func definitionOf(p *plan.Plan, views []string) string {
 	}
 	var texts []string
 	for _, s := range p.Script {
-		if s.View == "" || slices.Contains(views, s.View) {
+		isGeneral := s.View == "" && !s.IsFromClient() // a client's index or comment affects no result
+		if isGeneral || slices.Contains(views, s.View) {
 			texts = append(texts, strings.TrimSpace(s.Text))
 		}
 	}
@@ -208,6 +204,9 @@ func definitionOf(p *plan.Plan, views []string) string {
 
 // isRedefined reports whether an outline has changed or removed a failed result.
 func isRedefined(r *pb.Result, outline *plan.Plan) bool {
+	if r.Failure.LosesInput || r.Failure.Cause == pb.Rejection_UNBOUND { // LeftOut decides when it is built again
+		return !outline.Script.ClientViews()[r.Name]
+	}
 	return r.Failure.Definition != definitionOf(outline, r.Failure.Views)
 }
 
@@ -223,17 +222,26 @@ func LeftOut(outline *plan.Plan, flags Flags, last *pb.Manifest, now time.Time) 
 		if r.Mirror != "" {                // a running job tries it again too, since it lists the tables anyway
 			isDue = checkpoint.IsDeclined(r) || hasWaited(r, now)
 		}
-		if isDue || slices.Contains(flags.Rebuild, r.Name) || slices.Contains(flags.Retry, r.Name) {
+		if isDue || flags.namesForRebuild(r.Name) || slices.Contains(flags.Retry, r.Name) {
 			isRetried[r.Failure.Error] = true
 		}
 	}
 	failed, err := newFailures(outline, flags, last)
 	for _, r := range checkpoint.FailedResults(last) {
-		if !isRetried[r.Failure.Error] && !isRedefined(r, outline) {
+		isDue := isRetried[r.Failure.Error] || r.Failure.Cause == pb.Rejection_UNBOUND
+		if r.Failure.LosesInput { // someone must accept that
+			isDue = flags.namesForRebuild(r.Name)
+		}
+		if !isDue && !isRedefined(r, outline) {
 			failed = append(failed, r)
 		}
 	}
 	return failed, err
+}
+
+// namesForRebuild reports whether the owner or a client has asked to build a failed result again.
+func (f Flags) namesForRebuild(name string) bool {
+	return slices.Contains(f.Rebuild, name) || slices.Contains(f.clients.retried, name)
 }
 
 // withoutResults returns the outline that a start compiles. It ignores the tables of mirrors, which

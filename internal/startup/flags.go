@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/clientview"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 )
@@ -52,6 +53,12 @@ type Flags struct {
 	// them.
 	Retry []string
 
+	// Requests has the requests of clients that were in the bucket when the start began.
+	Requests   []clientview.Request
+	refusals   map[string]*plan.Refusal // by id: the requests that an earlier attempt of the start has blamed
+	oneRequest bool                     // the start applies at most one, to find out which is to blame
+	clients    clientEdit               // set by Prepare
+
 	isLaterTerm bool // the process has started the job before
 
 	Repair    string // the id of the requested repair that this start carries out; empty if there is none
@@ -62,10 +69,11 @@ type Flags struct {
 func (f Flags) Applied() Flags {
 	f.Fresh, f.Resnapshot, f.Rebuild, f.Rejections = false, nil, nil, nil
 	f.Retry, f.isLaterTerm = nil, true
+	f.Requests, f.refusals, f.oneRequest = nil, nil, false
 	return f
 }
 
-// ForReplan returns the flags for a start that a change of a mirror or a rejection has caused. The
+// ForReplan returns the flags for a start that a mirror, a client or a rejection has caused. The
 // user cannot confirm a loss then, so it may drop only the state of mirrored tables and failed
 // results.
 func (f Flags) ForReplan(rejections []*pb.Rejection) Flags {

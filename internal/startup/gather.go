@@ -20,7 +20,7 @@ func Prepare(ctx context.Context, env *Env, flags Flags, last checkpoint.Head) (
 	env.Identify(last.Manifest)
 	flags.rejectedAt = env.Clock.Now()
 	for {
-		d, err := prepare(ctx, env, flags, last)
+		d, err := prepareWithClients(ctx, env, flags, last)
 		if found, ok := errors.AsType[rejected](err); ok {
 			flags.Rejections = found
 			continue
@@ -34,13 +34,17 @@ func Prepare(ctx context.Context, env *Env, flags Flags, last checkpoint.Head) (
 	}
 }
 
-func prepare(ctx context.Context, env *Env, flags Flags, last checkpoint.Head) (Decision, error) {
+func prepare(ctx context.Context, env *Env, flags Flags, last checkpoint.Head, clients clientEdit) (Decision, error) {
+	outline, flags := clients.extend(env.Job.Outline, flags)
 	facts := Facts{
-		Outline:  env.Job.Outline,
+		Outline:  outline,
 		Deferred: planner.IsDeferred(env.Job.Outline) || flags.continuesFailures(last.Manifest),
 		Bucket:   env.Bucket,
 		Last:     last,
 		NewRun:   env.Clock.Random(4),
+	}
+	if !flags.Fresh && !StartsOver(last.Manifest) {
+		facts.Stored = clients.stored
 	}
 	for {
 		facts.Now = env.Clock.Now()
@@ -63,7 +67,7 @@ func Gather(ctx context.Context, env *Env, request Request, facts *Facts) (err e
 	last := facts.Last.Manifest
 	switch r := request.(type) {
 	case resolvePlan:
-		facts.Resolved, err = Resolve(ctx, env, r.flags, last, facts.Stored)
+		err = resolve(ctx, env, r.flags, facts)
 	case decodePlan:
 		facts.Stored, err = CommittedPlan(last)
 	case findReplay:

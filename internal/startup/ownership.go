@@ -129,6 +129,7 @@ func (r resources) checkSwitch(d Decision, added ownership.Need) error {
 func (a *applier) recordInstance(ctx context.Context, r resources) {
 	was := a.d.last.Manifest.GetInstance()
 	instance := &pb.Instance{Id: a.env.ForConnectors("").Instance, Home: a.env.Home, LastRepair: a.d.Flags.Repair}
+	instance.LastRequest = max(was.GetLastRequest(), a.d.Flags.clients.settled)
 	if instance.Home == "" {
 		instance.Home = was.GetHome()
 	}

@@ -8,20 +8,24 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/clientview"
 	"github.com/sabot-stream/sabot/internal/control/repair"
 )
 
 // ReadStart is like ReadManifest, but also looks for a repair that has been requested through the
-// bucket. It returns the flags, combined with the flags of a pending request.
+// bucket, and for the requests of clients. It returns the flags with these, and with the flags of a pending repair.
 func ReadStart(ctx context.Context, env *Env, flags Flags) (checkpoint.Head, Flags, error) {
 	var request *repair.Request
 	var requestErr error
+	var ofClients []clientview.Request
 	var reading sync.WaitGroup
 	if !flags.Drain { // a drain must finish the run as it is
 		reading.Go(func() { request, requestErr = repair.Read(ctx, env.Store) })
+		reading.Go(func() { ofClients = readRequests(ctx, env) })
 	}
 	head, err := ReadManifest(ctx, env, flags)
 	reading.Wait()
+	flags.Requests = ofClients
 	if err == nil {
 		err = requestErr
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/edit"
@@ -18,30 +19,38 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
-// Resolve returns the plan of the job with its deferred parts, and without its failed results. A
-// run that has progress continues from the plan of last, which may be nil, so only the sources that
-// an edit has added are described. stored is that plan, or nil if the caller has not decoded it.
+// Resolve returns the plan that a start from last, which may be nil, would have without client views. It returns
+// a plan even with an error; see resolve.
+func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*plan.Plan, error) {
+	facts := Facts{Outline: env.Job.Outline, Last: checkpoint.Head{Manifest: last}}
+	err := resolve(ctx, env, flags, &facts)
+	return facts.Resolved, err
+}
+
+// resolve sets Facts.Resolved to the plan of the job with its deferred parts, and without its failed results. A
+// run that has progress continues from its stored plan, so only the sources that an edit has added are described.
 //
-// With an error, it returns the outline. With a NoInputError, that includes the source without input.
-func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest, stored *plan.Plan) (*plan.Plan, error) {
-	job := env.Job
-	failed, err := LeftOut(job.Outline, flags, last, env.Clock.Now())
-	outline := withoutResults(job.Outline, failed)
+// After an error, that is the outline. With a NoInputError, it includes the source without input.
+func resolve(ctx context.Context, env *Env, flags Flags, facts *Facts) error {
+	last := facts.Last.Manifest
+	facts.Resolved = facts.Outline
+	failed, err := LeftOut(facts.Outline, flags, last, env.Clock.Now())
+	outline := withoutResults(facts.Outline, failed)
 	if err != nil || !planner.IsDeferred(outline) {
-		return job.Outline, err
+		return err
 	}
 	mirrors, err := planMirrors(ctx, env, flags, last)
 	if err != nil {
-		return job.Outline, err
+		return err
 	}
 	d := &describer{ctx: ctx, was: &plan.Plan{}, bytes: map[string]int64{}}
 	if hasProgress(last) && !flags.Fresh {
-		if stored == nil {
-			if stored, err = CommittedPlan(last); err != nil {
-				return job.Outline, err
-			}
+		d.old, d.was = last, facts.Stored
+	}
+	if d.was == nil { // the caller has not decoded it
+		if d.was, err = CommittedPlan(last); err != nil {
+			return err
 		}
-		d.old, d.was = last, stored
 	}
 	d.req = connectors.DescribeRequest{Env: env.ForConnectors(d.old.GetRun()), Starting: true, ColumnsOnly: true}
 	req := planner.Start{Earlier: d.was, Describe: d.describe, Resnapshot: flags.Resnapshot, Rebuild: flags.Rebuild,
@@ -50,29 +59,33 @@ func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest, stor
 		req.Dropped = flags.droppedColumns()
 		req.Stored = edit.StoredTables(d.old, d.was)
 	}
-	p, err := planner.Compile(outline, req)
+	p, unbound, err := d.compile(env, flags, outline, req)
 	if err == nil { // the use of JSON operators decides which types are inferred
 		if d.req.Schemaless, d.req.JSONMembers = planner.Schemaless(p); len(d.req.Schemaless)+len(d.req.JSONMembers) > 0 {
-			p, err = planner.Compile(outline, req)
+			p, unbound, err = d.compile(env, flags, outline, req)
 		}
 	}
+	_, isFromClient := errors.AsType[planner.ClientErrors](err)
 	switch {
 	case err == nil:
 		if err := checkQueriedTables(p, mirrors); err != nil {
-			return job.Outline, err
+			return err
 		}
-		p.Program = job.Outline.Program
-		return withMirrors(p, mirrors), nil
+		p.Program = outline.Program
+		facts.Resolved, facts.Unbound = withMirrors(p, mirrors), unbound
+		return nil
 	case ctx.Err() != nil:
-		return job.Outline, context.Cause(ctx)
+		return context.Cause(ctx)
+	case isFromClient:
+		return err
 	case errors.Is(d.failure, connectors.ErrNoInput) && d.old == nil:
 		missing := []*plan.Node{d.failed}
-		p = &plan.Plan{Job: job.Outline.Job, Nodes: slices.Concat(missing, job.Outline.Nodes)}
-		return p, &NoInputError{Sources: missing, Request: d.req, err: d.failure}
+		facts.Resolved = &plan.Plan{Job: outline.Job, Nodes: slices.Concat(missing, facts.Outline.Nodes)}
+		return &NoInputError{Sources: missing, Request: d.req, err: d.failure}
 	case d.failure == nil && d.old != nil:
-		return job.Outline, explainRenames(job, *d, req.Mirrors, err)
+		return explainRenames(env.Job, *d, req.Mirrors, err)
 	}
-	return job.Outline, cmp.Or(d.failure, err) // the failure has kept its kind, and may be retried
+	return cmp.Or(d.failure, err) // the failure has kept its kind, and may be retried
 }
 
 // renameSearchTimeout bounds the delay of an error while explainRenames waits for a source.

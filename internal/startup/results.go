@@ -16,7 +16,9 @@ func (a *attempt) recordResults() error {
 	checkpoint.RecordResults(a.Manifest, a.Graph.Plan)
 	checkpoint.PlanSwaps(a.Manifest, a.Graph.Plan)
 	last := a.facts.Last.Manifest
+	unbound := a.unboundResults()
 	if !a.flags.continuesFailures(last) {
+		checkpoint.RecordFailures(a.Manifest, last, unbound)
 		return nil
 	}
 	failed, err := newFailures(a.facts.Outline, a.flags, last)
@@ -31,6 +33,9 @@ func (a *attempt) recordResults() error {
 			failed = append(failed, r)
 			continue
 		}
+		if _, isUnbound := a.facts.Unbound[r.Name]; isUnbound && !r.Sink {
+			continue // it has a new record
+		}
 		n := a.successorOf(r)
 		if n == nil && isRedefined(r, a.facts.Outline) {
 			continue // an edit has removed it
@@ -44,7 +49,7 @@ func (a *attempt) recordResults() error {
 		}
 		failed = append(failed, r)
 	}
-	checkpoint.RecordFailures(a.Manifest, last, failed)
+	checkpoint.RecordFailures(a.Manifest, last, append(failed, unbound...))
 	return nil
 }
 

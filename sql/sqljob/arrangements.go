@@ -130,23 +130,27 @@ func (survey) Provide(wanted, _ *plan.Arrangement) *plan.Arrangement { return wa
 func (c *compiler) surveyResults() {
 	c.surveying = true
 	defer func() { c.surveying = false }()
-	for _, r := range c.script.rebuildable {
+	for _, r := range slices.Concat(c.script.rebuildable, c.clients.toSurvey()) {
 		if _, known := c.demand[r]; known || !r.sharesJoins() {
 			continue
 		}
-		revision := c.Earlier.Revision + 1
-		if earlier := c.earlier[queryKey{name: r.name}]; earlier != nil {
-			revision = earlier.Revision
-		}
-		q, err := c.bind(r, revision, nil)
-		if err != nil { // a mistake is reported when the result is built
-			continue
-		}
-		c.demand[r] = nil
-		options := c.optionsFor(q)
-		options.Arrangements, options.HasCheckpoints = survey{demand: c.demand, of: r}, true
-		q.binder.Optimize(q.bound.Node, q.bound.Columns(), options)
+		c.withinLimits(r, func() { c.surveyResult(r) })
 	}
+}
+
+func (c *compiler) surveyResult(r *relation) {
+	revision := c.Earlier.Revision + 1
+	if earlier := c.earlier[queryKey{name: r.name}]; earlier != nil {
+		revision = earlier.Revision
+	}
+	q, err := c.bind(r, revision, nil)
+	if err != nil { // a mistake is reported when the result is built
+		return
+	}
+	c.demand[r] = nil
+	options := c.optionsFor(q)
+	options.Arrangements, options.HasCheckpoints = survey{demand: c.demand, of: r}, true
+	q.binder.Optimize(q.bound.Node, q.bound.Columns(), options)
 }
 
 // provider is the algebra.Arrangements of a result that is being planned.

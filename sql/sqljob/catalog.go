@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/eventtime"
@@ -44,6 +45,9 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 		return binder.Entry{View: &binder.View{Source: r.text, Query: r.view.Query, Columns: r.view.Columns}}, nil
 	}
 	if r.view != nil {
+		if err := c.checkReadable(r); err != nil {
+			return binder.Entry{}, err
+		}
 		t, err := c.viewTable(r)
 		return binder.Entry{Table: t}, err
 	}
@@ -77,6 +81,10 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 // lookup finds a relation of the script. Any schema other than public and that of the job itself is a
 // mirror, or else a job in the same bucket, whose views are tables with the connector view.
 func (c catalog) lookup(name []parser.Ident) (*relation, error) {
+	reader := c.binding[len(c.binding)-1]
+	if reader.client.IsFromClient() {
+		name = c.nameInScript(reader, name)
+	}
 	if c.script.isMirrored(name) {
 		return c.qualifiedByMirror(name)
 	}
@@ -87,7 +95,9 @@ func (c catalog) lookup(name []parser.Ident) (*relation, error) {
 		return c.ownRelation(name[len(name)-1])
 	}
 	job, view := name[0].Normalized(), name[1].Normalized()
-	reader := c.binding[len(c.binding)-1]
+	if reader.client.IsFromClient() && checkpoint.CheckName(job) != nil { // it becomes part of an object's key
+		return nil, fmt.Errorf("there is no schema %q", job)
+	}
 	r := &relation{name: job + "-" + view, source: reader.source, offset: reader.offset}
 	if strings.Contains(view, "-") { // the name must show where the job's name ends
 		r.name = job + "/" + view

@@ -41,6 +41,7 @@ type compiler struct {
 	namedTables []plan.NamedTable         // of the mirrors; nil until they are needed
 	results     []*result                 // that have been decided
 	inlined     int                       // plain views in the current statement
+	clients     clientViews
 
 	demand       demand
 	surveying    bool                         // binding must not build views
@@ -91,6 +92,7 @@ func compilerOf(s *Script, x *planner.Compilation) *compiler {
 	for _, q := range x.Earlier.Queries {
 		c.earlier[keyOf(q)] = q
 	}
+	c.declareClientViews()
 	x.Shared[s] = c
 	x.AtEnd(c.complete)
 	return c
@@ -134,6 +136,9 @@ func (c catalog) bindQuery(r *relation, key []string) (q *query, err error) {
 	env.MaxDepth = cmp.Or(r.options.MaxDepth, r.defaults.MaxDepth)
 	b := binder.New(env, r.text)
 	q.binder = b
+	if r.client.IsFromClient() {
+		b.Check = c.clients.check
+	}
 	if r.view == nil {
 		q.bound, err = bindInserts(b, r)
 	} else if q.bound, err = b.Query(r.view.Query); err == nil {

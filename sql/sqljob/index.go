@@ -19,20 +19,6 @@ type index struct {
 	name string
 }
 
-// newIndexName returns a name of the form that Postgres generates, such as orders_city_total_idx.
-func newIndexName(view string, c *parser.CreateIndex, isTaken func(string) bool) string {
-	parts := []string{view}
-	for _, key := range c.Keys {
-		parts = append(parts, declared.IndexColumn(key).Normalized())
-	}
-	stem := strings.Join(parts, "_") + "_idx"
-	name := stem
-	for i := 1; isTaken(name); i++ {
-		name = fmt.Sprint(stem, i)
-	}
-	return name
-}
-
 // buildIndexes adds the operators of a view's indexes. These are named after the stored columns, so an index
 // keeps its state if it, its view or a column gets another name.
 func (c *compiler) buildIndexes(v *view) error {

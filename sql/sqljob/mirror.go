@@ -64,9 +64,14 @@ func (c *compiler) checkHidesNoTable(view *relation) error {
 		view.name, t.Name(), t.Mirror)
 }
 
-// ownRelation resolves a name in the schema of the job: a relation of the script, or else a named table.
+// ownRelation resolves a name in the schema of the job: a relation of the script, or else a named table. Only
+// clients see the views of clients.
 func (c catalog) ownRelation(id parser.Ident) (*relation, error) {
-	r, err := c.script.lookup([]parser.Ident{id})
+	relations := c.script.relations
+	if c.binding[len(c.binding)-1].client.IsFromClient() {
+		relations = c.clients.relations
+	}
+	r, err := lookupIn(relations, []parser.Ident{id})
 	if err == nil {
 		return r, nil
 	}

@@ -49,7 +49,8 @@ func parseJob(src *source, params map[string]string, connectors []option.Connect
 	if err != nil {
 		src.report(job, 0, err)
 	} else if New(job, connectors...).add(src, statements) == 0 {
-		src.report(job, 0, errors.New("the job has no result: add CREATE MATERIALIZED VIEW, INSERT INTO or CREATE MIRROR"))
+		src.report(job, 0, errors.New("the job has no result: add CREATE MATERIALIZED VIEW, INSERT INTO or CREATE MIRROR, "+
+			"or SET client_views = true"))
 	}
 	return job
 }
@@ -69,6 +70,8 @@ type Script struct {
 	functions  declared.Functions
 
 	rebuildable []*relation // the results that may start over, and so may share joins
+	// clientDefaults has the settings of the text that has SET client_views. It is nil without that statement.
+	clientDefaults *declared.ViewOptions
 }
 
 // New returns a script without tables, which adds its operators to a job.
@@ -192,16 +195,18 @@ func (s *Script) declare(r *relation, ifNotExists bool) bool {
 	return false
 }
 
-func (s *Script) lookup(name []parser.Ident) (*relation, error) {
+func (s *Script) lookup(name []parser.Ident) (*relation, error) { return lookupIn(s.relations, name) }
+
+func lookupIn(relations []*relation, name []parser.Ident) (*relation, error) {
 	id := name[len(name)-1]
 	if len(name) > 2 || (len(name) == 2 && name[0].Normalized() != "public") {
 		return nil, fmt.Errorf("there is no schema %q", name[len(name)-2].Name)
 	}
-	if found := binder.Find(s.relations, func(r *relation) string { return r.name }, id.Identifier); len(found) == 1 {
-		return s.relations[found[0]], nil
+	if found := binder.Find(relations, func(r *relation) string { return r.name }, id.Identifier); len(found) == 1 {
+		return relations[found[0]], nil
 	}
 	var names []string
-	for _, r := range s.relations {
+	for _, r := range relations {
 		names = append(names, r.name)
 	}
 	return nil, fmt.Errorf("there is no table or view %q%s", id.Name, base.DidYouMean(id.Name, names))
@@ -252,6 +257,10 @@ func (s *Script) add(src *source, statements []parser.Statement) (count int) {
 		s.publish(results[name])
 	}
 	s.publishLateRows(src, statements)
+	if s.clientDefaults == &src.defaults {
+		s.takeRequests(src)
+		count++
+	}
 	return count + len(results) + len(s.mirrors)
 }
 
@@ -388,7 +397,7 @@ func (s *Script) addIndex(src *source, c *parser.CreateIndex) error {
 	}
 	x := &index{source: src, tree: c}
 	if c.Name == nil {
-		x.name = newIndexName(r.name, c, s.isTaken)
+		x.name = c.GenerateName(r.name, s.isTaken)
 	} else {
 		x.name = c.Name.Normalized()
 	}
@@ -469,6 +478,7 @@ func (s *Script) configure(src *source, o *declared.Options, given *option.Node)
 		"dead_letters": handled,
 		"state_ttl":    handled,
 		"max_bad":      func(v option.Value) { s.job.MaxBad(frontend.Percentage(v)) },
+		"client_views": func(v option.Value) { s.setClientViews(src, v) },
 		"clock":        src.defaults.SetClock,
 		"max_depth":    src.defaults.SetMaxDepth,
 		"timezone": func(v option.Value) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/internal/base/secret"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
@@ -20,6 +21,8 @@ type source struct {
 	defaults declared.ViewOptions // from SET, also for INSERT statements
 	ttls     []ttlSetting
 	fakes    declared.Fakes // nil except in a test
+
+	client plan.Statement // the whole text, if a client has sent it
 }
 
 func (s *source) place(offset int) string {
@@ -34,6 +37,10 @@ type problems interface {
 
 // report adds an error to a job. The offset applies unless the error has a position.
 func (s *source) report(job problems, offset int, err error) {
+	if c, ok := job.(*compiler); ok && s.client.IsFromClient() {
+		c.Reject(s.clientError(offset, err))
+		return
+	}
 	at, message := parser.Error{Source: s.text, Offset: offset}, err.Error()
 	if located, ok := errors.AsType[*parser.Error](err); ok {
 		message = located.Message

@@ -1,6 +1,7 @@
 package sqljob
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -99,7 +100,7 @@ func (c *compiler) decide(r *relation, as role) (*result, error) {
 // findRenamed returns the result of a view if it computes the rows of one that the script has lost, or nil.
 func (c *compiler) findRenamed(r *relation) *result {
 	for _, earlier := range c.Earlier.Queries {
-		namesake := c.script.named[earlier.Name]
+		namesake := cmp.Or(c.script.named[earlier.Name], c.clients.named[earlier.Name])
 		if !earlier.IsView || earlier.IsRecomputed || c.claimed[earlier] || (namesake != nil && namesake.isMaterialized()) {
 			continue
 		}

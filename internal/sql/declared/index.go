@@ -37,8 +37,8 @@ func CheckIndex(source string, c *parser.CreateIndex) error {
 	return nil
 }
 
-// IndexColumn returns the name in a key of an index that CheckIndex has accepted.
-func IndexColumn(key parser.SortKey) parser.Ident {
+// indexColumn returns the name in a key of an index that CheckIndex has accepted.
+func indexColumn(key parser.SortKey) parser.Ident {
 	name := key.Expr.(*parser.Name)
 	return parser.Ident{Span: name.Span, Identifier: name.Parts[0]}
 }
@@ -47,7 +47,7 @@ func IndexColumn(key parser.SortKey) parser.Ident {
 // them, so INCLUDE is only checked. The error is a *parser.Error.
 func IndexOrder(source string, c *parser.CreateIndex, columns *arrow.Schema) (by []plan.Order, err error) {
 	for _, key := range c.Keys {
-		id := IndexColumn(key)
+		id := indexColumn(key)
 		f, err := findIndexColumn(source, id, columns)
 		if err != nil {
 			return nil, err

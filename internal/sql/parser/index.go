@@ -1,5 +1,10 @@
 package parser
 
+import (
+	"fmt"
+	"strings"
+)
+
 // createIndex parses the rest of a CREATE INDEX.
 func (p *parser) createIndex() Statement {
 	p.take("concurrently") // no index blocks the writes to its view
@@ -40,4 +45,23 @@ func (p *parser) indexKey() SortKey {
 		p.unsupported("an operator class is not supported: an index has the order of ORDER BY")
 	}
 	return key
+}
+
+// GenerateName returns a free name for an index of a view, of the form that Postgres generates, such as
+// orders_city_total_idx.
+func (c *CreateIndex) GenerateName(view string, isTaken func(string) bool) string {
+	parts := []string{view}
+	for _, key := range c.Keys {
+		part := "expr"
+		if name, ok := key.Expr.(*Name); ok {
+			part = Ident{Identifier: name.Parts[0]}.Normalized()
+		}
+		parts = append(parts, part)
+	}
+	stem := strings.Join(parts, "_") + "_idx"
+	name := stem
+	for i := 1; isTaken(name); i++ {
+		name = fmt.Sprint(stem, i)
+	}
+	return name
 }

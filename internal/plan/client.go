@@ -1,0 +1,76 @@
+package plan
+
+import "slices"
+
+// RequestsSource names the source that a job with client views has. It yields no rows.
+const RequestsSource = "client-views"
+
+// TakesRequests reports whether the node stands for the requests of clients.
+func (n *Node) TakesRequests() bool { return n.Source != nil && n.Source.Requests }
+
+// TakesRequests reports whether clients may add views to the job.
+func (p *Plan) TakesRequests() bool { return slices.ContainsFunc(p.Nodes, (*Node).TakesRequests) }
+
+// Client describes a statement that a client has added to a job: a materialized view, an index or a comment.
+type Client struct {
+	Request  string `json:"request"`           // the id of the request that carried it
+	Position int    `json:"position,omitzero"` // among the statements of that request, from 0
+	// Schema is the name that the job had at that time. In a clone, the statement still means the job itself by it.
+	Schema string `json:"schema"`
+	Zone   string `json:"zone,omitempty"`  // the time zone of the connection; empty: UTC
+	View   string `json:"view"`            // that it creates, indexes or describes
+	Index  string `json:"index,omitempty"` // that it creates
+}
+
+// IsFromClient reports whether a client has sent the statement.
+func (s Statement) IsFromClient() bool { return s.Client.Request != "" }
+
+// OfClients returns the statements that clients have added.
+func (script Script) OfClients() Script {
+	return slices.DeleteFunc(slices.Clone(script), func(s Statement) bool { return !s.IsFromClient() })
+}
+
+// ClientViews returns the set of the materialized views that clients have created.
+func (script Script) ClientViews() map[string]bool {
+	views := map[string]bool{}
+	for _, s := range script {
+		if s.IsFromClient() && s.View != "" {
+			views[s.View] = true
+		}
+	}
+	return views
+}
+
+// Outcome records that a job has applied or refused the request of a client.
+type Outcome struct {
+	Request string   `json:"request"`          // its id
+	Refusal *Refusal `json:"refusal,omitzero"` // nil if it has taken effect
+	Undo    *Undo    `json:"undo,omitzero"`    // nil unless its views were still being built at the last start
+}
+
+// Refusal is the reason why a request has changed nothing.
+type Refusal struct {
+	State    string `json:"state"` // a SQLSTATE
+	Message  string `json:"message"`
+	Position int    `json:"position,omitzero"` // of the statement, as in Client
+	Offset   int    `json:"offset,omitzero"`   // in bytes, into its text
+}
+
+func (r *Refusal) Error() string { return r.Message }
+
+// Undo holds what is needed to revert a request if the first build of one of its views fails.
+type Undo struct {
+	Built   []string `json:"built"`            // the views that it has created, replaced or indexed
+	Touched []string `json:"touched"`          // the views whose statements it has changed
+	Before  Script   `json:"before,omitempty"` // the earlier statements of these
+}
+
+// OutcomeOf returns the outcome of a request, or nil.
+func (p *Plan) OutcomeOf(request string) *Outcome {
+	for i := range p.Outcomes {
+		if p.Outcomes[i].Request == request {
+			return &p.Outcomes[i]
+		}
+	}
+	return nil
+}

@@ -1,0 +1,132 @@
+package startup
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
+)
+
+// A client view is unbound if its query no longer compiles, because an edit or a migration has removed something
+// that it reads. The job sets it aside, and each later start compiles it again.
+
+// compile is planner.Compile, but continues without the stored statements of clients that have mistakes. It returns
+// the errors of these views by name. An index or a comment that no longer fits its view is dropped.
+func (d *describer) compile(env *Env, flags Flags, outline *plan.Plan, req planner.Start) (p *plan.Plan,
+	unbound map[string]string, err error) {
+	unbound = map[string]string{}
+	for {
+		p, err = planner.Compile(outline, req)
+		mistakes, ok := errors.AsType[planner.ClientErrors](err)
+		if !ok || d.ctx.Err() != nil {
+			return p, unbound, err
+		}
+		outline = new(*outline)
+		outline.Script, outline.Omitted = slices.Clone(outline.Script), slices.Clone(outline.Omitted)
+		for _, m := range mistakes {
+			s := m.Statement
+			switch {
+			case flags.clients.hasApplied(s):
+				return nil, nil, err
+			case base.KindOf(d.failure) == base.Retry: // the view is fine, and the start waits for its source
+				return nil, nil, d.failure
+			case s.View != "":
+				unbound[s.View] = checkpoint.StorableError(m.Message)
+				outline.Omitted = append(outline.Omitted, s.View)
+			default:
+				env.noticeOnce(fmt.Sprintf("Dropping %q, which a client has added: %s.", s.Text, m.Message))
+				outline.Script = slices.DeleteFunc(outline.Script, func(other plan.Statement) bool { return other == s })
+			}
+		}
+		d.failure = nil
+	}
+}
+
+// unboundResults returns the records of the views that the start has found unbound.
+func (a *attempt) unboundResults() (failed []*pb.Result) {
+	last, stored := a.facts.Last.Manifest, a.flags.clients.stored
+	for _, name := range slices.Sorted(maps.Keys(a.facts.Unbound)) {
+		r := checkpoint.RecordOfView(last, name)
+		switch {
+		case r == nil: // an undo has brought the view back, and nothing is left of it that a reader could see
+			continue
+		case r.Failure != nil:
+			r = proto.CloneOf(r)
+		default:
+			n := stored.Node(r.Operator)
+			failure := &pb.ResultFailure{Views: stored.ViewsReadBy(n.Name)}
+			failure.LosesInput = !Containment{Plan: stored}.canBuildLater(last, n, a.unboundNodes())
+			r = checkpoint.Failed(last, n, failure, a.facts.Now)
+			a.thenNotice("Warning: the client view %q no longer compiles, and the job continues without it: %s", name,
+				a.facts.Unbound[name])
+		}
+		r.Failure.Cause, r.Failure.Error = pb.Rejection_UNBOUND, a.facts.Unbound[name]
+		if a.resumed == nil || a.isDamaged() {
+			r.Failure.Rows.Stage, r.Failure.LosesInput = nil, false
+		}
+		failed = append(failed, r)
+	}
+	return failed
+}
+
+// unboundNodes returns the operators that the unbound views have in the stored plan.
+func (a *attempt) unboundNodes() []*plan.Node {
+	return a.storedViews(slices.Collect(maps.Keys(a.facts.Unbound)))
+}
+
+func (a *attempt) storedViews(names []string) (nodes []*plan.Node) {
+	if len(names) == 0 {
+		return nil
+	}
+	for _, n := range a.flags.clients.stored.Nodes {
+		if n.View != nil && slices.Contains(names, n.View.Name) {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
+}
+
+// dispensableViews returns the operators of the client views whose removal needs nobody's consent. If a request
+// makes a view unbound, its client must accept any loss.
+func (a *attempt) dispensableViews() (operators []string) {
+	nodes := a.storedViews(a.flags.clients.undone)
+	if len(a.flags.clients.applied) == 0 {
+		nodes = append(nodes, a.unboundNodes()...)
+	}
+	for _, n := range nodes {
+		operators = append(operators, n.Name)
+	}
+	return operators
+}
+
+// clientSourceRejections returns a rejection for each source that could not be described, if only client views
+// read these.
+func (a *attempt) clientSourceRejections() (all []*pb.Rejection) {
+	for _, name := range slices.Sorted(maps.Keys(a.input.Failed)) {
+		err := a.input.Failed[name]
+		if base.KindOf(err) == base.Retry || !(Containment{Plan: a.facts.Stored}).ServesOnlyClients(name) {
+			return nil
+		}
+		all = append(all, checkpoint.NewRejection(name, pb.Rejection_OPERATOR, err.Error()))
+	}
+	return all
+}
+
+// ServesOnlyClients reports whether all results of an operator are client views, and it has any.
+func (c Containment) ServesOnlyClients(operator string) bool {
+	isFromClient, results := c.Plan.Script.ClientViews(), resultsAfter(c.Plan, operator)
+	for _, n := range results {
+		if n.View == nil || !isFromClient[n.View.Name] {
+			return false
+		}
+	}
+	return len(results) > 0
+}

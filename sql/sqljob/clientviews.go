@@ -1,0 +1,338 @@
+package sqljob
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/option"
+	"github.com/sabot-stream/sabot/internal/clientview"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/sql/binder"
+	"github.com/sabot-stream/sabot/internal/sql/declared"
+	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/sql/settings"
+)
+
+// A start adds the statements of clients to the script of its outline. They belong to one compilation, not to the
+// Script, and are built after all other results. Their text is untrusted: it names no file, its ${NAME} stays as it
+// is, and its mistakes become planner.ClientErrors, so that the start can do without the statement.
+
+// These limits apply to each client view. The job stands still while it is compiled.
+const (
+	maxCompileTime     = 10 * time.Second
+	maxCompileBytes    = 64 << 20
+	maxClientOperators = 2000
+)
+
+// pollRequestsEvery is the interval at which a leader looks for requests whose clients could not reach it.
+const pollRequestsEvery = 30 * time.Second
+
+func (s *Script) setClientViews(src *source, v option.Value) {
+	if v.Bool() && s.clientDefaults == nil && src.fakes == nil { // a test has no clients, and must end
+		s.clientDefaults = &src.defaults
+	}
+}
+
+// takeRequests adds the source that keeps the job open for clients, and the part that builds their views.
+func (s *Script) takeRequests(src *source) {
+	s.outline().At(src.place(0))
+	defer s.outline().At("")
+	spec := &plan.SourceSpec{Requests: true}
+	s.outline().Add(&plan.Node{Name: plan.RequestsSource, Kind: plan.KindSource, Source: spec, Impl: requests{}})
+	s.later(&relation{source: src}, (*compiler).buildClientViews)
+}
+
+// requests is the connector of plan.RequestsSource. The coordinator reads the requests itself.
+type requests struct{}
+
+// Capabilities implements connectors.Source.
+func (requests) Capabilities() connectors.SourceCapabilities {
+	return connectors.SourceCapabilities{DiscoverEvery: pollRequestsEvery}
+}
+
+// Describe implements connectors.Source. The column exists only because a source must have one.
+func (requests) Describe(context.Context, connectors.DescribeRequest) (*arrow.Schema, []connectors.Split, error) {
+	return arrow.NewSchema([]arrow.Field{{Name: "statement", Type: arrow.BinaryTypes.String}}, nil), nil, nil
+}
+
+// Discover implements connectors.Discoverer.
+func (requests) Discover(context.Context, connectors.DiscoverRequest) (connectors.Discovery, error) {
+	return connectors.Discovery{}, nil
+}
+
+// Open implements connectors.Source.
+func (requests) Open(_ context.Context, req connectors.OpenRequest) (connectors.Reader, error) {
+	return nil, fmt.Errorf("source %q has no split %q", plan.RequestsSource, req.Split.ID)
+}
+
+// clientViews holds the client views of a compilation.
+type clientViews struct {
+	named     map[string]*relation
+	relations []*relation // all that a client may name: those of the script, and then these views
+
+	begun   bool               // the results of the script are built
+	failed  map[*relation]bool // with a mistake, or left out
+	aborted bool               // a panic has left the compiler in an unknown state
+
+	deadline  time.Time // of the view that is being compiled
+	operators int       // that it has added
+}
+
+// declareClientViews parses the statements of clients.
+func (c *compiler) declareClientViews() {
+	if c.script.clientDefaults == nil {
+		return
+	}
+	c.clients = clientViews{named: map[string]*relation{}, failed: map[*relation]bool{}}
+	c.clients.relations = slices.Clone(c.script.relations)
+	for _, statement := range c.Outline.Script.OfClients() { // a view precedes its indexes and comments
+		src := &source{file: statement.Client.View, text: statement.Text, client: statement}
+		src.defaults = *c.script.clientDefaults
+		if err := c.declareClientStatement(src); err != nil {
+			src.report(c, 0, err)
+		}
+	}
+}
+
+func (c *compiler) declareClientStatement(src *source) error {
+	origin := src.client.Client
+	r := c.clients.named[origin.View]
+	if src.client.View != "" {
+		r = &relation{name: origin.View, source: src, definition: src.text + ";", mayStartOver: true}
+		r.view = &parser.CreateView{Materialized: true}
+		c.clients.named[r.name], c.clients.failed[r] = r, true // until it is declared
+		if !c.script.isTaken(r.name) {
+			c.clients.relations = append(c.clients.relations, r)
+		}
+	}
+	if r == nil || slices.Contains(c.Outline.Omitted, r.name) {
+		return nil
+	}
+	tree, err := clientview.Parse(src.text)
+	if err != nil {
+		return err
+	}
+	for _, name := range []string{src.client.View, origin.Index} {
+		if name != "" && c.script.isTaken(name) {
+			return &parser.Error{State: sqlstate.DuplicateTable,
+				Message: fmt.Sprintf("the job's script has a table, view or index %q: choose another name", name)}
+		}
+	}
+	switch n := tree.(type) {
+	case *parser.CreateView:
+		err = c.declareClientView(r, n)
+		c.clients.failed[r] = err != nil
+	case *parser.CreateIndex:
+		if err = declared.CheckIndex(src.text, n); err == nil {
+			r.indexes = append(r.indexes, &index{source: src, tree: n, name: origin.Index})
+		}
+	case *parser.Comment:
+		r.comments = append(r.comments, comment{src, n})
+	}
+	return err
+}
+
+func (c *compiler) declareClientView(r *relation, view *parser.CreateView) (err error) {
+	denied := func(at int, what string) error {
+		return &parser.Error{Source: r.text, Offset: at, State: sqlstate.InsufficientPrivilege,
+			Message: "permission denied: " + what}
+	}
+	if files := binder.FileNames(view); len(files) > 0 {
+		return denied(files[0].At.Start, "a client cannot name files. Declare a table for them in the job's script")
+	}
+	if tables := binder.LateTables(view); len(tables) > 0 {
+		return denied(tables[0].Start, "a client cannot write late rows to a table")
+	}
+	if zone := r.client.Client.Zone; zone != "" {
+		var session settings.Values
+		if err := session.Set("timezone", zone); err != nil {
+			return err
+		}
+		r.zone = session.Value("timezone")
+	}
+	if err := c.checkHidesNoTable(r); err != nil {
+		return &parser.Error{Source: r.text, Offset: view.Name[0].Start, State: sqlstate.DuplicateTable, Message: err.Error()}
+	}
+	c.script.types.Resolve(view)
+	r.view = view
+	r.options, err = declared.OptionsOfView(r.text, view)
+	r.emission = emissionOf(r.options.Emit, true, false)
+	return err
+}
+
+// buildClientViews adds the operators of all client views, in the order of their names.
+func (c *compiler) buildClientViews(*relation) (*plan.Node, error) {
+	c.clients.begun = true
+	for _, name := range slices.Sorted(maps.Keys(c.clients.named)) {
+		if r := c.clients.named[name]; c.buildClientView(r) {
+			c.withinLimits(r, func() {
+				if err := c.buildIndexes(c.views[r]); err != nil {
+					r.report(c, 0, err)
+				}
+			})
+		}
+	}
+	return nil, nil
+}
+
+// buildClientView reports whether a view has its operators, after adding them if necessary.
+func (c *compiler) buildClientView(r *relation) bool {
+	if !c.clients.failed[r] && c.views[r] == nil {
+		c.withinLimits(r, func() {
+			if _, err := c.view(r); err != nil && !c.clients.aborted {
+				c.clients.failed[r] = true
+				r.report(c, 0, err)
+			}
+		})
+	}
+	return c.views[r] != nil
+}
+
+// checkReadable returns an error if a statement cannot read a materialized view because that has failed. A client
+// view must not bring a failed view of the script back.
+func (c *compiler) checkReadable(r *relation) error {
+	reader := c.binding[len(c.binding)-1]
+	if !reader.client.IsFromClient() || slices.Contains(c.binding, r) { // bindQuery reports a cycle
+		return nil
+	}
+	isReadable := c.views[r] != nil || !slices.Contains(c.Outline.Omitted, r.name)
+	if r.client.IsFromClient() && !c.surveying {
+		isReadable = c.buildClientView(r)
+	}
+	if isReadable && !c.clients.failed[r] {
+		return nil
+	}
+	return &parser.Error{State: sqlstate.WrongState, Message: fmt.Sprintf("it reads the view %q, which has failed", r.name)}
+}
+
+// nameInScript returns the name that the script would use for a name in the client view r.
+func (c catalog) nameInScript(r *relation, name []parser.Ident) []parser.Ident {
+	isInMirror := func(name []parser.Ident) bool {
+		mirror, table, _ := declared.SplitMirrored(name)
+		if !c.script.isMirrored(name) {
+			return false
+		}
+		_, _, err := c.mirroredSource(mirror, table.Schema, table.Table)
+		return err == nil
+	}
+	if len(name) == 3 && !isInMirror(name) { // dbt writes the database too
+		name = name[1:]
+	}
+	if len(name) != 2 || (c.script.isMirrored(name) && name[0].Normalized() != r.client.Client.Schema) {
+		return name
+	}
+	switch schema := name[0].Normalized(); {
+	case schema == c.Outline.Job, schema == "public":
+		return name
+	case schema == r.client.Client.Schema: // the job is a clone
+		if _, err := c.ownRelation(name[1]); err == nil || !isInMirror(name) {
+			return name[1:]
+		}
+		return name
+	}
+	for _, mirror := range c.script.mirrors { // the schema may be one of the mirrored database
+		in := parser.Ident{Span: name[0].Span, Identifier: plan.Identifier{Name: mirror, Quoted: true}}
+		if full := append([]parser.Ident{in}, name...); isInMirror(full) {
+			return full
+		}
+	}
+	return name
+}
+
+// toSurvey returns the client views whose demand counts. Clients have no say in the plans of the script.
+func (v *clientViews) toSurvey() (views []*relation) {
+	for _, r := range v.relations {
+		if v.begun && r.client.IsFromClient() && !v.failed[r] {
+			views = append(views, r)
+		}
+	}
+	return views
+}
+
+// withinLimits calls compile for a result. If a client has written the result, a panic or an excess of time, memory
+// or operators rejects it, and ends the compilation of all client views.
+func (c *compiler) withinLimits(r *relation, compile func()) {
+	v := &c.clients
+	if !r.client.IsFromClient() {
+		compile()
+		return
+	}
+	if v.aborted {
+		return
+	}
+	began, outerDeadline, outerOperators := clock.Real().Now(), v.deadline, v.operators
+	outerLimit, outerAdmit := c.Limit, c.target.Admit
+	v.deadline, v.operators = began.Add(maxCompileTime), 0
+	c.Limit, c.target.Admit = v.limit, v.admit
+	defer func() {
+		// The time does not count against the view that has needed this one.
+		v.deadline, v.operators = outerDeadline.Add(clock.Real().Now().Sub(began)), outerOperators
+		c.Limit, c.target.Admit = outerLimit, outerAdmit
+		p := recover()
+		if p == nil || v.aborted {
+			return
+		}
+		err, ok := p.(*parser.Error)
+		if !ok {
+			err = &parser.Error{State: sqlstate.InternalError, Message: fmt.Sprint("internal error: ", p)}
+		}
+		v.aborted = true
+		r.report(c, 0, err)
+	}()
+	compile()
+}
+
+func tooComplex() *parser.Error {
+	return &parser.Error{State: sqlstate.TooComplex,
+		Message: "the query is too complex to compile: move a part of it into another materialized view"}
+}
+
+// limit is the kernel.Limit of the view that is being compiled.
+func (v *clientViews) limit(bytes int64) error {
+	if bytes > maxCompileBytes || clock.Real().Now().After(v.deadline) {
+		return tooComplex()
+	}
+	return nil
+}
+
+// check is like limit, for a binder.
+func (v *clientViews) check(bytes int64) {
+	if err := v.limit(bytes); err != nil {
+		panic(err)
+	}
+}
+
+func (v *clientViews) admit(plan.Spec) error {
+	if v.operators++; v.operators > maxClientOperators {
+		return tooComplex()
+	}
+	return nil
+}
+
+// clientError converts a mistake in the statement of a client. It has no excerpt, which might show the script.
+func (s *source) clientError(offset int, err error) planner.ClientError {
+	e := planner.ClientError{Statement: s.client}
+	e.Refusal = plan.Refusal{State: string(sqlstate.Unsupported), Message: err.Error(), Offset: offset}
+	if located, ok := errors.AsType[*parser.Error](err); ok {
+		e.State, e.Message = string(located.State), located.Message
+		if located.Source == s.text {
+			e.Offset = located.Offset
+		}
+	} else if refusal, ok := errors.AsType[*plan.Refusal](err); ok {
+		e.Refusal = *refusal
+	} else if mistake, ok := errors.AsType[*planner.NodeError](err); ok {
+		e.Message = mistake.Reason
+	}
+	e.Position = s.client.Client.Position
+	return e
+}
