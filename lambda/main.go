@@ -75,7 +75,7 @@ func (f *function) configure(ctx context.Context) (err error) {
 	if f.job, f.opt, err = f.parse(); err != nil {
 		return err
 	}
-	if err := cmp.Or(f.prepare(), configureTasks(ctx, &f.opt)); err != nil {
+	if err := cmp.Or(f.prepare(), configureSchedule(&f.opt), configureTasks(ctx, &f.opt)); err != nil {
 		return err
 	}
 	f.configured = time.Now().Round(0) // the monotonic clock may stop while the function is frozen
@@ -121,7 +121,7 @@ func (f *function) prepare() error {
 func (f *function) serve() {
 	ctx, stop := context.WithCancelCause(context.Background())
 	awslambda.StartWithOptions(f.handle, awslambda.WithContext(ctx), awslambda.WithEnableSIGTERM(func() {
-		stop(errors.New("the Lambda environment is shutting down"))
+		stop(sabot.WithKind(sabot.Retry, errors.New("the Lambda environment is shutting down")))
 		f.busy.Lock()
 		os.Exit(0)
 	}))
@@ -173,8 +173,7 @@ func (f *function) contend(ctx context.Context, job *sabot.Job, inbox *connector
 func (f *function) process(ctx context.Context, pushed *connectors.Inbox) (Reply, error) {
 	job := f.job()
 	res, err := f.contend(ctx, job, pushed)
-	reply := replyOf(res)
-	if err := cmp.Or(err, reply.record(os.Stdout, cmp.Or(f.opt.As, job.Name()), res.SlowSinks, err)); err != nil {
+	if err := cmp.Or(err, f.record(job, res, err)); err != nil {
 		return Reply{}, reported(err)
 	}
 	if pushed.Lost() {
@@ -182,7 +181,12 @@ func (f *function) process(ctx context.Context, pushed *connectors.Inbox) (Reply
 			"the invocation ended (%s) before the event's %d messages were committed: they must be sent again",
 			res.End, len(pushed.Messages))))
 	}
-	return reply, nil
+	return replyOf(res), nil
+}
+
+// record logs the metrics of an invocation that has ended with the given error.
+func (f *function) record(job *sabot.Job, res run.Result, failure error) error {
+	return replyOf(res).record(os.Stdout, cmp.Or(f.opt.As, job.Name()), res.SlowSinks, failure)
 }
 
 // reported converts an error to a Lambda error whose type is the error's kind.

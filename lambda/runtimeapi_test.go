@@ -22,13 +22,18 @@ type runtimeAPI struct {
 	mu      sync.Mutex
 	count   int
 	running map[string]*invocation
+	// qualifier follows functionARN in the next invocations, as in ":wake".
+	qualifier string
 }
 
+const functionARN = "arn:aws:lambda:us-east-1:123456789012:function:job"
+
 type invocation struct {
-	id       string
-	payload  string
-	deadline time.Time
-	done     chan answer // has room for the only answer
+	id        string
+	payload   string
+	qualifier string
+	deadline  time.Time
+	done      chan answer // has room for the only answer
 }
 
 // answer is the reply of an invocation, or the error that the function has reported.
@@ -68,10 +73,11 @@ func (a *runtimeAPI) invoke(payload string, timeout time.Duration) (got answer, 
 	a.mu.Lock()
 	a.count++
 	i := &invocation{
-		id:       fmt.Sprint("request-", a.count),
-		payload:  payload,
-		deadline: time.Now().Add(timeout),
-		done:     make(chan answer, 1),
+		id:        fmt.Sprint("request-", a.count),
+		payload:   payload,
+		qualifier: a.qualifier,
+		deadline:  time.Now().Add(timeout),
+		done:      make(chan answer, 1),
 	}
 	a.mu.Unlock()
 	select {
@@ -94,6 +100,7 @@ func (a *runtimeAPI) next(w http.ResponseWriter, r *http.Request) {
 		a.running[i.id] = i
 		a.mu.Unlock()
 		w.Header().Set("Lambda-Runtime-Aws-Request-Id", i.id)
+		w.Header().Set("Lambda-Runtime-Invoked-Function-Arn", functionARN+i.qualifier)
 		w.Header().Set("Lambda-Runtime-Deadline-Ms", fmt.Sprint(i.deadline.UnixMilli()))
 		_, _ = io.WriteString(w, i.payload) // without it, the invocation times out
 	case <-r.Context().Done():

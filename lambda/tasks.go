@@ -14,6 +14,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/base/awsauth"
+	"github.com/sabot-stream/sabot/internal/control/fresh"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -97,6 +98,12 @@ func (f *function) handle(ctx context.Context, event json.RawMessage) (any, erro
 	defer f.busy.Unlock()
 	if err := f.configure(ctx); err != nil {
 		return nil, reported(err)
+	}
+	var isWoken bool
+	f.opt.WakeAlias, isWoken = wakeAlias(ctx)
+	// Whoever may invoke only the alias must be able to send neither rows nor tasks.
+	if isWoken || string(event) == fresh.WakeEvent {
+		return f.wake(ctx)
 	}
 	if !run.IsTask(event) {
 		return f.invoke(ctx, event)

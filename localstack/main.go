@@ -1,7 +1,7 @@
 // Command localstack runs a job as AWS would, on one machine: its bucket in MinIO, its function
 // and its tasks under AWS's Runtime Interface Emulator, and a schedule that starts an invocation
-// every few seconds. It also serves the job's views to Postgres clients. localstack/up builds the
-// programs and starts it.
+// every few seconds. It also serves the job's views to Postgres clients, whose fresh reads wake
+// the function. localstack/up builds the programs and starts it.
 //
 // It prints the addresses as lines NAME=VALUE, and runs until it is interrupted. Meanwhile, the file
 // env next to the function's program exports the same variables to a shell. The logs of the function
@@ -12,6 +12,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"log"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -22,6 +26,7 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/internal/testutil/invokeapi"
+	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/objstore/s3"
 )
 
@@ -94,12 +99,23 @@ func run(ctx context.Context, f function) error {
 	if err := createBucket(ctx, endpoint); err != nil {
 		return err
 	}
+	if err := delayStore(ctx, servers, endpoint); err != nil {
+		return err
+	}
 	tasks, err := startTasks(ctx, servers, f, dir)
 	if err != nil {
 		return err
 	}
-	addr, err := f.start(servers, filepath.Join(dir, "cache"), "job", tasks...)
+	addr, err := f.start(servers, filepath.Join(dir, "cache"), "job", append(tasks, "SABOT_EVERY="+every.String())...)
 	if err != nil {
+		return err
+	}
+	// The schedule and all readers share one execution, as with reserved concurrency.
+	api, err := serve(ctx, servers, invokeapi.NewRouter(addr))
+	if err != nil {
+		return err
+	}
+	if err := os.Setenv("AWS_ENDPOINT_URL_LAMBDA", api); err != nil {
 		return err
 	}
 	sqlURL, err := startSQL(ctx, servers, filepath.Join(filepath.Dir(f.bootstrap), "sabot"))
@@ -107,7 +123,7 @@ func run(ctx context.Context, f function) error {
 		return err
 	}
 	// Print the addresses only after a successful invocation, so that they signal readiness.
-	s := schedule{every: every, url: "http://" + addr + invokeapi.Path, log: servers.log}
+	s := schedule{every: every, url: api + invokeapi.Path, log: servers.log}
 	if err := untilReady(ctx, s.invoke); err != nil {
 		return err
 	}
@@ -122,7 +138,9 @@ func run(ctx context.Context, f function) error {
 // announce prints the variables that a client of the stack needs, and writes them to a shell script.
 func announce(script, sqlURL string, every time.Duration) error {
 	vars := []string{"INPUT=" + input, "OUTPUT=" + output, "STATE=" + state, "SQL=" + sqlURL}
-	for _, name := range []string{"ENDPOINT_URL", "ACCESS_KEY_ID", "SECRET_ACCESS_KEY", "SESSION_TOKEN", "REGION"} {
+	for _, name := range []string{
+		"ENDPOINT_URL", "ENDPOINT_URL_LAMBDA", "ACCESS_KEY_ID", "SECRET_ACCESS_KEY", "SESSION_TOKEN", "REGION",
+	} {
 		vars = append(vars, "AWS_"+name+"="+os.Getenv("AWS_"+name))
 	}
 	if err := os.WriteFile(script, []byte("export "+strings.Join(vars, " ")+"\n"), 0o600); err != nil {
@@ -151,6 +169,28 @@ func program(variable, name string) string {
 		return path
 	}
 	return filepath.Join(".tools", name)
+}
+
+// delayStore puts the model of S3 in front of the store if LATENCY is s3.
+func delayStore(ctx context.Context, s *servers, endpoint string) error {
+	switch text := os.Getenv("LATENCY"); text {
+	case "":
+		return nil
+	case "s3":
+	default:
+		return fmt.Errorf("LATENCY=%s: the only model is s3", text)
+	}
+	store, err := url.Parse(endpoint)
+	if err != nil {
+		return err
+	}
+	proxy := httputil.NewSingleHostReverseProxy(store)
+	proxy.ErrorLog = log.New(io.Discard, "", 0) // clients cancel their hedged requests
+	delayed, err := serve(ctx, s, fault.NewNetwork(fault.S3()).Handler(proxy))
+	if err != nil {
+		return err
+	}
+	return os.Setenv("AWS_ENDPOINT_URL", delayed)
 }
 
 // createBucket waits for the store, and creates the bucket.

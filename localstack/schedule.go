@@ -51,6 +51,12 @@ func (s schedule) invoke(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	switch response.StatusCode {
+	case http.StatusTooManyRequests: // a reader has woken the function
+		return nil
+	case http.StatusInternalServerError: // the emulator has not started yet
+		return errors.New(strings.TrimSpace(string(body)))
+	}
 	// The emulator may report a function's error or timeout with status 200, so the body decides.
 	var reply struct{ Why, ErrorMessage string }
 	if json.Unmarshal(body, &reply) != nil || reply.Why == "" {

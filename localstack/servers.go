@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -64,4 +66,16 @@ func (s *servers) stop() {
 
 func (s *servers) signal(i int, sig syscall.Signal) {
 	_ = syscall.Kill(-s.running[i].Process.Pid, sig) // fails if the whole group has ended
+}
+
+// serve handles HTTP requests until ctx is done, and returns the URL.
+func serve(ctx context.Context, s *servers, handler http.Handler) (string, error) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return "", err
+	}
+	server := &http.Server{Handler: handler}
+	context.AfterFunc(ctx, func() { _ = server.Close() })
+	go func() { s.ended(server.Serve(l)) }()
+	return "http://" + l.Addr().String(), nil
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -71,20 +70,17 @@ func startTasks(ctx context.Context, s *servers, f function, dir string) (env []
 			return nil, err
 		}
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, err
-	}
 	router, running := invokeapi.NewRouter(addrs...), new(atomic.Int64)
-	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	api, err := serve(ctx, s, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintln(os.Stderr, "tasks running:", running.Add(1))
 		router.ServeHTTP(w, r)
 		fmt.Fprintln(os.Stderr, "tasks running:", running.Add(-1))
-	})}
-	context.AfterFunc(ctx, func() { _ = server.Close() })
-	go func() { s.ended(server.Serve(l)) }()
+	}))
+	if err != nil {
+		return nil, err
+	}
 	return []string{
-		"AWS_ENDPOINT_URL_LAMBDA=http://" + l.Addr().String(),
+		"AWS_ENDPOINT_URL_LAMBDA=" + api,
 		"SABOT_TASK_FUNCTION=job-task",
 		"SABOT_MAX_WORKERS=" + strconv.Itoa(maxWorkers),
 		"SABOT_CATCH_UP=" + catchUp,

@@ -3,9 +3,13 @@ package run
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/base/secret"
+	"github.com/sabot-stream/sabot/internal/control/fresh"
+	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/node"
 	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/telemetry/cloudwatch"
@@ -31,6 +35,9 @@ const (
 // uncommitted input is replayed, so results are unaffected.
 func Invoke(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 	o.UntilIdle = true
+	if o.Woken { // the notification of a file may still be on its way
+		o.Relist = 0
+	}
 	if err := o.defaults(); err != nil {
 		return Result{}, err
 	}
@@ -41,6 +48,7 @@ func Invoke(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 		InvokeTask:   o.InvokeTask,
 		MaxTasks:     cmp.Or(o.MaxWorkers, defaultMaxTasks),
 		CatchUp:      cmp.Or(o.CatchUp, defaultCatchUp),
+		Schedule:     health.Schedule{Every: o.Every, Wake: o.WakeAlias, Woken: o.Woken},
 	}.Run(o.withBuckets(ctx))
 	res := resultOf(job, o.Bucket, outcome.Outcome)
 	res.Lag, res.LagRows = outcome.Lag, outcome.LagRows
@@ -50,15 +58,25 @@ func Invoke(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 	switch none := (*startup.NoInputError)(nil); {
 	case errors.As(err, &none):
 		o.Notice("The job is waiting for its first input: " + err.Error())
+		res.sync.Waiting = "it cannot start without input: " + secret.Redact(err.Error())
 		res.End, err = InvocationIdle, nil
 	case errors.Is(err, node.ErrDeadline):
+		res.sync.Waiting = "its function has reached its deadline before the end of the input"
 		res.End, err = InvocationDeadline, nil
 	case sabot.KindOf(err) == sabot.Fenced:
+		res.sync.Waiting = "another process is running it"
 		res.End, err = InvocationBusy, nil
 	case err == nil && res.Finished:
-		res.End = InvocationFinished
+		res.End, res.sync = InvocationFinished, fresh.Completed(outcome.Manifest)
 	case err == nil:
-		res.End = InvocationIdle
+		res.End, res.sync = InvocationIdle, fresh.Completed(outcome.Manifest)
 	}
 	return res, err
+}
+
+// WakeReply returns the response for the reader that has caused a successful call of Invoke. It says which
+// checkpoint includes all earlier input, or else why the reader must try again.
+func (r Result) WakeReply() json.RawMessage {
+	reply, _ := json.Marshal(r.sync) // it has only strings, numbers and booleans
+	return reply
 }

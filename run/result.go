@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/control/fresh"
 	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	"github.com/sabot-stream/sabot/internal/node"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -83,9 +84,10 @@ type Result struct {
 	// sources are paused.
 	SlowSinks map[string]time.Duration
 
-	damage        string // describes DamagedObjects
-	stopRequested bool   // as in node.Outcome
-	freshDeletes  string // clause listing the outputs that --fresh would delete
+	sync          fresh.Reply // see WakeReply
+	damage        string      // describes DamagedObjects
+	stopRequested bool        // as in node.Outcome
+	freshDeletes  string      // clause listing the outputs that --fresh would delete
 }
 
 // SourceResult describes the rows read from one source.

@@ -101,6 +101,14 @@ type Options struct {
 	// CatchUp is the time in which an invocation must be able to clear its lag, or else it fans
 	// out. It defaults to one minute.
 	CatchUp time.Duration
+	// Every is the interval at which a schedule calls Invoke. The job counts as stopped once it has missed
+	// two calls. It defaults to one minute.
+	Every time.Duration
+	// WakeAlias is the ARN of the Lambda alias through which readers cause a call of Invoke. It may be empty.
+	WakeAlias string
+	// Woken tells Invoke that a reader is waiting for Result.WakeReply. It then lists all files regardless
+	// of Relist, and postpones the writes that can wait.
+	Woken bool
 
 	// Memory is the process's memory limit in bytes, or 0 for no limit. Up to 30% of it caches
 	// keyed state. Other state is read from the bucket on demand.

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path"
@@ -41,8 +42,8 @@ func emulator(t *testing.T) string {
 }
 
 // startLocalStack runs a job in the local stack until the test ends, and returns its folders and
-// the URL of its SQL server.
-func startLocalStack(t *testing.T, job string) (input, output *s3.Bucket, sqlURL string) {
+// the URL of its SQL server. env has further variables for localstack/up.
+func startLocalStack(t *testing.T, job string, env ...string) (input, output *s3.Bucket, sqlURL string) {
 	t.Helper()
 	rie := emulator(t)
 	if miniotest.Binary() == "" {
@@ -50,6 +51,7 @@ func startLocalStack(t *testing.T, job string) (input, output *s3.Bucket, sqlURL
 	}
 	up := exec.Command("../localstack/up")
 	up.Env = append(os.Environ(), "EVERY=1", "JOB="+job, "SABOT_RIE="+rie, "SABOT_MINIO="+miniotest.Binary())
+	up.Env = append(up.Env, env...)
 	up.Stderr = t.Output()
 	out, err := up.StdoutPipe()
 	if err == nil {
@@ -133,7 +135,8 @@ func TestTutorialInLocalStack(t *testing.T) {
 	}, func() string { return got })
 }
 
-func TestLocalStackServesViews(t *testing.T) {
+// The schedule never fires, so only the reader can have woken the function.
+func TestLocalStackServesFreshViews(t *testing.T) {
 	tier.Full(t)
 	t.Setenv("SABOT_PARAM", "")
 	const script = `CREATE TABLE orders (n int) WITH (connector = 'file', url = 's3://sabot/input/*.csv', watch = '1s');
@@ -142,16 +145,16 @@ func TestLocalStackServesViews(t *testing.T) {
 	if err := os.WriteFile(job, []byte(script), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	input, _, url := startLocalStack(t, job)
-	if err := input.Put(t.Context(), "a.csv", []byte("n\n40\n2\n")); err != nil {
-		t.Fatal(err)
+	input, _, url := startLocalStack(t, job, "EVERY=3600", "LATENCY=s3")
+	for i := 1; i <= 5; i++ {
+		if err := input.Put(t.Context(), fmt.Sprint(i, ".csv"), []byte("n\n1\n")); err != nil {
+			t.Fatal(err)
+		}
+		out, err := exec.Command("psql", "-XAtq", "-c", "set max_staleness = 0; table shop.total", url).CombinedOutput()
+		if err != nil || string(out) != fmt.Sprintln(i) {
+			t.Fatalf("after %d files, psql prints %q, %v", i, out, err)
+		}
 	}
-	got := ""
-	tier.Wait(t, "psql to read the view", func() bool {
-		out, err := exec.Command("psql", "-XAt", "-c", "table shop.total", url).CombinedOutput()
-		got = string(out)
-		return err == nil && got == "42\n"
-	}, func() string { return got })
 }
 
 // download copies the Parquet files of a bucket to a new folder.

@@ -53,6 +53,9 @@ type Options struct {
 	// Invocation is for a process that runs the job for a short time. It commits its takeover
 	// together with its first checkpoint, and does not list the bucket for garbage each time.
 	Invocation bool
+	// Woken is for an invocation for which a reader is waiting. Others will probably follow soon, so it
+	// takes small checkpoints, and compacts in rounds, as a long run does.
+	Woken bool
 	// Unchecked is the manifest that this term follows, if it was read without comparing it with
 	// BACKUP. That then happens during the first checkpoint, which saves an idle invocation the
 	// request.
@@ -356,6 +359,7 @@ func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore
 		MaxBad:            d.opt.MaxBad,
 		Containment:       d.opt.Containment,
 		Inline:            DefaultInlineLimits(),
+		Woken:             d.opt.Woken,
 		ListingOutages:    d.listings.outages,
 		Random:            func() string { return d.opt.Clock.Random(8) },
 	}, d.opt.Clock.Now()), nil

@@ -37,6 +37,7 @@ type Settings struct {
 	Flow      checkpoint.Flow                  // the inputs of the job's stages
 	Rolls     map[string]connectors.RollPolicy // by sink, for UntilIdle
 	Inline    InlineLimits
+	Woken     bool // as in Options
 	// Random returns the unique part of the name of a pack. It is called only to move inline objects.
 	Random func() string
 	// TargetEntries overrides checkpoint.TargetEntries if it is not nil.

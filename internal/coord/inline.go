@@ -32,8 +32,10 @@ const (
 // runsOn reports whether many checkpoints are likely to follow a manifest. Only then do inline objects
 // pay off. Otherwise the manifest will soon be at rest, and its readers would fetch them for a long time.
 func (m *Machine) runsOn(manifest *pb.Manifest) bool {
-	shortRun := m.set.UntilIdle > 0 || checkpoint.InWaves(manifest)
-	return !shortRun && !m.stopping && !manifest.Ended
+	if checkpoint.InWaves(manifest) || manifest.Ended {
+		return false
+	}
+	return m.set.Woken || (m.set.UntilIdle == 0 && !m.stopping)
 }
 
 // inlineAllowance returns the inline bytes that each report of the next checkpoint may have. Nothing

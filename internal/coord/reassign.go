@@ -152,7 +152,7 @@ func (m *Machine) startSingle(now time.Time) {
 	w.hasGroup, w.group, m.reassign = true, g.Id, nil
 	m.start(now)
 	if m.set.UntilIdle > 0 { // a short run may end at its first commit and never compact
-		m.scheduleCompactions(false, now)
+		m.scheduleCompactions(m.set.Woken, now)
 	}
 }
 

@@ -24,6 +24,7 @@ type Invocation struct {
 	InvokeTask func(ctx context.Context, payload []byte) (reply []byte, err error)
 	MaxTasks   int // that run at the same time
 	CatchUp    time.Duration
+	Schedule   health.Schedule
 }
 
 // InvocationOutcome is the Outcome of an invocation. Its fields mean the same as in run.Result.
@@ -42,6 +43,7 @@ func (i Invocation) Run(ctx context.Context) (InvocationOutcome, error) {
 	flags.Invocation = true
 	journal := new(udf.Journal)
 	a, deadline := &activity{clock: i.Clock}, deadlineOf(ctx, journal)
+	a.monitor.Schedule = i.Schedule
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	go deadline.watch(ctx, a, stop)

@@ -65,6 +65,7 @@ func (l *leader) newTerm(flags startup.Flags, start startup.Start, tune func(*co
 	}
 	if flags.Invocation {
 		opt.Invocation, opt.Unchecked = start.Resumes() && !start.MustCommit, start.Last.Manifest
+		opt.Woken = h.activity.monitor.Schedule.Woken
 	}
 	if tune != nil {
 		tune(&opt)

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/fault"
@@ -102,6 +103,47 @@ func TestTripsOfStarts(t *testing.T) {
 		// One each for the manifest, the plan, the sinks, the listings, the owners and the pulse.
 		j.invoke()
 		j.wantTrips("a cold and idle invocation", 6, anyRequest)
+	})
+}
+
+// A reader waits for all requests of the invocation that it has woken.
+func TestTripsOfWokenInvocations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := &remoteJob{T: t, Network: fault.NewNetwork(fault.Fixed(10 * time.Millisecond))}
+		j.state, j.buckets = j.Bucket(mem.New()), map[string]objstore.Bucket{"in": mem.New()}
+		j.script = `create table t (k int) with (connector = 'file', url = 'test://in/*.csv', watch = '1m');
+			create materialized view v as select k, count(*) from t group by k`
+		j.add("in", "0.csv")
+		j.run()
+		o := run.Options{Store: j.state, Lanes: 1, Notice: func(string) {}, Plans: &checkpoint.Cache{}, Woken: true,
+			WakeAlias: "arn:wake"}
+		const invocations = 40
+		var trips []int
+		for i := 1; i <= invocations; i++ {
+			j.add("in", fmt.Sprint(i, ".csv"))
+			j.Reset()
+			if _, err := run.Invoke(j.context(), sqljob.Parse("shop.sql", j.script, nil), o); err != nil {
+				t.Fatal(err)
+			}
+			requests := j.Requests()
+			var commit fault.Request
+			for _, r := range requests {
+				if r.Op == fault.PutIf && strings.HasSuffix(r.Key, "CURRENT") {
+					commit = r
+				}
+			}
+			j.wantTrips("the commit", 6, func(r fault.Request) bool { return !r.Ended.After(commit.Ended) })
+			trips = append(trips, fault.Trips(requests))
+		}
+		// One each for the manifest, the check of BACKUP and the commit. Only a few also compact.
+		if slices.Sort(trips); trips[invocations*3/4] > 3 {
+			t.Errorf("the invocations take %v trips", trips)
+		}
+		db := sql.Open(sql.Options{Bucket: j.state})
+		defer db.Close()
+		if got := runOnce(t, db.Session(), "select count from shop.v"); got != "count\n41\n41\n" {
+			t.Errorf("the query gives %q", got)
+		}
 	})
 }
 

@@ -109,7 +109,7 @@ func (j *job) callAt(at health.Location, r request) (Reply, error) {
 	case at.Failure != nil:
 		return Reply{}, unreachable(j.name, "has failed", at.Failure.Cause())
 	case at.Invoked:
-		return Reply{}, unreachable(j.name, "runs as a function that cannot be woken: deploy it with wake = true", "")
+		return Reply{}, unreachable(j.name, "runs as a function that cannot be woken", "")
 	case c.loss != nil && now.Sub(c.loss.since) < restartPatience: // a standby may be about to take the free lease
 		return j.search("it has no leader"), nil
 	}

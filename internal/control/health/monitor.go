@@ -33,6 +33,7 @@ type Monitor struct {
 	waiting time.Time               // since when work has awaited a commit; zero if there is none
 	outages map[string]*pb.Incident // not stored yet, by subject
 	pulser  pulser
+	earlier pulse // of the previous process; read only by a woken invocation
 }
 
 // Stalled returns how long work has been waiting for a commit, a source or a sink. It is 0 for a
@@ -50,6 +51,9 @@ func (m *Monitor) Run(ctx context.Context, log Log, status func() coord.Status) 
 	if m.Invocation { // most of them need only the pulse at their end
 		m.pulser.due = m.began.Add(pulseInterval)
 	}
+	if m.Schedule.Woken {
+		m.earlier, _ = log.lastPulse(ctx) // without it, End writes a new one
+	}
 	for clock.Sleep(ctx, pollInterval) == nil {
 		now, s := clock.Now(), status()
 		m.observe(s, now)
@@ -65,6 +69,11 @@ func (m *Monitor) End(ctx context.Context, log Log, last *pb.Manifest, caughtUp 
 	// A client may wake a job in order to create its first view.
 	isWanted := hasPulse(last) || m.Schedule.Wake != ""
 	if !isWanted || last == nil || last.FinishedUs != 0 {
+		return nil
+	}
+	// The reader would wait for the write. An older pulse only overestimates the lag.
+	isRecent := log.Store.Clock.Now().Sub(time.UnixMicro(m.earlier.AtUs)).Abs() < pulseInterval
+	if isRecent && m.earlier.Basis == BasisOf(last) && m.earlier.Wake == m.Schedule.Wake {
 		return nil
 	}
 	p := &m.pulser.progress

@@ -49,10 +49,11 @@ func (p pulse) lifetime() time.Duration {
 	return 2*max(pulseInterval, time.Duration(p.EveryUs)*time.Microsecond) + pulseDelay
 }
 
-// Schedule describes what starts the invocations of a job. Either field may be zero.
+// Schedule describes what starts the invocations of a job. Any field may be zero.
 type Schedule struct {
 	Every time.Duration
 	Wake  string // the ARN through which readers invoke the function
+	Woken bool   // a reader has started this invocation, and waits for its end
 }
 
 // BasisOf returns a value that changes if the views may reflect less input than before: at a fresh

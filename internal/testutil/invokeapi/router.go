@@ -7,6 +7,9 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"strings"
+
+	"github.com/sabot-stream/sabot/internal/control/fresh"
 )
 
 // Path is where an emulator accepts invocations.
@@ -25,6 +28,9 @@ func NewRouter(addrs ...string) *Router {
 }
 
 // ServeHTTP implements http.Handler. It ignores the function's name and the signature.
+//
+// An emulator cannot tell its function that an alias was invoked. For the alias of readers, the router
+// therefore replaces the payload, as the function itself would on AWS.
 func (r *Router) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	var addr string
 	select {
@@ -34,7 +40,11 @@ func (r *Router) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		http.Error(w, `{"message": "Rate Exceeded."}`, http.StatusTooManyRequests)
 		return
 	}
-	body, err := invoke(addr, req.Body)
+	var event io.Reader = req.Body
+	if strings.HasSuffix(req.URL.Path, ":"+fresh.WakeAlias+"/invocations") {
+		event = strings.NewReader(fresh.WakeEvent)
+	}
+	body, err := invoke(addr, event)
 	r.idle <- addr
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
