@@ -186,7 +186,8 @@ func (f *function) process(ctx context.Context, pushed *connectors.Inbox) (Reply
 
 // record logs the metrics of an invocation that has ended with the given error.
 func (f *function) record(job *sabot.Job, res run.Result, failure error) error {
-	return replyOf(res).record(os.Stdout, cmp.Or(f.opt.As, job.Name()), res.SlowSinks, failure)
+	wanted := strings.Fields(strings.ReplaceAll(os.Getenv("SABOT_METRICS"), ",", " "))
+	return replyOf(res).record(os.Stdout, cmp.Or(f.opt.As, job.Name()), wanted, res.SlowSinks, failure)
 }
 
 // reported converts an error to a Lambda error whose type is the error's kind.

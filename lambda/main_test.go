@@ -234,7 +234,7 @@ func (f *function) metrics(t *testing.T, invocations int) {
 		invocations--
 		m := l.AWS.CloudWatchMetrics[0]
 		if m.Namespace != "Sabot" || fmt.Sprint(m.Dimensions) != "[[Job]]" || l.Job != "clicks" || l.LagSeconds == nil ||
-			l.StalledSeconds == nil || *l.StalledSeconds != 0 || len(m.Metrics) != 6 {
+			l.StalledSeconds == nil || *l.StalledSeconds != 0 || len(m.Metrics) != 1 {
 			t.Errorf("the metrics are %s", line)
 		}
 	}

@@ -3,6 +3,7 @@ package lambda
 import (
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/base/secret"
@@ -108,7 +109,9 @@ func replyOf(res run.Result) Reply {
 
 // record logs the reply and the invocation's error, if any, in CloudWatch's embedded metric format.
 // An invocation that lost the job to another process reports metrics only if it committed dropped rows.
-func (r Reply) record(to io.Writer, job string, slowSinks map[string]time.Duration, failure error) error {
+// wanted names the optional metrics. The others are plain fields of the log, which cost nothing.
+func (r Reply) record(to io.Writer, job string, wanted []string, slowSinks map[string]time.Duration,
+	failure error) error {
 	var metrics []cloudwatch.Metric
 	if r.Why == run.InvocationBusy {
 		slowSinks = nil // another process is publishing
@@ -152,8 +155,20 @@ func (r Reply) record(to io.Writer, job string, slowSinks map[string]time.Durati
 	if failure != nil {
 		fields["error"] = secret.Redact(failure.Error())
 	}
+	var billed []cloudwatch.Metric
+	for _, m := range metrics {
+		fields[m.Name] = m.Value
+		// A metric is billed for each hour in which it has data.
+		findsOutage := m.Name == "Failed" || (m.Name == "StalledSeconds" && m.Value > 0)
+		if findsOutage || slices.Contains(wanted, m.Name) {
+			billed = append(billed, m)
+		}
+	}
+	if !slices.Contains(wanted, "SinkDelaySeconds") {
+		slowSinks = nil
+	}
 	now := time.Now()
 	return errors.Join(
-		cloudwatch.Write(to, job, now, fields, metrics...),
+		cloudwatch.Write(to, job, now, fields, billed...),
 		cloudwatch.WriteSlowSinks(to, job, now, slowSinks))
 }

@@ -17,7 +17,7 @@ func TestReplyReportsDroppedRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	var log strings.Builder
-	if err := reply.record(&log, "job", nil, nil); err != nil {
+	if err := reply.record(&log, "job", nil, nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
@@ -36,7 +36,7 @@ func TestReplyNamesSlowSinks(t *testing.T) {
 		t.Errorf("the reply is %+v", reply)
 	}
 	var log strings.Builder
-	if err := reply.record(&log, "job", slow, nil); err != nil {
+	if err := reply.record(&log, "job", []string{"SinkDelaySeconds"}, slow, nil); err != nil {
 		t.Fatal(err)
 	}
 	lines := strings.Split(strings.TrimSpace(log.String()), "\n")
@@ -54,7 +54,7 @@ func TestReplyNamesSlowSinks(t *testing.T) {
 func TestFailedResultsRaiseTheAlarm(t *testing.T) {
 	for want, failed := range map[string]map[string]string{`"Failed":0`: nil, `"Failed":1`: {"shop.public.a": "no key"}} {
 		var log strings.Builder
-		if err := replyOf(run.Result{FailedResults: failed}).record(&log, "job", nil, nil); err != nil {
+		if err := replyOf(run.Result{FailedResults: failed}).record(&log, "job", nil, nil, nil); err != nil {
 			t.Fatal(err)
 		}
 		if !strings.Contains(log.String(), want) {
@@ -65,10 +65,34 @@ func TestFailedResultsRaiseTheAlarm(t *testing.T) {
 
 func TestReplyReportsTheRetainedLog(t *testing.T) {
 	var log strings.Builder
-	if err := replyOf(run.Result{RetainedLogBytes: 300, RetainedLogPercent: 75}).record(&log, "job", nil, nil); err != nil {
+	if err := replyOf(run.Result{RetainedLogBytes: 300, RetainedLogPercent: 75}).record(&log, "job", nil, nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(log.String(), `"RetainedLogBytes":300,"RetainedLogPercent":75,`) {
 		t.Errorf("the log has %s", &log)
+	}
+}
+
+func TestOnlyWantedMetricsAreBilled(t *testing.T) {
+	for _, c := range []struct {
+		result run.Result
+		wanted []string
+		billed string
+	}{
+		{run.Result{NewDead: 1, RetainedLogBytes: 1}, nil, "Failed"},
+		{run.Result{Stalled: time.Minute}, nil, "StalledSeconds Failed"},
+		{run.Result{}, []string{"LagSeconds", "LateRows"}, "LateRows Failed LagSeconds"},
+	} {
+		var log strings.Builder
+		if err := replyOf(c.result).record(&log, "job", c.wanted, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		var names []string
+		for _, match := range regexp.MustCompile(`"Name":"(\w+)"`).FindAllStringSubmatch(log.String(), -1) {
+			names = append(names, match[1])
+		}
+		if got := strings.Join(names, " "); got != c.billed {
+			t.Errorf("with %v, the metrics are %s, want %s", c.wanted, got, c.billed)
+		}
 	}
 }

@@ -146,7 +146,7 @@ func (j Job) Lambda() ([]Item, error) {
 		{"S3: checking the output folder", folderChecks * (writeRequest + readRequest)},
 		{"EventBridge and SQS: notifications", notifications},
 	}, j.Mirror.items(commits), taskItems, j.sqlOnECS(),
-		cloudWatch(healthMetrics, healthMetrics+invocationAlarmMetrics, invocations)), nil
+		cloudWatch(functionMetrics, functionAlarms+invocationAlarmMetrics, invocations)), nil
 }
 
 // tasks returns the cost of two waves of n tasks in each checkpoint. A source task writes a shuffle
@@ -179,7 +179,8 @@ func (j Job) ECS() []Item {
 	}
 	j.Secrets += ecsTokens
 	return j.bill(items, j.clusterRequests(workers), j.sqlOnECS(),
-		cloudWatch(healthMetrics+scalingMetrics, healthMetrics+2*scalingMetrics, perMonth(reportInterval)))
+		cloudWatch(healthMetrics+scalingMetrics, healthMetrics+problemMetrics+2*scalingMetrics,
+			perMonth(reportInterval)))
 }
 
 // Kubernetes returns the cost of the chart's resource requests on EKS, and of the control plane.
@@ -212,8 +213,8 @@ func (j Job) workers(minimum float64) float64 {
 
 func cloudWatch(metrics, alarmMetrics, reports float64) []Item {
 	return []Item{
-		{fmt.Sprintf("CloudWatch: %.0f custom metrics", metrics), metrics * metricMonth},
-		{"CloudWatch: alarms", (alarmMetrics + problemMetrics) * alarmMonth},
+		{"CloudWatch: " + english.Plural(int(metrics), "custom metric", ""), metrics * metricMonth},
+		{"CloudWatch: alarms", alarmMetrics * alarmMonth},
 		{"CloudWatch: logs", reports * reportBytes / (1 << 30) * logGB},
 	}
 }

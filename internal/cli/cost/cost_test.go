@@ -19,8 +19,8 @@ func job(rate float64) Job {
 // The terms were computed by hand from the prices, in the order of the line items.
 func TestTotals(t *testing.T) {
 	for _, c := range []struct{ rate, lambda, ecs, kubernetes float64 }{
-		{0, 0.35 + 0.05 + 0.02 + 0.22 + 0.24 + 3.02, 14.42 + 8.94 + 0.5 + 0.23 + 1.31 + 3.34 + 0.8, 73 + 58.3 + 0.23 + 1.31},
-		{1000, 0.96 + 0.05 + 1.15 + 0.22 + 0.22 + 0.24 + 3.02, 14.42 + 8.94 + 0.5 + 16.00 + 1.31 + 3.34 + 0.8, 73 + 58.3 + 18.63 + 1.31},
+		{0, 0.35 + 0.05 + 0.02 + 0.22 + 0.24 + 0.72, 14.42 + 8.94 + 0.5 + 0.23 + 1.31 + 3.34 + 0.8, 73 + 58.3 + 0.23 + 1.31},
+		{1000, 0.96 + 0.05 + 1.15 + 0.22 + 0.22 + 0.24 + 0.72, 14.42 + 8.94 + 0.5 + 16.00 + 1.31 + 3.34 + 0.8, 73 + 58.3 + 18.63 + 1.31},
 	} {
 		lambda, err := job(c.rate).Lambda()
 		if err != nil {
@@ -48,7 +48,7 @@ func TestTooMuchForLambda(t *testing.T) {
 func TestFanOut(t *testing.T) {
 	j := job(1_000_000)
 	items, err := j.Lambda()
-	if want := 60.53 + 0.05 + 0.02 + 0.22 + 0.24 + 639.96 + 30.09 + 9.20 + 3.02; err != nil || math.Abs(Total(items)-want) > 0.05 {
+	if want := 60.53 + 0.05 + 0.02 + 0.22 + 0.24 + 639.96 + 30.09 + 9.20 + 0.72; err != nil || math.Abs(Total(items)-want) > 0.05 {
 		t.Errorf("with tasks, the job costs %v, %v, want %.2f", items, err, want)
 	}
 	j.MaxWorkers = 1
@@ -106,5 +106,13 @@ func TestMirror(t *testing.T) {
 	dollars, takes := (&Mirror{Tables: 50, Bytes: 20e9}).FirstCopy()
 	if math.Abs(dollars-(0.024+0.0077)) > 0.001 || takes.Round(time.Minute) != 17*time.Minute {
 		t.Errorf("the first copy costs %.4f, and takes %s", dollars, takes)
+	}
+}
+
+func TestAnIdleFunctionCostsLessThanADollar(t *testing.T) {
+	j := Default()
+	j.Interval = 15 * time.Minute
+	if items, err := j.Lambda(); err != nil || Total(items) > 1 {
+		t.Errorf("the bill is %v, %v", items, err)
 	}
 }

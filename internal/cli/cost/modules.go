@@ -29,7 +29,9 @@ const (
 	ecsTokens         = 2
 	reportInterval    = 30 * time.Second
 
-	healthMetrics          = 6 // each has an alarm
+	functionMetrics        = 1 // Failed; a function reports StalledSeconds only while it is stalled
+	functionAlarms         = 2 // for these two
+	healthMetrics          = 6 // of a coordinator; each has an alarm
 	problemMetrics         = 4 // these have an alarm too, but no data in a healthy job without a slot
 	scalingMetrics         = 1 // target tracking creates two alarms for it
 	invocationAlarmMetrics = 2

@@ -69,7 +69,7 @@ func TestModulesMatch(t *testing.T) {
 		{"objstore/internal/httpstore/write.go", `minPartedBytes = (\d+) << 20`, partedBytes >> 20},
 		{"objstore/internal/httpstore/write.go", ` partBytes = (\d+) << 20`, partBytes >> 20},
 		{lambdaModule, variable("architecture"), "arm64"},
-		{lambdaModule, variable("every"), d.Interval.Minutes()},
+		{lambdaModule, variable("every"), d.Interval},
 		{lambdaModule, variable("notifications"), d.Notifications},
 		{lambdaModule, variable("max_workers"), d.MaxWorkers},
 		{"internal/fanout/policy.go", `minWorkers = (\d+)`, minTasks},
@@ -116,6 +116,7 @@ func TestCountsMatch(t *testing.T) {
 	}{
 		{"terraform/modules/alarms/main.tf", `{ metric = "`, healthMetrics + problemMetrics},
 		{lambdaModule, `= "(Invocations|Errors|Throttles|Duration)"`, invocationAlarmMetrics},
+		{lambdaModule, `optional\(number, [1-9]`, functionAlarms},
 		{ecsModule, `customized_metric_specification`, scalingMetrics},
 		{ecsModule, `= "SABOT_\w*TOKEN"`, ecsTokens},
 		// Nothing overrides the checkpoint interval, or enables Container Insights.
@@ -138,7 +139,7 @@ func TestEveryResourceIsPricedOrFree(t *testing.T) {
 	priced = append(priced, "cloudwatch_log_group", "ecs_service", "service_discovery_private_dns_namespace")
 	slices.Sort(priced)
 	free := regexp.MustCompile(`^(iam_|s3_bucket|s3_object|ecs_cluster|ecs_task_definition|eks_pod_identity|` +
-		`service_discovery_service)|security_group|(_target|_version|_invoke_config|_queue_policy)$`)
+		`service_discovery_service)|security_group|(_target|_version|_invoke_config|_queue_policy|_alias)$`)
 	var got []string
 	for _, m := range regexp.MustCompile(`resource "aws_(\w+)"`).FindAllStringSubmatch(source(t, allTerraform), -1) {
 		if !free.MatchString(m[1]) {

@@ -56,6 +56,33 @@ run "alarms_wait_for_an_invocation" {
   }
 }
 
+run "an_idle_job_has_few_alarms" {
+  command = plan
+  variables {
+    every = "15m"
+  }
+  assert {
+    condition     = aws_scheduler_schedule.invocation.schedule_expression == "rate(15 minutes)" && local.environment.SABOT_EVERY == "15m"
+    error_message = "the schedule or the function has another interval"
+  }
+  assert {
+    condition     = module.alarms.metrics == ["Failed", "StalledSeconds"] && !contains(keys(local.environment), "SABOT_METRICS")
+    error_message = "the job has other alarms or metrics"
+  }
+}
+
+run "an_alarm_turns_on_its_metric" {
+  command = plan
+  variables {
+    every  = "2h"
+    alarms = { lag = 600, dead_letters = 1 }
+  }
+  assert {
+    condition     = local.environment.SABOT_METRICS == "DeadLetters,LagSeconds" && local.period > 7200
+    error_message = "an alarm lacks its metric, or would go off between two invocations"
+  }
+}
+
 run "package_is_required" {
   command = plan
   variables {

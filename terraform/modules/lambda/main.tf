@@ -17,6 +17,11 @@ locals {
   task_name = "${local.name}_task" # a job's name has no underscore
   secrets   = merge(var.secrets, module.files.secrets)
 
+  minutes = endswith(var.every, "h") ? 60 * trimsuffix(var.every, "h") : tonumber(trimsuffix(var.every, "m"))
+
+  # The function reports these two by itself, as far as their alarms need them.
+  metrics = sort(setsubtract(module.alarms.metrics, ["Failed", "StalledSeconds"]))
+
   # The cache takes three quarters of the disk, and holds the outputs of compactions beside their inputs.
   disk = coalesce(var.disk, min(10240, max(512, ceil(2 * var.state_size))))
 
@@ -29,11 +34,13 @@ locals {
     module.files.environment,
     length(local.secrets) == 0 ? {} : { SABOT_SECRETS = jsonencode(local.secrets) },
     var.notifications ? { SABOT_RELIST = var.relist } : {},
+    length(local.metrics) == 0 ? {} : { SABOT_METRICS = join(",", local.metrics) },
     var.environment,
     { for flag, value in var.parameters : "SABOT_${upper(replace(flag, "-", "_"))}" => value },
     {
       SABOT_AS     = var.job # the alarms look for metrics of this name
       SABOT_BUCKET = local.state
+      SABOT_EVERY  = "${local.minutes}m"
     },
   )
 }
@@ -117,6 +124,14 @@ resource "aws_lambda_function" "job" {
   }
 
   depends_on = [aws_iam_role_policy.function, aws_iam_role_policy.tasks]
+}
+
+# Readers invoke this alias to get fresh rows. Through it, the function ignores its payload, so the permission to
+# invoke it admits neither rows nor tasks.
+resource "aws_lambda_alias" "wake" {
+  name             = "wake"
+  function_name    = aws_lambda_function.job.function_name
+  function_version = "$LATEST"
 }
 
 # Drop an invocation that has to wait for the previous one: the schedule makes new ones.

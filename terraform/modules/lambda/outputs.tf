@@ -22,3 +22,8 @@ output "state" {
   description = "URL of the job's state, for the --bucket flag of sabot ui and the other commands."
   value       = local.state
 }
+
+output "sql_access" {
+  description = "An entry for jobs of the module ecs-sql, which lets the SQL server wake the function and send it views."
+  value       = { job = var.job, aliases = [aws_lambda_alias.wake.arn], security_groups = [] }
+}

@@ -26,7 +26,7 @@ resource "aws_iam_role_policy" "schedule" {
 
 resource "aws_scheduler_schedule" "invocation" {
   name                = local.name
-  schedule_expression = var.every == 1 ? "rate(1 minute)" : "rate(${var.every} minutes)"
+  schedule_expression = local.minutes == 1 ? "rate(1 minute)" : "rate(${local.minutes} minutes)"
   flexible_time_window {
     mode = "OFF"
   }

@@ -130,12 +130,12 @@ variable "timeout" {
 }
 
 variable "every" {
-  description = "Invocation interval in minutes."
-  type        = number
-  default     = 1
+  description = "Interval of the schedule, such as \"15m\" or \"2h\". Fresh reads wake the function in between."
+  type        = string
+  default     = "1m"
   validation {
-    condition     = var.every >= 1 && var.every <= 720 && floor(var.every) == var.every
-    error_message = "Invocations start every 1 to 720 whole minutes."
+    condition     = can(regex("^(([1-9][0-9]?|[1-6][0-9][0-9]|7[01][0-9]|720)m?|([1-9]|1[0-2])h)$", var.every))
+    error_message = "Write the interval in whole minutes or hours, from \"1m\" to \"12h\"."
   }
 }
 
@@ -244,20 +244,27 @@ variable "permissions_boundary" {
 }
 
 variable "alarms" {
-  description = "Threshold of each alarm (0: no alarm), and ARNs to notify. lag, stalled and slow_sink are seconds. Each of sinks gets a slow_sink alarm of its own."
+  description = <<-EOT
+    Threshold of each alarm (0: no alarm), and ARNs to notify. lag, stalled and slow_sink are seconds. Each of sinks gets a
+    slow_sink alarm of its own. An alarm also turns on its metric, and the two cost up to $0.40 a month.
+  EOT
   type = object({
-    lag                  = optional(number, 1800)
-    stalled              = optional(number, 1800)
-    slow_sink            = optional(number, 1800)
-    sinks                = optional(set(string), [])
     failed               = optional(number, 1)
-    dead_letters         = optional(number, 1)
-    failing_rows         = optional(number, 1)
-    late_rows            = optional(number, 1)
-    files_set_aside      = optional(number, 1)
-    retained_log_bytes   = optional(number, 5368709120) # 5 GiB
-    retained_log_percent = optional(number, 50)
+    stalled              = optional(number, 1800)
+    lag                  = optional(number, 0)
+    slow_sink            = optional(number, 0)
+    sinks                = optional(set(string), [])
+    dead_letters         = optional(number, 0)
+    failing_rows         = optional(number, 0)
+    late_rows            = optional(number, 0)
+    files_set_aside      = optional(number, 0)
+    retained_log_bytes   = optional(number, 0)
+    retained_log_percent = optional(number, 0)
     actions              = optional(list(string), [])
   })
   default = {}
+  validation {
+    condition     = length(var.alarms.sinks) == 0 || var.alarms.slow_sink > 0
+    error_message = "The alarms of sinks need the threshold slow_sink."
+  }
 }
