@@ -26,7 +26,9 @@ func TestPolicies(t *testing.T) {
 	}
 	p := w.rolePolicy("flights", variables["SABOT_INPUT"], variables["SABOT_OUTPUT"])
 	trial.add("all permissions", variables, p, true)
-	trial.addReduced(variables, p, p.Statement...)
+	// Only a job with client views reads requests.
+	needed := slices.DeleteFunc(slices.Clone(p.Statement), func(s statement) bool { return s.Sid == "Requests" })
+	trial.addReduced(variables, p, needed...)
 	for _, name := range []string{"state", "flights-in", "flights-out"} {
 		w.aws.createBucket(name)
 	}

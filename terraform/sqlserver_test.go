@@ -25,6 +25,12 @@ func TestSQLServerOnECS(t *testing.T) {
 	server.wait("a healthy server on an empty bucket", server.healthy)
 	w.checkServer(sqlServer{server.process, addr, server.page}, "state", secrets)
 	w.aws.checkReadOnly(w.aws.assume("arn:aws:iam::123456789012:role/sabot-sql"), "state")
+	role := w.aws.assume("arn:aws:iam::123456789012:role/sabot-sql")
+	for job, isListed := range map[string]bool{"shop": true, "other": false} {
+		if status, body := w.aws.try(role, "s3", "PUT", "/state/jobs/_requests/"+job, "", nil); denied(string(body)) == isListed {
+			t.Errorf("a request to the job %s: %d %s", job, status, body)
+		}
+	}
 	server.stop()
 	if server.healthy() || !server.cmd.ProcessState.Success() {
 		t.Errorf("after SIGTERM, the server is healthy, or has failed: %v", server.cmd.ProcessState)

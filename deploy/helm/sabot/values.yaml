@@ -80,7 +80,7 @@ sql:
   service:
     type: ClusterIP
     annotations: {}
-  # The server inherits none of these from the job. Use them to grant it read-only access to the bucket.
+  # The server inherits none of these from the job. Use them to let it read the bucket, and write _requests/JOB there.
   serviceAccount:
     annotations: {}
   env: []
@@ -93,6 +93,7 @@ networkPolicy:
   # Only workers, coordinators and, at the HTTP port, httpFrom can connect.
   enabled: true
   # Peers in Kubernetes' format that can read metrics and the wanted number of workers: Prometheus and KEDA. Empty: all.
+  # The SQL server of this release is always admitted. For fresh reads, list that of another release.
   httpFrom: []
   # Peers that can connect to the SQL server. Empty: all.
   sqlFrom: []

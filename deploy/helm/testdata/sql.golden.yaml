@@ -29,6 +29,14 @@ spec:
         - ipBlock:
             cidr: 10.0.0.0/8
     - ports: [{port: http}]
+      from:
+        - podSelector: # for fresh reads
+            matchLabels:
+              app.kubernetes.io/name: sabot
+              app.kubernetes.io/instance: flights
+              app.kubernetes.io/component: sql
+        - ipBlock:
+            cidr: 10.1.0.0/16
 
 ---
 # Source: sabot/templates/sql.yaml

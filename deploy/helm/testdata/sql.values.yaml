@@ -13,5 +13,5 @@ sql:
   extraVolumes: [{name: ca, configMap: {name: ca}}]
   extraVolumeMounts: [{name: ca, mountPath: /etc/ca, readOnly: true}]
   podAnnotations: {prometheus.io/scrape: true}
-networkPolicy: {sqlFrom: [{ipBlock: {cidr: 10.0.0.0/8}}]}
+networkPolicy: {sqlFrom: [{ipBlock: {cidr: 10.0.0.0/8}}], httpFrom: [{ipBlock: {cidr: 10.1.0.0/16}}]}
 serviceMonitor: {enabled: true, tokenSecret: metrics}

@@ -36,7 +36,9 @@ module "role" {
   service              = "ecs-tasks.amazonaws.com"
   bucket               = var.bucket
   prefix               = var.prefix
-  job                  = null # read-only
+  job                  = null # it cannot change any state
+  served_jobs          = var.jobs[*].job
+  wake_aliases         = flatten(var.jobs[*].aliases)
   kms_keys             = local.kms_keys
   permissions_boundary = var.permissions_boundary
 }

@@ -7,6 +7,7 @@ locals {
     { for i, cidr in l.from.cidrs : "${l.port}-cidr-${i}" => { to = l, cidr = cidr, group = null } },
     { for i, id in l.from.security_groups : "${l.port}-group-${i}" => { to = l, cidr = null, group = id } },
   ]])...)
+  job_groups = flatten(var.jobs[*].security_groups)
 }
 
 resource "aws_service_discovery_private_dns_namespace" "server" {
@@ -43,9 +44,19 @@ resource "aws_vpc_security_group_ingress_rule" "server" {
   to_port                      = each.value.to.port
 }
 
+resource "aws_vpc_security_group_ingress_rule" "job" {
+  count                        = length(local.job_groups)
+  security_group_id            = local.job_groups[count.index]
+  description                  = "Fresh reads of ${local.name}"
+  referenced_security_group_id = aws_security_group.server.id
+  ip_protocol                  = "tcp"
+  from_port                    = 8080
+  to_port                      = 8080
+}
+
 resource "aws_vpc_security_group_egress_rule" "server" {
   security_group_id = aws_security_group.server.id
-  description       = "Bucket, image, secrets and the tables of the script"
+  description       = "Bucket, image, secrets, jobs and the tables of the script"
   cidr_ipv4         = "0.0.0.0/0"
   ip_protocol       = "-1"
 }

@@ -48,3 +48,17 @@ run "a_plain_password_is_refused" {
   }
   expect_failures = [var.password_file]
 }
+
+run "a_listed_job_admits_the_server" {
+  command = plan
+  variables {
+    jobs = [
+      { job = "shop", aliases = ["arn:aws:lambda:eu-central-1:123456789012:function:sabot-shop:wake"], security_groups = [] },
+      { job = "clicks", aliases = [], security_groups = ["sg-2"] },
+    ]
+  }
+  assert {
+    condition     = [for r in aws_vpc_security_group_ingress_rule.job : "${r.security_group_id}:${r.from_port}-${r.to_port}"] == ["sg-2:8080-8080"]
+    error_message = "the server reaches other ports than that of the syncs"
+  }
+}

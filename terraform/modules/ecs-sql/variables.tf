@@ -34,6 +34,19 @@ variable "prefix" {
   default     = "jobs"
 }
 
+variable "jobs" {
+  description = <<-EOT
+    The jobs that clients may refresh, and in which they may create views: the outputs sql_access of the modules lambda and
+    ecs. The views of other jobs can only be read.
+  EOT
+  type = list(object({
+    job             = string
+    aliases         = list(string)
+    security_groups = list(string)
+  }))
+  default = []
+}
+
 variable "password_file" {
   description = "ARN of the secret with the users, their passwords and their grants. It has the form of those in secrets."
   type        = string

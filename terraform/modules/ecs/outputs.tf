@@ -42,3 +42,8 @@ output "http_sources" {
   description = "HOST:PORT of each HTTP source within the VPC, for the senders that the variable http_sources allows."
   value       = { for name, source in var.http_sources : name => "${local.coordinator}:${source.port}" }
 }
+
+output "sql_access" {
+  description = "An entry for jobs of the module ecs-sql, which lets the SQL server reach the leader and send it views."
+  value       = { job = var.job, aliases = [], security_groups = [aws_security_group.job.id] }
+}

@@ -11,7 +11,8 @@ module "sql_role" {
   service              = "pods.eks.amazonaws.com"
   bucket               = var.bucket
   prefix               = var.prefix
-  job                  = null # read-only
+  job                  = null # it cannot change any state
+  served_jobs          = [var.job]
   kms_keys             = compact(concat([var.kms_key], var.extra_kms_keys))
   permissions_boundary = var.permissions_boundary
 }

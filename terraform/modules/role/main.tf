@@ -1,5 +1,5 @@
 # The IAM role of a job. It grants access to the job's state, to its input and to its output, and to nothing else.
-# Without a job, it is the role of the SQL server, which reads the state of all jobs.
+# Without a job, it is the role of the SQL server, which reads the state of all jobs, and sends requests to some.
 # TestPolicies runs a job with this role, and again without each of its S3 permissions.
 
 terraform {
@@ -16,6 +16,11 @@ locals {
 
   # The slash keeps the job orders out of the state of orders-eu.
   state = "${join("/", compact([var.bucket, trim(var.prefix, "/"), var.job]))}/"
+
+  # Clients' statements reach a job through one object, outside its state.
+  requests = [for job in var.job == null ? var.served_jobs : [var.job] :
+    "${local.s3}${join("/", compact([var.bucket, trim(var.prefix, "/"), "_requests", job]))}"
+  ]
 
   # Bucket, path and first wildcard of each URL. The query string is ignored.
   form  = "^s3://(?P<bucket>[^/?]+)/?(?P<path>[^?*\\[{]*)(?P<wildcard>[*\\[{]?)"
@@ -43,6 +48,17 @@ locals {
       Sid      = "StateBucket"
       Action   = concat(["s3:ListBucket"], var.job == null ? [] : ["s3:GetLifecycleConfiguration", "s3:GetBucketVersioning"])
       Resource = ["${local.s3}${var.bucket}"]
+    },
+    {
+      # The server can already read these objects, as it can all others below the prefix.
+      Sid      = "Requests"
+      Action   = var.job == null ? ["s3:PutObject"] : ["s3:GetObject"]
+      Resource = local.requests
+    },
+    {
+      Sid      = "Wake"
+      Action   = ["lambda:InvokeFunction"]
+      Resource = var.wake_aliases
     },
     {
       # Packs hold all state and waiting output of a job, not only its views. IAM cannot tell them apart.
@@ -105,7 +121,7 @@ locals {
     },
     {
       Sid      = "Keys"
-      Action   = concat(["kms:Decrypt"], var.job == null ? [] : ["kms:GenerateDataKey"])
+      Action   = concat(["kms:Decrypt"], length(local.requests) == 0 ? [] : ["kms:GenerateDataKey"])
       Resource = var.kms_keys
     },
   ]

@@ -15,7 +15,7 @@ variables {
 run "state_only" {
   command = plan
   assert {
-    condition     = [for s in jsondecode(aws_iam_role_policy.job.policy).Statement : s.Sid] == ["State", "StateBucket"]
+    condition     = [for s in jsondecode(aws_iam_role_policy.job.policy).Statement : s.Sid] == ["State", "StateBucket", "Requests"]
     error_message = "a job without input and output in S3 has rights for them"
   }
 }
@@ -33,6 +33,7 @@ run "urls_become_resources" {
     condition = { for s in jsondecode(aws_iam_role_policy.job.policy).Statement : s.Sid => s.Resource } == {
       State       = ["arn:aws:s3:::my-jobs/jobs/flights/*"]
       StateBucket = ["arn:aws:s3:::my-jobs"]
+      Requests    = ["arn:aws:s3:::my-jobs/jobs/_requests/flights"]
       Input = [
         "arn:aws:s3:::in/events/2026-*", "arn:aws:s3:::in/all/*", "arn:aws:s3:::in/one.csv", "arn:aws:s3:::in/one.csv/*",
         "arn:aws:s3:::whole/*",
@@ -55,7 +56,7 @@ run "followed_jobs_are_only_read" {
     follows = ["shop"]
   }
   assert {
-    condition = [for s in jsondecode(aws_iam_role_policy.job.policy).Statement : s if !startswith(s.Sid, "State")] == [{
+    condition = [for s in jsondecode(aws_iam_role_policy.job.policy).Statement : s if !contains(["State", "StateBucket", "Requests"], s.Sid)] == [{
       Sid      = "FollowedJobs"
       Effect   = "Allow"
       Action   = ["s3:GetObject"]
@@ -101,6 +102,7 @@ run "msk_rds_and_kms" {
     condition = { for s in jsondecode(aws_iam_role_policy.job.policy).Statement : s.Sid => s.Resource } == {
       State         = ["arn:aws:s3:::my-jobs/flights/*"]
       StateBucket   = ["arn:aws:s3:::my-jobs"]
+      Requests      = ["arn:aws:s3:::my-jobs/_requests/flights"]
       Database      = [var.read[1]]
       Keys          = [var.kms_keys[0]]
       InputCluster  = ["arn:aws:kafka:eu-central-1:123456789012:cluster/a/1"]
@@ -134,6 +136,7 @@ run "glue_and_s3_tables" {
     condition = { for s in jsondecode(aws_iam_role_policy.job.policy).Statement : s.Sid => s.Resource } == {
       State       = ["arn:aws:s3:::my-jobs/jobs/flights/*"]
       StateBucket = ["arn:aws:s3:::my-jobs"]
+      Requests    = ["arn:aws:s3:::my-jobs/jobs/_requests/flights"]
       InputCatalog = [
         "arn:aws:glue:eu-central-1:123456789012:catalog", "arn:aws:glue:eu-central-1:123456789012:database/raw",
         var.read[0], var.read[1],
@@ -160,6 +163,7 @@ run "glue_schemas" {
     condition = { for s in jsondecode(aws_iam_role_policy.job.policy).Statement : s.Sid => s.Resource } == {
       State          = ["arn:aws:s3:::my-jobs/jobs/flights/*"]
       StateBucket    = ["arn:aws:s3:::my-jobs"]
+      Requests       = ["arn:aws:s3:::my-jobs/jobs/_requests/flights"]
       SchemaVersions = ["*"]
       OutputSchema   = ["arn:aws:glue:eu-central-1:123456789012:registry/shop", var.write[0]]
     }
@@ -173,4 +177,31 @@ run "glue_needs_a_table" {
     write = ["arn:aws:glue:eu-central-1:123456789012:database/shop"]
   }
   expect_failures = [var.write]
+}
+
+run "the_server_writes_only_requests" {
+  command = plan
+  variables {
+    job          = null
+    served_jobs  = ["shop"]
+    wake_aliases = ["arn:aws:lambda:eu-central-1:123456789012:function:sabot-shop:wake"]
+  }
+  assert {
+    condition = { for s in jsondecode(aws_iam_role_policy.job.policy).Statement : one(s.Action) => one(s.Resource) } == {
+      "s3:GetObject"          = "arn:aws:s3:::my-jobs/jobs/*"
+      "s3:ListBucket"         = "arn:aws:s3:::my-jobs"
+      "s3:PutObject"          = "arn:aws:s3:::my-jobs/jobs/_requests/shop"
+      "lambda:InvokeFunction" = "arn:aws:lambda:eu-central-1:123456789012:function:sabot-shop:wake"
+    }
+    error_message = "the policy has other rights: ${aws_iam_role_policy.job.policy}"
+  }
+}
+
+run "the_server_invokes_only_the_alias" {
+  command = plan
+  variables {
+    job          = null
+    wake_aliases = ["arn:aws:lambda:eu-central-1:123456789012:function:sabot-shop"]
+  }
+  expect_failures = [var.wake_aliases]
 }

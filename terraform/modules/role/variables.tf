@@ -19,7 +19,7 @@ variable "prefix" {
 }
 
 variable "job" {
-  description = "Name under which the job runs. The role covers only the state of this job. With null, it can only read, but covers all jobs."
+  description = "Name under which the job runs. The role covers only the state of this job. With null, it can read that of all jobs, and change none."
   type        = string
   validation {
     condition     = var.job == null || can(regex("^[a-z0-9][a-z0-9._-]{0,99}$", var.job))
@@ -49,6 +49,26 @@ variable "follows" {
   validation {
     condition     = alltrue([for job in var.follows : can(regex("^[a-z0-9][a-z0-9._-]{0,99}$", job))])
     error_message = "Each entry of follows is the name of one job, without wildcards."
+  }
+}
+
+variable "served_jobs" {
+  description = "For the role of the SQL server: the jobs in which its clients may create views."
+  type        = list(string)
+  default     = []
+  validation {
+    condition     = alltrue([for job in var.served_jobs : can(regex("^[a-z0-9][a-z0-9._-]{0,99}$", job))])
+    error_message = "Each entry is the name of one job, without wildcards."
+  }
+}
+
+variable "wake_aliases" {
+  description = "For the role of the SQL server: the ARNs of the aliases through which it wakes functions."
+  type        = list(string)
+  default     = []
+  validation {
+    condition     = alltrue([for arn in var.wake_aliases : can(regex("^arn:[a-z-]+:lambda:[^*]+:wake$", arn))])
+    error_message = "Each entry is the ARN of an alias named wake. Through any other, the server could send rows and tasks."
   }
 }
 

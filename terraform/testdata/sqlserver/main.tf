@@ -36,6 +36,7 @@ module "sql" {
   bucket        = aws_s3_bucket.state.bucket
   password_file = "${local.secret}:passwords::"
   tls           = { cert = "${local.secret}:tls.crt::", key = "${local.secret}:tls.key::" }
+  jobs          = [{ job = "shop", aliases = [], security_groups = [aws_security_group.clients.id] }]
   script        = "CREATE VIEW declared AS SELECT 6 AS m"
   parameters    = { max-connections = 7 }
   vpc           = data.aws_subnet.default.vpc_id

@@ -34,6 +34,12 @@ spec:
     {{- end }}
     - ports: [{port: http}]
       {{- with .Values.networkPolicy.httpFrom }}
-      from: {{- toYaml . | nindent 8 }}
+      from:
+        {{- if $.Values.sql.enabled }}
+        - podSelector: # for fresh reads
+            matchLabels: {{- include "sabot.selector" $ | nindent 14 }}
+              app.kubernetes.io/component: sql
+        {{- end }}
+        {{- toYaml . | nindent 8 }}
       {{- end }}
 {{- end }}
