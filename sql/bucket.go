@@ -210,7 +210,7 @@ func (x *execution) warnOfOmissions(job string, v *view.Materialized) {
 func (x *execution) checkOnce(job, name string) error {
 	if c, ok := x.Tree.(*parser.CreateView); ok && c.Materialized {
 		return problem(sqlstate.Unsupported, "a materialized view cannot follow %s.%s, which is in the bucket: "+
-			"use CREATE VIEW, or add the materialized view to the job", job, name)
+			"use CREATE VIEW, or create the materialized view in the job, as in CREATE MATERIALIZED VIEW %[1]s.name", job, name)
 	}
 	return nil
 }

@@ -83,7 +83,9 @@ type DB struct {
 
 	polls     published.Polls      // has its own lock
 	admission *published.Admission // may be nil
-	exported  sync.Map             // *pinned by its name
+	// lastEdited spares the statements that change a job from decoding its plan at each poll.
+	lastEdited atomic.Pointer[storedJob]
+	exported   sync.Map // *pinned by its name
 }
 
 // Open returns a DB without tables.
@@ -133,6 +135,8 @@ type Session struct {
 	scope  *scope // receives what the session creates
 	grants published.Grants
 	pinned *pinned // nil unless the session is between Pin and Unpin
+	// deferred is nil unless the session is between DeferEdits and the end of its transaction.
+	deferred *Edits
 
 	User, Database string // only reported
 	ProcessID      uint32 // the result of pg_backend_pid

@@ -48,6 +48,13 @@ func (s *Session) parseScript(ctx context.Context, file, source string) ([]State
 func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error) {
 	x := s.begin(st)
 	defer x.finish(&err)
+	if tag, isEdit, err := x.editJob(ctx); isEdit || err != nil {
+		if err != nil {
+			return err
+		}
+		x.sendWarnings()
+		return out.End(tag)
+	}
 	if err := x.admit(); err != nil {
 		return err
 	}
@@ -60,15 +67,21 @@ func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error
 	defer cancel()
 	tag, err := x.runOnJobs(remotefile.WithCache(ctx), out)
 	// An output may end a query early, after it has taken some of the rows.
-	if s.Warn != nil && (err == nil || errors.Is(err, errEnough)) {
-		for _, message := range x.warnings {
-			s.Warn(message)
-		}
+	if err == nil || errors.Is(err, errEnough) {
+		x.sendWarnings()
 	}
 	if err != nil {
 		return err
 	}
 	return out.End(tag)
+}
+
+func (x *execution) sendWarnings() {
+	if x.Warn != nil {
+		for _, message := range x.warnings {
+			x.Warn(message)
+		}
+	}
 }
 
 // admit prepares the text of a statement for binding.
@@ -141,6 +154,8 @@ func (x *execution) run(ctx context.Context, out Output) (tag string, err error)
 		return setOrShow(&x.Settings, x.Statement, out)
 	case *parser.Refresh:
 		return "REFRESH MATERIALIZED VIEW", x.refresh(ctx, n)
+	case *parser.CreateSchema:
+		return "CREATE SCHEMA", x.createSchema(ctx, n)
 	case *parser.ShowTables:
 		return "SHOW", x.showTables(ctx, n, out)
 	case *parser.ShowCreate:

@@ -12,7 +12,8 @@ import (
 )
 
 // Restrict lets the session do nothing but read some schemas, such as "shop" or "shop.*", and relations,
-// such as "shop.totals". All others seem not to exist. It must precede the first statement.
+// such as "shop.totals". All others seem not to exist. With "create:shop", it may also change the client views of
+// that job. It must precede the first statement.
 func (s *Session) Restrict(grants []string) { s.grants = published.ParseGrants(grants) }
 
 // visibleRelations returns the relations that the session may read. The caller holds the lock.

@@ -4,12 +4,12 @@ import (
 	"context"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/internal/clientview"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
-// maxHeight bounds the syntax trees of clients, and so the recursion of all later passes.
-const maxHeight = 2500
+const maxHeight = clientview.MaxHeight
 
 // checkHeight refuses a syntax tree that is higher than maxHeight.
 func (s Statement) checkHeight() error {

@@ -63,6 +63,9 @@ func (s *Session) Prepare(ctx context.Context, st Statement, declared []arrow.Da
 	x := s.begin(st)
 	x.isPreparing = true
 	defer x.finish(&err)
+	if name, _ := targetOf(st.Tree); len(name) > 1 && name[len(name)-2].Normalized() != "public" {
+		return nil, nil, nil // its job resolves the names
+	}
 	if err := x.admit(); err != nil {
 		return nil, nil, err
 	}

@@ -22,6 +22,9 @@ func QueryJob(ctx context.Context, q view.Query) (view.Answer, error) {
 	if err != nil {
 		return view.Answer{}, base.WithKind(base.Invalid, err)
 	}
+	if q.Edit {
+		return editFromPage(ctx, session, statements)
+	}
 	if !isReadOnly(statements) {
 		return view.Answer{}, base.WithKind(base.Invalid, errors.New(
 			"only a single query, such as SELECT, is allowed here; SET and REFRESH MATERIALIZED VIEW may precede it"))
@@ -34,10 +37,39 @@ func QueryJob(ctx context.Context, q view.Query) (view.Answer, error) {
 	if out.More {
 		return out.Answer, nil
 	}
-	if e, ok := errors.AsType[*Error](err); ok && e.State != sqlstate.SystemError && e.State != sqlstate.InternalError {
-		err = base.WithKind(base.Invalid, err)
+	return out.Answer, classifyForPage(err)
+}
+
+// editFromPage runs statements that change the job as one transaction.
+func editFromPage(ctx context.Context, session *Session, statements []Statement) (view.Answer, error) {
+	errNoEdit := base.WithKind(base.Invalid, errors.New("only statements that create or drop materialized views, "+
+		"their indexes and their comments are allowed here, and the job needs SET client_views = true"))
+	out := &answerOutput{}
+	session.Warn = func(message string) { out.Warnings = append(out.Warnings, message) }
+	session.DeferEdits(Edits{})
+	defer session.DiscardEdits()
+	for _, st := range statements {
+		_, isSetting := st.Tree.(*parser.Set)
+		if name, _ := targetOf(st.Tree); name == nil && !isSetting {
+			return out.Answer, errNoEdit
+		}
+		if err := session.Exec(ctx, st, out); err != nil {
+			return out.Answer, classifyForPage(err)
+		}
 	}
-	return out.Answer, err
+	if session.DeferredEdits().pending == nil {
+		return out.Answer, errNoEdit
+	}
+	err := session.CommitEdits(ctx, statements[0])
+	return out.Answer, classifyForPage(err)
+}
+
+// classifyForPage marks the errors for which the statement is to blame.
+func classifyForPage(err error) error {
+	if e, ok := errors.AsType[*Error](err); ok && e.State != sqlstate.SystemError && e.State != sqlstate.InternalError {
+		return base.WithKind(base.Invalid, err)
+	}
+	return err
 }
 
 // isReadOnly reports whether a script consists of settings and refreshes, and at most one query at its end.

@@ -14,8 +14,7 @@ import (
 )
 
 const (
-	// notFresh is the SQLSTATE for a job or view that cannot catch up: object_not_in_prerequisite_state.
-	notFresh          sqlstate.Code = "55000"
+	notFresh                        = sqlstate.WrongState // for a job or view that cannot catch up
 	activeTransaction sqlstate.Code = "25001"
 )
 

@@ -32,7 +32,7 @@ type LiveOutput interface {
 }
 
 // outsideHistory is the SQLSTATE for changes that are not kept: object_not_in_prerequisite_state.
-const outsideHistory sqlstate.Code = "55000"
+const outsideHistory = sqlstate.WrongState
 
 // opCommit is the operation of the row that ends a checkpoint.
 const opCommit = "commit"

@@ -21,6 +21,9 @@ type Query struct {
 	Memory int64 // limit in bytes, for the computation
 	Rows   int   // the answer ends after this many rows
 	Bytes  int   // or with the row that exceeds this size
+	// Edit means that the text has statements that create or drop client views, and that the client may do so.
+	// They take effect together.
+	Edit bool
 }
 
 // Answer is the beginning of a query's result.
@@ -28,6 +31,6 @@ type Answer struct {
 	Columns []arrow.Field
 	Rows    [][]string // as Text formats them
 	More    bool       // the result has further rows
-	// Warnings names the views of the query that omit rows.
+	// Warnings names the views of the query that omit rows, or has the notices of an edit.
 	Warnings []string
 }

@@ -39,7 +39,7 @@ type Change struct {
 	Script  plan.Script
 	Touched []string   // the views whose statements have changed, or that are built again
 	Built   []string   // those of them that the request has created, replaced or indexed
-	Awaited []string // Built, and the views that the request would have created if they did not exist
+	Awaited []string   // Built, and the views that the request would have created if they did not exist
 	Retried []string   // the failed views that are built again
 	Notices [][]string // for each statement
 }

@@ -18,13 +18,20 @@ type ActionReply struct {
 	Text string `json:"text"` // describes the effect
 }
 
+func decodeAction(r *http.Request, into any) error {
+	body := json.NewDecoder(http.MaxBytesReader(nil, r.Body, 64<<10))
+	body.DisallowUnknownFields()
+	if err := body.Decode(into); err != nil && !errors.Is(err, io.EOF) {
+		return base.WithKind(base.Invalid, fmt.Errorf("decode the request body: %w", err))
+	}
+	return nil
+}
+
 // act decodes the JSON body of an action and calls do with the job's coordinator.
 func act[In any](s *Server, r *http.Request, do func(context.Context, Control, In) (string, error)) (any, error) {
 	var in In
-	body := json.NewDecoder(http.MaxBytesReader(nil, r.Body, 64<<10))
-	body.DisallowUnknownFields()
-	if err := body.Decode(&in); err != nil && !errors.Is(err, io.EOF) {
-		return nil, base.WithKind(base.Invalid, fmt.Errorf("decode the request body: %w", err))
+	if err := decodeAction(r, &in); err != nil {
+		return nil, err
 	}
 	c := s.control(r.PathValue("job"))
 	if c == nil {

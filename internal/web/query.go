@@ -55,3 +55,23 @@ func (s *Server) query(r *http.Request) (any, error) {
 	}
 	return Answer{columnsOf(a.Columns), a.Rows, a.More, a.Warnings}, err
 }
+
+// editTimeout bounds the wait for the build of a view. The job continues with it afterwards.
+const editTimeout = time.Minute
+
+// editViews runs statements that create or drop client views.
+func (s *Server) editViews(r *http.Request) (any, error) {
+	if s.opt.Query == nil {
+		return nil, errNoQueries
+	}
+	var in struct{ SQL string }
+	if err := decodeAction(r, &in); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), editTimeout)
+	defer cancel()
+	job := r.PathValue("job")
+	a, err := s.opt.Query(ctx, view.Query{Bucket: s.opt.Bucket, Job: job, Text: in.SQL, Memory: queryMemory, Edit: true})
+	s.expireView(job)
+	return Answer{Warnings: a.Warnings}, err
+}

@@ -39,6 +39,8 @@ type Views struct {
 	Views map[string][]Column `json:"views"`
 	// NeedQuotes has the names of views and columns that a query must quote, such as keywords.
 	NeedQuotes []string `json:"need_quotes,omitempty"`
+	// Editable is set if the job takes client views.
+	Editable bool `json:"editable,omitempty"`
 }
 
 func (s *Server) details(r *http.Request) (any, error) {
@@ -150,6 +152,7 @@ func (s *Server) viewColumns(r *http.Request) (any, error) {
 	}
 	all, err := v.Materialized()
 	out := Views{Views: map[string][]Column{}}
+	out.Editable = checkpoint.SourceOf(v.Manifest(), plan.RequestsSource) != nil
 	var names []string
 	for _, m := range all {
 		out.Views[m.Name] = sqlColumns(m.Schema)

@@ -22,6 +22,7 @@ func New(o Options) *Server {
 		"GET /v1/jobs/{job}/state":                s.tables,
 		"GET /v1/jobs/{job}/state/{table}":        s.rows,
 		"GET /v1/jobs/{job}/query":                s.query,
+		"POST /v1/jobs/{job}/views":               s.editViews,
 		"POST /v1/jobs/{job}/savepoint":           s.savepoint,
 		"POST /v1/jobs/{job}/rescale":             s.rescale,
 		"POST /v1/jobs/{job}/drain":               s.drain,

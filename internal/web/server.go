@@ -74,6 +74,18 @@ func (v *openView) close() {
 	}
 }
 
+// expireView makes the next request read the job's newest checkpoint.
+func (s *Server) expireView(job string) {
+	s.mu.Lock()
+	v := s.views[job]
+	s.mu.Unlock()
+	if v != nil {
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		v.at = time.Time{}
+	}
+}
+
 // cachedPlan is a decoded plan, keyed by run, term and fingerprint.
 type cachedPlan struct {
 	key     string

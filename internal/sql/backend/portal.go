@@ -95,7 +95,7 @@ func (s *Session) Execute(ctx context.Context, p *Portal, limit int64, out sql.O
 		p.result = &spool{columns: p.Columns, tag: "SELECT"}
 		return false, s.Exec(ctx, p.Statement, out)
 	} else if p.Columns == nil && !isQuery {
-		return false, fail(p.Statement, wrongState, "the portal has already run")
+		return false, fail(p.Statement, sqlstate.WrongState, "the portal has already run")
 	}
 	if limit == 0 {
 		limit = parser.AllRows
@@ -145,7 +145,7 @@ func (s *Session) advance(ctx context.Context, p *Portal, n *parser.Fetch, out s
 	r, target := p.result, p.target(n)
 	isOnRow := p.position >= 1 && p.position <= r.rows
 	if p.noScroll && (n.Count < 0 || target < p.position || (target == p.position && isOnRow && !n.Move)) {
-		return 0, fail(p.Statement, wrongState, "the cursor can only move forward: declare it with SCROLL")
+		return 0, fail(p.Statement, sqlstate.WrongState, "the cursor can only move forward: declare it with SCROLL")
 	}
 	first, last := target, target
 	if n.Kind == parser.FetchMany {

@@ -2,7 +2,8 @@
 // the transaction, prepared statements and portals. A cursor is a portal.
 //
 // Each statement runs in a transaction: a block from BEGIN, or else an implicit one that Sync ends. Writes
-// take effect at once, so a rollback fails if it would have to undo one. See ADR 300.
+// take effect at once, so a rollback fails if it would have to undo one. The exception are statements that
+// change a job: in a block, they form one edit at COMMIT. See ADR 300.
 package backend
 
 import (
@@ -29,7 +30,6 @@ const (
 	duplicateStatement  sqlstate.Code = "42P05"
 	outOfMemory         sqlstate.Code = "53200"
 	diskFull            sqlstate.Code = "53100"
-	wrongState          sqlstate.Code = "55000"
 )
 
 // Session runs statements one at a time. It is not safe for concurrent use. Errors have the type
@@ -128,7 +128,7 @@ func (s *Session) run(ctx context.Context, st sql.Statement, out sql.Output) (er
 	case *parser.Release:
 		tag, err = s.release(st, n)
 	case *parser.Query, *parser.CopyOut, *parser.Subscribe, *parser.Set, *parser.Show, *parser.Describe,
-		*parser.ShowTables, *parser.ShowCreate, *parser.Explain, *parser.Flush, *parser.Refresh:
+		*parser.ShowTables, *parser.ShowCreate, *parser.Explain, *parser.Flush, *parser.Refresh, *parser.CreateSchema:
 		return s.Session.Exec(ctx, st, out)
 	default:
 		return s.write(ctx, st, out)
@@ -146,8 +146,9 @@ func (s *Session) write(ctx context.Context, st sql.Statement, out sql.Output) e
 	case s.inBlock() && s.Settings.Value("transaction_isolation") == "serializable":
 		return fail(st, sqlstate.Unsupported, "a SERIALIZABLE transaction can only read: write outside of it")
 	}
+	edits := s.DeferredEdits()
 	err := s.Session.Exec(ctx, st, out)
-	if err == nil {
+	if err == nil && s.DeferredEdits() == edits { // otherwise it waits for COMMIT
 		s.tx.writes++
 	}
 	return err

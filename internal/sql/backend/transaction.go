@@ -22,6 +22,7 @@ type transaction struct {
 type savepoint struct {
 	name           string
 	settings       sql.Settings
+	edits          sql.Edits
 	writes, opened int // as in transaction and Session
 }
 
@@ -73,6 +74,7 @@ func (s *Session) end(rollsBack bool) {
 		s.keepSavepoints(0)
 	}
 	s.tx = nil
+	s.DiscardEdits()
 	s.Settings.Commit()
 	s.Unpin()
 	for name, p := range s.portals {
@@ -136,7 +138,7 @@ func (s *Session) importSnapshot(ctx context.Context, st sql.Statement, name str
 func (s *Session) transaction(ctx context.Context, st sql.Statement, n *parser.Transaction) (tag string, err error) {
 	switch {
 	case n.Command == "COMMIT" || n.Command == "ROLLBACK":
-		return s.endBlock(st, n)
+		return s.endBlock(ctx, st, n)
 	case n.Snapshot != "":
 		return n.Command, s.importSnapshot(ctx, st, n.Snapshot)
 	}
@@ -146,12 +148,19 @@ func (s *Session) transaction(ctx context.Context, st sql.Statement, n *parser.T
 			return "", err
 		}
 	}
-	s.tx.isBlock = s.tx.isBlock || n.Command != "SET"
+	if n.Command != "SET" {
+		s.beginBlock()
+	}
 	return n.Command, nil
 }
 
+func (s *Session) beginBlock() {
+	s.tx.isBlock = true
+	s.DeferEdits(s.DeferredEdits())
+}
+
 // endBlock ends the transaction, even if it cannot undo its writes.
-func (s *Session) endBlock(st sql.Statement, n *parser.Transaction) (tag string, err error) {
+func (s *Session) endBlock(ctx context.Context, st sql.Statement, n *parser.Transaction) (tag string, err error) {
 	tx, last := s.tx, s.Settings
 	if n.Chain && !tx.isBlock {
 		return "", fail(st, noTransaction, "%s AND CHAIN needs a transaction", n.Command)
@@ -160,6 +169,12 @@ func (s *Session) endBlock(st sql.Statement, n *parser.Transaction) (tag string,
 	if tx.failed {
 		tag = "ROLLBACK"
 	}
+	if tag == "COMMIT" {
+		if err := s.CommitEdits(ctx, st); err != nil {
+			s.end(true)
+			return "", err
+		}
+	}
 	s.end(tag == "ROLLBACK")
 	if tag == "ROLLBACK" && tx.writes > 0 {
 		return "", fail(st, sqlstate.Unsupported,
@@ -167,7 +182,7 @@ func (s *Session) endBlock(st sql.Statement, n *parser.Transaction) (tag string,
 	}
 	if n.Chain {
 		s.begin()
-		s.tx.isBlock = true
+		s.beginBlock()
 		for _, mode := range settings.Modes() {
 			_ = s.Settings.Set(mode, last.Value(mode)) // it is valid
 		}
@@ -183,7 +198,7 @@ func (s *Session) savepoint(st sql.Statement, n *parser.Savepoint) error {
 	if n.Command == "SAVEPOINT" {
 		err := s.reserve(st, savepointBytes+int64(len(n.Name)))
 		if err == nil {
-			tx.savepoints = append(tx.savepoints, savepoint{n.Name, s.Settings, tx.writes, s.opened})
+			tx.savepoints = append(tx.savepoints, savepoint{n.Name, s.Settings, s.DeferredEdits(), tx.writes, s.opened})
 		}
 		return err
 	}
@@ -197,6 +212,7 @@ func (s *Session) savepoint(st sql.Statement, n *parser.Savepoint) error {
 			return fail(st, sqlstate.Unsupported, "rolling back writes is not supported: those after the savepoint remain")
 		default:
 			s.restore(point)
+			s.DeferEdits(point.edits)
 			s.keepSavepoints(i + 1)
 			tx.failed = false
 		}

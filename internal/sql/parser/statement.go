@@ -193,6 +193,9 @@ func (p *parser) createKind(replace bool) Statement {
 	if p.take("aggregate") {
 		return p.createAggregate(replace)
 	}
+	if p.take("schema") {
+		return &CreateSchema{IfNotExists: p.take("if", "not", "exists"), Name: p.ident()}
+	}
 	if p.take("mirror") {
 		return p.createMirror()
 	}

@@ -70,6 +70,13 @@ type CreateIndex struct {
 	Where       Expr // may be nil
 }
 
+// CreateSchema is CREATE SCHEMA.
+type CreateSchema struct {
+	Span
+	IfNotExists bool
+	Name        Ident
+}
+
 // CreateExtension is CREATE EXTENSION for one that is built in. It has no effect.
 type CreateExtension struct{ Span }
 

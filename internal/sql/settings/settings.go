@@ -26,6 +26,7 @@ type definition struct {
 
 // own lists the settings that have an effect, that would change a result, or whose default is ours.
 var own = []definition{
+	{"allow_state_loss", "off", boolean},
 	{"application_name", "", anything},
 	{"array_nulls", "on", only("on", "true")},
 	{"bytea_output", "hex", oneOf("hex", "escape")},

@@ -1,10 +1,11 @@
-// Runs a query in SQL over the job's materialized views, and shows its result as a table and a chart.
+// Runs a query in SQL over the job's materialized views, and shows its result as a table and a chart. If the job
+// takes client views, the editor also creates and drops them.
 
 import { change } from "../address.js";
 import { h } from "../dom.js";
 import { plural } from "../format.js";
 import { numeric, rowTable } from "../rows.js";
-import { jobPath } from "../server.js";
+import { act, jobPath, Refused } from "../server.js";
 import { editor, selectAll } from "../sql.js";
 import { local } from "../storage.js";
 
@@ -29,7 +30,7 @@ export function draw({ address, feed, redraw }) {
     return h("section", { class: "panel empty" }, h("p", { class: "bad" }, `■ ${catalog.error.message}`));
   if (!catalog.data) return null;
   const { views } = catalog.data;
-  if (!Object.keys(views).length) {
+  if (!Object.keys(views).length && !catalog.data.editable) {
     return notice("No views", "Add one to the job with CREATE MATERIALIZED VIEW, views: in a job file, or View in Go.");
   }
   return h(
@@ -41,7 +42,7 @@ export function draw({ address, feed, redraw }) {
       { class: "panel results" },
       form(address, catalog.data, redraw),
       history(address.job, redraw),
-      address.query.sql && result(answer),
+      edit?.job === address.job ? editStatus(feed, redraw) : address.query.sql && result(answer),
     ),
   );
 }
@@ -49,9 +50,14 @@ export function draw({ address, feed, redraw }) {
 const historySlot = (job) => `sabot-queries ${job}`;
 const earlierQueries = (job) => JSON.parse(local.get(historySlot(job))) ?? [];
 
+// A statement that changes the job stays out of the address, or opening a link would repeat it.
+let edit = null;
+const isEdit = (sql) => /^(\s|--[^\n]*\n|set\b[^;]*;)*(create|drop|comment)\b/i.test(sql);
+
 function run(job, sql) {
   if (!sql?.trim()) return;
-  change({ sql, run: String(Date.now()) });
+  edit = isEdit(sql) ? { job, sql, busy: false, error: "", reply: null } : null;
+  change({ sql: edit ? undefined : sql, run: String(Date.now()) });
   const others = earlierQueries(job).filter((other) => other !== sql);
   local.set(historySlot(job), JSON.stringify([sql, ...others].slice(0, remembered)));
 }
@@ -77,11 +83,12 @@ function form({ job, query }, catalog, redraw) {
     event.preventDefault();
     run(job, event.target.querySelector(".editor").widget?.text());
   };
-  const version = `${query.run} ${query.sql}`;
+  const text = edit?.job === job ? edit.sql : query.sql;
+  const version = `${query.run} ${text}`;
   return h(
     "form",
     { key: job, class: "query", onsubmit: submit },
-    editor({ text: query.sql ?? "", version, catalog, run: (sql) => run(job, sql) }, redraw),
+    editor({ text: text ?? "", version, catalog, run: (sql) => run(job, sql) }, redraw),
     h("button", { class: "main" }, "Run"),
     h("span", { class: "quiet" }, "Ctrl+Enter runs, Ctrl+Space completes. Queries read the newest checkpoint."),
   );
@@ -107,6 +114,46 @@ function history(job, redraw) {
   );
 }
 
+const warnings = (texts) => (texts ?? []).map((text) => h("p", { class: "warn", role: "alert" }, `▲ Warning: ${text}`));
+
+/** editStatus asks for the control token, sends the statement, and shows its outcome. */
+function editStatus(feed, redraw) {
+  const current = edit;
+  if (current.busy) return h("p", { class: "quiet", role: "status" }, "Waiting for the job…");
+  if (current.reply) return [h("p", { class: "good", role: "status" }, "✓ Done."), warnings(current.reply.warnings)];
+  const submit = async (event) => {
+    event.preventDefault();
+    const token = new FormData(event.target).get("token");
+    Object.assign(current, { busy: true, error: "" });
+    redraw();
+    try {
+      current.reply = await act(current.job, "views", { sql: current.sql }, token);
+    } catch (failure) {
+      current.error =
+        failure instanceof Refused
+          ? failure.message
+          : "The process did not answer. Look at the views before you try again: the statement may have arrived.";
+    }
+    current.busy = false;
+    feed.refresh();
+    redraw();
+  };
+  return [
+    current.error && h("pre", { class: "bad", role: "alert", tabindex: "0" }, current.error),
+    h(
+      "form",
+      { key: "token", class: "query", onsubmit: submit },
+      h(
+        "label",
+        null,
+        "This changes the job. Control token, from --token-file or $SABOT_TOKEN ",
+        h("input", { name: "token", type: "password", required: true, autocomplete: "off" }),
+      ),
+      h("button", { class: "main" }, "Change the job"),
+    ),
+  ];
+}
+
 function result({ data, error }) {
   if (error) return h("pre", { class: "bad", role: "alert", tabindex: "0" }, error.message);
   if (!data) return h("p", { class: "quiet", role: "status" }, "Running…");
@@ -117,7 +164,7 @@ function result({ data, error }) {
       { class: "quiet", role: "status" },
       `${plural(rows.length, "row")}${data.more ? "; the result has more" : ""}.`,
     ),
-    (data.warnings ?? []).map((text) => h("p", { class: "warn", role: "alert" }, `▲ Warning: ${text}`)),
+    warnings(data.warnings),
     chart(data.columns, rows),
     rows.length > 0 && rowTable(data.columns, rows),
   ];
