@@ -134,7 +134,7 @@ func (x *execution) syncJob(ctx context.Context, job string, edit bool) error {
 func (x *execution) syncWith(ctx context.Context, job string, o fresh.Options) error {
 	commit, err := x.db.syncs.Sync(ctx, job, o)
 	if failure, ok := errors.AsType[*fresh.Error](err); ok {
-		return x.explainSync(job, failure)
+		return x.explainSync(job, failure, o.Edit)
 	}
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
@@ -151,7 +151,7 @@ func (e syncError) Error() string   { return e[0].Error() }
 func (e syncError) Unwrap() []error { return e[:] }
 
 // explainSync describes the failure of a sync as far as the session's grants allow.
-func (x *execution) explainSync(job string, e *fresh.Error) error {
+func (x *execution) explainSync(job string, e *fresh.Error, edit bool) error {
 	text := fmt.Sprintf("job %s %s", e.Job, e.State)
 	switch {
 	case e.Job != job && !x.grants.Covers(e.Job):
@@ -160,6 +160,9 @@ func (x *execution) explainSync(job string, e *fresh.Error) error {
 		text += ": " + x.visibleCause(e.Job, e.Detail)
 	}
 	if errors.Is(e, fresh.ErrUnreachable) {
+		if _, isRefresh := x.Tree.(*parser.Refresh); !isRefresh && !edit {
+			text += ". To read its last rows instead, SET max_staleness = -1"
+		}
 		return syncError{problem(notFresh, "%s", text), fresh.ErrUnreachable}
 	}
 	// The context has ended, at a timeout or because the client has canceled the statement.

@@ -72,7 +72,7 @@ func (l *leader) newTerm(flags startup.Flags, start startup.Start, tune func(*co
 	}
 	driver := coord.NewDriver(opt, h.store)
 	h.activity.driver.Store(driver)
-	h.activity.syncs.Begin(driver)
+	h.activity.syncs.Begin(driver, start.Manifest.Run)
 	h.activity.started.Store(true)
 	return term{flags, start, driver}
 }

@@ -98,14 +98,12 @@ func (r *rig) lead(nonce string) (*Server, *httptest.Server) {
 	s := &Server{}
 	r.Cleanup(s.Lead(nonce))
 	inProcess.Delete(s)
-	s.Begin(r)
+	s.Begin(r, "")
 	listener := httptest.NewServer(s)
 	r.Cleanup(listener.Close)
 	r.setLease(nonce, "missing.sock", listener.Listener.Addr().String())
 	return s, listener
 }
-
-func (r *rig) Manifest() *pb.Manifest { return r.manifest.Load() }
 
 func (r *rig) Sync(ctx context.Context, request coord.SyncRequest) (coord.SyncReply, error) {
 	c := call{request, make(chan coord.SyncReply, 1)}
@@ -221,7 +219,7 @@ func TestSyncOutlastsChanges(t *testing.T) {
 	for name, disturb := range map[string]func(*rig, *Server, *httptest.Server, call){
 		"a new term": func(r *rig, s *Server, _ *httptest.Server, c call) {
 			close(c.answer)
-			s.Begin(r)
+			s.Begin(r, "")
 		},
 		"a failover": func(r *rig, _ *Server, listener *httptest.Server, c call) {
 			r.lead("b")
@@ -235,7 +233,7 @@ func TestSyncOutlastsChanges(t *testing.T) {
 			c.complete(answered)
 		},
 		"a lost commit": func(r *rig, _ *Server, _ *httptest.Server, c call) {
-			c.complete(&pb.Manifest{Run: r.Manifest().Run, Epoch: 100})
+			c.complete(&pb.Manifest{Run: r.manifest.Load().Run, Epoch: 100})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -245,7 +243,7 @@ func TestSyncOutlastsChanges(t *testing.T) {
 			disturb(r, s, listener, r.nextCall())
 			again := r.nextCall()
 			again.complete(r.next())
-			r.wantEpoch(wait, r.Manifest().Epoch)
+			r.wantEpoch(wait, r.manifest.Load().Epoch)
 		})
 	}
 }
@@ -256,8 +254,8 @@ func TestMaxStalenessSkipsOnlyRecentSyncsOfTheSameBasis(t *testing.T) {
 	o := Options{MaxStaleness: time.Hour}
 	mustCall := func() {
 		wait := r.begin(t.Context(), o)
-		r.nextCall().complete(r.Manifest())
-		r.wantEpoch(wait, r.Manifest().Epoch)
+		r.nextCall().complete(r.manifest.Load())
+		r.wantEpoch(wait, r.manifest.Load().Epoch)
 	}
 	mustCall()
 	r.wantEpoch(r.begin(t.Context(), o), 1)

@@ -113,7 +113,7 @@ func (j *job) callAt(at health.Location, r request) (Reply, error) {
 	case c.loss != nil && now.Sub(c.loss.since) < restartPatience: // a standby may be about to take the free lease
 		return j.search("it has no leader"), nil
 	}
-	return Reply{}, unreachable(j.name, "is not running: start it, or read its last rows with max_staleness = -1", "")
+	return Reply{}, unreachable(j.name, "is not running", "")
 }
 
 // callLeader asks the holder of the lease. server is nil unless that is this process.

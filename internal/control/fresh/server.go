@@ -6,10 +6,10 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
-	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/coord"
@@ -18,7 +18,6 @@ import (
 // Term is the coordinator of one term. *coord.Driver implements it.
 type Term interface {
 	Sync(context.Context, coord.SyncRequest) (coord.SyncReply, error)
-	Manifest() *pb.Manifest
 }
 
 // Server answers syncs for a process that may lead its job. A request that arrives between two terms
@@ -26,8 +25,9 @@ type Term interface {
 type Server struct {
 	mu      sync.Mutex
 	leads   bool
-	nonce   string // empty if the bucket is private, and so has no lease
-	term    Term   // nil before the first one
+	nonce   string   // empty if the bucket is private, and so has no lease
+	term    Term     // nil before the first one
+	runs    []string // of its terms; they identify the job if there is no nonce
 	changed chan struct{}
 }
 
@@ -47,8 +47,21 @@ func (s *Server) Lead(nonce string) (resign func()) {
 	}
 }
 
-// Begin passes requests to a new term.
-func (s *Server) Begin(t Term) { s.update(func() { s.term = t }) }
+// Begin passes requests to a new term of a run, which may have yet to commit.
+func (s *Server) Begin(t Term, run string) {
+	s.update(func() {
+		s.term = t
+		if !slices.Contains(s.runs, run) {
+			s.runs = append(s.runs, run)
+		}
+	})
+}
+
+func (s *Server) hasLed(run string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Contains(s.runs, run)
+}
 
 func (s *Server) update(change func()) {
 	s.mu.Lock()
@@ -74,14 +87,8 @@ func (s *Server) current(nonce string) (Term, <-chan struct{}, error) {
 func serverInProcess(at health.Location) *Server {
 	for key := range inProcess.Range {
 		s := key.(*Server)
-		t, _, err := s.current(at.Leader.Nonce)
-		if err != nil {
-			continue
-		}
-		if at.Leader.Nonce != "" {
-			return s
-		}
-		if t != nil && t.Manifest().GetRun() == at.Run { // the bucket is private
+		_, _, err := s.current(at.Leader.Nonce)
+		if err == nil && (at.Leader.Nonce != "" || s.hasLed(at.Run)) {
 			return s
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -62,9 +63,11 @@ func BasisOf(manifest *pb.Manifest) string {
 	return fmt.Sprint(manifest.Run, " ", manifest.Fingerprint, " ", len(manifest.Undone))
 }
 
-// hasPulse reports whether a job has results whose freshness the bucket should show.
+// hasPulse reports whether a job has results whose freshness the bucket should show. A job that takes client
+// views needs one from the start, since it says how to wake the job for the first view.
 func hasPulse(manifest *pb.Manifest) bool {
-	return checkpoint.HasViews(manifest) || mirrors.Any(manifest)
+	takesViews := checkpoint.SourceOf(manifest, plan.RequestsSource) != nil
+	return checkpoint.HasViews(manifest) || mirrors.Any(manifest) || takesViews
 }
 
 // readPulse returns the last pulse. It is zero if there is none that applies to the manifest.
