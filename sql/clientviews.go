@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/clientview"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/view"
 )
 
 // A statement about a materialized view in a job's schema edits that job. The session checks it as far as it can,
@@ -83,6 +84,7 @@ func (s *Session) CommitEdits(ctx context.Context, commit Statement) (err error)
 
 // storedJob is a commit of a job, with its decoded plan.
 type storedJob struct {
+	commit   *view.View
 	manifest *pb.Manifest
 	plan     *plan.Plan
 }
@@ -103,7 +105,7 @@ func (x *execution) newestJob(ctx context.Context, name string) (storedJob, erro
 	if err != nil {
 		return storedJob{}, err
 	}
-	job, last := storedJob{manifest: commit.Manifest()}, x.db.lastEdited.Load()
+	job, last := storedJob{commit: commit, manifest: commit.Manifest()}, x.db.lastEdited.Load()
 	if last != nil && slices.Equal(last.manifest.Plan, job.manifest.Plan) {
 		job.plan = last.plan
 		return job, nil
@@ -176,8 +178,8 @@ func (x *execution) findEditedJob(ctx context.Context, name []parser.Ident) (_ s
 	if len(name) > 1 {
 		schemas = []string{name[len(name)-2].Normalized()}
 	}
-	view, creates := x.Tree.(*parser.CreateView)
-	if len(name) == 1 && creates && !view.Materialized {
+	created, creates := x.Tree.(*parser.CreateView)
+	if len(name) == 1 && creates && !created.Materialized {
 		return storedJob{}, false, nil
 	}
 	for _, schema := range schemas {
@@ -227,7 +229,7 @@ func (x *execution) hasClientObject(job storedJob, name string) bool {
 // checkEdit refuses a statement that the job does not take, or that the session may not send.
 func (x *execution) checkEdit(job storedJob, name []parser.Ident) error {
 	schema, at := job.manifest.Job, &name[0]
-	view, _ := x.Tree.(*parser.CreateView)
+	created, _ := x.Tree.(*parser.CreateView)
 	_, isTable := x.Tree.(*parser.CreateTable)
 	switch {
 	case !job.plan.TakesRequests():
@@ -239,14 +241,14 @@ func (x *execution) checkEdit(job storedJob, name []parser.Ident) error {
 	case strings.HasSuffix(name[len(name)-1].Name, "__dbt_tmp"):
 		return x.errorAt(at, sqlstate.Unsupported, "dbt must replace a model in place, since renaming would build it "+
 			"again at each run: add the macros that sabot init --dbt writes to the project")
-	case isTable || (view != nil && !view.Materialized):
+	case isTable || (created != nil && !created.Materialized):
 		return x.errorAt(at, sqlstate.Unsupported, "in job %s, a client can create only materialized views: write "+
 			"CREATE MATERIALIZED VIEW", schema)
-	case view == nil:
+	case created == nil:
 		return nil
 	}
 	// The job can read all views of the bucket, but the user must not get any through it that are hidden here.
-	return parser.Walk(view, func(node parser.Statement, _ int) error {
+	return parser.Walk(created, func(node parser.Statement, _ int) error {
 		if p, ok := node.(*parser.Parameter); ok {
 			return x.errorAt(p, sqlstate.Unsupported, "a materialized view cannot have parameters")
 		}
@@ -259,7 +261,7 @@ func (x *execution) checkEdit(job storedJob, name []parser.Ident) error {
 		if other == schema || other == "public" || isVisible || isMirrored(job.plan, other, relation) {
 			return nil
 		}
-		return x.errorAt(table, sqlstate.UndefinedTable, "there is no table or view %s.%s", other, relation)
+		return x.errorAt(&table.Name[0], sqlstate.UndefinedTable, "there is no table or view %s.%s", other, relation)
 	})
 }
 

@@ -212,6 +212,8 @@ func (w *editWaiter) conclude(job storedJob) error {
 		} else if r.Failure != nil && slices.Contains(w.change.Built, view) {
 			return problem(sqlstate.DataException, "view %s.%s has its new definition, but has failed: %s", w.edit.job,
 				view, r.Failure.Error)
+		} else if built, err := job.commit.Find(view); err == nil && slices.Contains(w.change.Built, view) {
+			w.warnOfOmissions(w.edit.job, built)
 		}
 	}
 	for _, r := range checkpoint.FailedResults(job.manifest) {

@@ -1,0 +1,236 @@
+package clientviews
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/clientview"
+	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/control/savepoint"
+	"github.com/sabot-stream/sabot/sql"
+)
+
+// deep counts down from the cents of each order, and so fails once an order has more than 35.
+const deep = `create or replace materialized view shop.deep with (max_depth = 40) as
+	with recursive r(n) as (select cents from orders union all select n - 1 from r where n > 0) select count(*) from r`
+
+func TestFailedFirstBuildIsUndone(t *testing.T) {
+	for name, script := range map[string]string{"empty job": takesViews, "beside a view": takesViews + ownView} {
+		t.Run(name, func(t *testing.T) {
+			s := startShop(t, script)
+			c := s.connect()
+			tooDeep := strings.Replace(deep, "40", "5", 1)
+			c.says("begin;"+big+";"+tooDeep+"; commit", "error 22000", "the statement is undone", "max_depth")
+			c.want("select count(*) from pg_matviews where matviewname <> 'total'", "0")
+
+			c.says("create materialized view shop.v as select 1 / (cents - 10) from orders", "warning: view shop.v omits 1 row")
+			c.do(deep)
+			c.says(tooDeep, "the statement is undone")
+			s.order(1, "ann", 11)
+			c.want("table shop.deep", "64")
+		})
+	}
+}
+
+func TestLaterFailureSetsAViewAside(t *testing.T) {
+	s := startShop(t, takesViews+ownView)
+	c := s.connect()
+	c.do(deep + "; create materialized view shop.reader as table deep")
+	s.order(4, "cy", 100)
+	c.want("table shop.total", "160")
+	c.says("refresh materialized view shop.reader", "error 55000", "max_depth")
+	c.says("reset max_staleness; table shop.deep; set max_staleness = 0", "63", "has failed")
+	c.says("select error from sabot_views where name = 'deep'", "max_depth")
+	c.says("create materialized view shop.v as table deep", `"deep", which has failed`)
+	c.says("drop materialized view shop.deep", "error 2BP01")
+
+	// Files may have been deleted meanwhile, so no restart builds it again, and a client must accept that.
+	s.restartWith(s.script + "create materialized view other as select 1 as n")
+	c.says("table shop.deep", "error 55000")
+	deeper := strings.Replace(deep, "40", "200", 1)
+	c.says(deeper, "SET allow_state_loss = on")
+	c.do("set allow_state_loss = on;" + deeper + "; create or replace materialized view shop.reader as table deep")
+	c.want("table shop.reader", "164")
+}
+
+func TestViewThatNoLongerCompiles(t *testing.T) {
+	const base = takesViews + "create materialized view base as select who, cents from orders;"
+	s := startShop(t, base)
+	c := s.connect()
+	c.do(`create materialized view shop.a as select who, cents from base;
+		create materialized view shop.b as select who, sum(cents) as cents from a group by 1;
+		create materialized view shop.c as select max(cents) from b`)
+
+	c.says("create or replace materialized view shop.a as select who as name, cents from base",
+		`view shop.b is set aside, and keeps its last rows: there is no column "who"`, "view shop.c is set aside")
+	c.says("reset max_staleness; table shop.c; set max_staleness = 0", "40", "has failed")
+	s.order(4, "bob", 100)
+	c.do("create or replace materialized view shop.b as select name, sum(cents) as cents from a group by 1")
+	c.want("table shop.c", "120")
+
+	s.restartWith(strings.Replace(base, "who,", "id,", 1))
+	c.says("table shop.c", "error 55000")
+	c.want("select count(*) from shop.base", "4")
+	s.restartWith(base)
+	c.want("table shop.c", "120")
+
+	s.restartWith(takesViews)
+	c.says("drop materialized view shop.a cascade", "shop.b", "shop.c")
+	c.hasViews("")
+}
+
+func TestBadInputOfAClientView(t *testing.T) {
+	s := startShop(t, takesViews+ownView)
+	c := s.connect()
+	c.do("create materialized view shop.n as select count(*) from clicks")
+	s.stop()
+	if err := os.WriteFile(s.write("clicks", "{}"), []byte(strings.Repeat("not JSON\n", 2000)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s.start()
+	s.order(4, "cy", 40)
+	c.want("table shop.total", "100")
+	c.says("table shop.n", "error 55000", "are bad")
+}
+
+func TestCanceledStatementTakesEffect(t *testing.T) {
+	s := startShop(t, takesViews)
+	s.stop()
+	statements, _ := sql.Parse("test", big)
+	// The job has no lease, so only the cancellation can end the statement early.
+	ctx, cancel := context.WithCancel(t.Context())
+	bucket := onPut{s.store.Bucket, cancel}
+	db := sql.Open(sql.Options{Bucket: bucket})
+	defer db.Close()
+	err := db.ClientSession().Exec(ctx, statements[0], sql.CSV(&strings.Builder{}))
+	if err == nil || !strings.Contains(err.Error(), "carries it out all the same") {
+		t.Errorf("got %v", err)
+	}
+	s.start()
+	s.await("the view exists", func() bool { return s.idOf("big") != 0 })
+	s.connect().want("select count(*) from shop.big", "2")
+}
+
+func TestRestoreRepeatsNoRequest(t *testing.T) {
+	s := startShop(t, takesViews)
+	c := s.connect()
+	c.do(big)
+	s.stop()
+	offline := savepoint.Offline{Bucket: s.store.Bucket, Job: "shop", Clock: clock.Real()}
+	if err := offline.Create(t.Context(), "a", "before"); err != nil {
+		t.Fatal(err)
+	}
+	s.start()
+	c.do("drop materialized view shop.big")
+	s.stop()
+	if _, _, err := offline.Restore(t.Context(), "before"); err != nil {
+		t.Fatal(err)
+	}
+	s.start()
+	c.do(byWho)
+	c.want("select * from shop.by_who order by 1", "ann,30 bob,20")
+}
+
+// put writes requests straight to the job's object, as a hijacked server could.
+func (s *shop) put(requests ...clientview.Request) {
+	body, _ := json.Marshal(requests)
+	if err := s.store.Bucket.Put(s.Context(), s.store.Paths.Requests(), body); err != nil {
+		s.Fatal(err)
+	}
+}
+
+func request(number int, texts ...string) clientview.Request {
+	r := clientview.Request{Number: uint64(number), ID: fmt.Sprint("r", number)}
+	for _, text := range texts {
+		r.Statements = append(r.Statements, clientview.Statement{Text: text})
+	}
+	return r
+}
+
+func TestHostileRequests(t *testing.T) {
+	t.Setenv("HIDDEN", "swordfish")
+	var calls atomic.Int64
+	host := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { calls.Add(1) }))
+	defer host.Close()
+	s := newShop(t, takesViews+ownView)
+	s.mustRunOnce()
+	file := s.write("private", `{"secret": "swordfish"}`)
+	const create = "create materialized view v as "
+	var requests []clientview.Request
+	for _, text := range []string{
+		create + "select * from '" + file + "'",
+		create + "select * from '" + host.URL + "/a.csv'",
+		create + "select * from read_json('" + file + "')",
+		create + "select * from tumble('" + file + "', ts, interval '1 day')",
+		create + `table "../shop".total`,
+		create + `table "` + host.URL + `".v`,
+		create + "select 1; create table t (a int) with (connector = 'file', url = '" + file + "')",
+		create + "select " + strings.Repeat("a + a as a from (select ", 1200) + "id as a from orders" + strings.Repeat(") t", 1200),
+		create + "select " + strings.Repeat("(", 100000),
+		create + "select " + strings.Repeat("1 + ", 50000) + "1",
+		create + "select $1",
+		"create materialized view other.v as select 1",
+		"create or replace materialized view total as select 1",
+		"drop materialized view total cascade",
+		"create table t (a int) with (connector = 'file', url = '" + file + "')",
+		"create function f() returns int language plpython3u as $$return 1$$",
+		"create mirror m from (connector = 'postgres', url = '" + host.URL + "')",
+		"insert into clicks select '${HIDDEN}'",
+		"set dead_letters = '" + host.URL + "'",
+		"",
+	} {
+		requests = append(requests, request(len(requests)+1, text))
+	}
+	badZone := request(len(requests)+1, create+"select 1")
+	badZone.Statements[0].Zone = "../../" + file
+	requests = append(requests, badZone)
+	refused := len(requests)
+	requests = append(requests, request(refused+1, create+"select '${HIDDEN}' as text from total"),
+		request(1<<62, "drop materialized view v"))
+	s.put(requests...)
+	s.order(4, "cy", 40)
+	s.mustRunOnce()
+
+	p := s.plan()
+	for _, r := range requests[:refused] {
+		if o := p.OutcomeOf(r.ID); o == nil || o.Refusal == nil {
+			t.Errorf("%.100s: the outcome is %+v", r.Statements[0].Text, o)
+		}
+	}
+	c := s.connect()
+	c.want("reset max_staleness; table shop.total; table shop.v", "100 ${HIDDEN}")
+	if calls.Load() > 0 || strings.Contains(string(s.manifest().Plan), "swordfish") {
+		t.Errorf("the job has made %d calls, or stored a secret", calls.Load())
+	}
+
+	for _, garbage := range []string{"", "{", `[{"number": -1}]`, strings.Repeat(" ", 9<<20)} {
+		if err := s.store.Bucket.Put(t.Context(), s.store.Paths.Requests(), []byte(garbage)); err != nil {
+			t.Fatal(err)
+		}
+		s.mustRunOnce()
+	}
+	s.start()
+	c.do(big)
+}
+
+func TestRequestThatKillsItsProcesses(t *testing.T) {
+	s := newShop(t, takesViews)
+	s.mustRunOnce()
+	s.put(request(1, big), request(2, "create materialized view v as select 1 as n"))
+	err := s.store.Bucket.Put(t.Context(), s.store.Paths.Attempts(), []byte(`{"request": "r1", "count": 3}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.mustRunOnce()
+	if o := s.plan().OutcomeOf("r1"); o.Refusal == nil || checkpoint.RecordOfView(s.manifest(), "v") == nil {
+		t.Errorf("the outcome is %+v, and the views are %v", o, s.manifest().Results)
+	}
+}
