@@ -196,6 +196,7 @@ type reader[T any] struct {
 	columns []int // indexes in the encoder's schema
 	encoder *structs.Encoder[T]
 	next    int64
+	end     int64 // the number of rows at the last probe
 	maxRows int
 	pace    connectors.Pace
 }
@@ -255,6 +256,16 @@ func (r *reader[T]) Read(ctx context.Context) (connectors.Chunk, error) {
 	rec := array.NewRecordBatch(batch.SchemaOf(r.schema, cols), cols, int64(len(rows)-len(bad)))
 	return connectors.Chunk{Rows: rec, Bad: bad, After: r.position()}, nil
 }
+
+// ProbeEnd implements connectors.EndProber.
+func (r *reader[T]) ProbeEnd() {
+	r.s.mu.Lock()
+	defer r.s.mu.Unlock()
+	r.end = r.s.first + int64(len(r.s.rows))
+}
+
+// ReachedEnd implements connectors.EndProber.
+func (r *reader[T]) ReachedEnd() bool { return r.next >= r.end }
 
 // Lag implements connectors.Lagger.
 func (r *reader[T]) Lag() connectors.Lag {

@@ -67,6 +67,7 @@ func Source(t *testing.T, open func() connectors.Source, want ...arrow.RecordBat
 		}
 	}
 	t.Run("Pace", s.pace)
+	t.Run("ProbeEnd", s.probeEnd)
 	t.Run("canceled context", s.canceledContext)
 	t.Run("Close", s.closes)
 	t.Run("changed version", s.changedVersion)

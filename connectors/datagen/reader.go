@@ -33,6 +33,8 @@ type reader struct {
 	next int64 // next row of the split
 	due  int64 // when that row is due, in nanoseconds since 1970
 
+	probed int64 // when ProbeEnd was last called, likewise
+
 	wake  func()      // may be nil
 	timer *time.Timer // fires when the next rows are due; nil until first needed
 }
@@ -42,6 +44,22 @@ const batchDelay = time.Millisecond
 
 // Notify implements connectors.Notifier.
 func (r *reader) Notify(wake func()) { r.wake = wake }
+
+// ProbeEnd implements connectors.EndProber.
+func (r *reader) ProbeEnd() {
+	if r.interval > 0 {
+		r.probed = r.now().UnixNano()
+	}
+}
+
+// ReachedEnd implements connectors.EndProber. With a rate, the input ends with the rows that were due.
+// Without one, a bounded split has all its rows from the start, and any other only those that it has made.
+func (r *reader) ReachedEnd() bool {
+	if r.interval > 0 {
+		return r.due > r.probed
+	}
+	return r.s.Rows == 0
+}
 
 // wakeAfter makes the engine read again after d.
 func (r *reader) wakeAfter(d time.Duration) {

@@ -45,6 +45,7 @@ type inbox struct {
 	open     []*request          // accepted and not yet committed, in order
 	last     int64               // number of the last accepted request
 	read     int64               // number of the last request returned by Read
+	probed   int64               // the value of last at the last probe
 	ids      *idLog              // ids of the requests returned by Read
 	pending  map[digest]*request // the open requests that have an id
 	unknown  map[string]int64    // unknown fields of the buffered requests
@@ -309,6 +310,20 @@ func (b *inbox) Committed(at connectors.Position) {
 		delete(b.pending, b.open[0].id)
 		b.open = b.open[1:]
 	}
+}
+
+// ProbeEnd implements connectors.EndProber.
+func (b *inbox) ProbeEnd() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.probed = b.last
+}
+
+// ReachedEnd implements connectors.EndProber.
+func (b *inbox) ReachedEnd() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.read >= b.probed
 }
 
 // Lag implements connectors.Lagger.

@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/scan"
+	"github.com/sabot-stream/sabot/connectors/internal/endprobe"
 	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/objstore"
@@ -39,6 +40,7 @@ type follower struct {
 	warned bool        // of equality deletes that need a scan
 
 	events   chan logEvent
+	probes   *endprobe.Tracker // counts events
 	notify   func()
 	caughtUp atomic.Bool
 	expires  atomic.Pointer[time.Time] // as in connectors.Lag; set before caughtUp
@@ -70,6 +72,7 @@ func newFollower(req connectors.LogRequest, t connectors.CapturedTable, at logPo
 		log:     cmp.Or(req.Log, slog.New(slog.DiscardHandler)).With("source", t.Name),
 		at:      at,
 		events:  make(chan logEvent, queuedChunks),
+		probes:  endprobe.New(),
 		notify:  notify,
 	}
 }
@@ -79,8 +82,8 @@ func (f *follower) run(ctx context.Context) {
 	defer f.disconnect()
 	var retries connectors.Retries
 	backoff := firstBackoff
-	for wait := time.Duration(0); clock.Real().Sleep(ctx, wait) == nil; {
-		before := f.at
+	for wait := time.Duration(0); f.probes.Sleep(ctx, wait) == nil; {
+		before, probe := f.at, f.probes.Begin()
 		err := f.source.explain(f.poll(ctx))
 		if err == nil || f.at != before {
 			retries.Reset()
@@ -90,6 +93,7 @@ func (f *follower) run(ctx context.Context) {
 		f.caughtUp.Store(err == nil)
 		if err == nil {
 			f.outage.Store(nil)
+			f.probes.Answer(probe)
 			f.notify()
 			wait = f.source.Watch
 			continue
@@ -268,6 +272,7 @@ func (f *follower) diff(ctx context.Context) (diff lake.Diff, known bool, err er
 func (f *follower) send(ctx context.Context, e logEvent) error {
 	select {
 	case f.events <- e:
+		f.probes.Queued(1)
 		f.notify()
 		return nil
 	case <-ctx.Done():

@@ -68,6 +68,7 @@ func (r *logReader) Read(ctx context.Context) ([]connectors.Chunk, error) {
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case e := <-r.followers[i].events:
+			r.followers[i].probes.Taken()
 			r.failure = e.err
 			if e.err != nil {
 				return nil, e.err
@@ -93,6 +94,23 @@ func (r *logReader) notify() {
 	if wake := r.wake.Load(); wake != nil {
 		(*wake)()
 	}
+}
+
+// ProbeEnd implements connectors.EndProber.
+func (r *logReader) ProbeEnd() {
+	for _, f := range r.followers {
+		f.probes.ProbeEnd()
+	}
+}
+
+// ReachedEnd implements connectors.EndProber.
+func (r *logReader) ReachedEnd() bool {
+	for _, f := range r.followers {
+		if !f.probes.ReachedEnd() {
+			return false
+		}
+	}
+	return true
 }
 
 // Lag implements connectors.Lagger.

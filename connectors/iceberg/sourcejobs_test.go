@@ -92,6 +92,13 @@ func TestOthersChangeTheSource(t *testing.T) {
 	}
 }
 
+func TestProbing(t *testing.T) {
+	at, table := changingInput(t)
+	source := following(at, "k")
+	source.Watch = time.Hour
+	conntest.Probing(t, source, table.Write)
+}
+
 func following(at Table, key ...string) Source {
 	return Source{Table: at, Watch: 20 * time.Millisecond, OnChange: Follow, Key: key}
 }

@@ -70,6 +70,20 @@ func TestSourceIsReplayable(t *testing.T) {
 	conntest.Source(t, func() connectors.Source { return w.source("x") }, want...)
 }
 
+func TestProbing(t *testing.T) {
+	w := newWorld(t)
+	produce := func() { w.run("a", copies(withHistory), run.Options{}) }
+	produce()
+	source := w.source("x")
+	source.Poll = time.Hour
+	conntest.Probing(t, source, func(rows ...conntest.Row) {
+		for _, r := range rows {
+			w.db.commit(put(0, r.K, r.V))
+		}
+		produce()
+	})
+}
+
 func TestChangingSource(t *testing.T) {
 	tier.Integration(t)
 	eachHistory(t, func(t *testing.T, with string) {

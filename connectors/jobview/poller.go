@@ -66,6 +66,7 @@ func (p *poller) run(ctx context.Context) {
 	defer p.close()
 	var retries connectors.Retries
 	for ctx.Err() == nil {
+		probe := p.out.probes.Begin()
 		err := p.tables[0].source.blame(p.poll(ctx))
 		if err == nil {
 			retries.Reset()
@@ -77,10 +78,11 @@ func (p *poller) run(ctx context.Context) {
 			p.noteOutage(err)
 		}
 		p.out.expires.Store(new(silence.Overdue(ctx, p.interval)))
-		if wasCaughtUp := p.out.caughtUp.Swap(err == nil); err == nil && !wasCaughtUp {
+		wasCaughtUp := p.out.caughtUp.Swap(err == nil)
+		if err == nil && ctx.Err() == nil && (p.out.probes.Answer(probe) || !wasCaughtUp) {
 			p.out.notify()
 		}
-		_ = clock.Real().Sleep(ctx, p.interval) // the loop checks the context
+		_ = p.out.probes.Sleep(ctx, p.interval) // the loop checks the context
 	}
 }
 

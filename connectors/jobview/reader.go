@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/endprobe"
 )
 
 // logReader hands over the results of a poller, so that a slow bucket never blocks a lane.
@@ -16,6 +17,7 @@ type logReader struct {
 	failure error
 
 	events   chan event
+	probes   *endprobe.Tracker // counts events
 	caughtUp atomic.Bool
 	// committed is when the producer committed the last changes that were read; nil during a copy.
 	committed atomic.Pointer[time.Time]
@@ -43,7 +45,7 @@ func (s Source) OpenLog(req connectors.LogRequest) (connectors.LogReader, error)
 }
 
 func newLogReader(req connectors.LogRequest) (r *logReader, err error) {
-	r = &logReader{events: make(chan event, 1)}
+	r = &logReader{events: make(chan event, 1), probes: endprobe.New()}
 	if r.poller, err = newPoller(req, r); err != nil {
 		return nil, err
 	}
@@ -66,6 +68,7 @@ func (r *logReader) Read(ctx context.Context) ([]connectors.Chunk, error) {
 	}
 	select {
 	case e := <-r.events:
+		r.probes.Taken()
 		r.failure = e.err
 		if e.err == nil {
 			r.inside = e.inside
@@ -81,6 +84,7 @@ func (r *logReader) send(ctx context.Context, e event) {
 	r.caughtUp.Store(false)
 	select {
 	case r.events <- e:
+		r.probes.Queued(1)
 		r.notify()
 	case <-ctx.Done():
 	}
@@ -97,6 +101,12 @@ func (r *logReader) notify() {
 		(*wake)()
 	}
 }
+
+// ProbeEnd implements connectors.EndProber.
+func (r *logReader) ProbeEnd() { r.probes.ProbeEnd() }
+
+// ReachedEnd implements connectors.EndProber.
+func (r *logReader) ReachedEnd() bool { return r.probes.ReachedEnd() }
 
 // Lag implements connectors.Lagger.
 func (r *logReader) Lag() connectors.Lag {

@@ -27,7 +27,6 @@ func (f *fetcher) loop(ctx context.Context, broker int32, l *loop) {
 			}
 			continue
 		}
-		req.MaxWaitMillis = int32(fetchWait / time.Millisecond)
 		if full { // poll briefly, so that a paused partition can rejoin soon
 			req.MaxWaitMillis = 5
 		}
@@ -100,6 +99,7 @@ func (f *fetcher) request(broker int32) (req *kmsg.FetchRequest, in requested, f
 	in = requested{map[[16]byte]string{}, map[address]*partition{}}
 	req = kmsg.NewPtrFetchRequest()
 	req.MinBytes, req.MaxBytes, req.SessionEpoch = 1, maxResponseBytes, -1
+	req.MaxWaitMillis = int32(fetchWait / time.Millisecond)
 	if f.committed {
 		req.IsolationLevel = 1
 	}
@@ -112,6 +112,9 @@ func (f *fetcher) request(broker int32) (req *kmsg.FetchRequest, in requested, f
 		if p.queuedBytes >= quota || !p.mayFetch(now) {
 			full = true
 			continue
+		}
+		if p.end < 0 { // an empty partition does not catch up before its first response
+			req.MaxWaitMillis = 5
 		}
 		in.partitions[at] = p
 		in.names[p.id] = p.topic
@@ -194,6 +197,9 @@ func (f *fetcher) accept(ctx context.Context, resp *kmsg.FetchResponse, in reque
 
 // accept queues the complete batches and advances the fetch offset past them.
 func (p *partition) accept(rp *kmsg.FetchResponseTopicPartition, committed bool, now time.Time) {
+	if p.end < 0 {
+		defer p.notify() // its lag is known now
+	}
 	p.end, p.lastResponse = rp.HighWatermark, now
 	if committed && rp.LastStableOffset >= 0 {
 		p.end = rp.LastStableOffset

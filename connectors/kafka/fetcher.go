@@ -49,6 +49,8 @@ type fetcher struct {
 	loops      map[int32]*loop // by broker
 	leaderless chan struct{}   // wakes resolveLeaders
 	arrived    chan struct{}   // wakes watchLayout
+	awaited    chan struct{}   // wakes it between two checks too
+	probed     chan struct{}   // wakes answerProbes
 	topics     map[string]lookup
 	warned     map[string]time.Time // for rate-limiting log messages
 	failure    error                // the most recent request error
@@ -85,6 +87,7 @@ type partition struct {
 	lastResponse time.Time // initially the time of Open
 	err          error     // returned once the queue is drained
 	wake         func()
+	probe        *probe             // nil: none yet
 	retries      connectors.Retries // of the errors that the leader reports
 
 	last   witness // the last record that the reader has read

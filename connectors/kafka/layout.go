@@ -72,6 +72,7 @@ func (f *fetcher) checked(ends map[*partition]int64, now layout) {
 		} else {
 			p.checked = end
 		}
+		f.hurryCheck(p)
 		p.notify()
 	}
 }

@@ -303,6 +303,9 @@ func (s Source) Discover(ctx context.Context, req connectors.DiscoverRequest) (c
 	defer release()
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
+	if req.Exhaustive {
+		ctx = kadm.WithAuthorizedOps(ctx) // such requests bypass the client's cache of metadata
+	}
 	// A missing partition stops the job, but a restarted broker may have incomplete metadata. Retry
 	// for a few seconds before reporting a loss.
 	for attempt := 0; ; attempt++ {

@@ -26,12 +26,15 @@ func newFetcher(client *kgo.Client, s Source, group *group, env connectors.Env) 
 		loops:      map[int32]*loop{},
 		leaderless: make(chan struct{}, 1),
 		arrived:    make(chan struct{}, 1),
+		awaited:    make(chan struct{}, 1),
+		probed:     make(chan struct{}, 1),
 		topics:     map[string]lookup{},
 		warned:     map[string]time.Time{},
 	}
 	f.begin = func(broker int32, l *loop) { f.running.Go(func() { f.loop(ctx, broker, l) }) }
 	f.running.Go(func() { f.resolveLeaders(ctx) })
 	f.running.Go(func() { f.watchLayout(ctx, s) })
+	f.running.Go(func() { f.answerProbes(ctx) })
 	f.running.Go(func() { group.run(ctx) })
 	return f
 }
@@ -53,7 +56,7 @@ func (f *fetcher) watchLayout(ctx context.Context, s Source) {
 		if err == nil {
 			retries.Reset()
 			f.checked(written, now)
-			pause(ctx, interval, nil)
+			pause(ctx, interval, f.awaited)
 			continue
 		}
 		f.retry(ctx, &retries, "cannot look up the partitions", err, func(p *partition) bool { return p.waitsForCheck() })

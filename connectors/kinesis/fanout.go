@@ -144,11 +144,12 @@ func (f *fetcher) subscribe(ctx context.Context, at position) error {
 	}
 }
 
-// receive runs one subscription and advances at. It returns nil on expiry, and io.EOF at the end of
-// the shard.
+// receive runs one subscription and advances at. It returns nil on expiry or for a probe, and io.EOF at
+// the end of the shard.
 func (f *fetcher) receive(ctx context.Context, arn string, at *position) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	probe := f.probes.Begin()
 	from := &types.StartingPosition{}
 	from.Type, from.SequenceNumber, from.Timestamp = at.iterator()
 	out, err := f.client.SubscribeToShard(ctx, &kinesis.SubscribeToShardInput{ConsumerARN: &arn, ShardId: &f.shard,
@@ -158,7 +159,23 @@ func (f *fetcher) receive(ctx context.Context, arn string, at *position) error {
 	}
 	events := out.GetStream()
 	defer events.Close()
-	for e := range events.Events() {
+	// Any event may have been on its way when a probe began, so only a new subscription can answer it.
+	mayRenew := wall.NewTimer(takeover)
+	defer mayRenew.Stop()
+	var probes <-chan struct{}
+	for {
+		var e types.SubscribeToShardEventStream
+		select {
+		case <-mayRenew.C:
+			probes = f.probes.Requests()
+			continue
+		case <-probes:
+			return nil
+		case e = <-events.Events():
+		}
+		if e == nil { // the channel is closed
+			return f.interrupted(ctx, events.Err())
+		}
 		m, ok := e.(*types.SubscribeToShardEventStreamMemberSubscribeToShardEvent)
 		if !ok {
 			continue
@@ -170,11 +187,13 @@ func (f *fetcher) receive(ctx context.Context, arn string, at *position) error {
 			return io.EOF
 		}
 		at.sequence = *m.Value.ContinuationSequenceNumber
+		if aws.ToInt64(m.Value.MillisBehindLatest) == 0 {
+			f.answer(probe)
+		}
 		if err := f.await(ctx, 0); err != nil {
 			return err
 		}
 	}
-	return f.interrupted(ctx, events.Err())
 }
 
 // interrupted explains why a subscription ended. It returns nil for normal expiry.

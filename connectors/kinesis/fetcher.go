@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kinesis/types"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/endprobe"
 	"github.com/sabot-stream/sabot/connectors/silence"
 )
 
@@ -30,6 +31,8 @@ type fetcher struct {
 	log    *slog.Logger // may be nil
 	// consumer is nil unless the source uses enhanced fan-out.
 	consumer *consumer
+	probes   *endprobe.Tracker // counts records
+	wanted   chan struct{}     // signaled by each Read
 	cancel   context.CancelFunc
 	done     chan struct{}
 	dequeued chan struct{} // signaled when the reader takes a record
@@ -61,6 +64,8 @@ func (f *fetcher) checkRetention(ctx context.Context, at position) error {
 	return &connectors.Lost{After: at.encode(), Rows: -1}
 }
 
+// start runs the fetcher from the first Read on. An earlier request could not answer the first
+// probe, and the quotas of a shard would delay the second one.
 func (f *fetcher) start(ctx context.Context, at position) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	f.cancel, f.done = cancel, make(chan struct{})
@@ -70,6 +75,10 @@ func (f *fetcher) start(ctx context.Context, at position) {
 	}
 	go func() {
 		defer close(f.done)
+		select {
+		case <-f.wanted:
+		case <-ctx.Done():
+		}
 		err := run(ctx, at)
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -88,8 +97,18 @@ func (f *fetcher) stop() {
 // run polls until the shard ends, a permanent error occurs, or ctx is done.
 func (f *fetcher) run(ctx context.Context, at position) error {
 	var iterator *string
+	var probe endprobe.ID
+	var probed time.Time // when the first request for that probe was sent
 	for wait := time.Duration(0); ; {
-		if err := f.await(ctx, wait); err != nil {
+		// A probe shortens the wait, as far as the shard's quota allows.
+		least := min(wait, minPollInterval)
+		if err := wall.Sleep(ctx, least); err != nil {
+			return err
+		}
+		if err := f.probes.Sleep(ctx, wait-least); err != nil {
+			return err
+		}
+		if err := f.await(ctx, 0); err != nil {
 			return err
 		}
 		// Iterators expire after five minutes, so backpressure can force a new one.
@@ -107,7 +126,11 @@ func (f *fetcher) run(ctx context.Context, at position) error {
 			}
 			iterator = out.ShardIterator
 		}
+		latest := f.probes.Begin()
 		requested := wall.Now()
+		if latest != probe {
+			probe, probed = latest, requested
+		}
 		_, arn := f.stream.id()
 		out, err := f.client.GetRecords(ctx, &kinesis.GetRecordsInput{ShardIterator: iterator, StreamARN: arn})
 		if expired := (*types.ExpiredIteratorException)(nil); errors.As(err, &expired) {
@@ -128,9 +151,14 @@ func (f *fetcher) run(ctx context.Context, at position) error {
 		if out.NextShardIterator == nil {
 			return io.EOF
 		}
+		// A busy shard may never be read to its tip. Kinesis rounds the lag to seconds.
+		behind := time.Duration(aws.ToInt64(out.MillisBehindLatest)) * time.Millisecond
+		if behind == 0 || behind+time.Second < requested.Sub(probed) {
+			f.answer(probe)
+		}
 		// Poll faster while catching up.
 		iterator, wait = out.NextShardIterator, f.poll
-		if aws.ToInt64(out.MillisBehindLatest) > 0 {
+		if behind > 0 {
 			wait = minPollInterval
 		}
 	}
@@ -202,7 +230,17 @@ func (f *fetcher) put(ctx context.Context, records []types.Record, requested tim
 		f.bytes += len(r.Data)
 	}
 	f.records = append(f.records, records...)
+	f.probes.Queued(len(records))
 	if f.wake != nil && len(records) > 0 {
+		f.wake()
+	}
+}
+
+// answer ends a probe with the records that have been queued.
+func (f *fetcher) answer(probe endprobe.ID) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.probes.Answer(probe) && f.wake != nil {
 		f.wake()
 	}
 }

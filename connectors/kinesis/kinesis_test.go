@@ -29,6 +29,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
+	"github.com/sabot-stream/sabot/connectors/internal/endprobe"
 	"github.com/sabot-stream/sabot/formats"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
@@ -463,7 +464,7 @@ func TestStart(t *testing.T) {
 func TestUnknownFieldsAreNamed(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{{Name: "n", Type: arrow.PrimitiveTypes.Int64}}, nil)
 	r := &reader{schema: schema, build: batch.NewBuilder(schema), maxRows: 1, record: &types.Record{}}
-	r.fetcher = &fetcher{}
+	r.fetcher = &fetcher{probes: endprobe.New()}
 	r.unpack = Source{}.framing().NewUnpacker()
 	r.messages = []message{{data: []byte(`{"n":1,"coupon":2}`)}}
 	var err error

@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // quietInterval is how often an idle shard's position advances. Otherwise a long idle period would
@@ -54,6 +55,12 @@ func (r *reader) Notify(wake func()) {
 	r.fetcher.wake = wake
 }
 
+// ProbeEnd implements connectors.EndProber.
+func (r *reader) ProbeEnd() { r.fetcher.probes.ProbeEnd() }
+
+// ReachedEnd implements connectors.EndProber.
+func (r *reader) ReachedEnd() bool { return r.fetcher.probes.ReachedEnd() }
+
 // Lag implements connectors.Lagger.
 func (r *reader) Lag() connectors.Lag { return r.fetcher.lag() }
 
@@ -68,6 +75,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	if err := ctx.Err(); err != nil {
 		return connectors.Chunk{}, err
 	}
+	base.Signal(r.fetcher.wanted)
 	var c connectors.Chunk
 	rows, raw, moved := 0, 0, false // raw counts the bytes of bad records
 	// Once the position has moved, errors are deferred to the next call so that no rows are lost.
@@ -114,6 +122,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 			r.at.sequence, r.at.part = aws.ToString(r.record.SequenceNumber), 0
 			r.at.until = aws.ToTime(r.record.ApproximateArrivalTimestamp).UnixMilli()
 			r.record = nil
+			r.fetcher.probes.Taken()
 		}
 	}
 	// An idle shard reports a position only occasionally, because each one causes a commit.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/endprobe"
 	"github.com/sabot-stream/sabot/connectors/internal/messaging"
 	"github.com/sabot-stream/sabot/connectors/internal/metadata"
 	"github.com/sabot-stream/sabot/formats"
@@ -273,6 +274,8 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 		shard:    string(req.Split.ID),
 		poll:     cmp.Or(s.Poll, 500*time.Millisecond),
 		log:      req.Log,
+		probes:   endprobe.New(),
+		wanted:   make(chan struct{}, 1),
 		dequeued: make(chan struct{}, 1),
 	}
 	// Kinesis silently skips expired records, so check for a gap before reading.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/endprobe"
 	"github.com/sabot-stream/sabot/connectors/internal/logfeed"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/column"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
@@ -27,6 +28,7 @@ type feed struct {
 	req     connectors.LogRequest // whose tables have the delivered positions
 	logger  *slog.Logger
 	deliver logfeed.DeliverFunc
+	probes  *endprobe.Tracker
 	tables  []*table
 	byName  map[connectors.TableName][]*table // by folded name
 
@@ -43,8 +45,9 @@ type feed struct {
 	xid          string             // of the last transaction, if it is an XA transaction
 	touched      []*table           // by the last transaction
 	caughtUp     bool
-	reportedIdle bool // the last delivery had CaughtUp
-	nextCopy     int  // the index of the table whose turn it is
+	probe        endprobe.ID // that began before the last lookup of the log's end
+	reportedIdle bool        // the last delivery had CaughtUp
+	nextCopy     int         // the index of the table whose turn it is
 
 	rows, bytes int  // collected and not yet delivered
 	moved       bool // the positions have changed since the last delivery
@@ -152,7 +155,9 @@ func (f *feed) flush(ctx context.Context) error {
 	d := logfeed.Delivery{Since: f.last.Time}
 	d.InTransaction = f.log.Open != "" || slices.ContainsFunc(f.tables, (*table).holdsResults)
 	d.CaughtUp = f.caughtUp && !d.InTransaction && !f.isCopying()
-	f.reportedIdle = d.CaughtUp
+	if f.reportedIdle = d.CaughtUp; d.CaughtUp {
+		d.Answers = f.probe
+	}
 	if f.rows > 0 || f.moved {
 		d.Chunks = f.chunks()
 	}

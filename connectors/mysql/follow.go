@@ -29,9 +29,13 @@ var passiveEvents = []replication.EventType{
 	replication.INTVAR_EVENT, replication.RAND_EVENT, replication.USER_VAR_EVENT,
 }
 
-// follow reads the log until a condition holds between two transactions.
-func (f *feed) follow(ctx context.Context, done func() bool) error {
+// follow reads the log until a condition holds between two transactions. A signal on changed, which may be
+// nil, makes it check the condition while the log is idle.
+func (f *feed) follow(ctx context.Context, changed <-chan struct{}, done func() bool) error {
 	for f.inside || !done() {
+		if !f.inside && changed != nil && !f.binlog.Wait(changed) {
+			continue
+		}
 		e, err := f.binlog.Next()
 		if err == nil {
 			err = f.apply(ctx, e)

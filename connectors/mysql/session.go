@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/endprobe"
 	"github.com/sabot-stream/sabot/connectors/internal/logfeed"
 )
 
@@ -27,14 +28,15 @@ func newReader(req connectors.LogRequest) (*logfeed.Reader, error) {
 		isNew := logs[i] == nil && !t.Isolated
 		inTransaction = inTransaction || isNew || t.holdsResults() || (logs[i] != nil && logs[i].Open != "")
 	}
-	return logfeed.NewReader(req, inTransaction, func(ctx context.Context, deliver logfeed.DeliverFunc) error {
+	session := func(ctx context.Context, deliver logfeed.DeliverFunc, probes *endprobe.Tracker) error {
 		f, logs, err := newFeed(req)
 		if err != nil {
 			return err
 		}
-		f.deliver = deliver
+		f.deliver, f.probes = deliver, probes
 		return f.run(ctx, logs)
-	}), nil
+	}
+	return logfeed.NewReader(req, inTransaction, session), nil
 }
 
 // run is a logfeed.Session.
@@ -89,18 +91,19 @@ func (f *feed) round(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	end, err := f.conn.End()
+	probe := f.probes.Begin()
+	end, err := f.conn.End() // the server logs a transaction before it acknowledges the commit
 	if err != nil {
 		return err
 	}
 	f.caughtUp = false
-	if err := f.follow(ctx, func() bool { return !f.binlog.Offset.Before(end) }); err != nil {
+	if err := f.follow(ctx, nil, func() bool { return !f.binlog.Offset.Before(end) }); err != nil {
 		return err
 	}
 	if err := f.passHighMark(ctx); err != nil {
 		return err
 	}
-	f.caughtUp = !f.isCopying()
+	f.caughtUp, f.probe = !f.isCopying(), probe
 	if f.caughtUp && through != 0 {
 		f.through, f.heartbeat = through, wall.Now()
 		f.moved = true
@@ -112,7 +115,9 @@ func (f *feed) round(ctx context.Context) error {
 		return f.copySome(ctx)
 	}
 	next := wall.Now().Add(pollInterval)
-	return f.follow(ctx, func() bool { return !f.caughtUp || wall.Now().After(next) })
+	return f.follow(ctx, f.probes.Requests(), func() bool {
+		return !f.caughtUp || f.probes.Pending() > probe || wall.Now().After(next)
+	})
 }
 
 // heartbeatInterval is the least time between two heartbeats, each of which costs the job a

@@ -27,6 +27,7 @@ type reader struct {
 	maxRows  int
 	pace     connectors.Pace
 	next     int64 // row
+	endless  bool
 
 	events []int64 // scratch: the event numbers of a chunk
 }
@@ -57,6 +58,13 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 		Done:  float64(r.next) / float64(r.assigned.rows),
 	}, nil
 }
+
+// ProbeEnd implements connectors.EndProber.
+func (r *reader) ProbeEnd() {}
+
+// ReachedEnd implements connectors.EndProber. A bounded split has all its rows from the start, and any
+// other only those that it has made.
+func (r *reader) ReachedEnd() bool { return r.endless }
 
 // Close implements connectors.Reader.
 func (r *reader) Close() error { return nil }

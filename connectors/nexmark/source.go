@@ -123,6 +123,7 @@ func (s Source) Open(_ context.Context, req connectors.OpenRequest) (connectors.
 			fmt.Errorf("nexmark: there is no split %q: Splits is %d", req.Split.ID, s.Splits))
 	}
 	r := &reader{gen: newGenerator(s), assigned: newAssignment(s, number), maxRows: req.MaxRows, pace: req.Pace}
+	r.endless = s.Events <= 0
 	if r.maxRows <= 0 {
 		r.maxRows = defaultRows
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/endprobe"
 	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
@@ -50,6 +51,7 @@ type feed struct {
 	out       chan delivery // closed when the feed has ended with err
 	err       error
 	wake      func()
+	probes    *endprobe.Tracker         // counts deliveries
 	committed atomic.Pointer[position]  // the last that the job has committed, if it follows the log
 	end       atomic.Uint64             // of the server's log, as of the last verification; 0: unknown
 	expires   atomic.Pointer[time.Time] // as in connectors.Lag; nil under backpressure
@@ -60,6 +62,7 @@ type feed struct {
 	retries     connectors.Retries
 	server      serverState                   // as of the beginning of the session
 	incarnation string                        // likewise; only for mirrors
+	cannotEmit  bool                          // the user may not write messages to the log
 	idle        atomic.Pointer[pgconn.PgConn] // a replication connection for the next use
 	queries     *pgx.Conn                     // for queries
 	stream      *pgconn.PgConn                // for the log; nil while it is not being read
@@ -84,6 +87,7 @@ func newFeed(req connectors.LogRequest) *feed {
 		log:     cmp.Or(req.Log, slog.New(slog.DiscardHandler)),
 		out:     make(chan delivery, queueDepth),
 		wake:    func() {},
+		probes:  endprobe.New(),
 		since:   wall.Now(),
 
 		patience: minPatience,
@@ -280,11 +284,16 @@ func (f *feed) noteAnswer(ctx context.Context) {
 	f.expires.Store(new(silence.Overdue(ctx, statusInterval)))
 }
 
+// hasDeliveredAll reports whether the flushed rows are a state of all tables, with any times that they need.
+func (f *feed) hasDeliveredAll() bool {
+	return !f.partial && !f.copying() && (f.hasHeartbeat || !f.needsTimes)
+}
+
 // deliver queues chunks for the reader. Without chunks, it only updates the reader's lag. Under
 // backpressure it keeps the replication connection alive.
 func (f *feed) deliver(ctx context.Context, chunks []connectors.Chunk) (err error) {
 	d := delivery{chunks: chunks, inTransaction: f.partial, since: f.since}
-	if !f.partial && !f.copying() && (f.hasHeartbeat || !f.needsTimes) {
+	if f.hasDeliveredAll() {
 		d.read = f.lsn
 	}
 	f.noteAnswer(ctx)
@@ -296,6 +305,7 @@ func (f *feed) deliver(ctx context.Context, chunks []connectors.Chunk) (err erro
 		select {
 		case f.out <- d:
 			keepalive.Stop()
+			f.probes.Queued(1)
 			f.noteAnswer(ctx)
 			f.outage.Store(nil)
 			f.wake()

@@ -69,6 +69,7 @@ func (r *reader) Read(ctx context.Context) ([]connectors.Chunk, error) {
 			if !ok {
 				return nil, r.feed.err
 			}
+			r.feed.probes.Taken()
 			r.inTransaction = d.inTransaction
 			r.read.Store(uint64(d.read))
 			r.since.Store(d.since.UnixMicro())
@@ -86,6 +87,12 @@ func (r *reader) InTransaction() bool { return r.inTransaction }
 
 // Notify implements connectors.Notifier.
 func (r *reader) Notify(wake func()) { r.feed.wake = wake }
+
+// ProbeEnd implements connectors.EndProber.
+func (r *reader) ProbeEnd() { r.feed.probes.ProbeEnd() }
+
+// ReachedEnd implements connectors.EndProber.
+func (r *reader) ReachedEnd() bool { return r.feed.probes.ReachedEnd() }
 
 // Lag implements connectors.Lagger.
 func (r *reader) Lag() connectors.Lag {

@@ -53,6 +53,7 @@ type logStream struct {
 	visible            lsn  // the commit that awaitVisible has seen last
 	due                bool // the decoded rows have lingered long enough
 	verifyAt, statusAt time.Time
+	probe              streamProbe
 
 	// verifiedTime is the server's time just before the log ended at verified. It is 0 once it has
 	// been delivered as a heartbeat, or if no table needs one.
@@ -81,6 +82,7 @@ func (f *feed) follow(ctx context.Context, stopAt lsn, interrupt <-chan struct{}
 	}()
 	// A context for each message would cost more than decoding it, so deadlines take its place.
 	defer context.AfterFunc(ctx, func() { _ = conn.Conn().SetReadDeadline(wall.Now()) })()
+	defer f.interruptForProbes(conn.Conn())()
 	f.stream = conn
 	if err := f.checkSlot(ctx); err != nil { // again, now that this connection holds the slot
 		return err
@@ -137,6 +139,9 @@ func (s *logStream) receive(ctx context.Context) error {
 			if n < 2 && ctx.Err() != nil {
 				return ctx.Err()
 			}
+			if n < 2 && s.hasNewProbe() { // so does a later probe
+				break
+			}
 			message, err := s.stream.ReceiveMessage(context.Background())
 			if errors.Is(err, os.ErrDeadlineExceeded) {
 				break
@@ -152,6 +157,9 @@ func (s *logStream) receive(ctx context.Context) error {
 			}
 			if n == 0 {
 				s.noteAnswer(ctx)
+			}
+			if s.passesProbe() {
+				break
 			}
 		}
 	}
@@ -173,7 +181,14 @@ func (s *logStream) tick(ctx context.Context) error {
 			return err
 		}
 	}
-	if !now.Before(s.statusAt) {
+	if s.hasNewProbe() {
+		if err := s.verifyForProbe(ctx); err != nil {
+			return err
+		}
+	}
+	// Only a keepalive shows that the server has passed the end of a probe without finding changes.
+	awaitsKeepalive := !s.open && s.lsn < s.probe.end
+	if !now.Before(s.statusAt) || awaitsKeepalive {
 		if err := s.sendStatus(); err != nil {
 			return err
 		}
@@ -185,6 +200,15 @@ func (s *logStream) tick(ctx context.Context) error {
 	if s.lsn >= s.verified {
 		s.retries.Reset()
 	}
+	if err := s.announce(ctx, now); err != nil {
+		return err
+	}
+	s.answerProbe()
+	return nil
+}
+
+// announce delivers the rows that have lingered, a heartbeat, or the progress of the stream.
+func (s *logStream) announce(ctx context.Context, now time.Time) error {
 	s.due = s.open
 	if !s.open && s.lsn >= s.verified && s.verifiedTime != 0 {
 		s.through, s.verifiedTime = max(s.through, s.verifiedTime), 0
@@ -211,19 +235,31 @@ func (s *logStream) verifyAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	end, err := s.endOfLog(ctx)
+	findEnd := s.endOfLog
+	if s.hasNewProbe() {
+		findEnd = s.beginProbe
+	}
+	end, err := findEnd(ctx)
 	if err != nil {
 		return err
 	}
 	began := wall.Now()
-	following := slices.DeleteFunc(slices.Clone(s.tables), func(t *capture) bool { return !t.at.follows() })
-	if err := s.verify(ctx, s.queries, following); err != nil {
+	if err := s.verifyUpTo(ctx, end); err != nil {
 		return err
 	}
 	// With thousands of tables, the verifications must not keep the server busy.
 	pause := min(max(verifyInterval, 20*wall.Now().Sub(began)), maxVerifyInterval)
-	s.verified, s.verifyAt, s.statusAt = end, wall.Now().Add(pause), time.Time{}
-	s.verifiedTime = at
+	s.verifyAt, s.statusAt, s.verifiedTime = wall.Now().Add(pause), time.Time{}, at
+	return nil
+}
+
+// verifyUpTo verifies the tables that follow the log, which has been seen to end at end.
+func (s *logStream) verifyUpTo(ctx context.Context, end lsn) error {
+	following := slices.DeleteFunc(slices.Clone(s.tables), func(t *capture) bool { return !t.at.follows() })
+	if err := s.verify(ctx, s.queries, following); err != nil {
+		return err
+	}
+	s.verified = end
 	s.end.Store(uint64(end))
 	return nil
 }

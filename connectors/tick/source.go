@@ -93,6 +93,7 @@ type reader struct {
 	pace    connectors.Pace
 	at      connectors.Position
 	due     atomic.Int64 // the first unread tick; Lag reads it concurrently
+	probed  int64        // when ProbeEnd was last called
 }
 
 // Read implements connectors.Reader.
@@ -119,6 +120,12 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	}
 	return connectors.Chunk{Rows: array.NewRecordBatch(r.schema, columns, int64(len(ticks))), After: r.at}, nil
 }
+
+// ProbeEnd implements connectors.EndProber.
+func (r *reader) ProbeEnd() { r.probed = r.now().UnixMicro() }
+
+// ReachedEnd implements connectors.EndProber.
+func (r *reader) ReachedEnd() bool { return r.due.Load() > r.probed }
 
 // Lag implements connectors.Lagger.
 func (r *reader) Lag() connectors.Lag {

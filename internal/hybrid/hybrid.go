@@ -272,7 +272,7 @@ func (s sequence) Discover(ctx context.Context, req connectors.DiscoverRequest) 
 		return connectors.Discovery{}, err
 	}
 	found.Splits = combineSplits(first, found.Splits, firstDone)
-	for _, ids := range [][]connectors.SplitID{found.Gone, found.Pinned} {
+	for _, ids := range [][]connectors.SplitID{found.Gone, found.Pinned, found.Deferred} {
 		for i := range ids {
 			ids[i] = nextPrefix + ids[i]
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/endprobe"
 	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
@@ -30,6 +31,8 @@ type Delivery struct {
 	InTransaction bool
 	CaughtUp      bool      // the log had nothing more when its end was last looked up
 	Since         time.Time // when the last transaction was committed
+	// Answers is the probe that began before that lookup, if CaughtUp is set. It is 0 if there was none.
+	Answers endprobe.ID
 }
 
 func (d Delivery) release() {
@@ -45,10 +48,11 @@ type DeliverFunc func(context.Context, Delivery) error
 
 // Session reads from the last delivered positions on, and returns only with an error. The policy of
 // connectors.Retries decides whether it is called again. While the server answers, it must deliver
-// about once a second, even if nothing has changed.
-type Session func(context.Context, DeliverFunc) error
+// about once a second, even if nothing has changed, and look up the end of the log at once for each probe.
+type Session func(context.Context, DeliverFunc, *endprobe.Tracker) error
 
-// Reader implements connectors.LogReader, connectors.Notifier and connectors.Lagger.
+// Reader implements connectors.LogReader, connectors.Notifier, connectors.Lagger and
+// connectors.EndProber.
 type Reader struct {
 	session       Session
 	tables        int
@@ -59,6 +63,7 @@ type Reader struct {
 
 	out     chan Delivery // closed when the last session has ended with err
 	err     error
+	probes  *endprobe.Tracker // counts deliveries
 	retries connectors.Retries
 	last    atomic.Pointer[Delivery]  // that Read has taken, without its chunks
 	expires atomic.Pointer[time.Time] // as in connectors.Lag; nil under backpressure
@@ -75,6 +80,7 @@ func NewReader(req connectors.LogRequest, inTransaction bool, session Session) *
 		wake:          func() {},
 		inTransaction: inTransaction,
 		out:           make(chan Delivery, queueDepth),
+		probes:        endprobe.New(),
 	}
 }
 
@@ -93,6 +99,7 @@ func (r *Reader) Read(ctx context.Context) ([]connectors.Chunk, error) {
 			if !ok {
 				return nil, r.err
 			}
+			r.probes.Taken()
 			r.inTransaction = d.InTransaction
 			r.last.Store(&Delivery{CaughtUp: d.CaughtUp, Since: d.Since})
 			if d.Chunks != nil {
@@ -109,7 +116,7 @@ func (r *Reader) run(ctx context.Context) {
 	defer r.wake()
 	defer close(r.out)
 	for backoff := minBackoff; r.err == nil; {
-		err := r.session(ctx, r.deliver)
+		err := r.session(ctx, r.deliver, r.probes)
 		if r.err = cmp.Or(ctx.Err(), r.retries.GiveUp(wall.Now(), err)); r.err != nil {
 			return
 		}
@@ -142,6 +149,8 @@ func (r *Reader) deliver(ctx context.Context, d Delivery) error {
 	r.expires.Store(expires)
 	select {
 	case r.out <- d:
+		r.probes.Queued(1)
+		r.probes.Answer(d.Answers)
 		r.expires.Store(new(silence.Overdue(ctx, 0)))
 		r.wake()
 		return nil
@@ -156,6 +165,12 @@ func (r *Reader) InTransaction() bool { return r.inTransaction }
 
 // Notify implements connectors.Notifier.
 func (r *Reader) Notify(wake func()) { r.wake = wake }
+
+// ProbeEnd implements connectors.EndProber.
+func (r *Reader) ProbeEnd() { r.probes.ProbeEnd() }
+
+// ReachedEnd implements connectors.EndProber.
+func (r *Reader) ReachedEnd() bool { return r.probes.ReachedEnd() }
 
 // Lag implements connectors.Lagger.
 func (r *Reader) Lag() connectors.Lag {

@@ -145,6 +145,28 @@ func (b *Binlog) Idle() bool {
 	return err != nil
 }
 
+// Wait waits until Next has something to return, or for a signal on interrupt, in which case it may report
+// false.
+func (b *Binlog) Wait(interrupt <-chan struct{}) bool {
+	if len(b.pending) > 0 || b.in.Buffered() > 0 {
+		return true
+	}
+	arrived, interrupted := make(chan struct{}), make(chan bool)
+	go func() {
+		select {
+		case <-interrupt:
+			b.conn.setDeadline(wall.Now())
+			interrupted <- true
+		case <-arrived:
+			interrupted <- false
+		}
+	}()
+	_, _ = b.in.Peek(1) // any error other than the timeout comes again
+	close(arrived)
+	defer b.conn.setDeadline(time.Time{})
+	return !<-interrupted
+}
+
 // Next returns the next event or heartbeat. It unpacks compressed transactions. A row event has no
 // rows until DecodeRows is called.
 func (b *Binlog) Next() (e *replication.BinlogEvent, err error) {

@@ -1,0 +1,112 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/sabot-stream/sabot/connectors/internal/endprobe"
+)
+
+// streamProbe is the probe that a replication connection works on; see connectors.EndProber.
+type streamProbe struct {
+	id     endprobe.ID // 0: none
+	end    lsn
+	passed bool // the stream has been seen at end, or beyond
+}
+
+// hasNewProbe reports whether a probe waits for the stream to find its end.
+func (s *logStream) hasNewProbe() bool { return s.probes.Pending() > s.probe.id }
+
+// beginProbe finds the end for the latest probe. The caller must verify the tables afterwards.
+func (s *logStream) beginProbe(ctx context.Context) (end lsn, err error) {
+	id := s.probes.Begin()
+	if end, err = s.endOfCommits(ctx); err == nil {
+		s.probe = streamProbe{id: id, end: end}
+	}
+	return end, err
+}
+
+// verifyForProbe begins a probe between two periodic verifications. The log does not show that a table
+// has left its publication, say, so without a verification a stale view would pass for fresh.
+func (s *logStream) verifyForProbe(ctx context.Context) error {
+	end, err := s.beginProbe(ctx)
+	if err != nil {
+		return err
+	}
+	return s.verifyUpTo(ctx, max(end, s.verified))
+}
+
+// passesProbe reports whether the stream has just passed the end of its probe, between two transactions.
+func (s *logStream) passesProbe() bool {
+	if s.probe.id == 0 || s.probe.passed || s.open || s.replay != nil || s.lsn < s.probe.end {
+		return false
+	}
+	s.probe.passed = true
+	return true
+}
+
+// answerProbe ends the probe if everything before its end has been delivered.
+func (s *logStream) answerProbe() {
+	if s.probe.id == 0 || s.open || s.rows > 0 || s.lsn < s.probe.end || !s.hasDeliveredAll() {
+		return
+	}
+	s.probes.Answer(s.probe.id)
+	s.probe = streamProbe{}
+	s.wake()
+}
+
+// interruptForProbes ends the current read of a replication connection at each probe, until stop is called.
+func (f *feed) interruptForProbes(conn net.Conn) (stop func()) {
+	stopping, stopped := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(stopped)
+		for {
+			select {
+			case <-f.probes.Requests():
+				_ = conn.SetReadDeadline(time.Unix(1, 0)) // if the connection is closed, the read fails anyway
+			case <-stopping:
+				return
+			}
+		}
+	}()
+	return func() {
+		close(stopping)
+		<-stopped
+	}
+}
+
+// endOfCommits returns an LSN that follows all commits so far, and that the stream will reach soon.
+//
+// The flush position would miss commits with synchronous_commit = off. The insert position may follow
+// records of an open transaction, which nothing flushes for many seconds. So if the two differ, an empty
+// message is committed, which flushes the log. A standby can only name what it has replayed.
+func (f *feed) endOfCommits(ctx context.Context) (lsn, error) {
+	var inserted, flushed int64
+	err := f.queries.QueryRow(ctx, `select
+		(case when standby then pg_last_wal_replay_lsn() else pg_current_wal_insert_lsn() end - '0/0')::bigint,
+		(case when standby then pg_last_wal_replay_lsn() else pg_current_wal_flush_lsn() end - '0/0')::bigint
+		from pg_is_in_recovery() standby`).Scan(&inserted, &flushed)
+	if err != nil {
+		return 0, fmt.Errorf("find the end of the log: %w", err)
+	}
+	if flushed >= inserted {
+		return lsn(inserted), nil
+	}
+	end := inserted
+	if !f.cannotEmit {
+		// The commit must not wait for a synchronous standby.
+		err = f.queries.QueryRow(ctx, `select (pg_logical_emit_message(true, 'sabot', ''::text) - '0/0')::bigint
+			from set_config('synchronous_commit', 'local', true)`).Scan(&end)
+		f.cannotEmit = sqlState(err) == insufficientPrivilege
+	}
+	if f.cannotEmit {
+		// A transaction with an id has a commit record, which the server flushes within wal_writer_delay.
+		_, err = f.queries.Exec(ctx, "select txid_current() from set_config('synchronous_commit', 'local', true)")
+	}
+	if err != nil {
+		return 0, fmt.Errorf("flush the log: %w", err)
+	}
+	return lsn(end), nil
+}
