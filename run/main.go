@@ -255,6 +255,7 @@ func optionsOf(f jobcmd.Flags, stdout, stderr io.Writer, buckets []objstore.Sche
 		UntilIdle:       f.UntilIdle,
 		Relist:          f.Relist,
 		Checkpoint:      f.Checkpoint,
+		MinCheckpoint:   f.MinCheckpoint,
 		Retain:          f.Retain,
 		RetainEvery:     f.RetainEvery,
 		Partitions:      f.Partitions,

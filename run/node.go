@@ -112,15 +112,16 @@ func (o *Options) election() node.Election {
 
 func (o *Options) coordination(job *sabot.Job) node.Coordination {
 	return node.Coordination{
-		Flags:        o.startFlags(),
-		Home:         o.home(),
-		Reconnectors: o.Reconnectors,
-		Relist:       o.Relist,
-		Confirm:      o.Confirm,
-		Checkpoint:   o.Checkpoint,
-		Retain:       o.Retain,
-		RetainEvery:  o.RetainEvery,
-		MaxBad:       cmp.Or(o.MaxBad, settingsOf(job).MaxBad, defaultMaxBad),
+		Flags:         o.startFlags(),
+		Home:          o.home(),
+		Reconnectors:  o.Reconnectors,
+		Relist:        o.Relist,
+		Confirm:       o.Confirm,
+		Checkpoint:    o.Checkpoint,
+		MinCheckpoint: o.MinCheckpoint,
+		Retain:        o.Retain,
+		RetainEvery:   o.RetainEvery,
+		MaxBad:        cmp.Or(o.MaxBad, settingsOf(job).MaxBad, defaultMaxBad),
 	}
 }
 

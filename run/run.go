@@ -63,6 +63,10 @@ type Options struct {
 	Lanes       int           // goroutines per stage; 0: GOMAXPROCS, or fewer if Memory is low
 	Rate        int           // maximum number of rows read per second; 0: no limit
 
+	// MinCheckpoint is the shortest time between the checkpoints that fresh reads request ahead of the
+	// interval. It bounds their cost. 0: no limit.
+	MinCheckpoint time.Duration
+
 	// Relist declares that S3 notifications arrive through connectors.Inbox. Watched S3 folders are
 	// then fully listed only at this interval. If it is 0, every poll lists them.
 	Relist time.Duration
@@ -146,6 +150,9 @@ func (o *Options) defaults() error {
 	var errs []error
 	if o.Checkpoint < 0 || o.Lease < 0 || o.RetainEvery < 0 {
 		errs = append(errs, errors.New("--checkpoint, --lease and --retain-every cannot be negative"))
+	}
+	if o.MinCheckpoint < 0 {
+		errs = append(errs, errors.New("--min-checkpoint cannot be negative"))
 	}
 	if o.Partitions < 0 || o.Partitions > checkpoint.MaxPartitions {
 		errs = append(errs, fmt.Errorf("--partitions %d: it must be 1 to %d", o.Partitions, checkpoint.MaxPartitions))

@@ -74,15 +74,16 @@ type Election struct {
 
 // Coordination has the settings of the roles that start the job and commit its checkpoints.
 type Coordination struct {
-	Flags        startup.Flags // those of the user; the role adds its own
-	Home         string        // see startup.Env
-	Reconnectors []connectors.Reconnector
-	Relist       time.Duration
-	Confirm      func(ctx context.Context, list string) error
-	Checkpoint   time.Duration
-	Retain       int
-	RetainEvery  time.Duration
-	MaxBad       float64
+	Flags         startup.Flags // those of the user; the role adds its own
+	Home          string        // see startup.Env
+	Reconnectors  []connectors.Reconnector
+	Relist        time.Duration
+	Confirm       func(ctx context.Context, list string) error
+	Checkpoint    time.Duration
+	MinCheckpoint time.Duration
+	Retain        int
+	RetainEvery   time.Duration
+	MaxBad        float64
 }
 
 // Execution has the settings of the roles that process rows.

@@ -52,6 +52,7 @@ func (l *leader) newTerm(flags startup.Flags, start startup.Start, tune func(*co
 		Flow:        lane.FlowOf(start.Graph),
 		Rolls:       rollPolicies(start.Plan),
 		Interval:    l.Checkpoint,
+		MinInterval: l.MinCheckpoint,
 		Log:         h.Log,
 		Clock:       h.Clock,
 		Retain:      l.Retain,

@@ -25,6 +25,7 @@ type Flags struct {
 	Relist         time.Duration   `help:"For functions that receive S3 notifications: list watched S3 folders in full only this often." placeholder:"DURATION"`
 	Drain          bool            `help:"Read no new input: process and publish everything committed, then stop. A changed job can then resume."`
 	Checkpoint     time.Duration   `help:"Checkpoint interval (default 1s; in a large cluster, 1s for every eight workers)." placeholder:"DURATION"`
+	MinCheckpoint  time.Duration   `help:"Shortest time between the checkpoints that fresh reads request ahead of the interval (default: no limit)." placeholder:"DURATION"`
 	Partitions     int             `help:"Number of keyed partitions of a new run (default 1024). A resumed run keeps its partition count." placeholder:"N"`
 	Retain         int             `help:"Number of earlier checkpoints to retain as restore points (default ${default}); 0: none." default:"3" placeholder:"N"`
 	RetainEvery    time.Duration   `help:"Time between retained checkpoints (default ${default})." default:"5m" placeholder:"DURATION"`
