@@ -18,7 +18,7 @@ type arrivals struct {
 }
 
 func (w *world) newArrivals() {
-	trickle := w.intn(3) == 1
+	trickle := w.intn(3) == 1 || w.synced
 	for s := range w.arrived {
 		w.arrived[s] = arrivals{rows: splitRows, gap: splitRows}
 		if trickle {

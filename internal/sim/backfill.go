@@ -89,14 +89,6 @@ func (g *group) behind() bool {
 	return len(g.backfill.left) > 0
 }
 
-// caughtUp returns the value for pb.Progress.CaughtUp.
-func (g *group) caughtUp() uint64 {
-	if g.backfill == nil || g.behind() {
-		return 0
-	}
-	return 1
-}
-
 // reportBackfill adds the progress of the backfill to a report.
 func (g *group) reportBackfill(r *pb.Report) {
 	b := g.backfill

@@ -34,17 +34,19 @@ type coordinator struct {
 	deletes  []string     // objects to delete
 	garbage  garbage
 	found    *checkpoint.Listing // splits of the source, not yet passed to the Machine; nil: none
-	delayed  []delayedMessage    // delayed reports and notices
-	busy     bool                // waiting for a call to return
-	frozen   int                 // step until which the process is frozen
-	skew     time.Duration       // clock skew
-	dead     bool                // the process was killed
-	ended    bool                // the Machine has ended
-	skips    bool                // it skips lost rows instead of failing
-	until    int                 // in Invocations, the step at which it stops
-	claimed  bool                // it has committed the term that it leads
-	sweepDue bool                // the Machine has asked for a listing
-	sound    bool                // its generation has started after the faults ended
+	listFor  uint64              // the round that has asked for a listing; 0: none
+	syncs    []*syncRequest
+	delayed  []delayedMessage // delayed reports and notices
+	busy     bool             // waiting for a call to return
+	frozen   int              // step until which the process is frozen
+	skew     time.Duration    // clock skew
+	dead     bool             // the process was killed
+	ended    bool             // the Machine has ended
+	skips    bool             // it skips lost rows instead of failing
+	until    int              // in Invocations, the step at which it stops
+	claimed  bool             // it has committed the term that it leads
+	sweepDue bool             // the Machine has asked for a listing
+	sound    bool             // its generation has started after the faults ended
 	flow     checkpoint.Flow
 	encoder  checkpoint.Encoder
 	streams  map[streamID]*renumbering // see mutate
@@ -139,6 +141,9 @@ func (j *job) startCoordinator() {
 		Inline:            j.inline,
 		Random:            j.name,
 	}
+	if j.splitSchedule != nil {
+		settings.Listed = []string{"src"}
+	}
 	if j.invocations {
 		settings.Settle, settings.Silence = 0, 0
 		j.startInvocation(c)
@@ -186,6 +191,13 @@ func (w *world) listed(lanes int) int {
 func (c *coordinator) act() {
 	r := c.m.Ready()
 	c.checkStart(r.Messages)
+	c.answerSyncs()
+	for _, l := range r.List {
+		c.listFor = l.Round
+		if c.found != nil && c.j.rules[EarlierListing] {
+			c.found.Round, c.listFor = l.Round, 0
+		}
+	}
 	for _, msg := range r.Messages {
 		for _, x := range c.conns {
 			if x.id == msg.To && !x.broken {

@@ -23,6 +23,7 @@
 // lease, as on Lambda. In TestLoggedSeeds, a follower reads the log of a view. In TestEditedSeeds,
 // edits rebuild a view, whose readers must see its old rows until one commit shows all new ones.
 // In TestInlinedSeeds, histories of all these kinds keep small snapshots inside the manifest.
+// In TestSyncedSeeds, clients ask any coordinator for a sync, whose answer must show all earlier input.
 // TestScenarios scripts named protocol cases, and fails if a case is not reached.
 //
 // # Mutation testing

@@ -25,7 +25,8 @@ type group struct {
 	inboxes    [3]*inbox         // by stage; nil unless the group is shared and runs the stage
 	outboxes   [3]*outbox        // likewise
 	dirty      bool              // there is something to commit besides rows
-	backfill   *backfill         // nil unless the history is of the kind Edited
+	rounds     rounds
+	backfill   *backfill // nil unless the history is of the kind Edited
 
 	failed           bool              // see abort
 	hold             bool              // the coordinator has asked sources to pause
@@ -60,6 +61,7 @@ func newGroup(k *worker, manifest *pb.Manifest, id uint32) *group {
 		manifest:   manifest,
 		shared:     checkpoint.Distributed(manifest),
 		pos:        map[int]int{},
+		rounds:     rounds{passed: manifest.Epoch},
 		splits:     map[int]*pb.Split{},
 		idleSplits: map[int]idleState{},
 		written:    map[section][]row{},
@@ -218,6 +220,7 @@ func (g *group) readRows() {
 		r := rowOf(s, g.pos[s])
 		g.pos[s]++
 		g.rows++
+		g.rounds.hasRows = true
 		*lane = append(*lane, r)
 		g.emit(0, r)
 	}
@@ -270,14 +273,18 @@ func (g *group) sourcesEnded() bool {
 }
 
 func (g *group) progress() {
-	g.k.send(&pb.FromWorker{Message: &pb.FromWorker_Progress{Progress: &pb.Progress{
+	p := &pb.Progress{
 		Generation: g.manifest.Generation,
 		Rows:       g.rows,
 		Pending:    g.dirty || len(g.published) > 0 || g.swept || len(g.results) > 0,
 		Ended:      g.sourcesEnded(),
-		CaughtUp:   g.caughtUp(),
-
-		Discoveries: checkpoint.Discoveries(g.manifest),
-		Compacted:   uint32(len(g.results)),
-	}}})
+		Compacted:  uint32(len(g.results)),
+	}
+	if g.j.synced {
+		g.probe()
+		p.CaughtUp, p.Discoveries, p.CoveredBy = g.rounds.caughtUp, g.rounds.discoveries, g.rounds.coveredBy
+	} else if g.backfill != nil && !g.behind() { // only builds wait for round 1
+		p.CaughtUp, p.Discoveries = 1, checkpoint.Discoveries(g.manifest)
+	}
+	g.k.send(&pb.FromWorker{Message: &pb.FromWorker_Progress{Progress: p}})
 }

@@ -189,6 +189,10 @@ func (c *coordinator) commitDone() {
 		clear(c.flow)
 		defer maps.Copy(c.flow, newFlow())
 	}
+	if held := c.manifest.Held; c.j.rules[AnswerHeld] {
+		c.manifest.Held = nil
+		defer func() { c.manifest.Held = held }()
+	}
 	c.m.CommitDone(c.now())
 }
 

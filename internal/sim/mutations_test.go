@@ -60,6 +60,7 @@ func mutations() []mutation {
 		{rules: []string{BlurCheckpoints}, kind: Logged, seed: 58},
 		{rules: []string{CollectReplaced}, kind: Edited, seed: 210},
 		{rules: []string{KeepReplaced}, kind: Edited, seed: 210},
+		{rules: []string{EarlierListing}, kind: Synced, seed: 554},
 	}
 	for _, rule := range []string{
 		HalfReport, NoRestart, NoRowBounds, AppendCompact, TornOutputs, NoInputCheck, MixPeriods,
@@ -78,6 +79,9 @@ func mutations() []mutation {
 	}
 	for _, rule := range []string{IgnoreAllowance, MoveAfterCommit, MoveAfterPin, MoveBelowFloor} {
 		all = append(all, mutation{rules: []string{rule}, kind: Inlined})
+	}
+	for _, rule := range []string{JoinOpenRound, AnswerUncommitted, AnswerHeld} {
+		all = append(all, mutation{rules: []string{rule}, kind: Synced})
 	}
 	return all
 }

@@ -195,3 +195,15 @@ const (
 	// MoveBelowFloor: that pack has a number below the floor.
 	MoveBelowFloor = "number of the pack of a move"
 )
+
+// The mutations of a sync.
+const (
+	// JoinOpenRound: a request joins a round that has already begun.
+	JoinOpenRound = "new round for a request"
+	// EarlierListing: a round accepts a listing that began before it.
+	EarlierListing = "new listing for a round"
+	// AnswerUncommitted: a round is done once its input has been read.
+	AnswerUncommitted = "answer after the commit"
+	// AnswerHeld: a round is done although the views are held inside a source transaction.
+	AnswerHeld = "answer once the checkpoint is visible"
+)

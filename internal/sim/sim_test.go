@@ -109,6 +109,19 @@ func TestEditedSeeds(t *testing.T) {
 	runSeeds(t, 100, Edited, wantedEdited)
 }
 
+// wantedSynced lists the events that must occur in histories with syncs.
+var wantedSynced = []string{
+	"syncs", "syncs without a commit", "syncs over a restart", "syncs that wait for a transaction",
+	"syncs that wait for a build", "syncs that find splits", "syncs of former leaders", "syncs of several groups",
+	"restores", "workers killed",
+}
+
+// TestSyncedSeeds runs random histories in which clients wait for the views to include their rows.
+func TestSyncedSeeds(t *testing.T) {
+	tier.Integration(t)
+	runSeeds(t, 100, Synced, wantedSynced)
+}
+
 // wantedInlined lists the events that must occur in histories with inline objects.
 var wantedInlined = []string{
 	"inline objects", "moves of inline objects", "moves while the job runs on", "pins of a commit with a move",

@@ -39,6 +39,7 @@ func (g *group) snapshot(c *pb.Snapshot) {
 	r.Ended, r.Partial = g.sourcesEnded(), g.pos[changeLog]%transactionRows != 0
 	r.Behind = g.backfill != nil && g.behind()
 	g.taking, g.hold, g.dirty = &pendingSnapshot{report: r, packs: []*pack{g.newPack(c.Snapshot)}}, c.Hold, false
+	g.rounds.passed, g.rounds.hasRows = c.Snapshot, false
 	g.taking.inlineRoom = c.InlineBytes
 	for _, s := range slices.Sorted(maps.Keys(g.pos)) {
 		r.Splits = append(r.Splits, &pb.ReportSplit{

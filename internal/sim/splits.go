@@ -112,6 +112,7 @@ func (j *job) past(known map[int]*pb.Split, split int) bool {
 func (c *coordinator) discover() {
 	if c.found == nil {
 		c.found = &checkpoint.Listing{Source: "src", Now: c.j.list(c.manifest), Known: c.manifest.Sources[0].Splits}
+		c.found.Round, c.found.Epoch, c.listFor = c.listFor, c.manifest.Epoch, 0
 		return
 	}
 	l := *c.found

@@ -10,7 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// user simulates administrative commands: savepoints, clones, restores, rescaling, edits and --fresh.
+// user simulates syncs, and administrative commands: savepoints, clones, restores, rescaling, edits and --fresh.
 type user struct {
 	j          *job
 	busy       bool         // inside a call
@@ -27,6 +27,10 @@ type user struct {
 // runStep occasionally issues a random command.
 func (p *user) runStep() {
 	j := p.j
+	if j.synced && j.current != nil && j.oneIn(3) {
+		j.requestSync()
+		return
+	}
 	if j.healed || j.scripted || p.busy || j.current == nil || !j.oneIn(12) {
 		return
 	}

@@ -135,6 +135,9 @@ func (k *worker) handle(m *pb.ToWorker) {
 	switch m := m.Message.(type) {
 	case *pb.ToWorker_Assignment:
 		k.begin(m.Assignment.Manifest, m.Assignment.Group)
+		if k.g != nil {
+			k.g.beginRound(m.Assignment.Round)
+		}
 		if k.j.rules[NoRestart] && g != nil && k.g != nil {
 			k.g.continueFrom(g)
 		}
@@ -149,6 +152,10 @@ func (k *worker) handle(m *pb.ToWorker) {
 	case *pb.ToWorker_Snapshot:
 		if g != nil {
 			g.snapshot(m.Snapshot)
+		}
+	case *pb.ToWorker_Round:
+		if g != nil {
+			g.beginRound(m.Round.Number)
 		}
 	case *pb.ToWorker_Committed:
 		if g != nil {

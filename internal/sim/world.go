@@ -39,6 +39,7 @@ type world struct {
 	arrived       [allSplits]arrivals // by split
 	splitSchedule *splitSchedule      // when splits appear and disappear; nil: the history is not live
 	invocations   bool                // the history is one of Invocations
+	synced        bool                // the history is of the kind Synced
 	logged        bool                // the history is of the kind Logged
 	staged        bool                // each worker runs one stage, like the tasks of a function
 	inline        coord.InlineLimits  // zero unless the history is of the kind Inlined
@@ -62,17 +63,22 @@ const (
 	Logged  // like Steady, but the job has a view with a history, and a follower
 	Edited  // like Steady, but edits replace the definition of a view
 	Inlined // any of the other kinds, with small snapshots inside the manifest
+	Synced  // like Steady, Live or Edited, but clients wait for the views to include their rows
 )
 
 func newWorld(c *choices, rules Rules, workers int, kind Kind) *world {
 	w := &world{choices: c, rules: rules, now: time.Unix(1_000_000, 0), bucket: mem.New(), stats: map[string]int{}}
 	x := c.intn(4)
 	w.faultDivisor, w.pace = []int{1, 4, 12, 40}[x], []int{40, 20, 12, 12}[x]
+	w.synced = kind == Synced
 	w.newArrivals()
 	w.staged = c.fair == nil && c.oneIn(8) // scenarios choose for themselves
 	if kind == Inlined {
 		kind = Kind(c.intn(int(Inlined)))
 		w.inline = coord.InlineLimits{Checkpoint: 96, Round: 24 << c.intn(3), Move: 24 << c.intn(3), Manifest: 128}
+	}
+	if w.synced {
+		kind = []Kind{Steady, Live, Edited}[c.intn(3)]
 	}
 	switch kind {
 	case Live:
