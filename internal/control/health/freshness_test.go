@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -26,10 +27,11 @@ func (sharedBucket) Limits() objstore.Limits { return objstore.Limits{} }
 // monitoredJob is a job with a view and one split, whose status a test dictates. It runs in virtual time.
 type monitoredJob struct {
 	*testing.T
-	calls   *fault.Bucket
-	log     Log
-	monitor *Monitor
-	kill    func()
+	calls    *fault.Bucket
+	log      Log
+	monitor  *Monitor
+	schedule Schedule
+	kill     func()
 
 	mu     sync.Mutex
 	status coord.Status
@@ -54,7 +56,7 @@ func (j *monitoredJob) start(invocation bool) {
 	}
 	ctx, cancel := context.WithCancel(j.Context())
 	var running sync.WaitGroup
-	j.monitor = &Monitor{Invocation: invocation}
+	j.monitor = &Monitor{Invocation: invocation, Schedule: j.schedule}
 	running.Go(func() {
 		j.monitor.Run(ctx, j.log, func() coord.Status {
 			j.mu.Lock()
@@ -108,6 +110,28 @@ func (j *monitoredJob) after(d time.Duration, state State, lag, slack time.Durat
 
 func TestFreshness(t *testing.T) {
 	for name, test := range map[string]func(*monitoredJob){
+		"a function may miss one of its scheduled invocations": func(j *monitoredJob) {
+			j.stop(false)
+			j.schedule.Every = 15 * time.Minute
+			j.start(true)
+			j.stop(true)
+			j.after(30*time.Minute, Running, 30*time.Minute, time.Second)
+			j.after(time.Minute, Stopped, 31*time.Minute, time.Second)
+		},
+		"a function without views names its alias if it takes requests": func(j *monitoredJob) {
+			j.stop(false)
+			j.schedule.Wake = "arn"
+			for _, c := range []struct{ source, want string }{{"orders", ""}, {plan.RequestsSource, "arn"}} {
+				j.change(func(s *coord.Status) {
+					s.Manifest.Tables, s.Manifest.Sources = nil, []*pb.Source{{Name: c.source}}
+				})
+				j.start(true)
+				j.stop(true)
+				if p, err := j.log.lastPulse(j.Context()); err != nil || p.Wake != c.want {
+					j.Errorf("with the source %s, the pulse is %+v, %v", c.source, p, err)
+				}
+			}
+		},
 		"an idle job keeps up, with one write a minute": func(j *monitoredJob) {
 			j.after(time.Hour, Running, 0, 0)
 			puts := 0

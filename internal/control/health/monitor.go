@@ -66,9 +66,7 @@ func (m *Monitor) Run(ctx context.Context, log Log, status func() coord.Status) 
 // process's last manifest, or nil. caughtUp says that the process has ended because it had read all
 // available input.
 func (m *Monitor) End(ctx context.Context, log Log, last *pb.Manifest, caughtUp bool) error {
-	// A client may wake a job in order to create its first view.
-	isWanted := hasPulse(last) || m.Schedule.Wake != ""
-	if !isWanted || last == nil || last.FinishedUs != 0 {
+	if !hasPulse(last) || last.FinishedUs != 0 {
 		return nil
 	}
 	// The reader would wait for the write. An older pulse only overestimates the lag.
