@@ -36,6 +36,9 @@ func (x *execution) checkForFailure(ctx context.Context, job, name string) {
 	if x.isPreparing { // Prepare reports no warnings
 		return
 	}
+	if _, isFresh := x.fetched[syncOfJob(job)]; isFresh { // the check would only delay the rows
+		return
+	}
 	for _, c := range x.failureChecks {
 		if c.job == job {
 			c.views = append(c.views, name)

@@ -96,6 +96,9 @@ func (x *execution) readsRows() bool {
 	return !x.isPreparing
 }
 
+// syncOfJob is the key under which viewsAfterSync notes the sync of a job.
+type syncOfJob string
+
 // viewsAfterSync is like viewsOf, but first syncs the job if it has a visible relation with the name. The
 // caller holds the lock.
 func (x *execution) viewsAfterSync(ctx context.Context, job string, name []parser.Ident, o fresh.Options) (
@@ -111,7 +114,6 @@ func (x *execution) viewsAfterSync(ctx context.Context, job string, name []parse
 			return views, exists, err
 		}
 	}
-	type syncOfJob string
 	_, err := fetch(x, syncOfJob(job), func() (struct{}, error) { return struct{}{}, x.syncWith(ctx, job, o) })
 	if errors.Is(err, objstore.ErrNotFound) { // the job has been removed since the last sync
 		return nil, false, nil
