@@ -41,9 +41,14 @@ func (r *rig) act(commit bool) {
 				r.note("snapshot %d gen=%d", m.Snapshot.Snapshot, m.Snapshot.Generation)
 			case *pb.ToWorker_Committed:
 				r.note("committed epoch=%d", m.Committed.Manifest.Epoch)
+			case *pb.ToWorker_Round:
+				r.note("round %d", m.Round.Number)
 			case *pb.ToWorker_Stop:
 				r.note("stop")
 			}
+		}
+		for _, l := range x.List {
+			r.note("list %s for %d", l.Source, l.Round)
 		}
 		for _, k := range x.Garbage {
 			r.note("delete %s", k[strings.LastIndexByte(k, '-')+1:])

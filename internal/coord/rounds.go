@@ -155,7 +155,7 @@ func (m *Machine) noteListed(listings []checkpoint.Listing, missing []*pb.Split,
 		deferred = append(deferred, s.Id)
 	}
 	for _, listing := range listings {
-		if listing.More {
+		if listing.More || listing.TwinsDiffer {
 			return
 		}
 		deferred = append(deferred, listing.Deferred...)
