@@ -98,7 +98,14 @@ func TestStandbyStatus(t *testing.T) {
 	all := fault.Wrap(shared{mem.New()}, nil)
 	first := startWatcher(t, all, 2*time.Second, jobcmd.Coordinator{})
 	first.says(leads)
-	second := startWatcher(t, all, 2*time.Second, jobcmd.Coordinator{Listen: freeport.Must(t)})
+	mayLead := make(chan struct{})
+	delayed := fault.Wrap(all, func(c fault.Call) fault.Fault {
+		if c.Op == fault.PutIf && strings.HasSuffix(c.Key, "/LEASE") {
+			<-mayLead
+		}
+		return fault.Fault{}
+	})
+	second := startWatcher(t, delayed, 2*time.Second, jobcmd.Coordinator{Listen: freeport.Must(t)})
 	second.says("Waiting: the job is being run by")
 	client, err := control.Dial(second.listen, control.Security{})
 	if err != nil {
@@ -121,6 +128,7 @@ func TestStandbyStatus(t *testing.T) {
 	tier.Wait(t, "the standby to announce its takeover", func() bool {
 		return strings.Contains(status().String(), "about to take over")
 	})
+	close(mayLead)
 	second.says(leads)
 	if _, err := client.Status(t.Context(), &controlpb.StatusRequest{}); err != nil {
 		t.Errorf("status of the new leader: %v", err)

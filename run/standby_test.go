@@ -122,6 +122,23 @@ func made(b *fault.Bucket, since int, op fault.Op, name string) (n int) {
 
 const leads = "Coordinating at"
 
+// With a lease of an hour, only the closed port can cause the takeover.
+func TestStandbyTakesOverWhenThePortCloses(t *testing.T) {
+	defer goleak.VerifyNone(t)
+	all := fault.Wrap(shared{mem.New()}, nil)
+	first := startWatcher(t, all, time.Hour, jobcmd.Coordinator{})
+	first.says(leads)
+	tier.Wait(t, "the leader's address", func() bool {
+		leader, err := lease.Leader(t.Context(), all, "idle")
+		return err == nil && leader.Addrs != nil
+	})
+	second := startWatcher(t, all, time.Hour, jobcmd.Coordinator{})
+	second.says("Waiting: the job is being run by")
+	first.dies()
+	second.says(leads)
+	second.ends()
+}
+
 // A standby asks the leader directly whether it is alive, without writing to the bucket. When the
 // leader dies, it takes over.
 func TestStandbyAsksTheLeader(t *testing.T) {

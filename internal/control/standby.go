@@ -9,10 +9,15 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
+	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
 
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/pb"
 )
 
@@ -71,9 +76,45 @@ func (a *LeaderProbe) Listeners() map[string]string {
 //
 // Probe sticks to an address that has responded, because the leader's other addresses may be
 // unroutable. After a failure, it retries that address once on a new connection, and then tries all
-// addresses again.
+// addresses again. If nothing listens there any more, the error matches syscall.ECONNREFUSED.
 func (a *LeaderProbe) Probe(ctx context.Context, addrs []string, leadership, standby string) error {
-	r := &controlpb.LeadsRequest{Leadership: leadership, Standby: standby}
+	known := a.addr
+	err := a.ask(ctx, addrs, &controlpb.LeadsRequest{Leadership: leadership, Standby: standby})
+	// An error of kind Invalid is an answer.
+	if err != nil && base.KindOf(err) != base.Invalid && slices.Contains(addrs, known) && isClosed(ctx, known) {
+		return probeError(known, syscall.ECONNREFUSED)
+	}
+	return err
+}
+
+// isClosed reports whether a port refuses connections. gRPC gives that reason only as text. A process that
+// is dying may close its connections before its listener, so a port that is open gets a few more attempts.
+func isClosed(ctx context.Context, addr string) bool {
+	const attempts, pause = 10, 10 * time.Millisecond
+	for range attempts {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+		if err == nil {
+			_ = conn.Close() // nothing was written
+		} else if !errors.Is(err, syscall.ECONNRESET) {
+			return errors.Is(err, syscall.ECONNREFUSED)
+		}
+		if clock.Real().Sleep(ctx, pause) != nil {
+			break
+		}
+	}
+	return false
+}
+
+// AwaitDisconnect blocks until ctx ends, or the connection of the last successful Probe breaks.
+func (a *LeaderProbe) AwaitDisconnect(ctx context.Context) {
+	if a.client == nil {
+		<-ctx.Done()
+		return
+	}
+	a.client.conn.WaitForStateChange(ctx, connectivity.Ready)
+}
+
+func (a *LeaderProbe) ask(ctx context.Context, addrs []string, r *controlpb.LeadsRequest) error {
 	if a.client != nil && slices.Contains(addrs, a.addr) {
 		reply, err := a.client.Leads(ctx, r)
 		if err == nil {

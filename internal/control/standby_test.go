@@ -2,9 +2,11 @@ package control_test
 
 import (
 	"context"
+	"errors"
 	"net"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -72,7 +74,17 @@ func TestLeaderProbe(t *testing.T) {
 	if err := ask(t, a, "another's", s.Addr()); err == nil || !strings.Contains(err.Error(), "does not lead") {
 		t.Errorf("another leadership: %v", err)
 	}
+	if err := ask(t, a, "mine", s.Addr()); err != nil {
+		t.Fatal(err)
+	}
 	end()
+	a.AwaitDisconnect(t.Context())
+	if err := ask(t, a, "mine", s.Addr()); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("a port that has been closed: %v", err)
+	}
+	if err := ask(t, new(control.LeaderProbe), "mine", s.Addr()); errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("a port that has never answered counts as closed: %v", err)
+	}
 	for range 3 {
 		if err := ask(t, a, "mine", s.Addr()); err == nil || !strings.Contains(err.Error(), s.Addr()) {
 			t.Errorf("a server that has stopped: %v, want an error with its address", err)

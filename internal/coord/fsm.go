@@ -82,11 +82,12 @@ type Machine struct {
 
 	rounds rounds
 
-	members    []*member     // connected workers, in the order in which they joined
-	reassign   *reassignment // pending rebalance; may be nil
-	rescale    int           // requested partition count; 0: no change
-	restarting bool          // the generation has failed, and the next manifest starts another
-	quarantine quarantine
+	members     []*member     // connected workers, in the order in which they joined
+	reassign    *reassignment // pending rebalance; may be nil
+	rescale     int           // requested partition count; 0: no change
+	restarting  bool          // the generation has failed, and the next manifest starts another
+	hasAssigned bool          // this term has started some workers
+	quarantine  quarantine
 
 	listings map[string][]checkpoint.Listing // pending discoveries, by their first source
 	archives map[string]uint64               // numbers of uncommitted archives, by source

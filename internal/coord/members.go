@@ -106,8 +106,27 @@ func (m *Machine) register(id WorkerID, w *member, r *pb.Register, now time.Time
 	w.listeners = r.Listeners
 	m.members = append(m.members, w)
 	if m.admit(w, now) || !m.running() {
-		m.scheduleReassignment(now, m.set.Settle)
+		delay := m.set.Settle
+		if !m.hasAssigned && m.haveAllReturned() {
+			delay = 0
+		}
+		m.scheduleReassignment(now, delay)
 	}
+}
+
+// haveAllReturned reports whether the worker of each committed group is connected, as after a takeover.
+// There is then no reason to wait for more.
+func (m *Machine) haveAllReturned() bool {
+	isBack := map[string]bool{}
+	for _, w := range m.staying() {
+		isBack[w.name] = true
+	}
+	for _, g := range m.manifest.Groups {
+		if g.Worker == "" || !isBack[g.Worker] {
+			return false
+		}
+	}
+	return len(m.manifest.Groups) > 0
 }
 
 // refuse rejects a worker. In a local run, that ends the job.
@@ -232,6 +251,7 @@ func (m *Machine) start(now time.Time) {
 		if !w.hasGroup {
 			continue
 		}
+		m.hasAssigned = true
 		w.assigned, w.observed, w.slowSince = true, observation{}, time.Time{}
 		w.base, w.snapshotRows = m.stats().rows[w.group], 0
 		m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Assignment{Assignment: &pb.Assignment{

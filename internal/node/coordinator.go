@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/coord/scaling"
@@ -38,8 +39,8 @@ type Network struct {
 	// the bucket is private to this process.
 	Accept func(context.Context, *coord.Driver, objstore.Leadership) error
 
-	probe   probeFunc // may be nil
-	standby *standby  // may be nil
+	probe   *control.LeaderProbe // may be nil
+	standby *standby             // may be nil
 
 	advertise       []string                 // as in Endpoint
 	relays          []string                 // as in Endpoint

@@ -36,15 +36,12 @@ func (t tenure) release() {
 	t.stopSyncs()
 }
 
-// probeFunc asks the coordinator at one of addrs whether it still leads.
-type probeFunc func(ctx context.Context, addrs []string, leadership, standby string) error
-
 // candidate is a process in the leader election.
 type candidate struct {
 	Election
 	host    *host
 	retrier *retrier
-	probe   probeFunc // nil: only the lease in the bucket decides
+	probe   *control.LeaderProbe // nil: only the lease in the bucket decides
 	standby *standby
 	// rehearse fails if this process would refuse to resume the job.
 	rehearse  func(context.Context) error
@@ -60,8 +57,12 @@ func (c candidate) lead(ctx context.Context) (t tenure, err error) {
 	}
 	locker := objstore.LockerOf(h.store.Bucket)
 	if locker == nil {
-		locker = &lease.Locker{Bucket: h.store.Bucket, Clock: h.Clock, Ping: c.probe, Alive: c.standby.leaderAlive,
-			Log: h.Log, SyncAddrs: c.syncAddrs}
+		leased := &lease.Locker{Bucket: h.store.Bucket, Clock: h.Clock, Alive: c.standby.leaderAlive, Log: h.Log,
+			SyncAddrs: c.syncAddrs}
+		if c.probe != nil {
+			leased.Ping, leased.AwaitDisconnect = c.probe.Probe, c.probe.AwaitDisconnect
+		}
+		locker = leased
 		defer h.fetchPlan(ctx)()
 	}
 	if c.TakeOver {

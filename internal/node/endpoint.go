@@ -60,7 +60,7 @@ func (e *Endpoint) serve(s *control.Server) {
 // Network returns the network of the coordinator that uses this endpoint. Call it once.
 func (e *Endpoint) Network() Network {
 	e.prober = &control.LeaderProbe{Security: e.Security}
-	return Network{Accept: e.accept, probe: e.prober.Probe, standby: &e.standby,
+	return Network{Accept: e.accept, probe: e.prober, standby: &e.standby,
 		advertise: e.Advertise, relays: e.Relays, leaderListeners: e.prober.Listeners}
 }
 

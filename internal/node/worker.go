@@ -17,6 +17,10 @@ const (
 	// Bounds of the exponential backoff between attempts to reach a coordinator.
 	minRedial = 20 * time.Millisecond
 	maxRedial = 500 * time.Millisecond
+	// A standby needs less than failoverTime to take over from a coordinator that was killed. Until then,
+	// the backoff is at most failoverRedial.
+	failoverTime   = 2 * time.Second
+	failoverRedial = 50 * time.Millisecond
 	// stopTimeout is how long a stopping worker tries to reach a coordinator for a handoff.
 	stopTimeout = 2 * time.Second
 	// upgradeTimeout is how long a worker tolerates a graph mismatch by default. The coordinator
@@ -90,6 +94,7 @@ func (w Worker) reconnect(ctx, life context.Context, m *member) error {
 	wait, stopping := minRedial, time.Duration(0)
 	var other *graphMismatchError // first seen at found
 	var found time.Time
+	var lost time.Time // when the last session with a coordinator ended
 	for {
 		began := w.Clock.Now()
 		end, err := m.serve(life)
@@ -115,6 +120,12 @@ func (w Worker) reconnect(ctx, life context.Context, m *member) error {
 		w.Log.Info("looking for the coordinator", "wait", wait, "error", err)
 		if w.Clock.Now().Sub(began) > maxRedial {
 			wait = minRedial
+			if errors.Is(err, worker.ErrLost) {
+				lost = w.Clock.Now()
+			}
+		}
+		if w.Clock.Now().Sub(lost) < failoverTime {
+			wait = min(wait, failoverRedial)
 		}
 		if err := w.Clock.Sleep(life, wait); err != nil {
 			return context.Cause(life)

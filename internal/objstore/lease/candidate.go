@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/sabot-stream/sabot/objstore"
@@ -57,12 +58,16 @@ func (h *Holder) wait(ctx context.Context, seen record, v objstore.Version) (obj
 		// A holder that just stopped responding may have released or lost the lease. Rereading
 		// LEASE shows this without waiting for a timeout.
 		if followed {
+			hasEnded := errors.Is(unreached, syscall.ECONNREFUSED) && h.hasJustAnswered(seen)
 			was, err := seen.Nonce, error(nil)
 			if seen, v, err = h.read(ctx); err != nil || seen.Free {
 				return v, err
 			}
 			if seen.Nonce != was {
 				return "", held(seen)
+			}
+			if hasEnded {
+				return v, nil
 			}
 		}
 	}
@@ -108,14 +113,30 @@ func (h *Holder) follow(ctx context.Context, seen record) error {
 		if first || !(event{at: began}).within("", h.Clock.Now(), rereadLease) {
 			return nil
 		}
-		if err := h.Clock.Sleep(ctx, max(interval/pingsPerLease, time.Millisecond)); err != nil {
+		if err := h.pause(ctx, max(interval/pingsPerLease, time.Millisecond)); err != nil {
 			return err
 		}
 	}
 }
 
+// pause waits for the time of the next ping.
+func (h *Holder) pause(ctx context.Context, d time.Duration) error {
+	if h.AwaitDisconnect == nil {
+		return h.Clock.Sleep(ctx, d)
+	}
+	limited, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	h.AwaitDisconnect(limited)
+	return context.Cause(ctx)
+}
+
+// hasJustAnswered reports whether a ping has succeeded within the silence timeout.
+func (h *Holder) hasJustAnswered(seen record) bool {
+	return h.answered.within(seen.Nonce, h.Clock.Now(), time.Duration(silenceFraction*float64(h.lease)))
+}
+
 // ping returns nil if the holder responds. For a holder that has responded before, it retries until
-// the silence timeout, but gives up early if a retry is refused outright.
+// the silence timeout, but gives up early if the port is closed, or a retry fails at once.
 func (h *Holder) ping(ctx context.Context, seen record) error {
 	for tries := 1; ; tries++ {
 		try, cancel := context.WithTimeout(ctx, h.lease/triesPerLease)
@@ -130,8 +151,8 @@ func (h *Holder) ping(ctx context.Context, seen record) error {
 			}
 			return nil
 		}
-		timeout := time.Duration(silenceFraction * float64(h.lease))
-		if ctx.Err() != nil || !h.answered.within(seen.Nonce, now, timeout) || (!late && tries > 1) {
+		isFinal := errors.Is(err, syscall.ECONNREFUSED) || (!late && tries > 1)
+		if ctx.Err() != nil || !h.hasJustAnswered(seen) || isFinal {
 			return err
 		}
 	}

@@ -10,6 +10,10 @@
 // over once its polls have seen no renewal for a whole lease. It counts timely polls instead of
 // elapsed time, because the standby itself may have been paused.
 //
+// A standby does not wait if the holder's port refuses connections just after it has answered: the
+// process has ended. A firewall can look the same, and then costs one needless takeover. It cannot
+// cause a loop, because a standby that never gets an answer from a holder always waits for the lease.
+//
 // A holder that loses access to the bucket stops acknowledging pings, so that a standby can take
 // over. If a standby stops pinging, the holder polls STANDBY at the short interval.
 //
@@ -73,7 +77,11 @@ type Locker struct {
 	Clock  clock.Clock
 	// Ping checks, for the named standby, that the process at addrs holds the leadership. It
 	// returns nil if so, and must return when ctx ends. If Ping is nil, standbys poll the bucket.
+	// The error matches syscall.ECONNREFUSED if nothing listens at the address that last answered.
 	Ping func(ctx context.Context, addrs []string, leadership, standby string) error
+	// AwaitDisconnect, if set, blocks until ctx ends or the connection of the last Ping breaks. The next
+	// ping then follows at once.
+	AwaitDisconnect func(ctx context.Context)
 	// Alive, if set, is called whenever a ping or renewal shows that the holder is alive. It must
 	// not block.
 	Alive func()

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,7 +29,8 @@ type line struct {
 
 const (
 	good     = iota
-	refuses  // refuses connections
+	refuses  // fails at once, as without a route
+	closed   // nothing listens at the port
 	swallows // accepts connections and never answers
 	mute     // delivers the question and loses the answer
 )
@@ -36,7 +39,9 @@ func (l *line) ping(ctx context.Context, addrs []string, leadership, standby str
 	h, state := l.holder.Load(), l.state.Load()
 	switch {
 	case h == nil || state == refuses || len(addrs) == 0:
-		return errors.New("connection refused")
+		return errors.New("no route to host")
+	case state == closed:
+		return syscall.ECONNREFUSED
 	case state == swallows:
 		<-ctx.Done()
 		return ctx.Err()
@@ -119,6 +124,10 @@ func TestStandbyThatIsAnsweredTakesOver(t *testing.T) {
 		after, til time.Duration
 	}{
 		{"it is killed", func(_ *lease.Holder, l *line, b *fault.Bucket) {
+			l.state.Store(closed)
+			b.Kill(errors.New("dead"))
+		}, 0, length / 10},
+		{"its machine is gone", func(_ *lease.Holder, l *line, b *fault.Bucket) {
 			l.state.Store(refuses)
 			b.Kill(errors.New("dead"))
 		}, length, 2 * length},
@@ -206,6 +215,38 @@ func TestLeaderThatIsNotReached(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A firewall begins to reject all connections between three live processes. One takeover is needless, but no
+// other follows, even though the deposed leader comes back as a standby.
+func TestRejectedConnectionsCauseOneTakeover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, l := mem.New(), new(line)
+		first := mustLead(t, b, false)
+		l.listens(first)
+		time.AfterFunc(time.Minute, func() { l.state.Store(closed) })
+		leaders := make(chan objstore.Leadership)
+		campaign := func() {
+			leader := until(t, standby(b, l), 10*time.Minute)
+			if leader != nil {
+				l.listens(leader)
+			}
+			leaders <- leader
+		}
+		go campaign()
+		go campaign()
+		<-first.Lost()
+		release(t, first)
+		go campaign()
+		won := slices.DeleteFunc([]objstore.Leadership{<-leaders, <-leaders, <-leaders},
+			func(leader objstore.Leadership) bool { return leader == nil })
+		if len(won) != 1 {
+			t.Errorf("there were %d takeovers, want 1", len(won))
+		}
+		for _, leader := range won {
+			release(t, leader)
+		}
+	})
 }
 
 // A leader with an address that does not answer keeps its job through the bucket, no matter when
