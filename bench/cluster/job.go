@@ -11,17 +11,18 @@ import (
 
 // Params configures the benchmark job, which stores Value bytes per key and emits one in Emit rows.
 type Params struct {
-	Kind    string  `help:"Job to run." enum:"latest,visits,input,sessions" default:"latest"`
-	Files   string  `help:"Folder that the input job writes and the sessions job reads." placeholder:"FOLDER"`
-	Rows    int64   `help:"Number of rows; 0: unbounded." default:"0"`
-	Keys    int64   `help:"Number of keys, a multiple of 8." default:"10000"`
-	Value   int     `help:"Bytes of state for each key." default:"100"`
-	Pace    float64 `help:"Rows per second; may change between restarts." default:"1000"`
-	Emit    int64   `help:"Emit one in this many rows." default:"1"`
-	Windows bool    `help:"Count the rows of each key in windows as well."`
-	Timers  bool    `help:"Set two timers for each row, one on each clock."`
-	Start   int64   `help:"Event time of the first row, in seconds since 1970." default:"1767225600"`
-	Samples string  `help:"Folder in which the sinks record their rows." placeholder:"FOLDER"`
+	Kind      string  `help:"Job to run." enum:"latest,visits,input,sessions" default:"latest"`
+	Files     string  `help:"Folder that the input job writes and the sessions job reads." placeholder:"FOLDER"`
+	Rows      int64   `help:"Number of rows; 0: unbounded." default:"0"`
+	Keys      int64   `help:"Number of keys, a multiple of 8." default:"10000"`
+	Value     int     `help:"Bytes of state for each key." default:"100"`
+	Pace      float64 `help:"Rows per second; may change between restarts." default:"1000"`
+	Emit      int64   `help:"Emit one in this many rows." default:"1"`
+	Windows   bool    `help:"Count the rows of each key in windows as well."`
+	Timers    bool    `help:"Set two timers for each row, one on each clock."`
+	Immediate bool    `help:"Write the rows at once, instead of after their checkpoint."`
+	Start     int64   `help:"Event time of the first row, in seconds since 1970." default:"1767225600"`
+	Samples   string  `help:"Folder in which the sinks record their rows." placeholder:"FOLDER"`
 }
 
 const (
@@ -93,7 +94,12 @@ func (p Params) latestRows(job *sabot.Job) {
 	keyed := sabot.Map(job.Source("rows", p.source(), at), "key", func(m sourceRow) (keyedRow, error) {
 		return keyedRow{m.Row, m.At, m.Value, m.Created, m.Row % p.Keys}, nil
 	}).KeyBy("user_key")
-	sabot.Process(keyed, "latest", p.latest).Sink("seen", sampler[outputRow]{folder: p.Samples, line: outputRow.line})
+	rows, seen := sabot.Process(keyed, "latest", p.latest), sampler[outputRow]{folder: p.Samples, line: outputRow.line}
+	if p.Immediate {
+		rows.Immediate("seen", seen)
+	} else {
+		rows.Sink("seen", seen)
+	}
 	if p.Windows {
 		keyed.Window(sabot.Tumbling(window)).Aggregate("counts", sabot.Count().As("count"),
 			sabot.Sum("value").As("value")).

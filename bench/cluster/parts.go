@@ -21,6 +21,7 @@ var parts = []struct {
 	{"speedup", (*Bench).speedup},
 	{"cpu", (*Bench).cpu},
 	{"shuffle-latency", (*Bench).shuffleLatency},
+	{"immediate-latency", (*Bench).immediateLatency},
 	{"manifest", (*Bench).manifest},
 	{"recovery", (*Bench).recovery},
 }

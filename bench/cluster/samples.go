@@ -10,11 +10,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// sampler is a committed sink that appends rows to a per-process file. Each line has the form
+// sampler is a sink that appends rows to a per-process file. Each line has the form
 // "<sink> <output> <time in microseconds> <row>".
 type sampler[T any] struct {
 	folder string // empty: rows are dropped
@@ -37,6 +39,15 @@ func (s sampler[T]) Publish(_ context.Context, out connectors.Output) error {
 		return err
 	}
 	defer b.Release()
+	return s.record(b, out.ID.Sink, fmt.Sprint(out.ID))
+}
+
+// Write implements connectors.ImmediateSink.
+func (s sampler[T]) Write(_ context.Context, rows arrow.RecordBatch) error {
+	return s.record(rows, "immediate", "none")
+}
+
+func (s sampler[T]) record(b arrow.RecordBatch, sink, output string) error {
 	if s.folder == "" {
 		return nil
 	}
@@ -47,7 +58,7 @@ func (s sampler[T]) Publish(_ context.Context, out connectors.Output) error {
 	now := time.Now().UnixMicro()
 	var text strings.Builder
 	for _, r := range rows {
-		fmt.Fprintln(&text, out.ID.Sink, out.ID, now, s.line(r))
+		fmt.Fprintln(&text, sink, output, now, s.line(r))
 	}
 	f, err := os.OpenFile(filepath.Join(s.folder, fmt.Sprintf("%d.samples", os.Getpid())),
 		os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)

@@ -90,6 +90,22 @@ func (b *Bench) latency(ctx context.Context) error {
 	return nil
 }
 
+// immediateLatency measures the time from the source through a shuffle to an at-least-once sink, at a low rate.
+func (b *Bench) immediateLatency(ctx context.Context) error {
+	b.logf("latency of an immediate sink")
+	c, err := b.cluster("immediate-latency", time.Second, "--pace=200", "--immediate")
+	if err != nil {
+		return err
+	}
+	all, err := c.latencies(ctx, 2, pick(b, 3*time.Second, 20*time.Second))
+	if err != nil {
+		return err
+	}
+	b.seconds("immediate_latency_p50", report.Quantile(all, 0.5))
+	b.seconds("immediate_latency_p99", report.Quantile(all, 0.99))
+	return nil
+}
+
 // latencies runs the cluster and closes it. It returns the latencies of the rows that arrive within
 // d.
 func (c *cluster) latencies(ctx context.Context, workers int, d time.Duration) ([]time.Duration, error) {

@@ -13,6 +13,8 @@
 // Small objects travel inside their notice. Readers do not wait for a commit, and no manifest names a
 // shuffle object: after any failure, all groups restart and the sources are replayed.
 //
+// Rows that lead to an immediate sink are also sent every few milliseconds, inside notices; see eager.go.
+//
 // Within a single group, watermarks follow each batch. Between groups they travel only with barriers.
 // The senders then summarize the same set of splits at a consistent cut, and only then is it
 // safe to ignore an idle or empty sender.

@@ -70,6 +70,8 @@ type Input struct {
 	Feed        checkpoint.Feed
 	NewCombiner func() Combiner // nil if senders do not pre-aggregate
 	Partials    *arrow.Schema   // of the partial aggregates that the stage can merge; may be nil
+	// Eager means that the rows lead to a sink that does not wait for a checkpoint, so they should not either.
+	Eager bool
 }
 
 // Combiner pre-aggregates rows on the sending side, the first phase of a two-phase aggregation.
@@ -214,6 +216,9 @@ func (x *Exchange) Run(ctx context.Context, fail func(error)) {
 		if o != nil {
 			run(o.upload)
 			run(o.announce)
+		}
+		if o != nil && o.eager != nil {
+			run(o.sendEagerly)
 		}
 	}
 	for _, r := range x.readers {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -44,7 +45,7 @@ type network struct {
 	maxUnread int
 }
 
-func newNetwork(t *testing.T, groups int) (*network, [][]Sender) {
+func newNetwork(t *testing.T, groups int, eager bool) (*network, [][]Sender) {
 	manifest := &pb.Manifest{Stages: []*pb.Stage{checkpoint.NewStage(1, 2*groups, 2*groups)}}
 	lanes := make([][]uint64, groups)
 	for i, p := range manifest.Stages[0].Partitions {
@@ -58,6 +59,7 @@ func newNetwork(t *testing.T, groups int) (*network, [][]Sender) {
 	senders := make([][]Sender, groups)
 	for g := range groups {
 		input := Input{Schema: rowSchema, Key: rowSchema.Fields()[:1], Feed: checkpoint.Feed{Sources: []string{"in"}}}
+		input.Eager = eager
 		x := New(Config{
 			Group:      uint32(g),
 			Stages:     []Stage{{Lanes: make([]uint64, 2)}, {Lanes: lanes[g], Inputs: []Input{input}}},
@@ -156,9 +158,13 @@ func next(inbox *Inbox) Event {
 // all senders. Senders run ahead of the barrier at different speeds, and slow lanes exhaust their credits.
 func TestGroupsAlignBarriers(t *testing.T) {
 	const groups, barriers, rows = 3, 3, 2000 // rows of each sender between two barriers
-	for _, width := range []int{0, 2000} {
+	for _, c := range []struct {
+		width int
+		eager bool
+	}{{0, false}, {2000, false}, {0, true}, {100, true}, {2000, true}} {
+		width := c.width
 		synctest.Test(t, func(t *testing.T) {
-			n, senders := newNetwork(t, groups)
+			n, senders := newNetwork(t, groups, c.eager)
 			aligned := make([]sync.WaitGroup, barriers+1) // the next barrier is requested after a commit
 			for i := range barriers {
 				aligned[i+1].Add(2 * groups)
@@ -242,7 +248,7 @@ func sendAll(t *testing.T, senders [][]Sender, rows *batch.Batch) {
 
 func TestFewRowsNeedNoRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, senders := newNetwork(t, 2)
+		n, senders := newNetwork(t, 2, false)
 		sendAll(t, senders, numbered(0, 0, 100, 100))
 		if ev := next(n.groups[1].Inbox(1, 0)); ev.Batch == nil || len(n.objects) > 0 {
 			t.Errorf("got %+v, with %d shuffle objects", ev, len(n.objects))
@@ -257,7 +263,7 @@ func TestDamagedObjectRestartsTheJob(t *testing.T) {
 		func(context.Context, []byte) error { return objstore.ErrNotFound },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			n, senders := newNetwork(t, 2)
+			n, senders := newNetwork(t, 2, false)
 			n.onGet = fault
 			sendAll(t, senders, numbered(0, 0, 100, 2000))
 			if err := <-n.failed; base.KindOf(err) != base.Retry {
@@ -268,4 +274,65 @@ func TestDamagedObjectRestartsTheJob(t *testing.T) {
 			}
 		})
 	}
+}
+
+// drain takes all rows that have reached a group.
+func (n *network) drain(group int) (rows int) {
+	for lane := range 2 {
+		inbox := n.groups[group].Inbox(1, lane)
+		for ev, ok := inbox.Take(); ok; ev, ok = inbox.Take() {
+			if ev.Batch != nil {
+				rows += ev.Batch.Len()
+			}
+		}
+	}
+	return rows
+}
+
+func TestEagerRowsNeedNoBarrierAndNoRequest(t *testing.T) {
+	for _, eager := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			n, senders := newNetwork(t, 2, eager)
+			for from := 0; from < 500; from += 100 {
+				for _, s := range senders[0] { // the second finds the outbox pausing
+					if err := s.Send(numbered(0, from, from+100, 0)); err != nil {
+						t.Fatal(err)
+					}
+					synctest.Wait()
+				}
+				time.Sleep(eagerPause)
+				synctest.Wait()
+				if rows := n.drain(0) + n.drain(1); (rows == 200) != eager {
+					t.Errorf("eager is %t, and %d of 200 rows have arrived", eager, rows)
+				}
+				time.Sleep(time.Second)
+			}
+			if len(n.objects) > 0 {
+				t.Errorf("the bucket has %d objects", len(n.objects))
+			}
+		})
+	}
+}
+
+// Notices have no credits, so a reader that takes no rows must not get them without bound.
+func TestEagerRowsAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, senders := newNetwork(t, 2, true)
+		var sent atomic.Int64
+		go func() {
+			for from := 0; senders[0][0].Send(numbered(0, from, from+50, 100)) == nil; from += 50 {
+				n.drain(0)
+				sent.Add(50 * 100)
+				select {
+				case <-time.After(10 * time.Millisecond):
+				case <-t.Context().Done():
+					return
+				}
+			}
+		}()
+		time.Sleep(time.Minute)
+		if limit := int64(4 * (maxUnread + 2) * minSize); sent.Load() > limit {
+			t.Errorf("the sender has sent %d bytes without blocking, want at most %d", sent.Load(), limit)
+		}
+	})
 }

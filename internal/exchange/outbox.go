@@ -31,20 +31,23 @@ const (
 
 // outbox turns the blocks of a stage's senders into a sequence of shuffle objects and notices.
 type outbox struct {
-	x       *Exchange
-	stage   uint32
-	readers []uint32
-	senders int // set before the lanes run
+	x        *Exchange
+	stage    uint32
+	readers  []uint32
+	senders  int            // set before the lanes run
+	eager    []*splitSender // those of the senders whose input is eager; likewise
+	hasEager chan struct{}
 
 	target  atomic.Int64 // size of the next objects
 	sealed  *base.Queue[*shuffleObject]
 	uploads *base.Queue[*shuffleObject]
 
-	mu       sync.Mutex
-	changed  chan struct{} // closed and replaced when an offer may succeed
-	sequence uint64
-	unread   int
-	sentAt   map[string]time.Time // of the unread objects, once they have a key
+	mu         sync.Mutex
+	changed    chan struct{} // closed and replaced when an offer may succeed
+	sequence   uint64
+	unread     int
+	eagerBytes int64                // sent since the last barrier
+	sentAt     map[string]time.Time // of the unread objects, once they have a key
 
 	// The barrier that some senders have passed, with their last blocks and their progress.
 	passed   map[*splitSender]bool
@@ -55,10 +58,11 @@ type outbox struct {
 
 // shuffleObject is an object on its way to the bucket.
 type shuffleObject struct {
-	notice *pb.Notice
-	blocks []map[uint32]*block
-	bytes  int64
-	stored chan error // receives the result of the upload
+	notice   *pb.Notice
+	blocks   []map[uint32]*block
+	bytes    int64
+	isInline bool
+	stored   chan error // receives the result of the upload
 }
 
 func newOutbox(x *Exchange, stage uint32, readers []uint32) *outbox {
@@ -69,6 +73,7 @@ func newOutbox(x *Exchange, stage uint32, readers []uint32) *outbox {
 		sealed:   base.NewQueue[*shuffleObject](),
 		uploads:  base.NewQueue[*shuffleObject](),
 		changed:  make(chan struct{}),
+		hasEager: make(chan struct{}, 1),
 		sentAt:   map[string]time.Time{},
 		passed:   map[*splitSender]bool{},
 		progress: map[edge][]timers.Source{},
@@ -95,7 +100,7 @@ func (o *outbox) offer(s *splitSender, blocks map[uint32]*block) <-chan struct{}
 	if o.unread >= maxUnread || o.passed[s] {
 		return o.changed
 	}
-	o.seal(&pb.Notice{}, blocks)
+	o.seal(&pb.Notice{}, maxInline, blocks)
 	return nil
 }
 
@@ -115,15 +120,18 @@ func (o *outbox) barrier(s *splitSender, n Snapshot, partial bool, blocks map[ui
 		input.Partial = o.partial
 		notice.Progress = append(notice.Progress, input)
 	}
-	o.seal(notice, o.blocks...)
+	o.seal(notice, maxInline, o.blocks...)
+	o.eagerBytes = 0
+	o.noteEager()
 	o.blocks, o.partial = nil, false
 	clear(o.passed)
 	clear(o.progress)
 	o.wake()
 }
 
-// seal numbers an object and queues it. The caller holds the lock.
-func (o *outbox) seal(n *pb.Notice, blocks ...map[uint32]*block) {
+// seal numbers an object and queues it. Up to inlineLimit bytes, it travels inside its notice. The caller
+// holds the lock.
+func (o *outbox) seal(n *pb.Notice, inlineLimit int64, blocks ...map[uint32]*block) {
 	o.sequence++
 	n.Term, n.Generation = o.x.manifest.Term, o.x.manifest.Generation
 	n.Stage, n.Sender, n.Sequence = o.stage, o.x.cfg.Group, o.sequence
@@ -133,7 +141,7 @@ func (o *outbox) seal(n *pb.Notice, blocks ...map[uint32]*block) {
 			object.bytes += b.size
 		}
 	}
-	if object.bytes > maxInline {
+	if object.isInline = object.bytes <= inlineLimit; !object.isInline {
 		o.unread++
 	}
 	o.uploads.Put(object, nil)
@@ -189,12 +197,12 @@ func (o *outbox) store(ctx context.Context, object *shuffleObject) (err error) {
 			continue
 		}
 		b := &pb.ShuffleBlock{Reader: reader, Offset: offset, Length: int64(pieces.Len()), Crc: pack.Checksum(pieces...)}
-		if object.bytes <= maxInline {
+		if object.isInline {
 			b.Inline = slices.Concat(pieces...)
 		}
 		n.Blocks, body, offset = append(n.Blocks, b), append(body, pieces...), offset+b.Length
 	}
-	if object.bytes > maxInline {
+	if !object.isInline {
 		if n.Object, err = o.x.cfg.Transport.PutShuffle(ctx, body); err != nil {
 			return fmt.Errorf("upload the rows of stage %d: %w", o.stage, err)
 		}

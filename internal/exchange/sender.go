@@ -2,6 +2,7 @@ package exchange
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -25,9 +26,12 @@ type splitSender struct {
 	out       *outbox  // nil if no other group reads the stage
 	watermark base.Time
 
+	encoder encoder
+
+	// The outbox takes the blocks of an eager sender from another goroutine. It locks mu before its own mutex.
+	mu       sync.Mutex
 	blocks   map[uint32]*block // by reader
 	buffered int64             // bytes in blocks
-	encoder  encoder
 }
 
 func newSplitSender(x *Exchange, to edge, local *memorySender) *splitSender {
@@ -44,6 +48,9 @@ func newSplitSender(x *Exchange, to edge, local *memorySender) *splitSender {
 	}
 	if s.out != nil {
 		s.out.senders++
+		if in.Eager {
+			s.out.eager = append(s.out.eager, s)
+		}
 		if in.NewCombiner != nil {
 			s.combiner = in.NewCombiner()
 		}
@@ -61,10 +68,10 @@ func (s *splitSender) Send(b *batch.Batch) error {
 	} else if s.combiner.Bytes() >= s.out.maxSize() {
 		err = s.flushCombiner()
 	}
-	if err != nil || s.out == nil || s.buffered < s.out.size() {
+	if err != nil || s.out == nil {
 		return err
 	}
-	return s.flush()
+	return s.flushIfFull()
 }
 
 // route takes ownership of a compact batch with keys.
@@ -75,6 +82,7 @@ func (s *splitSender) route(b *batch.Batch, partial bool) error {
 	header, remote := s.encoder.prepare(s.to, b, partial)
 	defer remote.Release()
 	var own *batch.Batch
+	s.mu.Lock()
 	for i, group := range s.router.groups {
 		switch rows := s.router.rowsOf(i); {
 		case len(rows) == 0:
@@ -86,6 +94,7 @@ func (s *splitSender) route(b *batch.Batch, partial bool) error {
 			part.Release()
 		}
 	}
+	s.mu.Unlock()
 	if own == nil {
 		return nil
 	}
@@ -99,9 +108,20 @@ func (s *splitSender) block(reader uint32) *block {
 	return s.blocks[reader]
 }
 
+// count records bytes that have been added to a block. The caller holds the lock.
 func (s *splitSender) count(bytes int64) {
 	s.buffered += bytes
 	s.x.unsent.Add(bytes)
+	if s.in.Eager {
+		s.out.noteEager()
+	}
+}
+
+// takeBlocks removes the blocks. The caller holds the lock.
+func (s *splitSender) takeBlocks() map[uint32]*block {
+	blocks := s.blocks
+	s.blocks, s.buffered = map[uint32]*block{}, 0
+	return blocks
 }
 
 func (s *splitSender) flushCombiner() (err error) {
@@ -118,13 +138,26 @@ func (s *splitSender) flushCombiner() (err error) {
 	return err
 }
 
-// flush sends the blocks as a shuffle object of their own. Like memorySender.put, it yields to the lane
+// offerIfFull is outbox.offer for blocks that fill an object. Otherwise it returns nil.
+func (s *splitSender) offerIfFull() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.buffered < s.out.size() {
+		return nil
+	}
+	changed := s.out.offer(s, s.blocks)
+	if changed == nil {
+		s.takeBlocks()
+	}
+	return changed
+}
+
+// flushIfFull sends the blocks as a shuffle object of their own. Like memorySender.put, it yields to the lane
 // before it blocks.
-func (s *splitSender) flush() error {
+func (s *splitSender) flushIfFull() error {
 	for {
-		changed := s.out.offer(s, s.blocks)
+		changed := s.offerIfFull()
 		if changed == nil {
-			s.blocks, s.buffered = map[uint32]*block{}, 0
 			return nil
 		}
 		if s.local.Yield() {
@@ -162,17 +195,20 @@ func (s *splitSender) Barrier(n Snapshot, partial bool) error {
 	}
 	// The other groups come first, because the local queue may be full.
 	if s.out != nil {
-		s.out.barrier(s, n, partial, s.blocks, progress)
-		s.blocks, s.buffered = map[uint32]*block{}, 0
+		s.mu.Lock()
+		s.out.barrier(s, n, partial, s.takeBlocks(), progress)
+		s.mu.Unlock()
 	}
 	return s.local.broadcast(Message{Watermark: base.NoTime, Barrier: n, Partial: partial, Progress: progress})
 }
 
 // Truncate does not wait for the lanes. Each completes the truncation before it takes another message.
 func (s *splitSender) Truncate(at []byte) (more bool, err error) {
+	s.mu.Lock()
 	for _, group := range s.x.others(slices.Clone(s.router.groups)) {
 		s.count(s.encoder.truncation(s.block(group), s.to, at))
 	}
+	s.mu.Unlock()
 	return false, s.local.broadcast(Message{Watermark: base.NoTime, Truncate: &Truncation{at}})
 }
 

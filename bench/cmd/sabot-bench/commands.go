@@ -28,7 +28,7 @@ import (
 type clusterCmd struct {
 	cluster.Options `embed:""`
 	Quick           bool     `help:"Use short runs and little state, as a smoke test."`
-	Only            []string `help:"Parts to run: throughput, latency, requests, pauses, speedup, cpu, shuffle-latency, manifest, recovery (default: all)." placeholder:"PART"`
+	Only            []string `help:"Parts to run: throughput, latency, requests, pauses, speedup, cpu, shuffle-latency, immediate-latency, manifest, recovery (default: all)." placeholder:"PART"`
 }
 
 func (c clusterCmd) Run(ctx context.Context, w io.Writer, self executable) error {

@@ -174,7 +174,7 @@ func addOtherParts(add func(name, unit string, above0 bool)) {
 	for unit, names := range map[string]string{
 		"rows/s": "throttled_1_workers throttled_2_workers throttled_4_workers throttled_16_workers",
 		"ns/row": "cpu_1_worker cpu_4_workers_and_coordinator",
-		"s":      "shuffle_latency_1_workers_p50 shuffle_latency_8_workers_p50",
+		"s":      "shuffle_latency_1_workers_p50 shuffle_latency_8_workers_p50 immediate_latency_p50 immediate_latency_p99",
 		"x": "speedup_2_workers speedup_4_workers speedup_16_workers cpu_4_workers_over_1 " +
 			"shuffle_latency_8_workers_over_1 manifest_8_workers_over_4",
 		"KB":        "manifest_4_workers manifest_8_workers",

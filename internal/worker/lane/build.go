@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/exchange"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
@@ -180,7 +181,25 @@ func (b *builder) exchangeInput(in *planner.Input) exchange.Input {
 	if in.From.Enabled.Has(operator.PreAggregate) {
 		x.NewCombiner = func() exchange.Combiner { return in.From.NewPreAggregator() }
 	}
+	// An aggregation emits its results only at barriers.
+	x.Eager = x.Partials == nil && b.leadsToImmediateSink(in.From)
 	return x
+}
+
+// leadsToImmediateSink reports whether the rows of a node reach a sink that writes before the checkpoint.
+func (b *builder) leadsToImmediateSink(from *planner.Node) bool {
+	p := b.opt.Graph.Plan
+	if !slices.ContainsFunc(p.Nodes, func(n *plan.Node) bool { return n.Kind == plan.KindSinkNow }) {
+		return false
+	}
+	reached := map[int]bool{from.Spec.ID: true}
+	for _, n := range p.Nodes[from.Spec.ID+1:] { // a node follows its inputs
+		reached[n.ID] = slices.ContainsFunc(n.Inputs, func(input int) bool { return reached[input] })
+		if reached[n.ID] && n.Kind == plan.KindSinkNow {
+			return true
+		}
+	}
+	return false
 }
 
 // queueBytes sizes the inbox queues so that together they use at most a quarter of the state

@@ -1,0 +1,80 @@
+package exchange
+
+import (
+	"context"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+)
+
+// The rows of an eager input do not wait for a full object or a barrier. They travel inside notices, which
+// cost no requests but have no credits, so they are limited in two ways. Rows beyond a limit wait as usual.
+const (
+	// eagerPause is the least time between two such notices of a stage, and so the most that a row waits at a
+	// low rate.
+	eagerPause = 2 * time.Millisecond
+	// eagerRate limits the bytes per second of a stage, because the coordinator forwards them all.
+	eagerRate = 2 << 20
+	// maxEager is the size of the largest such notice.
+	maxEager = 256 << 10
+	// noticeBytes approximates a notice without rows. Each reader gets one.
+	noticeBytes = 128
+)
+
+// noteEager asks sendEagerly to look for rows. It does not block.
+func (o *outbox) noteEager() {
+	select {
+	case o.hasEager <- struct{}{}:
+	default: // it is about to look
+	}
+}
+
+// sendEagerly sends the rows of the eager senders as they arrive.
+func (o *outbox) sendEagerly(ctx context.Context) error {
+	for {
+		select {
+		case <-o.hasEager:
+		case <-ctx.Done():
+			return nil
+		}
+		bytes := o.sealEager()
+		if err := o.x.cfg.Clock.Sleep(ctx, max(eagerPause, time.Duration(bytes)*time.Second/eagerRate)); err != nil {
+			return err
+		}
+	}
+}
+
+// sealEager takes the blocks of the eager senders as one notice, and returns its cost in bytes.
+//
+// Between two barriers, these notices may have the size of one full object. That bounds the memory of a slow
+// reader, since the next checkpoint begins only after it has consumed all rows before the last barrier.
+func (o *outbox) sealEager() (bytes int64) {
+	for _, s := range o.eager {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	bytes = noticeBytes * int64(len(o.readers))
+	var blocks []map[uint32]*block
+	for _, s := range o.eager {
+		isTooLarge := s.buffered > maxEager || o.eagerBytes+bytes+s.buffered > o.maxSize()
+		switch {
+		case s.buffered == 0, isTooLarge:
+			// Its rows, if any, leave with a full object or a barrier.
+		case o.passed[s]:
+			// Its rows must not overtake its barrier, after which barrier calls noteEager.
+		case blocks != nil && bytes+s.buffered > maxEager:
+			o.noteEager()
+		default:
+			bytes += s.buffered
+			blocks = append(blocks, s.takeBlocks())
+		}
+	}
+	if blocks == nil {
+		return 0
+	}
+	o.eagerBytes += bytes
+	o.seal(&pb.Notice{}, maxEager, blocks...)
+	return bytes
+}
