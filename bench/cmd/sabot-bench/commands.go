@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/bench/cluster"
 	"github.com/sabot-stream/sabot/bench/dbsp"
 	"github.com/sabot-stream/sabot/bench/edits"
+	"github.com/sabot-stream/sabot/bench/freshreads"
 	"github.com/sabot-stream/sabot/bench/invoke"
 	"github.com/sabot-stream/sabot/bench/kafka"
 	"github.com/sabot-stream/sabot/bench/lake"
@@ -294,6 +295,14 @@ type serveCmd struct {
 
 func (c serveCmd) Run(ctx context.Context, w io.Writer) error {
 	return lookups.Serve(ctx, c.Request, os.Stdin, w)
+}
+
+type freshCmd struct {
+	freshreads.Options `embed:""`
+}
+
+func (c freshCmd) Run(ctx context.Context, w io.Writer) error {
+	return freshreads.Bench(ctx, c.Options, w)
 }
 
 type tpccCmd struct {
