@@ -173,6 +173,18 @@ func TestRefreshNeedsAGrantForOneView(t *testing.T) {
 	s.connect()(total, "n 1")
 }
 
+func TestRefreshOfAFollowerRefreshesItsProducer(t *testing.T) {
+	s := newSleepyShop(t, mem.New())
+	s.connect()("refresh materialized view shop.total", "")
+	s.start("report", "create materialized view copied as select n from shop.total")
+	ask := s.connect("report")
+	for range 3 {
+		ask("set max_staleness = 0; table report.copied", s.sell())
+	}
+	s.stop()
+	ask("table report.copied", "error 55000 job report follows another job, which is not running")
+}
+
 func TestSubscriptionBeginsWithFreshRows(t *testing.T) {
 	s := newSleepyShop(t, mem.New())
 	s.connect()("refresh materialized view shop.total", "")
