@@ -43,7 +43,8 @@ func wakeAlias(ctx context.Context) (arn string, isInvoked bool) {
 	return arn, invocation.InvokedFunctionArn == arn
 }
 
-// wake runs the job for a reader. If another process holds the job, it is the reader that tries again.
+// wake runs the job for a reader. If another process holds the job, it is the reader that tries
+// again.
 func (f *function) wake(ctx context.Context) (json.RawMessage, error) {
 	job, options := f.job(), f.opt
 	options.Woken = true

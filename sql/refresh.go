@@ -53,7 +53,8 @@ func (x *execution) refreshTemporary(ctx context.Context, name []parser.Ident) e
 	return cmp.Or(context.Cause(ctx), r.failure())
 }
 
-// findToRead is like findInJobs for a relation whose rows the statement reads. It applies max_staleness.
+// findToRead is like findInJobs for a relation whose rows the statement reads. It applies
+// max_staleness.
 func (x *execution) findToRead(ctx context.Context, name []parser.Ident) (jobRelation, error) {
 	limit, mustBeFresh := x.Settings.MaxStaleness()
 	if !x.readsRows() || (!mustBeFresh && x.pinned == nil) {
@@ -99,14 +100,15 @@ func (x *execution) readsRows() bool {
 // syncOfJob is the key under which viewsAfterSync notes the sync of a job.
 type syncOfJob string
 
-// viewsAfterSync is like viewsOf, but first syncs the job if it has a visible relation with the name. The
-// caller holds the lock.
+// viewsAfterSync is like viewsOf, but first syncs the job if it has a visible relation with the
+// name. The caller holds the lock.
 func (x *execution) viewsAfterSync(ctx context.Context, job string, name []parser.Ident, o fresh.Options) (
 	_ []*view.Materialized, exists bool, _ error) {
 	if x.db.syncs == nil {
 		return nil, false, nil
 	}
-	// If the last sync has shown the view, the manifest need not be read both before and after this one.
+	// If the last sync has shown the view, the manifest need not be read both before and after this
+	// one.
 	id := name[len(name)-1]
 	if known, _ := x.jobs.Visible(job, x.db.syncs.Last(job)); viewNamed(known, id) == nil {
 		views, exists, err := x.viewsOf(ctx, job)
@@ -125,8 +127,8 @@ func (x *execution) viewsAfterSync(ctx context.Context, job string, name []parse
 }
 
 // syncJob waits until a job has committed all earlier input. The statement then sees such a commit,
-// unless it or its transaction has already read rows of the job. With edit, the job also looks for the
-// requests of clients. The caller must have checked the grants, and must not hold the lock.
+// unless it or its transaction has already read rows of the job. With edit, the job also looks for
+// the requests of clients. The caller must have checked the grants, and must not hold the lock.
 //
 // If the job is stopped, has failed or cannot be reached, the error matches fresh.ErrUnreachable.
 func (x *execution) syncJob(ctx context.Context, job string, edit bool) error {

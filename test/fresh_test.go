@@ -118,7 +118,8 @@ func TestFreshReadsOfAClusterOutlastAFailover(t *testing.T) {
 	s := newLazyShop(t, miniotest.Start(t).Bucket("sabot-fresh"))
 	addrs, page := []string{freeport.Must(t), freeport.Must(t)}, freeport.Must(t)
 	coordinate := func(listen, http string) func(syscall.Signal) {
-		return s.start("coordinator", "shop.sql", "--listen", listen, "--http", http, "--lease", "2s", "--checkpoint", "1h")
+		return s.start("coordinator", "shop.sql", "--listen", listen, "--http", http, "--lease", "2s",
+			"--checkpoint", "1h")
 	}
 	endLeader := coordinate(addrs[0], page)
 	s.start("worker", "shop.sql", "--coordinator", strings.Join(addrs, ","))
@@ -132,7 +133,8 @@ func TestFreshReadsOfAClusterOutlastAFailover(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer response.Body.Close()
-	if body, _ := io.ReadAll(response.Body); response.StatusCode != http.StatusForbidden {
+	body, _ := io.ReadAll(response.Body)
+	if response.StatusCode != http.StatusForbidden {
 		t.Errorf("a wrong nonce gets %s: %s", response.Status, body)
 	}
 

@@ -7,8 +7,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/control"
 )
 
-// listenForSyncs returns the addresses at which readers can reach this process once it leads. advertise
-// is as in Endpoint. The caller must call stop.
+// listenForSyncs returns the addresses at which readers can reach this process once it leads.
+// advertise is as in Endpoint. The caller must call stop.
 func (h *host) listenForSyncs(advertise []string) (addrs []string, stop func()) {
 	stop = func() {}
 	if h.Dedicated && !h.store.Bucket.Limits().Private {

@@ -136,7 +136,8 @@ func TestTripsOfWokenInvocations(t *testing.T) {
 			trips = append(trips, fault.Trips(requests))
 		}
 		// One each for the manifest, the check of BACKUP and the commit. Only a few also compact.
-		if slices.Sort(trips); trips[invocations*3/4] > 3 {
+		slices.Sort(trips)
+		if trips[invocations*3/4] > 3 {
 			t.Errorf("the invocations take %v trips", trips)
 		}
 		db := sql.Open(sql.Options{Bucket: j.state})

@@ -74,13 +74,13 @@ func (c *Client) Close() {
 
 var errClosed = errors.New("the database is closed")
 
-// Sync waits until a job has committed all input that its sources had committed before the call, and
-// returns such a commit. Later commits include that input too. It asks again after a new plan, a
-// failover or a restore.
+// Sync waits until a job has committed all input that its sources had committed before the call,
+// and returns such a commit. Later commits include that input too. It asks again after a new plan,
+// a failover or a restore.
 //
 // If the job is stopped, has failed or cannot be reached, the error is an *Error that matches
-// ErrUnreachable. If ctx ends, it is an *Error that says what the job was waiting for. If the job does
-// not exist, it wraps objstore.ErrNotFound.
+// ErrUnreachable. If ctx ends, it is an *Error that says what the job was waiting for. If the job
+// does not exist, it wraps objstore.ErrNotFound.
 func (c *Client) Sync(ctx context.Context, name string, o Options) (*view.View, error) {
 	return c.sync(ctx, name, o, nil)
 }
@@ -103,8 +103,8 @@ func (c *Client) sync(ctx context.Context, name string, o Options, followers []s
 	}
 	isRecent := last.commit != nil && !o.Edit && o.MaxStaleness > 0 && began.Sub(last.began) <= o.MaxStaleness
 	commit := last.commit
-	// The usual sync begins without a request to the bucket. If the job has become a follower since the
-	// last one, the loop below notices that.
+	// The usual sync begins without a request to the bucket. If the job has become a follower since
+	// the last one, the loop below notices that.
 	if commit == nil || isRecent || last.follows {
 		var err error
 		if commit, err = c.cache.Newest(ctx, name); err != nil {

@@ -22,6 +22,6 @@
 //     Otherwise the job has been restored or edited, and the client asks again.
 //   - The producers of a follower are synced before the follower.
 //
-// Clocks decide only when the client gives up, and whether a reader that accepts stale rows can skip
-// a sync. The package does not check grants.
+// Clocks decide only when the client gives up, and whether a reader that accepts stale rows can
+// skip a sync. The package does not check grants.
 package fresh

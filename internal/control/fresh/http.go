@@ -23,7 +23,8 @@ const (
 	dialTimeout = time.Second
 	// replyTimeout is how long a leader may take to answer before it counts as frozen.
 	replyTimeout = pollTime + 3*time.Second
-	// socketSuffix ends the address of a Unix socket, which is its name in control.SyncSocketFolder.
+	// socketSuffix ends the address of a Unix socket, which is its name in
+	// control.SyncSocketFolder.
 	socketSuffix = ".sock"
 )
 

@@ -71,7 +71,7 @@ func (j *job) setWaiting(reason string) {
 	j.waiting = reason
 }
 
-// await returns a commit that includes all input before the call, apart from that of producers.
+// await returns a commit that includes all input before the call, apart from its producers' input.
 func (j *job) await(ctx context.Context, edit bool) (*view.View, error) {
 	for attempt := 0; ; attempt++ {
 		w := &waiter{edit: edit, gone: func() bool { return ctx.Err() != nil }, result: make(chan result, 1)}
@@ -85,7 +85,8 @@ func (j *job) await(ctx context.Context, edit bool) (*view.View, error) {
 			return nil, errClosed
 		case <-ctx.Done():
 		}
-		// A deposed leader that is idle may repeat an outdated reply until it notices its successor.
+		// A deposed leader that is idle may repeat an outdated reply until it notices its
+		// successor.
 		if ctx.Err() != nil || j.client.clock.Sleep(ctx, backoff(attempt, time.Second)) != nil {
 			j.mu.Lock()
 			defer j.mu.Unlock()
@@ -104,7 +105,7 @@ func (j *job) enqueue(w *waiter) {
 	}
 }
 
-// serve makes one call after another, until nobody waits.
+// serve makes one call after another, until no request is left.
 func (j *job) serve() {
 	var batch []*waiter
 	var ticket string // of the batch's open round; may be empty
@@ -115,7 +116,8 @@ func (j *job) serve() {
 		reply, err := j.call(request{Edit: hasEdit(batch), Ticket: ticket})
 		j.setWaiting(reply.Waiting)
 		ticket = reply.Ticket
-		switch answered := batch; {
+		answered := batch
+		switch {
 		case err != nil:
 			deliver(answered, result{err: err})
 			batch = nil
@@ -126,15 +128,15 @@ func (j *job) serve() {
 	}
 }
 
-// nextBatch returns the waiters of the next call, and the ticket of the round that it continues, if any. If there
-// are no waiters, the caller must stop serving.
+// nextBatch returns the waiters of the next call, and the ticket of the round that it continues, if
+// any. If there are no waiters, the caller must stop serving.
 func (j *job) nextBatch(batch []*waiter, ticket string) ([]*waiter, string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	isGone := func(w *waiter) bool { return w.gone() }
 	batch, j.queue = slices.DeleteFunc(batch, isGone), slices.DeleteFunc(j.queue, isGone)
-	// New requests leave an open round alone, or a slow job would never complete one. An edit does not,
-	// because it may drop the very view for which that round is waiting.
+	// New requests leave an open round alone, or a slow job would never complete one. An edit does
+	// not, because it may drop the very view for which that round is waiting.
 	if len(batch) == 0 || ticket == "" || hasEdit(j.queue) {
 		batch, ticket = append(batch, j.queue...), ""
 		j.queue = nil

@@ -12,8 +12,8 @@ const (
 	Path = "/v1/sync"
 	// WakeAlias is the alias of a Lambda function through which readers invoke it.
 	WakeAlias = "wake"
-	// WakeEvent is the payload of such an invocation. The function substitutes it for any payload that
-	// arrives through the alias.
+	// WakeEvent is the payload of such an invocation. The function substitutes it for any payload
+	// that arrives through the alias.
 	WakeEvent = `{"sabot":"wake"}`
 
 	// pollTime is how long a leader waits for a round before it says what the round is waiting for.

@@ -16,10 +16,11 @@ import (
 const (
 	// restartPatience is how long the client looks for the successor of a leader that has gone.
 	restartPatience = 2 * time.Second
-	// failoverPatience replaces it if the leader may be frozen, or may have a standby that has to wait
-	// for the lease to expire.
+	// failoverPatience replaces it if the leader may be frozen, or may have a standby that has to
+	// wait for the lease to expire.
 	failoverPatience = 20 * time.Second
-	// addressPatience replaces it if the leader has no usable address. It may be about to advertise one.
+	// addressPatience replaces it if the leader has no usable address. It may be about to advertise
+	// one.
 	addressPatience = 300 * time.Millisecond
 	// searchInterval is the longest pause between two looks at the lease.
 	searchInterval = 200 * time.Millisecond
@@ -46,11 +47,12 @@ type loss struct {
 	patience time.Duration
 }
 
-// call asks the job once. If the reply is not done, the next call may follow at once, because this one
-// has made any pause that is due. An error is final.
+// call asks the job once. If the reply is not done, the next call may follow at once, because this
+// one has made any pause that is due. An error is final.
 func (j *job) call(r request) (Reply, error) {
 	c := &j.caller
-	isExpired := c.location != nil && c.location.Leader.Owner == "" && j.client.clock.Now().Sub(c.located) > wakeLifetime
+	isWaking := c.location != nil && c.location.Wake != "" && c.location.Leader.Owner == ""
+	isExpired := isWaking && j.client.clock.Now().Sub(c.located) > wakeLifetime
 	if c.outdated.Swap(false) || isExpired {
 		c.location = nil
 	}
@@ -95,7 +97,8 @@ func (j *job) callAt(at health.Location, r request) (Reply, error) {
 	c, now := &j.caller, j.client.clock.Now()
 	server := serverInProcess(at)
 	hasLeader := server != nil || at.Leader.Owner != ""
-	// A lease is renewed lazily, so a killed process keeps it even after the job has moved to Lambda.
+	// A lease is renewed lazily, so a killed process keeps it even after the job has moved to
+	// Lambda.
 	isAbandoned := c.loss != nil && c.loss.nonce == at.Leader.Nonce && now.Sub(c.loss.since) > c.loss.patience
 	switch {
 	case at.Wake != "" && (!hasLeader || isAbandoned):
@@ -145,7 +148,8 @@ func (j *job) callLeader(at health.Location, server *Server, r request) (reply R
 	case at.Wake != "", now.Sub(c.loss.since) < c.loss.patience:
 		return j.search(fmt.Sprintf("its leader (%s) does not answer: %v", at.Leader.Owner, err)), nil
 	case errors.Is(err, errNoAddress):
-		return Reply{}, unreachable(j.name, "cannot be reached from here: start it with --http", "its leader is "+at.Leader.Owner)
+		return Reply{}, unreachable(j.name, "cannot be reached from here: start it with --http",
+			"its leader is "+at.Leader.Owner)
 	}
 	return Reply{}, unreachable(j.name, "cannot be reached", fmt.Sprintf("its leader (%s) does not answer at %s: %v",
 		at.Leader.Owner, strings.Join(at.Leader.SyncAddrs, ", "), err))

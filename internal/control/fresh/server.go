@@ -20,8 +20,8 @@ type Term interface {
 	Sync(context.Context, coord.SyncRequest) (coord.SyncReply, error)
 }
 
-// Server answers syncs for a process that may lead its job. A request that arrives between two terms
-// waits for the next one. The zero value refuses all requests. It is safe for concurrent use.
+// Server answers syncs for a process that may lead its job. A request that arrives between two
+// terms waits for the next one. The zero value refuses all requests. It is safe for concurrent use.
 type Server struct {
 	mu      sync.Mutex
 	leads   bool
@@ -73,7 +73,8 @@ func (s *Server) update(change func()) {
 	s.changed = make(chan struct{})
 }
 
-// current returns the latest term, which may be nil, and a channel that is closed at the next change.
+// current returns the latest term, which may be nil, and a channel that is closed at the next
+// change.
 func (s *Server) current(nonce string) (Term, <-chan struct{}, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -14,8 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/control"
 )
 
-// ListenLocal serves requests on a new Unix socket, and returns its address for the lease. The caller
-// must call stop.
+// ListenLocal serves requests on a new Unix socket, and returns its address for the lease. The
+// caller must call stop.
 //
 // The socket of sabot status would not do: it is named after a term, so it exists neither while a
 // process starts nor in a coordinator.

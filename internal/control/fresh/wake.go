@@ -16,9 +16,11 @@ import (
 const (
 	// busyInterval is the longest pause while another invocation runs the job.
 	busyInterval = 250 * time.Millisecond
-	// outageInterval is the longest pause after an invocation that has failed, and may succeed later.
+	// outageInterval is the longest pause after an invocation that has failed, and may succeed
+	// later.
 	outageInterval = 5 * time.Second
-	// maxCrashes is the number of consecutive invocations without a reply at which the client gives up.
+	// maxCrashes is the number of consecutive invocations without a reply at which the client gives
+	// up.
 	maxCrashes = 8
 )
 
@@ -41,7 +43,7 @@ func (j *job) wake(arn string) (Reply, error) {
 	refusal, isRefused := errors.AsType[*awsauth.InvokeError](err)
 	switch {
 	case isRefused && refusal.Status == http.StatusTooManyRequests:
-		return j.retryAfter(busyInterval, "Lambda throttles its function, as it does while another invocation runs"), nil
+		return j.retryAfter(busyInterval, "Lambda throttles its function; another invocation may be running"), nil
 	case isRefused && refusal.Status < http.StatusInternalServerError && refusal.Status != http.StatusConflict,
 		base.KindOf(err) == base.Invalid:
 		return Reply{}, unreachable(j.name, "cannot be woken", fmt.Sprintf("invoke %s: %v", arn, err))
@@ -66,7 +68,8 @@ func (f *function) open(ctx context.Context, arn string) error {
 	if f.arn == arn {
 		return nil
 	}
-	// Whoever can write PULSE must not be able to invoke other functions with the reader's credentials.
+	// Whoever can write PULSE must not be able to invoke other functions with the reader's
+	// credentials.
 	if !strings.HasPrefix(arn, "arn:") || !strings.HasSuffix(arn, ":"+WakeAlias) {
 		return fmt.Errorf("%.200q is not the ARN of an alias named %s", arn, WakeAlias)
 	}

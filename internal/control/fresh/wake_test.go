@@ -13,11 +13,13 @@ import (
 
 const testAlias = "arn:aws:lambda:eu-north-1:123456789012:function:shop:wake"
 
-// deploy serves the function of the job. It gives the listed responses, and then completes each sync.
+// deploy serves the function of the job. It gives the listed responses, and then completes each
+// sync.
 func (r *rig) deploy(responses ...string) (invocations *atomic.Int64) {
 	invocations = new(atomic.Int64)
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, post *http.Request) {
-		if !strings.Contains(post.URL.Path, testAlias) || !strings.Contains(post.Header.Get("Authorization"), "eu-north-1") {
+		signature := post.Header.Get("Authorization")
+		if !strings.Contains(post.URL.Path, testAlias) || !strings.Contains(signature, "eu-north-1") {
 			r.Errorf("the request goes to %s with %v", post.URL, post.Header)
 		}
 		n := int(invocations.Add(1))

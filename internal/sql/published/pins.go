@@ -6,8 +6,8 @@ import (
 	"github.com/sabot-stream/sabot/view"
 )
 
-// Pins holds the commits that several statements share. The zero value is ready to use. It is safe for
-// concurrent use.
+// Pins holds the commits that several statements share. The zero value is ready to use. It is safe
+// for concurrent use.
 type Pins struct {
 	mu    sync.Mutex
 	byJob map[string]pin
