@@ -7,8 +7,9 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// The rows of an eager input do not wait for a full object or a barrier. They travel inside notices, which
-// cost no requests but have no credits, so they are limited in two ways. Rows beyond a limit wait as usual.
+// The rows of an eager input do not wait for a full object or a barrier. An object every few
+// milliseconds would cost thousands of dollars a month, so they travel inside notices. Those have no
+// credits, and need other limits. Rows beyond a limit wait as usual.
 const (
 	// eagerPause is the least time between two such notices of a stage, and so the most that a row waits at a
 	// low rate.
