@@ -20,10 +20,12 @@ func TestNewProjects(t *testing.T) {
 		}
 	}
 	database := &survey.Survey{Server: survey.Server{Connector: "postgres", Variable: "PGURL"}}
-	if _, err := scaffold.WriteMirror(filepath.Join(w.dir, "mirror"), "..", database); err != nil {
-		t.Fatal(err)
+	for project, hasLake := range map[string]bool{"lake": true, "views": false} {
+		if _, err := scaffold.WriteMirror(filepath.Join(w.dir, project), "..", database, hasLake); err != nil {
+			t.Fatal(err)
+		}
 	}
-	for _, project := range []string{"sql", "yaml", "go", "mirror"} {
+	for _, project := range []string{"sql", "yaml", "go", "lake", "views"} {
 		folder := project + "/terraform"
 		w.write(folder+"/function.zip", "a package")
 		w.must(folder, "fmt", "-check", "-diff")

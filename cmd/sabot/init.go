@@ -17,7 +17,8 @@ import (
 
 type initCmd struct {
 	Dir      string `arg:"" optional:"" default:"." help:"Folder of the project, which also names the job (default: the current folder)."`
-	From     string `help:"Mirror the database at this postgres:// or mysql:// URL to Iceberg, instead of reading sample data. The URL is not stored." env:"-" placeholder:"URL"`
+	From     string `help:"Write a job in which SQL clients create views over the database at this postgres:// or mysql:// URL, instead of one that reads sample data. The URL is not stored." env:"-" placeholder:"URL"`
+	Lake     bool   `help:"With --from, copy all tables of the database to Iceberg instead." env:"-"`
 	Language string `help:"Language of the job: sql, yaml or go (default ${default})." enum:"sql,yaml,go" default:"sql" placeholder:"NAME"`
 	Checkout string `help:"Clone of Sabot's repository, for the Go module and the Terraform modules (default: the one that contains this program or the project, or is next to the project)." placeholder:"DIR"`
 }
@@ -39,7 +40,7 @@ func (c initCmd) Run(ctx context.Context, w io.Writer) error {
 			"To use a clone, pass --checkout.")
 	}
 	if database != nil {
-		printSurvey(secret.Writer(w), database)
+		printSurvey(secret.Writer(w), database, c.Lake)
 	}
 	fmt.Fprint(w, "\nRun the job:\n\n")
 	if c.Dir != "." {
@@ -47,6 +48,9 @@ func (c initCmd) Run(ctx context.Context, w io.Writer) error {
 	}
 	if database != nil {
 		fmt.Fprintf(w, "    export %s=URL    # as in --from\n", database.Variable)
+	}
+	if database != nil && !c.Lake {
+		return c.printFirstView(w, database)
 	}
 	if c.Language == string(scaffold.Go) {
 		fmt.Fprintln(w, "    go mod tidy\n    go run . --until-idle")
@@ -60,8 +64,23 @@ func (c initCmd) Run(ctx context.Context, w io.Writer) error {
 	return err
 }
 
+// printFirstView prints the commands that start a job without a lake, and give it a view.
+func (c initCmd) printFirstView(w io.Writer, database *survey.Survey) error {
+	job, _, err := scaffold.Names(c.Dir)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(w, "    %s\n\nIn another terminal, list the tables and create a view:\n\n    %s\n", scaffold.RunAndServe,
+		strings.Join(scaffold.FirstSteps(job, database), "\n    "))
+	_, err = fmt.Fprintln(w, "\nREADME.md says how to deploy the job.")
+	return err
+}
+
 // write returns the names of the new files, and the survey of the database if there is one.
 func (c initCmd) write(ctx context.Context) (files []string, database *survey.Survey, err error) {
+	if c.From == "" && c.Lake {
+		return nil, nil, usageError("--lake needs --from")
+	}
 	if c.From == "" {
 		files, err = scaffold.Write(c.Dir, scaffold.Language(c.Language), c.Checkout)
 		return files, nil, err
@@ -76,7 +95,7 @@ func (c initCmd) write(ctx context.Context) (files []string, database *survey.Su
 	if database, err = surveyDatabase(ctx, c.From, job, mirror); err != nil {
 		return nil, nil, err
 	}
-	files, err = scaffold.WriteMirror(c.Dir, c.Checkout, database)
+	files, err = scaffold.WriteMirror(c.Dir, c.Checkout, database, c.Lake)
 	return files, database, err
 }
 
@@ -89,8 +108,12 @@ func surveyDatabase(ctx context.Context, url, job, mirror string) (*survey.Surve
 	return s, nil
 }
 
-func printSurvey(w io.Writer, s *survey.Survey) {
-	fmt.Fprintf(w, "\nThe job mirrors %s of about %s.\n", english.Plural(len(s.Tables), "table", ""), size(s.Size()))
+func printSurvey(w io.Writer, s *survey.Survey, hasLake bool) {
+	subject, unusable := "Views can read", "They cannot read these tables, until you repair them:"
+	if hasLake {
+		subject, unusable = "The job mirrors", "It sets these tables aside, until you repair them or add them to exclude:"
+	}
+	fmt.Fprintf(w, "\n%s %s of about %s.\n", subject, english.Plural(len(s.Tables), "table", ""), size(s.Size()))
 	var excluded, setAside []string
 	for _, x := range s.Exclude {
 		excluded = append(excluded, x.Pattern+": "+x.Reason)
@@ -98,9 +121,9 @@ func printSurvey(w io.Writer, s *survey.Survey) {
 	for _, x := range s.SetAside {
 		setAside = append(setAside, x.Table+": "+x.Problem)
 	}
-	printList(w, "It excludes these. To mirror one after all, remove it from exclude in job.sql:", excluded)
-	printList(w, "It sets these tables aside, until you repair them or add them to exclude:", setAside)
-	printList(w, "The server is not ready for it:", s.Setup)
+	printList(w, "The job excludes these. To read one after all, remove it from exclude in job.sql:", excluded)
+	printList(w, unusable, setAside)
+	printList(w, "The server is not ready for the job:", s.Setup)
 }
 
 // printList prints the first items under a heading, or nothing if there are none.

@@ -11,8 +11,10 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/cmd/internal/jobs"
 	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
+	"github.com/sabot-stream/sabot/internal/cli/sqlcmd"
 	jobrun "github.com/sabot-stream/sabot/run"
 )
 
@@ -59,10 +61,26 @@ func (j jobFile) execute(ctx context.Context, k *kong.Context, c jobcmd.Command)
 type runCmd struct {
 	jobFile
 	Own jobcmd.Run `embed:""`
+	SQL string     `name:"sql" env:"-" help:"Also serve Postgres clients at this loopback address, for as long as the job runs." placeholder:"HOST:PORT"`
 }
 
 // Run runs the whole job.
-func (c runCmd) Run(ctx context.Context, k *kong.Context) error { return c.execute(ctx, k, c.Own) }
+func (c runCmd) Run(ctx context.Context, k *kong.Context) error {
+	if c.SQL == "" {
+		return c.execute(ctx, k, c.Own)
+	}
+	stop, err := sqlcmd.ServeBeside(ctx, c.SQL, c.Engine.Bucket, sqlcmd.Process{Err: k.Stderr, Buckets: jobs.Buckets()})
+	if sabot.KindOf(err) == sabot.Invalid {
+		return usageError(err.Error())
+	} else if err != nil {
+		return err
+	}
+	exit := c.execute(ctx, k, c.Own)
+	if err := stop(); err != nil {
+		fmt.Fprintln(k.Stderr, "error: stop the SQL server:", err)
+	}
+	return exit
+}
 
 type coordinatorCmd struct {
 	jobFile

@@ -33,7 +33,7 @@ func says(t *testing.T, code int, args []string, phrases ...string) string {
 	return out.String()
 }
 
-// A project from sabot init --from goes through every command that shows its mirror.
+// A project from sabot init --lake goes through every command that shows its mirror.
 func TestMirrorFromInit(t *testing.T) {
 	db := servertest.StartPostgres(t).Database(t)
 	t.Cleanup(db.DropSlots)
@@ -47,7 +47,7 @@ func TestMirrorFromInit(t *testing.T) {
 	}
 	words := strings.Fields
 	t.Chdir(t.TempDir())
-	says(t, 0, words("init shop --from "+db.URL), "mirrors 14 tables", "public.users.password: looks like a secret",
+	says(t, 0, words("init shop --lake --from "+db.URL), "mirrors 14 tables", "public.users.password: looks like a secret",
 		"public.log: table public.log has no usable key", "export PGURL=")
 	says(t, 0, words("cost --event-rate 10 --on lambda --from "+db.URL),
 		"commits of Iceberg", "3 of 14 tables", "first copy")
@@ -104,7 +104,7 @@ func TestInitFromMySQL(t *testing.T) {
 	db.Exec("create table orders (id int primary key, status enum('new', 'paid'), amount int, apiKey text)",
 		"insert into orders values (1, 'new', 10, 'swordfish'), (2, 'new', 5, '')")
 	t.Chdir(t.TempDir())
-	says(t, 0, []string{"init", "--from", db.URL, "shop"}, "mirrors 1 table", `orders."apiKey": looks like a secret`,
+	says(t, 0, []string{"init", "--lake", "--from", db.URL, "shop"}, "mirrors 1 table", `orders."apiKey": looks like a secret`,
 		"export MYSQL_URL=")
 	t.Chdir("shop")
 	says(t, 0, []string{"test", "job.sql"}, "ok job.slt (2 queries)")

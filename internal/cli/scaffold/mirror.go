@@ -16,16 +16,20 @@ import (
 func Names(dir string) (job, mirror string, err error) {
 	dir, err = resolve(dir)
 	job = jobName(filepath.Base(dir))
-	mirror = strings.ReplaceAll(job, "-", "_")
-	if mirror == "public" || mirror[0] <= '9' {
-		mirror = fmt.Sprintf("db_%.37s", mirror)
-	}
-	return job, mirror, err
+	return job, mirrorName(job), err
 }
 
-// WriteMirror is like Write for a project that mirrors a database to Iceberg. No file has the
-// database's URL.
-func WriteMirror(dir, checkout string, s *survey.Survey) ([]string, error) {
+func mirrorName(job string) string {
+	name := strings.ReplaceAll(job, "-", "_")
+	if name == "public" || name[0] <= '9' {
+		return fmt.Sprintf("db_%.37s", name)
+	}
+	return name
+}
+
+// WriteMirror is like Write for a project that mirrors a database. With a lake, it copies the tables to
+// Iceberg. Without one, clients create its views. No file has the database's URL.
+func WriteMirror(dir, checkout string, s *survey.Survey, hasLake bool) ([]string, error) {
 	p, err := newProject(dir, SQL, checkout)
 	if err != nil {
 		return nil, err
@@ -34,7 +38,12 @@ func WriteMirror(dir, checkout string, s *survey.Survey) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.Database = &mirrored{Survey: s, Mirror: strfunc.QuoteIdentifier(name), View: firstView(name, s.Tables)}
+	p.Database = &mirrored{Survey: s, Mirror: strfunc.QuoteIdentifier(name), HasLake: hasLake}
+	if !hasLake {
+		p.Database.Steps = FirstSteps(p.Name, s)
+		return p.write(dir, "mirror", "views")
+	}
+	p.Database.View = firstView(name, s.Tables)
 	p.Database.Size = strings.ReplaceAll(humanize.Bytes(uint64(s.Size())), " ", "")
 	isPlain := regexp.MustCompile(`^\w+\.\w+$`).MatchString
 	for _, t := range s.Tables {
@@ -42,5 +51,20 @@ func WriteMirror(dir, checkout string, s *survey.Survey) ([]string, error) {
 			p.Database.Example = t.Name.Schema + "/" + t.Name.Table
 		}
 	}
-	return p.write(dir, "mirror")
+	return p.write(dir, "mirror", "lake")
+}
+
+// RunAndServe is the command that starts a project without a lake.
+const RunAndServe = "sabot run job.sql --sql 127.0.0.1:5433"
+
+// FirstSteps returns the shell commands with which to try the job that RunAndServe has started.
+func FirstSteps(job string, s *survey.Survey) []string {
+	psql := func(statement string) string { return "psql -h 127.0.0.1 -p 5433 -c " + ShellWord(statement) }
+	schema := strfunc.QuoteIdentifier(job)
+	steps := []string{psql(`\dt ` + schema + ".*")}
+	if v := firstView(mirrorName(job), s.Tables); v != nil {
+		name := schema + "." + v.Name
+		steps = append(steps, psql("CREATE MATERIALIZED VIEW "+name+" AS "+v.Query(" ")), psql("TABLE "+name))
+	}
+	return steps
 }

@@ -3,7 +3,7 @@
 // package never replaces a file.
 //
 // A project consists of the folders in templates that its language selects, or of the folder
-// mirror. Every file there is a text/template whose name ends in .tmpl, which hides it from the Go
+// mirror and either lake or views. Every file there is a text/template whose name ends in .tmpl, which hides it from the Go
 // and Terraform tools.
 package scaffold
 
@@ -53,10 +53,12 @@ type project struct {
 // mirrored is the data of the templates for a project with a mirror.
 type mirrored struct {
 	*survey.Survey
-	Mirror  string // its name in SQL
-	View    *view  // may be nil
-	Example string // the folder of some table in the lake; empty if there is none
-	Size    string // of the tables, for sabot cost
+	Mirror  string   // its name in SQL
+	HasLake bool     // it copies its tables to Iceberg; otherwise clients create its views
+	Steps   []string // the commands with which to try a project without a lake
+	View    *view    // of the script; may be nil
+	Example string   // the folder of some table in the lake; empty if there is none
+	Size    string   // of the tables, for sabot cost
 }
 
 // Write creates a project in dir, and returns the names of its files. If one of them exists, it

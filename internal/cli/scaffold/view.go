@@ -154,6 +154,18 @@ func (c column) asGroup(t arrow.DataType) (_ column, rank int) {
 	return c, 0
 }
 
+// Query returns the view's query, with a separator between its clauses.
+func (v *view) Query(separator string) string {
+	items, rest := "count(*) AS row_count", "FROM "+v.Table
+	if v.Sum.SQL != "" {
+		items += ", sum(" + v.Sum.SQL + ") AS sum"
+	}
+	if v.Group.SQL != "" {
+		items, rest = v.Group.SQL+", "+items, rest+separator+"GROUP BY "+v.Group.SQL
+	}
+	return "SELECT " + items + separator + rest
+}
+
 // Columns returns the columns of the test's table.
 func (v *view) Columns() []column {
 	return slices.DeleteFunc(append(slices.Clone(v.Key), v.Group, v.Sum), func(c column) bool { return c.Name == "" })

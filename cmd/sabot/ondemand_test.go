@@ -1,0 +1,147 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/sabot-stream/sabot/internal/testutil/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+)
+
+func TestViewsFromInitOverPostgres(t *testing.T) {
+	db := servertest.StartPostgres(t).Database(t)
+	t.Cleanup(db.DropSlots)
+	followInit(t, "PGURL", db.URL, db.Exec)
+	if slots := db.Rows("select slot_name::text from pg_replication_slots where database = current_database()"); len(slots) > 0 {
+		t.Errorf("the job has no view, but the slots %q", slots)
+	}
+}
+
+func TestViewsFromInitOverMySQL(t *testing.T) {
+	var server mysqltest.Shared
+	t.Cleanup(server.Stop)
+	db := server.Get(t).Database(t)
+	followInit(t, "MYSQL_URL", db.URL, db.Exec)
+}
+
+// servedJob is a job that sabot run serves, with a client.
+type servedJob struct {
+	t      *testing.T
+	client *pgconn.PgConn
+
+	mu     sync.Mutex
+	output bytes.Buffer
+}
+
+func (j *servedJob) Write(p []byte) (int, error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.output.Write(p)
+}
+
+func (j *servedJob) log() string {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.output.String()
+}
+
+// ask returns the sorted rows of the last statement, or its error.
+func (j *servedJob) ask(statements string) string {
+	results, err := j.client.Exec(j.t.Context(), statements).ReadAll()
+	if err != nil {
+		return err.Error()
+	}
+	var rows []string
+	for _, row := range results[len(results)-1].Rows {
+		rows = append(rows, string(bytes.Join(row, []byte(","))))
+	}
+	return strings.Join(slices.Sorted(slices.Values(rows)), " ")
+}
+
+func (j *servedJob) expect(statements, want string) {
+	j.t.Helper()
+	if got := j.ask(statements); got != want {
+		j.t.Fatalf("%s: got %q, want %q. The job has printed:\n%s", statements, got, want, j.log())
+	}
+}
+
+func (j *servedJob) expectError(statements, phrase string) {
+	j.t.Helper()
+	if got := j.ask(statements); !strings.Contains(got, phrase) {
+		j.t.Fatalf("%s: got %q, want an error with %q. The job has printed:\n%s", statements, got, phrase, j.log())
+	}
+}
+
+// followInit runs the commands that sabot init prints for a database. It ends with a job without views.
+func followInit(t *testing.T, variable, url string, exec func(...string)) {
+	exec("create table orders (id int primary key, status text, amount int)",
+		"insert into orders values (1, 'new', 10), (2, 'new', 5), (3, 'paid', 7)",
+		"create table users (id int primary key, name text, password text)",
+		"insert into users values (1, 'ada', 'swordfish')",
+		"create table log (line text)")
+	t.Chdir(t.TempDir())
+	printed := says(t, 0, []string{"init", "--from", url, "shop"}, "Views can read 2 tables", "export "+variable)
+	t.Chdir("shop")
+	expectNoFileWith(t, url)
+	t.Setenv(variable, url)
+	says(t, 0, []string{"check", "job.sql"}, "views can read 2 tables", "views cannot read table")
+	says(t, 0, []string{"run", "job.sql", "--until-idle"}, "3 tables: 3 not read")
+
+	address := freeport.Must(t)
+	command := strings.Replace(regexp.MustCompile(`sabot (run .*)`).FindStringSubmatch(printed)[1], "127.0.0.1:5433", address, 1)
+	j, code := &servedJob{t: t}, make(chan int, 1)
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { code <- run(ctx, strings.Fields(command), j, j) })
+	defer running.Wait()
+	defer cancel()
+	tier.Wait(t, "the job", func() bool { return strings.Contains(j.log(), "Serving SQL") }, j.log)
+	var err error
+	if j.client, err = pgconn.Connect(t.Context(), fmt.Sprintf("postgres://ann@%s/ann", address)); err != nil {
+		t.Fatal(err)
+	}
+	defer j.client.Close(t.Context())
+	j.expect("select tablename from pg_tables where schemaname = 'shop'", "log orders users")
+
+	steps := regexp.MustCompile(`psql .* -c '([A-Z].*)'`).FindAllStringSubmatch(printed, -1)
+	j.expect(steps[0][1], "")
+	j.expect(steps[1][1], "new,2,15 paid,1,7")
+	exec("update orders set status = 'paid' where id = 1")
+	j.expect("set max_staleness = 0;"+steps[1][1], "new,1,5 paid,2,17")
+	j.expect("table shop.orders", "1,paid,10 2,new,5 3,paid,7")
+
+	j.expectError("create materialized view total as select 1", "write CREATE MATERIALIZED VIEW job.name")
+
+	// The error for a table that is not captured has the remedy.
+	_, remedy, _ := strings.Cut(j.ask("table shop.users"), "as in ")
+	j.expect(strings.TrimSuffix(remedy, " (SQLSTATE 55000)")+"; commit; table shop.users", "1,ada")
+	j.expectError("create materialized view shop.lines as table log", "primary key")
+	j.expectError("create materialized view shop.orders as select 1", "there is already a table")
+
+	// A dropped table fails only the views that read it.
+	exec("drop table users", "insert into orders values (4, 'new', 1)")
+	tier.Wait(t, "the view to fail", func() bool { return strings.Contains(j.ask("table shop.all_users"), "has failed") }, j.log)
+	j.expect(steps[1][1], "new,2,6 paid,2,17")
+
+	j.expect("drop materialized view shop.all_users, shop.orders_by_status", "")
+	j.expectError("select id from shop.orders", "no view reads table shop.orders")
+	says(t, 0, []string{"stop", "shop"})
+	if <-code != 0 {
+		t.Errorf("the job has failed:\n%s", j.log())
+	}
+}
+
+func TestServerBesideAJobIsLocal(t *testing.T) {
+	t.Chdir(t.TempDir())
+	says(t, 2, strings.Fields("run job.sql --sql 0.0.0.0:0"), "listen on 127.0.0.1, or run sabot sql --listen")
+}
