@@ -14,8 +14,8 @@ import (
 )
 
 // optional lists the permissions that a job can run without. It then cannot warn about dangerous
-// bucket settings.
-var optional = []string{"s3:GetLifecycleConfiguration", "s3:GetBucketVersioning"}
+// bucket settings, or clean up after a failed upload in parts.
+var optional = []string{"s3:GetLifecycleConfiguration", "s3:GetBucketVersioning", "s3:AbortMultipartUpload"}
 
 // ownID is replaced in the variables and the policy of each attempt by a name that no other uses.
 const ownID = "own_id"
