@@ -11,7 +11,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/lower"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // An arrangement is built like a statement without a result: it reads its table as the statements of its
@@ -26,11 +25,10 @@ func (c *compiler) tableOf(q *query, a *plan.Arrangement) *algebra.Table {
 		return t
 	}
 	if a.Revision != q.revision {
-		if source.reference.File != "" { // only a query can name it
+		if source.relation == nil { // only a query can name a file
 			return nil
 		}
-		name := parser.Ident{Identifier: plan.Identifier{Name: t.Name, Quoted: true}}
-		entry, err := catalog{compiler: c, revision: a.Revision}.Relation([]parser.Ident{name})
+		entry, err := catalog{compiler: c, revision: a.Revision}.entryOf(source.relation)
 		if t = entry.Table; err != nil || t == nil || t.ID != a.Table {
 			return nil
 		}

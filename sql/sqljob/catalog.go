@@ -38,6 +38,10 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 	if err != nil {
 		return binder.Entry{}, err
 	}
+	return c.entryOf(r)
+}
+
+func (c catalog) entryOf(r *relation) (_ binder.Entry, err error) {
 	if r.view != nil && !r.view.Materialized {
 		if c.inlined++; c.inlined > maxInlined {
 			return binder.Entry{}, fmt.Errorf("the view %q reads itself, or is read too often", r.name)
@@ -73,6 +77,9 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 		}
 		if err == nil {
 			c.tables[key], err = c.sourceTable(source, r.source, r.table, ref)
+		}
+		if err == nil {
+			c.sources[c.tables[key]].relation = r
 		}
 	}
 	return binder.Entry{Table: c.tables[key]}, err
@@ -144,6 +151,7 @@ type tableSource struct {
 
 	text        *source
 	declaration *declared.Table
+	relation    *relation // nil for a file that a query names
 }
 
 func (s *tableSource) node() *plan.Node {
