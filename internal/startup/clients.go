@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -150,6 +151,11 @@ func (e clientEdit) undoFailedBuilds(flags Flags, last *pb.Manifest) (_ clientEd
 
 // withRequests applies as many of the pending requests as can share one edit.
 func (e clientEdit) withRequests(outline *plan.Plan, flags Flags, last *pb.Manifest) clientEdit {
+	if last == nil { // any requests were meant for a deleted job of the same name
+		for _, r := range flags.Requests {
+			e.settled = max(e.settled, min(r.Number, math.MaxUint32))
+		}
+	}
 	pending := clientview.Pending(flags.Requests, last)
 	if len(pending) == 0 || !outline.TakesRequests() {
 		return e

@@ -35,6 +35,7 @@ func (a *attempt) edit(old *pb.Manifest, isWrittenAsBefore bool) error {
 		return err
 	}
 	a.adopt(d.Graph.Plan)
+	d.Items = a.explainUnbound(d.Items)
 	a.edited, a.Change = a.stored, &d
 	// A drain must finish the old graph's state. Reject it before checkEdit, whose advice may be
 	// to use --drain.

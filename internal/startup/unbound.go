@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/edit"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 )
@@ -65,16 +66,27 @@ func (a *attempt) unboundResults() (failed []*pb.Result) {
 			failure := &pb.ResultFailure{Views: stored.ViewsReadBy(n.Name)}
 			failure.LosesInput = !Containment{Plan: stored}.canBuildLater(last, n, a.unboundNodes())
 			r = checkpoint.Failed(last, n, failure, a.facts.Now)
-			a.thenNotice("Warning: the client view %q no longer compiles, and the job continues without it: %s", name,
-				a.facts.Unbound[name])
 		}
 		r.Failure.Cause, r.Failure.Error = pb.Rejection_UNBOUND, a.facts.Unbound[name]
 		if a.resumed == nil || a.isDamaged() {
 			r.Failure.Rows.Stage, r.Failure.LosesInput = nil, false
+			a.thenNotice("Warning: the client view %q does not compile, and is set aside: %s", name, r.Failure.Error)
 		}
 		failed = append(failed, r)
 	}
 	return failed
+}
+
+// explainUnbound adds the errors of the unbound views to the items of an edit.
+func (a *attempt) explainUnbound(items []edit.Item) []edit.Item {
+	items = slices.Clone(items)
+	for i, item := range items {
+		why, isUnbound := a.facts.Unbound[item.Name]
+		if isUnbound && item.Kind == "view" && item.Outcome == edit.Removed {
+			items[i].Reason = "this client view no longer compiles, and is set aside: " + why
+		}
+	}
+	return items
 }
 
 // unboundNodes returns the operators that the unbound views have in the stored plan.

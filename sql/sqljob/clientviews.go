@@ -160,9 +160,6 @@ func (c *compiler) declareClientView(r *relation, view *parser.CreateView) (err 
 		}
 		r.zone = session.Value("timezone")
 	}
-	if err := c.checkHidesNoTable(r); err != nil {
-		return &parser.Error{Source: r.text, Offset: view.Name[0].Start, State: sqlstate.DuplicateTable, Message: err.Error()}
-	}
 	c.script.types.Resolve(view)
 	r.view = view
 	r.options, err = declared.OptionsOfView(r.text, view)
@@ -205,6 +202,9 @@ func (c *compiler) checkReadable(r *relation) error {
 	if !reader.client.IsFromClient() || slices.Contains(c.binding, r) { // bindQuery reports a cycle
 		return nil
 	}
+	if r.client.IsFromClient() {
+		c.checkKeepsMeaning(reader, r)
+	}
 	isReadable := c.views[r] != nil || !slices.Contains(c.Outline.Omitted, r.name)
 	if r.client.IsFromClient() && !c.surveying {
 		isReadable = c.buildClientView(r)
@@ -231,22 +231,33 @@ func (c catalog) nameInScript(r *relation, name []parser.Ident) []parser.Ident {
 	if len(name) != 2 || (c.script.isMirrored(name) && name[0].Normalized() != r.client.Client.Schema) {
 		return name
 	}
-	switch schema := name[0].Normalized(); {
-	case schema == c.Outline.Job, schema == "public":
+	switch schema := name[0].Normalized(); schema {
+	case c.Outline.Job:
 		return name
-	case schema == r.client.Client.Schema: // the job is a clone
+	case r.client.Client.Schema: // the job is a clone
 		if _, err := c.ownRelation(name[1]); err == nil || !isInMirror(name) {
 			return name[1:]
 		}
 		return name
 	}
-	for _, mirror := range c.script.mirrors { // the schema may be one of the mirrored database
+	for _, mirror := range c.script.mirrors { // it may be a schema of the mirrored database, such as public
 		in := parser.Ident{Span: name[0].Span, Identifier: plan.Identifier{Name: mirror, Quoted: true}}
 		if full := append([]parser.Ident{in}, name...); isInMirror(full) {
 			return full
 		}
 	}
 	return name
+}
+
+// checkKeepsMeaning refuses a new client view if a stored one has meant a mirrored table by its name. The name is
+// free otherwise, because the models of dbt are often named after the tables that they read or replace.
+func (c *compiler) checkKeepsMeaning(reader, view *relation) {
+	t := c.namedTable(plan.Identifier{Name: view.name, Quoted: true})
+	if t == nil || c.Earlier.Script.QueryOf(view.name) != "" || !slices.Contains(c.Earlier.Script, reader.client) {
+		return
+	}
+	view.report(c, 0, &parser.Error{State: sqlstate.DuplicateTable, Message: fmt.Sprintf("the view %q reads the table "+
+		"%q, and would read this view instead: choose another name, or write %s there", reader.name, view.name, t.Name())})
 }
 
 // toSurvey returns the client views whose demand counts. Clients have no say in the plans of the script.

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/clientview"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
+	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql"
 )
 
@@ -76,7 +78,14 @@ func TestViewThatNoLongerCompiles(t *testing.T) {
 	c.do("create or replace materialized view shop.b as select name, sum(cents) as cents from a group by 1")
 	c.want("table shop.c", "120")
 
-	s.restartWith(strings.Replace(base, "who,", "id,", 1))
+	s.script = strings.Replace(base, "who,", "id,", 1)
+	s.stop()
+	var notices []string
+	if err := s.runOnce(func(o *run.Options) { o.Notice = func(text string) { notices = append(notices, text) } }); err == nil ||
+		!slices.Contains(notices, `  removed: "a": this client view no longer compiles, and is set aside: there is no column "who"`) {
+		t.Errorf("a short run with failed views ends with %v, and says %q", err, notices)
+	}
+	s.start()
 	c.says("table shop.c", "error 55000")
 	c.want("select count(*) from shop.base", "4")
 	s.restartWith(base)
@@ -233,4 +242,13 @@ func TestRequestThatKillsItsProcesses(t *testing.T) {
 	if o := s.plan().OutcomeOf("r1"); o.Refusal == nil || checkpoint.RecordOfView(s.manifest(), "v") == nil {
 		t.Errorf("the outcome is %+v, and the views are %v", o, s.manifest().Results)
 	}
+}
+
+func TestRequestsOfADeletedJob(t *testing.T) {
+	s := newShop(t, takesViews)
+	s.put(request(1, big))
+	s.start()
+	c := s.connect()
+	c.do("create materialized view shop.v as select 1 as n")
+	c.hasViews("v")
 }

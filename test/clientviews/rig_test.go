@@ -241,4 +241,7 @@ func (b onPut) PutIf(ctx context.Context, key string, body []byte, v objstore.Ve
 	defer b.then()
 	return b.Bucket.PutIf(ctx, key, body, v)
 }
-const tmpT = 15*time.Second; var _ = tier.Timeout
+
+const tmpT = 15 * time.Second
+
+var _ = tier.Timeout

@@ -33,6 +33,11 @@ func (c Command) listObjects(ctx context.Context) (found objects, err error) {
 			found.foreign++
 		}
 	}
+	// A role that may not read this object belongs to a job without client views.
+	if size, _, err := c.Store.Bucket.Stat(ctx, c.Store.Paths.Requests()); err == nil {
+		found.keys = append(found.keys, c.Store.Paths.Requests())
+		found.bytes += size
+	}
 	return found, nil
 }
 
