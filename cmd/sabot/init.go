@@ -21,10 +21,14 @@ type initCmd struct {
 	Lake     bool   `help:"With --from, copy all tables of the database to Iceberg instead." env:"-"`
 	Language string `help:"Language of the job: sql, yaml or go (default ${default})." enum:"sql,yaml,go" default:"sql" placeholder:"NAME"`
 	Checkout string `help:"Clone of Sabot's repository, for the Go module and the Terraform modules (default: the one that contains this program or the project, or is next to the project)." placeholder:"DIR"`
+	Dbt      bool   `help:"Add the macros for Sabot to the dbt project in the folder, instead of writing a job." env:"-"`
 }
 
 // Run writes the project, and prints the next commands.
 func (c initCmd) Run(ctx context.Context, w io.Writer) error {
+	if c.Dbt {
+		return c.addDbtMacros(w)
+	}
 	if c.Checkout == "" {
 		c.Checkout = scaffold.FindCheckout(c.Dir)
 	}
@@ -138,4 +142,22 @@ func printList(w io.Writer, heading string, items []string) {
 	if len(items) > shown {
 		fmt.Fprintf(w, "    ... and %d more\n", len(items)-shown)
 	}
+}
+
+// addDbtMacros writes the macros, and prints a profile.
+func (c initCmd) addDbtMacros(w io.Writer) error {
+	if c.From != "" {
+		return usageError("--dbt adds to a dbt project, and --from writes a job: run sabot init once for each")
+	}
+	name, err := scaffold.WriteDbt(c.Dir)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(w, `created %s
+
+In profiles.yml, point an output at the SQL server. Its schema is a job with SET client_views = true:
+
+    {type: postgres, host: localhost, port: 5433, user: dbt, password: "", dbname: sabot, schema: JOB, threads: 8}
+`, filepath.Join(c.Dir, name))
+	return err
 }
