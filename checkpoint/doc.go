@@ -7,6 +7,8 @@
 //	<job>/CURRENT                              the manifest
 //	<job>/BACKUP                               a recent copy of it; see NeedsBackup
 //	<job>/REPAIR                               one-time flags for the next start; see internal/control/repair
+//	<job>/ATTEMPTS                             the processes that have tried a client's request
+//	_requests/<job>                            the pending requests of clients; see internal/clientview
 //	<job>/plans/<term>-<n>-<random>            its definition, twice
 //	<job>/packs/<term>-<n>-<random>            state segments and rows written for checkpoint n
 //	<job>/packs/<random>-<term>-<gen>.shuffle  rows on their way to other workers; never committed

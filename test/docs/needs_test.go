@@ -41,6 +41,7 @@ var needs = map[string]func(*example){
 	"kinesis":       (*example).kinesis,
 	"glue-registry": (*example).glueRegistry,
 	"port":          func(e *example) { e.replace("127.0.0.1:8080", freeport.Must(e.t)) },
+	"sql-port":      (*example).sqlPort,
 	"webhook":       (*example).webhook,
 	"model":         (*example).model,
 	"duckdb":        func(e *example) { e.Path = append(e.Path, filepath.Dir(servertest.DuckDB(e.t))) },
@@ -98,6 +99,13 @@ func (e *example) proxyTo(address string) *httputil.ReverseProxy {
 	target, err := url.Parse(address)
 	must(e.t, err)
 	return httputil.NewSingleHostReverseProxy(target)
+}
+
+// sqlPort provides the port of a SQL server.
+func (e *example) sqlPort() {
+	_, port, _ := strings.Cut(freeport.Must(e.t), ":")
+	e.replace("127.0.0.1:5433", "127.0.0.1:"+port)
+	e.replace("-p 5433", "-p "+port)
 }
 
 // postgres provides psql, and two empty databases: $PGURL, which is also $DATABASE_URL, and

@@ -3,15 +3,20 @@ live_view() {
 		create table orders (id int primary key, country text, amount numeric(10, 2));
 		insert into orders values (1, 'DE', 100), (2, 'DE', 50), (3, 'FR', 80.5);
 	END
-	sabot bucket create --bucket s3://acme-state >&2
 	follow 1
 	start "$(take)"
-	ask=$(take)
-	take | eventually sh -c "$ask"
+	connect=$(take)
+	await serves "$connect" shop
+	take >statements.sql
+	take | expect session "$connect" statements.sql
 
 	pg "delete from orders where id = 1; update orders set country = 'DE' where id = 3"
-	eventually sh -c "$ask --csv" <<-'END'
-		country,orders,total
+	expect $connect -XAtq -F, -c 'set max_staleness = 0' -c 'table shop.revenue' <<-'END'
 		DE,2,130.50
+	END
+	stop
+	sabot rm shop --yes >&2
+	expect pg "select count(*) from pg_replication_slots where database = current_database()" <<-'END'
+		0
 	END
 }

@@ -40,3 +40,9 @@ upload() {
 
 # listening reports whether the HTTP source of a job accepts connections.
 listening() { curl -s -o /dev/null http://127.0.0.1:8080/; }
+
+# serves PSQL JOB reports whether a psql command reaches a server that knows the job.
+serves() { $1 -Xq -c "create schema if not exists $2" 2>/dev/null; }
+
+# session PSQL FILE runs the statements of a file, and prints only their rows.
+session() { $1 -Xq -v ON_ERROR_STOP=1 -f "$2"; }
