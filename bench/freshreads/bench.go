@@ -1,4 +1,5 @@
-// Package freshreads measures the time from a commit in PostgreSQL to an answer that includes it.
+// Package freshreads measures the time from a commit in PostgreSQL to an answer that includes it, and the cost of
+// creating a client view.
 //
 // Each client increments its own counter, and then reads a view of it with max_staleness = 0. An
 // answer that lacks the increment fails the benchmark. The bucket is in memory, behind a model of
@@ -34,6 +35,7 @@ type Options struct {
 	Postgres string `required:"" help:"URL of a PostgreSQL server with wal_level = logical. It gets a temporary database." placeholder:"URL"`
 	Clients  []int  `default:"1,8" help:"Numbers of concurrent clients; each is measured."`
 	Reads    int    `default:"300" help:"Writes and reads of each client."`
+	Views    int    `default:"200" help:"Number of client views beside which another is created."`
 	Model    string `default:"fixed" enum:"fixed,s3" help:"The bucket: fixed (30 ms for a read, 80 ms for a write), or s3 (log-normal)."`
 	JSON     bool   `help:"Print the figures as JSON."`
 }
@@ -63,7 +65,10 @@ func Bench(ctx context.Context, o Options, w io.Writer) (err error) {
 	if err := o.measure(ctx, w, "running job", j, j.runContinuously); err != nil {
 		return err
 	}
-	return o.measure(ctx, w, "warm function", j, j.serveInvocations)
+	if err := o.measure(ctx, w, "warm function", j, j.serveInvocations); err != nil {
+		return err
+	}
+	return o.measureEdits(ctx, w, j)
 }
 
 // measure runs all numbers of clients against one kind of deployment.

@@ -22,6 +22,7 @@ import (
 )
 
 const script = `
+SET client_views = true;
 CREATE TABLE counters WITH (connector = 'postgres', url = '${PGURL}', table = 'counters', create = true);
 CREATE MATERIALIZED VIEW totals AS SELECT id, sum(n) AS n FROM counters GROUP BY id;`
 

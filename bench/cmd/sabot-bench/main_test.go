@@ -269,7 +269,7 @@ func TestBenchInvoke(t *testing.T) {
 func TestBenchFresh(t *testing.T) {
 	tier.Integration(t)
 	url := servertest.StartPostgres(t).URL("postgres")
-	got := bench(t, "fresh", "--postgres", url, "--clients=4", "--reads=3", "--json")
+	got := bench(t, "fresh", "--postgres", url, "--clients=4", "--reads=3", "--views=3", "--json")
 	for _, name := range []string{"running job, 4 clients: p99", "warm function, 4 clients: p99"} {
 		if got[name].Value == 0 {
 			t.Errorf("figure %q is missing from %+v", name, got)

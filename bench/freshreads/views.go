@@ -1,0 +1,69 @@
+package freshreads
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/sabot-stream/sabot/bench/process"
+	"github.com/sabot-stream/sabot/bench/report"
+	"github.com/sabot-stream/sabot/sql"
+)
+
+// addedViews is the number of statements that are measured.
+const addedViews = 5
+
+// createView returns one of a series of aggregations and joins, each with other rows.
+func createView(i int) string {
+	queries := []string{
+		"SELECT id %% 10 AS k, sum(n) AS n FROM counters WHERE id <> %d GROUP BY 1",
+		"SELECT a.id, b.n + %d AS n FROM counters a JOIN counters b ON b.id = a.n",
+		"SELECT id, n FROM counters WHERE n < 1000 + %d ORDER BY n DESC, id LIMIT 3",
+	}
+	return fmt.Sprintf("CREATE MATERIALIZED VIEW bench.v%d AS "+queries[i%len(queries)]+";", i, i)
+}
+
+// measureEdits adds small views to a running job that has many. The CPU time is that of the job and its client.
+func (o Options) measureEdits(ctx context.Context, w io.Writer, j *job) (err error) {
+	stop, err := j.runContinuously(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, stop()) }()
+	db := sql.Open(sql.Options{Bucket: j.bucket})
+	defer db.Close()
+	session, discard := db.Session(), sql.CSV(io.Discard)
+	var warnings error
+	session.Warn = func(text string) { warnings = errors.Join(warnings, errors.New(text)) }
+
+	var many strings.Builder
+	for i := range o.Views {
+		many.WriteString(createView(i))
+	}
+	session.DeferEdits(sql.Edits{})
+	if err := session.Run(ctx, "views", many.String(), discard); err != nil {
+		return err
+	}
+	if err := session.CommitEdits(ctx, sql.Statement{}); err != nil {
+		return err
+	}
+	var cpu, elapsed []float64
+	for i := range addedViews {
+		before, beforeErr := process.CPUTime(os.Getpid())
+		began := time.Now()
+		err := session.Run(ctx, "view", createView(o.Views+i), discard)
+		after, afterErr := process.CPUTime(os.Getpid())
+		if err := errors.Join(beforeErr, err, afterErr, warnings); err != nil {
+			return err
+		}
+		cpu, elapsed = append(cpu, after-before), append(elapsed, time.Since(began).Seconds())
+	}
+	label := fmt.Sprintf("a new view beside %d: ", o.Views)
+	return errors.Join(
+		report.Print(w, o.JSON, label+"CPU time", "s", report.Median(cpu)),
+		report.Print(w, o.JSON, label+"elapsed time", "s", report.Median(elapsed)))
+}
