@@ -115,6 +115,8 @@ func TestDbt(t *testing.T) {
 		{% if is_incremental() %} where id > (select max(id) from {{ this }}) {% endif %}`)
 	p.write("models/models.yml", `models: [{name: spending, description: "Each customer's total", columns: [{name: customer,
   description: "An id", data_tests: [unique, not_null, {relationships: {to: "ref('stg_orders')", field: customer}}]}]}]`)
+	p.write("models/unit.yml", `unit_tests: [{name: renames, model: stg_orders,
+  given: [{input: "source('db', 'orders')", rows: [{id: 1, customer: 2}]}], expect: {rows: [{id: 1, customer: 2}]}}]`)
 	p.run(p.ours, "build")
 	p.check(5)
 	c := p.connect()

@@ -26,6 +26,21 @@
   {{ target.schema }}
 {%- endmacro %}
 
+{# Unit tests ask for the columns of sources. The server lists a mirrored table in the schema of its job. #}
+{% macro postgres__get_columns_in_relation(relation) %}
+  {% set places = [
+    (relation.schema or 'public', relation.identifier),
+    (target.schema, relation.schema ~ '.' ~ relation.identifier),
+    (target.schema, relation.identifier)] %}
+  {% for schema, name in places %}
+    {% set columns = run_query("select column_name, data_type, character_maximum_length, numeric_precision, "
+      ~ "numeric_scale from information_schema.columns where table_schema = '" ~ schema ~ "' and table_name = '"
+      ~ name ~ "' order by ordinal_position") %}
+    {% if columns %}{{ return(sql_convert_columns_in_relation(columns)) }}{% endif %}
+  {% endfor %}
+  {{ return([]) }}
+{% endmacro %}
+
 {% macro sabot_materialize() %}
   {% set relation = this.incorporate(type='materialized_view') %}
   {% if config.get('contract').enforced %}
