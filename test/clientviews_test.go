@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -299,20 +300,31 @@ func (o *viewOwner) isLeftToJob() bool {
 
 func TestClientViewsUnderKills(t *testing.T) {
 	tier.Integration(t)
+	statements := 8 // of each client
+	if tier.IsFull() {
+		statements = 75
+	}
 	for name, start := range map[string]func(*servedShop, string){
 		"process": inOneProcess, "cluster": onACluster, "lambda": onLambda,
 	} {
 		t.Run(name, func(t *testing.T) {
-			killEvery := 1500 * time.Millisecond
 			if name == "lambda" {
 				tier.Full(t)
-				killEvery = 10 * time.Second
 			}
 			s := newServedShop(t, start)
 			writer, random := s.db.For(t), rand.New(rand.NewPCG(1, 1))
 			stopWrites := repeat(20*time.Millisecond, func() { changeOrders(writer, random) })
 			defer stopWrites()
-			stopKills := repeat(killEvery, s.kill)
+			// Kills follow the progress of the clients, or a slow machine would never complete a start.
+			var steps atomic.Int64
+			kills := 0
+			stopKills := repeat(300*time.Millisecond, func() {
+				if steps.Load() >= 6 {
+					steps.Store(0)
+					kills++
+					s.kill()
+				}
+			})
 			defer stopKills()
 
 			var owners []*viewOwner
@@ -321,16 +333,18 @@ func TestClientViewsUnderKills(t *testing.T) {
 				o := &viewOwner{s.connect(), rand.New(rand.NewPCG(i, 2)), fmt.Sprintf("c%d_", i), map[string]string{}}
 				owners = append(owners, o)
 				clients.Go(func() {
-					for range tier.Pick(15, 75) {
+					for range statements {
 						if err := o.step(); err != nil {
 							t.Error(err)
 							return
 						}
+						steps.Add(1)
 					}
 				})
 			}
 			clients.Wait()
-			t.Logf("%d kills and %d transactions", stopKills(), stopWrites())
+			stopKills()
+			t.Logf("%d kills and %d transactions", kills, stopWrites())
 			s.kill()
 
 			s.db.Exec("create schema expected", "set search_path = expected, public")

@@ -17,6 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/backend"
 	"github.com/sabot-stream/sabot/internal/startup"
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -136,7 +137,7 @@ func (s *shop) restartWith(script string) {
 
 func (s *shop) await(what string, ok func() bool) {
 	s.Helper()
-	for deadline := time.Now().Add(tmpT); !ok(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(tier.Timeout); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			s.Fatal("timed out until " + what)
 		}
@@ -178,7 +179,7 @@ func (s *shop) connect(grants ...string) client {
 
 // try runs a script. It returns the rows without their header, the warnings and the error, on one line.
 func (c client) try(script string) string {
-	ctx, cancel := context.WithTimeout(c.Context(), tmpT)
+	ctx, cancel := context.WithTimeout(c.Context(), tier.Timeout)
 	defer cancel()
 	var words []string
 	c.session.Warn = func(message string) { words = append(words, "warning:", message) }
@@ -241,7 +242,3 @@ func (b onPut) PutIf(ctx context.Context, key string, body []byte, v objstore.Ve
 	defer b.then()
 	return b.Bucket.PutIf(ctx, key, body, v)
 }
-
-const tmpT = 15 * time.Second
-
-var _ = tier.Timeout
