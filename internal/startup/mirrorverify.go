@@ -36,6 +36,9 @@ const (
 // destination has been dropped or replaced.
 func (p *mirrorPlanner) lostDestinations(ctx context.Context, m *mirror.Mirror) map[string]bool {
 	lost := map[string]bool{}
+	if m.IsOnDemand() { // the earlier plan may still have destinations
+		return lost
+	}
 	if p.last == nil || p.flags.Fresh || p.last.Cloned || p.last.Recovery != nil { // all tables are copied anyway
 		return lost
 	}

@@ -198,6 +198,42 @@ func checkValuesOfAllTypes(r *onDemandRig, db *servertest.Database) {
 	r.expect("select s from meters.kinds where b", "1")
 }
 
+// A cluster captures a table on demand, and edits give the mirror a destination and remove it again.
+func TestMirrorGainsAndLosesItsDestination(t *testing.T) {
+	r := &onDemandRig{mirrorRig: *newMirrorRig(t, servertest.StartPostgres(t))}
+	t.Parallel()
+	r.from.Exec("create table app.a (id int primary key)", "create table app.b (id int primary key)",
+		"insert into app.a values (1)", "insert into app.b values (1)")
+	r.more = "create materialized view n as select count(*) from shop.a"
+	withDestination := r.Job
+	onDemand := func() *sabot.Job {
+		return sqljob.Parse("meters.sql", fmt.Sprintf("create mirror shop from (%s); %s", r.source(), r.more), nil,
+			all.Connectors()...)
+	}
+	r.Job = onDemand
+	processes := []*runtest.Process{r.Coordinator(), r.Worker("a"), r.Worker("b")}
+	r.await(func() string { return strings.TrimPrefix(r.ask("table meters.n")+r.ask("table meters.a"), "11") }, processes...)
+	for _, p := range processes {
+		p.Kill()
+	}
+
+	r.from.Exec("insert into app.a values (2)")
+	r.Job = withDestination
+	r.run()
+	r.expectEqual("app.a")
+	r.expectEqual("app.b")
+	r.expect(listColumns, "")
+
+	r.from.Exec("insert into app.a values (3)")
+	r.Job = onDemand
+	r.run()
+	r.expect("table meters.n", "3")
+	r.expect(listColumns, "a.id b.id")
+	if published := r.from.Rows("select tablename::text from pg_publication_tables"); !slices.Equal(published, []string{"a"}) {
+		t.Errorf("the database publishes %q", published)
+	}
+}
+
 func TestMirrorOnDemandInMySQL(t *testing.T) {
 	var server mysqltest.Shared
 	t.Cleanup(server.Stop)
