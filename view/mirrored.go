@@ -125,6 +125,10 @@ func (m *MirroredTable) isComplete(c storedCopy) bool {
 	if !manifest.Checkpointed || checkpoint.Filling(manifest) {
 		return false
 	}
+	// An edit may have added the source for a sink that continues, and so is not built.
+	if splits := checkpoint.SourceOf(manifest, source.Name).GetSplits(); len(splits) == 0 || splits[0].Position == "" {
+		return false
+	}
 	for _, name := range manifest.GetBuild().GetResults() {
 		if n := m.plan.Node(name); n == nil || slices.Contains(m.plan.SourcesOf(n), source) {
 			return false
