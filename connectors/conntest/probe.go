@@ -9,8 +9,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// probeEnd checks that a connectors.EndProber reaches the end of an unbounded split, but not before it has
-// returned all rows.
+// probeEnd checks that a connectors.EndProber reaches the end of an unbounded split, but not before
+// it has returned all rows.
 func (s *suite) probeEnd(t *testing.T) {
 	for i, sp := range s.splits {
 		r := s.begin(t, s.schema, i, "", 7)
@@ -30,8 +30,9 @@ func (s *suite) probeEnd(t *testing.T) {
 }
 
 // Probing checks the readers of an endless source, which must implement connectors.EndProber and
-// connectors.Notifier. Each probe must cover the row that write has just committed, and must end although
-// the test polls only when it is woken. The source's splits must exist, and start without rows.
+// connectors.Notifier. Each probe must cover the row that write has just committed, and must end
+// although the test polls only when it is woken. The source's splits must exist, and start without
+// rows.
 func Probing(t *testing.T, source connectors.Source, write func(...Row)) {
 	t.Helper()
 	schema, splits, err := source.Describe(t.Context(), connectors.DescribeRequest{Env: env()})

@@ -10,15 +10,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// probe is a partition's latest probe; see connectors.EndProber. A fetch cannot serve as one, because the
-// broker may have answered it before the probe began.
+// probe is a partition's latest probe; see connectors.EndProber. A fetch cannot serve as one,
+// because the broker may have answered it before the probe began.
 type probe struct {
 	from int64 // the reader's offset at its start
 	end  int64 // -1 until the leader has answered
 }
 
-// ProbeEnd implements connectors.EndProber. The end is the last stable offset, unless the source reads
-// uncommitted records.
+// ProbeEnd implements connectors.EndProber. The end is the last stable offset, unless the source
+// reads uncommitted records.
 func (r *reader) ProbeEnd() {
 	r.fetcher.mu.Lock()
 	defer r.fetcher.mu.Unlock()
@@ -34,8 +34,8 @@ func (r *reader) ReachedEnd() bool {
 	return p != nil && p.end >= 0 && r.offset.Load() >= p.end
 }
 
-// answerProbes looks up the end offsets for all waiting probes at once. It retries without limit, since
-// the fetches report any lasting failure.
+// answerProbes looks up the end offsets for all waiting probes at once. It retries without limit,
+// since the fetches report any lasting failure.
 func (f *fetcher) answerProbes(ctx context.Context) {
 	for backoff := time.Duration(0); ctx.Err() == nil; {
 		req, waiting := f.probeRequest()
@@ -94,7 +94,8 @@ func (f *fetcher) probeRequest() (*kmsg.ListOffsetsRequest, map[address][]waitin
 	return req, waiting
 }
 
-// acceptEnds answers probes, and removes them from waiting. It returns why it has left some, if it knows.
+// acceptEnds answers probes, and removes them from waiting. It returns why it has left some, if it
+// knows.
 func (f *fetcher) acceptEnds(resp *kmsg.ListOffsetsResponse, waiting map[address][]waitingProbe) (failure error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

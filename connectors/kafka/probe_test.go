@@ -14,7 +14,8 @@ func TestProbing(t *testing.T) {
 	t.Parallel()
 	brokers := cluster(t, 3).ListenAddrs()
 	client := newClient(t, kgo.SeedBrokers(brokers...), kgo.DefaultProduceTopic("orders"), kgo.ProducerLinger(0))
-	conntest.Probing(t, kafka.Source{Brokers: brokers, Topic: "orders", Like: conntest.Row{}}, func(rows ...conntest.Row) {
+	source := kafka.Source{Brokers: brokers, Topic: "orders", Like: conntest.Row{}}
+	conntest.Probing(t, source, func(rows ...conntest.Row) {
 		for _, r := range rows {
 			record := kgo.KeyStringRecord(fmt.Sprint(r.K), fmt.Sprintf(`{"k": %d, "v": %d}`, r.K, r.V))
 			if err := client.ProduceSync(t.Context(), record).FirstErr(); err != nil {

@@ -28,8 +28,8 @@ func (s *logStream) beginProbe(ctx context.Context) (end lsn, err error) {
 	return end, err
 }
 
-// verifyForProbe begins a probe between two periodic verifications. The log does not show that a table
-// has left its publication, say, so without a verification a stale view would pass for fresh.
+// verifyForProbe begins a probe between two periodic verifications. The log does not show that a
+// table has left its publication, say, so without a verification a stale view would pass for fresh.
 func (s *logStream) verifyForProbe(ctx context.Context) error {
 	end, err := s.beginProbe(ctx)
 	if err != nil {
@@ -38,7 +38,8 @@ func (s *logStream) verifyForProbe(ctx context.Context) error {
 	return s.verifyUpTo(ctx, max(end, s.verified))
 }
 
-// passesProbe reports whether the stream has just passed the end of its probe, between two transactions.
+// passesProbe reports whether the stream has just passed the end of its probe, between two
+// transactions.
 func (s *logStream) passesProbe() bool {
 	if s.probe.id == 0 || s.probe.passed || s.open || s.replay != nil || s.lsn < s.probe.end {
 		return false
@@ -57,7 +58,8 @@ func (s *logStream) answerProbe() {
 	s.wake()
 }
 
-// interruptForProbes ends the current read of a replication connection at each probe, until stop is called.
+// interruptForProbes ends the current read of a replication connection at each probe, until stop is
+// called.
 func (f *feed) interruptForProbes(conn net.Conn) (stop func()) {
 	stopping, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -79,9 +81,10 @@ func (f *feed) interruptForProbes(conn net.Conn) (stop func()) {
 
 // endOfCommits returns an LSN that follows all commits so far, and that the stream will reach soon.
 //
-// The flush position would miss commits with synchronous_commit = off. The insert position may follow
-// records of an open transaction, which nothing flushes for many seconds. So if the two differ, an empty
-// message is committed, which flushes the log. A standby can only name what it has replayed.
+// The flush position would miss commits with synchronous_commit = off. The insert position may
+// follow records of an open transaction, which nothing flushes for many seconds. So if the two
+// differ, an empty message is committed, which flushes the log. On a standby, the end is the replay
+// position.
 func (f *feed) endOfCommits(ctx context.Context) (lsn, error) {
 	var inserted, flushed int64
 	err := f.queries.QueryRow(ctx, `select
@@ -102,7 +105,8 @@ func (f *feed) endOfCommits(ctx context.Context) (lsn, error) {
 		f.cannotEmit = sqlState(err) == insufficientPrivilege
 	}
 	if f.cannotEmit {
-		// A transaction with an id has a commit record, which the server flushes within wal_writer_delay.
+		// A transaction with an id has a commit record, which the server flushes within
+		// wal_writer_delay.
 		_, err = f.queries.Exec(ctx, "select txid_current() from set_config('synchronous_commit', 'local', true)")
 	}
 	if err != nil {

@@ -17,6 +17,9 @@
 //   - Driver.commit swaps CURRENT (checkpoint.Store.Commit). The rows are now durable.
 //   - Machine.CommitDone sends the manifest to the workers, which publish its closed outputs.
 //
+// A client that must read its own writes calls Driver.Sync. The machine then runs a round, in which all
+// readers catch up with their input; see rounds.go. A short run is the first round of its term.
+//
 // # Invariants
 //
 //   - At most one checkpoint is open, and at most one commit is in flight. A checkpoint is requested

@@ -10,15 +10,15 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// A round notes the end of the job's input, reads up to there, and names a manifest that shows the result,
-// much like a read index in Raft. It passes three states:
+// A round notes the end of the job's input, reads up to there, and names a manifest that shows the
+// result, much like a read index in Raft. It passes three states:
 //
 //   - It has begun: the sources are being listed, and the readers probe the end of their splits.
 //   - It is reached: all of that input has been read. The next round may begin.
 //   - It is done: a checkpoint with that input is committed, and visible to readers.
 //
-// Round 1 begins with the term, whose start has listed the sources. A short run waits for it. Each later
-// round serves the requests that arrived before it began.
+// Round 1 begins with the term, whose start has listed the sources. A short run waits for it. Each
+// later round serves the requests that arrived before it began.
 type rounds struct {
 	wanted, begun, reached, done uint64 // the latest round in each state
 
@@ -48,8 +48,8 @@ type ListRequest struct {
 	Round  uint64
 }
 
-// maxSettling is the value of reachedRound.extra in a short run, after which no checkpoint follows. With
-// a busy source, there is always another watermark to pass on.
+// maxSettling is the value of reachedRound.extra in a short run, after which no checkpoint follows.
+// With a busy source, there is always another watermark to pass on.
 const maxSettling = 4
 
 // firstRound returns the rounds of a new term.
@@ -69,12 +69,12 @@ func firstRound(manifest *pb.Manifest, set Settings, now time.Time) rounds {
 	return r
 }
 
-// RequestSync returns a round that begins after the call. Once Synced has reached it, the views of the
-// committed manifest include all input that was committed before the call. The open round would not do,
-// because its readers may have probed already.
+// RequestSync returns a round that begins after the call. Once Synced has reached it, the views of
+// the committed manifest include all input that was committed before the call. The open round would
+// not do, because its readers may have probed already.
 //
-// An edit also runs the discoveries of Settings.ListedOnEdit. It does not wait for the open round, which
-// may be held up by the very view that the edit drops.
+// An edit also runs the discoveries of Settings.ListedOnEdit. It does not wait for the open round,
+// which may be held up by the very view that the edit drops.
 func (m *Machine) RequestSync(edit bool, now time.Time) (round uint64) {
 	r := &m.rounds
 	if r.done >= r.wanted {
@@ -126,8 +126,8 @@ func (m *Machine) Checked(r ListRequest, now time.Time) {
 	m.advance(now)
 }
 
-// awaitedListing returns the progress of the discovery that has made some listings, or nil unless the open
-// round waits for them. An earlier listing may have missed a split of the round.
+// awaitedListing returns the progress of the discovery that has made some listings, or nil unless
+// the open round waits for them. An earlier listing may have missed a split of the round.
 func (m *Machine) awaitedListing(listings []checkpoint.Listing) *roundListing {
 	if len(listings) == 0 || listings[0].Round != m.rounds.begun {
 		return nil
@@ -135,15 +135,16 @@ func (m *Machine) awaitedListing(listings []checkpoint.Listing) *roundListing {
 	return m.rounds.unlisted[listings[0].Source]
 }
 
-// dropListings repeats a discovery whose listings are not applied, if the open round waits for them.
+// dropListings repeats a discovery whose listings are not applied, if the open round waits for
+// them.
 func (m *Machine) dropListings(listings []checkpoint.Listing) {
 	if l := m.awaitedListing(listings); l != nil {
 		m.list(listings[0].Source, l)
 	}
 }
 
-// noteListed records the listings of a discovery, once the next manifest has their splits. A new version
-// of a missing split is not among them yet.
+// noteListed records the listings of a discovery, once the next manifest has their splits. A new
+// version of a missing split is not among them yet.
 func (m *Machine) noteListed(listings []checkpoint.Listing, missing []*pb.Split, now time.Time) {
 	l := m.awaitedListing(listings)
 	if l == nil {
@@ -180,7 +181,8 @@ func (m *Machine) caughtUp(round uint64) bool {
 	return m.running() && !m.anyRunner(isBehind)
 }
 
-// coveringEpoch returns the lowest epoch that has the input of the round that the workers have reached.
+// coveringEpoch returns the lowest epoch that has the input of the round that the workers have
+// reached.
 func (m *Machine) coveringEpoch() (epoch uint64) {
 	for _, w := range m.members {
 		epoch = max(epoch, w.progress.GetCoveredBy())
@@ -215,7 +217,7 @@ func (m *Machine) advanceRounds(now time.Time) {
 // reachRound is called while the workers have caught up with the open round.
 func (m *Machine) reachRound(now time.Time) {
 	r := &m.rounds
-	if r.begun == 1 && m.set.UntilIdle == 0 { // nobody waits for its commit
+	if r.begun == 1 && m.set.UntilIdle == 0 { // a long run does not wait for this commit
 		r.reached = 1
 		return
 	}
@@ -243,7 +245,7 @@ func (m *Machine) reachRound(now time.Time) {
 	r.uncommitted = append(r.uncommitted, next)
 }
 
-// nextRelist returns when reachRound repeats a discovery by itself, or the zero Time.
+// nextRelist returns the next time at which reachRound repeats a discovery, or the zero Time.
 func (m *Machine) nextRelist(now time.Time) (at time.Time) {
 	for _, l := range m.rounds.unlisted {
 		if l.retry.After(now) && (at.IsZero() || l.retry.Before(at)) {
@@ -253,7 +255,7 @@ func (m *Machine) nextRelist(now time.Time) (at time.Time) {
 	return at
 }
 
-// restart forgets what the workers have read, since they read it again. They start in the open round.
+// restart reopens the uncommitted rounds, because the workers must read their input again.
 func (r *rounds) restart() { r.reached, r.uncommitted, r.epoch = r.done, nil, 0 }
 
 // showsLastCheckpoint reports whether readers see all views as of the manifest's epoch.
@@ -264,8 +266,8 @@ func showsLastCheckpoint(manifest *pb.Manifest) bool {
 // minRetry is the shortest time between checkpoints that a round takes in the hope that they help.
 const minRetry = 20 * time.Millisecond
 
-// roundGap returns the time between checkpoints that the awaited rounds call for, or false if they can
-// wait for the interval.
+// roundGap returns the time between checkpoints that the awaited rounds call for, or false if they
+// can wait for the interval.
 func (m *Machine) roundGap() (time.Duration, bool) {
 	r := &m.rounds
 	switch {

@@ -20,17 +20,17 @@ import (
 type SyncRequest struct {
 	Wait time.Duration // how long to wait for the round before answering with Waiting
 	Edit bool          // from a client's edit, so the round also runs the discoveries with OnlyEdits
-	// Ticket is that of the previous reply if the call continues to wait for the same sync, and otherwise
-	// empty. Without it, each call waits for a new round, which a slow job may never finish in time. The
-	// ticket of another term is ignored.
+	// Ticket is SyncReply.Ticket if the call continues to wait for the same sync, and is otherwise
+	// empty. Without it, each call waits for a new round, which a slow job may never finish in
+	// time. The ticket of another term is ignored.
 	Ticket string
 }
 
 // SyncReply is the answer to a SyncRequest.
 type SyncReply struct {
 	Done bool
-	// Manifest is set if Done. It is committed and read-only, and its visible views include all input that
-	// was committed before the call, or before the first call with the ticket.
+	// Manifest is set if Done. It is committed and read-only, and its visible views include all
+	// input that was committed before the call, or before the first call with the ticket.
 	Manifest *pb.Manifest
 	Waiting  string // if not Done: what the round waits for, in the user's terms
 	Ticket   string // if not Done: for the next call
@@ -51,9 +51,9 @@ func (d *Driver) complete(round uint64, manifest *pb.Manifest) {
 	}
 }
 
-// Sync waits until the job's views include all input that was committed before the call, or for r.Wait. If
-// the term ends first, the error is of kind Retry, and the caller should ask the next leader. Sync is safe
-// for concurrent use, also before Run.
+// Sync waits until the job's views include all input that was committed before the call, or for
+// r.Wait. If the term ends first, the error is of kind Retry, and the caller should ask the next
+// leader. Sync is safe for concurrent use, also before Run.
 func (d *Driver) Sync(ctx context.Context, r SyncRequest) (SyncReply, error) {
 	timeout := d.opt.Clock.NewTimer(r.Wait)
 	defer timeout.Stop()
@@ -107,7 +107,7 @@ func (d *Driver) Sync(ctx context.Context, r SyncRequest) (SyncReply, error) {
 
 var errTermEnded = base.WithKind(base.Retry, errors.New("the coordinator has stopped before the sync was done"))
 
-// ticket names a round among those of all terms.
+// ticket identifies a round across terms.
 func (m *Machine) ticket(round uint64) string { return fmt.Sprintf("%d.%d", m.manifest.Term, round) }
 
 // roundOf returns the round of a ticket that this machine has issued, and otherwise 0.
@@ -120,7 +120,7 @@ func (m *Machine) roundOf(ticket string) uint64 {
 	return round
 }
 
-// waitingFor describes what keeps a round from being done.
+// waitingFor explains why a round is not done yet.
 func (m *Machine) waitingFor(round uint64, now time.Time) string {
 	manifest := m.manifest
 	if !m.running() {

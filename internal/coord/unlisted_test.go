@@ -37,7 +37,9 @@ func TestASourceThatCannotBeListedHasAnOutageAndNoLag(t *testing.T) {
 		}
 		list := func(do func(context.Context) error) {
 			x := Discovery{Sources: []string{source.Name}}
-			x.List = func(ctx context.Context, _ *pb.Manifest, _ bool) ([]checkpoint.Listing, error) { return nil, do(ctx) }
+			x.List = func(ctx context.Context, _ *pb.Manifest, _ bool) ([]checkpoint.Listing, error) {
+				return nil, do(ctx)
+			}
 			_, _ = d.listOnce(t.Context(), x, nil, false)
 		}
 		list(func(ctx context.Context) error {

@@ -24,7 +24,8 @@ func (w *world) committedRows(split int) int {
 	return n
 }
 
-// hasAppeared reports whether a listing that begins now must find a split, unless it has disappeared again.
+// hasAppeared reports whether a listing that begins now must find a split, unless it has
+// disappeared again.
 func (w *world) hasAppeared(split int) bool {
 	if w.splitSchedule == nil {
 		return !continues(split)
@@ -69,8 +70,9 @@ func (c *coordinator) answerSyncs() {
 	})
 }
 
-// checkFresh checks that readers of the coordinator's manifest see the input of a request. The auditor has
-// checked that their rows match its positions, unless it holds the views back or builds them.
+// checkFresh checks that readers of the coordinator's manifest see the input of a request. The
+// auditor has checked that their rows match its positions, unless it holds the views back or builds
+// them.
 func (c *coordinator) checkFresh(r *syncRequest) {
 	j, read := c.j, readOf(c.manifest)
 	if c.manifest.Held != nil || c.manifest.Build != nil {
@@ -115,7 +117,8 @@ type rounds struct {
 
 func (g *group) beginRound(n uint64) { g.rounds.open, g.rounds.ends = n, map[int]int{} }
 
-// probe probes the splits that the open round has not, and notes whether all have reached their ends.
+// probe probes the splits that the open round has not, and notes whether all have reached their
+// ends.
 func (g *group) probe() {
 	r, isBehind := &g.rounds, g.backfill != nil && g.behind()
 	for s := range allSplits {

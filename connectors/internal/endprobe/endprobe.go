@@ -1,7 +1,8 @@
 // Package endprobe implements connectors.EndProber for readers that fetch on another goroutine.
 //
-// The fetcher calls Begin before it looks up the end of its input, and Answer once it has queued everything
-// up to there. Both sides count the items of their queue, because under constant writes it is never empty.
+// The fetcher calls Begin before it looks up the end of its input, and Answer once it has queued
+// everything up to there. Both sides count the items of their queue, because under constant writes
+// it is never empty.
 package endprobe
 
 import (
@@ -16,7 +17,8 @@ import (
 // ID numbers the probes of a reader, from 1.
 type ID uint64
 
-// Tracker passes probes from a reader to its fetcher, and answers back. It is safe for concurrent use.
+// Tracker passes probes from a reader to its fetcher, and answers back. It is safe for concurrent
+// use.
 type Tracker struct {
 	requests chan struct{}
 
@@ -84,8 +86,8 @@ func (t *Tracker) Begin() ID {
 	return t.pending()
 }
 
-// Answer records that the queued items reach the end that the fetcher has found after Begin. It reports
-// whether that is news, for which the fetcher must wake the engine.
+// Answer records that the queued items reach the end that the fetcher has found after Begin. It
+// reports whether that is news, for which the fetcher must wake the engine.
 func (t *Tracker) Answer(probe ID) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

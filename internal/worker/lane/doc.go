@@ -24,6 +24,9 @@
 // The lanes keep running while package worker calls Snapshot.Encode and Encoded.AddTo, uploads the
 // packs and reports to the coordinator. The committed manifest comes back through Set.Adopt.
 //
+// For a sync, Set.BeginRound makes each reader probe the end of its input. Set.CaughtUp says when all
+// have reached it, and which snapshot has those rows.
+//
 // # Invariants
 //
 //   - A snapshot's state and output reflect exactly the rows before its read positions.

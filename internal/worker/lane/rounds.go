@@ -10,8 +10,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// In a round, each split finds the current end of its input, and is read up to there; see package coord.
-// A split has caught up once it has reached the end of any round since its lane started.
+// In a round, each split finds the current end of its input, and is read up to there; see package
+// coord. A split has caught up once it has reached the end of any round since its lane started.
 
 // Reached is the latest round whose end some lanes have reached. The fields are as in pb.Progress.
 type Reached struct {
@@ -25,8 +25,8 @@ type laneRounds struct {
 	behind    int           // splits that have yet to reach its end
 	epoch     uint64        // of the manifest from which the lane started
 
-	// These two apply to the time since the last barrier. A position that has moved without rows needs a
-	// checkpoint eventually, but no round waits for that.
+	// These two apply to the time since the last barrier. A position that has moved without rows
+	// needs a checkpoint eventually, but no round waits for that.
 	hasRows  bool
 	hasMoved atomic.Bool
 
@@ -49,7 +49,8 @@ func (p *probe) begin(round uint64) {
 	}
 }
 
-// BeginRound makes the lanes look for the end of their input. Without a call, they start in round 1.
+// BeginRound makes the lanes look for the end of their input. Without a call, they start in round
+// 1.
 func (s *Set) BeginRound(round uint64) {
 	for _, l := range s.sources {
 		l.rounds.requested.Store(round)
@@ -57,14 +58,15 @@ func (s *Set) BeginRound(round uint64) {
 	}
 }
 
-// CaughtUp returns the latest round that all lanes have reached. A short run may end on it, so there is
-// none until overdue processing-time timers have fired, and backfills have finished.
+// CaughtUp returns the latest round that all lanes have reached. A short run may end on it, so
+// there is none until overdue processing-time timers have fired, and backfills have finished.
 func (s *Set) CaughtUp() Reached {
 	for _, l := range s.keyed {
 		if len(l.tickers) > 0 && !l.ticked.Load() {
 			return Reached{}
 		}
-		// A task without sources gets its barrier only once it has caught up, and a backfill may need many.
+		// A task without sources gets its barrier only once it has caught up, and a backfill may
+		// need many.
 		if l.behind.Load() && len(s.sources) > 0 {
 			return Reached{}
 		}
@@ -90,7 +92,8 @@ func (s *Set) Behind() string {
 	return ""
 }
 
-// joinRound reports whether a round has begun since its last call. All splits are then due for a poll.
+// joinRound reports whether a round has begun since its last call. All splits are then due for a
+// poll.
 func (l *sourceLane) joinRound() bool {
 	round := max(1, l.rounds.requested.Load())
 	if round == l.rounds.open {
@@ -125,8 +128,8 @@ func (l *sourceLane) showAwaited() {
 	l.rounds.awaited.Store(nil)
 }
 
-// noteRead records whether the splits of one reader have reached the end of the open round, after they
-// have consumed the result of a Read. The first split holds the probe.
+// noteRead records whether the splits of one reader have reached the end of the open round, after
+// they have consumed the result of a Read. The first split holds the probe.
 func (l *sourceLane) noteRead(splits []*activeSplit, hasRecords bool) {
 	p := &splits[0].probe
 	wasReached := p.reached
@@ -144,8 +147,8 @@ func (l *sourceLane) noteRead(splits []*activeSplit, hasRecords bool) {
 		case !p.reached || p.round < l.rounds.open:
 			// A truncation may have kept the reader from being probed in this round.
 		case s.reached > 0 || s.drained || (wasReached && hasRecords):
-			// A short run ends when its splits first catch up. A quiet split must have been found empty
-			// by then, or it would hold the watermark back.
+			// A short run ends when its splits first catch up. A quiet split must have been found
+			// empty by then, or it would hold the watermark back.
 			l.reach(s)
 		}
 	}

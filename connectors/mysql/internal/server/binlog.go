@@ -27,7 +27,8 @@ const (
 // Binlog is a connection on which the server sends its binlog.
 //
 // It uses the library's parser, but not its replication.BinlogSyncer. The syncer reads ahead on its
-// own goroutine, and cannot report whether another event is waiting.
+// own goroutine, retries in the middle of transactions, and cannot report whether another event is
+// waiting. A compressed transaction is decompressed as a whole, in memory.
 type Binlog struct {
 	// Offset follows the last event that Next has returned, and any transactions that the server
 	// has skipped.
