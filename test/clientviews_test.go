@@ -74,7 +74,8 @@ func (s *servedShop) supervise(args ...string) (restart func()) {
 		cmd.Stdout, cmd.Stderr = log, log
 		var running sync.WaitGroup
 		running.Go(func() {
-			if err := cmd.Run(); ctx.Err() == nil {
+			err := cmd.Run()
+			if ctx.Err() == nil {
 				s.Errorf("sabot %s has ended with %v", args[0], err)
 			}
 		})
@@ -83,7 +84,8 @@ func (s *servedShop) supervise(args ...string) (restart func()) {
 	start()
 	s.Cleanup(func() {
 		stop()
-		if text, _ := os.ReadFile(log.Name()); s.Failed() {
+		if s.Failed() {
+			text, _ := os.ReadFile(log.Name())
 			s.Logf("sabot %s:\n%s", args[0], text[max(0, len(text)-8<<10):])
 		}
 		log.Close()

@@ -157,7 +157,14 @@ func (c initCmd) addDbtMacros(w io.Writer) error {
 
 In profiles.yml, point an output at the SQL server. Its schema is a job with SET client_views = true:
 
-    {type: postgres, host: localhost, port: 5433, user: dbt, password: "", dbname: sabot, schema: JOB, threads: 8}
+    type: postgres
+    host: localhost
+    port: 5433
+    user: dbt
+    password: ""
+    dbname: sabot
+    schema: JOB
+    threads: 8
 `, filepath.Join(c.Dir, name))
 	return err
 }

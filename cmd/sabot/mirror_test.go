@@ -161,6 +161,19 @@ func checkPageOfMirror(t *testing.T) {
 	}
 }
 
+func TestInitForDbt(t *testing.T) {
+	p := newProject(t, nil)
+	p.expect("init --dbt .", 1, "create one with dbt init")
+	p.put("dbt_project.yml", "name: shop\n")
+	p.expect("init --dbt . --from postgres://localhost/shop", 2, "run sabot init once for each")
+	p.expect("init --dbt .", 0, "created macros/sabot.sql", "type: postgres")
+	p.expect("init --dbt .", 1, "delete it to get the current macros")
+	if err := os.Remove("macros/sabot.sql"); err != nil {
+		t.Fatal(err)
+	}
+	p.expect("init --dbt .", 0, "created macros/sabot.sql")
+}
+
 func TestInitFromMistakes(t *testing.T) {
 	t.Chdir(t.TempDir())
 	says(t, 1, strings.Fields("init --from oracle://host/db"), "postgres://USER")

@@ -114,6 +114,8 @@ func TestGrants(t *testing.T) {
 
 	closed := startShop(t, ownView)
 	closed.connect().says(big, "error 42501", "SET client_views = true")
+	closed.restartWith(takesViews + ownView)
+	closed.connect().do(big)
 }
 
 func TestTransactionIsOneEdit(t *testing.T) {

@@ -51,6 +51,32 @@ func testOddities(t *testing.T, sabot string) {
 	b.wait("100%")
 }
 
+// testClientViews creates the first view of a job in the editor.
+func testClientViews(t *testing.T, sabot string) {
+	dir := t.TempDir()
+	put(t, dir, "open.sql", `SET client_views = true;
+		CREATE TABLE t (id bigint) WITH (connector = 'file', url = 'in/*.csv', watch = '1s');`)
+	put(t, dir, "in/1.csv", "id\n40\n2\n")
+	page := start(t, dir, sabot, "run", "open.sql", "--http", "127.0.0.1:0").page
+	b := open(t, page+"#/open/query", 1400, 900, false)
+	b.until(editorRoot)
+	b.click(".editor")
+	b.do(chromedp.KeyEvent("create materialized view total as select sum(id) * 101 as n from t"))
+	b.click(".query button")
+	b.wait("This changes the job")
+	b.inspect("sql-edit")
+	token := chromedp.CSS("input[name=token]")
+	b.do(chromedp.SendKeys(token, "wrong"+kb.Enter))
+	b.wait("the control token is missing or wrong")
+	b.do(chromedp.SetValue(token, ""), chromedp.SendKeys(token, "open sesame, please"+kb.Enter))
+	b.wait("Done.")
+	if address := eval[string](b, "location.hash"); strings.Contains(address, "create") {
+		t.Errorf("the address %s would repeat the statement", address)
+	}
+	eval[string](b, `location.hash = "/open/query?sql=table total"`)
+	b.wait("4242")
+}
+
 const editorRoot = `document.querySelector(".editor")?.shadowRoot`
 
 // complete types into the editor, and accepts the first completion.

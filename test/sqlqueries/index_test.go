@@ -103,7 +103,7 @@ func TestIndexesOfAllTypes(t *testing.T) {
 	const rows = 22
 	finishNumbers(t, bucket, rows, script)
 	s := newPreparing(t, bucket)
-	s.do(mood)
+	s.do(strings.Replace(mood, "type", "temporary type", 1))
 	for i, c := range indexedTypes {
 		from := fmt.Sprintf("select n from j.v%d ", i)
 		check := func(clauses string, usesIndex bool) {
@@ -291,8 +291,10 @@ func TestStatementsAboutIndexes(t *testing.T) {
 		{"create table t (a int); create materialized view m as table t; create index on t ((a + 1)) where a > 0; " +
 			"create index concurrently if not exists i on only m using btree (a) include (a); drop index i; select 1 x", "x 1"},
 		{"create view v as select 1 a; create index on v (a)", "error its rows are not stored"},
-		{"create index on j.grid (n)", "error add this statement to the SQL of the job"},
-		{"drop index j.ab", "error remove its CREATE INDEX"},
+		{"create index on j.grid (n)", "error only its script can change job j"},
+		{"drop index j.ab", "error only its script can change job j"},
+		{"set search_path = j; create index on grid (n)", "error add this statement to the SQL of the job"},
+		{"set search_path = j; drop index ab", "error remove its CREATE INDEX"},
 		{"create unique index on t (a)", "error UNIQUE INDEX is not supported"},
 		{"create index on t using gin (a)", "error the only index method is btree"},
 		{"create index on t (a text_pattern_ops)", "error operator class"},

@@ -42,7 +42,7 @@ export function draw({ address, feed, redraw }) {
       { class: "panel results" },
       form(address, catalog.data, redraw),
       history(address.job, redraw),
-      edit?.job === address.job ? editStatus(feed, redraw) : address.query.sql && result(answer),
+      address.query.sql ? result(answer) : edit?.job === address.job && editStatus(feed, redraw),
     ),
   );
 }
@@ -83,7 +83,7 @@ function form({ job, query }, catalog, redraw) {
     event.preventDefault();
     run(job, event.target.querySelector(".editor").widget?.text());
   };
-  const text = edit?.job === job ? edit.sql : query.sql;
+  const text = query.sql ?? (edit?.job === job ? edit.sql : undefined);
   const version = `${query.run} ${text}`;
   return h(
     "form",
