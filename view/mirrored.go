@@ -200,7 +200,8 @@ func (m *MirroredTable) scan(ctx context.Context, columns []string, yield func(a
 			out[i] = stored[c.indexOf(f)]
 		}
 		rows := array.NewRecordBatch(arrow.NewSchema(fields, nil), out, int64(pending))
-		if pending = 0; !yield(rows, nil) {
+		pending = 0
+		if !yield(rows, nil) {
 			return errStopped
 		}
 		return nil
@@ -216,7 +217,8 @@ func (m *MirroredTable) scan(ctx context.Context, columns []string, yield func(a
 		if err := c.rows.Rows.Show(builder, 0, suffix, rows, i, operator.Instant{}); err != nil {
 			return err
 		}
-		if pending++; operator.BatchFull(pending, builder.StringBytes()) {
+		pending++
+		if operator.BatchFull(pending, builder.StringBytes()) {
 			return flush()
 		}
 		return nil
