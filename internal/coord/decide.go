@@ -276,6 +276,7 @@ func (m *Machine) CommitDone(now time.Time) {
 	// Schedule after the broadcast, so that a worker checks each task against a manifest that
 	// already lists the task's inputs.
 	if c.applied {
+		m.endsInTransaction = endsInTransaction(old, m.manifest)
 		m.scheduleCompactions(c.small, now)
 	}
 	m.advance(now)

@@ -112,7 +112,8 @@ type Machine struct {
 	extended   bool   // stopBy includes publishTime
 	stopFrom   uint64 // number of the first checkpoint of the generation after the request to stop
 
-	stoppedEarly bool // a drain of this short run has ended before round 1 was done
+	stoppedEarly      bool // a drain of this short run has ended before round 1 was done
+	endsInTransaction bool // as of the last checkpoint; see the function
 
 	replan *Replan // nil unless the job stops only for a new plan
 

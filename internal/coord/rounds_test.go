@@ -166,3 +166,22 @@ func TestShortRunContinuesAfterAPartialCheckpoint(t *testing.T) {
 	r.report(r.fit(2, 12))
 	r.want("commit epoch=2 floor=3 gen=1", "committed epoch=2", "stop", "end finished=false")
 }
+
+func TestShortRunEndsIfATransactionDoesNot(t *testing.T) {
+	r := newRig(t)
+	r.m.set.UntilIdle = time.Hour
+	r.m.rounds = firstRound(r.m.manifest, r.m.set, r.now)
+	r.register()
+	for i, rows := range []int64{10, 11, 11} {
+		r.progress(&pb.Progress{Rows: rows, CaughtUp: 1, CoveredBy: 1})
+		if r.end != nil {
+			t.Fatalf("the run has ended after %d checkpoints", i)
+		}
+		partial := r.fit(uint64(i+1), rows)
+		partial.Partial = true
+		r.report(partial)
+	}
+	if r.end == nil || r.end.Err != nil {
+		t.Errorf("the run ends with %+v", r.end)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 )
@@ -15,7 +16,8 @@ import (
 // advanceShortRun begins the drain of a short run, or cancels it. It reports whether it has begun
 // it.
 func (m *Machine) advanceShortRun(now time.Time) bool {
-	if m.idleStop && m.commit == nil && m.mayStop() && m.rounds.done == 0 && !showsLastCheckpoint(m.manifest) {
+	awaitsRound := m.rounds.done == 0 && !m.endsInTransaction
+	if m.idleStop && m.commit == nil && m.mayStop() && awaitsRound && !showsLastCheckpoint(m.manifest) {
 		// The last barrier fell inside a transaction, say. Another checkpoint releases the sources.
 		m.cancelIdleStop()
 		m.stoppedEarly, m.rounds.epoch = true, m.manifest.Epoch+1
@@ -23,7 +25,10 @@ func (m *Machine) advanceShortRun(now time.Time) bool {
 	if m.stopping || !m.hasReadInput() || m.compacting() {
 		return false
 	}
-	if m.rounds.done == 0 && (m.stoppedEarly || m.watermarksNeedCommit()) {
+	if awaitsRound && (m.stoppedEarly || m.watermarksNeedCommit()) {
+		if m.manifest.Held != nil && !m.hasChanges() { // only a barrier shows whether the rest will come
+			m.rounds.epoch = m.manifest.Epoch + 1
+		}
 		return false
 	}
 	m.log(false, "caught up with the input")
@@ -31,6 +36,15 @@ func (m *Machine) advanceShortRun(now time.Time) bool {
 	m.RequestDrain(now, now.Add(m.set.UntilIdle))
 	m.idleStop = true
 	return true
+}
+
+// endsInTransaction reports whether a checkpoint has waited in vain for more rows of an open source
+// transaction. A short run then ends with its views held back, or it might never end.
+func endsInTransaction(old, next *pb.Manifest) bool {
+	if slices.ContainsFunc(next.Sources, (*pb.Source).GetTwinsDiffer) { // the next listing ends that
+		return false
+	}
+	return old.Held != nil && next.Held != nil && checkpoint.RowsRead(old) == checkpoint.RowsRead(next)
 }
 
 func (m *Machine) cancelIdleStop() {
