@@ -140,6 +140,27 @@ func TestShortRunsKeepDeferredLookups(t *testing.T) {
 	})
 }
 
+// An invocation that ends inside a transaction must not tell its reader that the views are fresh.
+func TestNoSyncEndsInsideATransaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		table, o := tripleLog{available: new(atomic.Int64)}, run.Options{Store: mem.New(), Partitions: 2}
+		for _, available := range []int64{4, 6} {
+			table.available.Store(available)
+			job := sabot.NewJob("meters")
+			s := sqljob.New(job)
+			s.Table("t", job.Source("t", table))
+			s.Exec("j.sql", "create materialized view size as select count(*) n from t")
+			res, err := run.Invoke(t.Context(), job, o)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if reply := string(res.WakeReply()); strings.Contains(reply, "transaction") != (available == 4) {
+				t.Errorf("after %d rows, the reply is %s", available, reply)
+			}
+		}
+	})
+}
+
 func TestAnEditCannotDropDeferredLookups(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := os.WriteFile("e.csv", []byte("k\n1\n"), 0o644); err != nil {
