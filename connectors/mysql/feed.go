@@ -155,7 +155,8 @@ func (f *feed) flush(ctx context.Context) error {
 	d := logfeed.Delivery{Since: f.last.Time}
 	d.InTransaction = f.log.Open != "" || slices.ContainsFunc(f.tables, (*table).holdsResults)
 	d.CaughtUp = f.caughtUp && !d.InTransaction && !f.isCopying()
-	if f.reportedIdle = d.CaughtUp; d.CaughtUp {
+	f.reportedIdle = d.CaughtUp
+	if d.CaughtUp {
 		d.Answers = f.probe
 	}
 	if f.rows > 0 || f.moved {

@@ -165,7 +165,8 @@ func (m *Machine) noteListed(listings []checkpoint.Listing, missing []*pb.Split,
 	if l.deferred != nil {
 		deferred = slices.DeleteFunc(deferred, func(id string) bool { return !slices.Contains(l.deferred, id) })
 	}
-	if l.deferred = deferred; len(deferred) == 0 {
+	l.deferred = deferred
+	if len(deferred) == 0 {
 		delete(m.rounds.unlisted, listings[0].Source)
 	}
 }

@@ -189,7 +189,8 @@ func (c *coordinator) commitDone() {
 		clear(c.flow)
 		defer maps.Copy(c.flow, newFlow())
 	}
-	if held := c.manifest.Held; c.j.rules[AnswerHeld] {
+	if c.j.rules[AnswerHeld] {
+		held := c.manifest.Held
 		c.manifest.Held = nil
 		defer func() { c.manifest.Held = held }()
 	}

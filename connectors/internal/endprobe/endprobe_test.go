@@ -3,6 +3,8 @@ package endprobe
 import (
 	"testing"
 	"time"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 func TestLaterItemsDoNotMoveTheEnd(t *testing.T) {
@@ -15,7 +17,8 @@ func TestLaterItemsDoNotMoveTheEnd(t *testing.T) {
 	if p.ReachedEnd() {
 		t.Error("the end is reached before its last item is taken")
 	}
-	if p.Taken(); !p.ReachedEnd() {
+	p.Taken()
+	if !p.ReachedEnd() {
 		t.Error("the probe waits for items that follow its end")
 	}
 }
@@ -25,13 +28,15 @@ func TestEarlierLookupAnswersNoLaterProbe(t *testing.T) {
 	p.ProbeEnd()
 	first := p.Begin()
 	p.ProbeEnd()
-	if p.Answer(first); p.ReachedEnd() {
+	p.Answer(first)
+	if p.ReachedEnd() {
 		t.Error("a lookup that began before a probe has answered it")
 	}
 	if err := p.Sleep(t.Context(), time.Hour); err != nil { // the second probe ends it
 		t.Fatal(err)
 	}
-	if p.Answer(p.Begin()); !p.ReachedEnd() || p.Pending() != 0 {
+	p.Answer(p.Begin())
+	if !p.ReachedEnd() || p.Pending() != 0 {
 		t.Error("the second lookup has not answered the probe")
 	}
 }
