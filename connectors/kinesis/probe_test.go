@@ -22,7 +22,6 @@ func TestProbing(t *testing.T) {
 
 func TestProbingASubscription(t *testing.T) {
 	tier.Full(t) // each probe waits until the subscription may be renewed
-	t.Parallel()
 	f := newFakeStream(t)
 	source := f.source()
 	source.Like = conntest.Row{}
