@@ -23,6 +23,11 @@ func (m *Machine) advance(now time.Time) {
 		return
 	}
 	// Stop deadlines apply even while a commit is in flight.
+	if m.editIsOverdue(now) {
+		m.log(true, "planning the job without a last checkpoint, which takes too long", "after", editTimeout)
+		m.finish(&End{Replan: m.replan}, "stop")
+		return
+	}
 	if m.draining && !m.extended && !now.Before(m.stopBy) {
 		m.stopBy, m.extended = m.stopBy.Add(publishTime(m.manifest)), true
 	}

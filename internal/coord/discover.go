@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 // Discovery finds the splits of a live source, or of twin sources.
@@ -62,7 +63,11 @@ func (d *Driver) discover(ctx context.Context, x Discovery, rounds <-chan uint64
 		}
 		listings, err := d.listOnce(ctx, x, manifest, asked != 0)
 		if errors.Is(err, connectors.ErrReplan) {
-			_ = d.Do(ctx, func(m *Machine, now time.Time) { m.RequestReplan(now) }) // fails only if the machine has ended
+			replan := (*Machine).RequestReplan
+			if x.Sources[0] == plan.RequestsSource {
+				replan = (*Machine).RequestEdit
+			}
+			_ = d.Do(ctx, replan) // fails only if the machine has ended
 			return
 		}
 		if d.giveUp(ctx, x.Sources[0], err, &fatalSince) {

@@ -115,7 +115,8 @@ type Machine struct {
 	stoppedEarly      bool // a drain of this short run has ended before round 1 was done
 	endsInTransaction bool // as of the last checkpoint; see the function
 
-	replan *Replan // nil unless the job stops only for a new plan
+	replan *Replan   // nil unless the job stops only for a new plan
+	editBy time.Time // see editTimeout; zero unless a client has asked for that plan
 
 	ready Ready
 	end   *End
@@ -385,6 +386,9 @@ func (m *Machine) Next(now time.Time) time.Time {
 	}
 	if m.stopping {
 		until(m.stopBy)
+	}
+	if m.replan != nil && !m.editBy.IsZero() {
+		until(m.editBy)
 	}
 	if relist := m.nextRelist(now); !relist.IsZero() {
 		until(relist)

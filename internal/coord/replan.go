@@ -11,6 +11,23 @@ type Replan struct {
 	Rejections []*pb.Rejection // empty if a mirror has changed, or a client has made a request
 }
 
+// editTimeout is how long the request of a client waits for the last checkpoint of a term. The
+// request may drop the very view that holds up that checkpoint.
+const editTimeout = 10 * time.Second
+
+// RequestEdit is RequestReplan for the request of a client.
+func (m *Machine) RequestEdit(now time.Time) {
+	m.RequestReplan(now)
+	if m.replan != nil && m.editBy.IsZero() {
+		m.editBy = now.Add(editTimeout)
+	}
+}
+
+// editIsOverdue reports whether the term must end without its last checkpoint.
+func (m *Machine) editIsOverdue(now time.Time) bool {
+	return m.replan != nil && !m.editBy.IsZero() && !now.Before(m.editBy)
+}
+
 // RequestReplan stops the job gracefully, but tells the workers to come back. A stop that the user has
 // requested takes precedence, since the next start plans anyway.
 func (m *Machine) RequestReplan(now time.Time) {

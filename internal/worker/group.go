@@ -84,6 +84,9 @@ func startGroup(ctx context.Context, res *resources, a *pb.Assignment) (*group, 
 	keeper := &cacheKeeper{fetcher: res.cfg.Fetch, group: id, warms: res.cfg.Warm}
 	g.goroutines.Go(func() { keeper.serve(ctx, g.toCache) })
 	g.goroutines.Go(func() { res.cfg.Guard.Watch(ctx, g.fail) })
+	if w := lane.NewWatchdog(lanes, res.cfg.Graph.Plan); w != nil {
+		g.goroutines.Go(func() { g.watchClientViews(ctx, w) })
+	}
 	// Resume publishing the outputs that were committed before the restart.
 	g.committed(manifest)
 	return g, nil
@@ -217,6 +220,20 @@ func (g *group) serveSnapshots(ctx context.Context) {
 				return
 			}
 		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// watchEvery is the interval between the checks of a lane.Watchdog.
+const watchEvery = 5 * time.Second
+
+// watchClientViews fails the group if a client view holds up its snapshot.
+func (g *group) watchClientViews(ctx context.Context, w *lane.Watchdog) {
+	for clock := g.res.cfg.Clock; clock.Sleep(ctx, watchEvery) == nil; {
+		outage, _ := g.res.outage(clock.Now())
+		if err := w.Check(g.phases.current() == string(Align) && outage == ""); err != nil {
+			g.fail(err)
 			return
 		}
 	}

@@ -56,8 +56,14 @@ func (l *lane) openSnapshot() (exchange.Snapshot, error) {
 const minSpill = 256 << 10
 
 // throttle is called whenever an operator has emitted rows. It spills the lane's rows if the group
-// holds too many, and this lane holds a fair fraction of them.
+// holds too many, and this lane holds a fair fraction of them. It also ends a call that outlasts
+// its group, since one batch can keep an operator busy for hours.
 func (l *lane) throttle() error {
+	select {
+	case <-l.spiller.done:
+		return exchange.ErrStopped
+	default:
+	}
 	if err := l.spiller.guard.Check(); err != nil || !l.held.overflows() {
 		return err
 	}
