@@ -179,12 +179,19 @@ type ChangeError struct {
 	// Source is for a LogReader with several tables. It is the CapturedTable.Name of the only one that
 	// the change concerns, or empty if it concerns all.
 	Source string
+	Column string // see ChangedColumn
 }
 
 // Changed returns a *ChangeError, wrapped in an error of kind Invalid. A connector calls it for a change
 // that Identity.Compare cannot see, such as a position that is not in the server's history.
 func Changed(kind ChangeKind, subject, detail string) error {
 	return base.WithKind(base.Invalid, &ChangeError{Kind: kind, Subject: subject, Detail: detail})
+}
+
+// ChangedColumn is Changed for a column of a captured table. The engine then knows which statements
+// the change concerns.
+func ChangedColumn(kind ChangeKind, column, subject, detail string) error {
+	return base.WithKind(base.Invalid, &ChangeError{Kind: kind, Column: column, Subject: subject, Detail: detail})
 }
 
 func (e *ChangeError) Error() string {

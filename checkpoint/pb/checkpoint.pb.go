@@ -300,6 +300,8 @@ const (
 	Rejection_DROPPED_COLUMN      Rejection_Cause = 3 // a captured table has lost a column, which fails the statements that read it
 	Rejection_CRASHES             Rejection_Cause = 4 // processes keep dying, which fails the results that are being built
 	Rejection_UNBOUND             Rejection_Cause = 5 // the query of a client view no longer compiles; each start tries it again
+	Rejection_SOURCE              Rejection_Cause = 6 // a source cannot continue; the job can do without it only for client views
+	Rejection_CHANGED_TABLE       Rejection_Cause = 7 // like SOURCE, but a new snapshot of the captured table may be a remedy
 )
 
 // Enum value maps for Rejection_Cause.
@@ -311,6 +313,8 @@ var (
 		3: "DROPPED_COLUMN",
 		4: "CRASHES",
 		5: "UNBOUND",
+		6: "SOURCE",
+		7: "CHANGED_TABLE",
 	}
 	Rejection_Cause_value = map[string]int32{
 		"OPERATOR":            0,
@@ -319,6 +323,8 @@ var (
 		"DROPPED_COLUMN":      3,
 		"CRASHES":             4,
 		"UNBOUND":             5,
+		"SOURCE":              6,
+		"CHANGED_TABLE":       7,
 	}
 )
 
@@ -8822,11 +8828,13 @@ func (x *Progress) GetReplan() bool {
 
 // Rejection is a permanent error that concerns only some results. The job may be planned again without them.
 type Rejection struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Operator      string                 `protobuf:"bytes,1,opt,name=operator,proto3" json:"operator,omitempty"` // the name or label of the operator, sink or source; empty for CRASHES
-	Error         string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
-	Cause         Rejection_Cause        `protobuf:"varint,3,opt,name=cause,proto3,enum=sabot.checkpoint.v1.Rejection_Cause" json:"cause,omitempty"`
-	Column        string                 `protobuf:"bytes,4,opt,name=column,proto3" json:"column,omitempty"` // for DROPPED_COLUMN; empty until a start has described the table
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Operator string                 `protobuf:"bytes,1,opt,name=operator,proto3" json:"operator,omitempty"` // the name or label of the operator, sink or source; empty for CRASHES
+	Error    string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	Cause    Rejection_Cause        `protobuf:"varint,3,opt,name=cause,proto3,enum=sabot.checkpoint.v1.Rejection_Cause" json:"cause,omitempty"`
+	// For DROPPED_COLUMN, it is empty until a start has described the table. For CHANGED_TABLE, it is
+	// empty if the change concerns all columns.
+	Column        string `protobuf:"bytes,4,opt,name=column,proto3" json:"column,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10453,19 +10461,22 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06behind\x18\f \x01(\tR\x06behind\x12\x1c\n" +
 	"\tcompacted\x18\t \x01(\rR\tcompacted\x12\x16\n" +
 	"\x06spills\x187 \x01(\x04R\x06spills\x12\x17\n" +
-	"\x06replan\x18\xe0\x03 \x01(\bR\x06replan\"\x80\x02\n" +
+	"\x06replan\x18\xe0\x03 \x01(\bR\x06replan\"\xa0\x02\n" +
 	"\tRejection\x12\x1a\n" +
 	"\boperator\x18\x01 \x01(\tR\boperator\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12:\n" +
 	"\x05cause\x18\x03 \x01(\x0e2$.sabot.checkpoint.v1.Rejection.CauseR\x05cause\x12\x16\n" +
-	"\x06column\x18\x04 \x01(\tR\x06column\"m\n" +
+	"\x06column\x18\x04 \x01(\tR\x06column\"\x8c\x01\n" +
 	"\x05Cause\x12\f\n" +
 	"\bOPERATOR\x10\x00\x12\x0f\n" +
 	"\vDESTINATION\x10\x01\x12\x17\n" +
 	"\x13CHANGED_DESTINATION\x10\x02\x12\x12\n" +
 	"\x0eDROPPED_COLUMN\x10\x03\x12\v\n" +
 	"\aCRASHES\x10\x04\x12\v\n" +
-	"\aUNBOUND\x10\x05\"\xab\x03\n" +
+	"\aUNBOUND\x10\x05\x12\n" +
+	"\n" +
+	"\x06SOURCE\x10\x06\x12\x11\n" +
+	"\rCHANGED_TABLE\x10\a\"\xab\x03\n" +
 	"\x04Load\x126\n" +
 	"\x06splits\x18\x01 \x03(\v2\x1e.sabot.checkpoint.v1.SplitLoadR\x06splits\x123\n" +
 	"\x05lanes\x18\x02 \x03(\v2\x1d.sabot.checkpoint.v1.LaneLoadR\x05lanes\x12%\n" +

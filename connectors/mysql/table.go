@@ -242,7 +242,11 @@ func (t *table) done() float64 {
 
 // changed returns the error that stops a job whose rows may no longer match the table.
 func (t *table) changed(kind connectors.ChangeKind, subject, detail string) error {
-	err := connectors.Changed(kind, subject, detail)
+	return t.blame(connectors.Changed(kind, subject, detail))
+}
+
+// blame names the source that an error from connectors.Changed concerns.
+func (t *table) blame(err error) error {
 	if change, ok := errors.AsType[*connectors.ChangeError](err); ok {
 		change.Source = t.Name
 	}

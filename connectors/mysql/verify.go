@@ -129,8 +129,9 @@ func (t *table) checkColumns(c *server.Table) error {
 		case column == nil:
 			return t.changed(connectors.Dropped, subject, "or renamed")
 		case !column.ReadableAs(f.Type, slices.Contains(c.Key, f.Name)):
-			return t.changed(connectors.Retyped, subject, fmt.Sprintf("it is %s now, which cannot be read as %s",
-				strings.TrimSpace(column.Type.String()+" "+column.Collation), types.Name(f.Type)))
+			detail := fmt.Sprintf("it is %s now, which cannot be read as %s",
+				strings.TrimSpace(column.Type.String()+" "+column.Collation), types.Name(f.Type))
+			return t.blame(connectors.ChangedColumn(connectors.Retyped, f.Name, subject, detail))
 		}
 	}
 	return nil

@@ -70,7 +70,7 @@ func compareIdentities(recorded, now connectors.Identity, used *arrow.Schema) er
 	}
 	for _, f := range used.Fields() {
 		if name := currentName(recorded, now, f.Name); name != f.Name {
-			return connectors.Changed(connectors.Renamed, fmt.Sprintf("column %q", f.Name),
+			return connectors.ChangedColumn(connectors.Renamed, f.Name, fmt.Sprintf("column %q", f.Name),
 				fmt.Sprintf("it is called %q now", name))
 		}
 	}

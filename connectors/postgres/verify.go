@@ -20,6 +20,11 @@ func (t *capture) changed(kind connectors.ChangeKind, subject, format string, ar
 	return t.blame(connectors.Changed(kind, subject, fmt.Sprintf(format, args...)))
 }
 
+func (t *capture) retyped(column, format string, args ...any) error {
+	detail := fmt.Sprintf(format, args...)
+	return t.blame(connectors.ChangedColumn(connectors.Retyped, column, t.columnName(column), detail))
+}
+
 // blame names the source that an error from connectors.Changed concerns.
 func (t *capture) blame(err error) error {
 	if change, ok := errors.AsType[*connectors.ChangeError](err); ok {
@@ -184,10 +189,9 @@ func (t *capture) compare(was *definition, c *catalog) error {
 		now := c.column(old.Name)
 		switch why := c.changedValues(was, &old, now); {
 		case now.Collation != old.Collation && now.Base == old.Base:
-			return t.changed(connectors.Retyped, t.columnName(old.Name), "its collation is %q now",
-				cmp.Or(now.Collation, "default"))
+			return t.retyped(old.Name, "its collation is %q now", cmp.Or(now.Collation, "default"))
 		case !now.readableAs(old.defaultType()) && !relabeled(&old, now), !now.decodes(old.Base):
-			return t.changed(connectors.Retyped, t.columnName(old.Name), "it is %s now", c.table.column(old.Name).sqlType)
+			return t.retyped(old.Name, "it is %s now", c.table.column(old.Name).sqlType)
 		case why != "":
 			return t.altered("%s", why)
 		}
@@ -283,7 +287,7 @@ func (t *capture) checkPlan(c *catalog, user string) error {
 		if column := c.column(name); column == nil {
 			return t.changed(connectors.Dropped, t.columnName(name), "or renamed")
 		} else if !column.readableAs(want) {
-			return t.changed(connectors.Retyped, t.columnName(name), "it can no longer be read as %s", types.Name(want))
+			return t.retyped(name, "it can no longer be read as %s", types.Name(want))
 		}
 	}
 	for _, name := range c.withInputs(t.columns, c.Key) {

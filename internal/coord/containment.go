@@ -18,8 +18,6 @@ type Containment interface {
 	// CanSetAside reports whether the job can continue from a manifest without the results that
 	// some rejections fail.
 	CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejection) bool
-	// ServesOnlyClients reports whether all results of an operator are views that clients have created.
-	ServesOnlyClients(operator string) bool
 }
 
 // operatorError is a permanent error that concerns only the results of one operator.
@@ -49,12 +47,11 @@ func (m *Machine) fail(err error, rejections []*pb.Rejection, why string) {
 	}
 }
 
-// failSource is like fail for an error in the splits of a source. Only client views are set aside for it. The
-// owner of any other result must decide how to continue.
+// failSource is like fail for an error in the splits of a source.
 func (m *Machine) failSource(source string, err error, why string) {
 	var rejections []*pb.Rejection
-	if c := m.set.Containment; c != nil && c.ServesOnlyClients(source) && !base.IsDamaged(err) {
-		rejections = rejectionsOf(operatorError{source, err})
+	if !base.IsDamaged(err) {
+		rejections = append(rejections, checkpoint.NewRejection(source, pb.Rejection_SOURCE, err.Error()))
 	}
 	m.fail(err, rejections, why)
 }

@@ -11,8 +11,7 @@ import (
 // dispensable is the Containment of a job that can do without any result.
 type dispensable struct{}
 
-func (dispensable) ResultsOf(string) []string     { return nil }
-func (dispensable) ServesOnlyClients(string) bool { return false }
+func (dispensable) ResultsOf(string) []string { return nil }
 
 func (dispensable) CanSetAside(*pb.Manifest, []*pb.Rejection) bool { return true }
 

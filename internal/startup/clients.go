@@ -30,9 +30,10 @@ type clientEdit struct {
 	outcomes []plan.Outcome
 
 	applied  []clientview.Request
+	refused  []string // the reasons, quoted because they may repeat a client's text
 	settled  uint64   // the number of the last request that is applied or refused; 0: none in this start
 	deferred bool     // further requests must wait for the next start
-	retried  []string // failed views that a client has asked to build again
+	retried  []string // views that a client has asked to build again
 	undone   []string // views that are removed, because their first build has failed
 }
 
@@ -41,6 +42,13 @@ func prepareWithClients(ctx context.Context, env *Env, flags Flags, last checkpo
 	stored, err := storedClients(env, flags, last.Manifest)
 	if err != nil {
 		return Decision{Plan: env.Job.Outline, Flags: flags}, err
+	}
+	if again, ok := flags.withNewSnapshot(stored.stored); ok {
+		d, err := prepare(ctx, env, again, last, stored.withRequests(env.Job.Outline, again, last.Manifest))
+		if err == nil || ctx.Err() != nil || base.KindOf(err) == base.Retry {
+			return d, err
+		}
+		env.Log.Warn("could not read a changed table again", "error", err)
 	}
 	if reverted, ok := stored.undoFailedBuilds(flags, last.Manifest); ok {
 		d, err := prepare(ctx, env, flags, last, reverted)
@@ -53,6 +61,9 @@ func prepareWithClients(ctx context.Context, env *Env, flags Flags, last checkpo
 	for {
 		e := stored.withRequests(env.Job.Outline, flags, last.Manifest)
 		d, err := prepare(ctx, env, flags, last, e)
+		if err == nil {
+			e.noticeRefusals(env)
+		}
 		if err == nil || isFinal(ctx, err) {
 			return d, err
 		}
@@ -187,6 +198,7 @@ func (e clientEdit) withRequests(outline *plan.Plan, flags Flags, last *pb.Manif
 		e.settled = r.Number
 		if refusal != nil {
 			e.outcomes = append(e.outcomes, plan.Outcome{Request: r.ID, Refusal: refusal})
+			e.refused = append(e.refused, fmt.Sprintf("%.300q", refusal.Message))
 			continue
 		}
 		e.accept(r, change)
@@ -194,6 +206,13 @@ func (e clientEdit) withRequests(outline *plan.Plan, flags Flags, last *pb.Manif
 	}
 	e.outcomes = e.outcomes[max(0, len(e.outcomes)-clientview.MaxOutcomes):]
 	return e
+}
+
+// noticeRefusals shows why requests are refused. Their clients may have stopped waiting.
+func (e clientEdit) noticeRefusals(env *Env) {
+	for _, reason := range e.refused {
+		env.Notice("Refusing the statement of a client: " + reason)
+	}
 }
 
 func (e *clientEdit) accept(r clientview.Request, change clientview.Change) {
@@ -238,6 +257,8 @@ func (e clientEdit) extend(outline *plan.Plan, flags Flags) (*plan.Plan, Flags) 
 	flags.clients = e
 	if len(e.applied) > 0 {
 		flags.AllowStateLoss = e.applied[0].AllowStateLoss
+		views := e.script.ClientViews() // a later statement may have dropped one
+		flags.Rebuild = slices.DeleteFunc(slices.Clone(e.retried), func(view string) bool { return !views[view] })
 	}
 	return &extended, flags
 }

@@ -37,6 +37,10 @@ func (c Containment) CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejecti
 		for _, n := range results {
 			isTooDeep[n] = isTooDeep[n] || exceedsDepth(c.Plan, r)
 		}
+		// If the script needs the source, its owner must decide how to continue.
+		if concernsSource(r) && !areClientViews(c.Plan, results) {
+			return false
+		}
 		// Only SQL tells which results read a column, and perhaps none does.
 		isInSQL := r.Cause == pb.Rejection_DROPPED_COLUMN && c.Plan.Inputs[r.Operator] != nil
 		if len(results) == 0 && !isInSQL {
@@ -186,10 +190,10 @@ func (c Containment) hasRepeatableInput(n *plan.Node, failed []*plan.Node) bool 
 
 // resultsFailedBy returns the results in the plan of a manifest that a rejection concerns.
 func resultsFailedBy(p *plan.Plan, manifest *pb.Manifest, r *pb.Rejection) []*plan.Node {
-	switch r.Cause {
-	case pb.Rejection_DROPPED_COLUMN:
+	switch {
+	case r.Cause == pb.Rejection_DROPPED_COLUMN, r.Column != "":
 		return resultsAfter(p, readersOfColumn(p, manifest, r.Operator, r.Column)...)
-	case pb.Rejection_CRASHES: // nothing shows which of them is the cause
+	case r.Cause == pb.Rejection_CRASHES: // nothing shows which of them is the cause
 		return resultsAfter(p, manifest.GetBuild().GetResults()...)
 	}
 	return resultsAfter(p, r.Operator)

@@ -222,7 +222,7 @@ func LeftOut(outline *plan.Plan, flags Flags, last *pb.Manifest, now time.Time) 
 		if r.Mirror != "" {                // a running job tries it again too, since it lists the tables anyway
 			isDue = checkpoint.IsDeclined(r) || hasWaited(r, now)
 		}
-		if isDue || flags.namesForRebuild(r.Name) || slices.Contains(flags.Retry, r.Name) {
+		if isDue || slices.Contains(flags.Rebuild, r.Name) || slices.Contains(flags.Retry, r.Name) {
 			isRetried[r.Failure.Error] = true
 		}
 	}
@@ -230,18 +230,13 @@ func LeftOut(outline *plan.Plan, flags Flags, last *pb.Manifest, now time.Time) 
 	for _, r := range checkpoint.FailedResults(last) {
 		isDue := isRetried[r.Failure.Error] || r.Failure.Cause == pb.Rejection_UNBOUND
 		if r.Failure.LosesInput { // someone must accept that
-			isDue = flags.namesForRebuild(r.Name)
+			isDue = slices.Contains(flags.Rebuild, r.Name)
 		}
 		if !isDue && !isRedefined(r, outline) {
 			failed = append(failed, r)
 		}
 	}
 	return failed, err
-}
-
-// namesForRebuild reports whether the owner or a client has asked to build a failed result again.
-func (f Flags) namesForRebuild(name string) bool {
-	return slices.Contains(f.Rebuild, name) || slices.Contains(f.clients.retried, name)
 }
 
 // withoutResults returns the outline that a start compiles. It ignores the tables of mirrors, which

@@ -47,8 +47,9 @@ type Flags struct {
 	// empty if the process has not been one.
 	StandbyOf string
 	// Rejections has the errors with which results have ended the previous term.
-	Rejections []*pb.Rejection
-	rejectedAt time.Time // set by Prepare
+	Rejections        []*pb.Rejection
+	rejectedAt        time.Time       // set by Prepare
+	earlierRejections []*pb.Rejection // of the term before that
 	// Retry names the failed results that the start builds again, although the user has not named
 	// them.
 	Retry []string
@@ -77,6 +78,7 @@ func (f Flags) Applied() Flags {
 // user cannot confirm a loss then, so it may drop only the state of mirrored tables and failed
 // results.
 func (f Flags) ForReplan(rejections []*pb.Rejection) Flags {
+	f.earlierRejections = f.Rejections
 	f = f.Applied()
 	f.AllowStateLoss, f.Existing, f.Rejections = false, "", rejections
 	return f

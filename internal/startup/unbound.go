@@ -118,27 +118,3 @@ func (a *attempt) dispensableViews() (operators []string) {
 	}
 	return operators
 }
-
-// clientSourceRejections returns a rejection for each source that could not be described, if only client views
-// read these.
-func (a *attempt) clientSourceRejections() (all []*pb.Rejection) {
-	for _, name := range slices.Sorted(maps.Keys(a.input.Failed)) {
-		err := a.input.Failed[name]
-		if base.KindOf(err) == base.Retry || !(Containment{Plan: a.facts.Stored}).ServesOnlyClients(name) {
-			return nil
-		}
-		all = append(all, checkpoint.NewRejection(name, pb.Rejection_OPERATOR, err.Error()))
-	}
-	return all
-}
-
-// ServesOnlyClients reports whether all results of an operator are client views, and it has any.
-func (c Containment) ServesOnlyClients(operator string) bool {
-	isFromClient, results := c.Plan.Script.ClientViews(), resultsAfter(c.Plan, operator)
-	for _, n := range results {
-		if n.View == nil || !isFromClient[n.View.Name] {
-			return false
-		}
-	}
-	return len(results) > 0
-}

@@ -146,17 +146,17 @@ func markInvalid(b *batch.Batch, reasons map[int]string) {
 	ops.Release()
 }
 
-// advise adds the remedy to a change that the job cannot follow. A dropped column may concern only
-// some results.
+// advise adds the remedy to an error of the reader, and says which sources it concerns.
 func (c *changeLog) advise(err error) error {
-	var names []string
+	var names, sources []string
 	change, _ := errors.AsType[*connectors.ChangeError](err)
-	lostColumn := "" // the source; the loop renames that of a mirror in change
-	if change != nil && change.Kind == connectors.Dropped {
-		lostColumn = change.Source
+	changed := "" // the source; the loop renames that of a mirror in change
+	if change != nil {
+		changed = change.Source
 	}
 	for _, s := range c.splits {
 		name, m := s.in.name, s.in.mirror
+		sources = append(sources, name)
 		if m != nil { // --resnapshot takes it for all of its tables
 			name = m.Name
 		}
@@ -171,10 +171,15 @@ func (c *changeLog) advise(err error) error {
 		}
 	}
 	err = c.splits[0].in.impl.Capabilities().Advise(err, names...)
-	if lostColumn != "" {
-		return Rejected(err, checkpoint.NewRejection(lostColumn, pb.Rejection_DROPPED_COLUMN, err.Error()))
+	switch {
+	case changed == "":
+		return inSources(err, sources...)
+	case change.Kind == connectors.Dropped:
+		return Rejected(err, checkpoint.NewRejection(changed, pb.Rejection_DROPPED_COLUMN, err.Error()))
 	}
-	return err
+	r := checkpoint.NewRejection(changed, pb.Rejection_CHANGED_TABLE, err.Error())
+	r.Column = change.Column
+	return Rejected(err, r)
 }
 
 // readLog reads one chunk of each table and passes the rows to the operators.

@@ -31,6 +31,19 @@ func InOperator(name string, err error) error {
 	return Rejected(err, checkpoint.NewRejection(name, pb.Rejection_OPERATOR, err.Error()))
 }
 
+// inSources is like InOperator for the error of a reader. The job continues only if no result of
+// the script needs the sources.
+func inSources(err error, sources ...string) error {
+	if err == nil || base.KindOf(err) != base.Invalid || RejectionsOf(err) != nil {
+		return err
+	}
+	var all []*pb.Rejection
+	for _, name := range sources {
+		all = append(all, checkpoint.NewRejection(name, pb.Rejection_SOURCE, err.Error()))
+	}
+	return Rejected(err, all...)
+}
+
 // RejectionsOf returns the rejections of an error, or nil if it concerns the whole job.
 func RejectionsOf(err error) []*pb.Rejection {
 	if e, ok := errors.AsType[rejectedError](err); ok {

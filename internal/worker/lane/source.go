@@ -93,7 +93,7 @@ func (l *sourceLane) receive(s *activeSplit, chunk connectors.Chunk, err error) 
 		return s.close()
 	}
 	if err != nil {
-		return l.lost(s, err)
+		return inSources(l.lost(s, err), s.in.name)
 	}
 	if s.in.shared != nil {
 		chunk = s.in.shared.narrow(chunk, s.in)
