@@ -137,6 +137,8 @@ type Session struct {
 	pinned *pinned // nil unless the session is between Pin and Unpin
 	// deferred is nil unless the session is between DeferEdits and the end of its transaction.
 	deferred *Edits
+	// staleViews has fresh.Result.Stale of the last sync of each job, which a transaction may keep reading.
+	staleViews map[string]map[string]*fresh.Error
 
 	User, Database string // only reported
 	ProcessID      uint32 // the result of pg_backend_pid
@@ -193,6 +195,8 @@ type execution struct {
 	warnings []string
 	memory   *inline.Budget // nil without a limit
 	jobs     *published.Jobs
+	// interruptedSync says what a sync was waiting for when the statement was canceled. It may be nil.
+	interruptedSync error
 	// subscription takes the views that the statement reads. It is nil except in SUBSCRIBE.
 	subscription interface {
 		table(job string, m *view.Materialized) (*algebra.Table, error)

@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
@@ -47,6 +48,6 @@ func (x *execution) admission() func(plan.Spec) error {
 // checkLimits abandons the statement if it has been canceled, or has no room for that many more bytes.
 func (x *execution) checkLimits(ctx context.Context, bytes int64) {
 	if err := x.memory.Check(ctx, bytes); err != nil {
-		panic(abort{err})
+		panic(abort{cmp.Or(x.interruptedSync, err)})
 	}
 }

@@ -136,14 +136,18 @@ func (x *execution) syncJob(ctx context.Context, job string, edit bool) error {
 }
 
 func (x *execution) syncWith(ctx context.Context, job string, o fresh.Options) error {
-	commit, err := x.db.syncs.Sync(ctx, job, o)
+	synced, err := x.db.syncs.Sync(ctx, job, o)
 	if failure, ok := errors.AsType[*fresh.Error](err); ok {
 		return x.explainSync(job, failure, o.Edit)
 	}
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
-	x.jobs.Advance(job, commit)
+	x.jobs.Advance(job, synced.Commit)
+	if x.staleViews == nil {
+		x.staleViews = map[string]map[string]*fresh.Error{}
+	}
+	x.staleViews[job] = synced.Stale
 	delete(x.fetched, viewsOfJob(job))
 	return nil
 }
@@ -174,11 +178,16 @@ func (x *execution) explainSync(job string, e *fresh.Error, edit bool) error {
 	if cause, ok := errors.AsType[*parser.Error](e.Cause); ok {
 		state, reason = cause.State, cause.Message
 	}
-	return syncError{problem(state, "%s; %s", reason, text), e.Cause}
+	x.interruptedSync = problem(state, "%s; %s", reason, text)
+	return syncError{x.interruptedSync, e.Cause}
 }
 
-// checkNotFailed refuses a view that its job has set aside, since no sync advances that.
+// checkNotFailed refuses a view that the last sync of its job has not advanced. The job has set it
+// aside, or it depends on another job that cannot be reached.
 func (x *execution) checkNotFailed(job string, v *view.Materialized) error {
+	if stale := x.staleViews[job][v.Name]; stale != nil {
+		return x.explainSync(job, stale, false)
+	}
 	if v.Failure == "" {
 		return nil
 	}

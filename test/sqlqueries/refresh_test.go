@@ -176,13 +176,19 @@ func TestRefreshNeedsAGrantForOneView(t *testing.T) {
 func TestRefreshOfAFollowerRefreshesItsProducer(t *testing.T) {
 	s := newSleepyShop(t, mem.New())
 	s.connect()("refresh materialized view shop.total", "")
-	s.start("report", "create materialized view copied as select n from shop.total")
+	s.start("report", `create materialized view copied as select n from shop.total;
+		create materialized view doubled as select 2 * n as n from copied; create materialized view own as select 7 as n`)
 	ask := s.connect("report")
 	for range 3 {
 		ask("set max_staleness = 0; table report.copied", s.sell())
 	}
 	s.stop()
 	ask("table report.copied", "error 55000 job report follows another job, which is not running")
+	ask("table report.own", "n 7")
+	ask("select * from report.own, report.doubled", "error 55000 job report follows another job")
+	ask = s.connect("report")
+	ask("begin isolation level repeatable read; set max_staleness = 0; table report.own", "n 7")
+	ask("table report.doubled", "error 55000 job report follows another job")
 }
 
 func TestSubscriptionBeginsWithFreshRows(t *testing.T) {
@@ -223,7 +229,8 @@ func TestRefreshOfOtherRelations(t *testing.T) {
 
 func TestAFailedViewIsNeverFresh(t *testing.T) {
 	s := newSleepyShop(t, mem.New())
-	if err := os.WriteFile(filepath.Join(s.folder, "sales.txt"), []byte("shop,cents\n"+strings.Repeat("a,1\n", 1000)), 0o600); err != nil {
+	sales := []byte("shop,cents\n" + strings.Repeat("a,1\n", 1000))
+	if err := os.WriteFile(filepath.Join(s.folder, "sales.txt"), sales, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s.start("till", fmt.Sprintf(`create table sales (shop text, cents int) with (connector = 'file', url = '%s/*.txt',

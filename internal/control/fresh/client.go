@@ -2,19 +2,12 @@ package fresh
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -29,6 +22,14 @@ type Options struct {
 	Edit bool
 	// MaxStaleness skips the sync if this client began a successful one within that time.
 	MaxStaleness time.Duration
+}
+
+// Result is the outcome of a sync.
+type Result struct {
+	Commit *view.View
+	// Stale has the views of Commit that are not fresh, because they depend on another job that cannot be
+	// reached. It is shared, and must not be modified.
+	Stale map[string]*Error
 }
 
 // Client syncs the jobs of a bucket. It is safe for concurrent use.
@@ -81,56 +82,55 @@ var errClosed = errors.New("the database is closed")
 // If the job is stopped, has failed or cannot be reached, the error is an *Error that matches
 // ErrUnreachable. If ctx ends, it is an *Error that says what the job was waiting for. If the job
 // does not exist, it wraps objstore.ErrNotFound.
-func (c *Client) Sync(ctx context.Context, name string, o Options) (*view.View, error) {
+func (c *Client) Sync(ctx context.Context, name string, o Options) (Result, error) {
 	return c.sync(ctx, name, o, nil)
 }
 
 // Last returns the commit that the latest sync of a job has returned, or nil. It makes no request.
 func (c *Client) Last(name string) *view.View {
 	if j := c.known(name); j != nil {
-		return j.lastSuccess().commit
+		return j.lastSuccess().Commit
 	}
 	return nil
 }
 
 // sync is Sync for a job that the given runs follow, directly or not.
-func (c *Client) sync(ctx context.Context, name string, o Options, followers []string) (*view.View, error) {
+func (c *Client) sync(ctx context.Context, name string, o Options, followers []string) (_ Result, err error) {
 	began := c.clock.Now()
 	var last success
 	j := c.known(name)
 	if j != nil {
 		last = j.lastSuccess()
 	}
-	isRecent := last.commit != nil && !o.Edit && o.MaxStaleness > 0 && began.Sub(last.began) <= o.MaxStaleness
-	commit := last.commit
+	isRecent := last.Commit != nil && !o.Edit && o.MaxStaleness > 0 && began.Sub(last.began) <= o.MaxStaleness
+	r := Result{Commit: last.Commit}
 	// The usual sync begins without a request to the bucket. If the job has become a follower since
 	// the last one, the loop below notices that.
-	if commit == nil || isRecent || last.follows {
-		var err error
-		if commit, err = c.cache.Newest(ctx, name); err != nil {
-			return nil, err
+	if r.Commit == nil || isRecent || last.follows {
+		if r.Commit, err = c.cache.Newest(ctx, name); err != nil {
+			return Result{}, err
 		}
-		if isRecent && Completed(last.commit.Manifest()).isCoveredBy(commit.Manifest()) {
-			return commit, nil
+		if isRecent && last.Stale == nil && Completed(last.Commit.Manifest()).isCoveredBy(r.Commit.Manifest()) {
+			return r, nil
 		}
 		j = c.add(name)
 	}
-	var synced []plan.ViewAddress
+	var failures map[plan.ViewAddress]*Error // has all views that have been synced
 	for asked := false; ; asked = true {
-		producers, err := j.producersOf(commit.Manifest())
+		followed, err := j.followedBy(r.Commit.Manifest())
 		if err != nil {
-			return nil, err
+			return Result{}, err
 		}
-		if asked && (len(producers) == 0 || slices.Equal(producers, synced)) {
-			j.noteSuccess(success{began: began, commit: commit, follows: len(producers) > 0})
-			return commit, nil
+		if stale, areSynced := staleViews(followed, failures); asked && areSynced {
+			r.Stale = stale
+			j.noteSuccess(success{Result: r, began: began, follows: len(followed) > 0})
+			return r, nil
 		}
-		if err := c.syncProducers(ctx, commit.Manifest(), producers, followers); err != nil {
-			return nil, err
+		if failures, err = c.syncProducers(ctx, r.Commit.Manifest(), followed, followers); err != nil {
+			return Result{}, err
 		}
-		synced = producers
-		if commit, err = j.await(ctx, o.Edit); err != nil {
-			return nil, err
+		if r.Commit, err = j.await(ctx, o.Edit); err != nil {
+			return Result{}, err
 		}
 	}
 }
@@ -158,70 +158,6 @@ func (c *Client) start(f func()) {
 	if c.life.Err() == nil {
 		c.running.Go(f)
 	}
-}
-
-// producersOf returns the views of other jobs that a manifest of the job still has to follow.
-func (j *job) producersOf(manifest *pb.Manifest) ([]plan.ViewAddress, error) {
-	if manifest.FinishedUs != 0 {
-		return nil, nil
-	}
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if basis := health.BasisOf(manifest); basis != j.producersBasis {
-		var p plan.Plan
-		if err := json.Unmarshal(manifest.Plan, &p); err != nil {
-			return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of job %s: %w", j.name, err))
-		}
-		j.producersBasis, j.producers = basis, nil
-		for _, n := range p.Nodes {
-			if address, ok := n.Follows(); ok {
-				j.producers = append(j.producers, address)
-			}
-		}
-	}
-	return j.producers, nil
-}
-
-// syncProducers syncs the jobs of the views that a follower reads, all at once.
-func (c *Client) syncProducers(ctx context.Context, follower *pb.Manifest, views []plan.ViewAddress,
-	followers []string) error {
-	identity := follower.Job + " " + follower.Run
-	if slices.Contains(followers, identity) { // two jobs that were edited at once can pass the check at their start
-		return unreachable(follower.Job, "follows its own views through other jobs", "")
-	}
-	followers = append(slices.Clone(followers), identity)
-	viewsByJob := map[plan.ViewAddress][]string{}
-	for _, v := range views {
-		producer := plan.ViewAddress{Bucket: v.Bucket, Job: v.Job}
-		viewsByJob[producer] = append(viewsByJob[producer], v.View)
-	}
-	group, groupCtx := errgroup.WithContext(ctx)
-	for producer, names := range viewsByJob {
-		group.Go(func() error { return c.syncProducer(groupCtx, producer, names, followers) })
-	}
-	return group.Wait()
-}
-
-// syncProducer syncs a job, and fails if one of the named views has failed.
-func (c *Client) syncProducer(ctx context.Context, producer plan.ViewAddress, names, followers []string) error {
-	home, err := c.clientFor(ctx, producer.Bucket)
-	if err != nil {
-		return unreachable(producer.Job, "is in a bucket that cannot be opened", err.Error())
-	}
-	commit, err := home.sync(ctx, producer.Job, Options{}, followers)
-	if errors.Is(err, objstore.ErrNotFound) {
-		return unreachable(producer.Job, "does not exist, but another job follows it", "")
-	}
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		// A missing view stops the follower, whose own sync then reports that.
-		if m, err := commit.Find(name); err == nil && m.Failure != "" {
-			return unreachable(producer.Job, "has a failed view that another job follows", m.Name+": "+m.Failure)
-		}
-	}
-	return nil
 }
 
 // clientFor returns the client for a plan.ViewAddress.Bucket.

@@ -140,11 +140,11 @@ func (c call) complete(manifest *pb.Manifest) {
 // begin starts a sync. The result returns its epoch.
 func (r *rig) begin(ctx context.Context, o Options) func() (uint64, error) {
 	wait := sync.OnceValues(func() (uint64, error) {
-		commit, err := r.client.Sync(ctx, "shop", o)
+		synced, err := r.client.Sync(ctx, "shop", o)
 		if err != nil {
 			return 0, err
 		}
-		return commit.Epoch(), nil
+		return synced.Commit.Epoch(), nil
 	})
 	go wait()
 	return wait

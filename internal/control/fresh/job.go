@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/control/health"
-	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -27,15 +26,15 @@ type job struct {
 	waiting string    // why the last call has not completed; may be empty
 	last    success
 
-	producers      []plan.ViewAddress // of the manifests with producersBasis
-	producersBasis string
+	followed      []followedView // by the manifests with followedBasis
+	followedBasis string
 }
 
 // success is a completed sync.
 type success struct {
+	Result  // has no commit if there has been none
 	began   time.Time
-	commit  *view.View // nil: there has been none
-	follows bool       // the job has producers
+	follows bool // the job has producers
 }
 
 // waiter is a request for a sync.

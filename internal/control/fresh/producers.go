@@ -1,0 +1,136 @@
+package fresh
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/control/health"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/objstore"
+)
+
+// followedView is a view of another job.
+type followedView struct {
+	plan.ViewAddress
+	readers []string // the views of the follower that depend on it
+}
+
+// followedBy returns the views of other jobs that a manifest of the job still has to follow.
+func (j *job) followedBy(manifest *pb.Manifest) ([]followedView, error) {
+	if manifest.FinishedUs != 0 {
+		return nil, nil
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if basis := health.BasisOf(manifest); basis != j.followedBasis {
+		var p plan.Plan
+		if err := json.Unmarshal(manifest.Plan, &p); err != nil {
+			return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of job %s: %w", j.name, err))
+		}
+		j.followedBasis, j.followed = basis, nil
+		for _, n := range p.Nodes {
+			if address, ok := n.Follows(); ok {
+				j.followed = append(j.followed, followedView{address, viewsAfter(&p, n)})
+			}
+		}
+	}
+	return j.followed, nil
+}
+
+// viewsAfter returns the names of the views downstream of a source.
+func viewsAfter(p *plan.Plan, source *plan.Node) (names []string) {
+	for _, n := range p.Nodes {
+		if n.View != nil && slices.Contains(p.SourcesOf(n), source) {
+			names = append(names, n.View.Name)
+		}
+	}
+	return names
+}
+
+// staleViews returns Result.Stale, given the result of syncProducers. It reports whether that covers
+// all followed views.
+func staleViews(followed []followedView, failures map[plan.ViewAddress]*Error) (stale map[string]*Error, ok bool) {
+	for _, f := range followed {
+		failure, isSynced := failures[f.ViewAddress]
+		if !isSynced {
+			return nil, false
+		}
+		if failure == nil {
+			continue
+		}
+		if stale == nil {
+			stale = map[string]*Error{}
+		}
+		for _, name := range f.readers {
+			stale[name] = failure
+		}
+	}
+	return stale, true
+}
+
+// syncProducers syncs the jobs of the views that a follower reads, all at once. For each view, it
+// returns why that is not fresh, or nil.
+func (c *Client) syncProducers(ctx context.Context, follower *pb.Manifest, views []followedView,
+	followers []string) (map[plan.ViewAddress]*Error, error) {
+	identity := follower.Job + " " + follower.Run
+	if slices.Contains(followers, identity) { // two jobs that were edited at once can pass the check at their start
+		return nil, unreachable(follower.Job, "follows its own views through other jobs", "")
+	}
+	followers = append(slices.Clone(followers), identity)
+	viewsByJob := map[plan.ViewAddress][]plan.ViewAddress{}
+	for _, v := range views {
+		producer := plan.ViewAddress{Bucket: v.Bucket, Job: v.Job}
+		viewsByJob[producer] = append(viewsByJob[producer], v.ViewAddress)
+	}
+	var mu sync.Mutex
+	failures := map[plan.ViewAddress]*Error{}
+	group, groupCtx := errgroup.WithContext(ctx)
+	for producer, addresses := range viewsByJob {
+		group.Go(func() error {
+			r, err := c.syncProducer(groupCtx, producer, followers)
+			if err != nil && !errors.Is(err, ErrUnreachable) {
+				return err
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for _, address := range addresses {
+				failures[address], _ = errors.AsType[*Error](err)
+				if err == nil {
+					failures[address] = r.whyStale(address)
+				}
+			}
+			return nil
+		})
+	}
+	return failures, group.Wait()
+}
+
+func (c *Client) syncProducer(ctx context.Context, producer plan.ViewAddress, followers []string) (Result, error) {
+	home, err := c.clientFor(ctx, producer.Bucket)
+	if err != nil {
+		return Result{}, unreachable(producer.Job, "is in a bucket that cannot be opened", err.Error())
+	}
+	r, err := home.sync(ctx, producer.Job, Options{}, followers)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return Result{}, unreachable(producer.Job, "does not exist, but another job follows it", "")
+	}
+	return r, err
+}
+
+// whyStale returns nil if a view of the synced job is fresh. A missing view stops its follower, whose
+// own sync then reports that.
+func (r Result) whyStale(v plan.ViewAddress) *Error {
+	if m, err := r.Commit.Find(v.View); err == nil && m.Failure != "" {
+		return &Error{Job: v.Job, State: "has a failed view that another job follows", Detail: m.Name + ": " + m.Failure,
+			Cause: ErrUnreachable}
+	}
+	return r.Stale[v.View]
+}
