@@ -218,6 +218,9 @@ func (c *connection) sendError(severity string, err error) {
 	} else if e, ok := errors.AsType[*parser.Error](err); ok {
 		m.Code, m.Message = string(e.State), e.Message
 	}
+	if m.Message == changedResultType {
+		m.Routine = changedResultTypeRoutine
+	}
 	m.Message = c.messageField(m.Message)
 	c.observer.Failed(m.Code)
 	c.send(m)

@@ -105,7 +105,7 @@ func (r *rows) Begin(columns []sql.Column) error {
 			return err
 		}
 	case !slices.EqualFunc(columns, r.columns, sameType):
-		return refusal(sqlstate.Unsupported, "cached plan must not change result type") // drivers look for these words
+		return refusal(sqlstate.Unsupported, changedResultType)
 	}
 	r.columns = columns
 	return r.err
@@ -168,3 +168,10 @@ func (r *rows) End(tag string) error {
 	r.send(&pgproto3.CommandComplete{CommandTag: []byte(tag)})
 	return r.err
 }
+
+// changedResultType is the error of a prepared statement whose columns have changed. Drivers look for these words,
+// or for the routine that reports them in Postgres, and then prepare the statement again.
+const (
+	changedResultType        = "cached plan must not change result type"
+	changedResultTypeRoutine = "RevalidateCachedQuery"
+)
