@@ -26,25 +26,39 @@
   {{ target.schema }}
 {%- endmacro %}
 
-{# Unit tests ask for the columns of sources. The server lists a mirrored table in the schema of its job. #}
+{# Unit tests ask for the columns of sources. #}
 {% macro postgres__get_columns_in_relation(relation) %}
-  {% set places = [
-    (relation.schema or 'public', relation.identifier),
-    (target.schema, relation.schema ~ '.' ~ relation.identifier),
-    (target.schema, relation.identifier)] %}
-  {% for schema, name in places %}
+  {% set found = sabot_find(relation.schema or 'public', relation.identifier) %}
+  {{ return(sql_convert_columns_in_relation(found.columns) if found else []) }}
+{% endmacro %}
+
+{# The server lists a mirrored table in the schema of its job. #}
+{% macro sabot_find(schema, name) %}
+  {% for place in [(schema, name), (target.schema, schema ~ '.' ~ name), (target.schema, name)] %}
     {% set columns = run_query("select column_name, data_type, character_maximum_length, numeric_precision, "
-      ~ "numeric_scale from information_schema.columns where table_schema = '" ~ schema ~ "' and table_name = '"
-      ~ name ~ "' order by ordinal_position") %}
-    {% if columns %}{{ return(sql_convert_columns_in_relation(columns)) }}{% endif %}
+      ~ "numeric_scale from information_schema.columns where table_schema = '" ~ place[0] ~ "' and table_name = '"
+      ~ place[1] ~ "' order by ordinal_position") %}
+    {% if columns %}
+      {{ return({'name': adapter.quote(place[0]) ~ '.' ~ adapter.quote(place[1]), 'columns': columns}) }}
+    {% endif %}
   {% endfor %}
-  {{ return([]) }}
+  {{ return(none) }}
+{% endmacro %}
+
+{# The server checks a contract, so the query must name its sources as the server does. #}
+{% macro sabot_check_contract(query) %}
+  {% set checked = namespace(query=query) %}
+  {% for source in graph.sources.values() if source.relation_name in query %}
+    {% set found = sabot_find(source.schema, source.identifier) %}
+    {% if found %}{% set checked.query = checked.query | replace(source.relation_name, found.name) %}{% endif %}
+  {% endfor %}
+  {% do get_assert_columns_equivalent(checked.query) %}
 {% endmacro %}
 
 {% macro sabot_materialize() %}
   {% set relation = this.incorporate(type='materialized_view') %}
   {% if config.get('contract').enforced %}
-    {% do get_assert_columns_equivalent(sql) %}
+    {% do sabot_check_contract(sql) %}
   {% endif %}
   {{ run_hooks(pre_hooks, inside_transaction=False) }}
   {{ run_hooks(pre_hooks, inside_transaction=True) }}
@@ -54,6 +68,7 @@
   {% set indexes = sabot_index_statements(relation) %}
   {% call statement('main') -%}
     {{ config.get('sql_header') or '' }}
+    set local max_staleness = 0; {# fails the model if the job does not answer #}
     {% if should_full_refresh() %}set local allow_state_loss = on;{% endif %}
     create or replace materialized view {{ relation }}
     {%- if options %} with (
@@ -71,6 +86,7 @@
 
   {# dbt asks for the columns of the view, which must exist by now. #}
   {% if config.persist_relation_docs() or config.persist_column_docs() %}
+    {% call statement('docs') %}select 1{% endcall %} {# begins a transaction, even if there is no description #}
     {% do persist_docs(relation, model) %}
     {{ adapter.commit() }}
   {% endif %}

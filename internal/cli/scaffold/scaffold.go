@@ -2,9 +2,9 @@
 // configuration and a README. Given the survey of a database, the job is a mirror instead. The
 // package never replaces a file.
 //
-// A project consists of the folders in templates that its language selects, or of the folder
-// mirror and either lake or views. Every file there is a text/template whose name ends in .tmpl, which hides it from the Go
-// and Terraform tools.
+// A project consists of the folders in templates that its language selects, or of the folder mirror
+// and either lake or views. Every file there is a text/template whose name ends in .tmpl, which
+// hides it from the Go and Terraform tools.
 package scaffold
 
 import (
