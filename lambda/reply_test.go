@@ -65,7 +65,8 @@ func TestFailedResultsRaiseTheAlarm(t *testing.T) {
 
 func TestReplyReportsTheRetainedLog(t *testing.T) {
 	var log strings.Builder
-	if err := replyOf(run.Result{RetainedLogBytes: 300, RetainedLogPercent: 75}).record(&log, "job", nil, nil, nil); err != nil {
+	retaining := replyOf(run.Result{RetainedLogBytes: 300, RetainedLogPercent: 75})
+	if err := retaining.record(&log, "job", nil, nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(log.String(), `"RetainedLogBytes":300,"RetainedLogPercent":75,`) {

@@ -27,7 +27,8 @@ func TestSQLServerOnECS(t *testing.T) {
 	w.aws.checkReadOnly(w.aws.assume("arn:aws:iam::123456789012:role/sabot-sql"), "state")
 	role := w.aws.assume("arn:aws:iam::123456789012:role/sabot-sql")
 	for job, isListed := range map[string]bool{"shop": true, "other": false} {
-		if status, body := w.aws.try(role, "s3", "PUT", "/state/jobs/_requests/"+job, "", nil); denied(string(body)) == isListed {
+		status, body := w.aws.try(role, "s3", "PUT", "/state/jobs/_requests/"+job, "", nil)
+		if denied(string(body)) == isListed {
 			t.Errorf("a request to the job %s: %d %s", job, status, body)
 		}
 	}

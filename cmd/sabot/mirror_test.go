@@ -104,7 +104,8 @@ func TestInitFromMySQL(t *testing.T) {
 	db.Exec("create table orders (id int primary key, status enum('new', 'paid'), amount int, apiKey text)",
 		"insert into orders values (1, 'new', 10, 'swordfish'), (2, 'new', 5, '')")
 	t.Chdir(t.TempDir())
-	says(t, 0, []string{"init", "--lake", "--from", db.URL, "shop"}, "mirrors 1 table", `orders."apiKey": looks like a secret`,
+	says(t, 0, []string{"init", "--lake", "--from", db.URL, "shop"}, "mirrors 1 table",
+		`orders."apiKey": looks like a secret`,
 		"export MYSQL_URL=")
 	t.Chdir("shop")
 	says(t, 0, []string{"test", "job.sql"}, "ok job.slt (2 queries)")

@@ -22,7 +22,8 @@ func TestViewsFromInitOverPostgres(t *testing.T) {
 	db := servertest.StartPostgres(t).Database(t)
 	t.Cleanup(db.DropSlots)
 	followInit(t, "PGURL", db.URL, db.Exec)
-	if slots := db.Rows("select slot_name::text from pg_replication_slots where database = current_database()"); len(slots) > 0 {
+	slots := db.Rows("select slot_name::text from pg_replication_slots where database = current_database()")
+	if len(slots) > 0 {
 		t.Errorf("the job has no view, but the slots %q", slots)
 	}
 }
@@ -98,7 +99,8 @@ func followInit(t *testing.T, variable, url string, exec func(...string)) {
 	says(t, 0, []string{"run", "job.sql", "--until-idle"}, "3 tables: 3 not read")
 
 	address := freeport.Must(t)
-	command := strings.Replace(regexp.MustCompile(`sabot (run .*)`).FindStringSubmatch(printed)[1], "127.0.0.1:5433", address, 1)
+	command := strings.Replace(regexp.MustCompile(`sabot (run .*)`).FindStringSubmatch(printed)[1],
+		"127.0.0.1:5433", address, 1)
 	j, code := &servedJob{t: t}, make(chan int, 1)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
@@ -130,7 +132,8 @@ func followInit(t *testing.T, variable, url string, exec func(...string)) {
 
 	// A dropped table fails only the views that read it.
 	exec("drop table users", "insert into orders values (4, 'new', 1)")
-	tier.Wait(t, "the view to fail", func() bool { return strings.Contains(j.ask("table shop.all_users"), "has failed") }, j.log)
+	tier.Wait(t, "the view to fail",
+		func() bool { return strings.Contains(j.ask("table shop.all_users"), "has failed") }, j.log)
 	j.expect(steps[1][1], "new,2,6 paid,2,17")
 
 	j.expect("drop materialized view shop.all_users, shop.orders_by_status", "")

@@ -146,7 +146,8 @@ func editOnDemand(r *onDemandRig, exec func(...string), expectCaptured func(tabl
 		"insert into orders values (5, 1, 1, '', 1)")
 	r.await(func() string {
 		got := r.ask(listColumns) + " " + r.ask("table meters.total")
-		if got == "carts.id log.line log.n orders.cents orders.id orders.note orders.paid orders.who users.id users.name 108" {
+		if got == "carts.id log.line log.n orders.cents orders.id orders.note orders.paid orders.who "+
+			"users.id users.name 108" {
 			return ""
 		}
 		return got
@@ -212,7 +213,8 @@ func TestMirrorGainsAndLosesItsDestination(t *testing.T) {
 	}
 	r.Job = onDemand
 	processes := []*runtest.Process{r.Coordinator(), r.Worker("a"), r.Worker("b")}
-	r.await(func() string { return strings.TrimPrefix(r.ask("table meters.n")+r.ask("table meters.a"), "11") }, processes...)
+	differs := func() string { return strings.TrimPrefix(r.ask("table meters.n")+r.ask("table meters.a"), "11") }
+	r.await(differs, processes...)
 	for _, p := range processes {
 		p.Kill()
 	}
@@ -229,7 +231,8 @@ func TestMirrorGainsAndLosesItsDestination(t *testing.T) {
 	r.run()
 	r.expect("table meters.n", "3")
 	r.expect(listColumns, "a.id b.id")
-	if published := r.from.Rows("select tablename::text from pg_publication_tables"); !slices.Equal(published, []string{"a"}) {
+	published := r.from.Rows("select tablename::text from pg_publication_tables")
+	if !slices.Equal(published, []string{"a"}) {
 		t.Errorf("the database publishes %q", published)
 	}
 }

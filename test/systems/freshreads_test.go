@@ -137,7 +137,8 @@ func newFreshTrial(t testing.TB, input freshInput, mode string) *freshTrial {
 		create materialized view counts as select client, count(*) n from writes group by client;`
 	c := &freshTrial{input: input, net: fault.NewNetwork(fault.Model{})}
 	c.editTrial = &editTrial{capturedTrial: &capturedTrial{r: rand.New(rand.NewPCG(*runtest.FirstSeed, 0)), mode: mode}}
-	c.Cluster = runtest.NewCluster(t, func() *sabot.Job { return sqljob.Parse("meters.sql", script, nil, all.Connectors()...) })
+	c.Cluster = runtest.NewCluster(t,
+		func() *sabot.Job { return sqljob.Parse("meters.sql", script, nil, all.Connectors()...) })
 	ctx, cancel := context.WithCancel(context.Background()) // thousands of reads outlast the usual limit
 	t.Cleanup(cancel)
 	c.Ctx, c.Bucket, c.counts = ctx, c.net.Bucket(c.Bucket), map[string]int{}

@@ -20,7 +20,8 @@ func job(rate float64) Job {
 func TestTotals(t *testing.T) {
 	for _, c := range []struct{ rate, lambda, ecs, kubernetes float64 }{
 		{0, 0.35 + 0.05 + 0.02 + 0.22 + 0.24 + 0.72, 14.42 + 8.94 + 0.5 + 0.23 + 1.31 + 3.34 + 0.8, 73 + 58.3 + 0.23 + 1.31},
-		{1000, 0.96 + 0.05 + 1.15 + 0.22 + 0.22 + 0.24 + 0.72, 14.42 + 8.94 + 0.5 + 16.00 + 1.31 + 3.34 + 0.8, 73 + 58.3 + 18.63 + 1.31},
+		{1000, 0.96 + 0.05 + 1.15 + 0.22 + 0.22 + 0.24 + 0.72,
+			14.42 + 8.94 + 0.5 + 16.00 + 1.31 + 3.34 + 0.8, 73 + 58.3 + 18.63 + 1.31},
 	} {
 		lambda, err := job(c.rate).Lambda()
 		if err != nil {
@@ -48,7 +49,8 @@ func TestTooMuchForLambda(t *testing.T) {
 func TestFanOut(t *testing.T) {
 	j := job(1_000_000)
 	items, err := j.Lambda()
-	if want := 60.53 + 0.05 + 0.02 + 0.22 + 0.24 + 639.96 + 30.09 + 9.20 + 0.72; err != nil || math.Abs(Total(items)-want) > 0.05 {
+	want := 60.53 + 0.05 + 0.02 + 0.22 + 0.24 + 639.96 + 30.09 + 9.20 + 0.72
+	if err != nil || math.Abs(Total(items)-want) > 0.05 {
 		t.Errorf("with tasks, the job costs %v, %v, want %.2f", items, err, want)
 	}
 	j.MaxWorkers = 1

@@ -52,7 +52,8 @@ func (mirroredSource) Capabilities() connectors.SourceCapabilities {
 }
 
 // Describe implements connectors.Source.
-func (s mirroredSource) Describe(context.Context, connectors.DescribeRequest) (*arrow.Schema, []connectors.Split, error) {
+func (s mirroredSource) Describe(context.Context, connectors.DescribeRequest) (
+	*arrow.Schema, []connectors.Split, error) {
 	return s.table.Schema, []connectors.Split{{ID: connectors.SplitID(s.table.Name), Bounded: true}}, nil
 }
 
