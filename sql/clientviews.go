@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clientview"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
 	"github.com/sabot-stream/sabot/view"
 )
@@ -25,15 +26,16 @@ type jobEdit struct {
 	job        string
 	request    clientview.Request
 	statements []Statement // for the positions of errors
+	needsJob   bool        // it is an error if the job does not answer
 }
 
 // with returns the edit with a further statement. The receiver may be nil.
-func (e *jobEdit) with(job string, st Statement, zone string) *jobEdit {
+func (e *jobEdit) with(job string, st Statement, zone, follows string) *jobEdit {
 	next := &jobEdit{job: job}
 	if e != nil {
 		*next = *e
 	}
-	text := clientview.Statement{Text: st.Tree.Pos().In(st.Source), Zone: zone}
+	text := clientview.Statement{Text: st.Tree.Pos().In(st.Source), Zone: zone, Follows: follows}
 	next.request.Statements = append(slices.Clip(next.request.Statements), text)
 	next.statements = append(slices.Clip(next.statements), st)
 	return next
@@ -120,8 +122,11 @@ func (x *execution) newestJob(ctx context.Context, name string) (storedJob, erro
 // editJob runs a statement if it changes a job, and reports whether it does.
 func (x *execution) editJob(ctx context.Context) (tag string, isEdit bool, err error) {
 	name, tag := targetOf(x.Tree)
-	if name == nil || x.db.cache == nil {
+	if x.db.cache == nil {
 		return "", false, nil
+	}
+	if name == nil {
+		return "", false, x.checkWritesNoJob(ctx)
 	}
 	job, isEdit, err := x.findEditedJob(ctx, name)
 	if err != nil || !isEdit {
@@ -130,10 +135,17 @@ func (x *execution) editJob(ctx context.Context) (tag string, isEdit bool, err e
 	if err := x.checkEdit(job, name); err != nil {
 		return "", true, err
 	}
-	e := x.DeferredEdits().pending.with(job.manifest.Job, x.Statement, x.timeZone())
+	follows, err := x.followedViews(ctx, job)
+	if err != nil {
+		return "", true, err
+	}
+	e := x.DeferredEdits().pending.with(job.manifest.Job, x.Statement, x.timeZone(), follows)
+	_, isFresh := x.Settings.MaxStaleness()
+	e.needsJob = e.needsJob || isFresh
 	e.request.AllowStateLoss = e.request.AllowStateLoss || x.Settings.Value("allow_state_loss") == "on"
 	if e.job != job.manifest.Job {
-		return "", true, problem(sqlstate.Unsupported, "a transaction can change only one job, and this one changes %s", e.job)
+		return "", true, problem(sqlstate.Unsupported, "a transaction can change only one job, and this one changes %s",
+			e.job)
 	}
 	var change clientview.Change
 	if x.deferred == nil {
@@ -145,6 +157,44 @@ func (x *execution) editJob(ctx context.Context) (tag string, isEdit bool, err e
 		x.warnings = slices.Concat(change.Notices[len(e.statements)-1], x.warnings)
 	}
 	return tag, true, err
+}
+
+// checkWritesNoJob refuses a statement that takes a relation of a job for a table or a plain view.
+func (x *execution) checkWritesNoJob(ctx context.Context) error {
+	var name []parser.Ident
+	switch n := x.Tree.(type) {
+	case *parser.Insert:
+		name = n.Table
+	case *parser.Update:
+		name = n.Table.Name
+	case *parser.Drop:
+		if n.Kind == "view" || n.Kind == "table" {
+			name = n.Names[0]
+		}
+	}
+	if len(name) < 2 || name[len(name)-2].Normalized() == "public" {
+		return nil
+	}
+	var found jobRelation
+	err := x.locked(ctx, func() (err error) {
+		found, err = x.findInJobs(ctx, name[len(name)-2:])
+		return err
+	})
+	drop, isDrop := x.Tree.(*parser.Drop)
+	switch {
+	case found.table != nil:
+		return x.errorAt(&name[0], sqlstate.WrongObjectType, "%s.%s is a mirrored table, which only its database can "+
+			"change", found.job, found.table.Name)
+	case found.view != nil && isDrop:
+		return x.errorAt(&name[0], sqlstate.WrongObjectType, "%s.%s is a materialized view: use DROP MATERIALIZED VIEW",
+			found.job, found.view.Name)
+	case found.view != nil:
+		return x.errorAt(&name[0], sqlstate.WrongObjectType, "%s.%s is a materialized view, which only its job can "+
+			"change", found.job, found.view.Name)
+	case isDrop && drop.IfExists:
+		return nil
+	}
+	return x.at(&name[0], err)
 }
 
 // targetOf returns the name of the relation that a statement creates, drops or describes, and its command tag. It
@@ -247,22 +297,44 @@ func (x *execution) checkEdit(job storedJob, name []parser.Ident) error {
 	case created == nil:
 		return nil
 	}
-	// The job can read all views of the bucket, but the user must not get any through it that are hidden here.
 	return parser.Walk(created, func(node parser.Statement, _ int) error {
 		if p, ok := node.(*parser.Parameter); ok {
 			return x.errorAt(p, sqlstate.Unsupported, "a materialized view cannot have parameters")
 		}
-		table, ok := node.(*parser.TableRef)
-		if !ok || len(table.Name) < 2 {
-			return nil
+		if l, ok := node.(*parser.Literal); ok && x.Settings.Style().DayFirst {
+			if reason := binder.CheckDayFirst(l); reason != "" {
+				return x.errorAt(l, sqlstate.Unsupported, "%s; or RESET datestyle", reason)
+			}
 		}
-		other, relation := table.Name[len(table.Name)-2].Normalized(), table.Name[len(table.Name)-1].Normalized()
-		isVisible := x.db.opt.Job == "" && x.grants.Allows(other, relation)
-		if other == schema || other == "public" || isVisible || isMirrored(job.plan, other, relation) {
-			return nil
-		}
-		return x.errorAt(&table.Name[0], sqlstate.UndefinedTable, "there is no table or view %s.%s", other, relation)
+		return nil
 	})
+}
+
+// followedViews returns plan.Client.Follows for the statement: the views of other jobs that it names, and that the
+// session may read. The job refuses any other.
+func (x *execution) followedViews(ctx context.Context, job storedJob) (follows string, _ error) {
+	if x.db.opt.Job != "" {
+		return "", nil
+	}
+	err := parser.Walk(x.Tree, func(node parser.Statement, _ int) error {
+		for _, name := range binder.TableNames(node) {
+			if len(name) < 2 {
+				continue
+			}
+			other, view := name[len(name)-2].Normalized(), name[len(name)-1].Normalized()
+			isOwn := other == job.manifest.Job || other == "public" || isMirrored(job.plan, other, view)
+			if isOwn || !x.grants.Allows(other, view) {
+				continue
+			}
+			if _, exists, err := x.jobs.Views(ctx, other); err != nil {
+				return err
+			} else if exists {
+				follows = plan.WithFollowed(follows, other, view)
+			}
+		}
+		return nil
+	})
+	return follows, err
 }
 
 // isMirrored reports whether a job takes a schema for one of its mirrors, or a name for a table of one.

@@ -1,17 +1,12 @@
 package sql
 
 import (
-	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // comment executes COMMENT ON.
 func (x *execution) comment(c *parser.Comment) error {
-	if len(c.Relation) > 1 && c.Relation[0].Normalized() != "public" {
-		return x.errorAt(&c.Relation[0], sqlstate.InsufficientPrivilege,
-			"comments can only be set in the schema public: for the view of a job, add COMMENT ON to its script")
-	}
 	r, err := x.lookup(c.Relation)
 	if err == nil {
 		err = x.checkOwner(r)

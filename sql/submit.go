@@ -71,6 +71,15 @@ func (x *execution) submit(ctx context.Context, job storedJob, e *jobEdit) (clie
 	ctx, cancel := withTimeout(ctx, 0, x.Settings.Timeout())
 	defer cancel()
 	change, isCertain, err := x.try(ctx, job, e)
+	hasStar := func(view string) bool { return clientview.StarsOf(job.plan, view) != nil }
+	if err == nil && isCertain && slices.ContainsFunc(change.Awaited, hasStar) {
+		// An unchanged SELECT * must gain the columns of a migration that the job has yet to notice.
+		if x.syncJob(ctx, e.job, true) == nil { // otherwise the last commit is all that is known
+			if job, err = x.newestJob(ctx, e.job); err == nil {
+				change, isCertain, err = x.try(ctx, job, e)
+			}
+		}
+	}
 	if err != nil {
 		return change, err
 	}
@@ -216,9 +225,10 @@ func (w *editWaiter) conclude(job storedJob) error {
 			w.warnOfOmissions(w.edit.job, built)
 		}
 	}
+	isTouched := func(view string) bool { return slices.Contains(w.change.Touched, view) }
 	for _, r := range checkpoint.FailedResults(job.manifest) {
 		isNew := checkpoint.RecordOfView(w.before.manifest, r.Name).GetFailure() == nil
-		readsChange := slices.ContainsFunc(r.Failure.Views, func(v string) bool { return slices.Contains(w.change.Touched, v) })
+		readsChange := slices.ContainsFunc(r.Failure.Views, isTouched)
 		if (isNew && readsChange) || slices.Contains(awaited, r.Name) {
 			w.warn(fmt.Sprintf("view %s.%s is set aside, and keeps its last rows: %s", w.edit.job, r.Name,
 				checkpoint.FailureReason(r)))
@@ -233,14 +243,18 @@ func (w *editWaiter) conclude(job storedJob) error {
 	return nil
 }
 
-// leaveToJob ends the statement with a warning, because nothing can be expected of the job for now.
+// leaveToJob ends the statement, because nothing can be expected of the job for now. Like a read, it fails only
+// under max_staleness. Programs such as dbt show no warnings.
 func (w *editWaiter) leaveToJob(job storedJob, why string) error {
+	text := "the statement is stored, but not yet checked or applied. The job does that within 30 seconds if it is " +
+		"running, and otherwise at its next start: " + why
 	if w.isSettled(job) {
-		w.warn("the statement has taken effect, but its views are not built until the job runs again: " + why)
-	} else {
-		w.warn("the statement is stored, but not yet checked or applied. The job does that within 30 seconds if it is " +
-			"running, and otherwise at its next start: " + why)
+		text = "the statement has taken effect, but its views are not built until the job runs again: " + why
 	}
+	if w.edit.needsJob {
+		return problem(sqlstate.WrongState, "%s", text)
+	}
+	w.warn(text)
 	return nil
 }
 

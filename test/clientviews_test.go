@@ -123,7 +123,9 @@ func onLambda(s *servedShop, job string) {
 	if err != nil {
 		s.Fatal(err)
 	}
-	s.kill = func() { _ = exec.Command("pkill", "-KILL", "-xf", function+"|bin/localstack/bootstrap").Run() } // none may run
+	s.kill = func() {
+		_ = exec.Command("pkill", "-KILL", "-xf", function+"|bin/localstack/bootstrap").Run() // none may be running
+	}
 }
 
 // repeat calls f at an interval until the returned function is called, which returns the number of calls.
@@ -152,17 +154,13 @@ func repeat(every time.Duration, f func()) (stop func() int) {
 // sqlClient is a connection with fresh reads.
 type sqlClient struct {
 	*servedShop
-	conn     *pgx.Conn
-	warnings []string
+	conn *pgx.Conn
 }
 
 func (s *servedShop) connect() *sqlClient {
 	c := &sqlClient{servedShop: s}
-	config, err := pgx.ParseConfig(s.url + "?options=-csearch_path%3Dshop%20-cmax_staleness%3D0")
-	if err == nil {
-		config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) { c.warnings = append(c.warnings, n.Message) }
-		c.conn, err = pgx.ConnectConfig(s.Context(), config)
-	}
+	var err error
+	c.conn, err = pgx.Connect(s.Context(), s.url+"?options=-csearch_path%3Dshop%20-cmax_staleness%3D0")
 	if err != nil {
 		s.Fatal(err)
 	}
@@ -178,7 +176,8 @@ func (c *sqlClient) rows(query string) (rows []string, err error) {
 	for {
 		result, _ := c.conn.Query(ctx, "select rtrim(ltrim(q::text, '('), ')') from ("+query+") q") // CollectRows fails too
 		rows, err = pgx.CollectRows(result, pgx.RowTo[string])
-		if e, ok := errors.AsType[*pgconn.PgError](err); !ok || e.Code != "55000" || !strings.Contains(e.Message, "job shop") {
+		e, ok := errors.AsType[*pgconn.PgError](err)
+		if !ok || e.Code != "55000" || !strings.Contains(e.Message, "job shop") {
 			return slices.Sorted(slices.Values(rows)), err
 		}
 		time.Sleep(20 * time.Millisecond)
@@ -209,7 +208,7 @@ func randomQuery(r *rand.Rand, views []string) string {
 	queries := []string{
 		fmt.Sprintf("select customer as k, sum(cents) as n from orders where cents > %d group by 1", n),
 		fmt.Sprintf("select id as k, cents::bigint + %d as n from orders order by cents desc, id limit 5", n),
-		fmt.Sprintf("select region as k, count(*) + %d as n from orders o join customers c on c.id = o.customer group by 1", n),
+		fmt.Sprintf("select region as k, count(*) + %d as n from orders join customers c on c.id = customer group by 1", n),
 		fmt.Sprintf("select id as k, region::bigint + %d as n from customers", n),
 	}
 	for _, v := range views {
@@ -263,15 +262,14 @@ func (o *viewOwner) step() error {
 			return o.step()
 		}
 	}
-	o.warnings = nil
 	_, err := o.conn.Exec(o.Context(), statement)
 	if o.conn.PgConn().TxStatus() != 'I' {
 		_, _ = o.conn.Exec(o.Context(), "rollback") // the next statement fails if this does
 	}
-	isAnswered := !o.isLeftToJob()
-	for o.isLeftToJob() { // requests are applied in order, so this one ends the wait
-		o.warnings = nil
-		if _, err := o.conn.Exec(o.Context(), "drop materialized view if exists shop.barrier"); err != nil {
+	isAnswered := !isLeftToJob(err)
+	for isWaiting := !isAnswered; isWaiting; { // requests are applied in order, so this one ends the wait
+		_, err := o.conn.Exec(o.Context(), "drop materialized view if exists shop.barrier")
+		if isWaiting = isLeftToJob(err); err != nil && !isWaiting {
 			return err
 		}
 	}
@@ -296,8 +294,9 @@ func (o *viewOwner) step() error {
 	return nil
 }
 
-func (o *viewOwner) isLeftToJob() bool {
-	return slices.ContainsFunc(o.warnings, func(w string) bool { return strings.HasPrefix(w, "the statement ") })
+func isLeftToJob(err error) bool {
+	return err != nil && (strings.Contains(err.Error(), "the statement is stored") ||
+		strings.Contains(err.Error(), "the statement has taken effect"))
 }
 
 func TestClientViewsUnderKills(t *testing.T) {

@@ -110,15 +110,19 @@ func TestDbt(t *testing.T) {
 			join {{ source('db', 'customers') }} on id = customer group by 1`)
 	}
 	writeModels("cents")
-	p.write("models/region_count.sql", "select count(*) from {{ ref('regions') }}")
+	p.write("models/region_count.sql", `{{ config(persist_docs={'relation': true}) }}
+		select count(*) from {{ ref('regions') }}`)
 	p.write("models/recent.sql", `{{ config(materialized='incremental') }} select id from {{ ref('stg_orders') }}
 		{% if is_incremental() %} where id > (select max(id) from {{ this }}) {% endif %}`)
-	p.write("models/models.yml", `models: [{name: spending, description: "Each customer's total", columns: [{name: customer,
-  description: "An id", data_tests: [unique, not_null, {relationships: {to: "ref('stg_orders')", field: customer}}]}]}]`)
+	p.write("models/ids.sql", "select id from {{ source('db', 'counters') }}")
+	p.write("models/models.yml", `models: [
+  {name: spending, description: "Each customer's total", columns: [{name: customer, description: "An id",
+    data_tests: [unique, not_null, {relationships: {to: "ref('stg_orders')", field: customer}}]}]},
+  {name: ids, config: {contract: {enforced: true}}, columns: [{name: id, data_type: int}]}]`)
 	p.write("models/unit.yml", `unit_tests: [{name: renames, model: stg_orders,
   given: [{input: "source('db', 'orders')", rows: [{id: 1, customer: 2}]}], expect: {rows: [{id: 1, customer: 2}]}}]`)
 	p.run(p.ours, "build")
-	p.check(5)
+	p.check(6)
 	c := p.connect()
 	expect := func(query string, want ...string) {
 		t.Helper()
@@ -141,10 +145,14 @@ func TestDbt(t *testing.T) {
 	}
 	writeModels("amount")
 	p.run(p.ours, "run")
-	p.check(5)
+	p.check(6)
 	expect("select indexname from pg_indexes where indexname like '%dbt'", "spending_amount_dbt")
 	p.run(p.ours, "docs", "generate")
 
+	p.writeIn(p.ours, "models/ids.sql", "select id::text from {{ source('db', 'counters') }}")
+	if out, _ := p.try(p.ours, "run", "--select", "ids"); !strings.Contains(out, "data type mismatch") {
+		t.Errorf("for a broken contract, dbt prints %s", out)
+	}
 	p.writeIn(p.ours, "seeds/rates.csv", "id\n1\n")
 	if out, _ := p.try(p.ours, "seed"); !strings.Contains(out, "Load the seed rates into the database") {
 		t.Errorf("dbt seed prints %s", out)
@@ -163,7 +171,8 @@ func TestFreshReadsOfDbtModelsOnLambda(t *testing.T) {
 	const models, clients, rounds = 100, 8, 1000
 	p := newDbtProject(newServedShop(t, onLambda))
 	random := rand.New(rand.NewPCG(1, 1))
-	tables := strings.NewReplacer(" orders", " {{ source('db', 'orders') }}", " customers", " {{ source('db', 'customers') }}")
+	tables := strings.NewReplacer(" orders", " {{ source('db', 'orders') }}",
+		" customers", " {{ source('db', 'customers') }}")
 	writeModel := func(i int) {
 		var inputs []string
 		if i >= 25 { // there are four layers
@@ -173,7 +182,7 @@ func TestFreshReadsOfDbtModelsOnLambda(t *testing.T) {
 	}
 	// Each version of these two models gives the same rows.
 	writeCounters := func(version int) {
-		p.write("models/stg_counters.sql", fmt.Sprintf("select * from {{ source('db', 'counters') }} where id > %d", -version))
+		p.write("models/stg_counters.sql", fmt.Sprint("select * from {{ source('db', 'counters') }} where id > ", -version))
 		p.write("models/latest.sql", "select id, max(n) as n from {{ ref('stg_counters') }} group by 1")
 	}
 	for i := range models - 2 {
@@ -190,7 +199,7 @@ func TestFreshReadsOfDbtModelsOnLambda(t *testing.T) {
 		writeModel(i)
 		version++
 		writeCounters(version)
-		if _, err := p.try(p.ours, "run", "--select", fmt.Sprint("m", i), "stg_counters"); err != nil {
+		if _, err := p.try(p.ours, "run", "--select", fmt.Sprint("m", i), "stg_counters"); err != nil && !isLeftToJob(err) {
 			t.Error(err)
 		}
 	})

@@ -40,7 +40,7 @@ type Change struct {
 	Touched []string   // the views whose statements have changed, or that are built again
 	Built   []string   // those of them that the request has created, replaced or indexed
 	Awaited []string   // Built, and the views that the request would have created if they did not exist
-	Retried []string   // the failed views that are built again
+	Retried []string   // the views that are built again even if their query is unchanged
 	Notices [][]string // for each statement
 }
 
@@ -53,7 +53,7 @@ func Apply(job Job, r Request) (Change, error) {
 	e.Script = slices.Clone(job.Script)
 	for i, s := range r.Statements {
 		e.Notices = append(e.Notices, nil)
-		e.origin = plan.Client{Request: r.ID, Position: i, Schema: job.Manifest.Job, Zone: s.Zone}
+		e.origin = plan.Client{Request: r.ID, Position: i, Schema: job.Manifest.Job, Zone: s.Zone, Follows: s.Follows}
 		if err := e.apply(s.Text); err != nil {
 			err.Position = i
 			return Change{}, err
@@ -221,18 +221,41 @@ func (e *editor) replaceView(i int, s plan.Statement, c *parser.CreateView) (boo
 		return false, err
 	}
 	old, failure := e.Script[i], e.failureOf(s.View)
-	if failure == nil && old.Text == s.Text && old.Client.Zone == s.Client.Zone && old.Client.Schema == s.Client.Schema {
+	was, is := old.Client, s.Client
+	isSame := old.Text == s.Text && was.Zone == is.Zone && was.Schema == is.Schema && was.Follows == is.Follows
+	isOutdated := failure != nil || e.omitsColumns(s.View)
+	if isSame && !isOutdated {
 		return false, nil
 	}
 	if failure.GetLosesInput() && !e.request.AllowStateLoss {
 		return false, refusal(sqlstate.WrongState, c.Name[0].Start, "the view %q has failed, and input of its earlier "+
 			"rows may have expired since: to build it from the input that remains, SET allow_state_loss = on", s.View)
 	}
-	if failure != nil {
+	if isOutdated {
 		addTo(&e.Retried, s.View)
 	}
 	e.Script[i] = s
 	return true, nil
+}
+
+// omitsColumns reports whether a view selects * from a table that has gained a column since.
+func (e *editor) omitsColumns(view string) bool {
+	for source, known := range StarsOf(e.Stored, view) {
+		isNew := func(column string) bool { return !slices.Contains(known, column) }
+		if slices.ContainsFunc(checkpoint.SourceOf(e.Manifest, source).GetOmittedColumns(), isNew) {
+			return true
+		}
+	}
+	return false
+}
+
+// StarsOf returns plan.Relation.Stars of a materialized view.
+func StarsOf(p *plan.Plan, view string) map[string][]string {
+	id := plan.MaterializedRelation.ID(view)
+	if i := slices.IndexFunc(p.Relations, func(r *plan.Relation) bool { return r.ID == id }); i >= 0 {
+		return p.Relations[i].Stars
+	}
+	return nil
 }
 
 // failureOf returns the failure of a view that the job has set aside, or nil.
@@ -389,7 +412,7 @@ func (e *editor) readersOf(views []string) (readers []string) {
 func (e *editor) checkSize() *plan.Refusal {
 	views, bytes := 0, 0
 	for _, s := range e.Script.OfClients() {
-		bytes += len(s.Text) + len(s.Client.Zone)
+		bytes += len(s.Text) + len(s.Client.Zone) + len(s.Client.Follows)
 		if s.View != "" {
 			views++
 		}

@@ -39,8 +39,9 @@ type Request struct {
 
 // Statement is the text of one statement, without a semicolon.
 type Statement struct {
-	Text string `json:"text"`
-	Zone string `json:"zone,omitempty"` // as in plan.Client
+	Text    string `json:"text"`
+	Zone    string `json:"zone,omitempty"`    // as in plan.Client
+	Follows string `json:"follows,omitempty"` // likewise
 }
 
 // Read returns the requests in a job's object, including the settled ones. A damaged or oversized object has none.

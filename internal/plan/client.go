@@ -1,6 +1,10 @@
 package plan
 
-import "slices"
+import (
+	"net/url"
+	"slices"
+	"strings"
+)
 
 // RequestsSource names the source that a job with client views has. It yields no rows.
 const RequestsSource = "client-views"
@@ -20,7 +24,25 @@ type Client struct {
 	Zone   string `json:"zone,omitempty"`  // the time zone of the connection; empty: UTC
 	View   string `json:"view"`            // that it creates, indexes or describes
 	Index  string `json:"index,omitempty"` // that it creates
+	// Follows lists the views of other jobs that the statement may read, as from WithFollowed. The job can read
+	// more of them than the author of the statement.
+	Follows string `json:"follows,omitempty"`
 }
+
+// WithFollowed adds a view of a job to a value of Client.Follows. That is a string, so that statements are comparable.
+func WithFollowed(follows, job, view string) string {
+	if (Client{Follows: follows}).MayFollow(job, view) {
+		return follows
+	}
+	return strings.TrimSpace(follows + " " + followed(job, view))
+}
+
+// MayFollow reports whether Follows has a view of a job.
+func (c Client) MayFollow(job, view string) bool {
+	return slices.Contains(strings.Fields(c.Follows), followed(job, view))
+}
+
+func followed(job, view string) string { return url.PathEscape(job) + "/" + url.PathEscape(view) }
 
 // IsFromClient reports whether a client has sent the statement.
 func (s Statement) IsFromClient() bool { return s.Client.Request != "" }

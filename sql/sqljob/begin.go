@@ -58,7 +58,7 @@ func (c *compiler) beginNow(q *result) (*result, error) {
 			}
 		}
 	}
-	again, err := catalog{c, q.revision, follows}.bindQuery(q.relation, nil)
+	again, err := catalog{compiler: c, revision: q.revision, follows: follows}.bindQuery(q.relation, nil)
 	if err != nil {
 		return nil, fmt.Errorf("%w\nAn INSERT that begins now has the columns with which the job began to read its "+
 			"tables. To use a newer column, declare it", err)

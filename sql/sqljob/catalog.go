@@ -27,6 +27,13 @@ type catalog struct {
 	*compiler
 	revision int
 	follows  map[string]int // as in plan.Query
+	inScript bool           // the names are those of a view that is not materialized, which only the script can have
+}
+
+// client returns the statement of the client that has written the names, if one has.
+func (c catalog) client() (_ plan.Client, ok bool) {
+	s := c.binding[len(c.binding)-1].client
+	return s.Client, s.IsFromClient() && !c.inScript
 }
 
 // maxInlined ends the recursion of a view that reads itself.
@@ -46,7 +53,12 @@ func (c catalog) entryOf(r *relation) (_ binder.Entry, err error) {
 		if c.inlined++; c.inlined > maxInlined {
 			return binder.Entry{}, fmt.Errorf("the view %q reads itself, or is read too often", r.name)
 		}
-		return binder.Entry{View: &binder.View{Source: r.text, Query: r.view.Query, Columns: r.view.Columns}}, nil
+		view := &binder.View{Source: r.text, Query: r.view.Query, Columns: r.view.Columns}
+		if _, isClients := c.client(); isClients {
+			c.inScript = true
+			view.Catalog = c
+		}
+		return binder.Entry{View: view}, nil
 	}
 	if r.view != nil {
 		if err := c.checkReadable(r); err != nil {
@@ -89,7 +101,8 @@ func (c catalog) entryOf(r *relation) (_ binder.Entry, err error) {
 // mirror, or else a job in the same bucket, whose views are tables with the connector view.
 func (c catalog) lookup(name []parser.Ident) (*relation, error) {
 	reader := c.binding[len(c.binding)-1]
-	if reader.client.IsFromClient() {
+	client, isClients := c.client()
+	if isClients {
 		name = c.nameInScript(reader, name)
 	}
 	if c.script.isMirrored(name) {
@@ -102,8 +115,9 @@ func (c catalog) lookup(name []parser.Ident) (*relation, error) {
 		return c.ownRelation(name[len(name)-1])
 	}
 	job, view := name[0].Normalized(), name[1].Normalized()
-	if reader.client.IsFromClient() && checkpoint.CheckName(job) != nil { // it becomes part of an object's key
-		return nil, fmt.Errorf("there is no schema %q", job)
+	// The name of the job becomes part of an object's key.
+	if isClients && (!client.MayFollow(job, view) || checkpoint.CheckName(job) != nil) {
+		return nil, fmt.Errorf("there is no table or view %s.%s", job, view)
 	}
 	r := &relation{name: job + "-" + view, source: reader.source, offset: reader.offset}
 	if strings.Contains(view, "-") { // the name must show where the job's name ends

@@ -212,7 +212,8 @@ func (c *compiler) checkReadable(r *relation) error {
 	if isReadable && !c.clients.failed[r] {
 		return nil
 	}
-	return &parser.Error{State: sqlstate.WrongState, Message: fmt.Sprintf("it reads the view %q, which has failed", r.name)}
+	return &parser.Error{State: sqlstate.WrongState,
+		Message: fmt.Sprintf("it reads the view %q, which has failed", r.name)}
 }
 
 // nameInScript returns the name that the script would use for a name in the client view r.
@@ -238,6 +239,9 @@ func (c catalog) nameInScript(r *relation, name []parser.Ident) []parser.Ident {
 		if _, err := c.ownRelation(name[1]); err == nil || !isInMirror(name) {
 			return name[1:]
 		}
+		return name
+	}
+	if r.client.Client.MayFollow(name[0].Normalized(), name[1].Normalized()) { // even if the database gains such a table
 		return name
 	}
 	for _, mirror := range c.script.mirrors { // it may be a schema of the mirrored database, such as public

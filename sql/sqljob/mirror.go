@@ -68,7 +68,7 @@ func (c *compiler) checkHidesNoTable(view *relation) error {
 // clients see the views of clients.
 func (c catalog) ownRelation(id parser.Ident) (*relation, error) {
 	relations := c.script.relations
-	if c.binding[len(c.binding)-1].client.IsFromClient() {
+	if _, isClients := c.client(); isClients {
 		relations = c.clients.relations
 	}
 	r, err := lookupIn(relations, []parser.Ident{id})

@@ -66,7 +66,7 @@ func (c *compiler) decide(r *relation, as role) (*result, error) {
 	earlier := c.earlier[queryKey{name: r.name}]
 	isRebuilt := r.isMaterialized() && slices.Contains(c.Rebuild, r.name)
 	if earlier != nil && !isRebuilt {
-		q, err := catalog{c, earlier.Revision, earlier.Follows}.bindQuery(r, as.key)
+		q, err := catalog{compiler: c, revision: earlier.Revision, follows: earlier.Follows}.bindQuery(r, as.key)
 		if err != nil && as.continues {
 			return nil, err
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -16,8 +17,10 @@ import (
 	"github.com/sabot-stream/sabot/internal/clientview"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/sqljob"
 )
 
 // deep counts down from the cents of each order, and so fails once an order has more than 35.
@@ -81,8 +84,9 @@ func TestViewThatNoLongerCompiles(t *testing.T) {
 	s.script = strings.Replace(base, "who,", "id,", 1)
 	s.stop()
 	var notices []string
-	if err := s.runOnce(func(o *run.Options) { o.Notice = func(text string) { notices = append(notices, text) } }); err == nil ||
-		!slices.Contains(notices, `  removed: "a": this client view no longer compiles, and is set aside: there is no column "who"`) {
+	err := s.runOnce(func(o *run.Options) { o.Notice = func(text string) { notices = append(notices, text) } })
+	const notice = `  removed: "a": this client view no longer compiles, and is set aside: there is no column "who"`
+	if err == nil || !slices.Contains(notices, notice) {
 		t.Errorf("a short run with failed views ends with %v, and says %q", err, notices)
 	}
 	s.start()
@@ -108,6 +112,67 @@ func TestBadInputOfAClientView(t *testing.T) {
 	s.order(4, "cy", 40)
 	c.want("table shop.total", "100")
 	c.says("table shop.n", "error 55000", "are bad")
+}
+
+// runaway joins 300 rows with themselves four times.
+const runaway = `create materialized view shop.v as with n as (select id from orders) select count(*)
+	from n a, n b, n c, n d where (a.id + b.id + c.id + d.id) % 7 = 0`
+
+func startLargeShop(t *testing.T) *shop {
+	t.Parallel()
+	s := startShop(t, takesViews+ownView)
+	for id := 4; id <= 300; id++ {
+		s.order(id, "cy", 0)
+	}
+	s.connect().want("select count(*) > 0 from shop.total", "t")
+	return s
+}
+
+func TestRunawayViewCanBeDropped(t *testing.T) {
+	tier.Full(t)
+	s := startLargeShop(t)
+	ended := make(chan string)
+	go func() { ended <- s.connect().try(runaway) }()
+	s.await("the build begins", func() bool { return s.idOf("v") != 0 })
+	s.order(1, "ann", 20)
+	c := s.connect()
+	c.says("set statement_timeout = '3s'; table shop.total", "error 57014", "v is being built")
+	c.do("reset statement_timeout; drop materialized view shop.v")
+	<-ended
+	c.want("table shop.total", "70")
+}
+
+func TestRunawayViewIsUndone(t *testing.T) {
+	tier.Full(t)
+	s := startLargeShop(t)
+	statements, _ := sql.Parse("test", runaway)
+	err := s.db.ClientSession().Exec(t.Context(), statements[0], sql.CSV(io.Discard))
+	if err == nil || !strings.Contains(err.Error(), "has held up the results of the script") {
+		t.Fatalf("got %v", err)
+	}
+	s.order(1, "ann", 20)
+	s.connect().want("table shop.total", "70")
+}
+
+func TestDroppedViewOfAnotherJob(t *testing.T) {
+	s := startShop(t, takesViews+ownView)
+	folder := t.TempDir()
+	runOther := func(view string) {
+		t.Helper()
+		script := fmt.Sprintf(`create table t (n int) with (connector = 'file', url = '%s/*.csv', watch = '1h');
+			create materialized view %s with (history = '1h') as select count(*) from t`, folder, view)
+		o := run.Options{Store: s.store.Bucket, UntilIdle: true, AllowStateLoss: true}
+		if _, err := run.Run(t.Context(), sqljob.Parse("hr.sql", script, nil), o); err != nil {
+			t.Fatal(err)
+		}
+	}
+	runOther("pay")
+	c := s.connect()
+	c.do("create materialized view shop.v as table hr.pay")
+	runOther("wages")
+	s.await("the view fails", func() bool { return checkpoint.RecordOfView(s.manifest(), "v").Failure != nil })
+	s.order(4, "cy", 40)
+	c.want("table shop.total", "100")
 }
 
 func TestCanceledStatementTakesEffect(t *testing.T) {
@@ -182,7 +247,8 @@ func TestHostileRequests(t *testing.T) {
 		create + `table "../shop".total`,
 		create + `table "` + host.URL + `".v`,
 		create + "select 1; create table t (a int) with (connector = 'file', url = '" + file + "')",
-		create + "select " + strings.Repeat("a + a as a from (select ", 1200) + "id as a from orders" + strings.Repeat(") t", 1200),
+		create + "select " + strings.Repeat("a + a as a from (select ", 1200) + "id as a from orders" +
+			strings.Repeat(") t", 1200),
 		create + "select " + strings.Repeat("(", 100000),
 		create + "select " + strings.Repeat("1 + ", 50000) + "1",
 		create + "select $1",

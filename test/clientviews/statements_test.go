@@ -3,12 +3,14 @@ package clientviews
 import (
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/sqljob"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -89,6 +91,10 @@ func TestRefusedStatementsChangeNothing(t *testing.T) {
 		{"create index on shop.total (cents)", "belongs to the script"},
 		{"create index on shop.big (missing)", "error 42703 at missing):"},
 		{"comment on column shop.big.missing is ''", "error 42703"},
+		{"set datestyle = 'ISO, DMY'; create materialized view shop.v as select date '01/02/2020'", "RESET datestyle"},
+		{"drop view if exists shop.big", "use DROP MATERIALIZED VIEW"},
+		{"drop table shop.missing", "job shop has no view"},
+		{"delete from shop.big", "only its job can change"},
 		{"create view shop.v as select 1", "only materialized views"},
 		{"create table shop.seed (id int)", "only materialized views"},
 		{"create view shop.v__dbt_tmp as select 1", "sabot init --dbt"},
@@ -108,7 +114,7 @@ func TestGrants(t *testing.T) {
 	c := s.connect("create:shop")
 	c.do(big)
 	c.want("table shop.total", "60")
-	c.says("create materialized view shop.v as table billing.secrets", "error 42P01 at billing.secrets:")
+	c.says("create materialized view shop.v as table billing.secrets", "error 42P01", "billing.secrets")
 	c.says("create materialized view shop.v as table db.billing.secrets", "error 42P01")
 	s.connect("shop.big").says("drop materialized view shop.big", "error 42501")
 
@@ -116,6 +122,24 @@ func TestGrants(t *testing.T) {
 	closed.connect().says(big, "error 42501", "SET client_views = true")
 	closed.restartWith(takesViews + ownView)
 	closed.connect().do(big)
+}
+
+func TestViewsOfOtherJobsNeedAGrant(t *testing.T) {
+	s := newShop(t, takesViews+"create view low as select cents from hr.pay where cents < 5;")
+	const hr = `create materialized view pay with (history = '1h') as
+		select cents, timestamp '2026-01-01' as at from (values (1), (900)) v(cents)`
+	if _, err := run.Run(t.Context(), sqljob.Parse("hr.sql", hr, nil), run.Options{Store: s.store.Bucket}); err != nil {
+		t.Fatal(err)
+	}
+	s.start()
+	c := s.connect("create:shop")
+	for _, from := range []string{"hr.pay", "db.hr.pay", "tumble(hr.pay, at, interval '1h')", "changes(hr.pay)",
+		"table(tumble(table hr.pay, descriptor(at), interval '1h'))", "low, hr.pay p"} {
+		c.says("create materialized view shop.v as select count(*) from "+from, "error 42P01", "hr.pay")
+	}
+	c.want("create materialized view shop.v as table low; table shop.v", "1")
+	s.connect("create:shop", "hr.pay").want(`create materialized view shop.w as
+		select sum(cents) from tumble(hr.pay, at, interval '1h'); table shop.w`, "901")
 }
 
 func TestTransactionIsOneEdit(t *testing.T) {
@@ -166,14 +190,21 @@ func TestRequestWaitsForAStoppedJob(t *testing.T) {
 	s := newShop(t, takesViews)
 	s.mustRunOnce()
 	c := s.connect()
-	c.says(big, "warning: the statement is stored", "not running")
-	c.says("create materialized view shop.bad as select missing", "warning:")
+	c.says(big, "error 55000", "the statement is stored", "not running")
+	c.do("reset max_staleness")
+	c.says("create materialized view shop.bad as select missing", "warning: the statement is stored")
 	c.says(byWho, "warning:")
 	c.says("drop materialized view shop.by_who", "warning:") // only the job can know that it exists
 	c.says("create materialized view shop.n as select count(*) from big", "warning:")
 	s.script += ownView // the requests wait for this edit
-	s.mustRunOnce()
-	c.want("reset max_staleness; table shop.n", "2")
+	var notices []string
+	if err := s.runOnce(func(o *run.Options) { o.Notice = func(n string) { notices = append(notices, n) } }); err != nil {
+		t.Fatal(err)
+	}
+	if want := `Refusing the statement of a client: "there is no column \"missing\""`; !slices.Contains(notices, want) {
+		t.Errorf("the job says %q", notices)
+	}
+	c.want("table shop.n", "2")
 	c.hasViews("big n total")
 }
 
@@ -236,7 +267,8 @@ func TestEditorOfThePage(t *testing.T) {
 		return err
 	}
 	const create = "create materialized view v as table orders; create index on v (who)"
-	for _, err := range []error{ask(create, false), ask("select 1", true), ask(create+"; create view w as table v", true)} {
+	mixed := create + "; create view w as table v"
+	for _, err := range []error{ask(create, false), ask("select 1", true), ask(mixed, true)} {
 		if sabot.KindOf(err) != sabot.Invalid {
 			t.Errorf("got %v, want a refusal", err)
 		}

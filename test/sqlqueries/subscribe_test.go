@@ -191,9 +191,9 @@ func TestSubscribeNeedsCheckpoints(t *testing.T) {
 	finishShop(t, bucket, 4)
 	db := sql.Open(sql.Options{Bucket: bucket})
 	for statement, reason := range map[string]string{
-		"subscribe select 1":                                             "only constants",
-		"subscribe select now() from shop.thirds":                        "the clock",
-		"subscribe select 1 from shop.thirds, pg_class":                  "the system table",
+		"subscribe select 1":                                                  "only constants",
+		"subscribe select now() from shop.thirds":                             "the clock",
+		"subscribe select 1 from shop.thirds, pg_class":                       "the system table",
 		"create temp table t (n int); subscribe select 1 from shop.thirds, t": `the table "t"`,
 	} {
 		subscribe(t, db, statement).fails(sqlstate.Unsupported, reason)

@@ -53,6 +53,8 @@ type View struct {
 	Query   *parser.Query
 	Columns []parser.Ident
 	Zone    string // the time zone of its literals; defaults to the session time zone
+	// Catalog resolves its names. It defaults to that of the statement, and must implement the same interfaces.
+	Catalog Catalog
 }
 
 // Env is the context of a statement.

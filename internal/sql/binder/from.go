@@ -136,13 +136,16 @@ func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
 	if b.viewHeight > maxViewHeight {
 		b.fail(f, sqlstate.TooComplex, "the views nest too deeply: make one of them a materialized view or a table")
 	}
-	source := b.source
+	source, catalog := b.source, b.env.Catalog
 	b.source = entry.View.Source
+	if entry.View.Catalog != nil {
+		b.env.Catalog = entry.View.Catalog
+	}
 	b.noteBareNames(entry.View.Query)
 	defer b.writtenIn(entry.View.Zone)()
 	r := b.query(entry.View.Query, nil)
 	r.Outputs = b.renamed(r.Outputs, entry.View.Columns)
-	b.source = source
+	b.source, b.env.Catalog = source, catalog
 	return b.derived(r, name, f.Alias)
 }
 
@@ -335,6 +338,34 @@ func tableNamed(name *parser.Name) *parser.TableRef {
 		ref.Name = append(ref.Name, parser.Ident{Span: name.Span, Identifier: part})
 	}
 	return ref
+}
+
+// TableNames returns the names of the relations that a node itself may read.
+func TableNames(node parser.Statement) (names [][]parser.Ident) {
+	switch n := node.(type) {
+	case *parser.TableRef:
+		return append(names, n.Name)
+	case *parser.TableFunction:
+		return tableArguments(n.Args, n.Named)
+	}
+	return nil
+}
+
+// tableArguments returns the names among the arguments of a table function; see tableArgument.
+func tableArguments(args []parser.Expr, named []parser.SelectItem) (names [][]parser.Ident) {
+	args = slices.Clone(args)
+	for _, item := range named {
+		args = append(args, item.Expr)
+	}
+	for _, arg := range args {
+		switch a := arg.(type) {
+		case *parser.Name:
+			names = append(names, tableNamed(a).Name)
+		case *parser.Call:
+			names = append(names, tableArguments(a.Args, a.Named)...)
+		}
+	}
+	return names
 }
 
 // windowFunction binds tumble, hop, cumulate or session in FROM.

@@ -195,6 +195,15 @@ var ambiguousDate = regexp.MustCompile(`(^|[^-+0-9:./])[0-9][0-9]?[-/.,\s]+[0-9]
 const ambiguousDateMessage = "with DateStyle DMY, a date must start with its year: write it as 2024-12-31, " +
 	"or use to_date(text, 'DD/MM/YYYY')"
 
+// CheckDayFirst returns the reason if a literal may be a date whose day precedes its month. It serves
+// statements that are bound elsewhere, without the style of their session.
+func CheckDayFirst(l *parser.Literal) (reason string) {
+	if l.Kind == parser.StringLiteral && ambiguousDate.MatchString(l.Text) {
+		return ambiguousDateMessage
+	}
+	return ""
+}
+
 // unambiguous returns an operand of e that fails if it has a date whose day may precede its month.
 func (b *Binder) unambiguous(at node, e, operand plan.Expr) plan.Expr {
 	convertsValues := e.Op == plan.OpCast || strings.Contains(e.Func, "json")

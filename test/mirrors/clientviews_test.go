@@ -1,0 +1,83 @@
+package mirrors
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sql"
+)
+
+// send runs statements as a client, and waits until the job has built their views.
+func (r *onDemandRig) send(script string) {
+	r.T.Helper()
+	db := sql.Open(sql.Options{Bucket: r.Bucket})
+	defer db.Close()
+	if err := db.ClientSession().Run(r.Ctx, "client", script, sql.CSV(io.Discard)); err != nil {
+		r.T.Fatal(err)
+	}
+}
+
+// migrateUnderClientViews changes tables in ways that would stop a job if its script read them.
+// retype widens the column b of a table.
+func migrateUnderClientViews(r *onDemandRig, exec func(...string), retype, newKey string) {
+	for _, table := range []string{"shared", "own"} {
+		exec("create table "+table+" (id int primary key, a int not null, b int, z int)",
+			"insert into "+table+" values (1, 1, 10, 5), (2, 2, 20, 6)")
+	}
+	r.views = "set client_views = true; create materialized view script as select sum(z) from shared;"
+	r.run()
+	job := r.background(run.Run)
+	r.await(func() string { return strings.TrimPrefix(r.ask("set max_staleness = 0; table meters.script"), "11") }, job)
+	expect := func(query, want string) {
+		r.T.Helper()
+		r.expect("set max_staleness = 0; set search_path = meters;"+query, want)
+	}
+	for _, table := range []string{"shared", "own"} {
+		r.send(fmt.Sprintf(`create materialized view meters.a_%s as select sum(a) from %[1]s;
+			create materialized view meters.b_%[1]s as select max(b) from %[1]s`, table))
+		exec(fmt.Sprintf(retype, table), "update "+table+" set b = 5000000000, z = z + 1 where id = 1")
+		expect("table b_"+table, "5000000000")
+
+		exec("alter table "+table+" rename column a to c", "update "+table+" set c = c + 10")
+		r.expectError("refresh materialized view meters.a_"+table, "has failed")
+		r.send(fmt.Sprintf("create or replace materialized view meters.a_%s as select sum(c) from %[1]s", table))
+		expect("table a_"+table, "23")
+		expect("table script", "12")
+	}
+	const all = "create or replace materialized view meters.whole as select * from own"
+	r.send(all)
+	exec("alter table own add more int default 8")
+	r.send(all)
+	expect("select more from whole", "8 8")
+	exec("alter table own drop more")
+	r.send(all)
+	expect("select count(*) from whole", "2")
+
+	exec(newKey, "insert into own values (1, 7, 0, 0)")
+	expect("table a_own", "30")
+	job.Kill()
+}
+
+func TestMigrationsUnderClientViewsInPostgres(t *testing.T) {
+	db := servertest.StartPostgres(t).Database(t)
+	t.Parallel()
+	t.Cleanup(db.DropSlots)
+	r := newOnDemandRig(t, fmt.Sprintf("connector = 'postgres', url = '%s', create = true", db.URL))
+	migrateUnderClientViews(r, db.Exec, "alter table %s alter b type bigint",
+		"alter table own drop constraint own_pkey, add primary key (c)")
+}
+
+func TestMigrationsUnderClientViewsInMySQL(t *testing.T) {
+	var server mysqltest.Shared
+	t.Cleanup(server.Stop)
+	db := server.Get(t).Database(t)
+	t.Parallel()
+	r := newOnDemandRig(t, fmt.Sprintf("connector = 'mysql', url = '%s'", db.URL))
+	migrateUnderClientViews(r, db.Exec, "alter table %s modify b bigint",
+		"alter table own drop primary key, add primary key (c)")
+}
