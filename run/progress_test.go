@@ -39,10 +39,11 @@ func TestProgressOnTerminal(t *testing.T) {
 func TestProgressOfAMirror(t *testing.T) {
 	st := worker.Stats{Watermark: base.NoTime, Manifest: &pb.Manifest{}, Mirrors: []plan.Mirror{{Name: "shop"}}}
 	for name, split := range map[string]*pb.Split{"a": {}, "b": {Copy: pb.TableCopy_FIRST_COPY, Done: 0.5}} {
-		st.Mirrors[0].Tables = append(st.Mirrors[0].Tables, plan.MirrorTable{Schema: "app", Table: name, Source: name})
+		st.Mirrors[0].Tables = append(st.Mirrors[0].Tables, plan.MirrorTable{Schema: "app", Table: name,
+			Source: name, Sink: name})
 		st.Manifest.Sources = append(st.Manifest.Sources, &pb.Source{Name: name, Splits: []*pb.Split{split}})
 	}
-	st.Mirrors[0].Tables = append(st.Mirrors[0].Tables, plan.MirrorTable{Problem: "no key"})
+	st.Mirrors[0].Tables = append(st.Mirrors[0].Tables, plan.MirrorTable{Sink: "c", Problem: "no key"})
 	var line progressLine
 	rates(func() (worker.Stats, bool) { return st, true }, func(l progressLine) { line = l })(time.Now())
 	const want = "1/2 tables copied, 1 set aside, app.b copying 50 %  in 0  out 0  checkpoint"

@@ -199,7 +199,8 @@ func TestTokenOfHTTP(t *testing.T) {
 // The tables of a mirror count as one source and one sink.
 func TestSeriesOfAMirror(t *testing.T) {
 	scrape := func(tables int) string {
-		m, manifest := plan.Mirror{Name: "shop", Tables: []plan.MirrorTable{{Problem: "no key"}}}, &pb.Manifest{}
+		m := plan.Mirror{Name: "shop", Tables: []plan.MirrorTable{{Sink: "keyless", Problem: "no key"}}}
+		manifest := &pb.Manifest{}
 		c := &Coordinator{Lag: map[string]Lag{}, Sinks: map[string]checkpoint.Backlog{}}
 		w := &Worker{In: map[string]Flow{}, Out: map[string]Flow{}, Load: &pb.Load{}}
 		for i := range tables {
