@@ -24,7 +24,7 @@ func filled(t testing.TB) *sql.Session {
 func addMixedTables(t testing.TB, s *sql.Session) {
 	_, records := readRecords(t, "testdata/slt/tables/mixed.slt")
 	for _, r := range records {
-		if a := ask(t.Context(), s, r.SQL); a.err != nil {
+		if a := ask(t.Context(), s, strings.Replace(r.SQL, "create ", "create temporary ", 1)); a.err != nil {
 			t.Fatal(a.err)
 		}
 	}
