@@ -60,37 +60,57 @@ func newServedShop(t *testing.T, start func(s *servedShop, job string)) *servedS
 	return s
 }
 
-// supervise runs the sabot command until the test ends. The returned function kills and restarts it. The test
-// fails if the process ends by itself.
-func (s *servedShop) supervise(args ...string) (restart func()) {
+// supervised is a sabot command. The test fails if its process ends by itself, unless mayEnd is set.
+type supervised struct {
+	*servedShop
+	args    []string
+	log     *os.File
+	process *os.Process
+	stop    func() // kills it
+	mayEnd  atomic.Bool
+}
+
+// supervise runs the sabot command until the test ends.
+func (s *servedShop) supervise(args ...string) *supervised {
 	log, err := os.Create(filepath.Join(s.TempDir(), "log"))
 	if err != nil {
 		s.Fatal(err)
 	}
-	var stop func()
-	start := func() {
-		ctx, cancel := context.WithCancel(context.Background())
-		cmd := exec.CommandContext(ctx, filepath.Join(bin, "sabot"), args...)
-		cmd.Stdout, cmd.Stderr = log, log
-		var running sync.WaitGroup
-		running.Go(func() {
-			err := cmd.Run()
-			if ctx.Err() == nil {
-				s.Errorf("sabot %s has ended with %v", args[0], err)
-			}
-		})
-		stop = func() { cancel(); running.Wait() }
-	}
-	start()
+	p := &supervised{servedShop: s, args: args, log: log}
+	p.start()
 	s.Cleanup(func() {
-		stop()
+		p.stop()
 		if s.Failed() {
 			text, _ := os.ReadFile(log.Name())
 			s.Logf("sabot %s:\n%s", args[0], text[max(0, len(text)-8<<10):])
 		}
 		log.Close()
 	})
-	return func() { stop(); start() }
+	return p
+}
+
+func (p *supervised) start() {
+	ctx, cancel := context.WithCancel(context.Background())
+	cmd := exec.CommandContext(ctx, filepath.Join(bin, "sabot"), p.args...)
+	cmd.Stdout, cmd.Stderr = p.log, p.log
+	var running sync.WaitGroup
+	p.stop = func() { cancel(); running.Wait() }
+	if err := cmd.Start(); err != nil {
+		p.Error(err)
+		return
+	}
+	p.process = cmd.Process
+	running.Go(func() {
+		err := cmd.Wait()
+		if ctx.Err() == nil && !p.mayEnd.Load() {
+			p.Errorf("sabot %s has ended with %v", p.args[0], err)
+		}
+	})
+}
+
+func (p *supervised) restart() {
+	p.stop()
+	p.start()
 }
 
 // serve starts the SQL server for a new folder, and returns that.
@@ -101,13 +121,15 @@ func (s *servedShop) serve() (bucket string) {
 	return bucket
 }
 
-func inOneProcess(s *servedShop, job string) { s.kill = s.supervise("run", job, "--bucket", s.serve()) }
+func inOneProcess(s *servedShop, job string) {
+	s.kill = s.supervise("run", job, "--bucket", s.serve()).restart
+}
 
 func onACluster(s *servedShop, job string) {
 	bucket, addr := s.serve(), freeport.Must(s)
-	restarts := []func(){s.supervise("coordinator", job, "--bucket", bucket, "--listen", addr)}
+	restarts := []func(){s.supervise("coordinator", job, "--bucket", bucket, "--listen", addr).restart}
 	for range 2 {
-		restarts = append(restarts, s.supervise("worker", job, "--bucket", bucket, "--coordinator", addr))
+		restarts = append(restarts, s.supervise("worker", job, "--bucket", bucket, "--coordinator", addr).restart)
 	}
 	s.kill = func() {
 		restarts[0]()
