@@ -85,7 +85,8 @@ func (w *Watchdog) clientTime(l *lane) (busiest string, total time.Duration) {
 			continue
 		}
 		spent := time.Duration(o.nanos.Load() - w.before[o.nanos])
-		if total += spent; spent > longest {
+		total += spent
+		if spent > longest {
 			busiest, longest = o.name, spent
 		}
 	}
