@@ -114,6 +114,9 @@ func (c *checker) section(n *plan.Node) *preflight.Section {
 	if f, ok := n.Impl.(*udf.External); ok {
 		return c.report.Section(fmt.Sprintf("function %q", f.Name))
 	}
+	if n.TakesRequests() {
+		return c.report.Section("job")
+	}
 	kind := "sink"
 	if n.IsMirrorCatalog() {
 		kind = "mirror"

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
@@ -121,6 +123,20 @@ func followInit(t *testing.T, variable, url string, exec func(...string)) {
 	exec("update orders set status = 'paid' where id = 1")
 	j.expect("set max_staleness = 0;"+steps[1][1], "new,1,5 paid,2,17")
 	j.expect("table shop.orders", "1,paid,10 2,new,5 3,paid,7")
+
+	// No command shows the source that stands for the requests of clients.
+	script, err := os.ReadFile("job.sql")
+	if err == nil {
+		err = os.WriteFile("new.sql", append(script, "create materialized view n as select count(*) from orders"...), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range []string{"plan", "plan --diff", "check", "preview"} {
+		if out := says(t, 0, strings.Fields(command+" new.sql"), "orders"); strings.Contains(out, plan.RequestsSource) {
+			t.Errorf("sabot %s prints:\n%s", command, out)
+		}
+	}
 
 	j.expectError("create materialized view total as select 1", "write CREATE MATERIALIZED VIEW job.name")
 

@@ -48,9 +48,9 @@ func (r *reporter) sources() (recopied map[string]bool) {
 	return recopied
 }
 
-// noteSource adds an item about a source, unless its rows are part of the program and nothing is lost.
+// noteSource adds an item about a source, unless it reads no external rows and nothing is lost.
 func (r *reporter) noteSource(n *plan.Node, o Outcome, format string, args ...any) {
-	if !n.Source.Constant || o >= Dropped {
+	if isInternal := n.Source.Constant || n.TakesRequests(); !isInternal || o >= Dropped {
 		r.note(n, "", o, format, args...)
 	}
 }

@@ -21,7 +21,7 @@ func IsSQL(p *plan.Plan) bool {
 	}
 	for _, n := range p.Nodes {
 		isOfGo := (n.IsResult() || n.Source != nil) && !described[n.Name]
-		if isOfGo && n.Mirror == nil && (n.Source == nil || !n.Source.Constant) {
+		if isOfGo && n.Mirror == nil && !n.TakesRequests() && (n.Source == nil || !n.Source.Constant) {
 			return false
 		}
 	}

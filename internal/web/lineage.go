@@ -93,6 +93,8 @@ func (l *lineage) derive(n *plan.Node) *relation {
 	switch {
 	case n.IsMirrored(): // a step of its mirror
 		return nil
+	case n.TakesRequests():
+		return nil
 	case n.IsMirrorCatalog():
 		r.Kind, r.Name = mirrorRelation, n.Name
 	case n.View != nil:

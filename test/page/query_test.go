@@ -75,6 +75,8 @@ func testClientViews(t *testing.T, sabot string) {
 	}
 	eval[string](b, `location.hash = "/open/query?sql=table total"`)
 	b.wait("4242")
+	eval[string](b, `location.hash = "/open"`)
+	b.wait("1 table, 1 view")
 }
 
 const editorRoot = `document.querySelector(".editor")?.shadowRoot`

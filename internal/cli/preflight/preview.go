@@ -63,6 +63,9 @@ func Preview(ctx context.Context, w io.Writer, f PreviewFlags, env connectors.En
 		outputs[n.Spec.ID].add(b, f.Rows)
 	})
 	for _, op := range operatorsOf(graph) {
+		if op.last.Spec.TakesRequests() {
+			continue
+		}
 		if op.last.Spec.IsMirrorCatalog() {
 			fmt.Fprintf(w, "mirror %q: %s\n  The preview reads only those that the job queries.\n\n", op.name,
 				graph.DescribeMirror(op.name))
