@@ -144,7 +144,7 @@ func followInit(t *testing.T, variable, url string, exec func(...string)) {
 	_, remedy, _ := strings.Cut(j.ask("table shop.users"), "as in ")
 	j.expect(strings.TrimSuffix(remedy, " (SQLSTATE 55000)")+"; commit; table shop.users", "1,ada")
 	j.expectError("create materialized view shop.lines as table log", "primary key")
-	j.expectError("create materialized view shop.orders as select 1", "there is already a table")
+	j.expectError("create materialized view shop.orders as select 1", "would read this view instead")
 
 	// A dropped table fails only the views that read it.
 	exec("drop table users", "insert into orders values (4, 'new', 1)")
