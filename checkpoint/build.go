@@ -139,7 +139,8 @@ func settleBuild(manifest *pb.Manifest, all []*applier, partial, behind bool) {
 			isBehind[source] = !manifest.Ended
 		}
 	}
-	settleSwaps(manifest, partial, isBehind)
+	// The failures of a result count when its swap ends, so it must first read any repair that is waiting.
+	settleSwaps(manifest, partial || (behind && holdsFailures(manifest)), isBehind)
 	awaitsSources := len(b.Sources) > 0 && behind && !manifest.Ended
 	if len(b.Swaps)+len(b.Backfills) == 0 && !partial && !awaitsSources {
 		manifest.Build = nil

@@ -118,6 +118,12 @@ func (f *applier) applyFailures(to *pb.OperatorCounts, changes []*pb.FailureCaus
 	to.Failures.Changes = SumFailures(to.Failures.Changes, changes)
 }
 
+// holdsFailures reports whether a job that is behind has new failures, and keeps waiting for their repair.
+func holdsFailures(manifest *pb.Manifest) bool {
+	held := HeldSections(manifest)
+	return !manifest.Ended && held > 0 && held < maxHeldBehind
+}
+
 // settleFailures runs after the reports of a checkpoint have been applied.
 func settleFailures(manifest *pb.Manifest, partial, behind bool) {
 	if !partial {
