@@ -151,8 +151,11 @@ type activeSplit struct {
 }
 
 // idle reports whether polls have been empty for the source's idle timeout.
-func (s *activeSplit) idle() bool {
-	if s.in.skipsEmpty && s.in.hasTimes && s.rows == 0 {
+func (s *activeSplit) idle() bool { return s.idleIf(s.in.hasTimes) }
+
+// idleIf is idle for a given value of sourceInput.hasTimes.
+func (s *activeSplit) idleIf(hasTimes bool) bool {
+	if s.in.skipsEmpty && hasTimes && s.rows == 0 {
 		return s.silence.Empty()
 	}
 	return s.silence.Idle(s.in.idle)
@@ -398,6 +401,9 @@ const (
 type sourcePeers struct {
 	mu    sync.Mutex
 	lanes []timers.Source // Version is 0 until the lane has started
+	// timed has the summaries that the lanes publish once they notice that the source has event times. The last
+	// barrier of a short run may come before they all have.
+	timed []timers.Source
 	moved []chan struct{} // by lane: sourceLane.peerMoved; nil until it has started
 }
 

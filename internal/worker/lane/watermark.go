@@ -19,10 +19,8 @@ type Punctuated interface {
 }
 
 func newSourcePeers(lanes int) *sourcePeers {
-	return &sourcePeers{
-		moved: make([]chan struct{}, lanes),
-		lanes: slices.Repeat([]timers.Source{timers.NewSource(true, base.NoTime)}, lanes),
-	}
+	unstarted := slices.Repeat([]timers.Source{timers.NewSource(true, base.NoTime)}, lanes)
+	return &sourcePeers{moved: make([]chan struct{}, lanes), lanes: unstarted, timed: slices.Clone(unstarted)}
 }
 
 // highest returns the highest watermark that any lane has reached.
@@ -40,8 +38,28 @@ func (p *sourcePeers) highest() base.Time {
 // rules are in timers.Source, which checkpoint.SourceWatermark uses too.
 func (l *sourceLane) watermarkOf(in *sourceInput) base.Time {
 	if in.skipsEmpty && !in.hasTimes {
-		in.hasTimes = in.peers.highest() != base.NoTime
+		in.hasTimes = max(in.peers.highest(), l.summarize(in, false).Highest()) != base.NoTime
 	}
+	own := l.summarize(in, in.hasTimes)
+	timed := own
+	if in.skipsEmpty && !in.hasTimes {
+		timed = l.summarize(in, true)
+	}
+	in.peers.mu.Lock()
+	defer in.peers.mu.Unlock()
+	in.peers.timed[l.index] = timed
+	if in.peers.lanes[l.index] != own {
+		in.peers.lanes[l.index], in.peers.moved[l.index] = own, l.peerMoved
+		base.Signal(in.peers.moved...)
+	}
+	if in.hasTimes {
+		return own.Watermark(in.peers.timed...)
+	}
+	return own.Watermark(in.peers.lanes...)
+}
+
+// summarize returns the lane's summary of a source, given sourceInput.hasTimes.
+func (l *sourceLane) summarize(in *sourceInput, hasTimes bool) timers.Source {
 	own := timers.NewSource(in.live, in.high)
 	own.Version = l.found + 1
 	if in.truncated {
@@ -51,20 +69,14 @@ func (l *sourceLane) watermarkOf(in *sourceInput) base.Time {
 		if s.in == in {
 			own.Add(timers.Split{
 				Watermark: s.watermark,
-				Idle:      s.idle(),
+				Idle:      s.idleIf(hasTimes),
 				Ended:     s.ended,
 				Bounded:   s.split.Bounded && !s.interrupted,
 				Settled:   s.settled,
 			})
 		}
 	}
-	in.peers.mu.Lock()
-	defer in.peers.mu.Unlock()
-	if in.peers.lanes[l.index] != own {
-		in.peers.lanes[l.index], in.peers.moved[l.index] = own, l.peerMoved
-		base.Signal(in.peers.moved...)
-	}
-	return own.Watermark(in.peers.lanes...)
+	return own
 }
 
 // needsCommit reports whether a checkpoint must record that a split has become idle, or active.
