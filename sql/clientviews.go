@@ -283,7 +283,7 @@ func (x *execution) checkEdit(job storedJob, name []parser.Ident) error {
 	_, isTable := x.Tree.(*parser.CreateTable)
 	switch {
 	case !job.plan.TakesRequests():
-		return x.errorAt(at, sqlstate.InsufficientPrivilege, "only its script can change job %s: add the statement "+
+		return x.errorAt(at, sqlstate.InsufficientPrivilege, "only its script can change job %s: make the change "+
 			"there, or add SET client_views = true, and start the job again", schema)
 	case !x.grants.MayCreate(schema):
 		return x.errorAt(at, sqlstate.InsufficientPrivilege, "permission denied: the user %q needs the grant create:%s",

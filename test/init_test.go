@@ -80,7 +80,7 @@ func TestCompletion(t *testing.T) {
 		"sabot run job.sql --until":     "--until-idle",
 		"sabot plan job.sql --dif":      "--diff",
 		"sabot work":                    "worker",
-		"sabot coordinator --min":       "--min-workers",
+		"sabot coordinator --min-w":     "--min-workers",
 		"sabot run --on-bad-record f":   "fail",
 		"sabot dead-letters ls --job-f": "--job-file",
 		"sabot run jo":                  "", // the shell completes file names

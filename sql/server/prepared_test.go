@@ -12,7 +12,7 @@ func TestChangedResultTypeNamesItsRoutine(t *testing.T) {
 	c := connect(t, start(t, "", Options{}))
 	for _, statement := range []string{"create temporary view v as select 1 as a", "select * from v",
 		"create or replace temporary view v as select 1 as a, 2 as b"} {
-		rows, _ := c.Query(t.Context(), statement) // rows.Err has the error
+		rows, _ := c.Query(t.Context(), statement) // the rows report any error
 		rows.Close()
 		if err := rows.Err(); err != nil {
 			t.Fatal(err)

@@ -194,7 +194,7 @@ func (o *oracle) check(queries []string, steps [][]string) {
 	for i, q := range queries {
 		if want, agree := o.once(q); agree && want.err == nil {
 			views[i] = fmt.Sprint("view", i)
-			definitions[i] = createView(views[i], len(want.columns), q)
+			definitions[i] = strings.Replace(createView(views[i], len(want.columns), q), "create", "create temporary", 1)
 		}
 	}
 	create := func(parity int) {

@@ -52,7 +52,7 @@ func TestRandomQueries(t *testing.T) {
 	o.session = newCanary(t).client
 	o.inPostgres(userTypes...)
 	for _, name := range tables {
-		o.exec("create table " + name + definition)
+		o.exec("create temporary table " + name + definition)
 	}
 	forEachSeed(o, 25, o.check)
 }
