@@ -43,7 +43,7 @@ func prepareWithClients(ctx context.Context, env *Env, flags Flags, last checkpo
 	if err != nil {
 		return Decision{Plan: env.Job.Outline, Flags: flags}, err
 	}
-	if again, ok := flags.withNewSnapshot(stored.stored); ok {
+	if again, ok := flags.withNewSnapshots(stored.stored); ok {
 		d, err := prepare(ctx, env, again, last, stored.withRequests(env.Job.Outline, again, last.Manifest))
 		if err == nil || ctx.Err() != nil || base.KindOf(err) == base.Retry {
 			return d, err

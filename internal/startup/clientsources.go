@@ -1,8 +1,11 @@
 package startup
 
 import (
+	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -42,17 +45,51 @@ func (a *attempt) clientSourceRejections() (all []*pb.Rejection) {
 	return all
 }
 
-// withNewSnapshot returns the flags of a start that reads a changed table again, instead of setting
-// its readers aside. It returns false if there is no such table, or if a new snapshot cannot help.
-func (f Flags) withNewSnapshot(stored *plan.Plan) (Flags, bool) {
-	if stored == nil || len(f.Rejections) != 1 || f.Rejections[0].Cause != pb.Rejection_CHANGED_TABLE {
+// findChangedColumns returns a rejection for each column in use that a migration has renamed or
+// retyped, if the plan no longer fits its tables. An edit would fail before any reader could report it.
+func (a *attempt) findChangedColumns() (all []*pb.Rejection) {
+	if len(a.facts.Stored.Script.ClientViews()) == 0 {
+		return nil
+	}
+	for _, source := range a.input.Sources {
+		was, known := a.continuedCapture(source)
+		if was == nil {
+			continue
+		}
+		for _, f := range known.Fields() {
+			now, exists := source.Schema.FieldsByName(f.Name)
+			if was.ColumnIndex(f.Name) < 0 || source.hasLost(f.Name) || (exists && arrow.TypeEqual(now[0].Type, f.Type)) {
+				continue
+			}
+			text := fmt.Sprintf("column %q of table %q has been renamed, or has changed its type", f.Name,
+				source.Node.TableName())
+			all = append(all, &pb.Rejection{Operator: was.Name, Cause: pb.Rejection_CHANGED_TABLE, Column: f.Name, Error: text})
+		}
+	}
+	if all == nil {
+		return nil
+	}
+	if _, err := a.bind(a.input.Schemas()); err == nil { // as after an enum has gained a label
+		return nil
+	}
+	return all
+}
+
+// withNewSnapshots returns the flags of a start that reads the changed tables again, instead of
+// setting their readers aside. It returns false unless that may remedy all rejections.
+func (f Flags) withNewSnapshots(stored *plan.Plan) (Flags, bool) {
+	if stored == nil || len(f.Rejections) == 0 {
 		return f, false
 	}
-	r, source := f.Rejections[0], stored.Node(f.Rejections[0].Operator)
-	hasBeenTried := slices.ContainsFunc(f.earlierRejections, func(e *pb.Rejection) bool { return e.Error == r.Error })
-	if hasBeenTried || source == nil || !isRepeatable(source) {
-		return f, false
+	var tables []string
+	for _, r := range f.Rejections {
+		source := stored.Node(r.Operator)
+		hasBeenTried := slices.ContainsFunc(f.earlierRejections, func(e *pb.Rejection) bool { return e.Error == r.Error })
+		if r.Cause != pb.Rejection_CHANGED_TABLE || hasBeenTried || source == nil || !isRepeatable(source) {
+			return f, false
+		}
+		tables = append(tables, plan.TableOfSource(r.Operator))
 	}
-	f.Rejections, f.Resnapshot = nil, []string{plan.TableOfSource(r.Operator)}
+	f.Rejections, f.Resnapshot = nil, slices.Compact(slices.Sorted(slices.Values(slices.Concat(f.Resnapshot, tables))))
 	return f, true
 }

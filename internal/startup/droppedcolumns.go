@@ -31,23 +31,15 @@ func (f Flags) droppedColumns() map[string][]string {
 // findDroppedColumns returns a rejection for each column that a table has lost, if the stored plan
 // reads any of these.
 func (a *attempt) findDroppedColumns() (all []*pb.Rejection) {
-	if !hasProgress(a.resumed) { // the statements have been bound to the current columns
-		return nil
-	}
-	stored := a.facts.Stored
 	for _, source := range a.input.Sources {
+		was, known := a.continuedCapture(source)
+		if was == nil {
+			continue
+		}
 		name := source.Node.Name
-		isCaptured := connectors.OfSource(source.Node.Impl).Capture != nil
-		if !isCaptured || stored.Inputs[name] == nil || slices.Contains(a.flags.Resnapshot, name) {
-			continue
-		}
-		was, known := stored.Node(name), knownOf(a.resumed, name)
-		if was == nil || known == nil || known.Schema == nil || was.Source.Identity != source.Node.Source.Identity {
-			continue
-		}
 		var lost []*pb.Rejection
 		isInUse := false
-		for _, f := range known.Schema.Fields() {
+		for _, f := range known.Fields() {
 			if source.hasLost(f.Name) {
 				text := fmt.Sprintf("column %q of table %q has been dropped", f.Name, source.Node.TableName())
 				r := &pb.Rejection{Operator: name, Cause: pb.Rejection_DROPPED_COLUMN, Column: f.Name, Error: text}
@@ -60,6 +52,24 @@ func (a *attempt) findDroppedColumns() (all []*pb.Rejection) {
 		}
 	}
 	return all
+}
+
+// continuedCapture returns the stored node and the committed columns of a captured table that SQL continues to read.
+// For any other source, it returns nil.
+func (a *attempt) continuedCapture(source Source) (*plan.Node, *arrow.Schema) {
+	if !hasProgress(a.resumed) { // the statements have been bound to the current columns
+		return nil, nil
+	}
+	stored, name := a.facts.Stored, source.Node.Name
+	isCaptured := connectors.OfSource(source.Node.Impl).Capture != nil
+	if !isCaptured || stored.Inputs[name] == nil || slices.Contains(a.flags.Resnapshot, name) {
+		return nil, nil
+	}
+	was, known := stored.Node(name), knownOf(a.resumed, name)
+	if was == nil || known == nil || known.Schema == nil || was.Source.Identity != source.Node.Source.Identity {
+		return nil, nil
+	}
+	return was, known.Schema
 }
 
 // hasLost reports whether a committed column is gone, even if another one has its name now.

@@ -92,7 +92,7 @@ func (a *attempt) rejectionsInFacts() []*pb.Rejection {
 	if a.input.Err != nil {
 		return a.clientSourceRejections()
 	}
-	found := a.findDroppedColumns()
+	found := append(a.findDroppedColumns(), a.findChangedColumns()...)
 	if a.resumed.Build.GetStarts() >= checkpoint.MaxCrashes && a.flags.Rebuild == nil {
 		found = append(found, checkpoint.CrashLoop())
 	}

@@ -44,7 +44,7 @@ func migrateUnderClientViews(r *onDemandRig, exec func(...string), retype, newKe
 		expect("table b_"+table, "5000000000")
 
 		exec("alter table "+table+" rename column a to c", "update "+table+" set c = c + 10")
-		r.expectError("refresh materialized view meters.a_"+table, "has failed")
+		r.expectError("refresh materialized view meters.a_"+table, "and so cannot be refreshed")
 		r.send(fmt.Sprintf("create or replace materialized view meters.a_%s as select sum(c) from %[1]s", table))
 		expect("table a_"+table, "23")
 		expect("table script", "12")
@@ -60,6 +60,16 @@ func migrateUnderClientViews(r *onDemandRig, exec func(...string), retype, newKe
 
 	exec(newKey, "insert into own values (1, 7, 0, 0)")
 	expect("table a_own", "30")
+	job.Kill()
+
+	// An edit is the first to see this migration.
+	exec("alter table shared rename column c to d", "alter table own rename column b to e")
+	r.views += "create materialized view added as select min(z) from shared;"
+	job = r.background(run.Run)
+	r.await(func() string { return strings.TrimPrefix(r.ask("set max_staleness = 0; table meters.added"), "6") }, job)
+	r.expectError("refresh materialized view meters.a_shared", "view meters.a_shared has failed")
+	expect("table a_own", "30")
+	expect("table script", "12")
 	job.Kill()
 }
 
