@@ -36,11 +36,19 @@ type Capture struct {
 	// transaction. Its lag is not empty until it has returned them all. If Refresh is nil, the job takes a
 	// new snapshot.
 	Refresh func(at Position) Position
+	// Repair returns the position at which the reader reads some rows from the table again, at a point of
+	// the log that is consistent with its other rows. It returns each row as an OpUpdate, or as an OpDelete
+	// if the table lacks it. Its lag is not empty until then. A key has the text of types.Format for each
+	// column of the table's key, which must not be RowID. There are at most MaxRepairKeys. Repair may be nil.
+	Repair func(at Position, keys [][]string) Position
 	// Copying reports whether a snapshot is incomplete at a position, so that the rows up to there are not a
 	// state of the table. Views say meanwhile that they are being built. The sources of a Database must set
 	// it, and report their progress in Chunk.Done.
 	Copying func(at Position) bool
 }
+
+// MaxRepairKeys limits the keys of Capture.Repair, which become part of a position.
+const MaxRepairKeys = 10_000
 
 // CapturedTable is one of the tables that a LogReader reads.
 type CapturedTable struct {
@@ -69,6 +77,8 @@ type CapturedTable struct {
 	// chunk with a later Through every few seconds, even if no table changes, and before its lag is
 	// first empty.
 	NeedsTimes bool
+	// State is the reader's durable store for this table. It is nil outside a job.
+	State State
 }
 
 // LogReader reads several tables from one change log, in commit order. It is used by one goroutine,

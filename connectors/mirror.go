@@ -27,6 +27,10 @@ type Database interface {
 	Mirrored(MirroredTable) CaptureSource
 }
 
+// RowID is the int64 column that the source of a mirror adds to a table without a key, and declares as its
+// key. The source numbers the rows itself, so the values mean nothing to the server.
+const RowID = "_row_id"
+
 // TableName names a table of a Database, without quotes. In MySQL, the schema is the database.
 type TableName struct{ Schema, Table string }
 

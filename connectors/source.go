@@ -96,6 +96,9 @@ type Chunk struct {
 	Bad     []BadRecord       // records of this part of the split that could not be decoded
 	Changes Changes           // one for each row, if the source is a changelog
 	After   Position          // where to continue after Rows and Bad
+	// State names the writes to CapturedTable.State that are committed together with After. It is 0 if
+	// there are no new ones.
+	State StateMark
 	// Selection lists the indices of the rows that passed OpenRequest.Predicate, or is nil if the reader
 	// did not apply it.
 	Selection []int32
