@@ -74,6 +74,10 @@ func (p Paths) Answers() string { return p.job + "/ANSWERS" }
 // Repair returns the key of the latest request for a repair.
 func (p Paths) Repair() string { return p.job + "/REPAIR" }
 
+// Verified returns the key of the results and the progress of verifying mirrored tables. It may be deleted at
+// any time.
+func (p Paths) Verified() string { return p.job + "/VERIFIED" }
+
 // Requests returns the key of the clients' pending requests. It lies outside the job's prefix, because a SQL
 // server writes it. No job has the name _requests.
 func (p Paths) Requests() string { return "_requests/" + p.job }
@@ -90,7 +94,7 @@ func (p Paths) Owns(key string) bool {
 }
 
 var ownedName = regexp.MustCompile(`^(CURRENT|BACKUP|LEASE|STANDBY|FAILURES|PULSE|ANSWERS|REPAIR|ATTEMPTS|` +
-	`probe-[0-9a-f]+|(packs|copies|plans)/[0-9a-z-]+(\.shuffle)?|(dead|repairs|replays)/[0-9a-f]{8}/.+)$`)
+	`VERIFIED|probe-[0-9a-f]+|(packs|copies|plans)/[0-9a-z-]+(\.shuffle)?|(dead|repairs|replays)/[0-9a-f]{8}/.+)$`)
 
 // Packs returns the common prefix of the keys of all packs.
 func (p Paths) Packs() string { return p.job + "/packs/" }
