@@ -63,6 +63,8 @@ type tableCopy struct {
 	lockWait  time.Duration
 	unclaimed string   // the predicate for the rows outside the claimed ranges
 	bound     []string // the last key of these ranges; nil if there is none
+
+	isFiltered bool // by a repair, whose rows form a single range
 }
 
 // keyRange is a part of a table.
@@ -93,6 +95,9 @@ func (f *feed) newTableCopy(t *capture) *tableCopy {
 		unclaimed: "true", bound: t.at.After}
 	if t.at.After != nil {
 		c.unclaimed = t.order.predicate(">", t.at.After)
+	}
+	if t.at.Repair != nil {
+		c.unclaimed, c.isFiltered = c.unclaimed+" and "+t.repairPredicate(), true
 	}
 	if t.at.Refresh || (t.at.After != nil && !t.order.comparable()) { // the log may have brought the row
 		c.op = connectors.OpUpdate
@@ -310,7 +315,7 @@ func (t *tableCopy) lock(ctx context.Context, db *pgconn.PgConn) error {
 // endOfRange returns the key at which the next range ends, or nil if it has the rest of the table.
 func (t *tableCopy) endOfRange(ctx context.Context, db *pgconn.PgConn, a admission) (end []string, err error) {
 	prefix := t.model.order.indexed()
-	if len(prefix) == 0 { // without an index on the order, each range would scan the whole table
+	if len(prefix) == 0 || t.isFiltered { // without an index on the order, each range would scan the whole table
 		return nil, nil
 	}
 	where := "true"

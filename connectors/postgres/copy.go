@@ -56,6 +56,8 @@ func copyOrder(a, b *capture) int {
 		switch {
 		case !t.Isolated:
 			return 0, 0
+		case t.postponed.Err == nil && t.at.Repair != nil:
+			return 1, 0
 		case t.postponed.Err == nil:
 			return 1, t.catalog.Bytes
 		}
@@ -74,11 +76,10 @@ func (f *feed) copyTables(ctx context.Context, db *pgx.Conn, tables []*capture, 
 			return err
 		}
 	}
-	var copies []*tableCopy
 	var wanted []*capture
 	for _, t := range slices.SortedStableFunc(slices.Values(tables), copyOrder) {
 		if t.wantsRows() {
-			copies, wanted = append(copies, f.newTableCopy(t)), append(wanted, t)
+			wanted = append(wanted, t)
 		} else {
 			t.finishCopy()
 		}
@@ -89,17 +90,12 @@ func (f *feed) copyTables(ctx context.Context, db *pgx.Conn, tables []*capture, 
 	if slices.ContainsFunc(wanted, func(t *capture) bool { return t.Isolated }) {
 		turn = &copyTurn{began: wall.Now(), least: minMirrorTurn}
 	}
-	// The copy of a table without a key would start over each time.
-	yields := slices.ContainsFunc(wanted, func(t *capture) bool { return t.source.mirror != nil }) &&
-		!slices.ContainsFunc(wanted, func(t *capture) bool { return len(t.order) == 0 })
-	c, err := f.startCopier(ctx, db, copies, yields)
-	if err != nil {
-		return err
-	}
-	t, err := f.takeRanges(ctx, c, wanted, turn)
+	t, err := f.copyRows(ctx, db, wanted, turn)
 	switch {
-	case err == nil, errors.Is(err, errRestart), ctx.Err() != nil:
+	case t == nil, errors.Is(err, errRestart), ctx.Err() != nil:
 		return err
+	case errors.Is(err, errBadRepair):
+		return f.resnapshot(ctx, t, err.Error())
 	case errors.Is(err, errBlocking):
 		return f.restart(ctx)
 	}
@@ -114,6 +110,27 @@ func (f *feed) copyTables(ctx context.Context, db *pgx.Conn, tables []*capture, 
 		return retry("%v", err)
 	}
 	return err
+}
+
+// copyRows delivers the rows of some tables. With an error, it returns the table at fault, if there is one.
+func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, tables []*capture, turn *copyTurn) (*capture, error) {
+	var copies []*tableCopy
+	for _, t := range tables {
+		if t.at.Repair != nil && t.at.After == nil { // later deletes are in the log
+			if err := f.deleteMissing(ctx, db, t); err != nil {
+				return t, err
+			}
+		}
+		copies = append(copies, f.newTableCopy(t))
+	}
+	// The copy of a table without a key would start over each time.
+	yields := slices.ContainsFunc(tables, func(t *capture) bool { return t.source.mirror != nil }) &&
+		!slices.ContainsFunc(tables, func(t *capture) bool { return len(t.order) == 0 })
+	c, err := f.startCopier(ctx, db, copies, yields)
+	if err != nil {
+		return nil, err
+	}
+	return f.takeRanges(ctx, c, tables, turn)
 }
 
 // takeRanges delivers the blocks of a copier, and stops it. With an error, it returns the table at

@@ -40,6 +40,7 @@
 //	add tables to the publication, and remove them                    members.go
 //	remove a table in the very migration that drops its key           guard.go
 //	retry a failed copy while the other tables continue               postpone.go
+//	replace some rows, instead of copying the table again             repair.go
 //
 // # Sink
 //

@@ -48,6 +48,8 @@ type position struct {
 	Resync   bool     `json:"resync,omitempty"`   // a resnapshot is in progress
 	// Refresh means that the job has all rows during the copy, which adds the values of further columns.
 	Refresh bool `json:"refresh,omitempty"`
+	// Repair restricts a refresh to some rows, and deletes those that the table lacks.
+	Repair *repair `json:"repair,omitempty"`
 
 	Table *definition `json:"table,omitempty"` // as last verified; nil before the snapshot
 }
@@ -90,7 +92,7 @@ func (p position) encodeOwn() string {
 func (p *position) sameOwn(q *position) bool {
 	sameCopy := p.Copying == q.Copying && p.Copied == q.Copied && slices.Equal(p.After, q.After)
 	sameFlags := p.Truncate == q.Truncate && p.Resync == q.Resync && p.Refresh == q.Refresh
-	return sameCopy && sameFlags && p.Step == q.Step && p.Table == q.Table
+	return sameCopy && sameFlags && p.Step == q.Step && p.Table == q.Table && p.Repair == q.Repair
 }
 
 func joinPosition(shared, own string) connectors.Position {

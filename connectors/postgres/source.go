@@ -58,6 +58,8 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 	capture.Copying, capture.HasTimes = isCopying, true
 	if s.mirror == nil {
 		capture.Refresh = s.refresh
+	} else {
+		capture.Repair = s.repair
 	}
 	// The location leaves out the server, whose address may change.
 	return connectors.SourceCapabilities{Location: "postgres " + name + " " + s.Table, Capture: capture}

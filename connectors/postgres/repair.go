@@ -1,0 +1,141 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/text"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors"
+)
+
+// A repair replaces the rows that match a predicate. It is a refresh with a filter: the table keeps following
+// the log, and under the next snapshot the feed takes two steps:
+//
+//	delete the matching rows that the job may have, and the table lacks    deleteMissing
+//	return the matching rows of the table as updates                       copier.go
+
+// repair is the predicate of a repair. It is immutable.
+type repair struct {
+	Keys [][]string `json:"keys"` // as for connectors.Capture.Repair
+}
+
+// errBadRepair means that the predicate does not fit the table, so only a new copy can correct the rows.
+var errBadRepair = errors.New("the keys of a repair do not fit the table")
+
+// repair implements connectors.Capture.Repair.
+func (s Source) repair(at connectors.Position, keys [][]string) connectors.Position {
+	p, err := decodePosition(at)
+	if p.Repair != nil {
+		keys = slices.Concat(p.Repair.Keys, keys)
+	}
+	switch {
+	case err == nil && !p.follows(): // the copy has yet to begin
+		return at
+	case err != nil, p.Resync, p.Copying && p.Repair == nil, len(keys) > connectors.MaxRepairKeys:
+		return s.Resnapshot(at)
+	}
+	p.Copying, p.Refresh, p.After = true, true, nil
+	p.Repair = &repair{Keys: keys}
+	return p.encode()
+}
+
+// repairedKeys returns the keys of the table's repair in the server's text form. Anybody who can write to the
+// bucket may have chosen them. It omits the keys that are not values of their types, which no row can have.
+func (t *capture) repairedKeys() (keys [][]string) {
+	d := t.at.Table
+	for _, formatted := range t.at.Repair.Keys {
+		var key []string
+		for i := 0; i < len(formatted) && len(formatted) == len(d.Key); i++ {
+			typ := d.column(d.Key[i]).defaultType()
+			v, ok := types.Parse(typ, formatted[i])
+			if ok && utf8.ValidString(formatted[i]) && !strings.Contains(formatted[i], "\x00") {
+				key = append(key, string(text.AppendPostgres(nil, typ, v, calendar.UTC)))
+			}
+		}
+		if key != nil && len(key) == len(d.Key) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// repairPredicate returns the condition for the rows that the table's repair replaces.
+func (t *capture) repairPredicate() string { return t.at.Table.keyIn(t.repairedKeys()) }
+
+// deleteMissing delivers the deletes of a repair, as the transaction of db sees the table. They must precede
+// the updates, because the job may consider a missing key equal to another spelling that exists.
+func (f *feed) deleteMissing(ctx context.Context, db *pgx.Conn, t *capture) error {
+	if len(t.at.Table.Key) == 0 {
+		return errBadRepair
+	}
+	existing, err := f.existingKeys(ctx, db.PgConn(), t)
+	if err != nil {
+		return err
+	}
+	deletes := t.fork()
+	for _, key := range t.repairedKeys() {
+		if existing[strings.Join(key, "\x00")] {
+			continue
+		}
+		values := make([][]byte, len(deletes.layout))
+		for i, at := range deletes.keyAt {
+			values[at] = []byte(key[i])
+		}
+		var row tuple
+		row.setNullable(values)
+		f.appendRow(deletes, connectors.OpDelete, &row)
+		if f.full() {
+			if err := f.flushRowsOf(ctx, t, deletes); err != nil {
+				return err
+			}
+		}
+	}
+	return f.flushRowsOf(ctx, t, deletes)
+}
+
+// flushRowsOf delivers the rows that a fork of a table has decoded.
+func (f *feed) flushRowsOf(ctx context.Context, t, fork *capture) error {
+	if f.rows == 0 {
+		return nil
+	}
+	t.block = block{Chunk: fork.takeRows(), rows: f.rows}
+	return f.flush(ctx)
+}
+
+// existingKeys returns the keys of the rows that a repair replaces, with a NUL between their values.
+func (f *feed) existingKeys(ctx context.Context, db *pgconn.PgConn, t *capture) (map[string]bool, error) {
+	if err := f.newTableCopy(t).lock(ctx, db); err != nil {
+		return nil, err
+	}
+	var result *pgconn.Result
+	err := t.reading().admit(ctx, f.queries, rivalLockWait, func(a admission) error {
+		result = a.query(quoteList(t.at.Table.Key), t.repairPredicate()).run(ctx, db)
+		return result.Err
+	})
+	if strings.HasPrefix(sqlState(err), "22") { // as for a character that the database's encoding lacks
+		return nil, errBadRepair
+	} else if err != nil {
+		return nil, err
+	}
+	if err := t.at.Table.checkFields(result.FieldDescriptions); err != nil {
+		return nil, err
+	}
+	existing := make(map[string]bool, len(result.Rows))
+	key := make([]string, len(t.at.Table.Key))
+	for _, row := range result.Rows {
+		for i, value := range row {
+			key[i] = string(value)
+		}
+		existing[strings.Join(key, "\x00")] = true
+	}
+	_, err = db.Exec(ctx, "rollback to copy; release copy").ReadAll()
+	return existing, err
+}
