@@ -107,6 +107,9 @@ type SinkCapabilities struct {
 	// Truncates means that the sink applies OpTruncate. It requires Key, and also Transactional, so that a
 	// truncation is ordered with the rows of all lanes.
 	Truncates bool
+	// KeepsDeleted means that the destination keeps the last values of the rows that OpDelete or OpTruncate
+	// concern. The engine then never drops a change from an output because a later one supersedes it.
+	KeepsDeleted bool
 	// Rejects means that the sink may call Output.Reject.
 	Rejects bool
 

@@ -15,7 +15,7 @@ import (
 // are compared.
 //
 // A source attaches its identity to the schema from Describe; see WithIdentity. A sink returns it from
-// Check. The engine records both, and compares them at every start. A connector gets the record back
+// Inspect. The engine records both, and compares them at every start. A connector gets the record back
 // in its requests, and calls Compare whenever it sees another version of its table or schema.
 type Identity struct {
 	Objects []Object `json:"objects,omitempty"`
@@ -25,9 +25,6 @@ type Identity struct {
 	// count, even if it has changed no row. In the engine's record, it is a number that the destination is
 	// known to have reached.
 	LastOutput *uint64 `json:"last_output,omitempty"`
-	// HasOtherWriter is for the sink of a mirrored table in a dry run. It means that another run has published
-	// to the destination, which is then in use even if it is empty. It is neither recorded nor compared.
-	HasOtherWriter bool `json:"-"`
 }
 
 // Object is something that can be replaced by another of the same name, such as a table or a topic.

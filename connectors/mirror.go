@@ -3,6 +3,7 @@ package connectors
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -94,26 +95,17 @@ var ErrReplan = errors.New("the job must be planned again")
 // MirrorSink is a sink that a mirror can write to. Its options may have the placeholders of MirrorTarget.Expand.
 type MirrorSink interface {
 	// Mirroring returns the sink for a table, without I/O. That sink has the capabilities Key, Truncates and
-	// Transactional, is a Checker, an Inspector and a Verifier, and creates its destination. Its Location is
-	// the same for two tables only if they would share a destination. The sinks of one MirrorSink share their
-	// connections, which they open at first use.
+	// Transactional, is an Inspector, and creates its destination. Its Location is the same for two tables only
+	// if they would share a destination. The sinks of one MirrorSink share their connections, which they open at
+	// first use. The engine never uses them as a ClaimedSink, a Recreator or a Rewinder.
 	//
 	// It makes the destination follow the schema and key of its outputs, in the same commit as their rows.
 	// It adds and widens columns, and keeps those that the rows lack. With an output that truncates, it also
 	// replaces the columns that it cannot convert, and takes a new key. Outputs with an earlier schema may
-	// still be waiting, so Check does not alter an existing destination. Publish does not depend on a Check
+	// still be waiting, so Inspect does not alter an existing destination. Publish does not depend on Inspect
 	// in the same process. If the destination has been dropped or replaced, an output that truncates creates
 	// or adopts it, and any other fails as Changed does. An output may have a schema but no rows.
 	Mirroring(MirrorTarget) Sink
-}
-
-// Verifier is the sink of a mirrored table. The engine uses it to notice the loss of a destination that gets
-// no outputs, because its table does not change.
-type Verifier interface {
-	// Verify returns an error from Changed if the destination has been dropped, replaced or restored since the
-	// engine recorded its identity. id names the job, the run and the sink. Verify changes nothing, and may run
-	// at the same time as Publish.
-	Verify(ctx context.Context, id OutputID, recorded Identity) error
 }
 
 // MirrorInput describes the database and tables that a mirror reads.
@@ -124,8 +116,39 @@ type MirrorInput struct {
 
 // MirrorTarget is the argument of MirrorSink.Mirroring.
 type MirrorTarget struct {
-	Name TableName
-	Key  []string
+	Name    TableName
+	Key     []string
+	Changes MirrorChanges
+}
+
+// MirrorChanges says how the changes of a mirrored table appear at its destination. With the zero value, the
+// destination equals the table.
+//
+// The engine adds the columns to the rows, and drops the changes that InsertsOnly ignores.
+type MirrorChanges struct {
+	// SoftDeleteColumn names a boolean column that says whether a row has been deleted. A deleted row keeps its
+	// last values. The sink therefore takes only this column and ChangeTimeColumn from an OpDelete or an
+	// OpTruncate, and sets them in the rows that these would remove, unless they are deleted already.
+	SoftDeleteColumn string
+	// ChangeTimeColumn names a column for the time at which the database has committed a row's last change. A
+	// row from a copy of the table has the time at which it was read.
+	ChangeTimeColumn string
+	// InsertsOnly ignores updates and deletes, and makes a truncation keep the rows. It overrides SoftDeleteColumn.
+	InsertsOnly bool
+}
+
+// KeepsRows reports whether a truncation keeps the rows that the run has written under the same key. It still
+// clears the columns that the output lacks, or that the sink cannot convert. Each copy of a table numbers its
+// rows anew, so rows are never kept under RowID.
+func (t MirrorTarget) KeepsRows() bool {
+	return (t.Changes.SoftDeleteColumn != "" || t.Changes.InsertsOnly) && !slices.Contains(t.Key, RowID)
+}
+
+// MirrorOverride gives some tables of a mirror their own options.
+type MirrorOverride struct {
+	Tables  []string       // patterns of the form schema.table
+	To      MirrorSink     // replaces the mirror's sink, unless it is nil
+	Changes *MirrorChanges // replaces the mirror's options, unless it is nil
 }
 
 // Expand replaces {schema} and {table} in the value of an option. In these names, any character other than a

@@ -50,8 +50,8 @@ type Output struct {
 	// Identity is the engine's record of the destination. A sink that notices another version of its table
 	// compares it before it writes. It is zero if nothing is recorded.
 	Identity Identity
-	// Guarded is set only for an Auditor, and only if the output has OpTruncate. If Audit would fail, the
-	// sink must change nothing and return its error. It must not delete rows that others add meanwhile.
+	// Guarded is set only if the output has OpTruncate. Unless Inspection.OnlyOwnRows holds, the sink must change
+	// nothing and return a *ForeignRowsError. It must not delete rows that others add meanwhile.
 	Guarded bool
 	// Reject diverts a row that the destination has rejected permanently. The sink calls it from the
 	// goroutine of Publish, and returns any error that it returns. If the sink has a key and the row has

@@ -149,18 +149,3 @@ type FindRequest struct {
 	Columns      *arrow.Schema     // of the result
 	SharedClient SharedClientFunc
 }
-
-// CheckRequest is the argument of Checker.Check.
-type CheckRequest struct {
-	Env
-	Sink   string        // the name in OutputID
-	Schema *arrow.Schema // of the rows that the sink will get
-	// Published is set if the run has already published rows to this sink, and will not rewrite them.
-	Published      bool
-	Moved          bool     // this start gives the sink another destination
-	ChangedColumns []string // the columns that this start adds to the sink or retypes
-	// Identity is the engine's record. It is zero at the first start, and if the user has accepted a change.
-	Identity Identity
-	// Mirror is set for the sink of a mirrored table. Check must fail if the mirror would read its destination.
-	Mirror *MirrorInput
-}

@@ -69,11 +69,3 @@ type ReleaseRequest struct {
 	// is on record as an owner.
 	DeleteRows bool
 }
-
-// MirrorReleaser is the sink of a mirrored table. It has no list of owners like a ClaimedSink, but can
-// tell who has written to its destination.
-type MirrorReleaser interface {
-	Releaser
-	// HasOtherWriter reports whether the destination may have rows of a run that the request does not name.
-	HasOtherWriter(context.Context, ReleaseRequest) (bool, error)
-}

@@ -52,14 +52,6 @@ func OpAt(rows arrow.RecordBatch, column, row int) string {
 	return ""
 }
 
-// Inspector is a Sink with a key that reports whether its destination has rows. The engine asks at the
-// first start of a run, after Check. Unless the destination was empty then, the engine needs the
-// user's consent to truncate it.
-type Inspector interface {
-	// Empty reports whether the destination is certain to have no rows.
-	Empty(context.Context) (bool, error)
-}
-
 // Rewinder is a transactional sink that can withdraw rows that it has appended. The engine uses it at the
 // first start after a savepoint has been restored, unless the sink has a key.
 type Rewinder interface {
@@ -100,28 +92,16 @@ func (c SinkCapabilities) RollPolicy() RollPolicy {
 // Due reports whether an output of the given size and age should close.
 func (p RollPolicy) Due(bytes int64, age time.Duration) bool { return bytes >= p.Bytes || age >= p.Age }
 
-// Checker is a sink that checks its destination and the schema of its rows before the job starts,
-// and whenever it resumes.
-type Checker interface {
-	// Check returns the identity of the destination, after any change that it has made there. Before it
-	// changes a table, it must call Identity.Compare, so that it never adds back a dropped column.
-	// In a dry run, it must describe a destination that has a record as it would at a start.
-	//
-	// Check returns an error of kind Retry if the destination is unreachable. An existing job
-	// resumes anyway, because its outputs are durable and Publish is retried until it succeeds.
-	Check(context.Context, CheckRequest) (Identity, error)
-}
-
-// Recreator is a Checker that can replace a table which it has created. The engine uses it at a
+// Recreator is an Inspector that can replace a table which it has created. The engine uses it at a
 // start with --fresh. In both requests, Run is the new run, and Identity is the record of the
 // previous one.
 type Recreator interface {
 	// Outgrown reports whether the table cannot hold the rows as they are, although a new one
 	// could. It must report false unless the job has created that very table. It changes nothing.
-	Outgrown(context.Context, CheckRequest) (bool, error)
+	Outgrown(context.Context, InspectRequest) (bool, error)
 	// Recreate atomically replaces an outgrown table with an empty one for the rows. The user has
-	// agreed to lose its rows. The engine calls Check afterwards.
-	Recreate(context.Context, CheckRequest) error
+	// agreed to lose its rows. The engine calls Inspect afterwards.
+	Recreate(context.Context, InspectRequest) error
 }
 
 // Fencer is a Sink that can lock out the publishers of earlier runs, which may be frozen rather
@@ -165,7 +145,7 @@ type Published struct {
 // empty state republishes every row, so the engine refuses a destination that belongs to another
 // run unless the user overrides this.
 //
-// All methods may be called before the first Publish, and Owners also before Check.
+// All methods may be called before the first Publish, and Owners also before Inspect.
 type ClaimedSink interface {
 	Sink
 	// Place returns a name of the destination for messages. All sinks that publish to one

@@ -387,7 +387,7 @@ func (c *checker) checkSink(ctx context.Context, n *plan.Node, columns *arrow.Sc
 	if closer, ok := n.Impl.(io.Closer); ok {
 		defer closer.Close()
 	}
-	if _, ok := n.Impl.(connectors.Checker); !ok {
+	if _, ok := n.Impl.(connectors.Inspector); !ok {
 		return nil
 	}
 	if columns == nil {

@@ -53,10 +53,9 @@ func (x *execution) insertExternal(ctx context.Context, s *parser.Insert, t *dec
 		return 0, err
 	}
 	return x.export(ctx, b, r, func(rows array.RecordReader) error {
-		if c, ok := sink.Committed.(connectors.Checker); ok {
-			if _, err := c.Check(ctx, connectors.CheckRequest{Env: x.env(), Schema: rows.Schema()}); err != nil {
-				return err
-			}
+		req := connectors.InspectRequest{Env: x.env(), Schema: rows.Schema()}
+		if _, err := connectors.Inspect(ctx, sink.Committed, req); err != nil {
+			return err
 		}
 		id := connectors.OutputID{Job: "sql", Run: strings.ToLower(rand.Text()[:8]), Sink: "insert", Range: "0",
 			Opened: x.now}

@@ -119,14 +119,20 @@ func (s committed[T]) Publish(ctx context.Context, out connectors.Output) error 
 	return s.call(ctx, func() error { return s.f(ctx, out.ID, rows) })
 }
 
-// Check implements connectors.Checker.
-func (s immediate[T]) Check(_ context.Context, req connectors.CheckRequest) (connectors.Identity, error) {
-	return connectors.Identity{}, check[T](req.Schema)
+// Inspect implements connectors.Inspector.
+func (s immediate[T]) Inspect(_ context.Context, req connectors.InspectRequest) (connectors.Inspection, error) {
+	if req.Schema == nil {
+		return connectors.Inspection{}, nil
+	}
+	return connectors.Inspection{}, check[T](req.Schema)
 }
 
-// Check implements connectors.Checker.
-func (s committed[T]) Check(_ context.Context, req connectors.CheckRequest) (connectors.Identity, error) {
-	return connectors.Identity{}, check[T](req.Schema)
+// Inspect implements connectors.Inspector.
+func (s committed[T]) Inspect(_ context.Context, req connectors.InspectRequest) (connectors.Inspection, error) {
+	if req.Schema == nil {
+		return connectors.Inspection{}, nil
+	}
+	return connectors.Inspection{}, check[T](req.Schema)
 }
 
 // check returns an error if rows of the schema do not fit type T.

@@ -124,10 +124,10 @@ func (s systemSink) current() connectors.Identity {
 	return i
 }
 
-func (s systemSink) Check(context.Context, connectors.CheckRequest) (connectors.Identity, error) {
+func (s systemSink) Inspect(context.Context, connectors.InspectRequest) (connectors.Inspection, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.current(), nil
+	return connectors.Inspection{Identity: s.current()}, nil
 }
 
 func (s systemSink) Publish(ctx context.Context, out connectors.Output) error {

@@ -130,11 +130,11 @@ func (s shelf) Publish(ctx context.Context, out connectors.Output) error {
 	return ctx.Err()
 }
 
-func (s shelf) Check(context.Context, connectors.CheckRequest) (connectors.Identity, error) {
+func (s shelf) Inspect(context.Context, connectors.InspectRequest) (connectors.Inspection, error) {
 	if s.bad {
-		return connectors.Identity{}, sabot.WithKind(sabot.Invalid, errors.New("bad shelf"))
+		return connectors.Inspection{}, sabot.WithKind(sabot.Invalid, errors.New("bad shelf"))
 	}
-	return connectors.Identity{}, nil
+	return connectors.Inspection{}, nil
 }
 
 func TestSinkAcceptsACorrectSink(t *testing.T) {

@@ -84,8 +84,10 @@ func (s *memorySink) Capabilities() connectors.SinkCapabilities {
 	return c
 }
 
-// Empty implements connectors.Inspector.
-func (s *memorySink) Empty(context.Context) (bool, error) { return len(s.rows()) == 0, nil }
+// Inspect implements connectors.Inspector.
+func (s *memorySink) Inspect(context.Context, connectors.InspectRequest) (connectors.Inspection, error) {
+	return connectors.Inspection{Empty: len(s.rows()) == 0}, nil
+}
 
 func (s *memorySink) Publish(_ context.Context, out connectors.Output) error {
 	rows, err := out.Collect()

@@ -90,23 +90,23 @@ func (m *mirroredTable) restart() {
 	m.mirror = m.d.Open()
 }
 
-// check calls Check in a dry run, and then in earnest.
+// check calls Inspect in a dry run, and then in earnest.
 func (m *mirroredTable) check(schema *arrow.Schema) error {
-	req := connectors.CheckRequest{Env: env(), Sink: m.id.Sink, Schema: schema, Identity: m.record}
+	req := connectors.InspectRequest{Env: env(), Sink: m.id.Sink, Schema: schema, Identity: m.record}
 	req.Job, req.Run, req.Published = m.id.Job, m.id.Run, m.id.Number > 0
-	sink := m.sink().(connectors.Checker)
-	if _, err := sink.Check(dryrun.With(m.t.Context(), nil), req); err != nil {
+	sink := m.sink().(connectors.Inspector)
+	if _, err := sink.Inspect(dryrun.With(m.t.Context(), nil), req); err != nil {
 		return err
 	}
-	found, err := sink.Check(m.t.Context(), req)
+	found, err := sink.Inspect(m.t.Context(), req)
 	if err != nil {
 		return fmt.Errorf("after a dry run without an error: %v", err)
 	}
-	if err := m.record.Compare(found, schema); err != nil {
+	if err := req.Judge(found); err != nil {
 		return err
 	}
-	m.record = m.record.Update(found)
-	if m.record.LastOutput == nil && found.LastOutput != nil {
+	m.record = m.record.Update(found.Identity)
+	if m.record.LastOutput == nil && found.Identity.LastOutput != nil {
 		m.record.LastOutput = new(uint64(0))
 	}
 	return nil
@@ -115,7 +115,7 @@ func (m *mirroredTable) check(schema *arrow.Schema) error {
 func (m *mirroredTable) mustCheck(schema *arrow.Schema) {
 	m.t.Helper()
 	if err := m.check(schema); err != nil {
-		m.t.Fatalf("Check: %v", err)
+		m.t.Fatalf("Inspect: %v", err)
 	}
 }
 
@@ -173,14 +173,24 @@ func (m *mirroredTable) mustFail(rows arrow.RecordBatch) {
 	}
 }
 
+// judge returns the verdict on some facts.
+func (m *mirroredTable) judge(want connectors.Facts) error {
+	req := connectors.InspectRequest{Env: env(), Sink: m.id.Sink, Want: want, Identity: m.record}
+	req.Job, req.Run = m.id.Job, m.id.Run
+	found, err := connectors.Inspect(m.t.Context(), m.sink(), req)
+	if err != nil {
+		return err
+	}
+	return req.Judge(found)
+}
+
 // expectLost checks whether the sink reports its destination as lost.
 func (m *mirroredTable) expectLost(isLost bool) {
 	m.t.Helper()
-	id := connectors.OutputID{Job: m.id.Job, Run: m.id.Run, Sink: m.id.Sink}
-	err := m.sink().(connectors.Verifier).Verify(m.t.Context(), id, m.record)
+	err := m.judge(connectors.WantIdentity)
 	_, isChanged := errors.AsType[*connectors.ChangeError](err)
 	if isChanged != isLost || isChanged != (err != nil) {
-		m.t.Fatalf("after output %d, Verify returns %v; the destination is lost: %t", m.id.Number, err, isLost)
+		m.t.Fatalf("after output %d, the verdict is %v; the destination is lost: %t", m.id.Number, err, isLost)
 	}
 }
 

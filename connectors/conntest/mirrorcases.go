@@ -2,6 +2,7 @@ package conntest
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -118,8 +119,9 @@ func migrate(t *testing.T, d MirrorDestination, history migration) {
 			}
 			m.expect(parseColumns(cmp.Or(last.read, step.read)), parseRows(last.want))
 		}
-		if empty, err := m.sink().(connectors.Inspector).Empty(t.Context()); empty != (i == 0) || err != nil {
-			t.Fatalf("before output %d: Empty returns %t, error %v", i+1, empty, err)
+		err := m.judge(connectors.WantEmpty)
+		if (i == 0 && err != nil) || (i > 0 && !errors.Is(err, connectors.ErrNotEmpty)) {
+			t.Fatalf("before output %d, the verdict is %v", i+1, err)
 		}
 		m.restart()
 		m.mustPublish(rows)
@@ -223,7 +225,7 @@ func mirrorColumnNames(t *testing.T, d MirrorDestination) {
 		rows := changesOf(t, textColumns(append([]string{"id"}, bad...)...), nil)
 		err := newMirroredTable(t, d, "bad names", "id").check(rows.Schema())
 		if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), "exclude") {
-			t.Errorf("Check with the columns %q returns %v, want an error of kind Invalid with a remedy", bad, err)
+			t.Errorf("Inspect with the columns %q returns %v, want an error of kind Invalid with a remedy", bad, err)
 		}
 	}
 }
@@ -293,6 +295,10 @@ func mirrorDropped(t *testing.T, d MirrorDestination) {
 	other.id.Job, other.id.Run = "other", "r2x"
 	other.mustCheck(changes("").Schema())
 	other.mustPublish(changes("insert 9"))
+	ours, theirs := m.judge(connectors.WantOtherWriter), other.judge(connectors.WantOtherWriter)
+	if !errors.Is(ours, connectors.ErrOtherWriter) || theirs != nil {
+		t.Errorf("the verdict on other writers is %v, and %v for the job that has written", ours, theirs)
+	}
 	m.expectLost(true)
 	m.mustFail(changes("insert 4"))
 	m.mustPublish(changes("truncate, insert 4"))

@@ -262,24 +262,24 @@ func owners(t *testing.T, d Destination, rows arrow.RecordBatch) {
 }
 
 func check(t *testing.T, d Destination, schema *arrow.Schema, bad map[string]connectors.Sink) {
-	if c, ok := d.Open().(connectors.Checker); ok {
-		if _, err := c.Check(t.Context(), connectors.CheckRequest{Env: env(), Schema: schema}); err != nil {
-			t.Errorf("Check of a good destination: %v", err)
+	if c, ok := d.Open().(connectors.Inspector); ok {
+		if _, err := c.Inspect(t.Context(), connectors.InspectRequest{Env: env(), Schema: schema}); err != nil {
+			t.Errorf("Inspect of a good destination: %v", err)
 		}
 	}
 	if got := d.Outputs(); len(got) != 0 {
-		t.Errorf("after Check the destination shows %v, want nothing", names(got))
+		t.Errorf("after Inspect the destination shows %v, want nothing", names(got))
 	}
 	for what, s := range bad {
-		c, ok := s.(connectors.Checker)
+		c, ok := s.(connectors.Inspector)
 		if !ok {
-			t.Errorf("%s: %T is not a connectors.Checker", what, s)
+			t.Errorf("%s: %T is not a connectors.Inspector", what, s)
 			continue
 		}
-		if _, err := c.Check(t.Context(), connectors.CheckRequest{Env: env(), Schema: schema}); err == nil {
-			t.Errorf("Check with %s: no error", what)
+		if _, err := c.Inspect(t.Context(), connectors.InspectRequest{Env: env(), Schema: schema}); err == nil {
+			t.Errorf("Inspect with %s: no error", what)
 		} else if k := sabot.KindOf(err); k != sabot.Invalid {
-			t.Errorf("Check with %s: kind is %s, want %s: %v", what, k, sabot.Invalid, err)
+			t.Errorf("Inspect with %s: kind is %s, want %s: %v", what, k, sabot.Invalid, err)
 		}
 	}
 }

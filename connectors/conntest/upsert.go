@@ -42,14 +42,15 @@ func Upserts(t *testing.T, sink connectors.Sink, content func() map[string]strin
 			step{4, twice, map[string]string{"b": "9", "h": "2"}}, // a retry deletes nothing
 			step{6, "truncate", nil})
 	}
-	auditor, isAuditor := sink.(connectors.Auditor)
-	isAuditor = isAuditor && sink.Capabilities().Truncates
+	isAudited := false
 	for i, s := range steps {
 		rows, id := changeRows(t, s.changes), firstID()
-		if c, ok := sink.(connectors.Checker); ok && i == 0 {
-			if _, err := c.Check(t.Context(), connectors.CheckRequest{Env: env(), Schema: rows.Schema()}); err != nil {
-				t.Fatalf("Check: %v", err)
+		if i == 0 {
+			req := connectors.InspectRequest{Env: env(), Schema: rows.Schema()}
+			if _, err := connectors.Inspect(t.Context(), sink, req); err != nil {
+				t.Fatalf("Inspect: %v", err)
 			}
+			isAudited = sink.Capabilities().Truncates && judge(t, sink, connectors.WantForeignRows) == nil
 		}
 		if r, ok := sink.(connectors.Refuser); ok {
 			if refused, err := r.Refused(t.Context(), rows); err != nil || len(refused) > 0 {
@@ -58,26 +59,36 @@ func Upserts(t *testing.T, sink connectors.Sink, content func() map[string]strin
 		}
 		id.Number = s.number
 		publish(t, sink, id, rows)
-		if in, ok := sink.(connectors.Inspector); ok && len(s.want) > 0 {
-			if empty, err := in.Empty(t.Context()); empty || err != nil {
-				t.Fatalf("after output %d: Empty returns %t, error %v", s.number, empty, err)
-			}
+		if len(s.want) > 0 && judge(t, sink, connectors.WantEmpty) == nil {
+			t.Fatalf("after output %d, the destination is reported as empty", s.number)
 		}
 		if diff := cmp.Diff(s.want, content(), cmpopts.EquateEmpty()); diff != "" {
 			t.Fatalf("after output %d (%s): content (-want +got):\n%s", s.number, s.changes, diff)
 		}
-		if isAuditor {
-			if err := auditor.Audit(t.Context(), id.Job, id.Run); err != nil {
-				t.Fatalf("after output %d: Audit: %v", s.number, err)
+		if isAudited {
+			if err := judge(t, sink, connectors.WantForeignRows); err != nil {
+				t.Fatalf("after output %d: %v", s.number, err)
 			}
 		}
 	}
-	if isAuditor {
+	if isAudited {
 		guards(t, sink, content)
 	}
 }
 
-// guards checks that an Auditor finds the rows of another job, and that a guarded output deletes none of them.
+// judge returns the verdict on some facts, for the run of firstID.
+func judge(t *testing.T, sink connectors.Sink, want connectors.Facts) error {
+	t.Helper()
+	req := connectors.InspectRequest{Env: env(), Want: want}
+	req.Job, req.Run = firstID().Job, firstID().Run
+	found, err := connectors.Inspect(t.Context(), sink, req)
+	if err != nil {
+		t.Fatalf("Inspect: %v", err)
+	}
+	return req.Judge(found)
+}
+
+// guards checks that a sink finds the rows of another job, and that a guarded output deletes none of them.
 // The destination must be empty.
 func guards(t *testing.T, sink connectors.Sink, content func() map[string]string) {
 	t.Helper()
@@ -115,7 +126,7 @@ func guards(t *testing.T, sink connectors.Sink, content func() map[string]string
 		} else {
 			publish(t, sink, s.id, changeRows(t, s.changes))
 		}
-		check("Audit", sink.(connectors.Auditor).Audit(t.Context(), own.Job, own.Run))
+		check("Inspect", judge(t, sink, connectors.WantForeignRows))
 		if diff := cmp.Diff(s.want, content()); diff != "" {
 			t.Fatalf("step %d (%s): content (-want +got):\n%s", i, s.changes, diff)
 		}

@@ -130,7 +130,7 @@ func publish(t *testing.T, s file.Sink) {
 	t.Helper()
 	rec := small(t)
 	defer rec.Release()
-	if _, err := s.Check(t.Context(), connectors.CheckRequest{Schema: rec.Schema()}); err != nil {
+	if _, err := s.Inspect(t.Context(), connectors.InspectRequest{Schema: rec.Schema()}); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {

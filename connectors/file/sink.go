@@ -89,26 +89,29 @@ func (s Sink) open(ctx context.Context) (objstore.Bucket, error) {
 	return bucketurl.Open(ctx, s.URL)
 }
 
-// Check implements connectors.Checker.
-func (s Sink) Check(ctx context.Context, req connectors.CheckRequest) (connectors.Identity, error) {
+// Inspect implements connectors.Inspector.
+func (s Sink) Inspect(ctx context.Context, req connectors.InspectRequest) (connectors.Inspection, error) {
+	if req.Schema == nil {
+		return connectors.Inspection{}, nil
+	}
 	if s.Format == Lines {
-		return connectors.Identity{}, invalidf("the format lines is for sources only: write csv or jsonl")
+		return connectors.Inspection{}, invalidf("the format lines is for sources only: write csv or jsonl")
 	}
 	if _, err := formatOf("", s.format()); err != nil {
-		return connectors.Identity{}, err
+		return connectors.Inspection{}, err
 	}
 	by, err := s.partitionColumns(req.Schema)
 	if err != nil {
-		return connectors.Identity{}, err
+		return connectors.Inspection{}, err
 	}
 	stored, _ := withoutColumns(req.Schema, by)
 	empty, err := array.NewRecordReader(stored, nil)
 	if err != nil {
-		return connectors.Identity{}, err
+		return connectors.Inspection{}, err
 	}
 	defer empty.Release()
 	if _, err := s.encode(empty); err != nil {
-		return connectors.Identity{}, invalidf("the rows cannot be written as %s: %w", s.format(), err)
+		return connectors.Inspection{}, invalidf("the rows cannot be written as %s: %w", s.format(), err)
 	}
 	if s.hasDecimals() {
 		for _, column := range stored.Fields() {
@@ -116,20 +119,20 @@ func (s Sink) Check(ctx context.Context, req connectors.CheckRequest) (connector
 		}
 	}
 	if dryrun.Active(ctx) { // opening the folder would create it
-		return connectors.Identity{}, nil
+		return connectors.Inspection{}, nil
 	}
 	b, err := s.open(ctx)
 	if err != nil {
-		return connectors.Identity{}, err
+		return connectors.Inspection{}, err
 	}
 	defer b.Close()
 	for _, err := range b.List(ctx, "check") { // fail early if the folder is unreachable
 		if err != nil {
-			return connectors.Identity{}, err
+			return connectors.Inspection{}, err
 		}
 		break
 	}
-	return connectors.Identity{}, nil
+	return connectors.Inspection{}, nil
 }
 
 // hasDecimals reports whether the format stores numerics as formats.StoredDecimal says.

@@ -50,10 +50,10 @@ func TestNumericsThatDoNotFitAreRefused(t *testing.T) {
 func TestNumericsAsTextGetANotice(t *testing.T) {
 	for typeName, want := range map[string]int{"numeric": 1, "numeric(40, 2)": 1, "numeric(*, 2)": 0} {
 		var notices []string
-		req := connectors.CheckRequest{Schema: oneColumn(types.Named(typeName))}
+		req := connectors.InspectRequest{Schema: oneColumn(types.Named(typeName))}
 		req.Notice = func(notice string) { notices = append(notices, notice) }
 		for _, req.Published = range []bool{false, true} {
-			if _, err := (file.Sink{URL: t.TempDir()}).Check(t.Context(), req); err != nil {
+			if _, err := (file.Sink{URL: t.TempDir()}).Inspect(t.Context(), req); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -90,8 +90,11 @@ func (s Sink) String() string { return s.location() }
 // GoString hides secrets from %#v.
 func (s Sink) GoString() string { return s.location() }
 
-// Check implements connectors.Checker. It sends nothing.
-func (s Sink) Check(ctx context.Context, req connectors.CheckRequest) (connectors.Identity, error) {
+// Inspect implements connectors.Inspector. It sends nothing.
+func (s Sink) Inspect(ctx context.Context, req connectors.InspectRequest) (connectors.Inspection, error) {
+	if req.Schema == nil {
+		return connectors.Inspection{}, nil
+	}
 	var bad []error
 	u, err := url.Parse(s.URL)
 	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
@@ -111,7 +114,7 @@ func (s Sink) Check(ctx context.Context, req connectors.CheckRequest) (connector
 	} else if _, err := s.format().NewEncoder(ctx, s.topic(), req.Schema); err != nil {
 		bad = append(bad, err)
 	}
-	return connectors.Identity{}, sabot.WithKind(sabot.Invalid, errors.Join(bad...))
+	return connectors.Inspection{}, sabot.WithKind(sabot.Invalid, errors.Join(bad...))
 }
 
 // Probe implements connectors.Prober. It connects and completes any TLS handshake, but sends no

@@ -56,13 +56,13 @@ func testToken(t *testing.T, _, server string) {
 	schema, file := schemaOf(t, "k int64"), filepath.Join(t.TempDir(), "token")
 	c := &testCatalog{Catalog: REST{URL: gateway(t, server, bearer(&valid)), TokenFile: file}}
 	s := c.sink(t, "token.t")
-	expectInvalid(t, check(t, s, connectors.CheckRequest{Schema: schema}), file)
+	expectInvalid(t, check(t, s, connectors.InspectRequest{Schema: schema}), file)
 	must(t, os.WriteFile(file, []byte("wrong"), 0o600))
-	expectInvalid(t, check(t, s, connectors.CheckRequest{Schema: schema}), "token_file")
+	expectInvalid(t, check(t, s, connectors.InspectRequest{Schema: schema}), "token_file")
 	for n, token := range []string{"first", "second"} {
 		valid.Store(token)
 		must(t, os.WriteFile(file, []byte(token+"\n"), 0o600))
-		must(t, check(t, s, connectors.CheckRequest{Schema: schema}))
+		must(t, check(t, s, connectors.InspectRequest{Schema: schema}))
 		publish(t, s, uint64(n+1), schema, fmt.Sprint(n))
 	}
 	expect(t, s.Table, "0", "1")
@@ -83,7 +83,7 @@ func testOAuth(t *testing.T, _, server string) {
 	check := func(secret string) error {
 		c := &testCatalog{Catalog: REST{URL: gateway(t, server, bearer(&valid)),
 			OAuth: &OAuth{TokenURL: provider.URL, ClientID: "job", ClientSecret: secret}}}
-		return check(t, c.sink(t, "oauth.t"), connectors.CheckRequest{Schema: schemaOf(t, "k int64")})
+		return check(t, c.sink(t, "oauth.t"), connectors.InspectRequest{Schema: schemaOf(t, "k int64")})
 	}
 	expectInvalid(t, check(""), "client secret")
 	expectInvalid(t, check("wrong"), "401")
@@ -232,9 +232,9 @@ func testS3Tables(t *testing.T, moto, server string) {
 		pyiceberg: map[string]string{"uri": server, "s3.endpoint": moto, "s3.region": testRegion}}
 	requests, schema, s := watchS3(t, moto), schemaOf(t, "k int64; v int64"), c.sink(t, "managed.t", "k")
 	s.URL = "s3://lake/elsewhere"
-	expectInvalid(t, check(t, s, connectors.CheckRequest{Schema: schema}), "remove url")
+	expectInvalid(t, check(t, s, connectors.InspectRequest{Schema: schema}), "remove url")
 	s.URL, s.KeepSnapshots = "", time.Nanosecond
-	must(t, check(t, s, connectors.CheckRequest{Schema: schema}))
+	must(t, check(t, s, connectors.InspectRequest{Schema: schema}))
 	for n := range 12 {
 		publish(t, s, uint64(n+1), schema, fmt.Sprint("0|", n), fmt.Sprint(n+1, "|0"))
 	}
@@ -264,7 +264,7 @@ func TestGlueRefusals(t *testing.T) {
 	defer server.Close()
 	check := func() error {
 		c := &testCatalog{Catalog: glue.Catalog{}}
-		return check(t, c.sink(t, "shop.t"), connectors.CheckRequest{Schema: schemaOf(t, "k int64")})
+		return check(t, c.sink(t, "shop.t"), connectors.InspectRequest{Schema: schemaOf(t, "k int64")})
 	}
 	awstest.Configure(t, "[default]\n"+awstest.Keys, "AWS_ENDPOINT_URL="+server.URL, "AWS_REGION="+testRegion)
 	for response, says := range map[string]string{

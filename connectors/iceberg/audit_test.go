@@ -3,6 +3,7 @@ package iceberg
 import (
 	"testing"
 
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
 )
 
@@ -54,12 +55,23 @@ func TestAuditFollowsAnotherEngine(t *testing.T) {
 			publishRows()
 			c.change(e, publishRows)
 			got := none
-			if err := s.Audit(t.Context(), output(1).Job, output(1).Run); err != nil {
+			if err := auditOf(t, s); err != nil {
 				got = err.Error()
 			}
 			if got != c.want {
-				t.Errorf("Audit returns %q, want %q", got, c.want)
+				t.Errorf("the verdict is %q, want %q", got, c.want)
 			}
 		})
 	}
+}
+
+// auditOf returns the verdict on the foreign rows of a sink's table.
+func auditOf(t *testing.T, s *Sink) error {
+	req := connectors.InspectRequest{Want: connectors.WantForeignRows}
+	req.Job, req.Run = output(1).Job, output(1).Run
+	found, err := s.Inspect(t.Context(), req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return req.Judge(found)
 }

@@ -43,14 +43,14 @@ func TestCatalogs(t *testing.T) {
 func (c *testCatalog) checked(t *testing.T, name string, schema *arrow.Schema, key ...string) *Sink {
 	t.Helper()
 	s := c.sink(t, name, key...)
-	must(t, check(t, s, connectors.CheckRequest{Schema: schema}))
+	must(t, check(t, s, connectors.InspectRequest{Schema: schema}))
 	return s
 }
 
 func (c *testCatalog) testMissingTable(t *testing.T) {
 	s := c.sink(t, "missing.t")
 	s.Create = false
-	expectInvalid(t, check(t, s, connectors.CheckRequest{Schema: schemaOf(t, "k int64")}), "create = true")
+	expectInvalid(t, check(t, s, connectors.InspectRequest{Schema: schemaOf(t, "k int64")}), "create = true")
 	_, _, err := Source{Table: s.Table}.Describe(t.Context(), connectors.DescribeRequest{})
 	expectInvalid(t, err, "missing.t")
 	schema := schemaOf(t, "k int64")
@@ -62,7 +62,7 @@ func (c *testCatalog) testMissingTable(t *testing.T) {
 func (c *testCatalog) testAppends(t *testing.T) {
 	schema, s := schemaOf(t, "k int64; v string"), c.sink(t, "appends.t")
 	s.PartitionBy = []string{"v", "truncate(100, k)"}
-	must(t, check(t, s, connectors.CheckRequest{Schema: schema}))
+	must(t, check(t, s, connectors.InspectRequest{Schema: schema}))
 	f := follow(t, Source{Table: Table{Catalog: c.Catalog, Name: s.Name}}, "")
 	var rows []string
 	for n := 10; n < 22; n++ {
@@ -103,7 +103,7 @@ func (c *testCatalog) testUpserts(t *testing.T) {
 
 	schema = schemaOf(t, "a int64; b string; v int64; _op string; more string")
 	s.Create = false
-	expectInvalid(t, check(t, s, connectors.CheckRequest{Schema: schema}), "alter the table")
+	expectInvalid(t, check(t, s, connectors.InspectRequest{Schema: schema}), "alter the table")
 	s = c.checked(t, s.Name, schema, "a", "b")
 	s.KeepSnapshots = time.Nanosecond
 	for n := range uint64(9) {
@@ -152,7 +152,7 @@ func (c *testCatalog) testRacingWriters(t *testing.T) {
 	for range 2 {
 		s := c.sink(t, "racing.t")
 		all.Go(func() error {
-			_, err := s.Check(t.Context(), connectors.CheckRequest{Schema: schema})
+			_, err := s.Inspect(t.Context(), connectors.InspectRequest{Schema: schema})
 			for n := 0; n < len(want) && err == nil; n++ {
 				err = s.Publish(t.Context(), connectors.NewOutput(output(uint64(n+1)), batchOf(t, schema, want[n])))
 			}
@@ -228,7 +228,7 @@ func TestJavaReadsAllTypes(t *testing.T) {
 		{"year(day)", "hour(at)", "day(local)", "bucket(4, d)", "truncate(2, s)", "truncate(10, i)", "bucket(3, y)"}} {
 		s := c.sink(t, fmt.Sprint("types.t", n), "i", "s")
 		s.PartitionBy = by
-		must(t, check(t, s, connectors.CheckRequest{Schema: schema}))
+		must(t, check(t, s, connectors.InspectRequest{Schema: schema}))
 		kept := strings.Replace(allValues, "ä", "äb", 1)
 		publish(t, s, 1, schema, strings.Replace(allValues, "-8", "7", 1), kept)
 		publish(t, s, 2, schema, allValues)

@@ -16,62 +16,117 @@ import (
 	"github.com/sabot-stream/sabot/connectors/internal/conform"
 )
 
-// Check implements connectors.Checker. It creates the table, and evolves its schema. The identity has the
-// table's UUID, the ids of the fields that the rows have, and the last output.
-func (s *Sink) Check(ctx context.Context, req connectors.CheckRequest) (found connectors.Identity, err error) {
-	if _, _, err := s.columns(req.Schema); err != nil {
-		return found, s.explain(err)
+// Inspect implements connectors.Inspector. With a schema, it creates the table, and evolves its schema. The identity
+// has the table's UUID, the ids of the fields that the rows have, and the last output. That of a mirrored table has
+// only the last output.
+func (s *Sink) Inspect(ctx context.Context, req connectors.InspectRequest) (found connectors.Inspection, err error) {
+	if req.Schema != nil {
+		if _, _, err := s.columns(req.Schema); err != nil {
+			return found, s.explain(err)
+		}
 	}
 	err = s.with(ctx, func(t *lake.Table) error {
-		if err := t.Load(ctx); errors.Is(err, lake.ErrNoTable) {
-			if err := s.create(ctx, t, req); err != nil || connectors.IsDryRun(ctx) {
-				return err
-			}
-		}
-		return withState(ctx, t, func(st *state) (err error) {
-			found, err = s.checkTable(ctx, t, st, req)
+		inspect := func(st *state) (err error) {
+			found, err = s.inspect(ctx, t, st, req)
 			return err
-		})
+		}
+		if err := withState(ctx, t, inspect); !errors.Is(err, lake.ErrNoTable) {
+			return err
+		}
+		found = connectors.Inspection{Empty: true, OnlyOwnRows: true}
+		if s.mirrored != nil && req.Schema != nil {
+			found.Identity.LastOutput = new(uint64(0))
+		}
+		switch isLost := req.Published && !req.Moved; {
+		case req.Wants(connectors.WantIdentity):
+			return errTableGone
+		case req.Schema == nil, isLost && s.mirrored != nil: // an output that truncates creates it again
+			return nil
+		case !s.creates():
+			return invalidf("the table does not exist: create or restore it, or set create = true")
+		case isLost:
+			return errTableGone
+		}
+		if err := s.create(ctx, t, req.Schema); err != nil || connectors.IsDryRun(ctx) {
+			return err
+		}
+		return withState(ctx, t, inspect)
 	})
+	return found, err
+}
+
+// inspect establishes the facts about a table that exists.
+func (s *Sink) inspect(ctx context.Context, t *lake.Table, st *state, req connectors.InspectRequest) (
+	found connectors.Inspection, err error) {
+	w := st.find(req.Job, req.Run, req.Sink)
+	switch {
+	case req.Schema != nil && s.mirrored != nil:
+		found.Identity.LastOutput = new(w.lastOutput())
+		if err = s.checkMaintenance(req.Env, t); err == nil {
+			// Any output may truncate, so the table only has to be able to follow one that does.
+			_, err = s.followSource(t, req.Schema, true)
+		}
+	case req.Schema != nil:
+		found.Identity, err = s.checkTable(ctx, t, st, req)
+	case req.Wants(connectors.WantIdentity) && req.Identity.HasOutputs(): // the first one replaces all rows
+		err = checkLastOutput(ctx, t, w, req.Identity)
+	}
+	if err == nil && req.Wants(connectors.WantEmpty) {
+		found.Empty, err = isEmpty(ctx, t)
+	}
+	if err == nil && req.Wants(connectors.WantForeignRows) {
+		var foreign audit
+		if foreign, err = st.audit(ctx, t, req.Job, req.Run); err == nil {
+			err = found.SetAudit(foreign.err())
+		}
+	}
+	for _, other := range st.Writers {
+		if other.Job != req.Job || !slices.Contains(req.Runs(), other.Run) {
+			found.HasOtherWriter = true
+		}
+	}
 	return found, err
 }
 
 // errTableGone is for a table that a run has recorded.
 var errTableGone = connectors.Changed(connectors.Replaced, tableObject, "it no longer exists")
 
-// create creates a missing table, if that is allowed and loses no rows.
-func (s *Sink) create(ctx context.Context, t *lake.Table, req connectors.CheckRequest) error {
-	switch {
-	case !s.creates():
-		return invalidf("the table does not exist: create or restore it, or set create = true")
-	case req.Published && !req.Moved:
-		return errTableGone
-	}
-	c, err := s.match(nil, req.Schema, connectors.Identity{})
+// create creates the table for some rows. In a dry run, it only checks that the rows allow that.
+func (s *Sink) create(ctx context.Context, t *lake.Table, rows *arrow.Schema) error {
+	c, schema, err := s.newSchema(rows)
 	if err != nil {
 		return err
 	}
-	schema, err := schemaFor(c.kept)
-	if err != nil {
-		return err
+	if s.mirrored != nil {
+		fields := schema.Fields()
+		schema = ice.NewSchemaWithIdentifiers(0, requireKey(fields, s.Key), fields...)
 	}
 	spec, err := parseSpec(s.PartitionBy, schema, c.storedName)
 	if err != nil || connectors.IsDryRun(ctx) {
 		return err
 	}
-	return s.createTable(ctx, t, schema, spec)
-}
-
-func (s *Sink) createTable(ctx context.Context, t *lake.Table, schema *ice.Schema, spec *ice.PartitionSpec) error {
 	maintained := !s.isManaged() && (s.Maintain == nil || *s.Maintain)
-	err := t.Create(ctx, schema, spec, maintained)
+	err = t.Create(ctx, schema, spec, maintained)
 	if err != nil && s.Catalog != nil && s.URL == "" {
 		return fmt.Errorf("create the table, for which the catalog may need a url: %w", err)
 	}
 	return err
 }
 
-func (s *Sink) checkTable(ctx context.Context, t *lake.Table, st *state, req connectors.CheckRequest) (
+// newSchema returns a schema with an optional field for each column of the rows, of the narrowest type that holds it.
+func (s *Sink) newSchema(rows *arrow.Schema) (*converter, *ice.Schema, error) {
+	c, err := s.match(nil, rows, connectors.Identity{})
+	if err != nil {
+		return nil, nil, err
+	}
+	schema, err := schemaFor(c.kept)
+	if err != nil && s.mirrored != nil {
+		err = fmt.Errorf("%w; a mirror can also exclude the column", err)
+	}
+	return c, schema, err
+}
+
+func (s *Sink) checkTable(ctx context.Context, t *lake.Table, st *state, req connectors.InspectRequest) (
 	found connectors.Identity, err error) {
 	w := st.find(req.Job, req.Run, req.Sink)
 	// Nothing is changed before the table is known to continue the recorded one.
@@ -135,6 +190,12 @@ func checkHistory(ctx context.Context, t *lake.Table, w *writer, recorded connec
 	return err
 }
 
+// checkLastOutput is like checkHistory, but accepts a table with another UUID.
+func checkLastOutput(ctx context.Context, t *lake.Table, w *writer, recorded connectors.Identity) error {
+	now := historyOf(t, w)
+	return checkHistory(ctx, t, w, connectors.Identity{Objects: now.Objects, LastOutput: recorded.LastOutput})
+}
+
 // follow matches rows with the loaded table. It returns an error from connectors.Changed if they have a
 // recorded field that the table has dropped.
 func (s *Sink) follow(t *lake.Table, rows *arrow.Schema, recorded connectors.Identity) (*converter, error) {
@@ -162,7 +223,7 @@ func (s *Sink) checkKey(ctx context.Context, t *lake.Table, st *state, env conne
 
 // reportMatches tells the user of fields that are written under another name, or not at all. A dropped field
 // is omitted only for a sink that was writing it, and whose user has accepted the drop.
-func (s *Sink) reportMatches(req connectors.CheckRequest, m *matcher, hasWritten bool) error {
+func (s *Sink) reportMatches(req connectors.InspectRequest, m *matcher, hasWritten bool) error {
 	var notices []string
 	for _, path := range m.omitted {
 		name := strings.Join(path, ".")

@@ -89,13 +89,13 @@ func startRun(t *testing.T, s *Sink, columns string) *sinkRun {
 func (r *sinkRun) start() error {
 	env := connectors.Env{Job: "job", Run: "run", Notice: func(text string) { r.notices += text }}
 	published := r.outputs > 0 && len(r.record.Objects) > 0
-	found, err := r.Check(r.t.Context(),
-		connectors.CheckRequest{Env: env, Sink: "out", Schema: r.rows, Published: published, Identity: r.record})
+	found, err := r.Inspect(r.t.Context(),
+		connectors.InspectRequest{Env: env, Sink: "out", Schema: r.rows, Published: published, Identity: r.record})
 	if err == nil {
-		err = r.record.Compare(found, r.rows)
+		err = r.record.Compare(found.Identity, r.rows)
 	}
 	if err == nil {
-		r.record = r.record.Update(found)
+		r.record = r.record.Update(found.Identity)
 	}
 	return err
 }
@@ -172,7 +172,7 @@ func TestSinkNeverAddsADroppedFieldBack(t *testing.T) {
 			must(t, r.write(`0|{}|1`))
 			renameFields(t, r.Table, map[string]string{dropped: ""})
 			r.mustStop(connectors.Dropped, `2|{"x":3,"y":4}|1`)
-			expectInvalid(t, check(t, r.Sink, connectors.CheckRequest{Schema: r.rows}), "never adds back") // a new run
+			expectInvalid(t, check(t, r.Sink, connectors.InspectRequest{Schema: r.rows}), "never adds back") // a new run
 
 			must(t, r.adopt())
 			must(t, r.write(`2|{"x":3,"y":4}|1`))

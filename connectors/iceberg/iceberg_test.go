@@ -122,7 +122,7 @@ func ready(t testing.TB, s *Sink, schema *arrow.Schema) *Sink {
 		s.URL = t.TempDir()
 	}
 	t.Cleanup(func() { s.Close() })
-	must(t, check(t, s, connectors.CheckRequest{Schema: schema}))
+	must(t, check(t, s, connectors.InspectRequest{Schema: schema}))
 	return s
 }
 
@@ -190,7 +190,7 @@ func TestSourceConforms(t *testing.T) {
 		})
 }
 
-func check(t testing.TB, s *Sink, req connectors.CheckRequest) error {
-	_, err := s.Check(t.Context(), req)
+func check(t testing.TB, s *Sink, req connectors.InspectRequest) error {
+	_, err := s.Inspect(t.Context(), req)
 	return err
 }

@@ -110,7 +110,7 @@ func TestRetention(t *testing.T) {
 			s.Maintain, s.KeepSnapshots = c.maintain, c.keep
 			notice := ""
 			env := connectors.Env{Notice: func(text string) { notice += text }}
-			must(t, check(t, s, connectors.CheckRequest{Env: env, Schema: schema}))
+			must(t, check(t, s, connectors.InspectRequest{Env: env, Schema: schema}))
 			if !strings.Contains(notice, c.notice) || (notice == "") != (c.notice == "") {
 				t.Errorf("got the notice %q, want one with %q", notice, c.notice)
 			}
@@ -127,7 +127,7 @@ func TestMalformedRetentionIsRefused(t *testing.T) {
 	schema := schemaOf(t, "k int64")
 	s := ready(t, &Sink{}, schema)
 	alter(t, s.Table, setProperty(table.MaxSnapshotAgeMsKey, "90d"))
-	expectInvalid(t, check(t, s, connectors.CheckRequest{Schema: schema}), "90d")
+	expectInvalid(t, check(t, s, connectors.InspectRequest{Schema: schema}), "90d")
 }
 
 // filesOf returns the live files of a table, oldest first.

@@ -9,6 +9,7 @@ import (
 	ice "github.com/apache/iceberg-go"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
 	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
 )
 
@@ -34,22 +35,18 @@ func (s *Sink) memoryLimit() int64 {
 
 func cachedKeyBytes(memory int64) int64 { return min(memory/16, 128<<20) }
 
-// budgets returns the sink's budgets. The caller holds the lock.
 func (s *Sink) budgets() budgets {
 	memory := s.memoryLimit()
 	cached := cachedKeyBytes(memory)
-	if s.pool != nil { // an idle sink keeps only its cache
+	if s.mirrored != nil { // an idle table keeps only its cache
 		memory, cached = memory/largeTables, cached/8
-	}
-	if s.reading.free == nil {
-		s.reading = newReadingBudget(memory, 1)
 	}
 	return budgets{
 		file:        min(memory/8, cmp.Or(s.RollBytes, 128<<20)),
 		chunk:       min(memory/20, 48<<20),
 		pendingKeys: min(memory/12, 128<<20),
 		cachedKeys:  cached,
-		reading:     s.reading,
+		reading:     s.tables().reading,
 	}
 }
 
@@ -90,11 +87,37 @@ func (b readingBudget) reserve(ctx context.Context, bytes int64) (release func()
 	return func() { b.free.Release(bytes) }, nil
 }
 
-// tablePool has the sinks that the tables of a mirror borrow, and the memory that they share.
+// tablePool has the open table of a sink, or those of a mirror with the memory that they share.
 type tablePool struct {
-	*mirroring.Pool[*Sink]
+	*mirroring.Pool[*openTable]
 	reading  readingBudget
-	keyBytes atomic.Int64 // that are left for the caches of keys
+	keyBytes *atomic.Int64 // as in fileCache.shared
+}
+
+// openTable is a handle with its connections, and the cache of its files.
+type openTable struct {
+	handle *lake.Table // nil if it is closed
+	cache  fileCache
+}
+
+// Close implements io.Closer.
+func (t *openTable) Close() error {
+	handle := t.handle
+	t.handle = nil
+	t.cache.useKey("")
+	if handle == nil {
+		return nil
+	}
+	return handle.Close()
+}
+
+func (s *Sink) tables() *tablePool {
+	s.poolOnce.Do(func() {
+		if s.pool == nil {
+			s.pool = &tablePool{Pool: mirroring.NewPool[*openTable](1, 1), reading: newReadingBudget(s.memoryLimit(), 1)}
+		}
+	})
+	return s.pool
 }
 
 // A mirror keeps the metadata of as many tables as its memory allows, and works on all of them at
@@ -105,18 +128,14 @@ const (
 	maxOpenTables  = 128
 )
 
-func newTablePool(options *Sink) *tablePool {
+func newMirrorPool(options *Sink) *tablePool {
 	memory := options.memoryLimit()
 	tables := int(min(max(memory/openTableBytes, minOpenTables), maxOpenTables))
-	if options.Catalog != nil { // each sink has its own connection, and catalogs throttle their clients
+	if options.Catalog != nil { // each table has its own connection, and catalogs throttle their clients
 		tables = minOpenTables
 	}
-	p := &tablePool{Pool: mirroring.NewPool[*Sink](tables, tables), reading: newReadingBudget(memory, largeTables)}
+	p := &tablePool{Pool: mirroring.NewPool[*openTable](tables, tables), keyBytes: new(atomic.Int64)}
+	p.reading = newReadingBudget(memory, largeTables)
 	p.keyBytes.Store(2 * cachedKeyBytes(memory))
 	return p
-}
-
-// newSink returns a sink without a table.
-func (p *tablePool) newSink() *Sink {
-	return &Sink{pool: p, reading: p.reading, cache: fileCache{shared: &p.keyBytes}}
 }

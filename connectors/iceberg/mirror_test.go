@@ -116,12 +116,12 @@ func TestMirrorInCatalog(t *testing.T) {
 
 func mirrorOf(t *testing.T, options *Sink, table string, key ...string) connectors.Sink {
 	s := options.Mirroring(connectors.MirrorTarget{Name: connectors.TableName{Schema: "shop", Table: table}, Key: key})
-	t.Cleanup(func() { s.(*mirrored).Close() })
+	t.Cleanup(func() { s.(*Sink).Close() })
 	return s
 }
 
 func checkMirror(t *testing.T, s connectors.Sink, schema *arrow.Schema) error {
-	_, err := s.(connectors.Checker).Check(t.Context(), connectors.CheckRequest{Schema: schema})
+	_, err := s.(connectors.Inspector).Inspect(t.Context(), connectors.InspectRequest{Schema: schema})
 	return err
 }
 

@@ -12,30 +12,6 @@ import (
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/scan"
 )
 
-// mirrorLayout returns the schema and the partitioning of a new table of a mirror.
-func (s *Sink) mirrorLayout(rows *arrow.Schema) (*ice.Schema, *ice.PartitionSpec, error) {
-	wanted, err := s.wantedColumns(rows)
-	if err != nil {
-		return nil, nil, err
-	}
-	schema := ice.NewSchemaWithIdentifiers(0, requireKey(wanted, s.Key), wanted...)
-	spec, err := parseSpec(s.PartitionBy, schema, func(name string) string { return name })
-	return schema, spec, err
-}
-
-// wantedColumns returns an optional field for each column of the rows, with the narrowest type that holds it.
-func (s *Sink) wantedColumns(rows *arrow.Schema) ([]ice.NestedField, error) {
-	c, err := s.match(nil, rows, connectors.Identity{})
-	if err != nil {
-		return nil, err
-	}
-	schema, err := schemaFor(c.kept)
-	if err != nil {
-		return nil, fmt.Errorf("%w; a mirror can also exclude the column", err)
-	}
-	return schema.Fields(), nil
-}
-
 // requireKey makes the columns of a key required, and returns their IDs. It does nothing if one of them has a
 // type that Iceberg forbids for identifier fields.
 func requireKey(fields []ice.NestedField, key []string) (ids []int) {
@@ -62,14 +38,14 @@ func (s *Sink) followSource(t *lake.Table, rows *arrow.Schema, replaces bool) (*
 	if err := t.CheckWritable(); err != nil {
 		return nil, err
 	}
-	wanted, err := s.wantedColumns(rows)
+	_, wanted, err := s.newSchema(rows)
 	if err != nil {
 		return nil, err
 	}
 	lastID := t.LastColumnID()
 	f := schemaFollower{table: t, replaces: replaces, nextID: func() int { lastID++; return lastID }}
 	fields := t.CurrentSchema().Fields()
-	for _, column := range wanted {
+	for _, column := range wanted.Fields() {
 		if fields, err = f.follow(fields, column); err != nil {
 			return nil, err
 		}
@@ -95,7 +71,7 @@ func (s *Sink) followSource(t *lake.Table, rows *arrow.Schema, replaces bool) (*
 		return nil, invalidf("change the schema: %w", err)
 	}
 
-	columns, _, _ := s.columns(rows) // wantedColumns has checked them
+	columns, _, _ := s.columns(rows) // newSchema has checked them
 	c, err := newConverter(&matcher{current: t.CurrentSchema()}, rows, columns)
 	if err == nil {
 		err = checkSpec(s.PartitionBy, t.Metadata, c.storedName)

@@ -53,11 +53,16 @@ func (s *Sink) SetOwners(ctx context.Context, owners []connectors.Owner, version
 
 // Fence implements connectors.Fencer.
 func (s *Sink) Fence(ctx context.Context, job, _ string, runs []string) error {
-	return s.update(ctx, func(t *lake.Table, st *state) error {
+	err := s.update(ctx, func(t *lake.Table, st *state) error {
 		changed := false
-		for i, o := range st.Owners {
-			if o.Job == job && slices.Contains(runs, o.Run) && !o.Fenced {
+		for _, run := range runs {
+			i := slices.IndexFunc(st.Owners, isRun(job, run))
+			switch {
+			case st.mayPublish(connectors.OutputID{Job: job, Run: run}) != nil: // it is fenced already
+			case i >= 0:
 				st.Owners[i].Fenced, changed = true, true
+			case s.mirrored != nil: // a mirror records no owners
+				st.Retired, changed = append(st.Retired, connectors.Owner{Job: job, Run: run}), true
 			}
 		}
 		if !changed {
@@ -65,6 +70,10 @@ func (s *Sink) Fence(ctx context.Context, job, _ string, runs []string) error {
 		}
 		return st.commit(ctx, t, lake.Change{})
 	})
+	if s.mirrored != nil { // the output creates the table
+		return withoutNoTable(err)
+	}
+	return err
 }
 
 // filesByWriter returns the data files of the table by the tags of its writers. The files of other engines
@@ -92,11 +101,14 @@ func filesByWriter(ctx context.Context, t *lake.Table, st *state) (map[string][]
 //
 // If another engine has merged those rows with others, the error is of kind Invalid.
 func (s *Sink) Published(ctx context.Context, owners []connectors.Owner) (all []connectors.Published, err error) {
+	if len(s.Key) > 0 {
+		return nil, nil
+	}
 	err = s.update(ctx, func(t *lake.Table, st *state) error {
 		asked := func(w *writer) bool {
 			return w.Rows > 0 && (owners == nil || slices.ContainsFunc(owners, isRun(w.Job, w.Run)))
 		}
-		if len(s.Key) > 0 || !slices.ContainsFunc(st.Writers, asked) {
+		if !slices.ContainsFunc(st.Writers, asked) {
 			return nil
 		}
 		files, err := filesByWriter(ctx, t, st)
@@ -189,23 +201,6 @@ func (s *Sink) Release(ctx context.Context, req connectors.ReleaseRequest) error
 		}
 		return st.commit(ctx, t, c)
 	}))
-}
-
-// Release implements connectors.Releaser.
-func (m *mirrored) Release(ctx context.Context, req connectors.ReleaseRequest) error {
-	return m.borrow(ctx, func(s *Sink) error { return s.Release(ctx, req) })
-}
-
-// HasOtherWriter implements connectors.MirrorReleaser.
-func (m *mirrored) HasOtherWriter(ctx context.Context, req connectors.ReleaseRequest) (found bool, err error) {
-	isOther := func(w *writer) bool { return w.Job != req.Job || !slices.Contains(req.Runs, w.Run) }
-	err = m.borrow(ctx, func(s *Sink) error {
-		return s.update(ctx, func(_ *lake.Table, st *state) error {
-			found = slices.ContainsFunc(st.Writers, isOther)
-			return nil
-		})
-	})
-	return found, withoutNoTable(err)
 }
 
 // Rewind implements connectors.Rewinder. It rolls the table back to the snapshot before the first of the

@@ -13,8 +13,8 @@ import (
 
 // Outgrown implements connectors.Recreator. The table counts as the job's own if Sabot has created
 // it, and no other job has written to it.
-func (s *Sink) Outgrown(ctx context.Context, req connectors.CheckRequest) (outgrown bool, err error) {
-	if _, _, invalid := s.columns(req.Schema); invalid != nil || !s.creates() { // Check reports it
+func (s *Sink) Outgrown(ctx context.Context, req connectors.InspectRequest) (outgrown bool, err error) {
+	if _, _, invalid := s.columns(req.Schema); invalid != nil || !s.creates() { // Inspect reports it
 		return false, nil
 	}
 	err = s.update(ctx, func(t *lake.Table, st *state) error {
@@ -36,7 +36,7 @@ func (s *Sink) Outgrown(ctx context.Context, req connectors.CheckRequest) (outgr
 
 // Recreate implements connectors.Recreator. Like CREATE OR REPLACE TABLE, it commits one snapshot
 // that has the new schema and no files. The table keeps its identity and its earlier snapshots.
-func (s *Sink) Recreate(ctx context.Context, req connectors.CheckRequest) error {
+func (s *Sink) Recreate(ctx context.Context, req connectors.InspectRequest) error {
 	return s.update(ctx, func(t *lake.Table, st *state) error {
 		fields, err := s.replacementFields(t, req.Schema)
 		if err != nil {
@@ -59,11 +59,7 @@ func (s *Sink) Recreate(ctx context.Context, req connectors.CheckRequest) error 
 // replacementFields returns the columns of a table that is replaced for some rows. A column that
 // can hold its new values keeps its id, so that the partitioning still applies.
 func (s *Sink) replacementFields(t *lake.Table, rows *arrow.Schema) ([]ice.NestedField, error) {
-	c, err := s.match(nil, rows, connectors.Identity{})
-	if err != nil {
-		return nil, err
-	}
-	wanted, err := schemaFor(c.kept)
+	_, wanted, err := s.newSchema(rows)
 	if err != nil {
 		return nil, err
 	}

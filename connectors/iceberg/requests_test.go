@@ -96,7 +96,7 @@ func testUnknownOutcome(t *testing.T, object, arrival string) {
 		return fault.Fault{}
 	}))
 	schema, s := schemaOf(t, "n int64"), &Sink{Table: Table{URL: "test://lake/t"}}
-	_, err := s.Check(ctx, connectors.CheckRequest{Schema: schema})
+	_, err := s.Inspect(ctx, connectors.InspectRequest{Schema: schema})
 	must(t, err)
 	send := func(number uint64) error {
 		return s.Publish(ctx, connectors.NewOutput(output(number), batchOf(t, schema, fmt.Sprint(number))))

@@ -14,7 +14,7 @@ func TestSilentCatalog(t *testing.T) {
 	c, schema := startREST(t), schemaOf(t, "k int64; v int64")
 	create := func(t *testing.T, name string, n *conntest.Network) (direct *Sink, proxied Table) {
 		direct = c.sink(t, name, "k")
-		must(t, check(t, direct, connectors.CheckRequest{Schema: schema}))
+		must(t, check(t, direct, connectors.InspectRequest{Schema: schema}))
 		return direct, Table{Catalog: REST{URL: n.URL(c.Catalog.(REST).URL)}, Name: name}
 	}
 	t.Run("source", func(t *testing.T) {

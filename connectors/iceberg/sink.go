@@ -3,7 +3,6 @@ package iceberg
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -15,7 +14,6 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
@@ -47,16 +45,32 @@ type Sink struct {
 	// too. Without either, the age is 24 hours if Sabot has created the table, and otherwise five days.
 	KeepSnapshots time.Duration
 
-	memory int64      // replaces the memory limit of the process in tests
-	pool   *tablePool // that the sink belongs to; nil unless it serves a mirror
+	// mirrored is set by Mirroring. The table then follows the columns and the key of the outputs. The sink matches
+	// columns by name, and depends on neither the table's UUID nor its field ids, which it changes itself.
+	mirrored *connectors.MirrorTarget
 
-	mirrorOnce sync.Once
-	mirror     *tablePool
+	memory int64 // replaces the memory limit of the process in tests
 
-	mu      sync.Mutex
-	handle  *lake.Table
-	cache   fileCache
-	reading readingBudget
+	poolOnce sync.Once
+	pool     *tablePool // see tables
+
+	mu    sync.Mutex // held during with
+	cache *fileCache // of the table that with has borrowed
+}
+
+// Mirroring implements connectors.MirrorSink. URL, Name and PartitionBy may have placeholders.
+func (s *Sink) Mirroring(target connectors.MirrorTarget) connectors.Sink {
+	s.poolOnce.Do(func() { s.pool = newMirrorPool(s) })
+	m := &Sink{Table: s.Table, Key: target.Key, Create: true, RollAge: s.RollAge, RollBytes: s.RollBytes,
+		Maintain: s.Maintain, KeepSnapshots: s.KeepSnapshots, mirrored: &target, memory: s.memory, pool: s.pool}
+	m.URL, m.Name = target.Expand(s.URL), target.Expand(s.Name)
+	if _, isREST := s.Catalog.(REST); !isREST { // Glue folds names to lower case, and S3 Tables requires that
+		m.Name = strings.ToLower(m.Name)
+	}
+	for _, term := range s.PartitionBy {
+		m.PartitionBy = append(m.PartitionBy, target.Expand(term))
+	}
+	return m
 }
 
 // Capabilities implements connectors.Sink.
@@ -81,34 +95,39 @@ func (s *Sink) creates() bool { return s.Create || s.Catalog == nil }
 func (s *Sink) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.disconnect()
-}
-
-func (s *Sink) disconnect() error {
-	t := s.handle
-	s.handle = nil
-	s.cache.useKey("")
-	if t == nil {
-		return nil
-	}
-	return t.Close()
+	return s.tables().Close()
 }
 
 // with calls f with exclusive use of the table. After a failure the sink reconnects, in case its
 // credentials have changed.
-func (s *Sink) with(ctx context.Context, f func(*lake.Table) error) (err error) {
+func (s *Sink) with(ctx context.Context, f func(*lake.Table) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err = ctx.Err(); err == nil && s.handle == nil {
-		s.handle, err = s.open(ctx)
-	}
-	if err == nil {
-		err = f(s.handle)
-	}
-	if err != nil && s.Catalog != nil {
-		err = errors.Join(err, s.disconnect())
-	}
-	return s.explain(err)
+	return s.explain(s.tables().With(ctx, s.location(), func(lent **openTable, isOwn bool) (err error) {
+		if *lent == nil {
+			*lent = &openTable{cache: fileCache{shared: s.pool.keyBytes}}
+		}
+		t := *lent
+		switch {
+		case t.handle == nil:
+			t.handle, err = s.open(ctx)
+		case !isOwn: // it has served another table of the mirror, whose connections this one takes over
+			var next *lake.Table
+			if next, err = t.handle.Switch(s.URL, strings.Split(s.Name, ".")); err != nil {
+				return errors.Join(err, t.Close())
+			}
+			t.handle = next
+			t.cache.useKey("")
+		}
+		if err == nil {
+			s.cache = &t.cache
+			err = f(t.handle)
+		}
+		if err != nil && s.Catalog != nil {
+			err = errors.Join(err, t.Close())
+		}
+		return err
+	}))
 }
 
 // update calls change with the current state, again after each conflict.
@@ -205,113 +224,9 @@ func withoutNoTable(err error) error {
 	return err
 }
 
-// Empty implements connectors.Inspector.
-func (s *Sink) Empty(ctx context.Context) (empty bool, err error) {
-	err = s.with(ctx, func(t *lake.Table) error {
-		if err := t.Load(ctx); err != nil {
-			empty = errors.Is(err, lake.ErrNoTable)
-			return withoutNoTable(err)
-		}
-		empty, err = isEmpty(ctx, t)
-		return err
-	})
-	return empty, err
-}
-
-// Publish implements connectors.Sink. It rejects rows with a null in a required field, or with a numeric
-// that does not fit its column.
-func (s *Sink) Publish(ctx context.Context, out connectors.Output) error {
-	return s.with(ctx, func(t *lake.Table) error {
-		var staged *staging
-		committed := false
-		err := withState(ctx, t, func(st *state) (err error) {
-			if err := st.mayPublish(out.ID); err != nil {
-				return err
-			}
-			w := st.writer(out.ID)
-			if err := checkHistory(ctx, t, w, out.Identity); err != nil {
-				return err
-			}
-			if w.has(out.ID) {
-				return t.Announce(ctx)
-			}
-			if _, err := s.follow(t, out.Rows.Schema(), out.Identity); err != nil {
-				return err
-			}
-			// The commit fails if another snapshot comes first, so the audit is still true then.
-			var foreign audit
-			if len(s.Key) > 0 {
-				if foreign, err = st.audit(ctx, t, out.ID.Job, out.ID.Run); err != nil {
-					return err
-				}
-			}
-			if err := foreign.err(); err != nil && out.Guarded {
-				return err
-			}
-			if staged == nil {
-				c, err := s.prepare(ctx, t, out.Rows.Schema(), out.Identity)
-				if err != nil {
-					return err
-				}
-				if staged, err = s.stage(ctx, t, c, out, w.tag()); err != nil {
-					return err
-				}
-			}
-			change, err := staged.change(ctx)
-			if err != nil {
-				return err
-			}
-			switch {
-			case len(s.Key) == 0:
-				w.Rows += rowsIn(change.Added)
-			case staged.upsert.truncated:
-				w.Audit = audit{Sequence: t.NextSequence()}
-			default:
-				w.Audit = audit{Sequence: t.NextSequence(), Rows: foreign.Rows, Uncertain: foreign.Uncertain}
-			}
-			w.Key, w.KeyIDs = s.Key, staged.idsOf(s.Key)
-			err = st.commitOutput(ctx, t, out.ID, change)
-			committed = err == nil
-			return err
-		})
-		if errors.Is(err, lake.ErrNoTable) && len(out.Identity.Objects) > 0 {
-			return errTableGone
-		}
-		if !committed {
-			return err
-		}
-		return s.afterCommit(ctx, t)
-	})
-}
-
-// afterCommit maintains the table, if that is the sink's task.
-func (s *Sink) afterCommit(ctx context.Context, t *lake.Table) error {
-	if !s.maintains(t) {
-		return nil
-	}
-	// The engine shows the error and repeats Publish, which then finds the output committed.
-	if err := s.maintain(ctx, t); err != nil && ctx.Err() == nil {
-		return base.WithKind(base.Retry, fmt.Errorf("the rows are committed, but maintenance has failed: %v", err))
-	}
-	return nil
-}
-
 func rowsIn[F ice.DataFile](files []F) (rows int64) {
 	for _, f := range files {
 		rows += f.Count()
 	}
 	return rows
-}
-
-// Audit implements connectors.Auditor.
-func (s *Sink) Audit(ctx context.Context, job, run string) error {
-	var found audit
-	err := s.update(ctx, func(t *lake.Table, st *state) (err error) {
-		found, err = st.audit(ctx, t, job, run)
-		return err
-	})
-	if err != nil && !errors.Is(err, lake.ErrNoTable) {
-		return err
-	}
-	return found.err()
 }

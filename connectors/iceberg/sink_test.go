@@ -224,12 +224,12 @@ func TestColumnsAreAddedAndWidened(t *testing.T) {
 	expect(t, s.Table, `1|1.5|{"a":1,"b":null}|x|~`, `2|12345.6|{"a":0.1,"b":[7]}|~|new`, `3|~|~|z|~`, `5000000000|~|~|~|~`)
 
 	for columns, says := range map[string]string{"k string": "cannot hold", "k int32; d decimal(9, 2)": "cannot hold"} {
-		expectInvalid(t, check(t, s, connectors.CheckRequest{Schema: schemaOf(t, columns)}), says)
+		expectInvalid(t, check(t, s, connectors.InspectRequest{Schema: schemaOf(t, columns)}), says)
 	}
 	other := &Sink{Table: s.Table, PartitionBy: []string{"k"}}
-	expectInvalid(t, check(t, other, connectors.CheckRequest{Schema: before}), "partitioned by []")
+	expectInvalid(t, check(t, other, connectors.InspectRequest{Schema: before}), "partitioned by []")
 	other = &Sink{Table: Table{URL: t.TempDir()}}
-	expectInvalid(t, check(t, other, connectors.CheckRequest{Published: true, Schema: before}), "no longer exists")
+	expectInvalid(t, check(t, other, connectors.InspectRequest{Published: true, Schema: before}), "no longer exists")
 }
 
 func TestAnotherKeyIsRefused(t *testing.T) {
@@ -238,7 +238,7 @@ func TestAnotherKeyIsRefused(t *testing.T) {
 	publish(t, s, 1, schemaOf(t, "a int32"), "1")
 	env := connectors.Env{Job: "job", Run: "run"}
 	wider := &Sink{Table: s.Table, Key: []string{"b", "a"}}
-	expectInvalid(t, check(t, wider, connectors.CheckRequest{Env: env, Schema: schema, Published: true}),
+	expectInvalid(t, check(t, wider, connectors.InspectRequest{Env: env, Schema: schema, Published: true}),
 		"written with the key [a]")
 	other := output(1)
 	other.Run = "other"
@@ -285,7 +285,7 @@ func TestNullsInRequiredFieldsAreRejected(t *testing.T) {
 		if !slices.Equal(rejected, []int{1, 2}) {
 			t.Errorf("rejected the rows %v", rejected)
 		}
-		expectInvalid(t, check(t, s, connectors.CheckRequest{Schema: schemaOf(t,
+		expectInvalid(t, check(t, s, connectors.InspectRequest{Schema: schemaOf(t,
 			"l list<int64>"+strings.Repeat("; k string", len(key)))}), `"k"`)
 	}
 }

@@ -72,7 +72,7 @@ func TestExtensionsAdaptToExistingColumns(t *testing.T) {
 		t.Errorf("rejected %q, want %q", rejected, want)
 	}
 	expect(t, s.Table, "1|1.50|0.1|"+firstID, "4|4.00|4|~")
-	expectInvalid(t, check(t, s, connectors.CheckRequest{Schema: schemaOf(t, "k int64; d numeric(*, 3)")}), "cannot hold")
+	expectInvalid(t, check(t, s, connectors.InspectRequest{Schema: schemaOf(t, "k int64; d numeric(*, 3)")}), "cannot hold")
 }
 
 // Without a key or partitions, rows go straight to a file.

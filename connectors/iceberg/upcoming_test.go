@@ -25,7 +25,7 @@ func TestAReaderDownloadsItsSmallFilesTogether(t *testing.T) {
 		table, schema := Table{URL: "far://bucket/t"}, schemaOf(t, "k int64")
 		sink := &Sink{Table: table, PartitionBy: []string{"k"}}
 		defer sink.Close()
-		_, err := sink.Check(ctx, connectors.CheckRequest{Schema: schema})
+		_, err := sink.Inspect(ctx, connectors.InspectRequest{Schema: schema})
 		must(t, err)
 		var keys []string
 		for k := range files {

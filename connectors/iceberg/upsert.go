@@ -45,7 +45,7 @@ type upsert struct {
 
 func (s *Sink) newUpsert(t *lake.Table, c *converter, columns []int, tag string, uploads *lake.Uploads) (
 	*upsert, error) {
-	u := &upsert{table: t, tag: tag, uploads: uploads, cache: &s.cache, budgets: s.budgets(), columns: columns,
+	u := &upsert{table: t, tag: tag, uploads: uploads, cache: s.cache, budgets: s.budgets(), columns: columns,
 		searched: map[string]bool{}, hits: map[string]*roaring64.Bitmap{}}
 	var fields []arrow.Field
 	for _, k := range columns {

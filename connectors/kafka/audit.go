@@ -16,9 +16,9 @@ const runHeader = "sabot-run"
 // maxForeignKeys bounds the memory of an audit, to about 100 MB.
 const maxForeignKeys = 4 << 20
 
-// Audit implements connectors.Auditor. It reads the whole topic, and counts the keys whose last record is
-// a value without the run's header.
-func (s *Sink) Audit(ctx context.Context, _, run string) error {
+// audit reads the whole topic. It returns a *connectors.ForeignRowsError if the last record of some key is a value
+// without the run's header.
+func (s *Sink) audit(ctx context.Context, run string) error {
 	seed, foreign := maphash.MakeSeed(), map[uint64]bool{}
 	err := s.scanCommitted(ctx, 0, func(r *kgo.Record) bool {
 		key := maphash.Bytes(seed, r.Key) + uint64(r.Partition) // compaction works per partition

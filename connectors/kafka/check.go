@@ -19,8 +19,49 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 )
 
-// Check implements connectors.Checker. If Create is set, it creates a missing topic.
-func (s *Sink) Check(ctx context.Context, req connectors.CheckRequest) (connectors.Identity, error) {
+// Inspect implements connectors.Inspector. With a schema, it creates a missing topic if Create is set.
+func (s *Sink) Inspect(ctx context.Context, req connectors.InspectRequest) (found connectors.Inspection, err error) {
+	err = s.inTurn(ctx, func() (err error) {
+		if req.Schema != nil {
+			if found.Identity, err = s.check(ctx, req); err != nil {
+				return err
+			}
+		}
+		if req.Want == 0 {
+			return nil
+		}
+		return s.inspect(ctx, req, &found)
+	})
+	return found, err
+}
+
+// inspect establishes the facts that a request wants.
+func (s *Sink) inspect(ctx context.Context, req connectors.InspectRequest, found *connectors.Inspection) (err error) {
+	if s.mirrored != nil { // any other sink has had its topic since the start
+		switch missing, err := s.isMissing(ctx); {
+		case missing && req.Wants(connectors.WantIdentity):
+			return s.errTopicGone()
+		case missing, err != nil:
+			found.Empty = missing
+			return err
+		}
+	}
+	if req.Wants(connectors.WantIdentity) {
+		found.Identity, err = s.identify(ctx, req)
+	}
+	if err == nil && req.Wants(connectors.WantEmpty) {
+		found.Empty, err = s.isEmpty(ctx)
+	} else if err == nil && req.Wants(connectors.WantOtherWriter) { // an empty topic shows no writer
+		found.HasOtherWriter, err = s.hasOtherWriter(ctx, req.Runs())
+	}
+	if err == nil && req.Wants(connectors.WantForeignRows) {
+		err = found.SetAudit(s.audit(ctx, req.Run))
+	}
+	return err
+}
+
+// check tests that the sink can publish the rows, and returns the identity of the topic.
+func (s *Sink) check(ctx context.Context, req connectors.InspectRequest) (connectors.Identity, error) {
 	s.log.Store(req.Log)
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -28,18 +69,37 @@ func (s *Sink) Check(ctx context.Context, req connectors.CheckRequest) (connecto
 	if err != nil || dryrun.Active(ctx) {
 		return identity, err
 	}
-	return identity, startupError(s.checkTransactions(ctx, req.Env))
+	if s.mirrored == nil {
+		return identity, startupError(s.checkTransactions(ctx, req.Env))
+	}
+	s.pool.mu.Lock()
+	defer s.pool.mu.Unlock()
+	if !s.pool.hasTransactions {
+		err = s.checkTransactions(ctx, req.Env)
+		s.pool.hasTransactions = err == nil
+	}
+	return identity, startupError(err)
 }
 
 // checkTopic validates the options, the encoding and the topic. Immediate sinks need no more.
-func (s *Sink) checkTopic(ctx context.Context, req connectors.CheckRequest) (identity connectors.Identity, err error) {
+func (s *Sink) checkTopic(ctx context.Context, req connectors.InspectRequest) (identity connectors.Identity, err error) {
 	if err := invalid(s.validate(req.Schema)); err != nil {
 		return identity, err
 	}
-	if _, err := newEncoder(ctx, s, req.Schema); err != nil {
-		return identity, err
+	trial := ctx
+	if s.mirrored != nil && !dryrun.Active(ctx) { // it registers no schema, because earlier outputs may be waiting
+		trial = dryrun.With(ctx, nil)
 	}
-	if !dryrun.Active(ctx) {
+	_, err = newEncoder(trial, s, req.Schema)
+	switch {
+	case sabot.KindOf(err) == sabot.Invalid && s.mirrored != nil:
+		return identity, fmt.Errorf("%w; a mirror can also exclude the column or the table", err)
+	case err != nil:
+		return identity, err
+	case s.mirrored != nil && req.Published && !req.Moved: // Publish may have created another topic, or will do so
+		_, err = s.ensureTopic(trial)
+		return identity, err
+	case s.mirrored != nil, !dryrun.Active(ctx):
 		return s.ensureTopic(ctx)
 	}
 	if len(req.Identity.Objects) == 0 {

@@ -28,5 +28,5 @@
 // The rows and the number commit atomically, so a successor knows whether to skip the output, and
 // the brokers fence zombies. An [Immediate] sink uses no transactions and delivers at least once.
 //
-// The sink of a mirrored table wraps a compacted Sink; see mirror.go.
+// The sink of a mirrored table is compacted, and shares its clients with the other tables; see mirror.go.
 package kafka

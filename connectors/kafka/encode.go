@@ -76,7 +76,7 @@ func newEncoder(ctx context.Context, s *Sink, rows *arrow.Schema) (*encoder, err
 		keys = append(keys, rows.FieldIndices(k)...)
 	}
 	e.values = project(rows, values)
-	topic := formats.Topic{Name: s.Topic, Lossless: s.isMirrored}
+	topic := formats.Topic{Name: s.Topic, Lossless: s.mirrored != nil}
 	var err error
 	if e.value, err = s.format().NewEncoder(ctx, topic, e.values.schema); err != nil {
 		return nil, fmt.Errorf("encode the values of topic %q: %w", s.Topic, err)

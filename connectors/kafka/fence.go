@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,7 +21,13 @@ func (s *Sink) Fence(ctx context.Context, job, instance string, runs []string) e
 		if slices.Contains(s.fenced, fenceGroup(job, run)) {
 			continue
 		}
-		if err := s.fenceRun(ctx, job, instance, run); err != nil {
+		err := s.inTurn(ctx, func() error { return s.fenceRun(ctx, job, instance, run) })
+		if errors.Is(err, errNoTopic) && s.mirrored != nil {
+			if missing, _ := s.isMissing(ctx); missing { // the output creates it; otherwise the first error counts
+				return nil
+			}
+		}
+		if err != nil {
 			return fmt.Errorf("fence run %s in topic %q: %w", run, s.Topic, err)
 		}
 		s.fenced = append(s.fenced, fenceGroup(job, run))
@@ -44,7 +51,7 @@ func (s *Sink) fenceRun(ctx context.Context, job, instance, run string) error {
 	err = retry(ctx, func() (err error) {
 		// A mirror has a group for each table, and this is called for each table. It need not look for pending
 		// numbers: the new run ends that transaction when it opens the same transactional id, and then truncates.
-		if err = admin.CommitAllOffsets(ctx, fence, mark); err == nil && !s.isMirrored {
+		if err = admin.CommitAllOffsets(ctx, fence, mark); err == nil && s.mirrored == nil {
 			groups, err = admin.ListGroups(ctx)
 		}
 		return err

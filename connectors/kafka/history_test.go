@@ -228,18 +228,18 @@ func TestRecreatedSinkTopic(t *testing.T) {
 	c := cluster(t, 1)
 	sink := &kafka.Sink{Brokers: c.ListenAddrs(), Topic: "orders"}
 	defer sink.Close()
-	req := connectors.CheckRequest{Env: env, Schema: numbers}
-	recorded, err := sink.Check(t.Context(), req)
+	req := connectors.InspectRequest{Env: env, Schema: numbers}
+	recorded, err := sink.Inspect(t.Context(), req)
 	if err != nil {
 		t.Fatal(err)
 	}
 	recreate(t, c)
-	now, err := sink.Check(t.Context(), req)
+	now, err := sink.Inspect(t.Context(), req)
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantChange(t, recorded.Compare(now, numbers), connectors.Replaced)
-	wantChange(t, sink.Publish(t.Context(), connectors.Output{Identity: recorded}), connectors.Replaced)
+	wantChange(t, recorded.Identity.Compare(now.Identity, numbers), connectors.Replaced)
+	wantChange(t, sink.Publish(t.Context(), connectors.Output{Identity: recorded.Identity}), connectors.Replaced)
 }
 
 // The first rows of a new partition are not late, although the next regular discovery is an hour away.

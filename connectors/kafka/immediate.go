@@ -21,12 +21,16 @@ func (s *Immediate) Capabilities() connectors.SinkCapabilities {
 	return connectors.SinkCapabilities{Location: (*Sink)(s).Capabilities().Location}
 }
 
-// Check implements connectors.Checker.
-func (s *Immediate) Check(ctx context.Context, req connectors.CheckRequest) (connectors.Identity, error) {
+// Inspect implements connectors.Inspector.
+func (s *Immediate) Inspect(ctx context.Context, req connectors.InspectRequest) (connectors.Inspection, error) {
+	if req.Schema == nil {
+		return connectors.Inspection{}, nil
+	}
 	s.log.Store(req.Log)
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	return (*Sink)(s).checkTopic(ctx, req)
+	identity, err := (*Sink)(s).checkTopic(ctx, req)
+	return connectors.Inspection{Identity: identity}, err
 }
 
 // Probe implements connectors.Prober.

@@ -127,15 +127,15 @@ func TestMirrorWithRegistry(t *testing.T) {
 		return open().Publish(t.Context(), connectors.NewOutput(id, rows...))
 	}
 	narrow, wide := oneRow(t, "insert", types.Int32, "1"), oneRow(t, "insert", types.Int64, "1")
-	checker := open().(connectors.Checker)
-	if _, err := checker.Check(t.Context(), connectors.CheckRequest{Schema: narrow.Schema()}); err != nil {
+	checker := open().(connectors.Inspector)
+	if _, err := checker.Inspect(t.Context(), connectors.InspectRequest{Schema: narrow.Schema()}); err != nil {
 		t.Fatal(err)
 	}
 	if versions, _ := format.Registry.Versions(t.Context(), "copy.t-value"); len(versions) > 0 {
 		t.Errorf("Check has registered the versions %v", versions)
 	}
 	odd := arrow.NewSchema(append(narrow.Schema().Fields(), arrow.Field{Name: "two words", Type: types.String}), nil)
-	_, err := checker.Check(t.Context(), connectors.CheckRequest{Schema: odd})
+	_, err := checker.Inspect(t.Context(), connectors.InspectRequest{Schema: odd})
 	if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), "exclude") {
 		t.Errorf("Check of a name that Avro forbids returns %v", err)
 	}
@@ -177,15 +177,23 @@ func TestVerifyRecreatedTopic(t *testing.T) {
 				return mirrorOf(t, &kafka.Sink{Brokers: fake.ListenAddrs(), Topic: "{table}"}, "t")
 			}
 			truncate, insert := oneRow(t, "truncate", types.Int32, ""), oneRow(t, "insert", types.Int32, "1")
-			request := connectors.CheckRequest{Schema: insert.Schema()}
-			recorded, err := open().(connectors.Checker).Check(t.Context(), request)
+			request := connectors.InspectRequest{Schema: insert.Schema()}
+			recorded, err := open().(connectors.Inspector).Inspect(t.Context(), request)
 			if err != nil {
 				t.Fatal(err)
 			}
-			id := connectors.OutputID{Job: "job", Run: "run", Sink: "t"}
-			verifier := open().(connectors.Verifier)
-			if err := verifier.Verify(t.Context(), id, recorded); err != nil {
-				t.Fatalf("Verify of the recorded topic returns %v", err)
+			verifier := open()
+			verify := func() error {
+				req := connectors.InspectRequest{Sink: "t", Want: connectors.WantIdentity, Identity: recorded.Identity}
+				req.Job, req.Run = "job", "run"
+				found, err := connectors.Inspect(t.Context(), verifier, req)
+				if err != nil {
+					return err
+				}
+				return req.Judge(found)
+			}
+			if err := verify(); err != nil {
+				t.Fatalf("the verdict on the recorded topic is %v", err)
 			}
 
 			deleteTopics(t, fake.ListenAddrs(), "t")
@@ -198,10 +206,10 @@ func TestVerifyRecreatedTopic(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			err = verifier.Verify(t.Context(), id, recorded)
+			err = verify()
 			_, isChanged := errors.AsType[*connectors.ChangeError](err)
 			if isChanged != c.isLost || isChanged != (err != nil) {
-				t.Errorf("Verify returns %v; the topic is lost: %t", err, c.isLost)
+				t.Errorf("the verdict is %v; the topic is lost: %t", err, c.isLost)
 			}
 		})
 	}

@@ -102,7 +102,7 @@ func (s *Sink) renewClaim(ctx context.Context, p *publisher) {
 	now := time.Now().Unix()
 	last := s.claimRenewed.Load()
 	isDue := now-last >= int64(renewClaimEvery.Seconds())
-	if s.isMirrored || !isDue || !s.claimRenewed.CompareAndSwap(last, now) {
+	if s.mirrored != nil || !isDue || !s.claimRenewed.CompareAndSwap(last, now) {
 		return
 	}
 	if version, record, err := p.readOffset(ctx, s.ownersGroup()); err == nil && version >= 0 && record != nil {
@@ -176,25 +176,6 @@ func (s *Sink) deleteRecords(ctx context.Context, client *kgo.Client) error {
 	}
 	deleted, err := admin.DeleteRecords(ctx, ends.Offsets())
 	return cmp.Or(err, deleted.Error())
-}
-
-// Release implements connectors.Releaser.
-func (m *mirrored) Release(ctx context.Context, req connectors.ReleaseRequest) error {
-	return m.sink.Release(ctx, req)
-}
-
-// HasOtherWriter implements connectors.MirrorReleaser.
-func (m *mirrored) HasOtherWriter(ctx context.Context, req connectors.ReleaseRequest) (found bool, err error) {
-	err = m.inTurn(ctx, func() error {
-		if missing, err := m.isMissing(ctx); missing || err != nil {
-			return err
-		}
-		return m.sink.scanCommitted(ctx, 0, func(r *kgo.Record) bool {
-			found = !slices.ContainsFunc(req.Runs, func(run string) bool { return hasHeader(r, runHeader, run) })
-			return !found
-		})
-	})
-	return found, err
 }
 
 // group returns the name of the consumer group to which the source reports its offsets.

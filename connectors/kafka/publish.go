@@ -2,22 +2,58 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
 )
 
 // Publish implements connectors.Sink.
 func (s *Sink) Publish(ctx context.Context, out connectors.Output) error {
-	return s.publish(ctx, out, func(*publisher) error { return nil })
+	return s.inTurn(ctx, func() error {
+		var rows *mirroring.Rows
+		if s.mirrored != nil {
+			rows = mirroring.Peek(out.Rows)
+			out.Rows = rows
+		}
+		isRead := false
+		admit := func(p *publisher) error {
+			isRead = true
+			if s.mirrored != nil {
+				return rows.Plan(func(truncates bool) error { return s.admit(ctx, p, out, truncates) })
+			}
+			if out.Guarded {
+				return s.audit(ctx, out.ID.Run)
+			}
+			return nil
+		}
+		err := s.publish(ctx, out, admit)
+		if !errors.Is(err, errNoTopic) || isRead || s.mirrored == nil {
+			return err
+		}
+		if err := s.recreate(ctx, rows); err != nil {
+			return err
+		}
+		return retry(ctx, func() error { // until the brokers have heard of the topic
+			if isRead {
+				return sabot.WithKind(sabot.Retry, fmt.Errorf("topic %q has disappeared again", s.Topic))
+			}
+			return s.publish(ctx, out, admit)
+		}, errNoTopic)
+	})
 }
 
 // publish calls admit before it reads the rows of an output that the topic does not have yet.
 func (s *Sink) publish(ctx context.Context, out connectors.Output, admit func(*publisher) error) error {
+	if s.mirrored != nil { // an output may have created another topic than the recorded one; see admit
+		out.Identity = connectors.Identity{}
+	}
 	r := s.rangeOf(out.ID)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -43,11 +79,6 @@ func (s *Sink) publish(ctx context.Context, out connectors.Output, admit func(*p
 	err = r.publisher.publish(ctx, out, func(send func(*kgo.Record)) error {
 		if err := admit(r.publisher); err != nil {
 			return err
-		}
-		if out.Guarded {
-			if err := s.Audit(ctx, out.ID.Job, out.ID.Run); err != nil {
-				return err
-			}
 		}
 		if s.Compacted {
 			send = withRunHeader(out.ID.Run, send)

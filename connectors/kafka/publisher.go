@@ -30,7 +30,7 @@ type publisher struct {
 	topic   string
 	topicID [16]byte
 	last    int64 // number of the last published output; -1 if there is none
-	// keyDigest is stored with the number. The sink of a mirror sets it; see mirrored.admit.
+	// keyDigest is stored with the number. The sink of a mirror sets it; see Sink.admit.
 	keyDigest string
 	// lastMayBeStale means that outputs after last must be searched for in the topic.
 	lastMayBeStale bool

@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"cmp"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/messaging"
-	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
 	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/formats"
 )
@@ -51,14 +49,14 @@ type Sink struct {
 	log  atomic.Pointer[slog.Logger]
 	test *hooks // nil outside of tests
 
-	// All publishers of a sink or mirror share a dialer, so that only one of them waits on a lost
-	// connection.
-	dialer       silence.Dialer
-	mirrorDialer *silence.Dialer // nil unless isMirrored
+	// All publishers share a dialer, so that only one of them waits on a lost connection.
+	dialer silence.Dialer
 
-	mirrorOnce sync.Once
-	mirror     *sinkPool
-	isMirrored bool // the sink is part of a mirrored
+	// mirrored is set by Mirroring. Each record has its own schema, so only the key must stay the same between
+	// truncations.
+	mirrored *connectors.MirrorTarget
+	poolOnce sync.Once
+	pool     *sinkPool // nil except in a mirror
 
 	mu      sync.Mutex
 	ranges  map[string]*rangePublisher // by numberGroup
@@ -74,8 +72,12 @@ type Sink struct {
 
 // Capabilities implements connectors.Sink.
 func (s *Sink) Capabilities() connectors.SinkCapabilities {
+	topic := s.Topic
+	if s.mirrored != nil { // the brokers refuse topics that differ only in these characters
+		topic = strings.ReplaceAll(topic, ".", "_")
+	}
 	return connectors.SinkCapabilities{
-		Location:      "kafka " + s.Topic,
+		Location:      "kafka " + topic,
 		Key:           s.key(),
 		Truncates:     s.Compacted, // only a compacted topic still has all of its keys
 		Ordered:       true,        // outputs are deduplicated by the last number
@@ -126,7 +128,10 @@ func (r *rangePublisher) close() {
 }
 
 func (s *Sink) connection() connection {
-	return connection{s.Brokers, s.TLS, s.SASL, cmp.Or(s.mirrorDialer, &s.dialer)}
+	if s.mirrored != nil {
+		return connection{s.Brokers, s.TLS, s.SASL, &s.pool.dialer}
+	}
+	return connection{s.Brokers, s.TLS, s.SASL, &s.dialer}
 }
 
 func (s *Sink) format() formats.Format { return messaging.OrJSON(s.Format) }
@@ -194,6 +199,17 @@ func (s *Sink) rangeOf(id connectors.OutputID) *rangePublisher {
 
 // Close closes the connections. The sink reconnects if it is used again.
 func (s *Sink) Close() error {
+	if s.mirrored != nil {
+		return s.pool.open.Close()
+	}
+	return (*publishers)(s).Close()
+}
+
+// publishers is a sink whose Close closes only its own connections, even in a mirror.
+type publishers Sink
+
+// Close implements io.Closer.
+func (s *publishers) Close() error {
 	s.mu.Lock()
 	ranges := maps.Clone(s.ranges) // the entries remember which outputs need a longer timeout
 	s.mu.Unlock()
@@ -248,12 +264,4 @@ func (s *Sink) checkKey(rows *arrow.Schema) (problems []string) {
 		}
 	}
 	return problems
-}
-
-// sinkPool bounds the clients of a mirror's sinks.
-type sinkPool struct {
-	open *mirroring.Pool[*Sink] // the sinks that may have a publisher
-
-	mu              sync.Mutex
-	hasTransactions bool
 }

@@ -146,7 +146,7 @@ func TestCompacted(t *testing.T) {
 	s := &kafka.Sink{Brokers: c.ListenAddrs(), Topic: "totals", Key: []string{"shop"}, Compacted: true,
 		Create: &kafka.NewTopic{Partitions: 1}}
 	defer s.Close()
-	if _, err := s.Check(t.Context(), connectors.CheckRequest{Env: env, Schema: totals}); err != nil {
+	if _, err := s.Inspect(t.Context(), connectors.InspectRequest{Env: env, Schema: totals}); err != nil {
 		t.Fatal(err)
 	}
 	if got := c.TopicInfo("totals").Configs["cleanup.policy"]; got == nil || *got != "compact" {
@@ -175,7 +175,7 @@ func TestDebezium(t *testing.T) {
 		s := &kafka.Sink{Brokers: c.ListenAddrs(), Topic: "totals", Key: []string{"shop"}, Debezium: true,
 			Compacted: compacted, Create: &kafka.NewTopic{Partitions: 1}}
 		defer s.Close()
-		if _, err := s.Check(t.Context(), connectors.CheckRequest{Env: env, Schema: totals}); err != nil {
+		if _, err := s.Inspect(t.Context(), connectors.InspectRequest{Env: env, Schema: totals}); err != nil {
 			t.Fatal(err)
 		}
 		rows := totalRows(3)
@@ -241,8 +241,8 @@ func TestImmediate(t *testing.T) {
 // A job can resume while no broker answers, so that is not the user's mistake.
 func TestUnreachableBrokers(t *testing.T) {
 	s := &kafka.Sink{Brokers: []string{"127.0.0.1:1"}, Topic: "orders"}
-	if _, err := s.Check(t.Context(),
-		connectors.CheckRequest{Env: env, Schema: totals}); sabot.KindOf(err) != sabot.Retry {
+	if _, err := s.Inspect(t.Context(),
+		connectors.InspectRequest{Env: env, Schema: totals}); sabot.KindOf(err) != sabot.Retry {
 		t.Errorf("Check: error %v of kind %s, want kind %s", err, sabot.KindOf(err), sabot.Retry)
 	}
 	source := kafka.Source{Brokers: s.Brokers, Topic: "orders", Schema: orders}
@@ -271,8 +271,8 @@ func TestMissingPermissions(t *testing.T) {
 			c := cluster(t, 1, kfake.EnableSASL(), kfake.EnableACLs(), kfake.Superuser("PLAIN", "admin", "admin"),
 				kfake.User("SCRAM-SHA-512", user, "secret", acls...))
 			sasl := &kafka.SASL{User: user, Password: "secret"}
-			_, err := (&kafka.Sink{Brokers: c.ListenAddrs(), Topic: "orders", SASL: sasl}).Check(t.Context(),
-				connectors.CheckRequest{Env: env, Schema: totals})
+			_, err := (&kafka.Sink{Brokers: c.ListenAddrs(), Topic: "orders", SASL: sasl}).Inspect(t.Context(),
+				connectors.InspectRequest{Env: env, Schema: totals})
 			source := kafka.Source{Brokers: c.ListenAddrs(), Topic: "orders", SASL: sasl, Schema: orders}
 			_, _, readErr := source.Describe(t.Context(), connectors.DescribeRequest{Env: env})
 			want := map[string]string{
@@ -333,7 +333,7 @@ func TestTruncateDeletesLastRow(t *testing.T) {
 	s := &kafka.Sink{Brokers: c.ListenAddrs(), Topic: "totals", Key: []string{"shop"}, Debezium: true,
 		Compacted: true, Create: &kafka.NewTopic{Partitions: 1}}
 	defer s.Close()
-	if _, err := s.Check(t.Context(), connectors.CheckRequest{Env: env, Schema: totals}); err != nil {
+	if _, err := s.Inspect(t.Context(), connectors.InspectRequest{Env: env, Schema: totals}); err != nil {
 		t.Fatal(err)
 	}
 	for i, op := range []string{"delete", "insert", "update", "truncate"} {

@@ -12,8 +12,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// Empty implements connectors.Inspector.
-func (s *Sink) Empty(ctx context.Context) (bool, error) {
+// isEmpty reports whether the topic has no records.
+func (s *Sink) isEmpty(ctx context.Context) (bool, error) {
 	client, err := s.connection().dial(ctx, s.log.Load())
 	if err != nil {
 		return false, err

@@ -72,15 +72,16 @@ func (s *testStream) replace() {
 func TestAReplacedStreamHasAnotherIdentity(t *testing.T) {
 	s := newStream(t, "replaced"+rand.Text(), 1)
 	identities := func() (source, sink connectors.Identity) {
+		var found connectors.Inspection
 		schema, _, err := s.source().Describe(t.Context(), connectors.DescribeRequest{})
 		if err == nil {
-			sink, err = (&Sink{Stream: s.name, Endpoint: s.s.endpoint}).Check(t.Context(),
-				connectors.CheckRequest{Schema: schema})
+			found, err = (&Sink{Stream: s.name, Endpoint: s.s.endpoint}).Inspect(t.Context(),
+				connectors.InspectRequest{Schema: schema})
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		return connectors.IdentityOf(schema), sink
+		return connectors.IdentityOf(schema), found.Identity
 	}
 	source, sink := identities()
 	if again, _ := identities(); source.Compare(again, nil) != nil {

@@ -388,18 +388,18 @@ func TestRemediesOfTheSink(t *testing.T) {
 	}
 	defer rows.Release()
 	sink := &Sink{Stream: "remedies" + rand.Text(), Endpoint: server.Get(t).Endpoint}
-	req := connectors.CheckRequest{Schema: schema}
-	if _, err := sink.Check(t.Context(), req); !strings.Contains(fmt.Sprint(err), "set no_id = true") {
+	req := connectors.InspectRequest{Schema: schema}
+	if _, err := sink.Inspect(t.Context(), req); !strings.Contains(fmt.Sprint(err), "set no_id = true") {
 		t.Fatalf("the error is %v", err)
 	}
 	sink.NoID = true
-	_, err = sink.Check(t.Context(), req)
+	_, err = sink.Inspect(t.Context(), req)
 	_, name, found := strings.Cut(fmt.Sprint(err), "aws kinesis create-stream --stream-name ")
 	if !found {
 		t.Fatalf("the error is %v", err)
 	}
 	newStream(t, strings.Fields(name)[0], 1)
-	if _, err := sink.Check(t.Context(), req); err != nil {
+	if _, err := sink.Inspect(t.Context(), req); err != nil {
 		t.Fatal(err)
 	}
 	conntest.Refusals(t, sink, rows)

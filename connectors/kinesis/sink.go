@@ -74,8 +74,11 @@ func (s *Sink) schema(rows *arrow.Schema) *arrow.Schema {
 	return arrow.NewSchema(append(rows.Fields(), arrow.Field{Name: IDColumn, Type: arrow.BinaryTypes.String}), nil)
 }
 
-// Check implements connectors.Checker.
-func (s *Sink) Check(ctx context.Context, req connectors.CheckRequest) (connectors.Identity, error) {
+// Inspect implements connectors.Inspector.
+func (s *Sink) Inspect(ctx context.Context, req connectors.InspectRequest) (connectors.Inspection, error) {
+	if req.Schema == nil {
+		return connectors.Inspection{}, nil
+	}
 	var bad []error
 	if s.Stream == "" {
 		bad = append(bad, errors.New("the stream is empty"))
@@ -95,7 +98,7 @@ func (s *Sink) Check(ctx context.Context, req connectors.CheckRequest) (connecto
 		bad = append(bad, err)
 	}
 	if err := errors.Join(bad...); err != nil {
-		return connectors.Identity{}, sabot.WithKind(sabot.Invalid, err)
+		return connectors.Inspection{}, sabot.WithKind(sabot.Invalid, err)
 	}
 	// Connect only after validation, so that an invalid sink does not create a stream.
 	identity, err := s.ensureStream(ctx)
@@ -103,7 +106,7 @@ func (s *Sink) Check(ctx context.Context, req connectors.CheckRequest) (connecto
 	if err == nil && len(identity.Objects) == 0 && len(req.Identity.Objects) > 0 {
 		err = connectors.Changed(connectors.Replaced, req.Identity.Objects[0].Name, "it no longer exists")
 	}
-	return identity, err
+	return connectors.Inspection{Identity: identity}, err
 }
 
 // Probe implements connectors.Prober.

@@ -102,8 +102,8 @@ func TestRandomNestedSink(t *testing.T) {
 	rows := g.Batch(arrow.NewSchema(fields, nil), 50)
 	sink := &postgres.Sink{URL: s.URL, Table: "accounts", Create: true}
 	defer sink.Close()
-	_, err := sink.Check(t.Context(),
-		connectors.CheckRequest{Env: connectors.Env{Job: "j", Run: "r"}, Schema: rows.Schema()})
+	_, err := sink.Inspect(t.Context(),
+		connectors.InspectRequest{Env: connectors.Env{Job: "j", Run: "r"}, Schema: rows.Schema()})
 	if err := errors.Join(err,
 		sink.Publish(t.Context(), connectors.NewOutput(connectors.OutputID{Job: "j", Run: "r"}, rows))); err != nil {
 		t.Fatal(err)

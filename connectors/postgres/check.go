@@ -59,36 +59,19 @@ func (f *findings) err(hint string) error {
 	return invalid("%s", text)
 }
 
-// Check implements connectors.Checker. It creates tables only if Create is set, and only if nothing
-// else is wrong.
-func (s *Sink) Check(ctx context.Context, req connectors.CheckRequest) (connectors.Identity, error) {
-	if wrong := s.validate(req.Schema); len(wrong) > 0 {
-		return connectors.Identity{}, invalid("%s", strings.Join(wrong, "; "))
-	}
-	db, err := s.database().connectSink(ctx)
-	if err != nil {
-		return connectors.Identity{}, err
-	}
-	defer db.Close(ctx)
-	identity, err := s.check(ctx, db, req)
-	return identity, markTransient(err)
-}
-
-func (s *Sink) check(ctx context.Context, db *sinkConn, req connectors.CheckRequest) (connectors.Identity, error) {
+// check tests that the table can hold the rows, and returns its identity. It creates tables only if Create is set,
+// and only if nothing else is wrong.
+func (s *Sink) check(ctx context.Context, w *writer, req connectors.InspectRequest) (_ connectors.Identity, err error) {
+	db, id := w.sinkConn, sinkID(req)
 	if !dryrun.Active(ctx) { // a dry run calls Probe
 		if err := s.checkWritable(ctx, db); err != nil {
 			return connectors.Identity{}, err
 		}
 	}
-	database, err := incarnationOf(ctx, db)
-	if err != nil {
-		return connectors.Identity{}, err
-	}
-	id := connectors.OutputID{Job: req.Job, Run: req.Run, Sink: req.Sink}
 	// Compare first, so that a lost table is not silently created again.
 	var now connectors.Identity
 	if isRecorded(req.Identity) {
-		now, err = s.identify(ctx, db, database, id, req.Identity)
+		now, err = s.identify(ctx, db, w.database, id, req.Identity)
 		if err == nil {
 			err = compareIdentities(req.Identity, now, req.Schema)
 		}
@@ -108,11 +91,11 @@ func (s *Sink) check(ctx context.Context, db *sinkConn, req connectors.CheckRequ
 	if dryrun.Active(ctx) { // it has changed nothing, and a table without a record may not exist yet
 		return now, nil
 	}
-	return s.identify(ctx, db, database, id, req.Identity)
+	return s.identify(ctx, db, w.database, id, req.Identity)
 }
 
 // prepareTables checks the sink's table and outputsTable, and creates or alters them if it may.
-func (s *Sink) prepareTables(ctx context.Context, db *sinkConn, req connectors.CheckRequest) error {
+func (s *Sink) prepareTables(ctx context.Context, db *sinkConn, req connectors.InspectRequest) error {
 	// Collect missing tables separately from other problems, because Create resolves them.
 	var missing, f findings
 	t, err := describe(ctx, db, s.Table)
@@ -189,7 +172,7 @@ func (s *Sink) prepareTables(ctx context.Context, db *sinkConn, req connectors.C
 				"prints the SQL that adds it. This statement has failed:\n\n%s;\n", s.database(), err, sql)
 		}
 	}
-	if t == nil && req.Mirror == nil {
+	if t == nil {
 		_, name := splitName(s.Table)
 		if _, err := db.Exec(ctx, markCreated(identifier(schema, name), req.Job)); err != nil {
 			return fmt.Errorf("comment on table %s: %w", s.Table, err)
@@ -322,23 +305,9 @@ func requirePrivileges(ctx context.Context, db configured, f *findings, t *table
 	return nil
 }
 
-// Empty implements connectors.Inspector.
-func (s *Sink) Empty(ctx context.Context) (empty bool, err error) {
-	db, err := s.database().connectSink(ctx)
-	if err != nil {
-		return false, err
-	}
-	defer db.Close(ctx)
-	d, err := s.describe(ctx, db)
-	if err == nil {
-		err = db.queryTable(ctx, d.tableName, "select not exists (select from "+d.sql()+")").Scan(&empty)
-	}
-	return empty, markTransient(err)
-}
-
 // warnEarlierRuns warns at a run's first start if a table without a key may contain rows from
 // earlier runs.
-func (s *Sink) warnEarlierRuns(ctx context.Context, db *sinkConn, req connectors.CheckRequest, outputs *table) error {
+func (s *Sink) warnEarlierRuns(ctx context.Context, db *sinkConn, req connectors.InspectRequest, outputs *table) error {
 	if len(s.Key) > 0 || req.Published || req.Notice == nil {
 		return nil
 	}

@@ -57,5 +57,5 @@
 // number and does nothing, or the first attempt had no effect. If a frozen process holds a lock,
 // the next publisher terminates its connection.
 //
-// The sink of a mirrored table also creates and alters the table in that transaction; see mirrorsink.go.
+// The sink of a mirrored table also creates and alters the table in that transaction; see mirrortable.go.
 package postgres

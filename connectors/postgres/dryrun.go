@@ -15,13 +15,10 @@ import (
 
 // Probe implements connectors.Prober.
 func (s *Sink) Probe(ctx context.Context, _ connectors.Env) error {
-	db, err := s.database().connectSink(ctx)
-	if err != nil {
-		return err
-	}
-	defer db.Close(ctx)
-	noteSuperuser(ctx, db)
-	return s.checkWritable(ctx, db)
+	return s.with(ctx, s.connections().others, func(w *writer) error {
+		noteSuperuser(ctx, w)
+		return s.checkWritable(ctx, w.sinkConn)
+	})
 }
 
 // diagnose reports the problems that a reader would encounter. If the table is missing, c is nil.

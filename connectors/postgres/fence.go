@@ -122,11 +122,17 @@ func (w *writer) claim(ctx context.Context, id connectors.OutputID, timeout time
 
 // Fence implements connectors.Fencer.
 func (s *Sink) Fence(ctx context.Context, job, _ string, runs []string) error {
-	w, err := s.acquire(ctx)
-	if err != nil {
-		return err
-	}
-	return s.finish(w, w.retire(ctx, job, runs))
+	return s.with(ctx, s.connections().others, func(w *writer) (err error) {
+		if s.mirrored != nil {
+			err = w.createPrerequisites(ctx, false)
+		} else {
+			err = s.loadTable(ctx, w, nil)
+		}
+		if err == nil {
+			err = w.retire(ctx, job, runs)
+		}
+		return s.classify(w, err)
+	})
 }
 
 // retire adds the fence of each run.

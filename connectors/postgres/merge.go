@@ -24,7 +24,8 @@ type merge struct {
 	table   *destination
 	columns []boundColumn
 	key     []string
-	staging string // the temporary table, unless stage creates it
+	staging string // the temporary table, if table has been replaced since stage
+	emptied bool   // the table has no rows
 	rows    int64  // number of rows in the output
 	deletes bool   // some staged rows are deletes
 	from    int64  // number of the first row after the last truncate; 0 without a truncate
@@ -41,6 +42,7 @@ func sqlList(format, separator string, names []string) string {
 
 func quoteList(names []string) string { return sqlList("%s", ", ", names) }
 
+// staged returns the name of the temporary table.
 func (m merge) staged() string {
 	if m.staging != "" {
 		return m.staging
@@ -50,6 +52,10 @@ func (m merge) staged() string {
 
 // stage returns the statement that creates the temporary table unless it exists.
 func (m merge) stage() string {
+	if m.table.planned { // the session would collect a table for each table of the mirror, so it does not last
+		return fmt.Sprintf("create temporary table %s (%s, %s boolean, %s bigint) on commit drop", m.staged(),
+			columnDefinitions(m.table.columns), connectors.OpColumn, numberColumn)
+	}
 	var columns []string
 	for _, c := range m.columns {
 		name := identifier(c.name)
@@ -194,6 +200,10 @@ func (m merge) apply(ctx context.Context, tx pgx.Tx) error {
 	exec := func(sql string) error {
 		_, err := tx.Conn().PgConn().Exec(ctx, sql).ReadAll()
 		return err
+	}
+	if m.emptied {
+		return exec(fmt.Sprintf("insert into %s (%s) overriding system value select %[2]s from %s", m.table.sql(),
+			quoteList(m.inserted()), m.last(false)))
 	}
 	if m.from > 0 {
 		if err := exec(noNestedLoops); err != nil {

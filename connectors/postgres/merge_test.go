@@ -169,7 +169,7 @@ func TestTruncateFences(t *testing.T) {
 	rec := rows(t, `[{"shop":"a"}]`, shopField)
 	check(t, s, rec)
 	publish(t, s, 1, rec)
-	frozen, err := s.acquire(t.Context())
+	frozen, err := openWriter(t, s)
 	if err == nil {
 		defer closeNow(frozen.Conn)
 		_, err = frozen.claim(t.Context(), output(2), 0)
@@ -204,7 +204,7 @@ func TestFenceCoversUnknownRanges(t *testing.T) {
 	}
 	publish(t, s, 1, rec)
 
-	frozen, err := s.acquire(t.Context())
+	frozen, err := openWriter(t, s)
 	if err != nil {
 		t.Fatal(err)
 	}

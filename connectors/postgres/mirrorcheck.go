@@ -11,28 +11,11 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// Check implements connectors.Checker. It creates a missing table, unless that has had rows of the run. The
-// identity has only the last output.
-func (m *mirrorSink) Check(ctx context.Context, req connectors.CheckRequest) (found connectors.Identity, err error) {
-	if err := m.checkNames(req.Schema); err != nil {
-		return found, err
-	}
-	var last uint64
-	err = m.with(ctx, m.pool.others, func(w *mirrorWriter) (err error) {
-		if last, err = m.check(ctx, w, req); err == nil && connectors.IsDryRun(ctx) {
-			found.HasOtherWriter, err = w.hasOtherWriter(ctx, connectors.OutputID{Job: req.Job, Run: req.Run})
-		}
-		return err
-	})
-	found.LastOutput = &last
-	return found, err
-}
-
 var systemColumns = []string{"tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"}
 
 // checkNames refuses the names that a table of the source may have, but one of the sink cannot.
-func (m *mirrorSink) checkNames(rows *arrow.Schema) error {
-	switch schema, name := splitName(m.sink.Table); {
+func (s *Sink) checkNames(rows *arrow.Schema) error {
+	switch schema, name := splitName(s.Table); {
 	case name == outputsTable:
 		return invalid("the table name %s is reserved: rename or exclude the table", name)
 	case strings.HasPrefix(schema, "pg_"), schema == "information_schema", schema == guardSchema:
@@ -47,17 +30,16 @@ func (m *mirrorSink) checkNames(rows *arrow.Schema) error {
 			return invalid("the column name %s is reserved: rename or exclude the column", f.Name)
 		}
 	}
-	if wrong := m.sink.validate(rows); len(wrong) > 0 {
-		return invalid("%s", wrong[0])
-	}
 	return nil
 }
 
-func (m *mirrorSink) check(ctx context.Context, w *mirrorWriter, req connectors.CheckRequest) (last uint64, err error) {
-	if err := m.sink.checkWritable(ctx, w.sinkConn); err != nil {
+// checkMirrored is check for the table of a mirror, and returns the last output. It creates a missing table, unless
+// that has had rows of the run.
+func (s *Sink) checkMirrored(ctx context.Context, w *writer, req connectors.InspectRequest) (last uint64, err error) {
+	if err := s.checkWritable(ctx, w.sinkConn); err != nil {
 		return 0, err
 	}
-	if err := m.checkFeedback(ctx, w, req.Mirror); err != nil {
+	if err := s.checkFeedback(ctx, w, req.Mirror); err != nil {
 		return 0, err
 	}
 	t, err := describe(ctx, w.sinkConn, w.table.schema+"."+w.table.name)
@@ -72,16 +54,16 @@ func (m *mirrorSink) check(ctx context.Context, w *mirrorWriter, req connectors.
 	}
 	dryRun := connectors.IsDryRun(ctx)
 	if !dryRun {
-		if err := w.createPrerequisites(ctx, hasCaselessKey(req.Schema, m.sink.Key)); err != nil {
+		if err := w.createPrerequisites(ctx, hasCaselessKey(req.Schema, s.Key)); err != nil {
 			return 0, err
 		}
 	}
-	if err := w.layOut(ctx, req.Schema, m.sink.Key); err != nil {
+	if err := w.layOut(ctx, req.Schema, s.Key); err != nil {
 		return 0, err
 	}
 	if t == nil {
 		if isLost := req.Published && !req.Moved; !dryRun && !isLost {
-			_, err = w.createTable(ctx, m.sink.Key)
+			_, err = w.createTable(ctx, s.Key)
 		}
 		return 0, err
 	}
@@ -95,11 +77,11 @@ func (m *mirrorSink) check(ctx context.Context, w *mirrorWriter, req connectors.
 	if outputs, err := w.oidOf(ctx, outputsTable); outputs == 0 || err != nil {
 		return 0, err
 	}
-	return lastOutput(ctx, w.sinkConn, w.table.schema, connectors.OutputID{Job: req.Job, Run: req.Run, Sink: req.Sink})
+	return lastOutput(ctx, w.sinkConn, w.table.schema, sinkID(req))
 }
 
 // checkPrivileges tests that the user may create the table, or alter it if t is not nil.
-func (w *mirrorWriter) checkPrivileges(ctx context.Context, t *table) error {
+func (w *writer) checkPrivileges(ctx context.Context, t *table) error {
 	var mayCreateSchema, isTable, owns, mayRecord bool
 	var mayCreate *bool // nil if the schema is missing
 	err := w.QueryRow(ctx, `select has_database_privilege(current_database(), 'create'),
@@ -140,7 +122,7 @@ func (w *mirrorWriter) checkPrivileges(ctx context.Context, t *table) error {
 }
 
 // checkFeedback fails if the mirror would read the table, which could even be its own source. input may be nil.
-func (m *mirrorSink) checkFeedback(ctx context.Context, w *mirrorWriter, input *connectors.MirrorInput) error {
+func (s *Sink) checkFeedback(ctx context.Context, w *writer, input *connectors.MirrorInput) error {
 	name := connectors.TableName{Schema: w.table.schema, Table: w.table.name}
 	if input == nil || !input.Matches(name) {
 		return nil
@@ -150,13 +132,13 @@ func (m *mirrorSink) checkFeedback(ctx context.Context, w *mirrorWriter, input *
 	if !ok { // it is another kind of server
 		return nil
 	}
-	same, isKnown := m.pool.isSource.Load(m.sink.URL)
+	same, isKnown := s.connections().isSource.Load(s.URL)
 	if !isKnown {
 		var err error
 		if same, err = hasLogOf(ctx, source.database(), w.sinkConn); err != nil {
 			return err
 		}
-		m.pool.isSource.Store(m.sink.URL, same)
+		s.connections().isSource.Store(s.URL, same)
 	}
 	if same.(bool) {
 		return invalid("the mirror would read its own destination, table %s: write to a schema or a database of its "+

@@ -20,7 +20,7 @@ type marks struct {
 	own    int64 // the number for this run and table
 }
 
-func (w *mirrorWriter) readMarks(ctx context.Context, t *table, id connectors.OutputID) (marks, error) {
+func (w *writer) readMarks(ctx context.Context, t *table, id connectors.OutputID) (marks, error) {
 	outputs, err := w.oidOf(ctx, outputsTable)
 	if err != nil {
 		return marks{}, err
@@ -34,8 +34,8 @@ func (w *mirrorWriter) readMarks(ctx context.Context, t *table, id connectors.Ou
 	return m, err
 }
 
-// hasOtherWriter reports whether another run than that of id has marked the table.
-func (w *mirrorWriter) hasOtherWriter(ctx context.Context, id connectors.OutputID) (bool, error) {
+// hasOtherWriter reports whether the table has been marked by a run that is not one of the job's.
+func (w *writer) hasOtherWriter(ctx context.Context, job string, runs []string) (bool, error) {
 	t, err := describe(ctx, w.sinkConn, w.table.schema+"."+w.table.name)
 	if t == nil {
 		return false, err
@@ -43,10 +43,14 @@ func (w *mirrorWriter) hasOtherWriter(ctx context.Context, id connectors.OutputI
 	if outputs, err := w.oidOf(ctx, outputsTable); outputs == 0 {
 		return false, err
 	}
-	m, err := w.readMarks(ctx, t, id)
-	mark, isMarked := m.stored[""]
-	isRestored := mark>>32 != m.own>>32
-	return isMarked && !isRestored && mark != m.own, err
+	for _, run := range runs {
+		m, err := w.readMarks(ctx, t, connectors.OutputID{Job: job, Run: run})
+		mark, isMarked := m.stored[""]
+		if isRestored := mark>>32 != m.own>>32; err != nil || !isMarked || isRestored || mark == m.own {
+			return false, err
+		}
+	}
+	return true, nil
 }
 
 // check returns an error from connectors.Changed unless the table has the run's values in the wanted columns.
@@ -64,38 +68,35 @@ func (m marks) check(t *table, wanted []targetColumn) error {
 	return nil
 }
 
-// Verify implements connectors.Verifier.
-func (m *mirrorSink) Verify(ctx context.Context, id connectors.OutputID, recorded connectors.Identity) error {
-	return m.with(ctx, m.pool.others, func(w *mirrorWriter) error {
-		if err := m.sink.checkWritable(ctx, w.sinkConn); err != nil { // a standby may only be behind
-			return err
-		}
-		t, err := describe(ctx, w.sinkConn, w.table.schema+"."+w.table.name)
-		switch {
-		case err != nil:
-			return err
-		case t == nil:
-			return m.sink.errNoTable()
-		case !recorded.HasOutputs(): // the first one writes the marks
-			return nil
-		}
-		last, err := lastOutput(ctx, w.sinkConn, w.table.schema, id)
-		if err != nil {
-			return err
-		}
-		if err := recorded.Compare(connectors.Identity{LastOutput: &last}, nil); err != nil {
-			return err
-		}
-		marks, err := w.readMarks(ctx, t, id)
-		if err != nil {
-			return err
-		}
-		return marks.check(t, nil)
-	})
+// identifyMirrored returns the run's last output. It returns an error from connectors.Changed if the table is
+// missing, or does not have the run's mark.
+func (s *Sink) identifyMirrored(ctx context.Context, w *writer, req connectors.InspectRequest) (
+	now connectors.Identity, err error) {
+	if err := s.checkWritable(ctx, w.sinkConn); err != nil { // a standby may only be behind
+		return now, err
+	}
+	t, err := describe(ctx, w.sinkConn, w.table.schema+"."+w.table.name)
+	switch {
+	case err != nil:
+		return now, err
+	case t == nil:
+		return now, s.errNoTable()
+	case !req.Identity.HasOutputs(): // the first one writes the marks
+		return now, nil
+	}
+	last, err := lastOutput(ctx, w.sinkConn, w.table.schema, sinkID(req))
+	if err != nil {
+		return now, err
+	}
+	marks, err := w.readMarks(ctx, t, sinkID(req))
+	if err != nil {
+		return now, err
+	}
+	return connectors.Identity{LastOutput: &last}, marks.check(t, nil)
 }
 
 // writeMarks marks the table and the columns from layOut.
-func (w *mirrorWriter) writeMarks(ctx context.Context, m marks) error {
+func (w *writer) writeMarks(ctx context.Context, m marks) error {
 	var unmarked []string
 	for _, c := range append([]targetColumn{{}}, w.table.columns...) {
 		if m.stored[c.name] != m.own {

@@ -57,16 +57,16 @@ func readColumns(t *testing.T, url, table string, columns []arrow.Field) []map[s
 	return found
 }
 
-func mirrorOf(t *testing.T, options *Sink, table string, key ...string) *mirrorSink {
+func mirrorOf(t *testing.T, options *Sink, table string, key ...string) *Sink {
 	target := connectors.MirrorTarget{Name: connectors.TableName{Schema: "public", Table: table}, Key: key}
-	m := options.Mirroring(target).(*mirrorSink)
+	m := options.Mirroring(target).(*Sink)
 	t.Cleanup(func() { m.Close() })
 	return m
 }
 
-func publishMirrored(t *testing.T, m *mirrorSink, number uint64, rec arrow.RecordBatch) error {
+func publishMirrored(t *testing.T, m *Sink, number uint64, rec arrow.RecordBatch) error {
 	id := output(number)
-	id.Sink = m.sink.Table
+	id.Sink = m.Table
 	if refused, err := m.Refused(t.Context(), rec); len(refused) > 0 || err != nil {
 		return fmt.Errorf("refused %v, error %v", refused, err)
 	}
@@ -116,7 +116,7 @@ func TestMirrorSinkInExistingTable(t *testing.T) {
 		copied boolean not null default true)`, "create view report as select cents from totals")
 	m := mirrorOf(t, &Sink{URL: db.URL, Table: "{table}"}, "totals", "shop")
 	rec := rows(t, `[{"_op":"insert","shop":"north","cents":1}]`, opField, shopField, centsField)
-	_, err := m.Check(t.Context(), connectors.CheckRequest{Schema: rec.Schema()})
+	_, err := m.Inspect(t.Context(), connectors.InspectRequest{Schema: rec.Schema()})
 	expectRefusal(t, err, "drop the views")
 	expectRefusal(t, publishMirrored(t, m, 1, rec), "view")
 	expectRefusal(t, publishMirrored(t, m, 1, rec), "Do not run it yourself")
@@ -138,8 +138,8 @@ func TestMirrorDoesNotReadItsDestination(t *testing.T) {
 	check := func(from, table string) error {
 		input := &connectors.MirrorInput{Database: Database{URL: from},
 			Matches: func(name connectors.TableName) bool { return name.Schema == "public" }}
-		_, err := mirrorOf(t, &Sink{URL: db.URL, Table: table}, "totals", "shop").Check(t.Context(),
-			connectors.CheckRequest{Schema: arrow.NewSchema([]arrow.Field{opField, shopField}, nil), Mirror: input})
+		_, err := mirrorOf(t, &Sink{URL: db.URL, Table: table}, "totals", "shop").Inspect(t.Context(),
+			connectors.InspectRequest{Schema: arrow.NewSchema([]arrow.Field{opField, shopField}, nil), Mirror: input})
 		return err
 	}
 	expectRefusal(t, check(db.URL, "{schema}.{table}"), "its own destination")

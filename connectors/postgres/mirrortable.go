@@ -15,8 +15,84 @@ import (
 	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
 )
 
+// The table of a mirror follows its outputs, in the transaction that publishes them:
+//
+//	COPY the rows into a staging table with their own types    layOut
+//	check that the table is the one that the run has written   mirrormarks.go
+//	after a truncation, delete all rows
+//	create or alter the table
+//
+// The rows are staged first, because ALTER TABLE blocks readers until the commit.
+
+// prepareToFollow does what must precede that transaction, and returns the number of the sink's previous output.
+func (s *Sink) prepareToFollow(ctx context.Context, w *writer, out connectors.Output) (last uint64, err error) {
+	rows := out.Rows.Schema()
+	if wrong := s.validate(rows); len(wrong) > 0 {
+		return 0, invalid("%s", wrong[0])
+	}
+	if err := w.createPrerequisites(ctx, hasCaselessKey(rows, s.Key)); err != nil {
+		return 0, err
+	}
+	return lastOutput(ctx, w.sinkConn, w.table.schema, out.ID)
+}
+
+// follow gives the table the columns from layOut, and points the merge at it. If the output truncates, it also
+// deletes all rows. Last is the number of the sink's previous output.
+func (s *Sink) follow(ctx context.Context, w *writer, out connectors.Output, m *merge, last uint64) error {
+	truncates := m.from > 0
+	t, err := describe(ctx, w.sinkConn, w.table.schema+"."+w.table.name)
+	switch {
+	case err != nil:
+		return err
+	case t == nil && !truncates:
+		return s.errNoTable()
+	case t == nil:
+		if t, err = w.createTable(ctx, s.Key); err != nil {
+			return err
+		}
+	}
+	if err := w.admit(ctx, tableUse{writes: true}, t.sql()); err != nil {
+		return err
+	}
+	marks, err := w.readMarks(ctx, t, out.ID)
+	if err != nil {
+		return err
+	}
+	if !truncates {
+		if err := out.Identity.Compare(connectors.Identity{LastOutput: &last}, nil); err != nil {
+			return err
+		}
+	}
+	replaces := truncates
+	switch {
+	case truncates: // TRUNCATE would show an empty table to the transactions that began earlier
+		_, err = w.Exec(ctx, "delete from "+t.sql())
+	case last == 0: // a first copy need not truncate an empty table
+		replaces, err = w.isEmpty(ctx, t.tableName)
+	default:
+		err = marks.check(t, w.table.columns)
+	}
+	if err != nil {
+		return err
+	}
+	if err := w.alter(ctx, t, s.Key, replaces); err != nil {
+		return err
+	}
+	if err := w.writeMarks(ctx, marks); err != nil {
+		return err
+	}
+	w.table = &destination{tableName: t.tableName}
+	if err := w.table.read(ctx, w.sinkConn, int64(t.oid)); err != nil {
+		return err
+	}
+	m.staging = m.staged()
+	m.table, m.emptied = w.table, replaces
+	m.columns, _ = s.bind(w.table, out.Rows.Schema())
+	return nil
+}
+
 // layOut sets the definition in w.table to the one that a new table would have for the rows.
-func (w *mirrorWriter) layOut(ctx context.Context, rows *arrow.Schema, key []string) error {
+func (w *writer) layOut(ctx context.Context, rows *arrow.Schema, key []string) error {
 	d := &destination{tableName: w.table.tableName, indexes: [][]string{key}, utf8: w.utf8, planned: true}
 	for _, f := range rows.Fields() {
 		if f.Name == connectors.OpColumn {
@@ -35,7 +111,7 @@ func (w *mirrorWriter) layOut(ctx context.Context, rows *arrow.Schema, key []str
 
 // columnFor returns a column that holds all values of a type, whatever DDL the source runs. Enums and
 // composite types therefore become text, even if the destination has a type of that name.
-func (w *mirrorWriter) columnFor(ctx context.Context, t arrow.DataType) (targetColumn, error) {
+func (w *writer) columnFor(ctx context.Context, t arrow.DataType) (targetColumn, error) {
 	element, brackets := t, ""
 	if list, ok := t.(*arrow.ListType); ok {
 		element, brackets = list.Elem(), "[]"
@@ -68,7 +144,7 @@ where t.oid = to_regtype(coalesce((select extnamespace::regnamespace || '.' from
 
 // lookUpType returns a column with the named type, without its modifier. If there is no such type, its sqlType
 // is empty. It must not be called in a transaction.
-func (w *mirrorWriter) lookUpType(ctx context.Context, name string) (c targetColumn, err error) {
+func (w *writer) lookUpType(ctx context.Context, name string) (c targetColumn, err error) {
 	if c, ok := w.types[name]; ok {
 		return c, nil
 	}
@@ -103,7 +179,7 @@ func columnDefinitions(columns []targetColumn) string {
 
 // missingPrerequisites returns the statements that create the table's schema, its outputsTable and, if asked
 // for, the type citext.
-func (w *mirrorWriter) missingPrerequisites(ctx context.Context, citext bool) (sql []string, err error) {
+func (w *writer) missingPrerequisites(ctx context.Context, citext bool) (sql []string, err error) {
 	var hasSchema, hasOutputs, hasCIText bool
 	// Unlike to_regclass, a query sees objects that another session created while this one waited
 	// for a lock.
@@ -125,7 +201,7 @@ func (w *mirrorWriter) missingPrerequisites(ctx context.Context, citext bool) (s
 }
 
 // createPrerequisites runs the statements of missingPrerequisites.
-func (w *mirrorWriter) createPrerequisites(ctx context.Context, citext bool) error {
+func (w *writer) createPrerequisites(ctx context.Context, citext bool) error {
 	if missing, err := w.missingPrerequisites(ctx, citext); missing == nil || err != nil {
 		return err
 	}
@@ -143,7 +219,7 @@ func (w *mirrorWriter) createPrerequisites(ctx context.Context, citext bool) err
 }
 
 // define runs DDL statements.
-func (w *mirrorWriter) define(ctx context.Context, statements ...string) error {
+func (w *writer) define(ctx context.Context, statements ...string) error {
 	for _, sql := range statements {
 		_, err := w.Exec(ctx, sql)
 		switch code := sqlState(err); {
@@ -160,7 +236,7 @@ func (w *mirrorWriter) define(ctx context.Context, statements ...string) error {
 }
 
 // createTable creates the table with the columns from layOut, and returns its definition.
-func (w *mirrorWriter) createTable(ctx context.Context, key []string) (*table, error) {
+func (w *writer) createTable(ctx context.Context, key []string) (*table, error) {
 	err := w.define(ctx, fmt.Sprintf("create table if not exists %s (%s, primary key (%s))", w.table.display(),
 		columnDefinitions(w.table.columns), nameList(key)))
 	if err != nil {
@@ -176,7 +252,7 @@ func (w *mirrorWriter) createTable(ctx context.Context, key []string) (*table, e
 
 // alter gives a table the columns from layOut, and a key. If replaces is set, the table has no rows, so its
 // columns get exactly those types. If it is not set and must be, the error is from connectors.Changed.
-func (w *mirrorWriter) alter(ctx context.Context, t *table, key []string, replaces bool) error {
+func (w *writer) alter(ctx context.Context, t *table, key []string, replaces bool) error {
 	var actions []string
 	hasKey := hasIndexOn([][]string{t.primary}, key)
 	switch {

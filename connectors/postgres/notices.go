@@ -14,7 +14,7 @@ import (
 
 // warnMissingRows warns if the run has published rows, but the table has just been created or the
 // database has no record of them. It covers runs without a recorded identity for the table.
-func (s *Sink) warnMissingRows(ctx context.Context, db *sinkConn, req connectors.CheckRequest, schema string,
+func (s *Sink) warnMissingRows(ctx context.Context, db *sinkConn, req connectors.InspectRequest, schema string,
 	created bool) error {
 	if !req.Published || isRecorded(req.Identity) || req.Notice == nil {
 		return nil

@@ -121,13 +121,17 @@ func (s *Sink) SetOwners(ctx context.Context, owners []connectors.Owner, version
 	}))
 }
 
-// Release implements connectors.Releaser.
+// Release implements connectors.Releaser. It also deletes the marks of a mirrored table if they are the job's.
 func (s *Sink) Release(ctx context.Context, req connectors.ReleaseRequest) error {
-	return s.forgetJob(ctx, req, false)
-}
-
-// forgetJob is Release. It also deletes the marks of a mirrored table if they are the job's.
-func (s *Sink) forgetJob(ctx context.Context, req connectors.ReleaseRequest, hasMarks bool) error {
+	hasMarks := false
+	if s.mirrored != nil {
+		found, err := s.Inspect(ctx, connectors.InspectRequest{Env: req.Env, Want: connectors.WantOtherWriter,
+			EarlierRuns: req.Runs})
+		if err != nil {
+			return err
+		}
+		hasMarks = !found.HasOtherWriter
+	}
 	db, err := s.database().connectSink(ctx)
 	if err != nil {
 		return err
@@ -193,26 +197,4 @@ func (r *ownerRecord) erase(ctx context.Context, db *sinkConn, req connectors.Re
 		_, err = db.Exec(ctx, "drop table "+r.outputs)
 	}
 	return err
-}
-
-// Release implements connectors.Releaser.
-func (m *mirrorSink) Release(ctx context.Context, req connectors.ReleaseRequest) error {
-	isOther, err := m.HasOtherWriter(ctx, req)
-	if err != nil {
-		return err
-	}
-	return m.sink.forgetJob(ctx, req, !isOther)
-}
-
-// HasOtherWriter implements connectors.MirrorReleaser.
-func (m *mirrorSink) HasOtherWriter(ctx context.Context, req connectors.ReleaseRequest) (isOther bool, err error) {
-	err = m.with(ctx, m.pool.others, func(w *mirrorWriter) (err error) {
-		for _, run := range req.Runs {
-			if isOther, err = w.hasOtherWriter(ctx, connectors.OutputID{Job: req.Job, Run: run}); !isOther {
-				break
-			}
-		}
-		return err
-	})
-	return isOther, err
 }

@@ -15,87 +15,16 @@ import (
 	"github.com/sabot-stream/sabot/connectors/silence"
 )
 
-// writer is a connection that publishes outputs.
-type writer struct {
-	*sinkConn
-	table    *destination
-	database string // as from incarnationOf
-	used     bool   // it has published an output before
-}
-
-// acquire returns an idle connection from the pool, or opens a new one.
-func (s *Sink) acquire(ctx context.Context) (*writer, error) {
-	s.mu.Lock()
-	if n := len(s.idle); n > 0 {
-		w := s.idle[n-1]
-		s.idle = s.idle[:n-1]
-		s.mu.Unlock()
-		return w, nil
-	}
-	s.mu.Unlock()
-	conn, err := s.database().connectSink(ctx)
-	if err != nil {
-		return nil, err
-	}
-	w := &writer{sinkConn: conn}
-	if w.database, err = incarnationOf(ctx, conn); err == nil {
-		w.table, err = s.describe(ctx, conn)
-	}
-	if err != nil {
-		closeNow(conn.Conn)
-		return nil, markTransient(err)
-	}
-	return w, nil
-}
-
-// release returns a connection to the pool. After an error it closes the whole pool, because the
-// idle connections may have the same fault.
-func (s *Sink) release(w *writer, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if err == nil {
-		s.idle = append(s.idle, w)
-		return
-	}
-	closeNow(w.Conn)
-	for _, w := range s.idle {
-		closeNow(w.Conn)
-	}
-	s.idle = nil
-}
-
-// Close closes the idle connections. The sink reconnects if it is used again.
-func (s *Sink) Close() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	for _, w := range s.idle {
-		_ = w.Conn.Close(ctx) // the server may be gone
-	}
-	s.idle = nil
-	return nil
-}
-
-// closeNow closes a connection without waiting for the server.
-func closeNow(conn *pgx.Conn) {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	_ = conn.Close(ctx) // the connection is discarded either way
-}
-
 // Publish implements connectors.Sink. One transaction stores the output's number and rows,
 // so the output is atomic and a retry has no effect.
 func (s *Sink) Publish(ctx context.Context, out connectors.Output) error {
-	w, err := s.acquire(ctx)
-	if err != nil {
-		return err
-	}
-	if err = s.publish(ctx, w, out); err == nil {
-		w.used = true
-		s.conflicts.Store(0)
-	}
-	return s.finish(w, err)
+	return s.with(ctx, s.connections().publishers, func(w *writer) error {
+		err := s.publish(ctx, w, out)
+		if err == nil {
+			s.conflicts.Store(0)
+		}
+		return s.classify(w, err)
+	})
 }
 
 // conflictRetries bounds the retries after a foreign key violation or key collision, to about
@@ -103,13 +32,9 @@ func (s *Sink) Publish(ctx context.Context, out connectors.Output) error {
 // row.
 const conflictRetries = 8
 
-// finish releases a connection, and classifies err as retryable or permanent.
-func (s *Sink) finish(w *writer, err error) error {
-	s.release(w, err)
-	if err == nil {
-		return nil
-	}
-	if _, changed := errors.AsType[*connectors.ChangeError](err); changed {
+// classify marks the error of a write as retryable or permanent.
+func (s *Sink) classify(w *writer, err error) error {
+	if _, changed := errors.AsType[*connectors.ChangeError](err); changed || err == nil || w.table == nil {
 		return err
 	}
 	failed := fmt.Errorf("write to table %s: %w", w.table.display(), err)
@@ -119,21 +44,30 @@ func (s *Sink) finish(w *writer, err error) error {
 	conflict := sqlState(err) == foreignKeyViolation || errors.Is(err, errKeyCollision)
 	switch {
 	case sqlState(err) == readOnlyTransaction:
-		// Check has found the server writable, so this is a failover.
+		// Inspect has found the server writable, so this is a failover.
 		return sabot.WithKind(sabot.Retry, failed)
 	case !conflict && !permanent(err):
 		return markTransient(failed)
-	case w.used:
+	case w.isCached:
 		// The connection may have cached an outdated table definition. The retry has a new one.
 		return sabot.WithKind(sabot.Retry, failed)
 	case conflict && s.conflicts.Add(1) <= conflictRetries:
 		return sabot.WithKind(sabot.Retry, failed)
+	case s.mirrored != nil: // the engine adds the remedy
+		return sabot.Permanent(withDetail(failed))
 	}
 	return sabot.Permanent(fmt.Errorf("write to table %s: %w; the rows are kept: "+
 		"correct the table and start the job again", w.table.display(), withDetail(err)))
 }
 
 func (s *Sink) publish(ctx context.Context, w *writer, out connectors.Output) error {
+	var last uint64
+	var err error
+	if s.mirrored != nil {
+		if last, err = s.prepareToFollow(ctx, w, out); err != nil {
+			return err
+		}
+	}
 	columns, op, err := s.bindOutput(ctx, w, out)
 	if err != nil {
 		return err
@@ -143,7 +77,7 @@ func (s *Sink) publish(ctx context.Context, w *writer, out connectors.Output) er
 		return err
 	}
 	defer tx.Rollback(ctx) // no effect after a commit
-	if err := s.write(ctx, w, tx, out, &copyEncoder{rows: out.Rows, columns: columns, op: op}); err != nil {
+	if err := s.write(ctx, w, tx, out, &copyEncoder{rows: out.Rows, columns: columns, op: op}, last); err != nil {
 		return err
 	}
 	return tx.Commit(ctx)
@@ -154,6 +88,12 @@ func (s *Sink) publish(ctx context.Context, w *writer, out connectors.Output) er
 func (s *Sink) bindOutput(ctx context.Context, w *writer, out connectors.Output) (
 	columns []boundColumn, op int, err error) {
 	rows := out.Rows.Schema()
+	if err := s.loadTable(ctx, w, rows); err != nil {
+		return nil, 0, err
+	}
+	if s.mirrored != nil { // it has marks instead of a record
+		out.Identity = connectors.Identity{}
+	}
 	var now connectors.Identity
 	if isRecorded(out.Identity) {
 		if now, err = s.identify(ctx, w.sinkConn, w.database, out.ID, out.Identity); err != nil {
@@ -169,9 +109,11 @@ func (s *Sink) bindOutput(ctx context.Context, w *writer, out connectors.Output)
 	return slices.DeleteFunc(columns, forgotten), op, nil
 }
 
-// write copies rows into the table. With a key, they go through a staging table and a merge.
-func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, out connectors.Output, text *copyEncoder) error {
-	columns, op := text.columns, text.op
+// write copies rows into the table. With a key, they go through a staging table and a merge. Last is as
+// for follow.
+func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, out connectors.Output, text *copyEncoder,
+	last uint64) error {
+	columns := text.columns
 	m := &merge{table: w.table, columns: columns, key: s.Key}
 	if err := w.admitWrites(ctx, m.staged()); err != nil {
 		return err
@@ -186,6 +128,21 @@ func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, out connectors.O
 	if err := copyRows(ctx, tx, m.staged(), text); err != nil {
 		return err
 	}
+	var err error
+	if s.mirrored != nil {
+		err = s.follow(ctx, w, out, m, last)
+	} else {
+		err = s.protectOthers(ctx, w, tx, out, m)
+	}
+	if err != nil {
+		return err
+	}
+	return m.apply(ctx, tx)
+}
+
+// protectOthers precedes the merge into a table that the job may share. It fails if the staged rows would
+// destroy others, and records their keys.
+func (s *Sink) protectOthers(ctx context.Context, w *writer, tx pgx.Tx, out connectors.Output, m *merge) error {
 	if m.from > 0 {
 		if err := w.fenceEarlierOutputs(ctx, tx, out.ID); err != nil {
 			return fmt.Errorf("fence earlier publishers: %w", err)
@@ -196,7 +153,7 @@ func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, out connectors.O
 			return err
 		}
 	}
-	if op >= 0 && len(m.spelled()) > 0 {
+	if out.Rows.Schema().HasField(connectors.OpColumn) && len(m.spelled()) > 0 {
 		if err := m.checkCollisions(ctx, tx); err != nil {
 			return err
 		}
@@ -204,7 +161,7 @@ func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, out connectors.O
 	if err := w.tally(ctx, tx, out.ID, m); err != nil {
 		return fmt.Errorf("count the keys: %w", err)
 	}
-	return m.apply(ctx, tx)
+	return nil
 }
 
 func copyRows(ctx context.Context, tx pgx.Tx, into string, from *copyEncoder) error {

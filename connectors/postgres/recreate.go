@@ -23,8 +23,8 @@ func markCreated(table, job string) string {
 }
 
 // Outgrown implements connectors.Recreator.
-func (s *Sink) Outgrown(ctx context.Context, req connectors.CheckRequest) (bool, error) {
-	if !s.Create || len(s.validate(req.Schema)) > 0 { // Check reports the latter
+func (s *Sink) Outgrown(ctx context.Context, req connectors.InspectRequest) (bool, error) {
+	if !s.Create || len(s.validate(req.Schema)) > 0 { // Inspect reports the latter
 		return false, nil
 	}
 	db, err := s.database().connectSink(ctx)
@@ -41,7 +41,7 @@ func (s *Sink) Outgrown(ctx context.Context, req connectors.CheckRequest) (bool,
 
 // ownTable returns the sink's table if it is the recorded one and the job has created it, and
 // otherwise nil.
-func (s *Sink) ownTable(ctx context.Context, db *sinkConn, req connectors.CheckRequest) (*table, error) {
+func (s *Sink) ownTable(ctx context.Context, db *sinkConn, req connectors.InspectRequest) (*table, error) {
 	t, err := describe(ctx, db, s.Table)
 	if t == nil || err != nil {
 		return nil, err
@@ -80,14 +80,14 @@ func (s *Sink) fits(t *table, rows *arrow.Schema) bool {
 }
 
 // Recreate implements connectors.Recreator.
-func (s *Sink) Recreate(ctx context.Context, req connectors.CheckRequest) error {
+func (s *Sink) Recreate(ctx context.Context, req connectors.InspectRequest) error {
 	db, err := s.database().connectSink(ctx)
 	if err != nil {
 		return err
 	}
 	defer db.Close(ctx)
 	t, err := s.ownTable(ctx, db, req)
-	if t == nil || err != nil { // someone has replaced it meanwhile, and Check judges the result
+	if t == nil || err != nil { // someone has replaced it meanwhile, and Inspect judges the result
 		return markTransient(err)
 	}
 	known, err := s.findUserTypes(ctx, db, req, nil)

@@ -28,19 +28,55 @@ import (
 // Only the server knows all types, so rows are tried in a temporary table unless their Arrow types
 // guarantee that they fit.
 func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) (refused []connectors.Refusal, err error) {
-	w, err := s.acquire(ctx)
-	if err != nil {
-		return nil, err
-	}
-	refused, err = s.refused(ctx, w, rows)
-	if err == nil && len(refused) > 0 { // the table may have been altered to accept these rows
-		var now *destination
-		if now, err = s.describe(ctx, w.sinkConn); err == nil && !reflect.DeepEqual(now, w.table) {
-			w.table = now
-			refused, err = s.refused(ctx, w, rows)
+	err = s.with(ctx, s.connections().others, func(w *writer) (err error) {
+		if err := s.loadTable(ctx, w, rows.Schema()); err != nil {
+			return err
+		}
+		refused, err = s.refused(ctx, w, rows)
+		switch {
+		case err != nil: // it is classified below
+		case s.mirrored != nil:
+			refused = refuseAlteredText(rows, refused)
+			// The session would collect a temporary table for each table of the mirror.
+			if columns, _ := s.bind(w.table, rows.Schema()); !w.table.holds(columns, rows) {
+				_, err = w.Exec(ctx, "discard temp")
+			}
+		case len(refused) > 0: // the table may have been altered to accept these rows
+			var now *destination
+			if now, err = s.describe(ctx, w.sinkConn); err == nil && !reflect.DeepEqual(now, w.table) {
+				w.table = now
+				_ = s.Close() // the other connections have cached the earlier definition
+				refused, err = s.refused(ctx, w, rows)
+			}
+		}
+		return s.classify(w, err)
+	})
+	return refused, err
+}
+
+// refuseAlteredText adds the rows with text that PostgreSQL cannot store to refused, which is ordered by row. An
+// ordinary sink replaces such characters, but a mirror promises the values of its source.
+func refuseAlteredText(rows arrow.RecordBatch, refused []connectors.Refusal) []connectors.Refusal {
+	op := slices.IndexFunc(rows.Schema().Fields(), func(f arrow.Field) bool { return f.Name == connectors.OpColumn })
+	for c, values := range rows.Columns() {
+		if c == op || !isWrittenAsText(leafType(values.DataType())) {
+			continue
+		}
+		for row := range values.Len() {
+			if values.IsNull(row) || !replacesCharacters(values, row) ||
+				connectors.OpAt(rows, op, row) == connectors.OpDelete { // it writes only its key
+				continue
+			}
+			refused = append(refused, connectors.Refusal{
+				Row:    row,
+				Column: rows.ColumnName(c),
+				Reason: fmt.Sprintf("column %q has a NUL character, which PostgreSQL cannot store", rows.ColumnName(c)),
+				Remedy: "correct the row, or add the column to the mirror's exclude option",
+			})
 		}
 	}
-	return refused, s.finish(w, err)
+	slices.SortStableFunc(refused, func(a, b connectors.Refusal) int { return a.Row - b.Row })
+	return slices.CompactFunc(refused, func(a, b connectors.Refusal) bool { return a.Row == b.Row })
 }
 
 func (s *Sink) refused(ctx context.Context, w *writer, rows arrow.RecordBatch) ([]connectors.Refusal, error) {

@@ -170,7 +170,7 @@ func TestPowerfulUserIsNotLeftWithARace(t *testing.T) {
 	rec := rows(t, `[{"shop":"a","cents":1}]`, shopField, centsField)
 	for _, table := range []string{"t", "missing"} {
 		s := &Sink{URL: h.URL, Table: table, Key: []string{"shop"}, Create: true}
-		_, err := s.Check(t.Context(), connectors.CheckRequest{Schema: rec.Schema()})
+		_, err := s.Inspect(t.Context(), connectors.InspectRequest{Schema: rec.Schema()})
 		wantRefusal(err)
 		_ = s.Close() // never fails
 	}

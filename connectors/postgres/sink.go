@@ -12,6 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
 )
 
 // Sink writes rows to a table exactly once. Columns are matched by name.
@@ -40,27 +41,40 @@ type Sink struct {
 	// its members are always trusted.
 	Trust []string
 
+	// mirrored is set by Mirroring. The table then follows the columns and the key of the outputs.
+	mirrored *connectors.MirrorTarget
+
 	lockTimeout time.Duration // how long to wait for another publisher of the same range; 0: 10 s
 
 	conflicts atomic.Int32 // consecutive attempts that failed on a foreign key or key collision
 
-	mu   sync.Mutex
-	idle []*writer // connections without a transaction
+	poolOnce sync.Once
+	pool     *sinkPool // see connections
+}
 
-	mirrorOnce sync.Once
-	mirror     *sinkPool
+// Mirroring implements connectors.MirrorSink. URL and Table may have placeholders.
+func (s *Sink) Mirroring(target connectors.MirrorTarget) connectors.Sink {
+	schema, table := splitName(target.Expand(s.Table))
+	table = mirroring.Shorten(table, longestName)
+	if schema != "" {
+		table = mirroring.Shorten(schema, longestName) + "." + table
+	}
+	return &Sink{URL: target.Expand(s.URL), PasswordFile: s.PasswordFile, RDSIAM: s.RDSIAM, Trust: s.Trust,
+		Table: table, Key: target.Key, mirrored: &target, lockTimeout: s.lockTimeout, pool: s.connections()}
 }
 
 // Capabilities implements connectors.Sink.
 func (s *Sink) Capabilities() connectors.SinkCapabilities {
-	return sinkCapabilities(s.database().name(), s.Table, s.Key)
-}
-
-func sinkCapabilities(database, table string, key []string) connectors.SinkCapabilities {
+	names := &s.connections().names
+	database, ok := names.Load(s.URL)
+	if !ok {
+		database = s.database().name()
+		names.Store(s.URL, database)
+	}
 	return connectors.SinkCapabilities{
-		Location:      "postgres " + database + " " + table, // without the server, whose address may change
-		Key:           key,
-		Truncates:     len(key) > 0,
+		Location:      fmt.Sprint("postgres ", database, " ", s.Table), // without the server, whose address may change
+		Key:           s.Key,
+		Truncates:     len(s.Key) > 0,
 		Ordered:       true, // the sink remembers only the number of the last output
 		Transactional: true,
 		Streams:       true,

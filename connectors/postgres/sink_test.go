@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"sync"
@@ -48,8 +47,8 @@ func output(number uint64) connectors.OutputID {
 
 func check(t *testing.T, s *Sink, rec arrow.RecordBatch) {
 	t.Helper()
-	if _, err := s.Check(t.Context(),
-		connectors.CheckRequest{Env: connectors.Env{Job: "job", Run: "run1"}, Schema: rec.Schema()}); err != nil {
+	if _, err := s.Inspect(t.Context(),
+		connectors.InspectRequest{Env: connectors.Env{Job: "job", Run: "run1"}, Schema: rec.Schema()}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -201,7 +200,7 @@ func TestFrozenPublisher(t *testing.T) {
 	db.Exec("create table totals (shop text, cents bigint)", createOutputs("public"))
 	frozen, owner := &Sink{URL: db.URL, Table: "totals"}, &Sink{URL: db.URL, Table: "totals"}
 	owner.lockTimeout = 100 * time.Millisecond
-	w, err := frozen.acquire(t.Context())
+	w, err := openWriter(t, frozen)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -217,10 +216,10 @@ func TestFrozenPublisher(t *testing.T) {
 	}
 	defer r.Release()
 	columns, op := frozen.bind(w.table, r.Schema())
-	if err := frozen.write(t.Context(), w, tx, connectors.Output{ID: output(1)}, &copyEncoder{rows: r, columns: columns, op: op}); err == nil {
+	if err := frozen.write(t.Context(), w, tx, connectors.Output{ID: output(1)}, &copyEncoder{rows: r, columns: columns, op: op}, 0); err == nil {
 		t.Error("the frozen publisher still writes")
 	}
-	frozen.release(w, context.Canceled)
+	closeNow(w.Conn)
 	publish(t, frozen, 1, rec)
 	if n := db.Int("select count(*) from totals"); n != 1 {
 		t.Errorf("the table has %d rows, want 1", n)
@@ -234,7 +233,7 @@ func TestCheckNamesTheRemedy(t *testing.T) {
 	rec := rows(t, `[{"shop":"a","cents":1}]`, shopField, centsField)
 	s := &Sink{URL: db.URL, Table: "sales.Totals", Key: []string{"shop"}}
 	problem := func(s *Sink) string {
-		_, err := s.Check(t.Context(), connectors.CheckRequest{Schema: rec.Schema()})
+		_, err := s.Inspect(t.Context(), connectors.InspectRequest{Schema: rec.Schema()})
 		if err == nil {
 			return ""
 		}
@@ -282,7 +281,7 @@ func TestCheckNamesTheRemedy(t *testing.T) {
 	}
 
 	own := rows(t, `[{"shop":"a","_sabot_row":1}]`, shopField, field(numberColumn, arrow.PrimitiveTypes.Int64))
-	if _, err := old.Check(t.Context(), connectors.CheckRequest{Schema: own.Schema()}); err == nil || !strings.Contains(err.Error(), "rename the column") {
+	if _, err := old.Inspect(t.Context(), connectors.InspectRequest{Schema: own.Schema()}); err == nil || !strings.Contains(err.Error(), "rename the column") {
 		t.Errorf("rows with a column of the connector: %v", err)
 	}
 }
@@ -293,9 +292,18 @@ func TestSecrets(t *testing.T) {
 		"postgres://me:1/hidden@127.0.0.1:1/x", "postgres://me:a@hidden@127.0.0.1:1/x",
 		"host=127.0.0.1 port=1 password=hidden", "host=127.0.0.1 port=x password=hidden"} {
 		s := &Sink{URL: url, Table: "t"}
-		_, err := s.Check(t.Context(), connectors.CheckRequest{Schema: arrow.NewSchema([]arrow.Field{shopField}, nil)})
+		_, err := s.Inspect(t.Context(), connectors.InspectRequest{Schema: arrow.NewSchema([]arrow.Field{shopField}, nil)})
 		if text := fmt.Sprintf("%v %v %+v %#v", err, s, s, s); err == nil || strings.Contains(text, "hidden") {
 			t.Errorf("%s", text)
 		}
 	}
+}
+
+// openWriter returns a connection of a sink that is not in its pool.
+func openWriter(t *testing.T, s *Sink) (*writer, error) {
+	w, err := s.connect(t.Context())
+	if err != nil {
+		return nil, err
+	}
+	return w, s.loadTable(t.Context(), w, nil)
 }

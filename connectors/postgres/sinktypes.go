@@ -131,7 +131,7 @@ func (known userTypes) typeFor(t arrow.DataType) string {
 }
 
 // findUserTypes looks up the types of the columns that the table lacks. If it does not exist, t is nil.
-func (s *Sink) findUserTypes(ctx context.Context, db *sinkConn, req connectors.CheckRequest, t *table) (
+func (s *Sink) findUserTypes(ctx context.Context, db *sinkConn, req connectors.InspectRequest, t *table) (
 	userTypes, error) {
 	known := userTypes{}
 	for _, f := range req.Schema.Fields() {

@@ -61,29 +61,6 @@ func (w *writer) tally(ctx context.Context, tx pgx.Tx, id connectors.OutputID, m
 	return err
 }
 
-// Audit implements connectors.Auditor. It reads all keys of the table.
-func (s *Sink) Audit(ctx context.Context, job, run string) error {
-	db, err := s.database().connectSink(ctx)
-	if err != nil {
-		return err
-	}
-	defer db.Close(ctx)
-	if t, err := describe(ctx, db, s.Table); err != nil || t == nil {
-		return markTransient(err)
-	}
-	d, err := s.describe(ctx, db)
-	if err != nil {
-		return markTransient(err)
-	}
-	return db.transact(ctx, func() error {
-		// The casts of the keys may be explicit, so the table must be as safe as for a write.
-		if err := db.admit(ctx, tableUse{tables: []string{d.sql()}, writes: true}); err != nil {
-			return err
-		}
-		return s.audit(ctx, db, d, job, run)
-	})
-}
-
 // audit compares the table with the tally of a run, both as of one snapshot.
 func (s *Sink) audit(ctx context.Context, db *sinkConn, d *destination, job, run string) error {
 	query := fmt.Sprintf(`with tally as (select range, number from %s where job = $1 and run = $2 and sink = '')

@@ -28,9 +28,9 @@ func TestAudit(t *testing.T) {
 			publish(t, s, uint64(1+i), rows(t, text, opField, shopAs("k")))
 		}
 		db.Exec(change)
-		err := s.Audit(t.Context(), output(1).Job, output(1).Run)
+		err := auditOf(t, s)
 		if _, found := errors.AsType[*connectors.ForeignRowsError](err); found != isForeign || (err != nil && !found) {
-			t.Errorf("after %s: Audit returns %v", change, err)
+			t.Errorf("after %s: the verdict is %v", change, err)
 		}
 		s.Close()
 	}
@@ -45,11 +45,11 @@ func TestAuditOfEnumKeys(t *testing.T) {
 	defer s.Close()
 	publish(t, s, 1, rows(t, `[{"a":"ok","b":"sad"}]`, shopAs("a"), shopAs("b")))
 	db.Exec(`alter type "Mood" rename value 'sad' to 'blue'; alter type "Mood" add value 'glad' before 'ok'`)
-	if err := s.Audit(t.Context(), output(1).Job, output(1).Run); err != nil {
+	if err := auditOf(t, s); err != nil {
 		t.Errorf("after a change of the type: %v", err)
 	}
 	db.Exec("update t set b = 'glad'")
-	if _, found := errors.AsType[*connectors.ForeignRowsError](s.Audit(t.Context(), output(1).Job, output(1).Run)); !found {
+	if _, found := errors.AsType[*connectors.ForeignRowsError](auditOf(t, s)); !found {
 		t.Error("Audit has missed another key")
 	}
 }
@@ -83,4 +83,15 @@ func TestGuardWaitsForOtherWriters(t *testing.T) {
 	if _, found := errors.AsType[*connectors.ForeignRowsError](err); !found || !slices.Equal(db.Rows("table t"), []string{"9"}) {
 		t.Errorf("Publish returns %v, and the table has %v", err, db.Rows("table t"))
 	}
+}
+
+// auditOf returns the verdict on the foreign rows of a sink's table.
+func auditOf(t *testing.T, s *Sink) error {
+	req := connectors.InspectRequest{Want: connectors.WantForeignRows}
+	req.Job, req.Run = output(1).Job, output(1).Run
+	found, err := s.Inspect(t.Context(), req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return req.Judge(found)
 }

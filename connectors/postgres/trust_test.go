@@ -105,8 +105,9 @@ func TestSinkPinsSettings(t *testing.T) {
 			t.Errorf("pooled: %t: the table has %q", pooled, h.Rows("table app.totals"))
 		}
 		publish(t, s, 2, rows(t, `[{"_op":"delete","shop":"Ann"}]`, opField, field("shop", types.CIText)))
-		if empty, err := s.Empty(t.Context()); !empty || err != nil {
-			t.Errorf("pooled: %t: after a delete, Empty returns %t, %v", pooled, empty, err)
+		found, err := s.Inspect(t.Context(), connectors.InspectRequest{Want: connectors.WantEmpty})
+		if !found.Empty || err != nil {
+			t.Errorf("pooled: %t: after a delete, Inspect returns %+v, %v", pooled, found, err)
 		}
 		h.wantNoCalls()
 		_ = s.Close() // never fails
@@ -123,7 +124,7 @@ func TestOwnerCannotRedirectANameWithoutSchema(t *testing.T) {
 	for table, isRefused := range map[string]bool{"users": true, "admin.users": false, "public.users": false} {
 		_, _, read := Source{URL: h.URL, Table: table, Create: true}.Describe(t.Context(), connectors.DescribeRequest{})
 		s := &Sink{URL: url, Table: table, Create: true}
-		_, write := s.Check(t.Context(), connectors.CheckRequest{Schema: schema})
+		_, write := s.Inspect(t.Context(), connectors.InspectRequest{Schema: schema})
 		_ = s.Close() // never fails
 		for _, err := range []error{read, write} {
 			if (err != nil) != isRefused || strings.Contains(fmt.Sprint(err), "table = 'admin.users'") != isRefused {
@@ -139,7 +140,7 @@ func TestMirrorCannotWriteASystemCatalog(t *testing.T) {
 	sink := (&Sink{URL: "postgres://unused.invalid/db", Table: "{schema}.{table}"}).
 		Mirroring(connectors.MirrorTarget{Name: name, Key: []string{"oid"}})
 	schema := arrow.NewSchema([]arrow.Field{field("oid", types.String), opField}, nil)
-	_, err := sink.(connectors.Checker).Check(t.Context(), connectors.CheckRequest{Schema: schema})
+	_, err := sink.(connectors.Inspector).Inspect(t.Context(), connectors.InspectRequest{Schema: schema})
 	if !strings.Contains(fmt.Sprint(err), "schema name pg_catalog is reserved") {
 		t.Errorf("got the error %v, want a refusal of the schema", err)
 	}
@@ -193,7 +194,7 @@ func TestSinkRefusesForeignCode(t *testing.T) {
 		publish(t, s, 1, rec)
 		in(c.attack)
 		published := s.Publish(t.Context(), connectors.NewOutput(output(2), rec))
-		_, checked := s.Check(t.Context(), connectors.CheckRequest{Schema: rec.Schema()})
+		_, checked := s.Inspect(t.Context(), connectors.InspectRequest{Schema: rec.Schema()})
 		for _, err := range []error{published, checked} {
 			text := fmt.Sprint(err)
 			isRefused := sabot.KindOf(err) == sabot.Invalid && strings.Contains(text, c.object) &&
@@ -314,8 +315,8 @@ func TestTypeNameIsNotSQL(t *testing.T) {
 	db.Exec("create table t (cents bigint)")
 	hidden := "\n; create table injected (); --"
 	schema := arrow.NewSchema([]arrow.Field{centsField, field("a", types.Opaque("int --")), shopAs(hidden)}, nil)
-	_, err := (&Sink{URL: db.URL, Table: "t", Create: true}).Check(t.Context(),
-		connectors.CheckRequest{Schema: schema, ChangedColumns: []string{"a", hidden}})
+	_, err := (&Sink{URL: db.URL, Table: "t", Create: true}).Inspect(t.Context(),
+		connectors.InspectRequest{Schema: schema, ChangedColumns: []string{"a", hidden}})
 	if err != nil || db.Int("select count(to_regclass('injected'))") != 0 {
 		t.Errorf("the error is %v, or the name of a column has run as SQL", err)
 	}

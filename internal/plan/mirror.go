@@ -63,9 +63,21 @@ type MirrorTable struct {
 	Suspect *ExcludedColumn `json:"suspect,omitempty"`
 	// Object is a digest of the ids that the server has for the table. It is empty if there are none.
 	Object string `json:"object,omitempty"`
-	// Definition and Copies are as in MirrorSpec.
-	Definition string `json:"definition,omitempty"`
-	Copies     int    `json:"copies,omitempty"`
+	// Definition, Copies and Changes are as in MirrorSpec.
+	Definition string        `json:"definition,omitempty"`
+	Copies     int           `json:"copies,omitempty"`
+	Changes    MirrorChanges `json:"changes,omitzero"`
+}
+
+// MirrorChanges is the stored form of connectors.MirrorChanges. It says how a destination differs from its table:
+//
+//   - The destination has the named columns in addition to MirrorTable.Columns.
+//   - It equals the table only without the rows in which SoftDeleteColumn is true.
+//   - With InsertsOnly, it may have earlier values and deleted rows, so it cannot be compared with the table.
+type MirrorChanges struct {
+	SoftDeleteColumn string `json:"soft_delete_column,omitempty"`
+	ChangeTimeColumn string `json:"change_time_column,omitempty"`
+	InsertsOnly      bool   `json:"inserts_only,omitempty"`
 }
 
 // Name returns the table's name with its schema.
@@ -148,6 +160,8 @@ type MirrorSpec struct {
 	Definition string `json:"definition,omitempty"`
 	// Copies counts the copies that plans have asked for. A reader may make more copies on its own.
 	Copies int `json:"copies,omitempty"`
+	// Changes applies to the source and the sink of a copy.
+	Changes MirrorChanges `json:"changes,omitzero"`
 
 	// Listing describes the table as it was listed at startup. It is nil in a stored plan, and if
 	// the database did not respond.

@@ -155,7 +155,8 @@ func (g *Graph) Described() (out []*pb.Described) {
 				Transient: connectors.OfSource(n.Spec.Impl).Transient,
 			}
 			_, d.FollowsLog = connectors.AsCapture(n.Spec.Impl)
-			_, d.Rewinds = n.Spec.Impl.(connectors.Rewinder)
+			_, rewinds := n.Spec.Impl.(connectors.Rewinder)
+			d.Rewinds = rewinds && !n.Spec.IsMirrored()
 			d.Keyed = len(connectors.OfSink(n.Spec.Impl).Key) > 0
 			if n.Out.Columns != nil {
 				d.Columns = n.Out.String()

@@ -40,7 +40,7 @@ func (a *applier) prepareTables(ctx context.Context) error {
 	errs := make([]error, len(sinks))
 	forEach(len(sinks), func(i int) {
 		n := sinks[i]
-		found, err := checkTable(ctx, a.env, a.d.Manifest.Run, n)
+		found, err := checkTable(ctx, a.env, a.d.Manifest.Run, n, 0)
 		if base.KindOf(err) == base.Retry || ctx.Err() != nil { // without a record, a replacement would go unnoticed
 			errs[i] = fmt.Errorf("sink %q: %w", n.Name, cmp.Or(err, context.Cause(ctx)))
 			return
@@ -48,8 +48,8 @@ func (a *applier) prepareTables(ctx context.Context) error {
 		if err != nil {
 			a.env.Log.Warn("cannot prepare the destination of a mirrored table", "sink", n.Name, "error", err)
 		}
-		records[i].Objects = found.Objects // its columns come and go
-		if found.LastOutput != nil {
+		records[i].Objects = found.Identity.Objects // its columns come and go
+		if found.Identity.LastOutput != nil {
 			records[i].LastOutput = new(uint64(0))
 		}
 	})

@@ -28,11 +28,9 @@ func (r auditSinks) audit(ctx context.Context, env *Env) {
 // foreignRows describes the rows in a sink's destination that a manifest's run has not written, or returns nil.
 // It also returns nil if the audit fails: the output stays guarded then, so the sink repeats the audit.
 func foreignRows(ctx context.Context, env *Env, manifest *pb.Manifest, sink *plan.Node) *connectors.ForeignRowsError {
-	auditor, ok := sink.Impl.(connectors.Auditor)
-	if !ok {
-		return &connectors.ForeignRowsError{}
-	}
-	err := auditor.Audit(ctx, manifest.Job, manifest.Run)
+	req := connectors.InspectRequest{Env: env.ForConnectors(manifest.Run), Sink: sink.Name}
+	req.Want = connectors.WantForeignRows
+	_, err := judgeSink(ctx, sink.Impl, req)
 	found, ok := errors.AsType[*connectors.ForeignRowsError](err)
 	if err != nil && !ok {
 		env.Log.Warn("checking a destination for rows of other writers failed", "sink", sink.Name, "error", err)

@@ -96,12 +96,12 @@ func (c *sinkChecker) checks(names map[string]bool) (all []sinkCheck) {
 	env := c.env.ForConnectors(c.run)
 	env.Notice = c.env.noticeOnce
 	for _, n := range c.graph.Nodes {
-		_, ok := n.Spec.Impl.(connectors.Checker)
+		_, ok := n.Spec.Impl.(connectors.Inspector)
 		if !ok || n.Spec.Sink == nil || n.Spec.IsMirrored() || (names != nil && !names[n.Spec.Name]) {
 			continue
 		}
 		all = append(all, sinkCheck{group: groupOf(n.Spec.Impl), run: func(ctx context.Context) error {
-			req := connectors.CheckRequest{
+			req := connectors.InspectRequest{
 				Env:            env,
 				Schema:         n.In[0].Columns,
 				Published:      hasPublished(c.manifest, n.Spec.Name),
@@ -120,9 +120,9 @@ func (c *sinkChecker) checks(names map[string]bool) (all []sinkCheck) {
 			return nil
 		}})
 	}
-	if sink, ok := c.env.Job.DeadLetters.(connectors.Checker); ok && names == nil {
+	if sink, ok := c.env.Job.DeadLetters.(connectors.Inspector); ok && names == nil {
 		all = append(all, sinkCheck{group: groupOf(sink), run: func(ctx context.Context) error {
-			if _, err := sink.Check(ctx, connectors.CheckRequest{Env: env, Schema: worker.DeadSchema}); err != nil {
+			if _, err := sink.Inspect(ctx, connectors.InspectRequest{Env: env, Schema: worker.DeadSchema}); err != nil {
 				return fmt.Errorf("the dead-letter sink: %w", err)
 			}
 			return nil
@@ -198,7 +198,7 @@ func (c *sinkChecker) try(ctx context.Context, changed map[string]bool) (*SinkTr
 // commit, that output would stop the job at every start.
 func (c *sinkChecker) findUndrained(ctx context.Context) (*edit.Item, error) {
 	for _, n := range c.graph.Nodes {
-		sink, ok := n.Spec.Impl.(connectors.Checker)
+		sink, ok := n.Spec.Impl.(connectors.Inspector)
 		if !ok || !n.Spec.Publishes() || n.Spec.IsMirrored() {
 			continue
 		}
@@ -212,14 +212,14 @@ func (c *sinkChecker) findUndrained(ctx context.Context) (*edit.Item, error) {
 			if err != nil {
 				return nil, err
 			}
-			req := connectors.CheckRequest{Env: c.env.ForConnectors(c.run), Sink: o.Sink, Schema: columns}
+			req := connectors.InspectRequest{Env: c.env.ForConnectors(c.run), Sink: o.Sink, Schema: columns}
 			req.Identity = worker.RecordedIdentity(c.manifest, o.Sink, connectors.OfSink(sink))
-			_, err = sink.Check(ctx, req)
+			_, err = sink.Inspect(ctx, req)
 			// This start forgets a dropped or renamed column, and a drain could not write it either.
 			change, changed := errors.AsType[*connectors.ChangeError](err)
 			if changed && (change.Kind == connectors.Dropped || change.Kind == connectors.Renamed) {
 				req.Identity.Fields = nil
-				_, err = sink.Check(ctx, req)
+				_, err = sink.Inspect(ctx, req)
 			}
 			if base.KindOf(err) == base.Invalid {
 				reason := fmt.Sprintf("it cannot publish the waiting rows with the old columns: %v", err)

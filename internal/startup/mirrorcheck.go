@@ -52,7 +52,7 @@ func RehearseMirror(ctx context.Context, env *Env, flags Flags, last *pb.Manifes
 	// The new destinations have been tested. One of the others shows whether the credentials still
 	// work.
 	if i := slices.IndexFunc(tables, func(t mirror.Table) bool { return t.To != nil && !t.Unclaimed }); i >= 0 {
-		if _, err := p.try(ctx, &tables[i]); err != nil {
+		if err := p.try(ctx, &tables[i], 0); err != nil {
 			dryrun.Problem(ctx, fmt.Errorf("the destination of table %s: %w", tables[i].Name(), err))
 		}
 	}

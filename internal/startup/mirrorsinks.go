@@ -2,6 +2,7 @@ package startup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,24 +24,23 @@ import (
 // triedTables is the number of destinations that must fail before a whole mirror counts as broken.
 const triedTables = 16
 
-// checkTable calls Check for the sink of a mirrored table, without any record of its destination.
-func checkTable(ctx context.Context, env *Env, run string, sink *plan.Node) (connectors.Identity, error) {
-	checker, ok := sink.Impl.(connectors.Checker)
-	if !ok {
-		return connectors.Identity{}, nil
-	}
+// checkTable tests that the destination of a mirrored table can hold its rows, without any record of it.
+func checkTable(ctx context.Context, env *Env, run string, sink *plan.Node, want connectors.Facts) (
+	connectors.Inspection, error) {
 	op := arrow.Field{Name: connectors.OpColumn, Type: arrow.BinaryTypes.String}
-	return checker.Check(ctx, connectors.CheckRequest{
+	return judgeSink(ctx, sink.Impl, connectors.InspectRequest{
 		Env:    env.ForConnectors(run),
 		Sink:   sink.Name,
+		Want:   want,
 		Schema: arrow.NewSchema(append(sink.Mirror.Listing.Columns.Fields(), op), nil),
 		Mirror: env.Job.Outline.Node(sink.Mirror.Name).Impl.(*mirror.Mirror).Input(),
 	})
 }
 
 // try checks the destination of an active table without changing it.
-func (p *mirrorPlanner) try(ctx context.Context, t *mirror.Table) (connectors.Identity, error) {
-	return checkTable(dryrun.With(ctx, nil), p.env, p.last.GetRun(), t.SinkNode())
+func (p *mirrorPlanner) try(ctx context.Context, t *mirror.Table, want connectors.Facts) error {
+	_, err := checkTable(dryrun.With(ctx, nil), p.env, p.last.GetRun(), t.SinkNode(), want)
+	return err
 }
 
 // checkRejections fails unless the destination of some other table works. If all are affected, as by an expired
@@ -61,7 +61,7 @@ func (p *mirrorPlanner) checkRejections(ctx context.Context, tables []mirror.Tab
 	tried := 0
 	for i := 0; i < len(tables) && tried < triedTables; i++ {
 		if t := &tables[i]; t.Active() && !t.Unclaimed {
-			if _, err := p.try(ctx, t); err == nil || base.KindOf(err) == base.Retry {
+			if err := p.try(ctx, t, 0); err == nil || base.KindOf(err) == base.Retry {
 				return err
 			}
 			tried++
@@ -107,24 +107,23 @@ func (p *mirrorPlanner) admit(ctx context.Context, facts mirror.Facts, tables []
 // The plan records this claim, and later starts do not repeat it: examining a thousand destinations
 // would cost more than most runs.
 func (p *mirrorPlanner) examine(ctx context.Context, t *mirror.Table, isNamed bool) error {
-	found, err := p.try(ctx, t)
-	if err != nil {
-		return fmt.Errorf("its destination cannot take it: %w", err)
+	verdict := p.try(ctx, t, connectors.WantEmpty|connectors.WantOtherWriter)
+	hasRows := errors.Is(verdict, connectors.ErrNotEmpty)
+	if verdict != nil && !hasRows && !errors.Is(verdict, connectors.ErrOtherWriter) {
+		return fmt.Errorf("its destination cannot take it: %w", verdict)
 	}
-	empty, err := isEmpty(ctx, t.SinkNode())
-	mayReplace := isNamed || p.flags.Fresh || p.flags.Existing == ReplaceExisting
-	if isInUse := !empty || found.HasOtherWriter; err == nil && isInUse && !mayReplace {
-		remedy := "--resnapshot " + t.Source + " (for all such tables, --existing-output=replace)"
-		if p.last == nil {
-			remedy = "--existing-output=replace"
-		}
-		problem := "has rows that the mirror has no record of"
-		if empty {
-			problem = "gets its rows from another run, which may be this job in another bucket"
-		}
-		err = base.WithKind(base.Invalid, fmt.Errorf("its destination, %s, %s: drop it, "+
-			"or start the job with %s, which replaces them", t.Destination, problem, remedy))
+	t.Listing.IntoEmpty, t.Listing.IntoForeign = !hasRows, hasRows && !isNamed
+	if verdict == nil || isNamed || p.flags.Fresh || p.flags.Existing == ReplaceExisting {
+		return nil
 	}
-	t.Listing.IntoEmpty, t.Listing.IntoForeign = empty, !empty && !isNamed
-	return err
+	remedy := "--resnapshot " + t.Source + " (for all such tables, --existing-output=replace)"
+	if p.last == nil {
+		remedy = "--existing-output=replace"
+	}
+	problem := "has rows that the mirror has no record of"
+	if !hasRows {
+		problem = "gets its rows from another run, which may be this job in another bucket"
+	}
+	return base.WithKind(base.Invalid, fmt.Errorf("its destination, %s, %s: drop it, "+
+		"or start the job with %s, which replaces them", t.Destination, problem, remedy))
 }

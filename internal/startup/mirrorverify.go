@@ -72,7 +72,7 @@ func (p *mirrorPlanner) lostDestinations(ctx context.Context, m *mirror.Mirror) 
 		defer cancel()
 	}
 	errs := make([]error, len(due))
-	forEach(len(due), func(i int) { errs[i] = verify(ctx, p.last, due[i], m.SinkOf(due[i])) })
+	forEach(len(due), func(i int) { errs[i] = p.verify(ctx, due[i], m.SinkOf(due[i])) })
 	var again []string
 	for i, t := range due {
 		if change, ok := errors.AsType[*connectors.ChangeError](errs[i]); ok {
@@ -86,15 +86,19 @@ func (p *mirrorPlanner) lostDestinations(ctx context.Context, m *mirror.Mirror) 
 	return lost
 }
 
-// verify compares the destination of a table with its record in a manifest.
-func verify(ctx context.Context, manifest *pb.Manifest, t plan.MirrorTable, sink connectors.Sink) error {
-	verifier, ok := sink.(connectors.Verifier)
+// verify compares the destination of a table with its record.
+func (p *mirrorPlanner) verify(ctx context.Context, t plan.MirrorTable, sink connectors.Sink) error {
 	caps := sink.Capabilities()
-	if !ok || caps.Location != t.Destination { // a moved table is copied again anyway
+	if caps.Location != t.Destination { // a moved table is copied again anyway
 		return nil
 	}
-	id := connectors.OutputID{Job: manifest.Job, Run: manifest.Run, Sink: t.Sink}
-	return verifier.Verify(ctx, id, worker.RecordedIdentity(manifest, t.Sink, caps))
+	_, err := judgeSink(ctx, sink, connectors.InspectRequest{
+		Env:      p.env.ForConnectors(p.last.Run),
+		Sink:     t.Sink,
+		Want:     connectors.WantIdentity,
+		Identity: worker.RecordedIdentity(p.last, t.Sink, caps),
+	})
+	return err
 }
 
 // turns selects the tables of a mirror round-robin. It is safe for concurrent use.

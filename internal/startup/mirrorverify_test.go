@@ -27,8 +27,8 @@ func (d missingDestination) Capabilities() connectors.SinkCapabilities {
 	return connectors.SinkCapabilities{Location: d.table}
 }
 
-func (d missingDestination) Verify(context.Context, connectors.OutputID, connectors.Identity) error {
-	return connectors.Changed(connectors.Replaced, d.table, "it no longer exists")
+func (d missingDestination) Inspect(context.Context, connectors.InspectRequest) (connectors.Inspection, error) {
+	return connectors.Inspection{}, connectors.Changed(connectors.Replaced, d.table, "it no longer exists")
 }
 
 // A pending copy or output may still create a missing destination, so its table is not verified.
@@ -56,7 +56,7 @@ func TestOnlyQuietTablesAreVerified(t *testing.T) {
 			last.Outputs = append(last.Outputs, &pb.Output{Sink: sink})
 		}
 	}
-	env := &Env{Clock: clock.Real(), Notice: func(string) {}}
+	env := &Env{Job: Job{Outline: &plan.Plan{}}, Clock: clock.Real(), Notice: func(string) {}}
 	p := newMirrorPlanner(env, Flags{}, last, &plan.Plan{Mirrors: []plan.Mirror{was}})
 	got := slices.Sorted(maps.Keys(p.lostDestinations(t.Context(), m)))
 	if want := []string{plan.MirrorSinkOf("quiet")}; !slices.Equal(got, want) {

@@ -73,7 +73,7 @@ func (c *reconciler) newRun(ctx context.Context, n *planner.Node) error {
 	}
 	// A destination that starts empty holds only our rows, so a later restore may truncate it
 	// without asking.
-	empty, err := isEmpty(ctx, n.Spec)
+	empty, err := c.isEmpty(ctx, n.Spec)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (c *reconciler) changed(n *planner.Node) error {
 // added records whether a sink that an edit has added has its destination to itself.
 func (c *reconciler) added(ctx context.Context, n *planner.Node) (err error) {
 	result := checkpoint.ResultOf(c.manifest, n.Spec.Name)
-	if result.Exclusive, err = isEmpty(ctx, n.Spec); err == nil && !result.Exclusive {
+	if result.Exclusive, err = c.isEmpty(ctx, n.Spec); err == nil && !result.Exclusive {
 		c.env.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys are written again.", n.Spec.Name,
 			placeOf(n.Spec)))
 	}
@@ -149,16 +149,14 @@ func (c *reconciler) cloned(ctx context.Context, n *planner.Node) error {
 }
 
 // isEmpty reports whether a sink's destination is known to have no rows.
-func isEmpty(ctx context.Context, sink *plan.Node) (bool, error) {
-	s, ok := sink.Impl.(connectors.Inspector)
-	if !ok {
-		return false, nil
-	}
-	empty, err := s.Empty(ctx)
-	if err != nil {
+func (c *reconciler) isEmpty(ctx context.Context, sink *plan.Node) (bool, error) {
+	req := connectors.InspectRequest{Env: c.env.ForConnectors(c.manifest.Run), Sink: sink.Name}
+	req.Want = connectors.WantEmpty
+	_, err := judgeSink(ctx, sink.Impl, req)
+	if err != nil && !errors.Is(err, connectors.ErrNotEmpty) {
 		return false, fmt.Errorf("sink %q: check whether its destination is empty: %w", sink.Name, err)
 	}
-	return empty, nil
+	return err == nil, nil
 }
 
 func (c *reconciler) inheritsTruncate(n *plan.Node) bool {

@@ -13,8 +13,8 @@ import (
 
 // findOutgrown returns the request with which --fresh must replace the table of a sink, or nil.
 // That is the case if the job has created the table, and it no longer fits the rows.
-func (c *sinkChecker) findOutgrown(ctx context.Context, p *plan.Plan, n *plan.Node, req connectors.CheckRequest) (
-	*connectors.CheckRequest, error) {
+func (c *sinkChecker) findOutgrown(ctx context.Context, p *plan.Plan, n *plan.Node, req connectors.InspectRequest) (
+	*connectors.InspectRequest, error) {
 	sink, ok := n.Impl.(connectors.Recreator)
 	if !ok || c.replaced == nil || c.flags.Existing == AdoptExisting || p.SharesDestination(n) != nil {
 		return nil, nil
@@ -37,7 +37,7 @@ func (c *sinkChecker) findOutgrown(ctx context.Context, p *plan.Plan, n *plan.No
 }
 
 // suggestFresh adds a remedy to the error of a resumed sink, if --fresh would replace its table.
-func (c *sinkChecker) suggestFresh(ctx context.Context, n *plan.Node, req connectors.CheckRequest, err error) error {
+func (c *sinkChecker) suggestFresh(ctx context.Context, n *plan.Node, req connectors.InspectRequest, err error) error {
 	sink, ok := n.Impl.(connectors.Recreator)
 	if !ok || c.resumed == nil || base.KindOf(err) != base.Invalid || c.graph.Plan.SharesDestination(n) != nil {
 		return err

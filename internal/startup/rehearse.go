@@ -74,7 +74,7 @@ func Check(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) error 
 }
 
 // CheckSink tests one sink of p as a start from last would, which may be nil. The sink must be a
-// connectors.Checker.
+// connectors.Inspector.
 func CheckSink(ctx context.Context, env *Env, flags Flags, last *pb.Manifest, p *plan.Plan, sink *plan.Node,
 	columns *arrow.Schema) error {
 	c := sinkChecker{env: env, basis: basis{flags: flags}}
@@ -87,7 +87,7 @@ func CheckSink(ctx context.Context, env *Env, flags Flags, last *pb.Manifest, p 
 	if last != nil {
 		stored, _ = CommittedPlan(last) // the start reports an error
 	}
-	req := connectors.CheckRequest{
+	req := connectors.InspectRequest{
 		Env:            env.ForConnectors(last.GetRun()),
 		Schema:         columns,
 		Published:      hasPublished(last, sink.Name),

@@ -20,13 +20,22 @@ type inspection struct {
 	record   connectors.Identity // to store in the manifest
 	accepted bool                // the destination has changed, and the user has accepted that
 
-	outgrown *connectors.CheckRequest // for connectors.Recreator; nil unless the start must replace the table
+	outgrown *connectors.InspectRequest // for connectors.Recreator; nil unless the start must replace the table
+}
+
+// judgeSink inspects the destination of a sink. If that succeeds, the error is the verdict on the facts.
+func judgeSink(ctx context.Context, sink any, req connectors.InspectRequest) (connectors.Inspection, error) {
+	found, err := connectors.Inspect(ctx, sink, req)
+	if err != nil {
+		return found, err
+	}
+	return found, req.Judge(found)
 }
 
 // inspect checks the sink of a node, and compares its destination with the record of the resumed run.
-func (c *sinkChecker) inspect(ctx context.Context, p *plan.Plan, n *plan.Node, req connectors.CheckRequest) (
+func (c *sinkChecker) inspect(ctx context.Context, p *plan.Plan, n *plan.Node, req connectors.InspectRequest) (
 	inspection, error) {
-	sink, caps := n.Impl.(connectors.Checker), connectors.OfSink(n.Impl)
+	caps := connectors.OfSink(n.Impl)
 	req.Sink, req.Identity = n.Name, worker.RecordedIdentity(c.resumed, n.Name, caps)
 	if outgrown, err := c.findOutgrown(ctx, p, n, req); outgrown != nil || err != nil {
 		return inspection{outgrown: outgrown}, err
@@ -38,10 +47,7 @@ func (c *sinkChecker) inspect(ctx context.Context, p *plan.Plan, n *plan.Node, r
 	if again {
 		req.Identity, req.Published = earlier.record, req.Published && !earlier.accepted
 	}
-	found, err := sink.Check(ctx, req)
-	if err == nil {
-		err = req.Identity.Compare(found, req.Schema)
-	}
+	facts, err := judgeSink(ctx, n.Impl, req)
 	change, changed := errors.AsType[*connectors.ChangeError](err)
 	// A destination that has had no rows from this run has lost none.
 	harmless := changed && change.Kind == connectors.Replaced && !req.Published
@@ -51,8 +57,9 @@ func (c *sinkChecker) inspect(ctx context.Context, p *plan.Plan, n *plan.Node, r
 	}
 	if accepted || harmless {
 		req.Identity, req.Published = connectors.Identity{}, false
-		found, err = sink.Check(ctx, req)
+		facts, err = judgeSink(ctx, n.Impl, req)
 	}
+	found := facts.Identity
 	if err == nil && found.LastOutput != nil {
 		err = c.checkNotAhead(ctx, *found.LastOutput)
 	}

@@ -112,8 +112,10 @@ func (d discard) Capabilities() connectors.SinkCapabilities {
 	return connectors.SinkCapabilities{Location: location, Key: d.target.Key, Truncates: true, Transactional: true}
 }
 
-// Empty implements connectors.Inspector.
-func (discard) Empty(context.Context) (bool, error) { return true, nil }
+// Inspect implements connectors.Inspector.
+func (discard) Inspect(context.Context, connectors.InspectRequest) (connectors.Inspection, error) {
+	return connectors.Inspection{Empty: true}, nil
+}
 
 // Publish implements connectors.Sink.
 func (discard) Publish(context.Context, connectors.Output) error { return nil }

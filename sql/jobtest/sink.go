@@ -39,22 +39,22 @@ func (s *sink) Capabilities() connectors.SinkCapabilities {
 	}
 }
 
-// Check implements connectors.Checker. It learns the columns.
-func (s *sink) Check(_ context.Context, req connectors.CheckRequest) (connectors.Identity, error) {
+// Inspect implements connectors.Inspector. It learns the columns.
+func (s *sink) Inspect(_ context.Context, req connectors.InspectRequest) (connectors.Inspection, error) {
+	if req.Schema == nil {
+		return connectors.Inspection{Empty: true}, nil // the engine asks only at the first start
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	isOp := func(f arrow.Field) bool { return f.Name == connectors.OpColumn && len(s.original.Key) > 0 }
 	s.schema = arrow.NewSchema(slices.DeleteFunc(req.Schema.Fields(), isOp), nil)
 	for _, name := range s.original.Key {
 		if !s.schema.HasField(name) {
-			return connectors.Identity{}, invalid("the rows have no column %q for the key", name)
+			return connectors.Inspection{}, invalid("the rows have no column %q for the key", name)
 		}
 	}
-	return connectors.Identity{}, nil
+	return connectors.Inspection{}, nil
 }
-
-// Empty implements connectors.Inspector, which the engine calls only at the first start.
-func (*sink) Empty(context.Context) (bool, error) { return true, nil }
 
 // Publish implements connectors.Sink.
 func (s *sink) Publish(_ context.Context, out connectors.Output) error {

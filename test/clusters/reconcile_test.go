@@ -42,7 +42,9 @@ func (s *scoreTable) Capabilities() connectors.SinkCapabilities {
 	}
 }
 
-func (s *scoreTable) Empty(context.Context) (bool, error) { return len(s.rows) == 0, nil }
+func (s *scoreTable) Inspect(context.Context, connectors.InspectRequest) (connectors.Inspection, error) {
+	return connectors.Inspection{Empty: len(s.rows) == 0}, nil
+}
 
 func (s *scoreTable) Publish(_ context.Context, out connectors.Output) error {
 	rows, err := out.Collect()

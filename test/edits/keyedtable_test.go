@@ -79,17 +79,13 @@ func (s *keyedSink) Capabilities() connectors.SinkCapabilities {
 	return connectors.SinkCapabilities{Location: s.name, Key: s.key, Truncates: true, Ordered: true, Transactional: true}
 }
 
-// Empty implements connectors.Inspector.
-func (s *keyedSink) Empty(context.Context) (bool, error) {
-	return len(s.database.table(s.name).content().rows) == 0, nil
-}
-
-// Audit implements connectors.Auditor.
-func (s *keyedSink) Audit(context.Context, string, string) error {
-	if slices.Contains(s.database.table(s.name).content().rows, foreignRow) {
-		return &connectors.ForeignRowsError{Rows: 1}
+// Inspect implements connectors.Inspector.
+func (s *keyedSink) Inspect(context.Context, connectors.InspectRequest) (connectors.Inspection, error) {
+	rows := s.database.table(s.name).content().rows
+	if slices.Contains(rows, foreignRow) {
+		return connectors.Inspection{ForeignRows: 1}, nil
 	}
-	return nil
+	return connectors.Inspection{Empty: len(rows) == 0, OnlyOwnRows: true}, nil
 }
 
 // Publish implements connectors.Sink.

@@ -34,8 +34,8 @@ type remoteSink struct {
 	rows           int64
 }
 
-func (s *remoteSink) Check(context.Context, connectors.CheckRequest) (connectors.Identity, error) {
-	return connectors.Identity{}, s.check
+func (s *remoteSink) Inspect(context.Context, connectors.InspectRequest) (connectors.Inspection, error) {
+	return connectors.Inspection{}, s.check
 }
 
 func (*remoteSink) Capabilities() connectors.SinkCapabilities { return connectors.SinkCapabilities{} }

@@ -53,7 +53,7 @@ func appendRefused(refused []connectors.Refusal, rows arrow.RecordBatch, schema 
 
 // NoticeText tells the user if a column has numerics that ExportSchema turns into text. It does so only
 // until the sink has published rows with the column.
-func NoticeText(req connectors.CheckRequest, column arrow.Field) {
+func NoticeText(req connectors.InspectRequest, column arrow.Field) {
 	isText := func(t arrow.DataType) bool { return types.IsBigNumeric(t) && formats.StoredDecimal(t) == nil }
 	isNew := !req.Published || slices.Contains(req.ChangedColumns, column.Name)
 	if req.Notice != nil && isNew && types.Contains(column.Type, isText) {

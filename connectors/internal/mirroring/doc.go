@@ -1,4 +1,5 @@
-// Package mirroring has the parts that all implementations of connectors.MirrorSink need.
+// Package mirroring has the parts that all implementations of connectors.MirrorSink need. The sink
+// of a mirrored table is an ordinary sink, whose destination also follows the columns of its outputs.
 //
 // A mirror has a sink for each of its tables, most of which are idle at any time. They borrow their
 // connections and caches from one [Pool], so that these do not grow with the number of tables.

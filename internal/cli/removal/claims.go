@@ -18,12 +18,7 @@ func isOwn(req connectors.ReleaseRequest) func(connectors.Owner) bool {
 	return func(o connectors.Owner) bool { return o.Job == req.Job && slices.Contains(req.Runs, o.Run) }
 }
 
-func examineClaim(ctx context.Context, sink connectors.Sink, req connectors.ReleaseRequest,
-	deletesRows bool) (c claim, err error) {
-	if mirrored, ok := sink.(connectors.MirrorReleaser); ok && deletesRows {
-		c.isShared, err = mirrored.HasOtherWriter(ctx, req)
-		return c, err
-	}
+func examineClaim(ctx context.Context, sink connectors.Sink, req connectors.ReleaseRequest) (c claim, err error) {
 	claimed, ok := sink.(connectors.ClaimedSink)
 	if !ok {
 		return c, nil
@@ -43,6 +38,13 @@ func examineClaim(ctx context.Context, sink connectors.Sink, req connectors.Rele
 		c.outputs, err = outputsOf(ctx, owned, req)
 	}
 	return c, err
+}
+
+// examineMirrored is examineClaim for the destination of a mirrored table, which records no owners.
+func examineMirrored(ctx context.Context, sink connectors.Sink, req connectors.ReleaseRequest) (claim, error) {
+	found, err := connectors.Inspect(ctx, sink,
+		connectors.InspectRequest{Env: req.Env, Want: connectors.WantOtherWriter, EarlierRuns: req.Runs})
+	return claim{isShared: found.HasOtherWriter}, err
 }
 
 func outputsOf(ctx context.Context, sink connectors.OwnedSink, req connectors.ReleaseRequest) ([]string, error) {

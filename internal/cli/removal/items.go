@@ -70,11 +70,11 @@ func (c Command) findItems(ctx context.Context, manifest *pb.Manifest) (found in
 		if source, ok := n.Impl.(connectors.Releaser); ok && n.Source != nil {
 			c.addNotes(&found, n.Name, connectors.OfSource(source).Location, source, req)
 		} else if n.Publishes() {
-			err = errors.Join(err, c.addSink(ctx, &found, n.Name, n.Impl.(connectors.Sink), req))
+			err = errors.Join(err, c.addSink(ctx, &found, n.Name, n.Impl.(connectors.Sink), n.IsMirrored(), req))
 		}
 	}
 	if c.DeadLetters != nil {
-		err = errors.Join(err, c.addSink(ctx, &found, startup.DeadLetters, c.DeadLetters, req))
+		err = errors.Join(err, c.addSink(ctx, &found, startup.DeadLetters, c.DeadLetters, false, req))
 	}
 	return found, err
 }
@@ -146,8 +146,8 @@ func (c Command) addNotes(found *inventory, node, place string, r connectors.Rel
 func skipAdvice(node string) string { return ". To leave that as it is, add --forget " + node }
 
 // addSink adds the job's claim on a destination, its notes there, and on request its rows.
-func (c Command) addSink(ctx context.Context, found *inventory, node string, sink connectors.Sink,
-	req connectors.ReleaseRequest) error {
+func (c Command) addSink(ctx context.Context, found *inventory, node string, sink connectors.Sink, isMirrored bool,
+	req connectors.ReleaseRequest) (err error) {
 	if closer, ok := sink.(io.Closer); ok {
 		found.open = append(found.open, closer)
 	}
@@ -156,7 +156,12 @@ func (c Command) addSink(ctx context.Context, found *inventory, node string, sin
 		found.kept = append(found.kept, "everything in "+place)
 		return nil
 	}
-	held, err := examineClaim(ctx, sink, req, c.DeleteRows)
+	var held claim
+	if !isMirrored {
+		held, err = examineClaim(ctx, sink, req)
+	} else if c.DeleteRows {
+		held, err = examineMirrored(ctx, sink, req)
+	}
 	if err != nil {
 		return invalid("cannot reach %s: %v%s", place, err, skipAdvice(node))
 	}

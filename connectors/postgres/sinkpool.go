@@ -1,0 +1,141 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
+)
+
+// sinkPool has the connections of a sink, or of all sinks of a mirror. The engine calls Refused while Publish
+// holds a connection, so the two must not wait for the same connections.
+type sinkPool struct {
+	publishers, others *mirroring.Pool[*writer]
+
+	names    sync.Map // of databases, by URL; parsing a URL reads files
+	isSource sync.Map // by URL: whether the mirror reads that database
+}
+
+const (
+	publisherConnections = 4
+	otherConnections     = 2
+)
+
+func (s *Sink) connections() *sinkPool {
+	s.poolOnce.Do(func() {
+		if s.pool == nil {
+			s.pool = &sinkPool{
+				publishers: mirroring.NewPool[*writer](publisherConnections, publisherConnections),
+				others:     mirroring.NewPool[*writer](otherConnections, otherConnections),
+			}
+		}
+	})
+	return s.pool
+}
+
+// Close closes the idle connections. The sink reconnects if it is used again.
+func (s *Sink) Close() error {
+	return errors.Join(s.connections().publishers.Close(), s.connections().others.Close())
+}
+
+// writer is a connection of a sinkPool.
+type writer struct {
+	*sinkConn
+	table     *destination // see loadTable
+	isCached  bool         // an earlier call has read table from the catalog
+	database  string       // as from incarnationOf
+	utf8      bool         // as in destination
+	temporary bool
+	types     map[string]targetColumn // see lookUpType
+}
+
+// Close implements io.Closer.
+func (w *writer) Close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	_ = w.Conn.Close(ctx) // the server may be gone
+	return nil
+}
+
+// closeNow closes a connection without waiting for the server.
+func closeNow(conn *pgx.Conn) {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	_ = conn.Close(ctx) // the connection is discarded either way
+}
+
+func (s *Sink) connect(ctx context.Context) (*writer, error) {
+	conn, err := s.database().connectSink(ctx)
+	if err != nil {
+		return nil, err
+	}
+	w := &writer{sinkConn: conn, types: map[string]targetColumn{}}
+	err = conn.QueryRow(ctx, `select current_setting('server_encoding') in ('UTF8', 'SQL_ASCII'),
+		has_database_privilege(current_database(), 'temporary')`).Scan(&w.utf8, &w.temporary)
+	if err == nil {
+		w.database, err = incarnationOf(ctx, conn)
+	}
+	if err != nil {
+		closeNow(conn.Conn)
+		return nil, markTransient(fmt.Errorf("read the settings of %s: %w", s.database(), err))
+	}
+	return w, nil
+}
+
+// with calls use with a connection from a pool. For a mirror, writer.table has only the name of the table.
+func (s *Sink) with(ctx context.Context, pool *mirroring.Pool[*writer], use func(*writer) error) error {
+	return pool.With(ctx, s.URL, func(lent **writer, isOwn bool) (err error) {
+		if !isOwn {
+			if *lent != nil {
+				closeNow((*lent).Conn)
+			}
+			if *lent, err = s.connect(ctx); err != nil {
+				return err
+			}
+		}
+		w := *lent
+		w.isCached = w.table != nil && s.mirrored == nil
+		if s.mirrored != nil { // the connection has served another table
+			schema, name := splitName(s.Table)
+			w.table = &destination{tableName: tableName{cmp.Or(schema, w.path.creationSchema()), name}}
+			err = w.path.admit(s.Table, w.table.schema)
+		}
+		if err == nil {
+			err = use(w)
+		}
+		isBroken := w.IsClosed() || !w.isIdle() || sqlState(err) != ""
+		if mayBeOutdated := err != nil && s.mirrored == nil; isBroken || mayBeOutdated {
+			// After a failover or a change of the table or its types, the other connections have the same fault.
+			closeNow(w.Conn)
+			*lent = nil
+			_ = s.Close() // never fails
+		}
+		return markTransient(err)
+	})
+}
+
+// loadTable sets w.table to the definition by which rows are checked and encoded. For a mirror, that is the one
+// that the table is about to get. Otherwise it comes from the catalog, and the connection caches it.
+func (s *Sink) loadTable(ctx context.Context, w *writer, rows *arrow.Schema) (err error) {
+	switch {
+	case s.mirrored != nil:
+		err = w.layOut(ctx, rows, s.Key)
+	case w.table == nil:
+		w.table, err = s.describe(ctx, w.sinkConn)
+	}
+	return err
+}
+
+// oidOf returns the OID of a relation in the table's schema, or 0.
+func (w *writer) oidOf(ctx context.Context, name string) (oid uint32, err error) {
+	err = w.QueryRow(ctx, "select coalesce(to_regclass($1)::oid::bigint, 0)", identifier(w.table.schema, name)).
+		Scan(&oid)
+	return oid, err
+}
