@@ -1,4 +1,5 @@
-// Package collation orders strings as Postgres' deterministic collations do. It has three orders:
+// Package collation compares strings as the collations of Postgres and MySQL do. For Postgres'
+// deterministic collations, it has three orders:
 //
 //   - "C" and "C.utf8" compare bytes.
 //   - "en-US-x-icu" is the root collation of ICU 72, which has the characters of Unicode 15. Spaces
@@ -34,5 +35,13 @@
 // They include Hangul syllables, the Han extensions, and everything newer than Unicode 9. Before version
 // 2.28, glibc had a different order, and so do other C libraries.
 //
-// The package has no tailorings, no options such as numeric order, and no nondeterministic collations.
+// The package has none of Postgres' tailorings, options such as numeric order, or nondeterministic
+// collations.
+//
+// # MySQL
+//
+// Most collations of MySQL and MariaDB are not deterministic: they consider strings equal that differ
+// in case, accents or trailing spaces. AppendKeyForm maps equal strings to one of them. The package
+// has the collations in which each character has fixed weights, whatever its neighbors. That excludes
+// contractions, such as the Czech ch. The weights come from Vitess; see mysqltable.go.
 package collation

@@ -15,9 +15,9 @@ var (
 	}
 )
 
-// Named returns the collation that has this name in Postgres. For an ICU locale, such as that of a
-// database, append "-x-icu". Names of the same collation give the same pointer. It returns an error for
-// a collation whose order this package cannot match.
+// Named returns the collation that has this name in Postgres, MySQL or MariaDB. For an ICU locale,
+// such as that of a database, append "-x-icu". Names of the same collation give the same pointer. It
+// returns an error for a collation whose order this package cannot match.
 func Named(name string) (*Collation, error) {
 	switch name {
 	case "C", "POSIX", "ucs_basic":
@@ -26,6 +26,9 @@ func Named(name string) (*Collation, error) {
 		return codePointOrder, nil
 	case "unicode":
 		return icuRoot, nil
+	}
+	if IsMySQL(name) && mysqlCollations()[name] != nil {
+		return mysqlCollations()[name], nil
 	}
 	if locale, ok := strings.CutSuffix(name, "-x-icu"); ok && hasRootOrder(locale) {
 		return icuRoot, nil
