@@ -1,6 +1,7 @@
 package types
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -64,9 +65,10 @@ func IsPadded(t arrow.DataType) bool { return Is(t, charExample) || Is(t, BlankP
 // IsText reports whether t is String or another character type, all of which convert to String implicitly.
 func IsText(t arrow.DataType) bool { return t.ID() == arrow.STRING || Describe(t).character }
 
-// WithCollation returns a character type whose order is that of a PostgreSQL collation. Equality is
-// not affected. The empty name is the default, which is byte order. If package collation lacks the name,
-// the type has no order. WithCollation returns any other type unchanged.
+// WithCollation returns a character type with a collation. One of PostgreSQL determines only the
+// order, but one of MySQL also the equality. The empty name is the default, which is byte order. If package
+// collation lacks the name, the type has no order, and for a name of MySQL no equality either.
+// WithCollation returns any other type unchanged.
 func WithCollation(t arrow.DataType, name string) arrow.DataType {
 	if t.ID() == arrow.STRING {
 		t = collatedExample
@@ -82,8 +84,9 @@ func WithCollation(t arrow.DataType, name string) arrow.DataType {
 
 func (e Extension) collated(name string) Extension {
 	e.collation, e.order, e.explicit = name, nil, false
+	e.unknownEquality = slices.ContainsFunc(strings.Split(name, conflictSeparator), collation.IsMySQL)
 	if c, err := collation.Named(name); name != "" && err == nil {
-		e.collation = c.Name()
+		e.collation, e.unknownEquality = c.Name(), false
 		if !c.IsByteOrder() {
 			e.order = c
 		}
@@ -93,6 +96,18 @@ func (e Extension) collated(name string) Extension {
 
 // Collation returns the name of t's collation, or "" if it has the default.
 func Collation(t arrow.DataType) string { return parametersOf(t).collation }
+
+// Nondeterministic returns the collation of t if it considers some different strings equal, and
+// otherwise nil.
+func Nondeterministic(t arrow.DataType) *collation.Collation {
+	if order := parametersOf(t).order; order != nil && !order.IsDeterministic() {
+		return order
+	}
+	return nil
+}
+
+// conflictSeparator joins the names of the collations between which DeriveCollation cannot decide.
+const conflictSeparator = " or "
 
 // Explicit returns t with a collation from a COLLATE clause, which overrides those of other operands.
 // That fact does not outlive the expression: it has no effect on the type's name or equality.
@@ -107,7 +122,7 @@ func Explicit(t arrow.DataType, name string) arrow.DataType {
 
 // DeriveCollation gives the character types in result the collation of an operation's operands, by
 // PostgreSQL's rules: an explicit collation overrides an implicit one, which overrides the default.
-// If two of the same strength differ, the result has no order.
+// If two of the same strength differ, MySQL's rules may choose one. Otherwise the result has no order.
 func DeriveCollation(result arrow.DataType, operands ...arrow.DataType) arrow.DataType {
 	var name string
 	var explicit bool
@@ -118,7 +133,7 @@ func DeriveCollation(result arrow.DataType, operands ...arrow.DataType) arrow.Da
 			case name == "", e.explicit && !explicit:
 				name, explicit = e.collation, e.explicit
 			case e.collation != name:
-				name = min(name, e.collation) + " or " + max(name, e.collation)
+				name = combineCollations(name, e.collation)
 			}
 			return false
 		})
@@ -132,6 +147,14 @@ func DeriveCollation(result arrow.DataType, operands ...arrow.DataType) arrow.Da
 		}
 		return WithCollation(leaf, name)
 	})
+}
+
+func combineCollations(a, b string) string {
+	isConflict := strings.Contains(a, conflictSeparator) || strings.Contains(b, conflictSeparator)
+	if winner, ok := collation.Combine(a, b); ok && !isConflict {
+		return winner
+	}
+	return min(a, b) + conflictSeparator + max(a, b)
 }
 
 func setLength(e *Extension, arguments string) bool {

@@ -22,6 +22,7 @@ type Extension struct {
 	length           int                  // the n of char(n)
 	collation        string               // see WithCollation
 	order            *collation.Collation // nil for byte order, and if Sabot lacks the collation
+	unknownEquality  bool                 // Sabot lacks the collation, and it is one of MySQL
 	explicit         bool                 // see Explicit
 	foreign          string               // the name of an enum or opaque type in its database
 	labels           *labels              // of an enum

@@ -20,7 +20,7 @@ import (
 // HasKeyForm reports whether equal values of t may differ in their bytes, as 1 and 1.0 do in numeric.
 // Such values must pass through AppendKeyForm before they are tested for equality or hashed.
 func HasKeyForm(t arrow.DataType) bool {
-	return Describe(t).keyForm != nil || slices.ContainsFunc(Children(t), HasSpellings)
+	return Describe(t).keyForm != nil || Nondeterministic(t) != nil || slices.ContainsFunc(Children(t), HasSpellings)
 }
 
 // HasSpellings reports whether equal values of t may print differently: those with a key form, and the
@@ -30,7 +30,12 @@ func HasSpellings(t arrow.DataType) bool { return LayoutOf(t) == Float || HasKey
 // AppendKeyForm appends the representative of all values of type t that equal v. It is a valid physical
 // value. The type must have the layout Bytes.
 func AppendKeyForm(dst []byte, t arrow.DataType, v string) []byte {
-	if f := Describe(t).keyForm; f != nil {
+	switch f, order := Describe(t).keyForm, Nondeterministic(t); {
+	case order != nil && f != nil:
+		return order.AppendKeyForm(dst, bytesValue(f(nil, t, v)).Bytes)
+	case order != nil:
+		return order.AppendKeyForm(dst, v)
+	case f != nil:
 		return f(dst, t, v)
 	}
 	return appendElementKeys(dst, t, v, AppendKeyForm)
@@ -118,10 +123,23 @@ func CheckComparable(t arrow.DataType) (err error) {
 	Contains(t, func(leaf arrow.DataType) bool {
 		if Describe(leaf).incomparable {
 			err = fmt.Errorf("values of type %s cannot be compared: cast them to text", Name(leaf))
+		} else if e := parametersOf(leaf); e.unknownEquality {
+			err = unknownEqualityError(e.collation)
 		}
 		return err != nil
 	})
 	return err
+}
+
+// ErrNoEquality is wrapped by the error for strings whose collation Sabot cannot apply.
+var ErrNoEquality = errors.New("these strings cannot be compared")
+
+func unknownEqualityError(name string) error {
+	why := fmt.Sprintf("the collation %s is not supported", name)
+	if strings.Contains(name, conflictSeparator) {
+		why = "the collation may be " + name
+	}
+	return fmt.Errorf(`%w, because %s: choose one, as in COLLATE "utf8mb4_0900_ai_ci"`, ErrNoEquality, why)
 }
 
 // ErrNoOrder is wrapped by the error for a type that has equality, but no order.
@@ -131,7 +149,9 @@ var ErrNoOrder = errors.New("has no order")
 // may still use any order to break ties.
 func CheckOrderable(t arrow.DataType) (err error) {
 	Contains(t, func(leaf arrow.DataType) bool {
-		if name := Collation(leaf); name != "" {
+		if e := parametersOf(leaf); e.unknownEquality {
+			err = unknownEqualityError(e.collation)
+		} else if name := e.collation; name != "" {
 			_, err = collation.Named(name)
 		}
 		return err != nil

@@ -23,14 +23,16 @@ func Common(a, b []arrow.Field) []arrow.Field {
 }
 
 // CommonType returns a type that holds the values of x and y, or nil if equal values would be encoded
-// differently. Integers need the same signedness, and decimals the same scale. Collations do not
-// matter, because they have no effect on equality.
+// differently. Integers need the same signedness, and decimals the same scale. Collations matter
+// only if they are nondeterministic.
 func CommonType(x, y arrow.DataType) arrow.DataType {
 	both := func(is func(arrow.DataType) bool) bool { return is(x) && is(y) }
 	switch {
 	case arrow.TypeEqual(x, y), both(IsPlainText):
 		return x
-	case both(types.IsPadded):
+	case types.Nondeterministic(x) != types.Nondeterministic(y):
+		return nil
+	case both(types.IsPadded) && types.Nondeterministic(x) == nil:
 		return types.BlankPadded
 	case both(types.IsText) && types.Is(x, y):
 		return x
@@ -50,8 +52,8 @@ func CommonType(x, y arrow.DataType) arrow.DataType {
 	return x
 }
 
-// IsPlainText reports whether t is string or varchar, with any collation. Values of these types are
-// equal if their bytes are.
+// IsPlainText reports whether t is string or varchar, with a deterministic collation. Values of these
+// types are equal if their bytes are.
 func IsPlainText(t arrow.DataType) bool {
 	return types.IsText(t) && !types.IsPadded(t) && !types.HasKeyForm(t)
 }

@@ -53,18 +53,22 @@ func caseless(name string, leading int, folded binder) function {
 	return f
 }
 
-// caselessRegexp puts the flag i before the flags in the given argument, so that c can override it.
 func caselessRegexp(name string, flagsAt int) function {
 	return caseless(name, 2, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
-		switch {
-		case len(args) == flagsAt:
-			return withFlags(name, "i", args, argTypes)
-		case types.IsText(argTypes[flagsAt]):
-			prefixed := func(a arguments) (string, error) { return "i" + a.str(0), nil }
-			args[flagsAt] = rowByRow([]node{args[flagsAt]}, types.String, prefixed)
-		}
-		return functions[name].bind(args, argTypes)
+		return ignoringCase(name, flagsAt, args, argTypes)
 	})
+}
+
+// ignoringCase puts the flag i before the flags in the given argument, so that c can override it.
+func ignoringCase(name string, flagsAt int, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	switch {
+	case len(args) == flagsAt:
+		return withFlags(name, "i", args, argTypes)
+	case types.IsText(argTypes[flagsAt]):
+		prefixed := func(a arguments) (string, error) { return "i" + a.str(0), nil }
+		args[flagsAt] = rowByRow([]node{args[flagsAt]}, types.String, prefixed)
+	}
+	return functions[name].bind(args, argTypes)
 }
 
 func withFlags(name, flags string, args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {

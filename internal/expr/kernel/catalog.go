@@ -32,6 +32,7 @@ func init() {
 		{takesNumeric, numericFunctions},
 		{anyIs(types.IsRange), rangeFunctions},
 		{anyIs(types.IsNetwork), networkFunctions},
+		{hasOwnEquality, nondeterministicFunctions},
 		{func(argTypes []arrow.DataType) bool { return types.IsPadded(argTypes[0]) }, paddedFunctions},
 		{anyIs(isCaseless), caselessFunctions},
 		{nil, functions},

@@ -60,7 +60,7 @@ func trimPadding(n node, t arrow.DataType) node {
 	if types.CharLength(t) > 0 { // its physical value has none
 		return n
 	}
-	return keysOf(n, t)
+	return keysOf(n, types.BlankPadded)
 }
 
 // commonText returns the common type of two character types that differ, without a collation. In

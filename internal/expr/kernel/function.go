@@ -52,6 +52,9 @@ func (f function) bindImplicitly(m *meter, args []node, argTypes []arrow.DataTyp
 		return f.bindWithin(m, slices.Clone(args), slices.Clone(argTypes))
 	}
 	n, t, err := attempt()
+	if errors.Is(err, types.ErrNoEquality) { // as plain strings, the arguments would compare by their bytes
+		return nil, nil, err
+	}
 	if err != nil && !errors.Is(err, types.ErrNoOrder) && asStrings(args, argTypes) {
 		n, t, err = attempt()
 	}

@@ -124,7 +124,8 @@ func convertsExactly(from, to arrow.DataType) bool {
 		return true
 	case types.IsText(from) && types.IsText(to):
 		bothPlain := rowkey.IsPlainText(from) && rowkey.IsPlainText(to)
-		return bothPlain || (types.IsPadded(from) && types.IsPadded(to))
+		bothPadded := types.IsPadded(from) && types.IsPadded(to)
+		return bothPlain || (bothPadded && types.Nondeterministic(from) == types.Nondeterministic(to))
 	case types.IsNumeric(from) && types.IsNumeric(to):
 		return types.IsExact(from) || !types.IsExact(to)
 	}
