@@ -27,7 +27,7 @@ func (k *block) in(c clause, tree parser.Expr) plan.Expr {
 
 // condition binds an expression that must be a bool.
 func (k *block) condition(c clause, tree parser.Expr) plan.Expr {
-	e := k.in(c, tree)
+	e := k.asCondition(k.in(c, tree))
 	if t := k.MustTypeOf(e); t.ID() != arrow.BOOL && !isUntyped(e) && t.ID() != arrow.NULL {
 		k.fail(tree, sqlstate.DatatypeMismatch, "the condition of %s must be a boolean, not %s", c.name, types.Name(t))
 	}

@@ -28,7 +28,7 @@ func (k *block) lower(tree parser.Expr) plan.Expr {
 			return e, ok, nil
 		},
 		Finish: func(tree parser.Expr, e plan.Expr) plan.Expr {
-			e = k.guarded(k.finish(tree, k.inferOperands(tree, e)))
+			e = k.guarded(k.finish(tree, k.withFlagOperands(tree, k.inferOperands(tree, e))))
 			algebra.CheckSize(e)
 			k.Spend(len(e.Args))
 			parts = append(parts, bound{*tree.Pos(), e})
