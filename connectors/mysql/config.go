@@ -129,6 +129,8 @@ func (c *config) declaredTypes(t *server.Table) (map[string]arrow.DataType, erro
 			return nil, server.Invalid("table %s has no column %q: remove it from the columns", t.Name, f.Name)
 		}
 		switch column := t.Columns[at]; {
+		case formats.IsSQL(f) && f.Type.ID() == arrow.STRING && column.HasCollatedType():
+			// As for PostgreSQL, text without a COLLATE clause keeps the collation of its column.
 		case column.ReadableAs(f.Type, slices.Contains(t.Key, column.Name)):
 			declared[column.Name] = f.Type
 		case column.Unreadable() != "":

@@ -16,8 +16,9 @@ type Database struct {
 	RDSIAM              bool
 	IgnoreCascades      bool
 	IgnoreBinlogFilters bool
-	ZeroDatesAsNull     bool
 	TextAsBytes         bool
+	// RejectZeroDates sets a table aside at a date such as 0000-00-00, which is otherwise read as null.
+	RejectZeroDates bool
 }
 
 // table returns the options of one of the tables.
@@ -26,7 +27,7 @@ func (d Database) table(name connectors.TableName) config {
 		address: server.Address{URL: d.URL, PasswordFile: d.PasswordFile, RDSIAM: d.RDSIAM},
 		name:    name, role: mirrored,
 		ignoreCascades: d.IgnoreCascades, ignoreFilters: d.IgnoreBinlogFilters,
-		zeroDatesAsNull: d.ZeroDatesAsNull, textAsBytes: d.TextAsBytes,
+		zeroDatesAsNull: !d.RejectZeroDates, textAsBytes: d.TextAsBytes,
 	}
 }
 
@@ -44,6 +45,7 @@ func (d Database) GoString() string { return d.Location() }
 // Tables implements connectors.Database. The server has no ids of columns that survive a rename.
 func (d Database) Tables(ctx context.Context, req connectors.TablesRequest) ([]connectors.ListedTable, error) {
 	c := d.table(connectors.TableName{})
+	c.textAsBytes = c.textAsBytes || !req.OnDemand // as in Mirrored
 	conn, err := c.address.Connect(ctx)
 	if err != nil {
 		return nil, err
@@ -82,6 +84,10 @@ func (d Database) Mirrored(t connectors.MirroredTable) connectors.CaptureSource 
 	c.onDemand = t.OnDemand
 	if t.Queried {
 		c.role = queried
+	} else {
+		// No destination has the server's equality. None needs it, because a change of the bytes of a
+		// key arrives as a delete and an insert.
+		c.textAsBytes = true
 	}
 	return tableSource{c}
 }

@@ -30,8 +30,8 @@ func decodeSource(v option.Value) connectors.Source {
 		"binlog_filters": func(v option.Value) { s.IgnoreBinlogFilters = v.OneOf("refuse", "ignore") == "ignore" },
 		// How to read dates such as 0000-00-00. By default, they are invalid values.
 		"zero_dates": func(v option.Value) { s.ZeroDatesAsNull = v.OneOf("invalid", "null") == "null" },
-		// How text compares and sorts: like the type that is nearest to its collation, or by its bytes.
-		"collations": func(v option.Value) { s.TextAsBytes = v.OneOf("nearest", "bytes") == "bytes" },
+		// How text compares and sorts: by its collation, or by its bytes.
+		"collations": func(v option.Value) { s.TextAsBytes = v.OneOf("server", "bytes") == "bytes" },
 	})
 	if !v.Has("url") || !v.Has("table") {
 		v.Errorf("mysql needs a url and a table, as in url = '${MYSQL_URL}', table = 'orders'")
@@ -52,10 +52,10 @@ func decodeDatabase(v option.Value) connectors.Database {
 		"cascades": func(v option.Value) { d.IgnoreCascades = v.OneOf("refuse", "ignore") == "ignore" },
 		// As for the source.
 		"binlog_filters": func(v option.Value) { d.IgnoreBinlogFilters = v.OneOf("refuse", "ignore") == "ignore" },
-		// As for the source.
-		"zero_dates": func(v option.Value) { d.ZeroDatesAsNull = v.OneOf("invalid", "null") == "null" },
-		// As for the source.
-		"collations": func(v option.Value) { d.TextAsBytes = v.OneOf("nearest", "bytes") == "bytes" },
+		// How to read dates such as 0000-00-00. With `invalid`, such a date sets its table aside.
+		"zero_dates": func(v option.Value) { d.RejectZeroDates = v.OneOf("null", "invalid") == "invalid" },
+		// As for the source. It concerns only queries, because a destination always gets plain text.
+		"collations": func(v option.Value) { d.TextAsBytes = v.OneOf("server", "bytes") == "bytes" },
 	})
 	if !v.Has("url") {
 		v.Errorf("mysql needs a url, as in url = '${MYSQL_URL}'")

@@ -9,7 +9,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/logfeed"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
@@ -36,7 +35,7 @@ type Source struct {
 	// InnoDB and a primary key.
 	Table string
 	// Columns overrides the types of some columns. Text that is declared as a string compares and
-	// sorts by its bytes, whatever its collation.
+	// sorts by its bytes, whatever its collation. A column list in SQL keeps the collation.
 	Columns *arrow.Schema
 	// ChangesOnly skips the snapshot. Unless InsertsOnly is set too, the job can then only copy the
 	// changes or write them as a log.
@@ -53,7 +52,7 @@ type Source struct {
 	// ZeroDatesAsNull reads dates such as 0000-00-00 as null. By default, they are invalid values.
 	ZeroDatesAsNull bool
 	// TextAsBytes reads all text as plain strings, which compare and sort by their bytes. By default,
-	// a column has the type that is nearest to its collation.
+	// text compares and sorts by its collation.
 	TextAsBytes bool
 }
 
@@ -166,15 +165,7 @@ func (s tableSource) Describe(ctx context.Context, req connectors.DescribeReques
 			req.Warn(fmt.Sprintf("column %q of table %s is left out, because %s", name, t.Name, unreadable[name]))
 		}
 	}
-	if err == nil && req.Notice != nil && hasCaselessText(schema) {
-		req.Notice("MySQL text that ignores case is read as citext. Unlike in MySQL, accents and trailing spaces count " +
-			"when a query compares or groups it.")
-	}
 	return schema, splitsOf(t), err
-}
-
-func hasCaselessText(schema *arrow.Schema) bool {
-	return slices.ContainsFunc(schema.Fields(), func(f arrow.Field) bool { return types.Is(f.Type, types.CIText) })
 }
 
 // refusal returns an error if the table cannot be captured.

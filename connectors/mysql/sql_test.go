@@ -30,16 +30,40 @@ func query(t *testing.T, script string) (csv string, err error) {
 func TestQueries(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		account, url := asUser(db)
-		db.Exec("create table t (Name varchar(9), size enum('s', 'm', 'l'), n int)", "grant select on t to "+account,
-			"insert into t select elt(1 + i % 3, 'ann', 'ANN', 'Bob'), 1 + i % 3, i from "+series(9000))
+		db.Exec("create table t (Name varchar(9), size enum('s', 'm', 'l'), n int, cs text collate utf8mb4_czech_ci, "+
+			"other text collate utf8mb4_unicode_ci)", "grant select on t to "+account,
+			"insert into t select elt(1 + i % 3, 'ann', 'ANN', 'Bob'), 1 + i % 3, i, 'Ch', 'x' from "+series(9000))
 		with := fmt.Sprintf(" with (connector = 'mysql', url = '%s', table = 't');", url)
 		for script, want := range map[string]string{
-			with + "select count(*) from t":                                    "count\n9000\n",
-			with + "select count(distinct name), max(size) from t":             "count,max\n2,l\n",
-			with + "select count(*) from t where name = 'BOB' and size > 's'":  "count\n3000\n",
-			with + "select n from t limit 1":                                   "n\n",
-			"(name text, n bigint)" + with + "select min(name), max(n) from t": "min,max\nANN,9000\n",
-			with + "select name from t order by 1":                             `the collation "utf8mb4_`,
+			with + "select count(*) from t":                                               "count\n9000\n",
+			with + "select count(distinct name), max(size) from t":                        "count,max\n2,l\n",
+			with + "select count(*) from t where name = 'BOB' and size > 's'":             "count\n3000\n",
+			with + "select n from t limit 1":                                              "n\n",
+			"(name text, n bigint)" + with + "select count(distinct name), max(n) from t": "count,max\n2,9000\n",
+			`(name text collate "C")` + with + "select count(distinct name) from t":       "count\n3\n",
+
+			with + "select count(*) from t where name ~ '^an' and regexp_count(name, 'N') = 2": "count\n6000\n",
+			with + "select count(*) from t where regexp_like(name, '^an', 'c')":                "count\n3000\n",
+			with + "select count(*) from t where regexp_replace(name, 'B', '', 'g') = 'o'":     "count\n3000\n",
+			with + "select count(*) from t where starts_with(name, 'bö') and name ilike '_O_'": "count\n3000\n",
+			with + "select length(string_agg(distinct name, '')) n from t":                     "n\n6\n",
+			with + "select count(*) from t where name similar to 'a%'":                         "use LIKE or ~",
+
+			with + "select count(*) from t where name like any (array['BO%', 'x'])":              "count\n3000\n",
+			with + "select count(*) from t where name = any ('{bob}'::text[])":                   "count\n3000\n",
+			with + "select count(*) from t where array_position(array['x', 'bob'], name) = 2":    "count\n3000\n",
+			with + "select count(*) from t where case name::varchar(9) when 'bob' then true end": "count\n3000\n",
+			with + "select count(*) from t where name::char(5) is not distinct from 'bob'":       "count\n3000\n",
+			with + "select count(*) from t join (values ('BOB'), ('böb')) v (s) on s = name":     "count\n6000\n",
+			with + "select count(*) from (select name from t intersect select 'BOB') s":          "count\n1\n",
+			with + "select count(*) from t where cs in ('a', 'b')":                               "utf8mb4_czech_ci is not supported",
+			with + "select count(nullif(cs, 'a')) from t":                                        "utf8mb4_czech_ci is not supported",
+			with + "select sum(length(cs || 'x')) from t":                                        "sum\n27000\n",
+			with + "select cs from t order by 1":                                                 "utf8mb4_czech_ci is not supported",
+			with + "select count(*) from t group by lower(cs)":                                   "utf8mb4_czech_ci is not supported",
+			with + "select count(*) from t where cs like 'c%'":                                   "utf8mb4_czech_ci is not supported",
+			with + "select count(*) from t a join t b on a.name = b.other":                       "the collation may be",
+			with + `select count(*) from t where cs collate "utf8mb4_0900_ai_ci" = 'CH'`:         "count\n9000\n",
 		} {
 			if got, err := query(t, "create table t "+script); !strings.Contains(got+fmt.Sprint(err), want) {
 				t.Errorf("%s returns %q and %v, want %q", script, got, err, want)
@@ -64,7 +88,6 @@ func TestMirrorJob(t *testing.T) {
 		"insert into kinds values (1"+values+")", "create table users (name varchar(9) primary key, password text, "+
 			"n int)",
 		"insert into users values ('ann', 'secret', 1), ('Bob', 'secret', 2)", "create table keyless (n int)")
-	warehouse.Exec("create extension citext")
 	lake, store := t.TempDir(), mem.New()
 	script := fmt.Sprintf(`
 		create mirror lake from (connector = 'mysql', url = '%s') to (connector = 'iceberg', url = '%s/{table}')

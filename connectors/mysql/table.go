@@ -67,7 +67,9 @@ func (t *table) adopt(c *server.Table) {
 	t.writers, t.keyAt = nil, nil
 	for _, f := range t.Schema.Fields() {
 		isKey := !t.insertsOnly && slices.Contains(c.Key, f.Name)
-		t.writers = append(t.writers, c.Column(f.Name).Writer(f.Type, isKey))
+		w := c.Column(f.Name).Writer(f.Type, isKey)
+		w.ReplacesZeroDates = t.zeroDatesAsNull
+		t.writers = append(t.writers, w)
 	}
 	if t.insertsOnly && t.changesOnly {
 		return
@@ -138,13 +140,8 @@ func (t *table) appendRow(op string, row []column.Cell) (bytes int) {
 			continue
 		}
 		isKey := t.isKey(c) // a null there could merge two rows
-		if errors.Is(err, column.ErrZeroDate) && !isKey {
-			if t.zeroDatesAsNull {
-				build.AppendNull(c)
-				continue
-			}
-			t.at.ZeroDates = true
-		}
+		lacksOption := errors.Is(err, column.ErrZeroDate) && !t.zeroDatesAsNull
+		t.at.ZeroDates = t.at.ZeroDates || lacksOption
 		switch {
 		case t.KeepsInvalid && !isKey:
 			build.AppendNull(c)
@@ -176,12 +173,10 @@ func (t *table) explain(c int, row []column.Cell, err error) (reason, remedy str
 		w.Format(row[c]), err)
 	remedy = "correct the row in the table"
 	switch {
-	case errors.Is(err, column.ErrAmbiguousKey):
-		remedy += ", or set collations = 'bytes'"
-	case t.isKey(c):
-		// It can be neither null nor excluded.
-	case errors.Is(err, column.ErrZeroDate):
+	case errors.Is(err, column.ErrZeroDate) && !t.zeroDatesAsNull:
 		remedy += ", or set zero_dates = 'null'"
+	case t.isKey(c):
+		// It cannot be excluded.
 	case t.role == mirrored:
 		remedy += ", or add the column to the mirror's exclude option"
 	}

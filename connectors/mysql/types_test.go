@@ -1,12 +1,11 @@
 package mysql_test
 
 import (
+	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"testing"
-	"unicode"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -49,14 +48,20 @@ var typeCases = []typeCase{
 	{sql: "decimal(10, 2)", name: "decimal(10, 2)", values: []string{"-99999999.99", "0.00", "-0.01", "10000000.10"}},
 	{sql: "decimal(9, 9) zerofill", name: "decimal(9, 9)", values: []string{"0.000000001"}},
 	{sql: "decimal(65, 30)", name: "numeric(65, 30)", values: []string{nines, "-" + nines}},
-	{sql: "char(4)", name: "citext", values: []string{"''", "'a  ' => a", "' 😀'"}},
+	{sql: "char(4)", name: "string", values: []string{"''", "'a  ' => a", "' 😀'"}},
 	{sql: "char(255) collate utf8mb4_bin", name: "string", values: []string{"'żółw'"}},
-	{sql: "varchar(300)", name: "citext", values: []string{"'a  '", "x'610062' => a\x00b"}},
-	{sql: "varchar(9) character set latin1", name: "citext", values: []string{"'é€ÿŠ'", "x'81' => \u0081"}},
+	{sql: "varchar(300)", name: "string", values: []string{"'a  '", "x'610062' => a\x00b"}},
+	{sql: "varchar(9) character set latin1", name: "string", values: []string{"'é€ÿŠ'", "x'81' => \u0081"}},
 	{sql: "tinytext character set ascii collate ascii_bin", name: "string", values: []string{"'a'"}},
-	{sql: "longtext character set utf8mb3", name: "citext", values: []string{"'ż'"}},
-	{sql: "text collate utf8mb4_turkish_ci", name: `opaque("text collate utf8mb4_turkish_ci")`,
-		values: []string{"'İ'"}},
+	{sql: "longtext character set utf8mb3", name: "string", values: []string{"'ż'"}},
+	{sql: "text collate utf8mb4_czech_ci", name: "string", values: []string{"'İ'"}},
+	{sql: "varchar(9) character set gbk", name: "string", values: []string{"'订单 a'"}},
+	{sql: "char(9) character set sjis", name: "string", values: []string{"'ｱ表 ' => ｱ表"}},
+	{sql: "text character set cp1251", name: "string", values: []string{"'ёлка'", "x'98' => ?"}},
+	{sql: "char(9) character set utf16", name: "string", values: []string{"'😀Ġ ' => 😀Ġ"}},
+	{sql: "char(9) character set utf32", name: "string", values: []string{"'😀Ġ ' => 😀Ġ"}},
+	{sql: "set('b', 'ż') character set ucs2", name: "string", values: []string{"'b,ż'"}},
+	{sql: "enum('b', 'ż') character set utf16le", name: "enum", values: []string{"'ż'"}},
 	{sql: "binary(4)", name: "binary", values: []string{"x'' => AAAAAA==", "x'ff00' => /wAAAA==",
 		"x'20202020' => ICAgIA=="}},
 	{sql: "varbinary(4)", name: "binary", values: []string{"x'' => ", "x'ff00' => /wA="}},
@@ -65,7 +70,7 @@ var typeCases = []typeCase{
 	{sql: `enum('b', 'a,''c', '😀', '😁', '2', 'x\\y') collate utf8mb4_bin`, name: "enum", values: []string{"'b'",
 		"'a,''c' => a,'c", "'😁'", "'2'", `6 => x\y`, "'none' => "}},
 	{sql: "enum('é', '€') character set latin1", name: "enum", values: []string{"'€'"}},
-	{sql: "set('b', 'a', 'é') character set latin1", name: "citext", values: []string{"''", "'a,b' => b,a", "'é'"}},
+	{sql: "set('b', 'a', 'é') character set latin1", name: "string", values: []string{"''", "'a,b' => b,a", "'é'"}},
 	{sql: "date", name: "date", values: []string{"'0001-01-01'", "'1969-12-31'", "'9999-12-31'", "'2024-02-29'"}},
 	{sql: "datetime", name: "timestamp", values: []string{"'1000-01-01T00:00:00'", "'9999-12-31T23:59:59'"}},
 	{sql: "datetime(3)", name: "timestamp", values: []string{"'1969-12-31T23:59:59.001'"}},
@@ -151,37 +156,48 @@ func TestTypes(t *testing.T) {
 	})
 }
 
-// The remedies of a mirror's bad records bring their rows back, and copy no other table.
-func TestMirrorRemedies(t *testing.T) {
+// A mirror reads zero dates without an option. In a key, they stay distinct.
+func TestZeroDatesInAMirror(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
-		db.Exec("set sql_mode = ''",
-			"create table copied (id int primary key, d date)", "insert into copied values (1, 0)",
-			"create table logged (id int primary key, d date)",
-			"create table keyed (d date primary key)", "insert into keyed values (0)",
-			"create table named (n varchar(9) collate utf8mb4_general_ci primary key)", "insert into named values ('ẞ')",
-			"create table titles (n varchar(9) primary key)", "insert into titles values ('Part Ⅶ'), ('Ⓐ')")
-		f := followMirror(t, db)
-		must(t, f.catchUp())
+		db.Exec("set sql_mode = 'ALLOW_INVALID_DATES'",
+			"create table copied (id int primary key, d date not null)", "insert into copied values (1, 0)",
+			"create table logged (id int primary key, d date)", "create table clean (id int primary key)",
+			"create table keyed (d date, ts timestamp not null default 0, primary key (d, ts))",
+			"insert into keyed (d) values (0), ('0001-01-01')")
+		check := func(f *follower) {
+			t.Helper()
+			const epoch = ",1970-01-01T00:00:00Z"
+			for name, want := range map[string][]string{
+				"copied": {"1,NULL"}, "logged": {"1,NULL"},
+				"keyed": {"0001-01-01" + epoch, "0001-01-02" + epoch},
+			} {
+				if r := f.table(name); !slices.Equal(r.lines(), want) {
+					t.Errorf("table %s has the rows %q and the bad records %v, want %q", name, r.lines(), r.bad, want)
+				}
+			}
+		}
+		plain, strict := followMirror(t, db), followMirror(t, db)
+		strict.mirror.RejectZeroDates = true
+		must(t, errors.Join(plain.catchUp(), strict.catchUp()))
 		db.Exec("insert into logged values (1, 0)")
-		must(t, f.catchUp())
-		for name, want := range map[string]string{
-			"copied": "'null'", "logged": "'null'", "keyed": "in the table", "named": "'bytes'",
-		} {
-			if r := f.table(name); len(r.rows) > 0 || len(r.bad) != 1 || !strings.HasSuffix(r.bad[0].Remedy, want) {
-				t.Fatalf("table %s has the rows %q, and the bad records %v", name, r.lines(), r.bad)
+		must(t, errors.Join(plain.catchUp(), strict.catchUp()))
+		check(plain)
+		for _, name := range []string{"copied", "logged", "keyed"} {
+			if r := strict.table(name); len(r.bad) == 0 || !strings.HasSuffix(r.bad[0].Remedy, "zero_dates = 'null'") {
+				t.Fatalf("table %s has the bad records %v", name, r.bad)
 			}
 		}
-		if r := f.table("titles"); len(r.rows) != 2 {
-			t.Errorf("the titles are %q, and the bad records %v", r.lines(), r.bad)
+		// The remedy brings the rows back, and copies no other table.
+		strict.mirror.RejectZeroDates = false
+		must(t, strict.catchUp())
+		check(strict)
+		if strict.table("clean").truncations > 0 {
+			t.Error("a table without zero dates was copied again")
 		}
-		f.mirror.ZeroDatesAsNull = true
-		db.Exec("alter table named modify n varchar(9) collate utf8mb4_bin")
-		must(t, f.catchUp())
-		must(t, f.catchUp()) // a restart must not copy them again
-		for name, want := range map[string]int{"copied": 1, "logged": 1, "keyed": 0, "named": 1} {
-			if r := f.table(name); len(r.rows) != want || r.truncations != want {
-				t.Errorf("table %s has the rows %q after %d more copies", name, r.lines(), r.truncations)
-			}
+		db.Exec("delete from keyed where d = 0", "insert into keyed (d) values ('0001-01-02'), ('2024-02-30')")
+		must(t, plain.catchUp())
+		if r := plain.table("keyed"); len(r.rows) != 1 || len(r.bad) != 2 {
+			t.Errorf("keys that might collide give the rows %q, and the bad records %v", r.lines(), r.bad)
 		}
 	})
 }
@@ -221,18 +237,12 @@ func TestZeroDates(t *testing.T) {
 	})
 }
 
-func TestDeclaredAndUnreadableColumns(t *testing.T) {
+func TestDeclaredColumns(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		db.Exec("create table t (id bigint unsigned primary key, flag boolean, name text, e enum('x'), "+
 			"legacy text character set gbk)", "insert into t values (1, 2, 'A', 'x', 'b'), (18446744073709551615, "+
 			"0, '', 'x', '')")
-		var warning string
 		source := mysql.Source{URL: db.URL, Table: "t"}
-		req := connectors.DescribeRequest{Env: connectors.Env{Warn: func(w string) { warning = w }}}
-		schema, _, err := source.Describe(t.Context(), req)
-		if err != nil || schema.HasField("legacy") || !strings.Contains(warning, "character set gbk") {
-			t.Errorf("Describe returns %v and %v, and warns %q", schema, err, warning)
-		}
 		source.Columns = arrow.NewSchema([]arrow.Field{{Name: "id", Type: types.Int64}, {Name: "flag",
 			Type: types.Boolean},
 			{Name: "name", Type: types.String}, {Name: "e", Type: types.String}, {Name: "legacy", Type: types.Binary}},
@@ -243,28 +253,26 @@ func TestDeclaredAndUnreadableColumns(t *testing.T) {
 			t.Errorf("the rows are %q, and the bad records %v", r.lines(), r.bad)
 		}
 		source.Columns = arrow.NewSchema([]arrow.Field{{Name: "name", Type: types.Date}}, nil)
-		if _, _, err := source.Describe(t.Context(), req); err == nil || !strings.Contains(err.Error(),
-			"cannot be read as date") {
+		if _, _, err := source.Describe(t.Context(), connectors.DescribeRequest{}); err == nil ||
+			!strings.Contains(err.Error(), "cannot be read as date") {
 			t.Errorf("the error is %v", err)
 		}
 	})
 }
 
-// A mirror declares no columns, so it needs another remedy for a key that cannot be a citext.
-func TestTextAsBytes(t *testing.T) {
+// A destination compares keys by their bytes. So keys that the server shows alike must differ, and a
+// change of case must remove the old key.
+func TestKeysOfAMirrorAreBytes(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
-		db.Exec("create table t (k varchar(30) collate utf8mb4_general_ci primary key)",
-			"insert into t values ('STRAẞE'), ('a')")
-		nearest, bytes := follow(t, db, mysql.Source{}, "t"), follow(t, db, mysql.Source{TextAsBytes: true}, "t")
-		must(t, nearest.catchUp())
-		if bad := nearest.tables[0].bad; len(bad) != 1 || !strings.Contains(bad[0].Remedy, "collations = 'bytes'") {
-			t.Errorf("the bad records are %v", bad)
-		}
-		must(t, bytes.catchUp())
-		db.Exec("update t set k = 'A' where k = 'a'")
-		must(t, bytes.catchUp())
-		if r := bytes.tables[0]; !slices.Equal(r.lines(), []string{"A", "STRAẞE"}) || r.bad != nil {
-			t.Errorf("the rows are %q, and the bad records %v", r.lines(), r.bad)
+		db.Exec("create table t (k varchar(9) character set cp932 primary key)",
+			"insert into t values ('a'), (x'81e0'), (x'8790'), (x'8540'), ('?')")
+		f := followMirror(t, db)
+		must(t, f.catchUp())
+		db.Exec("update t set k = 'A ' where k = 'a'")
+		must(t, f.catchUp())
+		r, want := f.table("t"), []string{"?", "A ", "≒", "\U000f8540", "\U000f8790"}
+		if !slices.Equal(r.lines(), want) || r.Schema.Field(0).Type != types.String {
+			t.Errorf("the rows are %+q of type %s, want %+q", r.lines(), r.Schema.Field(0).Type, want)
 		}
 	})
 }
@@ -278,55 +286,5 @@ func TestBinaryLabels(t *testing.T) {
 		f.expect()
 		db.Exec("insert into t values (2, 'file', 'b')")
 		f.expect()
-	})
-}
-
-func TestNoticeOfCaselessText(t *testing.T) {
-	onBoth(t, func(t *testing.T, db *session) {
-		db.Exec("create table t (id int primary key, name varchar(30) collate utf8mb4_general_ci)")
-		for _, asBytes := range []bool{false, true} {
-			var notice string
-			req := connectors.DescribeRequest{Env: connectors.Env{Notice: func(text string) { notice = text }}}
-			_, _, err := mysql.Source{URL: db.URL, Table: "t", TextAsBytes: asBytes}.Describe(t.Context(), req)
-			if err != nil || strings.Contains(notice, "accents") == asBytes {
-				t.Errorf("with TextAsBytes = %t, Describe returns %v, and gives the notice %q", asBytes, err, notice)
-			}
-		}
-	})
-}
-
-// The engine identifies a citext by its lowercase form, so no two keys that are read may share that
-// form. Each table has all letters that are distinct in its collation.
-func TestCaselessKeysStayDistinct(t *testing.T) {
-	var letters []string
-	for r := range rune(0x1F000) {
-		if lower := unicode.ToLower(r); lower != r {
-			letters = append(letters, fmt.Sprintf("('%d %c'), ('%[1]d %[3]c')", r, r, lower))
-		}
-	}
-	onBoth(t, func(t *testing.T, db *session) {
-		f := follow(t, db, mysql.Source{})
-		collations := []string{"utf8mb4_general_ci", "utf8mb4_unicode_ci", "utf8mb4_unicode_520_ci",
-			"latin1_general_ci",
-			"latin1_swedish_ci", "utf8mb4_0900_ai_ci", "utf8mb4_0900_as_ci"}
-		if db.Server.MariaDB {
-			collations = append(collations[:5], "utf8mb4_uca1400_ai_ci", "utf8mb4_uca1400_as_ci")
-		}
-		for _, name := range collations {
-			db.Exec(fmt.Sprintf("create table %s (k varchar(9) collate %[1]s primary key)", name),
-				"insert ignore into "+name+" values "+strings.Join(letters, ", "))
-			f.add(mysql.Source{}, name)
-		}
-		must(t, f.catchUp())
-		for _, r := range f.tables {
-			if !types.Is(r.Schema.Field(0).Type, types.CIText) || len(r.rows) < 500 {
-				t.Errorf("%s is read as %s, and has %d rows", r.Name, r.Schema.Field(0).Type, len(r.rows))
-			}
-			for key := range maps.Keys(r.rows) {
-				if lower := strings.ToLower(key); lower != key && r.rows[lower] != nil {
-					t.Errorf("%s has both %q and %q", r.Name, key, lower)
-				}
-			}
-		}
 	})
 }

@@ -113,7 +113,7 @@ func (c *Column) Unreadable() string {
 	switch {
 	case c.kind() == unknown:
 		return fmt.Sprintf("its type %s is not supported: change the type", c.Type.Name)
-	case c.Charset != "" && charsets[c.Charset] == unsupported:
+	case charsets()[c.Charset] == nil:
 		return fmt.Sprintf("its character set %s is not supported: convert it to utf8mb4", c.Charset)
 	}
 	return ""
@@ -126,7 +126,7 @@ func (c *Column) DefaultType() arrow.DataType {
 	}
 	switch e := entries[c.Type.Name]; {
 	case c.HasCollatedType():
-		return c.textType()
+		return types.WithCollation(types.String, c.Collation)
 	case e.kind == enum:
 		labels := make([]types.Label, len(c.Type.Arguments))
 		for i, label := range c.Type.Arguments {

@@ -62,7 +62,8 @@ type Logged struct {
 	At     int // its index in a row, or -1 if the layout lacks it
 	kind   kind
 	labels []string
-	width  int // of a value whose trailing zeros the log omits
+	comma  string // separates the members of a set
+	width  int    // of a value whose trailing zeros the log omits
 }
 
 // Find looks up a column by its name. It reports false if the layout has it with another type.
@@ -78,6 +79,9 @@ func (l *Layout) Find(c *Column) (Logged, bool) {
 		logged, found.labels = mysql.MYSQL_TYPE_ENUM, l.enums[i]
 	} else if e.IsSetColumn(i) {
 		logged, found.labels = mysql.MYSQL_TYPE_SET, l.sets[i]
+		if charset := charsets()[c.Charset]; charset != nil {
+			found.comma, _ = charset().encode(",")
+		}
 	}
 	if logged == mysql.MYSQL_TYPE_STRING && c.Charset == "" {
 		found.width = int(e.ColumnMeta[i] & 0xFF)
@@ -145,7 +149,7 @@ func (l *Logged) number(n uint64) Cell {
 				continue
 			}
 			if members != "" {
-				members += ","
+				members += l.comma
 			}
 			members += label
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/collation"
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
@@ -26,30 +27,33 @@ type Cell struct {
 
 // A Writer returns these errors for a value that its type cannot hold.
 var (
-	ErrZeroDate     = errors.New("is not a date of the calendar")
-	ErrAmbiguousKey = errors.New("has a capital letter that the server may tell from the small one, unlike citext")
-	errMisfit       = errors.New("does not fit its type")
+	ErrZeroDate = errors.New("is not a date of the calendar")
+	errReserved = errors.New("stands for the zero date in a key")
+	errMisfit   = errors.New("does not fit its type")
 )
 
 // Writer appends the cells of a column to a batch.
 type Writer struct {
 	*Column
+	// ReplacesZeroDates makes Append replace a date that does not exist by null. For a key, see
+	// zeroDateInKey.
+	ReplacesZeroDates bool
+
 	as       arrow.DataType
 	kind     kind
-	encoding encoding
+	charset  charset              // nil if it is not supported
+	order    *collation.Collation // nil if it is not supported
 	isSigned bool
-	// caselessKey means that the engine identifies rows by the lower case of the values.
-	caselessKey bool
+	isKey    bool
 }
 
 // Writer returns a writer for a type that the column is ReadableAs.
 func (c *Column) Writer(as arrow.DataType, isKey bool) *Writer {
-	w := &Writer{Column: c, as: as, kind: c.kind(), encoding: charsets[c.Charset]}
-	if c.Charset == "" { // the labels of a binary enum or set
-		w.encoding = inUTF8
+	w := &Writer{Column: c, as: as, kind: c.kind(), order: orderOf(c.Collation), isKey: isKey}
+	if load := charsets()[c.Charset]; load != nil {
+		w.charset = load()
 	}
 	w.isSigned = w.kind == integer && !c.Type.Unsigned
-	w.caselessKey = isKey && types.Is(as, types.CIText)
 	return w
 }
 
@@ -70,14 +74,7 @@ func (w *Writer) Append(to *batch.Builder, col int, v Cell) error {
 	case text, set, enum:
 		return w.appendText(to, col, v)
 	case date, datetime, timestamp:
-		micros, ok := parseDateTime(v.Text)
-		if !ok {
-			return ErrZeroDate
-		}
-		if w.kind == date {
-			micros /= types.MicrosPerDay
-		}
-		to.AppendInt(col, micros)
+		return w.appendInstant(to, col, v.Text)
 	case duration:
 		to.Append(col, types.IntervalValue(calendar.Interval{Micros: parseTime(v.Text)}))
 	default:
@@ -108,17 +105,35 @@ func (w *Writer) appendInteger(to *batch.Builder, col int, n uint64) error {
 	return nil
 }
 
+func (w *Writer) appendInstant(to *batch.Builder, col int, s string) (err error) {
+	micros, exists := parseDateTime(s)
+	switch {
+	case w.ReplacesZeroDates && w.isKey:
+		if micros, err = w.replaceInKey(s); err != nil {
+			return err
+		}
+	case w.ReplacesZeroDates && !exists:
+		to.AppendNull(col)
+		return nil
+	case !exists:
+		return ErrZeroDate
+	}
+	if w.kind == date {
+		micros /= types.MicrosPerDay
+	}
+	to.AppendInt(col, micros)
+	return nil
+}
+
 func (w *Writer) appendText(to *batch.Builder, col int, v Cell) error {
 	if w.as.ID() == arrow.BINARY {
 		to.AppendString(col, v.Text)
 		return nil
 	}
-	s, ok := w.encoding.decode(v.Text)
+	s, ok := w.charset.decode(v.Text, w.isKey)
 	switch {
 	case !ok:
 		return errMisfit
-	case w.caselessKey && !w.foldsLikeServer(s):
-		return ErrAmbiguousKey
 	case w.kind == enum && w.as.ID() != arrow.STRING:
 		to.Append(col, types.EnumValue(types.Label{Text: s, Order: float32(v.Number)}))
 	default:
