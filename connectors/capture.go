@@ -45,7 +45,16 @@ type Capture struct {
 	// state of the table. Views say meanwhile that they are being built. The sources of a Database must set
 	// it, and report their progress in Chunk.Done.
 	Copying func(at Position) bool
+	// TraceColumns returns what DDL has done to the table's columns between a position and the current end of
+	// the log. It returns nothing if the log cannot tell, as when the table has been replaced. A mirror calls it
+	// if an excluded column may have been renamed. It may be nil, and is not needed if columns have ids.
+	TraceColumns func(ctx context.Context, at Position) ([]ColumnChange, error)
 }
+
+// ColumnChange gives the name that a column had before a statement, and the name that it has afterwards. From
+// is empty if the column is new and takes no values from others, and To is empty if it is dropped. The names
+// may differ in case from those of a listing.
+type ColumnChange struct{ From, To string }
 
 // MaxRepairKeys limits the keys of Capture.Repair, which become part of a position.
 const MaxRepairKeys = 10_000

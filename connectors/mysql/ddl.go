@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -87,6 +88,9 @@ func (f *feed) applyChange(ctx context.Context, t *table, c statement.Change, mo
 	case c.Truncates:
 		return f.truncate(ctx, t, func() { f.takes(t) })
 	}
+	if c.Charset != "" { // it applies to all clauses of its statement
+		t.setDefaultCharset(c.Charset)
+	}
 	for _, column := range c.Columns {
 		if why := t.alterColumn(column, mode); why != "" {
 			return altered(why)
@@ -95,9 +99,21 @@ func (f *feed) applyChange(ctx context.Context, t *table, c statement.Change, mo
 	return nil
 }
 
+// setDefaultCharset records the character set that a redefined column gets unless it names one.
+func (t *table) setDefaultCharset(charset string) {
+	for i := range t.columns {
+		t.columns[i].setDefaultCharset(charset)
+	}
+	t.setColumns(t.columns)
+}
+
 // alterColumn records a change that keeps the values which the job has read. It describes any
 // other.
 func (t *table) alterColumn(c statement.ColumnChange, mode server.Mode) (why string) {
+	if c.Action == statement.Rename { // the column that had the new name loses its values too
+		return cmp.Or(t.alterColumn(statement.ColumnChange{Name: c.Name, Action: statement.Drop}, mode),
+			t.alterColumn(statement.ColumnChange{Name: c.NewName, Action: statement.Drop}, mode))
+	}
 	at := t.writer(c.Name)
 	if at < 0 && t.feedsGenerated(c.Name) {
 		return fmt.Sprintf("column %s was changed, and a generated column may depend on it", c.Name)
@@ -111,8 +127,12 @@ func (t *table) alterColumn(c statement.ColumnChange, mode server.Mode) (why str
 	// A detour through the binary character set changes the text, as in the repair of double
 	// encoding.
 	recodes := c.HasCharset && c.Charset != statement.CharsetOf(was.Collation)
+	takesDefault := !c.HasCharset && c.Type.Name != "json" // MariaDB's json is always in utf8mb4
+	recodes = recodes || (takesDefault && was.DefaultCharset != "")
 	switch {
-	case c.Action == statement.Overwrite, c.Action == statement.Add && known:
+	case c.IfNotExists && known: // the server has skipped the clause
+		return ""
+	case c.Action == statement.Drop, c.Action == statement.Add && known:
 		return fmt.Sprintf("column %s was dropped, renamed or replaced", column.Name)
 	case c.Action == statement.Add:
 		if c.Fills && !t.insertsOnly {
@@ -121,7 +141,13 @@ func (t *table) alterColumn(c statement.ColumnChange, mode server.Mode) (why str
 	case !known, c.Computes, replacesNulls, recodes, !statement.ParseType(was.Type).FitsIn(c.Type):
 		return fmt.Sprintf("column %s was redefined, which may have changed its values", column.Name)
 	}
-	t.record(definition{Name: column.Name, Type: c.Type.String(), Collation: column.Collation, NotNull: c.NotNull})
+	now := definition{Name: column.Name, Type: c.Type.String(), Collation: column.Collation, NotNull: c.NotNull}
+	if known {
+		now.DefaultCharset = was.DefaultCharset
+	} else {
+		now.setDefaultCharset(column.DefaultCharset)
+	}
+	t.record(now)
 	return ""
 }
 

@@ -49,13 +49,14 @@ type feed struct {
 	reportedIdle bool        // the last delivery had CaughtUp
 	nextCopy     int         // the index of the table whose turn it is
 
-	rows, bytes int  // collected and not yet delivered
-	moved       bool // the positions have changed since the last delivery
-	flushed     time.Time
-	through     int64         // as in connectors.Changes
-	heartbeat   time.Time     // when through was last taken from the server's clock
-	before      []column.Cell // buffers for a row
-	after       []column.Cell
+	rows, bytes     int  // collected and not yet delivered
+	moved           bool // the positions have changed since the last delivery
+	flushed         time.Time
+	through         int64         // as in connectors.Changes
+	heartbeat       time.Time     // when through was last taken from the server's clock
+	creationChecked time.Time     // see readCreationTimes
+	before          []column.Cell // buffers for a row
+	after           []column.Cell
 }
 
 // mapping is a decoded table map event, which describes the row events that follow it.

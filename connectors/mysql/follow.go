@@ -76,7 +76,7 @@ func (f *feed) apply(ctx context.Context, e *replication.BinlogEvent) error {
 	case *replication.XIDEvent:
 		return f.commit(ctx)
 	case *replication.QueryEvent:
-		return f.applyStatement(ctx, event)
+		return f.applyStatement(ctx, e.Header, event)
 	}
 	kind := e.Header.EventType
 	if kind == replication.ANONYMOUS_GTID_EVENT {
@@ -147,11 +147,9 @@ func (f *feed) commit(ctx context.Context) error {
 	return f.flush(ctx)
 }
 
-func (f *feed) applyStatement(ctx context.Context, e *replication.QueryEvent) (err error) {
-	mode := server.ModeOf(e)
-	dialect := statement.Dialect{MariaDB: f.conn.MariaDB, NoBackslashEscapes: mode.NoBackslashEscapes,
-		ANSIQuotes: mode.ANSIQuotes}
-	switch s := statement.Parse(string(e.Query), string(e.Schema), dialect); s.Kind {
+func (f *feed) applyStatement(ctx context.Context, header *replication.EventHeader, e *replication.QueryEvent) (
+	err error) {
+	switch s := parseStatement(f.conn, e); s.Kind {
 	case statement.Begin:
 		f.last.Standalone = false
 	case statement.XAStart:
@@ -166,7 +164,12 @@ func (f *feed) applyStatement(ctx context.Context, e *replication.QueryEvent) (e
 	case statement.XACommit, statement.XARollback:
 		err = f.endXA(s.XID, s.Kind == statement.XACommit)
 	case statement.DDL:
-		err = f.applyDDL(ctx, s.Changes, mode)
+		for _, c := range s.Changes {
+			for _, t := range f.tablesNamed(c.Table) {
+				t.explainCreationTime(header, e)
+			}
+		}
+		err = f.applyDDL(ctx, s.Changes, server.ModeOf(e))
 	case statement.DML:
 		err = f.abandonAll("transaction " + f.transaction() + " has a statement instead of its rows, because a " +
 			"session has set binlog_format")

@@ -31,6 +31,9 @@ func (f *feed) locate(ctx context.Context, logs []*logPosition) error {
 	}
 	if f.log.Server != f.settings.ID {
 		f.log.Server, f.log.Witness = f.settings.ID, server.Witness{}
+		for _, t := range f.tables {
+			t.at.CreatedBy = 0 // each server has its own times
+		}
 	}
 	if !slices.ContainsFunc(f.tables, (*table).follows) {
 		return f.skipToEnd()

@@ -89,7 +89,16 @@ var migrations = []migration{
 	{name: "cascade for a while", statements: "create table p (n int primary key); insert into p select n from t; " +
 		"alter table t add constraint c foreign key (n) references p (n) on delete cascade; delete from p limit 1; " +
 		"alter table t drop foreign key c; drop table p", stop: "cascades", copies: true},
-	{name: "DDL outside the log", statements: "set sql_log_bin = 0; alter table t add x int default 7", copies: true},
+	{name: "DDL outside the log", statements: "do sleep(1); set sql_log_bin = 0; alter table t add x int default 7",
+		stop: "sql_log_bin", copies: true},
+	{name: "default in the same statement", statements: "alter table t alter x set default 5, add x int",
+		copies: true, only: "mariadb"},
+	{name: "added and modified", statements: "alter table t add x int, modify x int default 5", copies: true,
+		only: "mariadb"},
+	{name: "added again", statements: "alter table t add if not exists n int default 5", only: "mariadb"},
+	{name: "through the table's character set", statements: "update t set v = 'ż' where id = 1; set sql_mode = ''; " +
+		"alter table t charset latin1; alter table t modify v varchar(20); " +
+		"alter table t modify v varchar(20), charset utf8mb4", stop: "column v", copies: true},
 
 	{name: "XA rolled back", statements: "xa start 'a'; delete from t; xa end 'a'; xa prepare 'a'; xa rollback 'a'"},
 	{name: "XA elsewhere", statements: "create table u (n int); xa start 'a'; insert into u values (1); xa end 'a'; " +
@@ -165,6 +174,33 @@ func TestXAPreparedBeforeTheStart(t *testing.T) {
 		other.Exec("xa commit 'early'")
 		source.stops("XA")
 		mirror.expect()
+	})
+}
+
+// A table that is restored outside the log is copied again, but not one that the log rebuilds.
+func TestCreationTimes(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		statements := map[string]string{
+			"a": "optimize table a", "b": "create index j on b (n)", "c": "drop index i on c",
+			"d": "alter table d force", "restored": "set sql_log_bin = 0; drop table restored; " +
+				"create table restored like a; insert into restored values (2, 2); set sql_log_bin = 1",
+		}
+		for name := range statements {
+			db.Exec("create table "+name+" (id int primary key, n int, index i (n))", "insert into "+name+" values (1, 1)")
+		}
+		f := followMirror(t, db)
+		f.expect()
+		db.Exec("do sleep(2)") // MariaDB is not checked in the second after its start
+		for _, script := range statements {
+			db.Exec(strings.Split(script, "; ")...)
+		}
+		f.expect()
+		f.expect()
+		for name := range statements {
+			if n := f.table(name).truncations; (n == 1) != (name == "restored") || n > 1 {
+				t.Errorf("table %s was copied %d more times", name, n)
+			}
+		}
 	})
 }
 
@@ -342,6 +378,8 @@ func randomStatements(random *rand.Rand) []string {
 		alter+"modify "+column()+" "+sqlType,
 		alter+"rename column "+column()+" to "+column(),
 		alter+"drop a, add a "+sqlType,
+		alter+"add c int, "+pick("alter c set default 5", "modify c "+sqlType, "modify b "+sqlType, "change c a int"),
+		alter+pick("", "modify b varchar(9), ")+"charset "+pick("latin1", "utf8mb4"),
 		alter+pick("add index (id)", "force", "drop primary key", "add primary key (id)", "add primary key (id)"),
 		"truncate "+table,
 		"rename table t0 to swap, t1 to t0, swap to t1",

@@ -7,6 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/column"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
+	"github.com/sabot-stream/sabot/connectors/mysql/internal/statement"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
@@ -60,6 +61,9 @@ type progress struct {
 	Mixed bool  `json:"mixed,omitempty"` // the log has returned rows that the copy may repeat
 	// ZeroDates means that rows have failed since the copy began, which ZeroDatesAsNull would keep.
 	ZeroDates bool `json:"zero_dates,omitempty"`
+	// CreatedBy is the latest creation time of the table, in seconds since 1970, that the copy and the
+	// log explain. It is 0 until the time has been looked up.
+	CreatedBy int64 `json:"created_by,omitempty"`
 }
 
 // definition is the definition under which the job has read a column.
@@ -68,10 +72,21 @@ type definition struct {
 	Type      string `json:"type"`
 	Collation string `json:"collation,omitempty"`
 	NotNull   bool   `json:"not_null,omitempty"`
+	// DefaultCharset is the table's default character set, if the column has another one.
+	DefaultCharset string `json:"default_charset,omitempty"`
 }
 
 func definitionOf(c *column.Column) definition {
-	return definition{Name: c.Name, Type: c.Type.String(), Collation: c.Collation, NotNull: c.NotNull}
+	d := definition{Name: c.Name, Type: c.Type.String(), Collation: c.Collation, NotNull: c.NotNull}
+	d.setDefaultCharset(c.DefaultCharset)
+	return d
+}
+
+func (d *definition) setDefaultCharset(charset string) {
+	d.DefaultCharset = charset
+	if d.Collation == "" || charset == statement.CharsetOf(d.Collation) {
+		d.DefaultCharset = ""
+	}
 }
 
 func decodePosition(at connectors.Position) (p position, err error) {

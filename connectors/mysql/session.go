@@ -87,6 +87,10 @@ func (f *feed) round(ctx context.Context) error {
 			return err
 		}
 	}
+	created, err := f.readCreationTimes()
+	if err != nil {
+		return err
+	}
 	through, err := f.nextHeartbeat()
 	if err != nil {
 		return err
@@ -98,6 +102,9 @@ func (f *feed) round(ctx context.Context) error {
 	}
 	f.caughtUp = false
 	if err := f.follow(ctx, nil, func() bool { return !f.binlog.Offset.Before(end) }); err != nil {
+		return err
+	}
+	if err := f.checkCreationTimes(created); err != nil {
 		return err
 	}
 	if err := f.passHighMark(ctx); err != nil {
@@ -147,7 +154,7 @@ func (f *feed) passHighMark(ctx context.Context) error {
 			t.at.Resync, f.moved = false, true
 		}
 		if t.at.Phase == copied {
-			t.at = progress{Prepared: t.at.Prepared, ZeroDates: t.at.ZeroDates}
+			t.at = progress{Prepared: t.at.Prepared, ZeroDates: t.at.ZeroDates, CreatedBy: t.at.CreatedBy}
 			f.moved = true
 		}
 	}

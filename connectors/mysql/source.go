@@ -120,6 +120,8 @@ func (s tableSource) Capabilities() connectors.SourceCapabilities {
 			InsertsOnly: s.insertsOnly,
 			HasTimes:    true,
 			Copying:     isCopying,
+
+			TraceColumns: s.traceColumns,
 		},
 	}
 }

@@ -93,6 +93,7 @@ type Column struct {
 	Table, Name        string
 	Type               statement.Type
 	Charset, Collation string // empty unless it has characters
+	DefaultCharset     string // of its table
 	NotNull            bool
 	Expression         string // of a generated column
 }

@@ -20,6 +20,8 @@ const maxNames = 50
 
 // Table is a table or a view as the catalog describes it.
 type Table struct {
+	charset string // the default of its columns
+
 	Name        connectors.TableName
 	IsView      bool
 	Columns     []*column.Column
@@ -136,6 +138,8 @@ func (c *Conn) readCatalog(s *Settings, where string, matches func(connectors.Ta
 		}
 	}
 	where = condition("table_schema", names)
+	each(`select table_schema, table_name, table_collation from information_schema.tables where `+where,
+		func(t *Table, row []string) { t.charset = cmp.Or(statement.CharsetOf(row[0]), "binary") })
 	each(`select table_schema, table_name, column_name, column_type, character_set_name, collation_name,
 		is_nullable, privileges, generation_expression from information_schema.columns
 		where `+where+` order by ordinal_position`,
@@ -225,7 +229,7 @@ func newTable(s *Settings, name connectors.TableName, row []string) *Table {
 func (t *Table) addColumn(s *Settings, row []string) {
 	name, sqlType, privileges := row[0], row[1], row[5]
 	c := &column.Column{Table: t.Name.Table, Name: name, Type: statement.ParseType(sqlType), NotNull: row[4] == "NO",
-		Expression: row[6]}
+		Expression: row[6], DefaultCharset: t.charset}
 	if row[2] != "binary" {
 		c.Charset, c.Collation = row[2], row[3]
 	}

@@ -1,22 +1,30 @@
 package statement
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
 
 // ColumnAction is the effect of ALTER TABLE on a column.
 type ColumnAction uint8
 
-// The actions. A column that is renamed counts as two that are overwritten.
+// The actions.
 const (
-	Add       ColumnAction = iota
-	Modify                 // gives it a new definition
-	Overwrite              // drops or renames it, or renames another column to its name
+	Add    ColumnAction = iota
+	Modify              // gives it a new definition
+	Drop
+	Rename     // may also give it a new definition
+	SetDefault // Parse returns none, but lets them affect the columns that the statement adds
 )
 
 // ColumnChange is a clause of ALTER TABLE that concerns a column.
 type ColumnChange struct {
-	Name       string
-	Action     ColumnAction
-	Definition // for Add and Modify
+	Name        string
+	Action      ColumnAction
+	Definition         // for Add and Modify
+	NewName     string // for Rename
+	IfNotExists bool   // for Add
 }
 
 // constraintWords follow ADD or DROP in place of a column. All are reserved.
@@ -26,7 +34,7 @@ var constraintWords = []string{"index", "key", "unique", "fulltext", "spatial", 
 // without a comma.
 var harmlessOptions = []string{
 	"algorithm", "lock", "force", "comment", "auto_increment", "row_format", "key_block_size", "compression",
-	"encryption", "stats_persistent", "stats_auto_recalc", "stats_sample_pages", "charset", "collate",
+	"encryption", "stats_persistent", "stats_auto_recalc", "stats_sample_pages",
 }
 
 func (p *parser) alter() {
@@ -50,7 +58,22 @@ func (p *parser) alter() {
 			break
 		}
 	}
+	c.combineClauses()
 	p.changes = append(p.changes, c)
+}
+
+// combineClauses accounts for the clauses that affect a new column, in any order. MariaDB applies them
+// before it fills the column, as in ADD n int, ALTER n SET DEFAULT 5.
+func (c *Change) combineClauses() {
+	for i := range c.Columns {
+		for _, other := range c.Columns {
+			mayFill := other.Action == SetDefault || other.Action == Modify
+			if added := &c.Columns[i]; added.Action == Add && mayFill && strings.EqualFold(other.Name, added.Name) {
+				added.Fills = true
+			}
+		}
+	}
+	c.Columns = slices.DeleteFunc(c.Columns, func(column ColumnChange) bool { return column.Action == SetDefault })
 }
 
 // alterClause records the columns that a clause changes, and returns its effect on the other
@@ -69,14 +92,18 @@ func (p *parser) alterClause(c *Change) Effect {
 		if from, to := p.column(), p.next().text; from == to {
 			c.modify(from, p.tokens)
 		} else {
-			c.overwrite(from, to)
+			c.rename(from, to)
 		}
 	case p.accept("rename", "column"):
 		from := p.column()
 		p.accept("to")
-		c.overwrite(from, p.next().text)
+		c.rename(from, p.next().text)
 	case p.accept("rename", "index"), p.accept("rename", "key"), p.accept("disable", "keys"),
-		p.accept("enable", "keys"), p.accept("alter"): // the last sets a default, or the visibility
+		p.accept("enable", "keys"): // these concern only indexes
+	case p.accept("alter"): // anything but a default concerns the visibility, or the enforcement of a check
+		if name := p.column(); p.accept("set", "default") {
+			c.Columns = append(c.Columns, ColumnChange{Name: name, Action: SetDefault})
+		}
 	case p.accept("rename"):
 		p.acceptAny("to", "as")
 		p.changes = append(p.changes, Change{Table: p.name(), Effect: Replaces})
@@ -87,7 +114,7 @@ func (p *parser) alterClause(c *Change) Effect {
 		}
 		return Rewrites
 	default:
-		return p.tableOptions()
+		return p.tableOptions(c)
 	}
 	return KeepsRows
 }
@@ -102,14 +129,15 @@ func (p *parser) add(c *Change) Effect {
 		return KeepsRows
 	}
 	p.accept("column")
-	p.accept("if", "not", "exists")
+	ifNotExists := p.accept("if", "not", "exists")
 	columns := []tokens{p.tokens}
 	if list := p.group(); list != nil {
 		columns = list.split()
 	}
 	for _, column := range columns {
 		name := column.next().text
-		c.Columns = append(c.Columns, ColumnChange{Name: name, Action: Add, Definition: parseDefinition(column)})
+		c.Columns = append(c.Columns, ColumnChange{Name: name, Action: Add, Definition: parseDefinition(column),
+			IfNotExists: ifNotExists})
 	}
 	return KeepsRows
 }
@@ -124,21 +152,25 @@ func (p *parser) dropFromTable(c *Change) Effect {
 			return Rewrites
 		}
 	default:
-		c.overwrite(p.column())
+		c.Columns = append(c.Columns, ColumnChange{Name: p.column(), Action: Drop})
 	}
 	return KeepsRows
 }
 
-func (p *parser) tableOptions() Effect {
+func (p *parser) tableOptions(c *Change) Effect {
 	for len(p.tokens) > 0 {
 		p.accept("default")
 		isEngine := p.accept("engine")
-		if !isEngine && !p.accept("character", "set") && !p.acceptAny(harmlessOptions...) {
+		isCharset := !isEngine && (p.accept("character", "set") || p.acceptAny("charset", "collate"))
+		if !isEngine && !isCharset && !p.acceptAny(harmlessOptions...) {
 			return Rewrites
 		}
 		p.accept("=")
-		if value := (token{text: p.next().text}); isEngine && !value.is("innodb") {
+		switch value := (token{text: p.next().text}); {
+		case isEngine && !value.is("innodb"):
 			return Rewrites
+		case isCharset:
+			c.Charset = cmp.Or(CharsetOf(value.text), "binary")
 		}
 	}
 	return KeepsRows
@@ -165,8 +197,6 @@ func (c *Change) modify(name string, definition tokens) {
 	c.Columns = append(c.Columns, ColumnChange{Name: name, Action: Modify, Definition: parseDefinition(definition)})
 }
 
-func (c *Change) overwrite(names ...string) {
-	for _, name := range names {
-		c.Columns = append(c.Columns, ColumnChange{Name: name, Action: Overwrite})
-	}
+func (c *Change) rename(from, to string) {
+	c.Columns = append(c.Columns, ColumnChange{Name: from, Action: Rename, NewName: to})
 }

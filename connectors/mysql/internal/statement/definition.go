@@ -28,6 +28,8 @@ type Definition struct {
 	// Computes means that the column has an attribute that may assign values, such as an
 	// expression.
 	Computes bool
+	// HasExpression means that the default is an expression, which may read other columns.
+	HasExpression bool
 }
 
 // Each of these lists has types in which the values of those before them fit.
@@ -70,9 +72,14 @@ func parseDefinition(ts tokens) (d Definition) {
 			if ts.group() == nil {
 				ts.next()
 				ts.group()
+			} else {
+				d.HasExpression = true
 			}
 		case ts.accept("character", "set"), ts.acceptAny("charset", "collate"):
 			d.Charset, d.HasCharset = CharsetOf(ts.next().text), true
+		case ts.accept("on", "update"): // it affects only later changes, which the log has
+			ts.next()
+			ts.group()
 		case ts.acceptAny("comment", "after"):
 			ts.next()
 		default:
@@ -148,7 +155,9 @@ func (t Type) Number(i int) int {
 func (t Type) FitsIn(to Type) bool {
 	for _, family := range [][]string{integers, texts, blobs} {
 		if from := slices.Index(family, t.Name); from >= 0 {
-			return t.Unsigned == to.Unsigned && from <= slices.Index(family, to.Name)
+			// The length in text(n) or blob(n) selects the smallest type that holds it.
+			mayShrink := len(to.Arguments) > 0 && !slices.Contains(integers, to.Name)
+			return !mayShrink && t.Unsigned == to.Unsigned && from <= slices.Index(family, to.Name)
 		}
 	}
 	switch {

@@ -55,6 +55,9 @@ const (
 
 // Change is the effect of DDL on one table.
 type Change struct {
+	// Charset is the new default character set of the table, or "" if that is unchanged.
+	Charset string
+
 	Table     connectors.TableName // an empty table name means all tables of the database
 	Effect    Effect
 	Truncates bool
@@ -110,8 +113,13 @@ func (p *parser) statement() Statement {
 		if p.acceptAny("table", "tables") {
 			p.replaceAll()
 		}
-	case p.acceptAny("savepoint", "release", "grant", "revoke", "set", "flush", "analyze", "optimize", "repair",
-		"install", "uninstall"), len(p.tokens) == 0:
+	case p.acceptAny("optimize", "repair"): // these keep the rows, but may change the creation time
+		p.acceptAny("table", "tables")
+		for more := true; more; more = p.accept(",") {
+			p.changes = append(p.changes, Change{Table: p.name()})
+		}
+	case p.acceptAny("savepoint", "release", "grant", "revoke", "set", "flush", "analyze", "install", "uninstall"),
+		len(p.tokens) == 0:
 		// These change no rows of an InnoDB table. MariaDB logs a mere comment in place of some
 		// events.
 	case p.acceptAny("insert", "replace", "update", "delete"):
@@ -155,6 +163,10 @@ func (p *parser) create() {
 		p.changes = []Change{{Table: p.name()}}
 	case p.accept("table"):
 		p.changes = []Change{{Table: p.name(), Effect: Replaces}}
+	case p.accept("index"), p.acceptAny("unique", "fulltext", "spatial", "vector"):
+		if p.skipPast("on") {
+			p.changes = []Change{{Table: p.name()}}
+		}
 	}
 }
 
@@ -166,8 +178,12 @@ func (p *parser) drop() {
 		p.replaceAll()
 	case p.accept("index"):
 		p.accept("if", "exists")
-		if strings.EqualFold(p.next().text, "primary") && p.skipPast("on") {
-			p.changes = []Change{{Table: p.name(), Effect: Rewrites}}
+		if index := p.next().text; p.skipPast("on") {
+			c := Change{Table: p.name()}
+			if strings.EqualFold(index, "primary") {
+				c.Effect = Rewrites
+			}
+			p.changes = []Change{c}
 		}
 	}
 }

@@ -24,8 +24,10 @@ func describe(s Statement) string {
 		words = append(words, []string{"keeps", "removes from", "rewrites", "replaces"}[c.Effect], c.Table.String())
 		add(c.Truncates, "truncated")
 		add(c.Cascades, "cascading")
+		add(c.Charset != "", "in "+c.Charset)
 		for _, column := range c.Columns {
-			words = append(words, []string{"+", "~", "-"}[column.Action]+column.Name, column.Type.String())
+			words = append(words, []string{"+", "~", "-", ">"}[column.Action]+column.Name, column.NewName,
+				column.Type.String())
 			add(column.Action == Add && column.Fills, "fills")
 			add(column.Action == Modify && column.MayBeNotNull, "not null")
 			add(column.Action == Modify && column.Computes, "computes")
