@@ -175,6 +175,50 @@ func TestExcludedColumnTakesAName(t *testing.T) {
 	}
 }
 
+// The places of columns suggest that the excluded one was renamed. Only the log can tell whether it was.
+func TestLogExplainsExcludedColumns(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		cases := map[string]struct {
+			statements string
+			follows    bool
+		}{
+			"added":   {"alter table $ add email text after name", true},
+			"renamed": {"alter table $ rename column name to title", true},
+			"dropped": {"alter table $ drop secret, add email text", true},
+			"moved":   {"alter table $ modify secret text first, add email text", true},
+			"leaked":  {"alter table $ rename column secret to x; alter table $ change X y text, add secret text", false},
+			"derived": {"alter table $ add email text as (secret) after name", false},
+			"hidden": {"alter table $ add email text first; set sql_log_bin = 0; " +
+				"alter table $ drop name, rename column secret to name; set sql_log_bin = 1", false},
+		}
+		for name := range cases {
+			db.Exec("create table "+name+" (id int primary key, name text, secret text)",
+				"insert into "+name+" values (1, 'ann', 'hunter2')")
+		}
+		lake, store := t.TempDir(), mem.New()
+		script := fmt.Sprintf(`create mirror lake from (connector = 'mysql', url = '%s')
+			to (connector = 'iceberg', url = '%s/{table}') with (exclude = array['*.*.secret'])`, db.URL, lake)
+		start := func() {
+			options := run.Options{Store: store, UntilIdle: true}
+			_, err := run.Run(t.Context(), sqljob.Parse("shop.sql", script, nil, allconnectors.Connectors()...), options)
+			must(t, err)
+		}
+		start()
+		for name, c := range cases {
+			db.Exec(strings.Split(strings.ReplaceAll(c.statements, "$", name), "; ")...)
+			db.Exec("insert into " + name + " (id) values (2)")
+		}
+		start()
+		for name, c := range cases {
+			got, err := query(t, fmt.Sprintf("select * from '%s/%s'", lake, name))
+			lines := strings.Fields(got)
+			if err != nil || (len(lines) == 3) != c.follows || strings.Contains(got, "hunter2") {
+				t.Errorf("table %s has %q, with the error %v", name, got, err)
+			}
+		}
+	})
+}
+
 func TestADroppedColumnFailsOnlyItsView(t *testing.T) {
 	db := mySQL.Get(t).Database(t)
 	db.Exec("create table t (id int primary key, a int, b int, n int)", "insert into t values (1, 1, 1, 1)")

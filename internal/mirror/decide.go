@@ -20,6 +20,9 @@ type Facts struct {
 	Earlier plan.Mirror // of the committed plan; it has no tables in a new job
 	// Committed returns the committed schema of a source, or nil.
 	Committed func(source string) *arrow.Schema
+	// Traced returns what the log says about the columns of a table since its committed position; see
+	// connectors.Capture.TraceColumns. It is called only for an active table that is in doubt, and may be nil.
+	Traced func(plan.MirrorTable) []connectors.ColumnChange
 	// CopyAll asks for another copy of all tables. Named does so for some, by the names of their sources,
 	// and also overrides the doubts that have set them aside.
 	CopyAll bool
@@ -120,7 +123,7 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	}
 	isNamed := f.Named[was.Source]
 	excluded := m.excludedColumns(listed, predecessors)
-	if why, suspect := m.doubt(f.Earlier, was, listed, excluded, predecessors); suspect != nil && !isNamed {
+	if why, suspect := m.doubt(f, was, listed, excluded, predecessors); suspect != nil && !isNamed {
 		t.Suspect = suspect
 		t.Problem = fmt.Sprintf("%s: add '%s.%s' to exclude, or start the job with --resnapshot %s to copy it", why,
 			listed.Name, suspect.Name, was.Source)

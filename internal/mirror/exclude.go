@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/zeebo/xxh3"
@@ -15,7 +16,8 @@ import (
 
 // An excluded column often holds secrets, so it stays excluded when it or its table is renamed, for as long
 // as the mirror has the pattern that first matched it. If the server has no ids to prove a rename, the
-// table is set aside whenever there may have been one. So is a new table that looks like a copy of such a table.
+// table is set aside whenever there may have been one, unless the log rules that out. So is a new table that looks
+// like a copy of such a table.
 
 func hasColumn(excluded []plan.ExcludedColumn, name string) bool {
 	return slices.ContainsFunc(excluded, func(c plan.ExcludedColumn) bool { return c.Name == name })
@@ -88,20 +90,24 @@ func (m *Mirror) excludedColumns(listed connectors.ListedTable, predecessors []p
 
 // doubt returns a column that is not excluded, but may have the values of one that is, and the reason to think so.
 // The column is nil if there is none. was is the table's earlier entry.
-func (m *Mirror) doubt(earlier plan.Mirror, was plan.MirrorTable, listed connectors.ListedTable,
+func (m *Mirror) doubt(f Facts, was plan.MirrorTable, listed connectors.ListedTable,
 	excluded []plan.ExcludedColumn, predecessors []plan.MirrorTable) (why string, suspect *plan.ExcludedColumn) {
 	if len(m.exclude) == 0 {
 		return "", nil
 	}
 	included := slices.DeleteFunc(columnNames(listed.Schema), func(name string) bool { return hasColumn(excluded, name) })
 	object := objectOf(listed.Schema)
+	isExplained := sync.OnceValue(func() bool {
+		canTrace := f.Traced != nil && len(predecessors) == 1 && was.Active()
+		return canTrace && explains(f.Traced(was), was, included, excluded)
+	})
 	for _, t := range predecessors {
 		for _, c := range t.Excluded {
 			isTraceable := c.ID != "" && t.Object == object
 			if isTraceable || !m.hasPattern(c.Pattern) {
 				continue
 			}
-			if name := successorOf(c, t, included, excluded); name != "" {
+			if name := successorOf(c, t, included, excluded); name != "" && !isExplained() {
 				// It needs no pattern: each plan finds this suspect again, until the rename is undone.
 				return fmt.Sprintf("its excluded column %q may have been renamed to %q", c.Name, name),
 					&plan.ExcludedColumn{Name: name}
@@ -112,7 +118,7 @@ func (m *Mirror) doubt(earlier plan.Mirror, was plan.MirrorTable, listed connect
 	isNew := func(name string) bool { return was.Dropped || !slices.Contains(was.Columns, name) }
 	isSameTable := object != "" && object == was.Object && !was.Dropped
 	if !isSameTable && slices.ContainsFunc(included, isNew) {
-		for _, t := range earlier.Tables {
+		for _, t := range f.Earlier.Tables {
 			if len(t.Excluded) == 0 || !resembles(listed, t) {
 				continue
 			}
@@ -129,6 +135,39 @@ func (m *Mirror) doubt(earlier plan.Mirror, was plan.MirrorTable, listed connect
 		return fmt.Sprintf("its column %q may have the values of %q", c.Name, c.Pattern), c
 	}
 	return "", nil
+}
+
+// explains reports whether the changes in a log account for the difference between the earlier entry of a table and
+// its columns now, and show that no included column stems from an excluded one. It ignores their order, because
+// the entry may already reflect some of them.
+func explains(changes []connectors.ColumnChange, was plan.MirrorTable, included []string,
+	excluded []plan.ExcludedColumn) bool {
+	secret, sources, targets := map[string]bool{}, map[string]bool{}, map[string]bool{}
+	for _, c := range was.Excluded {
+		secret[strings.ToLower(c.Name)] = true
+	}
+	for spreads := true; spreads; {
+		spreads = false
+		for _, c := range changes {
+			from, to := strings.ToLower(c.From), strings.ToLower(c.To)
+			sources[from], targets[to] = true, true
+			if secret[from] && to != "" && !secret[to] {
+				secret[to], spreads = true, true
+			}
+		}
+	}
+	for _, name := range included {
+		isKnown := slices.Contains(was.Columns, name) || targets[strings.ToLower(name)]
+		if !isKnown || secret[strings.ToLower(name)] {
+			return false
+		}
+	}
+	for _, c := range was.Excluded {
+		if !hasColumn(excluded, c.Name) && !sources[strings.ToLower(c.Name)] {
+			return false // It has vanished through DDL that bypassed the log.
+		}
+	}
+	return len(changes) > 0
 }
 
 // successorOf returns the column that may be c under another name, or "". was is the earlier entry of its table,

@@ -2,6 +2,7 @@ package startup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -199,7 +200,16 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 			facts.Replaced[r.Operator] = true
 		}
 	}
+	var traceErr error
+	facts.Traced = func(t plan.MirrorTable) []connectors.ColumnChange {
+		changes, err := p.traceColumns(ctx, m, t)
+		traceErr = errors.Join(traceErr, err)
+		return changes
+	}
 	tables := m.Decide(facts)
+	if traceErr != nil { // a table that is set aside for lack of an answer would never be traced again
+		return nil, traceErr
+	}
 	if p.env.Store == nil { // without a bucket, the job's own destinations would seem to belong to another run
 		return tables, nil
 	}
@@ -207,6 +217,17 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 		return nil, err
 	}
 	return tables, p.admit(ctx, facts, tables)
+}
+
+// traceColumns implements mirror.Facts.Traced.
+func (p *mirrorPlanner) traceColumns(ctx context.Context, m *mirror.Mirror, t plan.MirrorTable) (
+	[]connectors.ColumnChange, error) {
+	trace := m.SourceOf(t, plan.MirrorCopy).Capabilities().Capture.TraceColumns
+	known := knownOf(p.last, t.Source)
+	if trace == nil || known == nil || len(known.Splits) != 1 {
+		return nil, nil
+	}
+	return trace(ctx, known.Splits[0].Position)
 }
 
 // CheckMirror lists the tables of a mirror of the running plan p. It returns connectors.ErrReplan if a start from
