@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 )
@@ -49,7 +50,9 @@ func (p projection) of(rows arrow.RecordBatch) arrow.RecordBatch {
 	cols := make([]arrow.Array, len(p.columns))
 	for i, c := range p.columns {
 		cols[i] = rows.Column(c)
-		if p.isKey {
+		// The key form of a MySQL collation is unfit for readers. As in a mirror, a new spelling of such a key
+		// follows a delete of the old one.
+		if p.isKey && types.Nondeterministic(cols[i].DataType()) == nil {
 			cols[i] = batch.KeyForms(cols[i])
 			defer cols[i].Release()
 		}

@@ -12,6 +12,7 @@ import (
 func TestEqualKeysHaveEqualBytes(t *testing.T) {
 	for _, c := range []struct{ typ, value, key, row string }{
 		{"numeric", "1.50", "1.5", `{"k":1.50}`},
+		{`string collate "utf8mb4_0900_as_cs"`, "Straße", "Straße", `{"k":"Straße"}`},
 		{"citext", "Ann", "ann", `{"k":"Ann"}`},
 	} {
 		row := nestedtest.Row("k", c.typ, c.value)

@@ -96,6 +96,12 @@ func TestMirrorJob(t *testing.T) {
 			to (connector = 'postgres', url = '%[3]s', table = '{table}');
 		create table total (one int primary key, n bigint)
 			with (connector = 'postgres', url = '%[3]s', table = 'total', create = true);
+		create table names (primary key (name))
+			with (connector = 'postgres', url = '%[3]s', table = 'names', create = true);
+		insert into names select name, n from lake.users;
+		create table initials (primary key (initial))
+			with (connector = 'postgres', url = '%[3]s', table = 'initials', create = true);
+		insert into initials select left(name, 1) initial, count(*) n from lake.users group by 1;
 		insert into total select 1, sum(n) from lake.users;`, db.URL, lake, warehouse.URL)
 	expect := func(columns string, want ...string) {
 		t.Helper()
@@ -113,6 +119,17 @@ func TestMirrorJob(t *testing.T) {
 			want) {
 			t.Errorf("the total is %q, want %q", got, want)
 		}
+		// These keys have a collation in the job, but are plain text in their tables.
+		for table, query := range map[string]string{
+			"names": "select name, n from users", "initials": "select left(name, 1), 1 from users",
+		} {
+			got, want := warehouse.Rows("table "+table), db.Rows(query)
+			slices.Sort(got)
+			slices.Sort(want)
+			if !slices.Equal(got, want) {
+				t.Errorf("table %s has %q, want %q", table, got, want)
+			}
+		}
 	}
 	expect("name,n", "ann,1", "Bob,2")
 	db.Exec("update users set name = 'ANN' where n = 1", "alter table users add a int",
@@ -126,6 +143,29 @@ func TestMirrorJob(t *testing.T) {
 	if n := warehouse.Int("select count(*) from kinds"); err != nil || got != "n\n2\n" || n != 2 {
 		t.Errorf("the table with all types has %q rows in the lake, with the error %v, and %d in the replica", got,
 			err, n)
+	}
+}
+
+// The job need not know the collation of a key to follow its table.
+func TestKeyWithAnUnknownCollation(t *testing.T) {
+	db := mySQL.Get(t).Database(t)
+	db.Exec("create table t (k varchar(9) character set gbk primary key, name text)",
+		"insert into t values ('订a', 'Ann'), ('b', 'ANN')")
+	script := fmt.Sprintf(`create mirror db from (connector = 'mysql', url = '%s');
+		create materialized view v as select count(distinct name), max(k collate "C") from t`, db.URL)
+	store := mem.New()
+	for range 2 {
+		options := run.Options{Store: store, UntilIdle: true}
+		_, err := run.Run(t.Context(), sqljob.Parse("j.sql", script, nil, allconnectors.Connectors()...), options)
+		must(t, err)
+		db.Exec("update t set k = upper(k)")
+	}
+	reader := sql.Open(sql.Options{Bucket: store})
+	defer reader.Close()
+	var out strings.Builder
+	must(t, reader.Session().Run(t.Context(), "test.sql", "table j.v", sql.CSV(&out)))
+	if want := "count,max\n1,订A\n"; out.String() != want {
+		t.Errorf("the view has %q, want %q", out.String(), want)
 	}
 }
 

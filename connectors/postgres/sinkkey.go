@@ -36,7 +36,9 @@ func (s *Sink) checkKeyEquality(f *findings, d *destination, rows *arrow.Schema)
 	columns, op := s.bind(d, rows)
 	for _, c := range columns {
 		from := rows.Field(c.index).Type
-		if op < 0 || !c.respelled {
+		// No column has the equality of a MySQL collation. None needs it, because both the source and the
+		// operators delete a key before they insert another spelling of it.
+		if op < 0 || !c.respelled || types.Nondeterministic(from) != nil {
 			continue
 		}
 		stored := targetColumn{output: cmp.Or(c.elementOutput, c.output)}
