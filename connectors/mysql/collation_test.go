@@ -178,6 +178,8 @@ func checkViews(t *testing.T, db *session, name string, random *rand.Rand) {
 	}
 	db.Exec(fmt.Sprintf(`create table t (id int primary key, a varchar(20), b varchar(20), c varchar(20),
 		exact varchar(20) collate %s_bin, flag boolean) collate %s`, charset, name))
+	// A materialized subquery truncates the outer string to the length of its own column.
+	db.Exec("set optimizer_switch = 'materialization=off'")
 	script := fmt.Sprintf("create table t with (connector = 'mysql', url = '%s', table = 't');\n", db.URL)
 	queries := make([]string, 20)
 	if tier.IsFull() {

@@ -46,6 +46,7 @@ func (f *feed) checkCreationTimes(times map[*table]int64) error {
 			continue
 		}
 		// MariaDB reports the time of a file, which changes when a stopped server's files are copied.
+		// Started may be a second early.
 		mayBeCopied := f.conn.MariaDB && created <= f.settings.Started+1
 		if t.at.CreatedBy != 0 && !mayBeCopied {
 			why := fmt.Sprintf("it was created or rebuilt at %s by a session with sql_log_bin = 0",

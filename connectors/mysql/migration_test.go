@@ -89,7 +89,7 @@ var migrations = []migration{
 	{name: "cascade for a while", statements: "create table p (n int primary key); insert into p select n from t; " +
 		"alter table t add constraint c foreign key (n) references p (n) on delete cascade; delete from p limit 1; " +
 		"alter table t drop foreign key c; drop table p", stop: "cascades", copies: true},
-	{name: "DDL outside the log", statements: "do sleep(1); set sql_log_bin = 0; alter table t add x int default 7",
+	{name: "DDL outside the log", statements: "do sleep(2); set sql_log_bin = 0; alter table t add x int default 7",
 		stop: "sql_log_bin", copies: true},
 	{name: "default in the same statement", statements: "alter table t alter x set default 5, add x int",
 		copies: true, only: "mariadb"},

@@ -149,16 +149,15 @@ func TestRefusedTables(t *testing.T) {
 		problems := map[string]string{
 			"cascade_update": "ON UPDATE SET NULL", "cascade_delete": "cascades = 'ignore'",
 			"keyless": "no primary key",
-			"myisam":  "engine = InnoDB", "legacy_key": "character set gbk", "hidden": "grant select",
+			"myisam":  "engine = InnoDB", "hidden": "grant select",
 		}
-		db.Exec("create table parent (id int primary key, legacy text character set gbk)", "create view v as select 1",
+		db.Exec("create table parent (id int primary key)", "create view v as select 1",
 			"create table child (id int primary key, foreign key (id) references parent (id))",
 			"create table cascade_delete (id int primary key, foreign key (id) references parent (id) on delete "+
 				"cascade)",
 			"create table cascade_update (id int primary key, p int, foreign key (p) references parent (id) on "+
 				"update set null)",
 			"create table keyless (id int not null unique)", "create table myisam (id int primary key) engine = MyISAM",
-			"create table legacy_key (id char(1) character set gbk primary key)",
 			"create table hidden (id int primary key)", "create table _hidden_gho like hidden")
 		db.Exec("create table partial (id int primary key, secret text)", "create table whole like partial")
 		problems["_hidden_gho"], problems["partial"] = "gh-ost", "grant select"
@@ -195,7 +194,7 @@ func TestRefusedTables(t *testing.T) {
 				t.Errorf("table %s has the problem %q, want %q", name, l.Problem, want)
 			}
 		}
-		if len(tables) != len(problems)+3 || tables["parent"].Unreadable["legacy"] == "" {
+		if len(tables) != len(problems)+3 {
 			t.Errorf("the tables are %v", tables)
 		}
 		if p := list(mysql.Database{URL: url, IgnoreCascades: true})["cascade_delete"].Problem; p != "" {

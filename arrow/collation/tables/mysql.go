@@ -67,7 +67,9 @@ func main() {
 	all := colldata.All(env)
 	slices.SortFunc(all, func(a, b colldata.Collation) int { return strings.Compare(a.Name(), b.Name()) })
 	for _, c := range all {
-		if c.Charset().MaxWidth() == 1 && c.Name() != "binary" {
+		// In latin7, the servers' ORDER BY disagrees with their comparisons about the weight of the padding.
+		isInconsistent := strings.HasPrefix(c.Name(), "latin7_") && c.Name() != "latin7_bin"
+		if c.Charset().MaxWidth() == 1 && c.Name() != "binary" && !isInconsistent {
 			add(c.Name(), "", linesOf(c, 0xFFFF), nil)
 		}
 	}
