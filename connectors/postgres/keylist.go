@@ -3,6 +3,7 @@ package postgres
 import (
 	"fmt"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5/pgtype"
 )
@@ -38,3 +39,6 @@ func (d *definition) keyIn(keys [][]string) string {
 	}
 	return fmt.Sprintf("(%s) in (values %s)", strings.Join(columns, ", "), strings.Join(rows, ", "))
 }
+
+// isStorable reports whether a string can be part of a query.
+func isStorable(s string) bool { return utf8.ValidString(s) && !strings.Contains(s, "\x00") }

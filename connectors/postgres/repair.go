@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -56,7 +55,7 @@ func (t *capture) repairedKeys() (keys [][]string) {
 		for i := 0; i < len(formatted) && len(formatted) == len(d.Key); i++ {
 			typ := d.column(d.Key[i]).defaultType()
 			v, ok := types.Parse(typ, formatted[i])
-			if ok && utf8.ValidString(formatted[i]) && !strings.Contains(formatted[i], "\x00") {
+			if ok && isStorable(formatted[i]) {
 				key = append(key, string(text.AppendPostgres(nil, typ, v, calendar.UTC)))
 			}
 		}
