@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/startup"
@@ -28,7 +29,7 @@ type leader struct {
 	// grace returns the time for a final checkpoint after a cancellation. If it is nil, the term
 	// ends at once, as in a cluster, whose workers restart under the next leader.
 	grace func() time.Duration
-	// hasRequests is set if the current term ends because clients wait for a new plan.
+	// hasRequests is set if the current term ends because clients wait for a new plan or a repair.
 	hasRequests atomic.Bool
 }
 
@@ -183,6 +184,11 @@ func (l *leader) discoveries(flags startup.Flags, p *plan.Plan, first *pb.Manife
 					return nil, err
 				}
 				if n.IsMirrorCatalog() {
+					// A run that ends when it is idle has just looked, and soon starts again.
+					if !flags.UntilIdle && !flags.Drain && startup.AwaitsRows(ctx, env, manifest) {
+						l.hasRequests.Store(true)
+						return nil, connectors.ErrReplan
+					}
 					return nil, startup.CheckMirror(ctx, env, flags.ForReplan(nil), p, manifest, n.Name)
 				}
 				lister := lister // the other discoveries share it

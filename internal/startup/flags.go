@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clientview"
+	"github.com/sabot-stream/sabot/internal/control/repair"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 )
@@ -64,6 +65,8 @@ type Flags struct {
 
 	Repair    string // the id of the requested repair that this start carries out; empty if there is none
 	Confirmed bool   // its author has agreed to the deletion of published output
+
+	rows []repair.Rows // that the repair asks for
 }
 
 // Applied returns the flags for a later start in the same process, without the one-time actions.

@@ -8,8 +8,10 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/clientview"
 	"github.com/sabot-stream/sabot/internal/control/repair"
+	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 // ReadStart is like ReadManifest, but also looks for a repair that has been requested through the
@@ -29,7 +31,7 @@ func ReadStart(ctx context.Context, env *Env, flags Flags) (checkpoint.Head, Fla
 	if err == nil {
 		err = requestErr
 	}
-	if request == nil {
+	if request == nil || (flags.Fresh && request.HasOnlyRows()) {
 		return head, flags, err
 	}
 	requested := flags.with(request)
@@ -69,6 +71,10 @@ func CheckRepair(r repair.Request, last *pb.Manifest) error {
 
 // with returns the flags for a start that carries out a request.
 func (f Flags) with(r *repair.Request) Flags {
+	if r.HasOnlyRows() {
+		f.Repair, f.rows = r.ID, r.Rows
+		return f
+	}
 	if f.wasStandby() { // the previous leader has applied this process's own flags, but not the request
 		f = f.Applied()
 		f.StandbyOf = ""
@@ -82,4 +88,56 @@ func (f Flags) with(r *repair.Request) Flags {
 		f.Existing = r.Existing
 	}
 	return f
+}
+
+// AwaitsRows reports whether a start from manifest would read some rows of a mirror again. It reports false if the
+// request cannot be read, which need not disturb a running job.
+func AwaitsRows(ctx context.Context, env *Env, manifest *pb.Manifest) bool {
+	request, err := repair.Read(ctx, env.Store)
+	return err == nil && request.IsPending(manifest) && request.HasOnlyRows()
+}
+
+// repairRows moves the sources of the requested tables to positions at which they read the requested rows again.
+// That includes the sources of queries, which have missed the same changes. Unknown tables are ignored.
+func (a *attempt) repairRows() {
+	requests := map[string]repair.Rows{}
+	for _, r := range repair.Normalize(a.flags.rows) {
+		requests[r.Source] = r
+	}
+	for _, m := range a.Plan.Mirrors {
+		for _, t := range m.Tables {
+			r, ok := requests[t.Source]
+			if !ok {
+				continue
+			}
+			if !slices.Equal(r.Key, t.Key) || slices.Contains(t.Key, connectors.RowID) {
+				r.Keys = nil
+			}
+			for _, n := range a.Plan.Nodes {
+				if n.Name == t.Source || n.QueriesTable(m.Name, t) {
+					a.readAgain(n, r.Keys)
+				}
+			}
+		}
+	}
+}
+
+// readAgain makes a source read the rows with the given keys again, or all rows if there are no keys.
+func (a *attempt) readAgain(n *plan.Node, keys [][]string) {
+	impl, isCaptured := connectors.AsCapture(n.Impl)
+	splits := checkpoint.SourceOf(a.Manifest, n.Name).GetSplits()
+	if !isCaptured || len(splits) == 0 || splits[0].Position == "" { // without a position, its copy has yet to begin
+		return
+	}
+	at := connectors.Position(splits[0].Position)
+	switch c := impl.Capabilities().Capture; {
+	case c.ChangesOnly || c.InsertsOnly: // it would repeat rows, or skip changes
+	case c.Repair != nil && len(keys) > 0:
+		splits[0].Position = string(c.Repair(at, keys))
+	default:
+		splits[0].Position = string(impl.Resnapshot(at))
+		if !n.IsMirrored() {
+			a.Manifest.Copying = checkpoint.WithCopy(a.Manifest.Copying, n.Name)
+		}
+	}
 }

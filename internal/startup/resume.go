@@ -88,6 +88,7 @@ func (a *attempt) continueInput() error {
 	setComponents(a.Manifest, a.Plan)
 	orderSplits(a.Manifest, a.Plan)
 	a.resnapshot()
+	a.repairRows()
 	RestoreIdleness(a.Manifest, a.Plan, a.flags.UntilIdle, a.facts.Now)
 	a.then(DiscoverSplits)
 	return nil
