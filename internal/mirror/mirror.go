@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,31 @@ type Options struct {
 	Tables        []string // patterns of the form schema.table; empty: all tables
 	Exclude       []string // patterns of the form schema.table or schema.table.column
 	DiscoverEvery time.Duration
+	VerifyEvery   time.Duration
+	VerifyRate    int
+	VerifyOnly    bool
+}
+
+// defaultVerifyRate is Verification.Rate, unless Options has another.
+const defaultVerifyRate = 10_000
+
+// Verification says how a job keeps comparing the tables of a mirror with their destinations.
+type Verification struct {
+	Every   time.Duration // the pause between two comparisons of a table; 0: there are none
+	Rate    int           // in rows per second, on average
+	Repairs bool
+}
+
+func verificationOf(o Options, hasDestination bool) (v Verification, err error) {
+	switch {
+	case o.VerifyEvery < 0 || o.VerifyRate < 0:
+		err = errors.New("verify_every and verify_rate must not be negative")
+	case o.VerifyEvery == 0 && (o.VerifyRate > 0 || o.VerifyOnly):
+		err = errors.New("verify_rate and verify_only have no effect without verify_every")
+	case o.VerifyEvery > 0 && !hasDestination:
+		err = errors.New("verify_every has no effect without a destination")
+	}
+	return Verification{Every: o.VerifyEvery, Rate: cmp.Or(o.VerifyRate, defaultVerifyRate), Repairs: !o.VerifyOnly}, err
 }
 
 // Mirror is the connector of a catalog node. As a source, it never has a split and never ends, which keeps
@@ -28,6 +54,8 @@ type Options struct {
 type Mirror struct {
 	Name string
 	From connectors.Database
+	// Verification is not part of the plan, so changing it is no edit.
+	Verification Verification
 
 	to              connectors.MirrorSink // may be nil
 	tables, exclude []pattern
@@ -43,7 +71,8 @@ func New(name string, from connectors.Database, to connectors.MirrorSink, o Opti
 	if m.every <= 0 {
 		m.every = DefaultDiscoverEvery
 	}
-	var tablesErr, excludeErr, targetErr error
+	var tablesErr, excludeErr, targetErr, verifyErr error
+	m.Verification, verifyErr = verificationOf(o, !m.IsOnDemand())
 	m.tables, tablesErr = parsePatterns("tables", o.Tables, 2, "schema.table, such as public.orders or public.*")
 	m.exclude, excludeErr = parsePatterns("exclude", o.Exclude, 3, "schema.table or schema.table.column")
 	locationOf := func(table string) string {
@@ -52,7 +81,7 @@ func New(name string, from connectors.Database, to connectors.MirrorSink, o Opti
 	if !m.IsOnDemand() && locationOf("a") == locationOf("b") {
 		targetErr = errors.New("all tables would have the same destination: put {table} into its URL, table or topic")
 	}
-	return m, errors.Join(tablesErr, excludeErr, targetErr)
+	return m, errors.Join(tablesErr, excludeErr, targetErr, verifyErr)
 }
 
 // IsOnDemand reports whether the mirror has no destination, and so captures only the tables that

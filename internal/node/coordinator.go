@@ -85,9 +85,10 @@ func (c Coordinator) Run(ctx context.Context) (Outcome, error) {
 
 	l := &leader{Coordination: c.Coordination, host: h, starter: starter, tenure: tenure}
 	recorder := recorder{host: h, starter: starter, flags: flags}
-	outcome, err := recorder.record(ctx, func() (Outcome, error) {
+	run := func(flags startup.Flags) (Outcome, error) {
 		return l.replanning(ctx, flags, func(flags startup.Flags) (Outcome, error) { return c.runTerm(ctx, l, flags) })
-	})
+	}
+	outcome, err := recorder.record(ctx, func() (Outcome, error) { return l.verifying(ctx, flags, run) })
 	return outcome, outcome.withFailedResults(flags, err)
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/fanout"
+	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/internal/worker"
 )
@@ -82,7 +83,8 @@ func (i Invocation) Run(ctx context.Context) (InvocationOutcome, error) {
 	}
 	answers := newAnswerStore(h, journal)
 	outcome, err := recorder.record(ctx, func() (Outcome, error) {
-		outcome, err := phases.run(ctx, flags)
+		run := func(flags startup.Flags) (Outcome, error) { return phases.run(ctx, flags) }
+		outcome, err := phases.leader.verifying(ctx, flags, run)
 		after, cancel := recorder.afterRun(ctx)
 		defer cancel()
 		return outcome, answers.finish(after, outcome, err)

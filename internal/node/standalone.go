@@ -66,7 +66,8 @@ func (s Standalone) Run(ctx context.Context) (_ Outcome, err error) {
 		socket:   local,
 	}
 	recorder := recorder{host: h, starter: starter, flags: s.Flags}
-	outcome, err := recorder.record(ctx, func() (Outcome, error) { return pair.runToEnd(ctx, s.Flags) })
+	run := func(flags startup.Flags) (Outcome, error) { return pair.runToEnd(ctx, flags) }
+	outcome, err := recorder.record(ctx, func() (Outcome, error) { return pair.leader.verifying(ctx, s.Flags, run) })
 	return outcome, outcome.withFailedResults(s.Flags, err)
 }
 

@@ -60,6 +60,8 @@ type Table struct {
 	Problem        string   `json:"problem,omitempty"` // why it is set aside, and the remedy
 	DroppedColumns []string `json:"dropped_columns,omitempty"`
 	Destination    string   `json:"destination,omitempty"` // without secrets; empty unless the table is mirrored
+	// Verified is nil if the table has never been compared with its destination. See WithVerifications.
+	Verified *Verification `json:"verified,omitempty"`
 
 	Source string `json:"-"` // the name of its node
 }
@@ -130,13 +132,21 @@ func Describe(planned []plan.Mirror, manifest *pb.Manifest, lags map[string]floa
 			}
 			described.add(table)
 		}
-		slices.SortStableFunc(described.Tables, func(a, b Table) int {
-			return cmp.Or(slices.Index(states, a.State)-slices.Index(states, b.State),
-				min(len(b.DroppedColumns), 1)-min(len(a.DroppedColumns), 1))
-		})
+		slices.SortStableFunc(described.Tables, byUrgency)
 		all = append(all, described)
 	}
 	return all
+}
+
+func byUrgency(a, b Table) int {
+	differs := func(t Table) int {
+		if t.Verified == nil {
+			return 0
+		}
+		return min(t.Verified.Differing+len(t.Verified.Problem), 1)
+	}
+	return cmp.Or(slices.Index(states, a.State)-slices.Index(states, b.State), differs(b)-differs(a),
+		min(len(b.DroppedColumns), 1)-min(len(a.DroppedColumns), 1))
 }
 
 func (m *Mirror) add(t Table) {

@@ -35,3 +35,18 @@ func (t Table) Activity() string {
 	// The fraction comes from the server's estimate, so it may reach 1 before the copy is complete.
 	return fmt.Sprintf("%s %.0f %%", t.State, min(99, math.Floor(100**t.Done)))
 }
+
+// Note describes a verification that has not found the table equal. It is empty otherwise, and if v is nil.
+func (v *Verification) Note() string {
+	switch {
+	case v == nil, v.Problem == "" && v.Differing == 0:
+		return ""
+	case v.Problem != "":
+		return "it could not be verified: " + v.Problem
+	}
+	text := "the last verification found " + english.Plural(v.Differing, "row that differs", "rows that differ")
+	if v.Repairing {
+		return text + ", and has requested a repair"
+	}
+	return text + "; sabot verify shows and repairs such rows"
+}
