@@ -175,6 +175,8 @@ func (o mainOptions[P]) dispatch(ctx context.Context, line jobcmd.Line[P], stdou
 		return exitCode(stderr, executeRecover(ctx, c.Flags, opt, prompt.NewUser(stdout, line.Engine.Yes), job))
 	case jobcmd.Repair:
 		return exitCode(stderr, executeRepair(ctx, c.RepairFlags, opt, prompt.NewUser(stdout, line.Engine.Yes), job))
+	case jobcmd.Verify:
+		return executeVerify(ctx, c.Flags, opt, stdout, stderr, job)
 	case jobcmd.Remove:
 		return exitCode(stderr, executeRemove(ctx, c.Flags, opt, prompt.NewUser(stdout, line.Engine.Yes), job))
 	case jobcmd.Coordinator:

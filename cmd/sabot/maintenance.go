@@ -56,6 +56,21 @@ func (c repairCmd) Run(ctx context.Context, k *kong.Context) error {
 	return c.executeStored(ctx, k, c.Arg, c.Own)
 }
 
+type verifyCmd struct {
+	jobFile
+	Own jobcmd.Verify `embed:""`
+}
+
+// Help explains the exit code.
+func (verifyCmd) Help() string {
+	return "It needs the job's bucket, sources and destinations, and takes no locks on rows. A difference is confirmed " +
+		"only after the running job has caught up. --rate limits the rows that it reads per second. " +
+		"The exit code is 1 if rows differ, and 2 if that is unknown for some table."
+}
+
+// Run compares the tables.
+func (c verifyCmd) Run(ctx context.Context, k *kong.Context) error { return c.execute(ctx, k, c.Own) }
+
 type recoverCmd struct {
 	Arg string `arg:"" optional:"" name:"job" help:"Job file or name of the job."`
 	jobFlags

@@ -51,6 +51,7 @@ func (c statusCmd) Run(ctx context.Context, w io.Writer) error {
 		var text bytes.Buffer
 		now, err := c.fetch(ctx)
 		if err == nil {
+			c.addVerifications(ctx, now.Job)
 			err = c.print(&text, now)
 		}
 		if err == nil && !c.JSON && last != nil && last.Run == now.Run && now.CommittedUs > last.CommittedUs {

@@ -1,13 +1,17 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/control/mirrors"
+	"github.com/sabot-stream/sabot/internal/control/status"
 )
 
 // shownTables is the number of a mirror's tables that the text lists without --tables.
@@ -32,6 +36,9 @@ func printMirrors(w io.Writer, list []mirrors.Mirror, all bool) {
 			if all && t.Problem != "" { // the job's problems include only the first few
 				fmt.Fprintf(w, "%s: %s\n", t.Name, t.Problem)
 			}
+			if note := t.Verified.Note(); note != "" {
+				printWrapped(w, "", t.Name+": "+note)
+			}
 			if len(t.DroppedColumns) > 0 {
 				columns := strings.Join(t.DroppedColumns, ", ")
 				printWrapped(w, "", t.Name+": the destination keeps the dropped columns "+columns)
@@ -42,9 +49,20 @@ func printMirrors(w io.Writer, list []mirrors.Mirror, all bool) {
 
 func printTables(w io.Writer, tables []mirrors.Table) {
 	t := narrowTable(w)
-	t.AppendHeader(table.Row{"table", "state", "rows read", "unpublished", "lag"})
+	header, nameWidth := table.Row{"table", "state", "rows read", "unpublished", "lag"}, 44
+	isVerified := slices.ContainsFunc(tables, func(x mirrors.Table) bool { return x.Verified != nil })
+	if isVerified {
+		header, nameWidth = append(header, "found equal"), 32
+	}
+	t.AppendHeader(header)
 	for _, x := range tables {
-		t.AppendRow(table.Row{truncateLeft(x.Name, 44), x.Activity(), x.Rows, x.Waiting, formatLag(x.Lag)})
+		row := table.Row{truncateLeft(x.Name, nameWidth), x.Activity(), x.Rows, x.Waiting, formatLag(x.Lag)}
+		if v := x.Verified; v != nil && !v.EqualAt.IsZero() {
+			row = append(row, v.EqualAt.UTC().Format("2006-01-02 15:04Z"))
+		} else if isVerified {
+			row = append(row, "never")
+		}
+		t.AppendRow(row)
 	}
 	t.Render()
 }
@@ -58,4 +76,19 @@ func sourcesOf(list []mirrors.Mirror) map[string]bool {
 		}
 	}
 	return sources
+}
+
+// addVerifications adds the results of verifications to the tables. A cluster can be reached without its bucket,
+// and then has none.
+func (c statusCmd) addVerifications(ctx context.Context, s *status.Job) {
+	if len(s.Mirrors) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if bucket, err := openBucket(ctx, c.Bucket); err == nil {
+		defer bucket.Close()
+		store := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(s.Job)}
+		s.Mirrors = mirrors.WithVerifications(ctx, &store, s.Run, s.Mirrors)
+	}
 }

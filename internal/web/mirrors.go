@@ -18,7 +18,11 @@ func (s *Server) mirroredTables(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return Mirrors{append([]mirrors.Mirror{}, j.status.Mirrors...)}, nil
+	all := j.status.Mirrors
+	if r.FormValue("at") == "" { // a savepoint has no verifications
+		all = mirrors.WithVerifications(r.Context(), new(s.store(j.name)), j.manifest.GetRun(), all)
+	}
+	return Mirrors{append([]mirrors.Mirror{}, all...)}, nil
 }
 
 // withoutTables returns only the totals of the mirrors.

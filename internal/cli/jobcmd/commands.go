@@ -7,6 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/cli/preflight"
 	"github.com/sabot-stream/sabot/internal/cli/recovery"
 	"github.com/sabot-stream/sabot/internal/cli/removal"
+	"github.com/sabot-stream/sabot/internal/cli/verification"
 	"github.com/sabot-stream/sabot/internal/control"
 )
 
@@ -57,6 +58,9 @@ type Recover struct{ recovery.Flags }
 // Repair is the command that requests one-time flags through the bucket.
 type Repair struct{ recovery.RepairFlags }
 
+// Verify is the command that compares mirrored tables with their destinations.
+type Verify struct{ verification.Flags }
+
 // Remove is the command that removes a job and what it has created.
 type Remove struct{ removal.Flags }
 
@@ -84,6 +88,7 @@ func (Check) isCommand()         {}
 func (Preview) isCommand()       {}
 func (Recover) isCommand()       {}
 func (Repair) isCommand()        {}
+func (Verify) isCommand()        {}
 func (Remove) isCommand()        {}
 func (ListLetters) isCommand()   {}
 func (ShowLetters) isCommand()   {}

@@ -34,6 +34,7 @@ type Program[P any] struct {
 	Preview     Preview     `cmd:"" help:"Show the types and first rows of each operator. Writes nothing."`
 	Recover     Recover     `cmd:"" help:"Find the newest intact state of a job whose bucket is damaged, and restore it after confirmation or with --yes."`
 	Repair      Repair      `cmd:"" help:"Ask the job's next start or invocation to apply --resnapshot, --rebuild or --fresh once."`
+	Verify      Verify      `cmd:"" help:"Compare the job's mirrored tables with their destinations. Exit code 1 if rows differ, 2 if that is unknown."`
 	Remove      Remove      `cmd:"" name:"rm" help:"Remove the job, and what it has created in other systems, after confirmation or with --yes."`
 	DeadLetters struct {
 		Ls     ListLetters   `cmd:"" help:"List the dead letters."`

@@ -2,7 +2,7 @@
 
 import { link } from "../address.js";
 import { h } from "../dom.js";
-import { count, duration, exact, percent, plural } from "../format.js";
+import { count, duration, exact, instant, percent, plural } from "../format.js";
 import { longTable } from "../longtable.js";
 import { jobPath } from "../server.js";
 
@@ -42,7 +42,7 @@ export function draw({ address, feed, redraw }) {
         h("header", null, h("h2", null, `Mirror ${m.name}`), h("span", { class: "muted" }, tableCensus(m.counts))),
       ),
       rows.length > 0
-        ? longTable({ name: "tables", rows, columns: columns(address), query: address.query, redraw })
+        ? longTable({ name: "tables", rows, columns: columns(address, rows), query: address.query, redraw })
         : h("p", { class: "quiet" }, "No table matches yet."),
     ),
     selected && details(selected),
@@ -57,11 +57,20 @@ function activity(t) {
 
 function note(t) {
   if (t.state === "dropped") return "Its destination keeps its last rows.";
-  return t.problem ?? (t.dropped_columns ? `Dropped columns: ${t.dropped_columns.join(", ")}` : "");
+  const dropped = t.dropped_columns ? `Dropped columns: ${t.dropped_columns.join(", ")}` : "";
+  return t.problem ?? [verification(t.verified), dropped].filter(Boolean).join(" ");
+}
+
+/** verification describes a comparison with the destination that has not found the table equal. */
+function verification(v) {
+  if (v?.problem) return `Not verified: ${v.problem}.`;
+  if (!v?.rows_differing) return "";
+  const next = v.repairing ? "A repair is requested." : "See sabot verify.";
+  return `▲ ${plural(v.rows_differing, "row differs", "rows differ")}. ${next}`;
 }
 
 /** @returns {import("../longtable.js").TableColumn[]} */
-function columns(address) {
+function columns(address, rows) {
   const figure = (name, field, format) => ({
     name,
     number: true,
@@ -70,13 +79,17 @@ function columns(address) {
     sort: (t) => t[field],
   });
   const href = (t) => link(address.job, address.view, { ...address.query, table: t.name });
+  const equalAt = (t) => t.verified?.equal_at;
+  const equal = { name: "Found equal", width: "14%", text: (t) => instant(equalAt(t)), sort: (t) => equalAt(t) ?? "" };
+  const isVerified = rows.some((t) => t.verified);
   return [
     { name: "Table", width: "23%", text: (t) => t.name, href },
     { name: "State", width: "15%", text: activity, sort: (t) => urgency.indexOf(t.state) },
     figure("Rows read", "rows_read", count),
     figure("Unpublished", "rows_waiting", count),
     figure("Lag", "lag_seconds", duration),
-    { name: "Note", width: "32%", text: note },
+    ...(isVerified ? [equal] : []),
+    { name: "Note", width: isVerified ? "18%" : "32%", text: note },
   ];
 }
 
