@@ -1,19 +1,17 @@
 // Package changecodec carries connectors.Changes from a source's lane to the operator that applies them.
 //
 // Batches and exchanges transport only columns, so the changes become the last columns of a source's rows:
-// VersionColumn if the changes have versions, and then connectors.OpColumn. A value of the latter is the kind
-// of change, followed by a space and its connectors.Gaps as JSON if it has any. Neither connectors nor jobs see
-// these columns. For the history of a table, TimeColumn precedes them.
+// TimeColumn for the history of a table, GapsColumn, VersionColumn if the changes have versions, and
+// connectors.OpColumn with the kind of each change. Neither connectors nor jobs see these columns.
 //
-// Only a plain copy passes connectors.OpColumn on to its sink, and its rows have no gaps.
+// Only a plain copy passes connectors.OpColumn on to its sink. Its rows have no gaps, so it lacks GapsColumn.
 package changecodec
 
 import (
 	"encoding/binary"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -96,30 +94,35 @@ func EncodeTime(at base.Time) []byte { return binary.BigEndian.AppendUint64(nil,
 // DecodeTime is the inverse of EncodeTime.
 func DecodeTime(encoded []byte) base.Time { return base.Time(binary.BigEndian.Uint64(encoded)) }
 
-func fields(versioned bool) []arrow.Field {
-	op := arrow.Field{Name: connectors.OpColumn, Type: types.String, Nullable: true}
-	if versioned {
-		return []arrow.Field{{Name: VersionColumn, Type: types.Binary, Nullable: true}, op}
+// Layout says which of the optional columns a source has.
+type Layout struct{ Gaps, Versions bool }
+
+func (l Layout) fields() (fields []arrow.Field) {
+	if l.Gaps {
+		fields = append(fields, gapsField)
 	}
-	return []arrow.Field{op}
+	if l.Versions {
+		fields = append(fields, arrow.Field{Name: VersionColumn, Type: types.Binary, Nullable: true})
+	}
+	return append(fields, arrow.Field{Name: connectors.OpColumn, Type: types.String, Nullable: true})
 }
 
 // AddColumns returns the schema of a table with the columns for its changes. It fails if the table uses one
 // of their names.
-func AddColumns(table *arrow.Schema, versioned bool) (*arrow.Schema, error) {
-	for _, f := range fields(versioned) {
+func AddColumns(table *arrow.Schema, l Layout) (*arrow.Schema, error) {
+	for _, f := range l.fields() {
 		if table.HasField(f.Name) {
 			return nil, fmt.Errorf("the name of its column %q is reserved in a changelog: rename the column, or "+
 				"declare only the others", f.Name)
 		}
 	}
-	return arrow.NewSchema(slices.Concat(table.Fields(), fields(versioned)), new(table.Metadata())), nil
+	return arrow.NewSchema(slices.Concat(table.Fields(), l.fields()), new(table.Metadata())), nil
 }
 
 // WithoutColumns is the inverse of AddColumns and AddTime. It returns any other schema unchanged.
 func WithoutColumns(s *arrow.Schema) *arrow.Schema {
 	all := s.Fields()
-	for _, name := range []string{connectors.OpColumn, VersionColumn, TimeColumn} {
+	for _, name := range []string{connectors.OpColumn, VersionColumn, GapsColumn, TimeColumn} {
 		if len(all) > 0 && all[len(all)-1].Name == name {
 			all = all[:len(all)-1]
 		}
@@ -128,25 +131,28 @@ func WithoutColumns(s *arrow.Schema) *arrow.Schema {
 }
 
 // Attach moves the changes of a chunk into columns of its rows.
-func Attach(chunk *connectors.Chunk, versioned bool) error {
+func Attach(chunk *connectors.Chunk, l Layout) error {
 	if chunk.Rows == nil {
 		return nil
 	}
 	rows, c := chunk.Rows, chunk.Changes
 	n := int(rows.NumRows())
-	if c.Len() != n || (versioned && len(c.Versions) != n) {
+	if c.Len() != n || (l.Versions && len(c.Versions) != n) {
 		return fmt.Errorf("a chunk of %d rows has %d changes and %d versions", n, c.Len(), len(c.Versions))
 	}
-	added := fields(versioned)
+	if !l.Gaps && len(c.Gaps) > 0 {
+		return errors.New("a change lacks values that the job does not store")
+	}
+	added := l.fields()
 	b := batch.NewBuilder(arrow.NewSchema(added, nil))
 	var version []byte
 	for row, op := range c.Ops {
-		if versioned {
-			version = c.Versions[row].Append(version[:0])
-			b.AppendBytes(0, version)
+		if l.Gaps {
+			appendGaps(b, 0, c.Gaps[row])
 		}
-		if len(c.Gaps) > 0 {
-			op = EncodeOp(op, c.Gaps[row])
+		if l.Versions {
+			version = c.Versions[row].Append(version[:0])
+			b.AppendBytes(len(added)-2, version)
 		}
 		b.AppendString(len(added)-1, op)
 	}
@@ -159,28 +165,4 @@ func Attach(chunk *connectors.Chunk, versioned bool) error {
 		column.Release()
 	}
 	return nil
-}
-
-// EncodeOp returns the value of connectors.OpColumn for a change.
-func EncodeOp(op string, gaps connectors.Gaps) string {
-	if gaps.IsZero() {
-		return op
-	}
-	encoded, _ := json.Marshal(gaps) // it has only strings and numbers
-	return op + " " + string(encoded)
-}
-
-// DecodeOp is the inverse of EncodeOp.
-func DecodeOp(value string) (op string, gaps connectors.Gaps) {
-	op, encoded, found := strings.Cut(value, " ")
-	if found {
-		return op, decodeGaps(encoded)
-	}
-	return op, connectors.Gaps{}
-}
-
-// decodeGaps is a function of its own, so that only a change with gaps allocates.
-func decodeGaps(encoded string) (gaps connectors.Gaps) {
-	_ = json.Unmarshal([]byte(encoded), &gaps) // EncodeOp has written it
-	return gaps
 }

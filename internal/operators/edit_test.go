@@ -224,7 +224,7 @@ func TestCapturedTableGainsAndLosesColumns(t *testing.T) {
 			if op != nil {
 				disk.Freeze(base.NoTime)()
 			}
-			feed = optest.NewFeed(t, schemaOf(columns+" "+connectors.OpColumn+":utf8"), 0)
+			feed = optest.NewFeed(t, schemaOf(columns+" "+changecodec.GapsColumn+":binary "+connectors.OpColumn+":utf8"), 0)
 			n, kind := bound(t, plan.NormalizeSpec{Stored: stored}, operator.RowType{Columns: feed.Schema})
 			tables = checkTablesContinue(t, kind, n, tables)
 			var err error
@@ -248,20 +248,20 @@ func TestCapturedTableGainsAndLosesColumns(t *testing.T) {
 		}
 		one, two, zero := int64(1), int64(2), int64(0)
 		start("id:int64 a:utf8 n:int32 b:utf8")
-		send(1, one, "a", one, "b", connectors.OpInsert)
-		send(1, two, "a", two, "b", connectors.OpInsert)
+		send(1, one, "a", one, "b", nil, connectors.OpInsert)
+		send(1, two, "a", two, "b", nil, connectors.OpInsert)
 
 		stored := []plan.StoredField{{Name: "id", Type: "int64", Column: "id"}, {Name: "a", Type: "utf8"},
 			{Name: "n", Type: "int32"}, {Name: "b", Type: "utf8", Column: "b"}}
 		start("id:int64 b:utf8", stored...)
-		send(0, one, "b", connectors.OpUpdate)
+		send(0, one, "b", nil, connectors.OpUpdate)
 
 		start("id:int64 c:utf8 !n:int64 b:utf8", append(stored,
 			plan.StoredField{Name: "n.2", Type: "int64", Column: "!n"}, plan.StoredField{Name: "c", Type: "utf8", Column: "c"})...)
 		optest.Same(t, "old rows", replayAll(t, op, disk).Text(), lines([]any{one, nil, nil, "b"}, []any{two, nil, nil, "b"}))
-		send(2, one, nil, zero, "b", connectors.OpUpdate)
-		send(2, two, "c", two, nil, changecodec.EncodeOp(connectors.OpUpdate, connectors.Gaps{Omitted: []int{3}}))
-		send(0, two, "c", two, "b", connectors.OpUpdate)
+		send(2, one, nil, zero, "b", nil, connectors.OpUpdate)
+		send(2, two, "c", two, nil, string(changecodec.EncodeGaps(connectors.Gaps{Omitted: []int{3}})), connectors.OpUpdate)
+		send(0, two, "c", two, "b", nil, connectors.OpUpdate)
 		optest.Same(t, "new rows", replayAll(t, op, disk).Text(), lines([]any{one, nil, zero, "b"}, []any{two, "c", two, "b"}))
 	}
 }

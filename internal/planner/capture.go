@@ -80,7 +80,9 @@ func (b *Builder) describeSource(n *plan.Node) error {
 		if n.Source.History != "" {
 			schema = changecodec.AddTime(schema)
 		}
-		if schema, err = changecodec.AddColumns(schema, connectors.OfSource(n.Impl).Changes); err != nil {
+		isPlainCopy := n.Source.Capture != nil && !n.Source.Capture.Normalized
+		layout := changecodec.Layout{Gaps: !isPlainCopy, Versions: connectors.OfSource(n.Impl).Changes}
+		if schema, err = changecodec.AddColumns(schema, layout); err != nil {
 			return sourceMistake(n, err)
 		}
 	}
@@ -125,12 +127,11 @@ func keyByWholeRows(p *plan.Plan, all, projected map[string]*arrow.Schema) {
 		}
 		source, keyBy := n.Normalize.Source, p.Nodes[n.Inputs[0]]
 		fields := projected[source].Fields()
-		if len(fields) == 1 {
-			fields = []arrow.Field{all[source].Field(0), fields[0]}
-			projected[source] = arrow.NewSchema(fields, nil)
+		if changecodec.WithoutColumns(projected[source]).NumFields() == 0 {
+			projected[source] = arrow.NewSchema(append([]arrow.Field{all[source].Field(0)}, fields...), nil)
 		}
 		keyBy.Key = nil
-		for _, f := range fields[:len(fields)-1] {
+		for _, f := range changecodec.WithoutColumns(projected[source]).Fields() {
 			keyBy.Key, keyBy.ExactKey = append(keyBy.Key, f.Name), keyBy.ExactKey || types.HasSpellings(f.Type)
 		}
 	}

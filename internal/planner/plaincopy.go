@@ -5,8 +5,11 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/changecodec"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -50,6 +53,7 @@ func (b *Builder) planPlainCopies(p *plan.Plan) (bypassed map[*plan.Node]bool, e
 			c.bypassed[keyBy.Spec], c.bypassed[rows.Spec] = true, true
 			c.passUpserts(rows.Spec)
 			capture.Normalized = false
+			b.schemas[source.Name] = withoutGaps(b.schemas[source.Name])
 			if !path.logs { // a copy has no use for event time, and deletes have none
 				source.Source = &plan.SourceSpec{Identity: source.Source.Identity, SkipLost: source.Source.SkipLost, Capture: capture}
 			}
@@ -58,6 +62,12 @@ func (b *Builder) planPlainCopies(p *plan.Plan) (bypassed map[*plan.Node]bool, e
 		}
 	}
 	return c.bypassed, base.WithKind(base.Invalid, errors.Join(bad...))
+}
+
+// withoutGaps returns the columns of a source that has become a plain copy.
+func withoutGaps(s *arrow.Schema) *arrow.Schema {
+	isGaps := func(f arrow.Field) bool { return f.Name == changecodec.GapsColumn }
+	return arrow.NewSchema(slices.DeleteFunc(s.Fields(), isGaps), new(s.Metadata()))
 }
 
 var errChangesOnly = errors.New("with changes_only the job never sees the table's existing rows, so it can only select " +

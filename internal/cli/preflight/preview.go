@@ -233,7 +233,7 @@ func (s *Sample) print(w io.Writer) {
 func typesOf(s *arrow.Schema) string {
 	var all []string
 	for _, f := range s.Fields() {
-		if f.Name != changecodec.VersionColumn {
+		if f.Name != changecodec.VersionColumn && f.Name != changecodec.GapsColumn {
 			all = append(all, command.Printable(f.Name+": "+types.Name(f.Type)))
 		}
 	}

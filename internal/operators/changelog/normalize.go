@@ -40,6 +40,8 @@ type normalize struct {
 
 	sel   []int32
 	slots []uint32
+
+	gapsColumn int // the index of changecodec.GapsColumn in the input
 }
 
 // normalizedTime is the table column with the event time.
@@ -72,6 +74,8 @@ func newNormalize(n *operator.Node, lane operator.Lane) (*normalize, error) {
 		fieldOf: layout.fieldOf,
 		rows:    layout.packed(len(own)),
 		patched: layout.packed(len(own)),
+
+		gapsColumn: n.In[0].Columns.FieldIndices(changecodec.GapsColumn)[0],
 	}
 	if n.Spec.History != nil {
 		x.history = newHistoryWriter(n, x.rows)
@@ -94,13 +98,14 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	}
 	x.keys.Recycle()
 	ops := b.Cols[len(b.Cols)-1].(*array.String)
+	allGaps := b.Cols[x.gapsColumn].(*array.Binary)
 	x.sel = operator.Selected(b, x.sel)
 	// Resolve all keys at once, so that evicted rows are loaded in one batched lookup.
 	x.slots = x.keys.Slots(b.Hashes, b.Keys, b.Sel, x.slots)
 	x.rows.Bind(b.Cols)
 	for k, row := range x.sel {
 		slot, time := x.slots[k], int64(0)
-		op, gaps := changecodec.DecodeOp(ops.Value(int(row)))
+		op, gaps := ops.Value(int(row)), changecodec.GapsAt(allGaps, int(row))
 		if b.Times != nil {
 			time = b.Times[row]
 		}

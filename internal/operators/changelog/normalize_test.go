@@ -21,7 +21,8 @@ import (
 // steps.
 func TestATruncationEndsOnce(t *testing.T) {
 	schema := arrow.NewSchema([]arrow.Field{
-		{Name: "id", Type: types.Int64, Nullable: true}, {Name: connectors.OpColumn, Type: types.String, Nullable: true},
+		{Name: "id", Type: types.Int64, Nullable: true}, {Name: changecodec.GapsColumn, Type: types.Binary, Nullable: true},
+		{Name: connectors.OpColumn, Type: types.String, Nullable: true},
 	}, nil)
 	feed := optest.NewFeed(t, schema, 0)
 	spec := &plan.Node{Name: "t", Kind: plan.KindNormalize, Normalize: &plan.NormalizeSpec{}}
@@ -46,7 +47,7 @@ func TestATruncationEndsOnce(t *testing.T) {
 	}
 	rows := make([]optest.Row, 2*truncateStep)
 	for i := range rows {
-		rows[i].Vals = []any{int64(i), connectors.OpInsert}
+		rows[i].Vals = []any{int64(i), nil, connectors.OpInsert}
 	}
 	for round := range 2 {
 		if err := op.Batch(0, feed.Batch(rows, nil), got); err != nil || len(got.Rows) != len(rows) {

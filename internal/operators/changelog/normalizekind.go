@@ -21,9 +21,9 @@ import (
 type NormalizeKind struct{}
 
 // Bind implements Kind. The last column of the input is connectors.OpColumn, which the output
-// lacks, as it does changecodec.VersionColumn.
+// lacks, as it does the other columns of package changecodec.
 func (NormalizeKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
-	fields, hidden := in[0].Columns.Fields(), []string{connectors.OpColumn}
+	fields, hidden := in[0].Columns.Fields(), []string{connectors.OpColumn, changecodec.GapsColumn}
 	if n.Normalize.Versioned {
 		hidden = append(hidden, changecodec.VersionColumn)
 	}

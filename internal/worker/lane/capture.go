@@ -116,7 +116,7 @@ func (s *activeSplit) attachChanges(chunk *connectors.Chunk) error {
 	if in.spec.History != "" {
 		changecodec.AttachTimes(chunk, s.earliestCommit())
 	}
-	if err := changecodec.Attach(chunk, in.spec.Capture.Events); err != nil {
+	if err := changecodec.Attach(chunk, changecodec.Layout{Gaps: in.normalized(), Versions: in.spec.Capture.Events}); err != nil {
 		return fmt.Errorf("source %q: %w", in.name, err)
 	}
 	return nil
@@ -124,26 +124,7 @@ func (s *activeSplit) attachChanges(chunk *connectors.Chunk) error {
 
 // opOf returns the kind of change of a row of a captured table.
 func opOf(columns []arrow.Array, row int) string {
-	op, _ := changecodec.DecodeOp(columns[len(columns)-1].(*array.String).Value(row))
-	return op
-}
-
-// markInvalid records in the changes of a captured table that no result can use some of its rows.
-// reasons is indexed by row. The caller must own b exclusively.
-func markInvalid(b *batch.Batch, reasons map[int]string) {
-	last := len(b.Cols) - 1
-	ops, marked := b.Cols[last].(*array.String), batch.NewBuilder(arrow.NewSchema(b.Schema.Fields()[last:], nil))
-	for row := range b.N {
-		op := ops.Value(row)
-		if reason, ok := reasons[row]; ok {
-			kind, gaps := changecodec.DecodeOp(op)
-			gaps.Invalid = append(gaps.Invalid, connectors.Invalid{Reason: reason})
-			op = changecodec.EncodeOp(kind, gaps)
-		}
-		marked.AppendString(0, op)
-	}
-	b.Cols[last] = marked.Build()[0]
-	ops.Release()
+	return columns[len(columns)-1].(*array.String).Value(row)
 }
 
 // advise adds the remedy to an error of the reader, and says which sources it concerns.

@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/secret"
+	"github.com/sabot-stream/sabot/internal/changecodec"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
@@ -373,7 +374,7 @@ func timesOfChanges(times *stateless.TimeAssigner, b *batch.Batch, now time.Time
 		return true, nil
 	})
 	if len(reasons) > 0 {
-		markInvalid(b, reasons)
+		changecodec.MarkInvalid(b, reasons)
 	}
 	return err
 }
