@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -31,6 +32,7 @@ type database struct {
 	rdsIAM            bool
 	trust             []string      // the roles whose code may run with the user's privileges
 	group             *backendGroup // that new connections join; may be nil
+	lockTimeout       time.Duration // of a sink; 0: as in commonSettings
 }
 
 // config returns the settings for a new connection. It rereads the password file or signs a new

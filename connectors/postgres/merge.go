@@ -53,8 +53,9 @@ func (m merge) staged() string {
 // stage returns the statement that creates the temporary table unless it exists.
 func (m merge) stage() string {
 	if m.table.planned { // the session would collect a table for each table of the mirror, so it does not last
-		return fmt.Sprintf("create temporary table %s (%s, %s boolean, %s bigint) on commit drop", m.staged(),
-			columnDefinitions(m.table.columns), connectors.OpColumn, numberColumn)
+		return fmt.Sprintf("%s; create temporary table %s (%s, %s boolean, %s bigint) on commit drop",
+			setLockTimeout(mirrorLockTimeout), m.staged(), columnDefinitions(m.table.columns), connectors.OpColumn,
+			numberColumn)
 	}
 	var columns []string
 	for _, c := range m.columns {

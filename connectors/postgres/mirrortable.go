@@ -290,7 +290,8 @@ func (w *writer) alter(ctx context.Context, t *table, key []string, replaces boo
 	if actions == nil {
 		return nil
 	}
-	return w.define(ctx, "alter table "+t.display()+" "+strings.Join(actions, ", "))
+	// With the shorter timeout, a table that always has some reader could never be altered.
+	return w.define(ctx, setLockTimeout(lockTimeout), "alter table "+t.display()+" "+strings.Join(actions, ", "))
 }
 
 // columnAction returns the action of ALTER TABLE after which a stored column, which may be nil, holds the values

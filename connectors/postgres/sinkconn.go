@@ -1,11 +1,14 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -39,7 +42,7 @@ func (d database) connectSink(ctx context.Context) (*sinkConn, error) {
 		return nil, err
 	}
 	c := &sinkConn{Conn: conn, trust: d.trust}
-	if err := c.chooseSettings(ctx); err != nil {
+	if err := c.chooseSettings(ctx, cmp.Or(d.lockTimeout, lockTimeout)); err != nil {
 		closeNow(conn)
 		return nil, markTransient(fmt.Errorf("set up a connection to %s: %w", d, err))
 	}
@@ -48,9 +51,10 @@ func (d database) connectSink(ctx context.Context) (*sinkConn, error) {
 
 // chooseSettings sets path and pin. Triggers often name tables without a schema, so the pinned path keeps
 // the schemas that only trusted roles can write to.
-func (c *sinkConn) chooseSettings(ctx context.Context) error {
+func (c *sinkConn) chooseSettings(ctx context.Context, lockWait time.Duration) error {
 	settings := maps.Clone(commonSettings)
 	settings["row_security"] = "on"
+	settings["lock_timeout"] = strconv.FormatInt(lockWait.Milliseconds(), 10)
 	// Defaults and triggers may depend on these three, so the job's author can choose them.
 	for _, name := range []string{"role", "timezone", "datestyle"} {
 		if isSetInURL(c.Config(), name) {

@@ -26,6 +26,9 @@ type sinkPool struct {
 const (
 	publisherConnections = 4
 	otherConnections     = 2
+
+	// mirrorLockTimeout replaces lockTimeout for a mirror, whose other tables need the connection.
+	mirrorLockTimeout = 2 * time.Second
 )
 
 func (s *Sink) connections() *sinkPool {
@@ -72,7 +75,11 @@ func closeNow(conn *pgx.Conn) {
 }
 
 func (s *Sink) connect(ctx context.Context) (*writer, error) {
-	conn, err := s.database().connectSink(ctx)
+	d := s.database()
+	if s.mirrored != nil {
+		d.lockTimeout = mirrorLockTimeout
+	}
+	conn, err := d.connectSink(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +117,7 @@ func (s *Sink) with(ctx context.Context, pool *mirroring.Pool[*writer], use func
 		if err == nil {
 			err = use(w)
 		}
-		isBroken := w.IsClosed() || !w.isIdle() || sqlState(err) != ""
+		isBroken := w.IsClosed() || !w.isIdle() || (sqlState(err) != "" && sqlState(err) != lockNotAvailable)
 		if mayBeOutdated := err != nil && s.mirrored == nil; isBroken || mayBeOutdated {
 			// After a failover or a change of the table or its types, the other connections have the same fault.
 			closeNow(w.Conn)

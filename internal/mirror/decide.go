@@ -49,6 +49,9 @@ type Table struct {
 	// Unclaimed means that the mirror has not written to the destination yet. The caller must find out
 	// whether it may, and call SetAside if not.
 	Unclaimed bool
+	// Resumes means that the table was set aside, and is copied to its earlier destination again. The caller may
+	// Postpone that.
+	Resumes bool
 
 	mirror string
 }
@@ -62,9 +65,15 @@ func (t *Table) SinkNode() *plan.Node {
 
 // SetAside withdraws a table whose destination is unclaimed.
 func (t *Table) SetAside(problem string) {
-	t.Problem, t.Destination, t.DroppedColumns = problem, "", nil
+	t.Postpone(problem)
+	t.Destination, t.DroppedColumns = "", nil
+}
+
+// Postpone withdraws a table that was about to be copied. It keeps its claim on its destination.
+func (t *Table) Postpone(problem string) {
+	t.Problem = problem
 	t.Copies--
-	t.Listing, t.To, t.Unclaimed = nil, nil, false
+	t.Listing, t.To, t.Unclaimed, t.Resumes = nil, nil, false, false
 }
 
 // Decide returns the tables of the next plan, ordered by name.
@@ -161,6 +170,7 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	if location := t.To.Capabilities().Location; location != t.Destination {
 		t.Unclaimed, t.Destination, t.DroppedColumns = true, location, nil
 	}
+	t.Resumes = was.Problem != "" && !t.Unclaimed
 	// Replaying the log would not undo a copy that was made since the restored checkpoint.
 	mustCopy := isNamed || f.CopyAll || mustErase || slices.Contains(f.Rewound, was.Sink)
 	continues := was.Active() && !t.Unclaimed && !mustCopy &&

@@ -13,12 +13,17 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// The error of a source stops the job, unless it concerns only client views. Clients cannot pass
-// --resnapshot, so the job applies that remedy by itself after a migration. If that is no remedy,
-// it sets the views aside.
+// The error of a source stops the job, unless it concerns only client views, or is a migration
+// under the queries of a mirror. Nobody is there to pass --resnapshot, so the job applies that
+// remedy by itself after a migration. If that is no remedy, it sets the views aside.
 
 func concernsSource(r *pb.Rejection) bool {
 	return r.Cause == pb.Rejection_SOURCE || r.Cause == pb.Rejection_CHANGED_TABLE
+}
+
+// queriesMirror reports whether a node, which may be nil, reads a table of a mirror that also has a destination.
+func queriesMirror(p *plan.Plan, n *plan.Node) bool {
+	return n != nil && n.Mirror != nil && n.Mirror.Role == plan.MirrorQuery && !p.Node(n.Mirror.Name).Mirror.OnDemand
 }
 
 // areClientViews reports whether there are results, and clients have created all of them.
@@ -48,12 +53,10 @@ func (a *attempt) clientSourceRejections() (all []*pb.Rejection) {
 // findChangedColumns returns a rejection for each column in use that a migration has renamed or
 // retyped, if the plan no longer fits its tables. An edit would fail before any reader could report it.
 func (a *attempt) findChangedColumns() (all []*pb.Rejection) {
-	if len(a.facts.Stored.Script.ClientViews()) == 0 {
-		return nil
-	}
+	hasClientViews := len(a.facts.Stored.Script.ClientViews()) > 0
 	for _, source := range a.input.Sources {
 		was, known := a.continuedCapture(source)
-		if was == nil {
+		if was == nil || (!hasClientViews && !queriesMirror(a.facts.Stored, was)) {
 			continue
 		}
 		for _, f := range known.Fields() {

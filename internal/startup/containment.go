@@ -37,8 +37,10 @@ func (c Containment) CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejecti
 		for _, n := range results {
 			isTooDeep[n] = isTooDeep[n] || exceedsDepth(c.Plan, r)
 		}
-		// If the script needs the source, its owner must decide how to continue.
-		if concernsSource(r) && !areClientViews(c.Plan, results) {
+		// If the script needs the source, its owner must decide how to continue. A mirror is meant to follow
+		// migrations on its own, so a query of a changed table must not stop it.
+		isMigration := r.Cause == pb.Rejection_CHANGED_TABLE && queriesMirror(c.Plan, c.Plan.Node(r.Operator))
+		if concernsSource(r) && !areClientViews(c.Plan, results) && !isMigration {
 			return false
 		}
 		// Only SQL tells which results read a column, and perhaps none does.

@@ -219,8 +219,10 @@ func LeftOut(outline *plan.Plan, flags Flags, last *pb.Manifest, now time.Time) 
 	isRetried := map[string]bool{} // by error, which a result shares with its readers
 	for _, r := range checkpoint.FailedResults(last) {
 		isDue := len(flags.Resnapshot) > 0 // it changes the input
-		if r.Mirror != "" {                // a running job tries it again too, since it lists the tables anyway
-			isDue = checkpoint.IsDeclined(r) || hasWaited(r, now)
+		if r.Mirror != "" {
+			// A running job tries it again too, since it lists the tables anyway. A short run does so only at its
+			// first start, or it might never end.
+			isDue = checkpoint.IsDeclined(r) || (hasWaited(r, now) && !flags.UntilIdle)
 		}
 		if isDue || slices.Contains(flags.Rebuild, r.Name) || slices.Contains(flags.Retry, r.Name) {
 			isRetried[r.Failure.Error] = true

@@ -30,6 +30,7 @@ func TestFailedResultsAreTriedAgain(t *testing.T) {
 		"a sink in a running job":     {failures: 1, after: time.Hour},
 		"a restart":                   {failures: 9, newProcess: true, isRetried: true},
 		"the next short run":          {failures: 1, flags: shortRun, newProcess: true, isRetried: true},
+		"within a short run":          {mirror: "m", failures: 1, after: time.Hour, flags: shortRun},
 		"a short run waits":           {failures: 2, after: time.Minute, flags: shortRun, newProcess: true},
 		"a short run that has waited": {failures: 2, after: time.Hour, flags: shortRun, newProcess: true, isRetried: true},
 	} {

@@ -213,6 +213,7 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 	if p.env.Store == nil { // without a bucket, the job's own destinations would seem to belong to another run
 		return tables, nil
 	}
+	p.holdBackStuck(ctx, tables)
 	if err := p.checkRejections(ctx, tables); err != nil {
 		return nil, err
 	}

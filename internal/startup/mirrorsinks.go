@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -58,18 +60,44 @@ func (p *mirrorPlanner) checkRejections(ctx context.Context, tables []mirror.Tab
 		return nil
 	}
 	// One migration may well have made several destinations fail.
+	var outage error
 	tried := 0
 	for i := 0; i < len(tables) && tried < triedTables; i++ {
 		if t := &tables[i]; t.Active() && !t.Unclaimed {
-			if err := p.try(ctx, t, 0); err == nil || base.KindOf(err) == base.Retry {
-				return err
+			err := p.try(ctx, t, 0)
+			if err == nil {
+				return nil
+			} else if base.KindOf(err) == base.Retry {
+				outage = err
 			}
 			tried++
 		}
 	}
+	if outage != nil {
+		return outage
+	}
 	t := tables[rejected]
 	return base.WithKind(base.Invalid, fmt.Errorf("the destination of table %s has rejected its rows: %s", t.Name(),
 		rejection.Error))
+}
+
+// resumeTimeout bounds the time that a table which is still stuck adds to a start.
+const resumeTimeout = 10 * time.Second
+
+// holdBackStuck keeps the tables aside whose destination does not respond yet. The start would otherwise wait for it,
+// together with all other tables.
+func (p *mirrorPlanner) holdBackStuck(ctx context.Context, tables []mirror.Table) {
+	forEach(len(tables), func(i int) {
+		t := &tables[i]
+		if !t.Resumes || !t.Active() {
+			return
+		}
+		within, cancel := context.WithTimeout(ctx, resumeTimeout)
+		defer cancel()
+		if err := p.try(within, t, 0); err != nil && (base.KindOf(err) == base.Retry || within.Err() != nil) {
+			t.Postpone("its destination does not respond: " + checkpoint.StorableError(err.Error()))
+		}
+	})
 }
 
 // admit sets aside the tables that cannot have their unclaimed destinations. It fails if that leaves a new mirror

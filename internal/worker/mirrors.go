@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -31,6 +32,9 @@ const (
 	// largeOutputs is how many outputs of any size fit the budget. A sink that streams holds only a
 	// part of its output, and the outputs of other sinks are divided; see buffering.
 	largeOutputs = 4
+	// maxStragglers is how many tables may repeat an attempt that has taken slowFailure to fail; see turn.
+	maxStragglers = largeOutputs / 2
+	slowFailure   = time.Second
 )
 
 // mirrorMemory returns the bytes that the publications of each mirror may take. memory may be nil.

@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
 )
 
@@ -66,7 +67,7 @@ func TestMirrorPublishesByBytes(t *testing.T) {
 		{memory: 8 << 20, output: 0, want: 8},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := &publisher{mirrors: map[string]string{}, mirrorMemory: c.memory, notify: func() {},
+			p := &publisher{mirrors: map[string]string{}, mirrorMemory: c.memory, clock: clock.Real(), notify: func() {},
 				queues: map[string]*semaphore.Weighted{}, storage: &storage{retries: &retryTracker{}}}
 			var begun atomic.Int32
 			commit := make(chan struct{})

@@ -68,6 +68,9 @@ type publisher struct {
 	written   []*pb.DeadKey
 	swept     bool // the outputs of earlier runs have been removed
 	last      bool // they have been removed after the end of input
+
+	rejections []*pb.Rejection // of mirrored tables; see giveUp
+	rejectedAt time.Time       // of the last one
 }
 
 // outputKey identifies an output within a run.
@@ -133,6 +136,7 @@ func (p *publisher) start(ctx context.Context, manifest *pb.Manifest) {
 	maps.DeleteFunc(p.attempted, func(k outputKey, _ bool) bool { return !listed[k] })
 	p.next(ctx)
 	p.nextDead(ctx)
+	p.watchCongested(ctx)
 	// Sweep again at the end of input, in case a zombie of an old run has published since.
 	last := manifest.Ended
 	if checkpoint.SweepDue(manifest) && checkpoint.FirstGroup(manifest) == p.group && p.begin(fmt.Sprint("sweep/", last)) {
@@ -166,6 +170,7 @@ func (p *publisher) launch(ctx context.Context, manifest *pb.Manifest, o *pb.Out
 	health.running++
 	var suspect *rejectedError
 	p.work(ctx, p.turnOfOutput(o), func() error {
+		p.noteBegun(o)
 		err := p.publish(ctx, manifest, o, a)
 		if suspect, _ = errors.AsType[*rejectedError](err); suspect != nil {
 			return nil
@@ -173,6 +178,7 @@ func (p *publisher) launch(ctx context.Context, manifest *pb.Manifest, o *pb.Out
 		return err
 	}, func() {
 		health.running--
+		health.hangsAt = time.Time{}
 		defer p.judge(ctx, o.Sink)
 		if suspect != nil {
 			health.suspects[o], p.attempted[keyOf(o)] = suspect, a.mayHaveLetters
@@ -212,6 +218,9 @@ type turn struct {
 	// yields frees the turn between attempts, because the destination may be waiting for the rows
 	// of another range. Only ordered outputs yield, since their number is bounded.
 	yields bool
+	// stragglers is set for a mirror. After an attempt that has been slow to fail, as on a locked table, the next one
+	// also needs a place there. Such tables thus leave most of the memory and connections to the others.
+	stragglers *semaphore.Weighted
 }
 
 // queueOf returns a queue, which it creates if necessary. The caller holds the lock.
@@ -234,7 +243,8 @@ func (p *publisher) turnOfOutput(o *pb.Output) turn {
 		return p.turnOf(o.Sink)
 	}
 	weight := mirrorWeight(o, p.mirrorMemory)
-	return turn{queue: p.queueOf(mirror, p.mirrorMemory), weight: weight, yields: p.ordered[o.Sink]}
+	return turn{queue: p.queueOf(mirror, p.mirrorMemory), weight: weight, yields: p.ordered[o.Sink],
+		stragglers: p.queueOf(mirror+" stragglers", maxStragglers)}
 }
 
 // work retries do in the background, in its turn, and then calls note under the lock. Permanent
@@ -247,7 +257,7 @@ func (p *publisher) work(ctx context.Context, in turn, do func() error, note fun
 		defer in.queue.Release(in.weight)
 		if err := p.retry(ctx, in, do); err != nil {
 			if ctx.Err() == nil {
-				p.fail(p.blame(err))
+				p.giveUp(ctx, err)
 			}
 			return
 		}
@@ -263,8 +273,14 @@ func (p *publisher) retry(ctx context.Context, in turn, do func() error) error {
 	t := retryState{of: p.storage.retries}
 	defer t.over()
 	var retries connectors.Retries
+	straggles := false
 	for wait := 50 * time.Millisecond; ; wait = min(2*wait, 10*time.Second) {
+		began := p.clock.Now()
 		err := guarded(do)
+		if straggles {
+			in.stragglers.Release(1)
+		}
+		straggles = in.stragglers != nil && in.yields && p.clock.Now().Sub(began) >= slowFailure
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
@@ -279,7 +295,9 @@ func (p *publisher) retry(ctx context.Context, in turn, do func() error) error {
 		if in.yields {
 			in.queue.Release(in.weight)
 		}
-		err = p.clock.Sleep(ctx, wait)
+		if err = p.clock.Sleep(ctx, wait); err == nil && straggles {
+			err = in.stragglers.Acquire(ctx, 1)
+		}
 		if in.yields { // this cannot fail, and all holders return once ctx has ended
 			_ = in.queue.Acquire(context.WithoutCancel(ctx), in.weight)
 		}

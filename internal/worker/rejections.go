@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize/english"
 
@@ -51,6 +52,8 @@ type sinkHealth struct {
 	accepted uint64 // the highest number of an output with accepted rows; 0: none in this group
 	running  int    // publications that have begun and not ended
 	suspects map[*pb.Output]*rejectedError
+
+	hangsAt time.Time // when the publication of a mirrored table counts as stuck; zero until it has begun
 }
 
 // healthOf returns the health of a sink. The caller holds the lock.

@@ -3,7 +3,11 @@ package mirroring
 import (
 	"context"
 	"errors"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
@@ -53,4 +57,35 @@ func TestPoolMakesBorrowersWait(t *testing.T) {
 	if !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
+}
+
+// Borrowers that hang make room for others, up to a limit.
+func TestSlowBorrowersGiveUpTheirTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, hang := NewPool[*connection](2, 2), make(chan struct{})
+		var begun atomic.Int32
+		var all sync.WaitGroup
+		for range 10 {
+			all.Go(func() {
+				_ = p.With(t.Context(), "db", func(value **connection, _ bool) error {
+					*value = new(connection)
+					begun.Add(1)
+					<-hang
+					return nil
+				})
+			})
+		}
+		for _, want := range []int32{2, 4, 6, 6} {
+			synctest.Wait()
+			if got := begun.Load(); got != want {
+				t.Errorf("%d borrowers have begun, want %d", got, want)
+			}
+			time.Sleep(slowUse)
+		}
+		close(hang)
+		all.Wait()
+		if len(p.idle) != 2 || len(p.turns)+len(p.slow) != 0 {
+			t.Errorf("the pool keeps %d values and %d turns", len(p.idle), len(p.turns)+len(p.slow))
+		}
+	})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -178,7 +177,7 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 		} else if err != nil {
 			return c.advise(err)
 		}
-		if err := c.rejectBadRows(); err != nil {
+		if err := l.rejectBadRows(ctx, c); err != nil {
 			return err
 		}
 		pacerOf(c.splits).read(recordsIn(c.pending...))
@@ -221,22 +220,6 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 	}
 	l.noteRead(c.splits, hasRecords)
 	return nil
-}
-
-// rejectBadRows fails the mirrored tables whose pending chunks have bad records. As dead letters,
-// these would leave a destination that differs from its table.
-func (c *changeLog) rejectBadRows() error {
-	var all []*pb.Rejection
-	for i, s := range c.splits {
-		if bad := c.pending[i].Bad; len(bad) > 0 && s.in.isMirrored() {
-			text := strings.TrimSuffix(bad[0].Reason+": "+bad[0].Remedy, ": ")
-			all = append(all, checkpoint.NewRejection(s.in.name, pb.Rejection_OPERATOR, text))
-		}
-	}
-	if all == nil {
-		return nil
-	}
-	return Rejected(fmt.Errorf("source %q: %s", all[0].Operator, all[0].Error), all...)
 }
 
 // stall stops reading a change log, and asks for a new plan. The other sources continue until the job stops.

@@ -1,0 +1,150 @@
+package mirrors
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/run"
+)
+
+func TestOneTableNeverStopsAnother(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	server := servertest.StartPostgres(t)
+	for name, test := range map[string]func(*testing.T, *mirrorRig){
+		"many bad rows":   testManyBadRows,
+		"many rejections": testManyRejections,
+		"many locks":      testManyLocks,
+		"a full backlog":  testFullBacklog,
+		"a view's column": testViewLosesColumn,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, newMirrorRig(t, server))
+		})
+	}
+}
+
+func numbered(n int) (tables []string) {
+	for i := range n {
+		tables = append(tables, fmt.Sprint("app.t", i))
+	}
+	return tables
+}
+
+// expectOnePass runs the job, which must set some tables aside without a plan for each.
+func (r *mirrorRig) expectOnePass(tables int) {
+	r.T.Helper()
+	before := r.Manifest().GetTerm()
+	err := r.tryRun()
+	failed, terms := len(checkpoint.FailedResults(r.Manifest())), r.Manifest().Term-before
+	if !strings.Contains(fmt.Sprint(err), "set aside") || failed != tables || terms > 3 {
+		r.T.Errorf("after %d terms, %d of %d tables are set aside: %v", terms, failed, tables, err)
+	}
+	r.expectEqual("app.z")
+}
+
+func testManyBadRows(_ *testing.T, r *mirrorRig) {
+	for _, table := range numbered(30) {
+		r.from.Exec(fmt.Sprintf("create table %[1]s (id int primary key, n numeric(9, 2)); insert into %[1]s values (1, 'NaN')",
+			table))
+	}
+	r.create("app.z")
+	r.expectOnePass(30)
+}
+
+func testManyRejections(_ *testing.T, r *mirrorRig) {
+	r.create(append(numbered(30), "app.z")...)
+	r.run()
+	for _, table := range numbered(30) {
+		r.to.Exec("alter table " + table + " add check (s <> 'x')")
+		r.from.Exec("update " + table + " set s = 'x'")
+	}
+	r.from.Exec("update app.z set s = 'x'")
+	r.expectOnePass(30)
+}
+
+// lock locks tables of the destination until unlock is called.
+func (r *mirrorRig) lock(tables ...string) (unlock func()) {
+	conn, err := pgx.Connect(r.Ctx, r.to.URL)
+	if err == nil {
+		_, err = conn.Exec(r.Ctx, "begin; lock table "+strings.Join(tables, ", "))
+	}
+	if err != nil {
+		r.T.Fatal(err)
+	}
+	unlock = func() { conn.Close(r.Ctx) }
+	r.T.Cleanup(unlock)
+	return unlock
+}
+
+// More tables are locked than the mirror has connections.
+func testManyLocks(_ *testing.T, r *mirrorRig) {
+	locked := numbered(6)
+	r.create(append(locked, "app.z")...)
+	r.run()
+	unlock, p := r.lock(locked...), r.background(run.Run)
+	for _, table := range locked {
+		r.from.Exec("update " + table + " set s = 'x'")
+	}
+	for i := range 3 {
+		r.from.Exec(fmt.Sprintf("update app.z set s = %d", i))
+		r.await(func() string { return r.differs("app.z") }, p)
+	}
+	unlock()
+	for _, table := range locked {
+		r.await(func() string { return r.differs(table) }, p)
+	}
+}
+
+func testFullBacklog(t *testing.T, r *mirrorRig) {
+	tier.Full(t)
+	r.create("app.z")
+	r.from.Exec("create table app.big (id int primary key, n int, b bytea); alter table app.big alter b set storage external")
+	r.run()
+	unlock, p := r.lock("app.big"), r.background(run.Run)
+	for i := range 12 { // 32 MiB each
+		r.from.Exec(fmt.Sprintf(`insert into app.big select %d * 1000 + i, 0, repeat(md5(i::text), 1024)::bytea
+			from generate_series(1, 1000) i; update app.z set s = %[1]d`, i))
+		r.await(func() string { return r.differs("app.z") }, p)
+	}
+	r.await(func() string {
+		if problem := r.table("app.big").Problem; !strings.Contains(problem, "backlog is full") {
+			return "the problem is " + problem
+		}
+		return ""
+	}, p)
+	r.from.Exec("delete from app.big where id > 10; update app.z set s = 'x'")
+	r.await(func() string { return r.differs("app.z") }, p)
+
+	// A restart copies it again at once, although it is still locked.
+	p.Kill()
+	p = r.background(run.Run)
+	r.from.Exec("update app.z set s = 'y'")
+	r.await(func() string { return r.differs("app.z") }, p)
+	unlock()
+	r.await(func() string { return r.differs("app.big") }, p)
+}
+
+func testViewLosesColumn(t *testing.T, r *mirrorRig) {
+	r.create("app.a", "app.b", "app.c", "app.z")
+	for _, table := range []string{"a", "b", "c"} {
+		r.more += fmt.Sprintf("create materialized view of_%s as select s, count(*) from shop.%[1]s group by s;", table)
+	}
+	r.run()
+	for i, migration := range []string{"app.a drop s", "app.b rename s to t", "app.c alter s type int using s::int"} {
+		r.from.Exec("alter table "+migration, fmt.Sprintf("update app.z set s = %d", i))
+		err := r.tryRun()
+		if failed := checkpoint.FailedResults(r.Manifest()); len(failed) != min(i+1, 2) { // a new type is followed
+			t.Fatalf("after %q, the failed results are %v, and the error is %v", migration, failed, err)
+		}
+		r.expectEqual("app.z")
+		r.expectEqual(strings.Fields(migration)[0])
+	}
+}
