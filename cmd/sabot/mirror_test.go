@@ -102,7 +102,9 @@ func TestInitFromMySQL(t *testing.T) {
 	t.Cleanup(server.Stop)
 	db := server.Get(t).Database(t)
 	db.Exec("create table orders (id int primary key, status enum('new', 'paid'), amount int, apiKey text)",
-		"insert into orders values (1, 'new', 10, 'swordfish'), (2, 'new', 5, '')")
+		"insert into orders values (1, 'new', 10, 'swordfish'), (2, 'new', 5, '')", "set sql_mode = ''",
+		// Neither the zero date nor a category that no view can compare may spoil the project.
+		"alter table orders add kind text character set gbk first, add paid datetime not null default 0")
 	t.Chdir(t.TempDir())
 	says(t, 0, []string{"init", "--lake", "--from", db.URL, "shop"}, "mirrors 1 table",
 		`orders."apiKey": looks like a secret`,

@@ -141,6 +141,7 @@ func (c column) asAmount(t arrow.DataType) column {
 // values.
 func (c column) asGroup(t arrow.DataType) (_ column, rank int) {
 	switch {
+	case types.CheckComparable(t) != nil: // its collation is not supported, so the job would be refused
 	case types.IsEnum(t), types.IsText(t) && categoryName.MatchString(c.Name):
 		c.Type, c.Values, c.Shown = "text", [3]string{"'a'", "'a'", "'b'"}, [2]string{"a", "b"}
 		return c, 3

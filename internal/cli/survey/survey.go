@@ -80,6 +80,7 @@ func Database(ctx context.Context, url, job, name string) (*Survey, error) {
 	}
 	var setup findings
 	req := connectors.TablesRequest{Mirror: name, Matches: func(connectors.TableName) bool { return true }, First: true}
+	req.OnDemand = true // to get the types that a view sees, with their collations
 	req.Env = connectors.Env{Job: job, Log: slog.New(slog.DiscardHandler), Now: time.Now}
 	listed, err := db.Tables(dryrun.With(ctx, &setup), req)
 	if err != nil {
