@@ -10,7 +10,7 @@ import (
 
 // The character sets of MySQL and MariaDB. The Unicode ones share their tables of weights.
 var (
-	unicodeCharsets = strings.Fields("utf8mb4 utf8mb3 utf8 utf16 utf16le utf32 ucs2")
+	unicodeCharsets = []string{"utf8mb4", "utf8mb3", "utf8", "utf16", "utf16le", "utf32", "ucs2"}
 	legacyCharsets  = strings.Fields("armscii8 ascii big5 cp1250 cp1251 cp1256 cp1257 cp850 cp852 cp866 cp932 dec8 " +
 		"eucjpms euckr gb18030 gb2312 gbk geostd8 greek hebrew hp8 keybcs2 koi8r koi8u latin1 latin2 latin5 latin7 " +
 		"macce macroman sjis swe7 tis620 ujis")

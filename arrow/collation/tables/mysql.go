@@ -132,7 +132,7 @@ func elementsOf(key []byte) (elements []weight) {
 		}
 		elements = append(elements, w)
 	}
-	if level > 0 && len(primaries) > 0 || level == 2 && len(levels[1]) != len(levels[2]) {
+	if (level > 0 && len(primaries) > 0) || (level == 2 && len(levels[1]) != len(levels[2])) {
 		log.Fatalf("the levels %x do not align", levels)
 	}
 	for _, primary := range primaries {

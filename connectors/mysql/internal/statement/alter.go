@@ -101,7 +101,8 @@ func (p *parser) alterClause(c *Change) Effect {
 	case p.accept("rename", "index"), p.accept("rename", "key"), p.accept("disable", "keys"),
 		p.accept("enable", "keys"): // these concern only indexes
 	case p.accept("alter"): // anything but a default concerns the visibility, or the enforcement of a check
-		if name := p.column(); p.accept("set", "default") {
+		name := p.column()
+		if p.accept("set", "default") {
 			c.Columns = append(c.Columns, ColumnChange{Name: name, Action: SetDefault})
 		}
 	case p.accept("rename"):

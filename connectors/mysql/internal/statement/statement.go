@@ -178,7 +178,8 @@ func (p *parser) drop() {
 		p.replaceAll()
 	case p.accept("index"):
 		p.accept("if", "exists")
-		if index := p.next().text; p.skipPast("on") {
+		index := p.next().text
+		if p.skipPast("on") {
 			c := Change{Table: p.name()}
 			if strings.EqualFold(index, "primary") {
 				c.Effect = Rewrites
