@@ -59,7 +59,7 @@ func PartitionsOf(manifest *pb.Manifest, group uint32) iter.Seq2[*pb.Stage, *pb.
 // References iterates over all references to segments of state, each with its partition.
 func References(manifest *pb.Manifest) iter.Seq2[*pb.Partition, *pb.Reference] {
 	return func(yield func(*pb.Partition, *pb.Reference) bool) {
-		for _, p := range Partitions(manifest) {
+		for _, p := range StatePartitions(manifest) {
 			for _, r := range p.Refs {
 				if !yield(p, r) {
 					return
@@ -69,8 +69,8 @@ func References(manifest *pb.Manifest) iter.Seq2[*pb.Partition, *pb.Reference] {
 	}
 }
 
-// segments iterates over the references of all partitions, outputs, and held, replaced or failed
-// views.
+// segments iterates over the references of all partitions, readers, outputs, suspended sources, and held,
+// replaced or failed views.
 func segments(manifest *pb.Manifest) iter.Seq[*pb.Reference] {
 	return func(yield func(*pb.Reference) bool) {
 		for _, r := range References(manifest) {
@@ -82,7 +82,7 @@ func segments(manifest *pb.Manifest) iter.Seq[*pb.Reference] {
 	}
 }
 
-// retainedSegments is like segments, but skips the references of partitions.
+// retainedSegments is like segments, but skips those of References.
 func retainedSegments(manifest *pb.Manifest) iter.Seq[*pb.Reference] {
 	return func(yield func(*pb.Reference) bool) {
 		for _, o := range manifest.Outputs {
@@ -92,7 +92,13 @@ func retainedSegments(manifest *pb.Manifest) iter.Seq[*pb.Reference] {
 				}
 			}
 		}
-		for _, r := range References(&pb.Manifest{Stages: frozenStages(manifest)}) {
+		frozen := &pb.Manifest{Stages: frozenStages(manifest)}
+		for _, s := range manifest.Suspended {
+			if s.Source != nil {
+				frozen.Sources = append(frozen.Sources, s.Source)
+			}
+		}
+		for _, r := range References(frozen) {
 			if !yield(r) {
 				return
 			}

@@ -169,6 +169,11 @@ func (f *applier) checkNames() error {
 // newObjects returns the indexes of the objects written by the snapshot itself.
 func newObjects(r *pb.Report) map[uint32]bool {
 	set := map[uint32]bool{}
+	for _, s := range r.Splits {
+		if s.State != nil {
+			set[s.State.Object] = true
+		}
+	}
 	for _, p := range r.Partitions {
 		for _, ref := range p.Refs {
 			set[ref.Object] = true

@@ -113,6 +113,7 @@ func (f *applier) applySplits() {
 		sp.Problem, sp.Interrupted = s.Problem, s.Interrupted
 		sp.DeferredUs, sp.Ahead = s.DeferredUs, s.Ahead
 		sp.Copy = copyAfter(sp.Copy, s.Copying)
+		f.applyReaderState(sp, s)
 		for _, t := range s.Truncations {
 			src := SourceOf(f.manifest, s.Source)
 			src.Truncations, _ = connectors.Truncations(src.Truncations).With(t)

@@ -81,6 +81,12 @@ func (f *applier) checkSplits() error {
 		case old.Ended && !s.Ended:
 			return fmt.Errorf("split %q of source %q has already ended and cannot continue", s.Id, s.Source)
 		}
+		if s.State == nil {
+			continue
+		}
+		if err := checkReference(f.r.Objects, 0, HashSpace, s.State); err != nil {
+			return fmt.Errorf("new state of split %q of source %q: %w", s.Id, s.Source, err)
+		}
 	}
 	return nil
 }

@@ -13,18 +13,31 @@ const LargeCompactionBytes = 4 << 20
 // applyCompaction replaces a compaction's inputs with its outputs. Compactions run optimistically,
 // so a stale or invalid result is dropped without refusing the report.
 func (f *applier) applyCompaction(k *pb.Compaction) {
-	position, ok := f.partitions.find(f.group.Id, k.Stage, k.Lo, k.Hi)
-	if !ok || k.Term != f.manifest.Term || k.Snapshot < f.manifest.Floor || len(k.Inputs) == 0 {
+	if k.Term != f.manifest.Term || k.Snapshot < f.manifest.Floor || len(k.Inputs) == 0 {
 		return
 	}
-	p := f.partitions.get(position)
+	if k.Stage == 0 {
+		f.compactReaderState(k)
+		return
+	}
+	position, ok := f.partitions.find(f.group.Id, k.Stage, k.Lo, k.Hi)
+	if !ok {
+		return
+	}
+	if refs, ok := f.afterCompaction(f.partitions.get(position), k); ok {
+		f.partitions.edit(position).Refs = refs
+	}
+}
+
+// afterCompaction returns the references of a partition after a compaction, or false if that does not apply.
+func (f *applier) afterCompaction(p *pb.Partition, k *pb.Compaction) ([]*pb.Reference, bool) {
 	at := f.locate(p, k.Inputs)
 	if at == nil || !Mergeable(p.Refs, at) || (k.Bottom && !AtBottom(p.Refs, at)) {
-		return
+		return nil, false
 	}
 	outs := f.compacted(p, k, hull(p.Refs, at))
 	if len(outs) != len(k.Outputs) {
-		return
+		return nil, false
 	}
 	// The outputs take the place of the oldest input. If they were appended as the newest, they
 	// would hide rows that were written while the compaction ran.
@@ -41,7 +54,7 @@ func (f *applier) applyCompaction(k *pb.Compaction) {
 			refs = append(refs, r)
 		}
 	}
-	f.partitions.edit(position).Refs = refs
+	return refs, true
 }
 
 // compacted converts the outputs of a compaction to manifest references with the table and period

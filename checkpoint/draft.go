@@ -164,6 +164,11 @@ func redirect(manifest *pb.Manifest, moves []move) {
 			}
 		}
 	}
+	for _, s := range Splits(manifest) {
+		for _, r := range s.State {
+			apply(&r.Object, &r.Offset)
+		}
+	}
 	for r := range retainedSegments(manifest) {
 		apply(&r.Object, &r.Offset)
 	}

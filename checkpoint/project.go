@@ -81,6 +81,10 @@ func (s *projection) sources() {
 		summaries := map[state]*pb.Split{}
 		for _, sp := range src.Splits {
 			if sp.Group == s.group {
+				if len(sp.State) > 0 {
+					sp = shallow(sp)
+					sp.State = s.references(sp.State)
+				}
 				c.Splits = append(c.Splits, sp)
 				continue
 			}

@@ -88,6 +88,11 @@ func (v *validator) sources() error {
 					"split %q of source %q belongs to group %d, which is not listed", sp.Id, s.Name, sp.Group)
 			}
 			ids[sp.Id] = true
+			for _, r := range sp.State {
+				if err := checkReference(v.manifest.Objects, 0, HashSpace, r); err != nil {
+					return fmt.Errorf("state of split %q of source %q: %w", sp.Id, s.Name, err)
+				}
+			}
 		}
 	}
 	return nil

@@ -86,7 +86,7 @@ type CapturedTable struct {
 	// chunk with a later Through every few seconds, even if no table changes, and before its lag is
 	// first empty.
 	NeedsTimes bool
-	// State is the reader's durable store for this table. It is nil outside a job.
+	// State is the reader's durable store for this table. It is nil if the caller commits no positions.
 	State State
 }
 

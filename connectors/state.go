@@ -18,11 +18,11 @@ type State interface {
 	// Clear deletes all entries.
 	Clear()
 
-	// Find returns the entries of each key, in the order of their suffixes. It returns the first limit entries
-	// of a key that has more.
-	Find(ctx context.Context, keys [][]byte, limit int) ([][]StateEntry, error)
-	// Scan passes all entries to visit, in no particular order. Visit may call the other methods. The scan does
-	// not see the writes that follow its beginning. An entry is valid only during the call.
+	// Find returns a page of entries for each range. The ranges must have distinct keys. Pages are small,
+	// and may be empty although entries follow.
+	Find(context.Context, []StateRange) ([]StatePage, error)
+	// Scan passes all entries to visit, in no particular order. Visit may call the other methods, and an entry
+	// that it writes may or may not be visited. The arguments of visit are valid only during the call.
 	Scan(ctx context.Context, visit func(key []byte, e StateEntry) error) error
 
 	// Seal ends a group of writes. The reader must return the mark as Chunk.State, in the chunk whose position
@@ -34,6 +34,15 @@ type State interface {
 
 // StateEntry is an entry of a key in a State.
 type StateEntry struct{ Suffix, Value []byte }
+
+// StateRange selects the entries of a key whose suffixes are at least From.
+type StateRange struct{ Key, From []byte }
+
+// StatePage is the beginning of a StateRange.
+type StatePage struct {
+	Entries []StateEntry // in the order of their suffixes; they must not be modified
+	Next    []byte       // the From of the next page; nil if this is the last
+}
 
 // StateMark identifies the writes to a State up to a call of Seal. Later marks are higher.
 type StateMark uint64

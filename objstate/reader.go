@@ -102,6 +102,29 @@ func (r *Reader) Range(x Range, yield func(suffix []byte, rows *segment.Rows, i 
 	}
 }
 
+// FindFrom is like Find, but each Suffix is the lowest one to read, and it reads only a few blocks of each
+// segment for a key. The keys must be distinct. For each lookup, it returns the suffix at which the read has
+// ended, or nil if it has reached the end of the key. If it has to start over, it first calls reset.
+func (r *Reader) FindFrom(lookups []LookupKey, reset func(),
+	yield func(key, suffix []byte, rows *segment.Rows, i int)) (next [][]byte, err error) {
+	defer recoverStorage(&err)
+	r.yield = yield
+	levels := r.h.currentLevels()
+	lookups, next = slices.Clone(lookups), make([][]byte, len(lookups))
+	for i := range lookups {
+		w, from := &lookups[i], string(lookups[i].Suffix)
+		w.Suffix = nil
+		window, _ := levels.window(w, target{suffix: from}, 1)
+		window = window.intersect(span{lo: from})
+		w.Suffix, w.within = []byte(window.lo), &window
+		if window.hi != "" {
+			next[i] = []byte(window.hi)
+		}
+	}
+	r.h.readVersions(lookups, reset)
+	return next, nil
+}
+
 // Scan yields the newest version of each live row in hash order. The arguments of yield are valid
 // only during the call.
 func (r *Reader) Scan(yield func(key, suffix []byte, rows *segment.Rows, i int) error) (err error) {

@@ -4429,8 +4429,11 @@ type Split struct {
 	Ordinal  uint64    `protobuf:"varint,49,opt,name=ordinal,proto3" json:"ordinal,omitempty"` // numbers the splits of a source from 1, in the order of their discovery
 	Copy     TableCopy `protobuf:"varint,480,opt,name=copy,proto3,enum=sabot.checkpoint.v1.TableCopy" json:"copy,omitempty"`
 	// The watermark of the unordered rows that have been read. It applies when they end.
-	DeferredUs    *int64             `protobuf:"varint,670,opt,name=deferred_us,json=deferredUs,proto3,oneof" json:"deferred_us,omitempty"`
-	Ahead         *PendingWatermarks `protobuf:"bytes,671,opt,name=ahead,proto3" json:"ahead,omitempty"` // unset: no row is ahead of the clock
+	DeferredUs *int64             `protobuf:"varint,670,opt,name=deferred_us,json=deferredUs,proto3,oneof" json:"deferred_us,omitempty"`
+	Ahead      *PendingWatermarks `protobuf:"bytes,671,opt,name=ahead,proto3" json:"ahead,omitempty"` // unset: no row is ahead of the clock
+	// The segments of its reader's connectors.State, oldest first. They belong to one table, and are compacted
+	// as a partition of stage 0 that has all hashes.
+	State         []*Reference `protobuf:"bytes,690,rep,name=state,proto3" json:"state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4650,6 +4653,13 @@ func (x *Split) GetDeferredUs() int64 {
 func (x *Split) GetAhead() *PendingWatermarks {
 	if x != nil {
 		return x.Ahead
+	}
+	return nil
+}
+
+func (x *Split) GetState() []*Reference {
+	if x != nil {
+		return x.State
 	}
 	return nil
 }
@@ -6436,6 +6446,8 @@ type ReportSplit struct {
 	Copying       bool                   `protobuf:"varint,480,opt,name=copying,proto3" json:"copying,omitempty"`                               // the split is the table of a mirror, and its copy is incomplete
 	DeferredUs    *int64                 `protobuf:"varint,670,opt,name=deferred_us,json=deferredUs,proto3,oneof" json:"deferred_us,omitempty"` // as in Split
 	Ahead         *PendingWatermarks     `protobuf:"bytes,671,opt,name=ahead,proto3" json:"ahead,omitempty"`                                    // as in Split
+	ClearsState   bool                   `protobuf:"varint,691,opt,name=clears_state,json=clearsState,proto3" json:"clears_state,omitempty"`    // the references in Split.state are removed first
+	State         *Reference             `protobuf:"bytes,690,opt,name=state,proto3" json:"state,omitempty"`                                    // appended to Split.state
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6592,6 +6604,20 @@ func (x *ReportSplit) GetDeferredUs() int64 {
 func (x *ReportSplit) GetAhead() *PendingWatermarks {
 	if x != nil {
 		return x.Ahead
+	}
+	return nil
+}
+
+func (x *ReportSplit) GetClearsState() bool {
+	if x != nil {
+		return x.ClearsState
+	}
+	return false
+}
+
+func (x *ReportSplit) GetState() *Reference {
+	if x != nil {
+		return x.State
 	}
 	return nil
 }
@@ -10038,7 +10064,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x03ids\x18\x01 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\x03ids\x12\x12\n" +
 	"\x04gone\x18\x02 \x03(\tR\x04gone\x12\x1f\n" +
 	"\vindex_bytes\x18< \x01(\rR\n" +
-	"indexBytes\"\x8c\x06\n" +
+	"indexBytes\"\xc3\x06\n" +
 	"\x05Split\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -10068,7 +10094,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x04copy\x18\xe0\x03 \x01(\x0e2\x1e.sabot.checkpoint.v1.TableCopyR\x04copy\x12%\n" +
 	"\vdeferred_us\x18\x9e\x05 \x01(\x03H\x00R\n" +
 	"deferredUs\x88\x01\x01\x12=\n" +
-	"\x05ahead\x18\x9f\x05 \x01(\v2&.sabot.checkpoint.v1.PendingWatermarksR\x05aheadB\x0e\n" +
+	"\x05ahead\x18\x9f\x05 \x01(\v2&.sabot.checkpoint.v1.PendingWatermarksR\x05ahead\x125\n" +
+	"\x05state\x18\xb2\x05 \x03(\v2\x1e.sabot.checkpoint.v1.ReferenceR\x05stateB\x0e\n" +
 	"\f_deferred_us\"G\n" +
 	"\x11PendingWatermarks\x12\x19\n" +
 	"\bfirst_us\x18\x01 \x01(\x03R\afirstUs\x12\x17\n" +
@@ -10255,7 +10282,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\rR\x05first\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x124\n" +
-	"\x06result\x18\x04 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\x06result\"\x9d\x04\n" +
+	"\x06result\x18\x04 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\x06result\"\xf8\x04\n" +
 	"\vReportSplit\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1a\n" +
@@ -10276,7 +10303,9 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\acopying\x18\xe0\x03 \x01(\bR\acopying\x12%\n" +
 	"\vdeferred_us\x18\x9e\x05 \x01(\x03H\x00R\n" +
 	"deferredUs\x88\x01\x01\x12=\n" +
-	"\x05ahead\x18\x9f\x05 \x01(\v2&.sabot.checkpoint.v1.PendingWatermarksR\x05aheadB\x0e\n" +
+	"\x05ahead\x18\x9f\x05 \x01(\v2&.sabot.checkpoint.v1.PendingWatermarksR\x05ahead\x12\"\n" +
+	"\fclears_state\x18\xb3\x05 \x01(\bR\vclearsState\x125\n" +
+	"\x05state\x18\xb2\x05 \x01(\v2\x1e.sabot.checkpoint.v1.ReferenceR\x05stateB\x0e\n" +
 	"\f_deferred_us\"\xaa\x02\n" +
 	"\x0fReportPartition\x12\x14\n" +
 	"\x05stage\x18\x01 \x01(\rR\x05stage\x12\x0e\n" +
@@ -10752,87 +10781,89 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	54,  // 66: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
 	3,   // 67: sabot.checkpoint.v1.Split.copy:type_name -> sabot.checkpoint.v1.TableCopy
 	48,  // 68: sabot.checkpoint.v1.Split.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
-	50,  // 69: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
-	51,  // 70: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
-	54,  // 71: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
-	51,  // 72: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
-	54,  // 73: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
-	60,  // 74: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
-	58,  // 75: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
-	45,  // 76: sabot.checkpoint.v1.OperatorCounts.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
-	44,  // 77: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
-	60,  // 78: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
-	57,  // 79: sabot.checkpoint.v1.OperatorCounts.labels:type_name -> sabot.checkpoint.v1.EnumLabel
-	59,  // 80: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
-	59,  // 81: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
-	42,  // 82: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
-	64,  // 83: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
-	65,  // 84: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
-	74,  // 85: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
-	67,  // 86: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
-	69,  // 87: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
-	56,  // 88: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	55,  // 89: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	73,  // 90: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
-	70,  // 91: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
-	70,  // 92: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
-	29,  // 93: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	34,  // 94: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	68,  // 95: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
-	14,  // 96: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
-	103, // 97: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
-	62,  // 98: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
-	63,  // 99: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
-	54,  // 100: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
-	54,  // 101: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
-	48,  // 102: sabot.checkpoint.v1.ReportSplit.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
-	51,  // 103: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
-	66,  // 104: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
-	69,  // 105: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
-	54,  // 106: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
-	69,  // 107: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
-	54,  // 108: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
-	51,  // 109: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
-	51,  // 110: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
-	77,  // 111: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
-	78,  // 112: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
-	79,  // 113: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
-	85,  // 114: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
-	86,  // 115: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
-	80,  // 116: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	84,  // 117: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
-	76,  // 118: sabot.checkpoint.v1.ToWorker.round:type_name -> sabot.checkpoint.v1.Round
-	6,   // 119: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	6,   // 120: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	81,  // 121: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
-	82,  // 122: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
-	83,  // 123: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
-	74,  // 124: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
-	42,  // 125: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
-	90,  // 126: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
-	91,  // 127: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
-	61,  // 128: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
-	101, // 129: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
-	89,  // 130: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
-	88,  // 131: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
-	80,  // 132: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	84,  // 133: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
-	104, // 134: sabot.checkpoint.v1.Register.listeners:type_name -> sabot.checkpoint.v1.Register.ListenersEntry
-	93,  // 135: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
-	5,   // 136: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
-	98,  // 137: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
-	99,  // 138: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
-	97,  // 139: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
-	95,  // 140: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
-	94,  // 141: sabot.checkpoint.v1.Load.retained_logs:type_name -> sabot.checkpoint.v1.RetainedLog
-	96,  // 142: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
-	100, // 143: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
-	92,  // 144: sabot.checkpoint.v1.Failed.rejections:type_name -> sabot.checkpoint.v1.Rejection
-	145, // [145:145] is the sub-list for method output_type
-	145, // [145:145] is the sub-list for method input_type
-	145, // [145:145] is the sub-list for extension type_name
-	145, // [145:145] is the sub-list for extension extendee
-	0,   // [0:145] is the sub-list for field type_name
+	51,  // 69: sabot.checkpoint.v1.Split.state:type_name -> sabot.checkpoint.v1.Reference
+	50,  // 70: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
+	51,  // 71: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
+	54,  // 72: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
+	51,  // 73: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
+	54,  // 74: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
+	60,  // 75: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
+	58,  // 76: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
+	45,  // 77: sabot.checkpoint.v1.OperatorCounts.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
+	44,  // 78: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
+	60,  // 79: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
+	57,  // 80: sabot.checkpoint.v1.OperatorCounts.labels:type_name -> sabot.checkpoint.v1.EnumLabel
+	59,  // 81: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
+	59,  // 82: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
+	42,  // 83: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
+	64,  // 84: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
+	65,  // 85: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
+	74,  // 86: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
+	67,  // 87: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
+	69,  // 88: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
+	56,  // 89: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	55,  // 90: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	73,  // 91: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
+	70,  // 92: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
+	70,  // 93: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
+	29,  // 94: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
+	34,  // 95: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	68,  // 96: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
+	14,  // 97: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
+	103, // 98: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
+	62,  // 99: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
+	63,  // 100: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
+	54,  // 101: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
+	54,  // 102: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
+	48,  // 103: sabot.checkpoint.v1.ReportSplit.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
+	51,  // 104: sabot.checkpoint.v1.ReportSplit.state:type_name -> sabot.checkpoint.v1.Reference
+	51,  // 105: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
+	66,  // 106: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
+	69,  // 107: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
+	54,  // 108: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
+	69,  // 109: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
+	54,  // 110: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
+	51,  // 111: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
+	51,  // 112: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
+	77,  // 113: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
+	78,  // 114: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
+	79,  // 115: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
+	85,  // 116: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
+	86,  // 117: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
+	80,  // 118: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	84,  // 119: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
+	76,  // 120: sabot.checkpoint.v1.ToWorker.round:type_name -> sabot.checkpoint.v1.Round
+	6,   // 121: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	6,   // 122: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	81,  // 123: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
+	82,  // 124: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
+	83,  // 125: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
+	74,  // 126: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
+	42,  // 127: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
+	90,  // 128: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
+	91,  // 129: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
+	61,  // 130: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
+	101, // 131: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
+	89,  // 132: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
+	88,  // 133: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
+	80,  // 134: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	84,  // 135: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
+	104, // 136: sabot.checkpoint.v1.Register.listeners:type_name -> sabot.checkpoint.v1.Register.ListenersEntry
+	93,  // 137: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
+	5,   // 138: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
+	98,  // 139: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
+	99,  // 140: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
+	97,  // 141: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
+	95,  // 142: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
+	94,  // 143: sabot.checkpoint.v1.Load.retained_logs:type_name -> sabot.checkpoint.v1.RetainedLog
+	96,  // 144: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
+	100, // 145: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
+	92,  // 146: sabot.checkpoint.v1.Failed.rejections:type_name -> sabot.checkpoint.v1.Rejection
+	147, // [147:147] is the sub-list for method output_type
+	147, // [147:147] is the sub-list for method input_type
+	147, // [147:147] is the sub-list for extension type_name
+	147, // [147:147] is the sub-list for extension extendee
+	0,   // [0:147] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_pb_checkpoint_proto_init() }

@@ -99,7 +99,7 @@ func (m *Machine) isSmall(reports []*pb.Report) bool {
 // roundMayBeDue is a necessary condition of roundDue that does not measure the objects. It is false
 // after most small checkpoints.
 func (m *Machine) roundMayBeDue() bool {
-	for _, part := range checkpoint.Partitions(m.manifest) {
+	for _, part := range checkpoint.StatePartitions(m.manifest) {
 		if hasTableWith(part, m.set.Policy.FanIn-4, checkpoint.LargeCompactionBytes) {
 			return true
 		}

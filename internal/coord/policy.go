@@ -137,8 +137,8 @@ func quick(bytes int64) bool { return bytes < checkpoint.LargeCompactionBytes }
 
 // candidates returns at most one small and one large compaction per key space, most urgent first.
 func (p Policy) candidates(manifest *pb.Manifest, group uint32, u usage, busy []task) (found []candidate) {
-	for st, part := range checkpoint.PartitionsOf(manifest, group) {
-		if !p.mayCompact(part, u) {
+	for st, part := range checkpoint.StatePartitions(manifest) {
+		if part.Group != group || !p.mayCompact(part, u) {
 			continue
 		}
 		for _, cl := range clusters(st.Id, part) {

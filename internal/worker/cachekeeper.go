@@ -71,11 +71,9 @@ func (k *cacheKeeper) warm(ctx context.Context, manifest *pb.Manifest) {
 }
 
 func (k *cacheKeeper) references(manifest *pb.Manifest) (refs []*pb.Reference) {
-	for _, stage := range manifest.Stages {
-		for _, p := range stage.Partitions {
-			if p.Group == k.group {
-				refs = append(refs, p.Refs...)
-			}
+	for _, p := range checkpoint.StatePartitions(manifest) {
+		if p.Group == k.group {
+			refs = append(refs, p.Refs...)
 		}
 	}
 	return refs

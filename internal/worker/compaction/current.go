@@ -13,19 +13,27 @@ import (
 // the result would be rejected, so the task can be skipped.
 func Current(manifest *pb.Manifest, t *pb.CompactionTask) bool {
 	k := t.Compaction
-	for _, p := range checkpoint.StageOf(manifest, k.Stage).GetPartitions() {
-		if p.Lo != k.Lo || p.Hi != k.Hi {
-			continue
+	for st, p := range checkpoint.StatePartitions(manifest) {
+		// The readers of all splits share one range, so a later partition may still match.
+		if st.Id == k.Stage && p.Lo == k.Lo && p.Hi == k.Hi && hasInputs(manifest, p, t) {
+			return true
 		}
-		return !slices.ContainsFunc(k.Inputs, func(in *pb.Reference) bool {
-			return !slices.ContainsFunc(p.Refs, func(r *pb.Reference) bool {
-				return manifest.Objects[r.Object].Key == t.Objects[in.Object].Key && r.Offset == in.Offset &&
-					r.Length == in.Length && r.Table == in.Table &&
-					r.PeriodLo == in.PeriodLo && r.PeriodHi == in.PeriodHi && r.Lo == in.Lo && r.Hi == in.Hi
-			})
-		})
 	}
 	return false
+}
+
+func hasInputs(manifest *pb.Manifest, p *pb.Partition, t *pb.CompactionTask) bool {
+	for _, in := range t.Compaction.Inputs {
+		isInput := func(r *pb.Reference) bool {
+			return manifest.Objects[r.Object].Key == t.Objects[in.Object].Key && r.Offset == in.Offset &&
+				r.Length == in.Length && r.Table == in.Table &&
+				r.PeriodLo == in.PeriodLo && r.PeriodHi == in.PeriodHi && r.Lo == in.Lo && r.Hi == in.Hi
+		}
+		if !slices.ContainsFunc(p.Refs, isInput) {
+			return false
+		}
+	}
+	return true
 }
 
 // Obsolete returns the result of a skipped task. It has no term, so it only completes the task.

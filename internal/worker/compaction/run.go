@@ -146,7 +146,7 @@ func (b *batch) run(i int, t *pb.CompactionTask) (*Result, error) {
 	wide := widest(d.Task.Inputs)
 	// Expire by the committed watermark. The lanes may be ahead of it, but a restart rewinds them,
 	// and the replayed rows must still find their state.
-	if b.TTLs != nil {
+	if b.TTLs != nil && d.Task.Stage != 0 { // the state of readers does not expire
 		m.TTLs = b.TTLs(wide.Table)
 		stage := checkpoint.StageOf(b.manifest, d.Task.Stage)
 		m.Clocks = objstate.Clocks{Event: checkpoint.StageWatermark(stage), Wall: b.Now() - slack}

@@ -311,6 +311,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 			awaited:      checkpoint.BackfillWaits(b.manifest),
 			rounds:       laneRounds{epoch: b.manifest.Epoch},
 			request:      b.openRequest(),
+			readerState:  b.readerState(),
 		}
 		l.summary = l.summaryAtBarrier
 		b.set.sources = append(b.set.sources, l)

@@ -48,6 +48,7 @@ func (l *sourceLane) openLogs() error {
 		l.gate.tablesFirst(c.splits)
 		var tables []connectors.CapturedTable
 		for _, s := range c.splits {
+			s.state = l.newReaderState(s)
 			tables = append(tables, s.capturedTable())
 		}
 		req := connectors.LogRequest{Env: l.request.Env, Tables: tables}
@@ -72,6 +73,7 @@ func (s *activeSplit) capturedTable() connectors.CapturedTable {
 		Source:   s.in.impl.(connectors.CaptureSource),
 		Schema:   s.in.requested(),
 		Position: s.position,
+		State:    s.state,
 		SkipLost: s.in.spec.SkipLost,
 
 		Described:      s.in.described,
@@ -213,6 +215,7 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 		if err := l.consume(s, chunks[i]); err != nil {
 			return err
 		}
+		l.takeReaderState(s, chunks[i].State)
 		if s.followLog(chunks[i], l.clock.Now()) {
 			l.dirty.Store(true)
 		}

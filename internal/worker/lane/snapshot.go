@@ -44,8 +44,9 @@ type part struct {
 	logs         []*pendingLog
 	keep         int64 // output rows up to this size stay in memory until they are published
 	splits       []splitState
-	copies       []string        // as in pb.Report.Copying
-	caughtUp     map[string]bool // as in pb.Report
+	readers      map[int]*readerChanges // by the index in splits
+	copies       []string               // as in pb.Report.Copying
+	caughtUp     map[string]bool        // as in pb.Report
 	counts       map[string]counts
 	bytes        int64 // taken from the backlog
 	dead         []byte
@@ -212,6 +213,11 @@ func (e *encoded) encode() error {
 			return fmt.Errorf("encode state of stage %d lane %d: %w", e.stage, e.index, err)
 		}
 	}
+	for _, r := range e.readers {
+		if err := r.encode(); err != nil {
+			return err
+		}
+	}
 	for _, l := range e.logs {
 		l.encode()
 	}
@@ -251,6 +257,9 @@ func (e *Encoded) Size() (n int) {
 	for _, x := range e.lanes {
 		for _, s := range x.segments {
 			n += len(s.data)
+		}
+		for _, r := range x.readers {
+			n += len(r.segment.data)
 		}
 		for _, l := range x.logs {
 			n += objstore.Pieces(l.frames).Len()
@@ -292,7 +301,7 @@ func (e *Encoded) AddTo(r *pb.Report, p *pack.Writer) {
 func (e *encoded) addTo(r *pb.Report, p *pack.Writer) {
 	// Positions are committed in the same report as the state and output of their rows. Otherwise
 	// recovery would skip rows or apply them twice.
-	for _, s := range e.splits {
+	for i, s := range e.splits {
 		r.Splits = append(r.Splits, &pb.ReportSplit{
 			Source:       s.source,
 			Id:           string(s.id),
@@ -313,6 +322,9 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer) {
 			DeferredUs:   s.storedDeferred(),
 			Ahead:        checkpoint.StoredPending(s.ahead),
 		})
+		if changes := e.readers[i]; changes != nil {
+			changes.addTo(r, p)
+		}
 	}
 	// A lane's partitions share its segments. Each gets a reference bounded by its hash range.
 	refs := map[rowkey.Range][]*pb.Reference{}

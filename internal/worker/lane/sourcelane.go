@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/exchange"
+	"github.com/sabot-stream/sabot/internal/worker/readerstate"
 )
 
 // sourceLane reads splits and runs the operators of stage 0.
@@ -26,6 +27,7 @@ type sourceLane struct {
 	shown        atomic.Pointer[[]*activeSplit] // splits, for other goroutines
 	update       atomic.Pointer[splitUpdate]    // pending update; may be nil
 	request      connectors.OpenRequest         // without the fields of a source or split
+	readerState  readerstate.Options            // without the fields of a split
 	clock        clock.Clock
 	manifest     *atomic.Pointer[pb.Manifest] // the latest committed one
 	limit        *limiter
@@ -335,6 +337,7 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 		s.idling, s.copying = s.idle(), s.in.isMirrored() && s.in.copying(s.position)
 		s.ahead = s.storedAhead()
 		p.splits = append(p.splits, s.splitState)
+		l.freezeReaderState(p, s, n)
 		if s.inSnapshot() {
 			p.copies = append(p.copies, s.in.name)
 		}

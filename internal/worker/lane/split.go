@@ -22,6 +22,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/worker/pushdown"
+	"github.com/sabot-stream/sabot/internal/worker/readerstate"
 	"github.com/sabot-stream/sabot/timers"
 )
 
@@ -119,8 +120,9 @@ type activeSplit struct {
 	split    connectors.Split
 	ordinal  uint64 // as in pb.Split
 	reader   connectors.Reader
-	log      *changeLog      // reads a captured table in place of reader
-	assigned []assignedTimes // by assigner
+	log      *changeLog         // reads a captured table in place of reader
+	state    *readerstate.Store // of that table
+	assigned []assignedTimes    // by assigner
 	splitState
 	waits    bool                // blocked until its predecessors end
 	settled  bool                // it has ended, and its successors are known
