@@ -34,9 +34,10 @@ type config struct {
 	excluded []string
 	listed   []string // as in connectors.MirroredTable
 
-	changesOnly, insertsOnly      bool
-	ignoreCascades, ignoreFilters bool
-	zeroDatesAsNull, textAsBytes  bool
+	changesOnly, insertsOnly     bool
+	ignoreFilters                bool
+	zeroDatesAsNull, textAsBytes bool
+	copyConnections              int // 0: the default
 }
 
 // configured is implemented by the sources of this package.
@@ -64,9 +65,12 @@ func (c *config) problem(t *server.Table) string {
 		}
 		return ""
 	}
-	if len(t.Key) == 0 {
-		return fmt.Sprintf("it has no primary key: add one, such as with alter table %s add column row_id bigint "+
-			"auto_increment invisible primary key", t.SQL())
+	if len(t.Key) == 0 && c.changesOnly {
+		return "it has no key, so its changes apply only to a copy of its rows: remove changes_only, or add inserts_only"
+	}
+	if c.numbersRows(t) && findColumn(t, connectors.RowID) != nil {
+		return "it has no key, and a column has the name " + connectors.RowID + ", which the mirror needs for one: " +
+			"exclude the table"
 	}
 	for _, name := range t.Key {
 		if why := t.Column(name).Unreadable(); why != "" {
@@ -76,10 +80,25 @@ func (c *config) problem(t *server.Table) string {
 	if !c.ignoreFilters && t.Filter != "" {
 		return t.Filter
 	}
-	if !c.ignoreCascades {
-		return t.Cascade
+	if c.changesOnly && len(t.ForeignKeys) > 0 {
+		return fmt.Sprintf("its foreign key %s cascades, and only a copy of its rows shows which of them that changes: "+
+			"remove changes_only, or add inserts_only", t.ForeignKeys[0].Name)
 	}
-	return ""
+	return ancestryOf(t).problem()
+}
+
+// numbersRows reports whether the source gives a table the column connectors.RowID. A query needs no key, and
+// must not see a column that the table lacks.
+func (c *config) numbersRows(t *server.Table) bool {
+	return c.role == mirrored && len(t.Key) == 0 && !c.insertsOnly
+}
+
+// declaredKey returns the key by which the source's changes identify the rows of a table.
+func (c *config) declaredKey(t *server.Table) []string {
+	if c.numbersRows(t) {
+		return []string{connectors.RowID}
+	}
+	return t.Key
 }
 
 // schema returns the result of Describe, and the reasons for which it omits columns that are not
@@ -108,7 +127,10 @@ func (c *config) schema(t *server.Table) (_ *arrow.Schema, unreadable map[string
 	if c.insertsOnly {
 		return arrow.NewSchema(fields, nil), unreadable, nil
 	}
-	return connectors.ChangeSchema(fields, t.Key), unreadable, nil
+	if c.numbersRows(t) {
+		fields = append(fields, arrow.Field{Name: connectors.RowID, Type: types.Int64, Nullable: true})
+	}
+	return connectors.ChangeSchema(fields, c.declaredKey(t)), unreadable, nil
 }
 
 // declaredTypes returns the types that the user has chosen, by the names in the table. It omits a

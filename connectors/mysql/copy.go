@@ -1,67 +1,73 @@
 package mysql
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"maps"
 	"slices"
-	"strings"
-	"time"
 
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/connectors/mysql/internal/column"
+	"github.com/sabot-stream/sabot/connectors/internal/ledger"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
 )
 
 const (
-	// copyTurn is how long the copy keeps the log waiting.
-	copyTurn = time.Second
+	// A chunk of a copy has up to this many bytes, and the rows of a few deliveries.
+	copyChunkBytes      = 4 << 20
+	copyChunkDeliveries = 4
 	// firstChunkRows limits a chunk while the size of the table's rows is unknown.
 	firstChunkRows = 1024
+	// A range is divided by counting rows only once the table has proved to have many chunks, because the
+	// server then reads these rows twice. One count covers at most maxSkippedRows.
+	chunksBeforeSkipping = 8
+	maxSkippedRows       = 500_000
 )
 
-// copySome copies chunks for one turn. It must be called between transactions.
-func (f *feed) copySome(ctx context.Context) error {
-	// A chunk that is older than the log position could overwrite changes that were already
-	// delivered, or miss changes that were skipped.
-	if err := f.conn.AwaitVisible(ctx, f.gtids); err != nil {
-		return err
-	}
-	ends := wall.Now().Add(copyTurn)
-	for range f.tables {
-		// Each turn begins with another table, so that a large one does not keep the others
-		// waiting.
-		t := f.tables[f.nextCopy]
-		f.nextCopy = (f.nextCopy + 1) % len(f.tables)
+// advanceReads applies the rows that reads have returned, and starts further reads. It must be called between
+// transactions, when the log has been read to its end.
+func (f *feed) advanceReads(ctx context.Context) error {
+	for _, t := range f.tables {
 		if t.at.Phase == waiting && !t.stale {
 			if err := f.beginCopy(ctx, t); err != nil {
 				return err
 			}
 		}
-		for t.at.Phase == copying && t.staged == nil {
-			if err := f.copyChunk(t); errors.Is(err, server.ErrLocked) {
-				if !t.locked {
-					f.logger.Warn("the copy of a table is waiting for a lock", "table", t.name.String())
-				}
-				t.locked = true
-				return nil // the wait has used up the turn
-			} else if err != nil {
-				return fmt.Errorf("copy table %s: %w", t.name, err)
-			}
-			t.locked = false
-			if f.room() <= f.rows {
-				if err := f.flush(ctx); err != nil {
-					return err
-				}
-			}
-			if wall.Now().After(ends) {
-				return nil
+	}
+	for _, t := range f.tables {
+		if t.wave != nil {
+			if err := f.advanceWave(ctx, t); err != nil {
+				return err
 			}
 		}
+	}
+	// The tables take turns, so that a large one does not keep the others waiting.
+	for range f.tables {
+		if f.links.free() <= 0 {
+			break
+		}
+		t := f.tables[f.nextCopy]
+		f.nextCopy = (f.nextCopy + 1) % len(f.tables)
+		if t.spools() || t.stale || wall.Now().Before(t.trouble.retryAt) {
+			continue
+		}
+		if err := f.startWave(ctx, t); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *feed) startWave(ctx context.Context, t *table) error {
+	switch {
+	case t.at.Phase == complete && len(t.at.Repair) > 0:
+		f.startRepair(ctx, t)
+	case t.at.Phase != copying: // there is nothing to read
+	case t.insertsOnly:
+		return f.startEvents(ctx, t)
+	case t.isScanned():
+		f.startScan(ctx, t)
+	default:
+		f.startChunks(ctx, t)
 	}
 	return nil
 }
@@ -69,7 +75,12 @@ func (f *feed) copySome(ctx context.Context) error {
 func (f *feed) beginCopy(ctx context.Context, t *table) error {
 	begin := func() {
 		t.at.Phase, t.at.Truncate, t.at.Began = copying, false, f.settings.Now
+		t.at.Shape = t.shape
+		t.State.Clear()
 		t.recordCatalog()
+		if p := t.partitioning(); p != nil {
+			f.storeBounds(t, p.Partitions)
+		}
 		f.moved = true
 	}
 	if t.at.Truncate {
@@ -79,149 +90,137 @@ func (f *feed) beginCopy(ctx context.Context, t *table) error {
 	return nil
 }
 
-// copyChunk collects the next rows of a table. It never waits for the engine, because its query
-// keeps DDL waiting, and the application's statements behind that.
-func (f *feed) copyChunk(t *table) error {
-	if t.insertsOnly && t.at.Until == "" {
-		return f.boundCopy(t)
+// hasRowsOf reports whether the logged changes of a relation apply. Those of a relation whose copy has yet to
+// begin must not: a cascade could miss these rows, because their parents are missing.
+func (t *table) hasRowsOf(relation int) bool {
+	switch {
+	case t.at.Phase != copying:
+		return true
+	case t.isScanned():
+		return t.at.Scanning
 	}
-	limit := firstChunkRows
+	return slices.Index(t.copyOrder, relation) <= t.at.Relation
+}
+
+// isSpoiledBy reports whether a change that cascades may make an incomplete copy wrong. A chunked copy
+// would miss a row whose new key it has passed, and the children of a row in a cycle that it has yet to read.
+func (t *table) isSpoiledBy(c ledger.Change) bool {
+	switch {
+	case t.at.Phase != copying:
+		return false
+	case t.isScanned(): // it has rows in doubt, and would not know their new values or their children
+		return t.hasCycle || t.ancestry.updatedColumns() != nil
+	}
+	return t.hasCycle || (c.After != nil && t.ancestry.movesKeys())
+}
+
+// chunkRows returns the number of rows for the next chunk of a table.
+func (f *feed) chunkRows(t *table) int {
+	rows := firstChunkRows
 	if t.rowBytes > 0 {
-		limit = maxChunkBytes / t.rowBytes
+		rows = copyChunkBytes / t.rowBytes
 	}
-	limit = max(1, min(limit, f.room()))
-	op := connectors.OpInsert
-	if t.at.Mixed {
-		op = connectors.OpUpdate
+	return max(1, min(rows, copyChunkDeliveries*f.deliveryRows()))
+}
+
+// startChunks reads the next chunk of as many key ranges as there are free connections.
+func (f *feed) startChunks(ctx context.Context, t *table) {
+	if len(t.at.Ranges) == 0 {
+		t.at.Ranges = []*keyRange{{}}
 	}
-	if t.insertsOnly {
-		t.staged = &stagedRows{rows: map[eventKey][]column.Cell{}, upper: lastKey}
+	c, limit := chunker{relation: t.relations[t.copyOrder[t.at.Relation]]}, f.chunkRows(t)
+	w := t.newWave()
+	w.apply = func(ctx context.Context, r *read, b rowBatch) error { return f.applyChunk(ctx, t, r.keys, b) }
+	missing := f.links.limit - len(t.at.Ranges)
+	for _, keys := range t.at.Ranges[:min(len(t.at.Ranges), f.links.free())] {
+		q := chunkQuery{chunker: c, keys: *keys, limit: limit}
+		if missing > 0 && !keys.Whole {
+			q.divides = true
+			missing--
+		}
+		if t.chunks >= chunksBeforeSkipping {
+			q.skips = min(int64(t.chunks*limit), maxSkippedRows)
+		}
+		f.startRead(ctx, w, keys, q.run)
 	}
-	var rows, bytes int
-	var last []string // stays nil if the chunk ends the table
-	err := f.conn.SelectBriefly(t.selectChunk(limit), t.checkFields, func(values []protocol.FieldValue) error {
-		if last != nil { // the rows have become larger, so the chunk has ended early
-			return nil
-		}
-		f.after = t.copiedCells(f.after, values)
-		if t.insertsOnly {
-			t.staged.put(keyOfEvent(t.writers[t.keyAt[0]], f.after[t.keyAt[0]]), f.after)
-		} else {
-			f.appendRow(t, op, f.after)
-		}
-		rows++
-		for _, v := range f.after {
-			bytes += 8 + len(v.Text)
-		}
-		if rows == limit || bytes >= 2*maxChunkBytes {
-			last = t.keyOf(f.after)
+}
+
+// chunkQuery reads the next rows of a key range.
+type chunkQuery struct {
+	chunker
+	keys    keyRange
+	limit   int
+	divides bool  // it also looks for a bound at which to divide the rest
+	skips   int64 // the rows that it may count for that
+}
+
+// run implements queries. It sends one batch, and so never waits for the engine while it keeps DDL waiting, and
+// the application's statements behind that.
+func (q chunkQuery) run(conn *server.Conn, send func(rowBatch) error) error {
+	b := rowBatch{relation: q.relation}
+	err := conn.SelectBriefly(q.selectChunk(q.keys, q.limit), q.checkFields, func(values []protocol.FieldValue) error {
+		if !b.more { // otherwise the rows have become larger, and the chunk has ended early
+			b.add(values)
+			b.more = len(b.rows) == q.limit || b.bytes >= 2*copyChunkBytes
 		}
 		return nil
 	})
+	if err == nil && b.more && q.divides {
+		q.keys.After = q.keyOf(b.rows[len(b.rows)-1])
+		b.middle, err = q.bisect(conn, q.keys, 4*q.limit)
+		if b.skipped = err == nil && b.middle == nil && q.skips > 0; b.skipped {
+			b.middle, err = q.skip(conn, q.keys, q.skips)
+		}
+	}
 	if err != nil {
-		t.staged = nil
 		return err
 	}
-	t.rowBytes, f.moved = bytes/max(1, rows), true
-	switch {
-	case t.insertsOnly && last != nil:
-		t.staged.upper = parseEventKey(t.writers[t.keyAt[0]], last[0])
-	case t.insertsOnly: // releaseStaged ends the copy
-	case last != nil:
-		t.at.After, t.at.Rows = last, t.at.Rows+int64(rows)
-	default:
-		t.at.Phase, t.at.After = copied, nil
-	}
-	return nil
+	return send(b)
 }
 
-// boundCopy sets progress.Until, or ends the copy of an empty table.
-func (f *feed) boundCopy(t *table) error {
-	key := t.writers[t.keyAt[0]]
-	query := fmt.Sprintf("select %s from %s order by 1 desc limit 1", key.Select(), t.catalog.From())
-	err := f.conn.SelectBriefly(query, nil, func(values []protocol.FieldValue) error {
-		t.at.Until = key.Literal(key.Copied(&values[0]))
-		return nil
-	})
-	if err == nil && t.at.Until == "" {
-		t.at.Phase = copied
-	}
-	f.moved = true
-	return err
-}
-
-// releaseStaged returns a table's stagedRows, once the log has passed them.
-func (f *feed) releaseStaged(ctx context.Context, t *table) error {
-	staged := t.staged
-	t.staged = nil
-	for _, key := range slices.Sorted(maps.Keys(staged.rows)) {
-		f.appendRow(t, connectors.OpInsert, staged.rows[key])
-		t.at.After = t.keyOf(staged.rows[key])
-		t.at.Rows++
-		if f.room() <= 0 {
-			if err := f.flush(ctx); err != nil {
+// applyChunk applies the rows of a key range, and advances the copy.
+func (f *feed) applyChunk(ctx context.Context, t *table, keys *keyRange, b rowBatch) error {
+	r := b.relation
+	for i, row := range b.rows {
+		f.appendCopied(t, r, row)
+		if isLast := i == len(b.rows)-1; isLast || f.room() <= 0 {
+			keys.After = r.keyOf(row)
+			if err := f.yield(ctx); err != nil {
 				return err
 			}
 		}
 	}
-	if staged.upper == lastKey {
-		t.at.Phase = copied
+	t.rowBytes, f.moved = max(1, b.bytes/max(1, len(b.rows))), true
+	t.chunks++
+	at := slices.Index(t.at.Ranges, keys)
+	switch {
+	case !b.more:
+		t.at.Ranges = slices.Delete(t.at.Ranges, at, at+1)
+	case b.middle != nil:
+		t.at.Ranges = slices.Insert(t.at.Ranges, at+1, &keyRange{From: b.middle, Until: keys.Until})
+		keys.Until = b.middle
 	}
-	return nil
-}
-
-// selectChunk returns the query for the rows after progress.After. Only the server compares keys,
-// because their order depends on its collations. It uses no index for a comparison of rows, so the
-// condition is a > 1 or (a = 1 and (b > 2)).
-func (t *table) selectChunk(limit int) string {
-	var order []string
-	var where string
-	for i, name := range slices.Backward(t.catalog.Key) {
-		quoted, direction, follows := column.Quote(name), "", " > "
-		if t.catalog.Descending[name] && !t.insertsOnly {
-			direction, follows = " desc", " < "
-		}
-		order = slices.Insert(order, 0, quoted+direction)
-		if t.at.After == nil {
-			continue
-		}
-		if where != "" {
-			where = " or (" + quoted + " = " + t.at.After[i] + " and (" + where + "))"
-		}
-		where = quoted + follows + t.at.After[i] + where
-	}
-	if t.at.Until != "" { // the key has one column
-		where = cmp.Or(where, "true") + " and " + order[0] + " <= " + t.at.Until
-	}
-	if where != "" {
-		where = " where " + where
-	}
-	return fmt.Sprintf("%s%s order by %s limit %d", t.selectAll(), where, strings.Join(order, ", "), limit)
-}
-
-func (t *table) keyOf(row []column.Cell) (key []string) {
-	for _, c := range t.keyAt {
-		key = append(key, t.writers[c].Literal(row[c]))
-	}
-	return key
-}
-
-// checkFields fails if DDL has changed a column since the catalog was read. The next session then
-// reads it again.
-func (t *table) checkFields(fields []*protocol.Field) error {
-	for c, w := range t.writers {
-		if !w.Returns(fields[c]) {
-			return errors.New("the type of column " + w.Name + " has changed")
+	keys.Whole = keys.Whole || b.skipped
+	if len(t.at.Ranges) == 0 {
+		t.rowBytes, t.chunks = 0, 0
+		if t.at.Relation++; t.at.Relation == len(t.copyOrder) {
+			t.at.Phase = copied
 		}
 	}
 	return nil
 }
 
-// copiedCells converts a row of a query, and reuses the memory of another.
-func (t *table) copiedCells(to []column.Cell, values []protocol.FieldValue) []column.Cell {
-	to = to[:0]
-	for c, w := range t.writers {
-		to = append(to, w.Copied(&values[c]))
+// appendCopied records a row that a copy has read, and returns it if it belongs to the captured table.
+func (f *feed) appendCopied(t *table, r *relation, row ledger.Row) {
+	id := t.ledger.Record(r.index, row)
+	if r.index > 0 {
+		f.countWrite()
+		return
 	}
-	return to
+	op := connectors.OpInsert
+	if t.at.Mixed {
+		op = connectors.OpUpdate
+	}
+	f.appendRow(t, op, row, id)
+	t.at.Rows++
 }

@@ -14,7 +14,7 @@ import (
 type Database struct {
 	URL, PasswordFile   string
 	RDSIAM              bool
-	IgnoreCascades      bool
+	CopyConnections     int
 	IgnoreBinlogFilters bool
 	TextAsBytes         bool
 	// RejectZeroDates sets a table aside at a date such as 0000-00-00, which is otherwise read as null.
@@ -26,7 +26,7 @@ func (d Database) table(name connectors.TableName) config {
 	return config{
 		address: server.Address{URL: d.URL, PasswordFile: d.PasswordFile, RDSIAM: d.RDSIAM},
 		name:    name, role: mirrored,
-		ignoreCascades: d.IgnoreCascades, ignoreFilters: d.IgnoreBinlogFilters,
+		copyConnections: d.CopyConnections, ignoreFilters: d.IgnoreBinlogFilters,
 		zeroDatesAsNull: !d.RejectZeroDates, textAsBytes: d.TextAsBytes,
 	}
 }
@@ -46,6 +46,9 @@ func (d Database) GoString() string { return d.Location() }
 func (d Database) Tables(ctx context.Context, req connectors.TablesRequest) ([]connectors.ListedTable, error) {
 	c := d.table(connectors.TableName{})
 	c.textAsBytes = c.textAsBytes || !req.OnDemand // as in Mirrored
+	if req.OnDemand {
+		c.role = queried
+	}
 	conn, err := c.address.Connect(ctx)
 	if err != nil {
 		return nil, err

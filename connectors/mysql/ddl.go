@@ -16,10 +16,16 @@ import (
 
 // applyDDL follows the changes that a statement has made to captured tables.
 func (f *feed) applyDDL(ctx context.Context, changes []statement.Change, mode server.Mode) error {
+	clear(f.isolated)
 	var redefined []*table
 	for _, c := range changes {
-		if !c.Truncates {
-			redefined = append(redefined, f.tablesNamed(c.Table)...)
+		for _, to := range f.targetsNamed(c.Table) {
+			if err := f.endWave(ctx, to.table); err != nil {
+				return err
+			}
+			if !c.Truncates && !slices.Contains(redefined, to.table) {
+				redefined = append(redefined, to.table)
+			}
 		}
 	}
 	// If the plan is outdated, the job must have everything up to the statement, and see it again
@@ -45,8 +51,14 @@ func (f *feed) applyDDL(ctx context.Context, changes []statement.Change, mode se
 		}
 	}
 	for _, c := range changes {
-		for _, t := range f.tablesNamed(c.Table) {
-			if err := f.applyChange(ctx, t, c, mode); err != nil {
+		for _, to := range f.targetsNamed(c.Table) {
+			var err error
+			if to.isOwn() {
+				err = f.applyChange(ctx, to.table, c, mode)
+			} else if why := to.alteredAncestor(c); why != "" {
+				err = f.abandon(to.table, connectors.Altered, why+", in transaction "+f.transaction())
+			}
+			if err != nil {
 				return err
 			}
 		}
@@ -54,15 +66,58 @@ func (f *feed) applyDDL(ctx context.Context, changes []statement.Change, mode se
 	return nil
 }
 
-// tablesNamed returns the tables that a statement may mean.
-func (f *feed) tablesNamed(name connectors.TableName) []*table {
+// targetsNamed returns the targets of the tables that a statement may mean.
+func (f *feed) targetsNamed(name connectors.TableName) (all []target) {
+	var mayMean func(connectors.TableName) bool
 	switch {
 	case !utf8.ValidString(name.String()): // the session had another character set
-		return f.filter(func(t *table) bool { return utf8.RuneCountInString(t.name.String()) < len(t.name.String()) })
+		mayMean = func(n connectors.TableName) bool { return utf8.RuneCountInString(n.String()) < len(n.String()) }
 	case name.Table == "":
-		return f.filter(func(t *table) bool { return f.settings.Fold(t.name.Schema) == f.settings.Fold(name.Schema) })
+		mayMean = func(n connectors.TableName) bool { return n.Schema == f.settings.Fold(name.Schema) }
+	default:
+		return f.targets[f.settings.FoldTable(name)]
 	}
-	return f.byName[f.settings.FoldTable(name)]
+	for n, targets := range f.targets {
+		if mayMean(n) {
+			all = append(all, targets...)
+		}
+	}
+	return all
+}
+
+// alteredAncestor describes a change of an ancestor after which the ledger may derive wrong cascades, or
+// returns "".
+func (to target) alteredAncestor(c statement.Change) string {
+	r := to.relation
+	isRead := func(c statement.ColumnChange) bool { return r.writer(c.Name) >= 0 }
+	if r != nil { // otherwise it has been created
+		losesRows := to.ledger.Tracks(r.index) && (c.Truncates || c.Effect != statement.KeepsRows)
+		changesKeys := c.Cascades || slices.ContainsFunc(c.Constraints, to.ancestry.hasKey)
+		if !losesRows && !changesKeys && c.Effect != statement.Replaces && !slices.ContainsFunc(c.Columns, isRead) {
+			return ""
+		}
+	}
+	return fmt.Sprintf("DDL has changed table %s, from which changes cascade to it", c.Table)
+}
+
+// followTruncation removes all rows of a table. It never cascades.
+func (f *feed) followTruncation(ctx context.Context, t *table) error {
+	if len(t.copyOrder) > 1 { // the ledger must keep the rows of ancestors
+		if err := t.ledger.Forget(ctx); err != nil {
+			return err
+		}
+		return f.truncate(ctx, t, func() {})
+	}
+	bounds, err := t.loadBounds(ctx)
+	if err != nil {
+		return err
+	}
+	return f.truncate(ctx, t, func() {
+		t.State.Clear()
+		if bounds != nil {
+			f.storeBounds(t, bounds)
+		}
+	})
 }
 
 func (f *feed) applyChange(ctx context.Context, t *table, c statement.Change, mode server.Mode) error {
@@ -79,14 +134,20 @@ func (f *feed) applyChange(ctx context.Context, t *table, c statement.Change, mo
 	case c.Effect == statement.Rewrites:
 		return altered("DDL may have changed its rows or its key")
 	case t.insertsOnly: // the other effects remove or update rows
-	case c.Effect == statement.RemovesRows:
-		return altered("a partition was dropped or truncated")
-	case c.Cascades && !t.ignoreCascades:
+	case c.Cascades:
 		return altered("it got a foreign key that cascades")
-	case c.Truncates && t.step < t.at.Step: // it has been returned
-		f.takes(t)
+	case slices.ContainsFunc(c.Constraints, t.ancestry.hasKey):
+		return altered("it lost a foreign key that cascades")
+	case c.Partitions != nil:
+		return f.step(t, func() error {
+			why, err := f.alterPartitions(ctx, t, c)
+			if why != "" {
+				return altered(why)
+			}
+			return err
+		})
 	case c.Truncates:
-		return f.truncate(ctx, t, func() { f.takes(t) })
+		return f.step(t, func() error { return f.followTruncation(ctx, t) })
 	}
 	if c.Charset != "" { // it applies to all clauses of its statement
 		t.setDefaultCharset(c.Charset)
@@ -159,32 +220,4 @@ func (t *table) feedsGenerated(name string) bool {
 		return strings.Contains(strings.ToLower(c.Expression), strings.ToLower(column.Quote(name)))
 	}
 	return slices.ContainsFunc(t.writers, isGenerated) && slices.ContainsFunc(t.catalog.Columns, uses)
-}
-
-// endXA forgets a prepared transaction. We have skipped its rows, because it might have been rolled
-// back.
-func (f *feed) endXA(xid string, committed bool) error {
-	isThis := func(other string) bool { return other == xid }
-	why := "XA transactions are not supported, and transaction " + f.transaction() + " commits one"
-	if committed && !slices.Contains(f.log.Prepared, xid) { // it was prepared before the low mark
-		return f.abandonAll(why)
-	}
-	f.log.Prepared = slices.DeleteFunc(f.log.Prepared, isThis)
-	for _, t := range f.tables {
-		if committed && slices.Contains(t.at.Prepared, xid) {
-			if err := f.abandon(t, connectors.Incomplete, why); err != nil {
-				return err
-			}
-		}
-		t.at.Prepared = slices.DeleteFunc(t.at.Prepared, isThis)
-	}
-	return nil
-}
-
-// prepareXA records which tables the current transaction will change if it commits.
-func (f *feed) prepareXA() {
-	f.log.Prepared = append(f.log.Prepared, f.xid)
-	for _, t := range f.touched {
-		t.at.Prepared = append(t.at.Prepared, f.xid)
-	}
 }

@@ -3,26 +3,30 @@
 //	job.Source("orders", mysql.Source{URL: url, Table: "orders"})
 //
 // A Source is log-based change data capture over the row-based binlog. It creates nothing on the
-// server, takes no locks, and holds no long transactions. One session reads all tables of a server,
-// in rounds:
+// server, and locks no rows. One session reads all tables of a server, in rounds:
 //
 //	resume from the position's GTIDs, if the server has that history       locate.go
 //	compare the catalog with the plan, at the start and after DDL          verify.go
-//	look up the end of the binlog, and follow the log up to there          follow.go, rows.go
-//	copy some chunks, in key order                                         copy.go
+//	look up the end of the binlog, and follow the log up to there          follow.go, rows.go, xa.go
+//	apply the rows that reads have returned, and start further reads       copy.go, wave.go, read.go
 //
-// # Copies
+// # Copies and repairs
 //
-// A table follows the log from the moment that its copy begins, as upserts and deletes by key. A
-// chunk is read only when all transactions up to the current position are visible, so it is never
-// older than the log. It may be newer, but then the log replays those changes. The table is
-// therefore consistent once the reader reaches the point where the binlog ended after the last
-// chunk. This is the watermark technique of Netflix's DBLog, but without writing watermarks to the
-// database.
+// A table follows the log from the moment that its copy begins, as upserts and deletes by key. Its
+// rows come from short snapshots on other connections. Meanwhile, its logged changes wait in a
+// spool, and the other tables continue. A snapshot is never older than the changes that were applied
+// before its rows. It may be slightly newer, but then the spool replays those changes. This is the
+// watermark technique of Netflix's DBLog, but without writing watermarks to the database.
 //
-// The two watermarks have different types, because a transaction enters the binlog first, becomes
-// visible next, and enters gtid_executed last. The low watermark is a GTID set, and the high
-// watermark is a binlog offset.
+//	chunks of key ranges, which can be resumed                             copy.go, keyrange.go
+//	the same for a table of events, which must not repeat                  staged.go
+//	one scan, if the table has no usable key                               scan.go
+//	some keys, for a repair                                                repair.go
+//
+// # What the log does not list
+//
+// Cascades, dropped partitions and tables without a key need the rows that the job has read. Package
+// ledger keeps them; see ancestry.go, tracking.go and partitions.go.
 //
 // # DDL
 //

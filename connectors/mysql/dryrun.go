@@ -97,8 +97,9 @@ func lookUp(conn *server.Conn, name connectors.TableName) (*server.Settings, *se
 func (f *feed) sample(yield func(connectors.Chunk, error) bool) {
 	t, errStopped := f.tables[0], errors.New("the reader is closed")
 	err := f.conn.Select(t.selectAll(), t.checkFields, func(values []protocol.FieldValue) error {
-		f.after = t.copiedCells(f.after, values)
-		f.appendRow(t, connectors.OpInsert, f.after)
+		f.cells = t.appendCopied(f.cells[:0], values)
+		t.at.Rows++
+		f.appendRow(t, connectors.OpInsert, f.cells, t.at.Rows)
 		if f.room() > 0 {
 			return nil
 		}

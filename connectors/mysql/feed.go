@@ -3,15 +3,19 @@ package mysql
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/endprobe"
+	"github.com/sabot-stream/sabot/connectors/internal/ledger"
 	"github.com/sabot-stream/sabot/connectors/internal/logfeed"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/column"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
 
@@ -30,7 +34,7 @@ type feed struct {
 	deliver logfeed.DeliverFunc
 	probes  *endprobe.Tracker
 	tables  []*table
-	byName  map[connectors.TableName][]*table // by folded name
+	targets map[connectors.TableName][]target // by folded name
 
 	conn     *server.Conn // for queries
 	settings *server.Settings
@@ -42,29 +46,33 @@ type feed struct {
 	gtids        server.GTIDs       // the transactions that have been read
 	last         server.Transaction // that has begun
 	inside       bool               // of the last transaction
-	xid          string             // of the last transaction, if it is an XA transaction
 	touched      []*table           // by the last transaction
 	caughtUp     bool
 	probe        endprobe.ID // that began before the last lookup of the log's end
 	reportedIdle bool        // the last delivery had CaughtUp
-	nextCopy     int         // the index of the table whose turn it is
+
+	xid           string                // of the last transaction, if it prepares an XA transaction
+	commitsXA     bool                  // the last transaction commits one
+	preparing     heldEvents            // of the last transaction
+	held          map[string]heldEvents // of prepared transactions, by XID
+	heldBytes     int
+	committedXIDs []string // the latest ones
+
+	isolated map[connectors.TableName]bool // results of server.Conn.WritesOnlyItself since the last DDL
+
+	links    links
+	nextCopy int           // the index of the table whose turn it is
+	wake     chan struct{} // see signal
+	signaled atomic.Bool
 
 	rows, bytes     int  // collected and not yet delivered
 	moved           bool // the positions have changed since the last delivery
 	flushed         time.Time
-	through         int64         // as in connectors.Changes
-	heartbeat       time.Time     // when through was last taken from the server's clock
-	creationChecked time.Time     // see readCreationTimes
-	before          []column.Cell // buffers for a row
-	after           []column.Cell
-}
-
-// mapping is a decoded table map event, which describes the row events that follow it.
-type mapping struct {
-	event  []byte // without its header, to recognize it
-	tables []*table
-	layout *column.Layout // nil without tables
-	key    []string
+	through         int64           // as in connectors.Changes
+	heartbeat       time.Time       // when through was last taken from the server's clock
+	creationChecked time.Time       // see readCreationTimes
+	changes         []ledger.Change // buffers for the rows of an event
+	cells           []column.Cell
 }
 
 // newFeed returns a feed without connections, and the place in the log of each table, which may be
@@ -72,6 +80,8 @@ type mapping struct {
 func newFeed(req connectors.LogRequest) (*feed, []*logPosition, error) {
 	f := &feed{req: req, logger: cmp.Or(req.Log, slog.New(slog.DiscardHandler)), flushed: wall.Now()}
 	f.last.Time = f.flushed
+	f.held, f.isolated = map[string]heldEvents{}, map[connectors.TableName]bool{}
+	f.wake = make(chan struct{}, 1)
 	var logs []*logPosition
 	for _, captured := range req.Tables {
 		p, err := decodePosition(captured.Position)
@@ -80,9 +90,11 @@ func newFeed(req connectors.LogRequest) (*feed, []*logPosition, error) {
 		}
 		t := newTable(captured)
 		t.at = p.Table
+		f.links.limit = max(f.links.limit, t.copyConnections)
 		t.setColumns(p.Columns)
 		f.tables, logs = append(f.tables, t), append(logs, p.Log)
 	}
+	f.links.limit = cmp.Or(f.links.limit, defaultCopyConnections)
 	return f, logs, nil
 }
 
@@ -94,11 +106,6 @@ func (f *feed) connect(ctx context.Context) (err error) {
 	if err := f.checkSettings(); err != nil {
 		f.conn.Close()
 		return err
-	}
-	f.byName = map[connectors.TableName][]*table{}
-	for _, t := range f.tables {
-		name := f.settings.FoldTable(t.name)
-		f.byName[name] = append(f.byName[name], t)
 	}
 	return nil
 }
@@ -115,32 +122,51 @@ func (f *feed) filter(keep func(*table) bool) []*table {
 	return slices.DeleteFunc(slices.Clone(f.tables), func(t *table) bool { return !keep(t) })
 }
 
+// isCopying reports whether some table needs more than the log to catch up.
 func (f *feed) isCopying() bool {
-	return slices.ContainsFunc(f.tables, func(t *table) bool { return t.at.Phase != complete })
+	return slices.ContainsFunc(f.tables, func(t *table) bool {
+		return t.at.Phase != complete || len(t.at.Repair) > 0 || t.spools()
+	})
 }
+
+// signal makes the feed attend to its reads. Any goroutine may call it.
+func (f *feed) signal() {
+	f.signaled.Store(true)
+	base.Signal(f.wake)
+}
+
+// deliveryRows returns the number of rows that a delivery can take.
+func (f *feed) deliveryRows() int { return f.req.Pace.Limit(cmp.Or(f.req.MaxRows, defaultRows)) }
 
 // room returns the number of rows that the next delivery can still take.
 func (f *feed) room() int {
 	if f.bytes >= maxChunkBytes {
 		return 0
 	}
-	return f.req.Pace.Limit(cmp.Or(f.req.MaxRows, defaultRows)) - f.rows
+	return f.deliveryRows() - f.rows
 }
 
-func (f *feed) appendRow(t *table, op string, row []column.Cell) {
-	before := t.changes.Len()
-	f.bytes += t.appendRow(op, row)
-	f.rows++
-	if t.changes.Len() > before { // otherwise it is a bad record
-		f.setCommitTime(t)
+// countWrite accounts for a write to a table's state, which needs a delivery even if it returns no row.
+func (f *feed) countWrite() {
+	const typicalBytes = 64
+	f.bytes, f.moved = f.bytes+typicalBytes, true
+}
+
+// yield delivers the collected rows if there is no room for more.
+func (f *feed) yield(ctx context.Context) error {
+	if f.room() > 0 {
+		return nil
 	}
+	return f.flush(ctx)
 }
 
-// setCommitTime gives the last change of a table the time of the current transaction, if there is
-// one.
-func (f *feed) setCommitTime(t *table) {
-	if t.NeedsTimes && f.inside {
-		t.changes.SetCommitTime(f.last.Time.UnixMicro())
+// appendRow collects a change. ID is the row's connectors.RowID, if the table has that column.
+func (f *feed) appendRow(t *table, op string, row []column.Cell, id int64) {
+	before := t.changes.Len()
+	f.bytes += t.appendRow(op, row, id)
+	f.rows++
+	if t.changes.Len() > before && t.NeedsTimes && t.commitTime != 0 { // a bad record adds no change
+		t.changes.SetCommitTime(t.commitTime)
 	}
 }
 
@@ -148,7 +174,7 @@ func (f *feed) setCommitTime(t *table) {
 // reports the lag.
 func (f *feed) flush(ctx context.Context) error {
 	for _, t := range f.touched {
-		if t.follows() && t.step > t.at.Step && !f.last.XA {
+		if t.follows() && t.step > t.at.Step {
 			t.at.Step, f.log.Open = t.step, f.transaction()
 			f.moved = true
 		}
@@ -178,7 +204,7 @@ func (f *feed) chunks() []connectors.Chunk {
 	chunks := make([]connectors.Chunk, len(f.tables))
 	for i, t := range f.tables {
 		c := t.chunk()
-		c.After = joinPosition(log, t.columnsJSON, t.at)
+		c.After, c.State = joinPosition(log, t.columnsJSON, t.at), t.State.Seal()
 		c.Unordered, c.Done = t.at.Phase != complete, t.done()
 		if t.NeedsTimes {
 			c.Changes.Through = f.through
@@ -196,28 +222,54 @@ func (f *feed) truncate(ctx context.Context, t *table, advance func()) error {
 		return err
 	}
 	t.appendTruncation()
-	f.setCommitTime(t)
+	if t.NeedsTimes && f.inside {
+		t.changes.SetCommitTime(f.last.Time.UnixMicro())
+	}
 	advance()
 	f.moved = true
 	return f.flush(ctx)
 }
 
-// takes counts a change of a table in the current transaction, and reports whether it has yet to be
-// returned.
-func (f *feed) takes(t *table) bool {
+// count counts a step of a table in the current transaction.
+func (f *feed) count(t *table) {
 	if t.step == 0 {
 		f.touched = append(f.touched, t)
 	}
 	t.step++
-	return t.step > t.at.Step
 }
+
+// step applies the next change of a table in the current transaction, unless the position is past it. A change
+// counts when it begins and when it ends. A position in between makes the next session apply it again.
+func (f *feed) step(t *table, apply func() error) error {
+	if f.count(t); t.step >= t.at.Step {
+		if err := apply(); err != nil {
+			return err
+		}
+	}
+	f.count(t)
+	return nil
+}
+
+// maxRestarts is the number of incomplete copies in a row at which a mirrored table is set aside.
+const maxRestarts = 10
 
 // copyAgain schedules a new copy of a table.
 func (f *feed) copyAgain(t *table, why string) {
 	f.logger.Warn("copying a table again", "table", t.name.String(), "reason", why)
-	t.at = progress{Phase: waiting, Truncate: true, Resync: true, Prepared: t.at.Prepared}
-	t.stale = true
+	f.stopReads(t)
+	was := t.at
+	t.at = progress{Phase: waiting, Truncate: true, Resync: true, Single: was.Single, Restarts: was.Restarts}
+	if was.Phase == copying {
+		t.at.Restarts++
+	}
+	if t.at.Restarts >= maxRestarts && t.role == mirrored {
+		f.setAside(t, fmt.Sprintf("its copy has started over %d times, most recently because %s", maxRestarts, why),
+			"remove that cause, or exclude the table")
+	}
+	t.stale, t.doubts = true, doubts{}
+	t.rowBytes, t.chunks = 0, 0
 	f.moved, f.caughtUp = true, false
+	f.signal()
 }
 
 // transaction names the current transaction in a message.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
+	"unicode/utf8"
 
 	"github.com/go-mysql-org/go-mysql/replication"
 
@@ -66,17 +67,25 @@ func (f *feed) isDue() bool {
 	return f.room() <= f.rows || waited >= maxRowDelay || f.binlog.Idle()
 }
 
-func (f *feed) apply(ctx context.Context, e *replication.BinlogEvent) error {
+func (f *feed) apply(ctx context.Context, e server.Event) error {
 	switch event := e.Event.(type) {
 	case *replication.TableMapEvent:
-		f.mapTable(event, e.RawData)
+		if m := f.mapTable(event, e.RawData); f.last.XA && len(m.targets) > 0 {
+			f.hold(e)
+		}
 		return nil
 	case *replication.RowsEvent:
-		return f.applyRows(ctx, event)
+		if !f.last.XA {
+			return f.applyRows(ctx, e)
+		}
+		if len(f.mappings[event.TableID].targets) > 0 {
+			f.hold(e)
+		}
+		return nil
 	case *replication.XIDEvent:
 		return f.commit(ctx)
 	case *replication.QueryEvent:
-		return f.applyStatement(ctx, e.Header, event)
+		return f.applyStatement(ctx, e)
 	}
 	kind := e.Header.EventType
 	if kind == replication.ANONYMOUS_GTID_EVENT {
@@ -90,11 +99,9 @@ func (f *feed) apply(ctx context.Context, e *replication.BinlogEvent) error {
 		e.Header.Flags&replication.LOG_EVENT_IGNORABLE_F != 0:
 		return nil
 	case kind == replication.XA_PREPARE_LOG_EVENT:
-		f.prepareXA()
-		if isOnePhase := e.RawData[replication.EventHeaderSize] != 0; isOnePhase {
-			if err := f.endXA(f.xid, true); err != nil {
-				return err
-			}
+		isOnePhase := e.RawData[replication.EventHeaderSize] != 0
+		if err := f.prepareXA(ctx, isOnePhase); err != nil {
+			return err
 		}
 		return f.commit(ctx)
 	case kind == replication.INCIDENT_EVENT:
@@ -112,6 +119,7 @@ func (f *feed) begin(next server.Transaction) error {
 		return fmt.Errorf("transaction %s has no end in the binlog", f.transaction())
 	}
 	f.last, f.inside = next, true
+	f.commitsXA, f.preparing = false, heldEvents{}
 	if len(f.mappings) > maxMappings {
 		clear(f.mappings)
 	}
@@ -147,9 +155,14 @@ func (f *feed) commit(ctx context.Context) error {
 	return f.flush(ctx)
 }
 
-func (f *feed) applyStatement(ctx context.Context, header *replication.EventHeader, e *replication.QueryEvent) (
-	err error) {
-	switch s := parseStatement(f.conn, e); s.Kind {
+func (f *feed) applyStatement(ctx context.Context, e server.Event) (err error) {
+	query := e.Event.(*replication.QueryEvent)
+	s := parseStatement(f.conn, query)
+	if f.last.XA && (s.Kind == statement.DML || s.Kind == statement.RollbackToSavepoint) {
+		f.hold(e)
+		return nil
+	}
+	switch s.Kind {
 	case statement.Begin:
 		f.last.Standalone = false
 	case statement.XAStart:
@@ -162,22 +175,49 @@ func (f *feed) applyStatement(ctx context.Context, header *replication.EventHead
 		f.last.Standalone = s.Kind == statement.Rollback
 		err = f.undo()
 	case statement.XACommit, statement.XARollback:
-		err = f.endXA(s.XID, s.Kind == statement.XACommit)
+		err = f.endXA(ctx, s.XID, s.Kind == statement.XACommit)
 	case statement.DDL:
 		for _, c := range s.Changes {
-			for _, t := range f.tablesNamed(c.Table) {
-				t.explainCreationTime(header, e)
+			for _, to := range f.targetsNamed(c.Table) {
+				if to.isOwn() {
+					to.explainCreationTime(e.Header, query)
+				}
 			}
 		}
-		err = f.applyDDL(ctx, s.Changes, server.ModeOf(e))
+		err = f.applyDDL(ctx, s.Changes, server.ModeOf(query))
 	case statement.DML:
-		err = f.abandonAll("transaction " + f.transaction() + " has a statement instead of its rows, because a " +
-			"session has set binlog_format")
+		err = f.applyDML(s)
 	}
 	if err != nil || !f.last.Standalone {
 		return err
 	}
 	return f.commit(ctx)
+}
+
+// applyDML handles a statement that the log has in place of its rows.
+func (f *feed) applyDML(s statement.Statement) (err error) {
+	why := "transaction " + f.transaction() + " has a statement instead of its rows, because a session has set " +
+		"binlog_format"
+	if s.Target.Table == "" || !utf8.ValidString(s.Target.String()) {
+		return f.abandonAll(why)
+	}
+	isolated, known := f.isolated[s.Target]
+	if !known {
+		if isolated, err = f.conn.WritesOnlyItself(f.settings, s.Target); err != nil {
+			return err
+		}
+		f.isolated[s.Target] = isolated
+	}
+	if !isolated {
+		return f.abandonAll(fmt.Sprintf("%s, and %s is a view, has triggers, or hides them from a user without the "+
+			"TRIGGER privilege", why, s.Target))
+	}
+	for _, to := range f.targetsNamed(s.Target) {
+		if err := f.abandon(to.table, connectors.Incomplete, why); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // undo handles the tables whose rows in the current transaction may have been rolled back.

@@ -19,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/mysql"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/internal/worker/readerstate"
 )
 
 // follower is a model of the engine: it applies the chunks of a LogReader to tables in memory.
@@ -39,7 +40,8 @@ type follower struct {
 type replica struct {
 	connectors.CapturedTable
 	rows        map[string]map[string]string // by key and column; nulls are absent
-	events      []string                     // instead of rows, with InsertsOnly
+	state       *readerstate.Store
+	events      []string // instead of rows, with InsertsOnly or without a key
 	bad         []connectors.BadRecord
 	truncations int
 	dropped     []string // columns
@@ -138,6 +140,11 @@ func (f *follower) start() {
 	req := connectors.LogRequest{MaxRows: f.maxRows}
 	req.Log = slog.New(slog.NewTextHandler(f.t.Output(), nil))
 	for _, r := range f.tables {
+		if r.state == nil {
+			r.state = readerstate.New(r.Name, readerstate.Options{})
+		}
+		r.state.Rewind()
+		r.State = r.state
 		req.Tables = append(req.Tables, r.CapturedTable)
 	}
 	var err error
@@ -214,8 +221,8 @@ func (f *follower) expect() {
 
 func (f *follower) difference(r *replica) string {
 	var columns []string
-	for _, c := range r.Schema.Fields() {
-		columns = append(columns, "`"+c.Name+"`")
+	for _, name := range r.columns() {
+		columns = append(columns, "`"+name+"`")
 	}
 	want := f.db.Rows(fmt.Sprintf("select %s from `%s`", strings.Join(columns, ", "), r.Name))
 	return cmp.Diff(slices.Sorted(slices.Values(want)), r.lines())
@@ -240,6 +247,7 @@ func (f *follower) resnapshot() {
 
 func (r *replica) apply(chunk connectors.Chunk) {
 	r.Position, r.bad = chunk.After, append(r.bad, chunk.Bad...)
+	r.state.Take(chunk.State)
 	if chunk.Rows == nil {
 		return
 	}
@@ -261,7 +269,14 @@ func (r *replica) apply(chunk connectors.Chunk) {
 			r.events = append(r.events, r.line(row))
 		case chunk.Changes.Ops[i] == connectors.OpTruncate:
 			clear(r.rows)
+			r.events = nil
 			r.truncations++
+		case len(r.Key) == 0 && chunk.Changes.Ops[i] == connectors.OpDelete:
+			if at := slices.Index(r.events, r.line(row)); at >= 0 {
+				r.events = slices.Delete(r.events, at, at+1)
+			}
+		case len(r.Key) == 0:
+			r.events = append(r.events, r.line(row))
 		case chunk.Changes.Ops[i] == connectors.OpDelete:
 			delete(r.rows, key)
 		default:
@@ -270,11 +285,21 @@ func (r *replica) apply(chunk connectors.Chunk) {
 	}
 }
 
+// columns returns the names of the columns that the server has.
+func (r *replica) columns() (names []string) {
+	for _, c := range r.Schema.Fields() {
+		if c.Name != connectors.RowID {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}
+
 func (r *replica) line(row map[string]string) string {
-	values := make([]string, r.Schema.NumFields())
-	for c := range values {
+	values := r.columns()
+	for c, name := range values {
 		var ok bool
-		if values[c], ok = row[r.Schema.Field(c).Name]; !ok {
+		if values[c], ok = row[name]; !ok {
 			values[c] = "NULL"
 		}
 	}

@@ -27,6 +27,8 @@ func (f *feed) locate(ctx context.Context, logs []*logPosition) error {
 			f.copyAgain(t, "another server has taken over during its copy")
 		case isCopying && f.settings.Started > t.at.Began:
 			f.copyAgain(t, "the server has restarted during its copy")
+		case t.at.Scanning:
+			f.copyAgain(t, "the job has stopped during its scan")
 		}
 	}
 	if f.log.Server != f.settings.ID {
@@ -37,13 +39,6 @@ func (f *feed) locate(ctx context.Context, logs []*logPosition) error {
 	}
 	if !slices.ContainsFunc(f.tables, (*table).follows) {
 		return f.skipToEnd()
-	}
-	// We have not seen which tables the transactions change that were prepared before a table
-	// joined.
-	for i, t := range f.tables {
-		if logs[i] == nil {
-			t.at.Prepared = slices.Clone(f.log.Prepared)
-		}
 	}
 	return nil
 }
@@ -144,9 +139,6 @@ func (f *feed) lose(kind connectors.ChangeKind, subject, detail string) error {
 // skipToEnd takes the low mark.
 func (f *feed) skipToEnd() (err error) {
 	f.log, f.moved = logPosition{Server: f.settings.ID}, true
-	for _, t := range f.tables {
-		t.at.Prepared = nil
-	}
 	f.gtids, err = f.conn.Executed()
 	return err
 }

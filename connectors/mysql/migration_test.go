@@ -104,9 +104,19 @@ var migrations = []migration{
 	{name: "XA elsewhere", statements: "create table u (n int); xa start 'a'; insert into u values (1); xa end 'a'; " +
 		"xa prepare 'a'; xa commit 'a'"},
 	{name: "XA", statements: "xa start 'a', 'b', 3; delete from t where id = 1; xa end 'a', 'b', 3; " +
-		"xa prepare 'a', 'b', 3; xa commit 'a', 'b', 3", stop: "XA", copies: true},
+		"xa prepare 'a', 'b', 3; xa commit 'a', 'b', 3"},
 	{name: "XA in one phase", statements: "xa start 'a'; delete from t where id = 1; xa end 'a'; " +
-		"xa commit 'a' one phase", stop: "XA", copies: true, only: "mysql"},
+		"xa commit 'a' one phase"},
+	{name: "XA with a statement", statements: "set binlog_format = statement; xa start 'a'; update t set n = 7; " +
+		"xa end 'a'; xa prepare 'a'; xa commit 'a'", stop: "binlog_format", copies: true},
+	{name: "statement elsewhere", statements: "create table u (n int primary key, crc char(8)); " +
+		"set binlog_format = statement; replace into u (n, crc) select count(*), conv(bit_xor(crc32(v)), 10, 16) from t; " +
+		"update u set n = 1 where n = 3"},
+	{name: "statement with a trigger", statements: "create table u (n int); " +
+		"create trigger g after insert on u for each row update t set n = 7; " +
+		"set binlog_format = statement; insert into u values (1)", stop: "has triggers", copies: true},
+	{name: "statement through a view", statements: "create view w as select * from t; " +
+		"set binlog_format = statement; update w set n = 7", stop: "is a view", copies: true},
 	{name: "statement", statements: "set binlog_format = statement; update t set n = 7", stop: "binlog_format",
 		copies: true},
 	{name: "statement of the system", statements: "set binlog_format = statement; " +
@@ -276,12 +286,12 @@ func TestPartlyDecodedEvent(t *testing.T) {
 // listing has changed.
 func TestReplan(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
-		db.Exec("create table t (id int primary key, secret text)", "create table keyless (id int)")
+		db.Exec("create table t (id int primary key, secret text)", "create table old (id int) engine = MyISAM")
 		f := followMirror(t, db, "secret")
 		must(t, f.readUntil("the copy", f.isIdle))
 		db.Exec("create index i on t (id)", "alter table t modify secret int", "insert into t values (1, 1)")
 		must(t, f.readUntil("a row", func() bool { return f.count() == 1 }))
-		if f.replans > 0 || !strings.Contains(f.aside["keyless"], "no primary key") {
+		if f.replans > 0 || !strings.Contains(f.aside["old"], "InnoDB") {
 			t.Errorf("there were %d plans, and the problems are %q", f.replans, f.aside)
 		}
 		db.Exec("insert into t values (2, 2)", "alter table t add x int", "insert into t values (3, 3, 3)")
@@ -403,5 +413,19 @@ func TestLockedTable(t *testing.T) {
 		must(t, f.readUntil("the change of b", func() bool { return len(f.table("b").rows) == 2 }))
 		other.Exec("unlock tables")
 		f.expect()
+	})
+}
+
+// A table whose tablespace is discarded has no rows, and does not stop the others.
+func TestDiscardedTablespace(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table a (id int primary key)", "insert into a values (1)", "create table b like a")
+		f := followMirror(t, db)
+		f.expect()
+		db.Exec("alter table a discard tablespace", "insert into b values (1)")
+		must(t, f.catchUp())
+		if a, b := f.table("a"), f.table("b"); len(a.rows) != 0 || len(a.bad) != 0 || len(b.rows) != 1 {
+			t.Errorf("the tables have the rows %v and %v, and the bad records %v", a.rows, b.rows, a.bad)
+		}
 	})
 }

@@ -23,9 +23,8 @@ func decodeSource(v option.Value) connectors.Source {
 		"columns":      &s.Columns,
 		"changes_only": &s.ChangesOnly,
 		"inserts_only": &s.InsertsOnly,
-		// What to do about foreign keys with actions such as ON DELETE CASCADE, whose changes the
-		// binlog lacks. By default, their tables are refused.
-		"cascades": func(v option.Value) { s.IgnoreCascades = v.OneOf("refuse", "ignore") == "ignore" },
+		// The most connections over which the tables of the server are copied at once. The default is 4.
+		"copy_connections": &s.CopyConnections,
 		// Whether to accept a server with `binlog_do_db` or `binlog_ignore_db`, whose binlog may lack DDL.
 		"binlog_filters": func(v option.Value) { s.IgnoreBinlogFilters = v.OneOf("refuse", "ignore") == "ignore" },
 		// How to read dates such as 0000-00-00. By default, they are invalid values.
@@ -49,7 +48,7 @@ func decodeDatabase(v option.Value) connectors.Database {
 		// Replaces the password with an Amazon RDS IAM token.
 		"rds_iam": &d.RDSIAM,
 		// As for the source.
-		"cascades": func(v option.Value) { d.IgnoreCascades = v.OneOf("refuse", "ignore") == "ignore" },
+		"copy_connections": &d.CopyConnections,
 		// As for the source.
 		"binlog_filters": func(v option.Value) { d.IgnoreBinlogFilters = v.OneOf("refuse", "ignore") == "ignore" },
 		// How to read dates such as 0000-00-00. With `invalid`, such a date sets its table aside.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/ledger"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/column"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/statement"
@@ -24,7 +25,7 @@ type logPosition struct {
 	Open  string `json:"open,omitempty"` // the transaction that has been read in part
 	// Prepared has the XA transactions that have been prepared, but neither committed nor rolled
 	// back.
-	Prepared []string `json:"prepared,omitempty"`
+	Prepared []preparedXA `json:"xa,omitempty"`
 
 	Server  string         `json:"server"`           // that was read last
 	Witness server.Witness `json:"witness,omitzero"` // of its last transaction
@@ -43,18 +44,31 @@ const (
 // progress is the state of one table.
 type progress struct {
 	Phase phase `json:"phase,omitempty"`
-	Step  int64 `json:"step,omitempty"` // changes of the table that have been read from logPosition.Open
-	// Prepared lists the transactions in logPosition.Prepared that may change the table.
-	Prepared []string `json:"prepared,omitempty"`
+	Step  int64 `json:"step,omitempty"` // how far logPosition.Open has been applied; see feed.step
+
+	// Shape is a digest of all that determines the layout of the table's ledger. It is empty if that stores no rows.
+	Shape  string          `json:"shape,omitempty"`
+	Ledger ledger.Progress `json:"ledger,omitzero"`
+	Repair [][]string      `json:"repair,omitempty"` // the keys of connectors.Capture.Repair that are left
 
 	Truncate bool `json:"truncate,omitempty"` // the rows returned earlier must be removed before the copy
 	// Resync means that the copy replaces an earlier one. For a table that cannot be copied again,
 	// it means that the user accepts all losses up to the end of the log.
-	Resync bool     `json:"resync,omitempty"`
-	After  []string `json:"after,omitempty"` // the last key that was copied, in SQL
-	// Until is the highest key, in SQL, that a table with InsertsOnly had when its copy began. Higher
-	// keys come from the log, because their rows may be deleted before a chunk could reach them.
-	Until string `json:"until,omitempty"`
+	Resync bool `json:"resync,omitempty"`
+	// Restarts counts the incomplete copies that have preceded this one.
+	Restarts int `json:"restarts,omitempty"`
+
+	Relation int         `json:"relation,omitempty"` // that is being copied, as an index of tracking.copyOrder
+	Ranges   []*keyRange `json:"ranges,omitempty"`   // what is left of it; empty: all of it
+	Single   bool        `json:"single,omitempty"`   // the copy must be a scan
+	Scanning bool        `json:"scanning,omitempty"` // a scan has returned rows
+
+	// After is the last key, in SQL, that was copied from a table with InsertsOnly. Until is the highest key that
+	// it had when its copy began. Higher keys come from the log, because their rows may be deleted before a chunk
+	// could reach them.
+	After []string `json:"after,omitempty"`
+	Until []string `json:"bound,omitempty"`
+
 	// Began is server.Settings.Now of the session that has begun the copy.
 	Began int64 `json:"began,omitempty"`
 	Rows  int64 `json:"rows,omitempty"`  // that were copied

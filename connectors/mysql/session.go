@@ -2,12 +2,14 @@ package mysql
 
 import (
 	"context"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/endprobe"
 	"github.com/sabot-stream/sabot/connectors/internal/logfeed"
+	"github.com/sabot-stream/sabot/internal/worker/readerstate"
 )
 
 // pollInterval is the time between two lookups of the log's end, by which a reader knows that it
@@ -24,6 +26,12 @@ func newReader(req connectors.LogRequest) (*logfeed.Reader, error) {
 	}
 	inTransaction := false
 	for i, t := range f.tables {
+		if t.State == nil {
+			req.Tables[i].State = readerstate.New(t.Name, readerstate.Options{})
+			if t.at.Shape != "" || t.at.Ledger.HasSpooled() { // the state of that position is gone
+				req.Tables[i].Position = t.Source.Resnapshot(t.Position)
+			}
+		}
 		// Before the first rows, results would claim that the table is empty.
 		isNew := logs[i] == nil && !t.Isolated
 		inTransaction = inTransaction || isNew || t.holdsResults() || (logs[i] != nil && logs[i].Open != "")
@@ -44,7 +52,10 @@ func (f *feed) run(ctx context.Context, logs []*logPosition) (err error) {
 	if err := f.connect(ctx); err != nil {
 		return err
 	}
-	defer f.conn.Close()
+	defer f.close()
+	for _, t := range f.tables {
+		t.State.Rollback() // an earlier session may have failed between two deliveries
+	}
 	// The low mark precedes the catalog, so that the log has all DDL that the catalog lacks.
 	if err := f.locate(ctx, logs); err != nil {
 		return err
@@ -69,14 +80,23 @@ func (f *feed) run(ctx context.Context, logs []*logPosition) (err error) {
 		return err
 	}
 	defer f.binlog.Close()
-	f.mappings = map[uint64]*mapping{}
 	for err == nil {
 		err = f.round(ctx)
 	}
 	return err
 }
 
-// round reads the log up to its current end, and then either copies or waits for further changes.
+// close ends the reads, and closes the connections other than the binlog's.
+func (f *feed) close() {
+	for _, t := range f.tables {
+		f.stopReads(t)
+	}
+	f.links.closeIdle()
+	f.conn.Close()
+}
+
+// round reads the log up to its current end, attends to the reads of tables, and follows the log until there is
+// a reason for another round.
 func (f *feed) round(ctx context.Context) error {
 	// A table may have been abandoned because of a setting, which would spoil the next copy too.
 	if stale := f.filter(func(t *table) bool { return t.stale }); len(stale) > 0 {
@@ -95,6 +115,10 @@ func (f *feed) round(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	for _, t := range f.tables {
+		t.catalogAge++
+	}
+	f.signaled.Store(false)
 	probe := f.probes.Begin()
 	end, err := f.conn.End() // the server logs a transaction before it acknowledges the commit
 	if err != nil {
@@ -118,10 +142,19 @@ func (f *feed) round(ctx context.Context) error {
 	if err := f.flush(ctx); err != nil {
 		return err
 	}
-	if !f.caughtUp {
-		return f.copySome(ctx)
-	}
 	next := wall.Now().Add(pollInterval)
+	if !f.caughtUp {
+		if err := f.advanceReads(ctx); err != nil {
+			return err
+		}
+		for _, t := range f.tables {
+			if at := t.trouble.retryAt; at.After(wall.Now()) && at.Before(next) {
+				next = at
+			}
+		}
+		return f.follow(ctx, f.wake, func() bool { return f.signaled.Load() || wall.Now().After(next) })
+	}
+	f.links.closeIdle()
 	return f.follow(ctx, f.probes.Requests(), func() bool {
 		return !f.caughtUp || f.probes.Pending() > probe || wall.Now().After(next)
 	})
@@ -143,8 +176,13 @@ func (f *feed) nextHeartbeat() (int64, error) {
 // passHighMark is called when the log has caught up with the catalog, and with all chunks.
 func (f *feed) passHighMark(ctx context.Context) error {
 	for _, t := range f.tables {
-		if t.staged != nil {
-			if err := f.releaseStaged(ctx, t); err != nil {
+		if t.wave == nil && t.at.Ledger.HasSpooled() { // an earlier session has left these changes
+			if err := f.drain(ctx, t, math.MaxInt64); err != nil {
+				return err
+			}
+		}
+		if t.catalogAge == 1 && t.follows() {
+			if err := f.recordBounds(ctx, t); err != nil {
 				return err
 			}
 		}
@@ -153,8 +191,9 @@ func (f *feed) passHighMark(ctx context.Context) error {
 			t.recordCatalog()
 			t.at.Resync, f.moved = false, true
 		}
-		if t.at.Phase == copied {
-			t.at = progress{Prepared: t.at.Prepared, ZeroDates: t.at.ZeroDates, CreatedBy: t.at.CreatedBy}
+		if t.at.Phase == copied && t.wave == nil {
+			t.at = progress{Shape: t.at.Shape, Ledger: t.at.Ledger, Repair: t.at.Repair, ZeroDates: t.at.ZeroDates,
+				CreatedBy: t.at.CreatedBy}
 			f.moved = true
 		}
 	}

@@ -147,18 +147,13 @@ func TestRefusedTables(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		account, url := asUser(db)
 		problems := map[string]string{
-			"cascade_update": "ON UPDATE SET NULL", "cascade_delete": "cascades = 'ignore'",
-			"keyless": "no primary key",
-			"myisam":  "engine = InnoDB", "hidden": "grant select",
+			"myisam": "engine = InnoDB", "hidden": "grant select", "child_of_hidden": "cascade to it",
 		}
 		db.Exec("create table parent (id int primary key)", "create view v as select 1",
-			"create table child (id int primary key, foreign key (id) references parent (id))",
-			"create table cascade_delete (id int primary key, foreign key (id) references parent (id) on delete "+
-				"cascade)",
-			"create table cascade_update (id int primary key, p int, foreign key (p) references parent (id) on "+
-				"update set null)",
-			"create table keyless (id int not null unique)", "create table myisam (id int primary key) engine = MyISAM",
-			"create table hidden (id int primary key)", "create table _hidden_gho like hidden")
+			"create table child (id int primary key, foreign key (id) references parent (id) on delete cascade)",
+			"create table myisam (id int primary key) engine = MyISAM",
+			"create table hidden (id int primary key)", "create table _hidden_gho like hidden",
+			"create table child_of_hidden (id int, foreign key (id) references hidden (id) on delete cascade)")
 		db.Exec("create table partial (id int primary key, secret text)", "create table whole like partial")
 		problems["_hidden_gho"], problems["partial"] = "gh-ost", "grant select"
 		if db.Server.MariaDB {
@@ -182,12 +177,6 @@ func TestRefusedTables(t *testing.T) {
 			}
 			return tables
 		}
-		// A user who cannot see the actions of foreign keys is told how to.
-		if _, grant, ok := strings.Cut(list(mysql.Database{URL: url})["child"].Problem, "run "); ok {
-			db.Exec(grant)
-		} else if db.Server.MariaDB {
-			t.Error("there is no advice for the foreign key")
-		}
 		tables := list(mysql.Database{URL: url})
 		for name, l := range tables {
 			if want := problems[name]; !strings.Contains(l.Problem, want) || (want == "" && l.Problem != "") {
@@ -197,11 +186,8 @@ func TestRefusedTables(t *testing.T) {
 		if len(tables) != len(problems)+3 {
 			t.Errorf("the tables are %v", tables)
 		}
-		if p := list(mysql.Database{URL: url, IgnoreCascades: true})["cascade_delete"].Problem; p != "" {
-			t.Errorf("with cascades ignored, the problem is %q", p)
-		}
 		problems["v"], problems["missing"] = "is a view", "does not exist"
-		for _, name := range []string{"hidden", "partial", "_hidden_gho"} { // root can capture them as sources
+		for _, name := range []string{"hidden", "partial", "_hidden_gho", "child_of_hidden"} { // root can capture them as sources
 			delete(problems, name)
 		}
 		for name, want := range problems {
@@ -210,7 +196,7 @@ func TestRefusedTables(t *testing.T) {
 				t.Errorf("table %s has the error %v, want %q", name, err, want)
 			}
 		}
-		for _, name := range []string{"hidden", "partial", "old_time"} {
+		for _, name := range []string{"child_of_hidden", "hidden", "partial", "old_time"} {
 			if name == "old_time" && !db.Server.MariaDB {
 				continue
 			}
@@ -220,6 +206,15 @@ func TestRefusedTables(t *testing.T) {
 				t.Errorf("after %s, the table is %v", statement, after)
 			}
 		}
+		// MariaDB hides the actions of foreign keys in its catalog from such a user.
+		db.Exec("insert into parent values (1)", "insert into child values (1)",
+			"grant replication slave, replication client on *.* to "+account)
+		limited := *db
+		limited.URL = url
+		f := follow(t, &limited, mysql.Source{}, "child")
+		f.expect()
+		db.Exec("delete from parent")
+		f.expect()
 	})
 }
 

@@ -32,7 +32,7 @@ type Source struct {
 	// RDSIAM replaces the password with an Amazon RDS IAM token.
 	RDSIAM bool
 	// Table is the name of the table, with its database unless the URL has it. It needs the engine
-	// InnoDB and a primary key.
+	// InnoDB.
 	Table string
 	// Columns overrides the types of some columns. Text that is declared as a string compares and
 	// sorts by its bytes, whatever its collation. A column list in SQL keeps the collation.
@@ -43,9 +43,8 @@ type Source struct {
 	// InsertsOnly reads the table as an append-only stream of events, and ignores updates, deletes
 	// and TRUNCATE. Windows and process functions need such a stream.
 	InsertsOnly bool
-	// IgnoreCascades accepts a table whose foreign keys have actions such as ON DELETE CASCADE. The
-	// job misses the changes that they make.
-	IgnoreCascades bool
+	// CopyConnections limits the connections over which the tables of a server are copied. The default is 4.
+	CopyConnections int
 	// IgnoreBinlogFilters accepts a server with binlog_do_db or binlog_ignore_db. The job misses DDL
 	// from sessions that use a filtered database.
 	IgnoreBinlogFilters bool
@@ -67,7 +66,7 @@ func (s Source) configuration() config {
 	return config{
 		address: address, name: name, declared: s.Columns,
 		changesOnly: s.ChangesOnly, insertsOnly: s.InsertsOnly,
-		ignoreCascades: s.IgnoreCascades, ignoreFilters: s.IgnoreBinlogFilters,
+		copyConnections: s.CopyConnections, ignoreFilters: s.IgnoreBinlogFilters,
 		zeroDatesAsNull: s.ZeroDatesAsNull, textAsBytes: s.TextAsBytes,
 	}
 }
@@ -112,18 +111,19 @@ func sourceOf(s Source) tableSource { return tableSource{s.configuration()} }
 func (s tableSource) configuration() config { return s.config }
 
 func (s tableSource) Capabilities() connectors.SourceCapabilities {
-	return connectors.SourceCapabilities{
-		Location: s.String(),
-		Capture: &connectors.Capture{
-			Log:         s.address.String(),
-			ChangesOnly: s.changesOnly,
-			InsertsOnly: s.insertsOnly,
-			HasTimes:    true,
-			Copying:     isCopying,
+	capture := &connectors.Capture{
+		Log:         s.address.String(),
+		ChangesOnly: s.changesOnly,
+		InsertsOnly: s.insertsOnly,
+		HasTimes:    true,
+		Copying:     isCopying,
 
-			TraceColumns: s.traceColumns,
-		},
+		TraceColumns: s.traceColumns,
 	}
+	if s.keepsTable() {
+		capture.Repair = s.repair
+	}
+	return connectors.SourceCapabilities{Location: s.String(), Capture: capture}
 }
 
 // String leaves out the server, whose address may change.

@@ -1,17 +1,20 @@
 package mysql
 
 import (
+	"context"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/ledger"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/column"
 )
 
 // stagedRows is a chunk of a table with InsertsOnly. Its rows are events, which the log must not
-// repeat. The chunk therefore waits until the log has passed it, and takes up the inserts in its
-// range. Those with lower keys are returned, and those with higher keys are left to later chunks.
+// repeat. The chunk therefore takes up the spooled inserts in its range before it is
+// returned. Those with lower keys are returned, and those with higher keys are left to later chunks.
 //
 // Only here do we compare keys, which is why the key must be an integer.
 type stagedRows struct {
@@ -48,8 +51,74 @@ func (s *stagedRows) put(key eventKey, row []column.Cell) {
 		return
 	}
 	row = slices.Clone(row)
-	for i := range row {
-		row[i].Text = strings.Clone(row[i].Text)
-	}
+	ledger.Detach(row)
 	s.rows[key] = row
+}
+
+// appendEvent appends an inserted row of a table with InsertsOnly, unless it is left to the copy.
+func (f *feed) appendEvent(t *table, row []column.Cell) {
+	if t.at.Phase == copying {
+		w := t.writers[t.keyAt[0]]
+		key := keyOfEvent(w, row[t.keyAt[0]])
+		isCopied := t.at.After != nil && key <= parseEventKey(w, t.at.After[0])
+		isBeyond := t.at.Until != nil && key > parseEventKey(w, t.at.Until[0])
+		if !isCopied && !isBeyond {
+			t.staged.put(key, row)
+			return
+		}
+	}
+	f.appendRow(t, connectors.OpInsert, row, 0)
+}
+
+// startEvents reads the next chunk of a table with InsertsOnly.
+func (f *feed) startEvents(ctx context.Context, t *table) (err error) {
+	c := chunker{relation: &t.relation, ascending: true}
+	if t.at.Until == nil {
+		// The bound must not miss a row whose insert has been skipped.
+		if err := f.conn.AwaitVisible(ctx, f.gtids); err != nil {
+			return err
+		}
+		if t.at.Until, err = c.highestKey(f.conn); err != nil {
+			return f.postpone(t, err)
+		}
+		if f.moved = true; t.at.Until == nil {
+			t.at.Phase = copied
+			f.signal()
+			return nil
+		}
+	}
+	w := t.newWave()
+	w.apply = func(ctx context.Context, _ *read, b rowBatch) error { return f.applyEvents(ctx, t, b) }
+	q := chunkQuery{chunker: c, keys: keyRange{After: t.at.After, Until: t.at.Until}, limit: f.chunkRows(t)}
+	f.startRead(ctx, w, nil, q.run)
+	return nil
+}
+
+// applyEvents merges a chunk with the spooled inserts in its range, and returns them in the order of their keys.
+func (f *feed) applyEvents(ctx context.Context, t *table, b rowBatch) error {
+	t.rowBytes = max(1, b.bytes/max(1, len(b.rows)))
+	staged := &stagedRows{rows: map[eventKey][]column.Cell{}, upper: lastKey}
+	for _, row := range b.rows {
+		key := keyOfEvent(t.writers[t.keyAt[0]], row[t.keyAt[0]])
+		if staged.rows[key] = row; b.more {
+			staged.upper = key
+		}
+	}
+	t.staged = staged
+	err := f.drain(ctx, t, math.MaxInt64)
+	if t.staged = nil; err != nil {
+		return err
+	}
+	for _, key := range slices.Sorted(maps.Keys(staged.rows)) {
+		f.appendRow(t, connectors.OpInsert, staged.rows[key], 0)
+		t.at.After = t.keyOf(staged.rows[key])
+		t.at.Rows++
+		if err := f.yield(ctx); err != nil {
+			return err
+		}
+	}
+	if f.moved = true; !b.more {
+		t.at.Phase = copied
+	}
+	return nil
 }

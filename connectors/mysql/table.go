@@ -27,16 +27,23 @@ type table struct {
 	step        int64 // changes to the table in the current transaction, skipped or not
 	stale       bool  // the catalog may have changed since it was read
 
-	catalog *server.Table
-	// A row has a cell for each writer: first the columns of Schema, and then the rest of the key.
-	writers  []*column.Writer
-	keyAt    []int
-	rowBytes int // the size of a row, as the copy has last measured it
-	staged   *stagedRows
-	locked   bool // the copy has found the table locked, and has logged that
+	// The writers of the relation begin with the columns of Schema, apart from connectors.RowID.
+	relation
+	width int // the number of these columns
+	tracking
+	// catalogAge counts the lookups of the log's end since the catalog was read. When the log has passed the
+	// first of them without more DDL, the catalog describes the table at the position.
+	catalogAge int
 
-	layout *column.Layout  // for which logged is valid
-	logged []column.Logged // by writer
+	commitTime    int64 // of the change that is being applied, in microseconds; 0 for a copied row
+	derivedUpdate bool  // that change has cascaded into an update of the table
+
+	wave     *wave // nil unless the table is being read
+	trouble  trouble
+	doubts   doubts
+	staged   *stagedRows
+	rowBytes int // the size of a row, as the copy has last measured it
+	chunks   int // that this session has copied of the current relation
 
 	build   *batch.Builder // nil until the first row, because most tables of a mirror are idle
 	changes connectors.Changes
@@ -53,9 +60,12 @@ func (t *table) follows() bool { return t.at.Phase != waiting }
 // acceptsLosses reports whether a table that cannot be copied again is being resynchronized.
 func (t *table) acceptsLosses() bool { return t.at.Resync && !t.keepsTable() }
 
-// holdsResults reports whether the table's copy counts as a transaction.
+// holdsResults reports whether the table's copy or repair counts as a transaction.
 func (t *table) holdsResults() bool {
-	if t.Isolated || t.at.Phase == complete {
+	if t.at.Phase == complete {
+		return t.spools() // a repair keeps it behind the other tables
+	}
+	if t.Isolated {
 		return false
 	}
 	return t.AtomicSnapshot || t.at.Resync || t.at.Phase == copied
@@ -63,28 +73,20 @@ func (t *table) holdsResults() bool {
 
 // adopt prepares for the rows of a table that has all columns of Schema.
 func (t *table) adopt(c *server.Table) {
-	t.catalog, t.stale, t.layout = c, false, nil
-	t.writers, t.keyAt = nil, nil
-	for _, f := range t.Schema.Fields() {
+	t.relation, t.stale, t.catalogAge = relation{catalog: c}, false, 0
+	t.width = t.Schema.NumFields()
+	if t.width > 0 && t.numbersRows(c) && t.Schema.Field(t.width-1).Name == connectors.RowID {
+		t.width--
+	}
+	for _, f := range t.Schema.Fields()[:t.width] {
 		isKey := !t.insertsOnly && slices.Contains(c.Key, f.Name)
 		w := c.Column(f.Name).Writer(f.Type, isKey)
 		w.ReplacesZeroDates = t.zeroDatesAsNull
 		t.writers = append(t.writers, w)
 	}
-	if t.insertsOnly && t.changesOnly {
-		return
+	if !t.insertsOnly || !t.changesOnly {
+		t.keyAt = t.read(c.Key...)
 	}
-	for _, name := range c.Key {
-		if t.writer(name) < 0 {
-			t.writers = append(t.writers, c.Column(name).Writer(c.Column(name).DefaultType(), false))
-		}
-		t.keyAt = append(t.keyAt, t.writer(name))
-	}
-}
-
-// writer returns the index of a column in a row, or -1.
-func (t *table) writer(name string) int {
-	return slices.IndexFunc(t.writers, func(w *column.Writer) bool { return sameColumn(w.Name, name) })
 }
 
 // definition returns the recorded definition of a column. A column that the job reads has none if
@@ -126,11 +128,13 @@ func (t *table) builder() *batch.Builder {
 // appendRow converts and appends a row, and returns its approximate size. A value may not fit its
 // type, such as a zero date. Unless the job keeps such rows, the row then becomes a dead letter. It
 // must be absent from the results, so an update turns into a delete.
-func (t *table) appendRow(op string, row []column.Cell) (bytes int) {
+func (t *table) appendRow(op string, row []column.Cell, id int64) (bytes int) {
 	var gaps connectors.Gaps
 	build := t.builder()
-	for c, w := range t.writers[:t.Schema.NumFields()] {
-		if op == connectors.OpDelete && !slices.Contains(t.keyAt, c) {
+	hasID := t.width < t.Schema.NumFields()
+	isKeyed := hasID || len(t.keyAt) > 0
+	for c, w := range t.writers[:t.width] {
+		if op == connectors.OpDelete && isKeyed && !slices.Contains(t.keyAt, c) {
 			build.AppendNull(c)
 			continue
 		}
@@ -154,10 +158,13 @@ func (t *table) appendRow(op string, row []column.Cell) (bytes int) {
 				t.reject(c, row, err)
 			}
 			if op == connectors.OpUpdate {
-				t.appendRow(connectors.OpDelete, row)
+				t.appendRow(connectors.OpDelete, row, id)
 			}
 			return bytes
 		}
+	}
+	if hasID {
+		build.AppendInt(t.width, id)
 	}
 	t.changes.Add(op, gaps)
 	return bytes
@@ -185,9 +192,11 @@ func (t *table) explain(c int, row []column.Cell, err error) (reason, remedy str
 
 // reject records a row as a bad record.
 func (t *table) reject(c int, row []column.Cell, err error) {
-	values := make([]string, len(row))
+	var values []string
 	for i, v := range row {
-		values[i] = t.writers[i].Format(v)
+		if i < t.width || slices.Contains(t.keyAt, i) { // the others may be excluded
+			values = append(values, t.writers[i].Format(v))
+		}
 	}
 	raw := []byte(strings.Join(values, "\t"))
 	bad := connectors.BadRecord{Raw: raw[:min(len(raw), 64<<10)], Column: t.writers[c].Name}
@@ -246,13 +255,4 @@ func (t *table) blame(err error) error {
 		change.Source = t.Name
 	}
 	return fmt.Errorf("source %q: %w", t.Name, err)
-}
-
-// selectAll returns a query for the cells of all rows.
-func (t *table) selectAll() string {
-	expressions := []string{"1"} // for a job that reads no column
-	for i, w := range t.writers {
-		expressions = append(expressions[:i], w.Select())
-	}
-	return "select " + strings.Join(expressions, ", ") + " from " + t.catalog.From()
 }

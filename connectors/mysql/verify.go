@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -41,15 +42,29 @@ func (f *feed) verify(tables ...*table) error {
 	}
 	for _, t := range tables {
 		t.adopt(catalog.Table(t.name))
+		f.track(t)
+		recorded := len(t.columns)
 		t.setColumns(slices.DeleteFunc(t.columns, func(d definition) bool { return t.writer(d.Name) < 0 }))
-		if why := t.redefinedColumn(); why != "" {
+		if why := cmp.Or(t.reshaped(len(t.columns) < recorded), t.redefinedColumn()); why != "" {
 			if err := f.abandon(t, connectors.Altered, why); err != nil {
 				return err
 			}
 			t.stale = false
 		}
 	}
+	f.indexTargets()
 	return nil
+}
+
+// reshaped describes why the table's ledger no longer fits the catalog, or returns "".
+func (t *table) reshaped(lostColumn bool) string {
+	switch {
+	case t.at.Shape != t.shape:
+		return "its key, its partitioning, or the foreign keys that cascade to it have changed"
+	case lostColumn && t.isMultiset():
+		return "it has no key, and has lost one of the columns by which its rows are identified"
+	}
+	return ""
 }
 
 // checkExcluded returns connectors.ErrReplan if an excluded column may have taken the name of
@@ -66,6 +81,9 @@ func (t *table) checkExcluded(c *server.Table) error {
 	}
 	// A listing does not give the places of unreadable columns.
 	was := slices.DeleteFunc(slices.Clone(t.listed), func(name string) bool { return unreadable[name] != "" })
+	if t.role == queried && len(c.Key) == 0 { // only the destination has that column
+		was = slices.DeleteFunc(was, func(name string) bool { return name == connectors.RowID })
+	}
 	if !slices.EqualFunc(was, schema.Fields(), func(name string, f arrow.Field) bool { return name == f.Name }) {
 		return server.Invalid("table %s has other columns, so %w", t.name, connectors.ErrReplan)
 	}
@@ -81,7 +99,7 @@ func (t *table) checkListing(c *server.Table) error {
 	if c == nil || t.problem(c) != "" {
 		return replan("can no longer be mirrored")
 	}
-	if t.Key != nil && !slices.Equal(c.Key, t.Key) {
+	if t.Key != nil && !slices.Equal(t.declaredKey(c), t.Key) {
 		return replan("has another key")
 	}
 	now, _, err := t.schema(c)
@@ -126,6 +144,7 @@ func (t *table) checkColumns(c *server.Table) error {
 	for _, f := range t.Schema.Fields() {
 		subject := fmt.Sprintf("column %q of table %s", f.Name, t.name)
 		switch column := c.Column(f.Name); {
+		case column == nil && f.Name == connectors.RowID && t.numbersRows(c): // the reader supplies it
 		case column == nil:
 			return t.changed(connectors.Dropped, subject, "or renamed")
 		case !column.ReadableAs(f.Type, slices.Contains(c.Key, f.Name)):

@@ -26,9 +26,6 @@ func readableColumns(listed connectors.ListedTable, excluded []plan.ExcludedColu
 		}
 	}
 	key, _ := connectors.ChangeKey(listed.Schema)
-	if len(key) == 0 {
-		return nil, "it has no key by which its rows could be updated: add a primary key"
-	}
 	if i := slices.IndexFunc(key, isExcluded); i >= 0 {
 		return nil, fmt.Sprintf("column %q is excluded, but is part of its key: exclude the whole table, or none of its key",
 			key[i])

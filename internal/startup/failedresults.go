@@ -176,7 +176,7 @@ func newFailures(outline *plan.Plan, flags Flags, last *pb.Manifest) (failed []*
 // tableProblem returns the reason and the remedy for a mirrored table that has just failed. It
 // shortens the error, because each commit stores it, perhaps for many tables.
 func tableProblem(r *pb.Result, rejection *pb.Rejection) string {
-	reason := "it has a row that cannot be copied"
+	reason := "it cannot be copied"
 	if rejection.Cause == pb.Rejection_DESTINATION {
 		reason = "its destination has rejected its rows"
 	}

@@ -16,14 +16,13 @@ import (
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/collation"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors/internal/ledger"
 )
 
-// Cell is a value of a column. Its Text may be valid only until the next row is read.
-type Cell struct {
-	Null   bool
-	Number uint64 // an integer, the bits of a float64, the index of an enum, or the members of a set
-	Text   string // anything else, and the labels of an enum or a set
-}
+// Cell is a value of a column. Its Number is an integer, the bits of a float64, the index of an enum, or the members
+// of a set. Its Text is anything else, and the labels of an enum or a set. That may be valid only until the next row
+// is read.
+type Cell = ledger.Value
 
 // A Writer returns these errors for a value that its type cannot hold.
 var (

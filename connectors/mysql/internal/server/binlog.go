@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/go-mysql-org/go-mysql/mysql"
@@ -28,21 +27,27 @@ const (
 //
 // It uses the library's parser, but not its replication.BinlogSyncer. The syncer reads ahead on its
 // own goroutine, retries in the middle of transactions, and cannot report whether another event is
-// waiting. A compressed transaction is decompressed as a whole, in memory.
+// waiting. It also decompresses a transaction as a whole, in memory.
 type Binlog struct {
 	// Offset follows the last event that Next has returned, and any transactions that the server
 	// has skipped.
 	Offset Offset
 
-	conn    *Conn
-	in      *bufio.Reader
-	parser  *replication.BinlogParser
-	pending []*replication.BinlogEvent // the rest of a compressed transaction
-	bodies  []rowsBody                 // of the parsed row events that Next has yet to return
-	body    rowsBody                   // of the last one that it has returned
+	conn      *Conn
+	in        *bufio.Reader
+	parser    *replication.BinlogParser
+	checksums bool     // the events of the current file end with one
+	payload   *payload // the compressed transaction that is being read, or nil
+	body      rowsBody // of the row event that was parsed last
 
 	began Offset   // of the last transaction
 	first [][]byte // its first events, for a Witness
+}
+
+// Event is an event of the binlog. It stays valid when later ones are read.
+type Event struct {
+	*replication.BinlogEvent
+	body rowsBody
 }
 
 // rowsBody is the part of a row event whose decoding is deferred, because most tables are not
@@ -88,13 +93,8 @@ func (c *Conn) send(packet []byte) error {
 	return c.client.WritePacket(packet)
 }
 
-// prepareDump checks the server's id, and sets the variables that a replica would.
-func (c *Conn) prepareDump(id string) error {
-	if found, err := c.value("select @@" + c.idVariable()); err != nil {
-		return err
-	} else if found != id {
-		return errors.New("two connections have reached different servers, so the url must not lead to a load balancer")
-	}
+// prepareDump sets the variables that a replica would.
+func (c *Conn) prepareDump() error {
 	// The first event precedes the one that says whether there are checksums, so it must have none.
 	return c.exec(fmt.Sprintf(`set @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE',
 		@master_heartbeat_period = %d, @source_heartbeat_period = %[1]d, @mariadb_slave_capability = 4`,
@@ -102,11 +102,11 @@ func (c *Conn) prepareDump(id string) error {
 }
 
 func (a Address) openBinlog(ctx context.Context, id string, dump func(*Conn) error) (*Binlog, error) {
-	c, err := a.Connect(ctx)
+	c, err := a.ConnectTo(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	if err = c.prepareDump(id); err == nil {
+	if err = c.prepareDump(); err == nil {
 		err = dump(c)
 	}
 	if err != nil {
@@ -123,21 +123,25 @@ func (a Address) openBinlog(ctx context.Context, id string, dump func(*Conn) err
 	b.parser.SetVerifyChecksum(true)
 	b.parser.SetTimestampStringLocation(time.UTC)
 	b.parser.SetRenderJSONAsMySQLText(true)
-	b.parser.SetPayloadDecoderConcurrency(1)
 	b.parser.SetRowsEventDecodeFunc(func(e *replication.RowsEvent, data []byte) error {
 		start, err := e.DecodeHeader(data)
-		b.bodies = append(b.bodies, rowsBody{data, start})
+		b.body = rowsBody{data, start}
 		return err
 	})
 	return b, nil
 }
 
 // Close ends the connection.
-func (b *Binlog) Close() { b.conn.Close() }
+func (b *Binlog) Close() {
+	b.conn.Close()
+	if b.payload != nil {
+		b.payload.decoder.Close()
+	}
+}
 
 // Idle reports whether no further event arrives within a moment.
 func (b *Binlog) Idle() bool {
-	if len(b.pending) > 0 || b.in.Buffered() > 0 {
+	if b.payload != nil || b.in.Buffered() > 0 {
 		return false
 	}
 	b.conn.setDeadline(wall.Now().Add(idleTimeout))
@@ -149,7 +153,7 @@ func (b *Binlog) Idle() bool {
 // Wait waits until Next has something to return, or for a signal on interrupt, in which case it may report
 // false.
 func (b *Binlog) Wait(interrupt <-chan struct{}) bool {
-	if len(b.pending) > 0 || b.in.Buffered() > 0 {
+	if b.payload != nil || b.in.Buffered() > 0 {
 		return true
 	}
 	arrived, interrupted := make(chan struct{}), make(chan bool)
@@ -170,93 +174,125 @@ func (b *Binlog) Wait(interrupt <-chan struct{}) bool {
 
 // Next returns the next event or heartbeat. It unpacks compressed transactions. A row event has no
 // rows until DecodeRows is called.
-func (b *Binlog) Next() (e *replication.BinlogEvent, err error) {
-	for len(b.pending) == 0 {
-		if e, err = b.receive(); err != nil {
-			return nil, err
-		}
-		b.remember(e)
-		payload, ok := e.Event.(*replication.TransactionPayloadEvent)
-		if !ok {
-			break
-		}
-		b.pending, e = payload.Events, nil
+func (b *Binlog) Next() (Event, error) {
+	raw, err := b.nextBytes()
+	if err != nil {
+		return Event{}, err
 	}
-	if e == nil {
-		e, b.pending = b.pending[0], b.pending[1:]
+	e, err := b.parse(raw)
+	if err != nil {
+		return Event{}, err
 	}
 	switch event := e.Event.(type) {
 	case *replication.RotateEvent:
 		b.Offset = Offset{string(event.NextLogName), event.Position}
 		return e, nil
-	case *replication.RowsEvent:
-		b.body, b.bodies = b.bodies[0], b.bodies[1:]
+	case *replication.FormatDescriptionEvent:
+		b.checksums = event.ChecksumAlgorithm == replication.BINLOG_CHECKSUM_ALG_CRC32
 	}
 	// Some events have no offset.
 	b.Offset.Byte = max(b.Offset.Byte, uint64(e.Header.LogPos))
 	return e, nil
 }
 
-// DecodeRows decodes the event that Next has just returned. It reports false if that fails, and
-// drops the library's error, which quotes the rows.
-func (b *Binlog) DecodeRows(e *replication.RowsEvent) bool {
-	if e.DecodeData(b.body.start, b.body.data) != nil {
-		e.Rows = nil // a second source of the table must not take the first rows for all
+// nextBytes returns the bytes of the next event, which is never a compressed transaction.
+func (b *Binlog) nextBytes() ([]byte, error) {
+	if b.payload == nil {
+		head, rest, err := b.readHead()
+		if err != nil {
+			return nil, err
+		}
+		b.remember(head)
+		if typeOf(head) != replication.TRANSACTION_PAYLOAD_EVENT {
+			return rest.appendTo(head)
+		}
+		if b.payload, err = openPayload(head, rest, b.checksums); err != nil {
+			return nil, b.undecodable(err)
+		}
+	}
+	raw, isLast, err := b.payload.next()
+	if err != nil {
+		return nil, b.undecodable(err)
+	}
+	if isLast {
+		b.payload.decoder.Close()
+		b.payload = nil
+	}
+	return raw, nil
+}
+
+// DecodeRows decodes the rows of a row event. It reports false if that fails, and drops the library's
+// error, which quotes the rows.
+func (e Event) DecodeRows() bool {
+	rows := e.Event.(*replication.RowsEvent)
+	if rows.Rows == nil && rows.DecodeData(e.body.start, e.body.data) != nil {
+		rows.Rows = nil // a second source of the table must not take the first rows for all
 		return false
 	}
 	return true
 }
 
-// readEvent returns the bytes of the next event.
-func (b *Binlog) readEvent() ([]byte, error) {
-	packet, err := b.readPacket()
-	switch {
-	case err != nil:
-		return nil, base.WithKind(base.Retry, fmt.Errorf("read the binlog: %w", err))
-	case len(packet) > 0 && packet[0] == mysql.ERR_HEADER:
-		return nil, fmt.Errorf("read the binlog: %w", classify(b.conn.client.HandleErrorPacket(packet)))
-	case len(packet) <= replication.EventHeaderSize || packet[0] != mysql.OK_HEADER: // as when it shuts down
-		return nil, base.WithKind(base.Retry, errEnded)
+// headBytes is the length of the part of an event that is read before its type is known, and that counts for
+// a Witness.
+const headBytes = 1 << 20
+
+// readHead returns up to headBytes of the next event, and a reader for the remainder.
+func (b *Binlog) readHead() (head []byte, rest *message, err error) {
+	rest = &message{in: b.in, continues: true}
+	if err := rest.nextPacket(); err != nil {
+		return nil, nil, err
 	}
-	return packet[1:], nil
+	packet := make([]byte, min(rest.left, 1+headBytes))
+	if _, err := io.ReadFull(rest, packet); err != nil {
+		return nil, nil, err
+	}
+	switch {
+	case len(packet) > 0 && packet[0] == mysql.ERR_HEADER:
+		return nil, nil, fmt.Errorf("read the binlog: %w", classify(b.conn.client.HandleErrorPacket(packet)))
+	case len(packet) <= replication.EventHeaderSize || packet[0] != mysql.OK_HEADER: // as when it shuts down
+		return nil, nil, base.WithKind(base.Retry, errEnded)
+	}
+	return packet[1:], rest, nil
 }
 
 var errEnded = errors.New("the server has stopped sending its binlog")
 
-func (b *Binlog) receive() (e *replication.BinlogEvent, err error) {
-	raw, err := b.readEvent()
-	if err != nil {
-		return nil, err
-	}
-	// The library may panic at a malformed event, and its errors quote the values of all columns.
+// The places of some fields in the header of an event.
+const (
+	typeAt   = 4
+	sizeAt   = 9
+	logPosAt = 13
+)
+
+func typeOf(event []byte) replication.EventType { return replication.EventType(event[typeAt]) }
+
+func (b *Binlog) parse(raw []byte) (e Event, err error) {
+	// The library may panic at a malformed event.
 	defer func() {
-		if recover() != nil || err != nil {
-			e, err = nil, fmt.Errorf("the event after byte %d of %s cannot be decoded", b.Offset.Byte, b.Offset.File)
+		if recover() != nil {
+			err = b.undecodable(nil)
 		}
 	}()
-	return b.parser.Parse(raw)
+	b.body = rowsBody{}
+	parsed, err := b.parser.Parse(raw)
+	if err != nil {
+		return Event{}, b.undecodable(nil)
+	}
+	return Event{parsed, b.body}, nil
 }
 
-// readPacket reads a message, which continues for as long as its packets have the maximum length.
-func (b *Binlog) readPacket() (message []byte, err error) {
-	for n := mysql.MaxPayloadLen; n == mysql.MaxPayloadLen; {
-		header, err := b.in.Peek(4)
-		if err != nil {
-			return nil, err
-		}
-		n = int(binary.LittleEndian.Uint32(header) & 0xFFFFFF) // the last byte is a sequence number
-		_, _ = b.in.Discard(4)                                 // they are buffered
-		message = slices.Grow(message, n)[:len(message)+n]
-		if _, err := io.ReadFull(b.in, message[len(message)-n:]); err != nil {
-			return nil, err
-		}
+// undecodable returns an error of the connection as it is. It replaces any other, because the library's errors
+// quote the values of all columns.
+func (b *Binlog) undecodable(err error) error {
+	if err != nil && base.KindOf(err) == base.Retry {
+		return err
 	}
-	return message, nil
+	return fmt.Errorf("the event after byte %d of %s cannot be decoded", b.Offset.Byte, b.Offset.File)
 }
 
 // Begins returns the transaction that an event begins, if any. A standalone one has a single
 // statement, and no COMMIT. In MySQL, only the statement that follows shows that it is not.
-func Begins(e *replication.BinlogEvent) (t Transaction, ok bool) {
+func Begins(e Event) (t Transaction, ok bool) {
 	t = Transaction{Time: time.Unix(int64(e.Header.Timestamp), 0), Standalone: true}
 	switch event := e.Event.(type) {
 	case *replication.GTIDEvent:

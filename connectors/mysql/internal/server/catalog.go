@@ -22,20 +22,28 @@ const maxNames = 50
 type Table struct {
 	charset string // the default of its columns
 
-	Name        connectors.TableName
-	IsView      bool
-	Columns     []*column.Column
-	Key         []string        // the primary key
+	Name    connectors.TableName
+	IsView  bool
+	Columns []*column.Column
+	// Key is the primary key, or else the unique key without nulls that InnoDB uses in its place. It is empty
+	// if there is neither.
+	Key         []string
+	Index       string          // the name of Key's index
 	Descending  map[string]bool // the columns of Key that its index sorts in reverse
-	Rows, Bytes int64           // estimates
+	Prefixes    map[string]int  // the lengths of the columns of Key that its index has only in part
+	ForeignKeys []*ForeignKey   // those with an action, in the order of their names
+	// IsPartitioned is set for any kind of partitioning, and Partitioning only if the bounds are understood.
+	IsPartitioned bool
+	Partitioning  *Partitioning
+	Rows, Bytes   int64 // estimates
 
 	// Problem is the reason that the log and a copy cannot cover the table's rows, with the remedy.
 	// It may be empty.
 	Problem string
-	// Cascade is like Problem, for a foreign key whose changes of rows the log may lack.
-	Cascade string
 	// Filter is like Problem, for a filter of the binlog that may omit DDL of the table.
 	Filter string
+
+	keyColumns []string // that the server marks as such, in the order of Columns
 }
 
 // SQL returns the quoted name of the table.
@@ -76,6 +84,14 @@ func (c Catalog) Sorted() []*Table {
 
 // Describe reads the definitions of some tables.
 func (c *Conn) Describe(s *Settings, names ...connectors.TableName) (Catalog, error) {
+	catalog, err := c.readTables(s, names)
+	if err != nil {
+		return Catalog{}, err
+	}
+	return catalog, c.findParents(catalog)
+}
+
+func (c *Conn) readTables(s *Settings, names []connectors.TableName) (Catalog, error) {
 	wanted := map[connectors.TableName]bool{}
 	for _, name := range names {
 		wanted[s.FoldTable(name)] = true
@@ -91,7 +107,11 @@ func (c *Conn) List(s *Settings, database string, matches func(connectors.TableN
 	if database != "" {
 		where += " and table_schema = " + literal(s.Fold(database))
 	}
-	return c.readCatalog(s, where+" and table_type in ('BASE TABLE', 'SYSTEM VERSIONED')", matches)
+	catalog, err := c.readCatalog(s, where+" and table_type in ('BASE TABLE', 'SYSTEM VERSIONED')", matches)
+	if err != nil {
+		return Catalog{}, err
+	}
+	return catalog, c.findParents(catalog)
 }
 
 // condition selects at least the given tables from a view of information_schema.
@@ -115,7 +135,7 @@ func condition(schemaColumn string, names []connectors.TableName) string {
 
 func (c *Conn) readCatalog(s *Settings, where string, matches func(connectors.TableName) bool) (Catalog, error) {
 	catalog := Catalog{s, map[connectors.TableName]*Table{}}
-	rows, err := c.rows(`select table_schema, table_name, table_type, engine, table_rows, data_length
+	rows, err := c.rows(`select table_schema, table_name, table_type, engine, table_rows, data_length, create_options
 		from information_schema.tables where ` + where)
 	var names []connectors.TableName
 	for _, row := range rows {
@@ -141,30 +161,21 @@ func (c *Conn) readCatalog(s *Settings, where string, matches func(connectors.Ta
 	each(`select table_schema, table_name, table_collation from information_schema.tables where `+where,
 		func(t *Table, row []string) { t.charset = cmp.Or(statement.CharsetOf(row[0]), "binary") })
 	each(`select table_schema, table_name, column_name, column_type, character_set_name, collation_name,
-		is_nullable, privileges, generation_expression from information_schema.columns
+		is_nullable, privileges, generation_expression, column_key from information_schema.columns
 		where `+where+` order by ordinal_position`,
 		func(t *Table, row []string) { t.addColumn(s, row) })
-	each(`select table_schema, table_name, column_name, collation from information_schema.statistics
-		where index_name = 'PRIMARY' and `+where+` order by seq_in_index`, (*Table).addKeyColumn)
-
-	// MariaDB shows the actions of a foreign key only to users with a privilege other than SELECT.
-	known := map[*Table][]string{}
-	each(`select constraint_schema, table_name, constraint_name, delete_rule, update_rule
-		from information_schema.referential_constraints where `+condition("constraint_schema", names)+
-		` order by constraint_name`,
-		func(t *Table, row []string) {
-			known[t] = append(known[t], row[0])
-			t.addForeignKey(row)
-		})
-	if c.MariaDB {
-		each(`select table_schema, table_name, constraint_name from information_schema.key_column_usage
-			where referenced_table_name is not null and `+where+` order by constraint_name`,
-			func(t *Table, row []string) {
-				if !slices.Contains(known[t], row[0]) {
-					t.Cascade = cmp.Or(t.Cascade, fmt.Sprintf("the user cannot see whether its foreign key %s "+
-						"cascades: run grant references on %s.* to %s", row[0], column.Quote(t.Name.Schema), s.Account))
-				}
-			})
+	indexes := map[*Table][][]string{}
+	each(`select table_schema, table_name, index_name, column_name, collation, sub_part, index_type
+		from information_schema.statistics where non_unique = 0 and `+where+` order by index_name, seq_in_index`,
+		func(t *Table, row []string) { indexes[t] = append(indexes[t], row) })
+	for t, columns := range indexes {
+		t.chooseKey(columns)
+	}
+	if err == nil && len(names) > 0 {
+		err = c.readForeignKeys(catalog, names)
+	}
+	if err == nil {
+		err = c.readPartitions(catalog)
 	}
 	if err == nil {
 		err = c.refuseHiddenColumns(catalog)
@@ -206,7 +217,8 @@ func (c *Conn) refuseHiddenColumns(catalog Catalog) error {
 
 func newTable(s *Settings, name connectors.TableName, row []string) *Table {
 	kind, engine := row[0], row[1]
-	t := &Table{Name: name, IsView: kind == "VIEW", Descending: map[string]bool{}}
+	t := &Table{Name: name, IsView: kind == "VIEW", Descending: map[string]bool{}, Prefixes: map[string]int{}}
+	t.IsPartitioned = strings.Contains(row[4], "partitioned")
 	t.Rows, _ = strconv.ParseInt(row[2], 10, 64) // a view has nulls
 	t.Bytes, _ = strconv.ParseInt(row[3], 10, 64)
 	switch {
@@ -234,6 +246,9 @@ func (t *Table) addColumn(s *Settings, row []string) {
 		c.Charset, c.Collation = row[2], row[3]
 	}
 	t.Columns = append(t.Columns, c)
+	if row[7] == "PRI" {
+		t.keyColumns = append(t.keyColumns, name)
+	}
 	// Without the length of these values, the log's other columns cannot be read either.
 	switch {
 	case strings.HasSuffix(sqlType, "COMPRESSED*/"):
@@ -250,24 +265,46 @@ func (t *Table) refuseUnreadable(s *Settings) {
 	t.refuse("the user may not read all of its columns: run grant select on %s to %s", t.SQL(), s.Account)
 }
 
-func (t *Table) addKeyColumn(row []string) {
-	if t.Column(row[0]) == nil {
-		t.refuse("the user may not read its key column %s: grant select on the whole table", row[0])
-		return
+// chooseKey finds the key, given the columns of all unique indexes. In a table without a primary key, the server
+// marks the columns of the index that takes its place, and the binlog calls that index the key too.
+func (t *Table) chooseKey(columns [][]string) {
+	byIndex := map[string][][]string{}
+	for _, row := range columns {
+		byIndex[row[0]] = append(byIndex[row[0]], row[1:])
 	}
-	t.Key = append(t.Key, row[0])
-	t.Descending[row[0]] = row[1] == "D"
-}
-
-func (t *Table) addForeignKey(row []string) {
-	for i, event := range []string{"DELETE", "UPDATE"} {
-		if action := row[1+i]; action != "RESTRICT" && action != "NO ACTION" {
-			t.Cascade = cmp.Or(t.Cascade, fmt.Sprintf("its foreign key %s has ON %s %s, and the binlog lacks the "+
-				"changes that this makes: remove the action, or set cascades = 'ignore' if it never takes effect",
-				row[0], event, action))
+	t.Index = "PRIMARY"
+	for _, name := range slices.Sorted(maps.Keys(byIndex)) {
+		if byIndex[t.Index] == nil && t.isClustered(byIndex[name]) {
+			t.Index = name
+		}
+	}
+	for _, row := range byIndex[t.Index] {
+		name, direction, prefix := row[0], row[1], row[2]
+		if t.Column(name) == nil {
+			t.refuse("the user may not read its key column %s: grant select on the whole table", name)
+			continue
+		}
+		t.Key = append(t.Key, name)
+		t.Descending[name] = direction == "D"
+		if length, err := strconv.Atoi(prefix); err == nil {
+			t.Prefixes[name] = length
 		}
 	}
 }
+
+// isClustered reports whether a unique index can be the one that replaces the primary key.
+func (t *Table) isClustered(columns [][]string) bool {
+	for _, row := range columns {
+		name, prefix, kind := row[0], row[2], row[3]
+		if !slices.Contains(t.keyColumns, name) || prefix != "" || kind != "BTREE" {
+			return false
+		}
+	}
+	return len(columns) == len(t.keyColumns)
+}
+
+// FromIndex is like From, but makes the server read the index of the key.
+func (t *Table) FromIndex() string { return t.SQL() + " force index (" + column.Quote(t.Index) + ")" }
 
 // From returns the table for a FROM clause. Its owner may have replaced it with a view, whose functions could
 // run with the privileges of our user. The server refuses an index hint for a view before it evaluates anything,

@@ -56,6 +56,23 @@ func (a Address) Connect(ctx context.Context) (*Conn, error) {
 	return c, nil
 }
 
+// ConnectTo is like Connect, but fails unless it reaches the server with the given Settings.ID.
+func (a Address) ConnectTo(ctx context.Context, id string) (*Conn, error) {
+	c, err := a.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	found, err := c.value("select @@" + c.idVariable())
+	if err == nil && found != id {
+		err = errors.New("two connections have reached different servers, so the url must not lead to a load balancer")
+	}
+	if err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
 func (c *Conn) connect(ctx context.Context, a Address) error {
 	u, err := a.parse()
 	if err != nil {
@@ -207,8 +224,11 @@ func (c *Conn) SelectBriefly(query string, fields func([]*mysql.Field) error,
 		query = "select /*+ set_var(lock_wait_timeout = 1) */" + strings.TrimPrefix(query, "select")
 	}
 	err := c.Select(query, fields, row)
-	if code(err) == mysql.ER_LOCK_WAIT_TIMEOUT {
+	switch code(err) {
+	case mysql.ER_LOCK_WAIT_TIMEOUT:
 		return ErrLocked
+	case errTablespaceDiscarded: // the table has no rows until IMPORT TABLESPACE, which the log has
+		return nil
 	}
 	return err
 }
@@ -216,8 +236,11 @@ func (c *Conn) SelectBriefly(query string, fields func([]*mysql.Field) error,
 // literal returns a string in SQL.
 func literal(s string) string { return "'" + mysql.Escape(s) + "'" }
 
-// errConnectionKilled is MariaDB's ER_CONNECTION_KILLED.
-const errConnectionKilled = 1927
+// The library lacks these codes.
+const (
+	errTablespaceDiscarded = 1814
+	errConnectionKilled    = 1927 // of MariaDB
+)
 
 var (
 	transientCodes = []uint16{

@@ -60,6 +60,19 @@ func (s GTIDs) Add(g GTID) {
 // Contains reports whether the set has all transactions of another.
 func (s GTIDs) Contains(other GTIDs) bool { return s.set.Contain(other.set) }
 
+// Clone returns a copy of the set.
+func (s GTIDs) Clone() GTIDs { return GTIDs{s.set.Clone()} }
+
+// has reports whether a set of MySQL has a transaction.
+func (s GTIDs) has(g GTID) bool {
+	for _, r := range (*s.set.(*mysql.MysqlGTIDSet))[g.source][g.tag] {
+		if r.Start <= g.number && g.number < r.Stop {
+			return true
+		}
+	}
+	return false
+}
+
 // Union returns the transactions that are in either set.
 func (s GTIDs) Union(other GTIDs) GTIDs {
 	union := s.set.Clone()

@@ -112,14 +112,11 @@ func (c *Conn) awaitExecuted(set GTIDs) (bool, error) {
 }
 
 func (c *Conn) snapshotOffset() (Offset, error) {
-	if err := c.exec("start transaction with consistent snapshot"); err != nil {
-		return Offset{}, err
-	}
-	status, err := c.variables("show status like 'binlog_snapshot_%'")
+	at, err := c.beginMariaDBSnapshot()
 	if err != nil {
 		return Offset{}, err
 	}
-	return parseOffset(status["binlog_snapshot_file"], status["binlog_snapshot_position"]), c.exec("commit")
+	return at, c.EndSnapshot()
 }
 
 // variables returns the result of a SHOW statement by the lowercase name in its first column.

@@ -2,7 +2,9 @@ package server
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
+	"io"
 	"slices"
 	"strings"
 
@@ -39,15 +41,17 @@ var framingEvents = []replication.EventType{
 // transaction.
 func IsFraming(t replication.EventType) bool { return slices.Contains(framingEvents, t) }
 
-func (b *Binlog) remember(e *replication.BinlogEvent) {
-	switch h := e.Header; {
-	case slices.Contains(gtidEvents, h.EventType) && h.LogPos > h.EventSize:
-		b.began = Offset{b.Offset.File, uint64(h.LogPos - h.EventSize)}
-		b.first = append(b.first[:0], e.RawData)
-	case slices.Contains(gtidEvents, h.EventType): // it does not say where it is
+// remember keeps the head of an event if the next witness needs it.
+func (b *Binlog) remember(head []byte) {
+	size, end := binary.LittleEndian.Uint32(head[sizeAt:]), binary.LittleEndian.Uint32(head[logPosAt:])
+	switch begins := slices.Contains(gtidEvents, typeOf(head)); {
+	case begins && end > size:
+		b.began = Offset{b.Offset.File, uint64(end - size)}
+		b.first = append(b.first[:0], head)
+	case begins: // it does not say where it is
 		b.first = nil
-	case len(b.first) > 0 && len(b.first) < witnessEvents && !IsFraming(h.EventType):
-		b.first = append(b.first, e.RawData)
+	case len(b.first) > 0 && len(b.first) < witnessEvents && !IsFraming(typeOf(head)):
+		b.first = append(b.first, head)
 	}
 }
 
@@ -88,8 +92,11 @@ func (a Address) Contradicts(ctx context.Context, conn *Conn, id string, w Witne
 	}
 	defer b.Close()
 	for b.began = w.Offset; len(b.first) < w.Events; {
-		const typeAt = 4
-		switch event, err := b.readEvent(); {
+		event, rest, err := b.readHead()
+		if err == nil {
+			_, err = io.Copy(io.Discard, rest)
+		}
+		switch {
 		case errors.Is(err, errEnded), code(err) == mysql.ER_MASTER_FATAL_ERROR_READING_BINLOG:
 			// No transaction begins there, unless the server is going down or has just purged the
 			// file.
@@ -97,7 +104,7 @@ func (a Address) Contradicts(ctx context.Context, conn *Conn, id string, w Witne
 			return slices.ContainsFunc(files, hasWitness), err
 		case err != nil:
 			return false, err
-		case !IsFraming(replication.EventType(event[typeAt])):
+		case !IsFraming(typeOf(event)):
 			b.first = append(b.first, event)
 		}
 	}

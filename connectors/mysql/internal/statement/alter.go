@@ -50,12 +50,11 @@ func (p *parser) alter() {
 		c.Effect = Rewrites
 	}
 	p.skipLockTimeout()
-	for _, clause := range p.split() {
-		p.tokens = clause
-		effect := p.alterClause(&c)
-		c.Effect = max(c.Effect, effect)
-		if effect == RemovesRows { // the other parts are names of partitions
-			break
+	if !p.partitionCommand(&c) {
+		for _, clause := range p.split() {
+			p.tokens = clause
+			effect := p.alterClause(&c)
+			c.Effect = max(c.Effect, effect)
 		}
 	}
 	c.combineClauses()
@@ -81,7 +80,7 @@ func (c *Change) combineClauses() {
 func (p *parser) alterClause(c *Change) Effect {
 	switch {
 	case p.accept("drop", "partition"), p.accept("truncate", "partition"):
-		return RemovesRows
+		return Rewrites // in a place where partitionCommand does not expect it
 	case p.accept("add"):
 		return p.add(c)
 	case p.accept("drop"):
@@ -148,8 +147,11 @@ func (p *parser) dropFromTable(c *Change) Effect {
 	case p.accept("primary"), p.accept("system", "versioning"), p.accept("period", "for"):
 		return Rewrites
 	case p.acceptAny(constraintWords...):
+		p.accept("key") // of FOREIGN KEY
 		p.accept("if", "exists")
-		if (token{text: p.next().text}).is("primary") {
+		name := p.next().text
+		c.Constraints = append(c.Constraints, name)
+		if (token{text: name}).is("primary") {
 			return Rewrites
 		}
 	default:

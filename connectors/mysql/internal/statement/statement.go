@@ -19,7 +19,7 @@ type Kind uint8
 
 // The kinds of statements.
 const (
-	// DML may have changed the rows of any table, through triggers, views or functions.
+	// DML may have changed the rows of any table, through triggers, views or functions; see Statement.Target.
 	DML Kind = iota
 	// DDL changes only the tables in Statement.Changes, if any.
 	DDL
@@ -40,6 +40,9 @@ type Statement struct {
 	Kind    Kind
 	XID     string // of an XA transaction, in a form that is the same in all of its statements
 	Changes []Change
+	// Target is the only table that DML writes, apart from the effects of that table's triggers and foreign keys.
+	// It may be a view. It is zero if the statement has several targets, or may call a stored function.
+	Target connectors.TableName
 }
 
 // Effect classifies how DDL affects the rows of a table.
@@ -48,7 +51,7 @@ type Effect uint8
 // The effects. Each includes those before it.
 const (
 	KeepsRows   Effect = iota // except for Change.Columns
-	RemovesRows               // for example, by dropping a partition
+	RemovesRows               // those of Change.Partitions
 	Rewrites                  // may change rows in any way
 	Replaces                  // creates, drops or renames the table
 )
@@ -63,6 +66,12 @@ type Change struct {
 	Truncates bool
 	Cascades  bool // it adds a foreign key that changes rows
 	Columns   []ColumnChange
+	// Constraints has the names of the constraints that it drops.
+	Constraints []string
+	// Partitions has the partitions that it drops, empties or reorganizes.
+	Partitions []string
+	// DropsPartitions means that the next partition of a range takes over their values.
+	DropsPartitions bool
 }
 
 // Parse classifies a statement. Database is the session's default.
@@ -123,22 +132,14 @@ func (p *parser) statement() Statement {
 		// These change no rows of an InnoDB table. MariaDB logs a mere comment in place of some
 		// events.
 	case p.acceptAny("insert", "replace", "update", "delete"):
-		if !p.writesSystemTable() {
-			return Statement{Kind: DML}
+		// Amazon RDS writes its heartbeats to the schema mysql as statements.
+		if target := p.target(); target.Schema != "mysql" {
+			return p.dml(target)
 		}
 	default:
 		return Statement{Kind: DML}
 	}
 	return Statement{Kind: DDL, Changes: p.changes}
-}
-
-// writesSystemTable reports whether DML has a single target in the schema mysql. Amazon RDS writes
-// its heartbeats there as statements.
-func (p *parser) writesSystemTable() bool {
-	for p.acceptAny("low_priority", "high_priority", "delayed", "quick", "ignore", "into", "from") {
-	}
-	isSystem := p.name().Schema == "mysql"
-	return isSystem && (len(p.tokens) == 0 || p.peek().is("(", "set", "values", "value", "select", "where"))
 }
 
 func (p *parser) xa() Statement {

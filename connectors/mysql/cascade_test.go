@@ -1,0 +1,259 @@
+package mysql_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/sabot-stream/sabot/connectors/mysql"
+	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
+)
+
+// history is a schema, and statements whose effects the log has only in part.
+type history struct {
+	name       string
+	schema     string
+	statements string
+}
+
+const parentAndChild = "create table p (id int primary key); " +
+	"create table c (id int primary key, p int, n int, foreign key (p) references p (id) %s); " +
+	"insert into p values (1), (2), (3); insert into c values (10, 1, 0), (11, 1, 0), (12, 2, 0), (13, null, 0)"
+
+const threeLevels = "create table a (id int primary key); " +
+	"create table b (%s, foreign key (a) references a (id) on delete cascade on update cascade); " +
+	"create table c (id int primary key, a int, b int, " +
+	"foreign key (a, b) references b (a, id) on delete cascade on update cascade); " +
+	"insert into a values (1), (2); insert into b values (1, 1), (1, 2), (2, 1); " +
+	"insert into c values (1, 1, 1), (2, 1, 2), (3, 2, 1), (4, 1, null)"
+
+var histories = []history{
+	{name: "delete", schema: fmt.Sprintf(parentAndChild, "on delete cascade"),
+		statements: "update c set p = 2 where id = 11; insert into c values (14, 1, 0); delete from p where id = 1"},
+	{name: "swapped keys", schema: fmt.Sprintf(parentAndChild, "on update cascade"),
+		statements: "update c set n = 5; update p set id = 9 where id = 2; update p set id = 2 where id = 1"},
+	{name: "set null", schema: fmt.Sprintf(parentAndChild, "on delete set null on update set null"),
+		statements: "delete from p where id = 1; update p set id = 9 where id = 2"},
+	{name: "replace", schema: fmt.Sprintf(parentAndChild, "on delete cascade"), statements: "replace into p values (1)"},
+	{name: "without checks", schema: fmt.Sprintf(parentAndChild, "on delete cascade on update cascade"),
+		statements: "set foreign_key_checks = 0; delete from p where id = 1; update p set id = 9 where id = 2; " +
+			"set foreign_key_checks = 1; insert into p values (2); delete from p where id = 2"},
+	{name: "minimal image", schema: fmt.Sprintf(parentAndChild, "on delete cascade"),
+		statements: "set binlog_row_image = minimal; delete from c where id = 10; delete from p where id = 1"},
+	{name: "in XA", schema: fmt.Sprintf(parentAndChild, "on delete cascade"),
+		statements: "xa start 'a'; delete from p where id = 1; xa end 'a'; xa prepare 'a'; xa commit 'a'"},
+	{name: "new column", schema: fmt.Sprintf(parentAndChild, "on update cascade"),
+		statements: "alter table c add x int first; update c set x = 1 where id = 10; update p set id = id + 10"},
+	{name: "three levels", schema: fmt.Sprintf(threeLevels, "a int, id int, primary key (a, id)"),
+		statements: "update a set id = 5 where id = 1; insert into b values (5, 3); insert into c values (5, 5, 3); " +
+			"delete from a where id = 2; update a set id = 6"},
+	{name: "through a table without a key", schema: fmt.Sprintf(threeLevels, "a int, id int, unique (a, id)"),
+		statements: "update a set id = 5 where id = 1; delete from b where id = 2; delete from a where id = 2"},
+	{name: "tree", schema: "create table c (id int primary key, p int, " +
+		"foreign key (p) references c (id) on delete cascade); " +
+		"insert into c values (1, 1), (2, 1), (3, 2), (4, 3), (5, null), (6, 5), (7, 6)",
+		statements: "delete from c where id in (1, 3, 6)"},
+	{name: "collation", schema: "create table p (id varchar(9) collate utf8mb4_general_ci primary key); " +
+		"create table c (p varchar(9) collate utf8mb4_general_ci, id int, primary key (p, id), " +
+		"foreign key (p) references p (id) on delete cascade on update cascade); " +
+		"insert into p values ('ann'), ('bob'); insert into c values ('ÄNN', 1), ('ann ', 2), ('BOB', 1)",
+		statements: "update p set id = 'Ann' where id = 'ann'; delete from p where id = 'bob'"},
+	{name: "child without a key", schema: "create table p (id int primary key); " +
+		"create table c (p int, n int, foreign key (p) references p (id) on delete cascade on update cascade); " +
+		"insert into p values (1), (2); insert into c values (1, 1), (1, 1), (2, 1), (2, 1)",
+		statements: "update p set id = 3 where id = 1; delete from c where p = 3 limit 1; delete from p where id = 2"},
+	{name: "unique key", schema: "create table c (v varchar(9) not null, n int, unique (v)); " +
+		"insert into c values ('a', 1), ('b', 2)",
+		statements: "update c set n = 3 where v = 'a'; update c set v = 'c' where v = 'b'; delete from c where n = 3"},
+	{name: "no key", schema: "create table c (a int, t text, d decimal(5, 2), w datetime(3)); " +
+		"insert into c values (1, 'a', 1.5, null), (1, 'a', 1.5, null), (1, 'A', 1.5, null), (null, null, null, null)",
+		statements: "delete from c where t = binary 'a' limit 1; update c set a = 2 where a is null; " +
+			"insert into c select * from c; update c set d = 2 where t = binary 'A' limit 1"},
+	{name: "ranges", schema: "create table c (id int primary key) partition by range (id) (" +
+		"partition a values less than (10), partition b values less than (20), partition c values less than (30), " +
+		"partition z values less than maxvalue); insert into c values (-5), (9), (10), (19), (20), (30)",
+		statements: "alter table c reorganize partition z into (partition d values less than (40), " +
+			"partition z values less than maxvalue); alter table c drop partition a; insert into c values (1); " +
+			"alter table c truncate partition b; insert into c values (2)"},
+	{name: "days", schema: "create table c (id int, at date, primary key (id, at)) " +
+		"partition by range (to_days(at)) (partition a values less than (to_days('2024-02-01')), " +
+		"partition b values less than (to_days('2024-03-01'))); " +
+		"insert into c values (1, '2024-01-31'), (2, '2024-02-01')",
+		statements: "alter table c drop partition a"},
+	{name: "dates without a key", schema: "create table c (at date) partition by range columns (at) (" +
+		"partition a values less than ('2024-02-01'), partition b values less than (maxvalue)); " +
+		"insert into c values (null), ('2024-01-31'), ('2024-01-31'), ('2024-02-01')",
+		statements: "alter table c drop partition a"},
+	{name: "lists", schema: "create table c (id int primary key) partition by list (id) (" +
+		"partition a values in (1, 3), partition b values in (2), partition c values in (4)); " +
+		"insert into c values (1), (2), (3), (4)",
+		statements: "alter table c drop partition a, c"},
+}
+
+// A source and a mirror derive what the log lacks, without a new copy. Each chunk has one row, and a new reader
+// follows it, so every cascade is interrupted at every row.
+func TestDerivedChanges(t *testing.T) {
+	onBothKinds(t, func(t *testing.T, kind *mysqltest.Shared) {
+		for _, h := range histories {
+			t.Run(h.name, func(t *testing.T) {
+				db := kind.Get(t).Database(t)
+				db.Exec(strings.Split(h.schema, "; ")...)
+				source, mirror := follow(t, db, mysql.Source{}, "c"), followMirror(t, db)
+				source.expect()
+				mirror.expect()
+				db.Exec(strings.Split(h.statements, "; ")...)
+				db.Close() // with its settings
+				source.maxRows = 1
+				for idle := false; !idle; source.stop() {
+					at := source.table("c").Position
+					err := source.readUntil("a chunk", func() bool { return source.table("c").Position != at || source.isIdle() })
+					if err != nil {
+						t.Fatal(err)
+					}
+					idle = source.difference(source.table("c")) == ""
+				}
+				source.expect()
+				mirror.expect()
+				if n := source.table("c").truncations + mirror.table("c").truncations; n > 0 || len(mirror.aside) > 0 {
+					t.Errorf("the table was copied %d more times, and these are set aside: %v", n, mirror.aside)
+				}
+			})
+		}
+	})
+}
+
+// A truncation empties a child, and leaves the ledger able to follow cascades through its ancestors.
+func TestTruncatedChild(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec(strings.Split(fmt.Sprintf(threeLevels, "a int, id int, primary key (a, id)"), "; ")...)
+		f := follow(t, db, mysql.Source{}, "c")
+		f.expect()
+		db.Exec("truncate c", "insert into c values (7, 1, 1), (8, 2, 1)", "update a set id = 5 where id = 1")
+		f.expect()
+	})
+}
+
+// The ledger cannot tell which actions applied while a foreign key was absent.
+func TestForeignKeyDroppedForAWhile(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		const add = "alter table c add constraint k foreign key (p) references p (id) on delete cascade"
+		db.Exec("create table p (id int primary key)", "create table c (id int primary key, p int)", add,
+			"insert into p values (1)", "insert into c values (1, 1)")
+		source, mirror := follow(t, db, mysql.Source{}, "c"), followMirror(t, db)
+		source.expect()
+		mirror.expect()
+		db.Exec("alter table c drop foreign key k", "delete from p", "insert into p values (1)", add)
+		source.stops("lost a foreign key", "--resnapshot c")
+		mirror.expect()
+	})
+}
+
+// family has cascades over several levels, a tree, keys that cascades change, and tables without keys.
+var family = []string{
+	"create table a (id int primary key, n int)",
+	`create table b (id int primary key, a int, n int,
+		foreign key (a) references a (id) on delete cascade on update cascade)`,
+	`create table c (id int primary key, b int, a int, n int, foreign key (b) references b (id) on delete cascade,
+		foreign key (a) references a (id) on delete set null on update cascade)`,
+	`create table moved (a int, id int, n int, primary key (a, id),
+		foreign key (a) references a (id) on delete cascade on update cascade)`,
+	"create table tree (id int primary key, a int, n int, foreign key (a) references tree (id) on delete cascade)",
+	"create table bag (id int, a int, n int)",
+	"create table kept (id int, a int, n int, foreign key (a) references a (id) on delete set null on update cascade)",
+}
+
+// familyStatement returns a random change of the family. Many violate a constraint, and fail.
+func familyStatement(r *rand.Rand) string {
+	id, other, n := r.IntN(60), r.IntN(60), r.IntN(3)
+	table := []string{"b", "c", "moved", "tree", "bag", "kept"}[r.IntN(6)]
+	switch k := r.IntN(40); {
+	case k == 0:
+		return fmt.Sprintf("delete from a where id = %d", id)
+	case k == 1:
+		return fmt.Sprintf("update a set id = %d where id = %d", other, id)
+	case k < 8:
+		return fmt.Sprintf("insert into a values (%d, 0)", id)
+	case k < 11:
+		return fmt.Sprintf("delete from %s where id = %d limit 1", table, id)
+	case k < 15:
+		return fmt.Sprintf("update %s set n = %d, a = %d where id = %d limit 2", table, n, other, id)
+	case k < 18:
+		return fmt.Sprintf("insert into c values (%d, %d, %d, 0)", id, other, r.IntN(60))
+	case k == 18:
+		return fmt.Sprintf("insert into tree values (%d, null, 0)", id)
+	}
+	return fmt.Sprintf("insert into %s (id, a, n) values (%d, %d, %d)", table, id, other, n)
+}
+
+// Copies begin, end and are interrupted while several sessions cascade, some of them in XA transactions.
+func TestRandomCascades(t *testing.T) {
+	onBothKinds(t, func(t *testing.T, kind *mysqltest.Shared) {
+		for seed := *firstSeed; seed < *firstSeed+uint64(*seeds); seed++ {
+			t.Run(fmt.Sprint(seed), func(t *testing.T) { randomCascades(t, kind.Get(t).Database(t), seed) })
+		}
+	})
+}
+
+func randomCascades(t *testing.T, db *session, seed uint64) {
+	db.Exec(family...)
+	r := rand.New(rand.NewPCG(seed, 0))
+	for range 1000 {
+		_, _ = db.Try(familyStatement(r))
+	}
+	f := followMirror(t, db)
+	f.maxRows = 3
+	for range 3 {
+		var stop atomic.Bool
+		var writers sync.WaitGroup
+		for w := range 2 {
+			app, r := db.Server.Session(t, db.Name), rand.New(rand.NewPCG(seed, r.Uint64()))
+			writers.Go(func() {
+				// The limit lets a reader on a busy machine catch up.
+				for i := 0; i < 3000 && !stop.Load(); i++ {
+					writeFamily(app, r, fmt.Sprintf("'%s.%d.%d'", db.Name, w, r.Uint32()))
+				}
+			})
+		}
+		halt := sync.OnceFunc(func() {
+			stop.Store(true)
+			writers.Wait()
+		})
+		defer halt()
+		f.resnapshot()
+		for copying := true; copying; f.stop() {
+			chunks := 20 + r.IntN(2000)
+			err := f.readUntil("the copies", func() bool {
+				copying = false
+				for _, table := range f.tables {
+					copying = copying || table.Source.Capabilities().Capture.Copying(table.Position)
+				}
+				chunks--
+				return chunks < 0 || !copying
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		halt()
+		f.expect()
+	}
+}
+
+// writeFamily runs a random statement or XA transaction. A deadlock rolls that back, and fails its later steps.
+func writeFamily(app *session, r *rand.Rand, xid string) {
+	if r.IntN(8) > 0 {
+		_, _ = app.Try(familyStatement(r))
+		return
+	}
+	for _, s := range []string{"xa start " + xid, familyStatement(r), familyStatement(r), "xa end " + xid,
+		"xa prepare " + xid} {
+		_, _ = app.Try(s)
+	}
+	if r.IntN(4) > 0 {
+		_, _ = app.Try("xa commit " + xid)
+	}
+	_, _ = app.Try("xa rollback " + xid)
+}

@@ -1,0 +1,193 @@
+package mysql_test
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors/mysql"
+	"github.com/sabot-stream/sabot/run"
+)
+
+// rowsRead returns the number of rows that the server reads during a call.
+func rowsRead(db *session, during func()) int {
+	counter := func() (n int) {
+		_, value, _ := strings.Cut(db.Rows("show global status where variable_name in " +
+			"('Innodb_rows_read', 'Rows_read')")[0], ",")
+		fmt.Sscan(value, &n)
+		return n
+	}
+	before := counter()
+	during()
+	return counter() - before
+}
+
+// A copy in many chunks and over several connections reads each row about once. Only where it has to count rows
+// to divide a range does the server read some of them twice.
+func TestCopiesAreLinear(t *testing.T) {
+	const rows = 6000
+	for key, limit := range map[string]float64{
+		"n": 1.1, "n desc": 2.3, "e, n": 2.3, "hash": 2.3, "hash(20)": 2.3, "e, hash(20)": 2.3, "hash(1), n": 1.1, "": 1.1,
+	} {
+		t.Run(key, func(t *testing.T) {
+			onBoth(t, func(t *testing.T, db *session) {
+				db.Exec("create table t (n int, e enum('z', 'y', 'x'), hash varchar(40))")
+				if key != "" {
+					db.Exec("alter table t add primary key (" + key + ")")
+				}
+				db.Exec("insert into t select i, 1 + i % 3, sha1(i) from " + series(rows))
+				f := follow(t, db, mysql.Source{}, "t")
+				f.maxRows = 25
+				if n := rowsRead(db, func() { must(t, f.catchUp()) }); float64(n) > limit*rows {
+					t.Errorf("the server has read %d rows for a table of %d", n, rows)
+				}
+				f.expect()
+			})
+		})
+	}
+}
+
+// On MySQL, a delay in each commit leaves no moment at which a snapshot has an exact place in the log. The writers
+// keep inserting and deleting duplicates.
+func TestScanOfABusyTable(t *testing.T) {
+	db := mySQL.Get(t).Database(t)
+	db.Exec("create table t (a int, b int)", "insert into t select i % 500, 0 from "+series(2000),
+		"set global binlog_group_commit_sync_delay = 3000")
+	defer db.Exec("set global binlog_group_commit_sync_delay = default")
+	var stop atomic.Bool
+	var writers sync.WaitGroup
+	for w := range 4 {
+		app := db.Server.Session(t, db.Name)
+		app.Exec("set session transaction isolation level read committed")
+		writers.Go(func() {
+			for i := w; !stop.Load(); i += 4 {
+				statement := fmt.Sprintf("insert into t values (%d, 0)", i%500)
+				if i%3 == 0 {
+					statement = fmt.Sprintf("update t set b = b + 1 where a = %d limit 1", i%500)
+				}
+				if _, err := app.Try(statement); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	f := followMirror(t, db)
+	err := f.readUntil("the copy", f.isIdle)
+	stop.Store(true)
+	writers.Wait()
+	must(t, err)
+	f.expect()
+	if n := f.table("t").truncations; n > 0 {
+		t.Errorf("the table was copied %d more times", n)
+	}
+}
+
+// A repair reads only its keys, and corrects the ledger too.
+func TestRepair(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table p (id int primary key)", "insert into p values (1), (2)",
+			"create table t (k varchar(9), n int, p int, primary key (k, n), "+
+				"foreign key (p) references p (id) on update cascade)",
+			"insert into t select 'a', i, 1 from "+series(1000))
+		f := followMirror(t, db)
+		f.expect()
+		db.Exec("set sql_log_bin = 0", "update t set p = 2 where n = 1", "delete from t where n = 2",
+			"update t set k = 'A' where n = 3", "insert into t values ('b', 4, 2)", "set sql_log_bin = 1")
+		table := f.table("t")
+		keys := [][]string{{"a", "1"}, {"a", "2"}, {"a", "3"}, {"b", "4"}, {"c", "5"}}
+		table.Position = table.Source.Capabilities().Capture.Repair(table.Position, keys)
+		if n := rowsRead(db, func() { must(t, f.catchUp()) }); n > 100 {
+			t.Errorf("the server has read %d rows", n)
+		}
+		f.expect()
+		db.Exec("update p set id = id + 10")
+		f.expect()
+	})
+}
+
+// The rows of an XA transaction are read again if they were too large to hold, or another session has read them.
+func TestXAIsReadAgain(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table t (id int primary key, v mediumtext)")
+		f, app := follow(t, db, mysql.Source{}, "t"), db.Server.Session(t, db.Name)
+		f.expect()
+		app.Exec("xa start 'a'", "insert into t values (1, 'a')", "xa end 'a'", "xa prepare 'a'")
+		db.Exec("insert into t values (2, 'b')")
+		f.expect()
+		app.Exec("xa commit 'a'", "xa start 'a'", "insert into t select i + 2, repeat('x', 1000000) from "+series(9),
+			"update t set v = 'c'", "xa end 'a'", "xa prepare 'a'", "xa commit 'a'")
+		f.expect()
+		if n := f.table("t").truncations; n > 0 {
+			t.Errorf("the table was copied %d more times", n)
+		}
+	})
+}
+
+// throttle returns the address of a proxy that passes a server's answers at a fixed rate for each connection.
+func throttle(t testing.TB, server string, bytesPerSecond int) string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	t.Cleanup(func() { listener.Close() })
+	serve := func(client net.Conn) {
+		defer client.Close()
+		upstream, err := net.Dial("tcp", server)
+		if err != nil {
+			return
+		}
+		go func() {
+			_, _ = io.Copy(upstream, client) // either end may close
+			upstream.Close()
+		}()
+		for buffer := make([]byte, 256<<10); ; {
+			n, err := upstream.Read(buffer)
+			time.Sleep(time.Duration(n) * time.Second / time.Duration(bytesPerSecond))
+			if _, failure := client.Write(buffer[:n]); err != nil || failure != nil {
+				return
+			}
+		}
+	}
+	go func() {
+		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
+			go serve(client)
+		}
+	}()
+	return listener.Addr().String()
+}
+
+// The first copy of one table, from a server that sends 10 MB/s on each connection. The metrics are the speedups
+// over one connection.
+func BenchmarkParallelCopy(b *testing.B) {
+	for _, key := range []string{"id", "hash"} {
+		b.Run("key="+key, func(b *testing.B) {
+			db := mySQL.Get(b).Database(b)
+			db.Exec("create table t (id int, hash char(40), body text, primary key ("+key+"))",
+				"insert into t select i, sha1(i), repeat('x', 1000) from "+series(200_000)+" order by 2")
+			url := "mysql://root@" + throttle(b, db.Server.Addr, 10e6) + "/" + db.Name + "?ssl-mode=disabled"
+			times := map[int]*stopwatch{1: {}, 2: {}, 4: {}}
+			for b.Loop() {
+				for connections, s := range times {
+					source := mysql.Source{URL: url, Table: "t", CopyConnections: connections, TextAsBytes: true}
+					s.measure(func() { copyOnce(b, source, key) })
+				}
+			}
+			b.ReportMetric(times[1].elapsed.Seconds()/times[2].elapsed.Seconds(), "two-connections")
+			b.ReportMetric(times[1].elapsed.Seconds()/times[4].elapsed.Seconds(), "four-connections")
+		})
+	}
+}
+
+func copyOnce(b *testing.B, source mysql.Source, key string) {
+	job, published := sabot.NewJob("copy"), &atomic.Int64{}
+	job.Source("t", source).Sink("out", countingSink{key, published})
+	_, err := run.Run(b.Context(), job, run.Options{Bucket: b.TempDir(), UntilIdle: true})
+	if err != nil || published.Load() == 0 {
+		b.Fatalf("the job has published %d rows, with the error %v", published.Load(), err)
+	}
+}
