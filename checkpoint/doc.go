@@ -7,6 +7,7 @@
 //	<job>/CURRENT                              the manifest
 //	<job>/BACKUP                               a recent copy of it; see NeedsBackup
 //	<job>/REPAIR                               one-time flags for the next start; see internal/control/repair
+//	<job>/VERIFIED                             the verifications of mirrored tables; see internal/verify
 //	<job>/ATTEMPTS                             the processes that have tried a client's request
 //	_requests/<job>                            the pending requests of clients; see internal/clientview
 //	<job>/plans/<term>-<n>-<random>            its definition, twice

@@ -160,7 +160,7 @@ func (r *verifyRig) keepWriting(table string, rows int) (stop func()) {
 func TestVerifyUnderWrites(t *testing.T) {
 	onEachServer(t, func(t *testing.T, r *verifyRig) {
 		r.fill("a", ", primary key (id)", 1000)
-		r.more = r.otherDestinations(t)
+		r.more = r.otherDestinations(t, "json")
 		r.start()
 		r.keepWriting("a", 900)
 		for range 2 {
@@ -302,9 +302,10 @@ func TestVerifyTransfer(t *testing.T) {
 				return got, share
 			}
 			r.hide("a", fmt.Sprint("update a set n = -1 where id = ", *verifyRows/3))
-			got, share := measure("one changed row", verification.ExitEqual, verification.Flags{Repair: true})
+			measure("finding one changed row", verification.ExitDifferent, verification.Flags{})
+			got, share := measure("finding and repairing it", verification.ExitEqual, verification.Flags{Repair: true})
 			if got.Differing != 1 || got.Repair != verification.Done || share >= 1 {
-				t.Errorf("the result is %+v", got)
+				t.Errorf("%d rows differ, and their repair is %q", got.Differing, got.Repair)
 			}
 			r.keepWriting("a", *verifyRows)
 			measure("under writes, with their log", verification.ExitEqual, verification.Flags{})

@@ -8,22 +8,26 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"github.com/sabot-stream/sabot/formats/registry/registrytest"
 	"github.com/sabot-stream/sabot/internal/cli/verification"
 )
 
-// otherDestinations returns verifyRig.more for mirrors to Iceberg and Kafka.
-func (r *verifyRig) otherDestinations(t *testing.T) func() string {
+// otherDestinations returns verifyRig.more for mirrors to Iceberg, and to Kafka in some formats.
+func (r *verifyRig) otherDestinations(t *testing.T, formats ...string) func() string {
 	kafka, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.DefaultNumPartitions(2))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(kafka.Close)
-	lake := t.TempDir()
-	return func() string {
-		return r.mirror("lake", fmt.Sprintf("connector = 'iceberg', url = '%s/{table}', roll_age = '200ms'", lake)) +
-			r.mirror("events", fmt.Sprintf("connector = 'kafka', brokers = '%s', topic = '{table}', format = 'json'",
-				kafka.ListenAddrs()[0]))
+	registered := "format.%s.registry = '" + registrytest.New(t).URL + "', format.%[1]s.create = true"
+	options := map[string]string{"json": "format = 'json'", "debezium": "debezium = true",
+		"avro": fmt.Sprintf(registered, "avro"), "protobuf": fmt.Sprintf(registered, "protobuf")}
+	script := r.mirror("lake", fmt.Sprintf("connector = 'iceberg', url = '%s/{table}', roll_age = '200ms'", t.TempDir()))
+	for _, f := range formats {
+		script += r.mirror(f+"_events", fmt.Sprintf("connector = 'kafka', brokers = '%s', topic = '%s.{table}', %s",
+			kafka.ListenAddrs()[0], f, options[f]))
 	}
+	return func() string { return script }
 }
 
 // typeCase has a type and at least two literals of it, separated by semicolons. After a ~, the hashes of the two
@@ -95,7 +99,7 @@ func TestVerifyAllTypes(t *testing.T) {
 		for table, cases := range tables {
 			changes[table] = r.createWithTypes(table, cases)
 		}
-		r.more = r.otherDestinations(t)
+		r.more = r.otherDestinations(t, "json", "debezium", "avro", "protobuf")
 		r.start()
 		for _, got := range r.verify(verification.ExitEqual, verification.Flags{}) {
 			if strings.HasSuffix(got.Table, ".tight") && got.Fetched > 0 {
