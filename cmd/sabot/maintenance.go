@@ -63,8 +63,8 @@ type verifyCmd struct {
 
 // Help explains the exit code.
 func (verifyCmd) Help() string {
-	return "It needs the job's bucket, sources and destinations, and takes no locks on rows. A difference is confirmed " +
-		"only after the running job has caught up. --rate limits the rows that it reads per second. " +
+	return "It needs the job's bucket, sources and destinations, and takes no locks on rows. A difference is " +
+		"confirmed only after the running job has caught up. --rate limits the rows that it reads per second. " +
 		"The exit code is 1 if rows differ, and 2 if that is unknown for some table."
 }
 

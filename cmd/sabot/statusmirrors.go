@@ -78,8 +78,8 @@ func sourcesOf(list []mirrors.Mirror) map[string]bool {
 	return sources
 }
 
-// addVerifications adds the results of verifications to the tables. A cluster can be reached without its bucket,
-// and then has none.
+// addVerifications adds the results of verifications to the tables. A cluster can be reached
+// without its bucket, and then has none.
 func (c statusCmd) addVerifications(ctx context.Context, s *status.Job) {
 	if len(s.Mirrors) == 0 {
 		return

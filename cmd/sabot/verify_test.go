@@ -13,12 +13,14 @@ import (
 	"github.com/sabot-stream/sabot/internal/web"
 )
 
-// The results of sabot verify, and of the job's own verification, appear in the status and on the page.
+// The results of sabot verify, and of the job's own verification, appear in the status and on the
+// page.
 func TestVerify(t *testing.T) {
 	server := servertest.StartPostgres(t)
 	from, to := server.Database(t), server.Database(t)
 	t.Cleanup(from.DropSlots)
-	from.Exec("create table orders (id int primary key, status text)", "insert into orders values (1, 'new'), (2, 'new')")
+	from.Exec("create table orders (id int primary key, status text)",
+		"insert into orders values (1, 'new'), (2, 'new')")
 	words := strings.Fields
 	t.Chdir(t.TempDir())
 	write := func(options string) {
@@ -41,7 +43,8 @@ func TestVerify(t *testing.T) {
 	write("verify_every = '1h', verify_only = true")
 	says(t, 0, words("run shop.sql --until-idle"))
 	says(t, 1, words("status shop.sql"), "never", "the last verification found 1 row that differs")
-	if out := says(t, 2, words("verify shop --repair --show 0"), "The repair is requested"); strings.Contains(out, "lost") {
+	if out := says(t, 2, words("verify shop --repair --show 0"), "The repair is requested"); strings.Contains(out,
+		"lost") {
 		t.Errorf("the output has a value:\n%s", out)
 	}
 	says(t, 0, words("repair shop"), `reading 1 row of "shop.public.orders" again`)

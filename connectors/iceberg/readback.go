@@ -13,8 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors/rowhash"
 )
 
-// ScanRows implements rowhash.Destination. It reads the current snapshot, without the files whose bounds lie
-// outside the ranges. The version of a row is the sequence number of its file.
+// ScanRows implements rowhash.Destination. It reads the current snapshot, without the files whose
+// bounds lie outside the ranges. The version of a row is the sequence number of its file.
 func (s *Sink) ScanRows(ctx context.Context, t rowhash.Table, ranges []rowhash.Range, visit rowhash.Visitor) (
 	read int64, err error) {
 	defer func() { err = s.explain(err) }()

@@ -17,7 +17,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/expr/jsontext"
 )
 
-// maxTrackedKeys bounds the memory with which ScanRows finds the last record of each key, to about 40 MB.
+// maxTrackedKeys bounds the memory with which ScanRows finds the last record of each key, to about
+// 40 MB.
 const maxTrackedKeys = 1 << 20
 
 // StoresJSON implements rowhash.JSONDestination.
@@ -26,8 +27,9 @@ func (s *Sink) StoresJSON() bool {
 	return isJSON
 }
 
-// ScanRows implements rowhash.Destination. The rows are the last committed records of their keys, as after a
-// compaction. A topic has no index, so it is read at least twice. The version of a row is its offset.
+// ScanRows implements rowhash.Destination. The rows are the last committed records of their keys,
+// as after a compaction. A topic has no index, so it is read at least twice. The version of a row
+// is its offset.
 func (s *Sink) ScanRows(ctx context.Context, t rowhash.Table, _ []rowhash.Range, visit rowhash.Visitor) (
 	read int64, err error) {
 	live, read, err := s.findLiveRecords(ctx, maxTrackedKeys)
@@ -63,8 +65,9 @@ func (s keySlice) halves() (_, _ keySlice) {
 	return keySlice{s.mask | next, s.bits}, keySlice{s.mask | next, s.bits | next}
 }
 
-// findLiveRecords returns the offsets of the values that no later record of their key supersedes, by partition.
-// Whenever it knows more than limit keys, it leaves half of them to another pass over the topic.
+// findLiveRecords returns the offsets of the values that no later record of their key supersedes,
+// by partition. Whenever it knows more than limit keys, it leaves half of them to another pass over
+// the topic.
 func (s *Sink) findLiveRecords(ctx context.Context, limit int) (live map[int32]*roaring64.Bitmap, read int64, _ error) {
 	type place struct {
 		partition int32
@@ -104,9 +107,10 @@ func (s *Sink) findLiveRecords(ctx context.Context, limit int) (live map[int32]*
 	return live, read, nil
 }
 
-// newRowDecoder returns a function that adds the row of a record to a buffer. If another writer's record cannot
-// be decoded, all of its cells are invalid, and have the record's key.
-func (s *Sink) newRowDecoder(ctx context.Context, t rowhash.Table, to *rowhash.Buffer) (func(*kgo.Record) error, error) {
+// newRowDecoder returns a function that adds the row of a record to a buffer. If another writer's
+// record cannot be decoded, all of its cells are invalid, and have the record's key.
+func (s *Sink) newRowDecoder(ctx context.Context, t rowhash.Table, to *rowhash.Buffer) (
+	func(*kgo.Record) error, error) {
 	decode := newJSONRowDecoder(t, to, s.Debezium)
 	if !s.StoresJSON() {
 		schema := t.Schema()
@@ -128,8 +132,9 @@ func (s *Sink) newRowDecoder(ctx context.Context, t rowhash.Table, to *rowhash.B
 	}, nil
 }
 
-// newJSONRowDecoder returns a function that appends the cells of a JSON value. Unlike the decoder of a source,
-// it accepts the strings that stand for NaN and the infinities, and keeps a row with an invalid value.
+// newJSONRowDecoder returns a function that appends the cells of a JSON value. Unlike the decoder
+// of a source, it accepts the strings that stand for NaN and the infinities, and keeps a row with
+// an invalid value.
 func newJSONRowDecoder(t rowhash.Table, to *rowhash.Buffer, isDebezium bool) func([]byte) error {
 	index := map[string]int{}
 	for i, f := range t.Columns {

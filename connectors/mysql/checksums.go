@@ -23,8 +23,8 @@ const (
 	lookupKeys = 500
 )
 
-// checksumReader implements rowhash.Reader. The server hashes the results of column.Writer.Checksum, separated
-// by commas, with a tilde for a null.
+// checksumReader implements rowhash.Reader. The server hashes the results of
+// column.Writer.Checksum, separated by commas, with a tilde for a null.
 type checksumReader struct {
 	conn    *server.Conn
 	from    string
@@ -61,7 +61,8 @@ func (s tableSource) OpenChecksums(ctx context.Context, _ connectors.Env, descri
 	return r, nil
 }
 
-// checkDescribed returns connectors.ErrReplan unless a table has the columns that the job has recorded.
+// checkDescribed returns connectors.ErrReplan unless a table has the columns that the job has
+// recorded.
 func (s tableSource) checkDescribed(t *server.Table, described *arrow.Schema) error {
 	if why := s.problem(t); why != "" {
 		return fmt.Errorf("table %s cannot be read, because %s: %w", t.Name, why, connectors.ErrReplan)
@@ -77,7 +78,8 @@ func (s tableSource) checkDescribed(t *server.Table, described *arrow.Schema) er
 	}
 	// After a rename, a name may stand for an excluded column.
 	if listed := slices.DeleteFunc(slices.Clone(s.listed), isRowID); len(listed) > 0 {
-		isSame = isSame && slices.EqualFunc(t.Columns, listed, func(c *column.Column, name string) bool { return c.Name == name })
+		isSame = isSame && slices.EqualFunc(t.Columns, listed,
+			func(c *column.Column, name string) bool { return c.Name == name })
 	}
 	if !isSame {
 		return fmt.Errorf("table %s has other columns: %w", t.Name, connectors.ErrReplan)
@@ -94,8 +96,8 @@ func (r *checksumReader) hashOf(columns []int) string {
 		// The cast keeps ifnull from choosing a width or a collation.
 		values = append(values, "ifnull(cast(concat("+r.writers[c].Checksum()+") as binary), '~')")
 	}
-	return fmt.Sprintf("cast(conv(left(sha2(concat_ws(',', %s), 256), %d), 16, 10) as unsigned)", strings.Join(values, ", "),
-		rowhash.HashBits/4)
+	return fmt.Sprintf("cast(conv(left(sha2(concat_ws(',', %s), 256), %d), 16, 10) as unsigned)",
+		strings.Join(values, ", "), rowhash.HashBits/4)
 }
 
 // AppendRow implements rowhash.Reader.
@@ -114,8 +116,8 @@ func (r *checksumReader) AppendRow(dst []byte, row rowhash.Row, columns []int) [
 	return dst
 }
 
-// nthKey returns the first column of the key in the nth row that meets a condition. It reports false if there
-// are fewer rows.
+// nthKey returns the first column of the key in the nth row that meets a condition. It reports
+// false if there are fewer rows.
 func (r *checksumReader) nthKey(where string, n int64) (key column.Cell, found bool, err error) {
 	w := r.writers[r.sql.Table.Key[0]]
 	query := fmt.Sprintf("select %s%s%s order by %s limit 1 offset %d", w.Select(), r.from, where, r.sql.Leading, n-1)
@@ -136,8 +138,9 @@ func (r *checksumReader) Bound(_ context.Context, after *types.Value, n int64) (
 	return rowhash.ParseBound(r.sql.Table.Leading().Type, r.writers[r.sql.Table.Key[0]].Format(key))
 }
 
-// eachPart calls use with conditions that together select the rows of s. Without ranges, the server divides the
-// table by the first column of its key. A table without a key has no index by which to do so.
+// eachPart calls use with conditions that together select the rows of s. Without ranges, the server
+// divides the table by the first column of its key. A table without a key has no index by which to
+// do so.
 func (r *checksumReader) eachPart(s rowhash.Selection, use func(where string) error) error {
 	if t := r.sql.Table; t.HasRanges() || len(t.Key) == 0 {
 		return use(r.sql.Where(s))

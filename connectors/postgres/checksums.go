@@ -28,8 +28,8 @@ const (
 	lookupKeys = 2000
 )
 
-// checksumReader implements rowhash.Reader. The server hashes the text of a row constructor, which needs no
-// casts, and so runs no code of a type's owner.
+// checksumReader implements rowhash.Reader. The server hashes the text of a row constructor, which
+// needs no casts, and so runs no code of a type's owner.
 type checksumReader struct {
 	db      *pgx.Conn
 	source  Source
@@ -64,7 +64,8 @@ func (s Source) OpenChecksums(ctx context.Context, env connectors.Env, described
 }
 
 // readCatalog returns the table's catalog, if it still has the described columns.
-func (r *checksumReader) readCatalog(ctx context.Context, env connectors.Env, described *arrow.Schema) (*catalog, error) {
+func (r *checksumReader) readCatalog(ctx context.Context, env connectors.Env, described *arrow.Schema) (
+	*catalog, error) {
 	catalogs, err := readCatalogs(ctx, r.db, []Source{r.source}, nil)
 	if err != nil {
 		return nil, err
@@ -74,7 +75,8 @@ func (r *checksumReader) readCatalog(ctx context.Context, env connectors.Env, de
 		return nil, err
 	}
 	key, _ := connectors.ChangeKey(described)
-	planned := newCapture(connectors.CapturedTable{Source: r.source, Schema: described, Described: described, Key: key}, env)
+	table := connectors.CapturedTable{Source: r.source, Schema: described, Described: described, Key: key}
+	planned := newCapture(table, env)
 	return catalogs[0], planned.checkListing(catalogs[0], incarnation, r.db.Config().User)
 }
 
@@ -84,8 +86,8 @@ func hashOf(t rowhash.Table, columns []int) string {
 	for i, c := range columns {
 		values[i] = identifier(t.Columns[c].Name)
 		if types.LayoutOf(t.Columns[c].Type) == types.Float { // the server's shortest digits are not always Go's
-			values[i] = fmt.Sprintf("case %s::float8 when 'NaN' then 'NaN' else encode(float8send(%[1]s::float8), 'hex') end",
-				values[i])
+			values[i] = fmt.Sprintf("case %s::float8 when 'NaN' then 'NaN' "+
+				"else encode(float8send(%[1]s::float8), 'hex') end", values[i])
 		}
 	}
 	return fmt.Sprintf("('x' || encode(sha256(convert_to(concat(row(%s)), 'UTF8')), 'hex'))::bit(%d)::int8",
@@ -129,10 +131,12 @@ func appendField(dst, value []byte) []byte {
 	return append(dst, '"')
 }
 
-// query passes the rows of a query to visit. If checksFields is set, its result must have plain columns.
+// query passes the rows of a query to visit. If checksFields is set, its result must have plain
+// columns.
 func (r *checksumReader) query(ctx context.Context, columns, rest string, checksFields bool,
 	visit func([][]byte) error) error {
-	begin := pgx.TxOptions{BeginQuery: "begin read only; lock table " + r.read.catalog.table.sql() + " in access share mode"}
+	lock := "lock table " + r.read.catalog.table.sql() + " in access share mode"
+	begin := pgx.TxOptions{BeginQuery: "begin read only; " + lock}
 	err := pgx.BeginTxFunc(ctx, r.db, begin, func(tx pgx.Tx) error {
 		return r.read.admit(ctx, tx, rivalLockWait, func(a admission) (err error) {
 			q := a.query(columns, rest)
@@ -163,8 +167,9 @@ func (r *checksumReader) Bound(ctx context.Context, after *types.Value, n int64)
 	return last, err
 }
 
-// eachPart calls use with conditions that together select the rows of s. Without ranges, each has some pages
-// of the table. A row that moves between them may be seen twice or not at all, like any row that is written.
+// eachPart calls use with conditions that together select the rows of s. Without ranges, each has
+// some pages of the table. A row that moves between them may be seen twice or not at all, like any
+// row that is written.
 func (r *checksumReader) eachPart(ctx context.Context, s rowhash.Selection, use func(where string) error) error {
 	where := r.sql.Where(s)
 	if r.sql.Table.HasRanges() {
@@ -216,7 +221,8 @@ func (r *checksumReader) Lookup(ctx context.Context, keys []rowhash.Row, visit r
 		texts := make([][]string, len(some))
 		for k, key := range some {
 			for i, c := range t.Key {
-				texts[k] = append(texts[k], string(text.AppendPostgres(nil, t.Columns[c].Type, key[i].Value, calendar.UTC)))
+				value := text.AppendPostgres(nil, t.Columns[c].Type, key[i].Value, calendar.UTC)
+				texts[k] = append(texts[k], string(value))
 			}
 		}
 		// Another writer may have put such a key into the destination.

@@ -112,7 +112,8 @@ func (f *feed) copyTables(ctx context.Context, db *pgx.Conn, tables []*capture, 
 	return err
 }
 
-// copyRows delivers the rows of some tables. With an error, it returns the table at fault, if there is one.
+// copyRows delivers the rows of some tables. With an error, it returns the table at fault, if there
+// is one.
 func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, tables []*capture, turn *copyTurn) (*capture, error) {
 	var copies []*tableCopy
 	for _, t := range tables {

@@ -10,8 +10,8 @@ import (
 
 // keyIn returns the condition that a row has one of some keys, which are in the server's text form.
 //
-// It compares the values of a user's type as text, because the type's owner could change what its casts, checks
-// and operators do. Such a condition cannot use an index.
+// It compares the values of a user's type as text, because the type's owner could change what its
+// casts, checks and operators do. Such a condition cannot use an index.
 func (d *definition) keyIn(keys [][]string) string {
 	if len(keys) == 0 {
 		return "false"

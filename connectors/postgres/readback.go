@@ -45,7 +45,8 @@ func (s *Sink) ScanRows(ctx context.Context, t rowhash.Table, ranges []rowhash.R
 	}
 }
 
-// prepareScan begins the transaction of ScanRows, and returns its query and the parsers of the result.
+// prepareScan begins the transaction of ScanRows, and returns its query and the parsers of the
+// result.
 func (s *Sink) prepareScan(ctx context.Context, db *sinkConn, t rowhash.Table, ranges []rowhash.Range) (
 	query string, parsers []valueParser, err error) {
 	stored, err := describe(ctx, db, s.Table)
@@ -55,7 +56,8 @@ func (s *Sink) prepareScan(ctx context.Context, db *sinkConn, t rowhash.Table, r
 		return "", nil, fmt.Errorf("table %s does not exist in %s", s.Table, s.database())
 	}
 	// The URL may have chosen other formats for the table's triggers.
-	formats := setLocally(map[string]string{"timezone": commonSettings["timezone"], "datestyle": commonSettings["datestyle"]})
+	formats := setLocally(map[string]string{"timezone": commonSettings["timezone"],
+		"datestyle": commonSettings["datestyle"]})
 	if _, err := db.BeginTx(ctx, pgx.TxOptions{BeginQuery: "begin read only; " + formats}); err != nil {
 		return "", nil, err
 	}

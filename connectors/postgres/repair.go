@@ -15,8 +15,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// A repair replaces the rows that match a predicate. It is a refresh with a filter: the table keeps following
-// the log, and under the next snapshot the feed takes two steps:
+// A repair replaces the rows that match a predicate. It is a refresh with a filter: the table keeps
+// following the log, and under the next snapshot the feed takes two steps:
 //
 //	delete the matching rows that the job may have, and the table lacks    deleteMissing
 //	return the matching rows of the table as updates                       copier.go
@@ -26,7 +26,8 @@ type repair struct {
 	Keys [][]string `json:"keys"` // as for connectors.Capture.Repair
 }
 
-// errBadRepair means that the predicate does not fit the table, so only a new copy can correct the rows.
+// errBadRepair means that the predicate does not fit the table, so only a new copy can correct the
+// rows.
 var errBadRepair = errors.New("the keys of a repair do not fit the table")
 
 // repair implements connectors.Capture.Repair.
@@ -46,8 +47,9 @@ func (s Source) repair(at connectors.Position, keys [][]string) connectors.Posit
 	return p.encode()
 }
 
-// repairedKeys returns the keys of the table's repair in the server's text form. Anybody who can write to the
-// bucket may have chosen them. It omits the keys that are not values of their types, which no row can have.
+// repairedKeys returns the keys of the table's repair in the server's text form. Anybody who can
+// write to the bucket may have chosen them. It omits the keys that are not values of their types,
+// which no row can have.
 func (t *capture) repairedKeys() (keys [][]string) {
 	d := t.at.Table
 	for _, formatted := range t.at.Repair.Keys {
@@ -69,8 +71,9 @@ func (t *capture) repairedKeys() (keys [][]string) {
 // repairPredicate returns the condition for the rows that the table's repair replaces.
 func (t *capture) repairPredicate() string { return t.at.Table.keyIn(t.repairedKeys()) }
 
-// deleteMissing delivers the deletes of a repair, as the transaction of db sees the table. They must precede
-// the updates, because the job may consider a missing key equal to another spelling that exists.
+// deleteMissing delivers the deletes of a repair, as the transaction of db sees the table. They
+// must precede the updates, because the job may consider a missing key equal to another spelling
+// that exists.
 func (f *feed) deleteMissing(ctx context.Context, db *pgx.Conn, t *capture) error {
 	if len(t.at.Table.Key) == 0 {
 		return errBadRepair
@@ -109,7 +112,8 @@ func (f *feed) flushRowsOf(ctx context.Context, t, fork *capture) error {
 	return f.flush(ctx)
 }
 
-// existingKeys returns the keys of the rows that a repair replaces, with a NUL between their values.
+// existingKeys returns the keys of the rows that a repair replaces, with a NUL between their
+// values.
 func (f *feed) existingKeys(ctx context.Context, db *pgconn.PgConn, t *capture) (map[string]bool, error) {
 	if err := f.newTableCopy(t).lock(ctx, db); err != nil {
 		return nil, err

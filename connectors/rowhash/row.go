@@ -11,15 +11,16 @@ import (
 // Row has a cell for each column of a Table.
 type Row []Cell
 
-// Cell is a value of a column's type, a null, or the text of a stored value that the type cannot hold.
+// Cell is a value of a column's type, a null, or the text of a stored value that the type cannot
+// hold.
 type Cell struct {
 	types.Value
 	Null    bool
 	Invalid bool // Bytes has the text
 }
 
-// Text returns the text by which two cells that are not null are compared. It is that of types.Format, except
-// that json loses its formatting, which not all destinations keep.
+// Text returns the text by which two cells that are not null are compared. It is the result of
+// types.Format, except that json loses its formatting, which not all destinations keep.
 func (c Cell) Text(t arrow.DataType) string {
 	switch {
 	case c.Invalid:
@@ -32,7 +33,7 @@ func (c Cell) Text(t arrow.DataType) string {
 	return types.Format(t, c.Value)
 }
 
-// Parse returns the cell with a text form. It may alias the text.
+// Parse is the inverse of Cell.Text. The cell may alias the string.
 func Parse(t arrow.DataType, text string) Cell {
 	if v, ok := types.Parse(t, text); ok {
 		return Cell{Value: v}
@@ -40,12 +41,14 @@ func Parse(t arrow.DataType, text string) Cell {
 	return Cell{Value: types.Value{Bytes: text}, Invalid: true}
 }
 
-// Converter returns a function that converts the values of a destination's type back to a column's type.
+// Converter returns a function that converts the values of a destination's type back to a column's
+// type.
 func Converter(from, to arrow.DataType) func(types.Value) Cell {
 	switch {
 	case from.ID() == arrow.LIST && to.ID() == arrow.LIST:
 		return listConverter(from, to)
-	case arrow.TypeEqual(from, to) && !types.IsExtension(to), from.ID() == arrow.TIMESTAMP && to.ID() == arrow.TIMESTAMP:
+	case arrow.TypeEqual(from, to) && !types.IsExtension(to),
+		from.ID() == arrow.TIMESTAMP && to.ID() == arrow.TIMESTAMP:
 		return func(v types.Value) Cell { return Cell{Value: v} }
 	case from.ID() == arrow.STRING:
 		return func(v types.Value) Cell { return Parse(to, v.Bytes) }
@@ -92,7 +95,8 @@ func NewBuffer(t Table, visit Visitor) *Buffer {
 	return &Buffer{Builder: batch.NewBuilder(t.Schema()), visit: visit, invalid: map[[2]int]string{}}
 }
 
-// AppendInvalid makes a column of the current row an invalid cell, whatever the decoder has appended to it.
+// AppendInvalid makes a column of the current row an invalid cell. It replaces any value that the
+// decoder has appended.
 func (b *Buffer) AppendInvalid(column int, text string) {
 	b.TruncateColumn(column, len(b.versions))
 	b.AppendNull(column)

@@ -17,8 +17,8 @@ type Table struct {
 
 // NewTable returns the table for the recorded schema and the key of a mirrored table.
 //
-// It omits connectors.RowID, which the server lacks. Enums become text, since either side may have a label
-// that the schema lacks.
+// It omits connectors.RowID, which the server lacks. Enums become text, since either side may have
+// a label that the schema lacks.
 func NewTable(described *arrow.Schema, key []string) (t Table) {
 	for _, f := range described.Fields() {
 		if f.Name == connectors.RowID && slices.Contains(key, f.Name) {
@@ -63,8 +63,8 @@ func (t Table) HasRanges() bool {
 // Leading returns the first column of the key, which must exist.
 func (t Table) Leading() arrow.Field { return t.Columns[t.Key[0]] }
 
-// Locator returns the columns whose hash selects rows. Without a key, it omits the columns that the two sides
-// may spell differently, or an equal row would have two locators.
+// Locator returns the columns whose hash selects rows. Without a key, it omits the columns that the
+// two sides may spell differently, or an equal row would have two locators.
 func (t Table) Locator() (columns []int) {
 	if len(t.Key) > 0 {
 		return t.Key

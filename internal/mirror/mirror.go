@@ -46,7 +46,8 @@ func verificationOf(o Options, hasDestination bool) (v Verification, err error) 
 	case o.VerifyEvery > 0 && !hasDestination:
 		err = errors.New("verify_every has no effect without a destination")
 	}
-	return Verification{Every: o.VerifyEvery, Rate: cmp.Or(o.VerifyRate, defaultVerifyRate), Repairs: !o.VerifyOnly}, err
+	rate := cmp.Or(o.VerifyRate, defaultVerifyRate)
+	return Verification{Every: o.VerifyEvery, Rate: rate, Repairs: !o.VerifyOnly}, err
 }
 
 // Mirror is the connector of a catalog node. As a source, it never has a split and never ends, which keeps

@@ -69,7 +69,8 @@ func (s *starter) rehearse(ctx context.Context, flags startup.Flags) error {
 	if err != nil || flags.Fresh {
 		return nil // the start reports errors
 	}
-	if request, err := repair.Read(ctx, s.host.store); err != nil || (request.IsPending(old) && !request.HasOnlyRows()) {
+	request, err := repair.Read(ctx, s.host.store)
+	if err != nil || (request.IsPending(old) && !request.HasOnlyRows()) {
 		return nil // the repair may be what lets this version resume
 	}
 	d, err := startup.Rehearse(ctx, s.env, flags, old)

@@ -13,15 +13,16 @@ import (
 )
 
 const (
-	// idleVerifyTime is how long a run that has caught up keeps beginning steps of verification. It should end
-	// before the next scheduled invocation.
+	// idleVerifyTime is how long a run that has caught up keeps beginning steps of verification. It
+	// should end before the next scheduled invocation.
 	idleVerifyTime = 20 * time.Second
-	// firstVerifyPoll is the pause before a process that keeps running first looks for tables that are due.
+	// firstVerifyPoll is the pause before a process that keeps running first looks for tables that
+	// are due.
 	firstVerifyPoll = time.Second
 )
 
-// verifying calls run, and continues the verification of the mirrors that ask for it. A failure of that never
-// fails the job.
+// verifying calls run, and continues the verification of the mirrors that ask for it. A failure of
+// that never fails the job.
 func (l *leader) verifying(ctx context.Context, flags startup.Flags, run func(startup.Flags) (Outcome, error)) (
 	Outcome, error) {
 	h := l.host
@@ -40,8 +41,8 @@ func (l *leader) verifying(ctx context.Context, flags startup.Flags, run func(st
 	return run(flags)
 }
 
-// keepVerifying verifies the running job until ctx is canceled. It reaches the job as any reader does, which
-// takes it through the changes of terms.
+// keepVerifying verifies the running job until ctx is canceled. It reaches the job as any reader
+// does, which takes it through the changes of terms.
 func (l *leader) keepVerifying(ctx context.Context, job *verify.Job) {
 	h := l.host
 	cache := view.NewCache(h.store.Bucket, 0)
@@ -66,7 +67,8 @@ func (l *leader) keepVerifying(ctx context.Context, job *verify.Job) {
 	}
 }
 
-// verifyWhenIdle calls run, and then verifies for a while. Whenever the job must catch up, it calls run again.
+// verifyWhenIdle calls run, and then verifies for a while. Whenever the job must catch up, it calls
+// run again.
 func (l *leader) verifyWhenIdle(ctx context.Context, job *verify.Job, flags startup.Flags,
 	run func(startup.Flags) (Outcome, error)) (outcome Outcome, err error) {
 	h := l.host

@@ -90,15 +90,16 @@ func (f Flags) with(r *repair.Request) Flags {
 	return f
 }
 
-// AwaitsRows reports whether a start from manifest would read some rows of a mirror again. It reports false if the
-// request cannot be read, which need not disturb a running job.
+// AwaitsRows reports whether a start from manifest would read some rows of a mirror again. It
+// reports false if the request cannot be read, which need not disturb a running job.
 func AwaitsRows(ctx context.Context, env *Env, manifest *pb.Manifest) bool {
 	request, err := repair.Read(ctx, env.Store)
 	return err == nil && request.IsPending(manifest) && request.HasOnlyRows()
 }
 
-// repairRows moves the sources of the requested tables to positions at which they read the requested rows again.
-// That includes the sources of queries, which have missed the same changes. Unknown tables are ignored.
+// repairRows moves the sources of the requested tables to positions at which they read the
+// requested rows again. That includes the sources of queries, which have missed the same changes.
+// Unknown tables are ignored.
 func (a *attempt) repairRows() {
 	requests := map[string]repair.Rows{}
 	for _, r := range repair.Normalize(a.flags.rows) {
@@ -122,7 +123,8 @@ func (a *attempt) repairRows() {
 	}
 }
 
-// readAgain makes a source read the rows with the given keys again, or all rows if there are no keys.
+// readAgain makes a source read the rows with the given keys again, or all rows if there are no
+// keys.
 func (a *attempt) readAgain(n *plan.Node, keys [][]string) {
 	impl, isCaptured := connectors.AsCapture(n.Impl)
 	splits := checkpoint.SourceOf(a.Manifest, n.Name).GetSplits()

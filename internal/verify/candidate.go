@@ -22,14 +22,15 @@ const (
 // digest identifies the values of a row.
 type digest [16]byte
 
-// candidate is a key whose rows have differed once. In a table without a key, it stands for all copies of a row.
+// candidate is a key whose rows have differed once. In a table without a key, it stands for all
+// copies of a row.
 type candidate struct {
 	id      string
 	key     rowhash.Row // nil without a key, and if it has a value that the source cannot have
 	locator uint64      // only without a key
 }
 
-// sighting is what one side has for a candidate.
+// sighting describes the rows that one side has for a candidate.
 type sighting struct {
 	content
 	version uint64    // the sum over all copies
@@ -52,7 +53,7 @@ func (c *comparison) text(row rowhash.Row, column int) (string, bool) {
 	return text, !c.storesJSON || !types.IsJSON(t) || text != "null"
 }
 
-// appendText appends an encoding of a cell that is no prefix of another.
+// appendText appends a prefix-free encoding of a cell.
 func (c *comparison) appendText(dst []byte, row rowhash.Row, column int) []byte {
 	text, ok := c.text(row, column)
 	if !ok {
@@ -99,7 +100,7 @@ func (c *comparison) newCandidate(row rowhash.Row, locator []int) *candidate {
 	return x
 }
 
-// sightings collects what one side has for some candidates, by their ids.
+// sightings has the sightings of one side, by the ids of their candidates.
 type sightings map[string]*sighting
 
 func newSightings(of []*candidate) sightings {
@@ -110,7 +111,8 @@ func newSightings(of []*candidate) sightings {
 	return all
 }
 
-// collect returns a visitor that adds the rows of the candidates to their sightings, and ignores other rows.
+// collect returns a visitor that adds the rows of the candidates to their sightings, and ignores
+// other rows.
 func (c *comparison) collect(into sightings) rowhash.Visitor {
 	return func(row rowhash.Row, version uint64) error {
 		s := into[c.idOf(row)]
@@ -131,7 +133,7 @@ func (c *comparison) collect(into sightings) rowhash.Visitor {
 	}
 }
 
-// abbreviate returns a short copy of a text, which differs for different texts.
+// abbreviate returns a short copy of a string. Different strings have different results.
 func abbreviate(text string) string {
 	if len(text) <= shownBytes {
 		return strings.Clone(text)

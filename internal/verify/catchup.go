@@ -31,8 +31,8 @@ var (
 	errCopying = errors.New("its copy is not complete")
 )
 
-// awaitCopy fails unless the copy of a table is complete. The destination may not even exist until the job has
-// published that copy, so it waits for outputs that are due.
+// awaitCopy fails unless the copy of a table is complete. The destination may not even exist until
+// the job has published that copy, so it waits for outputs that are due.
 func (j *Job) awaitCopy(ctx context.Context, t Table) error {
 	manifest, err := j.readManifest(ctx, t)
 	if err != nil {
@@ -55,8 +55,8 @@ func isCopied(manifest *pb.Manifest, t Table) bool {
 	return len(splits) > 0 && splits[0].Copy == pb.TableCopy_COPIED
 }
 
-// catchUp waits until the job has carried out the requested repairs, and has published all changes of a table
-// that precede the call.
+// catchUp waits until the job has carried out the requested repairs, and has published all changes
+// of a table that precede the call.
 func (j *Job) catchUp(ctx context.Context, t Table) error {
 	patience := cmp.Or(j.Patience, DefaultPatience)
 	ctx, cancel := context.WithTimeoutCause(ctx, patience,
@@ -113,7 +113,8 @@ func outputsOf(manifest *pb.Manifest, t Table) (first, last uint64, ok bool) {
 	return first, last, ok
 }
 
-// readManifest returns the last manifest. The error wraps connectors.ErrReplan if its table differs from t.
+// readManifest returns the last manifest. The error wraps connectors.ErrReplan if its table differs
+// from t.
 func (j *Job) readManifest(ctx context.Context, t Table) (*pb.Manifest, error) {
 	manifest, _, err := j.Store.Read(ctx)
 	if err != nil {
@@ -122,7 +123,8 @@ func (j *Job) readManifest(ctx context.Context, t Table) (*pb.Manifest, error) {
 		return nil, errors.New("the job has started over")
 	}
 	isSame := func(now plan.MirrorTable) bool {
-		return now.Source == t.Source && now.Active() && now.Definition == t.Definition && now.Destination == t.Destination
+		return now.Source == t.Source && now.Active() && now.Definition == t.Definition &&
+			now.Destination == t.Destination
 	}
 	hasTable := func(m plan.Mirror) bool { return slices.ContainsFunc(m.Tables, isSame) }
 	if manifest.Fingerprint != t.manifest.Fingerprint && !slices.ContainsFunc(mirrors.Planned(manifest), hasTable) {

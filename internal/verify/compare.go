@@ -16,7 +16,7 @@ import (
 // limits bound the size of queries and the memory of a comparison.
 type limits struct {
 	partRows    int64 // in a range of the key, which one query reads
-	splitBits   int   // a cell is divided into 1<<splitBits smaller ones
+	splitBits   int   // a cell is divided into 1<<splitBits smaller cells
 	splitCells  int   // that are divided at the same time
 	leafRows    int64 // a cell with more rows is divided rather than fetched
 	fetchRows   int64 // that are fetched at the same time
@@ -37,8 +37,8 @@ type comparison struct {
 	source      rowhash.Reader
 	destination rowhash.Destination
 	storesJSON  bool // see rowhash.JSONDestination
-	// catchUp waits until the destination has all earlier changes of the source. It returns a *stoppedError if
-	// the job cannot be asked.
+	// catchUp waits until the destination has all earlier changes of the source. It returns a
+	// *stoppedError if the job cannot be asked.
 	catchUp func(context.Context) error
 
 	parts   []rowhash.Range // consecutive
@@ -60,8 +60,9 @@ type sums struct{ source, destination rowhash.Sum }
 
 func (s sums) rows() int64 { return max(s.source.Rows, s.destination.Rows) }
 
-// run compares about the given number of rows whose keys follow after, which may be nil. It returns the bound
-// after which the next step begins, or nil at the end of the table. A table without ranges takes a single step.
+// run compares about the given number of rows whose keys follow after, which may be nil. It returns
+// the bound after which the next step begins, or nil at the end of the table. A table without
+// ranges takes a single step.
 func (c *comparison) run(ctx context.Context, after *types.Value, rows int64) (next *types.Value, err error) {
 	c.parts = nil
 	var cells []cell
@@ -85,8 +86,8 @@ func (c *comparison) run(ctx context.Context, after *types.Value, rows int64) (n
 	return next, err
 }
 
-// split finds the candidates in sorted cells whose prefixes have the given length, by comparing the sums for
-// longer prefixes.
+// split finds the candidates in sorted cells whose prefixes have the given length, by comparing the
+// sums for longer prefixes.
 func (c *comparison) split(ctx context.Context, cells []cell, bits, longer int) error {
 	all, err := c.sum(ctx, cells, bits, longer)
 	if err != nil {
@@ -121,7 +122,7 @@ func (c *comparison) split(ctx context.Context, cells []cell, bits, longer int) 
 	return nil
 }
 
-// sum returns the checksums of the smaller cells within the given ones.
+// sum returns the checksums of the smaller cells into which the given cells divide.
 func (c *comparison) sum(ctx context.Context, cells []cell, bits, longer int) (map[cell]sums, error) {
 	all := map[cell]sums{}
 	err := c.eachSelection(cells, bits, func(part int, s rowhash.Selection) error {
@@ -146,7 +147,7 @@ func (c *comparison) sum(ctx context.Context, cells []cell, bits, longer int) (m
 	})
 }
 
-// fetch compares the rows of sorted cells, and makes those that differ candidates.
+// fetch compares the rows of sorted cells, and adds a candidate for each row that differs.
 func (c *comparison) fetch(ctx context.Context, cells []cell, bits int) error {
 	if len(cells) == 0 {
 		return nil
@@ -168,7 +169,7 @@ func (c *comparison) fetch(ctx context.Context, cells []cell, bits int) error {
 		}
 		unmatched[d] = b
 		if int64(len(unmatched)) > 8*max(c.fetchRows, c.leafRows) {
-			return errors.New("the table has too many rows that its checksums cannot tell apart, or is growing too fast")
+			return errors.New("the table has too many rows that no checksum tells apart, or grows too fast")
 		}
 		return nil
 	}
@@ -255,7 +256,8 @@ func (c *comparison) scan(ctx context.Context, ranges []rowhash.Range, visit row
 	return err
 }
 
-// partOf returns the part of a row at the destination. A row without a valid key belongs to the end of the table.
+// partOf returns the part of a row at the destination. A row without a valid key belongs to the end
+// of the table.
 func (c *comparison) partOf(row rowhash.Row) (part int, ok bool) {
 	if !c.table.HasRanges() {
 		return 0, true

@@ -26,7 +26,8 @@ type model struct {
 	versions  uint64
 	// write runs before each query. It may be nil.
 	write func()
-	// misspells makes the server hash other bytes than AppendRow for the rows with these ids. It may be nil.
+	// misspells makes the server hash other bytes than AppendRow for the rows with these ids. It
+	// may be nil.
 	misspells func(id int64) bool
 }
 
@@ -113,7 +114,8 @@ func (m *model) selected(s rowhash.Selection) (ids []int64) {
 		m.write()
 	}
 	for id := range m.source {
-		if within(s.Range, id) && (s.Bits == 0 || slices.Contains(s.Prefixes, rowhash.Prefix(m.hash(id, m.table.Locator()), s.Bits))) {
+		if within(s.Range, id) && (s.Bits == 0 ||
+			slices.Contains(s.Prefixes, rowhash.Prefix(m.hash(id, m.table.Locator()), s.Bits))) {
 			ids = append(ids, id)
 		}
 	}
@@ -122,7 +124,8 @@ func (m *model) selected(s rowhash.Selection) (ids []int64) {
 
 func (m *model) Sums(_ context.Context, s rowhash.Selection, bits int, visit func(uint64, rowhash.Sum)) error {
 	for _, id := range m.selected(s) {
-		visit(rowhash.Prefix(m.hash(id, m.table.Locator()), bits), rowhash.Sum{Rows: 1, Hash: m.hash(id, m.table.All())})
+		visit(rowhash.Prefix(m.hash(id, m.table.Locator()), bits),
+			rowhash.Sum{Rows: 1, Hash: m.hash(id, m.table.All())})
 	}
 	return nil
 }
@@ -258,7 +261,8 @@ func TestStoppedJob(t *testing.T) {
 func TestTooManyDifferences(t *testing.T) {
 	m := newModel("text", 1000)
 	clear(m.published)
-	if c := m.compare(t, 100, m.catchUp); !c.isTruncated || len(c.differing) > smallLimits.differences+smallLimits.candidates {
+	if c := m.compare(t, 100, m.catchUp); !c.isTruncated ||
+		len(c.differing) > smallLimits.differences+smallLimits.candidates {
 		t.Errorf("%d rows are reported, truncated: %v", len(c.differing), c.isTruncated)
 	}
 }

@@ -11,12 +11,13 @@ import (
 )
 
 const (
-	// quietRounds is the number of times that the job must catch up without writing a row that differs.
+	// quietRounds is the number of times that the job must catch up without writing a row that
+	// differs.
 	quietRounds = 2
 	// maxRounds bounds the wait for a row that keeps changing.
 	maxRounds = 4
-	// samplesPerRound is the number of times that the source is asked for a row with a key. It may alternate
-	// between two states so fast that the sink, which merges changes, never writes it.
+	// samplesPerRound is the number of times that the source is asked for a row with a key. It may
+	// alternate between two states so fast that the sink, which merges changes, never writes it.
 	samplesPerRound = 3
 	// maxValues bounds the values of all candidates that are confirmed at the same time.
 	maxValues = 500_000
@@ -40,16 +41,16 @@ type findings struct {
 // stoppedError means that the job cannot be asked to catch up.
 type stoppedError struct{ error }
 
-// history is what the rounds of a confirmation have seen of a candidate.
+// history has the observations of a candidate during its confirmation.
 type history struct {
 	source, destination *sighting // the latest
-	samples             []content // all distinct ones of the source
+	samples             []content // of the source, without duplicates
 	quiet               int       // rounds since the destination has last changed
 	steady              int       // rounds since the source has last changed
 	writes              int       // rounds in which the destination has changed
 }
 
-// suspect adds a candidate, and confirms the pending ones if there are enough.
+// suspect adds a candidate, and confirms the pending candidates if there are enough.
 func (c *comparison) suspect(ctx context.Context, x *candidate) error {
 	c.pending = append(c.pending, x)
 	if len(c.pending) < min(c.candidates, maxValues/len(c.table.Columns)) {

@@ -17,9 +17,11 @@ import (
 const (
 	// stepSeconds is the share of the rate that a step uses at once.
 	stepSeconds = 60
-	// maxCredit bounds the unused share of the rate, which a job that runs only now and then needs to keep up.
+	// maxCredit bounds the unused share of the rate, which a job that runs only now and then needs
+	// to keep up.
 	maxCredit = 5 * time.Minute
-	// maxAttempts is the number of times that a step may fail or be interrupted, as by the deadline of a function.
+	// maxAttempts is the number of times that a step may fail or be interrupted, as by the deadline
+	// of a function.
 	maxAttempts = 4
 	// stepTimeout ends a step whose server never answers.
 	stepTimeout = 6 * time.Hour
@@ -27,7 +29,8 @@ const (
 	retryAfter = 10 * time.Minute
 	// maxPoll is the longest pause between two looks for tables that are due.
 	maxPoll = time.Minute
-	// maxFullScans bounds the steps of a pass if each one reads the whole destination, as for a topic.
+	// maxFullScans bounds the steps of a pass if each one reads the whole destination, as for a
+	// topic.
 	maxFullScans = 4
 	// maxProblem bounds the length of a recorded reason.
 	maxProblem = 500
@@ -36,7 +39,8 @@ const (
 var errInterrupted = errors.New("the job has repeatedly stopped during a step of the comparison, which may need " +
 	"more time than an invocation has")
 
-// Interval returns how often a job must call Continue, or 0 if none of its mirrors verifies continuously.
+// Interval returns how often a job must call Continue, or 0 if none of its mirrors verifies
+// continuously.
 func Interval(outline *plan.Plan) (interval time.Duration) {
 	for _, n := range outline.Nodes {
 		if m, ok := n.Impl.(*mirror.Mirror); ok && m.Verification.Every > 0 {
@@ -49,8 +53,9 @@ func Interval(outline *plan.Plan) (interval time.Duration) {
 	return interval
 }
 
-// Continue takes the steps of continuous verification that are due and that the rates allow. It begins none
-// after the given time. All progress is in the bucket, so any process may make the next call.
+// Continue takes the steps of continuous verification that are due and that the rates allow. It
+// begins none after the given time. All progress is in the bucket, so any process may make the next
+// call.
 func (j *Job) Continue(ctx context.Context, manifest *pb.Manifest, until time.Time) error {
 	tables, err := j.Tables(manifest)
 	if err != nil {
@@ -182,7 +187,8 @@ func (j *Job) endPass(v *mirrors.Verified, pass mirrors.Pass, last Result) {
 	v.Tables[last.table.Source] = p
 }
 
-// compareNext compares the rows at which a pass has arrived. It returns the next value of Pass.After.
+// compareNext compares the rows at which a pass has arrived. It returns the next value of
+// Pass.After.
 func (j *Job) compareNext(ctx context.Context, t Table, pass mirrors.Pass) (r Result, next *string) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
@@ -201,7 +207,8 @@ func (j *Job) compareNext(ctx context.Context, t Table, pass mirrors.Pass) (r Re
 	return r, next
 }
 
-// Record stores the results of whole tables for the job's status. Those without a conclusion are left out.
+// Record stores the results of whole tables for the job's status. Those without a conclusion are
+// left out.
 func (j *Job) Record(ctx context.Context, results []Result) error {
 	results = slices.DeleteFunc(slices.Clone(results), func(r Result) bool { return !r.isConclusive() })
 	if len(results) == 0 {

@@ -1,25 +1,27 @@
 // Package verify compares mirrored tables with their destinations, and asks the job to repair them.
 //
-// It reads the real destination, and takes only the list of tables from the job's state. So it also finds the
-// faults of the job itself, and the changes of other writers. Package rowhash defines what it needs from
-// connectors.
+// It reads the real destination, and takes only the list of tables from the job's state. So it also
+// finds the faults of the job itself, and the changes of other writers. Package rowhash defines its
+// interfaces to the connectors.
 //
 // # Finding candidates
 //
-// A table is compared in steps, each of which covers some ranges of its key. Both sides sum the hashes of the
-// rows in each range. A range with different sums is divided by the hashes of its keys, again and again, until
-// few enough rows are left to fetch them.
+// A table is compared in steps, each of which covers some ranges of its key. Both sides sum the
+// hashes of the rows in each range. A range with different sums is divided by the hashes of its
+// keys, again and again, until few enough rows are left to fetch them.
 //
 // # Confirming them
 //
-// The two sides are read at different times, so any row that is being written may differ. A candidate is
-// reported only if the job has twice caught up and published without writing it, and the source has never shown
-// the destination's values meanwhile. A row that the destination lacks has no version that would reveal a write, so
-// it must also have stayed the same at the source. Nothing can be confirmed while the job is stopped.
+// The two sides are read at different times, so any row that is being written may differ. A
+// candidate is reported only if the job has twice caught up and published without writing it, and
+// the source has never shown the destination's values meanwhile. A row that the destination lacks
+// has no version that would reveal a write, so it must also have stayed the same at the source.
+// Nothing can be confirmed while the job is stopped.
 //
 // # Invariants
 //
 //   - Memory does not depend on the size of a table.
-//   - Values appear only in [Result.Differences], and keys also in requests for repairs. Neither is logged.
+//   - Values appear only in [Result.Differences], and keys also in requests for repairs. Neither is
+//     logged.
 //   - The package writes only the objects REPAIR and VERIFIED. The job alone changes a destination.
 package verify

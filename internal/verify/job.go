@@ -31,8 +31,8 @@ type Job struct {
 	Store   *checkpoint.Store
 	Outline *plan.Plan // as it was written, with its connectors
 	Log     *slog.Logger
-	// Sync waits until the job has committed all earlier changes of its sources. With edit, the job also looks for a
-	// request. If the job cannot be asked, the error matches fresh.ErrUnreachable.
+	// Sync waits until the job has committed all earlier changes of its sources. With edit, the job
+	// also looks for a request. If the job cannot be asked, the error matches fresh.ErrUnreachable.
 	Sync func(ctx context.Context, edit bool) error
 	// Patience bounds each wait for the job to catch up and publish. 0 selects DefaultPatience.
 	Patience time.Duration
@@ -59,8 +59,8 @@ func (j *Job) Tables(manifest *pb.Manifest) (all []Table, _ error) {
 			_, isSame = m.Keep(planned)
 		}
 		if !isSame {
-			return nil, base.WithKind(base.Invalid, fmt.Errorf("mirror %q has other tables, columns or destinations in the "+
-				"job's last checkpoint: start the edited job first", planned.Name))
+			return nil, base.WithKind(base.Invalid, fmt.Errorf("mirror %q has other tables, columns or "+
+				"destinations in the job's last checkpoint: start the edited job first", planned.Name))
 		}
 		for _, t := range planned.Tables {
 			if !t.IsOnDemand() && !t.Dropped {
@@ -71,7 +71,8 @@ func (j *Job) Tables(manifest *pb.Manifest) (all []Table, _ error) {
 	return all, nil
 }
 
-// Verify compares a whole table. Unless rate is 0, it pauses so as to read that many rows per second.
+// Verify compares a whole table. Unless rate is 0, it pauses so as to read that many rows per
+// second.
 func (j *Job) Verify(ctx context.Context, t Table, rate int) Result {
 	rows := int64(maxStepRows)
 	if rate > 0 {
@@ -98,7 +99,7 @@ func (f *findings) cost(rate int) time.Duration {
 	return time.Duration(float64(max(f.rows, f.read)) / float64(rate) * float64(time.Second))
 }
 
-// compare connects to both sides of a table, and returns what run finds.
+// compare connects to both sides of a table, and returns the findings of run.
 func (j *Job) compare(ctx context.Context, t Table, run func(*comparison) error) Result {
 	began := j.Store.Clock.Now()
 	if reason := t.whyIncomparable(); reason != "" {

@@ -9,8 +9,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/repair"
 )
 
-// IsRepairable reports whether the result has differences that the job may remove. Reading a row again does no
-// harm, so they need not be confirmed.
+// IsRepairable reports whether the result has differences that the job may remove. Reading a row
+// again does no harm, so they need not be confirmed.
 func (r Result) IsRepairable() bool { return r.Verdict == Different || r.Verdict == Unconfirmed }
 
 // RequestRepair asks the job to read the rows that differ again. The results must be repairable.
@@ -30,7 +30,8 @@ func (r Result) keys() (keys [][]string) {
 	for _, x := range r.findings.differing {
 		key := make([]string, len(x.key))
 		for i, cell := range x.key {
-			if key[i] = types.Format(r.findings.keyTypes[i], cell.Value); !utf8.ValidString(key[i]) { // a request is JSON
+			key[i] = types.Format(r.findings.keyTypes[i], cell.Value)
+			if !utf8.ValidString(key[i]) { // a request is JSON
 				return nil
 			}
 		}
@@ -39,8 +40,8 @@ func (r Result) keys() (keys [][]string) {
 	return keys
 }
 
-// Recheck waits for the repair that was requested for a result, and compares the repaired rows again. It reports
-// false if the job cannot be asked to carry the repair out.
+// Recheck waits for the repair that was requested for a result, and compares the repaired rows
+// again. It reports false if the job cannot be asked to carry the repair out.
 func (j *Job) Recheck(ctx context.Context, r Result, rate int) (Result, bool) {
 	err := j.catchUp(ctx, r.table)
 	if _, isStopped := errors.AsType[*stoppedError](err); isStopped {

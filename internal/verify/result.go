@@ -13,8 +13,8 @@ type Verdict string
 const (
 	Equal     Verdict = "equal"
 	Different Verdict = "different"
-	// Unconfirmed means that rows differ, but the job could not be asked to catch up. They may be changes that it
-	// has yet to read.
+	// Unconfirmed means that rows differ, but the job could not be asked to catch up. They may be
+	// changes that it has yet to read.
 	Unconfirmed Verdict = "unconfirmed"
 	// Skipped means that the destination is not meant to equal the table.
 	Skipped Verdict = "skipped"
@@ -32,7 +32,8 @@ type Result struct {
 	Rows      int64 `json:"rows"`         // that the source has, up to where the comparison has ended
 	Fetched   int64 `json:"rows_fetched"` // from the source, because checksums have differed
 	Differing int   `json:"rows_differing"`
-	// Truncated means that the comparison has ended early, because more rows differ than a repair by key takes.
+	// Truncated means that the comparison has ended early, because more rows differ than a repair
+	// by key takes.
 	Truncated bool `json:"truncated,omitempty"`
 	// Changing counts the rows that were written during every attempt to compare them.
 	Changing    int          `json:"rows_changing"`
@@ -105,7 +106,7 @@ func describe(t rowhash.Table, source, destination *sighting) Difference {
 	return d
 }
 
-// conclude returns the result for a table. err is that of its comparison.
+// conclude returns the result for a table, given the findings and the error of its comparison.
 func conclude(t Table, began time.Time, f findings, err error) Result {
 	r := Result{Mirror: t.Mirror, Table: t.Name(), Began: began, Rows: f.rows, Fetched: f.fetched,
 		Differing: len(f.differing), Truncated: f.isTruncated, Changing: f.changing, Differences: f.details,

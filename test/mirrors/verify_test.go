@@ -81,7 +81,8 @@ func TestVerifyFindsAndRepairs(t *testing.T) {
 
 		text := r.command(verification.ExitEqual, verification.Flags{Repair: true})
 		if !strings.Contains(text, `changed (id = "7"): n is "1007" at the source, "7" at the destination`) ||
-			!strings.Contains(text, "numbered after its repair: equal, 3,000 rows") || strings.Contains(text, "secret") {
+			!strings.Contains(text, "numbered after its repair: equal, 3,000 rows") ||
+			strings.Contains(text, "secret") {
 			t.Errorf("the output is\n%s", text)
 		}
 		r.verify(verification.ExitEqual, verification.Flags{})
@@ -134,7 +135,8 @@ func TestVerifyRepairsByCopy(t *testing.T) {
 	}
 }
 
-// keepWriting updates, deletes and inserts the rows of a table with ids up to rows, until stop is called.
+// keepWriting updates, deletes and inserts the rows of a table with ids up to rows, until stop is
+// called.
 func (r *verifyRig) keepWriting(table string, rows int) (stop func()) {
 	ctx, cancel := context.WithCancel(r.Ctx)
 	exec := r.connect()
@@ -239,12 +241,14 @@ func TestVerificationAcrossInvocations(t *testing.T) {
 	}
 	r.invoke()
 	r.invoke()
-	if v := r.recorded("a"); v.Pass != nil || v.Differing != 1 || v.Repairing || r.to.Int("select count(*) from app.a") != 499 {
+	if v := r.recorded("a"); v.Pass != nil || v.Differing != 1 || v.Repairing ||
+		r.to.Int("select count(*) from app.a") != 499 {
 		t.Errorf("the record is %+v", v)
 	}
 }
 
-// countBytes returns a URL whose connections reach the same server, and are counted in both directions.
+// countBytes returns a URL whose connections reach the same server, and are counted in both
+// directions.
 func countBytes(t *testing.T, address string, total *atomic.Int64) string {
 	u, err := url.Parse(address)
 	if err != nil {
@@ -281,7 +285,8 @@ func (w countingWriter) Write(p []byte) (int, error) {
 	return w.Writer.Write(p)
 }
 
-// Finding and repairing one row takes less than 1 % of the traffic with the source that the copy has taken.
+// Finding and repairing one row takes less than 1 % of the traffic with the source that the copy
+// has taken.
 func TestVerifyTransfer(t *testing.T) {
 	tier.Full(t)
 	for _, server := range []string{"postgres", "mysql"} {
@@ -298,7 +303,8 @@ func TestVerifyTransfer(t *testing.T) {
 				got := r.verify(want, f)[0]
 				share := 100 * float64(traffic.Load()-before) / float64(table)
 				t.Logf("%s: %s, %d bytes, %.3f %% of the copy's %d bytes; %d rows fetched, %d changing", what,
-					time.Since(began).Round(time.Millisecond), traffic.Load()-before, share, table, got.Fetched, got.Changing)
+					time.Since(began).Round(time.Millisecond), traffic.Load()-before, share, table, got.Fetched,
+					got.Changing)
 				return got, share
 			}
 			r.hide("a", fmt.Sprint("update a set n = -1 where id = ", *verifyRows/3))

@@ -39,7 +39,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// verifyRig is a mirrorRig for any source. The tables have the same names in the schema app of its destination.
+// verifyRig is a mirrorRig for any source. The tables have the same names in the schema app of its
+// destination.
 type verifyRig struct {
 	*mirrorRig
 	server string // postgres, mysql or mariadb
@@ -100,18 +101,20 @@ func (r *verifyRig) start() *runtest.Process {
 
 // fill creates a table whose ids begin with 1.
 func (r *verifyRig) fill(table, key string, rows int) {
-	r.exec(fmt.Sprintf("create table %s (id bigint not null, name varchar(40) not null, n int, note varchar(99) %s)", table, key))
+	r.exec(fmt.Sprintf("create table %s (id bigint not null, name varchar(40) not null, n int, note varchar(99) %s)",
+		table, key))
 	numbers := "generate_series(1, %d) s(i)"
 	if r.server != "postgres" {
-		digit := "(select 0 d union select 1 union select 2 union select 3 union select 4 union select 5 union select 6 " +
-			"union select 7 union select 8 union select 9)"
+		digit := "(select 0 d union select 1 union select 2 union select 3 union select 4 union select 5 " +
+			"union select 6 union select 7 union select 8 union select 9)"
 		sum, from := "1", []string{}
 		for scale := 1; scale < rows; scale *= 10 {
 			sum, from = fmt.Sprintf("%s + %d * t%[2]d.d", sum, scale), append(from, fmt.Sprintf("%s t%d", digit, scale))
 		}
 		numbers = "(select " + sum + " i from " + strings.Join(from, ", ") + ") s where i <= %d"
 	}
-	r.exec(fmt.Sprintf("insert into %s select i, concat('Name ', i), i %% 100, md5(concat(i)) from "+numbers, table, rows))
+	r.exec(fmt.Sprintf("insert into %s select i, concat('Name ', i), i %% 100, md5(concat(i)) from "+numbers, table,
+		rows))
 }
 
 // hide executes statements such that the log does not have their changes of a table.
@@ -124,7 +127,8 @@ func (r *verifyRig) hide(table string, statements ...string) {
 	}
 	// The job would notice any change of its publication, and copy the table again.
 	persist := "update pg_class set relpersistence = '%s' where oid = '" + table + "'::regclass;"
-	r.exec("begin;" + fmt.Sprintf(persist, "u") + strings.Join(statements, ";") + ";" + fmt.Sprintf(persist, "p") + "commit")
+	r.exec("begin;" + fmt.Sprintf(persist, "u") + strings.Join(statements, ";") + ";" + fmt.Sprintf(persist, "p") +
+		"commit")
 }
 
 func (r *verifyRig) store() *checkpoint.Store {

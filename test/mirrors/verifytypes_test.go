@@ -22,7 +22,8 @@ func (r *verifyRig) otherDestinations(t *testing.T, formats ...string) func() st
 	registered := "format.%s.registry = '" + registrytest.New(t).URL + "', format.%[1]s.create = true"
 	options := map[string]string{"json": "format = 'json'", "debezium": "debezium = true",
 		"avro": fmt.Sprintf(registered, "avro"), "protobuf": fmt.Sprintf(registered, "protobuf")}
-	script := r.mirror("lake", fmt.Sprintf("connector = 'iceberg', url = '%s/{table}', roll_age = '200ms'", t.TempDir()))
+	script := r.mirror("lake", fmt.Sprintf("connector = 'iceberg', url = '%s/{table}', roll_age = '200ms'",
+		t.TempDir()))
 	for _, f := range formats {
 		script += r.mirror(f+"_events", fmt.Sprintf("connector = 'kafka', brokers = '%s', topic = '%s.{table}', %s",
 			kafka.ListenAddrs()[0], f, options[f]))
@@ -30,26 +31,32 @@ func (r *verifyRig) otherDestinations(t *testing.T, formats ...string) func() st
 	return func() string { return script }
 }
 
-// typeCase has a type and at least two literals of it, separated by semicolons. After a ~, the hashes of the two
-// sides may disagree, which only makes the comparison fetch the rows.
+// typeCase has a type and at least two literals of it, separated by semicolons. After a ~, the
+// hashes of the two sides may disagree, which only makes the comparison fetch the rows.
 type typeCase string
 
 var postgresTypes = []typeCase{
 	"bool; true; false", "smallint; -32768; 0", "int; 2147483647; 0", "bigint; -9223372036854775808; 1",
 	"real; 0.1; 'NaN'; '-Infinity'; 3.4028235e38; 1e-45", "float8; 0.30000000000000004; '-0'; 5e-324; 1e23; 'Infinity'",
-	"numeric(10, 2); -0.01; 100", "numeric(38, 0); 1e37; 0", "numeric; 1.500; 'NaN'; 1e-30", "numeric(60, 20); 1e39; -1.5",
+	"numeric(10, 2); -0.01; 100", "numeric(38, 0); 1e37; 0", "numeric; 1.500; 'NaN'; 1e-30",
+	"numeric(60, 20); 1e39; -1.5",
 	`text; ''; 'a "b", (c) \'; ' 😀'; E'\n'`, "varchar(9); 'a '; 'NULL'", "char(4); 'a'; ''", `bytea; '\x00ff'; ''`,
 	"date; '2024-02-29'; '0001-01-01'; '9999-12-31'", "timestamp; '1969-12-31 23:59:59.001'; '2024-01-01'",
 	"timestamptz; '2024-02-29 01:02:03.456789+05:30'; '1900-01-01 00:00Z'", "time; '23:59:59.999999'; '00:00'",
 	"timetz; '01:02:03+04'; '00:00Z'", "interval; '1 year 2 mons -3 days 04:05:06.7'; '-838:59:59'; '0'",
 	"uuid; '01234567-89ab-4def-8123-000000000000'; '00000000-0000-0000-0000-000000000000'",
-	`jsonb; '{"b": 1.0, "aa": [null, "<😀>"]}'; '""'; '[1e20]'`, `~jsonb; 'null'; '1'`, `~json; '{"b":1,  "a":2}'; '[ ]'`,
-	"inet; '10.0.0.1'; '2001:db8::/32'", "cidr; '10.0.0.0/8'; '::/0'", "macaddr; '08:00:2b:01:02:03'; '00:00:00:00:00:00'",
-	"bit(3); '101'; '000'", "varbit; '1'; ''", "money; 1.5; -1000", "point; '(1,2.5)'; '(0,0)'", "xml; '<a> b</a>'; 'c'",
-	"int4range; '[1,5)'; 'empty'", "tsvector; 'a b'; ''", "oid; 4294967295; 0", "mood; 'so so'; 'sad'", "positive; 1; 2",
+	`jsonb; '{"b": 1.0, "aa": [null, "<😀>"]}'; '""'; '[1e20]'`, `~jsonb; 'null'; '1'`,
+	`~json; '{"b":1,  "a":2}'; '[ ]'`,
+	"inet; '10.0.0.1'; '2001:db8::/32'", "cidr; '10.0.0.0/8'; '::/0'",
+	"macaddr; '08:00:2b:01:02:03'; '00:00:00:00:00:00'",
+	"bit(3); '101'; '000'", "varbit; '1'; ''", "money; 1.5; -1000", "point; '(1,2.5)'; '(0,0)'",
+	"xml; '<a> b</a>'; 'c'",
+	"int4range; '[1,5)'; 'empty'", "tsvector; 'a b'; ''", "oid; 4294967295; 0", "mood; 'so so'; 'sad'",
+	"positive; 1; 2",
 	"pair; '(1,\"a b\")'; '(,)'", "int[]; '{1,NULL}'; '{}'", `text[]; '{"a b","",NULL,"NULL","\""}'; '{a}'`,
 	"mood[]; '{sad}'; '{}'", "timestamptz[]; '{2024-01-01 00:00Z}'; '{}'", "numeric[]; '{1.50}'; '{2}'",
-	"uuid[]; '{01234567-89ab-4def-8123-000000000000}'; '{}'", `bytea[]; '{"\\x00"}'; '{}'`, "~float8[]; '{0.1,1e23}'; '{NaN}'",
+	"uuid[]; '{01234567-89ab-4def-8123-000000000000}'; '{}'", `bytea[]; '{"\\x00"}'; '{}'`,
+	"~float8[]; '{0.1,1e23}'; '{NaN}'",
 	`~jsonb[]; '{"{\"a\": 1}"}'; '{1}'`,
 }
 
@@ -60,13 +67,16 @@ var mysqlTypes = []typeCase{
 	"float; 1234567.875; -3.4028234e38; 1e-45; 0.1", "float(7, 2); 0.1; -99999.99", "double(20, 2); 0.1; 0",
 	"double; -1.7976931348623157e308; 5e-324; 0.30000000000000004; 1e15; 1e14; 123456789012345.6",
 	"double; -1.2345678901234567e-100; 1.2345678901234567e-5; -1.2345678901234567e-3; 1e-3",
-	"decimal(10, 2); -0.01; 0", "decimal(9, 9) zerofill; 0.000000001; 0", "decimal(65, 30); -1.5; 12345678901234567890123",
+	"decimal(10, 2); -0.01; 0", "decimal(9, 9) zerofill; 0.000000001; 0",
+	"decimal(65, 30); -1.5; 12345678901234567890123",
 	"char(4); ''; 'a  '; ' 😀'", "varchar(300); 'a  '; '~,'", "varchar(9) character set latin1; 'é€ÿŠ'; x'81'",
 	"text; ''; 'İ'", "varchar(9) character set gbk; '订单 a'; ''", "char(9) character set utf16; '😀Ġ '; 'a'",
-	"binary(4); x''; x'ff00'", "varbinary(4); x''; x'ff00'", "mediumblob; x'00'; x''", "point; point(0, 0); point(1, 2)",
+	"binary(4); x''; x'ff00'", "varbinary(4); x''; x'ff00'", "mediumblob; x'00'; x''",
+	"point; point(0, 0); point(1, 2)",
 	"enum('b', 'a,c', '2'); 'a,c'; '2'; 'none'", "set('b', 'a'); 'a,b'; ''",
 	"date; '0001-01-01'; '9999-12-31'; '0000-00-00'; '2024-02-00'", "datetime; '1000-01-01'; '9999-12-31 23:59:59'; 0",
-	"datetime(6); '1969-12-31 23:59:59.000001'; '2024-02-29'", "timestamp(3) null; '2038-01-01 00:00:00.999'; '1971-01-01'; 0",
+	"datetime(6); '1969-12-31 23:59:59.000001'; '2024-02-29'",
+	"timestamp(3) null; '2038-01-01 00:00:00.999'; '1971-01-01'; 0",
 	"time; '-838:59:59'; '00:00:00'", "time(4); '-00:00:00.0001'; '24:00:00.5'",
 	`json; '{"b": 1, "aa": [null, true, "<😀>"]}'; '""'`, `~json; 'null'; '[1e20, 1.0, 0.1]'`, "int invisible; 1; 2",
 }
@@ -112,14 +122,15 @@ func TestVerifyAllTypes(t *testing.T) {
 		for _, got := range r.verify(verification.ExitDifferent, verification.Flags{}) {
 			_, table, _ := strings.Cut(got.Table, ".")
 			if got.Differing != 1 || len(got.Differences[0].Columns) != len(tables[table]) {
-				t.Errorf("%s.%s has the differences %+v, want %d columns", got.Mirror, table, got.Differences, len(tables[table]))
+				t.Errorf("%s.%s has the differences %+v, want %d columns", got.Mirror, table, got.Differences,
+					len(tables[table]))
 			}
 		}
 	})
 }
 
-// createWithTypes creates a table with a column for each case. It returns a statement that changes all values of
-// one row.
+// createWithTypes creates a table with a column for each case. It returns a statement that changes
+// all values of one row.
 func (r *verifyRig) createWithTypes(table string, cases []typeCase) (change string) {
 	const rows = 9 // the last has only nulls
 	columns, names := "id int primary key", "id"

@@ -13,7 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/verify"
 )
 
-// printResult prints a line for a table, and one for each difference. when follows the table's name.
+// printResult prints a line for a table, and one for each difference. when follows the table's
+// name.
 func printResult(w io.Writer, r verify.Result, when string) {
 	fmt.Fprintf(w, "%s.%s%s: %s\n", r.Mirror, r.Table, when, headline(r))
 	for _, d := range r.Differences {
@@ -55,8 +56,8 @@ func describe(d verify.Difference) string {
 		key = append(key, f.Column+" = "+quote(f.Value))
 	}
 	for _, m := range d.Columns {
-		details = append(details, fmt.Sprintf("%s is %s at the source, %s at the destination", m.Column, quote(m.Source),
-			quote(m.Destination)))
+		details = append(details, fmt.Sprintf("%s is %s at the source, %s at the destination",
+			m.Column, quote(m.Source), quote(m.Destination)))
 	}
 	if max(d.AtSource, d.AtDestination) > 1 {
 		details = append(details, fmt.Sprintf("%d at the source, %d at the destination", d.AtSource, d.AtDestination))
@@ -82,7 +83,8 @@ func printSummary(w io.Writer, tables []Table) {
 		counts[t.latest().Verdict]++
 	}
 	var parts []string
-	for _, v := range []verify.Verdict{verify.Equal, verify.Different, verify.Unconfirmed, verify.Failed, verify.Skipped} {
+	order := []verify.Verdict{verify.Equal, verify.Different, verify.Unconfirmed, verify.Failed, verify.Skipped}
+	for _, v := range order {
 		if counts[v] > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", counts[v], v))
 		}

@@ -1,4 +1,5 @@
-// Package verification implements the verify command, which compares mirrored tables with their destinations.
+// Package verification implements the verify command, which compares mirrored tables with their
+// destinations.
 package verification
 
 import (
@@ -21,7 +22,7 @@ import (
 // concurrency is the number of tables that are compared at the same time.
 const concurrency = 4
 
-// The exit codes are those of diff.
+// The exit codes follow the convention of diff.
 const (
 	ExitEqual     = 0
 	ExitDifferent = 1
@@ -45,7 +46,7 @@ type Command struct {
 	Out  io.Writer
 }
 
-// RepairState says what has become of the repair of a table.
+// RepairState is the progress of the repair of a table.
 type RepairState string
 
 // The states of a repair.
@@ -58,7 +59,8 @@ const (
 type Table struct {
 	verify.Result
 	Repair RepairState `json:"repair,omitempty"`
-	// After is the result of the comparison that has followed the repair. It is nil unless that is Done.
+	// After is the result of the comparison that has followed the repair. It is nil unless that is
+	// Done.
 	After *verify.Result `json:"after_repair,omitempty"`
 }
 
@@ -76,7 +78,8 @@ type Report struct {
 	Tables []Table `json:"tables"`
 }
 
-// Run verifies the tables, prints the results, and returns the exit code. That is ExitUnknown after an error.
+// Run verifies the tables, prints the results, and returns the exit code. That is ExitUnknown after
+// an error.
 func (c Command) Run(ctx context.Context) (int, error) {
 	manifest, _, err := c.Job.Store.Read(ctx)
 	if err != nil {
@@ -150,7 +153,8 @@ func (c Command) abridge(r verify.Result) verify.Result {
 	return r
 }
 
-// repair requests the repair of all tables that differ, and compares them again if the job is running.
+// repair requests the repair of all tables that differ, and compares them again if the job is
+// running.
 func (c Command) repair(ctx context.Context, all []Table, rate int) error {
 	var tables []*Table
 	var results []verify.Result
@@ -205,7 +209,8 @@ func (c Command) finish(ctx context.Context, report Report) (code int, _ error) 
 	return code, encoder.Encode(report)
 }
 
-// inOrder calls work concurrently for the numbers below n, and then for each of them done, in order.
+// inOrder calls work concurrently for the numbers below n, and then for each of them done, in
+// order.
 func inOrder(n int, work, done func(i int)) {
 	next, finished := make(chan int, n), make([]chan struct{}, n)
 	for i := range n {

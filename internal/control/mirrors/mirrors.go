@@ -60,7 +60,8 @@ type Table struct {
 	Problem        string   `json:"problem,omitempty"` // why it is set aside, and the remedy
 	DroppedColumns []string `json:"dropped_columns,omitempty"`
 	Destination    string   `json:"destination,omitempty"` // without secrets; empty unless the table is mirrored
-	// Verified is nil if the table has never been compared with its destination. See WithVerifications.
+	// Verified is nil if the table has never been compared with its destination. See
+	// WithVerifications.
 	Verified *Verification `json:"verified,omitempty"`
 
 	Source string `json:"-"` // the name of its node

@@ -36,7 +36,8 @@ func (t Table) Activity() string {
 	return fmt.Sprintf("%s %.0f %%", t.State, min(99, math.Floor(100**t.Done)))
 }
 
-// Note describes a verification that has not found the table equal. It is empty otherwise, and if v is nil.
+// Note describes a verification that has not found the table equal. It is empty otherwise, and if v
+// is nil.
 func (v *Verification) Note() string {
 	switch {
 	case v == nil, v.Problem == "" && v.Differing == 0:

@@ -17,15 +17,16 @@ import (
 // Verification is the result of the last comparison of a table with its destination.
 type Verification struct {
 	At time.Time `json:"at,omitzero"` // when it ended
-	// EqualAt is the beginning of the last comparison that found no difference. It is zero if there has been none.
+	// EqualAt is the beginning of the last comparison that found no difference. It is zero if there
+	// has been none.
 	EqualAt   time.Time `json:"equal_at,omitzero"`
 	Differing int       `json:"rows_differing,omitempty"`
 	Repairing bool      `json:"repairing,omitempty"` // the job has been asked to repair those rows
 	Problem   string    `json:"problem,omitempty"`   // why it came to no conclusion
 }
 
-// Verified is the content of the object VERIFIED. It is outside the manifest, because sabot verify writes it too.
-// Losing it only makes the tables due again.
+// Verified is the content of the object VERIFIED. It is outside the manifest, because sabot verify
+// writes it too. Losing it only makes the tables due again.
 type Verified struct {
 	Run    string              `json:"run"`
 	Tables map[string]Progress `json:"tables"` // by the name of the source
@@ -76,8 +77,8 @@ func readVerified(ctx context.Context, store *checkpoint.Store, run string) (*Ve
 	return &v, version, nil
 }
 
-// UpdateVerified changes the record of a manifest's run, and returns it. It drops the tables that the manifest
-// lacks. It calls change again if another process has written meanwhile.
+// UpdateVerified changes the record of a manifest's run, and returns it. It drops the tables that
+// the manifest lacks. It calls change again if another process has written meanwhile.
 func UpdateVerified(ctx context.Context, store *checkpoint.Store, manifest *pb.Manifest, change func(*Verified)) (
 	*Verified, error) {
 	const maxAttempts = 10
@@ -106,8 +107,8 @@ func UpdateVerified(ctx context.Context, store *checkpoint.Store, manifest *pb.M
 	}
 }
 
-// WithVerifications returns the mirrors of a run with the results of their tables. It does not modify all, and
-// returns it if the bucket cannot be read.
+// WithVerifications returns the mirrors of a run with the results of their tables. It does not
+// modify all, and returns it if the bucket cannot be read.
 func WithVerifications(ctx context.Context, store *checkpoint.Store, run string, all []Mirror) []Mirror {
 	if len(all) == 0 {
 		return all

@@ -42,7 +42,8 @@ type Request struct {
 	Rows []Rows `json:"rows,omitempty"`
 }
 
-// String returns the flags as on a command line, or else describes the rows. It is "" for an empty request.
+// String returns the flags as on a command line, or else describes the rows. It is "" for an empty
+// request.
 func (r *Request) String() string {
 	if !r.HasOnlyRows() {
 		return strings.Join(r.flags(), " ")
@@ -95,8 +96,8 @@ func read(ctx context.Context, store *checkpoint.Store) (*Request, objstore.Vers
 	}
 	var r Request
 	if err := json.Unmarshal(body, &r); err != nil {
-		return nil, version, base.WithKind(base.Invalid, fmt.Errorf("the request in %s is damaged (%w): delete it with "+
-			"sabot repair --cancel", store.Paths.Repair(), err))
+		return nil, version, base.WithKind(base.Invalid, fmt.Errorf("the request in %s is damaged (%w): "+
+			"delete it with sabot repair --cancel", store.Paths.Repair(), err))
 	}
 	return &r, version, nil
 }

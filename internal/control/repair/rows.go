@@ -13,7 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// maxKeyBytes bounds the keys of a request, which become part of every manifest until they are repaired.
+// maxKeyBytes bounds the keys of a request, which become part of every manifest until they are
+// repaired.
 const maxKeyBytes = 4 << 20
 
 // Rows asks the job to read some rows of a mirrored table again.
@@ -23,11 +24,12 @@ type Rows struct {
 	Keys   [][]string `json:"keys,omitempty"` // as for connectors.Capture.Repair; none: all rows
 }
 
-// HasOnlyRows reports whether the request asks for rows, and has no flags. A running job carries such a request
-// out by itself.
+// HasOnlyRows reports whether the request asks for rows, and has no flags. A running job carries
+// such a request out by itself.
 func (r *Request) HasOnlyRows() bool { return len(r.Rows) > 0 && len(r.flags()) == 0 }
 
-// Normalize merges the requests for the same table, and asks for all rows instead of too many or malformed keys.
+// Normalize merges the requests for the same table, and asks for all rows instead of too many or
+// malformed keys.
 func Normalize(requests []Rows) (merged []Rows) {
 	index := map[string]int{}
 	for _, r := range requests {

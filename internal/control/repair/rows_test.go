@@ -20,7 +20,8 @@ func TestNormalize(t *testing.T) {
 		rows("long", []string{strings.Repeat("x", maxKeyBytes)}),
 		rows("rekeyed", one), {"rekeyed", []string{"other"}, [][]string{two}},
 	})
-	want := []Rows{rows("merged", one, two), rows("copied"), rows("malformed"), rows("many"), rows("long"), rows("rekeyed")}
+	want := []Rows{rows("merged", one, two), rows("copied"), rows("malformed"), rows("many"), rows("long"),
+		rows("rekeyed")}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %.200v, want %v", got, want)
 	}

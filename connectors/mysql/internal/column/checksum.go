@@ -15,15 +15,16 @@ import (
 	"github.com/sabot-stream/sabot/internal/expr/jsonb"
 )
 
-// MySQL rounds a double to 22 characters, which leave no room for all digits, a sign and a small exponent. So a
-// checksum has the sign apart, and scales small numbers by a power of two, which is exact.
+// MySQL rounds a double to 22 characters, which leave no room for all digits, a sign and a small
+// exponent. So a checksum has the sign apart, and scales small numbers by a power of two, which is
+// exact.
 const (
 	smallDouble = 1e-3
 	smallScale  = 0x1p760
 )
 
-// Checksum returns an expression for the text that stands for the column's value in the checksum of a row. The
-// text has no comma. It is null if the writer appends a null, or finds a zero date.
+// Checksum returns an expression for the text that stands for the column's value in the checksum of
+// a row. The text has no comma. It is null if the writer appends a null, or finds a zero date.
 func (w *Writer) Checksum() string {
 	name := Quote(w.Name)
 	switch w.kind {
@@ -33,11 +34,12 @@ func (w *Writer) Checksum() string {
 		}
 		return "(" + name + " + 0)" // without the padding of zerofill
 	case float, double:
-		return fmt.Sprintf("concat(if(%s < 0, '-', ''), if(abs(%[1]s) < %[2]e, concat('*', abs(%[1]s) * %[3]v), abs(%[1]s)))",
+		return fmt.Sprintf("concat(if(%s < 0, '-', ''), "+
+			"if(abs(%[1]s) < %[2]e, concat('*', abs(%[1]s) * %[3]v), abs(%[1]s)))",
 			"("+name+" * 1e0)", smallDouble, smallScale)
 	case date, datetime, timestamp:
-		return fmt.Sprintf("if(day(%s) between 1 and day(last_day(%[1]s)), date_format(%[1]s, '%%Y%%m%%d%%H%%i%%s.%%f'), null)",
-			name)
+		return fmt.Sprintf("if(day(%s) between 1 and day(last_day(%[1]s)), "+
+			"date_format(%[1]s, '%%Y%%m%%d%%H%%i%%s.%%f'), null)", name)
 	case duration:
 		return "time_format(" + name + ", '%H:%i:%s.%f')"
 	case uuid, inet:
@@ -52,8 +54,8 @@ func (w *Writer) Checksum() string {
 	return "lower(hex(" + name + "))"
 }
 
-// isLong reports whether values may be so long that their row exceeds max_allowed_packet, for which concat
-// returns null.
+// isLong reports whether values may be so long that their row exceeds max_allowed_packet, for which
+// concat returns null.
 func (w *Writer) isLong() bool {
 	return w.kind == json || w.kind == geometry || strings.HasSuffix(w.Type.Name, "text") ||
 		strings.HasSuffix(w.Type.Name, "blob")
@@ -102,9 +104,9 @@ func (w *Writer) AppendChecksum(dst []byte, v types.Value) []byte {
 	return hex.AppendEncode(dst, value)
 }
 
-// appendDouble appends the shortest digits of a number as the server does. It uses an exponent only if the
-// digits are more than 14 places to the right of the point, or if more than 15 places are to the left, and none
-// to the right.
+// appendDouble appends the shortest digits of a number as the server does. It uses an exponent only
+// if the digits are more than 14 places to the right of the point, or if more than 15 places are to
+// the left, and none to the right.
 func appendDouble(dst []byte, f float64) []byte {
 	const maxPlaces = 15
 	if math.IsNaN(f) || math.IsInf(f, 0) { // only a destination can have these
