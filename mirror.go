@@ -23,6 +23,10 @@ type MirrorOptions struct {
 	VerifyRate int
 	// VerifyOnly makes it report the rows that differ without repairing them.
 	VerifyOnly bool
+	// Changes adds soft deletes or the time of the last change to all tables, or keeps only their inserts.
+	Changes connectors.MirrorChanges
+	// Overrides give some tables their own sink or Changes. Only the first one that matches a table applies.
+	Overrides []connectors.MirrorOverride
 }
 
 // Mirror keeps a copy of each table of a database, and follows new tables and changes of their columns.

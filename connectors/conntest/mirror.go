@@ -41,12 +41,16 @@ type MirrorDestination struct {
 type MirrorReader func(t *testing.T, location string, columns []arrow.Field) []map[string]string
 
 // Mirror checks a connectors.MirrorSink. It takes tables through migrations, with retries and zombies,
-// and gives them values of all types and awkward names.
+// gives them values of all types and awkward names, and lets them keep their deleted rows.
 func Mirror(t *testing.T, d MirrorDestination) {
 	t.Helper()
 	for _, m := range migrations {
-		t.Run(m.name, func(t *testing.T) { migrate(t, d, m) })
+		t.Run(m.name, func(t *testing.T) { migrate(t, d, m, connectors.MirrorChanges{}) })
 	}
+	for _, m := range keptHistories {
+		t.Run(m.name, func(t *testing.T) { migrate(t, d, m.migration, m.changes) })
+	}
+	t.Run("random soft deletes", func(t *testing.T) { mirrorRandomDeletes(t, d) })
 	t.Run("types", func(t *testing.T) { mirrorTypes(t, d) })
 	t.Run("column names", func(t *testing.T) { mirrorColumnNames(t, d) })
 	t.Run("table names", func(t *testing.T) { mirrorTableNames(t, d) })

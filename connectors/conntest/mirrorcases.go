@@ -102,8 +102,9 @@ var migrations = []migration{
 }
 
 // migrate publishes each step in a new process. The process before it lives on, and repeats its outputs.
-func migrate(t *testing.T, d MirrorDestination, history migration) {
+func migrate(t *testing.T, d MirrorDestination, history migration, changes connectors.MirrorChanges) {
 	m := newMirroredTable(t, d, history.name)
+	m.target.Changes = changes
 	var last migrationStep
 	var zombies []func() error
 	for i, step := range history.steps {
@@ -185,6 +186,20 @@ func mirrorTypes(t *testing.T, d MirrorDestination) {
 	m.mustCheck(rows.Schema())
 	m.mustPublish(rows)
 	m.mustPublish(rows) // no column may seem to have changed
+	m.confirm(columns, want)
+
+	// A soft delete keeps the values, which some sinks must read back.
+	columns = append(columns, parseColumns("gone bool")...)
+	var deletes [][]string
+	for i := range want {
+		changes[i], want[i] = append(changes[i], "false"), append(want[i], "true")
+		deletes = append(deletes, []string{connectors.OpDelete, strconv.Itoa(i)})
+	}
+	m = newMirroredTable(t, d, "deleted types", "id")
+	m.target.Changes.SoftDeleteColumn = "gone"
+	m.mustCheck(changesOf(t, columns, nil).Schema())
+	m.mustPublish(changesOf(t, columns, changes))
+	m.mustPublish(changesOf(t, columns, deletes))
 	m.confirm(columns, want)
 }
 

@@ -20,7 +20,8 @@
 // # Mirrors
 //
 // The sink of a mirrored table proposes the schema that an output needs to the loaded table, stages the rows
-// with it, and commits both at once; see publish.go and mirrorschema.go.
+// with it, and commits both at once; see publish.go and mirrorschema.go. It may also keep deleted rows;
+// see softdelete.go.
 //
 // # Reading
 //

@@ -2,6 +2,8 @@ package iceberg
 
 import (
 	"fmt"
+	"maps"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"strings"
@@ -150,4 +152,39 @@ func TestMirrorChangesTheSchemaWithTheRows(t *testing.T) {
 	must(t, table.Propose(schema.Fields()[:1], schema.IdentifierFieldIDs))
 	must(t, table.CommitProposal(t.Context()))
 	expectInvalid(t, send(3, "_op string; id int64; a int32", "insert|3|3"), `column "a" has been dropped`)
+}
+
+// An output that exceeds memory deletes rows of its own earlier files, and an edit changes the partitioning.
+func TestSoftDeletesInLargeOutputs(t *testing.T) {
+	at, schema := Table{URL: t.TempDir()}, schemaOf(t, "_op string; id int32; n int32; gone bool")
+	target := connectors.MirrorTarget{Key: []string{"id"}, Changes: connectors.MirrorChanges{SoftDeleteColumn: "gone"}}
+	r, model := rand.New(rand.NewPCG(1, 2)), map[int]string{}
+	for number, partitioning := range [][]string{nil, nil, {"bucket(2, id)"}, {"gone"}, nil, {"bucket(2, id)", "gone"}} {
+		var batches []arrow.RecordBatch
+		for i := range 8 {
+			var changes []string
+			if number%2 == 0 && i == number {
+				changes = append(changes, "truncate|~|~|true")
+				for id, row := range model {
+					model[id] = strings.Replace(row, "false", "true", 1)
+				}
+			}
+			for range 40 {
+				if id := r.IntN(500); r.IntN(3) > 0 {
+					model[id] = fmt.Sprintf("%d|%d|false", id, r.IntN(1000))
+					changes = append(changes, "update|"+model[id])
+				} else if changes = append(changes, fmt.Sprintf("delete|%d|~|true", id)); model[id] != "" {
+					model[id] = strings.Replace(model[id], "false", "true", 1)
+				}
+			}
+			batches = append(batches, batchOf(t, schema, changes...))
+		}
+		s := (&Sink{Table: at, PartitionBy: partitioning, memory: 64 << 10}).Mirroring(target).(*Sink)
+		must(t, s.Publish(t.Context(), connectors.NewOutput(output(uint64(number+1)), batches...)))
+		must(t, s.Close())
+		expect(t, at, slices.Sorted(maps.Values(model))...)
+		if spec := load(t, at).PartitionSpec(); partitioning != nil && spec.NumFields() != len(partitioning) {
+			t.Fatalf("the table is partitioned by %s, want %q", spec, partitioning)
+		}
+	}
 }

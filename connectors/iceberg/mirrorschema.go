@@ -74,12 +74,27 @@ func (s *Sink) followSource(t *lake.Table, rows *arrow.Schema, replaces bool) (*
 	columns, _, _ := s.columns(rows) // newSchema has checked them
 	c, err := newConverter(&matcher{current: t.CurrentSchema()}, rows, columns)
 	if err == nil {
-		err = checkSpec(s.PartitionBy, t.Metadata, c.storedName)
+		err = s.followSpec(t, c)
 	}
 	if err != nil {
 		return nil, err
 	}
 	return c, c.bind()
+}
+
+// followSpec proposes the partitioning of Sink.PartitionBy, unless that is empty. Existing files keep theirs.
+func (s *Sink) followSpec(t *lake.Table, c *converter) error {
+	if checkSpec(s.PartitionBy, t.Metadata, c.storedName) == nil {
+		return nil
+	}
+	wanted, err := parseSpec(s.PartitionBy, t.CurrentSchema(), c.storedName)
+	if err != nil {
+		return err
+	}
+	if err := t.ProposeSpec(wanted); err != nil {
+		return invalidf("change the partitioning: %w", err)
+	}
+	return nil
 }
 
 // schemaFollower changes a table's columns to match a mirror's source.

@@ -47,7 +47,8 @@ type publication struct {
 	out   connectors.Output
 
 	staged    *staging
-	schema    *ice.Schema // of the staged files
+	schema    *ice.Schema       // of the staged files
+	spec      ice.PartitionSpec // likewise
 	committed bool
 }
 
@@ -85,8 +86,8 @@ func (p *publication) attempt(ctx context.Context, st *state) (err error) {
 		return err
 	}
 	if p.staged == nil {
-		p.schema = t.CurrentSchema()
-		if p.staged, err = s.stage(ctx, t, c, p.out, w.tag()); err != nil {
+		p.schema, p.spec = t.CurrentSchema(), t.PartitionSpec()
+		if p.staged, err = s.stage(ctx, t, c, p.out, w); err != nil {
 			return err
 		}
 	}
@@ -132,7 +133,8 @@ func (p *publication) proposeSchema(ctx context.Context, w *writer) (c *converte
 	}
 	if p.staged == nil {
 		err = p.rows.Plan(plan)
-	} else if plan(p.rows.Truncates()) != nil || !p.table.CurrentSchema().Equals(p.schema) {
+	} else if plan(p.rows.Truncates()) != nil || !p.table.CurrentSchema().Equals(p.schema) ||
+		!p.spec.Equals(p.table.PartitionSpec()) {
 		err = errRestage
 	}
 	return c, err

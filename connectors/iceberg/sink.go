@@ -14,6 +14,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
+	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
@@ -31,7 +32,8 @@ type Sink struct {
 	// always on.
 	Create bool
 	// PartitionBy lists the partition fields of a new table: columns, year(c), month(c), day(c), hour(c),
-	// bucket(n, c) or truncate(n, c). An existing table must agree, unless the list is empty.
+	// bucket(n, c) or truncate(n, c). An existing table must agree, unless the list is empty. A mirror changes
+	// the partitioning instead.
 	PartitionBy []string
 	// RollAge is the time between commits. It defaults to one minute.
 	RollAge time.Duration
@@ -80,6 +82,7 @@ func (s *Sink) Capabilities() connectors.SinkCapabilities {
 		Key:           s.Key,
 		Truncates:     len(s.Key) > 0,
 		Rejects:       true,
+		KeepsDeleted:  mirroring.KeepsDeleted(s.mirrored),
 		Ordered:       true, // the table records only the number of the last output
 		Transactional: true,
 		Streams:       true,

@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/scan"
+	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -34,6 +35,7 @@ type staging struct {
 	partitions partitioner
 	op         int     // the index of connectors.OpColumn, or -1
 	upsert     *upsert // nil without a key
+	kept       keeping
 	uploads    lake.Uploads
 	started    time.Time
 	tableID    string // the UUID of the table whose field IDs the files have
@@ -53,12 +55,13 @@ const (
 )
 
 // stage writes the rows of an output, for which c has been bound. Small files wait for the commit.
-func (s *Sink) stage(ctx context.Context, t *lake.Table, c *converter, out connectors.Output, tag string) (
+func (s *Sink) stage(ctx context.Context, t *lake.Table, c *converter, out connectors.Output, w *writer) (
 	*staging, error) {
-	st, err := s.newStaging(t, c, out.Rows.Schema(), tag)
+	st, err := s.newStaging(t, c, out.Rows.Schema(), w.tag())
 	if err != nil {
 		return nil, err
 	}
+	st.kept.ownsStored = slices.Equal(w.KeyIDs, c.idsOf(s.Key))
 	return st, st.write(ctx, out.Rows, out.Reject)
 }
 
@@ -68,6 +71,7 @@ func (s *Sink) newStaging(t *lake.Table, c *converter, rows *arrow.Schema, tag s
 		return nil, err
 	}
 	st := &staging{converter: c, op: op, started: clock.Real().Now(), chunkBytes: s.budgets().chunk}
+	st.kept = keeping{target: s.mirrored, marks: mirroring.MarksIn(c.values, s.mirrored)}
 	st.tableID = t.TableUUID().String()
 	st.files = fileWriter{table: t, schema: c.file, tag: tag, limit: s.budgets().file}
 	if st.partitions, err = newPartitioner(t.Metadata, c.file); err != nil || len(s.Key) == 0 {
@@ -84,8 +88,12 @@ func (s *Sink) newStaging(t *lake.Table, c *converter, rows *arrow.Schema, tag s
 // write writes all rows.
 func (s *staging) write(ctx context.Context, rows array.RecordReader, reject connectors.RejectFunc) error {
 	defer s.dropChunk()
+	add := s.add
+	if s.kept.target != nil && s.kept.target.KeepsRows() {
+		add = s.addKeeping
+	}
 	for offset := 0; rows.Next(); {
-		if err := s.add(ctx, rows.RecordBatch(), offset, reject); err != nil {
+		if err := add(ctx, rows.RecordBatch(), offset, reject); err != nil {
 			return err
 		}
 		offset += int(rows.RecordBatch().NumRows())
@@ -96,6 +104,11 @@ func (s *staging) write(ctx context.Context, rows array.RecordReader, reject con
 	s.files.uploads = &s.uploads // no later chunk will search the remaining files
 	if err := s.writeChunk(ctx); err != nil {
 		return err
+	}
+	if s.kept.isTruncated {
+		if err := s.applyTruncation(ctx); err != nil {
+			return err
+		}
 	}
 	return s.files.flush(ctx)
 }
@@ -273,9 +286,15 @@ func (s *staging) writeChunk(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		rows, keys = lastOfEachKey(keys, rows)
-		if err := s.upsert.supersede(ctx, keys, s.files.done); err != nil {
+		var sorted rowkey.Column
+		rows, sorted = lastOfEachKey(keys, rows)
+		if err := s.upsert.supersede(ctx, sorted, s.files.done); err != nil {
 			return err
+		}
+		if s.kept.marks.IsSoft() {
+			if err := s.writeDeleted(ctx, columns, keys, actions, rows); err != nil {
+				return err
+			}
 		}
 		rows = slices.DeleteFunc(rows, func(i int32) bool { return actions[i] == deleteRow })
 	}

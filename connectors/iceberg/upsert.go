@@ -109,7 +109,7 @@ func (u *upsert) truncate() {
 // supersede deletes the rows with the sorted keys from the table, and from the files staged so far.
 func (u *upsert) supersede(ctx context.Context, sorted rowkey.Column, staged []ice.DataFile) error {
 	set := newKeySet(sorted)
-	if err := u.search(ctx, []keySet{set}, staged); err != nil || u.truncated {
+	if err := u.search(ctx, []keySet{set}, staged, u.hits); err != nil || u.truncated {
 		return err
 	}
 	u.pending = append(u.pending, set)
@@ -140,22 +140,25 @@ func (u *upsert) searchTable(ctx context.Context, files []lake.File) error {
 		}
 		unseen, u.searched[f.FilePath()] = append(unseen, f.DataFile), true
 	}
-	return u.search(ctx, u.pending, unseen)
+	return u.search(ctx, u.pending, unseen, u.hits)
 }
 
-func (u *upsert) search(ctx context.Context, sets []keySet, files []ice.DataFile) error {
+// search adds the positions of some keys to hits.
+func (u *upsert) search(ctx context.Context, sets []keySet, files []ice.DataFile,
+	hits map[string]*roaring64.Bitmap) error {
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(lake.Concurrency)
 	for _, f := range files {
 		sets := slices.DeleteFunc(slices.Clone(sets), func(s keySet) bool { return !s.overlaps(f, u.bounded) })
 		if len(sets) > 0 {
-			all.Go(func() error { return u.searchFile(ctx, sets, f) })
+			all.Go(func() error { return u.searchFile(ctx, sets, f, hits) })
 		}
 	}
 	return all.Wait()
 }
 
-func (u *upsert) searchFile(ctx context.Context, sets []keySet, f ice.DataFile) error {
+func (u *upsert) searchFile(ctx context.Context, sets []keySet, f ice.DataFile,
+	hits map[string]*roaring64.Bitmap) error {
 	found, position := roaring64.New(), uint64(0)
 	var hashes []uint64
 	probe := func(keys rowkey.Column) {
@@ -173,10 +176,10 @@ func (u *upsert) searchFile(ctx context.Context, sets []keySet, f ice.DataFile) 
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if earlier := u.hits[f.FilePath()]; earlier != nil {
+	if earlier := hits[f.FilePath()]; earlier != nil {
 		earlier.Or(found)
 	} else if !found.IsEmpty() {
-		u.hits[f.FilePath()] = found
+		hits[f.FilePath()] = found
 	}
 	return nil
 }

@@ -29,4 +29,5 @@
 // the brokers fence zombies. An [Immediate] sink uses no transactions and delivers at least once.
 //
 // The sink of a mirrored table is compacted, and shares its clients with the other tables; see mirror.go.
+// It may keep deleted rows; see softdelete.go.
 package kafka

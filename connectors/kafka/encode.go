@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
 	"github.com/sabot-stream/sabot/formats"
 )
 
@@ -28,7 +29,11 @@ type encoder struct {
 	op           int  // index of OpColumn, or -1 for an append-only sink
 	debezium     bool // wrap values in Debezium change events
 	compacted    bool
-	truncate     func() error // applies connectors.OpTruncate; nil: such rows are skipped
+	marks        mirroring.Marks
+	// truncate applies a connectors.OpTruncate with its time. If it is nil, such rows are skipped.
+	truncate func(at int64) error
+	// softDelete replaces the tombstone of a key. It may be nil.
+	softDelete func(key []byte, at int64) error
 }
 
 type projection struct {
@@ -63,6 +68,7 @@ func (p projection) of(rows arrow.RecordBatch) arrow.RecordBatch {
 // newEncoder returns an Invalid error if the format cannot represent a column.
 func newEncoder(ctx context.Context, s *Sink, rows *arrow.Schema) (*encoder, error) {
 	e := &encoder{topic: s.Topic, op: -1, debezium: s.Debezium, compacted: s.Compacted}
+	e.marks = mirroring.MarksIn(rows, s.mirrored)
 	var values, keys []int
 	for i, f := range rows.Fields() {
 		if s.upserts() && f.Name == OpColumn {
@@ -112,7 +118,7 @@ func (e *encoder) records(ctx context.Context, rows arrow.RecordBatch, send func
 			err = e.encode(ctx, run, op == OpDelete, send)
 			run.Release()
 		} else if e.truncate != nil {
-			err = e.truncate()
+			err = e.truncate(e.marks.TimeOf(rows.Columns(), from))
 		}
 		if err != nil {
 			return err
@@ -129,6 +135,12 @@ func sameKind(a, b string) bool {
 // encode handles a run of upserts or a run of deletes.
 func (e *encoder) encode(ctx context.Context, rows arrow.RecordBatch, deletes bool, send func(*kgo.Record)) error {
 	keys, err := encodeAll(ctx, e.key, e.keys, rows)
+	if deletes && e.softDelete != nil {
+		for i := 0; i < int(rows.NumRows()) && err == nil; i++ {
+			err = e.softDelete(keys.At(i), e.marks.TimeOf(rows.Columns(), i))
+		}
+		return err
+	}
 	var values *formats.Messages
 	if err == nil && (!deletes || e.debezium) {
 		values, err = encodeAll(ctx, e.value, e.values, rows)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/memory"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -230,6 +231,42 @@ func TestGeneratedSchemasHoldAllMirroredValues(t *testing.T) {
 					t.Errorf("%T refuses the %s %s: %v, error %v", format, entry.Name, sample, refused, err)
 				}
 			}
+		}
+	}
+}
+
+func TestSoftDeletesInAllFormats(t *testing.T) {
+	t.Parallel()
+	brokers, registry := cluster(t, 1).ListenAddrs(), registrytest.New(t).Client()
+	schema := arrow.NewSchema([]arrow.Field{{Name: kafka.OpColumn, Type: types.String}, {Name: "k", Type: types.Int32},
+		{Name: "v", Type: types.String, Nullable: true}, {Name: "gone", Type: types.Boolean, Nullable: true}}, nil)
+	for name, options := range map[string]*kafka.Sink{
+		"debezium": {Debezium: true},
+		"avro":     {Format: avro.Format{Registry: registry, Create: true}},
+		"protobuf": {Format: protobuf.Format{Registry: registry, Create: true}},
+	} {
+		options.Brokers, options.Topic = brokers, name
+		s := options.Mirroring(connectors.MirrorTarget{Key: []string{"k"},
+			Changes: connectors.MirrorChanges{SoftDeleteColumn: "gone"}}).(*kafka.Sink)
+		defer s.Close()
+		// The deleted row must have the bytes of the row that is then written as deleted.
+		for i, text := range []string{
+			`[{"_op":"truncate","k":0}, {"_op":"insert","k":1,"v":"last","gone":false}]`,
+			`[{"_op":"delete","k":1,"gone":true}]`,
+			`[{"_op":"update","k":1,"v":"last","gone":true}]`,
+		} {
+			rows, _, err := array.RecordFromJSON(memory.DefaultAllocator, schema, strings.NewReader(text))
+			if err == nil {
+				id := connectors.OutputID{Job: "job", Run: "run", Sink: name, Range: "j", Number: uint64(i + 1)}
+				err = s.Publish(t.Context(), connectors.NewOutput(id, rows))
+				rows.Release()
+			}
+			if err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+		}
+		if got := records(t, brokers, name); len(got) != 3 || string(got[1].Value) != string(got[2].Value) {
+			t.Errorf("%s: the topic has %d records, and the deleted row differs from %q", name, len(got), got[len(got)-1].Value)
 		}
 	}
 }

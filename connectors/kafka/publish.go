@@ -77,19 +77,12 @@ func (s *Sink) publish(ctx context.Context, out connectors.Output, admit func(*p
 	}
 	began := time.Now()
 	err = r.publisher.publish(ctx, out, func(send func(*kgo.Record)) error {
+		earlierKey := r.publisher.keyDigest
 		if err := admit(r.publisher); err != nil {
 			return err
 		}
-		if s.Compacted {
-			send = withRunHeader(out.ID.Run, send)
-			encode.truncate = func() error { return s.truncate(ctx, r.publisher.client, out, send) }
-		}
-		for out.Rows.Next() {
-			if err := encode.records(ctx, out.Rows.RecordBatch(), send); err != nil {
-				return err
-			}
-		}
-		return out.Rows.Err()
+		hasNewKey := earlierKey != "" && earlierKey != r.publisher.keyDigest
+		return s.produce(ctx, r.publisher.client, out, encode, hasNewKey, send)
 	})
 	// After an error the transaction's outcome is unknown. The next publisher determines it.
 	if err != nil {
@@ -107,6 +100,46 @@ func (s *Sink) publish(ctx context.Context, out connectors.Output, admit func(*p
 		r.close()
 	}
 	return nil
+}
+
+// produce sends the records of an output. hasNewKey means that the topic has its rows under other record keys.
+func (s *Sink) produce(ctx context.Context, client *kgo.Client, out connectors.Output, encode *encoder, hasNewKey bool,
+	send func(*kgo.Record)) (err error) {
+	if s.Compacted {
+		send = withRunHeader(out.ID.Run, send)
+	}
+	write := send
+	var kept *keeper
+	if mirroring.KeepsDeleted(s.mirrored) {
+		if kept, err = s.newKeeper(ctx, client, out.ID.Run, encode, send); err != nil {
+			return err
+		}
+		write = kept.write
+		if encode.marks.IsSoft() {
+			encode.softDelete = func(key []byte, at int64) error { return kept.delete(ctx, key, at) }
+		}
+	}
+	if s.Compacted {
+		encode.truncate = func(at int64) error {
+			if kept != nil {
+				defer kept.forget()
+				if s.mirrored.KeepsRows() && !hasNewKey {
+					return kept.truncate(ctx, at)
+				}
+			}
+			hasNewKey = false
+			return s.truncate(ctx, client, out, send)
+		}
+	}
+	for out.Rows.Next() {
+		if err := encode.records(ctx, out.Rows.RecordBatch(), write); err != nil {
+			return err
+		}
+	}
+	if err := out.Rows.Err(); err != nil || kept == nil {
+		return err
+	}
+	return kept.flush(ctx)
 }
 
 // longestTimeout returns the brokers' limit for transactions. Without the permission to read it, it assumes

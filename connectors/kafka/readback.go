@@ -8,6 +8,7 @@ import (
 	"maps"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/sabot-stream/sabot/arrow/text"
@@ -111,7 +112,7 @@ func (s *Sink) findLiveRecords(ctx context.Context, limit int) (live map[int32]*
 // record cannot be decoded, all of its cells are invalid, and have the record's key.
 func (s *Sink) newRowDecoder(ctx context.Context, t rowhash.Table, to *rowhash.Buffer) (
 	func(*kgo.Record) error, error) {
-	decode := newJSONRowDecoder(t, to, s.Debezium)
+	decode := newJSONRowDecoder(t.Schema().Fields(), to, s.Debezium)
 	if !s.StoresJSON() {
 		schema := t.Schema()
 		d, err := s.format().NewDecoder(ctx, formats.Topic{Name: s.Topic, Columns: schema}, formats.Columns(schema))
@@ -132,15 +133,22 @@ func (s *Sink) newRowDecoder(ctx context.Context, t rowhash.Table, to *rowhash.B
 	}, nil
 }
 
+// cells receives the values of a decoded row, by column.
+type cells interface {
+	Append(column int, v types.Value)
+	AppendNull(column int)
+	AppendInvalid(column int, text string)
+}
+
 // newJSONRowDecoder returns a function that appends the cells of a JSON value. Unlike the decoder
 // of a source, it accepts the strings that stand for NaN and the infinities, and keeps a row with
 // an invalid value.
-func newJSONRowDecoder(t rowhash.Table, to *rowhash.Buffer, isDebezium bool) func([]byte) error {
+func newJSONRowDecoder(columns []arrow.Field, to cells, isDebezium bool) func([]byte) error {
 	index := map[string]int{}
-	for i, f := range t.Columns {
+	for i, f := range columns {
 		index[f.Name] = i
 	}
-	values := make([][]byte, len(t.Columns))
+	values := make([][]byte, len(columns))
 	return func(message []byte) error {
 		object := rowObject(message, isDebezium)
 		if object == nil {
@@ -153,7 +161,7 @@ func newJSONRowDecoder(t rowhash.Table, to *rowhash.Buffer, isDebezium bool) fun
 			}
 		}
 		for i, value := range values {
-			typ := t.Columns[i].Type
+			typ := columns[i].Type
 			if value == nil || value[0] == 'n' {
 				to.AppendNull(i)
 				continue

@@ -58,10 +58,16 @@ func (s *Sink) scanCommitted(ctx context.Context, since int64, visit func(*kgo.R
 	if err != nil {
 		return explain(err, permRead, s.Topic)
 	}
+	return s.scanCommittedRange(ctx, starts[s.Topic], ends[s.Topic], visit)
+}
+
+// scanCommittedRange is like scanCommitted for a range of offsets in each partition. The ends must be stable.
+func (s *Sink) scanCommittedRange(ctx context.Context, starts, ends map[int32]kadm.ListedOffset,
+	visit func(*kgo.Record) bool) error {
 	from := map[int32]kgo.Offset{}
 	left := map[int32]int64{}
-	for number, end := range ends[s.Topic] {
-		if start := starts[s.Topic][number]; start.Offset < end.Offset {
+	for number, end := range ends {
+		if start := starts[number]; start.Offset < end.Offset {
 			from[number] = kgo.NewOffset().At(start.Offset)
 			left[number] = end.Offset
 		}

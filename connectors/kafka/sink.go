@@ -15,6 +15,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/messaging"
+	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
 	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/formats"
 )
@@ -80,6 +81,7 @@ func (s *Sink) Capabilities() connectors.SinkCapabilities {
 		Location:      "kafka " + topic,
 		Key:           s.key(),
 		Truncates:     s.Compacted, // only a compacted topic still has all of its keys
+		KeepsDeleted:  mirroring.KeepsDeleted(s.mirrored),
 		Ordered:       true,        // outputs are deduplicated by the last number
 		Transactional: s.Compacted, // other topics take one transaction per lane, in parallel
 		Streams:       true,

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -33,6 +34,16 @@ func (s *Sink) isEmpty(ctx context.Context) (bool, error) {
 	return err == nil, explain(err, permDescribe, s.Topic)
 }
 
+// placedKey is a record key in one partition.
+type placedKey struct {
+	partition int32
+	bytes     string
+}
+
+func (k placedKey) compare(other placedKey) int {
+	return cmp.Or(cmp.Compare(k.partition, other.partition), cmp.Compare(k.bytes, other.bytes))
+}
+
 // maxSeenBytes bounds the keys that a truncation collects before it deletes them. A key that occurs
 // again afterwards is deleted twice, which is harmless.
 const maxSeenBytes = 8 << 20
@@ -45,11 +56,7 @@ func (s *Sink) truncate(ctx context.Context, client *kgo.Client, out connectors.
 	if err := client.Flush(ctx); err != nil {
 		return err
 	}
-	type key struct {
-		partition int32
-		bytes     string
-	}
-	seen, size := map[key]json.RawMessage{}, 0 // with Debezium: the last row of each key
+	seen, size := map[placedKey]json.RawMessage{}, 0 // with Debezium: the last row of each key
 	// Compaction works per partition, so a tombstone must go to the partition of the old record,
 	// even if the key now hashes to another one.
 	pinned := context.WithValue(ctx, keepPartition{}, true)
@@ -65,7 +72,7 @@ func (s *Sink) truncate(ctx context.Context, client *kgo.Client, out connectors.
 			}
 			emit(nil)
 		}
-		seen, size = map[key]json.RawMessage{}, 0
+		seen, size = map[placedKey]json.RawMessage{}, 0
 	}
 	err := scanTopic(ctx, client, s.Topic, func(r *kgo.Record) {
 		if r.Key == nil || r.Value == nil {
@@ -74,7 +81,7 @@ func (s *Sink) truncate(ctx context.Context, client *kgo.Client, out connectors.
 		if out.Guarded && !hasHeader(r, runHeader, out.ID.Run) { // it is obsolete, or has arrived since the audit
 			return
 		}
-		k := key{r.Partition, string(r.Key)}
+		k := placedKey{r.Partition, string(r.Key)}
 		row, known := seen[k]
 		if !known {
 			size += len(r.Key) + 64

@@ -83,6 +83,11 @@ func (c *copyEncoder) encode(size int) {
 		switch op := connectors.OpAt(c.rec, c.op, c.row); {
 		case op == connectors.OpTruncate:
 			c.merge.from = c.merge.rows + 1
+			for _, column := range c.columns {
+				if column.isChangeTime {
+					c.merge.truncatedAt = string(appendValue(nil, c.rec.Column(column.index), c.row))
+				}
+			}
 			continue
 		case op != connectors.OpDelete:
 			b = append(appendRow(b, c.columns, c.rec, c.row, false), "\tf\t"...)
@@ -113,7 +118,7 @@ func appendRow(b []byte, columns []boundColumn, rec arrow.RecordBatch, row int, 
 		if i > 0 {
 			b = append(b, '\t')
 		}
-		if c := &columns[i]; keyOnly && !c.key {
+		if c := &columns[i]; keyOnly && !c.key && !c.isChangeTime {
 			b = append(b, `\N`...)
 		} else {
 			b = c.appendCell(b, rec.Column(c.index), row)

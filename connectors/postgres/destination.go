@@ -207,6 +207,8 @@ type boundColumn struct {
 	spelled bool
 	// respelled marks a key column that an upsert must also update, as from 1 mon to the equal 30 days.
 	respelled bool
+	// isChangeTime marks the time of a mirror's changes, which even a delete has.
+	isChangeTime bool
 }
 
 // bind matches the rows' columns with the table's columns. It leaves out generated columns,
@@ -219,6 +221,7 @@ func (s *Sink) bind(d *destination, rows *arrow.Schema) (columns []boundColumn, 
 		f := rows.Field(i)
 		c := boundColumn{index: i, key: slices.Contains(s.Key, f.Name)}
 		c.name, c.sqlType = f.Name, typeFor(f.Type)
+		c.isChangeTime = s.mirrored != nil && f.Name == s.mirrored.Changes.ChangeTimeColumn
 		if k := slices.IndexFunc(d.columns, func(c targetColumn) bool { return c.name == f.Name }); k >= 0 {
 			c.targetColumn = d.columns[k]
 			c.respelled = c.key && c.generated == "" && types.HasSpellings(f.Type)

@@ -29,6 +29,8 @@ type merge struct {
 	rows    int64  // number of rows in the output
 	deletes bool   // some staged rows are deletes
 	from    int64  // number of the first row after the last truncate; 0 without a truncate
+
+	truncatedAt string // the time of that truncate, if the rows have a boundColumn.isChangeTime
 }
 
 // sqlList formats each name, quoted, and joins the results.

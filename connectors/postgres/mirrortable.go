@@ -19,7 +19,7 @@ import (
 //
 //	COPY the rows into a staging table with their own types    layOut
 //	check that the table is the one that the run has written   mirrormarks.go
-//	after a truncation, delete all rows
+//	after a truncation, delete all rows, or keep them          softdelete.go
 //	create or alter the table
 //
 // The rows are staged first, because ALTER TABLE blocks readers until the commit.
@@ -37,7 +37,7 @@ func (s *Sink) prepareToFollow(ctx context.Context, w *writer, out connectors.Ou
 }
 
 // follow gives the table the columns from layOut, and points the merge at it. If the output truncates, it also
-// deletes all rows. Last is the number of the sink's previous output.
+// deletes all rows, unless the mirror keeps them. Last is the number of the sink's previous output.
 func (s *Sink) follow(ctx context.Context, w *writer, out connectors.Output, m *merge, last uint64) error {
 	truncates := m.from > 0
 	t, err := describe(ctx, w.sinkConn, w.table.schema+"."+w.table.name)
@@ -65,6 +65,8 @@ func (s *Sink) follow(ctx context.Context, w *writer, out connectors.Output, m *
 	}
 	replaces := truncates
 	switch {
+	case truncates && s.mirrored.KeepsRows() && last > 0 && marks.check(t, nil) == nil && w.hasSameKey(t, s.Key):
+		replaces, err = false, w.clearUnwritten(ctx, t, marks)
 	case truncates: // TRUNCATE would show an empty table to the transactions that began earlier
 		_, err = w.Exec(ctx, "delete from "+t.sql())
 	case last == 0: // a first copy need not truncate an empty table
@@ -75,7 +77,7 @@ func (s *Sink) follow(ctx context.Context, w *writer, out connectors.Output, m *
 	if err != nil {
 		return err
 	}
-	if err := w.alter(ctx, t, s.Key, replaces); err != nil {
+	if err := w.alter(ctx, t, s.Key, replaces, truncates); err != nil {
 		return err
 	}
 	if err := w.writeMarks(ctx, marks); err != nil {
@@ -251,8 +253,9 @@ func (w *writer) createTable(ctx context.Context, key []string) (*table, error) 
 }
 
 // alter gives a table the columns from layOut, and a key. If replaces is set, the table has no rows, so its
-// columns get exactly those types. If it is not set and must be, the error is from connectors.Changed.
-func (w *writer) alter(ctx context.Context, t *table, key []string, replaces bool) error {
+// columns get exactly those types. Otherwise a column that cannot be converted is cleared if the output truncates,
+// and else the error is from connectors.Changed.
+func (w *writer) alter(ctx context.Context, t *table, key []string, replaces, truncates bool) error {
 	var actions []string
 	hasKey := hasIndexOn([][]string{t.primary}, key)
 	switch {
@@ -277,6 +280,9 @@ func (w *writer) alter(ctx context.Context, t *table, key []string, replaces boo
 	}
 	for _, wanted := range w.table.columns {
 		action, err := columnAction(t.column(wanted.name), wanted, replaces)
+		if err != nil && truncates {
+			action, err = columnAction(t.column(wanted.name), wanted, true)
+		}
 		if err != nil {
 			return err
 		}

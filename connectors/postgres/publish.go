@@ -12,6 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
 	"github.com/sabot-stream/sabot/connectors/silence"
 )
 
@@ -136,6 +137,9 @@ func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, out connectors.O
 	}
 	if err != nil {
 		return err
+	}
+	if mirroring.KeepsDeleted(s.mirrored) {
+		return s.applyKeeping(ctx, tx, *m, mirroring.MarksIn(out.Rows.Schema(), s.mirrored))
 	}
 	return m.apply(ctx, tx)
 }

@@ -75,6 +75,7 @@ func (s *Sink) Capabilities() connectors.SinkCapabilities {
 		Location:      fmt.Sprint("postgres ", database, " ", s.Table), // without the server, whose address may change
 		Key:           s.Key,
 		Truncates:     len(s.Key) > 0,
+		KeepsDeleted:  mirroring.KeepsDeleted(s.mirrored),
 		Ordered:       true, // the sink remembers only the number of the last output
 		Transactional: true,
 		Streams:       true,

@@ -24,6 +24,18 @@ func MirrorFields(o *mirror.Options) option.Fields {
 	}
 }
 
+// MirrorChangeFields returns the options that SQL has for all tables of a mirror, or for some.
+func MirrorChangeFields(c *connectors.MirrorChanges) option.Fields {
+	return option.Fields{
+		// Keeps deleted rows with their last values, and names a boolean column that is true for them.
+		"soft_delete_column": &c.SoftDeleteColumn,
+		// Names a column for the time at which the database has committed the last change of each row.
+		"change_time_column": &c.ChangeTimeColumn,
+		// Ignores updates, deletes and TRUNCATE.
+		"inserts_only": &c.InsertsOnly,
+	}
+}
+
 // DecodeDatabase decodes the source of a mirror. It returns nil after an error.
 func DecodeDatabase(c option.Connector, v option.Value) connectors.Database {
 	if c.Database == nil {

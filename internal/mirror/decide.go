@@ -59,7 +59,7 @@ type Table struct {
 // SinkNode returns the sink of an active table, without a place in a plan.
 func (t *Table) SinkNode() *plan.Node {
 	spec := &plan.MirrorSpec{Name: t.mirror, Role: plan.MirrorCopy, Schema: t.Schema, Table: t.Table,
-		Definition: t.Definition, Copies: t.Copies, Listing: t.Listing}
+		Definition: t.Definition, Copies: t.Copies, Changes: t.Changes, Listing: t.Listing}
 	return &plan.Node{Name: t.Sink, Kind: plan.KindSink, Sink: &plan.SinkSpec{Identity: t.Destination}, Mirror: spec, Impl: t.To}
 }
 
@@ -84,7 +84,7 @@ func (m *Mirror) Decide(f Facts) []Table {
 		t := &f.Earlier.Tables[i]
 		t.Sink, t.Reader, t.Types = m.sinkName(t.Source), "", nil
 		if f.Cloned || m.IsOnDemand() {
-			t.Destination = ""
+			t.Destination, t.Changes = "", plan.MirrorChanges{}
 		}
 	}
 	earlier, vanished := byName(f.Earlier.Tables), byName(f.Earlier.Tables)
@@ -151,7 +151,8 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	mustErase := slices.ContainsFunc(dropped, isExcluded)
 	t.DroppedColumns = slices.DeleteFunc(dropped, isExcluded)
 	schema, problem := readableColumns(listed, excluded)
-	t.Problem = cmp.Or(t.Problem, problem)
+	t.Changes = m.settingsOf(was).changes
+	t.Problem = cmp.Or(t.Problem, problem, markProblem(t.MirrorTable))
 	if t.Problem != "" {
 		return t
 	}
@@ -172,7 +173,7 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	}
 	t.Resumes = was.Problem != "" && !t.Unclaimed
 	// Replaying the log would not undo a copy that was made since the restored checkpoint.
-	mustCopy := isNamed || f.CopyAll || mustErase || slices.Contains(f.Rewound, was.Sink)
+	mustCopy := isNamed || f.CopyAll || mustErase || slices.Contains(f.Rewound, was.Sink) || t.Changes != was.Changes
 	continues := was.Active() && !t.Unclaimed && !mustCopy &&
 		(t.Definition == was.Definition || follows(f.Committed(was.Source), schema, was, t.MirrorTable))
 	if !continues {
@@ -249,7 +250,7 @@ func (m *Mirror) Keep(earlier plan.Mirror) (tables []Table, ok bool) {
 		}
 		if t.Active() && !t.IsOnDemand() {
 			t.To = m.SinkOf(was)
-			if t.To.Capabilities().Location != t.Destination {
+			if t.To.Capabilities().Location != t.Destination || m.settingsOf(was).changes != was.Changes {
 				return nil, false
 			}
 		}

@@ -17,6 +17,8 @@ import (
 // DefaultDiscoverEvery is the interval between listings, unless Options has another.
 const DefaultDiscoverEvery = 30 * time.Second
 
+const tablePattern = "schema.table, such as public.orders or public.*"
+
 // Options select the tables and columns of a mirror.
 type Options struct {
 	Tables        []string // patterns of the form schema.table; empty: all tables
@@ -25,6 +27,8 @@ type Options struct {
 	VerifyEvery   time.Duration
 	VerifyRate    int
 	VerifyOnly    bool
+	Changes       connectors.MirrorChanges
+	Overrides     []connectors.MirrorOverride // the first that matches a table applies
 }
 
 // defaultVerifyRate is Verification.Rate, unless Options has another.
@@ -59,6 +63,7 @@ type Mirror struct {
 	Verification Verification
 
 	to              connectors.MirrorSink // may be nil
+	settings        []settings
 	tables, exclude []pattern
 	every           time.Duration
 }
@@ -72,17 +77,19 @@ func New(name string, from connectors.Database, to connectors.MirrorSink, o Opti
 	if m.every <= 0 {
 		m.every = DefaultDiscoverEvery
 	}
-	var tablesErr, excludeErr, targetErr, verifyErr error
+	var tablesErr, excludeErr, settingsErr, targetErr, verifyErr error
+	m.settings, settingsErr = parseSettings(to, o)
 	m.Verification, verifyErr = verificationOf(o, !m.IsOnDemand())
-	m.tables, tablesErr = parsePatterns("tables", o.Tables, 2, "schema.table, such as public.orders or public.*")
+	m.tables, tablesErr = parsePatterns("tables", o.Tables, 2, tablePattern)
 	m.exclude, excludeErr = parsePatterns("exclude", o.Exclude, 3, "schema.table or schema.table.column")
 	locationOf := func(table string) string {
-		return m.SinkOf(plan.MirrorTable{Schema: "s", Table: table, Key: []string{"k"}}).Capabilities().Location
+		target := connectors.MirrorTarget{Name: connectors.TableName{Schema: "s", Table: table}, Key: []string{"k"}}
+		return to.Mirroring(target).Capabilities().Location
 	}
 	if !m.IsOnDemand() && locationOf("a") == locationOf("b") {
 		targetErr = errors.New("all tables would have the same destination: put {table} into its URL, table or topic")
 	}
-	return m, errors.Join(tablesErr, excludeErr, targetErr, verifyErr)
+	return m, errors.Join(tablesErr, excludeErr, settingsErr, targetErr, verifyErr)
 }
 
 // IsOnDemand reports whether the mirror has no destination, and so captures only the tables that
@@ -148,7 +155,8 @@ func (m *Mirror) SourceOf(t plan.MirrorTable, role plan.MirrorRole) connectors.C
 
 // SinkOf returns the sink of a table.
 func (m *Mirror) SinkOf(t plan.MirrorTable) connectors.Sink {
-	return m.to.Mirroring(connectors.MirrorTarget{Name: nameOf(t), Key: t.Key})
+	target := connectors.MirrorTarget{Name: nameOf(t), Key: t.Key, Changes: connectors.MirrorChanges(t.Changes)}
+	return m.settingsOf(t).to.Mirroring(target)
 }
 
 // Connectors returns a function that finds the connector of a node of the mirror in a stored plan. That

@@ -80,6 +80,9 @@ func (b *Builder) describeSource(n *plan.Node) error {
 		if n.Source.History != "" {
 			schema = changecodec.AddTime(schema)
 		}
+		if n.IsMirrored() {
+			schema = changecodec.AddMarks(schema, connectors.MirrorChanges(n.Mirror.Changes))
+		}
 		isPlainCopy := n.Source.Capture != nil && !n.Source.Capture.Normalized
 		layout := changecodec.Layout{Gaps: !isPlainCopy, Versions: connectors.OfSource(n.Impl).Changes}
 		if schema, err = changecodec.AddColumns(schema, layout); err != nil {

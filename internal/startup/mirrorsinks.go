@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/base/secret"
+	"github.com/sabot-stream/sabot/internal/changecodec"
 	"github.com/sabot-stream/sabot/internal/mirror"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
@@ -30,11 +31,12 @@ const triedTables = 16
 func checkTable(ctx context.Context, env *Env, run string, sink *plan.Node, want connectors.Facts) (
 	connectors.Inspection, error) {
 	op := arrow.Field{Name: connectors.OpColumn, Type: arrow.BinaryTypes.String}
+	columns := changecodec.AddMarks(sink.Mirror.Listing.Columns, connectors.MirrorChanges(sink.Mirror.Changes))
 	return judgeSink(ctx, sink.Impl, connectors.InspectRequest{
 		Env:    env.ForConnectors(run),
 		Sink:   sink.Name,
 		Want:   want,
-		Schema: arrow.NewSchema(append(sink.Mirror.Listing.Columns.Fields(), op), nil),
+		Schema: arrow.NewSchema(append(columns.Fields(), op), nil),
 		Mirror: env.Job.Outline.Node(sink.Mirror.Name).Impl.(*mirror.Mirror).Input(),
 	})
 }

@@ -114,6 +114,9 @@ func mergeKey(sink connectors.Sink, schema *arrow.Schema) []string {
 	if lane.MayRefuse(sink) && !schema.HasField(connectors.OpColumn) {
 		return nil
 	}
+	if sink.Capabilities().KeepsDeleted { // the values of a deleted row are those of its last write
+		return nil
+	}
 	return sink.Capabilities().Key
 }
 

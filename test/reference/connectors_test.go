@@ -35,6 +35,8 @@ func (c catalog) page() string {
 	section(&b, "## Every mirror", "These options go beside `from` and `to`, or into the `WITH` clause of "+
 		"[`CREATE MIRROR`](../mirrors.md). `from` is a database, and `to` is one of these sinks, without `key`: "+
 		strings.Join(c.mirroring, ", ")+".", option{options: c.everyMirror})
+	section(&b, "## Tables of a mirror", "Only SQL and Go have [these options](../mirrors.md#keep-deleted-rows). They go "+
+		"into the `WITH` clause of `CREATE MIRROR`, or of its `FOR TABLES`.", option{options: c.mirrorChanges})
 
 	type titled struct {
 		title, note string

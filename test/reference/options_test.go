@@ -57,6 +57,7 @@ type catalog struct {
 	everySource, everySink  []option
 	sqlSources              []option
 	databases, everyMirror  []option
+	mirrorChanges           []option
 	mirroring               []string // the names of the connectors whose Sink is a connectors.MirrorSink
 }
 
@@ -81,6 +82,7 @@ func (s *source) catalog() (c catalog) {
 	}
 	c.sqlSources = s.connector(s.declaration("connectors/nexmark", "Connector"))["Source"]
 	c.everyMirror = s.describe("mirror", s.declaration(frontend, "MirrorFields").Body).options
+	c.mirrorChanges = s.describe("mirror", s.declaration(frontend, "MirrorChangeFields").Body).options
 	for _, o := range c.sinks {
 		if s.hasMethod("connectors/"+o.name, "Sink", "Mirroring") {
 			c.mirroring = append(c.mirroring, o.name)

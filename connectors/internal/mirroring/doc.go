@@ -7,6 +7,8 @@
 // A sink may replace columns and keys only with an output that truncates, and must know that before it writes
 // a row. [Rows] looks ahead for it.
 //
+// A mirror may keep the rows that its tables delete. [Marks] turns stored rows into deleted ones.
+//
 // These sinks alter their destination when they publish, and not at the start, when outputs with
 // the earlier columns may still be waiting. No schema event has to be ordered with the rows, and a
 // retry repeats both the change and the rows, or neither.

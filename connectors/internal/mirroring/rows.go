@@ -3,7 +3,6 @@ package mirroring
 import (
 	"errors"
 
-	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/connectors"
@@ -59,19 +58,8 @@ func (r *Rows) Plan(plan func(truncates bool) error) error {
 // advance reads the next batch ahead, and looks for a truncation in it.
 func (r *Rows) advance() bool {
 	r.isAhead = r.RecordReader.Next()
-	r.truncates = r.isAhead && hasTruncation(r.RecordBatch())
+	r.truncates = r.isAhead && FindTruncation(r.RecordBatch()) >= 0
 	return r.isAhead
-}
-
-func hasTruncation(rows arrow.RecordBatch) bool {
-	for _, op := range rows.Schema().FieldIndices(connectors.OpColumn) {
-		for i := range int(rows.NumRows()) {
-			if connectors.OpAt(rows, op, i) == connectors.OpTruncate {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // ErrNewKey is for an output that does not truncate, although the stored rows have another key.

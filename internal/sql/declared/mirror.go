@@ -3,6 +3,9 @@ package declared
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/option"
@@ -25,26 +28,55 @@ type Mirror struct {
 // except in a test.
 func NewMirror(available frontend.Connectors, text string, c *parser.CreateMirror, fakes Fakes) (*Mirror, error) {
 	o, m := &Options{Source: text, Connectors: available}, &Mirror{Name: c.Name.Normalized()}
-	from, to := o.Tree(c.Start, c.From), o.Tree(c.Start, c.To)
-	reads, writes := o.connector(from, false), option.Connector{}
-	if c.To != nil {
-		writes = o.connector(to, true)
-	}
+	from := o.Tree(c.Start, c.From)
+	reads := o.connector(from, false)
 	if o.Err != nil {
 		return nil, o.Err
 	}
 	valueOf := func(name string, n *option.Node, options []parser.Option) option.Value {
 		return o.valueExcept(func(offset int) bool { return fakes != nil && lacksVariable(options, offset) }, name, n)
 	}
+	sinkOf := func(offset int, options []parser.Option) connectors.MirrorSink {
+		to := o.Tree(offset, options)
+		writes := o.connector(to, true)
+		if o.Err != nil {
+			return nil
+		}
+		return frontend.DecodeMirrorSink(writes, valueOf(writes.Name, to, options))
+	}
 	m.From = frontend.DecodeDatabase(reads, valueOf(reads.Name, from, c.From))
 	if c.To != nil {
-		m.To = frontend.DecodeMirrorSink(writes, valueOf(writes.Name, to, c.To))
+		m.To = sinkOf(c.Start, c.To)
 	}
-	o.Value("a mirror", o.Tree(c.Start, c.Options)).Decode(frontend.MirrorFields(&m.Options))
+	fields := frontend.MirrorFields(&m.Options)
+	maps.Copy(fields, frontend.MirrorChangeFields(&m.Options.Changes))
+	o.Value("a mirror", o.Tree(c.Start, c.Options)).Decode(fields)
+	for _, clause := range c.Overrides {
+		override := connectors.MirrorOverride{Tables: clause.Tables, Changes: new(m.Options.Changes)}
+		o.Value("FOR TABLES", o.Tree(clause.Start, clause.Options)).Decode(frontend.MirrorChangeFields(override.Changes))
+		if clause.To != nil && c.To != nil { // without a destination, mirror.New refuses the clause
+			if sink := sinkOf(clause.Start, overridden(c.To, clause.To)); fakes == nil {
+				override.To = sink
+			}
+		}
+		m.Options.Overrides = append(m.Options.Overrides, override)
+	}
 	if o.Err == nil && fakes != nil {
 		m.From, m.To = fakes.Mirror(m)
 	}
 	return m, o.Err
+}
+
+// overridden returns the options of a sink after some have been replaced, together with those below them. If the
+// replacements name a connector, none of the others apply.
+func overridden(options, replacements []parser.Option) []parser.Option {
+	kept := slices.Clone(options)
+	for _, r := range replacements {
+		kept = slices.DeleteFunc(kept, func(o parser.Option) bool {
+			return r.Name == "connector" || o.Name == r.Name || strings.HasPrefix(o.Name, r.Name+".")
+		})
+	}
+	return append(kept, replacements...)
 }
 
 // SplitMirrored splits a name of the form mirror.table or mirror.schema.table. The former has an

@@ -37,6 +37,9 @@ func Redact(source string, statements []parser.Statement, outline parser.Outline
 		case *parser.CreateMirror:
 			r.options(s.From, "")
 			r.options(s.To, "")
+			for _, override := range s.Overrides {
+				r.options(override.To, "")
+			}
 		case *parser.CreateFunction:
 			r.options(s.Options, string(s.Language))
 		case *parser.Set:

@@ -258,7 +258,33 @@ func (p *parser) createMirror() Statement {
 	if p.take("with") {
 		m.Options = p.options()
 	}
+	for p.sees("for") {
+		m.Overrides = append(m.Overrides, p.mirrorOverride())
+	}
 	return m
+}
+
+func (p *parser) mirrorOverride() (o MirrorOverride) {
+	start := p.next().Start
+	p.expect("tables")
+	p.expect("(")
+	p.until(")", func() {
+		if p.peek(0).kind != text {
+			p.expected("a pattern in single quotes, such as 'public.orders'")
+		}
+		o.Tables = append(o.Tables, p.next().text)
+	})
+	if !p.sees("to") && !p.sees("with") {
+		p.expected("TO or WITH")
+	}
+	if p.take("to") {
+		o.To = p.options()
+	}
+	if p.take("with") {
+		o.Options = p.options()
+	}
+	o.Span = p.spanFrom(start)
+	return o
 }
 
 func (p *parser) tableElement(t *CreateTable) {

@@ -57,6 +57,14 @@ type CreateMirror struct {
 	Name          Ident
 	From, Options []Option
 	To            []Option // nil if the mirror has no destination
+	Overrides     []MirrorOverride
+}
+
+// MirrorOverride is a FOR TABLES clause of CREATE MIRROR.
+type MirrorOverride struct {
+	Span
+	Tables      []string // patterns
+	To, Options []Option // either may be nil
 }
 
 // CreateIndex is CREATE INDEX without UNIQUE.

@@ -17,6 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/changecodec"
+	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
@@ -80,7 +81,7 @@ func (s *activeSplit) capturedTable() connectors.CapturedTable {
 		AtomicSnapshot: s.in.normalized() && !s.in.hidden,
 		KeepsInvalid:   s.in.normalized(),
 		Isolated:       s.in.isMirrored(),
-		NeedsTimes:     s.in.spec.History != "",
+		NeedsTimes:     s.in.spec.History != "" || s.in.changes().ChangeTimeColumn != "",
 	}
 	if s.in.spec.Capture != nil {
 		t.Key = s.in.spec.Capture.Key
@@ -109,7 +110,7 @@ func (s *activeSplit) inSnapshot() bool {
 }
 
 // attachChanges turns the changes of a chunk into the last columns of its rows, if the source has changes.
-func (s *activeSplit) attachChanges(chunk *connectors.Chunk) error {
+func (s *activeSplit) attachChanges(chunk *connectors.Chunk, clock clock.Clock) error {
 	in := s.in
 	if in.spec.Capture == nil {
 		return nil
@@ -117,10 +118,27 @@ func (s *activeSplit) attachChanges(chunk *connectors.Chunk) error {
 	if in.spec.History != "" {
 		changecodec.AttachTimes(chunk, s.earliestCommit())
 	}
+	if in.isMirrored() && chunk.Rows != nil {
+		s.markChanges(chunk, clock.Now())
+	}
 	if err := changecodec.Attach(chunk, changecodec.Layout{Gaps: in.normalized(), Versions: in.spec.Capture.Events}); err != nil {
 		return fmt.Errorf("source %q: %w", in.name, err)
 	}
 	return nil
+}
+
+// markChanges applies the connectors.MirrorChanges of a mirrored table to a chunk.
+func (s *activeSplit) markChanges(chunk *connectors.Chunk, now time.Time) {
+	options := s.in.changes()
+	switch {
+	case !options.InsertsOnly: // all changes count
+	case s.in.copying(s.position) || (chunk.After != "" && s.in.copying(chunk.After)):
+		// A copy may leave a row that changes meanwhile to its update.
+		changecodec.DropChanges(chunk, connectors.OpDelete)
+	default:
+		changecodec.DropChanges(chunk, connectors.OpDelete, connectors.OpUpdate)
+	}
+	changecodec.AttachMarks(chunk, options, base.TimeOf(now))
 }
 
 // opOf returns the kind of change of a row of a captured table.
@@ -184,7 +202,7 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 		}
 		pacerOf(c.splits).read(recordsIn(c.pending...))
 		for i, s := range c.splits {
-			if err := s.attachChanges(&c.pending[i]); err != nil {
+			if err := s.attachChanges(&c.pending[i], l.clock); err != nil {
 				return err
 			}
 		}

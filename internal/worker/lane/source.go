@@ -110,7 +110,7 @@ func (l *sourceLane) receive(s *activeSplit, chunk connectors.Chunk, err error) 
 			Column: seen.Column, Table: seen.Table, FirstWithMs: seen.FirstWith, LastWithoutMs: seen.LastWithout,
 		})
 	}
-	if err := s.attachChanges(&chunk); err != nil {
+	if err := s.attachChanges(&chunk, l.clock); err != nil {
 		return err
 	}
 	if s.in.normalized() {

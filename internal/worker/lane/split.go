@@ -423,7 +423,15 @@ func (in *sourceInput) requested() *arrow.Schema {
 	if in.spec.Capture == nil {
 		return in.schema
 	}
-	return changecodec.WithoutColumns(in.schema)
+	return changecodec.WithoutMarks(changecodec.WithoutColumns(in.schema), in.changes())
+}
+
+// changes returns the options of a mirrored table, and the zero value for any other source.
+func (in *sourceInput) changes() connectors.MirrorChanges {
+	if in.mirror == nil {
+		return connectors.MirrorChanges{}
+	}
+	return connectors.MirrorChanges(in.mirror.Changes)
 }
 
 // isMirrored is as for plan.Node.

@@ -25,6 +25,52 @@ destinations() {
 	END
 }
 
+history() {
+	pg <<-'END'
+		create table orders (id int primary key, cents int);
+		create table events (id int primary key, kind text);
+		insert into orders values (1, 500), (2, 700);
+		insert into events values (1, 'login');
+	END
+	mysql <<-'END'
+		create table orders (id int primary key, cents int)
+		insert into orders values (1, 500)
+	END
+	follow
+	cat >>history.sql <<-'END'
+		CREATE MIRROR topics FROM (connector = 'mysql', url = '${MYSQL_URL}')
+		  TO (connector = 'kafka', brokers = 'localhost:9092', topic = '{table}') WITH (soft_delete_column = 'gone');
+		CREATE MIRROR lake FROM (connector = 'mysql', url = '${MYSQL_URL}')
+		  TO (connector = 'iceberg', url = 'lake/{table}') WITH (soft_delete_column = 'gone', change_time_column = 'at');
+	END
+	run history.sql
+	pg <<-'END'
+		delete from orders where id = 1;
+		delete from events;
+	END
+	mysql <<-'END'
+		delete from orders
+	END
+	run history.sql
+	expect query "select id, cents, _deleted from 'history/orders' order by _changed_at" <<-'END'
+		id,cents,_deleted
+		2,700,f
+		1,500,t
+	END
+	expect query "select kind from 'history/events'" <<-'END'
+		kind
+		login
+	END
+	expect query "select cents from 'lake/orders' where gone and at > now() - interval '1 hour'" <<-'END'
+		cents
+		500
+	END
+	expect consume orders <<-'END'
+		1 {"id":1,"cents":500,"gone":false}
+		1 {"id":1,"cents":500,"gone":true}
+	END
+}
+
 revenue() {
 	pg <<-'END'
 		create table customers (id int primary key, city text);

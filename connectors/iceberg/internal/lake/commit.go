@@ -151,6 +151,9 @@ func (t *Table) Update(ctx context.Context, needs []table.Requirement, updates [
 		stored, updates = p.stored, slices.Concat(p.updates, updates)
 		needs = append(needs, table.AssertCurrentSchemaID(stored.CurrentSchema().ID),
 			table.AssertLastAssignedFieldID(stored.LastColumnID()))
+		if t.DefaultPartitionSpec() != stored.DefaultPartitionSpec() { // the new files refer to its ID
+			needs = append(needs, table.AssertDefaultSpecID(stored.DefaultPartitionSpec()))
+		}
 	}
 	next, err := t.pointer.commit(ctx, stored, needs, updates)
 	if err == nil {
@@ -159,7 +162,7 @@ func (t *Table) Update(ctx context.Context, needs []table.Requirement, updates [
 	return err
 }
 
-// proposal is a change of the schema that waits for a commit.
+// proposal is a change of the schema or the partitioning that waits for a commit.
 type proposal struct {
 	stored  table.Metadata // the version without it
 	updates []table.Update
@@ -176,12 +179,44 @@ func (t *Table) Propose(fields []iceberg.NestedField, identifiers []int) error {
 	if next.Equals(t.CurrentSchema()) {
 		return nil
 	}
-	updates := []table.Update{table.NewAddSchemaUpdate(next), table.NewSetCurrentSchemaUpdate(-1)}
-	proposed, err := table.UpdateTableMetadata(t.Metadata, updates, "")
-	if err == nil {
-		t.Metadata, t.proposal = proposed, &proposal{t.Metadata, updates}
+	return t.propose(table.NewAddSchemaUpdate(next), table.NewSetCurrentSchemaUpdate(-1))
+}
+
+// ProposeSpec is like Propose for the partitioning of new files. It assigns the IDs of the partition fields.
+func (t *Table) ProposeSpec(wanted *iceberg.PartitionSpec) error {
+	specID, lastFieldID := 0, max(valueOf(t.LastPartitionSpecID()), iceberg.PartitionDataIDStart-1)
+	known := map[string]iceberg.PartitionField{} // the same transform of the same column must keep its ID
+	keyOf := func(f iceberg.PartitionField) string { return fmt.Sprint(f.SourceID(), " ", f.Transform) }
+	for _, spec := range t.PartitionSpecs() {
+		specID = max(specID, spec.ID()+1)
+		for _, f := range spec.Fields() {
+			known[keyOf(f)], lastFieldID = f, max(lastFieldID, f.FieldID)
+		}
 	}
-	return err
+	var fields []iceberg.PartitionField
+	for _, f := range wanted.Fields() {
+		if earlier, ok := known[keyOf(f)]; ok {
+			f.FieldID = earlier.FieldID
+		} else {
+			lastFieldID++
+			f.FieldID = lastFieldID
+		}
+		fields = append(fields, f)
+	}
+	next := iceberg.NewPartitionSpecID(specID, fields...)
+	return t.propose(table.NewAddPartitionSpecUpdate(&next, false), table.NewSetDefaultSpecUpdate(-1))
+}
+
+func (t *Table) propose(updates ...table.Update) error {
+	proposed, err := table.UpdateTableMetadata(t.Metadata, updates, "")
+	if err != nil {
+		return err
+	}
+	if t.proposal == nil {
+		t.proposal = &proposal{stored: t.Metadata}
+	}
+	t.Metadata, t.proposal.updates = proposed, append(t.proposal.updates, updates...)
+	return nil
 }
 
 // CommitProposal stores the schema from Propose without a snapshot.
