@@ -93,7 +93,7 @@ func TestVerifyFindsAndRepairs(t *testing.T) {
 			return ""
 		}, p)
 		read := checkpoint.SourceOf(r.Manifest(), r.table(r.schema+".numbered").Source).Splits[0].Rows
-		if read > 3100 && r.server == "postgres" {
+		if read > 3100 {
 			t.Errorf("the job has read %d rows, as for another copy", read)
 		}
 	})
@@ -133,6 +133,25 @@ func TestVerifyRepairsByCopy(t *testing.T) {
 	if !got.Truncated || got.After.Rows != 25_000 {
 		t.Errorf("the result is %+v, and then %+v", got.Result, got.After)
 	}
+}
+
+func TestVerifyTableWithoutKey(t *testing.T) {
+	onEachServer(t, func(t *testing.T, r *verifyRig) {
+		r.fill("a", "", 500)
+		r.exec("insert into a select * from a where id <= 2")
+		if r.server == "postgres" {
+			t.Skip("a table of PostgreSQL needs a key")
+		}
+		r.start()
+		r.verify(verification.ExitEqual, verification.Flags{})
+		r.hide("a", "insert into a select * from a where id = 3")
+		r.to.Exec("update app.a set id = 2, name = 'Name 2', n = 2, note = md5('2') where id = 4")
+		tables := r.verify(verification.ExitEqual, verification.Flags{Repair: true})
+		want := []string{"a extra 2", "a missing 3", "a missing 4"}
+		if got := summarize(tables); !slices.Equal(got, want) || tables[0].After.Rows != 503 {
+			t.Errorf("the differences are %q, want %q; after the repair: %+v", got, want, tables[0].After)
+		}
+	})
 }
 
 // keepWriting updates, deletes and inserts the rows of a table with ids up to rows, until stop is
