@@ -241,7 +241,8 @@ func (f *feed) count(t *table) {
 // step applies the next change of a table in the current transaction, unless the position is past it. A change
 // counts when it begins and when it ends. A position in between makes the next session apply it again.
 func (f *feed) step(t *table, apply func() error) error {
-	if f.count(t); t.step >= t.at.Step {
+	f.count(t)
+	if t.step >= t.at.Step {
 		if err := apply(); err != nil {
 			return err
 		}

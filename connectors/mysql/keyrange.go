@@ -101,7 +101,8 @@ func (c chunker) compare(bound []string, operator, last string, byPrefix bool) (
 	for i, value := range slices.Backward(bound) {
 		name := c.catalog.Key[i]
 		quoted := column.Quote(name)
-		switch length := c.catalog.Prefixes[name]; {
+		length := c.catalog.Prefixes[name]
+		switch {
 		case condition != "":
 			condition = fmt.Sprintf("%s or (%s = %s and (%s))", c.compareColumn(name, operator, value), quoted, value,
 				condition)
@@ -184,7 +185,8 @@ func (c chunker) skip(conn *server.Conn, r keyRange, rows int64) (key []string, 
 	err = conn.SelectBriefly(query, keys.checkFields, func(values []protocol.FieldValue) error {
 		key = keys.keyOf(keys.appendCopied(nil, values))
 		// The server uses no index for a value that is longer than the prefix.
-		if last := len(key) - 1; len(c.catalog.Prefixes) > 0 {
+		if len(c.catalog.Prefixes) > 0 {
+			last := len(key) - 1
 			key[last] = fmt.Sprintf("left(%s, %d)", key[last], c.catalog.Prefixes[c.catalog.Key[last]])
 		}
 		return nil

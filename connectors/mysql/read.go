@@ -131,7 +131,8 @@ func (f *feed) startRead(ctx context.Context, w *wave, keys *keyRange, run queri
 			}
 		}
 		snapshot, err := r.link.conn.BeginSnapshot(ctx, logged, xids)
-		if r.err = err; err != nil {
+		if err != nil {
+			r.err = err
 			return
 		}
 		r.opened <- snapshot
@@ -178,7 +179,8 @@ func leavesUsable(err error) bool {
 func stream(conn *server.Conn, r *relation, query string, send func(rowBatch) error) error {
 	b := rowBatch{relation: r}
 	err := conn.SelectBriefly(query, r.checkFields, func(values []protocol.FieldValue) error {
-		if b.add(values); b.bytes < copyChunkBytes {
+		b.add(values)
+		if b.bytes < copyChunkBytes {
 			return nil
 		}
 		full := b

@@ -81,7 +81,8 @@ func (f *feed) startEvents(ctx context.Context, t *table) (err error) {
 		if t.at.Until, err = c.highestKey(f.conn); err != nil {
 			return f.postpone(t, err)
 		}
-		if f.moved = true; t.at.Until == nil {
+		f.moved = true
+		if t.at.Until == nil {
 			t.at.Phase = copied
 			f.signal()
 			return nil
@@ -100,13 +101,15 @@ func (f *feed) applyEvents(ctx context.Context, t *table, b rowBatch) error {
 	staged := &stagedRows{rows: map[eventKey][]column.Cell{}, upper: lastKey}
 	for _, row := range b.rows {
 		key := keyOfEvent(t.writers[t.keyAt[0]], row[t.keyAt[0]])
-		if staged.rows[key] = row; b.more {
+		staged.rows[key] = row
+		if b.more {
 			staged.upper = key
 		}
 	}
 	t.staged = staged
 	err := f.drain(ctx, t, math.MaxInt64)
-	if t.staged = nil; err != nil {
+	t.staged = nil
+	if err != nil {
 		return err
 	}
 	for _, key := range slices.Sorted(maps.Keys(staged.rows)) {
@@ -117,7 +120,8 @@ func (f *feed) applyEvents(ctx context.Context, t *table, b rowBatch) error {
 			return err
 		}
 	}
-	if f.moved = true; !b.more {
+	f.moved = true
+	if !b.more {
 		t.at.Phase = copied
 	}
 	return nil

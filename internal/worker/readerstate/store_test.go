@@ -109,7 +109,8 @@ func TestAgainstModel(t *testing.T) {
 	for step := range 150 {
 		for range r.IntN(1 << r.IntN(13)) {
 			key, suffix := keys[r.IntN(len(keys))], fmt.Sprintf("%04d", r.IntN(2000))
-			if value := strings.Repeat("v", r.IntN(40)); r.IntN(3) > 0 {
+			value := strings.Repeat("v", r.IntN(40))
+			if r.IntN(3) > 0 {
 				s.Put([]byte(key), []byte(suffix), []byte(value))
 				now[key+"/"+suffix] = value
 			} else {
