@@ -13,7 +13,9 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/ledger"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/worker/readerstate"
 )
 
 // capture is the decoding state for one table of a feed. The embedded Position is the last
@@ -28,6 +30,10 @@ type capture struct {
 	identity  connectors.Identity // of Described, for the table of a mirror
 	due       bool                // this session copies the table
 	postponed postponement
+
+	numbered *arrow.Schema  // the job's schema, if that has connectors.RowID; Schema then lacks it
+	ledger   *ledger.Ledger // may be nil
+	lacksRow bool           // the log has deleted a row that the ledger lacks
 
 	encoder   positionEncoder
 	delivered position // Position, decoded
@@ -63,8 +69,16 @@ func (d *decoder) full() bool { return d.rows >= d.pace.Limit(d.maxRows) || d.by
 
 func newCapture(table connectors.CapturedTable, env connectors.Env) *capture {
 	source := table.Source.(interface{ options() Source }).options().inJob(env)
+	var numbered *arrow.Schema
+	if stored, ok := withoutRowID(table); ok && source.takesUpserts() {
+		numbered, table = table.Schema, stored
+		if table.State == nil {
+			table.State = readerstate.New(table.Name, readerstate.Options{})
+		}
+	}
 	t := &capture{
 		CapturedTable: table,
+		numbered:      numbered,
 		source:        source,
 		anyKey:        source.InsertsOnly,
 		build:         batch.NewBuilder(table.Schema),
@@ -332,14 +346,15 @@ func (t *capture) done() float64 {
 
 // chunk removes the decoded rows and returns them with the position, of which shared is the encoded
 // part.
-func (t *capture) chunk(shared string) connectors.Chunk {
+func (t *capture) chunk(ctx context.Context, shared string) (connectors.Chunk, error) {
 	c := t.block.Chunk
 	if t.block.rows == 0 {
 		c = t.takeRows()
 	}
 	t.block = block{}
+	err := t.track(ctx, &c)
 	c.After, c.Unordered, c.Done = t.encoder.encode(&t.at, shared), t.at.Copying, t.done()
-	return c
+	return c, err
 }
 
 // takeRows removes the decoded rows and returns them.

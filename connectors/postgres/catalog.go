@@ -27,12 +27,14 @@ import (
 type definition struct {
 	OID uint32 `json:"oid"`
 	storage
-	Key         []string        `json:"key,omitempty"`
-	Constraints []uint32        `json:"constraints,omitempty"` // on the key, for the replica identity full
-	Columns     []sourceColumn  `json:"columns"`
-	Partitions  []partition     `json:"partitions,omitempty"` // in the order of their OIDs
-	Publication publicationLink `json:"publication"`
-	Lineage     *lineage        `json:"lineage,omitempty"` // only in the position of a mirror's table
+	Key         []string       `json:"key,omitempty"`
+	Constraints []uint32       `json:"constraints,omitempty"` // on the key, for the replica identity full
+	Columns     []sourceColumn `json:"columns"`
+	Partitions  []partition    `json:"partitions,omitempty"` // in the order of their OIDs
+	// PartitionedBy is the column by which the table is partitioned, if a ledger has had its keys since their copy.
+	PartitionedBy string          `json:"partitioned_by,omitempty"`
+	Publication   publicationLink `json:"publication"`
+	Lineage       *lineage        `json:"lineage,omitempty"` // only in the position of a mirror's table
 }
 
 // storage identifies the files of a table.
@@ -75,6 +77,8 @@ type partition struct {
 	OID uint32 `json:"oid"`
 	storage
 	Version string `json:"v"` // the transaction that attached it
+	// Bound is the FOR VALUES clause by which the table itself holds the partition or its ancestor.
+	Bound string `json:"bound,omitempty"`
 }
 
 // isAttachedSince reports whether the transaction xid, one of its subtransactions or a later one has attached or
@@ -129,15 +133,17 @@ type catalog struct {
 	Collations  map[string]*serverCollation // by column; the empty name has the database's default
 	Expressions map[string]expression       // by generated column
 
-	Server      int    // the server's version, such as 180001
-	NextXID     uint32 // no transaction from this one on had ended
-	Standby     bool
-	Partitioned bool
-	Logged      bool // an ordinary or partitioned table that is neither unlogged nor temporary
-	RowSecurity bool // policies apply to this user
-	Children    []child
-	Listed      string // a publication of updates or deletes with a column list for the table or a relative
-	Shadowed    string // a publication of the reader that reports the table's changes as an ancestor's
+	Server          int    // the server's version, such as 180001
+	NextXID         uint32 // no transaction from this one on had ended
+	Standby         bool
+	Partitioned     bool
+	PartitionColumn string // empty unless it is partitioned by one column, with the default operator class
+	IsListed        bool   // by lists of values
+	Logged          bool   // an ordinary or partitioned table that is neither unlogged nor temporary
+	RowSecurity     bool   // policies apply to this user
+	Children        []child
+	Listed          string // a publication of updates or deletes with a column list for the table or a relative
+	Shadowed        string // a publication of the reader that reports the table's changes as an ancestor's
 
 	ForeignCode string // why reading it would run code of an untrusted role; may be empty
 

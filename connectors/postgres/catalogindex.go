@@ -64,21 +64,23 @@ func (x *catalogIndex) catalog(oid uint32, publication string) *catalog {
 		return nil
 	}
 	c := &catalog{
-		definition:  definition{OID: oid, storage: r.storage},
-		table:       &table{oid: oid, tableName: tableName{r.Schema, r.Name}, replica: r.Replica},
-		Collations:  map[string]*serverCollation{"": x.defaultCollation},
-		Server:      x.Server,
-		NextXID:     x.NextXID,
-		Standby:     x.Standby,
-		Partitioned: r.Kind == "p",
-		Logged:      r.Logged && (r.Kind == "r" || r.Kind == "p"),
-		RowSecurity: r.RowSecurity,
-		Readable:    r.Readable,
-		Attributes:  r.Attributes,
+		definition:      definition{OID: oid, storage: r.storage},
+		table:           &table{oid: oid, tableName: tableName{r.Schema, r.Name}, replica: r.Replica},
+		Collations:      map[string]*serverCollation{"": x.defaultCollation},
+		Server:          x.Server,
+		NextXID:         x.NextXID,
+		Standby:         x.Standby,
+		Partitioned:     r.Kind == "p",
+		PartitionColumn: r.Partitioning.Column,
+		IsListed:        r.Partitioning.List,
+		Logged:          r.Logged && (r.Kind == "r" || r.Kind == "p"),
+		RowSecurity:     r.RowSecurity,
+		Readable:        r.Readable,
+		Attributes:      r.Attributes,
 	}
 	x.addColumns(c, r)
 	c.addKey(r)
-	x.addRows(c, r)
+	x.addRows(c, r, "")
 	slices.SortFunc(c.Partitions, func(a, b partition) int { return cmp.Compare(a.OID, b.OID) })
 	x.addPublication(c, r, publication)
 	return c
@@ -131,8 +133,9 @@ func (c *catalog) addKey(r *relationRow) {
 	}
 }
 
-// addRows adds the sizes, defaults and partitions of r and its descendants.
-func (x *catalogIndex) addRows(c *catalog, r *relationRow) {
+// addRows adds the sizes, defaults and partitions of r and its descendants. Bound is as in partition, and is
+// empty for the table itself.
+func (x *catalogIndex) addRows(c *catalog, r *relationRow, bound string) {
 	if r.Kind != "p" {
 		c.Rows, c.Bytes = c.Rows+r.Rows, c.Bytes+r.Bytes
 	}
@@ -143,7 +146,8 @@ func (x *catalogIndex) addRows(c *catalog, r *relationRow) {
 	}
 	x.addColumnLists(c, r)
 	for _, k := range x.children[r.OID] {
-		c.Partitions = append(c.Partitions, partition{OID: k.OID, storage: k.storage, Version: k.version})
+		p := partition{OID: k.OID, storage: k.storage, Version: k.version, Bound: cmp.Or(bound, k.Bound)}
+		c.Partitions = append(c.Partitions, p)
 		c.Children = append(c.Children, k.child())
 		for name, e := range c.Expressions {
 			if e.differsIn(k.Expressions) {
@@ -151,7 +155,7 @@ func (x *catalogIndex) addRows(c *catalog, r *relationRow) {
 				c.Expressions[name] = e
 			}
 		}
-		x.addRows(c, k.relationRow)
+		x.addRows(c, k.relationRow, p.Bound)
 	}
 }
 

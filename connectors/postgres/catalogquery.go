@@ -61,6 +61,10 @@ const relationsQuery = `
 select c.oid::bigint, c.relfilenode::bigint as file, c.reltoastrelid::bigint as toast, n.nspname as schema,
 	c.relnamespace::bigint as schemaid, c.relname as name, c.oid::regclass::text as display, c.relkind as kind,
 	c.relpersistence = 'p' as logged, c.relispartition as ispartition, c.relreplident as replica,
+	pg_get_expr(c.relpartbound, 0) as bound,
+	(select json_build_object('column', attname, 'list', partstrat = 'l') from pg_partitioned_table
+		join pg_attribute on attrelid = partrelid and attnum = partattrs[0] and attcollation = partcollation[0]
+		join pg_opclass k on k.oid = partclass[0] and opcdefault where partrelid = c.oid and partnatts = 1) as partitioning,
 	c.relnatts as attributes, row_security_active(c.oid) as rowsecurity, pg_has_role(c.relowner, 'usage') as owned,
 	has_table_privilege(c.oid, 'select') and has_schema_privilege(n.oid, 'usage') as readable,
 	greatest(c.reltuples, 0)::bigint as rows, current_setting('block_size')::bigint *
@@ -103,11 +107,16 @@ type relationRow struct {
 	Logged, IsPartition   bool
 	Attached              bool // as in child
 	Attributes            int
-	RowSecurity           bool
-	Owned, Readable       bool
-	Rows, Bytes           int64
-	Path                  []string // see publicationLink
-	Parents               []struct {
+	Bound                 string
+	Partitioning          struct {
+		Column string
+		List   bool
+	}
+	RowSecurity     bool
+	Owned, Readable bool
+	Rows, Bytes     int64
+	Path            []string // see publicationLink
+	Parents         []struct {
 		OID     uint32
 		Version string
 	}

@@ -147,7 +147,7 @@ func (t *capture) differs(r relation) string {
 	// Under a wider key, the table may have had several rows for one of ours. A resynchronization accepts that.
 	isWider := !containsAll(key, r.identity) && (!t.at.Resync || lineage != nil)
 	identityIsKey := len(key) > 0 && containsAll(r.identity, key) && !isWider
-	fullForAWhile := lineage != nil && r.full && t.at.Table.Constraints == nil // perhaps without a key
+	fullForAWhile := lineage != nil && r.full && len(key) > 0 && t.at.Table.Constraints == nil // perhaps without a key
 	if fullForAWhile || (!t.source.InsertsOnly && !r.full && !identityIsKey) {
 		return fmt.Sprintf("the log has a different key or replica identity for table %s", t.source.Table)
 	}
@@ -192,13 +192,14 @@ func (s *logStream) rowChanged(ctx context.Context, kind byte) error {
 // checkPartition is called before the first change of a partition. It takes a new snapshot if the row may have been
 // removed without a trace in the log or the catalog.
 func (s *logStream) checkPartition(ctx context.Context, t *capture, oid uint32) error {
-	if t.at.Table.partition(oid) == nil {
+	if t.at.Table.partition(oid) == nil && !t.at.Repair.covers(oid) {
 		if err := s.verifyRelation(ctx, s.change.relation); err != nil {
 			return err
 		}
 	}
 	switch p := t.at.Table.partition(oid); {
 	case !t.source.mirrors() && t.at.Resync: // the user has accepted the loss
+	case t.at.Repair.covers(oid): // its rows are read again after this change
 	case p == nil:
 		return s.resnapshot(ctx, t, "a partition was created and removed again")
 	case p.isAttachedSince(s.xid, t.catalog.NextXID):

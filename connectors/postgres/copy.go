@@ -191,4 +191,4 @@ func (f *feed) takeBlock(ctx context.Context, t *capture, b block) (err error) {
 	return f.flush(ctx)
 }
 
-func (t *capture) finishCopy() { t.at = position{Table: t.at.Table} }
+func (t *capture) finishCopy() { t.at = position{Table: t.at.Table, Ledger: t.at.Ledger} }

@@ -39,6 +39,8 @@
 //	decide how to handle a catalog change                             migration.go
 //	add tables to the publication, and remove them                    members.go
 //	remove a table in the very migration that drops its key           guard.go
+//	number the rows of a table without a key                          tracking.go
+//	repair the rows of a partition that is dropped or attached        bounds.go
 //	retry a failed copy while the other tables continue               postpone.go
 //	replace some rows, instead of copying the table again             repair.go
 //

@@ -147,7 +147,7 @@ func (r *sampleReader) start(ctx context.Context, t *capture) error {
 }
 
 // Read implements connectors.Reader.
-func (r *sampleReader) Read(context.Context) (connectors.Chunk, error) {
+func (r *sampleReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	if r.rows == nil {
 		return connectors.Chunk{}, io.EOF
 	}
@@ -165,7 +165,7 @@ func (r *sampleReader) Read(context.Context) (connectors.Chunk, error) {
 		row.setNullable(values)
 		f.appendRow(t, connectors.OpInsert, &row)
 	}
-	return t.chunk(t.at.encodeShared()), nil
+	return t.chunk(ctx, t.at.encodeShared())
 }
 
 // Close implements connectors.Reader.

@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/endprobe"
+	"github.com/sabot-stream/sabot/connectors/internal/ledger"
 	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/internal/clock"
 )
@@ -200,6 +201,9 @@ func (f *feed) rewind() error {
 	for _, t := range f.tables {
 		t.discard()
 		t.at = t.delivered
+		if t.State != nil {
+			t.State.Rollback()
+		}
 		if t.at.follows() && t.at.LSN >= f.lsn {
 			f.lsn, f.until, f.history = t.at.LSN, t.at.Until, t.at.History
 		}
@@ -227,10 +231,13 @@ func (f *feed) inTransaction() bool {
 	return f.lsn < f.until || slices.ContainsFunc(f.tables, (*capture).copiesAtomically)
 }
 
-// copiesAtomically reports whether a resnapshot or an atomic initial snapshot is in progress. Each counts as
-// a transaction, so that readers never see results over a partial table.
+// copiesAtomically reports whether a resnapshot, an atomic initial snapshot or the repair of a partition is in
+// progress. Each counts as a transaction, so that readers never see results over a partial table.
 func (t *capture) copiesAtomically() bool {
-	return !t.Isolated && !t.at.hasAllRows() && (t.at.Resync || t.AtomicSnapshot)
+	if t.Isolated {
+		return false
+	}
+	return t.at.Repair.hasBounds() || (!t.at.hasAllRows() && (t.at.Resync || t.AtomicSnapshot))
 }
 
 // publications returns the publications of all tables, or only of the tables that follow the log.
@@ -264,9 +271,18 @@ func (f *feed) flush(ctx context.Context) error {
 	shared := position{LSN: f.lsn, Until: f.until, History: f.history}.encodeShared()
 	for i, t := range f.tables {
 		t.at.LSN, t.at.Until, t.at.History = f.lsn, f.until, f.history
-		chunks[i] = t.chunk(shared)
+		var err error
+		if chunks[i], err = t.chunk(ctx, shared); err != nil {
+			delivery{chunks: chunks}.release()
+			return err
+		}
 		if t.NeedsTimes {
 			chunks[i].Changes.Through = f.through
+		}
+	}
+	for i, t := range f.tables { // only now, so that an error above can undo all of their writes
+		if t.State != nil {
+			chunks[i].State = t.State.Seal()
 		}
 	}
 	f.rows, f.bytes, f.partial, f.flushed = 0, 0, f.inTransaction(), wall.Now()
@@ -275,6 +291,12 @@ func (f *feed) flush(ctx context.Context) error {
 	}
 	for i, t := range f.tables {
 		t.Position, t.delivered = chunks[i].After, t.at
+	}
+	for _, t := range f.tables {
+		if t.lacksRow {
+			t.lacksRow = false
+			return f.resnapshot(ctx, t, "it has no key, and "+ledger.ErrMissing.Error())
+		}
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ func membersQuery(publication string) string {
 			union all
 			select root, k.oid from members m join pg_inherits on inhparent = m.oid
 			join pg_class k on k.oid = inhrelid and k.relispartition)
-		select n.nspname, t.relname, t.relowner, bool_or(case when c.relkind = 'r' and c.relreplident = 'f'
+		select n.nspname, t.relname, t.relowner, bool_or(case when c.relreplident = 'f'
 			then exists (select from pg_attribute where attrelid = c.oid and attgenerated = 'v' and not attisdropped)
 			else not exists (select from pg_index where indrelid = c.oid and indisvalid and indimmediate and case
 				when c.relkind = 'p' or c.relreplident = 'd' then indisprimary

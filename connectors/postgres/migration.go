@@ -191,6 +191,9 @@ func (t *capture) unloggedChange(was *definition, c *catalog) string {
 	used := c.withInputs(t.columns, c.Key)
 	for _, old := range was.Columns {
 		now := c.columnNumbered(old.Number)
+		if now == nil && t.numbered != nil {
+			return fmt.Sprintf("it has no key, and has lost column %s, by which its rows were identified", old.Name)
+		}
 		if now != nil && !slices.Contains(used, now.Name) && !t.source.mirror.Queried {
 			return fmt.Sprintf("column %s has been excluded", now.Name)
 		}

@@ -112,7 +112,7 @@ var migrations = map[string]struct {
 		"create table x partition of users default; insert into users values (200, 1); truncate x", copied},
 	"created and truncated in a savepoint": {partitionedUsers, "begin; update users set n = 0; savepoint s; " +
 		"create table x partition of users default; insert into users values (200, 1); truncate x; commit", copied},
-	"detached": {partitionedUsers, "alter table users detach partition high", copied},
+	"detached": {partitionedUsers, "alter table users detach partition high", followed},
 	"partition without identity": {partitionedUsers, "alter table high replica identity nothing\nupdate users set n = 0\n" +
 		"alter table high replica identity default", copied},
 }

@@ -99,7 +99,8 @@ func (d Database) tables(ctx context.Context, req connectors.TablesRequest) ([]c
 	var sources []Source
 	for _, name := range names {
 		if req.Matches == nil || req.Matches(name) {
-			sources = append(sources, d.source(connectors.MirroredTable{Mirror: req.Mirror, Name: name}).inJob(req.Env))
+			table := connectors.MirroredTable{Mirror: req.Mirror, Name: name, OnDemand: req.OnDemand}
+			sources = append(sources, d.source(table).inJob(req.Env))
 		}
 	}
 	catalogs, err := readCatalogs(ctx, db, sources, nil)
@@ -189,10 +190,10 @@ func (s Source) obstacles(c *catalog, user string) (f findings) {
 		f.add(fmt.Sprintf("grant usage on schema %s to %s;\ngrant select on %s to %[2]s", quoteIfNeeded(c.table.schema),
 			quoteIfNeeded(user), c.table.display()), "user %s lacks permission to select on table %s", user, s.Table)
 	}
-	if index, _ := c.table.uniqueRows(); c.Logged && len(c.Key) == 0 && len(c.table.primary) == 0 && index == "" {
-		f.add("", "table %s has no usable key: add a primary key that is not deferrable", s.Table)
-	} else {
-		s.checkTable(&f, c, user)
+	s.checkTable(&f, c, user)
+	if s.numbersRows(c) && c.column(connectors.RowID) != nil {
+		f.add("", "table %s has no key, and a column has the name %s, which the mirror needs for one: exclude the table",
+			s.Table, connectors.RowID)
 	}
 	return f
 }

@@ -49,7 +49,7 @@ func TestTables(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	problems := map[string]string{"keyless": "no usable key", "whole": "no usable key", "scratch": "unlogged",
+	problems := map[string]string{"keyless": "replica identity full", "scratch": "unlogged",
 		"parent": "inheritance", "hidden": "row-level security", "private": "grant select", "lent": "add table public.lent)"}
 	var names []string
 	for _, l := range listed {
@@ -77,7 +77,7 @@ func TestTables(t *testing.T) {
 		t.Errorf("the column is unreadable because %q", got)
 	}
 	m.expect()
-	if got := m.published(); got != "a.B child other users" {
+	if got := m.published(); got != "a.B child other users whole" {
 		t.Errorf("the publication has %s", got)
 	}
 	m.Exec("update keyless set a = 1; delete from parent")
@@ -90,7 +90,7 @@ func TestTableIsSetAside(t *testing.T) {
 		"row-level security": {"alter table users enable row level security, force row level security", "alter table users disable row level security"},
 		"inheritance":        {"create table child () inherits (users)", "drop table child"},
 		// Without event triggers, the reader unpublishes the table.
-		"no usable key": {"alter table users drop constraint users_pkey", "alter table users add primary key (id)"},
+		"no primary key": {"alter table users drop constraint users_pkey", "alter table users add primary key (id)"},
 	} {
 		t.Run(problem, func(t *testing.T) {
 			t.Parallel()

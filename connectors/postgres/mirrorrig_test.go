@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/worker/readerstate"
 )
 
 // excludedText is in every value that a test excludes.
@@ -28,10 +29,11 @@ const excludedText = "hunter2"
 // is excluded, and stays so under any name.
 type mirrorRig struct {
 	*servertest.Database
-	t        testing.TB
-	source   Database
-	maxRows  int
-	discards bool // the rows, in a benchmark
+	t            testing.TB
+	source       Database
+	maxRows      int
+	discards     bool     // the rows, in a benchmark
+	comparesOnly []string // columns; nil: all
 
 	others  []*replica // further sources of the reader, whose plan never changes
 	listed  bool
@@ -49,6 +51,7 @@ type replica struct {
 	name     connectors.TableName
 	excluded map[string]bool // by the id of the column
 	rows     map[string]map[string]string
+	state    *readerstate.Store
 	copies   int // after the first
 	done     float64
 	bad      []connectors.BadRecord
@@ -136,6 +139,11 @@ func (m *mirrorRig) open() {
 	}
 	req := connectors.LogRequest{Env: m.env(), MaxRows: m.maxRows}
 	for _, r := range m.tables {
+		if r.state == nil {
+			r.state = readerstate.New(r.Name, readerstate.Options{})
+		}
+		r.state.Rewind()
+		r.State = r.state
 		req.Tables = append(req.Tables, r.CapturedTable)
 	}
 	var err error
@@ -199,6 +207,7 @@ func (m *mirrorRig) step() (bool, error) {
 func (m *mirrorRig) apply(r *replica, c connectors.Chunk) {
 	m.t.Helper()
 	r.Position, r.done = c.After, c.Done
+	r.state.Take(c.State)
 	r.bad = append(r.bad, c.Bad...)
 	for _, bad := range c.Bad {
 		if text := fmt.Sprintf("%s %s", bad.Raw, bad.Reason); strings.Contains(text, excludedText) {
@@ -299,7 +308,9 @@ func (m *mirrorRig) diff(r *replica) string {
 	m.t.Helper()
 	var names, values, got, want []string
 	for _, f := range r.Schema.Fields() {
-		names, values = append(names, f.Name), append(values, "concat("+identifier(f.Name)+")")
+		if f.Name != connectors.RowID && (m.comparesOnly == nil || slices.Contains(m.comparesOnly, f.Name)) {
+			names, values = append(names, f.Name), append(values, "concat("+identifier(f.Name)+")")
+		}
 	}
 	query := fmt.Sprintf("select encode(convert_to(coalesce(json_agg(concat_ws('|', %s)), '[]')::text, 'UTF8'), 'hex') from %s",
 		strings.Join(values, ", "), identifier(r.name.Schema, r.name.Table))

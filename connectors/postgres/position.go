@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/ledger"
 )
 
 // lsn is a log sequence number: an offset in the write-ahead log.
@@ -51,6 +52,8 @@ type position struct {
 	// Repair restricts a refresh to some rows, and deletes those that the table lacks.
 	Repair *repair `json:"repair,omitempty"`
 
+	Ledger ledger.Progress `json:"ledger,omitzero"`
+
 	Table *definition `json:"table,omitempty"` // as last verified; nil before the snapshot
 }
 
@@ -92,7 +95,8 @@ func (p position) encodeOwn() string {
 func (p *position) sameOwn(q *position) bool {
 	sameCopy := p.Copying == q.Copying && p.Copied == q.Copied && slices.Equal(p.After, q.After)
 	sameFlags := p.Truncate == q.Truncate && p.Resync == q.Resync && p.Refresh == q.Refresh
-	return sameCopy && sameFlags && p.Step == q.Step && p.Table == q.Table && p.Repair == q.Repair
+	return sameCopy && sameFlags && p.Step == q.Step && p.Table == q.Table && p.Repair == q.Repair &&
+		p.Ledger == q.Ledger
 }
 
 func joinPosition(shared, own string) connectors.Position {

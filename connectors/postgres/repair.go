@@ -19,31 +19,49 @@ import (
 // following the log, and under the next snapshot the feed takes two steps:
 //
 //	delete the matching rows that the job may have, and the table lacks    deleteMissing
+//	or, for the bounds of a partition, all that the job has                deleteWithinBounds
 //	return the matching rows of the table as updates                       copier.go
 
 // repair is the predicate of a repair. It is immutable.
 type repair struct {
-	Keys [][]string `json:"keys"` // as for connectors.Capture.Repair
+	Keys [][]string `json:"keys,omitempty"` // as for connectors.Capture.Repair
+	// Bounds are those of Partitions, which the table may no longer have.
+	Bounds     []string `json:"bounds,omitempty"`
+	Partitions []uint32 `json:"partitions,omitempty"`
 }
 
-// errBadRepair means that the predicate does not fit the table, so only a new copy can correct the
-// rows.
-var errBadRepair = errors.New("the keys of a repair do not fit the table")
+// hasBounds reports whether the repair deletes rows that it may have to return again. r may be nil.
+func (r *repair) hasBounds() bool { return r != nil && len(r.Bounds) > 0 }
+
+// covers reports whether the repair replaces all rows of a partition. r may be nil.
+func (r *repair) covers(partition uint32) bool {
+	return r != nil && slices.Contains(r.Partitions, partition)
+}
+
+// beginRepair starts a repair from its first row.
+func (p *position) beginRepair(r *repair) {
+	p.Copying, p.Refresh, p.After = true, true, nil
+	p.Repair = r
+}
+
+// errBadRepair means that the predicate does not fit the table, so only a new copy can correct the rows.
+var errBadRepair = errors.New("the keys or bounds of a repair do not fit the table")
 
 // repair implements connectors.Capture.Repair.
 func (s Source) repair(at connectors.Position, keys [][]string) connectors.Position {
 	p, err := decodePosition(at)
+	var r repair
 	if p.Repair != nil {
-		keys = slices.Concat(p.Repair.Keys, keys)
+		r = *p.Repair
 	}
+	r.Keys = slices.Concat(r.Keys, keys)
 	switch {
 	case err == nil && !p.follows(): // the copy has yet to begin
 		return at
-	case err != nil, p.Resync, p.Copying && p.Repair == nil, len(keys) > connectors.MaxRepairKeys:
+	case err != nil, p.Resync, p.Copying && p.Repair == nil, len(r.Keys) > connectors.MaxRepairKeys:
 		return s.Resnapshot(at)
 	}
-	p.Copying, p.Refresh, p.After = true, true, nil
-	p.Repair = &repair{Keys: keys}
+	p.beginRepair(&r)
 	return p.encode()
 }
 
@@ -69,7 +87,14 @@ func (t *capture) repairedKeys() (keys [][]string) {
 }
 
 // repairPredicate returns the condition for the rows that the table's repair replaces.
-func (t *capture) repairPredicate() string { return t.at.Table.keyIn(t.repairedKeys()) }
+func (t *capture) repairPredicate() string {
+	conditions := []string{t.at.Table.keyIn(t.repairedKeys())}
+	for _, text := range t.at.Repair.Bounds {
+		b, _ := parseBound(text) // repairPartitions has checked it
+		conditions = append(conditions, b.condition(t.at.Table.PartitionedBy))
+	}
+	return "(" + strings.Join(conditions, " or ") + ")"
+}
 
 // deleteMissing delivers the deletes of a repair, as the transaction of db sees the table. They
 // must precede the updates, because the job may consider a missing key equal to another spelling
@@ -77,6 +102,11 @@ func (t *capture) repairPredicate() string { return t.at.Table.keyIn(t.repairedK
 func (f *feed) deleteMissing(ctx context.Context, db *pgx.Conn, t *capture) error {
 	if len(t.at.Table.Key) == 0 {
 		return errBadRepair
+	}
+	if t.at.Repair.hasBounds() {
+		if err := f.deleteWithinBounds(ctx, t); err != nil || len(t.at.Repair.Keys) == 0 {
+			return err
+		}
 	}
 	existing, err := f.existingKeys(ctx, db.PgConn(), t)
 	if err != nil {
@@ -120,7 +150,7 @@ func (f *feed) existingKeys(ctx context.Context, db *pgconn.PgConn, t *capture) 
 	}
 	var result *pgconn.Result
 	err := t.reading().admit(ctx, f.queries, rivalLockWait, func(a admission) error {
-		result = a.query(quoteList(t.at.Table.Key), t.repairPredicate()).run(ctx, db)
+		result = a.query(quoteList(t.at.Table.Key), t.at.Table.keyIn(t.repairedKeys())).run(ctx, db)
 		return result.Err
 	})
 	if strings.HasPrefix(sqlState(err), "22") { // as for a character that the database's encoding lacks

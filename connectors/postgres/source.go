@@ -126,7 +126,9 @@ func (s Source) describe(ctx context.Context, req connectors.DescribeRequest) (
 // schema returns the schema with the given columns of a table. Known may be nil.
 func (s Source) schema(c *catalog, fields []arrow.Field, incarnation string, known *connectors.Known) *arrow.Schema {
 	schema := arrow.NewSchema(fields, nil)
-	if !s.InsertsOnly {
+	if s.numbersRows(c) {
+		schema = connectors.ChangeSchema(withRowID(fields))
+	} else if !s.InsertsOnly {
 		schema = connectors.ChangeSchema(fields, c.Key)
 	}
 	if name := c.defaultCollation(); name != "" {
@@ -170,7 +172,7 @@ func (s Source) Resnapshot(at connectors.Position) connectors.Position {
 // refresh implements connectors.Capture.Refresh.
 func (s Source) refresh(at connectors.Position) connectors.Position {
 	p, err := decodePosition(at)
-	if err != nil || p.Resync || (p.Copying && !p.Refresh) { // the job does not have all rows
+	if err != nil || p.Resync || p.Repair != nil || (p.Copying && !p.Refresh) { // the job does not have all rows
 		return s.Resnapshot(at)
 	}
 	p.Copying, p.Refresh, p.After = true, true, nil

@@ -99,14 +99,23 @@ func (f *feed) verify(ctx context.Context, db *pgx.Conn, tables []*capture) erro
 		case c.Published == nil: // it has lost its key for a moment
 			why = "it has left publication " + t.source.publication()
 		}
+		var changed []partition
 		if why == "" && was != nil {
-			if why, err = t.repartitioned(ctx, db, was, c); err != nil {
+			why = cmp.Or(c.unpublishedSince(was), t.gainedNestedLabel(was, c))
+		}
+		if why == "" && was != nil {
+			if changed, why, err = t.repartitioned(ctx, db, was, c); err != nil {
 				return err
 			}
-			why = cmp.Or(why, c.unpublishedSince(was), t.gainedNestedLabel(was, c))
 		}
-		if why == "" {
+		isRepaired := changed != nil && t.repairPartitions(changed)
+		if isRepaired {
+			f.log.Info("reading the rows of a partition again", "table", t.source.Table, "reason", why)
+			copies = true
+		}
+		if why == "" || isRepaired {
 			t.define(t.record(c), c)
+			t.ledger = t.newLedger()
 			continue
 		}
 		if err := f.scheduleCopy(t, why); err != nil {
@@ -131,6 +140,15 @@ func (t *capture) record(c *catalog) *definition {
 		}
 		if slices.Contains(used, column.Name) {
 			d.Columns = append(d.Columns, column)
+		}
+	}
+	if was := t.at.Table; t.State != nil && (was == nil || was.PartitionedBy != "") {
+		d.PartitionedBy = t.trackedColumn(c)
+	}
+	if d.PartitionedBy == "" { // the bounds would only take up space in the position
+		d.Partitions = slices.Clone(d.Partitions)
+		for i := range d.Partitions {
+			d.Partitions[i].Bound = ""
 		}
 	}
 	if t.source.mirror != nil {
@@ -312,48 +330,53 @@ func (t *capture) checkPlan(c *catalog, user string) error {
 	return nil
 }
 
-// repartitioned describes a change to the table's partitions that added or removed rows without the
-// log, or returns "" if there is none.
-func (t *capture) repartitioned(ctx context.Context, db *pgx.Conn, was *definition, c *catalog) (string, error) {
+// repartitioned returns the partitions that have gained or lost rows without the log, and describes one of
+// these changes.
+func (t *capture) repartitioned(ctx context.Context, db *pgx.Conn, was *definition, c *catalog) (
+	changed []partition, why string, err error) {
 	for _, old := range was.Partitions {
 		switch now := c.partition(old.OID); {
 		case t.source.InsertsOnly: // removed rows do not matter, but unlogged inserts do
 			if now != nil && now.maybeUnloggedSince(old.storage) {
-				return "a partition was truncated or rewritten, and may have been unlogged", nil
+				changed, why = append(changed, old), "a partition was truncated or rewritten, and may have been unlogged"
 			}
 		case now == nil || now.File != old.File || now.Version != old.Version:
-			return "a partition was detached, dropped, truncated or rewritten", nil
+			changed, why = append(changed, old), "a partition was detached, dropped, truncated or rewritten"
 		}
 	}
 	// Attaching a partitioned table brings its partitions along, however they were created.
-	var added []int64
+	var added []partition
+	var oids []int64
 	attached := ""
 	for _, child := range c.Children {
-		if old := was.partition(child.OID); old == nil || old.Version != c.partition(child.OID).Version {
-			// A table's first relfilenode equals its OID. An attached one may have been rewritten beforehand,
-			// which must not stop a source of events.
-			if child.Leaf && (!child.Attached || !t.source.InsertsOnly) && c.partition(child.OID).File != child.OID {
-				return fmt.Sprintf("the new partition %s was truncated or rewritten", child.Name), nil
-			}
-			added = append(added, int64(child.OID))
-			if child.Attached {
-				attached = child.Name
-			}
+		now := c.partition(child.OID)
+		if old := was.partition(child.OID); old != nil && old.Version == now.Version {
+			continue
+		}
+		// A table's first relfilenode equals its OID. An attached one may have been rewritten beforehand,
+		// which must not stop a source of events.
+		if child.Leaf && (!child.Attached || !t.source.InsertsOnly) && now.File != child.OID {
+			changed = append(changed, *now)
+			why = cmp.Or(why, fmt.Sprintf("the new partition %s was truncated or rewritten", child.Name))
+		}
+		added, oids = append(added, *now), append(oids, int64(child.OID))
+		if child.Attached {
+			attached = child.Name
 		}
 	}
 	if attached == "" {
-		return "", nil
+		return changed, why, nil
 	}
 	var filled bool
-	err := db.QueryRow(ctx, `select coalesce(bool_or(pg_relation_size(p::oid) > 0), false)
-		from unnest($1::bigint[]) p`, added).Scan(&filled)
-	if sqlState(err) == lockNotAvailable && t.source.mirror != nil { // it must not hold up the other tables
-		return fmt.Sprintf("partition %s was attached, and is locked", attached), nil
+	err = db.QueryRow(ctx, `select coalesce(bool_or(pg_relation_size(p::oid) > 0), false)
+		from unnest($1::bigint[]) p`, oids).Scan(&filled)
+	switch {
+	case sqlState(err) == lockNotAvailable && t.source.mirror != nil: // it must not hold up the other tables
+		return append(changed, added...), fmt.Sprintf("partition %s was attached, and is locked", attached), nil
+	case err != nil || !filled:
+		return changed, why, err
 	}
-	if err != nil || !filled {
-		return "", err
-	}
-	return fmt.Sprintf("partition %s was attached with rows", attached), nil
+	return append(changed, added...), cmp.Or(why, fmt.Sprintf("partition %s was attached with rows", attached)), nil
 }
 
 // resnapshot schedules a new snapshot after maintenance that is too routine to stop a job for. It

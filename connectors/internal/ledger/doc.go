@@ -5,7 +5,7 @@
 // find the rows that match a predicate, change them in the ledger, and return them by key.
 //
 //	a foreign key's action   rows with the parent's old key     Ledger.Apply, cascade.go
-//	a dropped partition      rows within its bounds             Ledger.DeleteWhere
+//	a dropped partition      rows within its bounds             Ledger.DeleteWhere, Ledger.Scan
 //	a table without a key    one row with the logged values     Ledger.Apply, multiset.go
 //
 // A table for which none of these can happen stores nothing.

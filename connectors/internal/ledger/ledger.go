@@ -211,30 +211,38 @@ func (l *Ledger) eachPage(ctx context.Context, key []byte, visit func(suffixes [
 	}
 }
 
+// Scan passes the stored rows of the captured table to visit, which may change the ledger.
+func (l *Ledger) Scan(ctx context.Context, visit func(Row) error) error {
+	return l.scan(ctx, func(_ []byte, row Row) error { return visit(row) })
+}
+
 // DeleteWhere deletes and emits the rows of the captured table that match. It scans all stored rows.
 func (l *Ledger) DeleteWhere(ctx context.Context, matches func(Row) bool) error {
-	return l.scan(ctx, func(id []byte, row Row) {
-		if matches(row) {
-			l.change(0, id, Emitted{Before: row, Derived: true})
+	return l.scan(ctx, func(id []byte, row Row) error {
+		if !matches(row) {
+			return nil
 		}
+		l.change(0, id, Emitted{Before: row, Derived: true})
+		return l.Yield(ctx)
 	})
 }
 
 // Forget deletes the stored rows of the captured table, and emits nothing. Unlike connectors.State.Clear,
 // it keeps the other tables.
 func (l *Ledger) Forget(ctx context.Context) error {
-	return l.scan(ctx, func(id []byte, row Row) { l.write(0, id, row, nil) })
+	return l.scan(ctx, func(id []byte, row Row) error {
+		l.write(0, id, row, nil)
+		return l.Yield(ctx)
+	})
 }
 
-func (l *Ledger) scan(ctx context.Context, visit func(id []byte, row Row)) error {
+func (l *Ledger) scan(ctx context.Context, visit func(id []byte, row Row) error) error {
 	prefix := appendPrefix(nil, rowPrefix, 0)
 	return l.State.Scan(ctx, func(key []byte, e connectors.StateEntry) error {
-		id, isRow := bytes.CutPrefix(key, prefix)
-		if !isRow {
-			return nil
+		if id, isRow := bytes.CutPrefix(key, prefix); isRow {
+			return visit(id, l.Tables[0].decode(e.Value))
 		}
-		visit(id, l.Tables[0].decode(e.Value))
-		return l.Yield(ctx)
+		return nil
 	})
 }
 
