@@ -86,7 +86,8 @@ func mirrorRandomDeletes(t *testing.T, d MirrorDestination) {
 			}
 		}
 		for range 1 + r.IntN(12) {
-			switch id, kind := strconv.Itoa(r.IntN(8)), r.IntN(20); {
+			id := strconv.Itoa(r.IntN(8))
+			switch kind := r.IntN(20); {
 			case kind == 0:
 				changes = append(changes, []string{connectors.OpTruncate, "true", at})
 				for id := range model {

@@ -170,10 +170,14 @@ func TestSoftDeletesInLargeOutputs(t *testing.T) {
 				}
 			}
 			for range 40 {
-				if id := r.IntN(500); r.IntN(3) > 0 {
+				id := r.IntN(500)
+				if r.IntN(3) > 0 {
 					model[id] = fmt.Sprintf("%d|%d|false", id, r.IntN(1000))
 					changes = append(changes, "update|"+model[id])
-				} else if changes = append(changes, fmt.Sprintf("delete|%d|~|true", id)); model[id] != "" {
+					continue
+				}
+				changes = append(changes, fmt.Sprintf("delete|%d|~|true", id))
+				if model[id] != "" {
 					model[id] = strings.Replace(model[id], "false", "true", 1)
 				}
 			}

@@ -67,7 +67,10 @@ func testSoftDeletes(t *testing.T, r *mirrorRig) {
 	r.create("app.b")
 	r.from.Exec("alter table app.b drop s")
 	r.run()
-	r.expectProblem("app.a", "already has")
+	r.expectProblem("app.a", "give that column another name in FOR TABLES ('app.a')")
+	r.options += ") for tables ('app.a') with (soft_delete_column = 'gone'"
+	r.run()
+	r.after("delete from app.a where id = 2", rows, "2,f,true 5,g,false")
 }
 
 func testSingleTables(t *testing.T, r *mirrorRig) {

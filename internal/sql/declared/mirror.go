@@ -55,9 +55,10 @@ func NewMirror(available frontend.Connectors, text string, c *parser.CreateMirro
 		override := connectors.MirrorOverride{Tables: clause.Tables, Changes: new(m.Options.Changes)}
 		o.Value("FOR TABLES", o.Tree(clause.Start, clause.Options)).Decode(frontend.MirrorChangeFields(override.Changes))
 		if clause.To != nil && c.To != nil { // without a destination, mirror.New refuses the clause
-			if sink := sinkOf(clause.Start, overridden(c.To, clause.To)); fakes == nil {
-				override.To = sink
-			}
+			override.To = sinkOf(clause.Start, overridden(c.To, clause.To))
+		}
+		if fakes != nil { // all tables go to the fake
+			override.To = nil
 		}
 		m.Options.Overrides = append(m.Options.Overrides, override)
 	}
