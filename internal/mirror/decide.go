@@ -34,6 +34,8 @@ type Facts struct {
 	// Failed has the problems of the tables that stay set aside after an error, by the names of
 	// their sinks. A change of a table's columns may be the remedy, and overrides that.
 	Failed map[string]string
+	// Copied has the sources whose first copy is complete. It is needed only with Failed.
+	Copied map[string]bool
 	// Replaced has the sinks whose destinations have been dropped, replaced or restored.
 	Replaced map[string]bool
 	// Taken has the names of the job's other sinks, by their locations in lower case. Decide adds its own.
@@ -160,7 +162,7 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	t.Definition = definitionOf(schema, excluded)
 
 	if problem := f.Failed[was.Sink]; problem != "" && !isNamed && t.Definition == was.Definition {
-		t.Problem = problem
+		t.Problem, t.HasServed = problem, was.HasServed || f.Copied[was.Source]
 		return t
 	}
 	if f.Replaced[was.Sink] { // the destination may now be someone else's

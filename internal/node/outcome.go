@@ -2,7 +2,6 @@ package node
 
 import (
 	"errors"
-	"slices"
 	"strings"
 	"time"
 
@@ -41,15 +40,14 @@ func (o Outcome) finished() bool { return o.Manifest.GetFinishedUs() != 0 }
 
 // withFailedResults returns the error of a run, or else one for the failed results of a run that
 // has ended by itself. Whoever has started it must learn of them. The job as a whole has not
-// failed, so this is not recorded. A table that a mirror declines has had no error.
+// failed, so this is not recorded.
 func (o Outcome) withFailedResults(flags startup.Flags, err error) error {
 	endedByItself := o.finished() || (flags.UntilIdle && !o.StopRequested)
 	if err != nil || !endedByItself {
 		return err
 	}
 	var errs []error
-	failed := slices.DeleteFunc(checkpoint.FailedResults(o.Manifest), checkpoint.IsDeclined)
-	for _, warning := range checkpoint.FailureWarnings(failed) {
+	for _, warning := range checkpoint.FailureWarnings(startup.FailuresOfRun(o.Manifest)) {
 		line, _, _ := strings.Cut(warning, "\n") // the summary of the run has the rest
 		errs = append(errs, errors.New(line))
 	}

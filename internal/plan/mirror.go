@@ -46,6 +46,8 @@ type MirrorTable struct {
 	Reader string `json:"reader,omitempty"`
 	// Problem says why the table is set aside, and what to do. It is empty for any other table.
 	Problem string `json:"problem,omitempty"`
+	// HasServed means that the table had been copied completely before an error set it aside.
+	HasServed bool `json:"has_served,omitempty"`
 	// The destination keeps the tables and columns that the source has dropped. A table that the mirror's
 	// patterns no longer match counts as dropped.
 	Dropped        bool     `json:"dropped,omitempty"`

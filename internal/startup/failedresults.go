@@ -40,6 +40,26 @@ func DueForRetry(flags Flags, last *pb.Manifest, now time.Time) (names []string)
 	return names
 }
 
+// FailuresOfRun returns the failed results for which a short run ends with an error. A table that a mirror declines, or
+// has never been able to copy, only causes a warning: nothing that anyone relies on has stopped advancing.
+func FailuresOfRun(manifest *pb.Manifest) []*pb.Result {
+	failed := slices.DeleteFunc(checkpoint.FailedResults(manifest), checkpoint.IsDeclined)
+	if len(failed) == 0 {
+		return nil
+	}
+	p, err := CommittedPlan(manifest)
+	if err != nil { // in doubt, they all count
+		return failed
+	}
+	hasNotServed := map[string]bool{}
+	for _, m := range p.Mirrors {
+		for _, t := range m.Tables {
+			hasNotServed[t.Sink] = !t.HasServed
+		}
+	}
+	return slices.DeleteFunc(failed, func(r *pb.Result) bool { return r.Mirror != "" && hasNotServed[r.Operator] })
+}
+
 // hasWaited reports whether the wait after a failure is over. A failure that is dated far ahead
 // stems from a wrong clock.
 func hasWaited(r *pb.Result, now time.Time) bool {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -194,6 +195,12 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 	}
 	for _, r := range failed {
 		facts.Failed[r.Operator] = r.Failure.Error
+	}
+	if len(failed) > 0 {
+		facts.Copied = map[string]bool{}
+		for source, split := range checkpoint.Splits(p.last) {
+			facts.Copied[source.Name] = split.Copy != pb.TableCopy_FIRST_COPY
+		}
 	}
 	for _, r := range p.flags.Rejections {
 		if r.Cause == pb.Rejection_CHANGED_DESTINATION {

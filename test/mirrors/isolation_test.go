@@ -38,13 +38,14 @@ func numbered(n int) (tables []string) {
 	return tables
 }
 
-// expectOnePass runs the job, which must set some tables aside without a plan for each.
-func (r *mirrorRig) expectOnePass(tables int) {
+// expectOnePass runs the job, which must set some tables aside without a plan for each. It fails only if
+// these have been copied before.
+func (r *mirrorRig) expectOnePass(tables int, haveServed bool) {
 	r.T.Helper()
 	before := r.Manifest().GetTerm()
 	err := r.tryRun()
 	failed, terms := len(checkpoint.FailedResults(r.Manifest())), r.Manifest().Term-before
-	if !strings.Contains(fmt.Sprint(err), "set aside") || failed != tables || terms > 3 {
+	if (err != nil) != haveServed || failed != tables || terms > 3 {
 		r.T.Errorf("after %d terms, %d of %d tables are set aside: %v", terms, failed, tables, err)
 	}
 	r.expectEqual("app.z")
@@ -56,7 +57,7 @@ func testManyBadRows(_ *testing.T, r *mirrorRig) {
 			table))
 	}
 	r.create("app.z")
-	r.expectOnePass(30)
+	r.expectOnePass(30, false)
 }
 
 func testManyRejections(_ *testing.T, r *mirrorRig) {
@@ -67,7 +68,7 @@ func testManyRejections(_ *testing.T, r *mirrorRig) {
 		r.from.Exec("update " + table + " set s = 'x'")
 	}
 	r.from.Exec("update app.z set s = 'x'")
-	r.expectOnePass(30)
+	r.expectOnePass(30, true)
 }
 
 // lock locks tables of the destination until unlock is called.
