@@ -140,7 +140,7 @@ func TestVerifyTableWithoutKey(t *testing.T) {
 		r.fill("a", "", 500)
 		r.exec("insert into a select * from a where id <= 2")
 		if r.server == "postgres" {
-			t.Skip("a table of PostgreSQL needs a key")
+			r.exec("alter table a replica identity full")
 		}
 		r.start()
 		r.verify(verification.ExitEqual, verification.Flags{})
@@ -152,6 +152,30 @@ func TestVerifyTableWithoutKey(t *testing.T) {
 			t.Errorf("the differences are %q, want %q; after the repair: %+v", got, want, tables[0].After)
 		}
 	})
+}
+
+func TestVerifyWithSoftDeletes(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	r := newVerifyRig(t, "postgres")
+	r.fill("a", ", primary key (id)", 10)
+	r.fill("log", ", primary key (id)", 10)
+	r.options = ", soft_delete_column = '_deleted', change_time_column = '_changed_at') " +
+		"for tables ('public.log') with (inserts_only = true"
+	r.more = r.otherDestinations(t, "json")
+	r.start()
+	r.exec("delete from a where id = 1", "delete from log")
+	r.verify(verification.ExitEqual, verification.Flags{})
+	r.hide("a", "delete from a where id = 2")
+	for _, got := range r.verify(verification.ExitEqual, verification.Flags{Repair: true}) {
+		isLog := got.Table == "public.log"
+		if isLog != (got.Verdict == verify.Skipped) || isLog == (got.Differing == 1) {
+			t.Errorf("%s.%s is %s, with %d rows that differ", got.Mirror, got.Table, got.Verdict, got.Differing)
+		}
+	}
+	if rows := r.to.Rows("select id from app.a where _deleted order by id"); !slices.Equal(rows, []string{"1", "2"}) {
+		t.Errorf("the rows %q are marked as deleted", rows)
+	}
 }
 
 // keepWriting updates, deletes and inserts the rows of a table with ids up to rows, until stop is
