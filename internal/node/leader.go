@@ -185,7 +185,8 @@ func (l *leader) discoveries(flags startup.Flags, p *plan.Plan, first *pb.Manife
 				}
 				if n.IsMirrorCatalog() {
 					// A run that ends when it is idle has just looked, and soon starts again.
-					if !flags.UntilIdle && !flags.Drain && startup.AwaitsRows(ctx, env, manifest) {
+					mayRepair := !flags.UntilIdle && !flags.Drain && !n.Mirror.OnDemand
+					if mayRepair && startup.AwaitsRows(ctx, env, manifest) {
 						l.hasRequests.Store(true)
 						return nil, connectors.ErrReplan
 					}
