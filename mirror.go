@@ -17,9 +17,11 @@ type MirrorOptions struct {
 	Exclude []string // patterns of the form schema.table or schema.table.column
 	// DiscoverEvery is the interval at which a running job looks for new tables. The default is 30 seconds.
 	DiscoverEvery time.Duration
-	// VerifyEvery makes the job compare each table with its destination, and pause this long before it does so again.
+	// VerifyEvery makes the job compare each table with its destination, and pause this long before
+	// it does so again.
 	VerifyEvery time.Duration
-	// VerifyRate is the number of rows that it compares per second, on average. The default is 10,000.
+	// VerifyRate is the number of rows that it compares per second, on average. The default is
+	// 10,000.
 	VerifyRate int
 	// VerifyOnly makes it report the rows that differ without repairing them.
 	VerifyOnly bool

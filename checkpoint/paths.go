@@ -74,8 +74,8 @@ func (p Paths) Answers() string { return p.job + "/ANSWERS" }
 // Repair returns the key of the latest request for a repair.
 func (p Paths) Repair() string { return p.job + "/REPAIR" }
 
-// Verified returns the key of the results and the progress of verifying mirrored tables. It may be deleted at
-// any time.
+// Verified returns the key of the results and the progress of verifying mirrored tables. It may be
+// deleted at any time.
 func (p Paths) Verified() string { return p.job + "/VERIFIED" }
 
 // Requests returns the key of the clients' pending requests. It lies outside the job's prefix, because a SQL

@@ -15,7 +15,8 @@ func MirrorFields(o *mirror.Options) option.Fields {
 		"exclude": &o.Exclude,
 		// How often a running job looks for new tables. Defaults to 30s.
 		"discover_every": &o.DiscoverEvery,
-		// Makes the job compare each table with its destination, with this pause between comparisons.
+		// Makes the job compare each table with its destination, with this pause between
+		// comparisons.
 		"verify_every": &o.VerifyEvery,
 		// Rows compared per second, on average. Defaults to 10000.
 		"verify_rate": &o.VerifyRate,
