@@ -109,7 +109,12 @@ func TestMirrorInCatalog(t *testing.T) {
 			s := mirrorOf(t, options, "t0", "a")
 			copied := batchOf(t, second, "truncate|~|~", "insert|7|y")
 			must(t, s.Publish(t.Context(), connectors.NewOutput(output(2), copied)))
+			options.PartitionBy = []string{"bucket(2, a)"} // as after an edit
+			s = mirrorOf(t, options, "t0", "a")
 			must(t, s.Publish(t.Context(), connectors.NewOutput(output(3), batchOf(t, second, "update|7|z"))))
+			if spec := load(t, s.(*Sink).Table).PartitionSpec(); spec.NumFields() != 1 {
+				t.Errorf("the table is partitioned by %s", spec)
+			}
 			expect(t, Table{Catalog: c.Catalog, Name: fmt.Sprint("shop.t", minOpenTables)}, "1|x")
 			expect(t, Table{Catalog: c.Catalog, Name: "shop.t0"}, "~|7|z")
 		})
