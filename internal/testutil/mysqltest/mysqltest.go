@@ -138,6 +138,8 @@ func (m *Server) flags() []string {
 	flags := []string{"--no-defaults", "--datadir=" + m.data(), "--innodb-buffer-pool-size=64M",
 		"--innodb-flush-log-at-trx-commit=2", "--innodb-doublewrite=0", "--innodb-use-native-aio=0",
 		"--performance-schema=0"}
+	// A server that starts deletes the temporary tables in this folder, even those of other servers.
+	flags = append(flags, "--tmpdir="+m.dir)
 	if u, err := user.Current(); err == nil && u.Uid == "0" {
 		flags = append(flags, "--user="+u.Username)
 	}
