@@ -42,6 +42,7 @@
 //
 // Most collations of MySQL and MariaDB are not deterministic: they consider strings equal that differ
 // in case, accents or trailing spaces. AppendKeyForm maps equal strings to one of them. The package
-// has the collations in which each character has fixed weights, whatever its neighbors. That excludes
-// contractions, such as the Czech ch. The weights come from Vitess; see mysqltable.go.
+// lacks the languages that have contractions, such as the Czech ch, and those of the 0900 and uca1400
+// collations. The weights come from Vitess and from MariaDB's answers; see mysqltable.go. CasesOf
+// returns the servers' cases of letters.
 package collation

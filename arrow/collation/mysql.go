@@ -64,14 +64,22 @@ var mysqlCollations = sync.OnceValue(func() map[string]*Collation {
 		all[name] = &Collation{name: name, mysql: &rules}
 
 		// MariaDB has a variant without padding, such as utf8mb4_general_nopad_ci.
-		at := strings.LastIndexByte(name, '_')
-		name = name[:at] + "_nopad" + name[at:]
+		if strings.Contains(name, "_uca1400_") {
+			name = strings.Replace(name, "_uca1400_", "_uca1400_nopad_", 1)
+		} else {
+			at := strings.LastIndexByte(name, '_')
+			name = name[:at] + "_nopad" + name[at:]
+		}
 		unpadded := rules
 		unpadded.padsSpace = false
 		all[name] = &Collation{name: name, mysql: &unpadded}
 	}
 	tables := weightTables()
 	tables["bin"] = sync.OnceValue(func() *weightTable { return newWeightTable().indexed() })
+	// There is no uca1400_ai_cs, in which MariaDB ignores an accent only if no capital follows it.
+	allLevels := tables["uca1400_as_cs"]
+	tables["uca1400_as_ci"] = sync.OnceValue(func() *weightTable { return allLevels().withFurtherLevels(1) })
+	tables["uca1400_ai_ci"] = sync.OnceValue(func() *weightTable { return allLevels().withFurtherLevels(0) })
 	for name, weights := range tables {
 		rules := mysqlRules{weights: weights}
 		if IsMySQL(name) {
@@ -102,7 +110,7 @@ func (c *Collation) AppendKeyForm(dst []byte, s string) []byte {
 	for c.mysql.padsSpace && len(dst) > start && dst[len(dst)-1] == t.space {
 		dst = dst[:len(dst)-1]
 	}
-	return dst
+	return t.separateContractions(dst, start)
 }
 
 // LikeClass returns the representative of the characters that r matches in a pattern of LIKE. LIKE
@@ -110,14 +118,19 @@ func (c *Collation) AppendKeyForm(dst []byte, s string) []byte {
 func (c *Collation) LikeClass(r rune) rune {
 	t := c.mysql.weights()
 	e := t.lookup(r)
-	if e.isUnit || (r > 0xFFFF && c.mysql.likeTellsEmoji) {
+	if e.isUnit || isIdeograph(r) || (r > 0xFFFF && c.mysql.likeTellsEmoji) {
 		return r
 	}
-	if unit, size := decodeUnit(e.form); size > 0 && size == len(e.form) && unit <= unicode.MaxRune {
+	unit, size := decodeUnit(e.form)
+	if size > 0 && size == len(e.form) && unit <= unicode.MaxRune && !isIdeograph(unit) {
 		return unit
 	}
 	return t.classes()[e.form]
 }
+
+// isIdeograph reports whether the servers compute the weight of a character instead of storing it. In
+// LIKE, it then matches only itself, and not the radical or the compatibility form that equals it.
+func isIdeograph(r rune) bool { return r >= 0x3400 && unicode.Is(unicode.Unified_Ideograph, r) }
 
 // Index returns the position of the first substring of s that equals sub, counted in characters
 // from 1, or 0 if there is none. Like the server, it tries only the substrings that are as long as
@@ -188,17 +201,23 @@ func (r *mysqlRules) appendKey(dst []byte, s string) []byte {
 			dst = appendPrimary(dst, primary)
 		}
 	}
-	if r.padsSpace { // none of these collations has further levels
-		return append(appendPrimary(dst, space), atEnd)
+	if r.padsSpace {
+		dst = append(appendPrimary(dst, space), atEnd)
 	}
 	for level := range t.furtherLevels {
 		dst = append(dst, 0, 0, 0)
+		// At these levels, no weight is below that of a space. Omitting the padding thus keeps the order.
+		padding, end := t.lookup(rune(t.space)).weight.further[level], len(dst)
 		for rest := form; rest != ""; {
 			unit, size := decodeUnit(rest)
 			rest = rest[size:]
 			w := t.lookup(unit).weight.further[level]
 			dst = append(dst, byte(w>>8), byte(w))
+			if w != padding || !r.padsSpace {
+				end = len(dst)
+			}
 		}
+		dst = dst[:end]
 	}
 	return dst
 }

@@ -15,12 +15,12 @@ import (
 	"unsafe"
 )
 
-// mysqlFile has a text file for each table of weights, which tables/mysql.go takes from Vitess.
+// mysqlFile has a text file for each table of weights, which tables/mysql.go takes from Vitess or
+// MariaDB. For the files below casesFolder, see Cases.
 //
 // Each distinct weight has one unit: a character that has exactly this weight. The form of any
 // other character is the sequence of the units of its weights, so two strings are equal if their
-// forms are. A weight that no character has alone gets an artificial unit beyond U+10FFFF. Only the
-// accent-sensitive collations have any.
+// forms are. A weight that no character has alone gets an artificial unit beyond U+10FFFF.
 //
 // A line describes consecutive characters, of which the first is GAP after those of the previous
 // line. Numbers are hexadecimal.
@@ -28,11 +28,16 @@ import (
 //	base TABLE                              the other lines modify this table
 //	GAP COUNT : PRIMARY SECONDARY TERTIARY  units, whose primary weights ascend by one
 //	GAP COUNT = UNIT...                     characters that all have this form
+//	+ CHARACTER... = UNIT...                a contraction, which has this form as a whole
 //
 // A character without a line is outside the character set. It is a unit that sorts after all others.
 //
 //go:embed tables/mysql.zip
 var mysqlFile string
+
+var mysqlArchive = sync.OnceValue(func() *zip.Reader {
+	return must(zip.NewReader(strings.NewReader(mysqlFile), int64(len(mysqlFile))))
+})
 
 // unlistedWeight exceeds the primary weights in all tables.
 const unlistedWeight = 0xA00000
@@ -59,6 +64,8 @@ type characterRange struct {
 type weightTable struct {
 	characters map[rune]character // they override the ranges
 	ranges     []characterRange   // in ascending order
+	// contractions lists them by their first character, the longest first. It is nil if there are none.
+	contractions map[rune][]contraction
 
 	ascii         [utf8.RuneSelf]character
 	space         byte // the unit of a space
@@ -72,7 +79,10 @@ func newWeightTable() *weightTable { return &weightTable{characters: map[rune]ch
 // weightTables returns a function for each table in mysqlFile, which decodes it once.
 func weightTables() map[string]func() *weightTable {
 	tables := map[string]func() *weightTable{}
-	for _, f := range must(zip.NewReader(strings.NewReader(mysqlFile), int64(len(mysqlFile)))).File {
+	for _, f := range mysqlArchive().File {
+		if strings.HasPrefix(f.Name, casesFolder) {
+			continue
+		}
 		tables[f.Name] = sync.OnceValue(func() *weightTable {
 			return decodeWeights(bufio.NewScanner(must(f.Open())), tables)
 		})
@@ -88,15 +98,29 @@ func must[T any](v T, err error) T {
 	return v
 }
 
+func number(hexadecimal string) rune { return rune(must(strconv.ParseInt(hexadecimal, 16, 32))) }
+
+// unitsOf returns the string of the units with some numbers.
+func unitsOf(numbers []string) (s string) {
+	for _, n := range numbers {
+		s += encodeUnit(number(n))
+	}
+	return s
+}
+
 func decodeWeights(lines *bufio.Scanner, tables map[string]func() *weightTable) *weightTable {
 	const maxListed = 255
-	number := func(s string) rune { return rune(must(strconv.ParseInt(s, 16, 32))) }
 	t, next := newWeightTable(), rune(0)
 	for lines.Scan() {
 		fields := strings.Fields(lines.Text())
 		if fields[0] == "base" {
 			base := tables[fields[1]]()
 			t.characters, t.ranges = maps.Clone(base.characters), base.ranges
+			continue
+		}
+		if fields[0] == "+" {
+			at := slices.Index(fields, "=")
+			t.addContraction(contraction{text: unitsOf(fields[1:at]), form: unitsOf(fields[at+1:])})
 			continue
 		}
 		s := characterRange{first: next + number(fields[0])}
@@ -110,9 +134,7 @@ func decodeWeights(lines *bufio.Scanner, tables map[string]func() *weightTable) 
 				}
 			}
 		} else {
-			for _, unit := range fields[3:] {
-				s.form += encodeUnit(number(unit))
-			}
+			s.form = unitsOf(fields[3:])
 		}
 		if s.last-s.first > maxListed {
 			t.ranges = append(slices.Clip(t.ranges), s)
@@ -176,6 +198,12 @@ func (t *weightTable) lookup(r rune) character {
 // appendForm appends the units of all characters of s.
 func (t *weightTable) appendForm(dst []byte, s string) []byte {
 	for i := 0; i < len(s); {
+		if t.mayContract(s, i) {
+			if c, ok := t.contractionAt(s[i:]); ok {
+				dst, i = append(dst, c.form...), i+len(c.text)
+				continue
+			}
+		}
 		if c := s[i]; c < utf8.RuneSelf {
 			if e := &t.ascii[c]; e.isUnit {
 				dst = append(dst, c)
