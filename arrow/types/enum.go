@@ -42,6 +42,17 @@ func Enum(name string, all ...Label) arrow.DataType {
 // IsEnum reports whether t is an enumerated type.
 func IsEnum(t arrow.DataType) bool { return parametersOf(t).labels != nil }
 
+// WithLabelCollation returns an enum of MySQL, which sorts by the places of its labels, but is text with a
+// collation in expressions. The collation has no effect on the type's values or equality.
+func WithLabelCollation(t arrow.DataType, name string) arrow.DataType {
+	e := *parametersOf(t)
+	e.labelCollation = name
+	return &e
+}
+
+// LabelCollation returns the collation from WithLabelCollation, and "" for any other type.
+func LabelCollation(t arrow.DataType) string { return parametersOf(t).labelCollation }
+
 // Labels returns the labels of an enum in ascending order. The caller must not modify them.
 func Labels(t arrow.DataType) []Label { return parametersOf(t).labels.all }
 
@@ -73,7 +84,7 @@ func WithLabels(t arrow.DataType, more ...Label) arrow.DataType {
 	if len(all) == len(Labels(t)) {
 		return t
 	}
-	return Enum(ForeignName(t), all...)
+	return WithLabelCollation(Enum(ForeignName(t), all...), LabelCollation(t))
 }
 
 func indexLabels(all []Label) *labels {

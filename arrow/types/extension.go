@@ -1,6 +1,7 @@
 package types
 
 import (
+	"cmp"
 	"reflect"
 	"strings"
 
@@ -26,6 +27,7 @@ type Extension struct {
 	explicit         bool                 // see Explicit
 	foreign          string               // the name of an enum or opaque type in its database
 	labels           *labels              // of an enum
+	labelCollation   string               // see WithLabelCollation
 	bounds           arrow.DataType       // the struct that encodes a range
 }
 
@@ -66,8 +68,8 @@ func (e *Extension) String() string {
 			name += "(" + arguments + ")"
 		}
 	}
-	if e.collation != "" {
-		name = strings.TrimSuffix(name, collatedSuffix) + " collate " + quote(e.collation)
+	if collate := cmp.Or(e.collation, e.labelCollation); collate != "" {
+		name = strings.TrimSuffix(name, collatedSuffix) + " collate " + quote(collate)
 	}
 	return name
 }

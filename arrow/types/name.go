@@ -214,6 +214,8 @@ func extensionNamed(name string) arrow.DataType {
 		return t
 	case IsText(t):
 		return WithCollation(t, unquote(collate))
+	case IsEnum(t):
+		return WithLabelCollation(t, unquote(collate))
 	}
 	return nil
 }

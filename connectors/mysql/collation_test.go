@@ -24,14 +24,21 @@ import (
 func commonCollations(db *session) []string {
 	names := strings.Fields("utf8mb4_general_ci utf8mb4_unicode_ci utf8mb4_unicode_520_ci utf8mb4_bin latin1_swedish_ci")
 	if db.Server.MariaDB {
-		return append(names, "utf8mb4_general_nopad_ci")
+		return append(names, "utf8mb4_general_nopad_ci", "utf8mb4_uca1400_ai_ci", "utf8mb4_uca1400_as_cs")
 	}
 	return append(names, "utf8mb4_0900_ai_ci", "utf8mb4_0900_as_cs")
 }
 
+func allCollations(db *session) []string {
+	if db.Server.MariaDB { // its other view has the uca1400 collations without their character sets
+		return db.Rows("select full_collation_name from information_schema.collation_character_set_applicability")
+	}
+	return db.Rows("select collation_name from information_schema.collations")
+}
+
 // awkward has strings that some collations equate, ignore, expand, or sort before a space.
 var awkward = strings.Split("a|A|ä|Ä|á|a\u0301|\u0301|ae|æ|b|s|S|ss|ß|i|I|İ|ı|o|ö|z|Z|ж|Ж|й|и|\u0306|1|¹|½|%|％|_|-|"+
-	" | |  |\t|\u00a0|\u00ad|\x01|ﬁ|fi|中|한|ᄒ|😀|😁|€|ÿ|l|·", "|")
+	" | |  |\t|\u00a0|\u00ad|\x01|ﬁ|fi|中|한|ᄒ|😀|😁|€|ÿ|l|·|เ|ก|一|⼀", "|")
 
 func awkwardString(random *rand.Rand, maxParts int) (s string) {
 	for range random.IntN(maxParts + 1) {
@@ -59,7 +66,7 @@ func TestCollationsMatchTheServer(t *testing.T) {
 			"set sql_mode = '', sort_buffer_size = 64 << 20")
 		names := commonCollations(db)
 		if tier.IsFull() {
-			names = db.Rows("select collation_name from information_schema.collations")
+			names = allCollations(db)
 		}
 		for _, name := range names {
 			c, err := collation.Named(name)
@@ -74,6 +81,29 @@ func TestCollationsMatchTheServer(t *testing.T) {
 			checkRanks(t, c, db.Rows(fmt.Sprintf(`select hex(s), dense_rank() over (order by c) r
 				from (select s, convert(s using %s) collate %s c from t where %s) texts
 				where hex(convert(c using utf8mb4)) = hex(s) order by r`, charset, name, selected)))
+		}
+	})
+}
+
+// Letters have the server's cases. The full tier has all collations.
+func TestCasesMatchTheServer(t *testing.T) {
+	const letters = "aZıİiIÿŸµßẞſǅșȘςжЖёєაᲐꭰⅦⓐ𐐀𞤢ꟀａＡ"
+	onBoth(t, func(t *testing.T, db *session) {
+		names := append(commonCollations(db), "utf8mb4_turkish_ci", "gbk_chinese_ci")
+		if tier.IsFull() {
+			names = slices.DeleteFunc(allCollations(db), func(name string) bool { return name == "binary" })
+		}
+		db.Exec("set sql_mode = ''")
+		for _, name := range names {
+			charset, _, _ := strings.Cut(name, "_")
+			// The spaces are there because MySQL truncates a string that grows.
+			row := db.Rows(fmt.Sprintf(`select s, lower(s), upper(s)
+				from (select convert('%s    ' using %s) collate %s s) t`, letters, charset, name))[0]
+			want := strings.Split(strings.ReplaceAll(row, " ", ""), ",")
+			cases := collation.CasesOf(name)
+			if lower, upper := cases.Lower(want[0]), cases.Upper(want[0]); lower != want[1] || upper != want[2] {
+				t.Errorf("%s: the cases are %s and %s, want %s and %s", name, lower, upper, want[1], want[2])
+			}
 		}
 	})
 }
@@ -114,7 +144,8 @@ func randomQuery(random *rand.Rand, literal func(maxParts int) string) string {
 	text := func(table string) string {
 		return strings.ReplaceAll(pick("$a", "$a", "$b", "trim($a)", "left($a, 1)", "right($b, 2)", "concat($a, $b)",
 			"concat($a, "+literal(1)+")", "substr($b, 2)", "replace($a, 'a', 'S')", "coalesce(nullif($a, 'A'), $b)",
-			"case when $flag then $a else 'Z' end", "reverse($a)", "greatest($a, $b)", "lower($c)", "upper($c)"), "$", table)
+			"case when $flag then $a else 'Z' end", "reverse($a)", "greatest($a, $b)", "lower($c)", "upper($c)",
+			"concat($e, '')", "coalesce(nullif($e, 'c'), $a)"), "$", table)
 	}
 	x, y := text(""), text("")
 	for strings.HasPrefix(x, "greatest") { // its spelling is arbitrary, which LIKE would show
@@ -138,6 +169,9 @@ func randomQuery(random *rand.Rand, literal func(maxParts int) string) string {
 		"select l.id, count(*) n from t l join t r on l.a = r.exact group by l.id",
 		fmt.Sprintf("select id from t l where %s %s in (select %s from t r where r.flag)", text("l."), pick("", "not"),
 			text("r.")),
+		fmt.Sprintf("select id from t where e %s %s", pick("=", "<", ">="),
+			pick("'a'", "'A'", "'B'", "a", "(select max(e) from t)")),
+		fmt.Sprintf("select id from t order by %s, id limit 40", pick("e", "coalesce(e, 'a')", "least(e, 'c')")),
 		fmt.Sprintf("select id from t where %s", pick("flag", "not flag", "flag = true", "flag is true", "flag is not false",
 			"flag and id > 9", "flag = 2", "flag <> false")),
 	)
@@ -171,13 +205,13 @@ func checkViews(t *testing.T, db *session, name string, random *rand.Rand) {
 	insert := func(from, to int) {
 		var rows []string
 		for id := from; id < to; id++ {
-			rows = append(rows, fmt.Sprintf("(%d, %s, %s, '%s', %s, %d)", id, literal(3), literal(2),
-				[]string{"Zola", "ÉMILE", "émile ", "zola"}[random.IntN(4)], literal(2), random.IntN(3)))
+			rows = append(rows, fmt.Sprintf("(%d, %s, %s, '%s', %s, %d, %d)", id, literal(3), literal(2),
+				[]string{"Zola", "ÉMILE", "ÿµ ", "zola"}[random.IntN(4)], literal(2), random.IntN(3), 1+random.IntN(3)))
 		}
 		db.Exec("replace into t values " + strings.Join(rows, ", "))
 	}
 	db.Exec(fmt.Sprintf(`create table t (id int primary key, a varchar(20), b varchar(20), c varchar(20),
-		exact varchar(20) collate %s_bin, flag boolean) collate %s`, charset, name))
+		exact varchar(20) collate %s_bin, flag boolean, e enum('c', 'a', 'B')) collate %s`, charset, name))
 	// A materialized subquery truncates the outer string to the length of its own column.
 	db.Exec("set optimizer_switch = 'materialization=off'")
 	script := fmt.Sprintf("create table t with (connector = 'mysql', url = '%s', table = 't');\n", db.URL)

@@ -140,6 +140,8 @@ func (c *config) declaredTypes(t *server.Table) (map[string]arrow.DataType, erro
 	for _, column := range t.Columns {
 		if c.textAsBytes && column.HasCollatedType() {
 			declared[column.Name] = types.String
+		} else if own := column.DefaultType(); c.textAsBytes && types.IsEnum(own) {
+			declared[column.Name] = types.WithLabelCollation(own, "C")
 		}
 	}
 	for _, f := range cmp.Or(c.declared, arrow.NewSchema(nil, nil)).Fields() {
@@ -153,6 +155,8 @@ func (c *config) declaredTypes(t *server.Table) (map[string]arrow.DataType, erro
 		switch column := t.Columns[at]; {
 		case formats.IsSQL(f) && f.Type.ID() == arrow.STRING && column.HasCollatedType():
 			// As for PostgreSQL, text without a COLLATE clause keeps the collation of its column.
+		case formats.IsSQL(f) && f.Type.ID() == arrow.STRING && types.IsEnum(column.DefaultType()) && !c.textAsBytes:
+			declared[column.Name] = types.WithCollation(types.String, column.Collation)
 		case column.ReadableAs(f.Type, slices.Contains(t.Key, column.Name)):
 			declared[column.Name] = f.Type
 		case column.Unreadable() != "":

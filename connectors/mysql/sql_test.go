@@ -36,11 +36,20 @@ func TestQueries(t *testing.T) {
 		with := fmt.Sprintf(" with (connector = 'mysql', url = '%s', table = 't');", url)
 		for script, want := range map[string]string{
 			with + "select count(*) from t":                                               "count\n9000\n",
-			with + "select count(distinct name), max(size) from t":                        "count,max\n2,l\n",
-			with + "select count(*) from t where name = 'BOB' and size > 's'":             "count\n3000\n",
+			with + "select count(distinct name), max(size) from t":                        "count,max\n2,s\n",
+			with + "select count(*) from t where name = 'BOB' and size < 's'":             "count\n3000\n",
 			with + "select n from t limit 1":                                              "n\n",
 			"(name text, n bigint)" + with + "select count(distinct name), max(n) from t": "count,max\n2,9000\n",
 			`(name text collate "C")` + with + "select count(distinct name) from t":       "count\n3\n",
+
+			with + "select size from t order by 1 limit 1":                              "size\ns\n",
+			with + "select count(*) from t where size = 'S' or size::text = 'M'":        "count\n6000\n",
+			with + "select count(*) from t where size between 'l' and 'm'":              "count\n6000\n",
+			with + "select count(*) from t where size in ('S', 'x') and size like 'S%'": "count\n3000\n",
+			with + "select max(size) over () m from t limit 1":                          "m\ns\n",
+			with + "select size::int from t":                                            "cast",
+			"(size text)" + with + "select count(*) from t where size = 'S'":            "count\n3000\n",
+			with + `select distinct upper('iÿ' collate "utf8mb4_turkish_ci") u from t`:  "u\nİŸ\n",
 
 			with + "select count(*) from t where name ~ '^an' and regexp_count(name, 'N') = 2": "count\n6000\n",
 			with + "select count(*) from t where regexp_like(name, '^an', 'c')":                "count\n3000\n",

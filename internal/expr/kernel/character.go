@@ -3,7 +3,6 @@ package kernel
 import (
 	"errors"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -124,8 +123,15 @@ func withOperandCollation(n node, t arrow.DataType, operands []arrow.DataType) (
 	if !isTextual(t) || types.Contains(t, func(t arrow.DataType) bool { return types.Collation(t) != "" }) {
 		return n, t, nil
 	}
-	// The fields of a struct do not pass their collations on to each other.
-	u := types.DeriveCollation(t, slices.DeleteFunc(slices.Clone(operands), func(t arrow.DataType) bool { return !isTextual(t) })...)
+	var collated []arrow.DataType
+	for _, operand := range operands {
+		if name := types.LabelCollation(operand); name != "" {
+			collated = append(collated, types.WithCollation(types.String, name))
+		} else if isTextual(operand) { // the fields of a struct do not pass their collations on to each other
+			collated = append(collated, operand)
+		}
+	}
+	u := types.DeriveCollation(t, collated...)
 	n, err := convert(n, t, u)
 	return n, u, err
 }
@@ -209,6 +215,18 @@ func caseFunction(libc func(string) string, icu func(language.Tag, ...cases.Opti
 		}
 		asStrings(args, argTypes)
 		return stringFunction(of).bind(args, argTypes)
+	})
+}
+
+// withMySQLCases makes a conversion of case follow the tables of MySQL, if its argument has such a collation.
+func withMySQLCases(general function, convert func(*collation.Cases, string) string) function {
+	return takes(1, 1, func(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+		letters := collation.CasesOf(types.Collation(argTypes[0]))
+		if letters == nil {
+			return general.bind(args, argTypes)
+		}
+		asStrings(args, argTypes)
+		return stringFunction(func(s string) string { return convert(letters, s) }).bind(args, argTypes)
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/text/cases"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
+	"github.com/sabot-stream/sabot/arrow/collation"
 	"github.com/sabot-stream/sabot/arrow/numeric"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
@@ -18,8 +19,8 @@ import (
 
 // functions lists all scalar functions by name. Those that Postgres 15 has behave as they do there.
 var functions = map[string]function{
-	"lower":            caseFunction(strings.ToLower, cases.Lower),
-	"upper":            caseFunction(strings.ToUpper, cases.Upper),
+	"lower":            withMySQLCases(caseFunction(strings.ToLower, cases.Lower), (*collation.Cases).Lower),
+	"upper":            withMySQLCases(caseFunction(strings.ToUpper, cases.Upper), (*collation.Cases).Upper),
 	"reverse":          stringFunction(reversed),
 	"trim":             trimFunction(strings.Trim),
 	"ltrim":            trimFunction(strings.TrimLeft),

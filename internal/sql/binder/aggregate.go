@@ -134,6 +134,8 @@ func (k *block) arguments(tree *parser.Call, inner clause) call {
 	}
 	c.args = k.exprs(tree.Args)
 	switch {
+	case c.agg.Func == plan.MinAgg, c.agg.Func == plan.MaxAgg:
+		c.args = mapped(c.args, k.asText)
 	case signature.ByTime:
 		c = k.byEventTime(c)
 	case c.agg.Func == plan.QuantileAgg:

@@ -19,7 +19,7 @@ func (b *Binder) finish(tree parser.Expr, e plan.Expr) plan.Expr {
 	if o, ok := tree.(*parser.Operation); ok && o.Op == "slice" && o.Args[1] == nil && b.mayStartAtZero(e.Args[0]) {
 		e = e.Args[0].Slice(0, e.Args[2]) // the lowering has put 1 for the omitted bound
 	}
-	e = b.withSystemArrays(tree, b.withObjectNames(tree, e))
+	e = b.withSystemArrays(tree, b.withObjectNames(tree, b.withLabelsAsText(e)))
 	e.Args = b.relativeTimes(tree, e)
 	isList := func(x plan.Expr) bool { return b.typeOrNull(x).ID() == arrow.LIST }
 	isSum := e.Op == plan.OpAdd || e.Op == plan.OpSub

@@ -6,6 +6,7 @@
 package column
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -135,7 +136,8 @@ func (c *Column) DefaultType() arrow.DataType {
 		}
 		// The catalog shows characters outside the Basic Multilingual Plane as "?", so labels may
 		// repeat.
-		return types.WithLabels(types.Enum(c.Table+"_"+c.Name), labels...)
+		t := types.WithLabels(types.Enum(c.Table+"_"+c.Name), labels...)
+		return types.WithLabelCollation(t, cmp.Or(c.Collation, "C"))
 	case e.kind == decimal:
 		return types.DeclaredNumeric(int32(c.Type.Number(0)), int32(c.Type.Number(1)))
 	case e.kind == bits && c.Type.Number(0) == 1:
@@ -161,6 +163,8 @@ func (c *Column) ReadableAs(t arrow.DataType, isKey bool) bool {
 	case own == nil:
 		return false
 	case arrow.TypeEqual(own, t):
+		return true
+	case k == enum && c.Collation != "" && arrow.TypeEqual(t, types.WithCollation(types.String, c.Collation)):
 		return true
 	case t.ID() == arrow.STRING:
 		return k == text || k == set || k == enum || k == json

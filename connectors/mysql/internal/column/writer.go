@@ -133,7 +133,7 @@ func (w *Writer) appendText(to *batch.Builder, col int, v Cell) error {
 	switch {
 	case !ok:
 		return errMisfit
-	case w.kind == enum && w.as.ID() != arrow.STRING:
+	case w.kind == enum && !types.IsText(w.as):
 		to.Append(col, types.EnumValue(types.Label{Text: s, Order: float32(v.Number)}))
 	default:
 		to.AppendString(col, s)
