@@ -17,6 +17,7 @@ type history struct {
 	name       string
 	schema     string
 	statements string
+	only       string // as in migration
 }
 
 const parentAndChild = "create table p (id int primary key); " +
@@ -29,6 +30,12 @@ const threeLevels = "create table a (id int primary key); " +
 	"foreign key (a, b) references b (a, id) on delete cascade on update cascade); " +
 	"insert into a values (1), (2); insert into b values (1, 1), (1, 2), (2, 1); " +
 	"insert into c values (1, 1, 1), (2, 1, 2), (3, 2, 1), (4, 1, null)"
+
+// mixedTypes has a parent and a child of two types, with a collation, and then the values of each.
+const mixedTypes = "create table p (id %s primary key) collate %[3]s; " +
+	"create table c (id int auto_increment primary key, p %[2]s, " +
+	"foreign key (p) references p (id) on delete cascade on update cascade) collate %[3]s; " +
+	"insert into p values %[4]s; insert into c (p) values %[5]s"
 
 var histories = []history{
 	{name: "delete", schema: fmt.Sprintf(parentAndChild, "on delete cascade"),
@@ -61,6 +68,29 @@ var histories = []history{
 		"foreign key (p) references p (id) on delete cascade on update cascade); " +
 		"insert into p values ('ann'), ('bob'); insert into c values ('ÄNN', 1), ('ann ', 2), ('BOB', 1)",
 		statements: "update p set id = 'Ann' where id = 'ann'; delete from p where id = 'bob'"},
+	{name: "uca1400", only: "mariadb",
+		schema: fmt.Sprintf(mixedTypes, "varchar(9)", "varchar(9)", "utf8mb4_uca1400_ai_ci", "('ss'), ('й'), ('и')",
+			"('ß '), ('И\u0306'), ('И')"),
+		statements: "update p set id = 'x' where id = 'ss'; delete from p where id = 'й'"},
+	{name: "char to varchar",
+		schema:     fmt.Sprintf(mixedTypes, "char(5)", "varchar(9)", "utf8mb4_bin", "('a')", "('a'), ('a ')"),
+		statements: "update p set id = 'é'"},
+	{name: "wide char", schema: fmt.Sprintf(mixedTypes, "char(5)", "char(5)", "ucs2_bin", "('a')", "('a')"),
+		statements: "update p set id = 'Ġ'"},
+	{name: "char to varchar without padding", only: "mysql",
+		schema:     fmt.Sprintf(mixedTypes, "char(3)", "varchar(9)", "utf8mb4_0900_ai_ci", "('a')", "('a  ')"),
+		statements: "update p set id = 'b'; update p set id = 'c'"},
+	{name: "varchar to char without padding", only: "mysql",
+		schema: fmt.Sprintf(mixedTypes, "varchar(9)", "char(3)", "utf8mb4_0900_ai_ci", "('a'), ('b  '), ('ccc')",
+			"('a'), ('b'), ('ccc')"),
+		statements: "update p set id = upper(id)"},
+	{name: "chars without padding", only: "mysql",
+		schema:     fmt.Sprintf(mixedTypes, "char(3)", "char(5)", "utf8mb4_0900_ai_ci", "('a')", "('a')"),
+		statements: "update p set id = 'b'; update p set id = 'c'"},
+	{name: "sets", schema: fmt.Sprintf(mixedTypes, "set('a', 'b', 'c')", "set('x', 'y', 'z')", "utf8mb4_bin", "(1)", "(1)"),
+		statements: "update p set id = 'a,c'"},
+	{name: "enums", schema: fmt.Sprintf(mixedTypes, "enum('a', '😀')", "enum('a', '😀')", "utf8mb4_bin", "(1)", "(1)"),
+		statements: "update p set id = 2"},
 	{name: "child without a key", schema: "create table p (id int primary key); " +
 		"create table c (p int, n int, foreign key (p) references p (id) on delete cascade on update cascade); " +
 		"insert into p values (1), (2); insert into c values (1, 1), (1, 1), (2, 1), (2, 1)",
@@ -98,6 +128,9 @@ var histories = []history{
 func TestDerivedChanges(t *testing.T) {
 	onBothKinds(t, func(t *testing.T, kind *mysqltest.Shared) {
 		for _, h := range histories {
+			if h.only != "" && (h.only == "mariadb") != kind.MariaDB {
+				continue
+			}
 			t.Run(h.name, func(t *testing.T) {
 				db := kind.Get(t).Database(t)
 				db.Exec(strings.Split(h.schema, "; ")...)

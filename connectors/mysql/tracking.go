@@ -133,19 +133,19 @@ func (t *table) trackForeignKey(fk ancestorKey) (collations []string) {
 	key.Columns, key.References = child.read(fk.Columns...), parent.read(fk.References...)
 	parent.oldAt = append(parent.oldAt, key.References...)
 	var writers []*column.Writer
-	for _, c := range key.Columns {
+	for i, c := range key.Columns {
 		w := child.writers[c]
 		writers, collations = append(writers, w), append(collations, w.Collation)
-		key.Weights = append(key.Weights, func(dst []byte, v column.Cell) []byte {
-			dst, _ = w.AppendWeight(dst, v)
-			return dst
-		})
+		ofChild, ofParent := w.Weights(parent.writers[key.References[i]])
+		key.ChildWeights, key.ParentWeights = append(key.ChildWeights, ofChild), append(key.ParentWeights, ofParent)
 		if _, isExact := w.AppendWeight(nil, column.Cell{}); !isExact {
 			t.underivable = fmt.Sprintf("foreign key %s may have changed its rows, and matches them by the collation %s, "+
 				"which is not implemented", fk.Name, w.Collation)
 		}
 	}
-	key.Convert = func(i int, v column.Cell) column.Cell { return writers[i].Inherit(v) }
+	key.Convert = func(i int, v column.Cell) column.Cell {
+		return writers[i].Inherit(parent.writers[key.References[i]], v)
+	}
 	t.ledger.ForeignKeys = append(t.ledger.ForeignKeys, key)
 	return collations
 }

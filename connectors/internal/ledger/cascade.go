@@ -22,12 +22,15 @@ type ForeignKey struct {
 	Child, Parent       int   // in Ledger.Tables
 	Columns, References []int // of the child and of the parent
 	OnDelete, OnUpdate  Action
-	// Weights has a function for each of Columns. It appends bytes that are equal exactly if the server
-	// considers two values equal, which may come from the child or the parent.
-	Weights []func(dst []byte, v Value) []byte
+	// ChildWeights has a function for each of Columns, and ParentWeights for each of References. They append
+	// bytes that are equal exactly if the server matches two values.
+	ChildWeights, ParentWeights []Weight
 	// Convert returns a non-null value of the parent as Columns[i] would store it.
 	Convert func(i int, v Value) Value
 }
+
+// Weight appends the form in which a non-null value is compared.
+type Weight func(dst []byte, v Value) []byte
 
 func hasNull(row Row, columns []int) bool {
 	return slices.ContainsFunc(columns, func(c int) bool { return row[c].Null })
@@ -60,12 +63,21 @@ func (l *Ledger) Acts(c Change) bool {
 	return false
 }
 
-// appendChildKey appends the key under which foreign key i indexes the children that have the values of
-// some columns of a row.
-func (l *Ledger) appendChildKey(dst []byte, i int, row Row, columns []int) []byte {
-	dst = appendPrefix(dst, childPrefix, i)
+// appendChildKey appends the key under which foreign key i indexes a child.
+func (l *Ledger) appendChildKey(dst []byte, i int, child Row) []byte {
+	fk := l.ForeignKeys[i]
+	return appendWeights(appendPrefix(dst, childPrefix, i), child, fk.Columns, fk.ChildWeights)
+}
+
+// keyOfChildren returns the key under which foreign key i indexes the children of a row.
+func (l *Ledger) keyOfChildren(i int, parent Row) []byte {
+	fk := l.ForeignKeys[i]
+	return appendWeights(appendPrefix(nil, childPrefix, i), parent, fk.References, fk.ParentWeights)
+}
+
+func appendWeights(dst []byte, row Row, columns []int, weights []Weight) []byte {
 	for k, c := range columns {
-		dst = appendDelimited(dst, l.ForeignKeys[i].Weights[k], row[c])
+		dst = appendDelimited(dst, weights[k], row[c])
 	}
 	return dst
 }
@@ -98,7 +110,7 @@ func (l *Ledger) cascade(ctx context.Context, parent *cause) error {
 		if fk.action(parent.change()) == Restrict {
 			continue
 		}
-		key := l.appendChildKey(nil, i, parent.before, fk.References)
+		key := l.keyOfChildren(i, parent.before)
 		err := l.eachPage(ctx, key, func(ids [][]byte) (bool, error) {
 			for some := range slices.Chunk(ids, prefetchKeys) {
 				if err := l.changeChildren(ctx, i, parent, key, some); err != nil {
@@ -140,7 +152,7 @@ func (l *Ledger) changeChildren(ctx context.Context, i int, parent *cause, key [
 			rows[k] = reloaded[0]
 		}
 		row := rows[k]
-		if row == nil || hasNull(row, fk.Columns) || !bytes.Equal(key, l.appendChildKey(nil, i, row, fk.Columns)) {
+		if row == nil || hasNull(row, fk.Columns) || !bytes.Equal(key, l.appendChildKey(nil, i, row)) {
 			l.State.Delete(key, id)
 			continue
 		}

@@ -163,7 +163,7 @@ func (l *Ledger) eachEntry(table int, id []byte, row Row, visit func(key, suffix
 	}
 	for i, fk := range l.ForeignKeys {
 		if fk.Child == table && !hasNull(row, fk.Columns) {
-			l.key = l.appendChildKey(l.key[:0], i, row, fk.Columns)
+			l.key = l.appendChildKey(l.key[:0], i, row)
 			visit(l.key, id)
 		}
 	}
@@ -259,7 +259,7 @@ func (l *Ledger) Prefetch(ctx context.Context, changes []Change) error {
 		}
 		for i, fk := range l.ForeignKeys {
 			if fk.action(c) != Restrict {
-				keys[string(l.appendChildKey(nil, i, c.Before, fk.References))] = true
+				keys[string(l.keyOfChildren(i, c.Before))] = true
 			}
 		}
 	}
