@@ -87,7 +87,8 @@ var histories = []history{
 	{name: "chars without padding", only: "mysql",
 		schema:     fmt.Sprintf(mixedTypes, "char(3)", "char(5)", "utf8mb4_0900_ai_ci", "('a')", "('a')"),
 		statements: "update p set id = 'b'; update p set id = 'c'"},
-	{name: "sets", schema: fmt.Sprintf(mixedTypes, "set('a', 'b', 'c')", "set('x', 'y', 'z')", "utf8mb4_bin", "(1)", "(1)"),
+	{name: "sets",
+		schema:     fmt.Sprintf(mixedTypes, "set('a', 'b', 'c')", "set('x', 'y', 'z')", "utf8mb4_bin", "(1)", "(1)"),
 		statements: "update p set id = 'a,c'"},
 	{name: "enums", schema: fmt.Sprintf(mixedTypes, "enum('a', '😀')", "enum('a', '😀')", "utf8mb4_bin", "(1)", "(1)"),
 		statements: "update p set id = 2"},
@@ -108,6 +109,10 @@ var histories = []history{
 		statements: "alter table c reorganize partition z into (partition d values less than (40), " +
 			"partition z values less than maxvalue); alter table c drop partition a; insert into c values (1); " +
 			"alter table c truncate partition b; insert into c values (2)"},
+	{name: "last range first", schema: "create table c (id int primary key) partition by range (id) (" +
+		"partition a values less than (10), partition b values less than (20), " +
+		"partition z values less than maxvalue); insert into c values (1), (10), (20)",
+		statements: "alter table c drop partition z; alter table c drop partition a"},
 	{name: "days", schema: "create table c (id int, at date, primary key (id, at)) " +
 		"partition by range (to_days(at)) (partition a values less than (to_days('2024-02-01')), " +
 		"partition b values less than (to_days('2024-03-01'))); " +

@@ -97,7 +97,7 @@ func (f *feed) alterPartitions(ctx context.Context, t *table, c statement.Change
 func extendRanges(kept, dropped []server.Partition) []server.Partition {
 	for _, gone := range slices.Backward(dropped) {
 		for i := range kept {
-			if next := &kept[i]; !next.IsList && next.Ranges[0][0]-1 == gone.Ranges[0][1] {
+			if next := &kept[i]; next.Follows(gone) {
 				next.Ranges[0][0], next.Null = gone.Ranges[0][0], gone.Null
 			}
 		}

@@ -37,6 +37,15 @@ func (p Partition) Has(value int64, isNull bool) bool {
 	return isNull && p.Null
 }
 
+// Follows reports whether the partition is a range that begins where another one ends.
+func (p Partition) Follows(other Partition) bool {
+	if p.IsList || other.IsList {
+		return false
+	}
+	last := other.Ranges[0][1]
+	return last != math.MaxInt64 && p.Ranges[0][0] == last+1 // the first range does not follow MAXVALUE
+}
+
 // partitionExpression matches a column, or a function of it.
 var partitionExpression = regexp.MustCompile("^(?:floor\\()?(?:(\\w+)\\()?`([^`]+)`\\)*$")
 
