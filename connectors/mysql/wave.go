@@ -203,7 +203,8 @@ func (f *feed) endWave(ctx context.Context, t *table) error {
 // trouble describes the latest failed attempts to read a table.
 type trouble struct {
 	since, retryAt time.Time
-	discarded      int // snapshots in a row that were unusable
+	failsSince     time.Time // the first of the latest errors that do not seem transient
+	discarded      int       // snapshots in a row that were unusable
 }
 
 // A table is read again after a failure with a delay that grows up to maxRetryDelay. An error that does not
@@ -242,11 +243,15 @@ func (f *feed) postpone(t *table, err error) error {
 	lasted := now.Sub(t.trouble.since)
 	t.trouble.retryAt = now.Add(min(max(lasted, minRetryDelay), maxRetryDelay))
 	if errors.Is(err, server.ErrLocked) || base.KindOf(err) == base.Retry {
+		t.trouble.failsSince = time.Time{} // the DDL that holds the lock may cause the next error
 		return nil
+	}
+	if t.trouble.failsSince.IsZero() {
+		t.trouble.failsSince = now
 	}
 	t.stale = true
 	switch {
-	case lasted < tableErrorPatience:
+	case now.Sub(t.trouble.failsSince) < tableErrorPatience:
 		return nil
 	case t.role != mirrored:
 		return server.Invalid("source %q: copy table %s: %v", t.Name, t.name, err)
