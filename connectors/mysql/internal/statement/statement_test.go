@@ -20,10 +20,14 @@ func describe(s Statement) string {
 			words = append(words, word)
 		}
 	}
+	add(s.Target.Table != "", "of "+s.Target.String())
 	for _, c := range s.Changes {
 		words = append(words, []string{"keeps", "removes from", "rewrites", "replaces"}[c.Effect], c.Table.String())
 		add(c.Truncates, "truncated")
 		add(c.Cascades, "cascading")
+		add(c.Partitions != nil, "partitions "+strings.Join(c.Partitions, ","))
+		add(c.DropsPartitions, "dropped")
+		add(c.Constraints != nil, "without "+strings.Join(c.Constraints, ","))
 		add(c.Charset != "", "in "+c.Charset)
 		for _, column := range c.Columns {
 			words = append(words, []string{"+", "~", "-", ">"}[column.Action]+column.Name, column.NewName,
