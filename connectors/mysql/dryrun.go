@@ -10,6 +10,7 @@ import (
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/plancheck"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 )
@@ -63,7 +64,9 @@ func openSample(ctx context.Context, req connectors.LogRequest) (connectors.Read
 		err = f.conn.CheckView(c)
 	}
 	if err == nil {
-		err = t.Source.Capabilities().Advise(t.checkColumns(c), req.Source)
+		now := plancheck.Table{Name: t.name.String(), AnyKey: true}
+		now.Read = func(f arrow.Field) (bool, string) { return t.readsColumn(c, f) }
+		err = t.Source.Capabilities().Advise(plancheck.Compare(t.CapturedTable, now, plancheck.Stop), req.Source)
 	}
 	if err != nil {
 		f.conn.Close()

@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/plancheck"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/column"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
 )
@@ -246,13 +247,5 @@ func (t *table) done() float64 {
 
 // changed returns the error that stops a job whose rows may no longer match the table.
 func (t *table) changed(kind connectors.ChangeKind, subject, detail string) error {
-	return t.blame(connectors.Changed(kind, subject, detail))
-}
-
-// blame names the source that an error from connectors.Changed concerns.
-func (t *table) blame(err error) error {
-	if change, ok := errors.AsType[*connectors.ChangeError](err); ok {
-		change.Source = t.Name
-	}
-	return fmt.Errorf("source %q: %w", t.Name, err)
+	return plancheck.Blame(t.Name, connectors.Changed(kind, subject, detail))
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/plancheck"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/statement"
 )
@@ -27,16 +28,12 @@ func (f *feed) verify(tables ...*table) error {
 	}
 	for _, t := range tables {
 		if c := catalog.Table(t.name); t.onDemand && (c == nil || t.problem(c) != "") {
-			return server.Invalid("table %s is gone or cannot be read, so %w", t.name, connectors.ErrReplan)
-		}
-		check := t.checkPlan
-		if t.role == mirrored {
-			check = t.checkListing
+			return plancheck.Outdated(t.name.String(), "is gone, or cannot be read")
 		}
 		if err := t.checkExcluded(catalog.Table(t.name)); err != nil {
 			return err
 		}
-		if err := check(catalog.Table(t.name)); err != nil {
+		if err := t.checkPlan(catalog.Table(t.name)); err != nil {
 			return err
 		}
 	}
@@ -85,75 +82,50 @@ func (t *table) checkExcluded(c *server.Table) error {
 		was = slices.DeleteFunc(was, func(name string) bool { return name == connectors.RowID })
 	}
 	if !slices.EqualFunc(was, schema.Fields(), func(name string, f arrow.Field) bool { return name == f.Name }) {
-		return server.Invalid("table %s has other columns, so %w", t.name, connectors.ErrReplan)
+		return plancheck.Outdated(t.name.String(), "has other columns")
 	}
 	return nil
 }
 
-// checkListing returns connectors.ErrReplan if Database.Tables would describe the table differently
-// now.
-func (t *table) checkListing(c *server.Table) error {
-	replan := func(why string) error {
-		return server.Invalid("table %s %s, so %w", t.name, why, connectors.ErrReplan)
-	}
-	if c == nil || t.problem(c) != "" {
-		return replan("can no longer be mirrored")
-	}
-	if t.Key != nil && !slices.Equal(t.declaredKey(c), t.Key) {
-		return replan("has another key")
-	}
-	now, _, err := t.schema(c)
-	if err != nil {
-		return err
-	}
-	planned := t.Described
-	if planned == nil {
-		planned = t.Schema
-	}
-	differs := func(f arrow.Field) bool {
-		was, ok := planned.FieldsByName(f.Name)
-		return !ok || !arrow.TypeEqual(was[0].Type, f.Type)
-	}
-	if now.NumFields() != planned.NumFields() || slices.ContainsFunc(now.Fields(), differs) {
-		return replan("has other columns")
-	}
-	return nil
-}
-
-// checkPlan returns an error if the table cannot provide the columns and the key that the job
-// reads.
+// checkPlan compares the table's entry in the catalog, which may be nil, with the plan.
 func (t *table) checkPlan(c *server.Table) error {
-	if c == nil {
+	switch {
+	case c == nil && t.role == mirrored:
+		return plancheck.Outdated(t.name.String(), "no longer exists")
+	case c == nil:
 		return t.changed(connectors.Replaced, "table "+t.name.String(),
 			"it has been dropped or renamed, or the user may no longer read it")
 	}
-	if err := t.checkColumns(c); err != nil {
-		return err
-	}
+	now := plancheck.Table{Name: t.name.String(), Key: c.Key, AnyKey: t.Key == nil}
 	if why := t.problem(c); why != "" {
-		return server.Invalid("source %q: table %s cannot be captured, because %s", t.Name, t.name, why)
+		now.Problem = server.Invalid("table %s cannot be captured, because %s", t.name, why)
 	}
-	if t.Key != nil && !t.insertsOnly && !slices.Equal(c.Key, t.Key) {
-		return t.changed(connectors.Altered, "table "+t.name.String(),
-			fmt.Sprintf("its key is no longer (%s)", strings.Join(t.Key, ", ")))
+	if t.role != mirrored {
+		now.AnyKey = now.AnyKey || t.insertsOnly
+		now.Read = func(f arrow.Field) (bool, string) { return t.readsColumn(c, f) }
+		return plancheck.Compare(t.CapturedTable, now, plancheck.Stop)
 	}
-	return nil
+	if now.Problem == nil {
+		listed, _, err := t.schema(c)
+		if err != nil {
+			return err
+		}
+		now.Key, now.Listed = t.declaredKey(c), listed.Fields()
+	}
+	return plancheck.Compare(t.CapturedTable, now, plancheck.Replan)
 }
 
-func (t *table) checkColumns(c *server.Table) error {
-	for _, f := range t.Schema.Fields() {
-		subject := fmt.Sprintf("column %q of table %s", f.Name, t.name)
-		switch column := c.Column(f.Name); {
-		case column == nil && f.Name == connectors.RowID && t.numbersRows(c): // the reader supplies it
-		case column == nil:
-			return t.changed(connectors.Dropped, subject, "or renamed")
-		case !column.ReadableAs(f.Type, slices.Contains(c.Key, f.Name)):
-			detail := fmt.Sprintf("it is %s now, which cannot be read as %s",
-				strings.TrimSpace(column.Type.String()+" "+column.Collation), types.Name(f.Type))
-			return t.blame(connectors.ChangedColumn(connectors.Retyped, f.Name, subject, detail))
-		}
+// readsColumn implements plancheck.Table.Read.
+func (t *table) readsColumn(c *server.Table, f arrow.Field) (exists bool, why string) {
+	column := c.Column(f.Name)
+	if column == nil {
+		return f.Name == connectors.RowID && t.numbersRows(c), "" // the reader supplies that one
 	}
-	return nil
+	if !column.ReadableAs(f.Type, slices.Contains(c.Key, f.Name)) {
+		why = fmt.Sprintf("it is %s now, which cannot be read as %s",
+			strings.TrimSpace(column.Type.String()+" "+column.Collation), types.Name(f.Type))
+	}
+	return true, why
 }
 
 // redefinedColumn describes a column whose values may have changed since the job read them, or

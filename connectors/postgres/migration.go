@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/plancheck"
 )
 
 // The table of a mirror follows migrations. Its reader makes three comparisons:
@@ -95,7 +95,7 @@ func (l *lineage) explains(all []otherColumn, logged []string) bool {
 
 // replan returns the error that asks the engine for a new plan.
 func (t *capture) replan(format string, args ...any) error {
-	return fmt.Errorf("table %s %s: %w", t.source.Table, fmt.Sprintf(format, args...), connectors.ErrReplan)
+	return plancheck.Outdated(t.source.Table, format, args...)
 }
 
 // checkUsers returns an error if a mirror has another user than the feed. The feed could then disagree with
@@ -122,23 +122,13 @@ func (t *capture) checkListing(c *catalog, incarnation, user string) error {
 	if c == nil {
 		return t.replan("no longer exists")
 	}
+	fields := t.source.mirroredFields(c)
+	listed := plancheck.Table{Name: t.source.Table, Key: c.Key, AnyKey: t.anyKey, Listed: fields}
 	if problem := t.source.problem(c, user); problem != "" {
-		return t.replan("cannot be read (%s)", problem)
+		listed.Problem = errors.New(problem)
 	}
-	if !t.anyKey && !slices.Equal(c.Key, t.Key) {
-		return t.replan("has a new key")
-	}
-	planned, fields := cmp.Or(t.Described, t.Schema), t.source.mirroredFields(c)
-	if planned.NumFields() != len(fields) {
-		return t.replan("has gained or lost a column")
-	}
-	for _, f := range fields {
-		if at := planned.FieldIndices(f.Name); at == nil || !arrow.TypeEqual(planned.Field(at[0]).Type, f.Type) {
-			return t.replan("has a new column or type for %q", f.Name)
-		}
-	}
-	if t.Described == nil {
-		return nil
+	if err := plancheck.Compare(t.CapturedTable, listed, plancheck.Replan); err != nil || t.Described == nil {
+		return err
 	}
 	now := c.objectIDs(incarnation, t.source.Table).identity(connectors.Identity{})
 	if !containsAll(t.identity.Objects, now.Objects) {
@@ -159,7 +149,7 @@ func (t *capture) checkQueried(c *catalog, incarnation, user string) error {
 	now := c.objectIDs(incarnation, t.source.Table).identity(connectors.Identity{})
 	if containsAll(t.identity.Objects, now.Objects) {
 		if err := compareIdentities(t.identity, now, t.Schema); err != nil {
-			return t.blame(err)
+			return plancheck.Blame(t.Name, err)
 		}
 	}
 	if was := t.at.Table; was != nil {

@@ -3,34 +3,25 @@ package postgres
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/plancheck"
 )
 
 // changed returns the error that stops a job whose rows may no longer match the table.
 func (t *capture) changed(kind connectors.ChangeKind, subject, format string, args ...any) error {
-	return t.blame(connectors.Changed(kind, subject, fmt.Sprintf(format, args...)))
+	return plancheck.Blame(t.Name, connectors.Changed(kind, subject, fmt.Sprintf(format, args...)))
 }
 
 func (t *capture) retyped(column, format string, args ...any) error {
 	detail := fmt.Sprintf(format, args...)
-	return t.blame(connectors.ChangedColumn(connectors.Retyped, column, t.columnName(column), detail))
-}
-
-// blame names the source that an error from connectors.Changed concerns.
-func (t *capture) blame(err error) error {
-	if change, ok := errors.AsType[*connectors.ChangeError](err); ok {
-		change.Source = t.Name
-	}
-	return fmt.Errorf("source %q: %w", t.Name, err)
+	return plancheck.Blame(t.Name, connectors.ChangedColumn(connectors.Retyped, column, t.columnName(column), detail))
 }
 
 // incomplete returns the error for a log that may lack changes of the table.
@@ -195,7 +186,7 @@ func (t *capture) compare(was *definition, c *catalog) error {
 	recorded := was.objectIDs("", t.source.Table).identity(connectors.Identity{})
 	found := c.objectIDs("", t.source.Table).identity(recorded)
 	if err := compareIdentities(recorded, found, arrow.NewSchema(used, nil)); err != nil {
-		return t.blame(err)
+		return plancheck.Blame(t.Name, err)
 	}
 	if c.leftPublication(was) {
 		return t.incomplete("publication %s was altered or dropped", t.source.publication())
@@ -300,14 +291,6 @@ func noneLeft(was, now []uint32) bool {
 func (t *capture) checkPlan(c *catalog, user string) error {
 	var f findings
 	t.source.checkTable(&f, c, user)
-	for i, name := range t.columns {
-		want := t.Schema.Field(i).Type
-		if column := c.column(name); column == nil {
-			return t.changed(connectors.Dropped, t.columnName(name), "or renamed")
-		} else if !column.readableAs(want) {
-			return t.retyped(name, "it can no longer be read as %s", types.Name(want))
-		}
-	}
 	for _, name := range c.withInputs(t.columns, c.Key) {
 		switch column := c.column(name); {
 		case column == nil: // a system column, which whyNotGenerated reports
@@ -321,13 +304,18 @@ func (t *capture) checkPlan(c *catalog, user string) error {
 				"columns in the job", t.source.publication(), name, t.source.Table)
 		}
 	}
-	if err := f.err(""); err != nil {
-		return fmt.Errorf("source %q: %w", t.Name, err)
+	now := plancheck.Table{Name: t.source.Table, Key: c.Key, AnyKey: t.anyKey, Problem: f.err("")}
+	now.Read = func(f arrow.Field) (exists bool, why string) {
+		column := c.column(f.Name)
+		if column == nil {
+			return !slices.Contains(t.columns, f.Name), "" // the reader supplies the row id
+		}
+		if !column.readableAs(f.Type) {
+			why = "it can no longer be read as " + types.Name(f.Type)
+		}
+		return true, why
 	}
-	if !t.anyKey && !slices.Equal(c.Key, t.Key) {
-		return t.altered("its key is no longer (%s)", strings.Join(t.Key, ", "))
-	}
-	return nil
+	return plancheck.Compare(t.CapturedTable, now, plancheck.Stop)
 }
 
 // repartitioned returns the partitions that have gained or lost rows without the log, and describes one of
