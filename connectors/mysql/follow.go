@@ -34,12 +34,9 @@ var passiveEvents = []replication.EventType{
 // nil, makes it check the condition while the log is idle.
 func (f *feed) follow(ctx context.Context, changed <-chan struct{}, done func() bool) error {
 	for f.inside || !done() {
-		if !f.inside && changed != nil && !f.binlog.Wait(changed) {
-			continue
-		}
-		e, err := f.binlog.Next()
-		if err == nil {
-			err = f.apply(ctx, e)
+		var err error
+		if f.inside || changed == nil || f.binlog.Wait(changed, f.lingersUntil()) {
+			err = f.applyNext(ctx)
 		}
 		if err == nil && !f.inside && f.isDue() {
 			err = f.flush(ctx)
@@ -64,7 +61,26 @@ func (f *feed) isDue() bool {
 		return f.moved && waited >= maxPositionDelay
 	}
 	// A chunk that is half full ends here rather than inside the next transaction.
-	return f.room() <= f.rows || waited >= maxRowDelay || f.binlog.Idle()
+	if f.room() <= f.rows {
+		return true
+	}
+	return !wall.Now().Before(f.lingersUntil()) && (waited >= maxRowDelay || f.binlog.Idle())
+}
+
+// lingersUntil returns the time from which the collected rows may be delivered, or zero if there are none.
+func (f *feed) lingersUntil() time.Time {
+	if f.rows == 0 {
+		return time.Time{}
+	}
+	return f.flushed.Add(logfeed.Linger(len(f.tables)))
+}
+
+func (f *feed) applyNext(ctx context.Context) error {
+	e, err := f.binlog.Next()
+	if err != nil {
+		return err
+	}
+	return f.apply(ctx, e)
 }
 
 func (f *feed) apply(ctx context.Context, e server.Event) error {

@@ -13,13 +13,13 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/logfeed"
 )
 
 const (
 	linger            = 10 * time.Millisecond // how long committed rows wait for others to fill their chunk
-	lingerPerTable    = 200 * time.Microsecond
-	statusInterval    = time.Second     // between confirmations of the committed position
-	verifyInterval    = 3 * time.Second // between comparisons of the catalog with the positions
+	statusInterval    = time.Second           // between confirmations of the committed position
+	verifyInterval    = 3 * time.Second       // between comparisons of the catalog with the positions
 	maxVerifyInterval = 15 * time.Second
 	// quietInterval is how often the position advances while no captured table changes. This
 	// heartbeat lets the server discard the log of other tables.
@@ -165,9 +165,8 @@ func (s *logStream) receive(ctx context.Context) error {
 	}
 }
 
-// linger grows with the number of tables, because each delivery has a position for every table.
 func (s *logStream) linger() time.Duration {
-	return min(max(linger, time.Duration(len(s.tables))*lingerPerTable), statusInterval)
+	return max(linger, logfeed.Linger(len(s.tables)))
 }
 
 // tick does the periodic work.

@@ -27,15 +27,15 @@ import (
 
 var (
 	sharedPostgres servertest.SharedPostgres
-	sharedMySQL    mysqltest.Shared
-	sharedMariaDB  = mysqltest.Shared{MariaDB: true}
+	sharedServers  = map[string]*mysqltest.Shared{"mysql": {}, "mariadb": {MariaDB: true}}
 )
 
 func TestMain(m *testing.M) {
 	code := m.Run()
 	sharedPostgres.Stop()
-	sharedMySQL.Stop()
-	sharedMariaDB.Stop()
+	for _, server := range sharedServers {
+		server.Stop()
+	}
 	os.Exit(code)
 }
 
@@ -53,7 +53,7 @@ type verifyRig struct {
 	more func() string
 }
 
-func newVerifyRig(t *testing.T, server string) *verifyRig {
+func newVerifyRig(t testing.TB, server string) *verifyRig {
 	postgres := sharedPostgres.Get(t)
 	r := &verifyRig{mirrorRig: &mirrorRig{to: postgres.Database(t)}, server: server}
 	if server == "postgres" {
@@ -62,7 +62,7 @@ func newVerifyRig(t *testing.T, server string) *verifyRig {
 		r.url, r.schema = r.from.URL, "public"
 		r.connect = func() func(...string) { return r.from.For(t).Exec }
 	} else {
-		shared := map[string]*mysqltest.Shared{"mysql": &sharedMySQL, "mariadb": &sharedMariaDB}[server].Get(t)
+		shared := sharedServers[server].Get(t)
 		db := shared.Database(t)
 		r.url, r.schema = db.URL, db.Name
 		r.connect = func() func(...string) { return shared.Session(t, db.Name).Exec }

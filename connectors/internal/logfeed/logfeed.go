@@ -43,6 +43,13 @@ func (d Delivery) release() {
 	}
 }
 
+// Linger returns the least time between two deliveries whose chunks are not full. Each delivery has a
+// position for every table, so this keeps the cost of idle tables at a constant share of a core.
+func Linger(tables int) time.Duration {
+	const perTable = 200 * time.Microsecond
+	return min(time.Duration(tables)*perTable, time.Second)
+}
+
 // DeliverFunc queues a delivery, and takes over its rows. It blocks under backpressure.
 type DeliverFunc func(context.Context, Delivery) error
 

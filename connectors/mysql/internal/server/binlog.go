@@ -150,12 +150,13 @@ func (b *Binlog) Idle() bool {
 	return err != nil
 }
 
-// Wait waits until Next has something to return, or for a signal on interrupt, in which case it may report
-// false.
-func (b *Binlog) Wait(interrupt <-chan struct{}) bool {
+// Wait waits until Next has something to return. It may report false instead after a signal on interrupt, or at
+// the deadline, unless that is zero.
+func (b *Binlog) Wait(interrupt <-chan struct{}, deadline time.Time) bool {
 	if b.payload != nil || b.in.Buffered() > 0 {
 		return true
 	}
+	b.conn.setDeadline(deadline)
 	arrived, interrupted := make(chan struct{}), make(chan bool)
 	go func() {
 		select {
@@ -166,10 +167,11 @@ func (b *Binlog) Wait(interrupt <-chan struct{}) bool {
 			interrupted <- false
 		}
 	}()
-	_, _ = b.in.Peek(1) // any error other than the timeout comes again
+	_, err := b.in.Peek(1) // any error other than the timeout comes again
 	close(arrived)
 	defer b.conn.setDeadline(time.Time{})
-	return !<-interrupted
+	isLate := err != nil && !deadline.IsZero() && !wall.Now().Before(deadline)
+	return !<-interrupted && !isLate
 }
 
 // Next returns the next event or heartbeat. It unpacks compressed transactions. A row event has no
