@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors/mysql"
 	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
+	"github.com/sabot-stream/sabot/test/captured"
 )
 
 // history is a schema, and statements whose effects the log has only in part.
@@ -189,43 +190,6 @@ func TestForeignKeyDroppedForAWhile(t *testing.T) {
 	})
 }
 
-// family has cascades over several levels, a tree, keys that cascades change, and tables without keys.
-var family = []string{
-	"create table a (id int primary key, n int)",
-	`create table b (id int primary key, a int, n int,
-		foreign key (a) references a (id) on delete cascade on update cascade)`,
-	`create table c (id int primary key, b int, a int, n int, foreign key (b) references b (id) on delete cascade,
-		foreign key (a) references a (id) on delete set null on update cascade)`,
-	`create table moved (a int, id int, n int, primary key (a, id),
-		foreign key (a) references a (id) on delete cascade on update cascade)`,
-	"create table tree (id int primary key, a int, n int, foreign key (a) references tree (id) on delete cascade)",
-	"create table bag (id int, a int, n int)",
-	"create table kept (id int, a int, n int, foreign key (a) references a (id) on delete set null on update cascade)",
-}
-
-// familyStatement returns a random change of the family. Many violate a constraint, and fail.
-func familyStatement(r *rand.Rand) string {
-	id, other, n := r.IntN(60), r.IntN(60), r.IntN(3)
-	table := []string{"b", "c", "moved", "tree", "bag", "kept"}[r.IntN(6)]
-	switch k := r.IntN(40); {
-	case k == 0:
-		return fmt.Sprintf("delete from a where id = %d", id)
-	case k == 1:
-		return fmt.Sprintf("update a set id = %d where id = %d", other, id)
-	case k < 8:
-		return fmt.Sprintf("insert into a values (%d, 0)", id)
-	case k < 11:
-		return fmt.Sprintf("delete from %s where id = %d limit 1", table, id)
-	case k < 15:
-		return fmt.Sprintf("update %s set n = %d, a = %d where id = %d limit 2", table, n, other, id)
-	case k < 18:
-		return fmt.Sprintf("insert into c values (%d, %d, %d, 0)", id, other, r.IntN(60))
-	case k == 18:
-		return fmt.Sprintf("insert into tree values (%d, null, 0)", id)
-	}
-	return fmt.Sprintf("insert into %s (id, a, n) values (%d, %d, %d)", table, id, other, n)
-}
-
 // Copies begin, end and are interrupted while several sessions cascade, some of them in XA transactions.
 func TestRandomCascades(t *testing.T) {
 	onBothKinds(t, func(t *testing.T, kind *mysqltest.Shared) {
@@ -236,10 +200,10 @@ func TestRandomCascades(t *testing.T) {
 }
 
 func randomCascades(t *testing.T, db *session, seed uint64) {
-	db.Exec(family...)
+	db.Exec(captured.Family...)
 	r := rand.New(rand.NewPCG(seed, 0))
 	for range 1000 {
-		_, _ = db.Try(familyStatement(r))
+		_, _ = db.Try(captured.FamilyStatement(r))
 	}
 	f := followMirror(t, db)
 	f.maxRows = 3
@@ -251,7 +215,7 @@ func randomCascades(t *testing.T, db *session, seed uint64) {
 			writers.Go(func() {
 				// The limit lets a reader on a busy machine catch up.
 				for i := 0; i < 3000 && !stop.Load(); i++ {
-					writeFamily(app, r, fmt.Sprintf("'%s.%d.%d'", db.Name, w, r.Uint32()))
+					captured.WriteFamily(app.Try, r, fmt.Sprintf("'%s.%d.%d'", db.Name, w, r.Uint32()))
 				}
 			})
 		}
@@ -278,20 +242,4 @@ func randomCascades(t *testing.T, db *session, seed uint64) {
 		halt()
 		f.expect()
 	}
-}
-
-// writeFamily runs a random statement or XA transaction. A deadlock rolls that back, and fails its later steps.
-func writeFamily(app *session, r *rand.Rand, xid string) {
-	if r.IntN(8) > 0 {
-		_, _ = app.Try(familyStatement(r))
-		return
-	}
-	for _, s := range []string{"xa start " + xid, familyStatement(r), familyStatement(r), "xa end " + xid,
-		"xa prepare " + xid} {
-		_, _ = app.Try(s)
-	}
-	if r.IntN(4) > 0 {
-		_, _ = app.Try("xa commit " + xid)
-	}
-	_, _ = app.Try("xa rollback " + xid)
 }

@@ -14,12 +14,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/test/captured"
 )
 
@@ -51,19 +48,15 @@ func TestMirrorsThroughRandomMigrations(t *testing.T) {
 
 // mirrorTrial is one random history.
 type mirrorTrial struct {
-	*mirrorRig
-	mode       string
-	r          *rand.Rand
+	*deployment
 	migrations captured.Migrations
 	lake       string
-	processes  []*runtest.Process // the leader, and any workers
 }
 
 const bankTotal = "20000"
 
 func newMirrorTrial(t *testing.T, server *servertest.Postgres, seed uint64, mode string) *mirrorTrial {
-	m := &mirrorTrial{mirrorRig: newMirrorRig(t, server), mode: mode, lake: t.TempDir()}
-	m.r = rand.New(rand.NewPCG(seed, uint64(len(mode))))
+	m := &mirrorTrial{deployment: newDeployment(newMirrorRig(t, server), seed, mode), lake: t.TempDir()}
 	m.migrations = captured.Migrations{Rand: m.r, Query: m.from.Rows}
 	m.from.Exec("create schema bank", "create table bank.accounts (id int primary key, balance int)",
 		"insert into bank.accounts select i, 100 from generate_series(1, 200) i")
@@ -84,7 +77,7 @@ func (m *mirrorTrial) play() {
 		m.exec(m.migrations.Create())
 	}
 	m.start()
-	m.converge()
+	m.converge(m.difference)
 	stop := m.transfer()
 	defer stop()
 	for range *mirrorRounds {
@@ -100,10 +93,10 @@ func (m *mirrorTrial) play() {
 		if m.r.IntN(2) == 0 {
 			m.exec(fmt.Sprintf("alter table bank.accounts add c%d float default random()", m.r.Uint32()))
 		}
-		m.converge()
+		m.converge(m.difference)
 	}
 	stop()
-	m.converge()
+	m.converge(m.difference)
 	if m.mode == "invocations" {
 		m.processes = nil // the last one has ended
 	}
@@ -156,68 +149,8 @@ func (m *mirrorTrial) transfer() (stop func()) {
 	}
 }
 
-func (m *mirrorTrial) start() {
-	switch m.mode {
-	case "long":
-		m.processes = []*runtest.Process{m.background(run.Run)}
-	case "invocations":
-		m.processes = []*runtest.Process{m.background(run.Invoke)}
-	default:
-		m.processes = []*runtest.Process{m.Coordinator(), m.Worker("first"), m.Worker("second")}
-	}
-}
-
-func (m *mirrorTrial) kill() {
-	for _, p := range m.processes {
-		p.Kill()
-	}
-	m.processes = nil
-}
-
-// disturb may kill a process at a random moment, and replaces it.
-func (m *mirrorTrial) disturb() {
-	if m.processes == nil {
-		return
-	}
-	if m.mode == "invocations" && !m.processes[0].Running() {
-		m.start()
-	}
-	time.Sleep(time.Duration(m.r.IntN(400)) * time.Millisecond)
-	if m.r.IntN(3) > 0 {
-		return
-	}
-	i := m.r.IntN(len(m.processes))
-	m.processes[i].Kill()
-	switch {
-	case m.mode != "cluster":
-		m.start()
-	case i == 0:
-		m.processes[0] = m.Coordinator()
-	default:
-		m.processes[i] = m.Worker(fmt.Sprint("worker-", m.IDs.Add(1)))
-	}
-}
-
-// converge waits until every table with a key equals both of its copies, and the others are set aside.
-func (m *mirrorTrial) converge() {
-	if m.mode == "invocations" { // one that begins after the last change must suffice
-		m.kill()
-		m.start()
-		<-m.processes[0].Ended
-		if p := m.processes[0]; p.Err != nil || p.Res.End != run.InvocationIdle {
-			m.T.Fatalf("the invocation ended with %q, %v", p.Res.End, p.Err)
-		}
-		if d := m.difference(); d != "" {
-			m.T.Fatal(d)
-		}
-		return
-	}
-	if m.processes == nil {
-		m.start()
-	}
-	m.await(m.difference, m.processes...)
-}
-
+// difference checks that every table with a key equals both of its copies, and that the others are set
+// aside, since they lack a replica identity.
 func (m *mirrorTrial) difference() string {
 	if len(columnsOf(m.to, "total")) == 0 || len(m.to.Rows("select 1 from total")) == 0 || !m.hasAccounts() {
 		return "the accounts have not been copied"
@@ -238,18 +171,12 @@ func (m *mirrorTrial) difference() string {
 	if !m.lakeIsIdle() { // its readers take seconds to start
 		return "the lake has changes to publish"
 	}
-	return m.lakeDiffers(m.lake, tables)
-}
-
-// lakeIsIdle reports whether the mirror to Iceberg has no copy in progress and no output waiting.
-func (m *mirrorTrial) lakeIsIdle() bool {
-	manifest := m.Manifest()
-	for src, s := range checkpoint.Splits(manifest) {
-		if strings.HasPrefix(src.Name, "lake.") && s.Copy != pb.TableCopy_COPIED {
-			return false
-		}
+	queries, want := map[string]string{}, map[string][]string{}
+	for _, table := range tables {
+		at, columns := m.lake+"/"+strings.ReplaceAll(table, ".", "/"), columnsOf(m.from, table)
+		queries[at], want[at] = rowsQuery("t", columns), sortedRows(m.from, rowsQuery(table, columns))
 	}
-	return !slices.ContainsFunc(manifest.Outputs, func(o *pb.Output) bool { return strings.HasPrefix(o.Sink, "lake.") })
+	return m.lakeDiffers(queries, want)
 }
 
 func (m *mirrorTrial) hasAccounts() bool {

@@ -157,16 +157,12 @@ func (r *mirrorRig) await(difference func() string, running ...*runtest.Process)
 	}, func() string { return last })
 }
 
-// lakeDiffers is like differs for the Iceberg tables in a folder, as DuckDB and pyiceberg read them.
-func (r *mirrorRig) lakeDiffers(folder string, tables []string) string {
+// lakeDiffers is like differs for Iceberg tables, as DuckDB and pyiceberg read them. It takes a query
+// of the table t, and its sorted rows, by the folder of each table.
+func (r *mirrorRig) lakeDiffers(queries map[string]string, want map[string][]string) string {
 	python := tier.Find("SABOT_ICEBERG_READERS", "iceberg/bin/python")
 	if python == "" {
 		r.T.Fatal("run make iceberg-readers, or set SABOT_ICEBERG_READERS to a Python with its packages")
-	}
-	queries, want := map[string]string{}, map[string][]string{}
-	for _, table := range tables {
-		at, columns := folder+"/"+strings.ReplaceAll(table, ".", "/"), columnsOf(r.from, table)
-		queries[at], want[at] = rowsQuery("t", columns), sortedRows(r.from, rowsQuery(table, columns))
 	}
 	input, _ := json.Marshal(queries) // they are strings
 	var stderr bytes.Buffer
@@ -175,7 +171,7 @@ func (r *mirrorRig) lakeDiffers(folder string, tables []string) string {
 	out, err := cmd.Output()
 	var got map[string]map[string][]string
 	if err = errors.Join(err, json.Unmarshal(out, &got)); err != nil || len(got) != len(want) {
-		r.T.Fatalf("read %s: %v\n%s", folder, err, &stderr)
+		r.T.Fatalf("read the lake: %v\n%s", err, &stderr)
 	}
 	for at, readings := range got {
 		for reader, rows := range readings {
