@@ -39,7 +39,9 @@ type Capture struct {
 	// Repair returns the position at which the reader reads some rows from the table again, at a point of
 	// the log that is consistent with its other rows. It returns each row as an OpUpdate, or as an OpDelete
 	// if the table lacks it. Its lag is not empty until then. A key has the text of types.Format for each
-	// column of the table's key, which must not be RowID. There are at most MaxRepairKeys. Repair may be nil.
+	// column of the table's key, which must not be RowID. There are at most MaxRepairKeys. Without
+	// keys, it takes a new snapshot. Unlike Resnapshot, it also corrects what the reader has stored about these
+	// rows for other tables. Repair may be nil.
 	Repair func(at Position, keys [][]string) Position
 	// Copying reports whether a snapshot is incomplete at a position, so that the rows up to there are not a
 	// state of the table. Views say meanwhile that they are being built. The sources of a Database must set

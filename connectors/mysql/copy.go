@@ -59,7 +59,7 @@ func (f *feed) advanceReads(ctx context.Context) error {
 
 func (f *feed) startWave(ctx context.Context, t *table) error {
 	switch {
-	case t.at.Phase == complete && len(t.at.Repair) > 0:
+	case t.at.Phase == complete && len(t.at.Repairs) > 0:
 		f.startRepair(ctx, t)
 	case t.at.Phase != copying: // there is nothing to read
 	case t.insertsOnly:

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/mysql"
+	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -109,6 +110,61 @@ func TestRepair(t *testing.T) {
 		f.expect()
 		db.Exec("update p set id = id + 10")
 		f.expect()
+	})
+}
+
+// The ledger of a grandchild has its own copy of the parent's rows, through which later cascades pass.
+func TestRepairReachesDescendants(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec(strings.Split(fmt.Sprintf(threeLevels, "a int, id int, primary key (a, id)"), "; ")...)
+		f := followMirror(t, db)
+		f.expect()
+		repair := func(name string, keys [][]string) {
+			table := f.table(name)
+			table.Position = table.Source.Capabilities().Capture.Repair(table.Position, keys)
+			f.expect()
+		}
+		for i, keys := range [][][]string{{{"1", "7"}}, nil} {
+			db.Exec("set sql_log_bin = 0", fmt.Sprintf("insert into b values (%d, 7)", i+1), "set sql_log_bin = 1")
+			repair("b", keys)
+			db.Exec(fmt.Sprintf("insert into c values (9, %d, 7)", i+1), fmt.Sprint("delete from a where id = ", i+1))
+			f.expect()
+			if n := f.table("c").truncations; n != i {
+				t.Errorf("the grandchild was copied %d more times, want %d", n, i)
+			}
+		}
+	})
+}
+
+// The catalog misreports the bounds of these partitions, so the table is copied again.
+func TestDroppedPartitionWithoutBounds(t *testing.T) {
+	onBothKinds(t, func(t *testing.T, kind *mysqltest.Shared) {
+		definitions := []string{"range (k) (partition a values less than (10), " +
+			"partition b values less than (9223372036854775809), partition z values less than maxvalue)"}
+		if kind.MariaDB {
+			definitions = append(definitions, "list (k) (partition a values in (1), partition b default)",
+				"list columns (k) (partition a values in (1), partition b default)")
+		}
+		for _, definition := range definitions {
+			db := kind.Get(t).Database(t)
+			db.Exec("create table t (k bigint unsigned primary key) partition by "+definition,
+				"insert into t values (1), (11), (9223372036854775808)")
+			f := followMirror(t, db)
+			f.expect()
+			db.Exec("alter table t drop partition b")
+			f.expect()
+		}
+	})
+}
+
+func TestAmbiguousEnumKey(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("set sql_mode = ''", "create table t (k enum('a', '') primary key)", "insert into t values (''), ('x')")
+		f := follow(t, db, mysql.Source{}, "t")
+		must(t, f.catchUp())
+		if bad := f.table("t").bad; len(bad) != 1 || !strings.Contains(bad[0].Reason, "invalid label") {
+			t.Errorf("the bad records are %v", bad)
+		}
 	})
 }
 

@@ -54,6 +54,9 @@ func (f *feed) checkCreationTimes(times map[*table]int64) error {
 			if err := f.abandon(t, connectors.Replaced, why); err != nil {
 				return err
 			}
+			if err := f.shareRepairs([]repairRequest{{table: t}}); err != nil {
+				return err
+			}
 		}
 		t.at.CreatedBy, f.moved = created, true
 	}

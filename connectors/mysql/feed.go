@@ -125,7 +125,7 @@ func (f *feed) filter(keep func(*table) bool) []*table {
 // isCopying reports whether some table needs more than the log to catch up.
 func (f *feed) isCopying() bool {
 	return slices.ContainsFunc(f.tables, func(t *table) bool {
-		return t.at.Phase != complete || len(t.at.Repair) > 0 || t.spools()
+		return t.at.Phase != complete || len(t.at.Repairs) > 0 || t.spools()
 	})
 }
 

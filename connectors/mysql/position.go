@@ -49,7 +49,12 @@ type progress struct {
 	// Shape is a digest of all that determines the layout of the table's ledger. It is empty if that stores no rows.
 	Shape  string          `json:"shape,omitempty"`
 	Ledger ledger.Progress `json:"ledger,omitzero"`
-	Repair [][]string      `json:"repair,omitempty"` // the keys of connectors.Capture.Repair that are left
+
+	// Requested has the keys of connectors.Capture.Repair, and Suspect means that it had none. The next session
+	// passes either on to the tables whose ledgers store the same rows; see feed.shareRepairs.
+	Requested [][]string `json:"requested,omitempty"`
+	Suspect   bool       `json:"suspect,omitempty"`
+	Repairs   []staleRow `json:"repairs,omitempty"` // that are left
 
 	Truncate bool `json:"truncate,omitempty"` // the rows returned earlier must be removed before the copy
 	// Resync means that the copy replaces an earlier one. For a table that cannot be copied again,
@@ -78,6 +83,12 @@ type progress struct {
 	// CreatedBy is the latest creation time of the table, in seconds since 1970, that the copy and the
 	// log explain. It is 0 until the time has been looked up.
 	CreatedBy int64 `json:"created_by,omitempty"`
+}
+
+// staleRow names a row that must be read again.
+type staleRow struct {
+	Relation int      `json:"relation,omitempty"` // as in tracking.relations
+	Key      []string `json:"key"`                // as for connectors.Capture.Repair
 }
 
 // definition is the definition under which the job has read a column.

@@ -56,11 +56,15 @@ func (f *feed) run(ctx context.Context, logs []*logPosition) (err error) {
 	for _, t := range f.tables {
 		t.State.Rollback() // an earlier session may have failed between two deliveries
 	}
+	requests := f.takeRequests()
 	// The low mark precedes the catalog, so that the log has all DDL that the catalog lacks.
 	if err := f.locate(ctx, logs); err != nil {
 		return err
 	}
 	if err := f.verify(f.tables...); err != nil {
+		return err
+	}
+	if err := f.shareRepairs(requests); err != nil {
 		return err
 	}
 	for _, t := range f.tables {
@@ -192,7 +196,7 @@ func (f *feed) passHighMark(ctx context.Context) error {
 			t.at.Resync, f.moved = false, true
 		}
 		if t.at.Phase == copied && t.wave == nil {
-			t.at = progress{Shape: t.at.Shape, Ledger: t.at.Ledger, Repair: t.at.Repair, ZeroDates: t.at.ZeroDates,
+			t.at = progress{Shape: t.at.Shape, Ledger: t.at.Ledger, Repairs: t.at.Repairs, ZeroDates: t.at.ZeroDates,
 				CreatedBy: t.at.CreatedBy}
 			f.moved = true
 		}

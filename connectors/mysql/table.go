@@ -126,6 +126,8 @@ func (t *table) builder() *batch.Builder {
 	return t.build
 }
 
+var errAmbiguousKey = errors.New("stands for an invalid label, so the key would equal that of a row with the label ''")
+
 // appendRow converts and appends a row, and returns its approximate size. A value may not fit its
 // type, such as a zero date. Unless the job keeps such rows, the row then becomes a dead letter. It
 // must be absent from the results, so an update turns into a delete.
@@ -141,6 +143,9 @@ func (t *table) appendRow(op string, row []column.Cell, id int64) (bytes int) {
 		}
 		bytes += 8 + len(row[c].Text)
 		err := w.Append(build, c, row[c])
+		if err == nil && w.IsAmbiguous(row[c]) && t.isKey(c) {
+			err = errAmbiguousKey
+		}
 		if err == nil {
 			continue
 		}

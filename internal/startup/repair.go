@@ -134,12 +134,16 @@ func (a *attempt) readAgain(n *plan.Node, keys [][]string) {
 	at := connectors.Position(splits[0].Position)
 	switch c := impl.Capabilities().Capture; {
 	case c.ChangesOnly || c.InsertsOnly: // it would repeat rows, or skip changes
-	case c.Repair != nil && len(keys) > 0:
+		return
+	case c.Repair != nil:
 		splits[0].Position = string(c.Repair(at, keys))
+		if len(keys) > 0 {
+			return
+		}
 	default:
 		splits[0].Position = string(impl.Resnapshot(at))
-		if !n.IsMirrored() {
-			a.Manifest.Copying = checkpoint.WithCopy(a.Manifest.Copying, n.Name)
-		}
+	}
+	if !n.IsMirrored() {
+		a.Manifest.Copying = checkpoint.WithCopy(a.Manifest.Copying, n.Name)
 	}
 }

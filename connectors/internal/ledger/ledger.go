@@ -107,8 +107,10 @@ func (l *Ledger) Apply(ctx context.Context, c Change) error {
 // Record stores a row that a query has returned, and emits nothing. It returns the row's id in a Multiset.
 func (l *Ledger) Record(table int, row Row) (id int64) { return l.write(table, nil, nil, row) }
 
-// Remove deletes the row with a key from the captured table, which must not be a Multiset, and emits nothing.
-func (l *Ledger) Remove(key Row) { l.write(0, l.Tables[0].appendIdentity(nil, key), key, nil) }
+// Remove deletes the row with a key from a table, which must not be a Multiset, and emits nothing.
+func (l *Ledger) Remove(table int, key Row) {
+	l.write(table, l.Tables[table].appendIdentity(nil, key), key, nil)
+}
 
 // change writes a change of the row with an id, and emits it if it concerns the captured table.
 func (l *Ledger) change(table int, id []byte, e Emitted) {

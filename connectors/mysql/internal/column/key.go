@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -195,4 +196,10 @@ func formatTime(micros int64, precision int) string {
 	seconds := micros / 1_000_000
 	s := fmt.Sprintf("%s%02d:%02d:%02d.%06d", sign, seconds/3600, seconds/60%60, seconds%60, micros%1_000_000)
 	return strings.TrimSuffix(s[:len(s)-6+precision], ".")
+}
+
+// IsAmbiguous reports whether Append gives a cell the same value as a different one. That is the case for the
+// error value of an enum that also has an empty label.
+func (w *Writer) IsAmbiguous(v Cell) bool {
+	return w.kind == enum && !v.Null && v.Number == 0 && slices.Contains(w.Type.Arguments, "")
 }

@@ -71,13 +71,13 @@ func (c *Conn) readPartitions(catalog Catalog) error {
 		}
 	}
 	for t, rows := range partitions {
-		t.Partitioning = t.parsePartitioning(rows)
+		t.Partitioning = t.parsePartitioning(rows, c.MariaDB)
 	}
 	return err
 }
 
 // parsePartitioning returns nil if it does not understand a method, a function or a bound.
-func (t *Table) parsePartitioning(rows [][]string) *Partitioning {
+func (t *Table) parsePartitioning(rows [][]string, isMariaDB bool) *Partitioning {
 	method, match := rows[0][1], partitionExpression.FindStringSubmatch(rows[0][2])
 	isList := strings.HasPrefix(method, "LIST")
 	if match == nil || t.Column(match[2]) == nil || (!isList && !strings.HasPrefix(method, "RANGE")) {
@@ -89,6 +89,9 @@ func (t *Table) parsePartitioning(rows [][]string) *Partitioning {
 	}
 	least := int64(math.MinInt64)
 	for i, row := range rows {
+		if isList && isMariaDB && (row[3] == "0" || row[3] == "MAXVALUE") {
+			continue // the catalog describes a DEFAULT partition like this, so its values are unknown
+		}
 		partition := Partition{Name: row[0], IsList: isList, Null: !isList && i == 0}
 		for bound := range strings.SplitSeq(row[3], ",") {
 			switch n, ok := parseBound(bound); {
@@ -96,7 +99,7 @@ func (t *Table) parsePartitioning(rows [][]string) *Partitioning {
 				partition.Null = true
 			case bound == "MAXVALUE":
 				partition.Ranges = [][2]int64{{least, math.MaxInt64}}
-			case !ok:
+			case !ok, n < 0 && t.Column(p.Column).Type.Unsigned: // the catalog shows bounds from 2^63 on as negative
 				return nil
 			case isList:
 				partition.Ranges = append(partition.Ranges, [2]int64{n, n})
