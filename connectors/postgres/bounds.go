@@ -16,9 +16,10 @@ import (
 	"github.com/sabot-stream/sabot/connectors/internal/ledger"
 )
 
-// Dropping, detaching, truncating or attaching a partition changes rows without the log, but only within the
-// partition's bounds. The reader repairs these rows instead of copying the table again. It takes the keys to
-// delete from the table's ledger, because the server no longer has them.
+// Dropping, detaching, truncating or attaching a partition changes rows without the log, but none within the
+// bounds of the other partitions. The reader repairs the rest instead of copying the table again. The
+// partition's own bounds would not do, because it may have been attached with others in between. The reader
+// takes the keys to delete from the table's ledger, because the server no longer has them.
 
 // orderedTypes are those whose values the reader can compare as the server does.
 var orderedTypes = []uint32{pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID, pgtype.DateOID, pgtype.TimestampOID,
@@ -139,8 +140,8 @@ func (t *capture) matcher(c int, b bound) func(ledger.Value) bool {
 	}
 }
 
-// repairPartitions schedules a repair of the rows within the bounds of some partitions. It reports false if only
-// a new copy can correct them.
+// repairPartitions schedules a repair of all rows outside the partitions that have stayed as they were. It
+// reports false if only a new copy can correct them.
 func (t *capture) repairPartitions(changed []partition) bool {
 	isRepairing := t.at.Repair != nil
 	if t.at.Table.PartitionedBy == "" || t.State == nil || t.at.Resync || (t.at.Copying && !isRepairing) {
@@ -150,27 +151,34 @@ func (t *capture) repairPartitions(changed []partition) bool {
 	if isRepairing {
 		r = *t.at.Repair
 	}
+	if !r.hasBounds() {
+		for _, p := range t.at.Table.Partitions {
+			if _, ok := parseBound(p.Bound); ok && !slices.Contains(r.Intact, p.Bound) {
+				r.Intact = append(r.Intact, p.Bound)
+			}
+		}
+	}
+	r.Intact = slices.DeleteFunc(slices.Clone(r.Intact), func(bound string) bool {
+		return slices.ContainsFunc(changed, func(p partition) bool { return p.Bound == bound })
+	})
+	if !r.hasBounds() {
+		return false
+	}
 	for _, p := range changed {
-		if _, ok := parseBound(p.Bound); !ok {
-			return false
-		}
-		if !slices.Contains(r.Bounds, p.Bound) {
-			r.Bounds = append(slices.Clip(r.Bounds), p.Bound)
-		}
 		r.Partitions = append(slices.Clip(r.Partitions), p.OID)
 	}
 	t.at.beginRepair(&r)
 	return true
 }
 
-// deleteWithinBounds delivers a delete for each row that the job has within the bounds of a repair.
-func (f *feed) deleteWithinBounds(ctx context.Context, t *capture) error {
+// deleteOutsideBounds delivers a delete for each row that the job has outside the intact partitions.
+func (f *feed) deleteOutsideBounds(ctx context.Context, t *capture) error {
 	if t.ledger == nil {
 		return errBadRepair
 	}
 	c := slices.Index(t.columns, t.at.Table.PartitionedBy)
 	var matchers []func(ledger.Value) bool
-	for _, text := range t.at.Repair.Bounds {
+	for _, text := range t.at.Repair.Intact {
 		b, _ := parseBound(text) // repairPartitions has checked it
 		matches := t.matcher(c, b)
 		if matches == nil {
@@ -180,7 +188,7 @@ func (f *feed) deleteWithinBounds(ctx context.Context, t *capture) error {
 	}
 	// The ledger loses these rows when their chunks pass it.
 	err := t.ledger.Scan(ctx, func(row ledger.Row) error {
-		if !slices.ContainsFunc(matchers, func(matches func(ledger.Value) bool) bool { return matches(row[c]) }) {
+		if slices.ContainsFunc(matchers, func(matches func(ledger.Value) bool) bool { return matches(row[c]) }) {
 			return nil
 		}
 		for column, v := range row {

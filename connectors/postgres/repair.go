@@ -19,19 +19,20 @@ import (
 // following the log, and under the next snapshot the feed takes two steps:
 //
 //	delete the matching rows that the job may have, and the table lacks    deleteMissing
-//	or, for the bounds of a partition, all that the job has                deleteWithinBounds
+//	or, for a changed partition, all that the job has                      deleteOutsideBounds
 //	return the matching rows of the table as updates                       copier.go
 
 // repair is the predicate of a repair. It is immutable.
 type repair struct {
 	Keys [][]string `json:"keys,omitempty"` // as for connectors.Capture.Repair
-	// Bounds are those of Partitions, which the table may no longer have.
-	Bounds     []string `json:"bounds,omitempty"`
+	// If Partitions have changed, which the table may no longer have, the repair covers all rows outside the
+	// bounds in Intact.
+	Intact     []string `json:"intact,omitempty"`
 	Partitions []uint32 `json:"partitions,omitempty"`
 }
 
 // hasBounds reports whether the repair deletes rows that it may have to return again. r may be nil.
-func (r *repair) hasBounds() bool { return r != nil && len(r.Bounds) > 0 }
+func (r *repair) hasBounds() bool { return r != nil && len(r.Intact) > 0 }
 
 // covers reports whether the repair replaces all rows of a partition. r may be nil.
 func (r *repair) covers(partition uint32) bool {
@@ -88,12 +89,16 @@ func (t *capture) repairedKeys() (keys [][]string) {
 
 // repairPredicate returns the condition for the rows that the table's repair replaces.
 func (t *capture) repairPredicate() string {
-	conditions := []string{t.at.Table.keyIn(t.repairedKeys())}
-	for _, text := range t.at.Repair.Bounds {
-		b, _ := parseBound(text) // repairPartitions has checked it
-		conditions = append(conditions, b.condition(t.at.Table.PartitionedBy))
+	keys := t.at.Table.keyIn(t.repairedKeys())
+	if !t.at.Repair.hasBounds() {
+		return "(" + keys + ")"
 	}
-	return "(" + strings.Join(conditions, " or ") + ")"
+	var intact []string
+	for _, text := range t.at.Repair.Intact {
+		b, _ := parseBound(text) // repairPartitions has checked it
+		intact = append(intact, b.condition(t.at.Table.PartitionedBy))
+	}
+	return "(" + keys + " or not (" + strings.Join(intact, " or ") + "))"
 }
 
 // deleteMissing delivers the deletes of a repair, as the transaction of db sees the table. They
@@ -104,7 +109,7 @@ func (f *feed) deleteMissing(ctx context.Context, db *pgx.Conn, t *capture) erro
 		return errBadRepair
 	}
 	if t.at.Repair.hasBounds() {
-		if err := f.deleteWithinBounds(ctx, t); err != nil || len(t.at.Repair.Keys) == 0 {
+		if err := f.deleteOutsideBounds(ctx, t); err != nil || len(t.at.Repair.Keys) == 0 {
 			return err
 		}
 	}

@@ -118,7 +118,8 @@ func (t *capture) applyToLedger(ctx context.Context, c *connectors.Chunk, ids []
 		}
 	}
 	for i, op := range c.Changes.Ops {
-		if row := values[i*len(t.columns):][:len(t.columns)]; op == connectors.OpDelete {
+		row := values[i*len(t.columns):][:len(t.columns)]
+		if op == connectors.OpDelete {
 			changes[i].Before = row
 		} else {
 			changes[i].After = row

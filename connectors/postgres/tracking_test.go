@@ -50,6 +50,26 @@ func TestPartitionsAreRepaired(t *testing.T) {
 	}
 }
 
+// A partition has had wider bounds than the reader has ever seen, and a default partition costs no copy either.
+func TestPartitionWithUnseenBounds(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), `create table t (k int primary key) partition by range (k);
+		create table a partition of t for values from (0) to (10);
+		create table b partition of t for values from (10) to (20);
+		create table rest partition of t default; insert into t values (1), (10), (99)`)
+	m.expect()
+	m.stop()
+	m.Exec("alter table t detach partition b", "alter table t attach partition b for values from (10) to (40)",
+		"insert into t values (25), (35)", "drop table b", "create table c partition of t for values from (20) to (30)",
+		"insert into t values (26)")
+	m.expect()
+	m.Exec("drop table rest")
+	m.expect()
+	if n := m.table("t").copies; n > 0 {
+		t.Errorf("the table was copied %d more times", n)
+	}
+}
+
 // A table without a key keeps its duplicates, through restarts and a new column.
 func TestTableWithoutKey(t *testing.T) {
 	t.Parallel()
