@@ -166,3 +166,26 @@ func (a *ancestry) updatedColumns() (columns []string) {
 func (a *ancestry) hasKey(name string) bool {
 	return slices.ContainsFunc(a.keys, func(fk ancestorKey) bool { return sameColumn(fk.Name, name) })
 }
+
+// racingKey returns a foreign key that sets a column to null on which another one depends, or nil. The result of
+// a cascade may then depend on the order in which InnoDB visits its indexes and constraints.
+func (a *ancestry) racingKey() *server.ForeignKey {
+	for _, fk := range a.keys {
+		if fk.OnDelete != ledger.SetNull && fk.OnUpdate != ledger.SetNull {
+			continue
+		}
+		hasSibling, isReferenced := false, false
+		for _, other := range a.keys {
+			isSibling := other != fk && other.child == fk.child
+			if isSibling && overlap(fk.Columns, other.Columns) {
+				return fk.ForeignKey
+			}
+			hasSibling = hasSibling || isSibling
+			isReferenced = isReferenced || (other.parent == fk.child && overlap(fk.Columns, other.References))
+		}
+		if hasSibling && isReferenced {
+			return fk.ForeignKey
+		}
+	}
+	return nil
+}

@@ -164,6 +164,24 @@ func TestDerivedChanges(t *testing.T) {
 	})
 }
 
+// One delete reaches a row on two paths, and the first action keeps the second from finding it.
+func TestRacingActions(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table t (id int primary key)", "insert into t values (1)",
+			"create table a (t int, id int, primary key (t, id), foreign key (t) references t (id) on delete cascade)",
+			"insert into a values (1, 1)")
+		for name, actions := range map[string][]any{"y": {"cascade", "set null"}, "z": {"set null", "cascade"}} {
+			db.Exec("create table "+name+fmt.Sprintf(" (id int primary key, t int, a int, foreign key (t) references t (id) "+
+				"on delete %s, foreign key (t, a) references a (t, id) on delete %s)", actions...),
+				"insert into "+name+" values (1, 1, 1)")
+		}
+		f := followMirror(t, db)
+		f.expect()
+		db.Exec("delete from t")
+		f.expect()
+	})
+}
+
 // A truncation empties a child, and leaves the ledger able to follow cascades through its ancestors.
 func TestTruncatedChild(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {

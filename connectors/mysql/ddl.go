@@ -16,7 +16,6 @@ import (
 
 // applyDDL follows the changes that a statement has made to captured tables.
 func (f *feed) applyDDL(ctx context.Context, changes []statement.Change, mode server.Mode) error {
-	clear(f.isolated)
 	var redefined []*table
 	for _, c := range changes {
 		for _, to := range f.targetsNamed(c.Table) {

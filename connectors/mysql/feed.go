@@ -58,7 +58,7 @@ type feed struct {
 	heldBytes     int
 	committedXIDs []string // the latest ones
 
-	isolated map[connectors.TableName]bool // results of server.Conn.WritesOnlyItself since the last DDL
+	trusted map[tableUse]bool // the results of trusts since the last DDL
 
 	links    links
 	nextCopy int           // the index of the table whose turn it is
@@ -80,7 +80,7 @@ type feed struct {
 func newFeed(req connectors.LogRequest) (*feed, []*logPosition, error) {
 	f := &feed{req: req, logger: cmp.Or(req.Log, slog.New(slog.DiscardHandler)), flushed: wall.Now()}
 	f.last.Time = f.flushed
-	f.held, f.isolated = map[string]heldEvents{}, map[connectors.TableName]bool{}
+	f.held, f.trusted = map[string]heldEvents{}, map[tableUse]bool{}
 	f.wake = make(chan struct{}, 1)
 	var logs []*logPosition
 	for _, captured := range req.Tables {

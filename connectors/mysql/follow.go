@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"time"
-	"unicode/utf8"
 
 	"github.com/go-mysql-org/go-mysql/replication"
 
@@ -200,7 +199,9 @@ func (f *feed) applyStatement(ctx context.Context, e server.Event) (err error) {
 				}
 			}
 		}
-		err = f.applyDDL(ctx, s.Changes, server.ModeOf(query))
+		if err = f.revokeTrust(s); err == nil {
+			err = f.applyDDL(ctx, s.Changes, server.ModeOf(query))
+		}
 	case statement.DML:
 		err = f.applyDML(s)
 	}
@@ -208,32 +209,6 @@ func (f *feed) applyStatement(ctx context.Context, e server.Event) (err error) {
 		return err
 	}
 	return f.commit(ctx)
-}
-
-// applyDML handles a statement that the log has in place of its rows.
-func (f *feed) applyDML(s statement.Statement) (err error) {
-	why := "transaction " + f.transaction() + " has a statement instead of its rows, because a session has set " +
-		"binlog_format"
-	if s.Target.Table == "" || !utf8.ValidString(s.Target.String()) {
-		return f.abandonAll(why)
-	}
-	isolated, known := f.isolated[s.Target]
-	if !known {
-		if isolated, err = f.conn.WritesOnlyItself(f.settings, s.Target); err != nil {
-			return err
-		}
-		f.isolated[s.Target] = isolated
-	}
-	if !isolated {
-		return f.abandonAll(fmt.Sprintf("%s, and %s is a view, has triggers, or hides them from a user without the "+
-			"TRIGGER privilege", why, s.Target))
-	}
-	for _, to := range f.targetsNamed(s.Target) {
-		if err := f.abandon(to.table, connectors.Incomplete, why); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // undo handles the tables whose rows in the current transaction may have been rolled back.

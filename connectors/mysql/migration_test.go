@@ -115,6 +115,11 @@ var migrations = []migration{
 	{name: "statement with a trigger", statements: "create table u (n int); " +
 		"create trigger g after insert on u for each row update t set n = 7; " +
 		"set binlog_format = statement; insert into u values (1)", stop: "has triggers", copies: true},
+	{name: "statement with a dropped trigger", statements: "create table u (n int); " +
+		"create trigger g after insert on u for each row update t set n = 7; " +
+		"set binlog_format = statement; insert into u values (1); drop trigger g", stop: "binlog_format", copies: true},
+	{name: "statement that reads a view", statements: "create table u (n int); create view w as select 1 n; " +
+		"set binlog_format = statement; insert into u select n from w", stop: "may be a view", copies: true},
 	{name: "statement through a view", statements: "create view w as select * from t; " +
 		"set binlog_format = statement; update w set n = 7", stop: "is a view", copies: true},
 	{name: "statement", statements: "set binlog_format = statement; update t set n = 7", stop: "binlog_format",

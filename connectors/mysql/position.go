@@ -26,6 +26,8 @@ type logPosition struct {
 	// Prepared has the XA transactions that have been prepared, but neither committed nor rolled
 	// back.
 	Prepared []preparedXA `json:"xa,omitempty"`
+	// Trusted has the tables of logged statements whose lookup in the catalog may be ahead of the log.
+	Trusted []connectors.TableName `json:"trusted,omitempty"`
 
 	Server  string         `json:"server"`           // that was read last
 	Witness server.Witness `json:"witness,omitzero"` // of its last transaction

@@ -123,7 +123,7 @@ func (f *feed) round(ctx context.Context) error {
 		t.catalogAge++
 	}
 	f.signaled.Store(false)
-	probe := f.probes.Begin()
+	probe, confirmed := f.probes.Begin(), len(f.log.Trusted)
 	end, err := f.conn.End() // the server logs a transaction before it acknowledges the commit
 	if err != nil {
 		return err
@@ -132,6 +132,7 @@ func (f *feed) round(ctx context.Context) error {
 	if err := f.follow(ctx, nil, func() bool { return !f.binlog.Offset.Before(end) }); err != nil {
 		return err
 	}
+	f.log.Trusted, f.moved = f.log.Trusted[confirmed:], f.moved || confirmed > 0
 	if err := f.checkCreationTimes(created); err != nil {
 		return err
 	}

@@ -79,6 +79,10 @@ func (f *feed) track(t *table) {
 	if shape != nil {
 		t.shape = fmt.Sprintf("%016x", xxh3.HashString(strings.ToLower(fmt.Sprintln(shape...))))
 	}
+	if fk := a.racingKey(); fk != nil {
+		t.underivable = fmt.Sprintf("a cascade may have changed its rows, and foreign key %s sets a column to null that "+
+			"another foreign key uses", fk.Name)
+	}
 	for _, name := range a.updatedColumns() {
 		if t.feedsGenerated(name) {
 			t.staleColumn = "a cascade has changed column " + name + ", on which a generated column may depend"

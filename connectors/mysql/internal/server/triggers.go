@@ -20,3 +20,10 @@ func (c *Conn) WritesOnlyItself(s *Settings, name connectors.TableName) (bool, e
 				and table_schema = ` + schema + ` and table_name = ` + table + `))`)
 	return answer == "1", err
 }
+
+// IsBaseTable reports whether a name belongs to a table that the user can see, and not to a view.
+func (c *Conn) IsBaseTable(s *Settings, name connectors.TableName) (bool, error) {
+	answer, err := c.value(`select count(*) from information_schema.tables where table_type = 'BASE TABLE'
+		and table_schema = ` + literal(s.Fold(name.Schema)) + ` and table_name = ` + literal(s.Fold(name.Table)))
+	return answer == "1", err
+}

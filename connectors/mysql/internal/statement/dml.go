@@ -36,5 +36,20 @@ func (p *parser) dml(target connectors.TableName) Statement {
 			return Statement{Kind: DML}
 		}
 	}
-	return Statement{Kind: DML, Target: target}
+	var reads []connectors.TableName
+	for len(p.tokens) > 0 {
+		switch word := p.next(); {
+		case word.is("join", "straight_join"):
+			return Statement{Kind: DML}
+		case word.is("from", "table") && !p.accept("dual"):
+			reads = append(reads, p.name())
+			if p.acceptAny("force", "use", "ignore") { // one index hint
+				p.skipPast(")")
+			}
+			if len(p.tokens) > 0 && !p.peek().is(")", "where", "group", "order", "limit") { // more tables may follow
+				return Statement{Kind: DML}
+			}
+		}
+	}
+	return Statement{Kind: DML, Target: target, Reads: reads}
 }

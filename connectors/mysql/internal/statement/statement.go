@@ -43,6 +43,10 @@ type Statement struct {
 	// Target is the only table that DML writes, apart from the effects of that table's triggers and foreign keys.
 	// It may be a view. It is zero if the statement has several targets, or may call a stored function.
 	Target connectors.TableName
+	// Reads has the tables that DML with a Target reads. If one is a view, it may call a stored function.
+	Reads []connectors.TableName
+	// DropsTrigger means that the DDL drops a trigger, whose table it does not name.
+	DropsTrigger bool
 }
 
 // Effect classifies how DDL affects the rows of a table.
@@ -116,6 +120,8 @@ func (p *parser) statement() Statement {
 		p.alter()
 	case p.accept("create"):
 		p.create()
+	case p.accept("drop", "trigger"):
+		return Statement{Kind: DDL, DropsTrigger: true}
 	case p.accept("drop"):
 		p.drop()
 	case p.accept("rename"):
