@@ -124,7 +124,7 @@ func writeCases(archive *zip.Writer, name string, from server, collation string)
 		}
 	}
 	w, previous := must(archive.Create("case/"+name)), int64(0)
-	for _, row := range from.query(fmt.Sprintf(`set sql_mode = ''; create database if not exists cases; use cases;
+	for _, row := range from.query(fmt.Sprintf(`set @@sql_mode = ''; create database if not exists cases; use cases;
 		create temporary table t (n int primary key); insert into t values %s;
 		select n, ord(convert(lower(s) using utf32)), ord(convert(upper(s) using utf32))
 		from (select n, convert(char(n, 32, 32 using utf32) using %s) collate %s s from t) letters
