@@ -182,6 +182,29 @@ func TestRacingActions(t *testing.T) {
 	})
 }
 
+// The log has the deletes of a versioned parent as updates, but they still cascade.
+func TestParentVersionedForAWhile(t *testing.T) {
+	db := mariaDB.Get(t).Database(t)
+	db.Exec(strings.Split(fmt.Sprintf(parentAndChild, "on delete cascade"), "; ")...)
+	f := followMirror(t, db)
+	f.expect()
+	db.Exec("alter table p add system versioning", "delete from p where id = 1", "alter table p drop system versioning")
+	f.expect()
+}
+
+// The catalog shows two partitions with the same bound.
+func TestHighestBound(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec(`create table t (k bigint primary key) partition by range (k) (
+			partition a values less than (9223372036854775807), partition z values less than maxvalue)`,
+			"insert into t values (0), (9223372036854775807)")
+		f := followMirror(t, db)
+		f.expect()
+		db.Exec("alter table t drop partition z")
+		f.expect()
+	})
+}
+
 // A truncation empties a child, and leaves the ledger able to follow cascades through its ancestors.
 func TestTruncatedChild(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {

@@ -92,7 +92,8 @@ func (to target) alteredAncestor(c statement.Change) string {
 	if r != nil { // otherwise it has been created
 		losesRows := to.ledger.Tracks(r.index) && (c.Truncates || c.Effect != statement.KeepsRows)
 		changesKeys := c.Cascades || slices.ContainsFunc(c.Constraints, to.ancestry.hasKey)
-		if !losesRows && !changesKeys && c.Effect != statement.Replaces && !slices.ContainsFunc(c.Columns, isRead) {
+		hidesChanges := c.Versions || c.Effect == statement.Replaces
+		if !losesRows && !changesKeys && !hidesChanges && !slices.ContainsFunc(c.Columns, isRead) {
 			return ""
 		}
 	}

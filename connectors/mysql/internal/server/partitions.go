@@ -83,6 +83,10 @@ func (t *Table) parsePartitioning(rows [][]string, isMariaDB bool) *Partitioning
 	if match == nil || t.Column(match[2]) == nil || (!isList && !strings.HasPrefix(method, "RANGE")) {
 		return nil
 	}
+	// The catalog also shows the bound 2^63 - 1 as MAXVALUE.
+	if n := len(rows); !isList && n > 1 && rows[n-2][3] == "MAXVALUE" {
+		return nil
+	}
 	p := &Partitioning{Column: match[2], Function: column.PartitionFunction(strings.ToLower(match[1]))}
 	if !t.Column(p.Column).Supports(p.Function) {
 		return nil

@@ -50,6 +50,9 @@ func (p *parser) alter() {
 		c.Effect = Rewrites
 	}
 	p.skipLockTimeout()
+	for i := 1; i < len(p.tokens); i++ {
+		c.Versions = c.Versions || (p.tokens[i-1].is("system") && p.tokens[i].is("versioning"))
+	}
 	if !p.partitionCommand(&c) {
 		for _, clause := range p.split() {
 			p.tokens = clause

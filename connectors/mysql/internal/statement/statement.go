@@ -70,6 +70,8 @@ type Change struct {
 	Truncates bool
 	Cascades  bool // it adds a foreign key that changes rows
 	Columns   []ColumnChange
+	// Versions means that it starts or ends MariaDB's system versioning, under which a delete is logged as an update.
+	Versions bool
 	// Constraints has the names of the constraints that it drops.
 	Constraints []string
 	// Partitions has the partitions that it drops, empties or reorganizes.
