@@ -91,7 +91,7 @@ func followInit(t *testing.T, variable, url string, exec func(...string)) {
 		"insert into orders values (1, 'new', 10), (2, 'new', 5), (3, 'paid', 7)",
 		"create table users (id int primary key, name text, password text)",
 		"insert into users values (1, 'ada', 'swordfish')",
-		"create table log (line text)")
+		"create table log (line text) /*! engine = MyISAM */") // neither server can identify its changes
 	t.Chdir(t.TempDir())
 	printed := says(t, 0, []string{"init", "--from", url, "shop"}, "Views can read 2 tables", "export "+variable)
 	t.Chdir("shop")
@@ -143,7 +143,7 @@ func followInit(t *testing.T, variable, url string, exec func(...string)) {
 	// The error for a table that is not captured has the remedy.
 	_, remedy, _ := strings.Cut(j.ask("table shop.users"), "as in ")
 	j.expect(strings.TrimSuffix(remedy, " (SQLSTATE 55000)")+"; commit; table shop.users", "1,ada")
-	j.expectError("create materialized view shop.lines as table log", "primary key")
+	j.expectError("create materialized view shop.lines as table log", "alter table")
 	j.expectError("create materialized view shop.orders as select 1", "would read this view instead")
 
 	// A dropped table fails only the views that read it.

@@ -96,15 +96,15 @@ func editOnDemand(r *onDemandRig, exec func(...string), expectCaptured func(tabl
 		"insert into orders values (1, 1, 10, 'a'), (2, 1, 5, 'b'), (3, 2, 7, null)",
 		"create table users (id int primary key, name text, password text)",
 		"insert into users values (1, 'ann', 'swordfish'), (2, 'bob', '')",
-		"create table log (line text)")
+		"create table log (line text) /*! engine = MyISAM */") // neither server can identify its changes
 	r.runWith()
 	expectCaptured()
 	r.expect(listColumns, "log.line orders.cents orders.id orders.note orders.who users.id users.name")
 	r.expect(listColumns, "users.id users.name", "meters.users")
 	r.expectError("table meters.orders", "CREATE MATERIALIZED VIEW meters.all_orders AS SELECT * FROM meters.orders")
 	r.expectError("select count(*) from meters.orders", "no view reads table meters.orders")
-	r.expectError("table meters.log", "primary key")
-	r.expectRefused("lines as table log", "primary key")
+	r.expectError("table meters.log", "alter table")
+	r.expectRefused("lines as table log", "alter table")
 	r.expectRefused("users as select 1 as n", "there is already a table")
 
 	const total, names = "total as select sum(cents) as cents from orders", "names as select name from meters.users"
