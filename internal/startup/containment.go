@@ -38,9 +38,8 @@ func (c Containment) CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejecti
 			isTooDeep[n] = isTooDeep[n] || exceedsDepth(c.Plan, r)
 		}
 		// If the script needs the source, its owner must decide how to continue. A mirror is meant to follow
-		// migrations on its own, so a query of a changed table must not stop it.
-		isMigration := r.Cause == pb.Rejection_CHANGED_TABLE && queriesMirror(c.Plan, c.Plan.Node(r.Operator))
-		if concernsSource(r) && !areClientViews(c.Plan, results) && !isMigration {
+		// migrations on its own, so a query of a changed or dropped table must not stop it.
+		if concernsSource(r) && !areClientViews(c.Plan, results) && !queriesMirror(c.Plan, c.Plan.Node(r.Operator)) {
 			return false
 		}
 		// Only SQL tells which results read a column, and perhaps none does.

@@ -149,3 +149,33 @@ func testViewLosesColumn(t *testing.T, r *mirrorRig) {
 		r.expectEqual(strings.Fields(migration)[0])
 	}
 }
+
+// The view fails while its table is gone, and the mirror continues.
+func TestViewLosesTable(t *testing.T) {
+	onEachServer(t, func(t *testing.T, r *verifyRig) {
+		r.fill("a", ", primary key (id)", 3)
+		r.fill("z", ", primary key (id)", 3)
+		r.more = func() string { return "create materialized view v as select count(*) from shop.a;" }
+		p := r.start()
+		expect := func(n, failed int) {
+			r.exec(fmt.Sprint("update z set n = ", n))
+			r.await(func() string {
+				got, results := r.to.Int("select max(n) from app.z"), checkpoint.FailedResults(r.Manifest())
+				if int(got) != n || len(results) != failed {
+					return fmt.Sprintf("the other table has %d, and the failed results are %v", got, results)
+				}
+				return ""
+			}, p)
+		}
+		r.exec("drop table a")
+		expect(10, 1)
+		p.Kill()
+		p = r.background(run.Run)
+		expect(11, 1)
+		p.Kill()
+		r.fill("a", ", primary key (id)", 3)
+		r.Opt.Rebuild = []string{"v"}
+		p = r.background(run.Run)
+		expect(12, 0)
+	})
+}
