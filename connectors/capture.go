@@ -58,6 +58,14 @@ type Capture struct {
 // may differ in case from those of a listing.
 type ColumnChange struct{ From, To string }
 
+// DistrustRows is CaptureSource.Resnapshot for a table whose rows may have changed without the log.
+func DistrustRows(source CaptureSource, at Position) Position {
+	if repair := source.Capabilities().Capture.Repair; repair != nil {
+		return repair(at, nil)
+	}
+	return source.Resnapshot(at)
+}
+
 // MaxRepairKeys limits the keys of Capture.Repair, which become part of a position.
 const MaxRepairKeys = 10_000
 

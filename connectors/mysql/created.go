@@ -15,8 +15,9 @@ import (
 // creationCheckInterval is the time between two lookups of all creation times.
 const creationCheckInterval = 30 * time.Second
 
-// readCreationTimes returns the creation times that are due for a check, in seconds since 1970. It must
-// precede the lookup of the log's end, so that the log has the DDL which explains them.
+// readCreationTimes returns the creation times that are due for a check, in seconds since 1970. That of a
+// table is the latest among those whose rows its ledger stores. The call must precede the lookup of the log's
+// end, so that the log has the DDL which explains them.
 func (f *feed) readCreationTimes() (map[*table]int64, error) {
 	isDue := wall.Now().Sub(f.creationChecked) >= creationCheckInterval
 	tables := f.filter(func(t *table) bool { return t.keepsTable() && (isDue || t.at.CreatedBy == 0) })
@@ -26,14 +27,19 @@ func (f *feed) readCreationTimes() (map[*table]int64, error) {
 	if len(tables) == 0 {
 		return nil, nil
 	}
-	names := make([]connectors.TableName, len(tables))
-	for i, t := range tables {
-		names[i] = t.name
+	var names []connectors.TableName
+	for _, t := range tables {
+		for _, i := range t.copyOrder {
+			names = append(names, t.relations[i].catalog.Name)
+		}
 	}
 	byName, err := f.conn.CreationTimes(f.settings, names)
 	times := map[*table]int64{}
 	for _, t := range tables {
-		times[t] = max(1, byName[f.settings.FoldTable(t.name)]) // 0 would be due again at once
+		times[t] = 1 // 0 would be due again at once
+		for _, i := range t.copyOrder {
+			times[t] = max(times[t], byName[f.settings.FoldTable(t.relations[i].catalog.Name)])
+		}
 	}
 	return times, err
 }
@@ -51,10 +57,10 @@ func (f *feed) checkCreationTimes(times map[*table]int64) error {
 		if t.at.CreatedBy != 0 && !mayBeCopied {
 			why := fmt.Sprintf("it was created or rebuilt at %s by a session with sql_log_bin = 0",
 				time.Unix(created, 0).UTC().Format(time.RFC3339))
-			if err := f.abandon(t, connectors.Replaced, why); err != nil {
-				return err
+			if len(t.copyOrder) > 1 {
+				why += ", or a table through which cascades reach it was"
 			}
-			if err := f.shareRepairs([]repairRequest{{table: t}}); err != nil {
+			if err := f.abandon(t, connectors.Replaced, why); err != nil {
 				return err
 			}
 		}

@@ -194,9 +194,7 @@ func (f *feed) applyStatement(ctx context.Context, e server.Event) (err error) {
 	case statement.DDL:
 		for _, c := range s.Changes {
 			for _, to := range f.targetsNamed(c.Table) {
-				if to.isOwn() {
-					to.explainCreationTime(e.Header, query)
-				}
+				to.explainCreationTime(e.Header, query)
 			}
 		}
 		if err = f.revokeTrust(s); err == nil {

@@ -57,9 +57,11 @@ func (s Source) repair(at connectors.Position, keys [][]string) connectors.Posit
 	}
 	r.Keys = slices.Concat(r.Keys, keys)
 	switch {
+	case len(keys) == 0:
+		return s.Resnapshot(at)
 	case err == nil && !p.follows(): // the copy has yet to begin
 		return at
-	case err != nil, len(keys) == 0, p.Resync, p.Copying && p.Repair == nil, len(r.Keys) > connectors.MaxRepairKeys:
+	case err != nil, p.Resync, p.Copying && p.Repair == nil, len(r.Keys) > connectors.MaxRepairKeys:
 		return s.Resnapshot(at)
 	}
 	p.beginRepair(&r)

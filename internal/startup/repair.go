@@ -134,16 +134,12 @@ func (a *attempt) readAgain(n *plan.Node, keys [][]string) {
 	at := connectors.Position(splits[0].Position)
 	switch c := impl.Capabilities().Capture; {
 	case c.ChangesOnly || c.InsertsOnly: // it would repeat rows, or skip changes
-		return
-	case c.Repair != nil:
+	case c.Repair != nil && len(keys) > 0:
 		splits[0].Position = string(c.Repair(at, keys))
-		if len(keys) > 0 {
-			return
-		}
 	default:
-		splits[0].Position = string(impl.Resnapshot(at))
-	}
-	if !n.IsMirrored() {
-		a.Manifest.Copying = checkpoint.WithCopy(a.Manifest.Copying, n.Name)
+		splits[0].Position = string(connectors.DistrustRows(impl, at))
+		if !n.IsMirrored() {
+			a.Manifest.Copying = checkpoint.WithCopy(a.Manifest.Copying, n.Name)
+		}
 	}
 }

@@ -204,7 +204,7 @@ func (a *attempt) resnapshot() {
 		if split.Position == "" { // the first snapshot has yet to begin
 			continue
 		}
-		split.Position = string(impl.Resnapshot(connectors.Position(split.Position)))
+		split.Position = string(connectors.DistrustRows(impl, connectors.Position(split.Position)))
 		if c := impl.Capabilities().Capture; c.ChangesOnly || c.InsertsOnly {
 			a.thenNotice("Source %q continues with its table as it is now. "+
 				"Changes missing from the log are skipped.", name)
