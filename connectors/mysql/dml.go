@@ -64,7 +64,8 @@ func (f *feed) trusts(use tableUse) (trusted bool, err error) {
 	if trusted, err = lookUp(f.settings, use.name); err != nil {
 		return false, err
 	}
-	if f.trusted[use] = trusted; trusted {
+	f.trusted[use] = trusted
+	if trusted {
 		f.log.Trusted = append(f.log.Trusted, f.settings.FoldTable(use.name))
 	}
 	return trusted, nil
@@ -79,8 +80,8 @@ func (f *feed) revokeTrust(s statement.Statement) error {
 			return c.Effect == statement.Replaces && (changed == name || changed == connectors.TableName{Schema: name.Schema})
 		}
 		if s.DropsTrigger || slices.ContainsFunc(s.Changes, replaces) {
-			return f.abandonAll(fmt.Sprintf("a session has set binlog_format, and its statement on %s may have run a "+
-				"trigger or a function that has since been dropped", name))
+			return f.abandonAll(fmt.Sprintf("a session with another binlog_format has logged a statement on %s, "+
+				"whose trigger or view may have been dropped since", name))
 		}
 	}
 	return nil
