@@ -48,7 +48,7 @@ func (x *execution) createFunction(ctx context.Context, c *parser.CreateFunction
 	if err := x.checkReplaceable(old, c); err != nil {
 		return err
 	}
-	f, err := x.scope.functions.New(x.Source, c)
+	f, err := x.scope.functions.New(x.File, x.Source, c)
 	if err != nil {
 		return err
 	}

@@ -101,6 +101,9 @@ func (g *Guard) drain(reserve int64) *ExceededError {
 	for until := g.clock.Now().Add(drainTimeout); ; {
 		g.collect()
 		err := g.above(afterGC, reserve)
+		if err != nil && endLargestChild(err.Resident/2) { // its owner replaces it, or says what it was doing
+			continue
+		}
 		if err == nil || g.above(hardLimit, 0) != nil || g.clock.Now().After(until) {
 			return err
 		}

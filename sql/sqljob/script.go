@@ -500,7 +500,7 @@ func (s *Script) createFunction(src *source, c *parser.CreateFunction) error {
 		}
 		return nil
 	}
-	f, err := s.functions.New(src.text, c)
+	f, err := s.functions.New(src.file, src.text, c)
 	if err != nil {
 		return err
 	}

@@ -43,8 +43,12 @@ func service(t testing.TB, options string, handle http.HandlerFunc) string {
 }
 
 func runOnce(t *testing.T, session *sql.Session, script string) string {
+	return runFile(t, session, "test", script)
+}
+
+func runFile(t *testing.T, session *sql.Session, file, script string) string {
 	var out strings.Builder
-	if err := session.Run(t.Context(), "test", script, sql.CSV(&out)); err != nil {
+	if err := session.Run(t.Context(), file, script, sql.CSV(&out)); err != nil {
 		return err.Error()
 	}
 	return out.String()

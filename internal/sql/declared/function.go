@@ -102,8 +102,9 @@ func (fs *Functions) DeclareIn(job *outline.Job) {
 	}
 }
 
-// New returns the function of a statement, without adding it. It does no I/O.
-func (fs *Functions) New(source string, c *parser.CreateFunction) (*binder.Function, error) {
+// New returns the function of a statement, without adding it. Script is the file that has the statement, if
+// any, beside which the module of a handler may be.
+func (fs *Functions) New(script, source string, c *parser.CreateFunction) (*binder.Function, error) {
 	f, o := &binder.Function{CreateFunction: c, Source: source}, &Options{Source: source}
 	if c.Language == parser.LanguageSQL {
 		return f, nil
@@ -132,7 +133,7 @@ func (fs *Functions) New(source string, c *parser.CreateFunction) (*binder.Funct
 	}
 	f.Arguments = types.StructOf(fields...)
 	if c.Language == parser.LanguagePython {
-		fs.inPython(f, o)
+		fs.inPython(script, f, o)
 	} else {
 		overHTTP(f, o)
 	}
@@ -147,11 +148,21 @@ func Externalize(f *binder.Function, version string) {
 	f.External = &udf.External{Name: f.Name.Name, ID: f.Name.Name + "@" + digest, Immutable: f.Immutable}
 }
 
-func (fs *Functions) inPython(f *binder.Function, o *Options) {
+func (fs *Functions) inPython(script string, f *binder.Function, o *Options) {
 	version, rows, timeout := "", 2048, 30*time.Second
+	var handler python.Handler
 	o.Value("a Python function", o.Tree(f.Start, f.Options)).Decode(option.Fields{
 		"version": &version, "rows": &rows, "timeout": &timeout,
+		"handler": func(v option.Value) {
+			var err error
+			if handler, err = python.NewHandler(v.Text(), script); err != nil {
+				v.Errorf("%v", err)
+			}
+		},
 	})
+	if handler.Name != "" { // another handler is other code
+		version = handler.Name + " " + version
+	}
 	// The casts of SQL convert such values from and to text, because they know the session time zone.
 	asText := func(t arrow.DataType, applies func(arrow.DataType) bool) arrow.DataType {
 		return types.MapLeaves(t, func(leaf arrow.DataType) arrow.DataType {
@@ -171,7 +182,7 @@ func (fs *Functions) inPython(f *binder.Function, o *Options) {
 	}
 	f.External.InFlight = rows
 	f.External.Caller = &python.Function{Pool: fs.interpreters, ID: f.External.ID, Name: f.Name.Name, Body: f.Code,
-		Arguments: f.Arguments, Result: f.Result, ParseJSON: f.ParseJSON, Timeout: timeout}
+		Handler: handler, Arguments: f.Arguments, Result: f.Result, ParseJSON: f.ParseJSON, Timeout: timeout}
 }
 
 func overHTTP(f *binder.Function, o *Options) {

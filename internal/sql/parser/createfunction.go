@@ -3,6 +3,7 @@ package parser
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
@@ -213,7 +214,10 @@ func (p *parser) applyLanguage(f *CreateFunction, language, body token) {
 			f.Query = p.inside(body).quotedBody(name == "plpgsql")
 		}
 	case "python", "plpython3u":
-		require(hasBody && f.Query == nil, "a Python function needs its code: add AS $$ return ... $$")
+		hasHandler := slices.ContainsFunc(f.Options, func(o Option) bool { return strings.EqualFold(o.Name, "handler") })
+		require((hasBody || hasHandler) && f.Query == nil, "a Python function needs its code: add AS $$ return ... $$, "+
+			"or WITH (handler = 'module:function')")
+		require(!hasBody || !hasHandler, "the function has both a body and a handler")
 		f.Language, f.Code = LanguagePython, body.text
 	case "http":
 		require(!hasBody && f.Query == nil, "an HTTP function has no body: write WITH (url = '...') instead")

@@ -1,13 +1,13 @@
-// Package python runs functions in the style of PL/Python in child processes, which need only
-// Python's standard library. The code is not sandboxed.
+// Package python runs the user's Python code in child processes, which need only Python's standard
+// library. The code is not sandboxed.
 //
-// A child reads one line of JSON per request from descriptor 3, and answers on descriptor 4, so
-// that print cannot corrupt the exchange. It exits when the pipe closes.
+// A child reads one line of JSON per request from descriptor 3, and answers on descriptor 4, so that print cannot
+// corrupt the exchange. It exits when the pipe closes. If it crashes or is interrupted, it writes its traceback to
+// descriptor 5.
 //
-//	{"id", "name", "body", "arguments", "result"}  ->  {} or {"error"}
-//	{"id", "columns": [[...], ...]}                ->  [result or {"error"}, ...]
+//	{"id", "kind", ...}  ->  {} or {"error"}    creates the class Runner of the module runner/KIND.py
+//	{"id", ...}          ->  the result of that runner's method call
 //
-// A nested value is an array of its children. Any other value is text, except for integer and
-// boolean arguments. After a second, a child answers the rows that it has done, and the rest is sent
-// again. The timeout therefore applies to a row, regardless of the size of its batch.
+// A nested value is an array of its children; see Shape. After a second, a function answers the rows that it has
+// done, and the rest is sent again. The timeout therefore applies to a row, regardless of the size of its batch.
 package python

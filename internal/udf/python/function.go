@@ -2,9 +2,6 @@ package python
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -12,50 +9,41 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/expr/jsontext"
 	"github.com/sabot-stream/sabot/internal/udf"
 )
 
 // Function is a udf.Caller. Its fields must not change after the first use.
+//
+//	{"id", "columns": [[...], ...]}  ->  [result or {"error"}, ...]
 type Function struct {
 	*Pool
 	ID, Name, Body string
+	Handler        Handler           // takes the place of Body, unless it is zero
 	Arguments      *arrow.StructType // has at least one field
 	Result         arrow.DataType
 	ParseJSON      bool          // jsonb values are Python objects instead of text
 	Timeout        time.Duration // for one row
 }
 
-const (
-	// importTimeout is generous, because a package may load a model.
-	importTimeout = 4 * time.Minute
-	// slice is SLICE_SECONDS of runner.py: how long the earlier rows of a request may take.
-	slice = time.Second
-)
+// slice is SLICE_SECONDS of the runner: how long the earlier rows of a request may take.
+const slice = time.Second
 
 // Check implements udf.Caller. It compiles the body, and runs its unconditional imports. If the body is
-// a module that defines the function, Check runs all of it.
+// a module that defines the function, or if there is a handler, Check runs the whole module.
 func (f *Function) Check(ctx context.Context) error {
-	return f.use(ctx, func(in *interpreter) error { return f.define(ctx, in) })
+	return f.use(ctx, func(in *Interpreter) error { return f.define(ctx, in) })
 }
 
-func (f *Function) define(ctx context.Context, in *interpreter) error {
-	if in.defined[f] {
-		return nil
-	}
-	request, _ := json.Marshal(map[string]any{ // it consists of strings
-		"id": f.ID, "name": f.Name, "body": f.Body, "arguments": f.shapeOf(f.Arguments), "result": f.shapeOf(f.Result),
+func (f *Function) define(ctx context.Context, in *Interpreter) error {
+	return in.Define(ctx, f, func() any {
+		return map[string]any{"id": f.ID, "kind": "function", "name": f.Name, "body": f.Body, "handler": f.Handler,
+			"arguments": f.shapeOf(f.Arguments), "result": f.shapeOf(f.Result)}
 	})
-	response, err := in.exchange(ctx, request, importTimeout)
-	if err != nil {
-		return fmt.Errorf("load the body: %w", err)
-	}
-	if reason := errorOf(response); reason != "" {
-		return base.WithKind(base.Invalid, fmt.Errorf("%s cannot load the body: %s", in.process.Path, reason))
-	}
-	in.defined[f] = true
-	return nil
+}
+
+func (f *Function) shapeOf(t arrow.DataType) *Shape {
+	return ShapeOf(t, Conversions{ParseJSON: f.ParseJSON})
 }
 
 // Call implements udf.Caller.
@@ -69,18 +57,7 @@ func (f *Function) Call(ctx context.Context, arguments []string) ([]udf.Answer, 
 		if searching {
 			rows = rows[:1]
 		}
-		var response []byte
-		var lost error
-		err := f.use(ctx, func(in *interpreter) (err error) {
-			if err := f.define(ctx, in); err != nil {
-				return err
-			}
-			if response, err = in.exchange(ctx, f.encodeRequest(rows), slice+f.Timeout); errors.Is(err, errLost) {
-				lost, err = err, nil
-			}
-			return err
-		})
-		udf.ReportProgress(ctx)
+		response, lost, err := f.exchange(ctx, f.define, f.encodeRequest(rows), f.Timeout, searching)
 		switch {
 		case err != nil:
 			return answers, err
@@ -91,7 +68,6 @@ func (f *Function) Call(ctx context.Context, arguments []string) ([]udf.Answer, 
 			searching = false
 		default:
 			searching = true
-			f.stopIdle() // if they have been killed too, the next row would get the blame
 		}
 	}
 	return answers, nil
@@ -105,7 +81,7 @@ func (f *Function) encodeRequest(rows []string) []byte {
 		request = append(request, '[')
 		for i := range rest {
 			v, null, next := types.NextElement(rest[i])
-			request = append(column.appendArgument(request, v, null), ',')
+			request = append(column.AppendJSON(request, v, null), ',')
 			rest[i] = next
 		}
 		request = append(jsontext.Close(request, ']'), ',')
@@ -119,7 +95,7 @@ func (f *Function) appendAnswers(answers []udf.Answer, response []byte) []udf.An
 		var a udf.Answer
 		if item[0] == '{' {
 			a.Failure = errorOf(item)
-		} else if more, err := result.appendResult(values, item); err != nil {
+		} else if more, err := result.AppendElement(values, item); err != nil {
 			a.Failure = err.Error()
 		} else {
 			a.Value = text.UnsafeString(more[len(values):]) // these bytes never change
@@ -128,13 +104,4 @@ func (f *Function) appendAnswers(answers []udf.Answer, response []byte) []udf.An
 		answers = append(answers, a)
 	}
 	return answers
-}
-
-// errorOf returns the message in an object from the runner, or "".
-func errorOf(object []byte) string {
-	var response struct{ Error string }
-	if err := json.Unmarshal(object, &response); err != nil {
-		return err.Error()
-	}
-	return response.Error
 }

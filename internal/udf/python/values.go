@@ -15,22 +15,38 @@ import (
 	"github.com/sabot-stream/sabot/internal/expr/jsontext"
 )
 
-// shape tells the runner how to convert the values of a type.
-type shape struct {
+// Shape tells the runner how to convert the values of a type. In JSON, a nested value is an array of its
+// children. Any other value is text, except for integers, booleans and native times on their way to Python.
+type Shape struct {
 	Kind     string   `json:"kind"`
 	Names    []string `json:"names,omitempty"` // of a struct's fields
-	Children []*shape `json:"children,omitempty"`
+	Children []*Shape `json:"children,omitempty"`
 
 	of arrow.DataType
 }
 
-func (f *Function) shapeOf(t arrow.DataType) *shape {
-	s := &shape{Kind: kindOf(t), of: t}
-	if f.ParseJSON && types.IsJSONB(t) {
+// Conversions selects the types whose values become Python objects instead of text.
+type Conversions struct {
+	ParseJSON   bool // jsonb
+	NativeTimes bool // dates and timestamps; an instant is a datetime in UTC
+}
+
+// ShapeOf returns the shape of a type.
+func ShapeOf(t arrow.DataType, c Conversions) *Shape {
+	s := &Shape{Kind: kindOf(t), of: t}
+	switch {
+	case c.ParseJSON && types.IsJSONB(t):
 		s.Kind = "document"
+	case !c.NativeTimes: // the others are text
+	case t.ID() == arrow.DATE32:
+		s.Kind = "date"
+	case t.ID() == arrow.TIMESTAMP && types.HasZone(t):
+		s.Kind = "instant"
+	case t.ID() == arrow.TIMESTAMP:
+		s.Kind = "datetime"
 	}
 	for i, child := range types.Children(t) {
-		s.Children = append(s.Children, f.shapeOf(child))
+		s.Children = append(s.Children, ShapeOf(child, c))
 		if row, ok := t.(*arrow.StructType); ok {
 			s.Names = append(s.Names, row.Field(i).Name)
 		}
@@ -63,8 +79,8 @@ func kindOf(t arrow.DataType) string {
 // IsOnlyText reports whether Python has the values of a type, such as date, only in their text form.
 func IsOnlyText(t arrow.DataType) bool { return kindOf(t) == "other" }
 
-// appendArgument appends a value as JSON.
-func (s *shape) appendArgument(dst []byte, v types.Value, null bool) []byte {
+// AppendJSON appends a value as JSON.
+func (s *Shape) AppendJSON(dst []byte, v types.Value, null bool) []byte {
 	switch {
 	case null:
 		return append(dst, "null"...)
@@ -72,6 +88,8 @@ func (s *shape) appendArgument(dst []byte, v types.Value, null bool) []byte {
 		return jsontext.AppendJSONString(dst, v.Bytes)
 	case s.Kind == "int", s.Kind == "bool":
 		return types.AppendJSON(dst, s.of, v)
+	case s.Kind == "date", s.Kind == "instant", s.Kind == "datetime": // days or microseconds since 1970
+		return strconv.AppendInt(dst, v.Int, 10)
 	case s.Kind == "bytes":
 		return append(hex.AppendEncode(append(dst, '"'), []byte(v.Bytes)), '"')
 	case s.Kind == "float": // as text, because JSON lacks NaN and the infinities
@@ -82,13 +100,13 @@ func (s *shape) appendArgument(dst []byte, v types.Value, null bool) []byte {
 	dst = append(dst, '[')
 	for i, rest := 0, v.Bytes; rest != ""; i++ {
 		v, null, rest = types.NextElement(rest)
-		dst = append(s.Children[i%len(s.Children)].appendArgument(dst, v, null), ',')
+		dst = append(s.Children[i%len(s.Children)].AppendJSON(dst, v, null), ',')
 	}
 	return jsontext.Close(dst, ']')
 }
 
-// appendResult appends a result from the runner as by types.AppendElement.
-func (s *shape) appendResult(dst, result []byte) (_ []byte, err error) {
+// AppendElement appends a result from the runner as by types.AppendElement.
+func (s *Shape) AppendElement(dst, result []byte) (_ []byte, err error) {
 	if result[0] == 'n' {
 		return types.AppendNullElement(dst), nil
 	}
@@ -102,7 +120,7 @@ func (s *shape) appendResult(dst, result []byte) (_ []byte, err error) {
 		if s.Kind == "map" && i%2 == 0 && child[0] == 'n' {
 			return nil, errors.New("a key of the result is None")
 		}
-		if elements, err = s.Children[i%len(s.Children)].appendResult(elements, child); err != nil {
+		if elements, err = s.Children[i%len(s.Children)].AppendElement(elements, child); err != nil {
 			return nil, err
 		}
 		i++
@@ -113,7 +131,7 @@ func (s *shape) appendResult(dst, result []byte) (_ []byte, err error) {
 	return types.AppendElement(dst, s.of, types.Value{Bytes: string(elements)}), nil
 }
 
-func (s *shape) parse(result string) (types.Value, error) {
+func (s *Shape) parse(result string) (types.Value, error) {
 	switch s.Kind {
 	case "text":
 		return types.Value{Bytes: result}, nil

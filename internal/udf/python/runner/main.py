@@ -1,0 +1,51 @@
+"""Answers the requests of a Sabot job. See doc.go for the protocol."""
+
+import faulthandler
+import importlib
+import json
+import os
+import select
+import signal
+import sys
+import threading
+
+from .usercode import describe, plpy
+
+REQUESTS, RESPONSES, TRACEBACKS = 3, 4, 5  # descriptors
+
+
+def exit_with_parent():
+    """Ends the process when the pipe closes, even if a function is still running."""
+    poll = select.poll()
+    poll.register(REQUESTS, select.POLLHUP)
+    poll.poll()
+    os._exit(0)
+
+
+def serve(requests):
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the job finishes its rows before it stops
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    for descriptor in REQUESTS, RESPONSES, TRACEBACKS:
+        os.set_inheritable(descriptor, False)
+    faulthandler.enable(TRACEBACKS, all_threads=False)
+    faulthandler.register(signal.SIGUSR1, TRACEBACKS, all_threads=False, chain=True)  # which ends the process
+    watcher = threading.Thread(target=exit_with_parent, daemon=True)
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])  # the watcher's traceback would tell nothing
+    watcher.start()
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGUSR1])
+    sys.modules["plpy"] = plpy
+    runners, responses = {}, open(RESPONSES, "wb")
+    for line in requests:
+        request = json.loads(line.decode(errors="replace"))
+        if "kind" in request:
+            try:
+                module = importlib.import_module("." + request["kind"], __package__)
+                runners[request["id"]], response = module.Runner(request), {}
+            except (Exception, SystemExit) as e:
+                response = {"error": describe(e)}
+        else:
+            response = runners[request["id"]].call(request)
+        if not isinstance(response, str):  # otherwise it is JSON already
+            response = json.dumps(response, separators=(",", ":"))
+        responses.write(response.encode() + b"\n")
+        responses.flush()

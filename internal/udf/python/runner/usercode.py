@@ -1,0 +1,72 @@
+"""Loads the user's code, and describes its errors."""
+
+import importlib
+import importlib.machinery
+import importlib.util
+import os
+import sys
+import traceback
+
+SLICE_SECONDS = 1  # after this time, the rows so far are answered
+
+
+class plpy:
+    """The parts of PL/Python's module that need no database."""
+
+    class Error(Exception):
+        pass
+
+    def error(*message, **_):
+        raise plpy.Error(*message)
+
+    def log(*message, **_):
+        print(*message, file=sys.stderr)
+
+    debug = info = notice = warning = log
+    fatal = error
+
+
+def load_handler(handler):
+    """Returns the object that a Handler of handler.go names."""
+    module, _, attribute = handler["name"].partition(":")
+    folder, package = handler["folder"], module.partition(".")[0]
+    if folder:
+        import_from(folder, package)
+    found = importlib.import_module(module)
+    for name in attribute.split("."):
+        found = getattr(found, name)
+    if not callable(found):
+        raise TypeError(f"{handler['name']} is of type {type(found).__name__}, and cannot be called")
+    return found
+
+
+def import_from(folder, package):
+    """Imports a handler's package from the script's folder, if it is there.
+
+    The folder comes last on the path, so that its other files cannot replace an installed package.
+    """
+    if folder not in sys.path:
+        sys.path.append(folder)
+    spec = importlib.machinery.PathFinder.find_spec(package, [folder])
+    if spec is None or spec.origin is None:  # a folder without __init__.py may hold only data
+        return
+    loaded = sys.modules.get(package)
+    if loaded is not None and getattr(loaded, "__file__", None) == spec.origin:
+        return
+    if loaded is not None or package in getattr(sys, "stdlib_module_names", ()):
+        raise ImportError(f"{os.path.basename(spec.origin)} would hide the module {package}: give it another name")
+    sys.modules[package] = importlib.util.module_from_spec(spec)
+    try:
+        spec.loader.exec_module(sys.modules[package])
+    except BaseException:
+        del sys.modules[package]
+        raise
+
+
+def describe(error):
+    """Returns the message of an exception, and then the frames of the user's code."""
+    frames = [f for f in traceback.extract_tb(error.__traceback__) if not f.filename.startswith(("<sabot", "<frozen"))]
+    if isinstance(error, SyntaxError):
+        frames = []
+    lines = traceback.format_exception_only(type(error), error) + traceback.format_list(frames[-10:])
+    return "".join(lines).strip()[:4000]

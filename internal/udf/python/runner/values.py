@@ -1,0 +1,77 @@
+"""Converts values between JSON and Python, by the shapes of values.go."""
+
+import json
+from datetime import datetime, timedelta, timezone
+from decimal import Decimal
+
+EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+NAIVE_EPOCH = datetime(1970, 1, 1)
+EPOCH_DATE = EPOCH.date()
+
+
+def nullable(convert):
+    if convert is None:
+        return lambda v: v
+    return lambda v: None if v is None else convert(v)
+
+
+def decoder(shape):
+    """Returns the conversion from JSON to an argument, or None if it needs none."""
+    kind, children = shape["kind"], [nullable(decoder(c)) for c in shape.get("children", [])]
+    if kind == "list":
+        return lambda v: [children[0](e) for e in v]
+    if kind == "struct":
+        return lambda v: {n: c(e) for n, c, e in zip(shape["names"], children, v)}
+    if kind == "map":
+        return lambda v: {children[0](k): children[1](e) for k, e in zip(v[::2], v[1::2])}
+    if kind == "document":
+        return lambda v: json.loads(v, parse_float=Decimal, parse_int=Decimal)
+    return {
+        "float": float,
+        "decimal": Decimal,
+        "bytes": bytes.fromhex,
+        "instant": lambda v: EPOCH + timedelta(0, 0, v),
+        "datetime": lambda v: NAIVE_EPOCH + timedelta(0, 0, v),
+        "date": lambda v: EPOCH_DATE + timedelta(v),
+    }.get(kind)
+
+
+def to_json(v):
+    """Like json.dumps, but keeps the digits of a Decimal."""
+    if isinstance(v, Decimal):
+        return str(v)
+    if isinstance(v, dict):
+        return "{" + ", ".join(json.dumps(to_text(k)) + ": " + to_json(e) for k, e in v.items()) + "}"
+    if isinstance(v, (list, tuple)):
+        return "[" + ", ".join(map(to_json, v)) + "]"
+    return json.dumps(to_text(v) if isinstance(v, str) else v, allow_nan=False)
+
+
+def fields_of(v, names):
+    if isinstance(v, (list, tuple)):
+        if len(v) != len(names):
+            raise ValueError(f"the result has {len(v)} fields, not {len(names)}")
+        return v
+    return [v[n] if hasattr(v, "keys") else getattr(v, n) for n in names]
+
+
+def to_text(v):
+    """Like str, but fails for a lone surrogate, which would arrive as U+FFFD."""
+    text = str(v)
+    if not text.isascii():
+        text.encode()
+    return text
+
+
+def encoder(shape):
+    """Returns the conversion from a result to text, or to nested lists of texts."""
+    kind, children = shape["kind"], [nullable(encoder(c)) for c in shape.get("children", [])]
+    return {
+        "list": lambda v: [children[0](e) for e in v],
+        "struct": lambda v: [c(e) for c, e in zip(children, fields_of(v, shape["names"]))],
+        "map": lambda v: [c(e) for pair in v.items() for c, e in zip(children, pair)],
+        "bool": lambda v: "true" if v else "false",
+        "bytes": lambda v: memoryview(v).hex(),
+        "json": lambda v: to_text(v) if isinstance(v, str) else to_json(v),
+        "document": to_json,
+    }.get(kind, to_text)

@@ -1,0 +1,55 @@
+package sqljobs_test
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/sql"
+)
+
+func TestPythonHandlers(t *testing.T) {
+	tier.Integration(t)
+	t.Chdir(t.TempDir())
+	if err := os.MkdirAll("job/app", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{
+		"job/job.sql":         "",
+		"job/rules.py":        "import helper\nlimit = 3\ndef add(x): return x + helper.step\ndef pair(x, y): pass",
+		"job/helper.py":       "step = 10",
+		"job/app/__init__.py": "",
+		"job/app/model.py":    "class Model:\n  @staticmethod\n  def score(x): return 7",
+		"job/json.py":         "def f(x): return 1",
+		"job/failing.py": "import ctypes, time\ndef hangs(x):\n  time.sleep(99)\ndef raises(x):\n  return x / 0\n" +
+			"def crashes(x):\n  ctypes.string_at(0)",
+		"elsewhere.py": "def f(x): return 1",
+	} {
+		write(t, name, text)
+	}
+	db := sql.Open(sql.Options{})
+	defer db.Close()
+	session := db.Session()
+	for handler, want := range map[string]string{
+		"rules:add":             "11",
+		"app.model:Model.score": "7",
+		"operator:neg":          "-1",
+		"rules":                 "a handler is a module and a name in it",
+		"rules:missing":         "has no attribute 'missing'",
+		"rules:limit":           "cannot be called",
+		"rules:pair":            "rules:pair must take the 1 argument",
+		"json:f":                "json.py would hide the module json",
+		"elsewhere:f":           "No module named 'elsewhere'",
+		"failing:raises":        `failing.py", line 5, in raises`,
+		"failing:hangs":         `failing.py", line 3 in hangs`,
+		"failing:crashes":       `failing.py", line 7 in crashes`,
+	} {
+		script := fmt.Sprintf(`create or replace function f(x int) returns int language python
+			with (handler = '%s', timeout = '100ms'); select f(1)`, handler)
+		if got := runFile(t, session, "job/job.sql", script); !strings.Contains(got, want) {
+			t.Errorf("%s gives %q, want %q", handler, got, want)
+		}
+	}
+}
