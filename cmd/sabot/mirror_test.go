@@ -48,7 +48,7 @@ func TestMirrorFromInit(t *testing.T) {
 	words := strings.Fields
 	t.Chdir(t.TempDir())
 	says(t, 0, words("init shop --lake --from "+db.URL), "mirrors 14 tables", "public.users.password: looks like a secret",
-		"public.log: table public.log has no usable key", "export PGURL=")
+		"public.log: table public.log has no primary key", "export PGURL=")
 	says(t, 0, words("cost --event-rate 10 --on lambda --from "+db.URL),
 		"commits of Iceberg", "3 of 14 tables", "first copy")
 	t.Chdir("shop")
@@ -63,7 +63,7 @@ func TestMirrorFromInit(t *testing.T) {
 		}
 	}
 	expectSummary(says(t, 2, words("check job.sql"), `FAIL mirror "shop" table public.log would be set aside`,
-		"add a primary key", "it would mirror 14 tables", "will create", "ok start", "Found 1 problem"))
+		"replica identity full", "it would mirror 14 tables", "will create", "ok start", "Found 1 problem"))
 	expectSummary(says(t, 0, words("preview job.sql"), `mirror "shop": 14 tables`, "paid"))
 	expectSummary(says(t, 0, words("run job.sql --until-idle"),
 		`Mirror "shop" has 15 tables: 1 set aside, 14 following.`,
@@ -79,7 +79,7 @@ func TestMirrorFromInit(t *testing.T) {
 	says(t, 0, words("run job.sql --until-idle"), "16 tables: 1 set aside, 6 dropped, 9 following")
 	expectSummary(says(t, 1, words("status"), "public.log set aside", "public.t00 dropped",
 		"6 more, which --tables lists", "keeps the dropped columns nickname",
-		`degraded: The table "shop.public.log" is set aside`, "add a primary key"))
+		`degraded: The table "shop.public.log" is set aside`, "replica identity full"))
 	says(t, 1, words("status --tables"), "public.orders following 3", "public.t11 following 0")
 	says(t, 1, words("status --details"), "mirror shop: 16 tables", "is set aside")
 	var status struct{ Mirrors []mirrors.Mirror }
