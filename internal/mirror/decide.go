@@ -34,8 +34,9 @@ type Facts struct {
 	// Failed has the problems of the tables that stay set aside after an error, by the names of
 	// their sinks. A change of a table's columns may be the remedy, and overrides that.
 	Failed map[string]string
-	// Copied has the sources whose first copy is complete. It is needed only with Failed.
-	Copied map[string]bool
+	// Copied has the sources whose copy is complete, and InFirstCopy those that are filling an empty
+	// destination. The retry of a failed copy is in neither.
+	Copied, InFirstCopy map[string]bool
 	// Replaced has the sinks whose destinations have been dropped, replaced or restored.
 	Replaced map[string]bool
 	// Taken has the names of the job's other sinks, by their locations in lower case. Decide adds its own.
@@ -129,6 +130,7 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	predecessors []plan.MirrorTable) Table {
 	t := Table{MirrorTable: was, mirror: m.Name}
 	t.Dropped, t.Problem = false, listed.Problem
+	t.NeverCopied = was.NeverCopied && !f.Copied[was.Source]
 	if listed.Schema == nil {
 		return t
 	}
@@ -162,7 +164,8 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	t.Definition = definitionOf(schema, excluded)
 
 	if problem := f.Failed[was.Sink]; problem != "" && !isNamed && t.Definition == was.Definition {
-		t.Problem, t.HasServed = problem, was.HasServed || f.Copied[was.Source]
+		t.Problem = problem
+		t.NeverCopied = t.NeverCopied || f.InFirstCopy[was.Source]
 		return t
 	}
 	if f.Replaced[was.Sink] { // the destination may now be someone else's

@@ -46,8 +46,9 @@ type MirrorTable struct {
 	Reader string `json:"reader,omitempty"`
 	// Problem says why the table is set aside, and what to do. It is empty for any other table.
 	Problem string `json:"problem,omitempty"`
-	// HasServed means that the table had been copied completely before an error set it aside.
-	HasServed bool `json:"has_served,omitempty"`
+	// NeverCopied means that an error has ended the table's first copy, and no later one is known
+	// to be complete.
+	NeverCopied bool `json:"never_copied,omitempty"`
 	// The destination keeps the tables and columns that the source has dropped. A table that the mirror's
 	// patterns no longer match counts as dropped.
 	Dropped        bool     `json:"dropped,omitempty"`

@@ -51,13 +51,13 @@ func FailuresOfRun(manifest *pb.Manifest) []*pb.Result {
 	if err != nil { // in doubt, they all count
 		return failed
 	}
-	hasNotServed := map[string]bool{}
+	neverCopied := map[string]bool{}
 	for _, m := range p.Mirrors {
 		for _, t := range m.Tables {
-			hasNotServed[t.Sink] = !t.HasServed
+			neverCopied[t.Sink] = t.NeverCopied
 		}
 	}
-	return slices.DeleteFunc(failed, func(r *pb.Result) bool { return r.Mirror != "" && hasNotServed[r.Operator] })
+	return slices.DeleteFunc(failed, func(r *pb.Result) bool { return r.Mirror != "" && neverCopied[r.Operator] })
 }
 
 // hasWaited reports whether the wait after a failure is over. A failure that is dated far ahead

@@ -196,10 +196,11 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 	for _, r := range failed {
 		facts.Failed[r.Operator] = r.Failure.Error
 	}
-	if len(failed) > 0 {
-		facts.Copied = map[string]bool{}
+	if p.last != nil {
+		facts.Copied, facts.InFirstCopy = map[string]bool{}, map[string]bool{}
 		for source, split := range checkpoint.Splits(p.last) {
-			facts.Copied[source.Name] = split.Copy != pb.TableCopy_FIRST_COPY
+			facts.Copied[source.Name] = split.Copy == pb.TableCopy_COPIED
+			facts.InFirstCopy[source.Name] = split.Copy == pb.TableCopy_FIRST_COPY
 		}
 	}
 	for _, r := range p.flags.Rejections {

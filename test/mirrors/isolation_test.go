@@ -19,6 +19,7 @@ func TestOneTableNeverStopsAnother(t *testing.T) {
 	server := servertest.StartPostgres(t)
 	for name, test := range map[string]func(*testing.T, *mirrorRig){
 		"many bad rows":   testManyBadRows,
+		"a first copy":    testBadFirstCopy,
 		"many rejections": testManyRejections,
 		"many locks":      testManyLocks,
 		"a full backlog":  testFullBacklog,
@@ -58,6 +59,23 @@ func testManyBadRows(_ *testing.T, r *mirrorRig) {
 	}
 	r.create("app.z")
 	r.expectOnePass(30, false)
+}
+
+// A short run succeeds however often the first copy fails, but not once the table has been copied.
+func testBadFirstCopy(_ *testing.T, r *mirrorRig) {
+	r.create("app.z")
+	r.from.Exec("create table app.a (id int primary key, n numeric(9, 2)); insert into app.a values (1, 'NaN')")
+	for range 3 {
+		r.run()
+		r.expectProblem("app.a", "NaN")
+	}
+	r.from.Exec("update app.a set n = 1")
+	r.run("shop.app.a")
+	r.expectEqual("app.a")
+	r.from.Exec("update app.a set n = 'NaN'")
+	for range 2 {
+		r.runWithFailure("app.a", "NaN")
+	}
 }
 
 func testManyRejections(_ *testing.T, r *mirrorRig) {
