@@ -16,9 +16,9 @@ const (
 	// idleVerifyTime is how long a run that has caught up keeps beginning steps of verification. It
 	// should end before the next scheduled invocation.
 	idleVerifyTime = 20 * time.Second
-	// firstVerifyPoll is the pause before a process that keeps running first looks for tables that
-	// are due.
-	firstVerifyPoll = time.Second
+	// minVerifyPause is the shortest pause before a process that keeps running looks for tables that
+	// are due. It also applies while the job is between two terms.
+	minVerifyPause = time.Second
 )
 
 // verifying calls run, and continues the verification of the mirrors that ask for it. A failure of
@@ -54,7 +54,8 @@ func (l *leader) keepVerifying(ctx context.Context, job *verify.Job) {
 		return err
 	}
 	interval := verify.Interval(job.Outline)
-	for wait := min(firstVerifyPoll, interval); h.Clock.Sleep(ctx, wait) == nil; {
+	least := min(minVerifyPause, interval)
+	for wait := least; h.Clock.Sleep(ctx, wait) == nil; {
 		driver := h.activity.driver.Load()
 		if driver == nil || driver.Manifest() == nil {
 			continue
@@ -63,7 +64,7 @@ func (l *leader) keepVerifying(ctx context.Context, job *verify.Job) {
 		if err := job.Continue(ctx, driver.Manifest(), began.Add(time.Minute)); err != nil && ctx.Err() == nil {
 			h.Log.Warn("cannot continue the verification of mirrors", "error", err)
 		}
-		wait = max(0, interval-h.Clock.Now().Sub(began))
+		wait = max(least, interval-h.Clock.Now().Sub(began))
 	}
 }
 

@@ -132,8 +132,7 @@ func (j *Job) step(ctx context.Context, t Table, was mirrors.Progress) (*mirrors
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	// If rows differ right after their repair, another one is unlikely to help.
-	repairs := j.react(ctx, r, options.Repairs && !was.Repairing)
+	repairs := j.react(ctx, r, options.Repairs && isWorthRepairing(r, pass, was.Verification))
 	isLast := next == nil || (repairs && r.keys() == nil)
 	if r.isConclusive() {
 		pass.After, pass.Attempts, pass.Differing = next, 0, pass.Differing+r.Differing
@@ -153,6 +152,16 @@ func (j *Job) step(ctx context.Context, t Table, was mirrors.Progress) (*mirrors
 			v.SetPass(t.Source, pass)
 		}
 	})
+}
+
+// isWorthRepairing reports whether a repair may help with the differences that a step has found.
+// Some never go away, as if a trigger at the destination alters the rows. Copying such a table at
+// every pass would load the database for nothing, so that waits until twice as many rows differ.
+func isWorthRepairing(r Result, pass mirrors.Pass, last mirrors.Verification) bool {
+	if last.Repairing { // these rows differ right after their repair
+		return false
+	}
+	return r.keys() != nil || pass.Differing+r.Differing >= 2*last.Unrepaired
 }
 
 // react logs the result of a step, and reports whether it has requested a repair.
@@ -224,12 +233,17 @@ func (j *Job) Record(ctx context.Context, results []Result) error {
 
 // note records the result of a whole table, and ends its pass.
 func (j *Job) note(v *mirrors.Verified, r Result) {
-	now := mirrors.Verification{At: j.Store.Clock.Now().UTC(), EqualAt: v.Tables[r.table.Source].EqualAt}
+	was := v.Tables[r.table.Source]
+	now := mirrors.Verification{At: j.Store.Clock.Now().UTC(), EqualAt: was.EqualAt, Unrepaired: was.Unrepaired}
 	switch r.Verdict {
 	case Equal:
 		now.EqualAt = r.Began.UTC()
+		now.Unrepaired = 0
 	case Different:
 		now.Differing = r.Differing
+		if was.Repairing {
+			now.Unrepaired = r.Differing
+		}
 	default:
 		now.Problem = r.Reason[:min(len(r.Reason), maxProblem)]
 	}

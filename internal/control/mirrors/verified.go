@@ -23,6 +23,9 @@ type Verification struct {
 	Differing int       `json:"rows_differing,omitempty"`
 	Repairing bool      `json:"repairing,omitempty"` // the job has been asked to repair those rows
 	Problem   string    `json:"problem,omitempty"`   // why it came to no conclusion
+	// Unrepaired counts the rows that still differed after the job's last repair. It is zero once
+	// the table is equal.
+	Unrepaired int `json:"rows_unrepaired,omitempty"`
 }
 
 // Verified is the content of the object VERIFIED. It is outside the manifest, because sabot verify
