@@ -28,6 +28,13 @@ type candidate struct {
 	id      string
 	key     rowhash.Row // nil without a key, and if it has a value that the source cannot have
 	locator uint64      // only without a key
+	fetched origin      // zero without a key
+}
+
+// origin says where the source has returned the rows with a key.
+type origin struct {
+	selection *rowhash.Selection // nil if it has returned none
+	copies    int                // more than one if Sabot cannot tell their keys apart
 }
 
 // sighting describes the rows that one side has for a candidate.

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sort"
+	"time"
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
@@ -40,6 +41,7 @@ type comparison struct {
 	// catchUp waits until the destination has all earlier changes of the source. It returns a
 	// *stoppedError if the job cannot be asked.
 	catchUp func(context.Context) error
+	sleep   func(context.Context, time.Duration) error
 
 	parts   []rowhash.Range // consecutive
 	pending []*candidate
@@ -173,11 +175,16 @@ func (c *comparison) fetch(ctx context.Context, cells []cell, bits int) error {
 		}
 		return nil
 	}
+	origins := map[string]origin{}
 	err := c.eachSelection(cells, bits, func(part int, s rowhash.Selection) error {
 		return c.source.Rows(ctx, s, func(row rowhash.Row, _ uint64) error {
 			// Without a key, only its locator can find a row again.
 			if len(c.table.Key) == 0 && !hasCell(cells, cell{part, c.prefixOf(row, locator, bits)}) {
 				return errors.New("the table has no key, and values whose checksums Sabot cannot reproduce")
+			}
+			if len(c.table.Key) > 0 {
+				id := c.idOf(row)
+				origins[id] = origin{&s, origins[id].copies + 1}
 			}
 			c.fetched++
 			return count(row, 1)
@@ -191,6 +198,7 @@ func (c *comparison) fetch(ctx context.Context, cells []cell, bits int) error {
 	}
 	byID := map[string]*candidate{}
 	for _, b := range unmatched {
+		b.fetched = origins[b.id]
 		byID[b.id] = b.candidate
 	}
 	for _, id := range slices.Sorted(maps.Keys(byID)) {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -29,6 +30,8 @@ type model struct {
 	// misspells makes the server hash other bytes than AppendRow for the rows with these ids. It
 	// may be nil.
 	misspells func(id int64) bool
+	// unlisted has further rows of the source, by id, which Lookup does not find.
+	unlisted map[int64]int64
 }
 
 type stored struct {
@@ -114,12 +117,16 @@ func (m *model) selected(s rowhash.Selection) (ids []int64) {
 		m.write()
 	}
 	for id := range m.source {
-		if within(s.Range, id) && (s.Bits == 0 ||
-			slices.Contains(s.Prefixes, rowhash.Prefix(m.hash(id, m.table.Locator()), s.Bits))) {
+		if m.isSelected(s, id) {
 			ids = append(ids, id)
 		}
 	}
 	return ids
+}
+
+func (m *model) isSelected(s rowhash.Selection, id int64) bool {
+	prefix := rowhash.Prefix(m.hash(id, m.table.Locator()), s.Bits)
+	return within(s.Range, id) && (s.Bits == 0 || slices.Contains(s.Prefixes, prefix))
 }
 
 func (m *model) Sums(_ context.Context, s rowhash.Selection, bits int, visit func(uint64, rowhash.Sum)) error {
@@ -127,12 +134,28 @@ func (m *model) Sums(_ context.Context, s rowhash.Selection, bits int, visit fun
 		visit(rowhash.Prefix(m.hash(id, m.table.Locator()), bits),
 			rowhash.Sum{Rows: 1, Hash: m.hash(id, m.table.All())})
 	}
+	for _, row := range m.unlistedIn(s) {
+		visit(rowhash.Prefix(rowhash.Hash(m.AppendRow(nil, row, m.table.Locator())), bits),
+			rowhash.Sum{Rows: 1, Hash: rowhash.Hash(m.AppendRow(nil, row, m.table.All()))})
+	}
 	return nil
+}
+
+func (m *model) unlistedIn(s rowhash.Selection) (rows []rowhash.Row) {
+	for id, value := range m.unlisted {
+		if m.isSelected(s, id) {
+			rows = append(rows, m.row(id, value))
+		}
+	}
+	return rows
 }
 
 func (m *model) Rows(_ context.Context, s rowhash.Selection, visit rowhash.Visitor) (err error) {
 	for _, id := range m.selected(s) {
 		err = errors.Join(err, visit(m.row(id, m.source[id]), 0))
+	}
+	for _, row := range m.unlistedIn(s) {
+		err = errors.Join(err, visit(row, 0))
 	}
 	return err
 }
@@ -167,10 +190,12 @@ func (m *model) ScanRows(_ context.Context, _ rowhash.Table, ranges []rowhash.Ra
 	return read, err
 }
 
+func skipSleep(context.Context, time.Duration) error { return nil }
+
 // compare compares the tables in steps of the given size.
 func (m *model) compare(t *testing.T, rows int64, catchUp func() error) *comparison {
 	t.Helper()
-	c := &comparison{limits: smallLimits, table: m.table, source: m, destination: m}
+	c := &comparison{limits: smallLimits, table: m.table, source: m, destination: m, sleep: skipSleep}
 	c.catchUp = func(context.Context) error { return catchUp() }
 	for after, isFirst := (*types.Value)(nil), true; isFirst || after != nil; isFirst = false {
 		var err error
@@ -249,6 +274,38 @@ func TestRowThatTheJobNeverWrites(t *testing.T) {
 	}
 }
 
+// The source has a second row whose key reads as 4, and a row with the key 5, which no query finds.
+func TestRowsThatNoKeyFinds(t *testing.T) {
+	for _, key := range []string{"integer", "text"} {
+		m := newModel(key, 100)
+		m.unlisted = map[int64]int64{4: 100, 5: 100}
+		if got := reportedIDs(m.compare(t, 100, m.catchUp)); !slices.Equal(got, []int64{4, 5}) {
+			t.Errorf("with the %s key, the rows %v are reported", key, got)
+		}
+	}
+}
+
+// A row is absent whenever the job publishes, and otherwise only at every 30th query.
+func TestRowThatComesAndGoes(t *testing.T) {
+	for _, key := range []string{"integer", "none"} {
+		m, queries := newModel(key, 10), 0
+		m.write = func() {
+			m.set(1, 7)
+			queries++
+			if queries%30 == 0 {
+				m.remove(1)
+			}
+		}
+		c := m.compare(t, 100, func() error {
+			m.remove(1)
+			return m.catchUp()
+		})
+		if len(c.differing) > 0 {
+			t.Errorf("with the %s key, a row is reported: %+v", key, c.details)
+		}
+	}
+}
+
 func TestStoppedJob(t *testing.T) {
 	m := newModel("integer", 10)
 	m.set(2, 100)
@@ -270,7 +327,7 @@ func TestTooManyDifferences(t *testing.T) {
 func TestUnreproducibleRowWithoutKey(t *testing.T) {
 	m := newModel("none", 100)
 	m.misspells = func(id int64) bool { return id == 8 }
-	c := &comparison{limits: smallLimits, table: m.table, source: m, destination: m,
+	c := &comparison{limits: smallLimits, table: m.table, source: m, destination: m, sleep: skipSleep,
 		catchUp: func(context.Context) error { return m.catchUp() }}
 	if _, err := c.run(t.Context(), nil, 100); err == nil && len(c.differing) > 0 {
 		t.Errorf("equal rows are reported: %+v", c.details)

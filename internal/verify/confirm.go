@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -19,6 +20,10 @@ const (
 	// samplesPerRound is the number of times that the source is asked for a row with a key. It may
 	// alternate between two states so fast that the sink, which merges changes, never writes it.
 	samplesPerRound = 3
+	// watchSamples is the number of further samples before a row without a version is reported.
+	// They read at most watchRows rows in all.
+	watchSamples = 40
+	watchRows    = 200_000
 	// maxValues bounds the values of all candidates that are confirmed at the same time.
 	maxValues = 500_000
 	// maxDetails is the number of differences that are described.
@@ -77,6 +82,9 @@ func (c *comparison) confirmPending(ctx context.Context) error {
 		if err := c.observe(ctx, open, histories); err != nil {
 			return err
 		}
+		if err := c.watch(ctx, open, histories); err != nil {
+			return err
+		}
 		open = slices.DeleteFunc(open, func(x *candidate) bool { return c.decide(x, histories[x.id], round) })
 		if len(open) > 0 && c.stopped == nil {
 			if err := c.catchUp(ctx); err != nil && !errors.As(err, &c.stopped) {
@@ -115,24 +123,86 @@ func (c *comparison) observe(ctx context.Context, open []*candidate, histories m
 	if len(c.table.Key) == 0 { // each one reads the whole table
 		samples = 1
 	}
-	for range samples {
-		current := newSightings(open)
-		if err := c.lookUp(ctx, open, c.collect(current)); err != nil {
+	for ; samples > 0 && len(open) > 0; samples-- {
+		if err := c.sample(ctx, open, histories); err != nil {
 			return err
 		}
-		for id, now := range current {
-			h := histories[id]
-			if h.source == nil || h.source.content != now.content {
-				h.steady = 0
-			}
-			h.source = now
-			if !slices.Contains(h.samples, now.content) {
-				h.samples = append(h.samples, now.content)
-			}
-		}
 		open = slices.DeleteFunc(slices.Clone(open), func(x *candidate) bool { return histories[x.id].hasAgreed() })
-		if len(open) == 0 {
+	}
+	return nil
+}
+
+// watch takes further samples of the candidates that are about to be reported without the evidence
+// of a version. An application may keep inserting and deleting the same row, as in a table of
+// locks, and a few samples could all miss the state that the job has published.
+func (c *comparison) watch(ctx context.Context, open []*candidate, histories map[string]*history) error {
+	isSettled := func(x *candidate) bool {
+		h := histories[x.id]
+		return c.hasVersion(h) || !c.differs(h)
+	}
+	open = slices.Clone(open)
+	for i, read := 0, int64(0); i < watchSamples; i++ {
+		open = slices.DeleteFunc(open, isSettled)
+		read += int64(len(open))
+		if len(c.table.Key) == 0 { // each sample reads the whole table
+			read += c.rows
+		}
+		if len(open) == 0 || read > watchRows {
 			break
+		}
+		// Equal pauses could stay in step with the application.
+		if err := c.sleep(ctx, time.Duration(i)*time.Millisecond); err != nil {
+			return err
+		}
+		if err := c.sample(ctx, open, histories); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sample reads the candidates from the source, and adds that to their histories.
+func (c *comparison) sample(ctx context.Context, open []*candidate, histories map[string]*history) error {
+	current := newSightings(open)
+	if err := c.lookUp(ctx, open, c.collect(current)); err != nil {
+		return err
+	}
+	if err := c.refetch(ctx, open, current); err != nil {
+		return err
+	}
+	for id, now := range current {
+		h := histories[id]
+		if h.source == nil || h.source.content != now.content {
+			h.steady = 0
+		}
+		h.source = now
+		if !slices.Contains(h.samples, now.content) {
+			h.samples = append(h.samples, now.content)
+		}
+	}
+	return nil
+}
+
+// refetch corrects the sightings that have fewer rows than the source has returned before. Those
+// rows may have been deleted. But a lookup also misses a key that Sabot cannot represent, or cannot
+// tell from another, and the source would then seem to agree with a destination that lacks the row.
+func (c *comparison) refetch(ctx context.Context, open []*candidate, current sightings) error {
+	missed := map[*rowhash.Selection][]*candidate{}
+	for _, x := range open {
+		if current[x.id].copies < x.fetched.copies {
+			missed[x.fetched.selection] = append(missed[x.fetched.selection], x)
+		} else { // a lookup finds this key, so a later miss is a delete
+			x.fetched = origin{}
+		}
+	}
+	for selection, some := range missed {
+		found := newSightings(some)
+		if err := c.source.Rows(ctx, *selection, c.collect(found)); err != nil {
+			return err
+		}
+		for _, x := range some {
+			current[x.id] = found[x.id]
+			x.fetched.copies = found[x.id].copies
 		}
 	}
 	return nil
@@ -168,13 +238,22 @@ func (c *comparison) lookUp(ctx context.Context, all []*candidate, visit rowhash
 	})
 }
 
+// hasVersion reports whether the destination would reveal a write of a candidate. An insert and its
+// delete may cancel out, and leave no version behind.
+func (c *comparison) hasVersion(h *history) bool {
+	return len(c.table.Key) > 0 && h.destination.copies > 0
+}
+
+// differs reports whether no write explains why the two sides disagree on a candidate.
+func (c *comparison) differs(h *history) bool {
+	return !h.hasAgreed() && h.quiet >= quietRounds && (c.hasVersion(h) || h.steady >= quietRounds)
+}
+
 // decide records the fate of a candidate after a round. It reports false if that is still open.
 func (c *comparison) decide(x *candidate, h *history, round int) bool {
-	// An insert and its delete may cancel out, and leave no version behind.
-	hasVersion := len(c.table.Key) > 0 && h.destination.copies > 0
 	switch {
-	case h.hasAgreed():
-	case h.quiet >= quietRounds && (hasVersion || h.steady >= quietRounds):
+	case h.hasAgreed(): // the destination was only behind
+	case c.differs(h):
 		c.report(x, h)
 	case round == maxRounds || h.writes > maxRounds-quietRounds:
 		c.changing++

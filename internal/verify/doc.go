@@ -15,8 +15,8 @@
 // The two sides are read at different times, so any row that is being written may differ. A
 // candidate is reported only if the job has twice caught up and published without writing it, and
 // the source has never shown the destination's values meanwhile. A row that the destination lacks
-// has no version that would reveal a write, so it must also have stayed the same at the source.
-// Nothing can be confirmed while the job is stopped.
+// has no version that would reveal a write, so it must also have stayed the same at the source
+// in many samples. Nothing can be confirmed while the job is stopped.
 //
 // # Invariants
 //

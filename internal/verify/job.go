@@ -149,6 +149,7 @@ func (j *Job) open(ctx context.Context, t Table) (*comparison, error) {
 		c.keyTypes = append(c.keyTypes, c.table.Columns[column].Type)
 	}
 	c.catchUp = func(ctx context.Context) error { return j.catchUp(ctx, t) }
+	c.sleep = j.Store.Clock.Sleep
 	if d, ok := destination.(rowhash.JSONDestination); ok {
 		c.storesJSON = d.StoresJSON()
 	}
