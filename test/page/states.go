@@ -263,6 +263,8 @@ func lake() *job {
 		{Name: "public.events", State: mirrors.Copying, Done: new(0.42), Rows: 38_000_000, Waiting: 610_000},
 		{Name: "public.carts", State: mirrors.Dropped},
 		{Name: "public.orders", State: mirrors.Following, Lag: new(0.4), DroppedColumns: []string{"fax"}},
+		{Name: "public.prices", State: mirrors.Following, Lag: new(0.4), Verified: &mirrors.Verification{
+			EqualAt: time.Date(2026, 3, 4, 5, 6, 7, 0, time.UTC), Differing: 2, Repairing: true}},
 	}}
 	for i := len(m.Tables); i < 1000; i++ {
 		m.Tables = append(m.Tables, mirrors.Table{Name: fmt.Sprint("tenant_", i, ".items"), State: mirrors.Following,
