@@ -122,6 +122,21 @@ func TestVerifyStoppedJob(t *testing.T) {
 	}
 }
 
+// The error value of an enum reads like its empty label, so a lookup by key finds one row of two.
+func TestVerifyKeysThatReadTheSame(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	r := newVerifyRig(t, "mysql")
+	r.exec("set sql_mode = ''", "create table a (id enum('z', '') primary key, n int)",
+		"insert into a values ('z', 1), ('', 3)")
+	r.start()
+	r.hide("a", "insert into a values ('none', 2)")
+	got := r.verify(verification.ExitDifferent, verification.Flags{})[0].Differences
+	if len(got) != 1 || got[0].AtSource != 2 || got[0].AtDestination != 1 {
+		t.Errorf("the differences are %+v", got)
+	}
+}
+
 func TestVerifyRepairsByCopy(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
