@@ -19,6 +19,7 @@ func TestOptionsForChanges(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *mirrorRig){
 		"soft deletes":  testSoftDeletes,
 		"single tables": testSingleTables,
+		"no key":        testInsertsOnlyWithoutKey,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -88,6 +89,16 @@ func testSingleTables(t *testing.T, r *mirrorRig) {
 	r.run()
 	r.expectEqual("app.a")
 	r.expectEqual("app.log")
+}
+
+// Without a key, an update arrives as a delete and an insert.
+func testInsertsOnlyWithoutKey(_ *testing.T, r *mirrorRig) {
+	const rows = "select s from app.a"
+	r.options = ", inserts_only = true"
+	r.after("create table app.a (s text); alter table app.a replica identity full; insert into app.a values ('a'), ('b')",
+		rows, "a b")
+	r.after("update app.a set s = 'c' where s = 'a'; delete from app.a where s = 'b'; insert into app.a values ('b')",
+		rows, "a b b c")
 }
 
 func TestInvalidOptionsForChanges(t *testing.T) {
