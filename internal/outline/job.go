@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -99,7 +100,17 @@ func (j *Job) Mistake(location, format string, args ...any) {
 // a missing name.
 func (j *Job) Problem(location string, err error) {
 	j.partial = true
-	j.Mistake(location, "%s", err)
+	j.problems = append(j.problems, Locate(location, err))
+}
+
+// Locate prefixes an error with its place in the user's program. The result has the SQLSTATE of err but not its
+// causes, so that a missing job file, for example, is not taken for a missing job.
+func Locate(location string, err error) error {
+	located := fmt.Errorf("%s: %s", location, err)
+	if state := sqlstate.Of(err, ""); state != "" {
+		return state.Wrap(located)
+	}
+	return located
 }
 
 // AddStatements records SQL from which the job is built, so that the bucket can show it. It does

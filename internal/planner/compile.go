@@ -2,12 +2,12 @@ package planner
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/outline"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -155,7 +155,7 @@ func (c *Compilation) Report(err error) {
 
 // Problem records a mistake at a location of the user's program.
 func (c *Compilation) Problem(location string, err error) {
-	c.Report(fmt.Errorf("%s: %s", location, err))
+	c.Report(outline.Locate(location, err))
 }
 
 // knownColumns is the DescribeFunc of the builder.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
@@ -42,13 +43,14 @@ func (s *source) report(job problems, offset int, err error) {
 		return
 	}
 	at, message := parser.Error{Source: s.text, Offset: offset}, err.Error()
+	state := sqlstate.Of(err, "")
 	if located, ok := errors.AsType[*parser.Error](err); ok {
-		message = located.Message
+		message, state = located.Message, located.State
 		if located.Source != "" {
 			at = *located
 		}
 	}
-	job.Problem((&source{file: s.file, text: at.Source}).place(at.Offset), fmt.Errorf("%s\n%s", message, at.Excerpt()))
+	job.Problem((&source{file: s.file, text: at.Source}).place(at.Offset), state.Errorf("%s\n%s", message, at.Excerpt()))
 }
 
 // parse returns the statements, with their parameters replaced. A given value overrides the default from SET,
